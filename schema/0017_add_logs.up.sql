@@ -51,7 +51,8 @@ BEGIN
     END IF;
 END $$;
 
--- As before, with two more tables.
+-- As before, with two more tables. A day that exists already gets them when one of its jobs
+-- logs something: to create them here would take 13 locks for each day of the history.
 CREATE OR REPLACE FUNCTION heddle_ensure_partitions(first date, last date) RETURNS int4 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     made   int4 := 0;
@@ -83,8 +84,3 @@ BEGIN
     END LOOP;
     RETURN made;
 END $$;
-
--- The days that are there already.
-SELECT heddle_ensure_partitions(d.day, d.day)
-  FROM (SELECT to_date(right(c.relname, 8), 'YYYYMMDD') AS day FROM pg_catalog.pg_class c JOIN pg_catalog.pg_inherits i ON i.inhrelid = c.oid
-         WHERE i.inhparent = 'finished_jobs'::regclass ORDER BY 1) d;

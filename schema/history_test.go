@@ -66,3 +66,25 @@ func TestOldEndsAreCorrected(t *testing.T) {
 		}
 	}
 }
+
+// An upgrade holds up the running engines, so it may not create tables for each day of a long
+// history.
+func TestUpgradeLeavesOldDaysAlone(t *testing.T) {
+	const first = 5 // the version of the first release
+	dsn := pgtest.DSN(t)
+	all, err := schema.Up(t.Context(), dsn, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := schema.Down(t.Context(), dsn, "", len(all)-first); err != nil {
+		t.Fatal(err)
+	}
+	conn := connect(t, dsn, "heddle")
+	before := value[int](t, conn, `SELECT heddle_ensure_partitions('2026-11-20', '2026-11-21')`)
+	if err := schema.Migrate(t.Context(), dsn, ""); err != nil {
+		t.Fatal(err)
+	}
+	if after := value[int](t, conn, `SELECT count(*) FROM pg_class WHERE relispartition AND relkind = 'r'`); after != before {
+		t.Errorf("%d partitions before the upgrade, %d after it", before, after)
+	}
+}

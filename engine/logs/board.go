@@ -142,7 +142,10 @@ func (l *Logs) settle(ctx context.Context) int {
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeTime)
 	defer cancel()
-	if err := db.New(l.cfg.Write).StoreProgress(ctx, progressParams(rows)); err != nil {
+	err := sift(ctx, l, rows, func(r row) uid.Job { return r.job }, func(rows []row) error {
+		return db.New(l.cfg.Write).StoreProgress(ctx, progressParams(rows))
+	})
+	if err != nil {
 		if ctx.Err() == nil && l.said.News("progress") {
 			l.cfg.Logger.Warn("progress of jobs not stored", "jobs", len(rows), "error", err)
 		}

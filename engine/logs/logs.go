@@ -18,9 +18,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/limits"
 	"github.com/heddle-io/heddle/internal/seldom"
@@ -162,29 +160,17 @@ func (l *Logs) gather() []*call {
 	return group
 }
 
-// write writes news in one transaction. An error says that it may pass: what the database
-// refuses, because retention has removed the job's day for example, is left out.
+// write writes news, in one transaction unless the database refuses a part of it.
 func (l *Logs) write(ctx context.Context, news []piece) error {
 	reign, leading := l.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
-	p := l.pipe(ctx, reign, news)
-	err := l.cfg.Write.SendBatch(ctx, &p.Batch).Close()
-	switch {
-	case err == nil:
-	case pg.Code(err) == "" || pg.Transient(err) || pg.Code(err) == takeover.CodeFenced:
+	err := sift(ctx, l, news, func(p piece) uid.Job { return p[0].Job }, func(news []piece) error {
+		return l.cfg.Write.SendBatch(ctx, &l.pipe(ctx, reign, news).Batch).Close()
+	})
+	if err != nil {
 		return err
-	case len(news) > 1:
-		half := len(news) / 2
-		if err := l.write(ctx, news[:half]); err != nil {
-			return err
-		}
-		return l.write(ctx, news[half:])
-	default:
-		if l.said.News("refused") {
-			l.cfg.Logger.Warn("log lines refused by the database", "workflow", news[0][0].Job.Workflow, "node", news[0][0].Job.Node, "error", err)
-		}
 	}
 	for _, n := range news {
 		l.board.written(n)

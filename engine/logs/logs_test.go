@@ -284,3 +284,42 @@ func TestProgressOfALostWorker(t *testing.T) {
 	tell(6, 4)
 	shows(4)
 }
+
+// A job that was submitted long before the upgrade to logs keeps its lines and its progress. A
+// job of a day that is gone does not bring that day back, and holds up no other.
+func TestJobsFromBeforeTheUpgrade(t *testing.T) {
+	p := open(t)
+	today := time.Now().UTC()
+	oldDay := func(ago int) uid.Workflow {
+		day := today.AddDate(0, 0, -ago)
+		name := day.Format("20060102")
+		if _, err := p.cfg.Write.Exec(t.Context(), "SELECT heddle_ensure_partitions($1, $1)", day); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := p.cfg.Write.Exec(t.Context(), "DROP TABLE job_logs_"+name+", job_progress_"+name); err != nil {
+			t.Fatal(err)
+		}
+		return uid.First(day)
+	}
+	p.job.Workflow = oldDay(30)
+	p.tells(p.news(1, chunk(1, 3)))
+	if kept := p.kept(1); len(kept) != 3 {
+		t.Errorf("%v are kept, want 3 lines", kept)
+	}
+
+	want := map[uid.Workflow]int64{oldDay(40): 7, uid.First(today.AddDate(0, 0, -50)): 0}
+	for id := range want {
+		n := p.news(1)
+		n.Job.Workflow, n.Progress = id, &heddlev1.JobProgress{Done: 7}
+		p.tells(n)
+	}
+	p.now.Add(time.Minute.Microseconds())
+	if p.settle(t.Context()); len(p.board.runs) != 0 {
+		t.Errorf("%d workflows stay in memory", len(p.board.runs))
+	}
+	for id, done := range want {
+		if is, err := p.Progress(t.Context(), id, p.job.Node); err != nil || is.GetDone() != done {
+			t.Errorf("progress of a job from %v: %v, %v; want %d", uid.Time(id), is, err, done)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -61,6 +62,9 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 	}
 	return removed, nil
 }
+
+// codeNoTable is the error of Postgres for a table that does not exist.
+const codeNoTable = "42P01"
 
 // history is the table whose partitions say which days there are.
 const history = "finished_jobs"
@@ -154,7 +158,8 @@ func (s *Store) retainDay(ctx context.Context, d day, cutoff time.Time) (removed
 		if parent == history {
 			continue
 		}
-		if err := s.detach(ctx, parent, d); err != nil {
+		// A day from before an upgrade may lack the partitions of newer tables.
+		if err := s.detach(ctx, parent, d); err != nil && pg.Code(err) != codeNoTable {
 			return 0, err
 		}
 	}

@@ -45,6 +45,7 @@ func TestRetainDropsWholeDays(t *testing.T) {
 	ctx := context.Background()
 	old := []uid.Workflow{endedLone(t, s, 5), endedGraph(t, s, 5)}
 	young := []uid.Workflow{endedLone(t, s, 1), endedGraph(t, s, 0)}
+	exec(t, s, "DROP TABLE job_logs"+dayOf(daysAgo(5)).suffix()) // as in a day from before an upgrade
 	removed, err := s.Retain(ctx, 3*24*time.Hour)
 	if err != nil || removed != 6 {
 		t.Fatalf("removed %d, %v", removed, err)

@@ -11,6 +11,16 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const completePartitions = `-- name: CompletePartitions :exec
+SELECT heddle_ensure_partitions($1::date, $1::date) WHERE to_regclass('finished_jobs_' || to_char($1::date, 'YYYYMMDD')) IS NOT NULL
+`
+
+// Creates the partitions that a day lacks, unless retention has removed the day.
+func (q *Queries) CompletePartitions(ctx context.Context, day pgtype.Date) error {
+	_, err := q.db.Exec(ctx, completePartitions, day)
+	return err
+}
+
 const ensurePartitions = `-- name: EnsurePartitions :one
 SELECT heddle_ensure_partitions($1::date, $2::date)
 `
