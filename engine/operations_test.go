@@ -87,13 +87,13 @@ func failOnce(_ context.Context, l *heddlev1.Lease) *heddlev1.AttemptReport {
 	return Succeed("1")
 }
 
-// Ten thousand failed jobs of one workflow, fewer in a small round, come to life
-// again by one call, and the workflow with them.
+// Ten thousand failed jobs of one workflow come to life again by one call,
+// and the workflow with them.
 func TestRetryTenThousand(t *testing.T) {
 	rounds.Long(t)
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	jobs := rounds.Of(2000, 10_000)
+	const jobs = 10_000
 	dsn := Database(t)
 	e := startEngine(t, testConfig(t, dsn))
 	c, s := Dial(t, e.Addr()), steers(t, e)
@@ -107,7 +107,7 @@ func TestRetryTenThousand(t *testing.T) {
 		t.Errorf("%v", op)
 	}
 	t.Logf("%d jobs in %v", jobs, took)
-	if took > 30*time.Second { // seconds, on a machine that does nothing else
+	if took > rounds.Most(30*time.Second, limit) {
 		t.Errorf("it took %v", took)
 	}
 	c.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
@@ -122,7 +122,7 @@ func TestOperationGoesOnAfterARestart(t *testing.T) {
 	rounds.Long(t)
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	jobs := rounds.Of(2500, 6000)
+	const jobs = 6000
 	dsn := Database(t)
 	config := testConfig(t, dsn)
 	e := startEngine(t, config)
@@ -166,7 +166,7 @@ func TestOperationStops(t *testing.T) {
 	h.exec(`ROLLBACK`)
 	o := s.ended(op)
 	// The part that waited is done; on a machine so slow that it gave up, none.
-	if !o.GetStopRequested() || o.GetStoppedBy() != "anonymous" || o.GetTotal() != jobs || o.GetDone() != page && o.GetDone() != 0 || o.GetChanged() != o.GetDone() {
+	if !o.GetStopRequested() || o.GetStoppedBy() != "anonymous" || o.GetTotal() != jobs && !o.GetMore() || o.GetDone() != page && o.GetDone() != 0 || o.GetChanged() != o.GetDone() {
 		t.Errorf("%v", o)
 	}
 	res, err := c.Get(t.Context(), connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id}))

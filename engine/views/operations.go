@@ -148,9 +148,13 @@ func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
 	if err != nil {
 		return nil, err
 	}
+	total, more := row.Total, row.More
+	if more { // the count at its start ran out of time; the work itself tells the rest
+		total, more = max(total, row.Done), !row.FinishedAt.Valid || row.Stop
+	}
 	return &heddlev1.Operation{
 		Id: row.ID.String(), Action: req.GetAction(), Selection: req.GetSelection(), Note: req.GetNote(), Author: row.Author,
-		CreatedAt: tables.Stamp(row.CreatedAt), FinishedAt: tables.Stamp(row.FinishedAt), Total: row.Total, More: row.More,
+		CreatedAt: tables.Stamp(row.CreatedAt), FinishedAt: tables.Stamp(row.FinishedAt), Total: total, More: more,
 		Done: row.Done, Changed: row.Changed, PassedOver: row.PassedOver, Failed: row.Failed, Error: text(row.Error),
 		StopRequested: row.Stop, StoppedBy: text(row.StoppedBy),
 	}, nil
