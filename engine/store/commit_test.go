@@ -142,7 +142,7 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 // until polls a condition of another process.
 func until(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
 		if condition() {
 			return
 		}

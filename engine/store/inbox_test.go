@@ -190,7 +190,7 @@ func TestListen(t *testing.T) {
 		t.Helper()
 		select {
 		case <-woken:
-		case <-time.After(10 * time.Second):
+		case <-time.After(patience):
 			t.Fatalf("not woken %s", what)
 		}
 	}

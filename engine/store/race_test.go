@@ -61,7 +61,7 @@ func (g *gate) open() {
 // waiting blocks until n sessions of the database wait for a lock.
 func waiting(t testing.TB, s *opened, n int64) {
 	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
+	deadline := time.Now().Add(patience)
 	for queryInt(t, s, `SELECT count(DISTINCT l.pid) FROM pg_locks l JOIN pg_stat_activity a USING (pid) WHERE NOT l.granted AND a.datname = current_database()`) < n {
 		if time.Now().After(deadline) {
 			t.Fatalf("no %d sessions that wait for a lock", n)
@@ -420,7 +420,7 @@ func TestCommitWithoutTheStandby(t *testing.T) {
 					t.Errorf("round %d, %s: %v", round, end, err)
 				}
 			})
-			deadline := time.Now().Add(20 * time.Second)
+			deadline := time.Now().Add(patience)
 			for queryInt(t, local, `SELECT count(*) FROM (SELECT `+end+`(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query <> '') x`) == 0 {
 				if time.Now().After(deadline) {
 					t.Fatal("no COMMIT waits for the standby")

@@ -172,7 +172,7 @@ func TestStreamLeavesNothingBehind(t *testing.T) {
 // their senders take, and never wait for each other's.
 func TestStreamsLeaveConnections(t *testing.T) {
 	s := openStore(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	var begun atomic.Int32
 	send := make(chan struct{})

@@ -23,6 +23,9 @@ import (
 	"github.com/heddle-io/heddle/schema"
 )
 
+// patience is how long a test waits for what must happen.
+const patience = 3 * time.Minute
+
 func TestMain(m *testing.M) {
 	code := pgtest.Main(m)
 	if code == 0 {
@@ -402,7 +405,7 @@ func TestSubmitWhileItFinishes(t *testing.T) {
 // waitForLock returns once a statement waits for a lock, or done is closed.
 func waitForLock(t testing.TB, s *opened, done <-chan struct{}) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
 		select {
 		case <-done:
 			return

@@ -1,4 +1,4 @@
-// Package arch holds the rules about who may import whom, as one test.
+// Package arch holds the rules about who may import whom and about sizes, as tests.
 package arch
 
 import (

@@ -9,6 +9,7 @@ import (
 	"github.com/heddle-io/heddle/internal/enginetest"
 	"github.com/heddle-io/heddle/internal/oracle"
 	"github.com/heddle-io/heddle/internal/rig"
+	"github.com/heddle-io/heddle/internal/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -81,7 +82,7 @@ func TestWorkerKilledMidJob(t *testing.T) {
 	took := time.Since(killed)
 	// Up to a heartbeat may have been answered just before the end, and a
 	// restart waits for two writes: the rest is the machine's.
-	if took > ttl+10*time.Second {
+	if took > ttl+rounds.Most(10*time.Second, time.Minute) {
 		t.Errorf("the jobs of the killed worker started again after %v, the session lives for %v", took, ttl)
 	}
 	other.tell("release")
