@@ -14,6 +14,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/tell"
 )
 
 // maxError is how much of an error's text is reported.
@@ -33,7 +34,7 @@ type job struct {
 	stop    context.CancelFunc // of the timeout
 	pulse   *attempt.Pulse     // of the heartbeat timeout; nil: none
 
-	talk atomic.Pointer[talk] // nil: the handler has told nothing
+	told atomic.Pointer[tell.Job] // nil: the handler has told nothing
 
 	// guarded by the worker's mutex
 	running bool // its handler has not returned and is not given up
@@ -62,7 +63,7 @@ func (j *job) Value(key any) any {
 // newJob makes the job of a lease (w.mu is held).
 func newJob(s *session, l *heddlev1.Lease, now time.Time) *job {
 	j := &job{s: s, key: keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease()), start: now, running: true}
-	j.Attempt = attempt.Attempt{Lease: l, Session: s.id, Backend: j, Log: s.w.log, Silent: s.w.cfg.NoJobLogs}
+	j.Attempt = attempt.Attempt{Lease: l, Session: s.id, Backend: j, Log: s.w.log, Silent: s.w.cfg.NoJobLogs, Replace: s.w.cfg.ReplaceLogAttr}
 	j.Base = s.w.base
 	if limit, over := attempt.Limit(l); limit > 0 {
 		j.limited, j.stop = context.WithTimeoutCause(j, limit, over)
@@ -105,8 +106,8 @@ func (j *job) done(answer attempt.Answer) {
 	if j.pulse != nil {
 		j.pulse.Stop()
 	}
-	if t := j.talk.Load(); t != nil {
-		j.s.w.telling.ended(t)
+	if t := j.told.Load(); t != nil {
+		t.End()
 	}
 	if j.stop != nil {
 		j.stop()

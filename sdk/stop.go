@@ -31,7 +31,7 @@ func (w *Worker) stop(ctx context.Context, s *session, drain bool) error {
 
 	stuck := w.stopHandlers(ctx, s, drain)
 
-	told, late := w.telling.flush(), time.After(w.ends.Reports)
+	told, late := w.outbox.Flush(), time.After(w.ends.Reports)
 	select {
 	case <-w.whenReported():
 		select {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/tell"
 )
 
 func (p *peer) Tell(ctx context.Context, req *connect.Request[heddlev1.TellRequest]) (*connect.Response[heddlev1.TellResponse], error) {
@@ -114,28 +115,20 @@ func TestLogInAnOutage(t *testing.T) {
 			return nil
 		}
 		noop.Do(r.w, func(ctx context.Context, _ None) error {
-			for range 2000 {
+			for range 1200 {
 				Logger(ctx).Info(strings.Repeat("x", 3000))
 			}
 			return nil
 		})
 	}, func(r *rig) {
-		r.p.add(10, "test.noop")
-		r.reported(10)
-		r.w.telling.mu.Lock()
-		if r.w.telling.bytes > toldBytes+5000 {
-			t.Errorf("%d bytes are kept", r.w.telling.bytes)
-		}
-		r.w.telling.mu.Unlock()
+		r.p.add(15, "test.noop")
+		r.reported(15)
 		away.Store(false)
 		if err := r.finished(); err != nil {
 			t.Error(err)
 		}
-		if r.w.telling.bytes != 0 || r.w.telling.sent != 0 {
-			t.Errorf("%d bytes are left, %d on their way", r.w.telling.bytes, r.w.telling.sent)
-		}
 		numbers, _ := linesOf(t, stored)
-		if len(numbers) < 3000 || len(numbers) > 10*1000 {
+		if size := 3000 * len(numbers); size < tell.MaxBytes*9/10 || size > tell.MaxBytes {
 			t.Errorf("%d lines are stored", len(numbers))
 		}
 	})
@@ -143,7 +136,7 @@ func TestLogInAnOutage(t *testing.T) {
 
 // The lines of many jobs are sent in large pieces, but those that somebody follows at once.
 func TestLogThatIsFollowed(t *testing.T) {
-	const jobs = 2 * tellFew
+	const jobs = 400
 	oldest := make(map[string]time.Duration)
 	bubble(t, WorkerConfig{Logger: printing(), Slots: jobs}, func(r *rig) {
 		start := time.Now()
@@ -219,4 +212,61 @@ func TestProgressForANewLeader(t *testing.T) {
 			t.Errorf("told %v", told)
 		}
 	})
+}
+
+// card hides its number when it is printed.
+type card struct{ Number string }
+
+func (c card) MarshalText() ([]byte, error) { return []byte("****" + c.Number[12:]), nil }
+
+// storedLines returns the lines that an engine gets of a handler.
+func storedLines(t *testing.T, cfg WorkerConfig, log func(*slog.Logger)) (texts []string) {
+	t.Helper()
+	cfg.Logger = printing()
+	var stored []*heddlev1.JobNews
+	bubble(t, cfg, func(r *rig) {
+		r.p.onTell = func(m *heddlev1.TellRequest) error {
+			stored = append(stored, m.GetNews()...)
+			return nil
+		}
+		noop.Do(r.w, func(ctx context.Context, _ None) error {
+			log(Logger(ctx))
+			return nil
+		})
+	}, func(r *rig) {
+		r.p.add(1, "test.noop")
+		r.reported(1)
+		if err := r.finished(); err != nil {
+			t.Error(err)
+		}
+	})
+	_, texts = linesOf(t, stored)
+	return texts
+}
+
+// A stored line shows what slog.TextHandler prints, and hides what it hides.
+func TestStoredLinesHideSecrets(t *testing.T) {
+	hide := func(groups []string, a slog.Attr) slog.Attr {
+		switch a.Key {
+		case "password":
+			return slog.String(a.Key, "hidden in "+strings.Join(groups, "/"))
+		case "token":
+			return slog.Attr{}
+		}
+		return a
+	}
+	log := func(l *slog.Logger) {
+		l.With("token", "secret").WithGroup("order").Info("paid", slog.Group("user", "password", "secret", "age", 7),
+			"card", card{"4242424242421234"}, "none", (*card)(nil), "broken", card{}, "body", []byte("a b"),
+			"item", struct{ Cents int }{5}, "error", io.ErrUnexpectedEOF, "took", time.Second)
+	}
+	var printed strings.Builder
+	log(slog.New(slog.NewTextHandler(&printed, &slog.HandlerOptions{ReplaceAttr: hide})))
+	_, want, _ := strings.Cut(strings.TrimSpace(printed.String()), "msg=")
+	if got := storedLines(t, WorkerConfig{ReplaceLogAttr: hide}, log); len(got) != 1 || got[0] != want {
+		t.Errorf("stored %q, want %q", got, want)
+	}
+	if got := storedLines(t, WorkerConfig{NoJobLogs: true}, log); len(got) != 0 {
+		t.Errorf("with NoJobLogs: stored %q", got)
+	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/heddle-io/heddle/internal/signpost"
 	"github.com/heddle-io/heddle/internal/stoptime"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/tell"
 )
 
 // WorkerConfig says what a worker takes and how it stops. All fields have
@@ -65,6 +66,12 @@ type WorkerConfig struct {
 	// NoJobLogs keeps what handlers log with [Logger] on this machine. By default the
 	// engine stores it and shows it with the job.
 	NoJobLogs bool
+	// ReplaceLogAttr rewrites or removes each attribute of a line before the engine stores
+	// it, like ReplaceAttr in [slog.HandlerOptions], except that it is not called for the
+	// time, the level and the message. Stored lines do not pass through the handler of Logger:
+	// if that one hides secrets, set the same function here. If nil, attributes are stored
+	// as they are logged.
+	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 }
 
 // Worker runs jobs. Register handlers ([Kind.Handle], [Kind.Do]), then call Run.
@@ -90,7 +97,7 @@ type Worker struct {
 
 	runners runners
 	reports reports
-	telling telling
+	outbox  *tell.Outbox
 	outage  reach.Outage
 	told    seldom.Few // failed attempts
 }
@@ -132,7 +139,7 @@ func NewWorker(c *Client, cfg WorkerConfig) *Worker {
 		}
 	}
 	w.reports.init()
-	w.telling.init()
+	w.outbox = tell.New(tellBytes)
 	w.outage.Log = w.log
 	return w
 }
@@ -229,7 +236,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	defer end()
 	var loops sync.WaitGroup
 	loops.Go(func() { w.reportLoop(life) })
-	loops.Go(func() { w.tellLoop(life) })
+	loops.Go(func() { w.outbox.Run(life, w.tell) })
 	defer loops.Wait()
 	defer end()
 

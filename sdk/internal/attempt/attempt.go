@@ -51,6 +51,8 @@ type Attempt struct {
 
 	// Silent: what the handler logs is only printed.
 	Silent bool
+	// Replace rewrites the attributes of lines for the Backend. It may be nil.
+	Replace func(groups []string, a slog.Attr) slog.Attr
 
 	steps  atomic.Pointer[memory]      // nil: it has not asked for steps
 	logger atomic.Pointer[slog.Logger] // nil: nor for its logger
@@ -107,7 +109,7 @@ func (a *Attempt) Logger() *slog.Logger {
 	}
 	l := a.Log.With(attrs...)
 	if a.Backend != nil && !a.Silent {
-		l = slog.New(&tee{next: l.Handler(), to: a.Backend})
+		l = newTee(l.Handler(), a)
 	}
 	a.logger.Store(l)
 	return l

@@ -2,7 +2,11 @@ package attempt
 
 import (
 	"context"
+	"encoding"
+	"encoding/json"
+	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,10 +21,21 @@ import (
 // tee is the handler of a job's logger. It prints as the logger of whoever runs the attempt
 // does, and passes on each line that this one prints.
 type tee struct {
-	next  slog.Handler
-	to    Backend
-	group string // the open groups, each with a dot
-	attrs []byte // given by With, as they are written
+	next   slog.Handler
+	of     *Attempt
+	groups []string // that are open
+	attrs  []byte   // given by With, as they are written
+}
+
+// newTee returns the logger of an attempt. Logger and handler lie side by side: among thousands
+// of jobs, each place in memory that a line touches is a cache miss.
+func newTee(next slog.Handler, of *Attempt) *slog.Logger {
+	both := &struct {
+		logger slog.Logger
+		tee    tee
+	}{tee: tee{next: next, of: of}}
+	both.logger = *slog.New(&both.tee)
+	return &both.logger
 }
 
 // texts lends the memory in which lines are written.
@@ -46,10 +61,10 @@ func (t *tee) pass(r *slog.Record) {
 	defer texts.Put(room)
 	text := append(append((*room)[:0], r.Message...), t.attrs...)
 	r.Attrs(func(a slog.Attr) bool {
-		text = appendAttr(text, t.group, a)
+		text = t.appendAttr(text, t.groups, a)
 		return len(text) <= limits.LogBytes // the rest is cut anyway
 	})
-	t.to.Log(at, r.Level, text)
+	t.of.Backend.Log(at, r.Level, text)
 	if cap(text) <= 2*limits.LogBytes {
 		*room = text
 	}
@@ -60,7 +75,7 @@ func (t *tee) WithAttrs(attrs []slog.Attr) slog.Handler {
 	with := *t
 	with.next, with.attrs = t.next.WithAttrs(attrs), slices.Clip(t.attrs)
 	for _, a := range attrs {
-		with.attrs = appendAttr(with.attrs, t.group, a)
+		with.attrs = t.appendAttr(with.attrs, t.groups, a)
 	}
 	return &with
 }
@@ -71,38 +86,85 @@ func (t *tee) WithGroup(name string) slog.Handler {
 		return t
 	}
 	with := *t
-	with.next, with.group = t.next.WithGroup(name), t.group+name+"."
+	with.next, with.groups = t.next.WithGroup(name), append(slices.Clip(t.groups), name)
 	return &with
 }
 
 // appendAttr writes an attribute as slog.TextHandler does, behind a space.
-func appendAttr(text []byte, group string, a slog.Attr) []byte {
-	v := a.Value.Resolve()
+func (t *tee) appendAttr(text []byte, groups []string, a slog.Attr) []byte {
+	v := a.Value
+	if v.Kind() == slog.KindLogValuer { // Resolve takes time even if it has nothing to do
+		v = v.Resolve()
+	}
+	if replace := t.of.Replace; replace != nil && v.Kind() != slog.KindGroup {
+		a = replace(groups, slog.Attr{Key: a.Key, Value: v})
+		v = a.Value.Resolve()
+	}
 	if a.Key == "" && v.Equal(slog.Value{}) {
 		return text
 	}
 	if v.Kind() == slog.KindGroup {
 		if a.Key != "" {
-			group += a.Key + "."
+			groups = append(slices.Clip(groups), a.Key)
 		}
 		for _, a := range v.Group() {
-			text = appendAttr(text, group, a)
+			text = t.appendAttr(text, groups, a)
 		}
 		return text
 	}
-	text = append(append(append(text, ' '), group...), a.Key...)
-	text = append(text, '=')
+	text = append(text, ' ')
+	for _, group := range groups {
+		text = append(append(text, group...), '.')
+	}
+	text = append(append(text, a.Key...), '=')
 	if v.Kind() == slog.KindInt64 {
 		return strconv.AppendInt(text, v.Int64(), 10)
 	}
-	value := v.String()
-	if v.Kind() == slog.KindTime {
-		value = v.Time().Format(time.RFC3339Nano)
-	}
+	value := valueText(v)
 	if value == "" || odd(value) {
 		return strconv.AppendQuote(text, value)
 	}
 	return append(text, value...)
+}
+
+// valueText returns a value as text. A type that hides a secret often does so when it is
+// marshalled.
+func valueText(v slog.Value) string {
+	if v.Kind() == slog.KindTime {
+		return v.Time().Format(time.RFC3339Nano)
+	}
+	if v.Kind() != slog.KindAny {
+		return v.String()
+	}
+	if p := reflect.ValueOf(v.Any()); p.Kind() == reflect.Pointer && p.IsNil() {
+		return "<nil>"
+	}
+	switch x := v.Any().(type) {
+	case encoding.TextMarshaler:
+		return marshalled(x.MarshalText)
+	case error:
+		return fmt.Sprintf("%+v", x)
+	case json.Marshaler:
+		return marshalled(x.MarshalJSON)
+	case []byte:
+		return string(x)
+	default:
+		return fmt.Sprintf("%+v", x)
+	}
+}
+
+// marshalled calls a method of the user, which may fail or panic.
+func marshalled(marshal func() ([]byte, error)) (text string) {
+	defer func() {
+		if r := recover(); r != nil {
+			text = fmt.Sprint("!PANIC: ", r)
+		}
+	}()
+	b, err := marshal()
+	if err != nil {
+		return fmt.Sprint("!ERROR:", err)
+	}
+	return string(b)
 }
 
 // odd reports whether a value has something that makes slog.TextHandler quote it.

@@ -1,0 +1,129 @@
+package tell
+
+import (
+	"log/slog"
+	"strings"
+	"time"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/limits"
+)
+
+// Job is what one attempt has told and the engine does not have yet.
+type Job struct {
+	box *Outbox // its mutex guards the rest
+
+	count      int64 // lines so far
+	head, tail lines // the first 100 and the last 900
+
+	done, total int64
+	note        string
+	told        bool // there is progress
+	changed     bool // and it is new
+	ended       bool // the handler has returned
+	queued      bool
+	again       bool      // there may have been attempts before
+	since       time.Time // when it was queued
+
+	lease          *heddlev1.HeldLease
+	batch, attempt int32
+}
+
+// Job returns a place for the news of an attempt.
+func (o *Outbox) Job(l *heddlev1.Lease) *Job {
+	return &Job{
+		box: o, batch: l.GetBatch(), attempt: l.GetAttempt(),
+		lease: &heddlev1.HeldLease{WorkflowId: l.GetWorkflowId(), Node: l.GetNode(), Lease: l.GetLease()},
+		again: l.GetAttempt() > 1 || l.GetRunAtUs() > l.GetCreatedUs()+time.Second.Microseconds(),
+	}
+}
+
+// Progress notes how far the handler is.
+func (j *Job) Progress(done, total int64, note string) {
+	j.box.mu.Lock()
+	defer j.box.mu.Unlock()
+	if j.told && !j.changed && j.done == done && j.total == total && j.note == note {
+		return
+	}
+	j.done, j.total, j.note, j.told, j.changed = done, total, note, true, true
+	j.box.queue(j)
+}
+
+// Log notes a line. Of lines that are neither among the first nor among the last ones, or
+// that find no room, only the numbers remain.
+func (j *Job) Log(at time.Time, level slog.Level, text []byte) {
+	o := j.box
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	j.count++
+	if o.isMuted() {
+		return
+	}
+	for j.tail.n > 0 && (j.tail.n >= limits.LogTail || o.bytes >= MaxBytes) {
+		_, size := j.tail.pop()
+		o.bytes -= size
+	}
+	if o.bytes >= MaxBytes {
+		return
+	}
+	l := &j.tail
+	if j.count <= limits.LogHead {
+		l = &j.head
+	}
+	o.bytes += l.add(j.count, at, level, text)
+	o.queue(j)
+}
+
+// End notes that the handler has returned.
+func (j *Job) End() {
+	j.box.mu.Lock()
+	defer j.box.mu.Unlock()
+	j.ended = true
+	j.box.queue(j)
+}
+
+// Repeat sends the progress of a running job again, for a new leader.
+func (j *Job) Repeat() {
+	j.box.mu.Lock()
+	defer j.box.mu.Unlock()
+	if j.told && !j.ended {
+		j.changed = true
+		j.box.queue(j)
+	}
+}
+
+func (j *Job) hasLines() bool { return j.head.n+j.tail.n > 0 }
+
+// news takes out what is new, as far as there is room, or returns nil if nothing is. The lines
+// are appended to text.
+func (j *Job) news(text *[]byte, room *int) *heddlev1.JobNews {
+	n := &heddlev1.JobNews{Lease: j.lease, Batch: j.batch, Attempt: j.attempt, Again: j.again}
+	*room -= 64
+	for _, l := range []*lines{&j.head, &j.tail} {
+		if l.n > 0 && *room > 0 {
+			c := l.take(text, *room)
+			*room -= len(c.Lines) + 16
+			n.Chunks = append(n.Chunks, c)
+		}
+	}
+	// The end comes with the last lines.
+	n.Ended = j.ended && !j.hasLines()
+	if j.told && (j.changed || n.Ended) {
+		n.Progress = &heddlev1.JobProgress{Done: j.done, Total: j.total, Note: noteText(j.note)}
+		*room -= len(n.Progress.Note) + 16
+	}
+	j.changed = false
+	if n.Progress == nil && len(n.Chunks) == 0 {
+		return nil
+	}
+	return n
+}
+
+// noteText makes a note that the wire and the database take.
+func noteText(note string) string {
+	note = strings.ReplaceAll(strings.ToValidUTF8(note, "\uFFFD"), "\x00", "\uFFFD")
+	if len(note) <= limits.Note {
+		return note
+	}
+	return strings.ToValidUTF8(note[:limits.Note], "")
+}

@@ -1,0 +1,126 @@
+package tell
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"pgregory.net/rapid"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/limits"
+)
+
+// Lines come out as from a plain list of messages, however they are added, dropped and taken.
+func TestLinesAgainstAList(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var (
+			l      lines
+			want   []*heddlev1.StoredLine
+			number int64
+			held   int
+		)
+		for _, op := range rapid.SliceOf(rapid.IntRange(0, 4)).Draw(t, "ops") {
+			switch {
+			case op == 0 && len(want) > 0:
+				_, size := l.pop()
+				want, held = want[1:], held-size
+			case op == 1 && len(want) > 0:
+				text := []byte("of another job")
+				c := l.take(&text, rapid.IntRange(1, 20_000).Draw(t, "room"))
+				var got heddlev1.LogLines
+				if err := proto.Unmarshal(c.Lines, &got); err != nil {
+					t.Fatal(err)
+				}
+				n := len(got.Lines)
+				if !proto.Equal(&got, &heddlev1.LogLines{Lines: want[:n]}) || c.First != want[0].Number || c.Last != want[n-1].Number {
+					t.Fatalf("lines %d to %d are %v, want %v", c.First, c.Last, &got, want[:n])
+				}
+				want, held = want[n:], held-len(c.Lines)
+			default:
+				number += rapid.Int64Range(1, 1000).Draw(t, "gap")
+				level := rapid.Int32Range(-4, 8).Draw(t, "level")
+				text := bytes.Repeat([]byte{byte(number)}, rapid.IntRange(0, 2*limits.LogBytes).Draw(t, "size"))
+				held += l.add(number, time.UnixMicro(number<<30), slog.Level(level), text)
+				if len(text) > limits.LogBytes {
+					text = append(text[:limits.LogBytes-len(cutMark)], cutMark...)
+				}
+				want = append(want, &heddlev1.StoredLine{Number: number, AtUs: number << 30, Level: level, Text: text})
+			}
+			if l.n != len(want) || l.size() != held || l.n == 0 && cap(l.body) > keptBytes {
+				t.Fatalf("%d lines of %d bytes in room for %d, want %d of %d", l.n, l.size(), cap(l.body), len(want), held)
+			}
+		}
+	})
+}
+
+// Lines do not wait for more until there is no room for them: while the engine keeps up, none
+// is lost.
+func TestFloodLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const jobs, each = 2000, 25
+		o, stored := New(1<<20), int64(0)
+		ctx, stop := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			o.Run(ctx, func(_ context.Context, req *heddlev1.TellRequest) {
+				for _, n := range req.News {
+					for _, c := range n.Chunks {
+						stored += c.Last - c.First + 1
+					}
+				}
+			})
+		})
+		all := make([]*Job, jobs)
+		for i := range all {
+			all[i] = o.Job(&heddlev1.Lease{Node: int32(i)})
+		}
+		text := make([]byte, 3*MaxBytes/2/jobs/each)
+		for range each {
+			for _, j := range all {
+				j.Log(time.Now(), slog.LevelInfo, text)
+			}
+			synctest.Wait()
+		}
+		<-o.Flush()
+		stop()
+		wg.Wait()
+		if stored != jobs*each || o.bytes != 0 {
+			t.Errorf("%d of %d lines are stored, and %d bytes are left", stored, jobs*each, o.bytes)
+		}
+	})
+}
+
+// A job that logs faster than the engine stores does not hold up the news of another.
+func TestLoudJobLetsOthersSpeak(t *testing.T) {
+	o := New(10_000)
+	loud, quiet := o.Job(&heddlev1.Lease{Node: 1}), o.Job(&heddlev1.Lease{Node: 2})
+	for range 100 {
+		loud.Log(time.Now(), slog.LevelInfo, make([]byte, 1000))
+	}
+	quiet.Progress(1, 2, "")
+	o.take()
+	o.sent()
+	req, _ := o.take()
+	if !slices.ContainsFunc(req.News, func(n *heddlev1.JobNews) bool { return n.Lease.Node == 2 }) {
+		t.Error("the second request has nothing of the quiet job")
+	}
+}
+
+func TestNoteText(t *testing.T) {
+	for note, want := range map[string]string{
+		"a\x00b\xff":                           "a\uFFFDb\uFFFD",
+		"x" + strings.Repeat("ä", limits.Note): "x" + strings.Repeat("ä", limits.Note/2-1),
+	} {
+		if got := noteText(note); got != want {
+			t.Errorf("%q becomes %q, want %q", note, got, want)
+		}
+	}
+}
