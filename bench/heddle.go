@@ -26,6 +26,8 @@ type heddleSystem struct {
 	nodes, pages int
 	// discover: the engines find each other in the database.
 	discover bool
+	// silent: in the workload logs, the engine gets neither lines nor progress.
+	silent bool
 	// since is the least id of the jobs of this run, if the database has others.
 	since string
 

@@ -79,12 +79,12 @@ func (r Result) figure() (value float64, lessIsBetter bool) {
 
 func run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, river")
-	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan")
+	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river")
+	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs")
 	var o options
 	fs.IntVar(&o.n, "n", 50_000, "jobs of the workloads noop and submit")
 	fs.IntVar(&o.runs, "runs", 3, "runs of each workload on each peer")
-	fs.IntVar(&o.seconds, "seconds", 10, "length of steady, single and latency")
+	fs.IntVar(&o.seconds, "seconds", 10, "length of steady, single, latency and logs")
 	fs.BoolVar(&o.json, "json", false, "print JSON lines only")
 	fs.StringVar(&o.profile, "profile", "", "folder for CPU profiles of heddle's engine and worker")
 	history := fs.String("history", "", "days or years over which heddle-aged has 20 million finished jobs, such as `30d` or 1y")

@@ -122,7 +122,7 @@ func workerMain(ctx context.Context, args []string) error {
 }
 
 var workers = map[string]func(ctx context.Context, target string, rec *recorder) error{
-	"river": riverWorker, "heddle": heddleWorker,
+	"river": riverWorker, "heddle": heddleWorker, "talker": talkWorker(false), "silent-talker": talkWorker(true),
 }
 
 // events are what the worker process has told so far.

@@ -44,11 +44,12 @@ var systems = map[string]func() system{
 	"heddle-discover-three": func() system { return &heddleSystem{nodes: 3, discover: true} },
 	aged:                    func() system { return &heddleSystem{nodes: 1, since: newerThan(time.Now())} },
 	"heddle-watched":        func() system { return &heddleSystem{nodes: 1, pages: 5} },
+	"heddle-silent":         func() system { return &heddleSystem{nodes: 1, silent: true} },
 	"river":                 func() system { return &riverSystem{} },
 }
 
 var workloads = map[string]func(context.Context, system, options, *Result) error{
-	"noop": noop, "submit": submit, "steady": steady, "single": single, "latency": latency, "chain": chain, "fan": fan,
+	"noop": noop, "submit": submit, "steady": steady, "single": single, "latency": latency, "chain": chain, "fan": fan, "logs": logs,
 }
 
 // drained waits until the worker has handled n jobs and then until the system
