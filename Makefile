@@ -4,8 +4,12 @@ BIN := $(CURDIR)/bin
 MINUTES ?= 60
 SOAK ?= 10
 SEED ?= $(shell date +%s)
-# Most tests wait: more packages at once than there are processors.
-ATONCE ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
+CORES := $(shell getconf _NPROCESSORS_ONLN)
+# Most small rounds wait: more packages at once than there are processors.
+ATONCE ?= $(shell echo $$((2 * $(CORES))))
+# Half of a first "make test" is compiling. That is faster without inlining and debug data, and
+# with more memory for the compiler. "make test-all" compiles the code as users do.
+QUICKLY := -gcflags='-l -dwarf=false' -toolexec='env GOGC=400'
 # The packages that take longest begin first: none is left alone in the end.
 ALL := ./internal/pagetest ./engine/store ./engine ./internal/faults ./...
 
@@ -18,10 +22,10 @@ build: ## build the engine and the worker into bin/
 	$(GO) build -o $(BIN)/ ./cmd/...
 
 test: ## run all tests, with small rounds of the long ones; Postgres is found on the machine or downloaded
-	$(GO) test -vet=off -ldflags=-w -p $(ATONCE) -timeout 15m $(ALL)
+	$(GO) test -vet=off -ldflags=-w $(QUICKLY) -p $(ATONCE) -timeout 15m $(ALL)
 
 test-all: ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
-	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(ATONCE) -timeout 30m $(ALL)
+	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)
 
 test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, which npm brings
 	tools/postgres/test.sh
