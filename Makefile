@@ -11,7 +11,8 @@ ATONCE ?= $(shell echo $$((2 * $(CORES))))
 # with more memory for the compiler. "make test-all" compiles the code as users do.
 QUICKLY := -gcflags='-l -dwarf=false' -toolexec='env GOGC=400'
 # The packages that take longest begin first: none is left alone in the end.
-ALL := ./internal/pagetest ./engine/store ./engine ./internal/faults ./...
+ALL := ./internal/pagetest ./engine/store ./engine ./internal/faults ./cmd/... ./raftsched/... ./sdk/... \
+	./internal/chaos ./internal/usertest ./schema ./examples/... ./...
 
 .PHONY: help build test test-all test-postgres race lint generate verify bench tools ui chaos soak
 

@@ -47,20 +47,11 @@ func TestWorkerKilledMidJob(t *testing.T) {
 	v := newEvents(t)
 	l := newLoad(t, s.client(nil), 4)
 	victim := hire(t, s, v, "victim", 10, func(c *rig.WorkerConfig) { c.Queues = []string{"mine"} })
+	l.held(v, "victim", 3, task{}, heddle.JobOptions{Queue: "mine"})
 	other := hire(t, s, v, "other", 30, func(c *rig.WorkerConfig) { c.Queues = []string{"default", "mine"} })
 	l.held(v, "other", 5, task{}, heddle.JobOptions{})
-	// Both serve the queue, and only one of them has room for all.
 	l.queue = "default"
 	l.begin(20)
-	eventually(t, "the victim holds jobs", patience, func() bool {
-		works := []heddle.Work{taskKind.Job(task{Hold: 1}, heddle.JobOptions{Queue: "mine"})}
-		runs, err := l.client.SubmitAll(t.Context(), works...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		l.acked(l.add(&submission{lone: true, jobs: 1, want: heddle.Succeeded}), runs[0].ID())
-		return v.starts("victim") >= 3
-	})
 	victim.kill()
 	killed := time.Now()
 	lost := v.startedBy("victim")
@@ -97,9 +88,7 @@ func TestWorkerKilledMidJob(t *testing.T) {
 			if charged != 1 {
 				t.Errorf("job %v (attempt %d) of the killed worker was lost %d times", j, f.attempt, charged)
 			}
-		case charged != 0 && v.count(func(e *event) bool { return e.What == oracle.Start && e.Job() == j && e.Attempt == 1 }) > 0:
-			// One that was granted to the killed worker and never started there
-			// is charged too; this one was another's.
+		case charged != 0:
 			t.Errorf("job %v (attempt %d) of another worker was lost %d times", j, f.attempt, charged)
 		}
 	}
