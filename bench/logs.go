@@ -32,8 +32,8 @@ func logs(ctx context.Context, s system, o options, r *Result) error {
 	}
 	wf := heddle.NewWorkflow("talkers")
 	every := time.Duration(o.seconds) * time.Second / talkLines
-	for n := range time.Duration(talkers) {
-		wf.Add(talkKind.Job(talk{First: n * every / talkers, Every: every}))
+	for n := range talkers {
+		wf.Add(talkKind.Job(talk{First: time.Duration(n) * every / talkers, Every: every}))
 	}
 	run, err := h.client.Submit(ctx, wf)
 	if err != nil {

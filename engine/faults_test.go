@@ -386,7 +386,7 @@ func TestIdleEngineIsQuiet(t *testing.T) {
 	startEngine(t, testConfig(t, server.DSN()))
 	// What the start has begun may go on for a while. Then it is the passing of time
 	// that is tested.
-	const seconds, tries = 6, 5
+	const seconds, tries = 6, 20
 	for try := range tries {
 		before := statements()
 		<-time.After(seconds * time.Second)

@@ -137,7 +137,7 @@ func TestSignalsThroughTransfers(t *testing.T) {
 	defer work.Stop()
 	var ids []string
 	var senders sync.WaitGroup
-	for i := range rounds.Of(20, 600) {
+	for i := range 600 {
 		id := c.Put(enginetest.Graph(enginetest.Job("invoice", "invoice"), waitNode("paid", &heddlev1.WaitSpec{Signal: "order.paid"}, enginetest.After("invoice"))))[0]
 		ids = append(ids, id)
 		to := r.dial([]string{"a", "b", "c"}[i%3])

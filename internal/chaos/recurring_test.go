@@ -42,6 +42,21 @@ func TestSchedulesWhileLeadersDie(t *testing.T) {
 	if err := c.ApplySchedules(t.Context(), "chaos", all); err != nil {
 		t.Fatal(err)
 	}
+	killed := w.killLeaders(t, lasting)
+	for _, s := range all {
+		if err := c.PauseSchedule(t.Context(), s.Name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.checkFates(t, many, killed)
+	if v := w.judge(t, 2*time.Minute); v.Losses != 0 {
+		t.Errorf("%d attempts were charged", v.Losses)
+	}
+}
+
+// killLeaders kills and revives one leader after the other for a while, and returns how many.
+func (w *World) killLeaders(t *testing.T, lasting time.Duration) int {
+	t.Helper()
 	r := rand.New(rand.NewPCG(*seed, 14))
 	killed := 0
 	for end := time.Now().Add(lasting); time.Now().Before(end); killed++ {
@@ -60,15 +75,7 @@ func TestSchedulesWhileLeadersDie(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, s := range all {
-		if err := c.PauseSchedule(t.Context(), s.Name); err != nil {
-			t.Fatal(err)
-		}
-	}
-	w.checkFates(t, many, killed)
-	if v := w.judge(t, 2*time.Minute); v.Losses != 0 {
-		t.Errorf("%d attempts were charged", v.Losses)
-	}
+	return killed
 }
 
 func pause(ctx context.Context, d time.Duration) error {

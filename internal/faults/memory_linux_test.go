@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"strings"
@@ -77,18 +78,16 @@ func TestLargeGraphsNeedLittleMemory(t *testing.T) {
 		}
 	}
 	kept, over := newID(), newID()
-	large := rounds.Of(50_000, 1_000_000) // as a letter to a million people
+	const large = 1_000_000 // as a letter to a million people
 	measure(fmt.Sprintf("%d nodes", large), func() {
 		if _, err := c.Submit(t.Context(), stream(large, kept)); err != nil {
 			t.Error(err)
 		}
 	})
-	if rounds.All() { // it takes half a minute to send as much
-		measure("a graph over the limit", func() {
-			_, err := c.Submit(t.Context(), stream(1_100_000, over))
-			wantInvalid(t, "1,100,001 jobs", err, "1100000", "--max-nodes")
-		})
-	}
+	measure("a graph over the limit", func() {
+		_, err := c.Submit(t.Context(), stream(1_100_000, over))
+		wantInvalid(t, "1,100,001 jobs", err, "1100000", "--max-nodes")
+	})
 	status, err := c.Run(kept).Get(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -110,5 +109,54 @@ func TestLargeGraphsNeedLittleMemory(t *testing.T) {
 	}
 	if o, err := c.Run(kept).Wait(t.Context()); err != nil || o != heddle.Cancelled {
 		t.Errorf("the cancelled graph: %v, %v", o, err)
+	}
+}
+
+var waitsFlag = flag.Int("waits", 50_000, "workflows in TestWaitsAreOnlyRows")
+
+// Workflows that wait for a signal for a month cost a leader neither memory nor time at its
+// start. "-waits 1000000" takes some minutes.
+func TestWaitsAreOnlyRows(t *testing.T) {
+	rounds.Long(t)
+	s := serve(t, enginetest.Database(t), time.Minute)
+	c := s.client(nil)
+	hire(t, s, newEvents(t), "worker", 10, nil)
+	restart := func() (time.Duration, int64) {
+		s.kill()
+		begin := time.Now()
+		s.launch()
+		took := time.Since(begin)
+		if _, err := taskKind.Call(t.Context(), c, task{}); err != nil {
+			t.Fatal(err)
+		}
+		_, peak := s.memory()
+		t.Logf("started in %v, with %d MiB", took, peak>>20)
+		return took, peak
+	}
+	emptyStart, emptyMemory := restart()
+
+	paid := heddle.NewSignal[int]("paid")
+	var last *heddle.Run
+	for left := *waitsFlag; left > 0; left -= 500 {
+		works := make([]heddle.Work, min(left, 500))
+		for i := range works {
+			wf := heddle.NewWorkflow("order")
+			wf.Add(taskKind.Job(task{})).After(wf.Add(paid.Wait(30*24*time.Hour, heddle.JobOptions{Name: "paid"})))
+			works[i] = wf
+		}
+		runs, err := c.SubmitAll(t.Context(), works...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		last = runs[0]
+	}
+	if start, memory := restart(); start > emptyStart+rounds.Most(time.Second, time.Minute) || memory > emptyMemory+memoryFactor*10<<20 {
+		t.Errorf("%d waiting workflows weigh on the leader", *waitsFlag)
+	}
+	if err := paid.Send(t.Context(), last, "paid", 1); err != nil {
+		t.Fatal(err)
+	}
+	if o, err := last.Wait(t.Context()); err != nil || o != heddle.Succeeded {
+		t.Errorf("after its signal: %v, %v", o, err)
 	}
 }
