@@ -116,7 +116,7 @@ func (r *Run) Approve(ctx context.Context, path string, d Decision) error {
 		m.ValuesJson = string(values)
 	}
 	return r.ends(ctx, "approve", path, heddlev1.State_STATE_SUCCEEDED, func(ctx context.Context, e *reach.Engine) (outcome, error) {
-		res, err := e.Approvals.Decide(ctx, connect.NewRequest(&heddlev1.ApprovalServiceDecideRequest{WorkflowId: r.id, Path: path, Decision: m}))
+		res, err := reach.API(e).Approvals.Decide(ctx, connect.NewRequest(&heddlev1.ApprovalServiceDecideRequest{WorkflowId: r.id, Path: path, Decision: m}))
 		if err != nil {
 			return nil, err
 		}
@@ -133,7 +133,7 @@ func (r *Run) ApprovalLink(ctx context.Context, path, by string) (string, error)
 	}
 	var link string
 	err := r.each(ctx, "link to", reach.Repeatable, []string{path}, func(ctx context.Context, e *reach.Engine, _ string) error {
-		res, err := e.Approvals.Link(ctx, connect.NewRequest(&heddlev1.ApprovalServiceLinkRequest{WorkflowId: r.id, Path: path, By: by}))
+		res, err := reach.API(e).Approvals.Link(ctx, connect.NewRequest(&heddlev1.ApprovalServiceLinkRequest{WorkflowId: r.id, Path: path, By: by}))
 		if err == nil {
 			link = res.Msg.GetUrl()
 		}

@@ -15,7 +15,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/seldom"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
@@ -124,18 +123,7 @@ func (c *Client) endpoint(addr string) *reach.Engine {
 	if len(c.cfg.Interceptors) > 0 {
 		opts = append(opts, connect.WithInterceptors(connect.UnaryInterceptorFunc(caught)), connect.WithInterceptors(c.cfg.Interceptors...))
 	}
-	return &reach.Engine{
-		Addr:      addr,
-		Workflows: heddlev1connect.NewWorkflowServiceClient(c.cfg.HTTPClient, addr, opts...),
-		Workers:   heddlev1connect.NewWorkerServiceClient(c.cfg.HTTPClient, addr, opts...),
-		Queues:    heddlev1connect.NewQueueServiceClient(c.cfg.HTTPClient, addr, opts...),
-		Jobs:      heddlev1connect.NewJobServiceClient(c.cfg.HTTPClient, addr, opts...),
-		Progress:  heddlev1connect.NewProgressServiceClient(c.cfg.HTTPClient, addr, opts...),
-		Schedules: heddlev1connect.NewScheduleServiceClient(c.cfg.HTTPClient, addr, opts...),
-		Limits:    heddlev1connect.NewLimitServiceClient(c.cfg.HTTPClient, addr, opts...),
-		Approvals: heddlev1connect.NewApprovalServiceClient(c.cfg.HTTPClient, addr, opts...),
-		Cluster:   heddlev1connect.NewClusterServiceClient(c.cfg.HTTPClient, addr, opts...),
-	}
+	return reach.NewEngine(c.cfg.HTTPClient, addr, opts...)
 }
 
 // caught stands before the user's interceptors, which also see the calls that a

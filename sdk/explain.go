@@ -50,7 +50,7 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 	told := make(map[string]bool)
 	for _, id := range jobs {
 		res, err := call(ctx, c, "explain", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.JobServiceExplainResponse, error) {
-			return message(e.Jobs.Explain(ctx, connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: id})))
+			return message(reach.API(e).Jobs.Explain(ctx, connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: id})))
 		})
 		if err != nil {
 			return nil, err
@@ -108,7 +108,7 @@ func message[T any](res *connect.Response[T], err error) (*T, error) {
 // workflow reads a workflow.
 func (c *Client) workflow(ctx context.Context, op, id string) (*heddlev1.Workflow, error) {
 	res, err := call(ctx, c, op, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.GetResponse, error) {
-		return message(e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id})))
+		return message(reach.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id})))
 	})
 	return res.GetWorkflow(), err
 }
@@ -205,7 +205,7 @@ func (c *Client) named(ctx context.Context, op string, w *heddlev1.Workflow, pat
 // jobs reads a page of jobs.
 func (c *Client) jobs(ctx context.Context, op string, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
 	return call(ctx, c, op, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.JobServiceListResponse, error) {
-		return message(e.Jobs.List(ctx, connect.NewRequest(req)))
+		return message(reach.API(e).Jobs.List(ctx, connect.NewRequest(req)))
 	})
 }
 

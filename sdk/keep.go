@@ -27,7 +27,7 @@ func (j *job) ReadSteps(ctx context.Context) (attempt.Stored, error) {
 	req := &heddlev1.ReadStepsRequest{Session: j.s.id, Lease: j.held()}
 	for more := true; more; {
 		res, err := aboutSteps(ctx, j.s.w, "read the steps of earlier attempts", func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ReadStepsResponse], error) {
-			return e.Workers.ReadSteps(ctx, connect.NewRequest(req))
+			return reach.API(e).Workers.ReadSteps(ctx, connect.NewRequest(req))
 		})
 		if err != nil {
 			return stored, err
@@ -50,7 +50,7 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 	}}}
 	for pause := reach.NewBackoff(); ; {
 		res, err := aboutSteps(ctx, j.s.w, "store", func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.StoreStepsResponse], error) {
-			return e.Workers.StoreSteps(ctx, connect.NewRequest(req))
+			return reach.API(e).Workers.StoreSteps(ctx, connect.NewRequest(req))
 		})
 		if err != nil {
 			return nil, err

@@ -55,7 +55,7 @@ func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 		msg.Per = durationpb.New(l.Per)
 	}
 	_, err := onLimits(ctx, c, "put limit "+l.Match, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServicePutResponse], error) {
-		return e.Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: msg}))
+		return reach.API(e).Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: msg}))
 	})
 	return err
 }
@@ -63,7 +63,7 @@ func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 // Limits lists all limits by their Match.
 func (c *Client) Limits(ctx context.Context) ([]Limit, error) {
 	res, err := onLimits(ctx, c, "list limits", func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceListResponse], error) {
-		return e.Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
+		return reach.API(e).Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
 	})
 	all := make([]Limit, len(res.GetLimits()))
 	for i, l := range res.GetLimits() {
@@ -77,7 +77,7 @@ func (c *Client) Limits(ctx context.Context) ([]Limit, error) {
 // DeleteLimit removes the limit with this Match. It returns ErrNotFound if there is none.
 func (c *Client) DeleteLimit(ctx context.Context, match string) error {
 	_, err := onLimits(ctx, c, "delete limit "+match, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
-		return e.Limits.Delete(ctx, connect.NewRequest(&heddlev1.LimitServiceDeleteRequest{Match: match}))
+		return reach.API(e).Limits.Delete(ctx, connect.NewRequest(&heddlev1.LimitServiceDeleteRequest{Match: match}))
 	})
 	return err
 }
@@ -86,7 +86,7 @@ func (c *Client) DeleteLimit(ctx context.Context, match string) error {
 // opens, one job may run, and one more for each that ends.
 func (c *Client) CloseResource(ctx context.Context, name string, d time.Duration) error {
 	_, err := onLimits(ctx, c, "close "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceCloseResponse], error) {
-		return e.Limits.Close(ctx, connect.NewRequest(&heddlev1.LimitServiceCloseRequest{Resource: name, For: durationpb.New(d)}))
+		return reach.API(e).Limits.Close(ctx, connect.NewRequest(&heddlev1.LimitServiceCloseRequest{Resource: name, For: durationpb.New(d)}))
 	})
 	return err
 }
@@ -94,7 +94,7 @@ func (c *Client) CloseResource(ctx context.Context, name string, d time.Duration
 // OpenResource opens a name at once. It returns ErrNotFound if it is not closed.
 func (c *Client) OpenResource(ctx context.Context, name string) error {
 	_, err := onLimits(ctx, c, "open "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceOpenResponse], error) {
-		return e.Limits.Open(ctx, connect.NewRequest(&heddlev1.LimitServiceOpenRequest{Resource: name}))
+		return reach.API(e).Limits.Open(ctx, connect.NewRequest(&heddlev1.LimitServiceOpenRequest{Resource: name}))
 	})
 	return err
 }

@@ -41,7 +41,7 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*Status, error] {
 		}
 		for {
 			res, err := call(ctx, c, "list workflows", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.ListResponse, error) {
-				return message(e.Workflows.List(ctx, connect.NewRequest(req)))
+				return message(reach.API(e).Workflows.List(ctx, connect.NewRequest(req)))
 			})
 			if err != nil {
 				yield(nil, err)

@@ -115,7 +115,7 @@ func (s *session) expired(now time.Time) bool { return now.Sub(s.lastBeat) > s.t
 func (s *session) poll(ctx, pctx context.Context, p *poll, at *reach.Engine) {
 	defer p.cancel()
 	w := s.w
-	res, err := at.Workers.Poll(pctx, connect.NewRequest(&heddlev1.PollRequest{
+	res, err := reach.API(at).Workers.Poll(pctx, connect.NewRequest(&heddlev1.PollRequest{
 		Session: s.id, Poll: p.number, MaxJobs: int32(p.max), Queues: w.queues, Kinds: w.kinds, Wait: durationpb.New(pollWait),
 	}))
 	w.outage.Polled(err)

@@ -30,7 +30,7 @@ func (r *Run) Progress(ctx context.Context, path string) (JobProgress, error) {
 		return JobProgress{}, err
 	}
 	res, err := call(ctx, c, "progress", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.ProgressServiceGetResponse, error) {
-		return message(e.Progress.Get(ctx, connect.NewRequest(&heddlev1.ProgressServiceGetRequest{WorkflowId: r.id, Path: path})))
+		return message(reach.API(e).Progress.Get(ctx, connect.NewRequest(&heddlev1.ProgressServiceGetRequest{WorkflowId: r.id, Path: path})))
 	})
 	if err != nil {
 		return JobProgress{}, err
@@ -82,7 +82,7 @@ func (r *Run) logs(ctx context.Context, path string, follow bool) iter.Seq2[LogL
 		last := make(map[uint64]int64) // number of the last line, by attempt
 		for {
 			res, err := call(ctx, c, "logs", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.ProgressServiceLogsResponse, error) {
-				return message(e.Progress.Logs(ctx, connect.NewRequest(req)))
+				return message(reach.API(e).Progress.Logs(ctx, connect.NewRequest(req)))
 			})
 			if err != nil {
 				yield(LogLine{}, err)
@@ -125,7 +125,7 @@ func (r *Run) ReadToken(ctx context.Context, validFor time.Duration) (string, er
 		req.ValidFor = durationpb.New(validFor)
 	}
 	res, err := call(ctx, c, "read token", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.ProgressServiceCreateTokenResponse, error) {
-		return message(e.Progress.CreateToken(ctx, connect.NewRequest(req)))
+		return message(reach.API(e).Progress.CreateToken(ctx, connect.NewRequest(req)))
 	})
 	return res.GetToken(), err
 }

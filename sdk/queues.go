@@ -27,7 +27,7 @@ type QueueStatus struct {
 // Queues lists the queues the engine knows.
 func (c *Client) Queues(ctx context.Context) ([]QueueStatus, error) {
 	return call(ctx, c, "list queues", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) ([]QueueStatus, error) {
-		res, err := e.Queues.List(ctx, connect.NewRequest(&heddlev1.QueueServiceListRequest{}))
+		res, err := reach.API(e).Queues.List(ctx, connect.NewRequest(&heddlev1.QueueServiceListRequest{}))
 		if err != nil {
 			return nil, err
 		}
@@ -46,7 +46,7 @@ func (c *Client) Queues(ctx context.Context) ([]QueueStatus, error) {
 // error.
 func (c *Client) PauseQueue(ctx context.Context, queue string) error {
 	_, err := call(ctx, c, "pause queue "+queue, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
-		_, err := e.Queues.Pause(ctx, connect.NewRequest(&heddlev1.QueueServicePauseRequest{Queue: queue}))
+		_, err := reach.API(e).Queues.Pause(ctx, connect.NewRequest(&heddlev1.QueueServicePauseRequest{Queue: queue}))
 		return struct{}{}, err
 	})
 	return err
@@ -55,7 +55,7 @@ func (c *Client) PauseQueue(ctx context.Context, queue string) error {
 // ResumeQueue lets the jobs of a paused queue start again.
 func (c *Client) ResumeQueue(ctx context.Context, queue string) error {
 	_, err := call(ctx, c, "resume queue "+queue, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
-		_, err := e.Queues.Resume(ctx, connect.NewRequest(&heddlev1.QueueServiceResumeRequest{Queue: queue}))
+		_, err := reach.API(e).Queues.Resume(ctx, connect.NewRequest(&heddlev1.QueueServiceResumeRequest{Queue: queue}))
 		return struct{}{}, err
 	})
 	return err

@@ -269,7 +269,7 @@ func (w *Worker) send(ctx context.Context, e *reach.Engine, group []*job) ([]*jo
 	f.epoch = s.epoch
 	w.reports.under[f] = struct{}{}
 	w.mu.Unlock()
-	res, err := e.Workers.Report(rctx, connect.NewRequest(req))
+	res, err := reach.API(e).Workers.Report(rctx, connect.NewRequest(req))
 	w.mu.Lock()
 	delete(w.reports.under, f)
 	w.mu.Unlock()

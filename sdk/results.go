@@ -55,7 +55,7 @@ func (c *Client) results(ctx context.Context, req *heddlev1.ResultsRequest, each
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	_, err := call(ctx, c, "results", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
-		stream, err := e.Workflows.Results(ctx, connect.NewRequest(req))
+		stream, err := reach.API(e).Workflows.Results(ctx, connect.NewRequest(req))
 		if err != nil {
 			return struct{}{}, err
 		}

@@ -145,7 +145,7 @@ func (r *Run) Get(ctx context.Context) (*Status, error) {
 	return call(ctx, c, "get workflow", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*Status, error) {
 		ctx, cancel := context.WithTimeout(ctx, answerWithin)
 		defer cancel()
-		res, err := e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: r.id}))
+		res, err := reach.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: r.id}))
 		if err != nil {
 			return nil, err
 		}
@@ -207,7 +207,7 @@ func (r *Run) wait(ctx context.Context, path string) (*heddlev1.WaitResponse, er
 		end, err := call(ctx, c, "wait", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.WaitResponse, error) {
 			ctx, cancel := context.WithTimeout(ctx, waitFor+answerWithin)
 			defer cancel()
-			res, err := e.Workflows.Wait(ctx, connect.NewRequest(req))
+			res, err := reach.API(e).Workflows.Wait(ctx, connect.NewRequest(req))
 			if err != nil {
 				return nil, err
 			}
@@ -241,7 +241,7 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 				more, ended = true, false
 				sctx, cancel := context.WithCancel(ctx)
 				defer cancel()
-				stream, err := e.Workflows.Watch(sctx, connect.NewRequest(&heddlev1.WatchRequest{WorkflowId: r.id}))
+				stream, err := reach.API(e).Workflows.Watch(sctx, connect.NewRequest(&heddlev1.WatchRequest{WorkflowId: r.id}))
 				if err != nil {
 					return struct{}{}, err
 				}
@@ -318,7 +318,7 @@ func (r *Run) ForceCancel(ctx context.Context, paths ...string) error {
 
 func (r *Run) cancel(ctx context.Context, force bool, paths []string) error {
 	return r.each(ctx, "cancel", reach.Repeatable, paths, func(ctx context.Context, e *reach.Engine, path string) error {
-		_, err := e.Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: r.id, Path: path, Force: force}))
+		_, err := reach.API(e).Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: r.id, Path: path, Force: force}))
 		return err
 	})
 }
@@ -347,7 +347,7 @@ func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
 		return 0, err
 	}
 	return call(ctx, c, "retry", reach.OnceOnly, func(ctx context.Context, e *reach.Engine, _ int) (int, error) {
-		res, err := e.Workflows.Retry(ctx, connect.NewRequest(&heddlev1.RetryRequest{
+		res, err := reach.API(e).Workflows.Retry(ctx, connect.NewRequest(&heddlev1.RetryRequest{
 			WorkflowId: r.id, Path: opts.Path, Downstream: opts.Downstream, Fresh: opts.Fresh,
 		}))
 		if err != nil {
@@ -370,7 +370,7 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 		}
 	}
 	return r.each(ctx, "dismiss", reach.OnceOnly, []string{path}, func(ctx context.Context, e *reach.Engine, path string) error {
-		_, err := e.Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: r.id, Path: path, Result: body, Note: note}))
+		_, err := reach.API(e).Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: r.id, Path: path, Result: body, Note: note}))
 		return err
 	})
 }
@@ -379,7 +379,7 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 // that it kept open die. It returns ErrRefused if the node holds nothing.
 func (r *Run) GiveUp(ctx context.Context, path string) error {
 	return r.each(ctx, "give up", reach.Repeatable, []string{path}, func(ctx context.Context, e *reach.Engine, path string) error {
-		_, err := e.Workflows.GiveUp(ctx, connect.NewRequest(&heddlev1.GiveUpRequest{WorkflowId: r.id, Path: path}))
+		_, err := reach.API(e).Workflows.GiveUp(ctx, connect.NewRequest(&heddlev1.GiveUpRequest{WorkflowId: r.id, Path: path}))
 		return err
 	})
 }
@@ -389,7 +389,7 @@ func (r *Run) GiveUp(ctx context.Context, path string) error {
 // again.
 func (r *Run) Seal(ctx context.Context, paths ...string) error {
 	return r.each(ctx, "seal", reach.Repeatable, paths, func(ctx context.Context, e *reach.Engine, path string) error {
-		_, err := e.Workflows.Seal(ctx, connect.NewRequest(&heddlev1.SealRequest{WorkflowId: r.id, Path: path}))
+		_, err := reach.API(e).Workflows.Seal(ctx, connect.NewRequest(&heddlev1.SealRequest{WorkflowId: r.id, Path: path}))
 		return err
 	})
 }
@@ -398,7 +398,7 @@ func (r *Run) Seal(ctx context.Context, paths ...string) error {
 // returns ErrRefused if the workflow has ended.
 func (r *Run) Pause(ctx context.Context) error {
 	return r.each(ctx, "pause", reach.Repeatable, nil, func(ctx context.Context, e *reach.Engine, _ string) error {
-		_, err := e.Workflows.Pause(ctx, connect.NewRequest(&heddlev1.PauseRequest{WorkflowId: r.id}))
+		_, err := reach.API(e).Workflows.Pause(ctx, connect.NewRequest(&heddlev1.PauseRequest{WorkflowId: r.id}))
 		return err
 	})
 }
@@ -406,7 +406,7 @@ func (r *Run) Pause(ctx context.Context) error {
 // Resume ends a pause. It returns ErrRefused if the workflow has ended.
 func (r *Run) Resume(ctx context.Context) error {
 	return r.each(ctx, "resume", reach.Repeatable, nil, func(ctx context.Context, e *reach.Engine, _ string) error {
-		_, err := e.Workflows.Resume(ctx, connect.NewRequest(&heddlev1.ResumeRequest{WorkflowId: r.id}))
+		_, err := reach.API(e).Workflows.Resume(ctx, connect.NewRequest(&heddlev1.ResumeRequest{WorkflowId: r.id}))
 		return err
 	})
 }
@@ -415,7 +415,7 @@ func (r *Run) Resume(ctx context.Context) error {
 // stored about it. It returns ErrRefused if the workflow has not ended.
 func (r *Run) Delete(ctx context.Context) error {
 	return r.each(ctx, "delete", reach.OnceOnly, nil, func(ctx context.Context, e *reach.Engine, _ string) error {
-		_, err := e.Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: r.id}))
+		_, err := reach.API(e).Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: r.id}))
 		return err
 	})
 }
@@ -456,7 +456,7 @@ func (c *Client) appendGraph(ctx context.Context, req *heddlev1.AppendRequest) e
 		return nil
 	}
 	_, err := call(ctx, c, "append", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
-		_, err := e.Workflows.Append(ctx, connect.NewRequest(req))
+		_, err := reach.API(e).Workflows.Append(ctx, connect.NewRequest(req))
 		return struct{}{}, err
 	})
 	return err

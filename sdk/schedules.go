@@ -26,7 +26,7 @@ func (c *Client) PutSchedule(ctx context.Context, s Schedule) error {
 		return err
 	}
 	_, err = onSchedules(ctx, c, "put schedule "+s.Name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
-		return e.Schedules.Put(ctx, connect.NewRequest(&heddlev1.ScheduleServicePutRequest{Schedule: msg}))
+		return reach.API(e).Schedules.Put(ctx, connect.NewRequest(&heddlev1.ScheduleServicePutRequest{Schedule: msg}))
 	})
 	return err
 }
@@ -45,7 +45,7 @@ func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []S
 		req.Schedules = append(req.Schedules, msg)
 	}
 	_, err := onSchedules(ctx, c, "apply schedules of "+owner, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
-		return e.Schedules.Apply(ctx, connect.NewRequest(req))
+		return reach.API(e).Schedules.Apply(ctx, connect.NewRequest(req))
 	})
 	return err
 }
@@ -58,7 +58,7 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string) (*Run, error)
 		return nil, fmt.Errorf("make an id: %w", err)
 	}
 	res, err := onSchedules(ctx, c, "trigger schedule "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
-		return e.Schedules.Trigger(ctx, connect.NewRequest(&heddlev1.ScheduleServiceTriggerRequest{Name: name, WorkflowId: id.String()}))
+		return reach.API(e).Schedules.Trigger(ctx, connect.NewRequest(&heddlev1.ScheduleServiceTriggerRequest{Name: name, WorkflowId: id.String()}))
 	})
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string) (*Run, error)
 // Runs that have started go on.
 func (c *Client) PauseSchedule(ctx context.Context, name string) error {
 	_, err := onSchedules(ctx, c, "pause schedule "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServicePauseResponse], error) {
-		return e.Schedules.Pause(ctx, connect.NewRequest(&heddlev1.ScheduleServicePauseRequest{Name: name}))
+		return reach.API(e).Schedules.Pause(ctx, connect.NewRequest(&heddlev1.ScheduleServicePauseRequest{Name: name}))
 	})
 	return err
 }
@@ -78,7 +78,7 @@ func (c *Client) PauseSchedule(ctx context.Context, name string) error {
 // ResumeSchedule ends a pause. The times that have passed in it do not run.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 	_, err := onSchedules(ctx, c, "resume schedule "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceResumeResponse], error) {
-		return e.Schedules.Resume(ctx, connect.NewRequest(&heddlev1.ScheduleServiceResumeRequest{Name: name}))
+		return reach.API(e).Schedules.Resume(ctx, connect.NewRequest(&heddlev1.ScheduleServiceResumeRequest{Name: name}))
 	})
 	return err
 }
@@ -87,7 +87,7 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 // started go on.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	_, err := onSchedules(ctx, c, "delete schedule "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
-		return e.Schedules.Delete(ctx, connect.NewRequest(&heddlev1.ScheduleServiceDeleteRequest{Name: name}))
+		return reach.API(e).Schedules.Delete(ctx, connect.NewRequest(&heddlev1.ScheduleServiceDeleteRequest{Name: name}))
 	})
 	return err
 }
@@ -98,7 +98,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 func (c *Client) Backfill(ctx context.Context, name string, from, to time.Time, overlap Overlap) (int, error) {
 	req := &heddlev1.ScheduleServiceBackfillRequest{Name: name, From: timestamppb.New(from), To: timestamppb.New(to), Overlap: heddlev1.Overlap(overlap)}
 	res, err := onSchedules(ctx, c, "backfill schedule "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
-		return e.Schedules.Backfill(ctx, connect.NewRequest(req))
+		return reach.API(e).Schedules.Backfill(ctx, connect.NewRequest(req))
 	})
 	return int(res.GetTimes()), err
 }
@@ -166,7 +166,7 @@ func (c *Client) Schedules(ctx context.Context) iter.Seq2[*ScheduleStatus, error
 		req := &heddlev1.ScheduleServiceListRequest{}
 		for {
 			res, err := onSchedules(ctx, c, "list schedules", func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceListResponse], error) {
-				return e.Schedules.List(ctx, connect.NewRequest(req))
+				return reach.API(e).Schedules.List(ctx, connect.NewRequest(req))
 			})
 			if err != nil {
 				yield(nil, err)

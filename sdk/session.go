@@ -95,7 +95,7 @@ func (w *Worker) open(ctx context.Context, first bool) (*session, error) {
 		e := w.endpoint()
 		sent := time.Now()
 		rctx, cancel := context.WithTimeout(ctx, openLimit)
-		res, err := e.Workers.OpenSession(rctx, connect.NewRequest(&heddlev1.OpenSessionRequest{
+		res, err := reach.API(e).Workers.OpenSession(rctx, connect.NewRequest(&heddlev1.OpenSessionRequest{
 			Worker: w.cfg.Name, Version: version, Slots: int32(w.cfg.Slots), Process: w.process,
 		}))
 		cancel()
@@ -228,7 +228,7 @@ func (s *session) beat(ctx context.Context, hold time.Duration, tries *reach.Att
 	}
 	rctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	res, err := e.Workers.Heartbeat(rctx, connect.NewRequest(req))
+	res, err := reach.API(e).Workers.Heartbeat(rctx, connect.NewRequest(req))
 	if err != nil {
 		if ctx.Err() != nil {
 			return false
@@ -285,7 +285,7 @@ func (s *session) probe(ctx context.Context, leader, now *reach.Engine) {
 	w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if _, err := leader.Workers.Heartbeat(ctx, connect.NewRequest(req)); err != nil {
+	if _, err := reach.API(leader).Workers.Heartbeat(ctx, connect.NewRequest(req)); err != nil {
 		leader.Shun(err)
 		return
 	}
@@ -437,7 +437,7 @@ func (s *session) close(ctx context.Context) error {
 	for {
 		e := w.endpoint()
 		tctx, cancel := context.WithTimeout(ctx, w.ends.Close/2)
-		_, err := e.Workers.CloseSession(tctx, connect.NewRequest(&heddlev1.CloseSessionRequest{Session: s.id, PollsClosed: closed}))
+		_, err := reach.API(e).Workers.CloseSession(tctx, connect.NewRequest(&heddlev1.CloseSessionRequest{Session: s.id, PollsClosed: closed}))
 		cancel()
 		if err == nil || connect.CodeOf(err) == connect.CodeNotFound {
 			return nil

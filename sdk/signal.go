@@ -87,7 +87,7 @@ func (r *Run) Reject(ctx context.Context, path, reason string) error {
 func (r *Run) signal(ctx context.Context, op string, want heddlev1.State, m *heddlev1.SignalRequest) error {
 	m.WorkflowId = r.id
 	return r.ends(ctx, op, m.GetPath(), want, func(ctx context.Context, e *reach.Engine) (outcome, error) {
-		res, err := e.Workflows.Signal(ctx, connect.NewRequest(m))
+		res, err := reach.API(e).Workflows.Signal(ctx, connect.NewRequest(m))
 		if err != nil {
 			return nil, err
 		}

@@ -40,7 +40,7 @@ func (r *Run) Steps(ctx context.Context, path string) ([]StoredStep, error) {
 		}
 	}
 	res, err := call(ctx, c, "steps", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.JobServiceGetResponse, error) {
-		return message(e.Jobs.Get(ctx, connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: id})))
+		return message(reach.API(e).Jobs.Get(ctx, connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: id})))
 	})
 	if err != nil {
 		return nil, err

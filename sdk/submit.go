@@ -344,7 +344,7 @@ func (q *submitter) send(group []*submission) {
 			s.sent = true
 			req.Submissions[i] = s.msg
 		}
-		res, err := e.Workflows.Submit(ctx, connect.NewRequest(req))
+		res, err := reach.API(e).Workflows.Submit(ctx, connect.NewRequest(req))
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return struct{}{}, connect.NewError(connect.CodeUnavailable, fmt.Errorf("no answer within %v", submitPatience))

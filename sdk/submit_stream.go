@@ -22,7 +22,7 @@ type submitStream struct {
 
 func openStream(ctx context.Context, e *reach.Engine, of *submission, repeat bool) *submitStream {
 	ctx, cancel := context.WithCancel(ctx)
-	s, header := &submitStream{stream: e.Workflows.SubmitStream(ctx), cancel: cancel, of: of}, of.msg
+	s, header := &submitStream{stream: reach.API(e).Workflows.SubmitStream(ctx), cancel: cancel, of: of}, of.msg
 	h := &heddlev1.Submission{
 		Id: header.GetId(), Name: header.GetName(), Root: header.GetRoot(), Headers: header.GetHeaders(), Repeat: repeat,
 		Unique: header.GetUnique(), UniqueFor: header.GetUniqueFor(), OnConflict: header.GetOnConflict(),

@@ -49,7 +49,7 @@ func (w *Worker) tell(ctx context.Context, req *heddlev1.TellRequest) {
 		mended := w.whenMended()
 		e := w.endpoint()
 		rctx, cancel := context.WithTimeout(ctx, reportLimit)
-		res, err := e.Workers.Tell(rctx, connect.NewRequest(req))
+		res, err := reach.API(e).Workers.Tell(rctx, connect.NewRequest(req))
 		cancel()
 		switch {
 		case err == nil:

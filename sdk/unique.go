@@ -93,7 +93,7 @@ func (c *Client) askKeys(ctx context.Context, s *heddlev1.Submission) error {
 // returns ErrNotFound if no run is known that had the key.
 func (c *Client) Find(ctx context.Context, key string) (*Run, error) {
 	res, err := call(ctx, c, "find", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.FindResponse, error) {
-		return message(e.Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: key})))
+		return message(reach.API(e).Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: key})))
 	})
 	if err != nil {
 		return nil, err

@@ -16,9 +16,16 @@ import (
 
 // Engine is one engine.
 type Engine struct {
-	Addr      string
-	until     atomic.Int64 // shunned until then, in Unix nanoseconds
-	Missed    atomic.Int32 // how often it was, since it was reached
+	Addr   string
+	until  atomic.Int64 // shunned until then, in Unix nanoseconds
+	Missed atomic.Int32 // how often it was, since it was reached
+	// services is a *Services. If its type stood here, or in a method, each package that uses
+	// the SDK would compile some 1,400 generic methods of connect again.
+	services any
+}
+
+// Services are the calls that an engine takes.
+type Services struct {
 	Workflows heddlev1connect.WorkflowServiceClient
 	Workers   heddlev1connect.WorkerServiceClient
 	Queues    heddlev1connect.QueueServiceClient
@@ -30,10 +37,28 @@ type Engine struct {
 	Cluster   heddlev1connect.ClusterServiceClient
 }
 
+// NewEngine returns the engine at an address. It does not connect.
+func NewEngine(client connect.HTTPClient, addr string, opts ...connect.ClientOption) *Engine {
+	return &Engine{Addr: addr, services: &Services{
+		Workflows: heddlev1connect.NewWorkflowServiceClient(client, addr, opts...),
+		Workers:   heddlev1connect.NewWorkerServiceClient(client, addr, opts...),
+		Queues:    heddlev1connect.NewQueueServiceClient(client, addr, opts...),
+		Jobs:      heddlev1connect.NewJobServiceClient(client, addr, opts...),
+		Progress:  heddlev1connect.NewProgressServiceClient(client, addr, opts...),
+		Schedules: heddlev1connect.NewScheduleServiceClient(client, addr, opts...),
+		Limits:    heddlev1connect.NewLimitServiceClient(client, addr, opts...),
+		Approvals: heddlev1connect.NewApprovalServiceClient(client, addr, opts...),
+		Cluster:   heddlev1connect.NewClusterServiceClient(client, addr, opts...),
+	}}
+}
+
+// API returns the services of an engine.
+func API(e *Engine) *Services { return e.services.(*Services) }
+
 // Supports answers nil if all engines of the cluster use a feature. what names it for
 // people.
 func (e *Engine) Supports(ctx context.Context, feature, what string) error {
-	res, err := e.Cluster.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
+	res, err := API(e).Cluster.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
 	switch {
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
 		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the engine does not support %s; upgrade it", what))
