@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 )
 
 // What an engine answers is told with the operation and its kind, each once, and
@@ -34,7 +35,7 @@ func TestAnswersAreToldOnce(t *testing.T) {
 		{"wait", connect.CodeDeadlineExceeded, "context deadline exceeded", "wait: context deadline exceeded", context.DeadlineExceeded},
 		{"wait", connect.CodeCanceled, "context canceled", "wait: context canceled", context.Canceled},
 	} {
-		err := fromConnect(c.op, connect.NewWireError(c.code, errors.New(c.message)))
+		err := callerr.FromConnect(c.op, connect.NewWireError(c.code, errors.New(c.message)))
 		if err.Error() != c.want || c.is != nil && !errors.Is(err, c.is) {
 			t.Errorf("%v, want %s", err, c.want)
 		}

@@ -1,26 +1,22 @@
 package heddle
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-
-	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 )
 
 // Errors that callers can test for with [errors.Is].
 var (
 	// ErrNotFound: no such workflow, node or path.
-	ErrNotFound = errors.New("not found")
+	ErrNotFound = callerr.ErrNotFound
 	// ErrAlreadyExists: the id is taken by another workflow.
-	ErrAlreadyExists = errors.New("already exists")
+	ErrAlreadyExists = callerr.ErrAlreadyExists
 	// ErrInvalid: the input itself is wrong, so the same call will always fail.
 	// The message names the field and the value.
 	ErrInvalid = dag.ErrInvalid
@@ -29,12 +25,12 @@ var (
 	// ErrUnavailable: no engine answered, or none could serve the call, for as
 	// long as the client retries (ClientConfig.RetryFor). If the context of the
 	// call ended first, the error also wraps the context's error.
-	ErrUnavailable = errors.New("unavailable")
+	ErrUnavailable = callerr.ErrUnavailable
 	// ErrOverloaded: the engine was too busy to accept the call for as long as
 	// the client retried.
-	ErrOverloaded = errors.New("overloaded")
+	ErrOverloaded = callerr.ErrOverloaded
 	// ErrDenied: the token is missing, or its role does not allow the call.
-	ErrDenied = errors.New("denied")
+	ErrDenied = callerr.ErrDenied
 	// ErrNoResult: the job has not ended yet, it did not succeed, or its result
 	// was too large to be kept.
 	ErrNoResult = errors.New("no result")
@@ -129,111 +125,4 @@ func CancelSelf(reason string) error {
 		reason = "cancelled by its handler"
 	}
 	return &attempt.Control{Ending: heddlev1.Ending_ENDING_CANCELLED, Err: errors.New(reason)}
-}
-
-// answerError is an error that an engine answered.
-type answerError struct {
-	op       string
-	sentinel error
-	message  string
-	cause    error // the error of the transport; nil for an answer about one of several
-}
-
-// Error says what was asked and what came of it, each once: engines often name
-// the operation and the kind of error themselves.
-func (e *answerError) Error() string {
-	text := e.message
-	if e.sentinel != nil && !strings.Contains(text, e.sentinel.Error()) {
-		text = e.sentinel.Error() + ": " + text
-	}
-	if strings.HasPrefix(text, e.op+" ") {
-		return text
-	}
-	return e.op + ": " + text
-}
-
-func (e *answerError) Unwrap() []error {
-	var errs []error
-	if e.sentinel != nil {
-		errs = append(errs, e.sentinel)
-	}
-	if e.cause != nil {
-		errs = append(errs, e.cause)
-	}
-	return errs
-}
-
-// sentinels says which error callers see for a Connect code. Codes that are not
-// here speak for themselves.
-var sentinels = map[connect.Code]error{
-	connect.CodeNotFound:           ErrNotFound,
-	connect.CodeAlreadyExists:      ErrAlreadyExists,
-	connect.CodeInvalidArgument:    ErrInvalid,
-	connect.CodeOutOfRange:         ErrInvalid,
-	connect.CodeFailedPrecondition: ErrRefused,
-	connect.CodeAborted:            ErrLeaseLost,
-	connect.CodeUnavailable:        ErrUnavailable,
-	connect.CodeResourceExhausted:  ErrOverloaded,
-	connect.CodeUnauthenticated:    ErrDenied,
-	connect.CodePermissionDenied:   ErrDenied,
-	connect.CodeCanceled:           context.Canceled,
-	connect.CodeDeadlineExceeded:   context.DeadlineExceeded,
-}
-
-// fromConnect gives the error of a call the form callers branch on.
-func fromConnect(op string, err error) error {
-	var ce *connect.Error
-	if !errors.As(err, &ce) {
-		return fmt.Errorf("%s: %w", op, err)
-	}
-	if reach.WasReset(err) {
-		return &answerError{op: op, sentinel: ErrUnavailable, message: ce.Message(), cause: err}
-	}
-	sentinel := sentinels[ce.Code()]
-	message := inGo(ce.Code(), own(ce.Message()))
-	switch {
-	case errors.Is(err, reach.ErrNoAPI):
-	case sentinel == nil:
-		message = ce.Code().String() + ": " + message
-	case tooLarge(err):
-		sentinel = ErrInvalid
-	}
-	return &answerError{op: op, sentinel: sentinel, message: message, cause: err}
-}
-
-// gaveUp is the error of a call whose context has ended: err is what the last
-// try came to.
-func gaveUp(ctx context.Context, op string, err error) error {
-	if errors.Is(err, ctx.Err()) {
-		return fromConnect(op, err)
-	}
-	return fmt.Errorf("%s: %w: %w", op, ctx.Err(), fromConnect("last try", err))
-}
-
-// tooLarge: the engine does not even read such a request. One that has too much
-// to do says for how long.
-func tooLarge(err error) bool {
-	return connect.CodeOf(err) == connect.CodeResourceExhausted && connect.IsWireError(err) && reach.Pause(err) == 0
-}
-
-// own takes away the place among others that travelled in the same request, as in
-// "submissions[3].job.args": callers know only of their own.
-func own(message string) string {
-	for _, field := range []string{"submissions[", "reports[", "steps["} {
-		if rest, found := strings.CutPrefix(message, field); found {
-			if _, after, found := strings.Cut(rest, "]."); found {
-				return after
-			}
-		}
-	}
-	return message
-}
-
-// fromCode does the same for a code that came by name.
-func fromCode(op, name, message string) error {
-	var code connect.Code
-	if err := code.UnmarshalText([]byte(name)); err != nil {
-		return &answerError{op: op, message: name + ": " + message}
-	}
-	return fromConnect(op, connect.NewError(code, errors.New(message)))
 }

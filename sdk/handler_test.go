@@ -42,7 +42,7 @@ func TestHandlerSurroundings(t *testing.T) {
 			l.Options = &heddlev1.JobOptions{Headers: map[string]string{"tenant": "acme"}, Tags: []string{"t"}, Retry: &heddlev1.RetryPolicy{Max: durationpb.New(time.Hour)}}
 		})
 		rep := r.reported(1)[0]
-		var a = job{}
+		var a attempt.Attempt
 		a.Lease = &heddlev1.Lease{WorkflowId: rep.GetWorkflowId()}
 		id = a.WorkflowID()
 	})

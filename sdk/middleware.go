@@ -3,6 +3,8 @@ package heddle
 import (
 	"context"
 	"maps"
+
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
 // HandlerFunc runs one job: JSON in, JSON out. Call [JobInfo] with ctx to see
@@ -41,8 +43,9 @@ func (c *Client) inject(ctx context.Context, headers map[string]string) map[stri
 	return all
 }
 
-// extract gives a handler's context what the headers carry.
-func (c *Client) extract(ctx context.Context, headers map[string]string) context.Context {
+// extract gives a handler's context what the headers of its job carry.
+func (c *Client) extract(ctx context.Context) context.Context {
+	headers := attempt.From(ctx).Lease.GetOptions().GetHeaders()
 	for _, p := range c.cfg.Propagators {
 		ctx = p.Extract(ctx, headers)
 	}

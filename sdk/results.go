@@ -10,6 +10,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
 
@@ -69,7 +70,7 @@ func (c *Client) results(ctx context.Context, req *heddlev1.ResultsRequest, each
 		}
 		err = stream.Err()
 		if err != nil && started {
-			stop, err = fromConnect("results", err), nil
+			stop, err = callerr.FromConnect("results", err), nil
 		}
 		return struct{}{}, err
 	})

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
 
@@ -46,10 +47,10 @@ func call[T any](ctx context.Context, c *Client, op string, s reach.Safety, do f
 		lasts := time.Since(since)
 		switch {
 		case ctx.Err() != nil && (reach.Again(err, s) || !connect.IsWireError(err)):
-			return zero, gaveUp(ctx, op, err)
+			return zero, callerr.GaveUp(ctx, op, err)
 		case !reach.Again(err, s) || c.cfg.RetryFor < 0 || lasts >= c.cfg.RetryFor,
 			reach.Hopeless(err) && try+1 >= c.engines.Number():
-			return zero, fromConnect(op, err)
+			return zero, callerr.FromConnect(op, err)
 		}
 		c.leave(e, err)
 		// The other engines are asked without delay, then all of them with one.
@@ -59,7 +60,7 @@ func call[T any](ctx context.Context, c *Client, op string, s reach.Safety, do f
 				c.outage.Failed(e, err, d)
 			}
 			if reach.Sleep(ctx, d) != nil {
-				return zero, gaveUp(ctx, op, err)
+				return zero, callerr.GaveUp(ctx, op, err)
 			}
 		}
 	}

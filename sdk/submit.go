@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
 
@@ -255,7 +256,7 @@ func (q *submitter) wait(ctx context.Context, s *submission) error {
 	}
 	q.mu.Unlock()
 	if tried := s.tried.Load(); tried != nil {
-		return gaveUp(ctx, "submit", *tried)
+		return callerr.GaveUp(ctx, "submit", *tried)
 	}
 	return fmt.Errorf("submit: %w", ctx.Err())
 }
@@ -379,7 +380,7 @@ func (q *submitter) send(group []*submission) {
 		return
 	}
 	for _, s := range left {
-		if s.err = err; tooLarge(err) {
+		if s.err = err; callerr.TooLarge(err) {
 			s.err = fmt.Errorf("%w: %s", err, s.largest())
 		}
 		close(s.done)
@@ -402,7 +403,7 @@ func (s *submission) largest() string {
 
 func (s *submission) answer(r *heddlev1.SubmitResult) {
 	if code := r.GetCode(); code != "" {
-		s.err = fromCode("submit", code, r.GetMessage())
+		s.err = callerr.FromCode("submit", code, r.GetMessage())
 	} else if s.how = r.GetSubmitted(); s.how != "" {
 		s.id = r.GetId()
 	}

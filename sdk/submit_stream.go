@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
 
@@ -92,7 +93,7 @@ func fromStream(err error) error {
 	if faulty(err) {
 		return err
 	}
-	return fromConnect("submit", err)
+	return callerr.FromConnect("submit", err)
 }
 
 // restream sends a workflow again after the first stream broke: it may have been

@@ -1,28 +1,21 @@
 package heddle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"net/http"
 	"os"
 	"slices"
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-	"github.com/google/uuid"
-
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/limits"
-	"github.com/heddle-io/heddle/internal/process"
-	"github.com/heddle-io/heddle/internal/seldom"
-	"github.com/heddle-io/heddle/internal/signpost"
 	"github.com/heddle-io/heddle/internal/stoptime"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
-	"github.com/heddle-io/heddle/sdk/internal/tell"
+	"github.com/heddle-io/heddle/sdk/internal/work"
 )
 
 // WorkerConfig says what a worker takes and how it stops. All fields have
@@ -74,32 +67,40 @@ type WorkerConfig struct {
 	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 }
 
+// Platforms end a program 30 s after they have asked it to stop (Kubernetes, ECS,
+// Heroku). By default a worker is gone after 28 s at the latest: these four, one
+// after the other.
+const (
+	defaultStopTimeout = 15 * time.Second // handlers may finish
+	defaultStopGrace   = 3 * time.Second  // handlers were told to return
+	reportsAtStop      = 5 * time.Second  // the last reports are acknowledged
+	closeAtStop        = 5 * time.Second  // the session is closed
+)
+
+// Failure is a failed attempt, as WorkerConfig.OnFailure gets it.
+type Failure struct {
+	// Err is what the handler returned. It wraps [ErrPanic] if the handler
+	// panicked, and [ErrTimeout] if the attempt ran out of time.
+	Err error
+	// Final is true if the job has failed for good: no attempts are left, its
+	// Deadline is near, or the handler returned a [NoRetry] error.
+	Final bool
+	// NextAt is when the next attempt is due. The engine may move it by the jitter
+	// of the retry policy, by default a fifth of the delay. Zero if Final.
+	NextAt time.Time
+	// Stack of a handler that panicked, otherwise empty.
+	Stack string
+}
+
 // Worker runs jobs. Register handlers ([Kind.Handle], [Kind.Do]), then call Run.
 type Worker struct {
-	c       *Client
-	cfg     WorkerConfig
-	log     *slog.Logger
-	queues  []*heddlev1.QueueWeight
-	process string
-	ends    stoptime.Limits // of its stop
+	c      *Client
+	cfg    WorkerConfig
+	queues []*heddlev1.QueueWeight
 
 	mu       sync.Mutex
 	started  bool
 	handlers map[string]HandlerFunc
-	kinds    []string
-	at       *reach.Engine // where calls go: to the leader, if it is known
-	session  *session      // the present one; nil before the first
-	running  int           // handlers that have not returned and not been given up
-	stopping bool          // nothing new is started
-	idle     []chan struct{}
-	mended   chan struct{}   // closed, and made anew, when heartbeats are answered again
-	base     context.Context // of all handlers: values, no end
-
-	runners runners
-	reports reports
-	outbox  *tell.Outbox
-	outage  reach.Outage
-	told    seldom.Few // failed attempts
 }
 
 // NewWorker returns a worker. Run reports the mistakes in cfg.
@@ -123,13 +124,7 @@ func NewWorker(c *Client, cfg WorkerConfig) *Worker {
 	if cfg.StopGrace == 0 {
 		cfg.StopGrace = defaultStopGrace
 	}
-	w := &Worker{c: c, cfg: cfg, process: process.ID() + "/" + uuid.NewString(), handlers: make(map[string]HandlerFunc), mended: make(chan struct{})}
-	if w.log = cfg.Logger; c != nil {
-		w.at = c.engines.Given[0]
-		if w.log == nil {
-			w.log = c.cfg.Logger
-		}
-	}
+	w := &Worker{c: c, cfg: cfg, handlers: make(map[string]HandlerFunc)}
 	for _, q := range cfg.Queues {
 		w.queues = append(w.queues, &heddlev1.QueueWeight{Queue: q})
 	}
@@ -138,9 +133,6 @@ func NewWorker(c *Client, cfg WorkerConfig) *Worker {
 			w.queues = append(w.queues, &heddlev1.QueueWeight{Queue: q, Weight: int32(cfg.Weighted[q])})
 		}
 	}
-	w.reports.init()
-	w.outbox = tell.New(tellBytes)
-	w.outage.Log = w.log
 	return w
 }
 
@@ -231,30 +223,29 @@ func (w *Worker) Run(ctx context.Context) error {
 	if err := w.start(ctx); err != nil {
 		return err
 	}
-	// The worker's own calls go on until it has stopped.
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
-	var loops sync.WaitGroup
-	loops.Go(func() { w.reportLoop(life) })
-	loops.Go(func() { w.outbox.Run(life, w.tell) })
-	defer loops.Wait()
-	defer end()
-
-	for first := true; ; first = false {
-		s, err := w.open(ctx, first)
+	cfg := work.Config{
+		Name: w.cfg.Name, Queues: w.queues, Slots: w.cfg.Slots, Handlers: make(map[string]work.Handler, len(w.handlers)),
+		Logger: cmp.Or(w.cfg.Logger, w.c.cfg.Logger), NoJobLogs: w.cfg.NoJobLogs, ReplaceLogAttr: w.cfg.ReplaceLogAttr,
+		Engines: w.c.engines, Results: w.c.results, Append: w.c.appendGraph,
+		Stop: stoptime.Limits{Handlers: max(w.cfg.StopTimeout, 0), Grace: max(w.cfg.StopGrace, 0), Reports: reportsAtStop, Close: closeAtStop},
+	}
+	if l, beside := stoptime.From(ctx); beside {
+		cfg.Stop = cfg.Stop.Within(l)
+	}
+	if w.cfg.OnFailure != nil {
+		cfg.OnFailure = func(ctx context.Context, f work.Failure) { w.cfg.OnFailure(w.c.extract(ctx), Failure(f)) }
+	}
+	for kind := range w.handlers {
+		h, err := w.wrapped(kind)
 		if err != nil {
 			return err
 		}
-		if s == nil { // stopped before there was a session
-			return w.finishWithout(ctx)
-		}
-		again, err := w.serve(ctx, life, s)
-		if !again {
-			return err
-		}
+		cfg.Handlers[kind] = h
 	}
+	return work.Run(ctx, cfg)
 }
 
+// start checks the worker, which takes no more handlers from then on.
 func (w *Worker) start(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -268,118 +259,19 @@ func (w *Worker) start(ctx context.Context) error {
 		return fmt.Errorf("worker: %w", err)
 	}
 	w.started = true
-	w.ends = stoptime.Limits{
-		Handlers: max(w.cfg.StopTimeout, 0), Grace: max(w.cfg.StopGrace, 0), Reports: reportsAtStop, Close: closeAtStop,
-	}
-	if l, beside := stoptime.From(ctx); beside {
-		w.ends = w.ends.Within(l)
-	}
-	w.base = context.WithoutCancel(ctx)
-	for kind, h := range w.handlers {
-		for i := len(w.cfg.Middleware) - 1; i >= 0; i-- {
-			if h = w.cfg.Middleware[i](h); h == nil {
-				return fmt.Errorf("worker: middleware[%d]: returned nil for the handler of kind %q", i, kind)
-			}
+	return nil
+}
+
+// wrapped returns the handler of a kind, with the middleware and then the propagators around it.
+func (w *Worker) wrapped(kind string) (HandlerFunc, error) {
+	h := w.handlers[kind]
+	for i, wrap := range slices.Backward(w.cfg.Middleware) {
+		if h = wrap(h); h == nil {
+			return nil, fmt.Errorf("worker: middleware[%d]: returned nil for the handler of kind %q", i, kind)
 		}
-		w.handlers[kind] = h
 	}
-	w.kinds = slices.Sorted(maps.Keys(w.handlers))
-	return nil
-}
-
-// serve works in one session. again says that the session is gone and another
-// one is needed.
-func (w *Worker) serve(ctx, life context.Context, s *session) (again bool, err error) {
-	sctx, cancel := context.WithCancel(life)
-	defer s.loops.Wait()
-	defer cancel()
-	s.loops.Go(func() { s.beatLoop(sctx) })
-	s.loops.Go(func() { s.urgentLoop(sctx) })
-	s.loops.Go(func() { s.pollLoop(sctx) })
-	select {
-	case <-s.gone:
-		s.abandon()
-		w.log.Warn("session lost", "session", s.id)
-		return true, nil
-	case <-s.drain:
-		w.log.Info("worker draining", "session", s.id)
-		return false, w.stop(ctx, s, true)
-	case err := <-s.refused:
-		w.log.Error("the engines refuse this worker, which stops", "session", s.id, "error", err)
-		return false, errors.Join(err, w.stop(ctx, s, false))
-	case <-ctx.Done():
-		w.log.Info("worker stopping", "session", s.id)
-		return false, w.stop(ctx, s, false)
+	if len(w.c.cfg.Propagators) == 0 {
+		return h, nil
 	}
-}
-
-// endpoint is where the next call goes.
-func (w *Worker) endpoint() *reach.Engine {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.at
-}
-
-// failed turns to the next engine if e is the one in use.
-func (w *Worker) failed(e *reach.Engine, err error) {
-	if !connect.IsWireError(err) {
-		e.Shun(err)
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.at == e {
-		w.at = w.c.engines.Next(e)
-	}
-}
-
-// answered takes note of what an engine's answer says of the cluster: calls had
-// better go straight to its leader. One that could not be reached before is
-// given back, to be tried.
-func (w *Worker) answered(e *reach.Engine, h http.Header) (untried *reach.Engine) {
-	w.outage.Answered(e)
-	e.Reached()
-	w.c.engines.Learn(h)
-	leader := w.c.engines.Leader(h.Get(signpost.Leader))
-	switch {
-	case leader == nil:
-		return nil
-	case leader.Missed.Load() > 0:
-		return leader
-	}
-	w.turn(e, leader)
-	return nil
-}
-
-// turn has calls go to another engine than the present one.
-func (w *Worker) turn(from, to *reach.Engine) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.at == from {
-		w.at = to
-	}
-}
-
-// whenMended is closed when heartbeats are answered again.
-func (w *Worker) whenMended() <-chan struct{} {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.mended
-}
-
-// rest sleeps between two tries of a call: less if meanwhile heartbeats are
-// answered again.
-func (w *Worker) rest(ctx context.Context, d time.Duration, mended <-chan struct{}) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-mended:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return func(ctx context.Context, args []byte) ([]byte, error) { return h(w.c.extract(ctx), args) }, nil
 }

@@ -1,4 +1,4 @@
-package heddle
+package work
 
 import (
 	"context"
@@ -13,23 +13,16 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// Failure is a failed attempt, as WorkerConfig.OnFailure gets it.
+// Failure is heddle.Failure, which documents the fields.
 type Failure struct {
-	// Err is what the handler returned. It wraps [ErrPanic] if the handler
-	// panicked, and [ErrTimeout] if the attempt ran out of time.
-	Err error
-	// Final is true if the job has failed for good: no attempts are left, its
-	// Deadline is near, or the handler returned a [NoRetry] error.
-	Final bool
-	// NextAt is when the next attempt is due. The engine may move it by the jitter
-	// of the retry policy, by default a fifth of the delay. Zero if Final.
+	Err    error
+	Final  bool
 	NextAt time.Time
-	// Stack of a handler that panicked, otherwise empty.
-	Stack string
+	Stack  string
 }
 
 // attemptFailed logs a failed attempt and hands it to OnFailure.
-func (w *Worker) attemptFailed(j *job, end attempt.End, err, cause error) {
+func (w *worker) attemptFailed(j *job, end attempt.End, err, cause error) {
 	now := time.Now()
 	var f Failure
 	text := end.Error
@@ -42,14 +35,13 @@ func (w *Worker) attemptFailed(j *job, end attempt.End, err, cause error) {
 	}
 	w.logFailure(j, f, delay, text)
 	if w.cfg.OnFailure != nil {
-		ctx := w.c.extract(context.WithoutCancel(j), j.Lease.GetOptions().GetHeaders())
-		w.guarded("OnFailure", func() { w.cfg.OnFailure(ctx, f) })
+		w.guarded("OnFailure", func() { w.cfg.OnFailure(context.WithoutCancel(j), f) })
 	}
 }
 
 // reportRefused is attemptFailed for a job whose handler succeeded, and which has
 // failed since the engine did not take the report of that.
-func (w *Worker) reportRefused(j *job, refused *heddlev1.AttemptReport) {
+func (w *worker) reportRefused(j *job, refused *heddlev1.AttemptReport) {
 	now := j.report
 	if refused.GetEnding() != heddlev1.Ending_ENDING_SUCCEEDED || now.GetEnding() == heddlev1.Ending_ENDING_SUCCEEDED {
 		return
@@ -75,7 +67,7 @@ func nextAttempt(l *heddlev1.Lease, end attempt.End, took time.Duration) (time.D
 
 // logFailure writes one line about a failed attempt, unless many of the same kind
 // of job have just failed.
-func (w *Worker) logFailure(j *job, f Failure, delay time.Duration, text string) {
+func (w *worker) logFailure(j *job, f Failure, delay time.Duration, text string) {
 	level, message := slog.LevelWarn, "attempt failed"
 	if f.Stack != "" {
 		level, message = slog.LevelError, "attempt panicked"
@@ -118,7 +110,7 @@ func rough(d time.Duration) time.Duration {
 
 // guarded calls a function of the user's and waits for it. Neither a panic nor
 // the end of its goroutine gets any further.
-func (w *Worker) guarded(name string, f func()) {
+func (w *worker) guarded(name string, f func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -1,4 +1,4 @@
-package heddle
+package work
 
 import (
 	"context"
@@ -8,8 +8,10 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
 
@@ -57,7 +59,7 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 		}
 		why := errors.New("the engine did not say why")
 		for _, r := range res.GetReasons() {
-			why = errors.New(own(r.GetText()))
+			why = errors.New(callerr.Own(r.GetText()))
 		}
 		switch status(res) {
 		case heddlev1.ReportStatus_REPORT_STATUS_DONE:
@@ -66,9 +68,9 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 			}
 			return result, nil
 		case heddlev1.ReportStatus_REPORT_STATUS_STALE:
-			return nil, fmt.Errorf("%w: %w", ErrLeaseLost, why)
+			return nil, fmt.Errorf("%w: %w", attempt.ErrLeaseLost, why)
 		case heddlev1.ReportStatus_REPORT_STATUS_INVALID:
-			return nil, NoRetry(why) // the next attempt would do the work again, for nothing
+			return nil, &attempt.Control{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: why} // the next attempt would do the work again, for nothing
 		}
 		if reach.Sleep(ctx, pause.Delay()) != nil {
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), why)
@@ -96,7 +98,7 @@ func (j *job) held() *heddlev1.HeldLease {
 func (j *job) lingering(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		if errors.Is(context.Cause(ctx), ErrLeaseLost) {
+		if errors.Is(context.Cause(ctx), attempt.ErrLeaseLost) {
 			cancel()
 			return
 		}
@@ -110,7 +112,7 @@ func (j *job) lingering(ctx context.Context) (context.Context, context.CancelFun
 }
 
 // aboutSteps calls one engine after the other, until one answers for good or ctx ends.
-func aboutSteps[T any](ctx context.Context, w *Worker, op string, do func(context.Context, *reach.Engine) (*connect.Response[T], error)) (*T, error) {
+func aboutSteps[T any](ctx context.Context, w *worker, op string, do func(context.Context, *reach.Engine) (*connect.Response[T], error)) (*T, error) {
 	tries := reach.NewAttempts()
 	for {
 		mended := w.whenMended()
@@ -123,16 +125,16 @@ func aboutSteps[T any](ctx context.Context, w *Worker, op string, do func(contex
 			w.answered(e, res.Header())
 			return res.Msg, nil
 		case ctx.Err() != nil:
-			return nil, gaveUp(ctx, op, err)
+			return nil, callerr.GaveUp(ctx, op, err)
 		case connect.CodeOf(err) == connect.CodeUnimplemented:
-			return nil, fmt.Errorf("%w: the engine does not support steps; upgrade it", ErrRefused)
+			return nil, fmt.Errorf("%w: the engine does not support steps; upgrade it", dag.ErrRefused)
 		}
 		if err = reach.NotOurs(ctx, err); !reach.Again(err, reach.Repeatable) {
-			return nil, fromConnect(op, err)
+			return nil, callerr.FromConnect(op, err)
 		}
 		w.failed(e, err)
-		if w.rest(ctx, tries.Pause(w.c.engines.Number(), err), mended) != nil {
-			return nil, gaveUp(ctx, op, err)
+		if w.rest(ctx, tries.Pause(w.cfg.Engines.Number(), err), mended) != nil {
+			return nil, callerr.GaveUp(ctx, op, err)
 		}
 	}
 }

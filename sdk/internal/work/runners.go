@@ -1,4 +1,4 @@
-package heddle
+package work
 
 // runners are the goroutines that run handlers. One whose handler has returned
 // takes the next job that waits; while jobs wait, one more is always about to
@@ -10,14 +10,14 @@ type runners struct {
 }
 
 // launch has jobs run (w.mu is held).
-func (w *Worker) launch(jobs []*job) {
+func (w *worker) launch(jobs []*job) {
 	w.runners.waiting = append(w.runners.waiting, jobs...)
 	w.summon()
 }
 
 // summon starts a runner for jobs that wait, unless one is about to start (w.mu
 // is held).
-func (w *Worker) summon() {
+func (w *worker) summon() {
 	if len(w.runners.waiting) > 0 && !w.runners.coming {
 		w.runners.coming = true
 		go w.work()
@@ -26,7 +26,7 @@ func (w *Worker) summon() {
 
 // work runs jobs until none waits. A handler may end the goroutine: whatever
 // waited then has the next runner already.
-func (w *Worker) work() {
+func (w *worker) work() {
 	for j := w.next(true); j != nil; j = w.next(false) {
 		j.run()
 	}
@@ -34,7 +34,7 @@ func (w *Worker) work() {
 
 // next takes a job for a runner, which has just started or had one before; nil:
 // none waits.
-func (w *Worker) next(started bool) *job {
+func (w *worker) next(started bool) *job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r := &w.runners

@@ -1,4 +1,4 @@
-package heddle
+package work
 
 import (
 	"context"
@@ -44,7 +44,7 @@ func (s *session) tellAgain() {
 }
 
 // tell sends a request until an engine has stored it or refuses it for good, or ctx ends.
-func (w *Worker) tell(ctx context.Context, req *heddlev1.TellRequest) {
+func (w *worker) tell(ctx context.Context, req *heddlev1.TellRequest) {
 	for tries := reach.NewAttempts(); ; {
 		mended := w.whenMended()
 		e := w.endpoint()
@@ -66,7 +66,7 @@ func (w *Worker) tell(ctx context.Context, req *heddlev1.TellRequest) {
 			return
 		}
 		w.failed(e, err)
-		if w.rest(ctx, tries.Pause(w.c.engines.Number(), err), mended) != nil {
+		if w.rest(ctx, tries.Pause(w.cfg.Engines.Number(), err), mended) != nil {
 			return
 		}
 	}

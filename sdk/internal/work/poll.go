@@ -1,4 +1,4 @@
-package heddle
+package work
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
 
@@ -116,7 +117,7 @@ func (s *session) poll(ctx, pctx context.Context, p *poll, at *reach.Engine) {
 	defer p.cancel()
 	w := s.w
 	res, err := reach.API(at).Workers.Poll(pctx, connect.NewRequest(&heddlev1.PollRequest{
-		Session: s.id, Poll: p.number, MaxJobs: int32(p.max), Queues: w.queues, Kinds: w.kinds, Wait: durationpb.New(pollWait),
+		Session: s.id, Poll: p.number, MaxJobs: int32(p.max), Queues: w.cfg.Queues, Kinds: w.kinds, Wait: durationpb.New(pollWait),
 	}))
 	w.outage.Polled(err)
 	if err != nil {
@@ -180,13 +181,13 @@ func (s *session) pollFailed(ctx context.Context, p *poll, at *reach.Engine, err
 		s.refusals = 0
 	} else if s.refusals++; w.refusedAlways(s.refusals) {
 		select {
-		case s.refused <- fromConnect("poll", err):
+		case s.refused <- callerr.FromConnect("poll", err):
 		default: // told already
 		}
 	}
 	var d time.Duration
 	if !p.sent.Before(s.broke) { // else it broke with the one before
-		d = s.pollTries.Pause(w.c.engines.Number(), err)
+		d = s.pollTries.Pause(w.cfg.Engines.Number(), err)
 		s.broke = time.Now()
 		s.resume = s.broke.Add(d)
 	}

@@ -1,4 +1,4 @@
-package heddle
+package work
 
 import (
 	"context"
@@ -78,16 +78,10 @@ func newJob(s *session, l *heddlev1.Lease, now time.Time) *job {
 // run runs the handler.
 func (j *job) run() {
 	w := j.s.w
-	h := w.handlers[j.Lease.GetKind()]
+	h := w.cfg.Handlers[j.Lease.GetKind()]
 	if h == nil {
 		j.done(attempt.Answer{Err: fmt.Errorf("no handler for kind %q on worker %q", j.Lease.GetKind(), w.cfg.Name)})
 		return
-	}
-	if len(w.c.cfg.Propagators) > 0 {
-		next := h
-		h = func(ctx context.Context, args []byte) ([]byte, error) {
-			return next(w.c.extract(ctx, j.Lease.GetOptions().GetHeaders()), args)
-		}
 	}
 	ctx := j.limited
 	if ctx == nil {
@@ -132,7 +126,7 @@ func (j *job) done(answer attempt.Answer) {
 
 // finish frees the slot of a handler that returned and hands its report on; nil:
 // nobody wants one.
-func (w *Worker) finish(j *job, r *heddlev1.AttemptReport) {
+func (w *worker) finish(j *job, r *heddlev1.AttemptReport) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !j.running {
@@ -148,14 +142,14 @@ func (w *Worker) finish(j *job, r *heddlev1.AttemptReport) {
 }
 
 // wakePolls makes the present session look for free slots (w.mu is held).
-func (w *Worker) wakePolls() {
+func (w *worker) wakePolls() {
 	if s := w.session; s != nil && len(s.polls) < pollsAtOnce {
 		s.signal()
 	}
 }
 
 // release frees the slot of a job (w.mu is held).
-func (w *Worker) release(j *job) {
+func (w *worker) release(j *job) {
 	j.running = false
 	w.running--
 	if w.running == 0 {
@@ -167,7 +161,7 @@ func (w *Worker) release(j *job) {
 }
 
 // put queues a report (w.mu is held).
-func (w *Worker) put(j *job, r *heddlev1.AttemptReport) {
+func (w *worker) put(j *job, r *heddlev1.AttemptReport) {
 	j.report = r
 	j.ended = time.Now()
 	r.RanUs = j.ended.Sub(j.start).Microseconds()
@@ -179,7 +173,7 @@ func (w *Worker) put(j *job, r *heddlev1.AttemptReport) {
 }
 
 // whenIdle is closed once no handler runs.
-func (w *Worker) whenIdle() <-chan struct{} {
+func (w *worker) whenIdle() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := make(chan struct{})
@@ -193,12 +187,12 @@ func (w *Worker) whenIdle() <-chan struct{} {
 
 // Results reads results in the scope of the job.
 func (j *job) Results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error {
-	return j.s.w.c.results(ctx, &heddlev1.ResultsRequest{WorkflowId: j.WorkflowID(), FromNode: j.Lease.GetNode(), Path: path}, each)
+	return j.s.w.cfg.Results(ctx, &heddlev1.ResultsRequest{WorkflowId: j.WorkflowID(), FromNode: j.Lease.GetNode(), Path: path}, each)
 }
 
 // Append adds nodes to the job's batch under its lease.
 func (j *job) Append(ctx context.Context, key string, graph *heddlev1.Graph) error {
-	return j.s.w.c.appendGraph(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Graph: graph, Key: key, Lease: j.Ref()})
+	return j.s.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Graph: graph, Key: key, Lease: j.Ref()})
 }
 
 // errorText makes a text that the wire and the database take.

@@ -1,4 +1,4 @@
-package heddle
+package work
 
 import (
 	"context"
@@ -10,19 +10,21 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
 
+// How reports are sent. The tests of package sdk use the exported bounds.
 const (
 	// Bounds of one Report call.
-	reportCount = 2000
+	ReportCount = 2000
 	reportBytes = reach.PartBytes - 16<<10 // one request, also through a proxy
 	// reportFlights is how many are under way at most; a second one starts only
-	// with reportGather reports.
+	// with ReportGather reports.
 	reportFlights = 2
-	reportGather  = 500
+	ReportGather  = 500
 	// Above these, no more jobs are taken until the engine has acknowledged.
-	backlogCount = 4000
+	BacklogCount = 4000
 	backlogBytes = 64 << 20
 	// reportLimit is how long one call may take.
 	reportLimit = 30 * time.Second
@@ -53,7 +55,7 @@ func (r *reports) add(j *job) {
 	r.pending = append(r.pending, j)
 	r.bytes += j.size
 	r.count++
-	if r.flights == 0 || len(r.pending) >= reportGather {
+	if r.flights == 0 || len(r.pending) >= ReportGather {
 		r.signal()
 	}
 }
@@ -67,7 +69,7 @@ func (r *reports) signal() {
 
 // full: the engine is behind with acknowledging.
 func (r *reports) full(slots int) bool {
-	return r.count >= max(backlogCount, 4*slots) || r.bytes >= backlogBytes
+	return r.count >= max(BacklogCount, 4*slots) || r.bytes >= backlogBytes
 }
 
 // done takes acknowledged or dropped reports out.
@@ -85,11 +87,11 @@ func (r *reports) done(j *job) {
 // take gives the next group, all of one session; none: nothing waits, or too
 // many calls are under way.
 func (r *reports) take() []*job {
-	if len(r.pending) == 0 || r.flights >= reportFlights || r.flights > 0 && len(r.pending) < reportGather {
+	if len(r.pending) == 0 || r.flights >= reportFlights || r.flights > 0 && len(r.pending) < ReportGather {
 		return nil
 	}
 	n, bytes := 0, 0
-	for n < len(r.pending) && n < reportCount {
+	for n < len(r.pending) && n < ReportCount {
 		j := r.pending[n]
 		if n > 0 && (bytes+j.size > reportBytes || j.s != r.pending[0].s) {
 			break
@@ -106,7 +108,7 @@ func (r *reports) take() []*job {
 }
 
 // whenReported is closed once everything is acknowledged.
-func (w *Worker) whenReported() <-chan struct{} {
+func (w *worker) whenReported() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := make(chan struct{})
@@ -119,7 +121,7 @@ func (w *Worker) whenReported() <-chan struct{} {
 }
 
 // reportLoop starts the calls that carry reports and waits for them.
-func (w *Worker) reportLoop(ctx context.Context) {
+func (w *worker) reportLoop(ctx context.Context) {
 	flights := make(chan struct{}, reportFlights)
 	under := 0
 	for {
@@ -151,7 +153,7 @@ func (w *Worker) reportLoop(ctx context.Context) {
 }
 
 // deliver sends a group until each of its reports has been answered for good.
-func (w *Worker) deliver(ctx context.Context, group []*job) {
+func (w *worker) deliver(ctx context.Context, group []*job) {
 	tries, told := reach.NewAttempts(), false
 	for len(group) > 0 {
 		mended := w.whenMended()
@@ -181,7 +183,7 @@ func (w *Worker) deliver(ctx context.Context, group []*job) {
 		group = rest
 		d := tries.Backoff.Delay() // the engine answered, but knew nothing
 		if err != nil {
-			d = tries.Pause(w.c.engines.Number(), err)
+			d = tries.Pause(w.cfg.Engines.Number(), err)
 			if d > 0 && !told { // once, not with every try
 				told = true
 				w.log.Warn("reports not delivered, trying again", "engine", e.Addr, "reports", len(group), "error", err)
@@ -212,7 +214,7 @@ func refused(err error) bool {
 // has failed for good, since the graph it continues with is at fault. The end of
 // a failed attempt is told in other words. What is refused even then is given up,
 // and its lease falls back to the engine with the next heartbeat.
-func (w *Worker) refuse(j *job, why error) []*job {
+func (w *worker) refuse(j *job, why error) []*job {
 	defer w.reportRefused(j, j.report) // without the mutex
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -222,7 +224,7 @@ func (w *Worker) refuse(j *job, why error) []*job {
 	if errors.As(why, &ce) {
 		text = ce.Message()
 	}
-	text = own(text)
+	text = callerr.Own(text)
 	r := &heddlev1.AttemptReport{WorkflowId: old.GetWorkflowId(), Node: old.GetNode(), Lease: old.GetLease(), RanUs: old.GetRanUs()}
 	_, lost := attempt.WhyLost(old.GetResult())
 	switch {
@@ -254,7 +256,7 @@ func cut(text string, n int) string {
 }
 
 // send makes one call and gives the reports that must be sent again.
-func (w *Worker) send(ctx context.Context, e *reach.Engine, group []*job) ([]*job, error) {
+func (w *worker) send(ctx context.Context, e *reach.Engine, group []*job) ([]*job, error) {
 	s := group[0].s
 	req := &heddlev1.ReportRequest{Session: s.id, Reports: make([]*heddlev1.AttemptReport, len(group))}
 	now := time.Now()

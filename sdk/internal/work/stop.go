@@ -1,4 +1,4 @@
-package heddle
+package work
 
 import (
 	"context"
@@ -6,21 +6,12 @@ import (
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-)
-
-// Platforms end a program 30 s after they have asked it to stop (Kubernetes, ECS,
-// Heroku). By default a worker is gone after 28 s at the latest: these four, one
-// after the other.
-const (
-	defaultStopTimeout = 15 * time.Second // handlers may finish
-	defaultStopGrace   = 3 * time.Second  // handlers were told to return
-	reportsAtStop      = 5 * time.Second  // the last reports are acknowledged
-	closeAtStop        = 5 * time.Second  // the session is closed
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
 // stop ends the worker gracefully. A drain waits for handlers without a limit
 // until ctx ends too.
-func (w *Worker) stop(ctx context.Context, s *session, drain bool) error {
+func (w *worker) stop(ctx context.Context, s *session, drain bool) error {
 	w.mu.Lock()
 	w.stopping = true
 	for _, p := range s.polls {
@@ -31,7 +22,7 @@ func (w *Worker) stop(ctx context.Context, s *session, drain bool) error {
 
 	stuck := w.stopHandlers(ctx, s, drain)
 
-	told, late := w.outbox.Flush(), time.After(w.ends.Reports)
+	told, late := w.outbox.Flush(), time.After(w.cfg.Stop.Reports)
 	select {
 	case <-w.whenReported():
 		select {
@@ -47,36 +38,36 @@ func (w *Worker) stop(ctx context.Context, s *session, drain bool) error {
 	}
 	w.log.Info("worker stopped", "session", s.id)
 	if stuck > 0 {
-		return fmt.Errorf("worker: %d handlers did not return within %v of being told to stop: %w", stuck, w.ends.Grace, ErrShutdown)
+		return fmt.Errorf("worker: %d handlers did not return within %v of being told to stop: %w", stuck, w.cfg.Stop.Grace, attempt.ErrShutdown)
 	}
 	return nil
 }
 
 // finishWithout stops a worker that has no session: handlers of a lost one may
 // still run.
-func (w *Worker) finishWithout(ctx context.Context) error {
+func (w *worker) finishWithout(ctx context.Context) error {
 	w.mu.Lock()
 	w.stopping = true
 	w.mu.Unlock()
 	select {
 	case <-w.whenIdle():
 		return nil
-	case <-time.After(w.ends.Grace):
+	case <-time.After(w.cfg.Stop.Grace):
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return fmt.Errorf("worker: %d handlers did not return within %v of being told to stop: %w", w.running, w.ends.Grace, ErrShutdown)
+	return fmt.Errorf("worker: %d handlers did not return within %v of being told to stop: %w", w.running, w.cfg.Stop.Grace, attempt.ErrShutdown)
 }
 
 // stopHandlers waits for the running handlers, then cancels them, then gives
 // their jobs back; it says how many did not return.
-func (w *Worker) stopHandlers(ctx context.Context, s *session, drain bool) (stuck int) {
+func (w *worker) stopHandlers(ctx context.Context, s *session, drain bool) (stuck int) {
 	idle := w.whenIdle()
 	gone := s.gone
 	asked := ctx.Done()
 	var late <-chan time.Time
 	if !drain {
-		late, asked = time.After(w.ends.Handlers), nil
+		late, asked = time.After(w.cfg.Stop.Handlers), nil
 	}
 	for waiting := true; waiting; {
 		select {
@@ -86,7 +77,7 @@ func (w *Worker) stopHandlers(ctx context.Context, s *session, drain bool) (stuc
 			gone = nil
 			s.abandon()
 		case <-asked:
-			late, asked = time.After(w.ends.Handlers), nil
+			late, asked = time.After(w.cfg.Stop.Handlers), nil
 		case <-late:
 			waiting = false
 		}
@@ -94,14 +85,14 @@ func (w *Worker) stopHandlers(ctx context.Context, s *session, drain bool) (stuc
 	w.mu.Lock()
 	for _, j := range s.held {
 		if j.running {
-			j.Cancel(ErrShutdown)
+			j.Cancel(attempt.ErrShutdown)
 		}
 	}
 	w.mu.Unlock()
 	select {
 	case <-idle:
 		return 0
-	case <-time.After(w.ends.Grace):
+	case <-time.After(w.cfg.Stop.Grace):
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

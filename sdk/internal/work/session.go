@@ -1,4 +1,4 @@
-package heddle
+package work
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
 
@@ -25,7 +27,7 @@ const version = "0.1"
 //
 // The fields below mu's line are guarded by the worker's mutex.
 type session struct {
-	w     *Worker
+	w     *worker
 	id    uint64
 	loops sync.WaitGroup
 	gone  chan struct{} // closed: the engine does not know the session any more
@@ -85,11 +87,11 @@ func refuses(err error) bool {
 
 // refusedAlways: so many refusals in a row are more than one engine's mistake. A
 // new token, for example, reaches the engines one after the other.
-func (w *Worker) refusedAlways(refusals int) bool { return refusals > 2*w.c.engines.Number() }
+func (w *worker) refusedAlways(refusals int) bool { return refusals > 2*w.cfg.Engines.Number() }
 
 // open opens a session, trying one engine after the other until one answers. It
 // gives nil when ctx ends first. The first time a single refusal is an error.
-func (w *Worker) open(ctx context.Context, first bool) (*session, error) {
+func (w *worker) open(ctx context.Context, first bool) (*session, error) {
 	tries, refusals := reach.NewAttempts(), 0
 	for try := 1; ; try++ {
 		e := w.endpoint()
@@ -114,11 +116,11 @@ func (w *Worker) open(ctx context.Context, first bool) (*session, error) {
 		} else {
 			refusals = 0
 		}
-		if first && (refusals > 0 || reach.Hopeless(err) && try >= w.c.engines.Number()) || w.refusedAlways(refusals) {
-			return nil, fromConnect("open session", e.Named(err))
+		if first && (refusals > 0 || reach.Hopeless(err) && try >= w.cfg.Engines.Number()) || w.refusedAlways(refusals) {
+			return nil, callerr.FromConnect("open session", e.Named(err))
 		}
 		w.failed(e, err)
-		d := tries.Pause(w.c.engines.Number(), err)
+		d := tries.Pause(w.cfg.Engines.Number(), err)
 		w.outage.Failed(e, err, d)
 		if reach.Sleep(ctx, d) != nil {
 			return nil, nil
@@ -126,7 +128,7 @@ func (w *Worker) open(ctx context.Context, first bool) (*session, error) {
 	}
 }
 
-func (w *Worker) opened(res *heddlev1.OpenSessionResponse, sent time.Time) *session {
+func (w *worker) opened(res *heddlev1.OpenSessionResponse, sent time.Time) *session {
 	s := &session{
 		w: w, id: res.GetSession(), epoch: res.GetEpoch(), ttl: ttlOf(res.GetTtl()), lastBeat: sent,
 		gone: make(chan struct{}), drain: make(chan struct{}), refused: make(chan error, 1), kick: make(chan struct{}, 1), wake: make(chan struct{}, 1),
@@ -240,7 +242,7 @@ func (s *session) beat(ctx context.Context, hold time.Duration, tries *reach.Att
 			return true
 		}
 		w.failed(e, err)
-		d := tries.Pause(w.c.engines.Number(), err)
+		d := tries.Pause(w.cfg.Engines.Number(), err)
 		w.outage.Failed(e, err, d)
 		w.mu.Lock()
 		s.mute = true
@@ -357,7 +359,7 @@ func (s *session) observe(epoch uint64, from *reach.Engine) {
 func (s *session) obey(res *heddlev1.HeartbeatResponse) {
 	for _, l := range res.GetCancel() {
 		if j := s.held[keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease())]; j != nil && j.running {
-			j.Cancel(ErrCancelled)
+			j.Cancel(attempt.ErrCancelled)
 		}
 	}
 	for _, l := range res.GetLost() {
@@ -380,7 +382,7 @@ func (s *session) obey(res *heddlev1.HeartbeatResponse) {
 func (s *session) lose(j *job) {
 	delete(s.held, j.key)
 	if j.running {
-		j.Cancel(ErrLeaseLost)
+		j.Cancel(attempt.ErrLeaseLost)
 	}
 }
 
@@ -431,12 +433,12 @@ func (s *session) close(ctx context.Context) error {
 	if ended {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.ends.Close)
+	ctx, cancel := context.WithTimeout(ctx, w.cfg.Stop.Close)
 	defer cancel()
 	tries := reach.NewAttempts()
 	for {
 		e := w.endpoint()
-		tctx, cancel := context.WithTimeout(ctx, w.ends.Close/2)
+		tctx, cancel := context.WithTimeout(ctx, w.cfg.Stop.Close/2)
 		_, err := reach.API(e).Workers.CloseSession(tctx, connect.NewRequest(&heddlev1.CloseSessionRequest{Session: s.id, PollsClosed: closed}))
 		cancel()
 		if err == nil || connect.CodeOf(err) == connect.CodeNotFound {
@@ -446,7 +448,7 @@ func (s *session) close(ctx context.Context) error {
 			return fmt.Errorf("close session: %w", err)
 		}
 		w.failed(e, err)
-		if reach.Sleep(ctx, tries.Pause(w.c.engines.Number(), nil)) != nil {
+		if reach.Sleep(ctx, tries.Pause(w.cfg.Engines.Number(), nil)) != nil {
 			return fmt.Errorf("close session: %w", err)
 		}
 	}
