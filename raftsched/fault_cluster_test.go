@@ -93,8 +93,8 @@ func TestTransferOfAYoungLeader(t *testing.T) {
 		_, p := others[0].now()
 		p.setDatabase(silent)
 		node, _ := leader.now()
-		node.heard.forget()
-		node.heard.note(raft.ServerID(others[0].id), 1)
+		node.heard.Forget()
+		node.heard.Note(raft.ServerID(others[0].id), 1)
 		if to, err := node.Transfer(t.Context(), ""); err != nil || to != others[1].id {
 			t.Errorf("handed over to %q: %v", to, err)
 		}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/heddle-io/heddle/raftsched/internal/transport"
 )
 
 // handover asks the goroutine that follows the leadership to give it to a
@@ -105,9 +107,9 @@ func (n *Node) candidates(to string) (others []raft.Server, err error) {
 // furthest of servers that answer: the one that has stored most.
 func (n *Node) furthest(servers []raft.Server) raft.Server {
 	return slices.MaxFunc(servers, func(a, b raft.Server) int {
-		x, y := n.heard.of(a.ID), n.heard.of(b.ID)
-		just := func(c contact) int { return min(int(time.Since(c.at)/n.cfg.Timings.Heartbeat), 1) }
-		return cmp.Or(cmp.Compare(just(y), just(x)), cmp.Compare(x.match, y.match))
+		x, y := n.heard.Of(a.ID), n.heard.Of(b.ID)
+		just := func(c transport.Contact) int { return min(int(time.Since(c.At)/n.cfg.Timings.Heartbeat), 1) }
+		return cmp.Or(cmp.Compare(just(y), just(x)), cmp.Compare(x.Match, y.Match))
 	})
 }
 

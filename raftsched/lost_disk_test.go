@@ -78,8 +78,8 @@ func TestIDOfAVoterNotHeardYet(t *testing.T) {
 		other, third := r.others(leader)[0], r.others(leader)[1]
 		r.await(20*time.Second, "all know each other", leader.at().node.settled)
 		node := leader.at().node
-		node.heard.forget()
-		node.heard.note(raft.ServerID(third.id), 1)
+		node.heard.Forget()
+		node.heard.Note(raft.ServerID(third.id), 1)
 		mistake := fsm.Member{ID: other.id, RaftAddr: "elsewhere:1", APIAddr: "http://elsewhere:1"}
 		if _, err := node.Join(t.Context(), JoinRequest{Member: mistake}); err == nil || errors.Is(err, ErrNotLeader) {
 			t.Errorf("joined: %v", err)

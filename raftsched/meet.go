@@ -78,7 +78,7 @@ func (n *Node) learnMove(from Introduction) {
 		return
 	}
 	if _, leader := n.raft.LeaderWithID(); leader == "" {
-		n.moves.note(from.ID, string(s.Address), from.Address)
+		n.moves.Note(from.ID, string(s.Address), from.Address)
 	}
 }
 

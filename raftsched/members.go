@@ -89,19 +89,19 @@ func (n *Node) server(id string) (raft.Server, bool) {
 
 // alive: the member answered this leader a moment ago.
 func (n *Node) alive(id string) bool {
-	return time.Since(n.heard.of(raft.ServerID(id)).at) < liveWithin*n.cfg.Timings.Heartbeat
+	return time.Since(n.heard.Of(raft.ServerID(id)).At) < liveWithin*n.cfg.Timings.Heartbeat
 }
 
 // perhaps it is alive: it answered this leader, or this one leads for too short
 // a time to tell.
 func (n *Node) perhaps(id raft.ServerID) bool {
-	return n.alive(string(id)) || n.young() && n.heard.of(id).at.IsZero()
+	return n.alive(string(id)) || n.young() && n.heard.Of(id).At.IsZero()
 }
 
 // young: this node leads for so short a time that voters which are alive may not
 // have been heard yet.
 func (n *Node) young() bool {
-	return n.heard.age() < liveWithin*n.cfg.Timings.Heartbeat
+	return n.heard.Age() < liveWithin*n.cfg.Timings.Heartbeat
 }
 
 // Join takes a node in as a non-voter, which is promoted when it has caught up,
@@ -151,7 +151,7 @@ func (r *reign) take(ctx context.Context, req JoinRequest) error {
 		return fmt.Errorf("%w: node id %q belongs to the leader at %s; give the other node its own --node-id", ErrIDTaken, m.ID, n.cfg.address())
 	case !known && !fresh:
 		return fmt.Errorf("%w: node %q; delete its data directory to let it join again", ErrRemoved, m.ID)
-	case known && n.moves.of(m.ID, string(s.Address)) != m.RaftAddr && n.alive(m.ID):
+	case known && n.moves.Of(m.ID, string(s.Address)) != m.RaftAddr && n.alive(m.ID):
 		return fmt.Errorf("%w: node id %q belongs to a running member at %s; give the other node its own --node-id, or stop that member first", ErrIDTaken, m.ID, s.Address)
 	case known && fresh && s.Suffrage == raft.Voter:
 		// It has lost its log, and with it what it had voted for and
@@ -166,7 +166,7 @@ func (r *reign) take(ctx context.Context, req JoinRequest) error {
 		if err := r.removeServer(ctx, m.ID); err != nil {
 			return fmt.Errorf("remove voter %q, which lost its data: %w", m.ID, err)
 		}
-		n.heard.drop(raft.ServerID(m.ID)) // what it has stored is gone
+		n.heard.Drop(raft.ServerID(m.ID)) // what it has stored is gone
 		n.cfg.Logger.Info("member lost its data", "member", m.ID)
 		known = false
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 	"github.com/heddle-io/heddle/raftsched/internal/disk"
+	"github.com/heddle-io/heddle/raftsched/internal/transport"
 )
 
 // Node is one engine node's part of the scheduler. Its methods may be called
@@ -30,8 +31,8 @@ type Node struct {
 	closeWire func() error
 	replica   replica
 	bonds     *bonds
-	heard     contacts
-	moves     moves
+	heard     transport.Contacts
+	moves     transport.Moves
 
 	stop   context.CancelFunc
 	done   chan struct{}  // closed when the leadership goroutine has ended
@@ -98,8 +99,11 @@ func (n *Node) Start(ctx context.Context) error {
 	if n.bonds, err = openBonds(d.Stable); err != nil {
 		return errors.Join(err, d.Close())
 	}
-	addr, transport, closeWire := openTransport(n.cfg, n.bonds, &n.moves, &n.heard)
-	r, err := openRaft(n.cfg, &n.replica, d, n.bonds, addr, transport, n.watchDisk())
+	addr, wire, closeWire := transport.Open(transport.Config{
+		ID: n.cfg.ID, Address: n.cfg.address(), Network: n.cfg.Network, Heartbeat: n.cfg.Timings.Heartbeat, Logger: n.cfg.Logger,
+		Cluster: func() uid.Workflow { return n.bonds.get().cluster }, Moves: &n.moves, Heard: &n.heard,
+	})
+	r, err := openRaft(n.cfg, &n.replica, d, n.bonds, addr, wire, n.watchDisk())
 	if err != nil {
 		return errors.Join(err, n.replica.state.Halted(), closeWire(), d.Close())
 	}
@@ -158,10 +162,10 @@ func (n *Node) follow(ctx context.Context) {
 	changes := n.leadership(n.raft)
 	leading := false
 	failures := 0
-	defer n.heard.end()
+	defer n.heard.End()
 	for {
 		if !leading {
-			n.heard.end()
+			n.heard.End()
 			select {
 			case leading = <-changes:
 			case <-n.dead:

@@ -90,7 +90,7 @@ func (r *reign) finish() {
 }
 
 func (n *Node) newReign(ctx context.Context) *reign {
-	n.heard.forget()
+	n.heard.Forget()
 	r := &reign{n: n, number: reigns.Add(1), inbox: newInbox(), doubted: make(chan struct{}, 1), over: make(chan struct{})}
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	return r

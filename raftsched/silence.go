@@ -106,7 +106,7 @@ func (n *Node) reaching(ctx context.Context, servers []raft.Server) (reach []raf
 	var asking sync.WaitGroup
 	for i, s := range servers {
 		asking.Go(func() {
-			answers[i] = n.cfg.Peers.Reaches(ctx, n.moves.of(string(s.ID), string(s.Address)))
+			answers[i] = n.cfg.Peers.Reaches(ctx, n.moves.Of(string(s.ID), string(s.Address)))
 		})
 	}
 	asking.Wait()

@@ -110,7 +110,7 @@ func (l *simListener) Close() error {
 	return nil
 }
 
-func (l *simListener) Addr() net.Addr { return wireAddr(l.addr) }
+func (l *simListener) Addr() net.Addr { return simAddr(l.addr) }
 
 var errRefused = errors.New("connection refused")
 
@@ -152,8 +152,8 @@ type simConn struct {
 
 func (c *simConn) Read(b []byte) (int, error)        { return c.in.read(b) }
 func (c *simConn) Write(b []byte) (int, error)       { return c.out.write(b) }
-func (c *simConn) LocalAddr() net.Addr               { return wireAddr(c.from) }
-func (c *simConn) RemoteAddr() net.Addr              { return wireAddr(c.to) }
+func (c *simConn) LocalAddr() net.Addr               { return simAddr(c.from) }
+func (c *simConn) RemoteAddr() net.Addr              { return simAddr(c.to) }
 func (c *simConn) SetReadDeadline(t time.Time) error { c.in.setDeadline(t); return nil }
 func (c *simConn) SetWriteDeadline(time.Time) error  { return nil } // its buffers have room
 func (c *simConn) SetDeadline(t time.Time) error     { return c.SetReadDeadline(t) }
@@ -255,3 +255,8 @@ func (p *simPipe) finish(why error) {
 	}
 	p.cond.Broadcast()
 }
+
+type simAddr string
+
+func (simAddr) Network() string  { return "tcp" }
+func (a simAddr) String() string { return string(a) }

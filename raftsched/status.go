@@ -90,7 +90,7 @@ func (n *Node) observe(o *raft.Observation) bool {
 			n.elections.Add(1)
 		}
 	case raft.PeerObservation:
-		n.heard.peer(v.Peer.ID, v.Removed)
+		n.heard.Peer(v.Peer.ID, v.Removed)
 	case raft.FailedHeartbeatObservation:
 		n.missing(v.PeerID, true)
 	case raft.ResumedHeartbeatObservation:
@@ -102,7 +102,7 @@ func (n *Node) observe(o *raft.Observation) bool {
 // missing logs once that a member does not answer this leader, and that it does
 // again.
 func (n *Node) missing(id raft.ServerID, gone bool) {
-	if !n.heard.lose(id, gone) {
+	if !n.heard.Lose(id, gone) {
 		return
 	}
 	if gone {
@@ -198,17 +198,17 @@ func (n *Node) describeRaft(st *Status) {
 	voters := 0
 	for _, s := range members(r) {
 		m := MemberStatus{
-			Member: fsm.Member{ID: string(s.ID), RaftAddr: n.moves.of(string(s.ID), string(s.Address))},
+			Member: fsm.Member{ID: string(s.ID), RaftAddr: n.moves.Of(string(s.ID), string(s.Address))},
 			Voter:  s.Suffrage == raft.Voter, Leader: s.ID == leader, LastContact: -1,
 		}
 		if m.Voter {
 			voters++
 		}
-		switch c := n.heard.of(s.ID); {
+		switch c := n.heard.Of(s.ID); {
 		case m.ID == n.cfg.ID:
 			m.LastContact, m.Match = 0, st.LastIndex
-		case st.State == "leader" && !c.at.IsZero():
-			m.LastContact, m.Match = time.Since(c.at), c.match
+		case st.State == "leader" && !c.At.IsZero():
+			m.LastContact, m.Match = time.Since(c.At), c.Match
 		}
 		st.Members = append(st.Members, m)
 	}

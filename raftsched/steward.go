@@ -62,7 +62,7 @@ func (r *reign) keepMembers(ctx context.Context, near map[raft.ServerID]bool) er
 		if s.Suffrage == raft.Voter {
 			continue
 		}
-		if !n.alive(string(s.ID)) || n.heard.of(s.ID).match+caughtUp < last {
+		if !n.alive(string(s.ID)) || n.heard.Of(s.ID).Match+caughtUp < last {
 			delete(near, s.ID)
 			continue
 		}

@@ -159,7 +159,7 @@ func (n *Node) stalled(before uint64) error {
 			continue
 		}
 		voters++
-		if s.ID == raft.ServerID(n.cfg.ID) || n.heard.of(s.ID).match >= next {
+		if s.ID == raft.ServerID(n.cfg.ID) || n.heard.Of(s.ID).Match >= next {
 			stored++
 		}
 	}

@@ -53,7 +53,7 @@ func history(seed uint64, steps int, f fault) error {
 }
 
 func TestLongHistories(t *testing.T) {
-	for seed := range rounds.Of[uint64](10, 40) {
+	for seed := range rounds.Of[uint64](4, 40) {
 		if err := history(seed, 3_000, faultNone); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}

@@ -1,4 +1,4 @@
-package raftsched
+package transport
 
 import (
 	"encoding/binary"
@@ -27,7 +27,7 @@ type wire struct {
 	id      string
 	addr    string
 	cluster func() uid.Workflow
-	moves   *moves
+	moves   *Moves
 	log     *slog.Logger
 
 	mu      sync.Mutex
@@ -44,9 +44,9 @@ const (
 
 var errWireClosed = errors.New("raft's network is closed")
 
-func newWire(cfg Config, cluster func() uid.Workflow, moves *moves) *wire {
+func newWire(cfg Config) *wire {
 	return &wire{
-		net: cfg.Network, id: cfg.ID, addr: cfg.Address, cluster: cluster, moves: moves, log: cfg.Logger,
+		net: cfg.Network, id: cfg.ID, addr: cfg.Address, cluster: cfg.Cluster, moves: cfg.Moves, log: cfg.Logger,
 		conns: map[*wireConn]struct{}{},
 	}
 }
@@ -64,7 +64,7 @@ func (w *wire) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, err
 	if cluster == (uid.Workflow{}) {
 		return nil, errors.New("this node does not belong to a cluster yet")
 	}
-	addr = w.moves.of(id, addr)
+	addr = w.moves.Of(id, addr)
 	raw, err := w.net.Dial(id, addr, timeout)
 	if err != nil {
 		return nil, err
@@ -157,10 +157,10 @@ func (w *wire) refuse(g greeting) error {
 	return nil
 }
 
-// moves are members' addresses that Raft does not have yet. A leader notes a new
+// Moves are members' addresses that Raft does not have yet. A leader notes a new
 // address, but when most members have moved there is none: those who met know
 // better then.
-type moves struct {
+type Moves struct {
 	mu sync.Mutex
 	by map[string]move
 }
@@ -168,7 +168,8 @@ type moves struct {
 // move of a member whose address was from when it introduced itself.
 type move struct{ from, to string }
 
-func (m *moves) note(id, from, to string) {
+// Note records that a member has moved from one address to another.
+func (m *Moves) Note(id, from, to string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.by == nil {
@@ -177,8 +178,8 @@ func (m *moves) note(id, from, to string) {
 	m.by[id] = move{from, to}
 }
 
-// of a member: where it is, if addr is what it had when it moved.
-func (m *moves) of(id, addr string) string {
+// Of returns where a member is, if addr is what it had when it moved.
+func (m *Moves) Of(id, addr string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if moved, ok := m.by[id]; ok && moved.from == addr {

@@ -1,8 +1,12 @@
-package raftsched
+// Package transport carries Raft's messages between the members of a cluster, and notes which
+// members answer. Beside those of Raft's own transport, it starts one goroutine for each
+// pipeline. All methods may be called by anyone, at the same time.
+package transport
 
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"sync"
 	"time"
@@ -17,7 +21,7 @@ import (
 // whom it dials, which notes what answers say of each member.
 type transport struct {
 	*raft.NetworkTransport
-	heard         *contacts
+	heard         *Contacts
 	retriedWithin time.Duration // how soon a vote must have failed to be asked for again
 }
 
@@ -35,150 +39,39 @@ const (
 	retriedPart = 5
 )
 
-// openTransport makes the way to the other members. A node without a network
-// has none to talk to.
-func openTransport(cfg Config, bonds *bonds, moves *moves, heard *contacts) (raft.ServerAddress, raft.Transport, func() error) {
+// Network is raftsched.Network.
+type Network interface {
+	net.Listener
+	Dial(id, addr string, timeout time.Duration) (net.Conn, error)
+}
+
+// Config of a transport. All fields but Network must be set.
+type Config struct {
+	// ID and Address of this member.
+	ID, Address string
+	// Network is nil if there are no other members to talk to.
+	Network   Network
+	Heartbeat time.Duration
+	// Cluster returns the id of this member's cluster, which is zero until it has one.
+	Cluster func() uid.Workflow
+	Moves   *Moves
+	Heard   *Contacts
+	Logger  *slog.Logger
+}
+
+// Open returns this member's address, its transport, and a function that closes it.
+func Open(cfg Config) (raft.ServerAddress, raft.Transport, func() error) {
 	if cfg.Network == nil {
-		addr, t := raft.NewInmemTransport(raft.ServerAddress(cfg.address()))
+		addr, t := raft.NewInmemTransport(raft.ServerAddress(cfg.Address))
 		return addr, t, t.Close
 	}
-	t := transport{heard: heard, retriedWithin: cfg.Timings.Heartbeat / retriedPart, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:  newWire(cfg, func() uid.Workflow { return bonds.get().cluster }, moves),
+	t := transport{heard: cfg.Heard, retriedWithin: cfg.Heartbeat / retriedPart, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream:  newWire(cfg),
 		MaxPool: pooledConns,
-		Timeout: max(leastTimeout, timeoutBeats*cfg.Timings.Heartbeat),
+		Timeout: max(leastTimeout, timeoutBeats*cfg.Heartbeat),
 		Logger:  disk.QuietLog(cfg.Logger),
 	})}
 	return t.LocalAddr(), t, t.Close
-}
-
-// contacts is what this node, leading, knows of the others from their answers.
-type contacts struct {
-	mu    sync.Mutex
-	by    map[raft.ServerID]contact
-	since time.Time // noted from then on
-	// next is closed with the next answer of a member; nil: this node does not lead.
-	next    map[raft.ServerID]chan struct{}
-	removed map[raft.ServerID]bool // nobody waits for these
-}
-
-type contact struct {
-	at    time.Time // of the last answer
-	match uint64    // stored there, at least
-	lost  bool      // it was said that it does not answer
-}
-
-func (c *contacts) of(id raft.ServerID) contact {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.by[id]
-}
-
-// forget all: a new reign begins, and may find other logs.
-func (c *contacts) forget() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.by, c.since = nil, time.Now()
-	if c.next == nil {
-		c.next = map[raft.ServerID]chan struct{}{}
-	}
-}
-
-// end lets go of all who wait for an answer: this node leads no more.
-func (c *contacts) end() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, next := range c.next {
-		close(next)
-	}
-	c.next = nil
-}
-
-// age is for how long contacts have been noted.
-func (c *contacts) age() time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return time.Since(c.since)
-}
-
-// drop what is known of one.
-func (c *contacts) drop(id raft.ServerID) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.by, id)
-}
-
-func (c *contacts) note(id raft.ServerID, match uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.by == nil {
-		c.by = map[raft.ServerID]contact{}
-	}
-	now := c.by[id]
-	c.by[id] = contact{at: time.Now(), match: max(now.match, match), lost: now.lost}
-}
-
-// peer notes that Raft begins to replicate to a member, or that it was removed.
-func (c *contacts) peer(id raft.ServerID, removed bool) {
-	c.mu.Lock()
-	if c.removed == nil {
-		c.removed = map[raft.ServerID]bool{}
-	}
-	c.removed[id] = removed
-	c.mu.Unlock()
-	if removed {
-		c.answered(id)
-	}
-}
-
-// answer gives a channel that is closed when a member answers next, is removed, or
-// this node leads no more; nil if one of these is so already.
-func (c *contacts) answer(id raft.ServerID) <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.next != nil && c.next[id] == nil && !c.removed[id] {
-		c.next[id] = make(chan struct{})
-	}
-	return c.next[id]
-}
-
-func (c *contacts) answered(id raft.ServerID) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if next := c.next[id]; next != nil {
-		close(next)
-		delete(c.next, id)
-	}
-}
-
-// lose notes whether a member answers, and tells whether that is news.
-func (c *contacts) lose(id raft.ServerID, gone bool) (news bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := c.by[id]
-	if now.lost == gone {
-		return false
-	}
-	now.lost = gone
-	if c.by == nil {
-		c.by = map[raft.ServerID]contact{}
-	}
-	c.by[id] = now
-	return true
-}
-
-// appended notes the answer to entries or to a heartbeat.
-func (c *contacts) appended(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-	if resp.Term > req.Term {
-		return
-	}
-	var match uint64
-	if resp.Success {
-		match = req.PrevLogEntry
-		if n := len(req.Entries); n > 0 {
-			match = req.Entries[n-1].Index
-		}
-	}
-	c.note(id, match)
 }
 
 // AppendEntries implements raft.Transport.
@@ -226,7 +119,7 @@ func (t transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, re
 	case err != nil:
 		t.hold(id)
 	case resp.Success:
-		t.heard.note(id, req.LastLogIndex)
+		t.heard.Note(id, req.LastLogIndex)
 	}
 	return err
 }
