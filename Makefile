@@ -7,12 +7,9 @@ SEED ?= $(shell date +%s)
 CORES := $(shell getconf _NPROCESSORS_ONLN)
 # Most small rounds wait: more packages at once than there are processors.
 ATONCE ?= $(shell echo $$((2 * $(CORES))))
-# Half of a first "make test" is compiling. That is faster without inlining and debug data, and
-# with more memory for the compiler. "make test-all" compiles the code as users do.
-QUICKLY := -gcflags='-l -dwarf=false' -toolexec='env GOGC=400'
 # The packages that take longest begin first: none is left alone in the end.
-ALL := ./internal/pagetest ./engine/store ./engine ./internal/faults ./cmd/... ./raftsched/... ./sdk/... \
-	./internal/chaos ./internal/usertest ./schema ./examples/... ./...
+ALL := ./internal/pagetest ./engine/store ./engine/views ./engine ./internal/faults ./cmd/... ./raftsched/... ./sdk/... \
+	./internal/chaos ./internal/usertest ./internal/pgembed ./schema ./deploy/... ./engine/seat ./examples/... ./...
 
 .PHONY: help build test test-all test-postgres race lint generate verify bench tools ui chaos soak
 
@@ -23,7 +20,7 @@ build: ## build the engine and the worker into bin/
 	$(GO) build -o $(BIN)/ ./cmd/...
 
 test: ## run all tests, with small rounds of the long ones; Postgres is found on the machine or downloaded
-	$(GO) test -vet=off -ldflags=-w $(QUICKLY) -p $(ATONCE) -timeout 15m $(ALL)
+	$(GO) test -vet=off -ldflags=-w -p $(ATONCE) -timeout 15m $(ALL)
 
 test-all: ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
 	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)

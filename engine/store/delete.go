@@ -49,7 +49,7 @@ func removeEndedOne(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, err
 	if err != nil || removed > 0 {
 		return removed, err
 	}
-	open, err := q.FindLoneJobs(ctx, db.FindLoneJobsParams(spanOf(ids)))
+	open, err := q.FindLoneJobs(ctx, db.FindLoneJobsParams(tables.SpanOf(ids)))
 	if err != nil {
 		return 0, err
 	}
@@ -101,7 +101,7 @@ func removeStructure(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) error {
 
 // removeHistory removes ended jobs and what hangs on them.
 func removeHistory(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (int64, error) {
-	all := spanOf(ids)
+	all := tables.SpanOf(ids)
 	removed, err := db.New(tx).RemoveFinishedJobs(ctx, db.RemoveFinishedJobsParams(all))
 	if err != nil {
 		return 0, err

@@ -84,8 +84,8 @@ func (f *flush) find(ctx context.Context, w *work, items []int) ([]found, error)
 		fact := &facts[r.Int4(0)]
 		fact.finished, fact.finishedTurn, fact.outcome, fact.endFlags = true, r.Int4(1), dag.Outcome(r.Int2(2)), r.Int4(3)
 		fact.endBatch = r.Int4Or(4, -1)
-	}, ofOneDay(db.FindFinishedSQL, ids), ords, ids, nodes)
-	w.each(func(r tables.Raw) { facts[r.Int4(0)].how = r.Int2(1) }, ofOneDay(db.FindAttemptsSQL, ids), ords, ids, nodes, turns)
+	}, tables.OfOneDay(db.FindFinishedSQL, ids), ords, ids, nodes)
+	w.each(func(r tables.Raw) { facts[r.Int4(0)].how = r.Int2(1) }, tables.OfOneDay(db.FindAttemptsSQL, ids), ords, ids, nodes, turns)
 	return facts, w.send(ctx)
 }
 

@@ -76,7 +76,7 @@ func (f *flush) queueThens(w *work, gs *graphs, p *flushPlan) {
 		}
 	}
 	if len(nodes.Ids) > 0 {
-		w.each(gs.put, ofOneDay(db.NodesByNumberSQL, nodes.Ids), nodes.Ids, nodes.Nodes)
+		w.each(gs.put, tables.OfOneDay(db.NodesByNumberSQL, nodes.Ids), nodes.Ids, nodes.Nodes)
 	}
 	if len(batches.Ids) > 0 {
 		w.each(gs.put, db.BatchesUpSQL, batches.Ids, batches.Nodes)
@@ -187,6 +187,6 @@ func (f *flush) queueThenEnds(w *work, p *flushPlan) {
 	}
 	w.queue(db.FinishNodesSQL, p.thenEnds.args()...)
 	if p := &p.thenBig; len(p.Ids) > 0 {
-		w.queue(ofOneDay(db.PutResultsSQL, p.Ids), p.Ids, p.Nodes, p.Turns, p.Bodies)
+		w.queue(tables.OfOneDay(db.PutResultsSQL, p.Ids), p.Ids, p.Nodes, p.Turns, p.Bodies)
 	}
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // Partitions are kept from daysBack days ago to daysAhead days from now.
@@ -21,44 +21,23 @@ const (
 // partitioned lists the tables with a partition for each UTC day.
 var partitioned = []string{"finished_jobs", "payloads", "attempts", "edges", "job_logs", "job_progress"}
 
-// day is a day of UTC, counted from the Unix epoch.
-type day int64
-
-func dayOf(t time.Time) day { return day(floorDiv(t.UnixMilli(), 86_400_000)) }
-
-func floorDiv(a, b int64) int64 {
-	q := a / b
-	if a%b < 0 {
-		q--
-	}
-	return q
-}
-
-func (d day) time() time.Time { return time.Unix(int64(d)*86_400, 0).UTC() }
-
-// first is the smallest id of the day.
-func (d day) first() uid.Workflow { return uid.First(d.time()) }
-
-// suffix of the names of the day's partitions.
-func (d day) suffix() string { return "_" + d.time().Format("20060102") }
-
 // dayCache remembers the days whose partitions are there.
 type dayCache struct {
 	mu   sync.RWMutex
-	have map[day]bool
+	have map[tables.Day]bool
 }
 
-func (c *dayCache) has(d day) bool {
+func (c *dayCache) has(d tables.Day) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.have[d]
 }
 
-func (c *dayCache) add(from, to day) {
+func (c *dayCache) add(from, to tables.Day) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.have == nil {
-		c.have = map[day]bool{}
+		c.have = map[tables.Day]bool{}
 	}
 	for d := from; d <= to; d++ {
 		c.have[d] = true
@@ -71,7 +50,7 @@ func (c *dayCache) clear() {
 	clear(c.have)
 }
 
-func (c *dayCache) drop(d day) {
+func (c *dayCache) drop(d tables.Day) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.have, d)
@@ -84,26 +63,26 @@ func (s *Store) EnsurePartitions(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("partitions: %w", err)
 	}
-	today := dayOf(now)
+	today := tables.DayOf(now)
 	return s.ensureDays(ctx, today-daysBack, today+daysAhead)
 }
 
-func (s *Store) ensureDay(ctx context.Context, d day) error {
+func (s *Store) ensureDay(ctx context.Context, d tables.Day) error {
 	if s.days.has(d) {
 		return nil
 	}
 	return s.ensureDays(ctx, d, d)
 }
 
-func (s *Store) ensureDays(ctx context.Context, from, to day) error {
-	date := func(d day) pgtype.Date { return pgtype.Date{Time: d.time(), Valid: true} }
+func (s *Store) ensureDays(ctx context.Context, from, to tables.Day) error {
+	date := func(d tables.Day) pgtype.Date { return pgtype.Date{Time: d.Time(), Valid: true} }
 	made, err := s.fdb.EnsurePartitions(ctx, db.EnsurePartitionsParams{First: date(from), Last: date(to)})
 	if err != nil {
-		return fmt.Errorf("partitions of %s to %s: %w", from.time().Format(time.DateOnly), to.time().Format(time.DateOnly), err)
+		return fmt.Errorf("partitions of %s to %s: %w", from.Time().Format(time.DateOnly), to.Time().Format(time.DateOnly), err)
 	}
 	s.days.add(from, to)
 	if made > 0 {
-		s.log.InfoContext(ctx, "partitions created", "from", from.time().Format(time.DateOnly), "to", to.time().Format(time.DateOnly), "tables", made)
+		s.log.InfoContext(ctx, "partitions created", "from", from.Time().Format(time.DateOnly), "to", to.Time().Format(time.DateOnly), "tables", made)
 	}
 	return nil
 }

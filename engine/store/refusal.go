@@ -32,7 +32,7 @@ func (s *Store) refusals(ctx context.Context, out []model.Submitted, written map
 		if !errors.Is(why, model.ErrInvalid) && !errors.Is(why, model.ErrKeyTaken) || checkID(id, written[id]) != nil {
 			continue
 		}
-		if err := s.ensureDay(ctx, dayOf(uid.Time(id))); err != nil {
+		if err := s.ensureDay(ctx, tables.DayOf(uid.Time(id))); err != nil {
 			return p, err
 		}
 		p.Ids, p.Errors = append(p.Ids, id), append(p.Errors, refusalText(why))

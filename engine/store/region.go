@@ -323,7 +323,7 @@ func (gs *graphs) load(ctx context.Context, w *work, l *missing) (map[uid.Workfl
 			parent := end{r.ID(0), e.Parent}
 			out[parent] = append(out[parent], e)
 			ends = append(ends, end{r.ID(0), e.Child})
-		}, ofOneDay(db.EdgesOutSQL, l.outIDs), l.outIDs, l.outs)
+		}, tables.OfOneDay(db.EdgesOutSQL, l.outIDs), l.outIDs, l.outs)
 	}
 	if len(l.ins) > 0 {
 		w.each(func(r tables.Raw) {
@@ -331,17 +331,17 @@ func (gs *graphs) load(ctx context.Context, w *work, l *missing) (map[uid.Workfl
 			child := end{r.ID(0), e.Child}
 			in[child] = append(in[child], e)
 			ends = append(ends, end{r.ID(0), e.Parent})
-		}, ofOneDay(db.EdgesInSQL, l.inIDs), l.inIDs, l.ins)
+		}, tables.OfOneDay(db.EdgesInSQL, l.inIDs), l.inIDs, l.ins)
 	}
 	if len(l.members) > 0 {
 		w.each(func(r tables.Raw) {
 			id := gs.get(r.ID(1)).putNode(r)
 			batch := end{r.ID(1), dag.ID(r.Int4(3))}
 			member[batch] = append(member[batch], id)
-		}, ofOneDay(db.MembersOfSQL, l.memberIDs), l.memberIDs, l.members, l.los, l.hi, l.troubled)
+		}, tables.OfOneDay(db.MembersOfSQL, l.memberIDs), l.memberIDs, l.members, l.los, l.hi, l.troubled)
 	}
 	if len(l.nodes) > 0 {
-		w.each(gs.put, ofOneDay(db.NodesByNumberSQL, l.nodeIDs), l.nodeIDs, l.nodes)
+		w.each(gs.put, tables.OfOneDay(db.NodesByNumberSQL, l.nodeIDs), l.nodeIDs, l.nodes)
 	}
 	if err := w.send(ctx); err != nil {
 		return nil, err
@@ -376,7 +376,7 @@ func (gs *graphs) load(ctx context.Context, w *work, l *missing) (map[uid.Workfl
 		}
 	}
 	if len(rest.nodes) > 0 {
-		w.each(gs.put, ofOneDay(db.NodesByNumberSQL, rest.nodeIDs), rest.nodeIDs, rest.nodes)
+		w.each(gs.put, tables.OfOneDay(db.NodesByNumberSQL, rest.nodeIDs), rest.nodeIDs, rest.nodes)
 	}
 	return lacking, w.send(ctx)
 }

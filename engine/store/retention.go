@@ -47,16 +47,16 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 	}
 	cutoff := now.Add(-keep)
 	for _, d := range days {
-		if !(d + 1).time().Before(cutoff) {
+		if !(d + 1).Time().Before(cutoff) {
 			break
 		}
 		n, err := s.retainDay(ctx, d, cutoff)
 		removed += n
 		if err != nil {
-			return removed, fmt.Errorf("retention of %s: %w", d.time().Format(time.DateOnly), err)
+			return removed, fmt.Errorf("retention of %s: %w", d.Time().Format(time.DateOnly), err)
 		}
 	}
-	err = errors.Join(s.db.RemoveOperations(ctx, tables.Timestamp(cutoff)), s.db.RemoveOldAudit(ctx, tables.Timestamp(cutoff)), s.Keys.Retain(ctx, dayOf(cutoff).first()))
+	err = errors.Join(s.db.RemoveOperations(ctx, tables.Timestamp(cutoff)), s.db.RemoveOldAudit(ctx, tables.Timestamp(cutoff)), s.Keys.Retain(ctx, tables.DayOf(cutoff).First()))
 	if err != nil {
 		return removed, fmt.Errorf("retention of operations: %w", err)
 	}
@@ -71,25 +71,25 @@ const history = "finished_jobs"
 
 // daysOfHistory lists the days that have partitions, in order, after it has
 // finished what an interrupted retention has left.
-func (s *Store) daysOfHistory(ctx context.Context) ([]day, error) {
+func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 	names, err := s.db.PartitionTables(ctx)
 	if err != nil {
 		return nil, err
 	}
 	type partition struct {
 		parent string
-		day    day
+		day    tables.Day
 	}
-	var days []day
+	var days []tables.Day
 	var rest []partition
-	has := map[day]bool{}
+	has := map[tables.Day]bool{}
 	for _, t := range names {
 		i := strings.LastIndexByte(t.Name, '_')
 		at, err := time.Parse("20060102", t.Name[i+1:])
 		if err != nil {
 			continue // not a day: not ours
 		}
-		p := partition{t.Name[:i], dayOf(at)}
+		p := partition{t.Name[:i], tables.DayOf(at)}
 		attached := t.Attached
 		if t.Leaving {
 			if err := s.utility(ctx, alter(p.parent, "DETACH PARTITION", p.day)+" FINALIZE"); err != nil {
@@ -120,8 +120,8 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]day, error) {
 	return days, nil
 }
 
-func (s *Store) retainDay(ctx context.Context, d day, cutoff time.Time) (removed int64, err error) {
-	span := db.DayPinnedParams{First: d.first(), Last: (d + 1).first(), Cutoff: tables.Timestamp(cutoff)}
+func (s *Store) retainDay(ctx context.Context, d tables.Day, cutoff time.Time) (removed int64, err error) {
+	span := db.DayPinnedParams{First: d.First(), Last: (d + 1).First(), Cutoff: tables.Timestamp(cutoff)}
 	pinned, err := s.db.DayPinned(ctx, span)
 	if err != nil {
 		return 0, err
@@ -163,12 +163,12 @@ func (s *Store) retainDay(ctx context.Context, d day, cutoff time.Time) (removed
 			return 0, err
 		}
 	}
-	s.log.InfoContext(ctx, "history dropped", "day", d.time().Format(time.DateOnly), "jobs", removed)
+	s.log.InfoContext(ctx, "history dropped", "day", d.Time().Format(time.DateOnly), "jobs", removed)
 	return removed, nil
 }
 
 // detach takes a partition out, without blocking anyone, and drops it.
-func (s *Store) detach(ctx context.Context, parent string, d day) error {
+func (s *Store) detach(ctx context.Context, parent string, d tables.Day) error {
 	if err := s.utility(ctx, alter(parent, "DETACH PARTITION", d)+" CONCURRENTLY"); err != nil {
 		return err
 	}
@@ -182,22 +182,22 @@ func (s *Store) detach(ctx context.Context, parent string, d day) error {
 // dropDetached drops a table that is no partition any more. A lone job that
 // was retried by hand just before needs the history of its day again: that is
 // put back, and the answer is true.
-func (s *Store) dropDetached(ctx context.Context, parent string, d day) (back bool, err error) {
+func (s *Store) dropDetached(ctx context.Context, parent string, d tables.Day) (back bool, err error) {
 	if parent == history {
-		open, err := s.db.DayOpen(ctx, db.DayOpenParams{First: d.first(), Last: (d + 1).first()})
+		open, err := s.db.DayOpen(ctx, db.DayOpenParams{First: d.First(), Last: (d + 1).First()})
 		if err != nil {
 			return false, err
 		}
 		if open {
-			bounds := fmt.Sprintf(" FOR VALUES FROM ('%s') TO ('%s')", d.first(), (d + 1).first())
+			bounds := fmt.Sprintf(" FOR VALUES FROM ('%s') TO ('%s')", d.First(), (d + 1).First())
 			return true, s.utility(ctx, alter(parent, "ATTACH PARTITION", d)+bounds)
 		}
 	}
-	return false, s.utility(ctx, "DROP TABLE "+pgx.Identifier{parent + d.suffix()}.Sanitize())
+	return false, s.utility(ctx, "DROP TABLE "+pgx.Identifier{parent + d.Suffix()}.Sanitize())
 }
 
-func alter(parent, what string, d day) string {
-	return "ALTER TABLE " + pgx.Identifier{parent}.Sanitize() + " " + what + " " + pgx.Identifier{parent + d.suffix()}.Sanitize()
+func alter(parent, what string, d tables.Day) string {
+	return "ALTER TABLE " + pgx.Identifier{parent}.Sanitize() + " " + what + " " + pgx.Identifier{parent + d.Suffix()}.Sanitize()
 }
 
 // retainRows removes what has ended before the cutoff from a day of which

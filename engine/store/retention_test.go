@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -37,7 +38,7 @@ func hasTable(t testing.TB, s *opened, parent string, days int) bool {
 
 func hasTableOf(t testing.TB, s *opened, parent string, at time.Time) bool {
 	t.Helper()
-	return queryInt(t, s, `SELECT count(*) FROM pg_class WHERE relname = $1`, parent+dayOf(at).suffix()) == 1
+	return queryInt(t, s, `SELECT count(*) FROM pg_class WHERE relname = $1`, parent+tables.DayOf(at).Suffix()) == 1
 }
 
 func TestRetainDropsWholeDays(t *testing.T) {
@@ -45,7 +46,7 @@ func TestRetainDropsWholeDays(t *testing.T) {
 	ctx := context.Background()
 	old := []uid.Workflow{endedLone(t, s, 5), endedGraph(t, s, 5)}
 	young := []uid.Workflow{endedLone(t, s, 1), endedGraph(t, s, 0)}
-	exec(t, s, "DROP TABLE job_logs"+dayOf(daysAgo(5)).suffix()) // as in a day from before an upgrade
+	exec(t, s, "DROP TABLE job_logs"+tables.DayOf(daysAgo(5)).Suffix()) // as in a day from before an upgrade
 	removed, err := s.Retain(ctx, 3*24*time.Hour)
 	if err != nil || removed != 6 {
 		t.Fatalf("removed %d, %v", removed, err)
@@ -143,7 +144,7 @@ func TestRetainGoesOn(t *testing.T) {
 	s := openStore(t)
 	ctx := context.Background()
 	endedLone(t, s, 6)
-	name := "finished_jobs" + dayOf(daysAgo(6)).suffix()
+	name := "finished_jobs" + tables.DayOf(daysAgo(6)).Suffix()
 	exec(t, s, "ALTER TABLE finished_jobs DETACH PARTITION "+name)
 	if _, err := s.Retain(ctx, 3*24*time.Hour); err != nil {
 		t.Fatal(err)
@@ -164,7 +165,7 @@ func TestRetainPutsBackARetriedDay(t *testing.T) {
 	sub := lone("again")
 	submitOne(t, s, sub)
 	age(t, s, sub.ID, 6)
-	d := dayOf(daysAgo(6))
+	d := tables.DayOf(daysAgo(6))
 	if err := s.detach(ctx, history, d); err == nil || !strings.Contains(err.Error(), "retried") {
 		t.Errorf("detach: %v", err)
 	}

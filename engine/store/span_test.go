@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -55,21 +56,21 @@ func TestOneRecentDayIsReadByItsName(t *testing.T) {
 		t.Fatal(err)
 	}
 	anyDay := regexp.MustCompile(`_\d{8}`)
-	today := dayOf(time.Now())
-	at := func(d day) uid.Workflow { return uid.First(d.time().Add(time.Hour)) }
+	today := tables.DayOf(time.Now())
+	at := func(d tables.Day) uid.Workflow { return uid.First(d.Time().Add(time.Hour)) }
 	for _, sql := range []string{
 		db.EdgesOutSQL, db.EdgesInSQL, db.EdgesOfEndsSQL, db.MembersOfSQL, db.NodesByNumberSQL, db.TextDeleteResurrectedJobs,
 		db.TextFindLoneJobs, db.FindFinishedSQL, db.FindAttemptsSQL, db.PutResultsSQL,
 	} {
 		for _, other := range [][]uid.Workflow{nil, {at(today), at(today - 1)}, {at(today - 2)}, {at(today + 2)}} {
-			if got := ofOneDay(sql, other); got != sql {
+			if got := tables.OfOneDay(sql, other); got != sql {
 				t.Errorf("%v: %s", other, got)
 			}
 		}
 		for d := today - 1; d <= today+1; d++ {
-			plan := genericPlan(t, s.flush, ofOneDay(sql, []uid.Workflow{at(d)}, nil, []uid.Workflow{d.first()}))
-			if rest := strings.ReplaceAll(plan, d.suffix(), ""); rest == plan || anyDay.MatchString(rest) {
-				t.Errorf("of %s:\n%s", d.suffix(), plan)
+			plan := genericPlan(t, s.flush, tables.OfOneDay(sql, []uid.Workflow{at(d)}, nil, []uid.Workflow{d.First()}))
+			if rest := strings.ReplaceAll(plan, d.Suffix(), ""); rest == plan || anyDay.MatchString(rest) {
+				t.Errorf("of %s:\n%s", d.Suffix(), plan)
 			}
 		}
 	}

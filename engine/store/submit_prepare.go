@@ -32,7 +32,7 @@ func (s *Store) plan(ctx context.Context, sub *model.Submission, now, made time.
 	if err := s.routes.Add(ctx, names); err != nil {
 		return nil, err
 	}
-	if err := s.ensureDay(ctx, dayOf(uid.Time(sub.ID))); err != nil {
+	if err := s.ensureDay(ctx, tables.DayOf(uid.Time(sub.ID))); err != nil {
 		return nil, err
 	}
 	planned := s.planGraph

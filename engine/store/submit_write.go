@@ -85,8 +85,8 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 		}
 		return err
 	}
-	all := spanOf(ids(lone))
-	batch.Queue(ofOneDay(db.TextDeleteResurrectedJobs, all.Ids), all.Ids, all.First, all.Last).Query(collect)
+	all := tables.SpanOf(ids(lone))
+	batch.Queue(tables.OfOneDay(db.TextDeleteResurrectedJobs, all.Ids), all.Ids, all.First, all.Last).Query(collect)
 	batch.Queue(db.TextDeleteMisplacedJobs, all.Ids).Query(collect)
 	s.clock.Take(&batch.Batch)
 	pg.TakeWarning(conn.Conn().PgConn())
@@ -237,13 +237,13 @@ func (s *Store) probe(ctx context.Context, tx pgx.Tx, graphs, lone []uid.Workflo
 		return err
 	}
 	if len(lone) > 0 {
-		all := spanOf(lone)
-		batch.Queue(ofOneDay(db.TextDeleteResurrectedJobs, lone), all.Ids, all.First, all.Last).Query(collect)
+		all := tables.SpanOf(lone)
+		batch.Queue(tables.OfOneDay(db.TextDeleteResurrectedJobs, lone), all.Ids, all.First, all.Last).Query(collect)
 		batch.Queue(db.TextDeleteMisplacedJobs, lone).Query(collect)
 	}
 	if len(graphs) > 0 {
-		all := spanOf(graphs)
-		batch.Queue(ofOneDay(db.TextFindLoneJobs, graphs), all.Ids, all.First, all.Last).Query(collect)
+		all := tables.SpanOf(graphs)
+		batch.Queue(tables.OfOneDay(db.TextFindLoneJobs, graphs), all.Ids, all.First, all.Last).Query(collect)
 	}
 	s.clock.Take(batch)
 	err := tx.SendBatch(ctx, batch).Close()
@@ -297,7 +297,7 @@ func alreadyExists(id uid.Workflow) error {
 
 // compareLone compares kind, queue and args.
 func (s *Store) compareLone(ctx context.Context, q *db.Queries, lone []*create.Plan, same map[uid.Workflow]bool) error {
-	rows, err := q.FindFirstJobs(ctx, db.FindFirstJobsParams(spanOf(ids(lone))))
+	rows, err := q.FindFirstJobs(ctx, db.FindFirstJobsParams(tables.SpanOf(ids(lone))))
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
 // Package tables says what stands in the columns of Heddle's tables: the bits and
-// states, the time in an id, and which text fits. Package store writes by it, and
-// package views reads by it. It has no state.
+// states, the time in an id, the day of a partition, and which text fits. Package store
+// writes by it, and package views reads by it. It has no state.
 package tables

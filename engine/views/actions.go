@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -26,7 +27,7 @@ func (v *Views) actions(ctx context.Context, id uid.Job, job *heddlev1.Job) ([]*
 	if err != nil {
 		return nil, err
 	}
-	until := lastEnd.at
+	until := paging.LastEnd.At
 	if job.FinishedAt != nil {
 		until = job.FinishedAt.AsTime()
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/question"
@@ -15,17 +16,17 @@ import (
 
 // Approvals pages through the questions that wait for a decision, the most urgent first.
 func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceListRequest) (*heddlev1.ApprovalServiceListResponse, error) {
-	size, err := pageSize(req.GetPageSize())
+	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	at := endKey{at: time.Unix(0, 0)}
+	at := paging.EndKey{At: time.Unix(0, 0)}
 	if req.GetPageToken() != "" {
-		if at, err = readEndToken(req.GetPageToken()); err != nil {
+		if at, err = paging.ReadEndToken(req.GetPageToken()); err != nil {
 			return nil, err
 		}
 	}
-	rows, err := v.rdb.OpenApprovals(ctx, db.OpenApprovalsParams{RunAt: tables.Timestamp(at.at), ID: at.id, Node: at.node, MaxRows: size + 1})
+	rows, err := v.rdb.OpenApprovals(ctx, db.OpenApprovalsParams{RunAt: tables.Timestamp(at.At), ID: at.ID, Node: at.Node, MaxRows: size + 1})
 	if err != nil {
 		return nil, fmt.Errorf("list approvals: %w", err)
 	}
@@ -34,7 +35,7 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 		r := &rows[i]
 		if i == int(size) {
 			last := &rows[i-1]
-			resp.NextPageToken = endToken(endKey{last.RunAt.Time, key{last.WorkflowID, last.Node}})
+			resp.NextPageToken = paging.EndToken(paging.EndKey{At: last.RunAt.Time, Key: paging.Key{ID: last.WorkflowID, Node: last.Node}})
 			break
 		}
 		a := &heddlev1.Approval{WorkflowId: r.WorkflowID.String(), Node: r.Node, Name: r.Name, Workflow: r.Workflow}

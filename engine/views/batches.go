@@ -11,6 +11,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -28,25 +29,25 @@ const (
 // and what else is open where that is not much. Filters are searched with a
 // budget: a page may be short, or empty, and still have a next one.
 func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
-	size, err := pageSize(req.GetPageSize())
+	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	at, err := readToken(req.GetPageToken(), lastKey)
+	at, err := paging.ReadToken(req.GetPageToken(), paging.LastKey)
 	if err != nil {
 		return nil, err
 	}
 	if err := tables.CheckText("name", req.GetName(), tables.MaxName); err != nil {
 		return nil, err
 	}
-	floor := key{}
+	floor := paging.Key{}
 	if req.GetWorkflowId() != "" {
 		id, err := tables.ParseWorkflowID(req.GetWorkflowId())
 		if err != nil {
 			return nil, err
 		}
-		floor = key{id: id}
-		if top := (key{id, 1<<31 - 1}); at.compare(top) > 0 {
+		floor = paging.Key{ID: id}
+		if top := (paging.Key{ID: id, Node: 1<<31 - 1}); at.Compare(top) > 0 {
 			at = top
 		}
 	}
@@ -56,9 +57,9 @@ func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListReque
 	}
 	resp := &heddlev1.BatchServiceListResponse{}
 	if next != nil {
-		resp.NextPageToken = pageToken(*next)
+		resp.NextPageToken = paging.Token(*next)
 		if len(found) < int(size) {
-			resp.SearchedBackTo = timestamppb.New(uid.Time(next.id))
+			resp.SearchedBackTo = timestamppb.New(uid.Time(next.ID))
 		}
 	}
 	if resp.Batches, err = v.viewBatches(ctx, found); err != nil {
@@ -67,44 +68,44 @@ func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListReque
 	return resp, nil
 }
 
-func batchKey(b *db.Batch) key { return key{b.WorkflowID, b.Node} }
+func batchKey(b *db.Batch) paging.Key { return paging.Key{ID: b.WorkflowID, Node: b.Node} }
 
 // findBatches looks for running ones in running workflows only.
-func (v *Views) findBatches(ctx context.Context, req *heddlev1.BatchServiceListRequest, at, floor key, size int) ([]db.Batch, *key, error) {
+func (v *Views) findBatches(ctx context.Context, req *heddlev1.BatchServiceListRequest, at, floor paging.Key, size int) ([]db.Batch, *paging.Key, error) {
 	f := tables.NewStateSet(req.GetStates())
-	q := search[db.Batch, key]{
-		bound: func(ctx context.Context, from key, rows int32) (key, bool, error) {
-			found, err := v.rdb.BatchesListBound(ctx, db.BatchesListBoundParams{WorkflowID: from.id, Node: from.node, Rows: rows})
+	q := paging.Search[db.Batch, paging.Key]{
+		Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
+			found, err := v.rdb.BatchesListBound(ctx, db.BatchesListBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: rows})
 			if err != nil || len(found) == 0 {
 				return floor, false, err
 			}
-			if low := (key{found[0].WorkflowID, found[0].Node}); low.compare(floor) > 0 {
+			if low := (paging.Key{ID: found[0].WorkflowID, Node: found[0].Node}); low.Compare(floor) > 0 {
 				return low, true, nil
 			}
 			return floor, false, nil
 		},
-		between: func(ctx context.Context, from, low key, limit int) ([]db.Batch, error) {
+		Between: func(ctx context.Context, from, low paging.Key, limit int) ([]db.Batch, error) {
 			return v.rdb.BatchesListBetween(ctx, db.BatchesListBetweenParams{
-				WorkflowID: from.id, Node: from.node, LowWorkflowID: low.id, LowNode: low.node, Name: req.GetName(),
+				WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, Name: req.GetName(),
 				Blocked: f.Blocked, Running: f.Running, Outcomes: f.Outcomes, MaxRows: int32(limit),
 			})
 		},
-		position: batchKey,
+		Position: batchKey,
 	}
-	if !f.Blocked && f.Outcomes == 0 && floor == (key{}) {
+	if !f.Blocked && f.Outcomes == 0 && floor == (paging.Key{}) {
 		if !f.Running {
 			return nil, nil, nil
 		}
-		q.bound = func(ctx context.Context, from key, rows int32) (key, bool, error) {
-			return boundOf(v.rdb.RunningWorkflowsBound(ctx, db.RunningWorkflowsBoundParams{ID: from.id, Rows: rows}))
+		q.Bound = func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
+			return boundOf(v.rdb.RunningWorkflowsBound(ctx, db.RunningWorkflowsBoundParams{ID: from.ID, Rows: rows}))
 		}
-		q.between = func(ctx context.Context, from, low key, limit int) ([]db.Batch, error) {
+		q.Between = func(ctx context.Context, from, low paging.Key, limit int) ([]db.Batch, error) {
 			return v.rdb.RunningBatches(ctx, db.RunningBatchesParams{
-				WorkflowID: from.id, Node: from.node, LowWorkflowID: low.id, Name: req.GetName(), MaxRows: int32(limit),
+				WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, Name: req.GetName(), MaxRows: int32(limit),
 			})
 		}
 	}
-	return q.back(ctx, at, size, time.Now().Add(searchBudget))
+	return q.Back(ctx, at, size, time.Now().Add(paging.Budget))
 }
 
 // viewBatches adds the workflows' names, paths, and open members.
@@ -144,20 +145,20 @@ func (v *Views) addPaths(ctx context.Context, rows []db.Batch, out []*heddlev1.B
 			nested.Ids, nested.Nodes = append(nested.Ids, rows[i].WorkflowID), append(nested.Nodes, rows[i].Parent)
 		}
 	}
-	around := map[key]db.BatchesAroundRow{}
+	around := map[paging.Key]db.BatchesAroundRow{}
 	if len(nested.Ids) > 0 {
 		found, err := v.rdb.BatchesAround(ctx, nested)
 		if err != nil {
 			return err
 		}
 		for _, b := range found {
-			around[key{b.WorkflowID, b.Node}] = b
+			around[paging.Key{ID: b.WorkflowID, Node: b.Node}] = b
 		}
 	}
 	for i := range rows {
 		path, parent := text(rows[i].Name), rows[i].Parent
 		for path != "" && parent != 0 {
-			b := around[key{rows[i].WorkflowID, parent}]
+			b := around[paging.Key{ID: rows[i].WorkflowID, Node: parent}]
 			if b.Name == "" {
 				path = ""
 				break
@@ -177,7 +178,7 @@ func (v *Views) countMembers(ctx context.Context, rows []db.Batch, ids []uid.Wor
 		return err
 	}
 	few := db.MemberCountsParams{Now: tables.Timestamp(now)}
-	byKey := make(map[key]*heddlev1.Counts, len(rows))
+	byKey := make(map[paging.Key]*heddlev1.Counts, len(rows))
 	for i := range rows {
 		b := &rows[i]
 		c := out[i].Batch.Members
@@ -220,7 +221,7 @@ func (v *Views) countMembers(ctx context.Context, rows []db.Batch, ids []uid.Wor
 		return err
 	}
 	for _, n := range running {
-		if c := byKey[key{n.WorkflowID, *n.Batch}]; c != nil {
+		if c := byKey[paging.Key{ID: n.WorkflowID, Node: *n.Batch}]; c != nil {
 			c.Running += n.Jobs
 			c.Available = max(c.Available-n.Jobs, 0)
 		}
@@ -384,9 +385,9 @@ func (v *Views) blockers(ctx context.Context, row *db.Batch, now time.Time) ([]*
 		}
 		nodes = append(nodes, waiting...)
 	}
-	keys := make([]key, len(nodes))
+	keys := make([]paging.Key, len(nodes))
 	for i, n := range nodes {
-		keys[i] = key{row.WorkflowID, n}
+		keys[i] = paging.Key{ID: row.WorkflowID, Node: n}
 	}
 	if len(keys) == 0 {
 		return nil, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/schema"
@@ -215,8 +216,8 @@ func (f *big) reads(b *testing.B) []bigRead {
 	}
 	oldest := f.begin.Add(time.Minute)
 	middle := f.begin.Add(time.Since(f.begin) / 2)
-	byAge := func(at time.Time) string { return pageToken(key{id: uid.First(at)}) }
-	byEnd := func(at time.Time) string { return endToken(endKey{at: at, key: lastKey}) }
+	byAge := func(at time.Time) string { return paging.Token(paging.Key{ID: uid.First(at)}) }
+	byEnd := func(at time.Time) string { return paging.EndToken(paging.EndKey{At: at, Key: paging.LastKey}) }
 
 	jobs("all", states())
 	jobs("all/500", &heddlev1.JobServiceListRequest{PageSize: 500})

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -65,14 +66,14 @@ func (k eventKey) token() string {
 
 func readEventToken(token string) (eventKey, error) {
 	if token == "" {
-		return eventKey{at: lastEnd.at}, nil
+		return eventKey{at: paging.LastEnd.At}, nil
 	}
 	b, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || len(b) != 21 || int8(b[8]) < 0 || int8(b[8]) >= eventSources {
 		return eventKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
 	}
 	k := eventKey{at: time.UnixMicro(int64(binary.BigEndian.Uint64(b))).UTC(), source: int8(b[8]), node: int32(binary.BigEndian.Uint32(b[9:])), sub: int64(binary.BigEndian.Uint64(b[13:]))}
-	if k.at.Before(time.Unix(0, 0)) || k.at.After(lastEnd.at) {
+	if k.at.Before(time.Unix(0, 0)) || k.at.After(paging.LastEnd.At) {
 		return eventKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
 	}
 	return k, nil
@@ -88,7 +89,7 @@ type happened struct {
 // Events pages through what happened to a workflow, or to one node of it, the
 // latest first. What has been pruned from the history is missing.
 func (v *Views) Events(ctx context.Context, id uid.Workflow, req *heddlev1.EventsRequest) (*heddlev1.EventsResponse, error) {
-	size, err := pageSize(req.GetPageSize())
+	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}

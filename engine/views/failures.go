@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -42,7 +43,7 @@ func (v *Views) Failures(ctx context.Context, req *heddlev1.StatsServiceFailures
 	if err != nil {
 		return nil, err
 	}
-	f := jobFilter{anyRoute: true, top: lastKey}
+	f := jobFilter{anyRoute: true, top: paging.LastKey}
 	if err := f.readRoutes(ctx, v, [2]string{req.GetQueue(), req.GetKind()}); err != nil {
 		return nil, err
 	}
@@ -50,22 +51,24 @@ func (v *Views) Failures(ctx context.Context, req *heddlev1.StatsServiceFailures
 	if f.nothing {
 		return resp, nil
 	}
-	q := search[db.FailedErrorsRow, endKey]{
-		bound: otherBound(v.rdb, &f, dag.Failed, endKey{at: time.Unix(0, 0)}),
-		between: func(ctx context.Context, from, low endKey, limit int) ([]db.FailedErrorsRow, error) {
+	q := paging.Search[db.FailedErrorsRow, paging.EndKey]{
+		Bound: otherBound(v.rdb, &f, dag.Failed, paging.EndKey{At: time.Unix(0, 0)}),
+		Between: func(ctx context.Context, from, low paging.EndKey, limit int) ([]db.FailedErrorsRow, error) {
 			return v.rdb.FailedErrors(ctx, db.FailedErrorsParams{
-				FinishedAt: tables.Timestamp(from.at), WorkflowID: from.id, Node: from.node,
-				LowFinishedAt: tables.Timestamp(low.at), LowWorkflowID: low.id, LowNode: low.node, AnyRoute: f.anyRoute, Routes: f.routes, MaxRows: int32(limit),
+				FinishedAt: tables.Timestamp(from.At), WorkflowID: from.ID, Node: from.Node,
+				LowFinishedAt: tables.Timestamp(low.At), LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes, MaxRows: int32(limit),
 			})
 		},
-		position: func(r *db.FailedErrorsRow) endKey { return endKey{r.FinishedAt.Time, key{r.WorkflowID, r.Node}} },
+		Position: func(r *db.FailedErrorsRow) paging.EndKey {
+			return paging.EndKey{At: r.FinishedAt.Time, Key: paging.Key{ID: r.WorkflowID, Node: r.Node}}
+		},
 	}
-	rows, next, err := q.back(ctx, lastEnd, groupedRows, time.Now().Add(searchBudget))
+	rows, next, err := q.Back(ctx, paging.LastEnd, groupedRows, time.Now().Add(paging.Budget))
 	if err != nil {
 		return nil, fmt.Errorf("failures: %w", err)
 	}
 	if next != nil {
-		resp.SearchedBackTo = timestamppb.New(next.at)
+		resp.SearchedBackTo = timestamppb.New(next.At)
 	}
 	type groupKey struct{ kind, error string }
 	groups := map[groupKey]*heddlev1.FailureGroup{}

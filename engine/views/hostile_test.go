@@ -14,6 +14,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -30,7 +31,7 @@ func TestReadsRefuseNonsense(t *testing.T) {
 	bad := &timestamppb.Timestamp{Seconds: math.MaxInt64}
 	odd := &timestamppb.Timestamp{Nanos: -1}
 	short := base64.RawURLEncoding.EncodeToString([]byte("short"))
-	early := endToken(endKey{at: time.Unix(-1, 0)})
+	early := paging.EndToken(paging.EndKey{At: time.Unix(-1, 0)})
 	for name, c := range map[string]struct {
 		read func() error
 		want string
@@ -73,11 +74,11 @@ func TestReadsRefuseNonsense(t *testing.T) {
 		"history's to":   {func() error { _, err := s.History(ctx, &heddlev1.StatsServiceHistoryRequest{To: odd}); return err }, "to"},
 		"groups' by":     {func() error { _, err := s.JobGroups(ctx, &heddlev1.JobServiceGroupsRequest{By: "x"}); return err }, "by"},
 		"nodes' token": {func() error {
-			_, err := s.Nodes(ctx, id, AllNodes, &heddlev1.NodesRequest{PageToken: pageToken(key{id: newID()})})
+			_, err := s.Nodes(ctx, id, AllNodes, &heddlev1.NodesRequest{PageToken: paging.Token(paging.Key{ID: newID()})})
 			return err
 		}, "page_token"},
 		"members' token": {func() error {
-			_, err := s.Members(ctx, id, &heddlev1.MembersRequest{PageToken: pageToken(key{id: newID()})})
+			_, err := s.Members(ctx, id, &heddlev1.MembersRequest{PageToken: paging.Token(paging.Key{ID: newID()})})
 			return err
 		}, "page_token"},
 		"members' group": {func() error { _, err := s.Members(ctx, id, &heddlev1.MembersRequest{Group: math.MaxInt32}); return err }, "group"},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -35,7 +36,7 @@ type jobFilter struct {
 	unique     string   // key, of lone jobs
 	patterns   []string // what an error that is looked for is like
 	// All that is looked for lies below top and from floor on.
-	top, floor key
+	top, floor paging.Key
 	// Nil: it may have ended at any time, or not at all.
 	endedFrom, endedTo *time.Time
 	// nothing can be found: no route has that queue and kind.
@@ -51,8 +52,8 @@ func (v *Views) jobFilter(ctx context.Context, req *heddlev1.JobServiceListReque
 	}
 	f := &jobFilter{
 		states: tables.NewStateSet(req.GetStates()).And(tables.NewStateSet(m.GetStates())), anyRoute: true, batch: -1,
-		name: m.GetName(), tag: m.GetTag(), errors: strings.Fields(strings.ToLower(m.GetError())), errorGroup: m.GetErrorGroup(), unique: m.GetUnique(), top: lastKey,
-		patterns: []string{}, until: time.Now().Add(searchBudget),
+		name: m.GetName(), tag: m.GetTag(), errors: strings.Fields(strings.ToLower(m.GetError())), errorGroup: m.GetErrorGroup(), unique: m.GetUnique(), top: paging.LastKey,
+		patterns: []string{}, until: time.Now().Add(paging.Budget),
 	}
 	for _, w := range f.errors {
 		f.patterns = append(f.patterns, "%"+tables.EscapeLike(w)+"%")
@@ -149,19 +150,19 @@ func (f *jobFilter) readRange(req *heddlev1.JobServiceListRequest) error {
 		}
 	}
 	if m.GetTo() != nil {
-		f.top = key{id: uid.First(later(m.GetTo().AsTime(), time.Unix(0, 0)))}
+		f.top = paging.Key{ID: uid.First(later(m.GetTo().AsTime(), time.Unix(0, 0)))}
 	}
 	if m.GetFrom() != nil {
-		f.floor = key{id: uid.First(later(m.GetFrom().AsTime(), time.Unix(0, 0)))}
+		f.floor = paging.Key{ID: uid.First(later(m.GetFrom().AsTime(), time.Unix(0, 0)))}
 	}
 	if f.within != nil {
-		if f.floor.compare(key{*f.within, 1<<31 - 1}) > 0 || f.top.compare(key{id: *f.within}) <= 0 {
+		if f.floor.Compare(paging.Key{ID: *f.within, Node: 1<<31 - 1}) > 0 || f.top.Compare(paging.Key{ID: *f.within}) <= 0 {
 			f.nothing = true
 		}
-		f.floor, f.top = key{id: *f.within}, key{*f.within, 1<<31 - 1}
+		f.floor, f.top = paging.Key{ID: *f.within}, paging.Key{ID: *f.within, Node: 1<<31 - 1}
 	}
 	if f.node > 0 {
-		f.floor.node, f.top.node = f.node, f.node+1
+		f.floor.Node, f.top.Node = f.node, f.node+1
 	}
 	f.endedFrom, f.endedTo = timeOf(m.GetEndedFrom()), timeOf(m.GetEndedTo())
 	if m != nil && m.Batch != nil {
@@ -198,7 +199,7 @@ func (f *jobFilter) readBatch(ctx context.Context, v *Views) error {
 		f.nothing = true
 		return nil
 	}
-	f.floor.node, f.top.node = max(f.floor.node, batches[0].Lo), min(f.top.node, batches[0].Hi+1)
+	f.floor.Node, f.top.Node = max(f.floor.Node, batches[0].Lo), min(f.top.Node, batches[0].Hi+1)
 	return nil
 }
 
@@ -249,16 +250,16 @@ func (f *jobFilter) endedIn(r *viewRow) bool {
 }
 
 // bounder gives the position that lies so many rows behind from.
-type bounder func(ctx context.Context, q *db.Queries, from key, rows int32) (key, bool, error)
+type bounder func(ctx context.Context, q *db.Queries, from paging.Key, rows int32) (paging.Key, bool, error)
 
 // bounded keeps a walk from going below the floor.
-func (f *jobFilter) bounded(q *db.Queries, bound bounder) func(context.Context, key, int32) (key, bool, error) {
-	return func(ctx context.Context, from key, rows int32) (key, bool, error) {
+func (f *jobFilter) bounded(q *db.Queries, bound bounder) func(context.Context, paging.Key, int32) (paging.Key, bool, error) {
+	return func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
 		low, more, err := bound(ctx, q, from, rows)
 		if err != nil {
-			return key{}, false, err
+			return paging.Key{}, false, err
 		}
-		if low.compare(f.floor) <= 0 {
+		if low.Compare(f.floor) <= 0 {
 			return f.floor, false, nil
 		}
 		return low, more, nil
@@ -279,7 +280,7 @@ func (v *Views) shownState(r *viewRow, now time.Time) heddlev1.State {
 // keeps decides about a row.
 func (f *jobFilter) keeps(v *Views, r *viewRow) bool {
 	k := rowKey(r)
-	if !f.states.Has(v.shownState(r, f.now)) || k.compare(f.top) >= 0 || k.compare(f.floor) < 0 || !f.endedIn(r) {
+	if !f.states.Has(v.shownState(r, f.now)) || k.Compare(f.top) >= 0 || k.Compare(f.floor) < 0 || !f.endedIn(r) {
 		return false
 	}
 	if f.unique != "" && (r.Batch >= 0 || r.Flags&tables.FlagUnique == 0) {

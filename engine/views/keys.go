@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -35,11 +36,11 @@ func (k keyed) show(ctx context.Context, q *db.Queries) error {
 }
 
 // withKey lists the lone jobs that had a unique key, newest first.
-func withKey(ctx context.Context, q *db.Queries, unique string) ([]key, error) {
+func withKey(ctx context.Context, q *db.Queries, unique string) ([]paging.Key, error) {
 	runs, err := q.RunsOfKey(ctx, db.RunsOfKeyParams{Key: unique, MaxRows: readyFew})
-	keys := make([]key, len(runs))
+	keys := make([]paging.Key, len(runs))
 	for i, id := range runs {
-		keys[i] = key{id, 1}
+		keys[i] = paging.Key{ID: id, Node: 1}
 	}
 	return keys, err
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -34,7 +35,7 @@ const laterFew = 50_000
 // have a next one; SearchedBackTo then tells how far it went. A token goes on
 // behind the last row wherever that row is by now.
 func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
-	size, err := pageSize(req.GetPageSize())
+	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
@@ -83,17 +84,17 @@ func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size i
 	if f.byEnd() {
 		return v.findByEnd(ctx, f, token, size)
 	}
-	at, err := readToken(token, lastKey)
+	at, err := paging.ReadToken(token, paging.LastKey)
 	if err != nil {
 		return nil, err
 	}
-	if at.compare(f.top) > 0 {
+	if at.Compare(f.top) > 0 {
 		at = f.top
 	}
-	among := func(keys []key) (*foundJobs, error) {
-		return v.findAmong(ctx, f, at, size, func(from key, n int) []key {
-			i, _ := slices.BinarySearchFunc(keys, from, func(k, from key) int { return from.compare(k) })
-			for i < len(keys) && keys[i].compare(from) >= 0 {
+	among := func(keys []paging.Key) (*foundJobs, error) {
+		return v.findAmong(ctx, f, at, size, func(from paging.Key, n int) []paging.Key {
+			i, _ := slices.BinarySearchFunc(keys, from, func(k, from paging.Key) int { return from.Compare(k) })
+			for i < len(keys) && keys[i].Compare(from) >= 0 {
 				i++
 			}
 			return keys[i:min(i+n, len(keys))]
@@ -108,11 +109,11 @@ func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size i
 	}
 	if f.states.Outcomes == 0 && !f.states.Blocked && f.within == nil && !f.onlyRetryable() {
 		if !f.states.Scheduled && !f.states.Available && !f.states.Retryable {
-			return v.findAmong(ctx, f, at, size, func(from key, n int) []key {
-				leases := v.leases().LeasedBefore(uid.Job{Workflow: from.id, Node: from.node}, n)
-				keys := make([]key, len(leases))
+			return v.findAmong(ctx, f, at, size, func(from paging.Key, n int) []paging.Key {
+				leases := v.leases().LeasedBefore(uid.Job{Workflow: from.ID, Node: from.Node}, n)
+				keys := make([]paging.Key, len(leases))
 				for i, l := range leases {
-					keys[i] = key{l.Job.Workflow, l.Job.Node}
+					keys[i] = paging.Key{ID: l.Job.Workflow, Node: l.Job.Node}
 				}
 				return keys
 			})
@@ -128,14 +129,14 @@ func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size i
 
 // readyKeys gives the keys of the released jobs whose states and routes are
 // asked for, newest first, unless there are too many.
-func (v *Views) readyKeys(ctx context.Context, f *jobFilter) (keys []key, few bool, err error) {
+func (v *Views) readyKeys(ctx context.Context, f *jobFilter) (keys []paging.Key, few bool, err error) {
 	add := func(r db.ReadyKeysRow) {
 		if !f.anyRoute && !slices.Contains(f.routes, r.Route) {
 			return
 		}
 		state := jobState(&viewRow{State: tables.StateReleased, RunAt: r.RunAt, Attempt: r.Attempt}, f.now)
 		if f.states.Has(state) || f.states.Running {
-			keys = append(keys, key{r.WorkflowID, r.Node})
+			keys = append(keys, paging.Key{ID: r.WorkflowID, Node: r.Node})
 		}
 	}
 	if !f.states.Available && !f.states.Running {
@@ -160,14 +161,14 @@ func (v *Views) readyKeys(ctx context.Context, f *jobFilter) (keys []key, few bo
 			add(r)
 		}
 	}
-	slices.SortFunc(keys, func(a, b key) int { return b.compare(a) })
+	slices.SortFunc(keys, func(a, b paging.Key) int { return b.Compare(a) })
 	return keys, true, nil
 }
 
 // findAmong reads the rows of keys that before gives, in its order.
-func (v *Views) findAmong(ctx context.Context, f *jobFilter, at key, size int, before func(from key, n int) []key) (*foundJobs, error) {
+func (v *Views) findAmong(ctx context.Context, f *jobFilter, at paging.Key, size int, before func(from paging.Key, n int) []paging.Key) (*foundJobs, error) {
 	found := &foundJobs{}
-	for step := max(size, defaultPage); ; step = min(2*step, mostAmong) {
+	for step := max(size, paging.DefaultSize); ; step = min(2*step, mostAmong) {
 		keys := before(at, step)
 		if len(keys) == 0 {
 			return found, nil
@@ -187,7 +188,7 @@ func (v *Views) findAmong(ctx context.Context, f *jobFilter, at key, size int, b
 		}
 		if len(found.rows) >= size || !time.Now().Before(f.until) {
 			if len(before(at, 1)) > 0 {
-				found.token, found.back = pageToken(at), uid.Time(at.id)
+				found.token, found.back = paging.Token(at), uid.Time(at.ID)
 			}
 			return found, nil
 		}
@@ -196,36 +197,36 @@ func (v *Views) findAmong(ctx context.Context, f *jobFilter, at key, size int, b
 
 // readRows reads jobs by their keys. One that moves between the two tables
 // meanwhile is seen at least once.
-func readRows(ctx context.Context, q *db.Queries, keys []key) (map[key]*viewRow, error) {
+func readRows(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging.Key]*viewRow, error) {
 	p := db.ViewJobsParams{}
 	for _, k := range keys {
-		p.WorkflowIds, p.Nodes = append(p.WorkflowIds, k.id), append(p.Nodes, k.node)
+		p.WorkflowIds, p.Nodes = append(p.WorkflowIds, k.ID), append(p.Nodes, k.Node)
 	}
 	rows, err := q.ViewJobs(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	byKey := make(map[key]*viewRow, len(rows))
+	byKey := make(map[paging.Key]*viewRow, len(rows))
 	for i := range rows {
 		row := viewRow(rows[i])
-		byKey[key{row.WorkflowID, row.Node}] = &row
+		byKey[paging.Key{ID: row.WorkflowID, Node: row.Node}] = &row
 	}
 	return byKey, nil
 }
 
-func rowKey(r *viewRow) key { return key{r.WorkflowID, r.Node} }
+func rowKey(r *viewRow) paging.Key { return paging.Key{ID: r.WorkflowID, Node: r.Node} }
 
 // findByAge walks back through open and ended jobs side by side, as they are at
 // one moment.
-func (v *Views) findByAge(ctx context.Context, f *jobFilter, at key, size int) (*foundJobs, error) {
-	l := listed[viewRow, key]{position: rowKey, compare: key.compare}
+func (v *Views) findByAge(ctx context.Context, f *jobFilter, at paging.Key, size int) (*foundJobs, error) {
+	l := paging.Listed[viewRow, paging.Key]{Position: rowKey, Compare: paging.Key.Compare}
 	err := v.snapshot(ctx, func(q *db.Queries) error {
-		walk := func(bound bounder, between func(*db.Queries, *jobFilter) func(context.Context, key, key, int) ([]viewRow, error)) error {
-			walk := search[viewRow, key]{
-				bound: f.bounded(q, bound), between: between(q, f), keep: func(r *viewRow) bool { return f.keeps(v, r) }, position: rowKey,
+		walk := func(bound bounder, between func(*db.Queries, *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]viewRow, error)) error {
+			walk := paging.Search[viewRow, paging.Key]{
+				Bound: f.bounded(q, bound), Between: between(q, f), Keep: func(r *viewRow) bool { return f.keeps(v, r) }, Position: rowKey,
 			}
-			rows, next, err := walk.back(ctx, at, size, f.until)
-			l.add(rows, next)
+			rows, next, err := walk.Back(ctx, at, size, f.until)
+			l.Add(rows, next)
 			return err
 		}
 		if f.states.Open() && !f.ofEnded() {
@@ -240,10 +241,10 @@ func (v *Views) findByAge(ctx context.Context, f *jobFilter, at key, size int) (
 		if f.states.Outcomes == 0 {
 			return nil
 		}
-		if l.next != nil && l.next.compare(f.floor) > 0 {
+		if l.Next != nil && l.Next.Compare(f.floor) > 0 {
 			// What lies below where one walk was left is for another page.
 			below := *f
-			below.floor = *l.next
+			below.floor = *l.Next
 			f = &below
 		}
 		return walk(finishedBound, finishedBetween)
@@ -251,42 +252,42 @@ func (v *Views) findByAge(ctx context.Context, f *jobFilter, at key, size int) (
 	if err != nil {
 		return nil, err
 	}
-	l.cut(size)
-	found := &foundJobs{rows: l.rows}
-	if l.next != nil {
-		found.token, found.back = pageToken(*l.next), uid.Time(l.next.id)
+	l.Cut(size)
+	found := &foundJobs{rows: l.Rows}
+	if l.Next != nil {
+		found.token, found.back = paging.Token(*l.Next), uid.Time(l.Next.ID)
 	}
 	return found, nil
 }
 
-func openBound(ctx context.Context, q *db.Queries, from key, rows int32) (key, bool, error) {
-	low, err := q.OpenJobsBound(ctx, db.OpenJobsBoundParams{WorkflowID: from.id, Node: from.node, Rows: rows})
+func openBound(ctx context.Context, q *db.Queries, from paging.Key, rows int32) (paging.Key, bool, error) {
+	low, err := q.OpenJobsBound(ctx, db.OpenJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: rows})
 	if err != nil || len(low) == 0 {
-		return key{}, false, err
+		return paging.Key{}, false, err
 	}
-	return key{low[0].WorkflowID, low[0].Node}, true, nil
+	return paging.Key{ID: low[0].WorkflowID, Node: low[0].Node}, true, nil
 }
 
-func againBound(ctx context.Context, q *db.Queries, from key, rows int32) (key, bool, error) {
-	low, err := q.JobsAgainBound(ctx, db.JobsAgainBoundParams{WorkflowID: from.id, Node: from.node, Rows: rows})
+func againBound(ctx context.Context, q *db.Queries, from paging.Key, rows int32) (paging.Key, bool, error) {
+	low, err := q.JobsAgainBound(ctx, db.JobsAgainBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: rows})
 	if err != nil || len(low) == 0 {
-		return key{}, false, err
+		return paging.Key{}, false, err
 	}
-	return key{low[0].WorkflowID, low[0].Node}, true, nil
+	return paging.Key{ID: low[0].WorkflowID, Node: low[0].Node}, true, nil
 }
 
-func finishedBound(ctx context.Context, q *db.Queries, from key, rows int32) (key, bool, error) {
-	low, err := q.FinishedJobsBound(ctx, db.FinishedJobsBoundParams{WorkflowID: from.id, Node: from.node, Rows: rows})
+func finishedBound(ctx context.Context, q *db.Queries, from paging.Key, rows int32) (paging.Key, bool, error) {
+	low, err := q.FinishedJobsBound(ctx, db.FinishedJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: rows})
 	if err != nil || len(low) == 0 {
-		return key{}, false, err
+		return paging.Key{}, false, err
 	}
-	return key{low[0].WorkflowID, low[0].Node}, true, nil
+	return paging.Key{ID: low[0].WorkflowID, Node: low[0].Node}, true, nil
 }
 
-func againBetween(q *db.Queries, f *jobFilter) func(context.Context, key, key, int) ([]viewRow, error) {
-	return func(ctx context.Context, from, low key, limit int) ([]viewRow, error) {
+func againBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]viewRow, error) {
+	return func(ctx context.Context, from, low paging.Key, limit int) ([]viewRow, error) {
 		rows, err := q.JobsAgainBetween(ctx, db.JobsAgainBetweenParams{
-			WorkflowID: from.id, Node: from.node, LowWorkflowID: low.id, LowNode: low.node, AnyRoute: f.anyRoute, Routes: f.routes,
+			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
 			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Now: tables.Timestamp(f.now), MaxRows: int32(limit),
 		})
 		views := make([]viewRow, len(rows))
@@ -297,10 +298,10 @@ func againBetween(q *db.Queries, f *jobFilter) func(context.Context, key, key, i
 	}
 }
 
-func openBetween(q *db.Queries, f *jobFilter) func(context.Context, key, key, int) ([]viewRow, error) {
-	return func(ctx context.Context, from, low key, limit int) ([]viewRow, error) {
+func openBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]viewRow, error) {
+	return func(ctx context.Context, from, low paging.Key, limit int) ([]viewRow, error) {
 		rows, err := q.OpenJobsBetween(ctx, db.OpenJobsBetweenParams{
-			WorkflowID: from.id, Node: from.node, LowWorkflowID: low.id, LowNode: low.node, AnyRoute: f.anyRoute, Routes: f.routes,
+			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
 			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag),
 			Blocked: f.states.Blocked, Available: f.states.Available || f.states.Running,
 			Scheduled: f.states.Scheduled || f.states.Running, Retryable: f.states.Retryable || f.states.Running,
@@ -314,10 +315,10 @@ func openBetween(q *db.Queries, f *jobFilter) func(context.Context, key, key, in
 	}
 }
 
-func finishedBetween(q *db.Queries, f *jobFilter) func(context.Context, key, key, int) ([]viewRow, error) {
-	return func(ctx context.Context, from, low key, limit int) ([]viewRow, error) {
+func finishedBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]viewRow, error) {
+	return func(ctx context.Context, from, low paging.Key, limit int) ([]viewRow, error) {
 		rows, err := q.FinishedJobsBetween(ctx, db.FinishedJobsBetweenParams{
-			WorkflowID: from.id, Node: from.node, LowWorkflowID: low.id, LowNode: low.node, AnyRoute: f.anyRoute, Routes: f.routes,
+			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
 			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Errors: f.patterns, Outcomes: f.states.Outcomes,
 			EndedFrom: anyTime(f.endedFrom, pgtype.NegativeInfinity), EndedTo: anyTime(f.endedTo, pgtype.Infinity), MaxRows: int32(limit),
 		})
@@ -332,34 +333,34 @@ func finishedBetween(q *db.Queries, f *jobFilter) func(context.Context, key, key
 // findByEnd reads what did not succeed by the time of its end, each outcome by
 // itself.
 func (v *Views) findByEnd(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
-	at, err := readEndToken(token)
+	at, err := paging.ReadEndToken(token)
 	if err != nil {
 		return nil, err
 	}
-	floor := endKey{at: time.Unix(0, 0)}
-	if f.endedFrom != nil && f.endedFrom.After(floor.at) {
-		floor.at = *f.endedFrom
+	floor := paging.EndKey{At: time.Unix(0, 0)}
+	if f.endedFrom != nil && f.endedFrom.After(floor.At) {
+		floor.At = *f.endedFrom
 	}
-	if f.endedTo != nil && f.endedTo.Before(at.at) {
-		at = endKey{at: later(*f.endedTo, floor.at)}
+	if f.endedTo != nil && f.endedTo.Before(at.At) {
+		at = paging.EndKey{At: later(*f.endedTo, floor.At)}
 	}
-	l := listed[viewRow, endKey]{position: rowEnd, compare: endKey.compare}
+	l := paging.Listed[viewRow, paging.EndKey]{Position: rowEnd, Compare: paging.EndKey.Compare}
 	err = v.snapshot(ctx, func(q *db.Queries) error {
 		for _, outcome := range []dag.Outcome{dag.Failed, dag.Cancelled, dag.Skipped} {
 			if f.states.Outcomes&int32(outcome) == 0 {
 				continue
 			}
-			walk := search[viewRow, endKey]{
-				bound: otherBound(q, f, outcome, floor), between: otherBetween(q, f, outcome),
-				keep: func(r *viewRow) bool { return f.keeps(v, r) }, position: rowEnd,
+			walk := paging.Search[viewRow, paging.EndKey]{
+				Bound: otherBound(q, f, outcome, floor), Between: otherBetween(q, f, outcome),
+				Keep: func(r *viewRow) bool { return f.keeps(v, r) }, Position: rowEnd,
 			}
-			rows, next, err := walk.back(ctx, at, size, f.until)
+			rows, next, err := walk.Back(ctx, at, size, f.until)
 			if err != nil {
 				return err
 			}
-			l.add(rows, next)
-			if l.next != nil {
-				floor = *l.next // what lies below is for another page
+			l.Add(rows, next)
+			if l.Next != nil {
+				floor = *l.Next // what lies below is for another page
 			}
 		}
 		return nil
@@ -367,10 +368,10 @@ func (v *Views) findByEnd(ctx context.Context, f *jobFilter, token string, size 
 	if err != nil {
 		return nil, err
 	}
-	l.cut(size)
-	found := &foundJobs{rows: l.rows}
-	if l.next != nil {
-		found.token, found.back = endToken(*l.next), l.next.at
+	l.Cut(size)
+	found := &foundJobs{rows: l.Rows}
+	if l.Next != nil {
+		found.token, found.back = paging.EndToken(*l.Next), l.Next.At
 	}
 	return found, nil
 }
@@ -383,30 +384,30 @@ func anyTime(at *time.Time, without pgtype.InfinityModifier) pgtype.Timestamptz 
 	return tables.Timestamp(*at)
 }
 
-func rowEnd(r *viewRow) endKey { return endKey{r.FinishedAt.Time, rowKey(r)} }
+func rowEnd(r *viewRow) paging.EndKey { return paging.EndKey{At: r.FinishedAt.Time, Key: rowKey(r)} }
 
-func otherBound(q *db.Queries, f *jobFilter, outcome dag.Outcome, floor endKey) func(context.Context, endKey, int32) (endKey, bool, error) {
-	return func(ctx context.Context, from endKey, step int32) (endKey, bool, error) {
+func otherBound(q *db.Queries, f *jobFilter, outcome dag.Outcome, floor paging.EndKey) func(context.Context, paging.EndKey, int32) (paging.EndKey, bool, error) {
+	return func(ctx context.Context, from paging.EndKey, step int32) (paging.EndKey, bool, error) {
 		rows, err := q.EndedOtherBound(ctx, db.EndedOtherBoundParams{
-			Outcome: int16(outcome), FinishedAt: tables.Timestamp(from.at), WorkflowID: from.id, Node: from.node,
-			FirstID: f.floor.id, LastID: f.top.id, Rows: step,
+			Outcome: int16(outcome), FinishedAt: tables.Timestamp(from.At), WorkflowID: from.ID, Node: from.Node,
+			FirstID: f.floor.ID, LastID: f.top.ID, Rows: step,
 		})
 		if err != nil || len(rows) == 0 {
 			return floor, false, err
 		}
-		low := endKey{rows[0].FinishedAt.Time, key{rows[0].WorkflowID, rows[0].Node}}
-		if low.compare(floor) <= 0 {
+		low := paging.EndKey{At: rows[0].FinishedAt.Time, Key: paging.Key{ID: rows[0].WorkflowID, Node: rows[0].Node}}
+		if low.Compare(floor) <= 0 {
 			return floor, false, nil
 		}
 		return low, true, nil
 	}
 }
 
-func otherBetween(q *db.Queries, f *jobFilter, outcome dag.Outcome) func(context.Context, endKey, endKey, int) ([]viewRow, error) {
-	return func(ctx context.Context, from, low endKey, limit int) ([]viewRow, error) {
+func otherBetween(q *db.Queries, f *jobFilter, outcome dag.Outcome) func(context.Context, paging.EndKey, paging.EndKey, int) ([]viewRow, error) {
+	return func(ctx context.Context, from, low paging.EndKey, limit int) ([]viewRow, error) {
 		rows, err := q.EndedOtherBetween(ctx, db.EndedOtherBetweenParams{
-			Outcome: int16(outcome), FinishedAt: tables.Timestamp(from.at), WorkflowID: from.id, Node: from.node,
-			LowFinishedAt: tables.Timestamp(low.at), LowWorkflowID: low.id, LowNode: low.node, FirstID: f.floor.id, LastID: f.top.id,
+			Outcome: int16(outcome), FinishedAt: tables.Timestamp(from.At), WorkflowID: from.ID, Node: from.Node,
+			LowFinishedAt: tables.Timestamp(low.At), LowWorkflowID: low.ID, LowNode: low.Node, FirstID: f.floor.ID, LastID: f.top.ID,
 			AnyRoute: f.anyRoute, Routes: f.routes, Name: f.name, Tag: []byte(f.tag), Errors: f.patterns, MaxRows: int32(limit),
 		})
 		views := make([]viewRow, len(rows))
@@ -428,16 +429,16 @@ func (v *Views) JobsByID(ctx context.Context, ids []uid.Job) (map[uid.Job]*heddl
 	if err != nil {
 		return nil, err
 	}
-	keys := make([]key, len(ids))
+	keys := make([]paging.Key, len(ids))
 	for i, id := range ids {
-		keys[i] = key{id.Workflow, id.Node}
+		keys[i] = paging.Key{ID: id.Workflow, Node: id.Node}
 	}
 	rows, err := readRows(ctx, v.rdb, keys)
 	if err != nil {
 		return nil, fmt.Errorf("read jobs: %w", err)
 	}
 	for k, row := range rows {
-		if jobs[uid.Job{Workflow: k.id, Node: k.node}], err = v.viewJob(ctx, row, now); err != nil {
+		if jobs[uid.Job{Workflow: k.ID, Node: k.Node}], err = v.viewJob(ctx, row, now); err != nil {
 			return nil, err
 		}
 	}

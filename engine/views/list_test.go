@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -212,7 +213,7 @@ func TestJobFilters(t *testing.T) {
 	}
 	for _, bad := range []*heddlev1.JobServiceListRequest{
 		{Filter: &heddlev1.JobFilter{Batch: proto.Int32(3)}}, {PageToken: "AAAA"},
-		{Filter: &heddlev1.JobFilter{States: []heddlev1.State{heddlev1.State_STATE_FAILED}}, PageToken: pageToken(lastKey)},
+		{Filter: &heddlev1.JobFilter{States: []heddlev1.State{heddlev1.State_STATE_FAILED}}, PageToken: paging.Token(paging.LastKey)},
 		{Filter: &heddlev1.JobFilter{WorkflowId: new("1")}},
 	} {
 		if _, err := s.Jobs(context.Background(), bad); !errors.Is(err, model.ErrInvalid) {

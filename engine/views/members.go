@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -146,28 +147,28 @@ func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.Mosai
 
 // Members pages through the members of a card by number.
 func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.MembersRequest) (*heddlev1.MembersResponse, error) {
-	size, err := pageSize(req.GetPageSize())
+	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	after, err := readToken(req.GetPageToken(), key{id: id})
+	after, err := paging.ReadToken(req.GetPageToken(), paging.Key{ID: id})
 	if err != nil {
 		return nil, err
 	}
-	if after.id != id {
+	if after.ID != id {
 		return nil, tables.Invalid("page_token %q belongs to another workflow", req.GetPageToken())
 	}
 	w, err := v.show(ctx, id, req.GetMaxCards())
 	if err != nil {
 		return nil, err
 	}
-	nodes, next, err := v.members(ctx, w, req.GetGroup(), tables.NewStateSet(req.GetStates()), after.node, int(size))
+	nodes, next, err := v.members(ctx, w, req.GetGroup(), tables.NewStateSet(req.GetStates()), after.Node, int(size))
 	if err != nil {
 		return nil, err
 	}
 	resp := &heddlev1.MembersResponse{}
 	if next != 0 {
-		resp.NextPageToken = pageToken(key{id, next})
+		resp.NextPageToken = paging.Token(paging.Key{ID: id, Node: next})
 	}
 	for _, n := range nodes {
 		if n.batch != nil {
@@ -199,7 +200,7 @@ func (v *Views) members(ctx context.Context, w *shown, group int32, f tables.Sta
 		at, until := in[0].lo-1, in[len(in)-1].hi
 		for more := true; more; {
 			var rows []oneNode
-			rows, more, err = v.nodesBetween(ctx, w.id, AllNodes, f, at, until, max(size-len(found), defaultPage), w.now)
+			rows, more, err = v.nodesBetween(ctx, w.id, AllNodes, f, at, until, max(size-len(found), paging.DefaultSize), w.now)
 			if err != nil {
 				return nil, 0, fmt.Errorf("members of workflow %s: %w", w.id, err)
 			}
@@ -213,11 +214,11 @@ func (v *Views) members(ctx context.Context, w *shown, group int32, f tables.Sta
 				}
 				found = append(found, rows[i])
 			}
-			if time.Since(began) > searchBudget && more {
+			if time.Since(began) > paging.Budget && more {
 				return found, at, nil
 			}
 		}
-		if time.Since(began) > searchBudget && len(rest) > 0 {
+		if time.Since(began) > paging.Budget && len(rest) > 0 {
 			return found, until, nil
 		}
 	}

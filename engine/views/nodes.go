@@ -8,6 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -23,26 +24,26 @@ const AllNodes dag.ID = -1
 // a batch, or all. The edges are those into the nodes of the page, at most
 // 5,000.
 func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest) (*heddlev1.NodesResponse, error) {
-	size, err := pageSize(req.GetPageSize())
+	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	after, err := readToken(req.GetPageToken(), key{id: id})
+	after, err := paging.ReadToken(req.GetPageToken(), paging.Key{ID: id})
 	if err != nil {
 		return nil, err
 	}
-	if after.id != id {
+	if after.ID != id {
 		return nil, tables.Invalid("page_token %q belongs to another workflow", req.GetPageToken())
 	}
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := v.nodes(ctx, id, batch, tables.NewStateSet(req.GetStates()), after.node, size, now)
+	resp, err := v.nodes(ctx, id, batch, tables.NewStateSet(req.GetStates()), after.Node, size, now)
 	if err != nil {
 		return nil, fmt.Errorf("nodes of workflow %s: %w", id, err)
 	}
-	if len(resp.Jobs)+len(resp.Batches) == 0 && after.node == 0 {
+	if len(resp.Jobs)+len(resp.Batches) == 0 && after.Node == 0 {
 		if _, err := v.Workflow(ctx, id); err != nil {
 			return nil, err
 		}
@@ -57,7 +58,7 @@ func (v *Views) nodes(ctx context.Context, id uid.Workflow, batch dag.ID, f tabl
 	}
 	resp := &heddlev1.NodesResponse{}
 	if more {
-		resp.NextPageToken = pageToken(key{id, found[len(found)-1].number})
+		resp.NextPageToken = paging.Token(paging.Key{ID: id, Node: found[len(found)-1].number})
 	}
 	numbers := make([]int32, len(found))
 	for i, n := range found {

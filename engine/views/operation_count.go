@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -79,15 +80,15 @@ func (v *Views) countSelected(ctx context.Context, action heddlev1.Action, sel *
 
 // eachNamed reads the jobs with these ids to which an action applies, each once.
 func (v *Views) eachNamed(ctx context.Context, action heddlev1.Action, ids []string, add func([]viewRow)) error {
-	keys := make([]key, len(ids))
+	keys := make([]paging.Key, len(ids))
 	for i, id := range ids {
 		job, err := tables.ParseJobID(id)
 		if err != nil {
 			return err
 		}
-		keys[i] = key{job.Workflow, job.Node}
+		keys[i] = paging.Key{ID: job.Workflow, Node: job.Node}
 	}
-	slices.SortFunc(keys, key.compare)
+	slices.SortFunc(keys, paging.Key.Compare)
 	for chunk := range slices.Chunk(slices.Compact(keys), mostAmong) {
 		rows, err := v.applicable(ctx, action, chunk)
 		if err != nil {
@@ -107,7 +108,7 @@ func (v *Views) eachMatching(ctx context.Context, filter *heddlev1.JobFilter, un
 	}
 	token := ""
 	for read := 0; read < maxCounted; {
-		f.until = time.Now().Add(searchBudget)
+		f.until = time.Now().Add(paging.Budget)
 		found, err := v.findJobs(ctx, f, token, countPage)
 		if err != nil {
 			return false, err

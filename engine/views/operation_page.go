@@ -8,6 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -92,13 +93,13 @@ func (v *Views) namedPage(ctx context.Context, op *RunningOperation) (*model.Ope
 	}
 	to := min(from+operationPage, len(ids))
 	page := &model.OperationPage{Cursor: strconv.Itoa(to), Last: to == len(ids)}
-	keys := make([]key, 0, to-from)
+	keys := make([]paging.Key, 0, to-from)
 	for _, id := range ids[from:to] {
 		job, err := tables.ParseJobID(id)
 		if err != nil {
 			return nil, err
 		}
-		if k := (key{job.Workflow, job.Node}); !slices.Contains(keys, k) {
+		if k := (paging.Key{ID: job.Workflow, Node: job.Node}); !slices.Contains(keys, k) {
 			keys = append(keys, k)
 		}
 	}
@@ -118,7 +119,7 @@ func (v *Views) namedPage(ctx context.Context, op *RunningOperation) (*model.Ope
 
 // goneBefore counts the jobs that are gone because the operation has deleted
 // their workflows for the sake of jobs that were named before them.
-func goneBefore(before []string, keys []key, rows []viewRow) (gone int64) {
+func goneBefore(before []string, keys []paging.Key, rows []viewRow) (gone int64) {
 	done := map[uid.Workflow]bool{}
 	for _, id := range before {
 		if job, err := tables.ParseJobID(id); err == nil {
@@ -126,7 +127,7 @@ func goneBefore(before []string, keys []key, rows []viewRow) (gone int64) {
 		}
 	}
 	for _, k := range keys {
-		if done[k.id] && !slices.ContainsFunc(rows, func(r viewRow) bool { return rowKey(&r) == k }) {
+		if done[k.ID] && !slices.ContainsFunc(rows, func(r viewRow) bool { return rowKey(&r) == k }) {
 			gone++
 		}
 	}
@@ -134,7 +135,7 @@ func goneBefore(before []string, keys []key, rows []viewRow) (gone int64) {
 }
 
 // applicable reads those of the jobs to which an action applies, in their order.
-func (v *Views) applicable(ctx context.Context, action heddlev1.Action, keys []key) ([]viewRow, error) {
+func (v *Views) applicable(ctx context.Context, action heddlev1.Action, keys []paging.Key) ([]viewRow, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -21,9 +22,9 @@ func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []
 	fail := func(err error) ([]model.OperationJob, error) {
 		return nil, fmt.Errorf("jobs of operation %s: %w", op.ID, err)
 	}
-	keys := make([]key, len(jobs))
+	keys := make([]paging.Key, len(jobs))
 	for i, j := range jobs {
-		keys[i] = key{j.ID.Workflow, j.ID.Node}
+		keys[i] = paging.Key{ID: j.ID.Workflow, Node: j.ID.Node}
 	}
 	found, err := readRows(ctx, v.db, keys) // what is held does not wait for people's reads
 	if err != nil {

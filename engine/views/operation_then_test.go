@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -49,7 +50,9 @@ func takenBy(t testing.TB, s *opened, id string) (jobs []uid.Job) {
 }
 
 func inOrder(jobs []uid.Job) []uid.Job {
-	slices.SortFunc(jobs, func(a, b uid.Job) int { return key{a.Workflow, a.Node}.compare(key{b.Workflow, b.Node}) })
+	slices.SortFunc(jobs, func(a, b uid.Job) int {
+		return paging.Key{ID: a.Workflow, Node: a.Node}.Compare(paging.Key{ID: b.Workflow, Node: b.Node})
+	})
 	return jobs
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -111,19 +112,19 @@ func (v *Views) Operation(ctx context.Context, id uid.Workflow) (*heddlev1.Opera
 
 // Operations pages through operations, newest first.
 func (v *Views) Operations(ctx context.Context, req *heddlev1.OperationServiceListRequest) (*heddlev1.OperationServiceListResponse, error) {
-	size, err := pageSize(req.GetPageSize())
+	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	at, err := readToken(req.GetPageToken(), lastKey)
+	at, err := paging.ReadToken(req.GetPageToken(), paging.LastKey)
 	if err != nil {
 		return nil, err
 	}
 	var rows []db.Operation
 	if req.GetRunning() {
-		rows, err = v.rdb.ListRunningOperations(ctx, db.ListRunningOperationsParams{Before: at.id, MaxRows: size + 1})
+		rows, err = v.rdb.ListRunningOperations(ctx, db.ListRunningOperationsParams{Before: at.ID, MaxRows: size + 1})
 	} else {
-		rows, err = v.rdb.ListOperations(ctx, db.ListOperationsParams{Before: at.id, MaxRows: size + 1})
+		rows, err = v.rdb.ListOperations(ctx, db.ListOperationsParams{Before: at.ID, MaxRows: size + 1})
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list operations: %w", err)
@@ -131,7 +132,7 @@ func (v *Views) Operations(ctx context.Context, req *heddlev1.OperationServiceLi
 	res := &heddlev1.OperationServiceListResponse{}
 	for i := range rows {
 		if i == int(size) {
-			res.NextPageToken = pageToken(key{id: rows[i-1].ID})
+			res.NextPageToken = paging.Token(paging.Key{ID: rows[i-1].ID})
 			break
 		}
 		op, err := operationOf(&rows[i])

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -55,7 +56,7 @@ func (v *Views) Queues(ctx context.Context) ([]*heddlev1.Queue, error) {
 	}
 	most := int64(min(waitingCounted, max(countedAtLeast, allCounted/max(1, len(routes)))))
 	p := db.QueuesWaitingParams{Routes: ids, Now: tables.Timestamp(now), MaxRows: int32(most), LeasedIds: []uid.Workflow{}, LeasedNodes: []int32{}}
-	for _, l := range v.leases().LeasedBefore(uid.Job{Workflow: lastKey.id, Node: lastKey.node}, leasesRead) {
+	for _, l := range v.leases().LeasedBefore(uid.Job{Workflow: paging.LastKey.ID, Node: paging.LastKey.Node}, leasesRead) {
 		p.LeasedIds, p.LeasedNodes = append(p.LeasedIds, l.Job.Workflow), append(p.LeasedNodes, l.Job.Node)
 	}
 	waiting, err := v.rdb.QueuesWaiting(ctx, p)

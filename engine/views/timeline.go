@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -34,15 +35,15 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 	case buckets < fewestBuckets || buckets > mostBuckets:
 		return nil, tables.Invalid("buckets is %d, must be %d to %d", buckets, fewestBuckets, mostBuckets)
 	}
-	size, err := pageSize(req.GetPageSize())
+	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	after, err := readToken(req.GetPageToken(), key{id: id})
+	after, err := paging.ReadToken(req.GetPageToken(), paging.Key{ID: id})
 	if err != nil {
 		return nil, err
 	}
-	if after.id != id {
+	if after.ID != id {
 		return nil, tables.Invalid("page_token %q belongs to another workflow", req.GetPageToken())
 	}
 	w, err := v.Workflow(ctx, id)
@@ -60,12 +61,12 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 	to = later(to, from.Add(leastStripTime))
 	resp := &heddlev1.TimelineResponse{From: timestamppb.New(from), To: timestamppb.New(to)}
 	if req.Group != nil {
-		nodes, next, err := v.members(ctx, shown, req.GetGroup(), tables.NewStateSet(nil), after.node, int(size))
+		nodes, next, err := v.members(ctx, shown, req.GetGroup(), tables.NewStateSet(nil), after.Node, int(size))
 		if err != nil {
 			return nil, err
 		}
 		if next != 0 {
-			resp.NextPageToken = pageToken(key{id, next})
+			resp.NextPageToken = paging.Token(paging.Key{ID: id, Node: next})
 		}
 		if resp.Jobs, err = v.spans(ctx, shown, nodes); err != nil {
 			return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -142,11 +143,11 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 // is not much. A page may be short, or empty, and still have a next one:
 // filters are searched with a budget.
 func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*heddlev1.ListResponse, error) {
-	size, err := pageSize(req.GetPageSize())
+	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	at, err := readToken(req.GetPageToken(), lastKey)
+	at, err := paging.ReadToken(req.GetPageToken(), paging.LastKey)
 	if err != nil {
 		return nil, err
 	}
@@ -179,9 +180,9 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}
 	if next != nil {
-		resp.NextPageToken = pageToken(*next)
+		resp.NextPageToken = paging.Token(*next)
 		if len(found) < int(size) {
-			resp.SearchedBackTo = timestamppb.New(uid.Time(next.id))
+			resp.SearchedBackTo = timestamppb.New(uid.Time(next.ID))
 		}
 	}
 	return resp, nil
@@ -190,53 +191,53 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 // findWorkflows walks through the workflows of a name, through all, or through
 // those that run and those that ended in a certain way, each by their index, as
 // they are at one moment.
-func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at key, size int) ([]db.Workflow, *key, error) {
+func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at paging.Key, size int) ([]db.Workflow, *paging.Key, error) {
 	filter := tables.NewStateSet(req.GetStates())
-	l := listed[db.Workflow, key]{position: workflowKey, compare: key.compare}
-	var floor key
+	l := paging.Listed[db.Workflow, paging.Key]{Position: workflowKey, Compare: paging.Key.Compare}
+	var floor paging.Key
 	if req.GetFrom() != nil {
-		floor.id = uid.First(later(req.GetFrom().AsTime(), time.Unix(0, 0)))
+		floor.ID = uid.First(later(req.GetFrom().AsTime(), time.Unix(0, 0)))
 	}
 	if req.GetTo() != nil {
-		if top := (key{id: uid.First(later(req.GetTo().AsTime(), time.Unix(0, 0)))}); top.compare(at) < 0 {
+		if top := (paging.Key{ID: uid.First(later(req.GetTo().AsTime(), time.Unix(0, 0)))}); top.Compare(at) < 0 {
 			at = top
 		}
 	}
 	err := v.snapshot(ctx, func(q *db.Queries) error {
-		until := time.Now().Add(searchBudget)
+		until := time.Now().Add(paging.Budget)
 		for _, walk := range walksOfWorkflows(q, req.GetName(), req.GetUnique(), filter) {
-			walk.position = workflowKey
-			if walk.bound == nil { // every row of it is asked for
-				walk.bound = func(context.Context, key, int32) (key, bool, error) { return key{}, false, nil }
+			walk.Position = workflowKey
+			if walk.Bound == nil { // every row of it is asked for
+				walk.Bound = func(context.Context, paging.Key, int32) (paging.Key, bool, error) { return paging.Key{}, false, nil }
 			}
 			walk = down(walk, floor)
-			rows, next, err := walk.back(ctx, at, size, until)
+			rows, next, err := walk.Back(ctx, at, size, until)
 			if err != nil {
 				return err
 			}
-			l.add(rows, next)
+			l.Add(rows, next)
 		}
 		return nil
 	})
-	l.cut(size)
-	return l.rows, l.next, err
+	l.Cut(size)
+	return l.Rows, l.Next, err
 }
 
-func workflowKey(w *db.Workflow) key { return key{id: w.ID} }
+func workflowKey(w *db.Workflow) paging.Key { return paging.Key{ID: w.ID} }
 
 // down ends the list at a position.
-func down(w search[db.Workflow, key], floor key) search[db.Workflow, key] {
-	bound, between := w.bound, w.between
-	w.bound = func(ctx context.Context, from key, rows int32) (key, bool, error) {
+func down(w paging.Search[db.Workflow, paging.Key], floor paging.Key) paging.Search[db.Workflow, paging.Key] {
+	bound, between := w.Bound, w.Between
+	w.Bound = func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
 		low, more, err := bound(ctx, from, rows)
-		if err == nil && low.compare(floor) <= 0 {
+		if err == nil && low.Compare(floor) <= 0 {
 			return floor, false, nil
 		}
 		return low, more, err
 	}
-	w.between = func(ctx context.Context, from, low key, limit int) ([]db.Workflow, error) {
+	w.Between = func(ctx context.Context, from, low paging.Key, limit int) ([]db.Workflow, error) {
 		rows, err := between(ctx, from, low, limit)
-		for len(rows) > 0 && workflowKey(&rows[len(rows)-1]).compare(floor) < 0 {
+		for len(rows) > 0 && workflowKey(&rows[len(rows)-1]).Compare(floor) < 0 {
 			rows = rows[:len(rows)-1]
 		}
 		return rows, err
@@ -244,60 +245,60 @@ func down(w search[db.Workflow, key], floor key) search[db.Workflow, key] {
 	return w
 }
 
-func walksOfWorkflows(q *db.Queries, name, unique string, filter tables.StateSet) (walks []search[db.Workflow, key]) {
+func walksOfWorkflows(q *db.Queries, name, unique string, filter tables.StateSet) (walks []paging.Search[db.Workflow, paging.Key]) {
 	if unique != "" {
-		return append(walks, search[db.Workflow, key]{between: func(ctx context.Context, from, _ key, limit int) ([]db.Workflow, error) {
+		return append(walks, paging.Search[db.Workflow, paging.Key]{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
 			return q.KeyedWorkflows(ctx, db.KeyedWorkflowsParams{
-				Key: unique, ID: from.id, Name: name, Running: filter.Running, Outcomes: filter.Outcomes, MaxRows: int32(limit),
+				Key: unique, ID: from.ID, Name: name, Running: filter.Running, Outcomes: filter.Outcomes, MaxRows: int32(limit),
 			})
 		}})
 	}
 	if name != "" {
-		return append(walks, search[db.Workflow, key]{
-			bound: func(ctx context.Context, from key, rows int32) (key, bool, error) {
-				return boundOf(q.NamedWorkflowsBound(ctx, db.NamedWorkflowsBoundParams{ID: from.id, Name: name, Rows: rows}))
+		return append(walks, paging.Search[db.Workflow, paging.Key]{
+			Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
+				return boundOf(q.NamedWorkflowsBound(ctx, db.NamedWorkflowsBoundParams{ID: from.ID, Name: name, Rows: rows}))
 			},
-			between: func(ctx context.Context, from, low key, limit int) ([]db.Workflow, error) {
+			Between: func(ctx context.Context, from, low paging.Key, limit int) ([]db.Workflow, error) {
 				return q.NamedWorkflowsBetween(ctx, db.NamedWorkflowsBetweenParams{
-					ID: from.id, LowID: low.id, Name: name, Running: filter.Running, Outcomes: filter.Outcomes, MaxRows: int32(limit),
+					ID: from.ID, LowID: low.ID, Name: name, Running: filter.Running, Outcomes: filter.Outcomes, MaxRows: int32(limit),
 				})
 			},
 		})
 	}
 	if filter.Outcomes&int32(dag.Succeeded) != 0 {
-		return append(walks, search[db.Workflow, key]{
-			bound: func(ctx context.Context, from key, rows int32) (key, bool, error) {
-				return boundOf(q.WorkflowsBound(ctx, db.WorkflowsBoundParams{ID: from.id, Rows: rows}))
+		return append(walks, paging.Search[db.Workflow, paging.Key]{
+			Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
+				return boundOf(q.WorkflowsBound(ctx, db.WorkflowsBoundParams{ID: from.ID, Rows: rows}))
 			},
-			between: func(ctx context.Context, from, low key, limit int) ([]db.Workflow, error) {
+			Between: func(ctx context.Context, from, low paging.Key, limit int) ([]db.Workflow, error) {
 				return q.WorkflowsBetween(ctx, db.WorkflowsBetweenParams{
-					ID: from.id, LowID: low.id, Running: filter.Running, Outcomes: filter.Outcomes, MaxRows: int32(limit),
+					ID: from.ID, LowID: low.ID, Running: filter.Running, Outcomes: filter.Outcomes, MaxRows: int32(limit),
 				})
 			},
 		})
 	}
 	if filter.Running {
-		walks = append(walks, search[db.Workflow, key]{between: func(ctx context.Context, from, _ key, limit int) ([]db.Workflow, error) {
-			return q.RunningWorkflows(ctx, db.RunningWorkflowsParams{ID: from.id, MaxRows: int32(limit)})
+		walks = append(walks, paging.Search[db.Workflow, paging.Key]{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
+			return q.RunningWorkflows(ctx, db.RunningWorkflowsParams{ID: from.ID, MaxRows: int32(limit)})
 		}})
 	}
 	for _, outcome := range []dag.Outcome{dag.Failed, dag.Cancelled, dag.Skipped} {
 		if filter.Outcomes&int32(outcome) == 0 {
 			continue
 		}
-		walks = append(walks, search[db.Workflow, key]{between: func(ctx context.Context, from, _ key, limit int) ([]db.Workflow, error) {
-			return q.OtherWorkflows(ctx, db.OtherWorkflowsParams{ID: from.id, Outcome: int16(outcome), MaxRows: int32(limit)})
+		walks = append(walks, paging.Search[db.Workflow, paging.Key]{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
+			return q.OtherWorkflows(ctx, db.OtherWorkflowsParams{ID: from.ID, Outcome: int16(outcome), MaxRows: int32(limit)})
 		}})
 	}
 	return walks
 }
 
 // boundOf is the bound of a search of workflows, if there is one.
-func boundOf(ids []uid.Workflow, err error) (key, bool, error) {
+func boundOf(ids []uid.Workflow, err error) (paging.Key, bool, error) {
 	if err != nil || len(ids) == 0 {
-		return key{}, false, err
+		return paging.Key{}, false, err
 	}
-	return key{id: ids[0]}, true, nil
+	return paging.Key{ID: ids[0]}, true, nil
 }
 
 // openCounted is the number of open jobs up to which those of a workflow in a

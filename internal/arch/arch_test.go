@@ -93,6 +93,8 @@ var rules = []rule{
 		why: "the port tells connections apart; what is said on them is not its business"},
 	{from: "./sdk/internal/reach", never: []string{"./sdk", "./dag/..."},
 		why: "how a call gets to an engine does not depend on what it says"},
+	{from: "./engine/views/paging", never: []string{"./internal/gen/db", "./engine/pg"},
+		why: "pages are the same for every list"},
 	{from: "./sdk/internal/tell", never: []string{"./sdk", "./sdk/internal/reach", "connectrpc.com/..."},
 		why: "when news is sent does not depend on how it gets to an engine"},
 	{from: "./sdk/sdkpgx", never: []string{"./engine/...", "./raftsched/...", "github.com/hashicorp/..."},

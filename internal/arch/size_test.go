@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// A file is measured with all its lines. A package is measured by its code, without tests,
-// comments and empty lines, so that documentation never has to make room.
+// All lines count, also comments. Tests do not count for their package.
 const (
 	fileLines    = 500
 	packageLines = 6000
@@ -25,31 +24,25 @@ func TestSizes(t *testing.T) {
 		}
 		total := 0
 		for _, file := range files {
-			all, code := linesOf(t, file)
+			all := linesOf(t, file)
 			if all > fileLines {
 				t.Errorf("%s/%s has %d lines, more than %d; split it", pkg, filepath.Base(file), all, fileLines)
 			}
 			if !strings.HasSuffix(file, "_test.go") {
-				total += code
+				total += all
 			}
 		}
 		if total > packageLines {
-			t.Errorf("%s has %d lines of code, more than %d; give a part of it a package of its own", pkg, total, packageLines)
+			t.Errorf("%s has %d lines, more than %d; give a part of it a package of its own", pkg, total, packageLines)
 		}
 	}
 }
 
-func linesOf(t *testing.T, file string) (all, code int) {
+func linesOf(t *testing.T, file string) int {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(text)) {
-		all++
-		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "//") {
-			code++
-		}
-	}
-	return all, code
+	return strings.Count(string(text), "\n")
 }

@@ -1,4 +1,4 @@
-package views
+package paging
 
 import (
 	"context"
@@ -15,21 +15,21 @@ func TestSearchKeepsItsBudget(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			at, steps := 10_000_000, 0
-			position := func(n int) key { return key{node: int32(n)} }
-			q := search[int, key]{
-				bound: func(_ context.Context, from key, rows int32) (key, bool, error) {
+			position := func(n int) Key { return Key{Node: int32(n)} }
+			q := Search[int, Key]{
+				Bound: func(_ context.Context, from Key, rows int32) (Key, bool, error) {
 					steps++
 					time.Sleep(took)
-					return position(int(from.node - rows)), true, nil
+					return position(int(from.Node - rows)), true, nil
 				},
-				between:  func(context.Context, key, key, int) ([]int, error) { return nil, nil },
-				position: func(*int) key { return key{} },
+				Between:  func(context.Context, Key, Key, int) ([]int, error) { return nil, nil },
+				Position: func(*int) Key { return Key{} },
 			}
-			found, next, err := q.back(t.Context(), position(at), 10, time.Now().Add(searchBudget))
+			found, next, err := q.Back(t.Context(), position(at), 10, time.Now().Add(Budget))
 			if err != nil || len(found) != 0 {
 				t.Fatal(found, err)
 			}
-			if steps != want.steps || next == nil || int(next.node) != at-want.rows {
+			if steps != want.steps || next == nil || int(next.Node) != at-want.rows {
 				t.Errorf("%d steps of %v, went to %v; want %v", steps, took, next, want)
 			}
 		})
@@ -40,13 +40,13 @@ func TestSearchKeepsItsBudget(t *testing.T) {
 func TestSearchComesToColdRows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const top, cold = 10_000_000, 10_000_000 - 30_000
-		position := func(n int32) key { return key{node: n} }
-		q := search[int, key]{
-			bound: func(_ context.Context, from key, rows int32) (key, bool, error) {
-				return position(from.node - rows), true, nil
+		position := func(n int32) Key { return Key{Node: n} }
+		q := Search[int, Key]{
+			Bound: func(_ context.Context, from Key, rows int32) (Key, bool, error) {
+				return position(from.Node - rows), true, nil
 			},
-			between: func(_ context.Context, from, low key, _ int) ([]int, error) {
-				for n := low.node; n < from.node; n++ {
+			Between: func(_ context.Context, from, low Key, _ int) ([]int, error) {
+				for n := low.Node; n < from.Node; n++ {
 					took := 2 * time.Microsecond
 					if n < cold {
 						took *= 30
@@ -55,13 +55,13 @@ func TestSearchComesToColdRows(t *testing.T) {
 				}
 				return nil, nil
 			},
-			position: func(*int) key { return key{} },
+			Position: func(*int) Key { return Key{} },
 		}
 		began := time.Now()
-		if _, next, err := q.back(t.Context(), position(top), 10, began.Add(searchBudget)); err != nil || next.node >= cold {
+		if _, next, err := q.Back(t.Context(), position(top), 10, began.Add(Budget)); err != nil || next.Node >= cold {
 			t.Fatalf("to %v, %v", next, err)
 		}
-		if took := time.Since(began); took > 3*searchBudget/2 {
+		if took := time.Since(began); took > 3*Budget/2 {
 			t.Errorf("took %v", took)
 		}
 	})

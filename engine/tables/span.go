@@ -1,4 +1,4 @@
-package store
+package tables
 
 import (
 	"strings"
@@ -7,18 +7,18 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// span is a set of workflows with the smallest and the largest id. Ids begin with
+// Span is a set of workflows with the smallest and the largest id. Ids begin with
 // their time, and the history is partitioned by it: from the bounds Postgres sees
 // which days to look into, which it cannot see from an array. The parameters of
 // the statements that take all three have these very fields.
-type span struct {
+type Span struct {
 	Ids         []uid.Workflow
 	First, Last uid.Workflow
 }
 
-// spanOf returns the span of ids in any order.
-func spanOf(ids []uid.Workflow) span {
-	s := span{Ids: ids}
+// SpanOf returns the span of ids in any order.
+func SpanOf(ids []uid.Workflow) Span {
+	s := Span{Ids: ids}
 	for i, id := range ids {
 		if i == 0 || uid.Compare(id, s.First) < 0 {
 			s.First = id
@@ -30,30 +30,30 @@ func spanOf(ids []uid.Workflow) span {
 	return s
 }
 
-// ofOneDay has a reading statement look into one day's partitions by their names, if
+// OfOneDay has a reading statement look into one day's partitions by their names, if
 // all of its workflows are of yesterday, today or tomorrow, as most are. Those
 // partitions are there: retention keeps at least 48 hours. Through the whole table,
 // Postgres would lock every day that there is, for each statement.
-func ofOneDay(sql string, lists ...[]uid.Workflow) string {
-	var d day
+func OfOneDay(sql string, lists ...[]uid.Workflow) string {
+	var d Day
 	var first, next uid.Workflow
 	for _, ids := range lists {
 		for _, id := range ids {
 			if next == (uid.Workflow{}) {
-				d = dayOf(uid.Time(id))
-				first, next = d.first(), (d + 1).first()
+				d = DayOf(uid.Time(id))
+				first, next = d.First(), (d + 1).First()
 			}
 			if uid.Compare(id, first) < 0 || uid.Compare(id, next) >= 0 {
 				return sql
 			}
 		}
 	}
-	if today := dayOf(time.Now()); d < today-1 || d > today+1 {
+	if today := DayOf(time.Now()); d < today-1 || d > today+1 {
 		return sql
 	}
 	return strings.NewReplacer(
-		" finished_jobs f", " finished_jobs"+d.suffix()+" f",
-		" attempts a", " attempts"+d.suffix()+" a",
-		" edges e", " edges"+d.suffix()+" e",
+		" finished_jobs f", " finished_jobs"+d.Suffix()+" f",
+		" attempts a", " attempts"+d.Suffix()+" a",
+		" edges e", " edges"+d.Suffix()+" e",
 	).Replace(sql)
 }
