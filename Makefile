@@ -10,6 +10,12 @@ ATONCE ?= $(shell echo $$((2 * $(CORES))))
 # The packages that take longest begin first: none is left alone in the end.
 ALL := ./internal/pagetest ./engine/store ./engine/views ./engine ./internal/faults ./cmd/... ./raftsched/... ./sdk/... \
 	./internal/chaos ./internal/usertest ./internal/pgembed ./schema ./deploy/... ./engine/seat ./examples/... ./...
+# "go test" would also compile the packages without tests.
+TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(ALL))
+# Without inlining and debug data, code compiles faster. The engine and the SDK are compiled as
+# always: most likely they are in the cache already.
+QUICKLY := $(foreach p,./cmd/... ./examples/... ./deploy/... ./internal/cli/... ./internal/...test ./internal/chaos \
+	./internal/faults ./internal/rig ./sdk/sdk... github.com/chromedp/...,-gcflags='$p=-l -dwarf=false')
 
 .PHONY: help build test test-all test-postgres race lint generate verify bench tools ui chaos soak
 
@@ -20,13 +26,13 @@ build: ## build the engine and the worker into bin/
 	$(GO) build -o $(BIN)/ ./cmd/...
 
 test: ## run all tests, with small rounds of the long ones; Postgres is found on the machine or downloaded
-	$(GO) test -vet=off -ldflags=-w -p $(ATONCE) -timeout 15m $(ALL)
+	@tools/in-memory.sh $(GO) test -vet=off -ldflags=-w $(QUICKLY) -p $(ATONCE) -timeout 15m $(TESTED)
 
 test-all: ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
 	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)
 
-test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, which npm brings
-	tools/postgres/test.sh
+test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from conda-forge (needs micromamba)
+	tools/test-postgres.sh
 
 race: ## run all tests under the race detector
 	$(GO) test -race -timeout 60m ./...

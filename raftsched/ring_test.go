@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -23,7 +24,7 @@ import (
 
 var (
 	ringSeed   = flag.Uint64("ring.seed", 0, "seed of the ring's faults; 0: by the clock")
-	ringFaults = flag.Int("ring.faults", 150, "faults of each ring")
+	ringFaults = flag.Int("ring.faults", 0, "faults of each ring; 0: by the size of the round")
 	ringLog    = flag.Bool("ring.log", false, "log what the ring does")
 )
 
@@ -354,17 +355,18 @@ func TestRing(t *testing.T) {
 			if seed == 0 {
 				seed = uint64(time.Now().UnixNano())
 			}
+			faults := cmp.Or(*ringFaults, rounds.Of(50, 150))
 			real := time.Now()
 			var virtual time.Duration
 			var did string
 			synctest.Test(t, func(t *testing.T) {
 				r := newRingOver(t, c.size, seed, c.away)
-				r.run(*ringFaults)
+				r.run(faults)
 				virtual, did = time.Since(r.begun), r.oracle.summary()
 			})
-			t.Logf("seed %d: %d faults, %v of the bubble in %v: %s", seed, *ringFaults, virtual.Round(time.Second), time.Since(real).Round(time.Millisecond), did)
+			t.Logf("seed %d: %d faults, %v of the bubble in %v: %s", seed, faults, virtual.Round(time.Second), time.Since(real).Round(time.Millisecond), did)
 			if t.Failed() {
-				t.Logf("again: go test ./raftsched -run TestRing/%s -ring.seed=%d -ring.faults=%d", c.name, seed, *ringFaults)
+				t.Logf("again: go test ./raftsched -run TestRing/%s -ring.seed=%d -ring.faults=%d", c.name, seed, faults)
 			}
 		})
 	}

@@ -47,7 +47,7 @@ func TestHundredThousand(t *testing.T) {
 
 	p := open(t, s.url, "/workflows", wide)
 	var first time.Duration
-	for range 3 { // the machine has other things to do as well: the best of them tells
+	for range rounds.Of(1, 3) { // the machine has other things to do as well: the best of them tells
 		p.visit("/workflows")
 		p.sees("newsletter")
 		begun := time.Now()
@@ -93,7 +93,7 @@ func (p *page) zoomsIn() {
 	p.t.Helper()
 	reads := `performance.getEntriesByType("resource").filter((e) => e.name.endsWith("/Timeline") && e.responseEnd > 0)`
 	var all []float64
-	for i, deep := range []int{3, 3, 4, 3, 3, 4, 3, 3, 4} {
+	for i, deep := range slices.Repeat([]int{3, 3, 4}, rounds.Of(1, 3)) {
 		if i > 0 && i%3 == 0 { // once more from the beginning
 			p.click("Show the whole time")
 			p.until(`new URLSearchParams(location.search).get("time") === null`)

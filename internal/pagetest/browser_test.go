@@ -25,6 +25,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/rounds"
 )
 
 const (
@@ -265,7 +266,7 @@ func (p *page) run(actions ...chromedp.Action[chromedp.Void]) {
 // without what stands between its first and last 1,500 characters.
 func (p *page) fail(err error) {
 	p.t.Helper()
-	p.picture("failure-" + strings.ReplaceAll(p.t.Name(), "/", "-"))
+	p.screenshot("failure-" + strings.ReplaceAll(p.t.Name(), "/", "-"))
 	const end = 1500
 	text := []rune(p.text())
 	if len(text) > 2*end {
@@ -375,8 +376,14 @@ func screenshots() string {
 	return filepath.Join(os.TempDir(), "heddle-screenshots")
 }
 
-// picture writes what the tab shows.
+// picture writes what the tab shows. Small rounds leave it out.
 func (p *page) picture(name string) {
+	if rounds.All() {
+		p.screenshot(name)
+	}
+}
+
+func (p *page) screenshot(name string) {
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
 	defer cancel()
 	png, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())

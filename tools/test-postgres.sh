@@ -1,0 +1,19 @@
+#!/bin/sh
+# Tests the tables, and what reads and writes them, on conda-forge's builds of other
+# releases of PostgreSQL. The machine's own release is what "make test" uses.
+set -eu
+cd "$(dirname "$0")/.."
+conda=$(command -v micromamba || command -v mamba || command -v conda) || {
+	echo "the other releases of PostgreSQL come from conda-forge; install micromamba, mamba or conda" >&2
+	exit 1
+}
+binaries=$(mktemp -d) # where the user whom the servers run as can get in
+trap 'rm -rf "$binaries"' EXIT
+chmod 755 "$binaries"
+packages="./schema ./internal/dsn ./internal/pgembed ./sdk/sdkpgx $(go list ./engine/... | grep -E '/engine/(pg|store|views)(/|$)')"
+for release in 16 17 18; do
+	"$conda" create -q -y -p "$binaries/$release" --override-channels -c conda-forge "postgresql=$release"
+	"$binaries/$release/bin/postgres" --version
+	# shellcheck disable=SC2086
+	PATH="$binaries/$release/bin:$PATH" go test -vet=off -timeout 10m $packages
+done
