@@ -92,18 +92,20 @@ func (t *tee) WithGroup(name string) slog.Handler {
 
 // appendAttr writes an attribute as slog.TextHandler does, behind a space.
 func (t *tee) appendAttr(text []byte, groups []string, a slog.Attr) []byte {
-	v := a.Value
-	if v.Kind() == slog.KindLogValuer { // Resolve takes time even if it has nothing to do
+	v, kind := a.Value, a.Value.Kind()
+	if kind == slog.KindLogValuer { // Resolve takes time even if it has nothing to do
 		v = v.Resolve()
+		kind = v.Kind()
 	}
-	if replace := t.of.Replace; replace != nil && v.Kind() != slog.KindGroup {
+	if replace := t.of.Replace; replace != nil && kind != slog.KindGroup {
 		a = replace(groups, slog.Attr{Key: a.Key, Value: v})
 		v = a.Value.Resolve()
+		kind = v.Kind()
 	}
 	if a.Key == "" && v.Equal(slog.Value{}) {
 		return text
 	}
-	if v.Kind() == slog.KindGroup {
+	if kind == slog.KindGroup {
 		if a.Key != "" {
 			groups = append(slices.Clip(groups), a.Key)
 		}
@@ -117,29 +119,30 @@ func (t *tee) appendAttr(text []byte, groups []string, a slog.Attr) []byte {
 		text = append(append(text, group...), '.')
 	}
 	text = append(append(text, a.Key...), '=')
-	if v.Kind() == slog.KindInt64 {
+	var value string
+	switch kind {
+	case slog.KindInt64:
 		return strconv.AppendInt(text, v.Int64(), 10)
+	case slog.KindTime:
+		return v.Time().AppendFormat(text, time.RFC3339Nano)
+	case slog.KindAny:
+		value = anyText(v.Any())
+	default:
+		value = v.String()
 	}
-	value := valueText(v)
 	if value == "" || odd(value) {
 		return strconv.AppendQuote(text, value)
 	}
 	return append(text, value...)
 }
 
-// valueText returns a value as text. A type that hides a secret often does so when it is
+// anyText returns a value as text. A type that hides a secret often does so when it is
 // marshalled.
-func valueText(v slog.Value) string {
-	if v.Kind() == slog.KindTime {
-		return v.Time().Format(time.RFC3339Nano)
-	}
-	if v.Kind() != slog.KindAny {
-		return v.String()
-	}
-	if p := reflect.ValueOf(v.Any()); p.Kind() == reflect.Pointer && p.IsNil() {
+func anyText(v any) string {
+	if p := reflect.ValueOf(v); p.Kind() == reflect.Pointer && p.IsNil() {
 		return "<nil>"
 	}
-	switch x := v.Any().(type) {
+	switch x := v.(type) {
 	case encoding.TextMarshaler:
 		return marshalled(x.MarshalText)
 	case error:

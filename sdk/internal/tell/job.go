@@ -3,6 +3,7 @@ package tell
 import (
 	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -11,8 +12,11 @@ import (
 
 // Job is what one attempt has told and the engine does not have yet.
 type Job struct {
-	box *Outbox // its mutex guards the rest
+	box *Outbox
 
+	// mu guards the rest. With one mutex for all jobs, thousands of handlers would queue up
+	// whenever its holder lost the processor, and the sender would wait behind them.
+	mu         sync.Mutex
 	count      int64 // lines so far
 	head, tail lines // the first 100 and the last 900
 
@@ -40,56 +44,72 @@ func (o *Outbox) Job(l *heddlev1.Lease) *Job {
 
 // Progress notes how far the handler is.
 func (j *Job) Progress(done, total int64, note string) {
-	j.box.mu.Lock()
-	defer j.box.mu.Unlock()
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	if j.told && !j.changed && j.done == done && j.total == total && j.note == note {
 		return
 	}
 	j.done, j.total, j.note, j.told, j.changed = done, total, note, true, true
-	j.box.queue(j)
+	j.queue()
 }
 
 // Log notes a line. Of lines that are neither among the first nor among the last ones, or
 // that find no room, only the numbers remain.
 func (j *Job) Log(at time.Time, level slog.Level, text []byte) {
 	o := j.box
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	j.count++
 	if o.isMuted() {
 		return
 	}
-	for j.tail.n > 0 && (j.tail.n >= limits.LogTail || o.bytes >= MaxBytes) {
+	for j.tail.n > 0 && (j.tail.n >= limits.LogTail || o.isFull()) {
 		_, size := j.tail.pop()
-		o.bytes -= size
+		o.use(-size)
 	}
-	if o.bytes >= MaxBytes {
+	if o.isFull() {
 		return
 	}
 	l := &j.tail
 	if j.count <= limits.LogHead {
 		l = &j.head
 	}
-	o.bytes += l.add(j.count, at, level, text)
-	o.queue(j)
+	o.use(l.add(j.count, at, level, text))
+	j.queue()
 }
 
 // End notes that the handler has returned.
 func (j *Job) End() {
-	j.box.mu.Lock()
-	defer j.box.mu.Unlock()
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	j.ended = true
-	j.box.queue(j)
+	j.queue()
 }
 
 // Repeat sends the progress of a running job again, for a new leader.
 func (j *Job) Repeat() {
-	j.box.mu.Lock()
-	defer j.box.mu.Unlock()
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	if j.told && !j.ended {
 		j.changed = true
+		j.queue()
+	}
+}
+
+// The rest is called with j.mu held.
+
+// queue notes that the job has news.
+func (j *Job) queue() {
+	if !j.queued && !j.box.isMuted() {
+		j.queued, j.since = true, time.Now()
 		j.box.queue(j)
 	}
+}
+
+// isDue reports whether the news is to be sent although many other jobs have some.
+func (j *Job) isDue(old time.Time, followed map[string]bool) bool {
+	return j.ended || !j.since.After(old) || j.head.size()+j.tail.size() >= manyBytes ||
+		len(followed) > 0 && followed[string(j.lease.WorkflowId)]
 }
 
 func (j *Job) hasLines() bool { return j.head.n+j.tail.n > 0 }

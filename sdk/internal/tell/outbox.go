@@ -7,6 +7,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -30,18 +31,22 @@ const (
 
 // Outbox is what the jobs of a worker have told and the engine does not have yet.
 type Outbox struct {
+	// muted is until when, if ever. Each line reads it, so it lies apart from bytes, which
+	// each line changes.
+	muted atomic.Pointer[time.Time]
+
 	requestBytes int
 	wake, hurry  chan struct{}
 	text         []byte // the lines of the request that Run is sending
 
-	mu       sync.Mutex
-	jobs     []*Job // with news
-	bytes    int    // of lines, also of those on their way
+	mu       sync.Mutex // is taken after that of a job, and only for a moment
+	jobs     []*Job     // with news
 	sending  bool
 	stopping bool
-	muted    time.Time
-	followed map[string]bool // ids of workflows
+	followed map[string]bool // ids of workflows; replaced, never changed
 	flushes  []chan struct{}
+
+	bytes atomic.Int64 // of lines, also of those on their way
 }
 
 // New returns an outbox whose requests exceed requestBytes by one line and one note at most.
@@ -93,11 +98,7 @@ func (o *Outbox) Follow(ids [][]byte) {
 }
 
 // Mute discards what jobs tell until a time. The zero time ends that.
-func (o *Outbox) Mute(until time.Time) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.muted = until
-}
+func (o *Outbox) Mute(until time.Time) { o.muted.Store(&until) }
 
 // pause returns how long news waits for more, if there is some.
 func (o *Outbox) pause() (d time.Duration, some bool) {
@@ -116,13 +117,21 @@ func (o *Outbox) pause() (d time.Duration, some bool) {
 // take makes a request of the news that is due, and reports whether there may be more.
 func (o *Outbox) take() (req *heddlev1.TellRequest, more bool) {
 	o.mu.Lock()
-	defer o.mu.Unlock()
-	all := len(o.jobs) <= fewJobs || o.isUrgent()
+	jobs, followed := o.jobs, o.followed
+	all := len(jobs) <= fewJobs || o.isUrgent()
+	o.jobs, o.sending = nil, true
+	o.mu.Unlock()
+
 	old, room := time.Now().Add(-manyWait), o.requestBytes
-	req, o.sending = &heddlev1.TellRequest{}, true
+	req = &heddlev1.TellRequest{}
 	var cut *Job
-	o.jobs = slices.DeleteFunc(o.jobs, func(j *Job) bool {
-		if room <= 0 || !all && !o.isDue(j, old) {
+	jobs = slices.DeleteFunc(jobs, func(j *Job) bool {
+		if room <= 0 {
+			return false
+		}
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		if !all && !j.isDue(old, followed) {
 			return false
 		}
 		if n := j.news(&o.text, &room); n != nil {
@@ -133,9 +142,14 @@ func (o *Outbox) take() (req *heddlev1.TellRequest, more bool) {
 		}
 		return true
 	})
+
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	jobs = append(jobs, o.jobs...)
 	if cut != nil { // it goes to the end, or it could fill every request
-		o.jobs = append(o.jobs, cut)
+		jobs = append(jobs, cut)
 	}
+	o.jobs = jobs
 	return req, room <= 0
 }
 
@@ -143,24 +157,34 @@ func (o *Outbox) take() (req *heddlev1.TellRequest, more bool) {
 func (o *Outbox) sent() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.bytes -= len(o.text)
+	o.use(-len(o.text))
 	o.text, o.sending = o.text[:0], false
 	o.answerFlushes()
 }
 
-// The rest is called with o.mu held.
-
-// queue notes that a job has news.
+// queue adds a job to those that have news.
 func (o *Outbox) queue(j *Job) {
-	if !j.queued && !o.isMuted() {
-		j.queued, j.since = true, time.Now()
-		o.jobs = append(o.jobs, j)
-		pace.Wake(o.wake)
-	}
-	if o.isUrgent() {
+	o.mu.Lock()
+	o.jobs = append(o.jobs, j)
+	o.mu.Unlock()
+	pace.Wake(o.wake)
+}
+
+// use notes that lines take more bytes, or fewer.
+func (o *Outbox) use(bytes int) {
+	if o.bytes.Add(int64(bytes)) >= MaxBytes/2 {
 		pace.Wake(o.hurry)
 	}
 }
+
+func (o *Outbox) isFull() bool { return o.bytes.Load() >= MaxBytes }
+
+func (o *Outbox) isMuted() bool {
+	until := o.muted.Load()
+	return until != nil && !until.IsZero() && time.Now().Before(*until)
+}
+
+// The rest is called with o.mu held.
 
 func (o *Outbox) answerFlushes() {
 	if len(o.jobs) == 0 && !o.sending {
@@ -171,11 +195,4 @@ func (o *Outbox) answerFlushes() {
 	}
 }
 
-func (o *Outbox) isDue(j *Job, old time.Time) bool {
-	return j.ended || !j.since.After(old) || j.head.size()+j.tail.size() >= manyBytes ||
-		len(o.followed) > 0 && o.followed[string(j.lease.WorkflowId)]
-}
-
-func (o *Outbox) isUrgent() bool { return o.stopping || o.bytes >= MaxBytes/2 }
-
-func (o *Outbox) isMuted() bool { return !o.muted.IsZero() && time.Now().Before(o.muted) }
+func (o *Outbox) isUrgent() bool { return o.stopping || o.bytes.Load() >= MaxBytes/2 }

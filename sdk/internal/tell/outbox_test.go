@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -92,8 +93,8 @@ func TestFloodLosesNothing(t *testing.T) {
 		<-o.Flush()
 		stop()
 		wg.Wait()
-		if stored != jobs*each || o.bytes != 0 {
-			t.Errorf("%d of %d lines are stored, and %d bytes are left", stored, jobs*each, o.bytes)
+		if stored != jobs*each || o.bytes.Load() != 0 {
+			t.Errorf("%d of %d lines are stored, and %d bytes are left", stored, jobs*each, o.bytes.Load())
 		}
 	})
 }
@@ -111,6 +112,77 @@ func TestLoudJobLetsOthersSpeak(t *testing.T) {
 	req, _ := o.take()
 	if !slices.ContainsFunc(req.News, func(n *heddlev1.JobNews) bool { return n.Lease.Node == 2 }) {
 		t.Error("the second request has nothing of the quiet job")
+	}
+}
+
+// A job whose news is waiting already needs nothing that the sender or another job may hold.
+func TestJobsDoNotWaitForEachOther(t *testing.T) {
+	o := New(10_000)
+	j := o.Job(&heddlev1.Lease{Node: 1})
+	j.Progress(1, 2, "")
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		j.Log(time.Now(), slog.LevelInfo, []byte("a line"))
+		j.Progress(2, 2, "")
+		j.End()
+	}()
+	select {
+	case <-done:
+	case <-time.After(time.Minute):
+		t.Fatal("the job waits for the mutex of the outbox")
+	}
+}
+
+// While the sender takes what jobs are still adding to, each line comes once and in order, and
+// the last progress comes with the end.
+func TestJobsTellWhileNewsIsTaken(t *testing.T) {
+	const jobs, each = 300, 200
+	o := New(10_000)
+	o.Flush() // no pauses
+	var last, final [jobs]int64
+	ctx, stop := context.WithCancel(t.Context())
+	var sender, handlers sync.WaitGroup
+	sender.Go(func() {
+		o.Run(ctx, func(_ context.Context, req *heddlev1.TellRequest) {
+			for _, n := range req.News {
+				node := n.Lease.Node
+				for _, c := range n.Chunks {
+					if c.First != last[node]+1 || final[node] != 0 {
+						t.Errorf("job %d: line %d comes after line %d, or after the end", node, c.First, last[node])
+					}
+					last[node] = c.Last
+				}
+				if n.Ended {
+					final[node] = n.Progress.Done
+				}
+			}
+		})
+	})
+	for node := range int32(jobs) {
+		handlers.Go(func() {
+			j := o.Job(&heddlev1.Lease{Node: node})
+			defer j.End()
+			for i := range int64(each) {
+				j.Log(time.Now(), slog.LevelInfo, []byte("a line"))
+				j.Progress(i+1, each, "")
+				runtime.Gosched()
+			}
+		})
+	}
+	handlers.Wait()
+	<-o.Flush()
+	stop()
+	sender.Wait()
+	for node := range jobs {
+		if last[node] != each || final[node] != each {
+			t.Fatalf("job %d: %d lines and a progress of %d, want %d", node, last[node], final[node], each)
+		}
+	}
+	if left := o.bytes.Load(); left != 0 {
+		t.Errorf("%d bytes are left", left)
 	}
 }
 

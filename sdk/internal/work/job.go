@@ -25,6 +25,7 @@ const maxError = 32 << 10
 // allocations: it carries the attempt and the values of Run's context.
 type job struct {
 	attempt.Attempt
+	told atomic.Pointer[tell.Job] // nil: the handler has told nothing
 	attempt.Context
 	s     *session
 	key   leaseKey
@@ -33,8 +34,6 @@ type job struct {
 	limited context.Context    // the context with the timeout; nil: none
 	stop    context.CancelFunc // of the timeout
 	pulse   *attempt.Pulse     // of the heartbeat timeout; nil: none
-
-	told atomic.Pointer[tell.Job] // nil: the handler has told nothing
 
 	// guarded by the worker's mutex
 	running bool // its handler has not returned and is not given up
