@@ -16,6 +16,7 @@ type CPU struct {
 	Postgres float64 `json:"postgres"`
 	Engine   float64 `json:"engine,omitempty"` // all nodes
 	Worker   float64 `json:"worker"`
+	Talker   float64 `json:"talker,omitempty"` // the worker whose jobs log
 }
 
 // cpuUse is the processor time that the processes of a run have taken so far.
@@ -47,7 +48,7 @@ func (u cpuUse) perJob(since cpuUse, jobs int) CPU {
 }
 
 func (c CPU) String() string {
-	return fmt.Sprintf("%.2f+%.2f+%.2f µs CPU/job", c.Postgres, c.Engine, c.Worker)
+	return fmt.Sprintf("%.2f+%.2f+%.2f µs CPU/job", c.Postgres, c.Engine, c.Worker+c.Talker)
 }
 
 // tick is the unit of /proc/*/stat.

@@ -13,7 +13,9 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// So many jobs run at once, and log so many lines each, spread over -seconds.
+// So many jobs run at once, and log so many lines each, spread over nine tenths of -seconds.
+// The rest is for their last lines and their ends: the run waits for those, and no other work is
+// submitted after -seconds.
 const (
 	talkers   = 10_000
 	talkLines = 100
@@ -31,7 +33,7 @@ func logs(ctx context.Context, s system, o options, r *Result) error {
 		return errors.New("this peer stores no logs; use -peer heddle,heddle-silent")
 	}
 	wf := heddle.NewWorkflow("talkers")
-	every := time.Duration(o.seconds) * time.Second / talkLines
+	every := time.Duration(o.seconds) * time.Second * 9 / 10 / talkLines
 	for n := range talkers {
 		wf.Add(talkKind.Job(talk{First: time.Duration(n) * every / talkers, Every: every}))
 	}
@@ -51,7 +53,7 @@ func logs(ctx context.Context, s system, o options, r *Result) error {
 	if err := steady(ctx, s, o, r); err != nil {
 		return err
 	}
-	r.CPU.Worker += w.cpu().perJob(w.before, r.Jobs).Worker
+	r.CPU.Talker = w.cpu().perJob(w.before, r.Jobs).Worker
 	if w.stop(); h.silent {
 		return nil
 	}
