@@ -70,14 +70,15 @@ func (n *Node) learnOf(from Introduction) {
 	}
 }
 
-// learnMove notes where a member has moved. While there is a leader, it is to be
-// told by the member.
+// learnMove notes where a member has moved, also one that has no log yet. While
+// there is a leader, it is to be told by the member.
 func (n *Node) learnMove(from Introduction) {
 	s, known := n.server(from.ID)
-	if !known || from.Fresh || from.Cluster != n.bonds.get().cluster || from.Address == string(s.Address) {
+	if !known || from.Cluster == (uid.Workflow{}) || from.Cluster != n.bonds.get().cluster {
 		return
 	}
-	if _, leader := n.raft.LeaderWithID(); leader == "" {
+	// A member that is where Raft has it undoes an earlier move from there.
+	if _, leader := n.raft.LeaderWithID(); leader == "" || from.Address == string(s.Address) {
 		n.moves.Note(from.ID, string(s.Address), from.Address)
 	}
 }
@@ -311,10 +312,11 @@ func (n *Node) enter(ctx context.Context, in []Introduction, faults error) error
 		}
 	}
 	if b := n.bonds.get(); !b.none() && b.founder() != n.cfg.ID {
-		if b.cluster == in[0].Cluster {
-			return errors.New("waiting for the leader of the new cluster")
+		if b.cluster != in[0].Cluster {
+			return n.bound(b)
 		}
-		return n.bound(b)
+		// It is a member without a log, and may have moved since it became one.
+		return cmp.Or(n.announce(ctx, in, faults), errors.New("waiting for the leader of the new cluster"))
 	}
 	err := faults
 	for _, m := range in {
