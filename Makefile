@@ -25,8 +25,9 @@ help: ## list the targets
 build: ## build the engine and the worker into bin/
 	$(GO) build -o $(BIN)/ ./cmd/...
 
+# GOGC: compiler, linker and tests take more memory, and spend less time on collecting it.
 test: ## run all tests, with small rounds of the long ones; Postgres is found on the machine or downloaded
-	@tools/in-memory.sh $(GO) test -vet=off -ldflags=-w $(QUICKLY) -p $(ATONCE) -timeout 15m $(TESTED)
+	@GOGC=400 tools/in-memory.sh $(GO) test -vet=off -ldflags=-s $(QUICKLY) -p $(ATONCE) -timeout 15m $(TESTED)
 
 test-all: ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
 	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)

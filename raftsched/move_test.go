@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -101,7 +102,7 @@ func TestMoveBack(t *testing.T) {
 
 // TestMovesAtAnyTime: any nodes move, at any moment from their first start on.
 func TestMovesAtAnyTime(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range rounds.Of[uint64](5, 30) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRing(t, 3, seed)

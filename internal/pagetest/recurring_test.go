@@ -203,6 +203,7 @@ func TestScheduleOfTwoPeople(t *testing.T) {
 // The strip of a schedule's latest times says why one did not run, and leads to its
 // run; arrow keys walk along it.
 func TestLatestTimes(t *testing.T) {
+	rounds.Long(t)
 	t.Parallel()
 	s := newSite(t)
 	s.recurs()

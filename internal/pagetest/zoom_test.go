@@ -3,11 +3,14 @@ package pagetest
 import (
 	"fmt"
 	"testing"
+
+	"github.com/heddle-io/heddle/internal/rounds"
 )
 
 // Whoever zooms into the timeline and goes back at once sees the whole time, also while the
 // page writes the part into its address.
 func TestWholeTimeRightAfterZooming(t *testing.T) {
+	rounds.Long(t)
 	t.Parallel()
 	s := newSite(t)
 	s.crew("mailer", 8)

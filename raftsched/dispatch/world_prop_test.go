@@ -34,7 +34,7 @@ func TestNothingIsRunTwiceOrLost(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		choose := func(n int, what string) int { return rapid.IntRange(0, n-1).Draw(rt, what) }
 		w := newWorld(choose, smallConfig(choose))
-		if err := w.live(200); err != nil {
+		if err := w.live(rounds.Of(80, 200)); err != nil {
 			rt.Fatal(err)
 		}
 		matched += w.sent
