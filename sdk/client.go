@@ -95,7 +95,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	c := &Client{cfg: cfg}
 	c.outage.Log = cfg.Logger
 	if cfg.HTTPClient == nil {
-		c.own = reach.NewNetwork(cfg.TLS)
+		c.own = reach.NewNetwork(cfg.TLS, len(cfg.Addrs))
 		c.cfg.HTTPClient = &http.Client{
 			Transport: c.own,
 			// After a redirect the call would arrive without its body.

@@ -213,7 +213,7 @@ func TestReportIsNotDelayedByADeadLeader(t *testing.T) {
 	})
 }
 
-// A leader that hangs with its connections open is left within some two seconds:
+// A leader that hangs with its connections open is left within 1.5 seconds:
 // polls, heartbeats and reports.
 func TestFrozenLeaderIsLeft(t *testing.T) {
 	var release chan struct{}
@@ -230,7 +230,7 @@ func TestFrozenLeaderIsLeft(t *testing.T) {
 		close(release) // its report goes to the leader that hangs
 		k.peers[1].until(t, "the report at the new leader", func() bool { return len(k.peers[1].reports) == 1 })
 		k.works(1, 50*time.Millisecond)
-		if d := time.Since(began); d > 2500*time.Millisecond {
+		if d := time.Since(began); d > 1500*time.Millisecond {
 			t.Errorf("took %v", d)
 		}
 	})

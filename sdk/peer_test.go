@@ -364,7 +364,7 @@ func serveAll(t testing.TB, cfg ClientConfig, peers ...services) (*Client, []*pi
 		cfg.Addrs = append(cfg.Addrs, "http://"+host)
 		wg.Go(func() { _ = srv.Serve(l) })
 	}
-	transport := reach.NewTransport(nil)
+	transport := reach.NewTransport(nil, len(cfg.Addrs))
 	transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if nets[addr] == nil {
 			return nil, &net.OpError{Op: "dial", Net: "pipe", Err: errors.New("nobody is at " + addr)}

@@ -43,10 +43,11 @@ func (e *ForeignError) Unwrap() error { return ErrForeign }
 // CodeFenced is raised by heddle_fence.
 const CodeFenced = "HD001"
 
-// A takeover waits so long for the transactions of older reigns before it ends
-// them, and ends them so often.
+// A takeover waits for the transactions of older reigns before it ends them. No job
+// starts meanwhile, and a leader that is frozen would never finish them, so the first
+// wait is short. Each further try waits twice as long.
 const (
-	takeoverWait  = time.Second
+	firstWait     = 200 * time.Millisecond
 	takeoverTries = 5
 )
 
@@ -92,7 +93,7 @@ func (s *Reader) Disown(ctx context.Context, owner uid.Workflow) (done bool, err
 // model.ErrDoubt: the caller takes a higher epoch.
 func (s *Reader) Takeover(ctx context.Context, cluster uid.Workflow, epoch uint64) (floor uint64, err error) {
 	for try := 1; ; try++ {
-		floor, err = s.takeover(ctx, cluster, epoch)
+		floor, err = s.takeover(ctx, cluster, epoch, s.FirstWait<<(try-1))
 		if pg.Code(err) != pg.CodeLockTimeout || try == takeoverTries {
 			break
 		}
@@ -110,14 +111,14 @@ func (s *Reader) Takeover(ctx context.Context, cluster uid.Workflow, epoch uint6
 	return floor, nil
 }
 
-func (s *Reader) takeover(ctx context.Context, cluster uid.Workflow, epoch uint64) (floor uint64, err error) {
+func (s *Reader) takeover(ctx context.Context, cluster uid.Workflow, epoch uint64, wait time.Duration) (floor uint64, err error) {
 	tx, err := s.flush.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
 	if err != nil {
 		return 0, err
 	}
 	defer tx.Rollback(context.WithoutCancel(ctx))
 	q := db.New(tx)
-	if err := q.SetLockTimeout(ctx, fmt.Sprintf("%dms", takeoverWait.Milliseconds())); err != nil {
+	if err := q.SetLockTimeout(ctx, fmt.Sprintf("%dms", wait.Milliseconds())); err != nil {
 		return 0, err
 	}
 	// A foreign cluster must not wait for the owner's transactions, let alone end

@@ -4,6 +4,7 @@ package takeover
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -13,6 +14,10 @@ import (
 
 // Reader reads from the tables of one server.
 type Reader struct {
+	// FirstWait is how long Takeover waits for the transactions of older reigns before it
+	// ends them. Only tests change it.
+	FirstWait time.Duration
+
 	flush *pgxpool.Pool
 	fdb   *db.Queries // over flush
 	clock *pg.Clock
@@ -21,5 +26,5 @@ type Reader struct {
 
 // NewReader reads over the connections that never wait for those of people.
 func NewReader(server *pg.Server, log *slog.Logger) *Reader {
-	return &Reader{flush: server.Flush, fdb: db.New(server.Flush), clock: server.Clock, log: log}
+	return &Reader{FirstWait: firstWait, flush: server.Flush, fdb: db.New(server.Flush), clock: server.Clock, log: log}
 }

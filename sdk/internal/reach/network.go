@@ -19,6 +19,11 @@ const (
 	// silence is how long a server that speaks HTTP/1.1 may take over its answer.
 	// HTTP/2 has pings to find out whether it is still there.
 	silence = time.Minute
+	// A connection that has been quiet for so long gets a ping. If the leader of several engines
+	// hangs, another one leads 1.4 seconds later. A single address may be that of a proxy, and
+	// some of those allow only 60 pings a minute.
+	pingSeveral = 400 * time.Millisecond
+	pingOne     = time.Second
 	// idleConns is how many connections of HTTP/1.1 stay open between calls. A
 	// worker has a few calls under way at any time, each on its own.
 	idleConns = 64
@@ -51,19 +56,27 @@ var dialer = net.Dialer{
 	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3},
 }
 
-func NewNetwork(conf *tls.Config) *Network {
+// NewNetwork returns the transport of a client that was given so many addresses.
+func NewNetwork(conf *tls.Config, addrs int) *Network {
 	var both, clear1 http.Protocols
 	both.SetHTTP1(true)
 	both.SetHTTP2(true)
 	clear1.SetHTTP1(true)
-	n := &Network{secure: NewTransport(conf), clear2: NewTransport(conf), clear1: NewTransport(conf), heard: make(map[string]*greeting)}
+	n := &Network{
+		secure: NewTransport(conf, addrs), clear2: NewTransport(conf, addrs), clear1: NewTransport(conf, addrs),
+		heard: make(map[string]*greeting),
+	}
 	n.secure.Protocols, n.clear1.Protocols = &both, &clear1
 	n.clear1.ResponseHeaderTimeout = silence
 	return n
 }
 
 // NewTransport speaks HTTP/2 only: over TLS for https, in clear text for http.
-func NewTransport(conf *tls.Config) *http.Transport {
+func NewTransport(conf *tls.Config, addrs int) *http.Transport {
+	quiet := pingOne
+	if addrs > 1 {
+		quiet = pingSeveral
+	}
 	var protocols http.Protocols
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
@@ -78,8 +91,8 @@ func NewTransport(conf *tls.Config) *http.Transport {
 		DisableCompression:    true,
 		ExpectContinueTimeout: time.Second,
 		// A connection that carries nothing while calls wait is probed: an engine
-		// that went away without a word, or hangs, is noticed in two seconds.
-		HTTP2: &http.HTTP2Config{SendPingTimeout: time.Second, PingTimeout: time.Second},
+		// that went away without a word, or hangs, is noticed a second later.
+		HTTP2: &http.HTTP2Config{SendPingTimeout: quiet, PingTimeout: time.Second},
 	}
 }
 
