@@ -78,30 +78,30 @@ type rows struct {
 // add adds the row of a piece. A job that is alone has a row for each chunk: those in the
 // middle of a long log may have to go.
 func (r *rows) add(p piece) {
-	var news []*heddlev1.JobNews
+	p = slices.DeleteFunc(slices.Clone(p), func(n model.News) bool { return len(n.GetChunks()) == 0 })
+	shared := len(p) > 0 && p[0].Job != p[len(p)-1].Job
+	// A body is a TellRequest. Those that follow each other are one, with the news of all.
+	news := &heddlev1.JobNews{Lease: &heddlev1.HeldLease{}}
+	part := &heddlev1.TellRequest{News: []*heddlev1.JobNews{news}}
+	begin := -1 // of the row, in r.text
 	for _, n := range p {
-		for _, c := range n.GetChunks() {
-			news = append(news, &heddlev1.JobNews{
-				Lease: &heddlev1.HeldLease{Node: n.Job.Node, Lease: n.GetLease().GetLease()}, Attempt: n.GetAttempt(), Chunks: []*heddlev1.LogChunk{c},
-			})
+		for i, c := range n.GetChunks() {
+			if begin < 0 || !shared {
+				begin = len(r.text)
+				r.open(n, c)
+			}
+			news.Lease.Node, news.Lease.Lease, news.Attempt, news.Chunks = n.Job.Node, n.GetLease().GetLease(), n.GetAttempt(), n.GetChunks()[i:i+1]
+			r.text, _ = proto.MarshalOptions{}.MarshalAppend(r.text, part) // it has no texts that could be at fault
+			row := len(r.Ids) - 1
+			r.LastNodes[row], r.Bodies[row] = n.Job.Node, r.text[begin:]
 		}
-	}
-	if n := len(news); n > 0 && news[0].GetLease().GetNode() != news[n-1].GetLease().GetNode() {
-		r.row(p[0], news)
-		return
-	}
-	for i := range news {
-		r.row(p[0], news[i:i+1])
 	}
 }
 
-// row adds one row; n is of the same batch.
-func (r *rows) row(n model.News, news []*heddlev1.JobNews) {
-	begin := len(r.text)
-	r.text, _ = proto.MarshalOptions{}.MarshalAppend(r.text, &heddlev1.TellRequest{News: news}) // it has no texts that could be at fault
-	first, last := news[0], news[len(news)-1]
-	r.Ids, r.Batches, r.Bodies = append(r.Ids, n.Job.Workflow), append(r.Batches, n.GetBatch()), append(r.Bodies, r.text[begin:])
-	r.Nodes, r.LastNodes = append(r.Nodes, first.GetLease().GetNode()), append(r.LastNodes, last.GetLease().GetNode())
-	r.Leases = append(r.Leases, int64(first.GetLease().GetLease()))
-	r.Firsts, r.Lasts = append(r.Firsts, first.GetChunks()[0].GetFirst()), append(r.Lasts, first.GetChunks()[0].GetLast())
+// open adds a row that begins with a chunk, and has no body yet.
+func (r *rows) open(n model.News, c *heddlev1.LogChunk) {
+	r.Ids, r.Batches, r.Bodies = append(r.Ids, n.Job.Workflow), append(r.Batches, n.GetBatch()), append(r.Bodies, nil)
+	r.Nodes, r.LastNodes = append(r.Nodes, n.Job.Node), append(r.LastNodes, n.Job.Node)
+	r.Leases = append(r.Leases, int64(n.GetLease().GetLease()))
+	r.Firsts, r.Lasts = append(r.Firsts, c.GetFirst()), append(r.Lasts, c.GetLast())
 }

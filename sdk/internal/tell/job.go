@@ -26,20 +26,30 @@ type Job struct {
 	changed     bool // and it is new
 	ended       bool // the handler has returned
 	queued      bool
-	again       bool      // there may have been attempts before
 	since       time.Time // when it was queued
 
-	lease          *heddlev1.HeldLease
-	batch, attempt int32
+	message message // belongs to Outbox.Run
+}
+
+// message is a job's part of a request. It is used again for each one: garbage is expensive in a
+// worker with thousands of handlers, because the collector looks at all their stacks.
+type message struct {
+	news     heddlev1.JobNews
+	lease    heddlev1.HeldLease
+	progress heddlev1.JobProgress
+	chunks   [2]heddlev1.LogChunk // of head and tail
+	list     [2]*heddlev1.LogChunk
 }
 
 // Job returns a place for the news of an attempt.
 func (o *Outbox) Job(l *heddlev1.Lease) *Job {
-	return &Job{
-		box: o, batch: l.GetBatch(), attempt: l.GetAttempt(),
-		lease: &heddlev1.HeldLease{WorkflowId: l.GetWorkflowId(), Node: l.GetNode(), Lease: l.GetLease()},
-		again: l.GetAttempt() > 1 || l.GetRunAtUs() > l.GetCreatedUs()+time.Second.Microseconds(),
+	j := &Job{box: o}
+	j.message.lease = heddlev1.HeldLease{WorkflowId: l.GetWorkflowId(), Node: l.GetNode(), Lease: l.GetLease()}
+	j.message.news = heddlev1.JobNews{
+		Lease: &j.message.lease, Batch: l.GetBatch(), Attempt: l.GetAttempt(),
+		Again: l.GetAttempt() > 1 || l.GetRunAtUs() > l.GetCreatedUs()+time.Second.Microseconds(),
 	}
+	return j
 }
 
 // Progress notes how far the handler is.
@@ -109,19 +119,22 @@ func (j *Job) queue() {
 // isDue reports whether the news is to be sent although many other jobs have some.
 func (j *Job) isDue(old time.Time, followed map[string]bool) bool {
 	return j.ended || !j.since.After(old) || j.head.size()+j.tail.size() >= manyBytes ||
-		len(followed) > 0 && followed[string(j.lease.WorkflowId)]
+		len(followed) > 0 && followed[string(j.message.lease.WorkflowId)]
 }
 
 func (j *Job) hasLines() bool { return j.head.n+j.tail.n > 0 }
 
 // news takes out what is new, as far as there is room, or returns nil if nothing is. The lines
-// are appended to text.
+// are appended to text. The result is good until the next call.
 func (j *Job) news(text *[]byte, room *int) *heddlev1.JobNews {
-	n := &heddlev1.JobNews{Lease: j.lease, Batch: j.batch, Attempt: j.attempt, Again: j.again}
+	m := &j.message
+	n := &m.news
+	n.Chunks, n.Progress = m.list[:0], nil
 	*room -= 64
-	for _, l := range []*lines{&j.head, &j.tail} {
+	for i, l := range []*lines{&j.head, &j.tail} {
 		if l.n > 0 && *room > 0 {
-			c := l.take(text, *room)
+			c := &m.chunks[i]
+			c.First, c.Last, c.Lines = l.take(text, *room)
 			*room -= len(c.Lines) + 16
 			n.Chunks = append(n.Chunks, c)
 		}
@@ -129,7 +142,8 @@ func (j *Job) news(text *[]byte, room *int) *heddlev1.JobNews {
 	// The end comes with the last lines.
 	n.Ended = j.ended && !j.hasLines()
 	if j.told && (j.changed || n.Ended) {
-		n.Progress = &heddlev1.JobProgress{Done: j.done, Total: j.total, Note: noteText(j.note)}
+		n.Progress = &m.progress
+		m.progress.Done, m.progress.Total, m.progress.Note = j.done, j.total, noteText(j.note)
 		*room -= len(n.Progress.Note) + 16
 	}
 	j.changed = false

@@ -6,14 +6,14 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/limits"
 )
 
 const (
-	// Most jobs log a line or two. Those that log more get room for many at once, and keep up
-	// to keptBytes of it while they run: to allocate for a line costs more than to format it.
-	firstBytes  = 256
+	// Most jobs log a few lines between two requests. Those that log more get room for many at
+	// once, and keep up to keptBytes of it while they run: to allocate for a line costs more than
+	// to format it.
+	firstBytes  = 512
 	secondBytes = 2 << 10
 	keptBytes   = 8 << 10
 
@@ -82,15 +82,15 @@ func (l *lines) pop() (number int64, size int) {
 }
 
 // take moves the oldest lines to the end of text, until they fill room or none is left. There
-// must be one at least.
-func (l *lines) take(text *[]byte, room int) *heddlev1.LogChunk {
+// must be one at least. It returns the numbers of the first and the last one, and all of them.
+func (l *lines) take(text *[]byte, room int) (first, last int64, taken []byte) {
 	body := l.body[l.from:]
 	first, size := l.pop()
-	last := first
+	last = first
 	for l.n > 0 && size < room {
 		number, more := l.pop()
 		last, size = number, size+more
 	}
 	*text = append(*text, body[:size]...)
-	return &heddlev1.LogChunk{First: first, Last: last, Lines: (*text)[len(*text)-size:]}
+	return first, last, (*text)[len(*text)-size:]
 }

@@ -35,16 +35,16 @@ func TestLinesAgainstAList(t *testing.T) {
 				want, held = want[1:], held-size
 			case op == 1 && len(want) > 0:
 				text := []byte("of another job")
-				c := l.take(&text, rapid.IntRange(1, 20_000).Draw(t, "room"))
+				first, last, taken := l.take(&text, rapid.IntRange(1, 20_000).Draw(t, "room"))
 				var got heddlev1.LogLines
-				if err := proto.Unmarshal(c.Lines, &got); err != nil {
+				if err := proto.Unmarshal(taken, &got); err != nil {
 					t.Fatal(err)
 				}
 				n := len(got.Lines)
-				if !proto.Equal(&got, &heddlev1.LogLines{Lines: want[:n]}) || c.First != want[0].Number || c.Last != want[n-1].Number {
-					t.Fatalf("lines %d to %d are %v, want %v", c.First, c.Last, &got, want[:n])
+				if !proto.Equal(&got, &heddlev1.LogLines{Lines: want[:n]}) || first != want[0].Number || last != want[n-1].Number {
+					t.Fatalf("lines %d to %d are %v, want %v", first, last, &got, want[:n])
 				}
-				want, held = want[n:], held-len(c.Lines)
+				want, held = want[n:], held-len(taken)
 			default:
 				number += rapid.Int64Range(1, 1000).Draw(t, "gap")
 				level := rapid.Int32Range(-4, 8).Draw(t, "level")
