@@ -17,7 +17,7 @@ TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}
 QUICKLY := $(foreach p,./cmd/... ./examples/... ./deploy/... ./internal/cli/... ./internal/...test ./internal/chaos \
 	./internal/faults ./internal/rig ./sdk/sdk... github.com/chromedp/...,-gcflags='$p=-l -dwarf=false')
 
-.PHONY: help build test test-all test-postgres race lint generate verify bench tools ui chaos soak
+.PHONY: help build test test-all test-postgres race linter lint generate verify bench tools ui chaos soak
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -38,13 +38,17 @@ test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from 
 race: ## run all tests under the race detector
 	$(GO) test -race -timeout 60m ./...
 
-lint: ## golangci-lint, with the rules of .golangci.yml
+linter:
 	cd tools && $(GO) build -o $(BIN)/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+
+lint: linter ## golangci-lint, with the rules of .golangci.yml
 	$(BIN)/golangci-lint run ./...
 	cd bench && $(BIN)/golangci-lint run -c ../.golangci.yml ./...
 
+# The generators run for seconds, so optimizing them would take longer than it saves.
 tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
-	cd tools && $(GO) build -o $(BIN)/ github.com/sqlc-dev/sqlc/cmd/sqlc github.com/bufbuild/buf/cmd/buf \
+	cd tools && GOGC=400 CGO_CFLAGS=-O0 $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o $(BIN)/ \
+		github.com/sqlc-dev/sqlc/cmd/sqlc github.com/bufbuild/buf/cmd/buf \
 		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go
 
 generate: tools ## regenerate internal/gen from proto/, schema/ and queries/

@@ -25,6 +25,7 @@ for module in . bench; do
 	[ -f "$copy/$module/go.mod" ] || continue
 	(cd "$copy/$module" && go mod tidy -diff) || { echo "$module/go.mod is not tidy: run go mod tidy"; fail=1; }
 done
-GOOS=darwin CGO_ENABLED=0 go build ./... || { echo "does not build on macOS"; fail=1; }
-GOOS=windows CGO_ENABLED=0 go build -o /dev/null ./cmd/... ./sdk/... || { echo "engine, worker or SDK do not build on Windows"; fail=1; }
+quickly='-gcflags=all=-N -l -dwarf=false' # nothing of this is run
+GOOS=darwin CGO_ENABLED=0 go build "$quickly" ./... || { echo "does not build on macOS"; fail=1; }
+GOOS=windows CGO_ENABLED=0 go build "$quickly" -o /dev/null ./cmd/... ./sdk/... || { echo "engine, worker or SDK do not build on Windows"; fail=1; }
 exit $fail
