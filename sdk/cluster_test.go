@@ -236,6 +236,30 @@ func TestFrozenLeaderIsLeft(t *testing.T) {
 	})
 }
 
+// An engine says that it has lost the leader during a call. That leader may hang, so it is not
+// the one to ask next.
+func TestLostLeaderIsPassedOver(t *testing.T) {
+	among(t, []int{2, 0, 1}, func(k *cluster) {
+		ignore(k)
+		k.peers[2].says = nil // so the worker stays there
+		k.peers[2].onReport = func(context.Context, *heddlev1.ReportRequest) (*heddlev1.ReportResponse, error) {
+			e := connect.NewError(connect.CodeUnavailable, errors.New("lost the connection to the leader"))
+			e.Meta().Set(signpost.Doubt, "1")
+			e.Meta().Set(signpost.Leader, addrs[0])
+			return nil, e
+		}
+	}, func(k *cluster) {
+		k.nets[0].freeze()
+		k.peers[1].do(func() { k.peers[1].says = nil })
+		began := time.Now()
+		k.peers[2].add(1, "test.noop")
+		k.peers[1].until(t, "the report at the new leader", func() bool { return len(k.peers[1].reports) == 1 })
+		if d := time.Since(began); d > 50*time.Millisecond {
+			t.Errorf("took %v", d)
+		}
+	})
+}
+
 // Without probes of its connections, as with a transport of the user's own, a
 // worker notices by its heartbeat, well before its session's time is up.
 func TestOverdueHeartbeatLeavesTheLeader(t *testing.T) {

@@ -68,9 +68,7 @@ func call[T any](ctx context.Context, c *Client, op string, s reach.Safety, do f
 
 // leave turns calls away from an engine that did not answer, for the reason err.
 func (c *Client) leave(e *reach.Engine, err error) {
-	if !connect.IsWireError(err) {
-		e.Shun(err)
-	}
+	c.engines.Blame(e, err)
 	c.engines.Leave(e)
 }
 

@@ -93,6 +93,19 @@ func (a *Engines) Next(e *Engine) *Engine {
 // Leave turns calls away from an engine that did not answer.
 func (a *Engines) Leave(e *Engine) { a.Current.CompareAndSwap(e, a.Next(e)) }
 
+// Blame shuns the engine that a failed call did not get through to: e, or the leader to which e
+// has passed it on. That one may hang, and to find out again would take more than a second.
+func (a *Engines) Blame(e *Engine, err error) {
+	var ce *connect.Error
+	if !connect.IsWireError(err) {
+		e.Shun(err)
+	} else if errors.As(err, &ce) && ce.Meta().Get(signpost.Doubt) != "" {
+		if leader := a.Leader(ce.Meta().Get(signpost.Leader)); leader != nil {
+			leader.Shun(err)
+		}
+	}
+}
+
 // Learn takes note of the engines an answer names.
 func (a *Engines) Learn(h http.Header) {
 	text := h.Get(signpost.Members)

@@ -5,8 +5,6 @@ import (
 	"net/http"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/heddle-io/heddle/internal/signpost"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
@@ -20,9 +18,7 @@ func (w *worker) endpoint() *reach.Engine {
 
 // failed turns to the next engine if e is the one in use.
 func (w *worker) failed(e *reach.Engine, err error) {
-	if !connect.IsWireError(err) {
-		e.Shun(err)
-	}
+	w.cfg.Engines.Blame(e, err)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.at == e {
