@@ -67,10 +67,10 @@ func harm(ctx context.Context, c *cluster, starts *record, o options, out io.Wri
 		starts.gap()
 		what, err := faults[o.faults[i%len(o.faults)]](ctx, c, leader, between(time.Second, 4*time.Second))
 		if err == nil {
-			leader, err = c.leader(ctx)
-		}
-		if err == nil {
 			err = starts.await(ctx, 50)
+		}
+		if err == nil { // not sooner: a node that was frozen believes for a moment that it still leads
+			leader, err = c.leader(ctx)
 		}
 		if err != nil {
 			return gaps, fmt.Errorf("%s: %w", what, err)
