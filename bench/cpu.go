@@ -92,17 +92,23 @@ func cpuOf(pid int) time.Duration {
 func cpuOfTree(pid int) time.Duration {
 	parent := strconv.Itoa(pid)
 	sum := ticks(stat(parent), statUser, statSystem, statReaped, statReaped+1)
-	entries, err := os.ReadDir("/proc")
-	if err != nil {
-		return 0
+	for _, child := range children()[parent] {
+		sum += ticks(stat(child), statUser, statSystem)
 	}
+	return sum
+}
+
+// children returns the ids of all processes, by the id of their parent.
+func children() map[string][]string {
+	all := make(map[string][]string)
+	entries, _ := os.ReadDir("/proc") // there may be none
 	for _, e := range entries {
 		if e.Name()[0] < '1' || e.Name()[0] > '9' {
 			continue
 		}
-		if s := stat(e.Name()); s != nil && s[statParent] == parent {
-			sum += ticks(s, statUser, statSystem)
+		if s := stat(e.Name()); s != nil {
+			all[s[statParent]] = append(all[s[statParent]], e.Name())
 		}
 	}
-	return sum
+	return all
 }

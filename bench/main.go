@@ -1,5 +1,5 @@
 // Command bench measures Heddle beside its peers: the same workloads, on the
-// same PostgreSQL with default durability, in turns. What to quote is the
+// same PostgreSQL with default durability, in turns (or -together). What to quote is the
 // ratio of the medians; absolute rates on a shared machine mean little.
 //
 //	go run . -peer heddle,river -w noop,steady,single,latency,chain,fan -runs 3 -json
@@ -45,6 +45,7 @@ type options struct {
 	runs      int
 	seconds   int
 	json      bool
+	together  bool
 	profile   string
 	past      past
 	engine    string // the program
@@ -87,6 +88,7 @@ func run(ctx context.Context, args []string) error {
 	fs.IntVar(&o.seconds, "seconds", 10, "length of steady, single, latency and logs")
 	fs.BoolVar(&o.json, "json", false, "print JSON lines only")
 	fs.StringVar(&o.profile, "profile", "", "folder for CPU profiles of heddle's engine and worker")
+	fs.BoolVar(&o.together, "together", false, "run two peers at the same time, on half of the cores each")
 	history := fs.String("history", "", "days or years over which heddle-aged has 20 million finished jobs, such as `30d` or 1y")
 	fs.IntVar(&o.past.waiting, "waiting", 0, "jobs that wait in heddle-aged, such as 5000000: half of them for another day, half for other workers")
 	if err := fs.Parse(args); err != nil {
@@ -113,6 +115,22 @@ func run(ctx context.Context, args []string) error {
 	if o.n < 1 || o.runs < 1 || o.seconds < 1 {
 		return fmt.Errorf("-n, -runs and -seconds must be at least 1")
 	}
+	if !o.together {
+		return inTurns(ctx, o)
+	}
+	if len(o.peers) != 2 || o.profile != "" || o.past != (past{}) {
+		return fmt.Errorf("-together needs exactly two peers, and works neither with -profile nor with %s", aged)
+	}
+	for _, w := range o.workloads {
+		if !slices.Contains([]string{"steady", "single", "logs"}, w) {
+			return fmt.Errorf("-together: the peers would not run %q for the same time; use steady, single or logs", w)
+		}
+	}
+	return compare(ctx, o, together)
+}
+
+// inTurns runs one peer after the other, on one Postgres.
+func inTurns(ctx context.Context, o options) error {
 	if slices.ContainsFunc(o.peers, func(p string) bool { return strings.HasPrefix(p, "heddle") }) {
 		dir, err := os.MkdirTemp("", "heddle-bench-")
 		if err != nil {
@@ -134,15 +152,25 @@ func run(ctx context.Context, args []string) error {
 			return fmt.Errorf("the database of %s: %w", aged, err)
 		}
 	}
+	return compare(ctx, o, func(ctx context.Context, workload string, o options) (results []Result, _ error) {
+		for _, peer := range o.peers {
+			results = append(results, once(ctx, pg, peer, workload, o))
+		}
+		return results, nil
+	})
+}
 
+// compare prints all runs, and then the ratios. round runs a workload once on each peer.
+func compare(ctx context.Context, o options, round func(context.Context, string, options) ([]Result, error)) error {
 	var results []Result
 	for _, w := range o.workloads {
 		for i := range o.runs {
-			for _, p := range o.peers {
-				r := once(ctx, pg, p, w, i+1, o)
-				if ctx.Err() != nil {
-					return ctx.Err()
-				}
+			runs, err := round(ctx, w, o)
+			if err = cmp.Or(ctx.Err(), err); err != nil {
+				return err
+			}
+			for _, r := range runs {
+				r.Run = i + 1
 				results = append(results, r)
 				print(r, o.json)
 			}
@@ -157,8 +185,8 @@ func run(ctx context.Context, args []string) error {
 }
 
 // once runs a workload on a peer in a fresh database.
-func once(ctx context.Context, pg *postgres, peer, workload string, run int, o options) Result {
-	r := Result{Peer: peer, Workload: workload, Run: run}
+func once(ctx context.Context, pg *postgres, peer, workload string, o options) Result {
+	r := Result{Peer: peer, Workload: workload}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute+time.Duration(o.seconds)*time.Second)
 	defer cancel()
 	fail := func(err error) Result {
@@ -206,61 +234,3 @@ func print(r Result, asJSON bool) {
 	fmt.Printf("%-8s %-8s run %d  %10.0f/s  p50 %8.3f ms  p99 %8.3f ms  %7.3f s  %6.0f B WAL/job  %v  %s\n",
 		r.Workload, r.Peer, r.Run, r.Rate, r.P50ms, r.P99ms, r.Seconds, r.WALBytes, r.CPU, r.Error)
 }
-
-// Ratio compares Heddle with a peer on one workload; more is better for Heddle.
-type Ratio struct {
-	Workload string  `json:"workload"`
-	Peer     string  `json:"peer"`
-	Ratio    float64 `json:"ratio"` // of medians
-	Min      float64 `json:"min"`   // worst run of Heddle against the best of the peer
-	Max      float64 `json:"max"`
-}
-
-func ratios(results []Result, o options) []Ratio {
-	all := []Ratio{}
-	for _, w := range o.workloads {
-		own, less := figures(results, "heddle", w)
-		for _, p := range o.peers {
-			theirs, _ := figures(results, p, w)
-			if p == "heddle" || len(own) == 0 || len(theirs) == 0 {
-				continue
-			}
-			rate := func(h, o float64) float64 {
-				if less {
-					return round(o / h)
-				}
-				return round(h / o)
-			}
-			lo, hi := rate(own[0], theirs[len(theirs)-1]), rate(own[len(own)-1], theirs[0])
-			all = append(all, Ratio{Workload: w, Peer: p, Ratio: rate(median(own), median(theirs)), Min: min(lo, hi), Max: max(lo, hi)})
-		}
-	}
-	return all
-}
-
-// figures are a peer's numbers on a workload, ascending.
-func figures(results []Result, peer, workload string) (values []float64, less bool) {
-	for _, r := range results {
-		if r.Peer == peer && r.Workload == workload && r.Error == "" {
-			var v float64
-			v, less = r.figure()
-			values = append(values, v)
-		}
-	}
-	slices.Sort(values)
-	return values, less
-}
-
-func median(sorted []float64) float64 {
-	n := len(sorted)
-	return (sorted[(n-1)/2] + sorted[n/2]) / 2
-}
-
-// quantile of unsorted values; q from 0 to 1.
-func quantile[T cmp.Ordered](values []T, q float64) T {
-	s := slices.Clone(values)
-	slices.Sort(s)
-	return s[min(len(s)-1, int(q*float64(len(s))))]
-}
-
-func round(v float64) float64 { return float64(int(v*100+0.5)) / 100 }

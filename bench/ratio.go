@@ -1,0 +1,71 @@
+package main
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Ratio compares Heddle with a peer on one workload; more is better for Heddle.
+type Ratio struct {
+	Workload string  `json:"workload"`
+	Peer     string  `json:"peer"`
+	Ratio    float64 `json:"ratio"` // of medians
+	Min      float64 `json:"min"`   // worst run of Heddle against the best of the peer, or against the one beside it
+	Max      float64 `json:"max"`
+}
+
+func ratios(results []Result, o options) []Ratio {
+	all := []Ratio{}
+	for _, w := range o.workloads {
+		own, less := figures(results, "heddle", w)
+		for _, p := range o.peers {
+			theirs, _ := figures(results, p, w)
+			if p == "heddle" || len(own) == 0 || len(theirs) == 0 {
+				continue
+			}
+			rate := func(h, o float64) float64 {
+				if less {
+					return round(o / h)
+				}
+				return round(h / o)
+			}
+			var rates []float64
+			for i, h := range own {
+				for j, peer := range theirs {
+					// Runs at the same time are compared with each other, unless one has failed.
+					if i == j || !o.together || len(own) < o.runs || len(theirs) < o.runs {
+						rates = append(rates, rate(h, peer))
+					}
+				}
+			}
+			all = append(all, Ratio{Workload: w, Peer: p, Ratio: rate(median(own), median(theirs)), Min: slices.Min(rates), Max: slices.Max(rates)})
+		}
+	}
+	return all
+}
+
+// figures are a peer's numbers on a workload, in the order of its runs.
+func figures(results []Result, peer, workload string) (values []float64, less bool) {
+	for _, r := range results {
+		if r.Peer == peer && r.Workload == workload && r.Error == "" {
+			var v float64
+			v, less = r.figure()
+			values = append(values, v)
+		}
+	}
+	return values, less
+}
+
+func median(values []float64) float64 {
+	sorted, n := slices.Sorted(slices.Values(values)), len(values)
+	return (sorted[(n-1)/2] + sorted[n/2]) / 2
+}
+
+// quantile of unsorted values; q from 0 to 1.
+func quantile[T cmp.Ordered](values []T, q float64) T {
+	s := slices.Clone(values)
+	slices.Sort(s)
+	return s[min(len(s)-1, int(q*float64(len(s))))]
+}
+
+func round(v float64) float64 { return float64(int(v*100+0.5)) / 100 }
