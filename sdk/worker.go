@@ -28,7 +28,9 @@ type WorkerConfig struct {
 	// Weighted gives each queue a weight of at least 1. The queues share the
 	// worker in proportion to their weights.
 	Weighted map[string]int
-	// Slots is how many jobs run at once, at most 100,000. Default 100.
+	// Slots is how many jobs run at once, at most 100,000. Default 100, which
+	// suits handlers that mostly wait. If they compute, use about the number of
+	// cores: hundreds for each core leave the worker no time for its heartbeats.
 	Slots int
 	// Name under which people see this worker, at most 200 bytes; it need not be
 	// unique. Default: the host name and the process id.

@@ -37,6 +37,7 @@ type Network struct {
 	secure *http.Transport // both, over TLS
 	clear2 *http.Transport // HTTP/2 in clear text
 	clear1 *http.Transport // HTTP/1.1 in clear text
+	slow   *http.Transport // HTTP/1.1 with generous time limits
 
 	mu    sync.Mutex
 	heard map[string]*greeting // by host and port
@@ -68,6 +69,8 @@ func NewNetwork(conf *tls.Config, addrs int) *Network {
 	}
 	n.secure.Protocols, n.clear1.Protocols = &both, &clear1
 	n.clear1.ResponseHeaderTimeout = silence
+	n.slow = NewTransport(conf.Clone(), addrs)
+	n.slow.Protocols, n.slow.DialContext, n.slow.TLSHandshakeTimeout = &clear1, (&net.Dialer{Timeout: silence}).DialContext, silence
 	return n
 }
 
@@ -96,8 +99,17 @@ func NewTransport(conf *tls.Config, addrs int) *http.Transport {
 	}
 }
 
+type patientKey struct{}
+
+// Patient returns a context for the calls of a process that is short of CPU time. It notices
+// new connections and the answers to pings so late that it would take every engine for dead.
+func Patient(ctx context.Context) context.Context { return context.WithValue(ctx, patientKey{}, true) }
+
 // RoundTrip implements http.RoundTripper.
 func (n *Network) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.Context().Value(patientKey{}) != nil {
+		return n.slow.RoundTrip(req)
+	}
 	if req.URL.Scheme != "http" {
 		return n.secure.RoundTrip(req)
 	}
@@ -159,7 +171,7 @@ func (n *Network) forget(addr string, g *greeting) {
 }
 
 func (n *Network) CloseIdle() {
-	for _, t := range []*http.Transport{n.secure, n.clear2, n.clear1} {
+	for _, t := range []*http.Transport{n.secure, n.clear2, n.clear1, n.slow} {
 		t.CloseIdleConnections()
 	}
 }

@@ -48,6 +48,7 @@ type session struct {
 	held     map[leaseKey]*job
 	commands uint64 // newest batch carried out
 	mute     bool   // the newest heartbeat was not answered
+	starved  bool   // the process is short of CPU time
 	ended    bool   // gone is closed
 	drained  bool   // drain is closed
 
@@ -162,8 +163,8 @@ func (s *session) beatLoop(ctx context.Context) {
 		}
 		// An answered heartbeat is at most twice this old: well within the TTL.
 		hold, before := s.ttl/4, s.commands
-		if s.mute {
-			hold = 0 // who answers first tells what is new
+		if s.mute || s.starved {
+			hold = 0 // who answers first tells what is new; who is late has no time to lose
 		}
 		s.w.mu.Unlock()
 		start := time.Now()
@@ -223,13 +224,12 @@ func (s *session) beat(ctx context.Context, hold time.Duration, tries *reach.Att
 	e := w.at
 	req := s.snapshot()
 	sent := time.Now()
-	limit := hold + overdue(s.ttl)
+	rctx, cancel := s.beatContext(ctx, hold)
+	defer cancel()
 	w.mu.Unlock()
 	if hold > 0 {
 		req.Wait = durationpb.New(hold)
 	}
-	rctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	res, err := reach.API(e).Workers.Heartbeat(rctx, connect.NewRequest(req))
 	if err != nil {
 		if ctx.Err() != nil {
@@ -240,6 +240,9 @@ func (s *session) beat(ctx context.Context, hold time.Duration, tries *reach.Att
 			s.end()
 			w.mu.Unlock()
 			return true
+		}
+		if !connect.IsWireError(err) && s.noticeStarving() {
+			return false // the engine is not to blame
 		}
 		w.failed(e, err)
 		d := tries.Pause(w.cfg.Engines.Number(), err)
@@ -264,6 +267,9 @@ func (s *session) heard(e *reach.Engine, sent time.Time, res *heddlev1.Heartbeat
 	defer w.mu.Unlock()
 	if s.mute {
 		s.mend()
+	}
+	if time.Since(sent) < starvedAt {
+		s.starved = false
 	}
 	if sent.After(s.lastBeat) {
 		s.lastBeat = sent

@@ -65,6 +65,7 @@ type worker struct {
 	outbox  *tell.Outbox
 	outage  reach.Outage
 	told    seldom.Few // failed attempts
+	said    seldom.Log
 }
 
 // Run runs jobs until ctx ends, then stops gracefully.
