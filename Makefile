@@ -10,11 +10,13 @@ ATONCE ?= $(shell echo $$((2 * $(CORES))))
 # The packages that take longest begin first: none is left alone in the end.
 ALL := ./internal/pagetest ./engine/store ./engine/views ./engine ./internal/faults ./cmd/... ./raftsched/... ./sdk/... \
 	./internal/chaos ./internal/usertest ./internal/pgembed ./schema ./deploy/... ./engine/seat ./examples/... ./...
+# Packages that are not part of the product, and are only tested by "make test-all".
+BESIDE := /(internal/(rig|oracle)|deploy/proxy|examples/(hello|fanin|tree|txinsert|nightly|progress))$$
 # "go test" would also compile the packages without tests.
-TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(ALL))
+TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(ALL) | grep -Ev '$(BESIDE)')
 # Without inlining and debug data, code compiles faster. The engine and the SDK are compiled as
 # always: most likely they are in the cache already.
-QUICKLY := $(foreach p,./cmd/... ./examples/... ./deploy/... ./internal/cli/... ./internal/...test ./internal/chaos \
+QUICKLY := $(foreach p,./cmd/... ./examples/... ./internal/cli/... ./internal/...test ./internal/chaos \
 	./internal/faults ./internal/rig ./sdk/sdk... github.com/chromedp/...,-gcflags='$p=-l -dwarf=false')
 
 .PHONY: help build test test-all test-postgres race linter lint generate verify bench tools ui chaos soak
@@ -26,7 +28,7 @@ build: ## build the engine and the worker into bin/
 	$(GO) build -o $(BIN)/ ./cmd/...
 
 # GOGC: compiler, linker and tests take more memory, and spend less time on collecting it.
-test: ## run all tests, with small rounds of the long ones; Postgres is found on the machine or downloaded
+test: ## test every part, with small rounds of the long ones; Postgres is found on the machine or downloaded
 	@GOGC=400 tools/in-memory.sh $(GO) test -vet=off -ldflags=-s $(QUICKLY) -p $(ATONCE) -timeout 15m $(TESTED)
 
 test-all: ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs

@@ -17,10 +17,11 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// A workflow of 100,000 jobs, 10,000 in a small round, is one picture, at once and in few elements, and
+// A workflow of 100,000 jobs is one picture, at once and in few elements, and
 // nothing of it is cut off silently.
 func TestHundredThousand(t *testing.T) {
-	thousands := rounds.Of(10, 100)
+	rounds.Long(t)
+	const thousands = 100
 	s := newSite(t)
 	wf := heddle.NewWorkflow("newsletter")
 	letter := wf.Add(render.Job("news", heddle.JobOptions{Name: "letter"}))
@@ -47,7 +48,7 @@ func TestHundredThousand(t *testing.T) {
 
 	p := open(t, s.url, "/workflows", wide)
 	var first time.Duration
-	for range rounds.Of(1, 3) { // the machine has other things to do as well: the best of them tells
+	for range 3 { // the machine has other things to do as well: the best of them tells
 		p.visit("/workflows")
 		p.sees("newsletter")
 		begun := time.Now()
@@ -93,7 +94,7 @@ func (p *page) zoomsIn() {
 	p.t.Helper()
 	reads := `performance.getEntriesByType("resource").filter((e) => e.name.endsWith("/Timeline") && e.responseEnd > 0)`
 	var all []float64
-	for i, deep := range slices.Repeat([]int{3, 3, 4}, rounds.Of(1, 3)) {
+	for i, deep := range slices.Repeat([]int{3, 3, 4}, 3) {
 		if i > 0 && i%3 == 0 { // once more from the beginning
 			p.click("Show the whole time")
 			p.until(`new URLSearchParams(location.search).get("time") === null`)

@@ -141,6 +141,7 @@ func TestDeleteSaysWhatItDeletes(t *testing.T) {
 
 // What does not run says why: without a worker, and in a paused workflow.
 func TestWhatWaitsSaysWhy(t *testing.T) {
+	rounds.Long(t)
 	t.Parallel()
 	s := newSite(t)
 	wf := heddle.NewWorkflow("stuck")

@@ -59,6 +59,7 @@ func (p *page) submits() {
 // A limit from its creation to its end, and a resource that is closed for a while, as a
 // person goes through it.
 func TestLimit(t *testing.T) {
+	rounds.Long(t)
 	t.Parallel()
 	s := newSite(t)
 	c := s.crew("mailer", 4)

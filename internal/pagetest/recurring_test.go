@@ -56,6 +56,7 @@ func (p *page) writes(label, text string) {
 
 // A schedule from its creation to its end, as a person goes through it.
 func TestSchedule(t *testing.T) {
+	rounds.Long(t)
 	t.Parallel()
 	s := newSite(t)
 	s.crew("mailer", 4)

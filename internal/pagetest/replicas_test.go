@@ -8,11 +8,13 @@ import (
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/internal/enginetest"
 	"github.com/heddle-io/heddle/internal/porttest"
+	"github.com/heddle-io/heddle/internal/rounds"
 )
 
 // Engines that find each other have a line each, and any of them can be made the
 // leader.
 func TestReplicas(t *testing.T) {
+	rounds.Long(t)
 	t.Parallel()
 	dsn := enginetest.Database(t)
 	s := &site{t: t, nodes: make(map[string]*engine.Engine)}

@@ -124,6 +124,7 @@ func (s *site) eventually(what string, is func() bool) {
 
 // The leadership is handed over, and a node is removed, on the page of a node.
 func TestClusterActions(t *testing.T) {
+	rounds.Long(t)
 	t.Parallel()
 	s := newRing(t)
 	p := open(t, s.url, "/cluster", wide)

@@ -3,6 +3,7 @@ package pagetest
 import (
 	"testing"
 
+	"github.com/heddle-io/heddle/internal/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -17,6 +18,7 @@ func (p *page) answers(label, text string) {
 // An order that waits for its payment says so. An operator sends the signal, and rejects
 // another one.
 func TestSignalFromThePage(t *testing.T) {
+	rounds.Long(t)
 	t.Parallel()
 	s := newSite(t)
 	s.crew("clerk", 1)

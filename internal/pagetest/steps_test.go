@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // People see what a job that fails has done already, in the inspector and on the page of the
 // job. Results are for those who may see them.
 func TestSteps(t *testing.T) {
+	rounds.Long(t)
 	t.Parallel()
 	var hidden atomic.Bool // from browsers
 	s := newSite(t, func(c *engine.Config) {
