@@ -144,7 +144,7 @@ func serveMail(t *testing.T, change ...func(*inbox, *smtp.Server)) (*inbox, mail
 	}
 	served := make(chan struct{})
 	go func() { defer close(served); _ = srv.Serve(l) }()
-	t.Cleanup(func() { srv.Close(); <-served })
+	t.Cleanup(func() { srv.Close(); l.Close(); <-served }) // srv does not know l before Serve has begun
 	return box, mailer{addr: l.Addr().String(), security: "none", from: "Shop <shop@example.com>", maxBody: 1 << 20, login: newLogin()}
 }
 

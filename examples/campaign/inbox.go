@@ -18,6 +18,7 @@ import (
 type inbox struct {
 	refuse, busy float64 // shares of all addresses, 0 to 1
 	server       *smtp.Server
+	listener     net.Listener
 	addr         string
 	served       chan error
 
@@ -37,7 +38,7 @@ func serveInbox(refuse, busy float64) (*inbox, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.addr = l.Addr().String()
+	b.listener, b.addr = l, l.Addr().String()
 	b.server = smtp.NewServer(b)
 	b.server.Domain = "localhost"
 	b.server.ErrorLog = discard{}
@@ -49,6 +50,7 @@ func (b *inbox) close() error {
 	if err := b.server.Close(); err != nil {
 		return err
 	}
+	_ = b.listener.Close() // the server has not closed it if Serve had not begun yet
 	if err := <-b.served; !errors.Is(err, smtp.ErrServerClosed) {
 		return err
 	}
