@@ -108,7 +108,7 @@ func TestMovesAtAnyTime(t *testing.T) {
 				r := newRing(t, 3, seed)
 				defer r.close()
 				for range 5 {
-					time.Sleep(r.between(0, 700*time.Millisecond))
+					time.Sleep(r.between(0, 700*time.Millisecond)) // simulated time: it picks the moment of the fault
 					r.move(slices.DeleteFunc(slices.Clone(r.nodes), func(*ringNode) bool { return r.chance(40) })...)
 				}
 				r.reunite()
