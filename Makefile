@@ -19,7 +19,7 @@ TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}
 QUICKLY := $(foreach p,./cmd/... ./examples/... ./internal/cli/... ./internal/...test ./internal/chaos \
 	./internal/faults ./internal/rig ./sdk/sdk... github.com/chromedp/...,-gcflags='$p=-l -dwarf=false')
 
-.PHONY: help build test test-all test-postgres race linter lint generate verify bench tools ui chaos soak
+.PHONY: help build test test-all test-postgres race lint generate verify bench tools ui chaos soak
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -40,10 +40,8 @@ test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from 
 race: ## run all tests under the race detector
 	$(GO) test -race -timeout 60m ./...
 
-linter:
+lint: ## golangci-lint, with the rules of .golangci.yml
 	cd tools && $(GO) build -o $(BIN)/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-
-lint: linter ## golangci-lint, with the rules of .golangci.yml
 	$(BIN)/golangci-lint run ./...
 	cd bench && $(BIN)/golangci-lint run -c ../.golangci.yml ./...
 
