@@ -132,11 +132,12 @@ func ownNames() ([]string, error) {
 
 // strangers lists what is not the engine's in its schema: $1, but for the names $2.
 // What belongs to a table or to an extension moves with it; a day's partition that
-// was just detached is the engine's.
+// was just detached is the engine's. MATERIALIZED keeps the planner from weighing each
+// name against each catalog, which takes longer than the query.
 const strangers = `
 WITH place AS (
     SELECT oid FROM pg_namespace WHERE nspname = $1
-), things AS (
+), things AS MATERIALIZED (
     SELECT 'pg_class'::regclass AS class, c.oid, c.relname AS name, to_regclass('public.' || quote_ident(c.relname)) IS NOT NULL AS twice
       FROM pg_class c, place p WHERE c.relnamespace = p.oid AND c.relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND NOT c.relispartition
     UNION ALL
