@@ -121,6 +121,7 @@ type page struct {
 	close func()
 
 	mu      sync.Mutex
+	visited string // the latest path
 	faults  []string
 	refused []string // calls that were answered with 403
 }
@@ -141,10 +142,18 @@ var (
 
 func (l look) inTheDark() look { l.dark = true; return l }
 
-// open opens base+path in a tab of its own. At the end of the test the tab must
+// open opens base+path in a tab of its own.
+func open(t *testing.T, base, path string, l look) *page {
+	t.Helper()
+	p := newTab(t, base, l)
+	p.visit(path)
+	return p
+}
+
+// newTab opens an empty tab for the pages below base. At the end of the test the tab must
 // have seen no script error, no refusal by the security policy, no request to
 // another host.
-func open(t *testing.T, base, path string, l look) *page {
+func newTab(t *testing.T, base string, l look) *page {
 	t.Helper()
 	ctx, cancel := chromedp.NewContext(profile(t))
 	t.Cleanup(cancel)
@@ -165,7 +174,6 @@ func open(t *testing.T, base, path string, l look) *page {
 	})
 	p.run(command(network.Enable, network.EnableParams{}), command(log.Enable, cdp.Empty{}))
 	p.dress(l)
-	p.visit(path)
 	return p
 }
 
@@ -234,7 +242,7 @@ func (p *page) heed(event any, host string) {
 func (p *page) fault(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.faults = append(p.faults, fmt.Sprintf(format, args...))
+	p.faults = append(p.faults, "after a visit to "+p.visited+": "+fmt.Sprintf(format, args...))
 }
 
 // refusals are the calls that the engine has refused to the page.
@@ -248,6 +256,9 @@ func (p *page) refusals() []string {
 // the browser drops what is typed and clicked.
 func (p *page) visit(path string) {
 	p.t.Helper()
+	p.mu.Lock()
+	p.visited = path
+	p.mu.Unlock()
 	p.run(chromedp.Navigate(p.base + path))
 	p.until(`performance.getEntriesByName("first-contentful-paint").length > 0`)
 }

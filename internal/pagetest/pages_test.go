@@ -47,7 +47,7 @@ func TestEveryPage(t *testing.T) {
 		look
 	}{{"light", wide}, {"dark", wide.inTheDark()}, {"medium", medium}, {"narrow", narrow}}
 	s, done, failed, running := furnished(t)
-	for n, p := range []struct {
+	pages := []struct {
 		name, path string
 		sees       []string
 	}{
@@ -74,14 +74,16 @@ func TestEveryPage(t *testing.T) {
 		{"workers", "/workers", []string{"mailer-1", "of 20 slots"}},
 		{"cluster", "/cluster", []string{"Cluster", "leader"}},
 		{"operations", "/operations", []string{"Operations"}},
-	} {
-		t.Run(p.name, func(t *testing.T) {
+	}
+	for i, view := range looks {
+		t.Run(view.name, func(t *testing.T) {
 			t.Parallel()
-			for i, view := range looks {
+			tab := newTab(t, s.url, view.look) // one for all: a tab takes as long as a page
+			for n, p := range pages {
 				if !rounds.All() && i != n%len(looks) {
 					continue
 				}
-				tab := open(t, s.url, p.path, view.look)
+				tab.visit(p.path)
 				tab.sees(p.sees...)
 				tab.settled()
 				if rounds.All() {
@@ -89,9 +91,8 @@ func TestEveryPage(t *testing.T) {
 					tab.accessible()
 				}
 				if over := ask[float64](tab, `document.documentElement.scrollWidth - innerWidth`); over > 0 {
-					t.Errorf("%s: the page is %v px wider than the screen", view.name, over)
+					t.Errorf("%s is %v px wider than the screen", p.path, over)
 				}
-				tab.close()
 			}
 		})
 	}
