@@ -11,13 +11,9 @@ ATONCE ?= $(shell echo $$((2 * $(CORES))))
 ALL := ./internal/pagetest ./engine/store ./engine/views ./engine ./internal/faults ./cmd/... ./raftsched/... ./sdk/... \
 	./internal/chaos ./internal/usertest ./internal/pgembed ./schema ./deploy/... ./engine/seat ./examples/... ./...
 # Packages that are not part of the product, and are only tested by "make test-all".
-BESIDE := /(internal/(rig|oracle)|deploy/proxy|examples/(hello|fanin|tree|txinsert|nightly|progress))$$
+BESIDE := /(internal/(rig|oracle)|deploy/proxy|examples(/.*)?)$$
 # "go test" would also compile the packages without tests.
 TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(ALL) | grep -Ev '$(BESIDE)')
-# Without inlining and debug data, code compiles faster. The engine and the SDK are compiled as
-# always: most likely they are in the cache already.
-QUICKLY := $(foreach p,./cmd/... ./examples/... ./internal/cli/... ./internal/...test ./internal/chaos \
-	./internal/faults ./internal/rig ./sdk/sdk... github.com/chromedp/...,-gcflags='$p=-l -dwarf=false')
 
 .PHONY: help build test test-all test-postgres race lint generate verify bench tools ui chaos soak
 
@@ -28,8 +24,9 @@ build: ## build the engine and the worker into bin/
 	$(GO) build -o $(BIN)/ ./cmd/...
 
 # GOGC: compiler, linker and tests take more memory, and spend less time on collecting it.
+# No flags for the compiler: a plain "go test" could not use what was compiled with them.
 test: ## test every part, with small rounds of the long ones; Postgres is found on the machine or downloaded
-	@GOGC=400 tools/in-memory.sh $(GO) test -vet=off -ldflags=-s $(QUICKLY) -p $(ATONCE) -timeout 15m $(TESTED)
+	@GOGC=400 tools/in-memory.sh $(GO) test -vet=off -ldflags=-s -p $(ATONCE) -timeout 15m $(TESTED)
 
 test-all: ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
 	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)
