@@ -16,9 +16,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/enginetest"
 	. "github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pgtest"
 	"github.com/heddle-io/heddle/internal/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -108,7 +108,7 @@ func TestMountedWithOwnRights(t *testing.T) {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	for name, prefix := range map[string]string{"stripped by the mount": "", "known to the engine": "/admin/heddle"} {
 		t.Run(name, func(t *testing.T) {
-			dsn := pgtest.DSN(t)
+			dsn := enginetest.Database(t)
 			config := testConfig(t, dsn)
 			config.Listen, config.Prefix = "", prefix
 			config.Authorize = func(r *http.Request) (string, Role, error) {
@@ -170,7 +170,7 @@ func TestAuthors(t *testing.T) {
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	path, header := writeTokens(t)
-	dsn := pgtest.DSN(t)
+	dsn := enginetest.Database(t)
 	c := testConfig(t, dsn)
 	c.Tokens = path
 	e := startEngine(t, c)
@@ -206,7 +206,7 @@ func TestHiddenPayloads(t *testing.T) {
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	path, header := writeTokens(t)
-	c := testConfig(t, pgtest.DSN(t))
+	c := testConfig(t, enginetest.Database(t))
 	c.Tokens, c.HidePayloads = path, true
 	e := startEngine(t, c)
 	base := "http://" + e.Addr()
@@ -334,7 +334,7 @@ func TestAccessConfig(t *testing.T) {
 func TestWorkerWithAToken(t *testing.T) {
 	t.Parallel()
 	path, header := writeTokens(t)
-	c := testConfig(t, pgtest.DSN(t))
+	c := testConfig(t, enginetest.Database(t))
 	c.Tokens = path
 	e := startEngine(t, c)
 	client := func(r Role) *heddle.Client {

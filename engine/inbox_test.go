@@ -13,15 +13,13 @@ import (
 
 	"github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pgtest"
-	"github.com/heddle-io/heddle/schema"
 )
 
 // A submission that the database refuses for a reason of its own stays in the
 // inbox, and keeps nobody else's there.
 func TestInboxWithOneThatHasToWait(t *testing.T) {
 	t.Parallel()
-	dsn := pgtest.DSN(t)
+	dsn := enginetest.Database(t)
 	e := startEngine(t, testConfig(t, dsn))
 	conn, err := pgx.Connect(t.Context(), dsn)
 	if err != nil {
@@ -73,10 +71,7 @@ func TestInboxWithOneThatHasToWait(t *testing.T) {
 // that there is none.
 func TestInboxThatAnotherNodeImports(t *testing.T) {
 	t.Parallel()
-	dsn := pgtest.DSN(t)
-	if err := schema.Migrate(t.Context(), dsn, ""); err != nil {
-		t.Fatal(err)
-	}
+	dsn := enginetest.Database(t)
 	db, err := pgxpool.New(t.Context(), dsn)
 	if err != nil {
 		t.Fatal(err)

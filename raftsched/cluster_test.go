@@ -135,6 +135,7 @@ type street struct {
 var calm = Timings{Heartbeat: 2 * time.Second, LeaderLease: 2 * time.Second, Commit: lan.Commit, Silence: wan.Silence, Answer: wan.Answer}
 
 func newStreet(t *testing.T) *street {
+	rounds.Usual(t)
 	s := &street{t: t, town: newTown(), table: newTable(), all: map[string]*member{}, timings: calm}
 	t.Cleanup(func() {
 		for id := range s.all {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/heddle-io/heddle/internal/rounds"
 )
 
 // TestFollowersDoNotStore: entries are not stored by the others, though they
@@ -283,7 +285,7 @@ func TestOtherFollowerLeavesSoon(t *testing.T) {
 		leader := r.lead()
 		leader.at().worker("p1")
 		others := r.others(leader)
-		for _, away := range []time.Duration{time.Second, 3 * time.Second, 20 * time.Second, 15 * time.Minute} {
+		for _, away := range []time.Duration{time.Second, 3 * time.Second, 20 * time.Second, rounds.Of(time.Minute, 15*time.Minute)} {
 			others[0].shutdown()
 			time.Sleep(away)
 			others[0].start()

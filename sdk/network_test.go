@@ -16,6 +16,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/rounds"
 )
 
 // listener listens on loopback, at an address that may be of an earlier one.
@@ -78,6 +79,7 @@ func TestClientSpeaksAsTheServer(t *testing.T) {
 // A server that takes connections and says nothing, as a program that hangs, does
 // not hold anybody up for long, however many call.
 func TestMuteServer(t *testing.T) {
+	rounds.Usual(t)
 	mute, l := listener(t, "127.0.0.1:0"), listener(t, "127.0.0.1:0")
 	defer mute.Close()
 	p := newPeer()
@@ -162,6 +164,7 @@ func TestWrongAddresses(t *testing.T) {
 
 // An engine that is not running is logged before the caller gives up.
 func TestAnEngineThatIsAwayIsLogged(t *testing.T) {
+	rounds.Usual(t)
 	l := listener(t, "127.0.0.1:0")
 	_ = l.Close()
 	var log strings.Builder

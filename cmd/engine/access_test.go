@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine/access"
-	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/enginetest"
 )
 
 // A token is shown once; the file gets its hash only, and an engine takes it
@@ -57,7 +57,7 @@ func TestToken(t *testing.T) {
 		}
 	}
 
-	s := launch(t, "serve", "--postgres", pgtest.DSN(t), "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--tokens", file)
+	s := launch(t, "serve", "--postgres", enginetest.Database(t), "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--tokens", file)
 	if code, _, err := call(nil, "cluster", "status", "--engine", "http://"+s.addr); code != 1 || !strings.Contains(err, "token") {
 		t.Errorf("without a token: %d\n%s", code, err)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/enginetest"
 )
 
 // What an engine recommends at its start works, with tokens too.
@@ -28,7 +28,7 @@ func TestGreetingWorks(t *testing.T) {
 		"with tokens":    {engine.Config{Tokens: tokens}, []string{"--tokens", tokens}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := launch(t, append([]string{"serve", "--postgres", pgtest.DSN(t), "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0"}, c.args...)...)
+			s := launch(t, append([]string{"serve", "--postgres", enginetest.Database(t), "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0"}, c.args...)...)
 			var greeting bytes.Buffer
 			program{out: &greeting}.greet(c.config, "http://"+s.addr, "")
 			text := strings.ReplaceAll(greeting.String(), "\\\n", "")

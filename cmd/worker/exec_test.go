@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -44,6 +45,7 @@ func TestRunProgram(t *testing.T) {
 // A program that has ended with 0 has succeeded, also if it has left something
 // behind that holds its output open.
 func TestProgramLeavesDaemon(t *testing.T) {
+	rounds.Usual(t)
 	out, err := allowed(t).run(t.Context(), command{Program: "sh", Args: []string{"-c", "sleep 60 & echo $!"}})
 	pid, bad := strconv.Atoi(strings.TrimSpace(out.Stdout))
 	if err != nil || bad != nil {
@@ -56,6 +58,7 @@ func TestProgramLeavesDaemon(t *testing.T) {
 
 // A program whose job is cancelled is asked to end, with all that it has started.
 func TestRunEndsTheWholeGroup(t *testing.T) {
+	rounds.Usual(t)
 	for name, c := range map[string]struct{ script, out string }{
 		"tidies up":     {"trap 'echo tidy; exit 0' TERM; sleep 60 >/dev/null & echo > $READY; wait", "tidy\n"},
 		"does not care": {"trap '' TERM; echo > $READY; sleep 60; sleep 60", ""},

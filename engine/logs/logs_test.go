@@ -19,10 +19,10 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pgtest"
 	"github.com/heddle-io/heddle/internal/uid"
-	"github.com/heddle-io/heddle/schema"
 )
 
 func TestMain(m *testing.M) {
@@ -49,7 +49,7 @@ type place struct {
 func open(t *testing.T) *place {
 	t.Helper()
 	t.Parallel()
-	dsn := pgtest.Filled(t, func(dsn string) error { return schema.Migrate(context.Background(), dsn, "") })
+	dsn := enginetest.Database(t)
 	server, err := pg.Open(t.Context(), pg.Config{DSN: dsn})
 	if err != nil {
 		t.Fatal(err)

@@ -15,9 +15,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/internal/enginetest"
 	"github.com/heddle-io/heddle/internal/pgtest"
 	"github.com/heddle-io/heddle/raftsched"
-	"github.com/heddle-io/heddle/schema"
 )
 
 func TestMain(m *testing.M) {
@@ -33,9 +33,6 @@ func TestMain(m *testing.M) {
 
 func open(t *testing.T, dsn string) *pg.Server {
 	t.Helper()
-	if err := schema.Migrate(t.Context(), dsn, ""); err != nil {
-		t.Fatal(err)
-	}
 	server, err := pg.Open(t.Context(), pg.Config{DSN: dsn})
 	if err != nil {
 		t.Fatal(err)
@@ -139,7 +136,7 @@ func texts(t *testing.T, log *raftsched.Disk) string {
 
 // A holder that stood still writes nothing once another one has the seat.
 func TestOnlyTheHolderWrites(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	a := join(t, server, "a", nil)
 	a.look()
 	old := a.begins()
@@ -175,7 +172,7 @@ func TestOnlyTheHolderWrites(t *testing.T) {
 
 // A server that was promoted may lack what the holder has written last.
 func TestPromotedServer(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	log, err := openLog(t.Context(), server, 0, -7, func(error) {})
 	if err != nil {
 		t.Fatal(err)
@@ -189,7 +186,7 @@ func TestPromotedServer(t *testing.T) {
 // What a holder is still writing when it loses the seat is in the log that its
 // successor reads.
 func TestFirstTheSeatThenTheLog(t *testing.T) {
-	dsn := pgtest.DSN(t)
+	dsn := enginetest.Database(t)
 	server := open(t, dsn)
 	a := join(t, server, "a", nil)
 	a.look()
@@ -227,7 +224,7 @@ func TestFirstTheSeatThenTheLog(t *testing.T) {
 // An entry whose write has failed may be in the log. So the reign ends, and the next one
 // reads what is there.
 func TestFailedWriteEndsTheReign(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	a := join(t, server, "a", nil)
 	a.look()
 	log := a.begins()
@@ -249,7 +246,7 @@ func TestFailedWriteEndsTheReign(t *testing.T) {
 
 // A replica that could not lead says so, until somebody has led for a while.
 func TestFailuresAreForgotten(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	a, b := join(t, server, "a", nil), join(t, server, "b", nil)
 	trouble := func() string {
 		var st raftsched.Status
@@ -284,7 +281,7 @@ func TestFailuresAreForgotten(t *testing.T) {
 
 // While Postgres does not answer, nobody can beat. That is no reason to take the seat.
 func TestSilenceIsNoDeath(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	a, b := join(t, server, "a", nil), join(t, server, "b", nil)
 	a.look()
 	a.begins()
@@ -306,7 +303,7 @@ func TestSilenceIsNoDeath(t *testing.T) {
 
 // A holder that is late but still answers calls gets more time.
 func TestSlowHolder(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	a, b := join(t, server, "a", nil), join(t, server, "b", nil)
 	a.look()
 	a.begins()
@@ -328,7 +325,7 @@ func exec(t *testing.T, server *pg.Server, sql string) {
 // The log gets a new format once all replicas understand it. Those of a minute ago do
 // not count. An older version that comes later leaves the log alone.
 func TestNewerLogs(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	old := join(t, server, "old", map[string]uint64{"x": 1})
 	a := join(t, server, "a", map[string]uint64{"x": 2, "y": 1})
 	a.look()
@@ -358,7 +355,7 @@ func TestNewerLogs(t *testing.T) {
 // A holder that stops gives the seat to the youngest replica, which takes it at its next
 // look. Nobody else does.
 func TestGivenSeat(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	a, b, c := join(t, server, "a", nil), join(t, server, "b", nil), join(t, server, "c", nil)
 	a.look()
 	a.begins()
@@ -390,7 +387,7 @@ func TestGivenSeat(t *testing.T) {
 
 // Snapshots stand for the entries before them.
 func TestSnapshots(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	a := join(t, server, "a", nil)
 	a.look()
 	log := a.begins()
@@ -434,7 +431,7 @@ func TestSnapshots(t *testing.T) {
 // A leader that lives but cannot be called by most replicas loses the seat to one that
 // they can call. One that cannot call the others takes it from nobody.
 func TestUnreachableLeader(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	a, b, c, d := join(t, server, "a", nil), join(t, server, "b", nil), join(t, server, "c", nil), join(t, server, "d", nil)
 	a.look()
 	a.begins()
@@ -475,7 +472,7 @@ func TestUnreachableLeader(t *testing.T) {
 // Where replicas cannot call each other, the one that has workers leads. As long as it
 // has them, it stays.
 func TestLeaderWithoutWorkers(t *testing.T) {
-	server := open(t, pgtest.DSN(t))
+	server := open(t, enginetest.Database(t))
 	web, one, two := join(t, server, "web", nil), join(t, server, "one", nil), join(t, server, "two", nil)
 	all := []*replica{web, one, two}
 	for _, r := range all {

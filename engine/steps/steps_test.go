@@ -19,6 +19,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/limits"
 	"github.com/heddle-io/heddle/internal/pgtest"
@@ -27,7 +28,6 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
-	"github.com/heddle-io/heddle/schema"
 )
 
 func TestMain(m *testing.M) {
@@ -67,7 +67,7 @@ func lead(t *testing.T) *leader {
 	t.Helper()
 	t.Parallel()
 	ctx := context.Background()
-	dsn := pgtest.Filled(t, func(dsn string) error { return schema.Migrate(ctx, dsn, "") })
+	dsn := enginetest.Database(t)
 	server, err := pg.Open(ctx, pg.Config{DSN: dsn})
 	if err != nil {
 		t.Fatal(err)

@@ -142,7 +142,8 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 // until polls a condition of another process.
 func until(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+	tick := time.Tick(5 * time.Millisecond)
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); <-tick {
 		if condition() {
 			return
 		}

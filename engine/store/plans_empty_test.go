@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/rounds"
 )
 
 // A vacuum that finds all jobs ended leaves behind that there is none, whatever
@@ -18,6 +19,7 @@ import (
 // walk them all instead, for each of its rows, would take minutes for the burst
 // that follows.
 func TestPlansBehindAnEmptyTable(t *testing.T) {
+	rounds.Long(t)
 	s := openStore(t)
 	emptied(t, s)
 	byKey := regexp.MustCompile(`Index Scan using jobs_pkey on jobs j .*\n\s+Index Cond: \(+(j\.)?workflow_id = `)

@@ -8,11 +8,13 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rounds"
 	"github.com/heddle-io/heddle/internal/storetest"
 )
 
 // The page's reads of jobs that it knows by their keys do so too.
 func TestReadsBehindAnEmptyTable(t *testing.T) {
+	rounds.Long(t)
 	s := openStore(t)
 	ctx := context.Background()
 	emptied(t, s)

@@ -4,6 +4,8 @@ import (
 	"math/rand"
 	"strings"
 	"testing"
+
+	"github.com/heddle-io/heddle/internal/rounds"
 )
 
 func TestWords(t *testing.T) {
@@ -68,7 +70,7 @@ func TestWords(t *testing.T) {
 func TestWordsTellExpressionsApart(t *testing.T) {
 	r := rand.New(rand.NewSource(1))
 	seen := map[string]Spec{}
-	for range 20000 {
+	for range rounds.Of(4000, 20000) {
 		m := randomExpression(r)
 		if r.Intn(4) > 0 { // most people name one minute and all months
 			m.text[0], m.text[3] = "0", "*"

@@ -173,9 +173,9 @@ func TestCrashedServerIsLaunchedAgain(t *testing.T) {
 	busy := make(chan struct{})
 	go func() { // a backend that does not look up while it computes
 		defer close(busy)
-		_, _ = conn.Exec(t.Context(), "select count(*) from generate_series(1, 20000000)")
+		_, _ = conn.Exec(t.Context(), "do $$ begin while clock_timestamp() < now() + '1 s' loop end loop; end $$")
 	}()
-	waiting := "select 1 from pg_stat_activity where state = 'active' and query like '%generate_series%' and pid <> pg_backend_pid()"
+	waiting := "select 1 from pg_stat_activity where state = 'active' and query like 'do %'"
 	for one, over := 0, false; one == 0 && !over; {
 		_ = watch.QueryRow(t.Context(), waiting).Scan(&one)
 		select {

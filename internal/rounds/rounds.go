@@ -1,5 +1,5 @@
 // Package rounds decides how much of the long tests runs: nothing that needs a
-// Postgres or another program with "go test -short", small rounds with "make test",
+// Postgres or much real time with "go test -short", small rounds with "make test",
 // all of it with "make test-all", which sets HEDDLE_TEST=all. HEDDLE_TEST=bars is for
 // a machine that does nothing else: it also holds the product to the speeds it promises.
 package rounds
@@ -67,8 +67,8 @@ func Long(t testing.TB) {
 	}
 }
 
-// Usual is called by tests that need a Postgres or another program. internal/pgtest
-// does so for those that use it.
+// Usual is called by tests that need a Postgres or another program, or wait for seconds
+// of real time. internal/pgtest does so for those that use it.
 func Usual(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

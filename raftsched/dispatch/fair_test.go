@@ -211,7 +211,7 @@ func TestFairShares(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var all []string
-			for i, m := range shares(c.slots, rounds.Of(3, 6), c.weights, c.demands) {
+			for i, m := range shares(c.slots, rounds.Of(c.from+1, 6), c.weights, c.demands) {
 				all = append(all, fmt.Sprintf("%.4f", m["b"]))
 				if i >= c.from && (m["b"] < c.want-c.off || m["b"] > c.want+c.off) {
 					t.Errorf("minute %d: %.4f, not %.4f", i, m["b"], c.want)

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -44,7 +44,7 @@ func start(t *testing.T, dsn string, change func(*engine.Config)) *heddle.Client
 // An order is committed together with its workflow, or the transaction learns why
 // it cannot be: by the limits of the engine that runs, whatever they are.
 func TestWhatTheEngineWouldRefuse(t *testing.T) {
-	dsn := pgtest.DSN(t)
+	dsn := enginetest.Database(t)
 	start(t, dsn, func(c *engine.Config) { c.MaxBody, c.MaxNodes = 2<<20, 3 })
 	conn := connect(t, dsn)
 	tx := begin(t, conn)
@@ -100,7 +100,7 @@ func TestWhatTheEngineWouldRefuse(t *testing.T) {
 
 // What an engine refuses after the commit has failed, and says why.
 func TestRefusedAfterTheCommit(t *testing.T) {
-	dsn := pgtest.DSN(t)
+	dsn := enginetest.Database(t)
 	client := start(t, dsn, func(c *engine.Config) { c.MaxBody = 100 })
 	conn := connect(t, dsn)
 	allowed(t, conn) // later it says nothing more

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pgtest"
 	"github.com/heddle-io/heddle/schema"
@@ -86,7 +87,7 @@ func begin(t *testing.T, conn *pgx.Conn) Tx {
 }
 
 func TestCommit(t *testing.T) {
-	conn := database(t, "heddle")
+	conn := connect(t, enginetest.Database(t))
 	listener := connect(t, conn.Config().ConnString())
 	if _, err := listener.Exec(t.Context(), "listen "+channel); err != nil {
 		t.Fatal(err)
@@ -124,7 +125,7 @@ func TestCommit(t *testing.T) {
 }
 
 func TestRollback(t *testing.T) {
-	conn := database(t, "heddle")
+	conn := connect(t, enginetest.Database(t))
 	tx := begin(t, conn)
 	if _, err := Submit(t.Context(), tx, echo.Job("x")); err != nil {
 		t.Fatal(err)
@@ -138,7 +139,7 @@ func TestRollback(t *testing.T) {
 }
 
 func TestMistakesLeaveTheTransactionUsable(t *testing.T) {
-	conn := database(t, "heddle")
+	conn := connect(t, enginetest.Database(t))
 	tx := begin(t, conn)
 	if _, err := Submit(t.Context(), nil, echo.Job("x")); !errors.Is(err, heddle.ErrInvalid) {
 		t.Errorf("no transaction: %v", err)
@@ -189,7 +190,7 @@ func TestLargeSubmissionsAreCut(t *testing.T) {
 }
 
 func TestSimpleProtocol(t *testing.T) {
-	conn := database(t, "heddle")
+	conn := connect(t, enginetest.Database(t))
 	cfg := conn.Config().Copy()
 	cfg.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
 	simple, err := pgx.ConnectConfig(t.Context(), cfg)

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/enginetest"
 	"github.com/heddle-io/heddle/internal/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -39,7 +39,7 @@ func allowed(t *testing.T, conn *pgx.Conn) {
 // own that stay open, in a long round for a minute. One run does the work, and all of
 // them are led to it; nobody waits for the open transactions.
 func TestHundredCallersOneRun(t *testing.T) {
-	dsn := pgtest.DSN(t)
+	dsn := enginetest.Database(t)
 	client := start(t, dsn, func(*engine.Config) {})
 	allowed(t, connect(t, dsn))
 	stay := rounds.Of(0, time.Minute)
@@ -124,7 +124,7 @@ func TestHundredCallersOneRun(t *testing.T) {
 
 // Engines that do not know unique keys never see such work: the transaction is told.
 func TestUniqueWithoutEngines(t *testing.T) {
-	conn := database(t, "heddle")
+	conn := connect(t, enginetest.Database(t))
 	tx := begin(t, conn)
 	defer tx.Rollback(context.Background())
 	if _, err := Submit(t.Context(), tx, echo.Job("x", heddle.JobOptions{Unique: "k"})); !errors.Is(err, heddle.ErrRefused) || !strings.Contains(err.Error(), "upgrade") {
@@ -145,7 +145,7 @@ func TestUniqueWithoutEngines(t *testing.T) {
 
 // What a job uses is the same, however it was submitted.
 func TestUsesInATransaction(t *testing.T) {
-	dsn := pgtest.DSN(t)
+	dsn := enginetest.Database(t)
 	client := start(t, dsn, func(*engine.Config) {})
 	conn := connect(t, dsn)
 	allowed(t, conn)
