@@ -16,7 +16,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/heddle-io/heddle/internal/enginetest"
 	. "github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/rounds"
@@ -108,7 +107,7 @@ func TestMountedWithOwnRights(t *testing.T) {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	for name, prefix := range map[string]string{"stripped by the mount": "", "known to the engine": "/admin/heddle"} {
 		t.Run(name, func(t *testing.T) {
-			dsn := enginetest.Database(t)
+			dsn := Database(t)
 			config := testConfig(t, dsn)
 			config.Listen, config.Prefix = "", prefix
 			config.Authorize = func(r *http.Request) (string, Role, error) {
@@ -170,7 +169,7 @@ func TestAuthors(t *testing.T) {
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	path, header := writeTokens(t)
-	dsn := enginetest.Database(t)
+	dsn := Database(t)
 	c := testConfig(t, dsn)
 	c.Tokens = path
 	e := startEngine(t, c)
@@ -206,7 +205,7 @@ func TestHiddenPayloads(t *testing.T) {
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	path, header := writeTokens(t)
-	c := testConfig(t, enginetest.Database(t))
+	c := testConfig(t, Database(t))
 	c.Tokens, c.HidePayloads = path, true
 	e := startEngine(t, c)
 	base := "http://" + e.Addr()
@@ -334,7 +333,7 @@ func TestAccessConfig(t *testing.T) {
 func TestWorkerWithAToken(t *testing.T) {
 	t.Parallel()
 	path, header := writeTokens(t)
-	c := testConfig(t, enginetest.Database(t))
+	c := testConfig(t, Database(t))
 	c.Tokens = path
 	e := startEngine(t, c)
 	client := func(r Role) *heddle.Client {
