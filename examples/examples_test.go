@@ -1,3 +1,4 @@
+// Package examples holds programs that show how to use Heddle, each in a folder of its own.
 package examples
 
 import (

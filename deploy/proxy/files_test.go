@@ -1,3 +1,4 @@
+// Package proxy holds the files for nginx, HAProxy and Caddy, and tests them with these programs.
 package proxy
 
 import (

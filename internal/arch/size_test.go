@@ -1,6 +1,7 @@
 package arch
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,10 +25,7 @@ func TestSizes(t *testing.T) {
 		}
 		total := 0
 		for _, file := range files {
-			all := linesOf(t, file)
-			if all > fileLines {
-				t.Errorf("%s/%s has %d lines, more than %d; split it", pkg, filepath.Base(file), all, fileLines)
-			}
+			all := checkSize(t, file)
 			if !strings.HasSuffix(file, "_test.go") {
 				total += all
 			}
@@ -38,11 +36,36 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-func linesOf(t *testing.T, file string) int {
+// The API, the queries and the page have the same limit for a file as Go.
+func TestSizesOfOtherSources(t *testing.T) {
+	for _, dir := range []string{"proto/heddle", "queries", "engine/admin/ui/src"} {
+		err := filepath.WalkDir(filepath.Join("../..", dir), func(file string, entry fs.DirEntry, err error) error {
+			switch {
+			case err != nil:
+				return err
+			case entry.Name() == "gen":
+				return fs.SkipDir
+			case !entry.IsDir():
+				checkSize(t, file)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// checkSize fails if a file is too long, and returns the number of its lines.
+func checkSize(t *testing.T, file string) int {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Count(string(text), "\n")
+	lines := strings.Count(string(text), "\n")
+	if lines > fileLines {
+		t.Errorf("%s has %d lines, more than %d; split it", strings.TrimPrefix(filepath.ToSlash(file), "../../"), lines, fileLines)
+	}
+	return lines
 }

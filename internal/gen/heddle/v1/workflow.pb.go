@@ -1527,373 +1527,6 @@ func (x *ListResponse) GetSearchedBackTo() *timestamppb.Timestamp {
 	return nil
 }
 
-type GraphRequest struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Largest number of cards to return, 1 to 2000. 0: 400.
-	MaxCards      int32 `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GraphRequest) Reset() {
-	*x = GraphRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GraphRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GraphRequest) ProtoMessage() {}
-
-func (x *GraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GraphRequest.ProtoReflect.Descriptor instead.
-func (*GraphRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
-}
-
-func (x *GraphRequest) GetWorkflowId() string {
-	if x != nil {
-		return x.WorkflowId
-	}
-	return ""
-}
-
-func (x *GraphRequest) GetMaxCards() int32 {
-	if x != nil {
-		return x.MaxCards
-	}
-	return 0
-}
-
-type Card struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Group int32                  `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	// The batch the card stands in.
-	Batch   int32   `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
-	Label   string  `protobuf:"bytes,3,opt,name=label,proto3" json:"label,omitempty"`
-	Kind    string  `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
-	IsBatch bool    `protobuf:"varint,5,opt,name=is_batch,json=isBatch,proto3" json:"is_batch,omitempty"`
-	Rank    int32   `protobuf:"varint,6,opt,name=rank,proto3" json:"rank,omitempty"`
-	X       float64 `protobuf:"fixed64,7,opt,name=x,proto3" json:"x,omitempty"`
-	Y       float64 `protobuf:"fixed64,8,opt,name=y,proto3" json:"y,omitempty"`
-	Size    int32   `protobuf:"varint,9,opt,name=size,proto3" json:"size,omitempty"`
-	Counts  *Counts `protobuf:"bytes,10,opt,name=counts,proto3" json:"counts,omitempty"`
-	// The node, where the card stands for one.
-	Node      int32 `protobuf:"varint,11,opt,name=node,proto3" json:"node,omitempty"`
-	FirstNode int32 `protobuf:"varint,12,opt,name=first_node,json=firstNode,proto3" json:"first_node,omitempty"`
-	LastNode  int32 `protobuf:"varint,13,opt,name=last_node,json=lastNode,proto3" json:"last_node,omitempty"`
-	State     State `protobuf:"varint,14,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// Extent, in columns and rows; x and y are the middle.
-	Width  float64 `protobuf:"fixed64,15,opt,name=width,proto3" json:"width,omitempty"`
-	Height float64 `protobuf:"fixed64,16,opt,name=height,proto3" json:"height,omitempty"`
-	// Group of the batch's card in which this one stands; -1: none.
-	Box           int32 `protobuf:"varint,17,opt,name=box,proto3" json:"box,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Card) Reset() {
-	*x = Card{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Card) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Card) ProtoMessage() {}
-
-func (x *Card) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Card.ProtoReflect.Descriptor instead.
-func (*Card) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
-}
-
-func (x *Card) GetGroup() int32 {
-	if x != nil {
-		return x.Group
-	}
-	return 0
-}
-
-func (x *Card) GetBatch() int32 {
-	if x != nil {
-		return x.Batch
-	}
-	return 0
-}
-
-func (x *Card) GetLabel() string {
-	if x != nil {
-		return x.Label
-	}
-	return ""
-}
-
-func (x *Card) GetKind() string {
-	if x != nil {
-		return x.Kind
-	}
-	return ""
-}
-
-func (x *Card) GetIsBatch() bool {
-	if x != nil {
-		return x.IsBatch
-	}
-	return false
-}
-
-func (x *Card) GetRank() int32 {
-	if x != nil {
-		return x.Rank
-	}
-	return 0
-}
-
-func (x *Card) GetX() float64 {
-	if x != nil {
-		return x.X
-	}
-	return 0
-}
-
-func (x *Card) GetY() float64 {
-	if x != nil {
-		return x.Y
-	}
-	return 0
-}
-
-func (x *Card) GetSize() int32 {
-	if x != nil {
-		return x.Size
-	}
-	return 0
-}
-
-func (x *Card) GetCounts() *Counts {
-	if x != nil {
-		return x.Counts
-	}
-	return nil
-}
-
-func (x *Card) GetNode() int32 {
-	if x != nil {
-		return x.Node
-	}
-	return 0
-}
-
-func (x *Card) GetFirstNode() int32 {
-	if x != nil {
-		return x.FirstNode
-	}
-	return 0
-}
-
-func (x *Card) GetLastNode() int32 {
-	if x != nil {
-		return x.LastNode
-	}
-	return 0
-}
-
-func (x *Card) GetState() State {
-	if x != nil {
-		return x.State
-	}
-	return State_STATE_UNSPECIFIED
-}
-
-func (x *Card) GetWidth() float64 {
-	if x != nil {
-		return x.Width
-	}
-	return 0
-}
-
-func (x *Card) GetHeight() float64 {
-	if x != nil {
-		return x.Height
-	}
-	return 0
-}
-
-func (x *Card) GetBox() int32 {
-	if x != nil {
-		return x.Box
-	}
-	return 0
-}
-
-type CardEdge struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          int32                  `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
-	To            int32                  `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
-	On            uint32                 `protobuf:"varint,3,opt,name=on,proto3" json:"on,omitempty"`
-	Size          int32                  `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CardEdge) Reset() {
-	*x = CardEdge{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CardEdge) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CardEdge) ProtoMessage() {}
-
-func (x *CardEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CardEdge.ProtoReflect.Descriptor instead.
-func (*CardEdge) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
-}
-
-func (x *CardEdge) GetFrom() int32 {
-	if x != nil {
-		return x.From
-	}
-	return 0
-}
-
-func (x *CardEdge) GetTo() int32 {
-	if x != nil {
-		return x.To
-	}
-	return 0
-}
-
-func (x *CardEdge) GetOn() uint32 {
-	if x != nil {
-		return x.On
-	}
-	return 0
-}
-
-func (x *CardEdge) GetSize() int32 {
-	if x != nil {
-		return x.Size
-	}
-	return 0
-}
-
-type GraphResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Cards []*Card                `protobuf:"bytes,1,rep,name=cards,proto3" json:"cards,omitempty"`
-	Edges []*CardEdge            `protobuf:"bytes,2,rep,name=edges,proto3" json:"edges,omitempty"`
-	// How far groups were merged to fit: "", "rank and kind" or "rank".
-	Merged string `protobuf:"bytes,3,opt,name=merged,proto3" json:"merged,omitempty"`
-	// Groups before merging.
-	Groups        int32 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GraphResponse) Reset() {
-	*x = GraphResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GraphResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GraphResponse) ProtoMessage() {}
-
-func (x *GraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GraphResponse.ProtoReflect.Descriptor instead.
-func (*GraphResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
-}
-
-func (x *GraphResponse) GetCards() []*Card {
-	if x != nil {
-		return x.Cards
-	}
-	return nil
-}
-
-func (x *GraphResponse) GetEdges() []*CardEdge {
-	if x != nil {
-		return x.Edges
-	}
-	return nil
-}
-
-func (x *GraphResponse) GetMerged() string {
-	if x != nil {
-		return x.Merged
-	}
-	return ""
-}
-
-func (x *GraphResponse) GetGroups() int32 {
-	if x != nil {
-		return x.Groups
-	}
-	return 0
-}
-
 type NodesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -1908,7 +1541,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +1553,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +1566,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodesRequest) GetWorkflowId() string {
@@ -1984,7 +1617,7 @@ type NodesResponse struct {
 
 func (x *NodesResponse) Reset() {
 	*x = NodesResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1996,7 +1629,7 @@ func (x *NodesResponse) String() string {
 func (*NodesResponse) ProtoMessage() {}
 
 func (x *NodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2009,7 +1642,7 @@ func (x *NodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesResponse.ProtoReflect.Descriptor instead.
 func (*NodesResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NodesResponse) GetJobs() []*Job {
@@ -2049,7 +1682,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +1694,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +1707,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WatchRequest) GetWorkflowId() string {
@@ -2093,7 +1726,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +1738,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +1751,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchResponse) GetWorkflow() *Workflow {
@@ -2144,7 +1777,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +1789,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +1802,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WaitRequest) GetWorkflowId() string {
@@ -2219,7 +1852,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2231,7 +1864,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2244,7 +1877,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WaitResponse) GetEnded() bool {
@@ -2302,7 +1935,7 @@ type ResultsRequest struct {
 
 func (x *ResultsRequest) Reset() {
 	*x = ResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +1947,7 @@ func (x *ResultsRequest) String() string {
 func (*ResultsRequest) ProtoMessage() {}
 
 func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +1960,7 @@ func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsRequest.ProtoReflect.Descriptor instead.
 func (*ResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResultsRequest) GetWorkflowId() string {
@@ -2365,7 +1998,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2010,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2023,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Result) GetNode() int32 {
@@ -2446,7 +2079,7 @@ type ResultsResponse struct {
 
 func (x *ResultsResponse) Reset() {
 	*x = ResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2458,7 +2091,7 @@ func (x *ResultsResponse) String() string {
 func (*ResultsResponse) ProtoMessage() {}
 
 func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2471,7 +2104,7 @@ func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsResponse.ProtoReflect.Descriptor instead.
 func (*ResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResultsResponse) GetResults() []*Result {
@@ -2505,7 +2138,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2517,7 +2150,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2530,7 +2163,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelRequest) GetWorkflowId() string {
@@ -2576,7 +2209,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2221,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2601,7 +2234,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
 }
 
 type RetryRequest struct {
@@ -2624,7 +2257,7 @@ type RetryRequest struct {
 
 func (x *RetryRequest) Reset() {
 	*x = RetryRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2269,7 @@ func (x *RetryRequest) String() string {
 func (*RetryRequest) ProtoMessage() {}
 
 func (x *RetryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2282,7 @@ func (x *RetryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRequest.ProtoReflect.Descriptor instead.
 func (*RetryRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RetryRequest) GetWorkflowId() string {
@@ -2704,7 +2337,7 @@ type RetryResponse struct {
 
 func (x *RetryResponse) Reset() {
 	*x = RetryResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2349,7 @@ func (x *RetryResponse) String() string {
 func (*RetryResponse) ProtoMessage() {}
 
 func (x *RetryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2362,7 @@ func (x *RetryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResponse.ProtoReflect.Descriptor instead.
 func (*RetryResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RetryResponse) GetJobs() int32 {
@@ -2754,7 +2387,7 @@ type DismissRequest struct {
 
 func (x *DismissRequest) Reset() {
 	*x = DismissRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +2399,7 @@ func (x *DismissRequest) String() string {
 func (*DismissRequest) ProtoMessage() {}
 
 func (x *DismissRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +2412,7 @@ func (x *DismissRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissRequest.ProtoReflect.Descriptor instead.
 func (*DismissRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DismissRequest) GetWorkflowId() string {
@@ -2832,7 +2465,7 @@ type DismissResponse struct {
 
 func (x *DismissResponse) Reset() {
 	*x = DismissResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +2477,7 @@ func (x *DismissResponse) String() string {
 func (*DismissResponse) ProtoMessage() {}
 
 func (x *DismissResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +2490,7 @@ func (x *DismissResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissResponse.ProtoReflect.Descriptor instead.
 func (*DismissResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
 }
 
 type SignalRequest struct {
@@ -2880,7 +2513,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2892,7 +2525,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2905,7 +2538,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -2971,7 +2604,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2983,7 +2616,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2996,7 +2629,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -3026,7 +2659,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +2671,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +2684,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -3090,7 +2723,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +2735,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +2748,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
 }
 
 type SealRequest struct {
@@ -3129,7 +2762,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +2774,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +2787,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -3186,7 +2819,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3198,7 +2831,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3211,7 +2844,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
 }
 
 type PauseRequest struct {
@@ -3223,7 +2856,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3235,7 +2868,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3248,7 +2881,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -3266,7 +2899,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3278,7 +2911,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3291,7 +2924,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 type ResumeRequest struct {
@@ -3303,7 +2936,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +2948,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +2961,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -3346,7 +2979,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3358,7 +2991,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3371,7 +3004,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 type DeleteRequest struct {
@@ -3383,7 +3016,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3028,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3041,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -3426,7 +3059,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3438,7 +3071,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3451,140 +3084,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
-}
-
-type MosaicRequest struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// As in the GraphRequest that named the card.
-	MaxCards      int32 `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
-	Group         int32 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MosaicRequest) Reset() {
-	*x = MosaicRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MosaicRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MosaicRequest) ProtoMessage() {}
-
-func (x *MosaicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MosaicRequest.ProtoReflect.Descriptor instead.
-func (*MosaicRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
-}
-
-func (x *MosaicRequest) GetWorkflowId() string {
-	if x != nil {
-		return x.WorkflowId
-	}
-	return ""
-}
-
-func (x *MosaicRequest) GetMaxCards() int32 {
-	if x != nil {
-		return x.MaxCards
-	}
-	return 0
-}
-
-func (x *MosaicRequest) GetGroup() int32 {
-	if x != nil {
-		return x.Group
-	}
-	return 0
-}
-
-type MosaicResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The State of each member, by number; at most 200,000.
-	States []byte `protobuf:"bytes,1,opt,name=states,proto3" json:"states,omitempty"`
-	// Numbers of the members: the first, then the gap to the next one each,
-	// empty where all gaps are 1.
-	First int32   `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
-	Gaps  []int32 `protobuf:"varint,3,rep,packed,name=gaps,proto3" json:"gaps,omitempty"`
-	// Members beyond those given.
-	LeftOut       int32 `protobuf:"varint,4,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MosaicResponse) Reset() {
-	*x = MosaicResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MosaicResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MosaicResponse) ProtoMessage() {}
-
-func (x *MosaicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MosaicResponse.ProtoReflect.Descriptor instead.
-func (*MosaicResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
-}
-
-func (x *MosaicResponse) GetStates() []byte {
-	if x != nil {
-		return x.States
-	}
-	return nil
-}
-
-func (x *MosaicResponse) GetFirst() int32 {
-	if x != nil {
-		return x.First
-	}
-	return 0
-}
-
-func (x *MosaicResponse) GetGaps() []int32 {
-	if x != nil {
-		return x.Gaps
-	}
-	return nil
-}
-
-func (x *MosaicResponse) GetLeftOut() int32 {
-	if x != nil {
-		return x.LeftOut
-	}
-	return 0
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 type MembersRequest struct {
@@ -3602,7 +3102,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3614,7 +3114,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3627,7 +3127,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -3684,7 +3184,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3696,7 +3196,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3709,7 +3209,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -3733,1007 +3233,11 @@ func (x *MembersResponse) GetNextPageToken() string {
 	return ""
 }
 
-type LineageRequest struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	Node       int32                  `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Largest number of nodes to return, nearest first, 1 to 1000. 0: 200.
-	Limit         int32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LineageRequest) Reset() {
-	*x = LineageRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LineageRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LineageRequest) ProtoMessage() {}
-
-func (x *LineageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LineageRequest.ProtoReflect.Descriptor instead.
-func (*LineageRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
-}
-
-func (x *LineageRequest) GetWorkflowId() string {
-	if x != nil {
-		return x.WorkflowId
-	}
-	return ""
-}
-
-func (x *LineageRequest) GetNode() int32 {
-	if x != nil {
-		return x.Node
-	}
-	return 0
-}
-
-func (x *LineageRequest) GetLimit() int32 {
-	if x != nil {
-		return x.Limit
-	}
-	return 0
-}
-
-type LineageNode struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Node    int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	Name    string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Kind    string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	IsBatch bool                   `protobuf:"varint,4,opt,name=is_batch,json=isBatch,proto3" json:"is_batch,omitempty"`
-	State   State                  `protobuf:"varint,5,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// Negative for edges before the node asked for, positive for edges after it.
-	Distance      int32   `protobuf:"varint,6,opt,name=distance,proto3" json:"distance,omitempty"`
-	X             float64 `protobuf:"fixed64,7,opt,name=x,proto3" json:"x,omitempty"`
-	Y             float64 `protobuf:"fixed64,8,opt,name=y,proto3" json:"y,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LineageNode) Reset() {
-	*x = LineageNode{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LineageNode) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LineageNode) ProtoMessage() {}
-
-func (x *LineageNode) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LineageNode.ProtoReflect.Descriptor instead.
-func (*LineageNode) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
-}
-
-func (x *LineageNode) GetNode() int32 {
-	if x != nil {
-		return x.Node
-	}
-	return 0
-}
-
-func (x *LineageNode) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *LineageNode) GetKind() string {
-	if x != nil {
-		return x.Kind
-	}
-	return ""
-}
-
-func (x *LineageNode) GetIsBatch() bool {
-	if x != nil {
-		return x.IsBatch
-	}
-	return false
-}
-
-func (x *LineageNode) GetState() State {
-	if x != nil {
-		return x.State
-	}
-	return State_STATE_UNSPECIFIED
-}
-
-func (x *LineageNode) GetDistance() int32 {
-	if x != nil {
-		return x.Distance
-	}
-	return 0
-}
-
-func (x *LineageNode) GetX() float64 {
-	if x != nil {
-		return x.X
-	}
-	return 0
-}
-
-func (x *LineageNode) GetY() float64 {
-	if x != nil {
-		return x.Y
-	}
-	return 0
-}
-
-type LineageResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Nodes []*LineageNode         `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// An edge whose on is 0 ties a batch and a member: the batch comes first where
-	// the member starts after it, the member where something waits for the batch.
-	Edges []*Edge `protobuf:"bytes,2,rep,name=edges,proto3" json:"edges,omitempty"`
-	// Nodes that did not fit, or were not searched for.
-	More          bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LineageResponse) Reset() {
-	*x = LineageResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LineageResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LineageResponse) ProtoMessage() {}
-
-func (x *LineageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LineageResponse.ProtoReflect.Descriptor instead.
-func (*LineageResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
-}
-
-func (x *LineageResponse) GetNodes() []*LineageNode {
-	if x != nil {
-		return x.Nodes
-	}
-	return nil
-}
-
-func (x *LineageResponse) GetEdges() []*Edge {
-	if x != nil {
-		return x.Edges
-	}
-	return nil
-}
-
-func (x *LineageResponse) GetMore() bool {
-	if x != nil {
-		return x.More
-	}
-	return false
-}
-
-type CriticalPathRequest struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// As in GraphRequest, for the groups of the steps.
-	MaxCards      int32 `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CriticalPathRequest) Reset() {
-	*x = CriticalPathRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CriticalPathRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CriticalPathRequest) ProtoMessage() {}
-
-func (x *CriticalPathRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CriticalPathRequest.ProtoReflect.Descriptor instead.
-func (*CriticalPathRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
-}
-
-func (x *CriticalPathRequest) GetWorkflowId() string {
-	if x != nil {
-		return x.WorkflowId
-	}
-	return ""
-}
-
-func (x *CriticalPathRequest) GetMaxCards() int32 {
-	if x != nil {
-		return x.MaxCards
-	}
-	return 0
-}
-
-type PathStep struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Node    int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	Group   int32                  `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
-	Name    string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	Kind    string                 `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
-	IsBatch bool                   `protobuf:"varint,5,opt,name=is_batch,json=isBatch,proto3" json:"is_batch,omitempty"`
-	State   State                  `protobuf:"varint,6,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// Released (its parents had ended), started, ended; unset: not yet, or not
-	// known.
-	ReleasedAt    *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=released_at,json=releasedAt,proto3" json:"released_at,omitempty"`
-	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PathStep) Reset() {
-	*x = PathStep{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PathStep) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PathStep) ProtoMessage() {}
-
-func (x *PathStep) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PathStep.ProtoReflect.Descriptor instead.
-func (*PathStep) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
-}
-
-func (x *PathStep) GetNode() int32 {
-	if x != nil {
-		return x.Node
-	}
-	return 0
-}
-
-func (x *PathStep) GetGroup() int32 {
-	if x != nil {
-		return x.Group
-	}
-	return 0
-}
-
-func (x *PathStep) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *PathStep) GetKind() string {
-	if x != nil {
-		return x.Kind
-	}
-	return ""
-}
-
-func (x *PathStep) GetIsBatch() bool {
-	if x != nil {
-		return x.IsBatch
-	}
-	return false
-}
-
-func (x *PathStep) GetState() State {
-	if x != nil {
-		return x.State
-	}
-	return State_STATE_UNSPECIFIED
-}
-
-func (x *PathStep) GetReleasedAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.ReleasedAt
-	}
-	return nil
-}
-
-func (x *PathStep) GetStartedAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.StartedAt
-	}
-	return nil
-}
-
-func (x *PathStep) GetFinishedAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.FinishedAt
-	}
-	return nil
-}
-
-type CriticalPathResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// From the first to the last.
-	Steps []*PathStep `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
-	// The path is longer than 1,000 steps: the latest are given.
-	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CriticalPathResponse) Reset() {
-	*x = CriticalPathResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CriticalPathResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CriticalPathResponse) ProtoMessage() {}
-
-func (x *CriticalPathResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CriticalPathResponse.ProtoReflect.Descriptor instead.
-func (*CriticalPathResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
-}
-
-func (x *CriticalPathResponse) GetSteps() []*PathStep {
-	if x != nil {
-		return x.Steps
-	}
-	return nil
-}
-
-func (x *CriticalPathResponse) GetMore() bool {
-	if x != nil {
-		return x.More
-	}
-	return false
-}
-
-type TimelineRequest struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	MaxCards   int32                  `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
-	// Only this card, a row per job: at most page_size of them.
-	Group *int32 `protobuf:"varint,3,opt,name=group,proto3,oneof" json:"group,omitempty"`
-	// Buckets of a strip, 10 to 800. 0: 120.
-	Buckets int32 `protobuf:"varint,4,opt,name=buckets,proto3" json:"buckets,omitempty"`
-	// 1 to 500. 0: 50.
-	PageSize  int32  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// The part of the time that the strips show, at least a millisecond of it.
-	// Unset: from the submission, and until now or the end.
-	From          *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=from,proto3" json:"from,omitempty"`
-	To            *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=to,proto3" json:"to,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TimelineRequest) Reset() {
-	*x = TimelineRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TimelineRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TimelineRequest) ProtoMessage() {}
-
-func (x *TimelineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TimelineRequest.ProtoReflect.Descriptor instead.
-func (*TimelineRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
-}
-
-func (x *TimelineRequest) GetWorkflowId() string {
-	if x != nil {
-		return x.WorkflowId
-	}
-	return ""
-}
-
-func (x *TimelineRequest) GetMaxCards() int32 {
-	if x != nil {
-		return x.MaxCards
-	}
-	return 0
-}
-
-func (x *TimelineRequest) GetGroup() int32 {
-	if x != nil && x.Group != nil {
-		return *x.Group
-	}
-	return 0
-}
-
-func (x *TimelineRequest) GetBuckets() int32 {
-	if x != nil {
-		return x.Buckets
-	}
-	return 0
-}
-
-func (x *TimelineRequest) GetPageSize() int32 {
-	if x != nil {
-		return x.PageSize
-	}
-	return 0
-}
-
-func (x *TimelineRequest) GetPageToken() string {
-	if x != nil {
-		return x.PageToken
-	}
-	return ""
-}
-
-func (x *TimelineRequest) GetFrom() *timestamppb.Timestamp {
-	if x != nil {
-		return x.From
-	}
-	return nil
-}
-
-func (x *TimelineRequest) GetTo() *timestamppb.Timestamp {
-	if x != nil {
-		return x.To
-	}
-	return nil
-}
-
-type TimelineRow struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Group      int32                  `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	FirstStart *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=first_start,json=firstStart,proto3" json:"first_start,omitempty"`
-	LastEnd    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=last_end,json=lastEnd,proto3" json:"last_end,omitempty"`
-	// How many jobs ran during each bucket, and how many ended failed in it.
-	Running       []int32 `protobuf:"varint,4,rep,packed,name=running,proto3" json:"running,omitempty"`
-	Failed        []int32 `protobuf:"varint,5,rep,packed,name=failed,proto3" json:"failed,omitempty"`
-	Jobs          int32   `protobuf:"varint,6,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TimelineRow) Reset() {
-	*x = TimelineRow{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TimelineRow) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TimelineRow) ProtoMessage() {}
-
-func (x *TimelineRow) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TimelineRow.ProtoReflect.Descriptor instead.
-func (*TimelineRow) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
-}
-
-func (x *TimelineRow) GetGroup() int32 {
-	if x != nil {
-		return x.Group
-	}
-	return 0
-}
-
-func (x *TimelineRow) GetFirstStart() *timestamppb.Timestamp {
-	if x != nil {
-		return x.FirstStart
-	}
-	return nil
-}
-
-func (x *TimelineRow) GetLastEnd() *timestamppb.Timestamp {
-	if x != nil {
-		return x.LastEnd
-	}
-	return nil
-}
-
-func (x *TimelineRow) GetRunning() []int32 {
-	if x != nil {
-		return x.Running
-	}
-	return nil
-}
-
-func (x *TimelineRow) GetFailed() []int32 {
-	if x != nil {
-		return x.Failed
-	}
-	return nil
-}
-
-func (x *TimelineRow) GetJobs() int32 {
-	if x != nil {
-		return x.Jobs
-	}
-	return 0
-}
-
-type Span struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	From  *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	// Unset: not over.
-	To *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// "waiting" (due, no attempt runs), "delayed" (until run_at), "attempt", or
-	// "dismissed": the moment at which somebody dismissed the job.
-	What string `protobuf:"bytes,3,opt,name=what,proto3" json:"what,omitempty"`
-	// How an attempt ended, as in Attempt.how, or "succeeded", "failed",
-	// "cancelled", "running".
-	How           string `protobuf:"bytes,4,opt,name=how,proto3" json:"how,omitempty"`
-	Worker        string `protobuf:"bytes,5,opt,name=worker,proto3" json:"worker,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Span) Reset() {
-	*x = Span{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Span) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Span) ProtoMessage() {}
-
-func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Span.ProtoReflect.Descriptor instead.
-func (*Span) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
-}
-
-func (x *Span) GetFrom() *timestamppb.Timestamp {
-	if x != nil {
-		return x.From
-	}
-	return nil
-}
-
-func (x *Span) GetTo() *timestamppb.Timestamp {
-	if x != nil {
-		return x.To
-	}
-	return nil
-}
-
-func (x *Span) GetWhat() string {
-	if x != nil {
-		return x.What
-	}
-	return ""
-}
-
-func (x *Span) GetHow() string {
-	if x != nil {
-		return x.How
-	}
-	return ""
-}
-
-func (x *Span) GetWorker() string {
-	if x != nil {
-		return x.Worker
-	}
-	return ""
-}
-
-type TimelineJob struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Kind          string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	State         State                  `protobuf:"varint,4,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	Spans         []*Span                `protobuf:"bytes,5,rep,name=spans,proto3" json:"spans,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TimelineJob) Reset() {
-	*x = TimelineJob{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TimelineJob) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TimelineJob) ProtoMessage() {}
-
-func (x *TimelineJob) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TimelineJob.ProtoReflect.Descriptor instead.
-func (*TimelineJob) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
-}
-
-func (x *TimelineJob) GetNode() int32 {
-	if x != nil {
-		return x.Node
-	}
-	return 0
-}
-
-func (x *TimelineJob) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *TimelineJob) GetKind() string {
-	if x != nil {
-		return x.Kind
-	}
-	return ""
-}
-
-func (x *TimelineJob) GetState() State {
-	if x != nil {
-		return x.State
-	}
-	return State_STATE_UNSPECIFIED
-}
-
-func (x *TimelineJob) GetSpans() []*Span {
-	if x != nil {
-		return x.Spans
-	}
-	return nil
-}
-
-type TimelineResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	To            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	Rows          []*TimelineRow         `protobuf:"bytes,3,rep,name=rows,proto3" json:"rows,omitempty"`
-	Jobs          []*TimelineJob         `protobuf:"bytes,4,rep,name=jobs,proto3" json:"jobs,omitempty"`
-	NextPageToken string                 `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Number of jobs that the strips leave out, because the read has a budget.
-	LeftOut       int64 `protobuf:"varint,6,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TimelineResponse) Reset() {
-	*x = TimelineResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TimelineResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TimelineResponse) ProtoMessage() {}
-
-func (x *TimelineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TimelineResponse.ProtoReflect.Descriptor instead.
-func (*TimelineResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
-}
-
-func (x *TimelineResponse) GetFrom() *timestamppb.Timestamp {
-	if x != nil {
-		return x.From
-	}
-	return nil
-}
-
-func (x *TimelineResponse) GetTo() *timestamppb.Timestamp {
-	if x != nil {
-		return x.To
-	}
-	return nil
-}
-
-func (x *TimelineResponse) GetRows() []*TimelineRow {
-	if x != nil {
-		return x.Rows
-	}
-	return nil
-}
-
-func (x *TimelineResponse) GetJobs() []*TimelineJob {
-	if x != nil {
-		return x.Jobs
-	}
-	return nil
-}
-
-func (x *TimelineResponse) GetNextPageToken() string {
-	if x != nil {
-		return x.NextPageToken
-	}
-	return ""
-}
-
-func (x *TimelineResponse) GetLeftOut() int64 {
-	if x != nil {
-		return x.LeftOut
-	}
-	return 0
-}
-
-type EventsRequest struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Only those of one node; -1 or unset: all.
-	Node *int32 `protobuf:"varint,2,opt,name=node,proto3,oneof" json:"node,omitempty"`
-	// 1 to 500. 0: 50.
-	PageSize      int32  `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *EventsRequest) Reset() {
-	*x = EventsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *EventsRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*EventsRequest) ProtoMessage() {}
-
-func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
-func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
-}
-
-func (x *EventsRequest) GetWorkflowId() string {
-	if x != nil {
-		return x.WorkflowId
-	}
-	return ""
-}
-
-func (x *EventsRequest) GetNode() int32 {
-	if x != nil && x.Node != nil {
-		return *x.Node
-	}
-	return 0
-}
-
-func (x *EventsRequest) GetPageSize() int32 {
-	if x != nil {
-		return x.PageSize
-	}
-	return 0
-}
-
-func (x *EventsRequest) GetPageToken() string {
-	if x != nil {
-		return x.PageToken
-	}
-	return ""
-}
-
-type EventsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Events        []*Event               `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *EventsResponse) Reset() {
-	*x = EventsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *EventsResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*EventsResponse) ProtoMessage() {}
-
-func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
-func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
-}
-
-func (x *EventsResponse) GetEvents() []*Event {
-	if x != nil {
-		return x.Events
-	}
-	return nil
-}
-
-func (x *EventsResponse) GetNextPageToken() string {
-	if x != nil {
-		return x.NextPageToken
-	}
-	return ""
-}
-
 var File_heddle_v1_workflow_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
-	"\x18heddle/v1/workflow.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\"\x83\x04\n" +
+	"\x18heddle/v1/workflow.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x17heddle/v1/picture.proto\"\x83\x04\n" +
 	"\n" +
 	"Submission\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -4855,41 +3359,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\fListResponse\x121\n" +
 	"\tworkflows\x18\x01 \x03(\v2\x13.heddle.v1.WorkflowR\tworkflows\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12D\n" +
-	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\"L\n" +
-	"\fGraphRequest\x12\x1f\n" +
-	"\vworkflow_id\x18\x01 \x01(\tR\n" +
-	"workflowId\x12\x1b\n" +
-	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\"\x9e\x03\n" +
-	"\x04Card\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x14\n" +
-	"\x05batch\x18\x02 \x01(\x05R\x05batch\x12\x14\n" +
-	"\x05label\x18\x03 \x01(\tR\x05label\x12\x12\n" +
-	"\x04kind\x18\x04 \x01(\tR\x04kind\x12\x19\n" +
-	"\bis_batch\x18\x05 \x01(\bR\aisBatch\x12\x12\n" +
-	"\x04rank\x18\x06 \x01(\x05R\x04rank\x12\f\n" +
-	"\x01x\x18\a \x01(\x01R\x01x\x12\f\n" +
-	"\x01y\x18\b \x01(\x01R\x01y\x12\x12\n" +
-	"\x04size\x18\t \x01(\x05R\x04size\x12)\n" +
-	"\x06counts\x18\n" +
-	" \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12\x12\n" +
-	"\x04node\x18\v \x01(\x05R\x04node\x12\x1d\n" +
-	"\n" +
-	"first_node\x18\f \x01(\x05R\tfirstNode\x12\x1b\n" +
-	"\tlast_node\x18\r \x01(\x05R\blastNode\x12&\n" +
-	"\x05state\x18\x0e \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x14\n" +
-	"\x05width\x18\x0f \x01(\x01R\x05width\x12\x16\n" +
-	"\x06height\x18\x10 \x01(\x01R\x06height\x12\x10\n" +
-	"\x03box\x18\x11 \x01(\x05R\x03box\"R\n" +
-	"\bCardEdge\x12\x12\n" +
-	"\x04from\x18\x01 \x01(\x05R\x04from\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\x05R\x02to\x12\x0e\n" +
-	"\x02on\x18\x03 \x01(\rR\x02on\x12\x12\n" +
-	"\x04size\x18\x04 \x01(\x05R\x04size\"\x91\x01\n" +
-	"\rGraphResponse\x12%\n" +
-	"\x05cards\x18\x01 \x03(\v2\x0f.heddle.v1.CardR\x05cards\x12)\n" +
-	"\x05edges\x18\x02 \x03(\v2\x13.heddle.v1.CardEdgeR\x05edges\x12\x16\n" +
-	"\x06merged\x18\x03 \x01(\tR\x06merged\x12\x16\n" +
-	"\x06groups\x18\x04 \x01(\x05R\x06groups\"\xab\x01\n" +
+	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\"\xab\x01\n" +
 	"\fNodesRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x14\n" +
@@ -5004,17 +3474,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\rDeleteRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\"\x10\n" +
-	"\x0eDeleteResponse\"c\n" +
-	"\rMosaicRequest\x12\x1f\n" +
-	"\vworkflow_id\x18\x01 \x01(\tR\n" +
-	"workflowId\x12\x1b\n" +
-	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\x12\x14\n" +
-	"\x05group\x18\x03 \x01(\x05R\x05group\"q\n" +
-	"\x0eMosaicResponse\x12\x16\n" +
-	"\x06states\x18\x01 \x01(\fR\x06states\x12\x14\n" +
-	"\x05first\x18\x02 \x01(\x05R\x05first\x12\x16\n" +
-	"\x04gaps\x18\x03 \x03(\x05B\x02\x10\x01R\x04gaps\x12\x19\n" +
-	"\bleft_out\x18\x04 \x01(\x05R\aleftOut\"\xca\x01\n" +
+	"\x0eDeleteResponse\"\xca\x01\n" +
 	"\x0eMembersRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
@@ -5027,95 +3487,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x0fMembersResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.heddle.v1.JobR\x04jobs\x12*\n" +
 	"\abatches\x18\x02 \x03(\v2\x10.heddle.v1.BatchR\abatches\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"[\n" +
-	"\x0eLineageRequest\x12\x1f\n" +
-	"\vworkflow_id\x18\x01 \x01(\tR\n" +
-	"workflowId\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\x05R\x04node\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\x05R\x05limit\"\xc4\x01\n" +
-	"\vLineageNode\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x19\n" +
-	"\bis_batch\x18\x04 \x01(\bR\aisBatch\x12&\n" +
-	"\x05state\x18\x05 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x1a\n" +
-	"\bdistance\x18\x06 \x01(\x05R\bdistance\x12\f\n" +
-	"\x01x\x18\a \x01(\x01R\x01x\x12\f\n" +
-	"\x01y\x18\b \x01(\x01R\x01y\"z\n" +
-	"\x0fLineageResponse\x12,\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x16.heddle.v1.LineageNodeR\x05nodes\x12%\n" +
-	"\x05edges\x18\x02 \x03(\v2\x0f.heddle.v1.EdgeR\x05edges\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"S\n" +
-	"\x13CriticalPathRequest\x12\x1f\n" +
-	"\vworkflow_id\x18\x01 \x01(\tR\n" +
-	"workflowId\x12\x1b\n" +
-	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\"\xd4\x02\n" +
-	"\bPathStep\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\x05R\x05group\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
-	"\x04kind\x18\x04 \x01(\tR\x04kind\x12\x19\n" +
-	"\bis_batch\x18\x05 \x01(\bR\aisBatch\x12&\n" +
-	"\x05state\x18\x06 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12;\n" +
-	"\vreleased_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"releasedAt\x129\n" +
-	"\n" +
-	"started_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
-	"\vfinished_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"finishedAt\"U\n" +
-	"\x14CriticalPathResponse\x12)\n" +
-	"\x05steps\x18\x01 \x03(\v2\x13.heddle.v1.PathStepR\x05steps\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\xa6\x02\n" +
-	"\x0fTimelineRequest\x12\x1f\n" +
-	"\vworkflow_id\x18\x01 \x01(\tR\n" +
-	"workflowId\x12\x1b\n" +
-	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\x12\x19\n" +
-	"\x05group\x18\x03 \x01(\x05H\x00R\x05group\x88\x01\x01\x12\x18\n" +
-	"\abuckets\x18\x04 \x01(\x05R\abuckets\x12\x1b\n" +
-	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12\x1d\n" +
-	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\x12.\n" +
-	"\x04from\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
-	"\x02to\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x02toB\b\n" +
-	"\x06_group\"\xe5\x01\n" +
-	"\vTimelineRow\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\x05R\x05group\x12;\n" +
-	"\vfirst_start\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"firstStart\x125\n" +
-	"\blast_end\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\alastEnd\x12\x1c\n" +
-	"\arunning\x18\x04 \x03(\x05B\x02\x10\x01R\arunning\x12\x1a\n" +
-	"\x06failed\x18\x05 \x03(\x05B\x02\x10\x01R\x06failed\x12\x12\n" +
-	"\x04jobs\x18\x06 \x01(\x05R\x04jobs\"\xa0\x01\n" +
-	"\x04Span\x12.\n" +
-	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
-	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\x12\x12\n" +
-	"\x04what\x18\x03 \x01(\tR\x04what\x12\x10\n" +
-	"\x03how\x18\x04 \x01(\tR\x03how\x12\x16\n" +
-	"\x06worker\x18\x05 \x01(\tR\x06worker\"\x98\x01\n" +
-	"\vTimelineJob\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04kind\x18\x03 \x01(\tR\x04kind\x12&\n" +
-	"\x05state\x18\x04 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12%\n" +
-	"\x05spans\x18\x05 \x03(\v2\x0f.heddle.v1.SpanR\x05spans\"\x89\x02\n" +
-	"\x10TimelineResponse\x12.\n" +
-	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
-	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\x12*\n" +
-	"\x04rows\x18\x03 \x03(\v2\x16.heddle.v1.TimelineRowR\x04rows\x12*\n" +
-	"\x04jobs\x18\x04 \x03(\v2\x16.heddle.v1.TimelineJobR\x04jobs\x12&\n" +
-	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x12\x19\n" +
-	"\bleft_out\x18\x06 \x01(\x03R\aleftOut\"\x8e\x01\n" +
-	"\rEventsRequest\x12\x1f\n" +
-	"\vworkflow_id\x18\x01 \x01(\tR\n" +
-	"workflowId\x12\x17\n" +
-	"\x04node\x18\x02 \x01(\x05H\x00R\x04node\x88\x01\x01\x12\x1b\n" +
-	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
-	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageTokenB\a\n" +
-	"\x05_node\"b\n" +
-	"\x0eEventsResponse\x12(\n" +
-	"\x06events\x18\x01 \x03(\v2\x10.heddle.v1.EventR\x06events\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken*\x8b\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken*\x8b\x01\n" +
 	"\n" +
 	"OnConflict\x12\x1b\n" +
 	"\x17ON_CONFLICT_UNSPECIFIED\x10\x00\x12\x14\n" +
@@ -5165,7 +3537,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(*Submission)(nil),            // 1: heddle.v1.Submission
@@ -5187,195 +3559,162 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*FindIdsResponse)(nil),       // 17: heddle.v1.FindIdsResponse
 	(*ListRequest)(nil),           // 18: heddle.v1.ListRequest
 	(*ListResponse)(nil),          // 19: heddle.v1.ListResponse
-	(*GraphRequest)(nil),          // 20: heddle.v1.GraphRequest
-	(*Card)(nil),                  // 21: heddle.v1.Card
-	(*CardEdge)(nil),              // 22: heddle.v1.CardEdge
-	(*GraphResponse)(nil),         // 23: heddle.v1.GraphResponse
-	(*NodesRequest)(nil),          // 24: heddle.v1.NodesRequest
-	(*NodesResponse)(nil),         // 25: heddle.v1.NodesResponse
-	(*WatchRequest)(nil),          // 26: heddle.v1.WatchRequest
-	(*WatchResponse)(nil),         // 27: heddle.v1.WatchResponse
-	(*WaitRequest)(nil),           // 28: heddle.v1.WaitRequest
-	(*WaitResponse)(nil),          // 29: heddle.v1.WaitResponse
-	(*ResultsRequest)(nil),        // 30: heddle.v1.ResultsRequest
-	(*Result)(nil),                // 31: heddle.v1.Result
-	(*ResultsResponse)(nil),       // 32: heddle.v1.ResultsResponse
-	(*CancelRequest)(nil),         // 33: heddle.v1.CancelRequest
-	(*CancelResponse)(nil),        // 34: heddle.v1.CancelResponse
-	(*RetryRequest)(nil),          // 35: heddle.v1.RetryRequest
-	(*RetryResponse)(nil),         // 36: heddle.v1.RetryResponse
-	(*DismissRequest)(nil),        // 37: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 38: heddle.v1.DismissResponse
-	(*SignalRequest)(nil),         // 39: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 40: heddle.v1.SignalResponse
-	(*GiveUpRequest)(nil),         // 41: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 42: heddle.v1.GiveUpResponse
-	(*SealRequest)(nil),           // 43: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 44: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 45: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 46: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 47: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 48: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 49: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 50: heddle.v1.DeleteResponse
-	(*MosaicRequest)(nil),         // 51: heddle.v1.MosaicRequest
-	(*MosaicResponse)(nil),        // 52: heddle.v1.MosaicResponse
-	(*MembersRequest)(nil),        // 53: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 54: heddle.v1.MembersResponse
-	(*LineageRequest)(nil),        // 55: heddle.v1.LineageRequest
-	(*LineageNode)(nil),           // 56: heddle.v1.LineageNode
-	(*LineageResponse)(nil),       // 57: heddle.v1.LineageResponse
-	(*CriticalPathRequest)(nil),   // 58: heddle.v1.CriticalPathRequest
-	(*PathStep)(nil),              // 59: heddle.v1.PathStep
-	(*CriticalPathResponse)(nil),  // 60: heddle.v1.CriticalPathResponse
-	(*TimelineRequest)(nil),       // 61: heddle.v1.TimelineRequest
-	(*TimelineRow)(nil),           // 62: heddle.v1.TimelineRow
-	(*Span)(nil),                  // 63: heddle.v1.Span
-	(*TimelineJob)(nil),           // 64: heddle.v1.TimelineJob
-	(*TimelineResponse)(nil),      // 65: heddle.v1.TimelineResponse
-	(*EventsRequest)(nil),         // 66: heddle.v1.EventsRequest
-	(*EventsResponse)(nil),        // 67: heddle.v1.EventsResponse
-	nil,                           // 68: heddle.v1.Submission.HeadersEntry
-	(*JobSpec)(nil),               // 69: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 70: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 71: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 72: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 73: google.protobuf.Duration
-	(State)(0),                    // 74: heddle.v1.State
-	(*Counts)(nil),                // 75: heddle.v1.Counts
-	(*Job)(nil),                   // 76: heddle.v1.Job
-	(*Edge)(nil),                  // 77: heddle.v1.Edge
-	(Outcome)(0),                  // 78: heddle.v1.Outcome
-	(*Event)(nil),                 // 79: heddle.v1.Event
+	(*NodesRequest)(nil),          // 20: heddle.v1.NodesRequest
+	(*NodesResponse)(nil),         // 21: heddle.v1.NodesResponse
+	(*WatchRequest)(nil),          // 22: heddle.v1.WatchRequest
+	(*WatchResponse)(nil),         // 23: heddle.v1.WatchResponse
+	(*WaitRequest)(nil),           // 24: heddle.v1.WaitRequest
+	(*WaitResponse)(nil),          // 25: heddle.v1.WaitResponse
+	(*ResultsRequest)(nil),        // 26: heddle.v1.ResultsRequest
+	(*Result)(nil),                // 27: heddle.v1.Result
+	(*ResultsResponse)(nil),       // 28: heddle.v1.ResultsResponse
+	(*CancelRequest)(nil),         // 29: heddle.v1.CancelRequest
+	(*CancelResponse)(nil),        // 30: heddle.v1.CancelResponse
+	(*RetryRequest)(nil),          // 31: heddle.v1.RetryRequest
+	(*RetryResponse)(nil),         // 32: heddle.v1.RetryResponse
+	(*DismissRequest)(nil),        // 33: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 34: heddle.v1.DismissResponse
+	(*SignalRequest)(nil),         // 35: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 36: heddle.v1.SignalResponse
+	(*GiveUpRequest)(nil),         // 37: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 38: heddle.v1.GiveUpResponse
+	(*SealRequest)(nil),           // 39: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 40: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 41: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 42: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 43: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 44: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 45: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 46: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 47: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 48: heddle.v1.MembersResponse
+	nil,                           // 49: heddle.v1.Submission.HeadersEntry
+	(*JobSpec)(nil),               // 50: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 51: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 52: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 54: google.protobuf.Duration
+	(State)(0),                    // 55: heddle.v1.State
+	(*Counts)(nil),                // 56: heddle.v1.Counts
+	(*Job)(nil),                   // 57: heddle.v1.Job
+	(*Edge)(nil),                  // 58: heddle.v1.Edge
+	(Outcome)(0),                  // 59: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 60: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 61: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 62: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 63: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 64: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 65: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 66: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 67: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 68: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 69: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 70: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 71: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	69, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	70, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	71, // 2: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	68, // 3: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	72, // 4: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	73, // 5: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	50, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	51, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	52, // 2: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	49, // 3: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	53, // 4: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	54, // 5: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,  // 6: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	1,  // 7: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	3,  // 8: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	1,  // 9: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	70, // 10: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	70, // 11: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	51, // 10: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	51, // 11: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	8,  // 12: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	74, // 13: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	72, // 14: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	72, // 15: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	75, // 16: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	75, // 17: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	55, // 13: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	53, // 14: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	53, // 15: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	56, // 16: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	56, // 17: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
 	11, // 18: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	74, // 19: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	75, // 20: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	72, // 21: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	72, // 22: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	55, // 19: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	56, // 20: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	53, // 21: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	53, // 22: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
 	10, // 23: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	74, // 24: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	72, // 25: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	72, // 26: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	55, // 24: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	53, // 25: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	53, // 26: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
 	10, // 27: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	72, // 28: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	75, // 29: heddle.v1.Card.counts:type_name -> heddle.v1.Counts
-	74, // 30: heddle.v1.Card.state:type_name -> heddle.v1.State
-	21, // 31: heddle.v1.GraphResponse.cards:type_name -> heddle.v1.Card
-	22, // 32: heddle.v1.GraphResponse.edges:type_name -> heddle.v1.CardEdge
-	74, // 33: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	76, // 34: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	11, // 35: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	77, // 36: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	10, // 37: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	73, // 38: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	8,  // 39: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	74, // 40: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	78, // 41: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	31, // 42: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	74, // 43: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	74, // 44: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	76, // 45: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	11, // 46: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	74, // 47: heddle.v1.LineageNode.state:type_name -> heddle.v1.State
-	56, // 48: heddle.v1.LineageResponse.nodes:type_name -> heddle.v1.LineageNode
-	77, // 49: heddle.v1.LineageResponse.edges:type_name -> heddle.v1.Edge
-	74, // 50: heddle.v1.PathStep.state:type_name -> heddle.v1.State
-	72, // 51: heddle.v1.PathStep.released_at:type_name -> google.protobuf.Timestamp
-	72, // 52: heddle.v1.PathStep.started_at:type_name -> google.protobuf.Timestamp
-	72, // 53: heddle.v1.PathStep.finished_at:type_name -> google.protobuf.Timestamp
-	59, // 54: heddle.v1.CriticalPathResponse.steps:type_name -> heddle.v1.PathStep
-	72, // 55: heddle.v1.TimelineRequest.from:type_name -> google.protobuf.Timestamp
-	72, // 56: heddle.v1.TimelineRequest.to:type_name -> google.protobuf.Timestamp
-	72, // 57: heddle.v1.TimelineRow.first_start:type_name -> google.protobuf.Timestamp
-	72, // 58: heddle.v1.TimelineRow.last_end:type_name -> google.protobuf.Timestamp
-	72, // 59: heddle.v1.Span.from:type_name -> google.protobuf.Timestamp
-	72, // 60: heddle.v1.Span.to:type_name -> google.protobuf.Timestamp
-	74, // 61: heddle.v1.TimelineJob.state:type_name -> heddle.v1.State
-	63, // 62: heddle.v1.TimelineJob.spans:type_name -> heddle.v1.Span
-	72, // 63: heddle.v1.TimelineResponse.from:type_name -> google.protobuf.Timestamp
-	72, // 64: heddle.v1.TimelineResponse.to:type_name -> google.protobuf.Timestamp
-	62, // 65: heddle.v1.TimelineResponse.rows:type_name -> heddle.v1.TimelineRow
-	64, // 66: heddle.v1.TimelineResponse.jobs:type_name -> heddle.v1.TimelineJob
-	79, // 67: heddle.v1.EventsResponse.events:type_name -> heddle.v1.Event
-	2,  // 68: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	5,  // 69: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	7,  // 70: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	12, // 71: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	14, // 72: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	16, // 73: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	18, // 74: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	20, // 75: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	24, // 76: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	26, // 77: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	28, // 78: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	30, // 79: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	33, // 80: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	35, // 81: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	37, // 82: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	39, // 83: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	41, // 84: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	43, // 85: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	45, // 86: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	47, // 87: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	49, // 88: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	51, // 89: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	53, // 90: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	55, // 91: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	58, // 92: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	61, // 93: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	66, // 94: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	4,  // 95: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	6,  // 96: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	9,  // 97: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	13, // 98: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	15, // 99: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	17, // 100: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	19, // 101: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	23, // 102: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	25, // 103: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	27, // 104: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	29, // 105: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	32, // 106: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	34, // 107: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	36, // 108: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	38, // 109: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	40, // 110: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	42, // 111: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	44, // 112: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	46, // 113: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	48, // 114: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	50, // 115: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	52, // 116: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	54, // 117: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	57, // 118: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	60, // 119: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	65, // 120: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	67, // 121: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	95, // [95:122] is the sub-list for method output_type
-	68, // [68:95] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	53, // 28: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	55, // 29: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	57, // 30: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	11, // 31: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	58, // 32: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	10, // 33: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	54, // 34: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	8,  // 35: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	55, // 36: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	59, // 37: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	27, // 38: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	55, // 39: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	55, // 40: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	57, // 41: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	11, // 42: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	2,  // 43: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	5,  // 44: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	7,  // 45: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	12, // 46: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	14, // 47: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	16, // 48: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	18, // 49: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	60, // 50: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	20, // 51: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	22, // 52: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	24, // 53: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	26, // 54: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	29, // 55: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	31, // 56: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	33, // 57: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	35, // 58: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	37, // 59: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	39, // 60: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	41, // 61: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	43, // 62: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	45, // 63: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	61, // 64: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	47, // 65: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	62, // 66: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	63, // 67: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	64, // 68: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	65, // 69: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	4,  // 70: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	6,  // 71: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	9,  // 72: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	13, // 73: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	15, // 74: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	17, // 75: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	19, // 76: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	66, // 77: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	21, // 78: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	23, // 79: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	25, // 80: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	28, // 81: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	30, // 82: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	32, // 83: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	34, // 84: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	36, // 85: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	38, // 86: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	40, // 87: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	42, // 88: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	44, // 89: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	46, // 90: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	67, // 91: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	48, // 92: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	68, // 93: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	69, // 94: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	70, // 95: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	71, // 96: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	70, // [70:97] is the sub-list for method output_type
+	43, // [43:70] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -5384,6 +3723,7 @@ func file_heddle_v1_workflow_proto_init() {
 		return
 	}
 	file_heddle_v1_common_proto_init()
+	file_heddle_v1_picture_proto_init()
 	file_heddle_v1_workflow_proto_msgTypes[0].OneofWrappers = []any{
 		(*Submission_Job)(nil),
 		(*Submission_Graph)(nil),
@@ -5392,15 +3732,13 @@ func file_heddle_v1_workflow_proto_init() {
 		(*SubmitStreamRequest_Header)(nil),
 		(*SubmitStreamRequest_Chunk)(nil),
 	}
-	file_heddle_v1_workflow_proto_msgTypes[60].OneofWrappers = []any{}
-	file_heddle_v1_workflow_proto_msgTypes[65].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   68,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

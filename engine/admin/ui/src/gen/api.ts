@@ -674,6 +674,208 @@ export interface JobServiceExplainResponse {
   reasons?: Reason[];
 }
 
+export interface GraphRequest {
+  workflowId?: string;
+  /** Largest number of cards to return, 1 to 2000. 0: 400. */
+  maxCards?: number;
+}
+
+export interface Card {
+  group?: number;
+  /** The batch the card stands in. */
+  batch?: number;
+  label?: string;
+  kind?: string;
+  isBatch?: boolean;
+  rank?: number;
+  x?: number;
+  y?: number;
+  size?: number;
+  counts?: Counts;
+  /** The node, where the card stands for one. */
+  node?: number;
+  firstNode?: number;
+  lastNode?: number;
+  state?: State;
+  /** Extent, in columns and rows; x and y are the middle. */
+  width?: number;
+  height?: number;
+  /** Group of the batch's card in which this one stands; -1: none. */
+  box?: number;
+}
+
+export interface CardEdge {
+  from?: number;
+  to?: number;
+  on?: number;
+  size?: number;
+}
+
+export interface GraphResponse {
+  cards?: Card[];
+  edges?: CardEdge[];
+  /** How far groups were merged to fit: "", "rank and kind" or "rank". */
+  merged?: string;
+  /** Groups before merging. */
+  groups?: number;
+}
+
+export interface MosaicRequest {
+  workflowId?: string;
+  /** As in the GraphRequest that named the card. */
+  maxCards?: number;
+  group?: number;
+}
+
+export interface MosaicResponse {
+  /** The State of each member, by number; at most 200,000. */
+  states?: Bytes;
+  /**
+   * Numbers of the members: the first, then the gap to the next one each,
+   * empty where all gaps are 1.
+   */
+  first?: number;
+  gaps?: number[];
+  /** Members beyond those given. */
+  leftOut?: number;
+}
+
+export interface LineageRequest {
+  workflowId?: string;
+  node?: number;
+  /** Largest number of nodes to return, nearest first, 1 to 1000. 0: 200. */
+  limit?: number;
+}
+
+export interface LineageNode {
+  node?: number;
+  name?: string;
+  kind?: string;
+  isBatch?: boolean;
+  state?: State;
+  /** Negative for edges before the node asked for, positive for edges after it. */
+  distance?: number;
+  x?: number;
+  y?: number;
+}
+
+export interface LineageResponse {
+  nodes?: LineageNode[];
+  /**
+   * An edge whose on is 0 ties a batch and a member: the batch comes first where
+   * the member starts after it, the member where something waits for the batch.
+   */
+  edges?: Edge[];
+  /** Nodes that did not fit, or were not searched for. */
+  more?: boolean;
+}
+
+export interface CriticalPathRequest {
+  workflowId?: string;
+  /** As in GraphRequest, for the groups of the steps. */
+  maxCards?: number;
+}
+
+export interface PathStep {
+  node?: number;
+  group?: number;
+  name?: string;
+  kind?: string;
+  isBatch?: boolean;
+  state?: State;
+  /**
+   * Released (its parents had ended), started, ended; unset: not yet, or not
+   * known.
+   */
+  releasedAt?: Timestamp;
+  startedAt?: Timestamp;
+  finishedAt?: Timestamp;
+}
+
+export interface CriticalPathResponse {
+  /** From the first to the last. */
+  steps?: PathStep[];
+  /** The path is longer than 1,000 steps: the latest are given. */
+  more?: boolean;
+}
+
+export interface TimelineRequest {
+  workflowId?: string;
+  maxCards?: number;
+  /** Only this card, a row per job: at most page_size of them. */
+  group?: number;
+  /** Buckets of a strip, 10 to 800. 0: 120. */
+  buckets?: number;
+  /** 1 to 500. 0: 50. */
+  pageSize?: number;
+  pageToken?: string;
+  /**
+   * The part of the time that the strips show, at least a millisecond of it.
+   * Unset: from the submission, and until now or the end.
+   */
+  from?: Timestamp;
+  to?: Timestamp;
+}
+
+export interface TimelineRow {
+  group?: number;
+  firstStart?: Timestamp;
+  lastEnd?: Timestamp;
+  /** How many jobs ran during each bucket, and how many ended failed in it. */
+  running?: number[];
+  failed?: number[];
+  jobs?: number;
+}
+
+export interface Span {
+  from?: Timestamp;
+  /** Unset: not over. */
+  to?: Timestamp;
+  /**
+   * "waiting" (due, no attempt runs), "delayed" (until run_at), "attempt", or
+   * "dismissed": the moment at which somebody dismissed the job.
+   */
+  what?: string;
+  /**
+   * How an attempt ended, as in Attempt.how, or "succeeded", "failed",
+   * "cancelled", "running".
+   */
+  how?: string;
+  worker?: string;
+}
+
+export interface TimelineJob {
+  node?: number;
+  name?: string;
+  kind?: string;
+  state?: State;
+  spans?: Span[];
+}
+
+export interface TimelineResponse {
+  from?: Timestamp;
+  to?: Timestamp;
+  rows?: TimelineRow[];
+  jobs?: TimelineJob[];
+  nextPageToken?: string;
+  /** Number of jobs that the strips leave out, because the read has a budget. */
+  leftOut?: Int64;
+}
+
+export interface EventsRequest {
+  workflowId?: string;
+  /** Only those of one node; -1 or unset: all. */
+  node?: number;
+  /** 1 to 500. 0: 50. */
+  pageSize?: number;
+  pageToken?: string;
+}
+
+export interface EventsResponse {
+  events?: Event[];
+  nextPageToken?: string;
+}
+
 /** OnConflict says what a submission does whose unique key is taken. */
 export type OnConflict = "ON_CONFLICT_UNSPECIFIED" | "ON_CONFLICT_JOIN" | "ON_CONFLICT_REFUSE" | "ON_CONFLICT_REPLACE" | "ON_CONFLICT_RUN_AGAIN";
 
@@ -889,52 +1091,6 @@ export interface ListResponse {
   searchedBackTo?: Timestamp;
 }
 
-export interface GraphRequest {
-  workflowId?: string;
-  /** Largest number of cards to return, 1 to 2000. 0: 400. */
-  maxCards?: number;
-}
-
-export interface Card {
-  group?: number;
-  /** The batch the card stands in. */
-  batch?: number;
-  label?: string;
-  kind?: string;
-  isBatch?: boolean;
-  rank?: number;
-  x?: number;
-  y?: number;
-  size?: number;
-  counts?: Counts;
-  /** The node, where the card stands for one. */
-  node?: number;
-  firstNode?: number;
-  lastNode?: number;
-  state?: State;
-  /** Extent, in columns and rows; x and y are the middle. */
-  width?: number;
-  height?: number;
-  /** Group of the batch's card in which this one stands; -1: none. */
-  box?: number;
-}
-
-export interface CardEdge {
-  from?: number;
-  to?: number;
-  on?: number;
-  size?: number;
-}
-
-export interface GraphResponse {
-  cards?: Card[];
-  edges?: CardEdge[];
-  /** How far groups were merged to fit: "", "rank and kind" or "rank". */
-  merged?: string;
-  /** Groups before merging. */
-  groups?: number;
-}
-
 export interface NodesRequest {
   workflowId?: string;
   /** Only direct members of this batch; empty: all nodes. */
@@ -1133,26 +1289,6 @@ export interface DeleteRequest {
 export interface DeleteResponse {
 }
 
-export interface MosaicRequest {
-  workflowId?: string;
-  /** As in the GraphRequest that named the card. */
-  maxCards?: number;
-  group?: number;
-}
-
-export interface MosaicResponse {
-  /** The State of each member, by number; at most 200,000. */
-  states?: Bytes;
-  /**
-   * Numbers of the members: the first, then the gap to the next one each,
-   * empty where all gaps are 1.
-   */
-  first?: number;
-  gaps?: number[];
-  /** Members beyond those given. */
-  leftOut?: number;
-}
-
 export interface MembersRequest {
   workflowId?: string;
   maxCards?: number;
@@ -1167,142 +1303,6 @@ export interface MembersResponse {
   /** Without args, results and attempts. */
   jobs?: Job[];
   batches?: Batch[];
-  nextPageToken?: string;
-}
-
-export interface LineageRequest {
-  workflowId?: string;
-  node?: number;
-  /** Largest number of nodes to return, nearest first, 1 to 1000. 0: 200. */
-  limit?: number;
-}
-
-export interface LineageNode {
-  node?: number;
-  name?: string;
-  kind?: string;
-  isBatch?: boolean;
-  state?: State;
-  /** Negative for edges before the node asked for, positive for edges after it. */
-  distance?: number;
-  x?: number;
-  y?: number;
-}
-
-export interface LineageResponse {
-  nodes?: LineageNode[];
-  /**
-   * An edge whose on is 0 ties a batch and a member: the batch comes first where
-   * the member starts after it, the member where something waits for the batch.
-   */
-  edges?: Edge[];
-  /** Nodes that did not fit, or were not searched for. */
-  more?: boolean;
-}
-
-export interface CriticalPathRequest {
-  workflowId?: string;
-  /** As in GraphRequest, for the groups of the steps. */
-  maxCards?: number;
-}
-
-export interface PathStep {
-  node?: number;
-  group?: number;
-  name?: string;
-  kind?: string;
-  isBatch?: boolean;
-  state?: State;
-  /**
-   * Released (its parents had ended), started, ended; unset: not yet, or not
-   * known.
-   */
-  releasedAt?: Timestamp;
-  startedAt?: Timestamp;
-  finishedAt?: Timestamp;
-}
-
-export interface CriticalPathResponse {
-  /** From the first to the last. */
-  steps?: PathStep[];
-  /** The path is longer than 1,000 steps: the latest are given. */
-  more?: boolean;
-}
-
-export interface TimelineRequest {
-  workflowId?: string;
-  maxCards?: number;
-  /** Only this card, a row per job: at most page_size of them. */
-  group?: number;
-  /** Buckets of a strip, 10 to 800. 0: 120. */
-  buckets?: number;
-  /** 1 to 500. 0: 50. */
-  pageSize?: number;
-  pageToken?: string;
-  /**
-   * The part of the time that the strips show, at least a millisecond of it.
-   * Unset: from the submission, and until now or the end.
-   */
-  from?: Timestamp;
-  to?: Timestamp;
-}
-
-export interface TimelineRow {
-  group?: number;
-  firstStart?: Timestamp;
-  lastEnd?: Timestamp;
-  /** How many jobs ran during each bucket, and how many ended failed in it. */
-  running?: number[];
-  failed?: number[];
-  jobs?: number;
-}
-
-export interface Span {
-  from?: Timestamp;
-  /** Unset: not over. */
-  to?: Timestamp;
-  /**
-   * "waiting" (due, no attempt runs), "delayed" (until run_at), "attempt", or
-   * "dismissed": the moment at which somebody dismissed the job.
-   */
-  what?: string;
-  /**
-   * How an attempt ended, as in Attempt.how, or "succeeded", "failed",
-   * "cancelled", "running".
-   */
-  how?: string;
-  worker?: string;
-}
-
-export interface TimelineJob {
-  node?: number;
-  name?: string;
-  kind?: string;
-  state?: State;
-  spans?: Span[];
-}
-
-export interface TimelineResponse {
-  from?: Timestamp;
-  to?: Timestamp;
-  rows?: TimelineRow[];
-  jobs?: TimelineJob[];
-  nextPageToken?: string;
-  /** Number of jobs that the strips leave out, because the read has a budget. */
-  leftOut?: Int64;
-}
-
-export interface EventsRequest {
-  workflowId?: string;
-  /** Only those of one node; -1 or unset: all. */
-  node?: number;
-  /** 1 to 500. 0: 50. */
-  pageSize?: number;
-  pageToken?: string;
-}
-
-export interface EventsResponse {
-  events?: Event[];
   nextPageToken?: string;
 }
 
