@@ -8,6 +8,7 @@ package pgembed
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -53,6 +54,8 @@ var ErrInUse = errors.New("data directory is in use")
 const (
 	role     = "heddle"
 	database = "heddle"
+	// launchSetting has another value at each start of a server.
+	launchSetting = "pgembed.launch"
 	// startTimeout includes crash recovery of a large log.
 	startTimeout = 2 * time.Minute
 	stopTimeout  = 30 * time.Second
@@ -231,7 +234,9 @@ func (s *Server) launch(ctx context.Context) error {
 		}
 		s.port = port
 	}
+	launch := rand.Text()
 	settings := map[string]string{
+		launchSetting:             launch,
 		"listen_addresses":        "127.0.0.1",
 		"port":                    strconv.Itoa(s.port),
 		"unix_socket_directories": "",
@@ -273,7 +278,7 @@ func (s *Server) launch(ctx context.Context) error {
 	exited := make(chan struct{})
 	go func() { cmd.Wait(); close(exited) }() // ends with the process, which Stop and Kill wait for
 	s.cmd, s.exited = cmd, exited
-	if err := s.ready(ctx, logPath, before.Size()); err != nil {
+	if err := s.ready(ctx, launch, logPath, before.Size()); err != nil {
 		s.signal(syscall.SIGQUIT)
 		<-exited
 		return err
@@ -291,7 +296,7 @@ func (s *Server) launch(ctx context.Context) error {
 
 // ready waits until the server takes connections and its database exists. What
 // this start has to say stands in the log from the offset on.
-func (s *Server) ready(ctx context.Context, logPath string, from int64) error {
+func (s *Server) ready(ctx context.Context, launch, logPath string, from int64) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	// Whoever listens there in place of a server that has ended may never answer.
@@ -306,7 +311,7 @@ func (s *Server) ready(ctx context.Context, logPath string, from int64) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		conn, err := pgx.Connect(lives, s.dsn("postgres"))
+		conn, err := s.connectTo(lives, launch)
 		if err == nil {
 			defer conn.Close(ctx)
 			var exists bool
@@ -334,6 +339,22 @@ func (s *Server) ready(ctx context.Context, logPath string, from int64) error {
 		case <-tick.C:
 		}
 	}
+}
+
+// connectTo connects to the server of one launch. Another one may have taken the port a moment
+// before, and have the same password.
+func (s *Server) connectTo(ctx context.Context, launch string) (*pgx.Conn, error) {
+	conn, err := pgx.Connect(ctx, s.dsn("postgres"))
+	if err != nil {
+		return nil, err
+	}
+	var ours bool
+	err = conn.QueryRow(ctx, "select current_setting($1, true) is not distinct from $2", launchSetting, launch).Scan(&ours)
+	if err != nil || !ours {
+		conn.Close(ctx)
+		return nil, cmp.Or(err, errPort)
+	}
+	return conn, nil
 }
 
 // DSN names the server's database "heddle" as a URL.

@@ -219,6 +219,21 @@ func TestPortThatIsTaken(t *testing.T) {
 	stop(t, s)
 }
 
+// Servers that are copies of each other have the same password. One that answers at the port
+// is still not the one that was started.
+func TestPortOfAnotherServer(t *testing.T) {
+	config := Config{Dir: dir(t), Volatile: true, Cached: true}
+	other, err := Start(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop(t, other)
+	config.Dir, config.Port = dir(t), other.port
+	if _, err := Start(t.Context(), config); !errors.Is(err, errPort) {
+		t.Errorf("started at the port of another server: %v", err)
+	}
+}
+
 // A pid file of a crash that names a live process which is no server of ours
 // must neither block the start nor cost that process its life.
 func TestForeignPidIsLeftAlone(t *testing.T) {
