@@ -114,6 +114,28 @@ func (r *ring) follower() string {
 	return ""
 }
 
+// transfer hands the leadership to a node. Raft gives that node 1.5 s to win its election,
+// which a busy machine may not allow; then the operator asks again.
+func (r *ring) transfer(to string) {
+	r.t.Helper()
+	eventually(r.t, "the leadership goes to "+to, func() bool {
+		from := r.leader()
+		if from == to { // it has won late
+			return true
+		}
+		res, err := r.admin(from).Transfer(r.t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: to}))
+		switch {
+		case err != nil && strings.Contains(err.Error(), "leadership transfer timeout"):
+			return false
+		case err != nil:
+			r.t.Fatal(err)
+		case res.Msg.GetLeader() != to:
+			r.t.Errorf("%q leads, they say, not %q", res.Msg.GetLeader(), to)
+		}
+		return true
+	})
+}
+
 // status asks a node for the whole cluster.
 func (r *ring) status(id string) *heddlev1.ClusterServiceStatusResponse {
 	r.t.Helper()
@@ -248,9 +270,7 @@ func TestJoinAndRemove(t *testing.T) {
 		t.Errorf("removal of nobody: %v", err)
 	}
 	if leader == "d" {
-		if _, err := r.admin(leader).Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: "a"})); err != nil {
-			t.Fatal(err)
-		}
+		r.transfer("a")
 		eventually(t, "a leads", func() bool { return r.leader() == "a" })
 		leader = "a"
 	}
@@ -307,14 +327,8 @@ func TestTransfer(t *testing.T) {
 	r := newRing(t, nil, "a", "b", "c")
 	r.start("a", "b", "c")
 	r.voters("a", "b", "c")
-	from, to := r.leader(), r.follower()
-	res, err := r.admin(from).Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: to}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if res.Msg.GetLeader() != to {
-		t.Errorf("%q leads, they say, not %q", res.Msg.GetLeader(), to)
-	}
+	to := r.follower()
+	r.transfer(to)
 	eventually(t, to+" leads", func() bool { return r.leader() == to })
 	if _, err := r.admin(to).Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: to})); connect.CodeOf(err) != connect.CodeFailedPrecondition {
 		t.Errorf("transfer to itself: %v", err)

@@ -26,7 +26,6 @@ import (
 func replicaOf(t testing.TB, dsn string) Config {
 	c := testConfig(t, dsn)
 	c.DataDir, c.Listen, c.Discover, c.DiscoverListen = "", "", true, "127.0.0.1:0"
-	c.SessionTTL = 15 * time.Second // on a busy machine, leaders may change
 	return c
 }
 

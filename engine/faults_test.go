@@ -70,7 +70,7 @@ func TestTwoReports(t *testing.T) {
 // late report is stale.
 func TestReportAfterTheLeaseWasLost(t *testing.T) {
 	t.Parallel()
-	_, c := newEngine(t, nil)
+	_, c := newEngine(t, func(c *Config) { c.SessionTTL = 5 * time.Second })
 	leases := make(chan *heddlev1.Lease, 1)
 	silent := c.NewWorker(1, map[string]Handler{"k": func(_ context.Context, l *heddlev1.Lease) *heddlev1.AttemptReport {
 		leases <- l

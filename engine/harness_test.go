@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"testing"
-	"time"
 
 	"github.com/heddle-io/heddle/internal/enginetest"
 	"github.com/heddle-io/heddle/internal/porttest"
@@ -21,7 +20,6 @@ func (w testWriter) Write(p []byte) (int, error) {
 func testConfig(t testing.TB, dsn string) Config {
 	c := DefaultConfig()
 	c.Postgres, c.DataDir, c.Listen = dsn, t.TempDir(), porttest.Addrs(t, 1)[0]
-	c.SessionTTL = 2 * time.Second
 	c.MaxConns = minConns // each takes longer than what most tests ask for
 	c.Logger = slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	return c

@@ -137,7 +137,7 @@ func starts(c *enginetest.Client) <-chan string {
 }
 
 // A submission to any node wakes the leader. Were it not told, it would find each
-// of these jobs by itself, later than all of them together take.
+// of these jobs by itself, 1.75 s after the one before.
 func TestSubmitToAFollowerStartsAtOnce(t *testing.T) {
 	t.Parallel()
 	r, leader, followers := trio(t)
@@ -154,7 +154,7 @@ func TestSubmitToAFollowerStartsAtOnce(t *testing.T) {
 	}
 	slices.Sort(took)
 	t.Logf("from a follower: median %v, at most %v", took[10], took[19])
-	if took[2] > 500*time.Millisecond { // not the median: the machine does other things too
+	if took[2] > rounds.Most(500*time.Millisecond, 1500*time.Millisecond) { // not the median: the machine does other things too
 		t.Errorf("jobs start %v after they were submitted to a follower, at best", took[2])
 	}
 }

@@ -64,9 +64,7 @@ func TestAnotherDatabase(t *testing.T) {
 			}})
 			id := c.Put(Lone("k", "", nil))[0]
 			<-running
-			if _, err := r.admin(leader).Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: lost})); err != nil {
-				t.Fatal(err)
-			}
+			r.transfer(lost)
 			eventually(t, "a node leads that has the database", func() bool { return r.leader() != lost })
 			close(end)
 			c.WantThrough(id, stateSucceeded)

@@ -151,10 +151,7 @@ func TestSignalsThroughTransfers(t *testing.T) {
 			})
 		})
 		if i%20 == 10 {
-			to := r.follower()
-			if _, err := r.admin(r.leader()).Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: to})); err != nil {
-				t.Errorf("transfer to %s: %v", to, err)
-			}
+			r.transfer(r.follower())
 		}
 	}
 	senders.Wait()
