@@ -171,13 +171,15 @@ func TestLostHint(t *testing.T) {
 			t.Fatal(done[0].Err)
 		}
 	}
-	r.dial(leader).Put(enginetest.Lone("noop", "", nil))
-	<-started
 	var took []time.Duration
-	for i := range 3 {
+	for i := range 3 { // the first one is the first job that this leader sees
 		began := time.Now()
 		put(i)
-		<-started
+		select {
+		case <-started:
+		case <-time.After(limit):
+			t.Fatalf("job %d has not started after %v", i, limit)
+		}
 		took = append(took, time.Since(began))
 	}
 	slices.Sort(took)

@@ -55,6 +55,19 @@ func TestPollWaitsForTime(t *testing.T) {
 	})
 }
 
+// TestFirstJobWithoutAHint: I10 also holds for a leader that has not seen a job yet.
+func TestFirstJobWithoutAHint(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, w *world) {
+		k := w.worker("p1")
+		const idle = 5 * time.Second
+		begun := time.Now()
+		time.AfterFunc(idle, func() { w.table.insert(1) })
+		if got := k.poll(1, 2*idle); len(got) != 1 || time.Since(begun) > idle+2*time.Second {
+			t.Fatalf("%d grants %v after the job was written", len(got), time.Since(begun)-idle)
+		}
+	})
+}
+
 // TestIdleIsQuiet: ten idle workers cost the database less than one statement a
 // second, and a job that nobody told of starts within 2 s (I10).
 func TestIdleIsQuiet(t *testing.T) {

@@ -395,12 +395,26 @@ func (r *reign) load() error {
 		}); err != nil {
 			return err
 		}
+		if page == 0 && len(loaded) == 0 {
+			return r.learnClock()
+		}
 		if !more || len(loaded) == 0 {
 			return nil
 		}
 		after = loaded[len(loaded)-1].Lane
 	}
 	return nil
+}
+
+// learnClock reads a stream that has no rows, for the time that comes with the answer.
+// Without a clock no sweep is ever due, and only a hint would bring the first job.
+func (r *reign) learnClock() error {
+	asked := time.Now()
+	loaded, err := r.n.store.Load(r.ctx, []dispatch.Load{{Limit: 1}})
+	if err != nil {
+		return fmt.Errorf("read the database's clock: %w", err)
+	}
+	return r.call(func(l *loop) { l.clock.learn(asked, loaded) })
 }
 
 // call runs f on the loop and waits for it.
