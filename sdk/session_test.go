@@ -179,11 +179,12 @@ func TestNothingStartsWithoutHeartbeats(t *testing.T) {
 			return answer()
 		}
 	}, func(r *rig) {
-		time.Sleep(10 * time.Second)
+		time.Sleep(5 * time.Second) // simulated time: the TTL of 15 s passes before the polls end, at 25 s
 		dead.Store(true)
 		time.Sleep(16 * time.Second)
 		r.p.add(1, "test.noop") // the polls are still open
 		time.Sleep(time.Second)
+		r.p.until(r.t, "a poll gets the job", func() bool { return len(r.p.jobs) == 0 })
 		if ran.Load() != 0 {
 			t.Error("a job started though no heartbeat was answered for more than a TTL")
 		}
