@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"strings"
@@ -29,19 +28,19 @@ var texts = []string{
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, os.Stdout); err != nil {
+	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "fanin:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, out io.Writer) (err error) {
+func run(ctx context.Context) (err error) {
 	l, err := local.Start(ctx, "127.0.0.1:0", 0)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Stop()) }()
-	fmt.Fprintf(out, "admin page: %s/\n", l.URL)
+	fmt.Printf("admin page: %s/\n", l.URL)
 	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{l.URL}})
 	if err != nil {
 		return err
@@ -58,11 +57,11 @@ func run(ctx context.Context, out io.Writer) (err error) {
 		}
 		return sum, nil
 	})
-	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, out, c) })
+	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, c) })
 }
 
 // follow submits the texts and prints how many words they have.
-func follow(ctx context.Context, out io.Writer, c *heddle.Client) error {
+func follow(ctx context.Context, c *heddle.Client) error {
 	wf := heddle.NewWorkflow("fanin")
 	counts := wf.Batch("counts")
 	for _, text := range texts {
@@ -80,6 +79,6 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%d texts have %d words\n", len(texts), sum)
+	fmt.Printf("%d texts have %d words\n", len(texts), sum)
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"time"
@@ -27,19 +26,19 @@ var (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, os.Stdout); err != nil {
+	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "hello:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, out io.Writer) (err error) {
+func run(ctx context.Context) (err error) {
 	l, err := local.Start(ctx, "127.0.0.1:0", 0)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Stop()) }()
-	fmt.Fprintf(out, "engine: %[1]s  admin page: %[1]s/\n", l.URL)
+	fmt.Printf("engine: %[1]s  admin page: %[1]s/\n", l.URL)
 
 	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{l.URL}})
 	if err != nil {
@@ -55,11 +54,11 @@ func run(ctx context.Context, out io.Writer) (err error) {
 		}
 		return job.Attempt, nil
 	})
-	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, out, c) })
+	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, c) })
 }
 
 // follow submits the jobs and prints what becomes of them.
-func follow(ctx context.Context, out io.Writer, c *heddle.Client) error {
+func follow(ctx context.Context, c *heddle.Client) error {
 	// Fire and forget: the job is in Postgres when Submit returns.
 	if _, err := c.Submit(ctx, greet.Job("whoever it is")); err != nil {
 		return err
@@ -69,18 +68,18 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(out, text)
+	fmt.Println(text)
 	// Not before half a second from now.
 	start := time.Now()
 	if text, err = greet.Call(ctx, c, "later", heddle.JobOptions{Delay: 500 * time.Millisecond}); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s (on time: %v)\n", text, time.Since(start) >= 500*time.Millisecond)
+	fmt.Printf("%s (on time: %v)\n", text, time.Since(start) >= 500*time.Millisecond)
 	// Fails twice.
 	attempt, err := flaky.Call(ctx, c, heddle.None{})
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "succeeded in attempt", attempt)
+	fmt.Println("succeeded in attempt", attempt)
 	return nil
 }

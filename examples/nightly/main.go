@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"sync/atomic"
@@ -36,13 +35,13 @@ func campaign() *heddle.Workflow {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, os.Stdout); err != nil {
+	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "nightly:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, out io.Writer) (err error) {
+func run(ctx context.Context) (err error) {
 	l, err := local.Start(ctx, "127.0.0.1:0", 0)
 	if err != nil {
 		return err
@@ -73,21 +72,21 @@ func run(ctx context.Context, out io.Writer) (err error) {
 	send.Do(w, func(ctx context.Context, to string) error {
 		letter, err := write.Result(ctx, "letter")
 		if err == nil {
-			fmt.Fprintf(out, "to %s: %s\n", to, letter)
+			fmt.Printf("to %s: %s\n", to, letter)
 		}
 		return err
 	})
 	return l.Run(ctx, w.Run, func(ctx context.Context) error {
-		if err := follow(ctx, out, c); err != nil {
+		if err := follow(ctx, c); err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "two campaigns at once: %v\n", twice.Load())
+		fmt.Printf("two campaigns at once: %v\n", twice.Load())
 		return nil
 	})
 }
 
 // follow puts the schedules, and prints what became of the times of the quick one.
-func follow(ctx context.Context, out io.Writer, c *heddle.Client) error {
+func follow(ctx context.Context, c *heddle.Client) error {
 	nightly := heddle.Schedule{Name: "nightly", Cron: "30 2 * * *", Zone: "Europe/Berlin", Work: campaign()}
 	quick := nightly
 	quick.Name, quick.Cron = "nights that last a second", "@every 1s"
@@ -99,7 +98,7 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client) error {
 		return err
 	}
 	for _, at := range next {
-		fmt.Fprintf(out, "the campaign starts at %s\n", at.Format("Mon 2 Jan 2006 15:04 MST"))
+		fmt.Printf("the campaign starts at %s\n", at.Format("Mon 2 Jan 2006 15:04 MST"))
 	}
 	select {
 	case <-time.After(7 * time.Second):
@@ -115,7 +114,7 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client) error {
 		}
 		for i := len(s.Fires) - 1; i >= 0; i-- {
 			f := s.Fires[i]
-			fmt.Fprintf(out, "%s %s %s\n", f.At.Format(time.TimeOnly), f.Fate, f.Reason)
+			fmt.Printf("%s %s %s\n", f.At.Format(time.TimeOnly), f.Fate, f.Reason)
 		}
 	}
 	return c.DeleteSchedule(ctx, quick.Name)

@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"sync/atomic"
@@ -24,7 +23,7 @@ var step = heddle.NewKind[string, heddle.None]("tree.step", heddle.JobOptions{Re
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, os.Stdout); err != nil {
+	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "tree:", err)
 		os.Exit(1)
 	}
@@ -42,13 +41,13 @@ func graph() *heddle.Workflow {
 	return wf
 }
 
-func run(ctx context.Context, out io.Writer) (err error) {
+func run(ctx context.Context) (err error) {
 	l, err := local.Start(ctx, "127.0.0.1:0", 0)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Stop()) }()
-	fmt.Fprintf(out, "admin page: %s/\n", l.URL)
+	fmt.Printf("admin page: %s/\n", l.URL)
 	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{l.URL}})
 	if err != nil {
 		return err
@@ -63,11 +62,11 @@ func run(ctx context.Context, out io.Writer) (err error) {
 		}
 		return nil
 	})
-	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, out, c, &mended) })
+	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, c, &mended) })
 }
 
 // follow submits the workflow, and retries what has failed.
-func follow(ctx context.Context, out io.Writer, c *heddle.Client, mended *atomic.Bool) error {
+func follow(ctx context.Context, c *heddle.Client, mended *atomic.Bool) error {
 	r, err := c.Submit(ctx, graph())
 	if err != nil {
 		return err
@@ -76,8 +75,8 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client, mended *atomic
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "first:", outcome)
-	if err := show(ctx, out, r); err != nil {
+	fmt.Println("first:", outcome)
+	if err := show(ctx, r); err != nil {
 		return err
 	}
 
@@ -88,18 +87,18 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client, mended *atomic
 	if outcome, err = r.Wait(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "after the retry:", outcome)
-	return show(ctx, out, r)
+	fmt.Println("after the retry:", outcome)
+	return show(ctx, r)
 }
 
 // show prints how the jobs that matter have ended.
-func show(ctx context.Context, out io.Writer, r *heddle.Run) error {
+func show(ctx context.Context, r *heddle.Run) error {
 	for _, path := range []string{"release/build/linux", "release/test", "publish", "rollback"} {
 		outcome, err := r.Wait(ctx, path)
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "  %-20s %s\n", path, outcome)
+		fmt.Printf("  %-20s %s\n", path, outcome)
 	}
 	return nil
 }

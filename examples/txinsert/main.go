@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"time"
@@ -29,7 +28,7 @@ var (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, os.Stdout); err != nil {
+	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "txinsert:", err)
 		os.Exit(1)
 	}
@@ -55,13 +54,13 @@ func place(ctx context.Context, pool *pgxpool.Pool, c *heddle.Client, o order) (
 	return run, tx.Commit(ctx)
 }
 
-func run(ctx context.Context, out io.Writer) (err error) {
+func run(ctx context.Context) (err error) {
 	l, err := local.Start(ctx, "127.0.0.1:0", 0)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Stop()) }()
-	fmt.Fprintf(out, "admin page: %s/\n", l.URL)
+	fmt.Printf("admin page: %s/\n", l.URL)
 	pool, err := pgxpool.New(ctx, l.DSN)
 	if err != nil {
 		return err
@@ -78,11 +77,11 @@ func run(ctx context.Context, out io.Writer) (err error) {
 	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: 4})
 	reserve.Do(w, func(context.Context, order) error { return nil })
 	confirm.Do(w, func(context.Context, order) error { return nil })
-	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, out, c, pool) })
+	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, c, pool) })
 }
 
 // follow places an order, and then the same one again.
-func follow(ctx context.Context, out io.Writer, c *heddle.Client, pool *pgxpool.Pool) error {
+func follow(ctx context.Context, c *heddle.Client, pool *pgxpool.Pool) error {
 	placed := time.Now()
 	r, err := place(ctx, pool, c, order{"A-1"})
 	if err != nil {
@@ -92,7 +91,7 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client, pool *pgxpool.
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "order A-1: %s (within two seconds: %v)\n", outcome, time.Since(placed) < 2*time.Second)
+	fmt.Printf("order A-1: %s (within two seconds: %v)\n", outcome, time.Since(placed) < 2*time.Second)
 
 	// The same order again violates the table's key: nothing is submitted.
 	if _, err := place(ctx, pool, c, order{"A-1"}); err == nil {
@@ -102,6 +101,6 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client, pool *pgxpool.
 	if err := pool.QueryRow(ctx, "SELECT count(*) FROM heddle.submissions").Scan(&left); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "order A-1 again: refused; submissions left behind:", left)
+	fmt.Println("order A-1 again: refused; submissions left behind:", left)
 	return nil
 }
