@@ -114,8 +114,8 @@ func (r *ring) follower() string {
 	return ""
 }
 
-// transfer hands the leadership to a node. Raft gives that node 1.5 s to win its election,
-// which a busy machine may not allow; then the operator asks again.
+// transfer makes a node the leader. A transfer times out after 1.5 s, which can be too short on
+// a busy machine. In that case it asks again, as an operator would.
 func (r *ring) transfer(to string) {
 	r.t.Helper()
 	eventually(r.t, "the leadership goes to "+to, func() bool {

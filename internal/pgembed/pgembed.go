@@ -54,7 +54,7 @@ var ErrInUse = errors.New("data directory is in use")
 const (
 	role     = "heddle"
 	database = "heddle"
-	// launchSetting has another value at each start of a server.
+	// launchSetting gets a new value at each start of a server.
 	launchSetting = "pgembed.launch"
 	// startTimeout includes crash recovery of a large log.
 	startTimeout = 2 * time.Minute

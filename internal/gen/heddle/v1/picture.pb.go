@@ -81,7 +81,7 @@ func (x *GraphRequest) GetMaxCards() int32 {
 type Card struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group int32                  `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	// The batch the card stands in.
+	// The batch that contains this card.
 	Batch   int32   `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
 	Label   string  `protobuf:"bytes,3,opt,name=label,proto3" json:"label,omitempty"`
 	Kind    string  `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -91,7 +91,7 @@ type Card struct {
 	Y       float64 `protobuf:"fixed64,8,opt,name=y,proto3" json:"y,omitempty"`
 	Size    int32   `protobuf:"varint,9,opt,name=size,proto3" json:"size,omitempty"`
 	Counts  *Counts `protobuf:"bytes,10,opt,name=counts,proto3" json:"counts,omitempty"`
-	// The node, where the card stands for one.
+	// The number of the node, if the card shows a single node.
 	Node      int32 `protobuf:"varint,11,opt,name=node,proto3" json:"node,omitempty"`
 	FirstNode int32 `protobuf:"varint,12,opt,name=first_node,json=firstNode,proto3" json:"first_node,omitempty"`
 	LastNode  int32 `protobuf:"varint,13,opt,name=last_node,json=lastNode,proto3" json:"last_node,omitempty"`
@@ -99,7 +99,7 @@ type Card struct {
 	// Extent, in columns and rows; x and y are the middle.
 	Width  float64 `protobuf:"fixed64,15,opt,name=width,proto3" json:"width,omitempty"`
 	Height float64 `protobuf:"fixed64,16,opt,name=height,proto3" json:"height,omitempty"`
-	// Group of the batch's card in which this one stands; -1: none.
+	// The group of the batch card that contains this card, or -1 if there is none.
 	Box           int32 `protobuf:"varint,17,opt,name=box,proto3" json:"box,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

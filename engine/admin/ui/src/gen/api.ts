@@ -682,7 +682,7 @@ export interface GraphRequest {
 
 export interface Card {
   group?: number;
-  /** The batch the card stands in. */
+  /** The batch that contains this card. */
   batch?: number;
   label?: string;
   kind?: string;
@@ -692,7 +692,7 @@ export interface Card {
   y?: number;
   size?: number;
   counts?: Counts;
-  /** The node, where the card stands for one. */
+  /** The number of the node, if the card shows a single node. */
   node?: number;
   firstNode?: number;
   lastNode?: number;
@@ -700,7 +700,7 @@ export interface Card {
   /** Extent, in columns and rows; x and y are the middle. */
   width?: number;
   height?: number;
-  /** Group of the batch's card in which this one stands; -1: none. */
+  /** The group of the batch card that contains this card, or -1 if there is none. */
   box?: number;
 }
 
