@@ -58,4 +58,7 @@ linters:
   exclusions:
     generated: strict
 formatters:
-  enable: [gofmt]
+  enable: [gofmt, gci]
+  settings:
+    gci:
+      sections: [standard, default, localmodule]

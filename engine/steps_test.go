@@ -1,13 +1,13 @@
 package engine
 
 import (
-	"github.com/heddle-io/heddle/internal/rounds"
 	"strings"
 	"testing"
 
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 

@@ -19,7 +19,6 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/heddle-io/heddle/internal/pgtest"
-
 	"github.com/heddle-io/heddle/internal/rounds"
 )
 

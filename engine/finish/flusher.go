@@ -6,10 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/heddle-io/heddle/engine/takeover"
-
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"

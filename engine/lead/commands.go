@@ -7,12 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/heddle-io/heddle/engine/takeover"
-
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"

@@ -6,7 +6,6 @@ import (
 
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/takeover"
-
 	"github.com/heddle-io/heddle/internal/sqlstate"
 )
 

@@ -5,9 +5,8 @@ import (
 	"flag"
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"github.com/jackc/pgx/v5/pgxpool"
+	"pgregory.net/rapid"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"

@@ -11,13 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/engine/takeover"
-
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/engine/takeover"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pgtest"
 	"github.com/heddle-io/heddle/internal/uid"

@@ -8,9 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/engine/takeover"
-
 	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/pgtest"
 	"github.com/heddle-io/heddle/internal/uid"

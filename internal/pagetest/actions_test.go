@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/rounds"
-
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

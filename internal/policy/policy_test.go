@@ -7,9 +7,10 @@ import (
 	"testing"
 	"time"
 
-	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"pgregory.net/rapid"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 func dur(d time.Duration) *durationpb.Duration { return durationpb.New(d) }

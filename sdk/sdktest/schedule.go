@@ -4,9 +4,8 @@ import (
 	"maps"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/firetime"
