@@ -82,7 +82,15 @@ func (r resident) Reaches(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	return n.store.Answers(ctx)
+	// As over a network, the caller gives up at its deadline, even if the other node is paused.
+	answer := make(chan error, 1)
+	go func() { answer <- n.store.Answers(ctx) }()
+	select {
+	case err := <-answer:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (r resident) Join(ctx context.Context, addr string, req JoinRequest) (uid.Workflow, error) {

@@ -3,6 +3,7 @@ package raftsched
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -101,6 +102,38 @@ func TestTransferOfAYoungLeader(t *testing.T) {
 			t.Errorf("handed over to %q: %v", to, err)
 		}
 		p.setDatabase(replies)
+	})
+}
+
+// TestTransferThatIsNotTaken: the chosen node answers, but its disk hangs. The caller is told
+// what to do, the other nodes continue, and a second try works once the disk does.
+func TestTransferThatIsNotTaken(t *testing.T) {
+	three(t, func(t *testing.T, r *ring) {
+		leader := r.lead()
+		chosen := r.others(leader)[0]
+		_, p := chosen.now()
+		p.pause(true)
+		leader.at().worker("p0") // an entry that the chosen node lacks
+		node, _ := leader.now()
+		_, err := node.Transfer(t.Context(), chosen.id)
+		want := fmt.Sprintf("node %q did not take the leadership: leadership transfer timeout; check which node leads now, and try again", chosen.id)
+		if err == nil || err.Error() != want {
+			t.Errorf("told %v, want %s", err, want)
+		}
+		begun := time.Now()
+		leader = r.lead()
+		leader.at().worker("p1")
+		if d := time.Since(begun); d > 2*time.Second {
+			t.Errorf("the cluster worked again after %v", d)
+		}
+		p.pause(false)
+		node, _ = leader.now()
+		if _, err := node.Transfer(t.Context(), chosen.id); err != nil {
+			t.Fatal(err)
+		}
+		if next := r.lead(leader); next != chosen {
+			t.Errorf("%s leads, want %s", next.id, chosen.id)
+		}
 	})
 }
 

@@ -50,7 +50,7 @@ func (n *Node) Transfer(ctx context.Context, to string) (string, error) {
 	select {
 	case err := <-h.answer:
 		if err != nil {
-			return "", fmt.Errorf("transfer the leadership to %q: %w", s.ID, err)
+			return "", fmt.Errorf("node %q did not take the leadership: %w; check which node leads now, and try again", s.ID, err)
 		}
 		return string(s.ID), nil
 	case <-n.done:
