@@ -19,6 +19,7 @@ import (
 	"github.com/heddle-io/heddle/engine/takeover"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/schema"
@@ -291,8 +292,12 @@ func TestTakeoverEndsAStuckFlush(t *testing.T) {
 	waiting(t, s, 1)
 	// The lock of another database's fence, and other advisory locks of this
 	// one, are nobody's business: the gate's holder must live.
+	begun := time.Now()
 	if floor, err := s.Takeover(context.Background(), uid.Workflow{1}, 8); err != nil || floor != 0 {
 		t.Errorf("floor %d, %v", floor, err)
+	}
+	if d := time.Since(begun); d > rounds.Most(500*time.Millisecond, time.Minute) {
+		t.Errorf("the takeover took %v, and no job starts until it is done", d)
 	}
 	wg.Wait()
 	if n := queryInt(t, s, `SELECT count(*) FROM jobs`); n != 1 {
