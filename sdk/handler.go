@@ -66,9 +66,9 @@ func JobInfo(ctx context.Context) Info {
 
 // Logger returns the worker's logger with the job's attributes: workflow, node,
 // kind, attempt and name. What it prints is also shown with the job, on the
-// admin page and by "heddle logs": the first 100 and the last 900 lines of each
-// attempt, up to 4 KiB of each line. [WorkerConfig] can turn that off. Outside a
-// handler Logger returns [slog.Default].
+// admin page and by "heddle logs": at least the first 100 and the last 900 lines
+// of each attempt, up to 4 KiB of each line. [WorkerConfig] can turn that off.
+// Outside a handler Logger returns [slog.Default].
 func Logger(ctx context.Context) *slog.Logger {
 	a := attempt.From(ctx)
 	if a == nil || a.Log == nil {

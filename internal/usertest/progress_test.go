@@ -15,6 +15,9 @@ import (
 
 var load = heddle.NewKind[int, string]("m.load", heddle.JobOptions{Retry: &heddle.Retry{Attempts: 2, Delays: []time.Duration{time.Millisecond}}})
 
+// loggedLines is how many lines the second attempt in TestLogsOfAttempts logs.
+const loggedLines = 3000
+
 // People see while a job runs how far it is and what it logs, and afterwards why its first
 // attempt failed. Of many lines, the first and the last ones are kept.
 func TestLogsOfAttempts(t *testing.T) {
@@ -33,7 +36,7 @@ func TestLogsOfAttempts(t *testing.T) {
 			heddle.Progress(ctx, 1, 4, "loading")
 			log.Info("begun")
 			<-seen
-			for i := 2; i <= 1500; i++ {
+			for i := 2; i < loggedLines; i++ {
 				log.Info("row", "n", i)
 			}
 			log.Info(strings.Repeat("x", 5000))
@@ -43,21 +46,17 @@ func TestLogsOfAttempts(t *testing.T) {
 		})
 	})
 	run := p.submit(load.Job(1))
-	var texts []string
+	var followed []heddle.LogLine
 	for line, err := range run.FollowLogs(p.ctx, "") {
 		if err != nil {
 			t.Fatal(err)
 		}
-		switch texts = append(texts, fmt.Sprint(line.Attempt, " ", line.Level, " ", line.Text)); line.Text {
-		case "begun":
+		followed = append(followed, line)
+		if line.Text == "begun" {
 			if now, err := run.Progress(p.ctx, ""); err != nil || now != (heddle.JobProgress{Done: 1, Total: 4, Note: "loading"}) {
 				t.Errorf("progress of the running job: %+v, %v", now, err)
 			}
 			close(seen)
-		case "row n=601":
-			if line.Dropped == 0 {
-				t.Error("nothing was dropped before line 601")
-			}
 		}
 		if strings.HasPrefix(line.Text, "xxx") {
 			if len(line.Text) != 4096 || !strings.HasSuffix(line.Text, "x (cut)") {
@@ -66,22 +65,50 @@ func TestLogsOfAttempts(t *testing.T) {
 			close(more)
 		}
 	}
-	if want := `1 ERROR cannot read file="a b.csv" at.line=7 at.column.name=price`; len(texts) < 3 || texts[0] != want || texts[1] != "2 INFO begun" {
-		t.Fatalf("%d lines, which begin %.300q", len(texts), texts)
-	}
+	checkLines(t, followed)
 	p.ends(run, heddle.Succeeded)
-	kept, dropped := 0, 0
+	var kept []heddle.LogLine
 	for line, err := range run.Logs(p.ctx, "") {
 		if err != nil {
 			t.Fatal(err)
 		}
-		kept, dropped = kept+1, dropped+line.Dropped
+		kept = append(kept, line)
 	}
-	if kept < 1001 || kept+dropped != 1+1501 || kept > 1100 {
-		t.Errorf("%d lines are kept, %d dropped", kept, dropped)
+	checkLines(t, kept)
+	// The engine deletes lines in the pieces in which the worker sent them. So up to 899 more
+	// than the first 100 and the last 900 remain, depending on when the worker sent.
+	if len(kept) > 1+100+899+900 {
+		t.Errorf("%d lines are kept", len(kept))
 	}
 	if last, err := run.Progress(p.ctx, ""); err != nil || last != (heddle.JobProgress{Done: 4, Total: 4, Note: "loaded\uFFFD"}) {
 		t.Errorf("progress of the ended job: %+v, %v", last, err)
+	}
+}
+
+// checkLines checks the lines of TestLogsOfAttempts. Only lines in the middle of the second
+// attempt may be missing, and the next line must say how many.
+func checkLines(t *testing.T, lines []heddle.LogLine) {
+	t.Helper()
+	if len(lines) < 1+100+900 {
+		t.Fatalf("only %d lines", len(lines))
+	}
+	for i, want := range []string{`1 ERROR cannot read file="a b.csv" at.line=7 at.column.name=price`, "2 INFO begun"} {
+		if got := fmt.Sprint(lines[i].Attempt, " ", lines[i].Level, " ", lines[i].Text); got != want {
+			t.Fatalf("line %q, want %q", got, want)
+		}
+	}
+	number := 0
+	for _, line := range lines[1:] {
+		if line.Dropped > 0 && (number < 100 || number+line.Dropped > loggedLines-900) {
+			t.Fatalf("%d lines are missing after line %d", line.Dropped, number)
+		}
+		number += line.Dropped + 1
+		if number > 1 && number < loggedLines && line.Text != fmt.Sprint("row n=", number) {
+			t.Fatalf("line %d is %.50q", number, line.Text)
+		}
+	}
+	if number != loggedLines {
+		t.Errorf("the last line has the number %d, want %d", number, loggedLines)
 	}
 }
 
