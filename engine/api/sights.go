@@ -13,6 +13,8 @@ const (
 	// Reading how far a node is may take a tenth of the time, however many people look
 	// at it and however many jobs it has.
 	lookShare = 10
+	// lookPause is the longest pause between two reads.
+	lookPause = 10 * time.Second
 	// maxSights are remembered.
 	maxSights = 1000
 )
@@ -44,7 +46,8 @@ func (l *sights) at(node uid.Job) *look {
 // look is the newest sight of a node.
 type look struct {
 	mu           sync.Mutex
-	began, until time.Time // of the last read; the next one must wait until then
+	began, until time.Time     // of the last read; the next one must wait until then
+	took         time.Duration // the last read
 	last         *sight
 }
 
@@ -66,7 +69,9 @@ func (l *look) look(ctx context.Context, since time.Time, read func() (*sight, e
 	if err != nil {
 		return nil, err
 	}
-	end := time.Now()
-	l.began, l.until, l.last = began, end.Add(lookShare*end.Sub(began)), seen
+	// One slow read may be due to a busy database, so the quicker of the last two counts.
+	took := time.Since(began)
+	pause := min(lookShare*min(took, l.took), lookPause)
+	l.began, l.until, l.took, l.last = began, began.Add(took+pause), took, seen
 	return seen, nil
 }

@@ -80,8 +80,18 @@ func TestLogsOfAttempts(t *testing.T) {
 	if len(kept) > 1+100+899+900 {
 		t.Errorf("%d lines are kept", len(kept))
 	}
-	if last, err := run.Progress(p.ctx, ""); err != nil || last != (heddle.JobProgress{Done: 4, Total: 4, Note: "loaded\uFFFD"}) {
-		t.Errorf("progress of the ended job: %+v, %v", last, err)
+	p.shows(run, "", heddle.JobProgress{Done: 4, Total: 4, Note: "loaded\uFFFD"})
+}
+
+// shows waits until a node has the given progress, which may arrive after the end of its job.
+func (p *place) shows(run *heddle.Run, path string, want heddle.JobProgress) {
+	p.t.Helper()
+	for last := (heddle.JobProgress{}); last != want; {
+		got, err := run.Progress(p.ctx, path)
+		if err != nil {
+			p.t.Fatalf("the progress of %q is %+v, want %+v: %v", path, last, want, err)
+		}
+		last = got
 	}
 }
 
@@ -134,24 +144,12 @@ func TestProgressOfABatch(t *testing.T) {
 	more.Add(load.Job(12))
 	wf.Add(load.Job(20, heddle.JobOptions{Name: "other"}))
 	run := p.submit(wf)
-	shows := func(path string, want heddle.JobProgress) {
-		t.Helper()
-		for {
-			got, err := run.Progress(p.ctx, path)
-			if err != nil {
-				t.Fatalf("%q: %+v, %v, want %+v", path, got, err, want)
-			}
-			if got == want {
-				return
-			}
-		}
-	}
-	shows("files", heddle.JobProgress{Done: 10 + 100 + 12, Total: 300})
-	shows("files/more", heddle.JobProgress{Done: 100 + 12, Total: 200})
-	shows("", heddle.JobProgress{Done: 10 + 100 + 12 + 20, Total: 400})
+	p.shows(run, "files", heddle.JobProgress{Done: 10 + 100 + 12, Total: 300})
+	p.shows(run, "files/more", heddle.JobProgress{Done: 100 + 12, Total: 200})
+	p.shows(run, "", heddle.JobProgress{Done: 10 + 100 + 12 + 20, Total: 400})
 	close(hold)
 	p.ends(run, heddle.Succeeded)
-	shows("files", heddle.JobProgress{Done: 300, Total: 300})
-	shows("", heddle.JobProgress{Done: 400, Total: 400})
-	shows("other", heddle.JobProgress{Done: 100, Total: 100})
+	p.shows(run, "files", heddle.JobProgress{Done: 300, Total: 300})
+	p.shows(run, "", heddle.JobProgress{Done: 400, Total: 400})
+	p.shows(run, "other", heddle.JobProgress{Done: 100, Total: 100})
 }
