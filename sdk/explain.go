@@ -268,10 +268,10 @@ func (d *doubt) patience(ctx context.Context) time.Duration {
 }
 
 // look asks what the node is waiting for. A worker that is missing is logged:
-// nothing else would ever tell somebody who waits without a deadline.
+// nothing else would ever tell somebody who waits without a deadline. If no
+// answer comes in time, the earlier reason stays.
 func (d *doubt) look(ctx context.Context) {
 	d.looked++
-	d.reason = ""
 	ctx, cancel := context.WithTimeout(ctx, lookAhead) // meanwhile the node may end
 	defer cancel()
 	reasons, err := d.run.Explain(ctx, d.path)
