@@ -53,8 +53,8 @@ func TestScheduleRuns(t *testing.T) {
 			return when{}
 		}
 	}
-	first, second := next(), next()
-	if first.At.IsZero() || first.At.Sub(first.Previous) != time.Second || !second.At.After(first.At) {
+	first, second := next(), next() // they may overlap, so either may be the earlier one
+	if first.At.Sub(first.Previous) != time.Second || second.At.Sub(second.Previous) != time.Second || second.At.Equal(first.At) {
 		t.Errorf("the runs are for %v and %v", first, second)
 	}
 	if err := p.c.PauseSchedule(p.ctx, "ticks"); err != nil {
