@@ -232,6 +232,10 @@ const (
 	// last time, and lookLeast the least for which it is worth it.
 	lookAhead = time.Second
 	lookLeast = 50 * time.Millisecond
+	// lookTime is how long a look may take, during which the node may end unnoticed.
+	// If that is too short, the next look comes soon and has twice as long, up to lookMost.
+	lookTime = time.Second
+	lookMost = 4 * time.Second
 	// lookAfter is how long a call that was cancelled may take to say why it had
 	// to wait.
 	lookAfter = 100 * time.Millisecond
@@ -241,15 +245,16 @@ const (
 type doubt struct {
 	run    *Run
 	path   string
-	looked int
-	last   bool // the deadline is near: no other look
+	takes  time.Duration // how long the next look may take
+	soon   bool          // the next look comes after firstLook
+	last   bool          // the deadline is near: no other look
 	reason string
 }
 
 // patience is how long the next call waits: until it is time to look.
 func (d *doubt) patience(ctx context.Context) time.Duration {
 	wait := waitFor
-	if d.looked == 0 {
+	if d.soon {
 		wait = firstLook
 	}
 	end, limited := ctx.Deadline()
@@ -271,10 +276,12 @@ func (d *doubt) patience(ctx context.Context) time.Duration {
 // nothing else would ever tell somebody who waits without a deadline. If no
 // answer comes in time, the earlier reason stays.
 func (d *doubt) look(ctx context.Context) {
-	d.looked++
-	ctx, cancel := context.WithTimeout(ctx, lookAhead) // meanwhile the node may end
+	ctx, cancel := context.WithTimeout(ctx, d.takes)
 	defer cancel()
 	reasons, err := d.run.Explain(ctx, d.path)
+	if d.soon = errors.Is(err, context.DeadlineExceeded) && d.takes < lookMost; d.soon {
+		d.takes *= 2
+	}
 	if err != nil {
 		return
 	}

@@ -3,6 +3,7 @@ package heddle
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,14 +15,14 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// tiring has an open workflow that never ends. It describes the workflow once, and is too slow
-// after that.
-type tiring struct {
+// sluggish has an open workflow that never ends, and takes its time to describe it.
+type sluggish struct {
 	*peer
-	gets atomic.Int32
+	takes []time.Duration // for each call of Get; the last one is repeated
+	gets  atomic.Int32
 }
 
-func (*tiring) Wait(ctx context.Context, req *connect.Request[heddlev1.WaitRequest]) (*connect.Response[heddlev1.WaitResponse], error) {
+func (*sluggish) Wait(ctx context.Context, req *connect.Request[heddlev1.WaitRequest]) (*connect.Response[heddlev1.WaitResponse], error) {
 	select {
 	case <-time.After(req.Msg.GetTimeout().AsDuration()):
 		return connect.NewResponse(&heddlev1.WaitResponse{}), nil
@@ -30,19 +31,20 @@ func (*tiring) Wait(ctx context.Context, req *connect.Request[heddlev1.WaitReque
 	}
 }
 
-func (p *tiring) Get(ctx context.Context, _ *connect.Request[heddlev1.GetRequest]) (*connect.Response[heddlev1.GetResponse], error) {
-	if p.gets.Add(1) > 1 {
-		<-ctx.Done()
+func (p *sluggish) Get(ctx context.Context, _ *connect.Request[heddlev1.GetRequest]) (*connect.Response[heddlev1.GetResponse], error) {
+	select {
+	case <-time.After(p.takes[min(int(p.gets.Add(1)), len(p.takes))-1]):
+		return connect.NewResponse(&heddlev1.GetResponse{Workflow: &heddlev1.Workflow{State: heddlev1.State_STATE_RUNNING, Open: true}}), nil
+	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	return connect.NewResponse(&heddlev1.GetResponse{Workflow: &heddlev1.Workflow{State: heddlev1.State_STATE_RUNNING, Open: true}}), nil
 }
 
 // If the engine does not say in time why a wait ends, the error has the reason that it gave before.
 func TestWaitKeepsTheLastReason(t *testing.T) {
 	for _, want := range []error{context.DeadlineExceeded, context.Canceled} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &tiring{peer: newPeer()}
+			p := &sluggish{peer: newPeer(), takes: []time.Duration{0, time.Hour}}
 			c, _, stop := serveAll(t, ClientConfig{}, p)
 			defer stop()
 			ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
@@ -53,6 +55,23 @@ func TestWaitKeepsTheLastReason(t *testing.T) {
 			_, err := c.Run("x").Wait(ctx)
 			if !errors.Is(err, want) || !strings.Contains(err.Error(), "the workflow is open") || p.gets.Load() < 2 {
 				t.Errorf("%v, after %d questions", err, p.gets.Load())
+			}
+		})
+	}
+}
+
+// A slow engine gets more time to say why. One that never answers is not asked much more often.
+func TestWaitAsksASlowEngineAgain(t *testing.T) {
+	for _, takes := range []time.Duration{1500 * time.Millisecond, 3 * time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &sluggish{peer: newPeer(), takes: []time.Duration{takes}}
+			c, _, stop := serveAll(t, ClientConfig{}, p)
+			defer stop()
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			_, err := c.Run("x").Wait(ctx)
+			if says := strings.Contains(fmt.Sprint(err), "the workflow is open"); says != (takes < lookMost) || p.gets.Load() > 4 {
+				t.Errorf("an engine that takes %v: %v, after %d questions", takes, err, p.gets.Load())
 			}
 		})
 	}

@@ -201,7 +201,7 @@ func (r *Run) wait(ctx context.Context, path string) (*heddlev1.WaitResponse, er
 	if a := attempt.From(ctx); a != nil {
 		req.Lease = a.Ref()
 	}
-	why := doubt{run: r, path: path}
+	why := doubt{run: r, path: path, takes: lookTime, soon: true}
 	for {
 		req.Timeout = durationpb.New(why.patience(ctx))
 		end, err := call(ctx, c, "wait", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.WaitResponse, error) {
