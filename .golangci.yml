@@ -61,4 +61,4 @@ formatters:
   enable: [gofmt, gci]
   settings:
     gci:
-      sections: [standard, default, localmodule]
+      sections: [standard, default, "prefix(github.com/heddle-io/heddle)"]
