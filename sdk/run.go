@@ -35,7 +35,8 @@ func (r *Run) ID() string { return r.id }
 
 // Submitted says how Submit came to this run: "created" or, for work with a unique
 // key, "joined", "replaced", or "waits" for the end of the run that holds the key. It
-// is empty for a run that does not come from Submit.
+// is empty for a run that does not come from Submit. If Submit had to repeat its call,
+// it may say "waits" or "joined" instead of "replaced"; the run is the same.
 func (r *Run) Submitted() string { return r.submitted }
 
 // ErrNoClient is returned by the methods of a Run that has no client, such as

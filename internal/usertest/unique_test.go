@@ -77,9 +77,10 @@ func TestLargeGraphOnlyOnce(t *testing.T) {
 	if second := p.submit(graph(heddle.ConflictJoin, 20_000)); second.ID() != first.ID() || second.Submitted() != "joined" {
 		t.Errorf("the second one %s %s", second.Submitted(), second.ID())
 	}
-	if next := p.submit(graph(heddle.ConflictReplace, 9_000)); next.Submitted() != "replaced" {
-		t.Errorf("a newer one %s", next.Submitted())
+	if next := p.submit(graph(heddle.ConflictReplace, 9_000)); next.ID() == first.ID() {
+		t.Errorf("a newer one %s the first", next.Submitted())
 	}
+	p.ends(first, heddle.Cancelled)
 	if _, err := p.c.Submit(p.ctx, graph(heddle.ConflictRunAgain, 10_001)); !errors.Is(err, heddle.ErrInvalid) || !strings.Contains(err.Error(), "10001 nodes") {
 		t.Errorf("one that is too large to wait: %v", err)
 	}

@@ -170,12 +170,12 @@ func TestSequenceThatFails(t *testing.T) {
 			reads := 0
 			wf := heddle.NewWorkflow("campaign", heddle.WorkflowOptions{ID: id})
 			wf.Batch("emails").AddSeq(func(yield func(heddle.Job, error) bool) {
-				reads++
 				for i := range before {
 					if !yield(mail.Job("never", heddle.JobOptions{Name: fmt.Sprint(i)}), nil) {
 						return
 					}
 				}
+				reads++ // only here: a lost connection may make Submit begin again
 				yield(heddle.Job{}, cause)
 			})
 			want := fmt.Sprintf("emails: job %d of a sequence: %v", before+1, cause)
