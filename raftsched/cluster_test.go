@@ -82,7 +82,7 @@ func (r resident) Reaches(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	// As over a network, the caller gives up at its deadline, even if the other node is paused.
+	// Like a real network call, this one ends at the caller's deadline even if the other node is paused.
 	answer := make(chan error, 1)
 	go func() { answer <- n.store.Answers(ctx) }()
 	select {

@@ -272,9 +272,9 @@ func (d *doubt) patience(ctx context.Context) time.Duration {
 	return wait
 }
 
-// look asks what the node is waiting for. A worker that is missing is logged:
-// nothing else would ever tell somebody who waits without a deadline. If no
-// answer comes in time, the earlier reason stays.
+// look asks what the node is waiting for. It logs a missing worker, because a
+// caller without a deadline would otherwise never find out. If the engine does
+// not answer in time, look keeps the previous reason.
 func (d *doubt) look(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, d.takes)
 	defer cancel()

@@ -20,11 +20,11 @@ func TestHowLongASightIsShared(t *testing.T) {
 		"a database that stalls": {[]time.Duration{30 * time.Second, 30 * time.Second}, 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { // sleeps pass simulated time
+			synctest.Test(t, func(t *testing.T) {
 				var l look
 				get := func(since time.Time, takes time.Duration) *sight {
 					seen, err := l.look(t.Context(), since, func() (*sight, error) {
-						time.Sleep(takes)
+						time.Sleep(takes) // simulated time: the duration of the read
 						return &sight{}, nil
 					})
 					if err != nil {
@@ -38,7 +38,7 @@ func TestHowLongASightIsShared(t *testing.T) {
 				}
 				begun := time.Now()
 				for get(time.Time{}, 0) == last {
-					time.Sleep(ms)
+					time.Sleep(ms) // simulated time: lets the shared answer expire
 				}
 				if got := time.Since(begun); got != c.want {
 					t.Errorf("it was shared for %v, want %v", got, c.want)
