@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// Reading how far a node is may take a tenth of the time, however many people look
-	// at it and however many jobs it has.
+	// The pause between two reads of a node's progress is lookShare times as long as a
+	// read, however many people are watching.
 	lookShare = 10
 	// lookPause is the longest pause between two reads.
 	lookPause = 10 * time.Second
@@ -47,7 +47,7 @@ func (l *sights) at(node uid.Job) *look {
 type look struct {
 	mu           sync.Mutex
 	began, until time.Time     // of the last read; the next one must wait until then
-	took         time.Duration // the last read
+	took         time.Duration // how long the last read took
 	last         *sight
 }
 
