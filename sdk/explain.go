@@ -2,10 +2,8 @@ package heddle
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"connectrpc.com/connect"
 
@@ -223,98 +221,4 @@ func countOf(c *heddlev1.Counts, state heddlev1.State) int64 {
 		return c.GetRetryable()
 	}
 	return 0
-}
-
-const (
-	// firstLook is how long something is waited for before anybody asks why.
-	firstLook = 3 * time.Second
-	// lookAhead is the most time before a deadline at which it is asked for the
-	// last time, and lookLeast the least for which it is worth it.
-	lookAhead = time.Second
-	lookLeast = 50 * time.Millisecond
-	// lookTime is how long a look may take, during which the node may end unnoticed.
-	// If that is too short, the next look comes soon and has twice as long, up to lookMost.
-	lookTime = time.Second
-	lookMost = 4 * time.Second
-	// lookAfter is how long a call that was cancelled may take to say why it had
-	// to wait.
-	lookAfter = 100 * time.Millisecond
-)
-
-// doubt finds out what keeps somebody waiting for a node.
-type doubt struct {
-	run    *Run
-	path   string
-	takes  time.Duration // how long the next look may take
-	soon   bool          // the next look comes after firstLook
-	last   bool          // the deadline is near: no other look
-	reason string
-}
-
-// patience is how long the next call waits: until it is time to look.
-func (d *doubt) patience(ctx context.Context) time.Duration {
-	wait := waitFor
-	if d.soon {
-		wait = firstLook
-	}
-	end, limited := ctx.Deadline()
-	if !limited || d.last {
-		return wait
-	}
-	left := time.Until(end)
-	ahead := min(left/4, lookAhead)
-	if left-ahead <= wait {
-		d.last = true
-		if ahead >= lookLeast {
-			return left - ahead
-		}
-	}
-	return wait
-}
-
-// look asks what the node is waiting for. It logs a missing worker, because a
-// caller without a deadline would otherwise never find out. If the engine does
-// not answer in time, look keeps the previous reason.
-func (d *doubt) look(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, d.takes)
-	defer cancel()
-	reasons, err := d.run.Explain(ctx, d.path)
-	if d.soon = errors.Is(err, context.DeadlineExceeded) && d.takes < lookMost; d.soon {
-		d.takes *= 2
-	}
-	if err != nil {
-		return
-	}
-	var missing, others []string
-	for _, r := range reasons {
-		if !strings.HasPrefix(r.Code, "no worker") {
-			others = append(others, r.Text)
-			continue
-		}
-		missing = append(missing, r.Text)
-		if c := d.run.c; c.idle.News(r.Text) {
-			c.cfg.Logger.Warn("waiting for a job that no worker takes", "workflow", d.run.id, "reason", r.Text)
-		}
-	}
-	if len(missing) > 0 {
-		others = missing
-	}
-	d.reason = strings.Join(others, "; ")
-}
-
-// explain adds the reason to an error that is the end of the context.
-func (d *doubt) explain(ctx context.Context, err error) error {
-	// An engine may notice the deadline a moment before this side does.
-	if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) || errors.Is(err, ErrUnavailable) {
-		return err
-	}
-	if errors.Is(ctx.Err(), context.Canceled) {
-		after, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookAfter)
-		defer cancel()
-		d.look(after)
-	}
-	if d.reason == "" {
-		return err
-	}
-	return fmt.Errorf("%w: %s", err, d.reason)
 }

@@ -202,7 +202,8 @@ func (r *Run) wait(ctx context.Context, path string) (*heddlev1.WaitResponse, er
 	if a := attempt.From(ctx); a != nil {
 		req.Lease = a.Ref()
 	}
-	why := doubt{run: r, path: path, takes: lookTime, soon: true}
+	why := doubt{run: r, path: path}
+	defer why.stop()
 	for {
 		req.Timeout = durationpb.New(why.patience(ctx))
 		end, err := call(ctx, c, "wait", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.WaitResponse, error) {
@@ -220,7 +221,7 @@ func (r *Run) wait(ctx context.Context, path string) (*heddlev1.WaitResponse, er
 		case end.GetEnded():
 			return end, nil
 		}
-		why.look(ctx)
+		why.start(ctx)
 	}
 }
 

@@ -15,15 +15,18 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// sluggish has an open workflow that never ends, and takes its time to describe it.
+// sluggish has an open workflow, and takes its time to describe it.
 type sluggish struct {
 	*peer
-	takes []time.Duration // for each call of Get; the last one is repeated
+	takes []time.Duration  // for each call of Get; the last one is repeated
+	ends  <-chan time.Time // if nil, the workflow never ends
 	gets  atomic.Int32
 }
 
-func (*sluggish) Wait(ctx context.Context, req *connect.Request[heddlev1.WaitRequest]) (*connect.Response[heddlev1.WaitResponse], error) {
+func (p *sluggish) Wait(ctx context.Context, req *connect.Request[heddlev1.WaitRequest]) (*connect.Response[heddlev1.WaitResponse], error) {
 	select {
+	case <-p.ends:
+		return connect.NewResponse(&heddlev1.WaitResponse{Ended: true}), nil
 	case <-time.After(req.Msg.GetTimeout().AsDuration()):
 		return connect.NewResponse(&heddlev1.WaitResponse{}), nil
 	case <-ctx.Done():
@@ -60,19 +63,34 @@ func TestWaitKeepsTheLastReason(t *testing.T) {
 	}
 }
 
-// A slow engine gets more time to say why. One that never answers is not asked much more often.
-func TestWaitAsksASlowEngineAgain(t *testing.T) {
-	for _, takes := range []time.Duration{1500 * time.Millisecond, 3 * time.Second, time.Hour} {
+// A slow engine has until the deadline to say why. Meanwhile it is not asked again.
+func TestWaitForASlowReason(t *testing.T) {
+	for _, takes := range []time.Duration{1500 * time.Millisecond, 16 * time.Second, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			p := &sluggish{peer: newPeer(), takes: []time.Duration{takes}}
 			c, _, stop := serveAll(t, ClientConfig{}, p)
 			defer stop()
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()
 			_, err := c.Run("x").Wait(ctx)
-			if says := strings.Contains(fmt.Sprint(err), "the workflow is open"); says != (takes < lookMost) || p.gets.Load() > 4 {
+			if says := strings.Contains(fmt.Sprint(err), "the workflow is open"); says != (takes < time.Hour) || p.gets.Load() > 2 {
 				t.Errorf("an engine that takes %v: %v, after %d questions", takes, err, p.gets.Load())
 			}
 		})
 	}
+}
+
+// Wait returns as soon as the workflow ends, even if the engine has yet to say what it was waiting for.
+func TestSlowReasonDoesNotDelayTheEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const lasts = firstLook + 100*time.Millisecond
+		p := &sluggish{peer: newPeer(), takes: []time.Duration{time.Hour}, ends: time.After(lasts)}
+		c, _, stop := serveAll(t, ClientConfig{}, p)
+		defer stop()
+		begun := time.Now()
+		_, err := c.Run("x").wait(t.Context(), "")
+		if took := time.Since(begun); err != nil || took != lasts || p.gets.Load() != 1 {
+			t.Errorf("%v, after %v and %d questions; want the end after %v", err, took, p.gets.Load(), lasts)
+		}
+	})
 }
