@@ -149,7 +149,11 @@ func (s *progress) Get(ctx context.Context, req *connect.Request[heddlev1.Progre
 
 // look returns how far a node was after a time, or a moment ago if that is zero.
 func (s *progress) look(ctx context.Context, id uid.Workflow, node dag.ID, since time.Time) (*sight, error) {
-	return s.sights.at(uid.Job{Workflow: id, Node: int32(node)}).look(ctx, since, func() (*sight, error) { return s.read(ctx, id, node) })
+	shared := s.sights.of(uid.Job{Workflow: id, Node: int32(node)}, func(ctx context.Context) (*sight, error) { return s.read(ctx, id, node) })
+	if since.IsZero() {
+		return shared.Recent(ctx)
+	}
+	return shared.Since(ctx, since)
 }
 
 // follow calls look until it is done or the time is over: at once, and after each change of

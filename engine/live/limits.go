@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/api"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
@@ -31,7 +32,7 @@ type look struct {
 }
 
 type resources struct {
-	reading reading[[]dispatch.Resource]
+	reading *pace.Reading[[]dispatch.Resource]
 	used    time.Time // under the lock of the limits
 }
 
@@ -48,19 +49,18 @@ func (l *limits) Resources(ctx context.Context, prefix string, most int) ([]disp
 	r := l.looks[key]
 	if r == nil {
 		r = &resources{}
-		r.reading = reading[[]dispatch.Resource]{pace: limitsPace, work: l.pages.work, read: func(ctx context.Context) ([]dispatch.Resource, error) {
+		r.reading = reading(l.pages, limitsPace, func(ctx context.Context) ([]dispatch.Resource, error) {
 			return l.Limits.Resources(ctx, prefix, most)
-		}}
+		})
 		l.looks[key] = r
 	}
 	r.used = now
 	changed := l.changed
 	l.mu.Unlock()
 	if now.Sub(changed) > limitsPace {
-		return r.reading.recent(ctx)
+		return r.reading.Recent(ctx)
 	}
-	found, _, err := r.reading.get(ctx, changed)
-	return found, err
+	return r.reading.Since(ctx, changed)
 }
 
 // Put implements api.Limits.

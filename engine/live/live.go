@@ -21,6 +21,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -33,7 +34,9 @@ const (
 	failuresPace = 10 * time.Second
 	queuesPace   = 2 * time.Second
 	runningPace  = time.Second
-	// lookAgain is how old a workflow's sight may get without news of a change;
+	// readRest is how many times as long as a read the pause after it is.
+	readRest = 20
+	// sightAge is how old a workflow's sight may get without news of a change;
 	// sent at least every sendAgain.
 	sightAge  = 5 * time.Second
 	sendAgain = 10 * time.Second
@@ -85,12 +88,12 @@ type Pages struct {
 	ctx   context.Context // of reads; ends with the engine
 	wg    sync.WaitGroup
 
-	totals   reading[*heddlev1.Totals]
-	day      reading[lastDay]
-	minutes  reading[[]*heddlev1.Minute]
-	failures reading[[]*heddlev1.FailureGroup]
-	slowest  reading[[]*heddlev1.Queue]
-	running  reading[[]*heddlev1.Workflow]
+	totals   *pace.Reading[*heddlev1.Totals]
+	day      *pace.Reading[lastDay]
+	minutes  *pace.Reading[[]*heddlev1.Minute]
+	failures *pace.Reading[[]*heddlev1.FailureGroup]
+	slowest  *pace.Reading[[]*heddlev1.Queue]
+	running  *pace.Reading[[]*heddlev1.Workflow]
 
 	mu     sync.Mutex
 	sights map[sightKey]*sight
@@ -102,25 +105,27 @@ var _ api.Live = (*Pages)(nil)
 // NewPages makes the pages of a node; ctx ends its reads.
 func NewPages(ctx context.Context, store Store, node Node) *Pages {
 	p := &Pages{store: store, node: node, ctx: ctx, sights: make(map[sightKey]*sight)}
-	p.totals = reading[*heddlev1.Totals]{pace: framePace, read: p.readTotals, work: p.work}
-	p.day = reading[lastDay]{pace: dayPace, read: p.readDay, work: p.work}
-	p.minutes = reading[[]*heddlev1.Minute]{pace: minutesPace, work: p.work, read: func(ctx context.Context) ([]*heddlev1.Minute, error) {
+	p.totals = reading(p, framePace, p.readTotals)
+	p.day = reading(p, dayPace, p.readDay)
+	p.minutes = reading(p, minutesPace, func(ctx context.Context) ([]*heddlev1.Minute, error) {
 		return store.LastMinutes(ctx, overviewMinutes)
-	}}
-	p.failures = reading[[]*heddlev1.FailureGroup]{pace: failuresPace, work: p.work, read: func(ctx context.Context) ([]*heddlev1.FailureGroup, error) {
+	})
+	p.failures = reading(p, failuresPace, func(ctx context.Context) ([]*heddlev1.FailureGroup, error) {
 		res, err := store.Failures(ctx, &heddlev1.StatsServiceFailuresRequest{Limit: overviewFailures})
 		return res.GetGroups(), err
-	}}
-	p.slowest = reading[[]*heddlev1.Queue]{pace: queuesPace, work: p.work, read: p.readSlowest}
-	p.running = reading[[]*heddlev1.Workflow]{pace: runningPace, work: p.work, read: func(ctx context.Context) ([]*heddlev1.Workflow, error) {
+	})
+	p.slowest = reading(p, queuesPace, p.readSlowest)
+	p.running = reading(p, runningPace, func(ctx context.Context) ([]*heddlev1.Workflow, error) {
 		res, err := store.Workflows(ctx, &heddlev1.ListRequest{States: []heddlev1.State{heddlev1.State_STATE_RUNNING}, PageSize: overviewRunning})
 		return res.GetWorkflows(), err
-	}}
+	})
 	return p
 }
 
-// work runs a read in a goroutine of the hub's.
-func (p *Pages) work(read func(context.Context)) { p.wg.Go(func() { read(p.ctx) }) }
+// reading returns a value that is read once for all pages, in a goroutine that Wait waits for.
+func reading[T any](p *Pages, every time.Duration, read func(context.Context) (T, error)) *pace.Reading[T] {
+	return &pace.Reading[T]{Read: read, Every: every, Rest: readRest, Go: func(read func(context.Context)) { p.wg.Go(func() { read(p.ctx) }) }}
+}
 
 // Wait waits for the reads under way, after ctx has ended and no call is left.
 func (p *Pages) Wait() { p.wg.Wait() }
@@ -143,7 +148,7 @@ func (p *Pages) readTotals(ctx context.Context) (*heddlev1.Totals, error) {
 	if err != nil {
 		return nil, err
 	}
-	day, err := p.day.recent(ctx)
+	day, err := p.day.Recent(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -199,16 +204,16 @@ func (p *Pages) readSlowest(ctx context.Context) ([]*heddlev1.Queue, error) {
 func (p *Pages) overview(ctx context.Context) (*heddlev1.Overview, error) {
 	o := &heddlev1.Overview{Rates: p.node.Rates()}
 	var err error
-	if o.Minutes, err = p.minutes.recent(ctx); err != nil {
+	if o.Minutes, err = p.minutes.Recent(ctx); err != nil {
 		return nil, err
 	}
-	if o.Failures, err = p.failures.recent(ctx); err != nil {
+	if o.Failures, err = p.failures.Recent(ctx); err != nil {
 		return nil, err
 	}
-	if o.Slowest, err = p.slowest.recent(ctx); err != nil {
+	if o.Slowest, err = p.slowest.Recent(ctx); err != nil {
 		return nil, err
 	}
-	if o.Running, err = p.running.recent(ctx); err != nil {
+	if o.Running, err = p.running.Recent(ctx); err != nil {
 		return nil, err
 	}
 	p.mu.Lock()
@@ -226,7 +231,7 @@ func (p *Pages) Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight,
 func (p *Pages) look(ctx context.Context, view *heddlev1.View, since time.Time) (*heddlev1.Sight, error) {
 	s := &heddlev1.Sight{Health: p.node.Health()}
 	var err error
-	if s.Totals, err = p.totals.recent(ctx); err != nil {
+	if s.Totals, err = p.totals.Recent(ctx); err != nil {
 		return nil, err
 	}
 	if view.GetOverview() {
@@ -319,7 +324,7 @@ type sightKey struct {
 
 // sight is a workflow that somebody looks at.
 type sight struct {
-	reading reading[*sightState]
+	reading *pace.Reading[*sightState]
 	used    time.Time // under the hub's lock
 }
 
@@ -347,14 +352,14 @@ func (p *Pages) sightOf(id uid.Workflow, maxCards int) *sight {
 		// Random, so that a cursor of another sight is none of this one's.
 		first := rand.Uint64()>>2 + 1
 		var before *sightState
-		s.reading = reading[*sightState]{pace: sightPace, work: p.work, read: func(ctx context.Context) (*sightState, error) {
+		s.reading = reading(p, sightPace, func(ctx context.Context) (*sightState, error) {
 			w, g, err := p.store.WorkflowGraph(ctx, id, maxCards)
 			if err != nil {
 				return nil, err
 			}
 			before = nextState(before, w, g, first)
 			return before, nil
-		}}
+		})
 		p.sights[k] = s
 	}
 	s.used = now
@@ -389,7 +394,7 @@ func nextState(before *sightState, w *heddlev1.Workflow, g *heddlev1.GraphRespon
 // look gives what changed behind a cursor, in a state that was read at since or
 // later, and the state's cursor.
 func (s *sight) look(ctx context.Context, cursor uint64, since time.Time) (*heddlev1.WorkflowSight, uint64, error) {
-	state, _, err := s.reading.get(ctx, since)
+	state, err := s.reading.Since(ctx, since)
 	if err != nil {
 		return nil, 0, err
 	}

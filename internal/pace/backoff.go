@@ -1,5 +1,6 @@
 // Package pace holds the pauses of loops that wait for work or try again: how
-// long they sleep, and what wakes them. It starts no goroutine.
+// long they sleep, and what wakes them. It also paces reads that many callers
+// share. It starts no goroutine.
 package pace
 
 import (

@@ -2,7 +2,6 @@ package live
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,84 +13,6 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
-
-// newReading reads how often it was read before; a read takes took.
-func newReading(took time.Duration) *reading[int] {
-	n := 0
-	return &reading[int]{pace: time.Second, work: func(f func(context.Context)) { go f(context.Background()) }, read: func(context.Context) (int, error) {
-		time.Sleep(took)
-		n++
-		return n, nil
-	}}
-}
-
-func TestReadingIsShared(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newReading(10 * time.Millisecond)
-		var wg sync.WaitGroup
-		begin := time.Now()
-		for range 50 {
-			wg.Go(func() {
-				for range 100 {
-					if v, began, err := r.get(t.Context(), time.Now()); err != nil || v == 0 || time.Since(began) > 2*time.Second {
-						t.Errorf("got %d of %v, %v", v, began, err)
-					}
-				}
-			})
-		}
-		wg.Wait()
-		// Each waits for a read that begins after it asked: one a second, for all.
-		if passed := time.Since(begin); r.reads > 101 || passed < 99*time.Second || passed > 102*time.Second {
-			t.Errorf("%d reads in %v", r.reads, passed)
-		}
-		reads := r.reads
-		time.Sleep(time.Hour)
-		if r.reads != reads {
-			t.Errorf("%d reads while nobody asked", r.reads-reads)
-		}
-	})
-}
-
-func TestReadingOfAnAge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newReading(0)
-		first, _ := r.recent(t.Context())
-		time.Sleep(500 * time.Millisecond)
-		if v, _ := r.recent(t.Context()); v != first {
-			t.Errorf("got %d half a second later", v)
-		}
-		if v, _, _ := r.get(t.Context(), time.Now().Add(-time.Minute)); v != first {
-			t.Errorf("got %d, though any was good enough", v)
-		}
-		time.Sleep(time.Second)
-		if v, _ := r.recent(t.Context()); v != first+1 {
-			t.Errorf("got %d a second and a half later", v)
-		}
-		time.Sleep(time.Millisecond)
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		if _, _, err := r.get(ctx, time.Now()); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("waiting for the pace: %v", err)
-		}
-	})
-}
-
-// A reading that takes long is read less often: its share of the time is bounded.
-func TestReadingThatIsSlow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newReading(200 * time.Millisecond)
-		begin := time.Now()
-		for time.Since(begin) < time.Minute {
-			if _, err := r.recent(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(50 * time.Millisecond)
-		}
-		if r.reads < 14 || r.reads > 16 {
-			t.Errorf("%d reads of 200 ms in a minute", r.reads)
-		}
-	})
-}
 
 // fakePage is a database and a node to look at.
 type fakePage struct {
@@ -283,7 +204,7 @@ func TestSuccessesAreCountedAtOnce(t *testing.T) {
 			f.succeeded, f.settled = c.succeeded, c.settled
 			f.mu.Unlock()
 			time.Sleep(c.after)
-			totals, _, err := h.totals.get(t.Context(), time.Now())
+			totals, err := h.totals.Since(t.Context(), time.Now())
 			if err != nil || totals.GetSucceeded().GetN() != c.want {
 				t.Errorf("step %d: %v, %v; want %d", i, totals.GetSucceeded(), err, c.want)
 			}
