@@ -41,12 +41,13 @@ lint: ## golangci-lint, with the rules of .golangci.yml
 	cd tools && $(GO) build -o $(BIN)/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	$(BIN)/golangci-lint run ./...
 	cd bench && $(BIN)/golangci-lint run -c ../.golangci.yml ./...
+	cd tools && $(BIN)/golangci-lint run -c ../.golangci.yml ./...
 
 # The generators run for seconds, so optimizing them would take longer than it saves.
 tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
 	cd tools && GOGC=400 CGO_CFLAGS=-O0 $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o $(BIN)/ \
 		github.com/sqlc-dev/sqlc/cmd/sqlc github.com/bufbuild/buf/cmd/buf \
-		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go
+		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen
 
 generate: tools ## regenerate internal/gen from proto/, schema/ and queries/
 	cd proto && PATH=$(BIN):$$PATH $(BIN)/buf generate

@@ -6,6 +6,6 @@ plugins:
   - local: protoc-gen-connect-go
     out: ../internal/gen
     opt: paths=source_relative
-  - local: [go, run, ../internal/tsgen]
+  - local: tsgen
     out: ../engine/admin/ui/src/gen
     strategy: all
