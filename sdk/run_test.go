@@ -218,9 +218,19 @@ func TestOverloadWaitsAsAsked(t *testing.T) {
 	})
 }
 
+// reasonless does not say why a wait takes long, so that its script is left to the calls of Wait.
+type reasonless struct{ *desk }
+
+func (reasonless) Get(context.Context, *connect.Request[heddlev1.GetRequest]) (*connect.Response[heddlev1.GetResponse], error) {
+	return nil, connect.NewError(connect.CodePermissionDenied, errors.New("no"))
+}
+
 func TestWaitGoesOnUntilTheEnd(t *testing.T) {
-	atDesk(t, func(t *testing.T, d *desk, run *Run) {
-		d.states = []heddlev1.State{heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_FAILED}
+	synctest.Test(t, func(t *testing.T) {
+		d := &desk{peer: newPeer(), states: []heddlev1.State{heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_FAILED}}
+		c, _, done := serveAll(t, ClientConfig{}, reasonless{d})
+		defer done()
+		run := c.Run("w")
 		d.fail = []error{unavailable(), nil, unavailable()}
 		o, err := run.Wait(t.Context())
 		if err != nil || o != Failed || len(d.calls) != 5 {
