@@ -4,14 +4,15 @@ package examples
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/heddle-io/heddle/internal/rounds"
 )
 
-// The examples that end by themselves are run as their comments say. The others have tests
-// of their own.
+// The examples that end by themselves are run as their comments say. campaign has tests in
+// its own folder.
 func TestOutput(t *testing.T) {
 	rounds.Long(t)
 	for example, wants := range map[string][]string{
@@ -22,8 +23,7 @@ func TestOutput(t *testing.T) {
 		"nightly":  {" 02:30 CE", "to grace@example.com: what happened from ", " started", " skipped an earlier run was still going", "two campaigns at once: false"},
 	} {
 		t.Run(example, func(t *testing.T) {
-			dependOn(t, "./"+example)
-			out := goCommand(t, "run", "./"+example)
+			out := output(t, build(t, example))
 			for _, want := range wants {
 				if !strings.Contains(out, want) {
 					t.Errorf("%q is not in the output:\n%s", want, out)
@@ -33,23 +33,32 @@ func TestOutput(t *testing.T) {
 	}
 }
 
+// build compiles an example, and returns the name of the program.
+func build(t *testing.T, example string) string {
+	t.Helper()
+	dependOn(t, "./"+example)
+	program := filepath.Join(t.TempDir(), example+".exe")
+	output(t, "go", "build", "-ldflags=-s", "-o", program, "./"+example)
+	return program
+}
+
 // dependOn looks at the sources of a program. "go test" takes a result from its cache unless
 // a file has changed that the test itself has looked at.
 func dependOn(t *testing.T, program string) {
 	t.Helper()
 	const sources = `{{range .GoFiles}}{{$.Dir}}/{{println .}}{{end}}{{range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}`
-	for file := range strings.Lines(goCommand(t, "list", "-deps", "-f", sources, program) + "../go.mod") {
+	for file := range strings.Lines(output(t, "go", "list", "-deps", "-f", sources, program) + "../go.mod") {
 		if _, err := os.Stat(strings.TrimSpace(file)); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// goCommand runs the go command and returns its standard output.
-func goCommand(t *testing.T, args ...string) string {
+// output runs a program and returns its standard output.
+func output(t *testing.T, program string, args ...string) string {
 	t.Helper()
 	var problems strings.Builder
-	cmd := exec.CommandContext(t.Context(), "go", args...)
+	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Stderr = &problems
 	out, err := cmd.Output()
 	if err != nil {

@@ -1,33 +1,43 @@
-package main
+package examples
 
 import (
 	"bufio"
 	"context"
 	"io"
 	"net/http"
+	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/heddle-io/heddle/internal/rounds"
 )
 
-func TestRun(t *testing.T) {
-	rounds.Usual(t)
+func TestProgress(t *testing.T) {
+	rounds.Long(t)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	out, in := io.Pipe()
-	done := make(chan error, 1)
-	go func() {
-		err := run(ctx, in, time.Millisecond)
-		in.CloseWithError(io.ErrUnexpectedEOF)
-		done <- err
+	cmd := exec.CommandContext(ctx, build(t, "progress"))
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.Stderr = t.Output()
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		stop()
+		if err := cmd.Wait(); !cmd.ProcessState.Success() {
+			t.Errorf("after Ctrl+C: %v", err)
+		}
 	}()
 	line, err := bufio.NewReader(out).ReadString('\n')
 	site := regexp.MustCompile(`http://\S+`).FindString(line)
 	if err != nil || site == "" {
-		t.Fatalf("%q %v %v", line, err, <-done)
+		t.Fatalf("the first line: %q, %v", line, err)
 	}
 	page := fetch(t, http.MethodGet, site, "", "", "")
 	is := regexp.MustCompile(`engine = "(.+?)", token = "(.+?)"`).FindStringSubmatch(page)
@@ -41,10 +51,6 @@ func TestRun(t *testing.T) {
 			seen = []string{"", ""}
 		}
 		answer = fetch(t, http.MethodPost, url, site, is[2], `{"seen": "`+seen[1]+`", "wait": "30s"}`)
-	}
-	stop()
-	if err := <-done; err != nil {
-		t.Error(err)
 	}
 }
 
