@@ -141,6 +141,7 @@ func TestTransferThatIsNotTaken(t *testing.T) {
 // nevertheless, nobody is charged, and the leadership stays where it is; all goes
 // on once it is back.
 func TestSilentDatabaseForAll(t *testing.T) {
+	rounds.Usual(t)
 	for _, c := range []struct {
 		name string
 		how  databaseLine

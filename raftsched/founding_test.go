@@ -8,13 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // TestFoundingUnderFaults: nodes that begin a cluster are cut off and killed
 // while they do. In the end there is one, with all of them.
 func TestFoundingUnderFaults(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range rounds.Of[uint64](10, 40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRing(t, 3, seed)

@@ -351,11 +351,14 @@ func TestRing(t *testing.T) {
 		away distance
 	}{{"3", 3, near}, {"5", 5, near}, {"far", 3, far}} {
 		t.Run(c.name, func(t *testing.T) {
+			if c.name != "3" {
+				rounds.Usual(t)
+			}
 			seed := *ringSeed
 			if seed == 0 {
 				seed = uint64(time.Now().UnixNano())
 			}
-			faults := cmp.Or(*ringFaults, rounds.Of(50, 150))
+			faults := cmp.Or(*ringFaults, rounds.Of(25, 150))
 			real := time.Now()
 			var virtual time.Duration
 			var did string

@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/heddle-io/heddle/internal/rounds"
 )
 
 // A result always fits, whatever JSON makes of it, and keeps as much as it can.
 func TestResultsFit(t *testing.T) {
+	rounds.Usual(t)
 	many := make(map[string]string)
 	var list []string
 	answer := strings.Repeat("<no> such user ", 10)

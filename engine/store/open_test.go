@@ -67,7 +67,7 @@ func openWith(ctx context.Context, server pg.Config, config Config) (*opened, er
 func check(t *testing.T, prop func(*rapid.T)) {
 	t.Helper()
 	if times := flag.Lookup("rapid.checks"); times.Value.String() == times.DefValue {
-		if err := times.Value.Set(rounds.Of("25", times.DefValue)); err != nil {
+		if err := times.Value.Set(rounds.Of("15", times.DefValue)); err != nil {
 			t.Fatal(err)
 		}
 	}

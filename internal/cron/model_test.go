@@ -183,6 +183,7 @@ func (m *made) matches(w *[5]int) bool {
 
 // Next, Last and Moved agree with a look at every minute of 400 days.
 func TestMinuteByMinute(t *testing.T) {
+	rounds.Usual(t)
 	for _, z := range rounds.Of(oddZones[:3], oddZones) {
 		t.Run(z.name, func(t *testing.T) {
 			c, r := newClockModel(t, z.name, z.from), rand.New(rand.NewSource(1))

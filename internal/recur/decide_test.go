@@ -123,7 +123,7 @@ func TestEveryTimeHasOneFate(t *testing.T) {
 				continue
 			}
 			t.Run(fmt.Sprint(overlap, missed), func(t *testing.T) {
-				for seed := range rounds.Of[uint64](40, 200) {
+				for seed := range rounds.Of[uint64](10, 200) {
 					r := rand.New(rand.NewPCG(seed, 1))
 					s := &heddlev1.Schedule{Cron: fmt.Sprintf("@every %ds", 1+r.IntN(90)), Overlap: overlap, Missed: missed}
 					if r.IntN(3) == 0 {

@@ -67,7 +67,7 @@ func Long(t testing.TB) {
 	}
 }
 
-// Usual is called by tests that need a Postgres or another program, or wait for seconds
+// Usual is called by tests that need a Postgres or another program, or take seconds
 // of real time. internal/pgtest does so for those that use it.
 func Usual(t testing.TB) {
 	t.Helper()

@@ -177,6 +177,7 @@ func shares(slots, minutes int, weights []Limit, demands []demand) (out []map[st
 // Whatever the length and number of their jobs and keys, two with endless work get slot
 // time by their weights.
 func TestFairShares(t *testing.T) {
+	rounds.Usual(t)
 	const ms = 1000
 	thousand := func() (out []demand) {
 		for i := range 1000 {

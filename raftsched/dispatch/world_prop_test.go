@@ -53,7 +53,7 @@ func history(seed uint64, steps int, f fault) error {
 }
 
 func TestLongHistories(t *testing.T) {
-	for seed := range rounds.Of[uint64](4, 40) {
+	for seed := range rounds.Of[uint64](2, 40) {
 		if err := history(seed, 3_000, faultNone); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -62,6 +62,7 @@ func TestLongHistories(t *testing.T) {
 
 // Each rule, switched off, is noticed by the histories.
 func TestFaultsAreNoticed(t *testing.T) {
+	rounds.Long(t)
 	for f, name := range map[fault]string{faultNoMarks: "marks", faultNoSweeps: "sweeps", faultNoHolds: "holds"} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(300) {
