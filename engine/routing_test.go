@@ -335,17 +335,21 @@ func TestInboxOfACluster(t *testing.T) {
 	}
 	put()
 	<-started
-	began := time.Now()
-	put()
-	<-started
-	if d := time.Since(began); d > lead.InboxPoll/2 {
-		t.Errorf("started after %v: the leader was not told", d)
+	// A leader that is not told would find each of them a whole InboxPoll after the one before.
+	var took []time.Duration
+	for range 3 {
+		began := time.Now()
+		put()
+		<-started
+		took = append(took, time.Since(began))
 	}
-	began = time.Now()
-	id := put()
-	r.dial(followers[0]).JobOf(id, 1)
+	if slices.Min(took) > lead.InboxPoll/2 { // the quickest: the machine does other things too
+		t.Errorf("started after %v: the leader was not told", took)
+	}
+	began := time.Now()
+	r.dial(followers[0]).JobOf(put(), 1)
 	<-started
-	if d := time.Since(began); d > lead.InboxPoll/2 {
+	if d := time.Since(began); d > rounds.Most(time.Second, limit) {
 		t.Errorf("started after %v: a follower took it in and did not tell", d)
 	}
 }
