@@ -3,6 +3,8 @@ package heddle
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -35,6 +37,48 @@ func TestDoubtIsNotRepeated(t *testing.T) {
 	defer stop()
 	if _, err := c.Run("x").Retry(t.Context(), RetryOptions{}); !errors.Is(err, ErrUnavailable) || d.calls.Load() != 1 {
 		t.Errorf("%v after %d calls", err, d.calls.Load())
+	}
+}
+
+// A removal whose answer was lost has succeeded if the next try finds nothing to remove.
+func TestRemovalWhoseAnswerIsLost(t *testing.T) {
+	refuse := func(w http.ResponseWriter, r *http.Request, code connect.Code) {
+		_ = connect.NewErrorWriter().Write(w, r, connect.NewError(code, errors.New("no")))
+	}
+	for name, remove := range map[string]func(*Client, context.Context, string) error{
+		"limit": (*Client).DeleteLimit, "closure": (*Client).OpenResource, "schedule": (*Client).DeleteSchedule,
+	} {
+		for _, c := range []struct {
+			first  string
+			answer http.HandlerFunc
+			want   error
+		}{
+			{"is cut off", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, nil},
+			{"is in doubt", func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set(signpost.Doubt, "1")
+				refuse(w, r, connect.CodeUnavailable)
+			}, nil},
+			{"does nothing", func(w http.ResponseWriter, r *http.Request) { refuse(w, r, connect.CodeUnavailable) }, ErrNotFound},
+			{"finds nothing", func(w http.ResponseWriter, r *http.Request) { refuse(w, r, connect.CodeNotFound) }, ErrNotFound},
+		} {
+			var calls atomic.Int32
+			engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if calls.Add(1) == 1 {
+					c.answer(w, r)
+					return
+				}
+				refuse(w, r, connect.CodeNotFound)
+			}))
+			client, err := NewClient(ClientConfig{Addrs: []string{engine.URL}, HTTPClient: engine.Client()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := remove(client, t.Context(), "x"); !errors.Is(err, c.want) {
+				t.Errorf("%s, if the first try %s: %v, want %v", name, c.first, err, c.want)
+			}
+			client.Close()
+			engine.Close()
+		}
 	}
 }
 

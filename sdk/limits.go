@@ -76,9 +76,9 @@ func (c *Client) Limits(ctx context.Context) ([]Limit, error) {
 
 // DeleteLimit removes the limit with this Match. It returns ErrNotFound if there is none.
 func (c *Client) DeleteLimit(ctx context.Context, match string) error {
-	_, err := onLimits(ctx, c, "delete limit "+match, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
+	_, err := onLimits(ctx, c, "delete limit "+match, removal(func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
 		return reach.API(e).Limits.Delete(ctx, connect.NewRequest(&heddlev1.LimitServiceDeleteRequest{Match: match}))
-	})
+	}))
 	return err
 }
 
@@ -93,9 +93,9 @@ func (c *Client) CloseResource(ctx context.Context, name string, d time.Duration
 
 // OpenResource opens a name at once. It returns ErrNotFound if it is not closed.
 func (c *Client) OpenResource(ctx context.Context, name string) error {
-	_, err := onLimits(ctx, c, "open "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceOpenResponse], error) {
+	_, err := onLimits(ctx, c, "open "+name, removal(func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceOpenResponse], error) {
 		return reach.API(e).Limits.Open(ctx, connect.NewRequest(&heddlev1.LimitServiceOpenRequest{Resource: name}))
-	})
+	}))
 	return err
 }
 

@@ -66,6 +66,22 @@ func call[T any](ctx context.Context, c *Client, op string, s reach.Safety, do f
 	}
 }
 
+// removal prepares a call that removes something for being repeated. If an earlier
+// try may have worked and only its answer was lost, "not found" means success.
+func removal[T any](do func(context.Context, *reach.Engine) (*connect.Response[T], error)) func(context.Context, *reach.Engine) (*connect.Response[T], error) {
+	mayBeDone := false
+	return func(ctx context.Context, e *reach.Engine) (*connect.Response[T], error) {
+		res, err := do(ctx, e)
+		if mayBeDone && connect.CodeOf(err) == connect.CodeNotFound {
+			return connect.NewResponse(new(T)), nil
+		}
+		if err != nil && !errors.Is(err, reach.ErrNarrow) && !reach.Again(err, reach.OnceOnly) {
+			mayBeDone = true
+		}
+		return res, err
+	}
+}
+
 // leave turns calls away from an engine that did not answer, for the reason err.
 func (c *Client) leave(e *reach.Engine, err error) {
 	c.engines.Blame(e, err)

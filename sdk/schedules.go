@@ -86,9 +86,9 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 // DeleteSchedule removes a schedule and the record of its times. Runs that have
 // started go on.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	_, err := onSchedules(ctx, c, "delete schedule "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
+	_, err := onSchedules(ctx, c, "delete schedule "+name, removal(func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
 		return reach.API(e).Schedules.Delete(ctx, connect.NewRequest(&heddlev1.ScheduleServiceDeleteRequest{Name: name}))
-	})
+	}))
 	return err
 }
 
