@@ -9,8 +9,8 @@ import (
 // longestRest bounds the pause after a slow read.
 const longestRest = 10 * time.Second
 
-// Reading is a value that is read once for all who want it. One read runs at a
-// time, and none while nobody asks. It is safe for concurrent use.
+// Reading shares one read among all callers. It reads only on demand, and never
+// runs two reads at once. It is safe for concurrent use.
 type Reading[T any] struct {
 	// Read reads the value.
 	Read func(context.Context) (T, error)
@@ -82,7 +82,7 @@ func (r *Reading[T]) Since(ctx context.Context, since time.Time) (T, error) {
 	}
 }
 
-// read does the read that Since has begun, and lets those continue who wait for it.
+// read does the read that Since has begun, and wakes the callers that are waiting for it.
 func (r *Reading[T]) read(ctx context.Context) (T, error) {
 	defer func() { // also after a panic, from which a handler of the API recovers
 		r.mu.Lock()

@@ -57,7 +57,7 @@ func TestReadingIsShared(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		time.Sleep(time.Hour) // simulated time: nobody asks
+		time.Sleep(time.Hour) // simulated time: an idle hour must not cause a read
 		if passed := time.Since(begun) - time.Hour; s.reads != 100 || passed != 99*time.Second+s.takes {
 			t.Errorf("%d reads in %v, want one a second for all callers", s.reads, passed)
 		}
@@ -82,12 +82,12 @@ func TestReadingOfAnAge(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
 		defer cancel()
 		if _, err := r.Since(ctx, time.Now().Add(ms)); !errors.Is(err, context.DeadlineExceeded) || s.reads != 2 {
-			t.Errorf("a caller that gives up in the pause: %v, after %d reads", err, s.reads)
+			t.Errorf("got %v after %d reads, want a timeout during the pause", err, s.reads)
 		}
 	})
 }
 
-// A caller that comes during a slow read takes its value, or gives up when it wants to.
+// A caller that arrives during a slow read gets its value, unless the caller times out first.
 func TestReadingUnderWay(t *testing.T) {
 	eitherWay(t, func(t *testing.T, r *Reading[time.Time], s *source) {
 		r.Every, s.takes = time.Second, time.Minute
