@@ -34,7 +34,7 @@ const (
 	failuresPace = 10 * time.Second
 	queuesPace   = 2 * time.Second
 	runningPace  = time.Second
-	// readRest is how many times as long as a read the pause after it is.
+	// The pause after a read is readRest times as long as the read.
 	readRest = 20
 	// sightAge is how old a workflow's sight may get without news of a change;
 	// sent at least every sendAgain.

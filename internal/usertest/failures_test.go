@@ -65,7 +65,7 @@ func TestWaitSaysWhy(t *testing.T) {
 		}, "the job is due at "},
 	} {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(p.ctx, 17*time.Second) // long enough to ask a slow engine three times
+			ctx, cancel := context.WithTimeout(p.ctx, 17*time.Second) // leaves a slow engine time to give the reason
 			defer cancel()
 			if err := c.wait(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s: %v, want %s", c.name, err, c.want)
