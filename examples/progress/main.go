@@ -30,14 +30,14 @@ var (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, os.Stdout, 200*time.Millisecond); err != nil {
+	if err := run(ctx, os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "progress:", err)
 		os.Exit(1)
 	}
 }
 
-// run serves the page until ctx ends. Each contact takes so long to import.
-func run(ctx context.Context, out io.Writer, each time.Duration) (err error) {
+// run serves the page until ctx ends.
+func run(ctx context.Context, out io.Writer) (err error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func run(ctx context.Context, out io.Writer, each time.Duration) (err error) {
 		for i := range number {
 			heddle.Progress(ctx, int64(i), int64(number), "contacts")
 			select {
-			case <-time.After(each):
+			case <-time.After(200 * time.Millisecond): // stands in for the import of one contact
 			case <-ctx.Done():
 				return ctx.Err()
 			}
