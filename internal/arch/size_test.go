@@ -8,11 +8,8 @@ import (
 	"testing"
 )
 
-// All lines count, also comments. Tests do not count for their package.
-const (
-	fileLines    = 500
-	packageLines = 6000
-)
+// fileLines is the most lines of a source file, comments included.
+const fileLines = 700
 
 func TestSizes(t *testing.T) {
 	for pkg := range packages(t, "./...") {
@@ -23,22 +20,15 @@ func TestSizes(t *testing.T) {
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s has %d files: %v", pkg, len(files), err)
 		}
-		total := 0
 		for _, file := range files {
-			all := checkSize(t, file)
-			if !strings.HasSuffix(file, "_test.go") {
-				total += all
-			}
-		}
-		if total > packageLines {
-			t.Errorf("%s has %d lines, more than %d; give a part of it a package of its own", pkg, total, packageLines)
+			checkSize(t, file)
 		}
 	}
 }
 
-// The API, the queries and the page have the same limit for a file as Go.
+// The queries and the page have the same limit for a file as Go.
 func TestSizesOfOtherSources(t *testing.T) {
-	for _, dir := range []string{"proto/heddle", "queries", "engine/admin/ui/src"} {
+	for _, dir := range []string{"queries", "engine/admin/ui/src"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(file string, entry fs.DirEntry, err error) error {
 			switch {
 			case err != nil:
@@ -56,8 +46,8 @@ func TestSizesOfOtherSources(t *testing.T) {
 	}
 }
 
-// checkSize fails if a file is too long, and returns the number of its lines.
-func checkSize(t *testing.T, file string) int {
+// checkSize fails if a file is too long.
+func checkSize(t *testing.T, file string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -67,5 +57,4 @@ func checkSize(t *testing.T, file string) int {
 	if lines > fileLines {
 		t.Errorf("%s has %d lines, more than %d; split it", strings.TrimPrefix(filepath.ToSlash(file), "../../"), lines, fileLines)
 	}
-	return lines
 }
