@@ -6,7 +6,7 @@ replace github.com/heddle-io/heddle => ../
 
 require (
 	github.com/heddle-io/heddle v0.0.0
-	github.com/jackc/pgx/v5 v5.12.0
+	github.com/jackc/pgx/v5 v5.13.0
 	github.com/riverqueue/river v0.51.0
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.51.0
 	golang.org/x/sys v0.49.0
