@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -187,14 +186,6 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	return outer, nil
 }
 
-// pingTimeout bounds how long a readiness check waits for Postgres.
-const pingTimeout = 2 * time.Second
-
-// healthy answers that the process is up.
-func healthy(w http.ResponseWriter, _ *http.Request) {
-	_, _ = fmt.Fprintln(w, "ok")
-}
-
 // welcome tells who opens the address by itself what there is.
 func welcome(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprint(w, `Heddle's API.
@@ -203,38 +194,4 @@ POST /heddle.v1.<Service>/<Method> with content-type application/json, or gRPC;
 the services are WorkflowService, WorkerService, QueueService and JobService.
 GET /healthz and /readyz report whether the engine is well.
 `)
-}
-
-// unusable says what is wrong with Postgres.
-func unusable(err error) string {
-	if e := away(err); e != nil {
-		return e.Message()
-	}
-	return "postgres cannot be reached"
-}
-
-// ready answers whether calls can be served: Postgres is there and takes writes,
-// and a leader dispatches.
-func ready(deps Deps) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), pingTimeout)
-		defer cancel()
-		var missing []string
-		if err := deps.Ping(ctx); err != nil {
-			missing = append(missing, unusable(err))
-		}
-		if !deps.Scheduler.Ready() {
-			missing = append(missing, "no leader dispatches")
-		}
-		if deps.Cluster != nil {
-			if trouble := deps.Cluster.Here().GetTrouble(); trouble != "" && len(missing) > 0 {
-				missing = append(missing, trouble)
-			}
-		}
-		if len(missing) > 0 {
-			http.Error(w, strings.Join(missing, "\n"), http.StatusServiceUnavailable)
-			return
-		}
-		_, _ = fmt.Fprintln(w, "ready")
-	}
 }

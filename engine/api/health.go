@@ -1,0 +1,51 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+)
+
+// pingTimeout bounds how long a readiness check waits for Postgres.
+const pingTimeout = 2 * time.Second
+
+// healthy answers that the process is up.
+func healthy(w http.ResponseWriter, _ *http.Request) {
+	_, _ = fmt.Fprintln(w, "ok")
+}
+
+// unusable says what is wrong with Postgres.
+func unusable(err error) string {
+	if e := away(err); e != nil {
+		return e.Message()
+	}
+	return "postgres cannot be reached"
+}
+
+// ready answers whether calls can be served: Postgres is there and takes writes,
+// and a leader dispatches.
+func ready(deps Deps) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), pingTimeout)
+		defer cancel()
+		var missing []string
+		if err := deps.Ping(ctx); err != nil {
+			missing = append(missing, unusable(err))
+		}
+		if !deps.Scheduler.Ready() {
+			missing = append(missing, "no leader dispatches")
+		}
+		if deps.Cluster != nil {
+			if trouble := deps.Cluster.Here().GetTrouble(); trouble != "" && len(missing) > 0 {
+				missing = append(missing, trouble)
+			}
+		}
+		if len(missing) > 0 {
+			http.Error(w, strings.Join(missing, "\n"), http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = fmt.Fprintln(w, "ready")
+	}
+}
