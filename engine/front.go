@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/engine/ids"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/port"
+	"github.com/heddle-io/heddle/internal/profiles"
 )
 
 const (
@@ -80,13 +80,7 @@ func (f *front) listen() error {
 		if f.profiles, err = net.Listen("tcp", a); err != nil {
 			return fmt.Errorf("listen for pprof: %w", err)
 		}
-		mux := http.NewServeMux()
-		mux.HandleFunc("/debug/pprof/", pprof.Index)
-		mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
-		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-		mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
-		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-		f.run(f.profiles, mux, access.Remember)
+		f.serve(f.profiles, profiles.Handler(), access.Remember)
 	}
 	f.run(&f.e.memory, f, access.OfProcess)
 	return nil
@@ -113,7 +107,33 @@ func (f *front) open() error {
 	return nil
 }
 
+// run serves the API on a listener of the engine's own.
 func (f *front) run(l net.Listener, h http.Handler, mark func(context.Context, net.Conn) context.Context) {
+	f.serve(l, alsoAtRoot(f.e.cfg.Prefix, h), mark)
+}
+
+// alsoAtRoot lets programs leave out the prefix under which next is mounted. Other
+// engines, workers that were told an address, gRPC clients and probes know only a host
+// and a port. The page stays under the prefix.
+func alsoAtRoot(prefix string, next http.Handler) http.Handler {
+	if prefix == "" {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch path := r.URL.Path; {
+		case path == "/":
+			http.Redirect(w, r, prefix+"/", http.StatusFound)
+			return
+		case path == "/healthz", path == "/readyz", path == "/metrics",
+			strings.HasPrefix(path, "/heddle.v1."), strings.HasPrefix(path, "/grpc.reflection."):
+			r = r.Clone(r.Context())
+			r.URL.Path, r.URL.RawPath = prefix+path, ""
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func (f *front) serve(l net.Listener, h http.Handler, mark func(context.Context, net.Conn) context.Context) {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)

@@ -30,7 +30,8 @@ func (m *memory) init() {
 	m.conns, m.done = make(chan net.Conn), make(chan struct{})
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
-	m.client = &http.Client{Transport: &http.Transport{Protocols: &protocols, DialContext: m.dial}}
+	// Workers are told the addresses of the engines, which may begin with https.
+	m.client = &http.Client{Transport: &http.Transport{Protocols: &protocols, DialContext: m.dial, DialTLSContext: m.dial}}
 }
 
 func (m *memory) dial(ctx context.Context, _, _ string) (net.Conn, error) {

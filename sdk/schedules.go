@@ -213,7 +213,7 @@ func scheduleStatus(v *heddlev1.ScheduleView) *ScheduleStatus {
 func onSchedules[T any](ctx context.Context, c *Client, what string, do func(context.Context, *reach.Engine) (*connect.Response[T], error)) (*T, error) {
 	return call(ctx, c, what, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*T, error) {
 		msg, err := message(do(ctx, e))
-		if connect.CodeOf(err) == connect.CodeUnimplemented {
+		if reach.TooOld(err) {
 			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support schedules; upgrade it"))
 		}
 		return msg, err

@@ -1,0 +1,99 @@
+package engine
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/heddle-io/heddle/internal/enginetest"
+	"github.com/heddle-io/heddle/internal/rounds"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+const testPrefix = "/admin/jobs"
+
+func clientOf(t *testing.T, config heddle.ClientConfig) *heddle.Client {
+	t.Helper()
+	c, err := heddle.NewClient(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+// worksThrough makes calls that only the leader can answer, as a client and as a worker.
+func worksThrough(t *testing.T, c *heddle.Client) {
+	t.Helper()
+	ctx, stop := context.WithTimeout(t.Context(), limit)
+	defer stop()
+	if err := c.PutLimit(ctx, heddle.Limit{Match: "kind/double", Running: 1}); err != nil {
+		t.Fatal(err)
+	}
+	double := heddle.NewKind[int, int]("double")
+	w := heddle.NewWorker(c, heddle.WorkerConfig{})
+	double.Handle(w, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	ended := make(chan error, 1)
+	go func() { ended <- w.Run(ctx) }()
+	if n, err := double.Call(ctx, c, 2); n != 4 || err != nil {
+		t.Errorf("the job: %d, %v", n, err)
+	}
+	stop()
+	if err := <-ended; err != nil {
+		t.Errorf("the worker: %v", err)
+	}
+}
+
+func TestReplicasWithAPrefix(t *testing.T) {
+	t.Parallel()
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	c := replicaOf(t, enginetest.Database(t))
+	c.Prefix, c.Listen = testPrefix, "127.0.0.1:0"
+	leader := startEngine(t, c)
+	eventually(t, "the first one leads", leader.leads)
+	// A leader without workers would give way.
+	enginetest.Dial(t, leader.Addr()).Work(1, succeeding("other"))
+	eventually(t, "its worker has a session", func() bool { return leader.node.SessionCount() > 0 })
+	follower := startEngine(t, c)
+	mounted := httptest.NewServer(follower.Handler())
+	t.Cleanup(mounted.Close)
+
+	for _, addr := range []string{"http://engine", "https://engine", "http://engine" + testPrefix} {
+		worksThrough(t, clientOf(t, heddle.ClientConfig{Addrs: []string{addr}, HTTPClient: follower.HTTPClient()}))
+	}
+	for _, addr := range []string{follower.URL(), follower.URL() + testPrefix, mounted.URL + testPrefix} {
+		worksThrough(t, clientOf(t, heddle.ClientConfig{Addrs: []string{addr}}))
+	}
+	for url, want := range map[string]int{
+		follower.URL() + "/healthz":              http.StatusOK,
+		follower.URL() + "/readyz":               http.StatusOK,
+		follower.URL() + "/metrics":              http.StatusOK,
+		follower.URL() + "/":                     http.StatusOK,
+		follower.URL() + testPrefix + "/healthz": http.StatusOK,
+		mounted.URL + testPrefix + "/healthz":    http.StatusOK,
+		// In the program's server, its own checks may guard the prefix only.
+		mounted.URL + "/metrics": http.StatusNotFound,
+	} {
+		if code, body := get(t, url); code != want {
+			t.Errorf("%s: %d %s", url, code, body)
+		}
+	}
+
+	lost := clientOf(t, heddle.ClientConfig{Addrs: []string{mounted.URL}})
+	for _, err := range []error{lost.PutLimit(t.Context(), heddle.Limit{Match: "kind/k", Running: 1}), lost.DeleteSchedule(t.Context(), "s")} {
+		if err == nil || !strings.Contains(err.Error(), "check the path") || strings.Contains(err.Error(), "upgrade") {
+			t.Errorf("without the prefix: %v", err)
+		}
+	}
+}
+
+func TestClusterWithAPrefix(t *testing.T) {
+	rounds.Long(t)
+	t.Parallel()
+	r := newRing(t, func(c *Config) { c.Prefix = testPrefix }, "a", "b", "c")
+	r.start("a", "b", "c")
+	r.voters("a", "b", "c")
+	worksThrough(t, clientOf(t, heddle.ClientConfig{Addrs: []string{r.url(r.follower()) + testPrefix}}))
+}
