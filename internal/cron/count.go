@@ -8,11 +8,7 @@ import (
 // Every returns the interval of @every; 0: the expression names times of a clock.
 func (s Spec) Every() time.Duration { return s.every }
 
-// changeSpan is longer than any change of clocks.
-const changeSpan = 26 * time.Hour
-
-// Count returns how many fire times are in (after, until]. It takes a step for each day,
-// and one for each time on the days around a change of clocks.
+// Count returns how many fire times are in (after, until]. It takes a step for each day.
 func (s Spec) Count(zone *time.Location, start, after, until time.Time) int {
 	n := 0
 	at := s.Next(zone, start, after)
@@ -24,18 +20,13 @@ func (s Spec) Count(zone *time.Location, start, after, until time.Time) int {
 	}
 	for !at.IsZero() && !at.After(until) {
 		_, offset := at.Zone()
-		begin, end := at.ZoneBounds()
-		if (begin.IsZero() || at.Sub(begin) > changeSpan) && (end.IsZero() || end.Sub(at) > changeSpan) {
-			last := until
-			if !end.IsZero() && last.After(end.Add(-changeSpan)) {
-				last = end.Add(-changeSpan)
-			}
-			n += s.countWall(clock(at, offset), clock(last, offset))
-			at = s.Next(zone, start, last)
-			continue
+		last := until
+		if _, end := span(at); !end.IsZero() && !last.Before(end) {
+			last = end.Add(-time.Second)
 		}
-		n++
-		at = s.Next(zone, start, at)
+		// A change of clocks affects only which time is the first of a span, and Next knows that.
+		n += 1 + s.countWall(clock(at, offset).Add(time.Second), clock(last, offset))
+		at = s.Next(zone, start, last)
 	}
 	return n
 }

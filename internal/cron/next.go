@@ -2,10 +2,26 @@ package cron
 
 import "time"
 
-// Next returns the first fire time after an instant, in the zone. Fire times are whole seconds.
-// Those of @every are counted from the start, which is the first of them; other expressions do
-// not use it.
+const (
+	// lastSecond is the end of the year 9999 in UTC. The API cannot name a later time.
+	lastSecond = 253402300799
+	// maxSpans bounds the search for one time. The calendar repeats after 400 years, and a year has
+	// a few spans between changes of clocks.
+	maxSpans = 400 * 8
+)
+
+// Next returns the first fire time after an instant, in the zone, or zero if there is none before
+// the year 10000. Fire times are whole seconds. Those of @every are counted from the start, which
+// is the first of them; other expressions do not use it.
 func (s Spec) Next(zone *time.Location, start, after time.Time) time.Time {
+	// Every loop over times ends because a time lies after the one before it, and not beyond the last.
+	if at := s.next(zone, start, after); at.After(after) && at.Unix() <= lastSecond {
+		return at
+	}
+	return time.Time{}
+}
+
+func (s Spec) next(zone *time.Location, start, after time.Time) time.Time {
 	if s.every > 0 {
 		every, first := int64(s.every/time.Second), start.Unix()
 		if after.Unix() >= first {
@@ -14,9 +30,10 @@ func (s Spec) Next(zone *time.Location, start, after time.Time) time.Time {
 		return time.Unix(first, 0).In(zone)
 	}
 	// From one change of clocks to the next, the offset is the same.
-	for t := time.Unix(after.Unix()+1, 0).In(zone); ; {
+	t := time.Unix(after.Unix()+1, 0).In(zone)
+	for range maxSpans {
 		_, offset := t.Zone()
-		begin, end := t.ZoneBounds()
+		begin, end := span(t)
 		wall := clock(t, offset)
 		if s.hour != allHours && !begin.IsZero() {
 			_, before := begin.Add(-time.Second).Zone()
@@ -40,6 +57,7 @@ func (s Spec) Next(zone *time.Location, start, after time.Time) time.Time {
 		}
 		t = end.In(zone)
 	}
+	return time.Time{}
 }
 
 // Last returns the newest fire time in (after, until], and whether there is one. It needs few

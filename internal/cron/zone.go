@@ -32,3 +32,15 @@ func Zone(name string) (*time.Location, error) {
 	}
 	return nil, fmt.Errorf("%.100q is not a time zone such as Europe/Berlin or UTC", name)
 }
+
+// span returns the bounds within which the offset of t's zone stays the same. The end is after t,
+// or zero if there is none. Clocks need not change at a bound.
+func span(t time.Time) (begin, end time.Time) {
+	begin, end = t.ZoneBounds()
+	if !end.IsZero() && !end.After(t) {
+		// Beyond the changes that a zone lists, Go ends each year after 365 days. So the last day
+		// of a leap year lies behind its own end (golang/go#81583).
+		end = t.Truncate(24 * time.Hour).Add(24 * time.Hour)
+	}
+	return begin, end
+}

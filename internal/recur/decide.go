@@ -235,6 +235,8 @@ func (d *deciding) missedTo(until time.Time) {
 	if first := d.Rules.Next(d.DecidedTo); !first.Equal(last) {
 		f.Since = first
 		f.Times = int32(min(d.Rules.Count(first.Add(-time.Second), last), 1<<30))
+	} else if slices.ContainsFunc(d.Known, last.Equal) {
+		return // it has a fate
 	}
 	d.add(f)
 }
