@@ -4,9 +4,24 @@
 -- name: LockDueSchedules :many
 -- Those that are due, and those that somebody woke. Nobody is waited for.
 SELECT id, created_at, decided_to, nodes, name, spec, work, runs FROM schedules
- WHERE id = ANY(ARRAY(SELECT s.id FROM schedules s WHERE s.due_at <= @now::timestamptz ORDER BY s.due_at LIMIT @max_rows) || @woken::int8[])
+ WHERE id = ANY(ARRAY(SELECT s.id FROM schedules s WHERE s.due_at <= @now::timestamptz AND s.paused_at IS NULL ORDER BY s.due_at LIMIT @max_rows) || @woken::int8[])
    AND paused_at IS NULL AND (due_at <= @now::timestamptz OR id = ANY(@woken::int8[]))
  ORDER BY due_at NULLS LAST, id FOR UPDATE SKIP LOCKED;
+
+-- name: DueSchedules :many
+-- The names of those that LockDueSchedules finds.
+SELECT id, name FROM schedules
+ WHERE id = ANY(ARRAY(SELECT s.id FROM schedules s WHERE s.due_at <= @now::timestamptz AND s.paused_at IS NULL ORDER BY s.due_at LIMIT @max_rows) || @woken::int8[]);
+
+-- name: SetScheduleAside :execrows
+-- A schedule that is due, and about which nothing can be decided, gets an entry that
+-- says why. Its times keep waiting for their fates.
+WITH aside AS (
+  UPDATE schedules s SET due_at = @until::timestamptz WHERE s.id = @id AND s.due_at <= @now::timestamptz RETURNING s.id
+)
+INSERT INTO schedule_fires (schedule, fire_at, decided_at, fate, reason)
+SELECT aside.id, date_trunc('second', @now::timestamptz), @now::timestamptz, 6, @reason::text FROM aside
+ON CONFLICT DO NOTHING;
 
 -- name: LockSchedule :many
 SELECT * FROM schedules WHERE name = @name FOR UPDATE;
@@ -130,7 +145,7 @@ UPDATE schedules SET decided_to = @now::timestamptz, due_at = CASE WHEN paused_a
 DELETE FROM schedule_fires WHERE schedule = ANY(@ids::int8[]) AND fire_at > @now::timestamptz AND fate <> 1;
 
 -- name: NextDue :one
-SELECT COALESCE(min(due_at), 'infinity')::timestamptz AS due FROM schedules WHERE due_at IS NOT NULL;
+SELECT COALESCE(min(due_at), 'infinity')::timestamptz AS due FROM schedules WHERE due_at IS NOT NULL AND paused_at IS NULL;
 
 -- name: RetainFires :exec
 -- Old fates go, but for the last twenty of each schedule, and what waits.

@@ -12,10 +12,13 @@ import (
 // moveCascades hands down to the members of huge batches what their batch has
 // met, a chunk per transaction.
 func (w *Work) moveCascades(ctx context.Context) {
-	trouble := w.begin(ctx, "cascade")
+	loop := w.begin(ctx, "cascade")
 	for {
-		more, err := w.stepCascade(ctx)
-		again, stop := trouble.handle(ctx, err)
+		var more bool
+		again, stop := loop.try(ctx, func() (err error) {
+			more, err = w.stepCascade(ctx)
+			return err
+		})
 		switch {
 		case stop:
 			return

@@ -12,6 +12,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+const (
+	inboxLoop = "import of the inbox"
+	// nodeTime is far more than it takes to write a node of a large graph.
+	nodeTime = time.Millisecond
+)
+
 // Import takes submissions that users wrote in their own transactions, and
 // answers how many have left the inbox; none with the error of one that has to
 // wait. One import runs at a time: who comes second finds the rows of the first
@@ -20,7 +26,13 @@ func (w *Work) Import(ctx context.Context) (n int, err error) {
 	w.importing.Lock()
 	defer w.importing.Unlock()
 	mark := w.node.Begin()
-	done, err := w.store.Import(ctx, w.cfg.Limits.Decode, inboxLimit)
+	nodes := 0
+	done, err := w.store.Import(ctx, func(body []byte) (model.Submission, error) {
+		sub, err := w.cfg.Limits.Decode(body)
+		nodes += len(sub.Nodes)
+		w.loops.allow(inboxLoop, time.Duration(nodes)*nodeTime) // it runs this import, or waits for it
+		return sub, err
+	}, inboxLimit)
 	if err != nil {
 		w.node.End(mark)
 		return 0, err
@@ -45,10 +57,13 @@ func (w *Work) Import(ctx context.Context) (n int, err error) {
 
 // importInbox imports after each notification, and now and then without one.
 func (w *Work) importInbox(ctx context.Context) {
-	trouble := w.begin(ctx, "import of the inbox")
+	loop := w.begin(ctx, inboxLoop)
 	for {
-		n, err := w.Import(ctx)
-		again, stop := trouble.handle(ctx, err)
+		var n int
+		again, stop := loop.try(ctx, func() (err error) {
+			n, err = w.Import(ctx)
+			return err
+		})
 		switch {
 		case stop:
 			return

@@ -23,7 +23,6 @@ import (
 	"github.com/heddle-io/heddle/engine/rules"
 	"github.com/heddle-io/heddle/engine/schedule"
 	"github.com/heddle-io/heddle/engine/store"
-	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/engine/views"
 	"github.com/heddle-io/heddle/engine/waits"
 	"github.com/heddle-io/heddle/internal/pace"
@@ -101,6 +100,7 @@ type Work struct {
 	awaited   *awaited
 	waiting   waiting
 
+	loops     loops
 	features  features
 	unkept    unkept
 	importing sync.Mutex       // one import of the inbox at a time
@@ -149,78 +149,25 @@ func (w *Work) Lead(ctx context.Context, epoch uint64) {
 	var wg sync.WaitGroup
 	for _, work := range []func(context.Context){
 		w.moveCascades, w.workOff, w.expireJobs, w.importInbox, w.listenInbox,
-		w.keepSchedules, w.takeSignals, w.keepStarts, w.makePartitions, w.retain, w.vacuum, w.sweepHeld, w.watchUnserved, w.allowNewer,
+		w.keepSchedules, w.takeSignals, w.keepStarts, w.makePartitions, w.retain, w.vacuum, w.sweepHeld, w.watchUnserved, w.allowNewer, w.watchLoops,
 	} {
 		wg.Go(func() { work(ctx) })
 	}
 	wg.Wait()
+	w.loops.forget()
 	w.log.Info("no longer the leader", "epoch", epoch)
-}
-
-// trouble logs the first failure of a work in a row, and its end.
-type trouble struct {
-	w     *Work
-	what  string
-	pause *pace.Backoff
-	tried func() // after the first try; nil: nobody waits for it
-}
-
-func (w *Work) trouble(what string) *trouble {
-	return &trouble{w: w, what: what, pause: pace.NewBackoff(200*time.Millisecond, 10*time.Second)}
-}
-
-// turnTime is how long a work waits for others that begin with the reign, too.
-const turnTime = 500 * time.Millisecond
-
-// begin is trouble for a work that tries at once. With a reign many begin. They take turns:
-// all at the same moment, each would open a connection that nobody needs afterwards.
-func (w *Work) begin(ctx context.Context, what string) *trouble {
-	t := w.trouble(what)
-	late := time.NewTimer(turnTime)
-	defer late.Stop()
-	select {
-	case w.turn <- struct{}{}:
-		t.tried = sync.OnceFunc(func() { <-w.turn })
-	case <-late.C:
-	case <-ctx.Done():
-	}
-	return t
-}
-
-// handle takes the result of a try. again says that it failed and the pause is
-// over; stop that the work has to end.
-func (t *trouble) handle(ctx context.Context, err error) (again, stop bool) {
-	if t.tried != nil {
-		t.tried()
-	}
-	if err == nil {
-		if t.pause.Tries() > 0 {
-			t.w.log.Info(t.what+" works again", "tries", t.pause.Tries()+1)
-			t.pause.Reset()
-		}
-		return false, ctx.Err() != nil
-	}
-	if ctx.Err() != nil {
-		return false, true
-	}
-	if errors.Is(err, takeover.ErrFenced) {
-		epoch, _ := t.w.node.Leader()
-		t.w.node.Fenced(epoch)
-		return false, true
-	}
-	if t.pause.Tries() == 0 {
-		t.w.log.Warn(t.what+" failed, trying again", "error", err)
-	}
-	return true, !t.pause.Sleep(ctx.Done())
 }
 
 // expireJobs fails the jobs whose wait in the queue or deadline is over.
 func (w *Work) expireJobs(ctx context.Context) {
-	trouble := w.begin(ctx, "expiry of jobs")
+	loop := w.begin(ctx, "expiry of jobs")
 	for {
 		w.wakes.heard()
-		next, err := w.cfg.Completer.Expire(ctx)
-		again, stop := trouble.handle(ctx, err)
+		var next time.Time
+		again, stop := loop.try(ctx, func() (err error) {
+			next, err = w.cfg.Completer.Expire(pace.WithProgress(ctx, loop.progress))
+			return err
+		})
 		if stop {
 			return
 		}
@@ -251,7 +198,7 @@ func (w *Work) expireJobs(ctx context.Context) {
 
 // makePartitions creates the partitions of the coming days.
 func (w *Work) makePartitions(ctx context.Context) {
-	w.every(ctx, "creation of partitions", partitionPoll, w.store.EnsurePartitions)
+	every(ctx, w.begin(ctx, "creation of partitions").asChore(), partitionPoll, w.store.EnsurePartitions)
 }
 
 // retainAfter is how long a new leader leaves what is old alone: at first it has more urgent work.
@@ -262,7 +209,7 @@ func (w *Work) retain(ctx context.Context) {
 	if !pace.Wait(ctx, nil, retainAfter) {
 		return
 	}
-	w.every(ctx, "retention", retainPoll, func(ctx context.Context) error {
+	every(ctx, w.begin(ctx, "retention").asChore(), retainPoll, func(ctx context.Context) error {
 		if err := errors.Join(w.store.RetainMinutes(ctx), w.store.Keys.FreeOld(ctx), w.cfg.Rules.ForgetStarts(ctx)); err != nil || w.cfg.Retention == 0 {
 			return err
 		}
@@ -278,10 +225,9 @@ func (w *Work) retain(ctx context.Context) {
 }
 
 // every does a work at once and then at its pace.
-func (w *Work) every(ctx context.Context, what string, every time.Duration, work func(context.Context) error) {
-	trouble := w.begin(ctx, what)
+func every(ctx context.Context, loop *loop, every time.Duration, work func(context.Context) error) {
 	for {
-		again, stop := trouble.handle(ctx, work(ctx))
+		again, stop := loop.try(ctx, func() error { return work(ctx) })
 		switch {
 		case stop:
 			return
@@ -295,16 +241,20 @@ func (w *Work) every(ctx context.Context, what string, every time.Duration, work
 // vacuum keeps the hot table small under load: the server's own pace is too
 // slow for it.
 func (w *Work) vacuum(ctx context.Context) {
-	trouble := w.trouble("vacuum of jobs")
+	loop := w.loop("vacuum of jobs").asChore()
 	done, last := w.cfg.Completer.Finished(), time.Now()
 	for pace.Wait(ctx, nil, vacuumCheck) {
 		ended := w.cfg.Completer.Finished() - done
 		if ended < vacuumEvery && (ended == 0 || time.Since(last) < vacuumPause) {
 			continue
 		}
-		done, last = done+ended, time.Now()
-		if _, stop := trouble.handle(ctx, w.store.VacuumJobs(ctx)); stop {
+		began := time.Now()
+		again, stop := loop.try(ctx, func() error { return w.store.VacuumJobs(ctx) })
+		if stop {
 			return
+		}
+		if !again {
+			done, last = done+ended, began
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (w *Work) refuseNewer(ctx context.Context, subs []model.Submission, out []m
 // allowNewer lets programs that submit in their own transactions know what all engines
 // understand.
 func (w *Work) allowNewer(ctx context.Context) {
-	trouble := w.trouble("announcement of features")
+	loop := w.loop("announcement of features")
 	said := limits.Engine{MaxBody: w.cfg.Limits.MaxBody, MaxNodes: w.cfg.Limits.MaxNodes}
 	for _, f := range []struct {
 		feature *feature
@@ -37,7 +37,7 @@ func (w *Work) allowNewer(ctx context.Context) {
 		}
 		*f.said = true
 		for {
-			again, stop := trouble.handle(ctx, w.store.PublishLimits(ctx, said))
+			again, stop := loop.try(ctx, func() error { return w.store.PublishLimits(ctx, said) })
 			if stop {
 				return
 			}

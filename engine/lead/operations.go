@@ -70,10 +70,13 @@ func (o operations) Stop(ctx context.Context, id uid.Workflow) error {
 
 // workOff works operations off, a part of each in turn.
 func (w *Work) workOff(ctx context.Context) {
-	trouble := w.begin(ctx, "work on operations")
+	loop := w.begin(ctx, "work on operations")
 	for {
-		more, err := w.workOffParts(ctx)
-		again, stop := trouble.handle(ctx, err)
+		var more bool
+		again, stop := loop.try(ctx, func() (err error) {
+			more, err = w.workOffParts(pace.WithProgress(ctx, loop.progress))
+			return err
+		})
 		switch {
 		case stop:
 			return
@@ -139,6 +142,7 @@ func partsOf(jobs []model.OperationJob) [][]model.OperationJob {
 // on by halves, until the job at fault is alone and is counted as failed.
 func (w *Work) workOffPart(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
 	err := w.operate(ctx, op, jobs, step)
+	pace.Progress(ctx)
 	switch {
 	case err == nil, ctx.Err() != nil, passes(err):
 		return err

@@ -2,6 +2,7 @@ package lead
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 	scheduleRest = time.Minute
 	// scheduleGap is between two looks if what is due is held by somebody who changes it.
 	scheduleGap = 50 * time.Millisecond
+	// scheduleRetry is the longest pause after a failure: the other schedules wait, too.
+	scheduleRetry = 2 * time.Second
 	// clockBack is how far the database's clock may go back unnoticed.
 	clockBack = time.Minute
 )
@@ -92,12 +95,12 @@ func (w *Work) now() time.Time { return time.UnixMicro(w.cfg.Now()).UTC() }
 
 // keepSchedules starts what is due, and sleeps until something is.
 func (w *Work) keepSchedules(ctx context.Context) {
-	trouble := w.begin(ctx, "schedules")
+	loop := w.begin(ctx, "schedules")
+	loop.pause = pace.NewBackoff(firstPause, scheduleRetry)
 	w.awaited.forget()
-	l := &lookout{w: w}
+	l := &lookout{w: w, loop: loop, held: w.loop("start of a schedule that is due")}
 	for {
-		err := l.look(ctx, w.now())
-		again, stop := trouble.handle(ctx, err)
+		again, stop := loop.try(ctx, func() error { return l.look(ctx, w.now()) })
 		if stop {
 			return
 		}
@@ -114,17 +117,20 @@ func (w *Work) keepSchedules(ctx context.Context) {
 // wakes it: only the leader changes schedules.
 type lookout struct {
 	w      *Work
+	loop   *loop
+	held   *loop     // fails while a look leaves behind what is due
 	seen   time.Time // the clock at the last look; zero: there was none
 	polled time.Time // at the last look at all times that wait
 	waits  bool      // there are some
 	next   time.Time
 }
 
+var errHeld = errors.New("another transaction has locked its row in the table schedules; end that transaction")
+
 // look runs one turn, if something is due or may go on.
 func (l *lookout) look(ctx context.Context, now time.Time) error {
 	w := l.w
-	ctx, cancel := context.WithTimeout(ctx, commandTime)
-	defer cancel()
+	ctx = pace.WithProgress(ctx, l.loop.progress)
 	reign, leading := w.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
@@ -135,6 +141,7 @@ func (l *lookout) look(ctx context.Context, now time.Time) error {
 		}
 		l.polled = time.Time{}
 	}
+	l.seen = now
 	woken := w.awaited.take()
 	if pause := now.Sub(l.polled); l.waits && pause >= schedulePoll || pause >= scheduleRest {
 		waiting, err := w.schedules.Waiting(ctx)
@@ -148,23 +155,30 @@ func (l *lookout) look(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
+	var held error
 	if len(woken) > 0 || !next.After(now) {
 		done, err := w.turned(reign, func() (*schedule.Turned, error) { return w.schedules.Turn(ctx, reign, now, woken) })
+		if done != nil {
+			w.cancelFor(ctx, done.Cancel)
+			l.waits = l.waits || done.Waits
+		}
 		if err != nil {
 			return err
 		}
-		w.cancelFor(ctx, done.Cancel)
-		l.waits = l.waits || done.Waits
 		if next = now; !done.More {
 			if next, err = w.schedules.NextDue(ctx); err != nil {
 				return err
+			}
+			if next.Before(now.Add(-time.Second)) {
+				held = errHeld
 			}
 			if soonest := now.Add(scheduleGap); next.Before(soonest) {
 				next = soonest
 			}
 		}
 	}
-	l.seen, l.next = now, next
+	l.held.note(held)
+	l.next = next
 	rest := scheduleRest
 	if l.waits {
 		rest = schedulePoll
@@ -175,18 +189,22 @@ func (l *lookout) look(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// turned runs a transaction about schedules, and hands on what it has started.
+// turned runs transactions about schedules, and hands on what they have started, also
+// if some of them failed.
 func (w *Work) turned(reign model.Reign, run func() (*schedule.Turned, error)) (*schedule.Turned, error) {
 	mark := w.node.Begin()
 	done, err := run()
-	if err != nil {
+	if done == nil {
 		w.node.End(mark)
 		return nil, w.commandError(reign, err)
 	}
 	w.awaited.add(done.Awaited) // before the runs can end
 	w.cfg.Fired(done)
 	w.submitted(mark, done.Submitted)
-	return done, nil
+	for name, why := range done.Aside {
+		w.log.Error("a schedule cannot start runs; put it again or delete it", "schedule", name, "error", why)
+	}
+	return done, w.commandError(reign, err)
 }
 
 // cancelFor cancels runs that stand in the way of a newer time. It waits for their
@@ -196,6 +214,7 @@ func (w *Work) cancelFor(ctx context.Context, runs []uid.Workflow) {
 		if err := (commander{w}).Cancel(ctx, id, dag.Root, false); err != nil && ctx.Err() == nil {
 			w.log.Warn("a run that a newer one of its schedule replaces was not cancelled", "workflow", id.String(), "error", err)
 		}
+		pace.Progress(ctx)
 	}
 }
 

@@ -24,7 +24,7 @@ func (w *Work) keepStarts(ctx context.Context) {
 	w.unkept.mu.Lock()
 	clear(w.unkept.windows) // others may have led meanwhile
 	w.unkept.mu.Unlock()
-	w.every(ctx, "writing the starts that rates count", startsPace, w.KeepStarts)
+	every(ctx, w.begin(ctx, "writing the starts that rates count"), startsPace, w.KeepStarts)
 }
 
 // KeepStarts writes those since the last call.

@@ -72,7 +72,7 @@ func (l *waiting) next() (in []uid.Workflow, all bool) {
 
 // takeSignals ends nodes that have begun to wait by the signals that came before.
 func (w *Work) takeSignals(ctx context.Context) {
-	trouble := w.begin(ctx, "delivery of kept signals")
+	loop := w.begin(ctx, "delivery of kept signals")
 	var looked time.Time // at all: an earlier leader may have released waits and told nobody
 	for {
 		in, all := w.waiting.next()
@@ -80,7 +80,7 @@ func (w *Work) takeSignals(ctx context.Context) {
 			in = nil
 		}
 		began := time.Now()
-		again, stop := trouble.handle(ctx, w.takeKept(ctx, in, all))
+		again, stop := loop.try(ctx, func() error { return w.takeKept(ctx, loop, in, all) })
 		switch {
 		case stop:
 			return
@@ -96,7 +96,7 @@ func (w *Work) takeSignals(ctx context.Context) {
 	}
 }
 
-func (w *Work) takeKept(ctx context.Context, in []uid.Workflow, all bool) error {
+func (w *Work) takeKept(ctx context.Context, loop *loop, in []uid.Workflow, all bool) error {
 	if len(in) == 0 && !all {
 		return nil
 	}
@@ -105,13 +105,19 @@ func (w *Work) takeKept(ctx context.Context, in []uid.Workflow, all bool) error 
 	if err != nil {
 		return err
 	}
+	var failed error // one that cannot be delivered does not stop the others
 	for _, job := range jobs {
 		err := w.command(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, _ []int32) (model.Effects, error) {
 			return w.cfg.Waits.Take(ctx, reign, job)
 		})
-		if err != nil && !errors.Is(err, model.ErrNotFound) {
+		switch {
+		case err == nil, errors.Is(err, model.ErrNotFound):
+			loop.progress()
+		case ctx.Err() != nil, passes(err):
 			return err
+		default:
+			failed = err
 		}
 	}
-	return nil
+	return failed
 }

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -94,10 +95,7 @@ func (k *Keeper) views(ctx context.Context, now time.Time, next int, rows []db.L
 	}
 	out := make([]*heddlev1.ScheduleView, len(rows))
 	for i, r := range rows {
-		v, err := view(&r, now, next)
-		if err != nil {
-			return nil, fmt.Errorf("schedule %q: %w", r.Name, err)
-		}
+		v := view(&r, now, next)
 		for _, f := range latest {
 			if f.Schedule == r.ID {
 				v.Fires = append(v.Fires, fire(&f, states))
@@ -146,11 +144,13 @@ func hasRun(f *db.ScheduleFire) bool {
 	return f.Run != nil && (fate == heddlev1.Fate_FATE_STARTED || fate == heddlev1.Fate_FATE_JOINED)
 }
 
-func view(r *db.ListSchedulesRow, now time.Time, next int) (*heddlev1.ScheduleView, error) {
+func view(r *db.ListSchedulesRow, now time.Time, next int) *heddlev1.ScheduleView {
 	s := &heddlev1.Schedule{}
-	if err := proto.Unmarshal(r.Spec, s); err != nil {
-		return nil, err
+	damage := proto.Unmarshal(r.Spec, s)
+	if damage != nil {
+		s.Reset()
 	}
+	s.Name = r.Name
 	v := &heddlev1.ScheduleView{Schedule: s, Owner: r.Owner, CreatedAt: stamp(r.CreatedAt), ChangedAt: stamp(r.ChangedAt), PausedAt: stamp(r.PausedAt), Version: version(r.ChangedAt)}
 	if r.PausedBy != nil {
 		v.PausedBy = *r.PausedBy
@@ -159,15 +159,15 @@ func view(r *db.ListSchedulesRow, now time.Time, next int) (*heddlev1.ScheduleVi
 		v.PauseNote = *r.PauseNote
 	}
 	rules, err := recur.New(s, r.CreatedAt.Time)
-	if err != nil { // of an earlier version, or a zone that is gone: it is shown all the same
+	if err = cmp.Or(damaged(damage), err); err != nil { // of an earlier version, or a zone that is gone: it is shown all the same
 		v.Words = err.Error()
-		return v, nil
+		return v
 	}
 	v.Words = rules.Spec.Words()
 	if !r.PausedAt.Valid {
 		v.Next = rules.Coming(now, next)
 	}
-	return v, nil
+	return v
 }
 
 func stamp(t pgtype.Timestamptz) *timestamppb.Timestamp {

@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
@@ -37,6 +38,7 @@ func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now time.Time) 
 			break
 		}
 		after = rows[len(rows)-1].ID
+		pace.Progress(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("look at all schedules: %w", err)
@@ -47,12 +49,11 @@ func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now time.Time) 
 func (k *Keeper) setDue(ctx context.Context, reign model.Reign, now time.Time, rows []db.SchedulesAfterRow) error {
 	var set db.SetDueParams
 	for _, r := range rows {
-		l := locked{created: r.CreatedAt.Time, name: r.Name, spec: r.Spec}
-		rules, err := l.rules()
+		l := locked{created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, name: r.Name, spec: r.Spec}
+		due, err := l.due()
 		if err != nil {
 			continue // the next turn says so
 		}
-		due := rules.Due(rules.Next(r.DecidedTo.Time))
 		if r.DueAt.Valid && !r.DueAt.Time.After(now) || r.DueAt.Valid == !due.IsZero() && r.DueAt.Time.Equal(tables.Timestamp(due).Time) {
 			continue
 		}
@@ -62,6 +63,16 @@ func (k *Keeper) setDue(ctx context.Context, reign model.Reign, now time.Time, r
 		return nil
 	}
 	return k.store.Within(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).SetDue(ctx, set) })
+}
+
+// due returns when the first time without a fate starts.
+func (l *locked) due() (at time.Time, err error) {
+	defer survive(&err)
+	rules, err := l.rules()
+	if err != nil {
+		return at, err
+	}
+	return rules.Due(rules.Next(l.decidedTo)), nil
 }
 
 // Retain removes the fates of times before an instant, but for the last ones of each

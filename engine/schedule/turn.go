@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -28,6 +27,7 @@ const (
 	// schedulesPerTurn and rowsPerTurn bound one transaction.
 	schedulesPerTurn = 500
 	rowsPerTurn      = 4000
+	turnTime         = 30 * time.Second
 )
 
 // errDecided: a time had a fate already. The schedule's lock keeps it from coming
@@ -63,41 +63,34 @@ type Turned struct {
 	// each run started.
 	Fates map[heddlev1.Fate]int64
 	Late  []time.Duration
+	// Aside are schedules about which nothing can be decided, by name, with the reason.
+	Aside map[string]error
 }
 
 // Turn decides what is due by now, of as many schedules as one transaction takes,
-// and looks at those that were woken.
+// and looks at those that were woken. If some of them fail, the others are decided all
+// the same: then Turn returns what it has done together with an error.
 func (k *Keeper) Turn(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
 	done, err := k.turn(ctx, reign, &turn{k: k, now: now}, woken, schedulesPerTurn)
-	if !store.OfData(err) {
+	if err == nil || final(ctx, err) {
 		return done, err
 	}
-	// Some run holds what the database refuses: find out whose, and say so there. They
-	// go one by one; the others are found again at the next look.
-	one, limit := woken, int32(1)
-	if len(woken) > 0 {
-		one, limit = woken[:1], 0
-	}
-	done, err = k.turn(ctx, reign, &turn{k: k, now: now}, one, limit)
-	if store.OfData(err) {
-		done, err = k.turn(ctx, reign, &turn{k: k, now: now, fault: err}, one, limit)
-	}
-	if done != nil {
-		done.More = true
-	}
-	return done, err
+	return k.oneByOne(ctx, reign, now, woken)
 }
 
 func (k *Keeper) turn(ctx context.Context, reign model.Reign, t *turn, woken []int64, limit int32) (*Turned, error) {
+	ctx, cancel := context.WithTimeout(ctx, turnTime)
+	defer cancel()
 	if woken == nil {
 		woken = []int64{}
 	}
-	err := k.store.Within(ctx, reign, func(tx pgx.Tx) error {
+	err := k.store.Within(ctx, reign, func(tx pgx.Tx) (err error) {
+		defer survive(&err)
 		rows, err := db.New(tx).LockDueSchedules(ctx, db.LockDueSchedulesParams{Now: tables.Timestamp(t.now), MaxRows: limit, Woken: woken})
 		if err != nil {
 			return err
 		}
-		t.more = len(rows) >= int(limit)
+		t.more = limit > 0 && len(rows) >= int(limit)
 		due := make([]locked, len(rows))
 		for i, r := range rows {
 			due[i] = locked{id: r.ID, created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, nodes: int(r.Nodes), name: r.Name, spec: r.Spec, work: r.Work, runs: r.Runs}
@@ -105,7 +98,7 @@ func (k *Keeper) turn(ctx context.Context, reign model.Reign, t *turn, woken []i
 		return t.decide(ctx, tx, due)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("schedules: %w", err)
+		return nil, err
 	}
 	return t.done(), nil
 }
@@ -126,7 +119,7 @@ type locked struct {
 func (l *locked) rules() (*recur.Rules, error) {
 	var s heddlev1.Schedule
 	if err := proto.Unmarshal(l.spec, &s); err != nil {
-		return nil, err
+		return nil, damaged(err)
 	}
 	return recur.New(&s, l.created)
 }
@@ -135,7 +128,7 @@ func (l *locked) rules() (*recur.Rules, error) {
 type turn struct {
 	k     *Keeper
 	now   time.Time
-	fault error // what the database refused of the one schedule; nil: nothing yet
+	fault error // why the runs of the one schedule could not be created; nil: nothing failed yet
 	// atOnce decides all times that the clock has reached, whatever their jitter and
 	// however many there are: the schedules are about to change.
 	atOnce bool
@@ -147,10 +140,11 @@ type turn struct {
 	waits    bool
 	fates    map[heddlev1.Fate]int64
 	late     []time.Duration
+	aside    map[string]error
 }
 
 func (t *turn) done() *Turned {
-	d := &Turned{Cancel: t.cancel, Awaited: t.awaited, Waits: t.waits, More: t.more, Fates: t.fates, Late: t.late}
+	d := &Turned{Cancel: t.cancel, Awaited: t.awaited, Waits: t.waits, More: t.more, Fates: t.fates, Late: t.late, Aside: t.aside}
 	if t.creation != nil {
 		d.Submitted = t.creation.Committed()
 	}
@@ -173,20 +167,24 @@ func (t *turn) decide(ctx context.Context, tx pgx.Tx, due []locked) error {
 			t.more = true
 			break
 		}
-		s := situations[i]
-		s.Room = max(room, 0) / due[i].nodes
+		if due[i].fault != nil {
+			if err := t.setAside(ctx, tx, &due[i]); err != nil {
+				return err
+			}
+			continue
+		}
+		s, nodes := situations[i], max(due[i].nodes, 1)
+		s.Room = max(room, 0) / nodes
 		if room == rowsPerTurn {
 			s.Room = max(s.Room, 1)
 		}
-		d := decided{row: &due[i], in: s}
-		if due[i].fault != nil {
-			d.out = unsound(s, due[i].fault)
-		} else {
-			d.out = recur.Decide(s)
+		d := decided{row: &due[i], in: s, out: recur.Decide(s)}
+		if s.Room == 0 && d.out.Due.Equal(t.now) {
+			d.out.Due = t.now.Add(-time.Microsecond) // next time, before those that took the room
 		}
 		for _, f := range d.out.Fires {
 			if f.Fate == heddlev1.Fate_FATE_STARTED {
-				room -= due[i].nodes
+				room -= nodes
 			}
 		}
 		all = append(all, d)
@@ -196,15 +194,6 @@ func (t *turn) decide(ctx context.Context, tx pgx.Tx, due []locked) error {
 	}
 	t.settle(all)
 	return write(ctx, db.New(tx), t.now, all)
-}
-
-// unsoundPause is after how long a schedule is looked at again that was sound when it
-// was put, and is no longer: its time zone has left the list of this engine, say.
-const unsoundPause = time.Hour
-
-func unsound(s *recur.Situation, fault error) *recur.Decision {
-	f := recur.Fire{At: s.Now.Truncate(time.Second), Times: 1, Fate: heddlev1.Fate_FATE_FAILED, Reason: fault.Error()}
-	return &recur.Decision{Fires: []recur.Fire{f}, DecidedTo: s.DecidedTo, Due: s.Now.Add(unsoundPause), Waiting: len(s.Waits)}
 }
 
 // look reads what the decisions rest on, behind the locks.
@@ -289,10 +278,11 @@ func (t *turn) create(ctx context.Context, tx pgx.Tx, all []decided) error {
 			if f.Fate != heddlev1.Fate_FATE_STARTED {
 				continue
 			}
-			sub, err := t.k.submission(d.row.work, d.in.Rules, f.At)
-			if err == nil {
-				err = t.fault
+			if t.fault != nil {
+				fail(f, t.fault)
+				continue
 			}
+			sub, err := t.k.submission(d.row.work, d.in.Rules, f.At)
 			if err != nil {
 				fail(f, err)
 				continue
@@ -330,14 +320,14 @@ func (t *turn) create(ctx context.Context, tx pgx.Tx, all []decided) error {
 const keyHeld = "another run held its unique key"
 
 func fail(f *recur.Fire, err error) {
-	f.Fate, f.Run, f.Reason = heddlev1.Fate_FATE_FAILED, uid.Workflow{}, err.Error()
+	f.Fate, f.Run, f.Reason = heddlev1.Fate_FATE_FAILED, uid.Workflow{}, reason(err)
 }
 
 // submission makes the run of a schedule's work for a time.
 func (k *Keeper) submission(work []byte, rules *recur.Rules, at time.Time) (model.Submission, error) {
 	var s heddlev1.Submission
 	if err := proto.Unmarshal(work, &s); err != nil {
-		return model.Submission{}, err
+		return model.Submission{}, damaged(err)
 	}
 	if s.Headers == nil {
 		s.Headers = map[string]string{}
@@ -383,14 +373,17 @@ func (t *turn) count(rules *recur.Rules, f *recur.Fire) {
 	}
 }
 
+// never is later than any time of a schedule.
+var never = time.Date(10_001, 1, 1, 0, 0, 0, 0, time.UTC)
+
 // NextDue is when something is due next; far in the future if nothing is.
 func (k *Keeper) NextDue(ctx context.Context) (time.Time, error) {
 	due, err := k.read.NextDue(ctx)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("schedules: %w", err)
 	}
-	if due.InfinityModifier != pgtype.Finite {
-		return time.Unix(math.MaxInt32, 0), nil
+	if due.InfinityModifier == pgtype.Infinity {
+		return never, nil
 	}
 	return due.Time, nil
 }

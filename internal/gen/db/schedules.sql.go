@@ -159,6 +159,43 @@ func (q *Queries) DeleteSchedules(ctx context.Context, ids []int64) error {
 	return err
 }
 
+const dueSchedules = `-- name: DueSchedules :many
+SELECT id, name FROM schedules
+ WHERE id = ANY(ARRAY(SELECT s.id FROM schedules s WHERE s.due_at <= $1::timestamptz AND s.paused_at IS NULL ORDER BY s.due_at LIMIT $2) || $3::int8[])
+`
+
+type DueSchedulesParams struct {
+	Now     pgtype.Timestamptz
+	MaxRows int32
+	Woken   []int64
+}
+
+type DueSchedulesRow struct {
+	ID   int64
+	Name string
+}
+
+// The names of those that LockDueSchedules finds.
+func (q *Queries) DueSchedules(ctx context.Context, arg DueSchedulesParams) ([]DueSchedulesRow, error) {
+	rows, err := q.db.Query(ctx, dueSchedules, arg.Now, arg.MaxRows, arg.Woken)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []DueSchedulesRow
+	for rows.Next() {
+		var i DueSchedulesRow
+		if err := rows.Scan(&i.ID, &i.Name); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const fatesOfTimes = `-- name: FatesOfTimes :many
 SELECT fire_at FROM schedule_fires
  WHERE schedule = $1 AND fire_at BETWEEN $2 AND $3 AND times > 0 AND fate IN (1, 2, 4)
@@ -541,7 +578,7 @@ func (q *Queries) ListSchedules(ctx context.Context, arg ListSchedulesParams) ([
 const lockDueSchedules = `-- name: LockDueSchedules :many
 
 SELECT id, created_at, decided_to, nodes, name, spec, work, runs FROM schedules
- WHERE id = ANY(ARRAY(SELECT s.id FROM schedules s WHERE s.due_at <= $1::timestamptz ORDER BY s.due_at LIMIT $2) || $3::int8[])
+ WHERE id = ANY(ARRAY(SELECT s.id FROM schedules s WHERE s.due_at <= $1::timestamptz AND s.paused_at IS NULL ORDER BY s.due_at LIMIT $2) || $3::int8[])
    AND paused_at IS NULL AND (due_at <= $1::timestamptz OR id = ANY($3::int8[]))
  ORDER BY due_at NULLS LAST, id FOR UPDATE SKIP LOCKED
 `
@@ -708,7 +745,7 @@ func (q *Queries) MoveSchedules(ctx context.Context, arg MoveSchedulesParams) er
 }
 
 const nextDue = `-- name: NextDue :one
-SELECT COALESCE(min(due_at), 'infinity')::timestamptz AS due FROM schedules WHERE due_at IS NOT NULL
+SELECT COALESCE(min(due_at), 'infinity')::timestamptz AS due FROM schedules WHERE due_at IS NOT NULL AND paused_at IS NULL
 `
 
 func (q *Queries) NextDue(ctx context.Context) (pgtype.Timestamptz, error) {
@@ -898,6 +935,37 @@ type SetDueParams struct {
 func (q *Queries) SetDue(ctx context.Context, arg SetDueParams) error {
 	_, err := q.db.Exec(ctx, setDue, arg.Ids, arg.DecidedTos, arg.DueAts)
 	return err
+}
+
+const setScheduleAside = `-- name: SetScheduleAside :execrows
+WITH aside AS (
+  UPDATE schedules s SET due_at = $3::timestamptz WHERE s.id = $4 AND s.due_at <= $1::timestamptz RETURNING s.id
+)
+INSERT INTO schedule_fires (schedule, fire_at, decided_at, fate, reason)
+SELECT aside.id, date_trunc('second', $1::timestamptz), $1::timestamptz, 6, $2::text FROM aside
+ON CONFLICT DO NOTHING
+`
+
+type SetScheduleAsideParams struct {
+	Now    pgtype.Timestamptz
+	Reason string
+	Until  pgtype.Timestamptz
+	ID     int64
+}
+
+// A schedule that is due, and about which nothing can be decided, gets an entry that
+// says why. Its times keep waiting for their fates.
+func (q *Queries) SetScheduleAside(ctx context.Context, arg SetScheduleAsideParams) (int64, error) {
+	result, err := q.db.Exec(ctx, setScheduleAside,
+		arg.Now,
+		arg.Reason,
+		arg.Until,
+		arg.ID,
+	)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected(), nil
 }
 
 const setSchedulePaused = `-- name: SetSchedulePaused :exec

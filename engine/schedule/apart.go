@@ -1,0 +1,134 @@
+package schedule
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// asidePause is after how long a schedule is looked at again that was sound when it
+// was put, and is no longer: its time zone has left the list of this engine, say.
+const asidePause = time.Hour
+
+// oneByOne gives each schedule a transaction of its own, after a shared one has failed.
+// The error is the first of those that another try may cure.
+func (k *Keeper) oneByOne(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
+	due, err := k.read.DueSchedules(ctx, db.DueSchedulesParams{Now: tables.Timestamp(now), MaxRows: schedulesPerTurn, Woken: woken})
+	if err != nil {
+		return nil, fmt.Errorf("schedules: %w", err)
+	}
+	// Those that fail slowly must not always use up the time of the same others.
+	rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
+	all := &Turned{More: len(due) >= schedulesPerTurn, Awaited: map[uid.Workflow]int64{}, Fates: map[heddlev1.Fate]int64{}, Aside: map[string]error{}}
+	var failed error
+	began := time.Now()
+	for _, s := range due {
+		if time.Since(began) > turnTime {
+			all.More = true
+			break
+		}
+		done, err := k.alone(ctx, reign, now, s.ID, s.Name)
+		if err == nil {
+			all.add(done)
+			pace.Progress(ctx)
+			continue
+		}
+		err = fmt.Errorf("schedule %q: %w", s.Name, err)
+		if final(ctx, err) {
+			return all, err
+		}
+		failed = cmp.Or(failed, err)
+	}
+	return all, failed
+}
+
+// alone decides about one schedule. If the fault is its own, its times fail. If not even
+// that can be written, it is set aside.
+func (k *Keeper) alone(ctx context.Context, reign model.Reign, now time.Time, id int64, name string) (*Turned, error) {
+	own := func(err error) bool { return err != nil && !final(ctx, err) && !store.Transient(err) }
+	done, err := k.turn(ctx, reign, &turn{k: k, now: now}, []int64{id}, 0)
+	if own(err) || store.OfData(err) {
+		done, err = k.turn(ctx, reign, &turn{k: k, now: now, fault: err}, []int64{id}, 0)
+	}
+	if !own(err) {
+		return done, err
+	}
+	t, l := &turn{k: k, now: now}, &locked{id: id, name: name, fault: err}
+	if err := k.store.Within(ctx, reign, func(tx pgx.Tx) error { return t.setAside(ctx, tx, l) }); err != nil {
+		return nil, err
+	}
+	return t.done(), nil
+}
+
+// final reports whether an error ends the work on all schedules.
+func final(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || errors.Is(err, takeover.ErrFenced) || errors.Is(err, model.ErrDoubt)
+}
+
+// setAside puts off a schedule that has a fault, and says why among its fates.
+func (t *turn) setAside(ctx context.Context, tx pgx.Tx, l *locked) error {
+	n, err := db.New(tx).SetScheduleAside(ctx, db.SetScheduleAsideParams{
+		ID: l.id, Now: tables.Timestamp(t.now), Until: tables.Timestamp(t.now.Add(asidePause)), Reason: reason(l.fault),
+	})
+	if err != nil || n == 0 {
+		return err
+	}
+	if t.aside == nil {
+		t.aside = map[string]error{}
+	}
+	t.aside[l.name] = l.fault
+	t.count(nil, &recur.Fire{Fate: heddlev1.Fate_FATE_FAILED, Times: 1})
+	return nil
+}
+
+func (d *Turned) add(more *Turned) {
+	d.Submitted = append(d.Submitted, more.Submitted...)
+	d.Cancel = append(d.Cancel, more.Cancel...)
+	d.Late = append(d.Late, more.Late...)
+	d.Waits, d.More = d.Waits || more.Waits, d.More || more.More
+	maps.Copy(d.Awaited, more.Awaited)
+	maps.Copy(d.Aside, more.Aside)
+	for fate, n := range more.Fates {
+		d.Fates[fate] += n
+	}
+}
+
+// survive turns a panic into an error, so that it costs one schedule and not the
+// engine. It must be deferred.
+func survive(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+	}
+}
+
+// damaged explains an error in reading a stored message. It returns nil for nil.
+func damaged(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("the stored schedule is damaged: %w; delete it and put it again", err)
+}
+
+// reason returns the first line of an error, as a text that Postgres takes.
+func reason(err error) string {
+	line, _, _ := strings.Cut(err.Error(), "\n")
+	return strings.ReplaceAll(strings.ToValidUTF8(line, "\uFFFD"), "\x00", "\uFFFD")
+}
