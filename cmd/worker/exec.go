@@ -25,6 +25,8 @@ type command struct {
 	Stdin   string            `json:"stdin,omitempty"`
 	Env     map[string]string `json:"env,omitempty"` // added to PATH, HOME and LANG
 	Timeout duration          `json:"timeout,omitempty"`
+
+	allowed variables // by the worker, not by the job
 }
 
 // output is the result of a job of kind exec.
@@ -71,6 +73,12 @@ func (p programs) allow(text string) error {
 // It must be shorter than the worker's stop timeout.
 const grace = 2 * time.Second
 
+// exec runs a program as the command line allows.
+func (c config) exec(ctx context.Context, job command) (output, error) {
+	job.allowed = c.variables
+	return c.programs.run(ctx, job)
+}
+
 // run runs one program without a shell. An exit code other than 0 is a
 // failure that is retried; a program that is not on the list is not. When the
 // job is cancelled or its time is up, the whole process group gets SIGTERM, and
@@ -94,6 +102,7 @@ func (p programs) run(ctx context.Context, c command) (output, error) {
 	endGroup := inGroup(cmd)
 	cmd.WaitDelay = grace
 	cmd.Stdin = strings.NewReader(c.Stdin)
+	cmd.Env = []string{} // with nil, it would get all variables of the worker
 	for _, name := range []string{"PATH", "HOME", "LANG"} {
 		if value, ok := os.LookupEnv(name); ok {
 			cmd.Env = append(cmd.Env, name+"="+value)
@@ -126,7 +135,7 @@ func (p programs) run(ctx context.Context, c command) (output, error) {
 	return out, fmt.Errorf("%s: %w", c.Program, err)
 }
 
-// check finds what no program can be started with.
+// check finds what no program can or may be started with.
 func (c command) check() error {
 	if c.Timeout < 0 {
 		return fmt.Errorf("timeout: %v is negative", time.Duration(c.Timeout))
@@ -142,6 +151,9 @@ func (c command) check() error {
 		}
 		if strings.ContainsRune(value, 0) {
 			return fmt.Errorf("env: the value of %s contains a zero byte", name)
+		}
+		if err := c.allowed.check(name); err != nil {
+			return err
 		}
 	}
 	return nil

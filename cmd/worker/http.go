@@ -33,6 +33,8 @@ type request struct {
 	Timeout duration `json:"timeout,omitempty"`
 	// Expect lists the statuses of a success; empty: 200 to 299.
 	Expect []int `json:"expect,omitempty"`
+
+	hosts hosts // set by the worker, not by the job
 }
 
 // response is the result of a job of kind http.

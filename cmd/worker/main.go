@@ -57,16 +57,18 @@ flags:
 // config is the command line; every flag can also be given as an environment
 // variable: HEDDLE_ENGINE for --engine, HEDDLE_SMTP_ADDR for --smtp-addr.
 type config struct {
-	engines  []string
-	token    string
-	tls      *tls.Config // for the engine; nil: the system's roots
-	queues   []string
-	name     string
-	slots    int
-	stopWait time.Duration
-	maxBody  int // the engine's limit for a result
-	mail     mailer
-	programs programs
+	engines   []string
+	token     string
+	tls       *tls.Config // for the engine; nil: the system's roots
+	queues    []string
+	name      string
+	slots     int
+	stopWait  time.Duration
+	maxBody   int // the engine's limit for a result
+	mail      mailer
+	programs  programs
+	variables variables
+	hosts     hosts
 }
 
 func parse(args []string, env func(string) string, stdout, stderr io.Writer) (config, error) {
@@ -94,6 +96,8 @@ func parse(args []string, env func(string) string, stdout, stderr io.Writer) (co
 	fs.StringVar(&c.mail.helo, "smtp-helo", "", "`name` under which the worker greets the mail server (default: the machine's full host name or, without one, its address)")
 	fs.StringVar(&c.mail.from, "smtp-from", "", "`address` of the sender, for mails that do not name one")
 	fs.Func("allow-exec", "program that jobs of kind exec may run, as `name=/path`; for several, repeat the flag or use commas; needed to run jobs of kind exec", c.programs.allow)
+	fs.Func("allow-env", "comma-separated `names` of the only variables that jobs of kind exec may set, such as REGION or BACKUP_* (default: all but those that decide how a program is loaded or found)", c.variables.allow)
+	fs.Func("allow-http", "comma-separated `hosts` that jobs of kind http may call, such as api.example.com, *.example.com or 10.0.0.7:8080 (default: all)", c.hosts.allow)
 	if slices.ContainsFunc(args, func(a string) bool { return a == "-h" || a == "-help" || a == "--help" }) {
 		fs.SetOutput(stdout) // asked for, not an error
 	}
@@ -175,14 +179,14 @@ func run(ctx context.Context, args []string, env func(string) string, stdout, st
 	}
 	w := heddle.NewWorker(client, heddle.WorkerConfig{Queues: cfg.queues, Slots: cfg.slots, Name: cfg.name, StopTimeout: cfg.stopWait})
 	kinds := []string{httpKind.Name()}
-	httpKind.Handle(w, strictly(cfg.maxBody, callURL))
+	httpKind.Handle(w, strictly(cfg.maxBody, cfg.hosts.call))
 	if cfg.mail.addr != "" {
 		kinds = append(kinds, smtpKind.Name())
 		smtpKind.Handle(w, strictly(cfg.maxBody, cfg.mail.send))
 	}
 	if len(cfg.programs) > 0 {
 		kinds = append(kinds, execKind.Name())
-		execKind.Handle(w, strictly(cfg.maxBody, cfg.programs.run))
+		execKind.Handle(w, strictly(cfg.maxBody, cfg.exec))
 	}
 	logger.Info("worker started", "engines", cfg.engines, "queues", cfg.queues, "kinds", kinds, "slots", cfg.slots)
 	return w.Run(ctx)

@@ -20,6 +20,9 @@ var harmless = []string{"Accept", "Accept-Language", "Content-Encoding", "Conten
 // An http.Client would follow them as a browser does: a POST would arrive as a
 // GET without its body.
 func (r request) send(req *http.Request) (*http.Response, error) {
+	if err := r.hosts.check(req); err != nil {
+		return nil, heddle.NoRetry(fmt.Errorf("%s: %w", describe(req), err))
+	}
 	for range maxRedirects + 1 {
 		res, err := http.DefaultTransport.RoundTrip(req)
 		if err != nil {
@@ -29,6 +32,9 @@ func (r request) send(req *http.Request) (*http.Response, error) {
 			return res, nil
 		}
 		next, err := follow(res)
+		if err == nil {
+			err = r.hosts.check(next)
+		}
 		_, _ = io.CopyN(io.Discard, res.Body, 4<<10) // so that the connection can be used again
 		res.Body.Close()
 		if err != nil {
