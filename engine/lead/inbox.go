@@ -16,6 +16,8 @@ const (
 	inboxLoop = "import of the inbox"
 	// nodeTime is far more than it takes to write a node of a large graph.
 	nodeTime = time.Millisecond
+	// inboxSoon is the first pause after a notification. Each further one is twice as long.
+	inboxSoon = 10 * time.Millisecond
 )
 
 // Import takes submissions that users wrote in their own transactions, and
@@ -55,20 +57,23 @@ func (w *Work) Import(ctx context.Context) (n int, err error) {
 	return n, err
 }
 
-// importInbox imports after each notification, and now and then without one.
+// importInbox imports after each notification, and now and then without one. Transactions
+// that commit beside the one that notifies stay silent, so it looks again at growing pauses.
 func (w *Work) importInbox(ctx context.Context) {
 	loop := w.begin(ctx, inboxLoop)
-	for {
+	for pause := InboxPoll; ; {
 		var n int
 		again, stop := loop.try(ctx, func() (err error) {
 			n, err = w.Import(ctx)
 			return err
 		})
-		switch {
-		case stop:
+		if stop {
 			return
-		case again || n >= inboxLimit:
-		case !pace.Wait(ctx, w.wakes.inbox, InboxPoll):
+		}
+		if pause = min(2*pause, InboxPoll); w.wakes.notified.Swap(false) || n > 0 {
+			pause = inboxSoon
+		}
+		if !again && n < inboxLimit && !pace.Wait(ctx, w.wakes.inbox, pause) {
 			return
 		}
 	}
@@ -79,7 +84,10 @@ func (w *Work) listenInbox(ctx context.Context) {
 	pause := pace.NewBackoff(200*time.Millisecond, 10*time.Second)
 	for {
 		begin := time.Now()
-		err := w.store.Listen(ctx, func() { pace.Wake(w.wakes.inbox) })
+		err := w.store.Listen(ctx, func() {
+			w.wakes.notified.Store(true)
+			pace.Wake(w.wakes.inbox)
+		})
 		if ctx.Err() != nil {
 			return
 		}

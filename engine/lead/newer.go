@@ -25,7 +25,7 @@ func (w *Work) refuseNewer(ctx context.Context, subs []model.Submission, out []m
 // understand.
 func (w *Work) allowNewer(ctx context.Context) {
 	loop := w.loop("announcement of features")
-	said := limits.Engine{MaxBody: w.cfg.Limits.MaxBody, MaxNodes: w.cfg.Limits.MaxNodes}
+	said := limits.Engine{MaxBody: w.cfg.Limits.MaxBody, MaxNodes: w.cfg.Limits.MaxNodes, LooksAgain: true}
 	for _, f := range []struct {
 		feature *feature
 		said    *bool

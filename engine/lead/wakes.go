@@ -2,6 +2,7 @@ package lead
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -14,6 +15,8 @@ type wakes struct {
 	expiry   chan struct{}
 
 	operations chan struct{}
+
+	notified atomic.Bool // of submissions, since the last import
 
 	mu      sync.Mutex
 	expires int64 // earliest expiry heard of since the last look; 0: none

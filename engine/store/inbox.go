@@ -18,7 +18,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// InboxChannel is notified by whoever writes into the table submissions.
+// InboxChannel is notified when rows are committed to the table submissions. Of transactions
+// that commit at the same time, only the first notifies: see heddle_wake_leader in the schema.
 const InboxChannel = "heddle_submissions"
 
 // Import submits what users have written into the table submissions inside
@@ -109,8 +110,10 @@ func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Subm
 func (s *Store) PublishLimits(ctx context.Context, l limits.Engine) error {
 	said, err := s.fdb.SubmissionLimits(ctx)
 	known := limits.ReadEngine(said)
-	l.Unique, l.Limits = l.Unique || known.Unique, l.Limits || known.Limits // for good
-	if err == nil && said != l.String() {                                   // a comment takes no parameters; this one is plain words and numbers
+	// An engine that starts takes back nothing that the leader has announced.
+	l.Unique, l.Limits, l.Waits = l.Unique || known.Unique, l.Limits || known.Limits, l.Waits || known.Waits
+	l.LooksAgain = l.LooksAgain || known.LooksAgain
+	if err == nil && said != l.String() { // a comment takes no parameters; this one is plain words and numbers
 		_, err = s.flush.Exec(ctx, "COMMENT ON TABLE submissions IS '"+l.String()+"'")
 	}
 	if err != nil {

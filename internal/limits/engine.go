@@ -19,6 +19,9 @@ type Engine struct {
 	Limits bool
 	// Waits: nodes may wait for signals and times.
 	Waits bool
+	// LooksAgain: after a notification, the leader looks for submissions that were committed
+	// without one. Only the leader needs to do so.
+	LooksAgain bool
 }
 
 // DefaultEngine are 1 MiB for arguments and results, and what the rules allow of
@@ -35,6 +38,7 @@ const published = "submissions from transactions of users; the engine runs with 
 const (
 	withLimits = " and knows limits"
 	withWaits  = " and knows waits"
+	withLooks  = " and looks again"
 	withKeys   = " and takes unique keys"
 )
 
@@ -46,6 +50,9 @@ func (e Engine) String() string {
 	}
 	if e.Waits {
 		text += withWaits
+	}
+	if e.LooksAgain {
+		text += withLooks
 	}
 	if e.Unique {
 		text += withKeys
@@ -61,5 +68,6 @@ func ReadEngine(text string) Engine {
 		return DefaultEngine()
 	}
 	e.Unique, e.Limits, e.Waits = strings.HasSuffix(text, withKeys), strings.Contains(text, withLimits), strings.Contains(text, withWaits)
+	e.LooksAgain = strings.Contains(text, withLooks)
 	return e
 }

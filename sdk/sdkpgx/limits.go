@@ -18,6 +18,9 @@ import (
 type bounds struct {
 	limits.Engine
 	now time.Time // when the transaction began, by the clock of the database
+	// notify: the leader is of an earlier release, and must be told of every submission.
+	// Otherwise a trigger tells it, without making commits wait for each other.
+	notify bool
 }
 
 // readBounds asks the caller's transaction. The statement fails in no database in
@@ -33,6 +36,7 @@ func readBounds(ctx context.Context, tx Tx, schema string) (bounds, error) {
 		return b, fmt.Errorf("this database has no table %s; connect to the database of the engine, and start the engine once before", table)
 	}
 	b.Engine = limits.ReadEngine(said)
+	b.notify = said != "" && !b.LooksAgain
 	return b, err
 }
 

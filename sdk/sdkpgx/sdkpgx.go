@@ -45,6 +45,10 @@ const (
 // continue. All other errors come from the database. If there are several
 // options, the last one counts.
 //
+// Transactions that submit do not wait for each other, unless they make all constraints
+// immediate. If a COMMIT fails, work that others committed in the same moment may start up
+// to 10 seconds late.
+//
 // A workflow with its own id (WorkflowOptions.ID) can be submitted again once
 // an engine has picked up the first submission. Until then, a second one
 // violates a unique constraint, which aborts its transaction.
@@ -76,7 +80,7 @@ func Submit(ctx context.Context, tx Tx, w heddle.Work, opts ...Options) (*heddle
 	if err := bounds.check(id, body); err != nil {
 		return nil, err
 	}
-	if err := write(ctx, tx, o.Schema, id, cut(body)); err != nil {
+	if err := write(ctx, tx, o.Schema, id, cut(body), bounds.notify); err != nil {
 		return nil, fmt.Errorf("submit in a transaction: %w", err)
 	}
 	return heddle.NewRun(o.Client, id), nil
@@ -106,7 +110,7 @@ func cut(body []byte) [][]byte {
 
 // write inserts the parts. The name of the schema is the only thing that is put
 // into the SQL: the caller's search_path is not ours to change.
-func write(ctx context.Context, tx Tx, schema string, id string, parts [][]byte) error {
+func write(ctx context.Context, tx Tx, schema string, id string, parts [][]byte, notify bool) error {
 	insert := `insert into ` + pgx.Identifier{schema, "submissions"}.Sanitize() + ` (workflow_id, part, parts, body) values ($1::uuid, $2::int4, $3::int4, $4::bytea)`
 	for first := 0; first < len(parts); first += partsAtOnce {
 		some := parts[first:min(first+partsAtOnce, len(parts))]
@@ -114,7 +118,7 @@ func write(ctx context.Context, tx Tx, schema string, id string, parts [][]byte)
 		for i, part := range some {
 			batch.Queue(insert, id, int32(first+i), int32(len(parts)), part)
 		}
-		if first+len(some) == len(parts) {
+		if notify && first+len(some) == len(parts) {
 			batch.Queue(`select pg_notify($1, '')`, channel)
 		}
 		if err := tx.SendBatch(ctx, batch).Close(); err != nil {

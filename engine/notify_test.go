@@ -1,0 +1,70 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/heddle-io/heddle/engine/lead"
+	. "github.com/heddle-io/heddle/internal/enginetest"
+	"github.com/heddle-io/heddle/internal/limits"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdkpgx"
+)
+
+// A transaction that commits behind the one that has notified is found without a notification.
+func TestLeaderLooksAgainAfterANotification(t *testing.T) {
+	t.Parallel()
+	ctx, dsn := t.Context(), Database(t)
+	e := startEngine(t, testConfig(t, dsn))
+	var conns [2]*pgx.Conn
+	for i := range conns {
+		var err error
+		if conns[i], err = pgx.Connect(ctx, dsn); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conns[i].Close(context.Background()) })
+	}
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	announced := func() bool {
+		var said string
+		must(nil, conns[0].QueryRow(ctx, "select obj_description('heddle.submissions'::regclass, 'pg_class')").Scan(&said))
+		return limits.ReadEngine(said).LooksAgain && limits.ReadEngine(said).Waits
+	}
+	eventually(t, "the leader says what it does", announced)
+	must(nil, e.store.PublishLimits(ctx, limits.DefaultEngine()))
+	if !announced() {
+		t.Error("an engine that starts takes back what the leader has said")
+	}
+
+	imported := func() bool {
+		var n int
+		must(nil, conns[0].QueryRow(ctx, "select count(*) from heddle.submissions").Scan(&n))
+		return n == 0
+	}
+	submit := func(tx pgx.Tx) error {
+		_, err := sdkpgx.Submit(ctx, tx, heddle.NewKind[int, int]("k").Job(1))
+		return err
+	}
+	must(conns[0].Exec(ctx, CommitUnderWay))
+	var took []time.Duration
+	for range 3 {
+		must(nil, pgx.BeginFunc(ctx, conns[0], submit)) // it has the lock, and notifies
+		eventually(t, "the first is imported", imported)
+		began := time.Now()
+		must(nil, pgx.BeginFunc(ctx, conns[1], submit))
+		eventually(t, "the second is imported", imported)
+		took = append(took, time.Since(began))
+	}
+	if slices.Min(took) > lead.InboxPoll/2 { // the quickest: the machine does other things too
+		t.Errorf("imported after %v: only the regular look found them", took)
+	}
+}

@@ -1,0 +1,101 @@
+package sdkpgx
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/heddle-io/heddle/internal/enginetest"
+	"github.com/heddle-io/heddle/internal/limits"
+)
+
+// ear counts the notifications of a database.
+type ear struct {
+	t    *testing.T
+	conn *pgx.Conn
+}
+
+func listen(t *testing.T) *ear {
+	t.Helper()
+	e := &ear{t, connect(t, enginetest.Database(t))}
+	e.exec("listen " + channel)
+	return e
+}
+
+func (e *ear) exec(sql string) {
+	e.t.Helper()
+	if _, err := e.conn.Exec(e.t.Context(), sql); err != nil {
+		e.t.Fatal(err)
+	}
+}
+
+// heard returns how many came since the last call. They come in the order of the commits.
+func (e *ear) heard() (n int) {
+	e.t.Helper()
+	e.exec("notify " + channel + ", 'end'")
+	ctx, cancel := context.WithTimeout(e.t.Context(), time.Minute)
+	defer cancel()
+	for ; ; n++ {
+		got, err := e.conn.WaitForNotification(ctx)
+		if err != nil {
+			e.t.Fatal(err)
+		}
+		if got.Payload == "end" {
+			return n
+		}
+	}
+}
+
+// submitted returns an open transaction of another connection that has submitted a job.
+func (e *ear) submitted(before ...string) Tx {
+	e.t.Helper()
+	tx := begin(e.t, connect(e.t, e.conn.Config().ConnString()))
+	for _, sql := range before {
+		if _, err := tx.Exec(e.t.Context(), sql); err != nil {
+			e.t.Fatal(err)
+		}
+	}
+	if _, err := Submit(e.t.Context(), tx, echo.Job("x")); err != nil {
+		e.t.Fatal(err)
+	}
+	return tx
+}
+
+func (e *ear) commit(tx Tx, want int, what string) {
+	e.t.Helper()
+	if err := tx.Commit(e.t.Context()); err != nil {
+		e.t.Fatal(err)
+	}
+	if got := e.heard(); got != want {
+		e.t.Errorf("%s: %d notifications, want %d", what, got, want)
+	}
+}
+
+func TestOpenTransactionsSilenceNobody(t *testing.T) {
+	e := listen(t)
+	late, undone, immediate := e.submitted(), e.submitted(), e.submitted("set constraints all immediate")
+	e.commit(e.submitted(), 1, "beside open transactions")
+	if err := undone.Rollback(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	e.commit(late, 1, "a late commit")
+	e.commit(immediate, 1, "with immediate constraints")
+}
+
+// Commits that notify wait for each other, so one that finds another under way does not notify.
+func TestCommitBesideAnotherIsSilent(t *testing.T) {
+	e := listen(t)
+	e.exec(enginetest.CommitUnderWay)
+	for _, c := range []struct {
+		leader limits.Engine
+		want   int
+	}{
+		{limits.Engine{MaxBody: 100, MaxNodes: 100, LooksAgain: true}, 0},
+		{limits.Engine{MaxBody: 100, MaxNodes: 100}, 1}, // of the last release
+	} {
+		e.exec("comment on table heddle.submissions is '" + c.leader.String() + "'")
+		e.commit(e.submitted(), c.want, c.leader.String())
+	}
+}
