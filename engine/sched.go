@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/lead"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -16,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
+	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // scheduler is the node with what the rest of the engine has to know of its
@@ -33,10 +35,14 @@ var (
 func (e *Engine) scheduler() scheduler { return scheduler{e.node, e} }
 
 // OpenSession implements api.Scheduler. A worker in this very process is noted
-// as one: it dies with the engine.
+// as one: it dies with the engine. A caller without a name does not become the
+// owner: its session must go on when the engine begins to ask for tokens.
 func (s scheduler) OpenSession(ctx context.Context, w raftsched.Worker) (uint64, uint64, error) {
 	if strings.HasPrefix(w.Process, process.ID()) {
 		w.Process = inProcess + s.e.cfg.NodeID + ":" + w.Process
+	}
+	if owner := access.From(ctx).Name; owner != "" && owner != access.Anonymous {
+		w.Process = fsm.WithOwner(w.Process, owner)
 	}
 	w.At = s.e.clock.now()
 	session, epoch, err := s.Current.OpenSession(ctx, w)

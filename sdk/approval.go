@@ -125,8 +125,9 @@ func (r *Run) Approve(ctx context.Context, path string, d Decision) error {
 }
 
 // ApprovalLink returns a link by which somebody without an account can decide about the
-// approval at the path, once. The record then says that it was by. Send it to one person:
-// whoever has the link can use it. It needs the engines' setting PublicURL.
+// approval at the path, once. The record then names by, and the token that made the link.
+// Send it to one person: whoever has the link can use it. It needs the engines' setting
+// PublicURL. A token with the role worker can make links only for the workflows of its jobs.
 func (r *Run) ApprovalLink(ctx context.Context, path, by string) (string, error) {
 	if by == "" {
 		return "", invalid(errors.New("by: empty; say for whom the link is"))

@@ -52,14 +52,22 @@ func (s *approvals) Decide(ctx context.Context, req *connect.Request[heddlev1.Ap
 			return nil, err
 		}
 		caller := access.From(ctx)
-		if caller.Name != "" && caller.Name != access.Anonymous && caller.Name != by {
-			by = fmt.Sprintf("%s, through %s", by, caller.Name)
-		}
-		caller.Name = by
+		caller.Name = onBehalf(ctx, by)
 		ctx = access.With(ctx, caller)
 	}
 	a, err := s.decide(ctx, uid.Job{Workflow: id, Node: int32(node)}, d, nil)
 	return reply(&heddlev1.ApprovalServiceDecideResponse{State: a.State, Error: a.Error}, err)
+}
+
+// through stands between who has decided and who has passed it on.
+const through = ", through "
+
+// onBehalf returns how the record names somebody for whom the caller speaks.
+func onBehalf(ctx context.Context, by string) string {
+	if caller := access.From(ctx).Name; caller != "" && caller != access.Anonymous && caller != by {
+		return by + through + caller
+	}
+	return by
 }
 
 // decide ends an approval as the caller of ctx wants.
@@ -113,8 +121,11 @@ func (s *approvals) Link(ctx context.Context, req *connect.Request[heddlev1.Appr
 	if err != nil {
 		return nil, err
 	}
+	if err := s.own.check(ctx, "Link", id); err != nil {
+		return nil, err
+	}
 	secret, hash := access.NewSecret("")
-	err = s.commander.Link(ctx, uid.Job{Workflow: id, Node: int32(node)}, hash, req.Msg.GetBy())
+	err = s.commander.Link(ctx, uid.Job{Workflow: id, Node: int32(node)}, hash, onBehalf(ctx, req.Msg.GetBy()))
 	return reply(&heddlev1.ApprovalServiceLinkResponse{Url: strings.TrimSuffix(s.publicURL, "/") + "/answer/" + secret}, err)
 }
 
@@ -128,6 +139,7 @@ func (s *approvals) Open(ctx context.Context, req *connect.Request[heddlev1.Appr
 	if err != nil {
 		return nil, err
 	}
+	madeFor, _, _ = strings.Cut(madeFor, through) // people outside do not learn the names of tokens
 	answer := &heddlev1.ApprovalServiceOpenResponse{Question: q, By: madeFor, Until: j.GetRunAt()}
 	if over(j.GetState()) {
 		answer.State, answer.Error = j.GetState(), j.GetError()

@@ -30,8 +30,8 @@ var (
 	ErrOverloaded = errors.New("overloaded")
 )
 
-// Deps is what the handlers stand on. All fields but Routing, Cluster, Metrics and
-// Parts must be set.
+// Deps is what the handlers stand on. All fields but Routing, Cluster, Metrics,
+// Parts and Owners must be set.
 type Deps struct {
 	Reader    Reader
 	IDs       IDs
@@ -63,6 +63,8 @@ type Deps struct {
 	Metrics http.Handler
 	// Parts of long requests. Nil: requests come as a whole.
 	Parts Parts
+	// Owners keeps workers to their own work. Nil: they are not kept to it.
+	Owners Owners
 }
 
 // Reader reads facts and shows leased jobs as running, but for NodeState and

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,10 +64,15 @@ func (s *worker) Tell(ctx context.Context, req *connect.Request[heddlev1.TellReq
 		}
 		news[i] = model.News{Job: job, JobNews: n}
 	}
-	if err := s.logs.Tell(ctx, news); err != nil {
+	// News that is refused does not keep the rest from being stored.
+	news, refusal, err := s.own.sift(ctx, news)
+	if err == nil {
+		err = s.logs.Tell(ctx, news)
+	}
+	if err := cmp.Or(err, refusal); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.TellResponse{Followed: s.followers.all()}), nil
+	return connect.NewResponse(&heddlev1.TellResponse{Followed: s.own.known(ctx, s.followers.all())}), nil
 }
 
 // newsOf checks what an attempt has told.

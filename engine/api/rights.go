@@ -37,7 +37,7 @@ var looks = map[string]bool{
 var ofHandlers = map[string]bool{
 	heddlev1connect.WorkflowServiceResultsProcedure: true,
 	heddlev1connect.WorkflowServiceAppendProcedure:  true, // under a lease: see Append
-	heddlev1connect.ApprovalServiceLinkProcedure:    true, // they send mails with links
+	heddlev1connect.ApprovalServiceLinkProcedure:    true, // to their own workflow: see ownWork
 }
 
 // ofLinks are what people with a link and without an account call.

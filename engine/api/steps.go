@@ -34,6 +34,9 @@ func (s *worker) ReadSteps(ctx context.Context, req *connect.Request[heddlev1.Re
 	if err := wire.Key("after", m.GetAfter()); err != nil {
 		return nil, err
 	}
+	if s.own.foreign(ctx, m.GetSession()) {
+		return nil, ErrStaleLease
+	}
 	earlier, err := s.steps.Read(ctx, m.GetSession(), job, m.GetLease().GetLease(), m.GetAfter())
 	if err != nil {
 		return nil, err
@@ -72,6 +75,12 @@ func (s *worker) StoreSteps(ctx context.Context, req *connect.Request[heddlev1.S
 			continue
 		}
 		sound, places = append(sound, step), append(places, i)
+	}
+	if s.own.foreign(ctx, m.GetSession()) {
+		for _, place := range places {
+			tell(place, model.Reported{Verdict: model.Stale})
+		}
+		sound = nil
 	}
 	if len(sound) == 0 {
 		return connect.NewResponse(answer), nil

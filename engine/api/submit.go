@@ -155,6 +155,9 @@ func (s *workflows) Append(ctx context.Context, req *connect.Request[heddlev1.Ap
 	if lease == nil && access.From(ctx).Role == access.Worker {
 		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("Append needs the role operator; with the role worker, only a running job can add nodes, under its lease"))
 	}
+	if lease != nil && s.own.foreign(ctx, lease.Session) {
+		return nil, ErrStaleLease
+	}
 	if lease != nil && m.GetKey() == "" {
 		return nil, wire.Invalid("key", "is empty; a running job needs a key to add nodes, or its next attempt would add them again")
 	}

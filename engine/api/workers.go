@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -39,6 +40,7 @@ type worker struct {
 	steps     Steps
 	logs      Logs
 	followers *followers
+	own       ownWork
 	// leadership tells workers that came by another node where this one is; nil:
 	// there are no others.
 	leadership Leadership
@@ -81,10 +83,14 @@ func (s *worker) Poll(ctx context.Context, req *connect.Request[heddlev1.PollReq
 	if err != nil {
 		return nil, err
 	}
+	if s.own.foreign(ctx, poll.Session) {
+		return nil, ErrUnknownSession
+	}
 	grants, epoch, err := s.scheduler.Poll(ctx, poll)
 	if err != nil {
 		return nil, err
 	}
+	s.own.granted(ctx, grants)
 	leases, err := leasesOf(grants, s.scheduler.Now())
 	if err != nil {
 		return nil, err
@@ -194,7 +200,9 @@ func (s *worker) Report(ctx context.Context, req *connect.Request[heddlev1.Repor
 		faults[i] = wire.Within(fmt.Sprintf("reports[%d]", i), err)
 	}
 	var ends []model.Reported
-	if len(sound) > 0 {
+	if s.own.foreign(ctx, m.GetSession()) {
+		ends = slices.Repeat([]model.Reported{{Verdict: model.Stale}}, len(sound))
+	} else if len(sound) > 0 {
 		ends = s.completer.Report(ctx, m.GetSession(), sound)
 	}
 	answer := &heddlev1.ReportResponse{Statuses: make([]heddlev1.ReportStatus, len(reports))}
@@ -238,13 +246,15 @@ func (s *worker) Heartbeat(ctx context.Context, req *connect.Request[heddlev1.He
 	if err != nil {
 		return nil, err
 	}
+	if s.own.foreign(ctx, m.GetSession()) {
+		return s.reopen(), nil
+	}
 	c, err := s.scheduler.Heartbeat(ctx, raftsched.Heartbeat{
 		Session: m.GetSession(), PollsClosed: m.GetPollsClosed(), Held: held,
 		CommandsSeen: m.GetCommandsSeen(), Wait: wait,
 	})
 	if errors.Is(err, ErrUnknownSession) {
-		epoch, _ := s.scheduler.Leader()
-		return connect.NewResponse(&heddlev1.HeartbeatResponse{Reopen: true, Epoch: epoch, Ttl: durationpb.New(s.ttl)}), nil
+		return s.reopen(), nil
 	}
 	if err != nil {
 		return nil, err
@@ -255,10 +265,19 @@ func (s *worker) Heartbeat(ctx context.Context, req *connect.Request[heddlev1.He
 	}), nil
 }
 
+// reopen tells a worker that it needs a new session.
+func (s *worker) reopen() *connect.Response[heddlev1.HeartbeatResponse] {
+	epoch, _ := s.scheduler.Leader()
+	return connect.NewResponse(&heddlev1.HeartbeatResponse{Reopen: true, Epoch: epoch, Ttl: durationpb.New(s.ttl)})
+}
+
 // CloseSession ends a worker's stay.
 func (s *worker) CloseSession(ctx context.Context, req *connect.Request[heddlev1.CloseSessionRequest]) (*connect.Response[heddlev1.CloseSessionResponse], error) {
 	if err := session(req.Msg.GetSession()); err != nil {
 		return nil, err
+	}
+	if s.own.foreign(ctx, req.Msg.GetSession()) {
+		return connect.NewResponse(&heddlev1.CloseSessionResponse{}), nil
 	}
 	err := s.scheduler.CloseSession(ctx, req.Msg.GetSession(), req.Msg.GetPollsClosed())
 	if err != nil && !errors.Is(err, ErrUnknownSession) {

@@ -14,6 +14,7 @@ import (
 
 // workflows is the WorkflowService.
 type workflows struct {
+	own       ownWork
 	limits    wire.Limits
 	scheduler Scheduler
 	reader    Reader

@@ -40,7 +40,7 @@ func (s *State) FeatureLevels() map[string]uint64 { return maps.Clone(s.features
 // Session with an id.
 func (s *State) Session(id uint64) (Session, bool) {
 	if se := s.sessions[id]; se != nil {
-		return se.Session, true
+		return se.shown(), true
 	}
 	return Session{}, false
 }
@@ -57,7 +57,7 @@ func (s *State) Follows(session uint64) bool {
 func (s *State) Sessions() []Session {
 	out := make([]Session, 0, len(s.sessions))
 	for _, se := range s.sessions {
-		out = append(out, se.Session)
+		out = append(out, se.shown())
 	}
 	slices.SortFunc(out, func(a, b Session) int { return cmp.Compare(a.ID, b.ID) })
 	return out

@@ -14,6 +14,8 @@ type Session struct {
 	ID      uint64
 	Worker  string
 	Process string
+	// Owner is who opened it: see WithOwner. Empty: not told.
+	Owner   string
 	Version string
 	// Slots: jobs it takes at once; 0: not told.
 	Slots int32

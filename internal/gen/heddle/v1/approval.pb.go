@@ -413,7 +413,8 @@ type ApprovalServiceLinkRequest struct {
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	Path       string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Node       int32                  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
-	// For whom the link is: the record names them.
+	// For whom the link is: the record names them, and the caller, as in
+	// "grace, through mailer".
 	By            string `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -449,7 +449,10 @@ export interface ApprovalServiceLinkRequest {
   workflowId?: string;
   path?: string;
   node?: number;
-  /** For whom the link is: the record names them. */
+  /**
+   * For whom the link is: the record names them, and the caller, as in
+   * "grace, through mailer".
+   */
   by?: string;
 }
 

@@ -53,7 +53,8 @@ type ApprovalServiceClient interface {
 	// The first answer counts; who answers later learns what has become of the node.
 	Decide(context.Context, *connect.Request[v1.ApprovalServiceDecideRequest]) (*connect.Response[v1.ApprovalServiceDecideResponse], error)
 	// Link makes a link by which somebody without an account can answer, once. It needs
-	// the engines' setting --public-url.
+	// the engines' setting --public-url. A caller with the role worker needs to have or
+	// have had a lease in the workflow.
 	Link(context.Context, *connect.Request[v1.ApprovalServiceLinkRequest]) (*connect.Response[v1.ApprovalServiceLinkResponse], error)
 	// Open returns the question of a link. It takes no account.
 	Open(context.Context, *connect.Request[v1.ApprovalServiceOpenRequest]) (*connect.Response[v1.ApprovalServiceOpenResponse], error)
@@ -149,7 +150,8 @@ type ApprovalServiceHandler interface {
 	// The first answer counts; who answers later learns what has become of the node.
 	Decide(context.Context, *connect.Request[v1.ApprovalServiceDecideRequest]) (*connect.Response[v1.ApprovalServiceDecideResponse], error)
 	// Link makes a link by which somebody without an account can answer, once. It needs
-	// the engines' setting --public-url.
+	// the engines' setting --public-url. A caller with the role worker needs to have or
+	// have had a lease in the workflow.
 	Link(context.Context, *connect.Request[v1.ApprovalServiceLinkRequest]) (*connect.Response[v1.ApprovalServiceLinkResponse], error)
 	// Open returns the question of a link. It takes no account.
 	Open(context.Context, *connect.Request[v1.ApprovalServiceOpenRequest]) (*connect.Response[v1.ApprovalServiceOpenResponse], error)

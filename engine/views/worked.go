@@ -1,0 +1,35 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// WorkedIn returns the workflows of those jobs of which one of the workers has ended an
+// attempt. The workers are given by name, each with the time from which it counts. Node 0
+// stands for all jobs of its workflow.
+func (v *Views) WorkedIn(ctx context.Context, jobs []uid.Job, workers map[string]time.Time) ([]uid.Workflow, error) {
+	var p db.WorkedInParams
+	for _, job := range jobs {
+		last := job.Node
+		if last == 0 {
+			last = math.MaxInt32
+		}
+		p.Ids, p.Firsts, p.Lasts = append(p.Ids, job.Workflow), append(p.Firsts, job.Node), append(p.Lasts, last)
+	}
+	for name, since := range workers {
+		p.Workers, p.Since = append(p.Workers, name), append(p.Since, pgtype.Timestamptz{Time: since, Valid: true})
+	}
+	ids, err := v.rdb.WorkedIn(ctx, p)
+	if err != nil {
+		return nil, fmt.Errorf("find the jobs of workers: %w", err)
+	}
+	return ids, nil
+}
