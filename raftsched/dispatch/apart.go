@@ -90,7 +90,7 @@ func (d *Dispatcher) matchApart(end int, into []Match) []Match {
 			if c.reserved == p.session {
 				c.reserved = nil
 			}
-			into = append(into, d.give(j, p))
+			into = append(into, d.give(j, p, leaseSize(&j.row, r)))
 		}
 		if !waits {
 			c.reserved = nil

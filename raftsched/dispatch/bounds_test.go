@@ -200,7 +200,7 @@ func TestAnswersAreBoundedBySize(t *testing.T) {
 	if len(got) != pollBytes>>20 {
 		t.Errorf("one poll got %d jobs of a megabyte", len(got))
 	}
-	for _, want := range []int{64, 64, 64, 4} {
+	for _, want := range []int{64, 64, 64, 5} {
 		for s := range uint64(100) {
 			r.wait(s+2, 1000)
 		}

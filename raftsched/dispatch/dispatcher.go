@@ -32,21 +32,29 @@ type Config struct {
 }
 
 const (
-	minWindow = 4              // rows of a stream, however many streams there are
-	aloneFrom = 2              // losses from which a job runs alone
-	maxApart  = 1_000          // rows kept that run alone
-	maxStrays = 1_000          // streams remembered whose route is unknown
-	maxLoads  = 1_000          // loads in one answer of Wants
-	maxAsked  = 20_000         // rows asked for in it
-	scanLimit = 1_000          // streams in one scan
-	scanSoon  = 20_000         // microseconds between scans that are in a hurry
-	firstPage = 128            // rows of a sweep's first page; each further one doubles
-	maxPages  = 8              // pages of a sweep without a pause
-	idleAfter = 2_000_000      // microseconds without a poll until a class's streams are left alone
-	loneNode  = 1              // the number of a lone job
-	pollBytes = 4 << 20        // of arguments and options, from which a poll gets no more jobs
-	allBytes  = 16 * pollBytes // the same for all polls of a Match
-	slabSize  = 32             // jobs allocated at once
+	minWindow = 4         // rows of a stream, however many streams there are
+	aloneFrom = 2         // losses from which a job runs alone
+	maxApart  = 1_000     // rows kept that run alone
+	maxStrays = 1_000     // streams remembered whose route is unknown
+	maxLoads  = 1_000     // loads in one answer of Wants
+	maxAsked  = 20_000    // rows asked for in it
+	scanLimit = 1_000     // streams in one scan
+	scanSoon  = 20_000    // microseconds between scans that are in a hurry
+	firstPage = 128       // rows of a sweep's first page; each further one doubles
+	maxPages  = 8         // pages of a sweep without a pause
+	idleAfter = 2_000_000 // microseconds without a poll until a class's streams are left alone
+	loneNode  = 1         // the number of a lone job
+	slabSize  = 32        // jobs allocated at once
+)
+
+const (
+	// pollBytes bounds the answer to a poll. gRPC clients take 4 MiB unless they are told
+	// otherwise; the rest is for the envelope, and for compression that makes it larger.
+	pollBytes = 4<<20 - 4<<10
+	// leaseBytes is more than the id, the numbers and the framing of a lease take.
+	leaseBytes = 192
+	// allBytes is the size of all answers from which a Match gives no more jobs.
+	allBytes = 64 << 20
 )
 
 // Dispatcher decides which poll gets which job. It is not safe for concurrent

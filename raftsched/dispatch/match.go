@@ -15,8 +15,8 @@ type Match struct {
 
 // Match appends to into at most limit matches of waiting polls with due rows.
 // The rows leave their windows; Granted or Rejected must follow for each. A
-// poll that got any job waits no longer. It gets only so many that its answer does
-// not take much memory, however many it asks for.
+// poll that got any job waits no longer. It gets only so many that its answer stays
+// within pollBytes, however many it asks for; one job always fits.
 //
 // A poll takes by queue, then priority, then keys in turn, then time. Polls
 // that could take the same job get one each in the order of their arrival,
@@ -98,11 +98,15 @@ func (d *Dispatcher) matchRound(c *class, urgent int16, end int, into []Match) [
 			kept += copy(c.live[kept:], c.live[i:])
 			break
 		}
+		size := leaseSize(&st.window.front().job.row, st.route)
+		if p.got > 0 && p.bytes+size > pollBytes {
+			continue // the job stays the first, for the next poll
+		}
 		c.charge(q)
 		j := d.serve(st)
-		into = append(into, d.give(j, p))
+		into = append(into, d.give(j, p, size))
 		s.hadAlone = false
-		if p.got < p.max && p.bytes < pollBytes {
+		if p.got < p.max {
 			c.live[kept] = p
 			kept++
 		}
@@ -112,14 +116,18 @@ func (d *Dispatcher) matchRound(c *class, urgent int16, end int, into []Match) [
 	return into
 }
 
+// leaseSize is at least how many bytes a job takes in the answer to a poll.
+func leaseSize(row *Row, r *route) int {
+	return leaseBytes + len(r.Queue) + len(r.Kind) + len(row.Name) + len(row.Lane.Key) + len(row.Opts) + len(row.Args) + int(row.ArgsElsewhere)
+}
+
 // give moves a job that waits no longer to a poll.
-func (d *Dispatcher) give(j *job, p *poll) Match {
+func (d *Dispatcher) give(j *job, p *poll, size int) Match {
 	s := p.session
 	j.state, j.session, j.stream = granting, s, nil
 	d.granting++
 	s.held++
 	p.got++
-	size := len(j.row.Args) + len(j.row.Opts) + int(j.row.ArgsElsewhere)
 	p.bytes += size
 	d.matched += size
 	return Match{Session: s.id, Poll: p.number, Row: j.row, job: j}

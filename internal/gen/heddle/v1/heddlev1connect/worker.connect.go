@@ -59,6 +59,11 @@ type WorkerServiceClient interface {
 	OpenSession(context.Context, *connect.Request[v1.OpenSessionRequest]) (*connect.Response[v1.OpenSessionResponse], error)
 	// Poll waits for jobs. Polls of a session are numbered from 1; an answer
 	// whose number the worker has closed is dropped.
+	//
+	// An answer has at most 4 MiB (4,194,304 bytes) as protobuf, which is what gRPC
+	// clients take by default. So it may have fewer jobs than max_jobs although more
+	// are ready. A single job that is larger comes alone: if you raise the engine's
+	// --max-body above 1 MiB, raise the limit of your client by as much.
 	Poll(context.Context, *connect.Request[v1.PollRequest]) (*connect.Response[v1.PollResponse], error)
 	// Report tells the engine how attempts ended. The answer comes once that is
 	// stored durably.
@@ -200,6 +205,11 @@ type WorkerServiceHandler interface {
 	OpenSession(context.Context, *connect.Request[v1.OpenSessionRequest]) (*connect.Response[v1.OpenSessionResponse], error)
 	// Poll waits for jobs. Polls of a session are numbered from 1; an answer
 	// whose number the worker has closed is dropped.
+	//
+	// An answer has at most 4 MiB (4,194,304 bytes) as protobuf, which is what gRPC
+	// clients take by default. So it may have fewer jobs than max_jobs although more
+	// are ready. A single job that is larger comes alone: if you raise the engine's
+	// --max-body above 1 MiB, raise the limit of your client by as much.
 	Poll(context.Context, *connect.Request[v1.PollRequest]) (*connect.Response[v1.PollResponse], error)
 	// Report tells the engine how attempts ended. The answer comes once that is
 	// stored durably.
