@@ -8,6 +8,7 @@ package link
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -35,8 +36,10 @@ const (
 	// dialTime bounds a connection, and helloTime what its two ends say to begin.
 	dialTime  = 2 * time.Second
 	helloTime = 5 * time.Second
-	// nextAddress is how long an address is tried alone before the next one.
-	nextAddress = 100 * time.Millisecond
+	// nextAddress is how long an address that is silent is tried before the next one, too.
+	// If there are many, it is less: the last one is begun within allAddresses.
+	nextAddress  = 100 * time.Millisecond
+	allAddresses = dialTime / 4
 )
 
 // Link is this replica's end.
@@ -125,40 +128,50 @@ func (l *Link) dial(ctx context.Context, name string) (net.Conn, error) {
 	if len(addresses) == 0 {
 		return nil, errors.New("it has no address")
 	}
+	return race(ctx, addresses, func(ctx context.Context, address string) (net.Conn, error) { return l.try(ctx, address, key) })
+}
+
+// race returns the first connection that one of the addresses gives. It begins with the next
+// address as soon as one has failed, or has been silent for a while (RFC 8305).
+func race(ctx context.Context, addresses []string, try func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	type result struct {
 		conn net.Conn
 		err  error
 	}
 	results := make(chan result, len(addresses))
-	for i, address := range addresses {
-		go func() {
-			wait := time.NewTimer(time.Duration(i) * nextAddress)
-			defer wait.Stop()
-			select {
-			case <-wait.C:
-			case <-ctx.Done():
-				results <- result{err: ctx.Err()}
-				return
-			}
-			conn, err := l.try(ctx, address, key)
-			results <- result{conn, err}
-		}()
-	}
+	pause := min(nextAddress, allAddresses/time.Duration(len(addresses)))
 	var found net.Conn
 	var errs []error
-	for range addresses {
-		switch r := <-results; {
-		case r.err != nil:
-			errs = append(errs, r.err)
-		case found == nil:
-			found = r.conn
-			cancel()
-		default:
-			r.conn.Close()
+	for running := 0; ; {
+		var silent <-chan time.Time
+		if len(addresses) > 0 && ctx.Err() == nil {
+			address := addresses[0]
+			addresses, running, silent = addresses[1:], running+1, time.After(pause)
+			go func() {
+				conn, err := try(ctx, address)
+				results <- result{conn, err}
+			}()
+		} else if running == 0 {
+			break
+		}
+		select {
+		case <-silent:
+		case r := <-results:
+			switch running--; {
+			case r.err != nil:
+				errs = append(errs, r.err)
+			case found == nil:
+				found = r.conn
+				cancel()
+			default:
+				r.conn.Close()
+			}
 		}
 	}
 	if found == nil {
-		return nil, errors.Join(errs...)
+		return nil, cmp.Or(errors.Join(errs...), ctx.Err())
 	}
 	return found, nil
 }
