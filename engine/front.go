@@ -30,6 +30,8 @@ const (
 	lateTime = 250 * time.Millisecond
 	// maxStreams is how many calls one HTTP/2 connection may have open.
 	maxStreams = 4096
+	// maxHeader bounds the head of a request, which is read before anybody is refused.
+	maxHeader = 64 << 10
 )
 
 // front is where calls come in: the engine's handler, and its own servers if
@@ -142,8 +144,9 @@ func (f *front) serve(l net.Listener, h http.Handler, mark func(context.Context,
 	protocols.SetUnencryptedHTTP2(true)
 	s := &http.Server{
 		Handler: h, Protocols: &protocols, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
-		ConnContext: mark,
+		MaxHeaderBytes: maxHeader,
+		HTTP2:          &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
+		ConnContext:    mark,
 	}
 	f.servers = append(f.servers, s)
 	f.wg.Go(func() {

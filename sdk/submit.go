@@ -169,7 +169,7 @@ func (c *Client) prepare(ctx context.Context, w Work) (*submission, error) {
 				return nil
 			}
 			if streaming == nil {
-				streaming = openStream(ctx, e, s, false)
+				streaming = openStream(ctx, e, wf, s, false)
 			}
 			return streaming.send(chunk, last)
 		})

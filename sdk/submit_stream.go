@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
+	"sync/atomic"
 
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/signpost"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
@@ -19,11 +22,16 @@ type submitStream struct {
 	cancel context.CancelFunc
 	of     *submission
 	broken bool
+	sent   int64        // nodes
+	nodes  atomic.Int64 // that the workflow has at least
 }
 
-func openStream(ctx context.Context, e *reach.Engine, of *submission, repeat bool) *submitStream {
+func openStream(ctx context.Context, e *reach.Engine, wf *Workflow, of *submission, repeat bool) *submitStream {
 	ctx, cancel := context.WithCancel(ctx)
-	s, header := &submitStream{stream: reach.API(e).Workflows.SubmitStream(ctx), cancel: cancel, of: of}, of.msg
+	s, header := &submitStream{cancel: cancel, of: of}, of.msg
+	s.nodes.Store(int64(len(wf.b.nodes))) // without the jobs of sequences
+	s.stream = reach.API(e).Workflows.SubmitStream(reach.WithNodes(ctx, &s.nodes))
+	s.stream.RequestHeader().Set(signpost.Nodes, strconv.Itoa(len(wf.b.nodes)))
 	h := &heddlev1.Submission{
 		Id: header.GetId(), Name: header.GetName(), Root: header.GetRoot(), Headers: header.GetHeaders(), Repeat: repeat,
 		Unique: header.GetUnique(), UniqueFor: header.GetUniqueFor(), OnConflict: header.GetOnConflict(),
@@ -52,6 +60,8 @@ func (s *submitStream) sendOne(chunk *heddlev1.Graph, last bool) error {
 	if s.broken {
 		return errBroken
 	}
+	s.sent += int64(len(chunk.Nodes))
+	s.nodes.Store(max(s.nodes.Load(), s.sent))
 	err := s.stream.Send(&heddlev1.SubmitStreamRequest{Part: &heddlev1.SubmitStreamRequest_Chunk{Chunk: chunk}, Last: last})
 	switch {
 	case errors.Is(err, io.EOF):
@@ -101,7 +111,7 @@ func fromStream(err error) error {
 func (c *Client) restream(ctx context.Context, wf *Workflow, s *submission) error {
 	var mistake error
 	_, err := call(ctx, c, "submit", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
-		streaming := openStream(ctx, e, s, true)
+		streaming := openStream(ctx, e, wf, s, true)
 		defer streaming.cancel()
 		err := wf.Group.encode(streaming.send)
 		if mistake = nil; faulty(err) {

@@ -25,6 +25,7 @@ type Config struct {
 	Prefix string
 	// MaxRequest is the most bytes of one message from a client, after
 	// decompression: 4 MiB by default. Each message of a stream counts alone.
+	// Methods that anybody may call, and those that wait for events, take less.
 	MaxRequest int
 	// Limits of what messages hold.
 	Limits wire.Limits
@@ -168,9 +169,10 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	if deps.Routing.Leadership != nil {
 		routed = newForwarder(deps.Routing, mux, config.MaxRequest, config.Gate, config.Logger)
 	}
-	var front http.Handler = newGuide(routed)
+	intake := newIntake(routed, config)
+	var front http.Handler = newGuide(intake)
 	if deps.Parts != nil {
-		front = &joiner{next: front, parts: deps.Parts, most: config.MaxRequest, gate: config.Gate, refuse: connect.NewErrorWriter(), log: config.Logger}
+		front = &joiner{next: front, parts: deps.Parts, intake: intake, log: config.Logger}
 	}
 	open := front
 	if config.Gate != nil {

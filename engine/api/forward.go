@@ -188,8 +188,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if how == 0 && f.routing.Blind && showsJobs(r.URL.Path) {
 		how = preferLeader
 	}
-	if how == 0 || f.gate != nil && (rights{f.gate}).check(r.Context(), r.URL.Path) != nil {
-		// What is refused is refused where it arrives, and by the word for it.
+	if how == 0 {
 		f.next.ServeHTTP(w, r)
 		return
 	}
@@ -217,6 +216,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 					f.next.ServeHTTP(w, r) // it says what is wrong with it
 					return
 				}
+				beginsToWait(r.Context())
 			}
 			if f.pass(w, r, body, how, place) {
 				return

@@ -2,7 +2,6 @@ package api
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -38,15 +37,19 @@ func (g *guide) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	case !known && strings.HasPrefix(r.URL.Path, "/heddle."):
-		message := fmt.Sprintf("there is no method %s; the services are in proto/heddle/v1", r.URL.Path)
+		err := noMethod(r.URL.Path)
 		if g.refuse.IsSupported(r) {
-			_ = g.refuse.Write(w, r, connect.NewError(connect.CodeUnimplemented, errors.New(message))) // the caller has gone if this fails
+			_ = g.refuse.Write(w, r, connect.NewError(connect.CodeUnimplemented, err)) // the caller has gone if this fails
 			return
 		}
-		g.write(w, http.StatusNotFound, connect.CodeUnimplemented, message)
+		g.write(w, http.StatusNotFound, connect.CodeUnimplemented, err.Error())
 		return
 	}
 	g.next.ServeHTTP(w, r)
+}
+
+func noMethod(path string) error {
+	return fmt.Errorf("there is no method %s; the services are in proto/heddle/v1", path)
 }
 
 // wanted is the content type that a call should have had, "" if its own will

@@ -14,7 +14,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/google/uuid"
 
-	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/signpost"
 )
 
@@ -40,9 +40,7 @@ var errPartsGone = errors.New("parts of this request are missing; send all of it
 type joiner struct {
 	next   http.Handler
 	parts  Parts
-	most   int // bytes of a part
-	gate   *access.Gate
-	refuse *connect.ErrorWriter
+	intake *intake
 	log    *slog.Logger
 }
 
@@ -59,17 +57,24 @@ func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del(name)
 	}
 	id, number, err := parsePart(place)
-	if err == nil && j.gate != nil {
-		err = rights{j.gate}.check(r.Context(), r.URL.Path)
+	var m *method
+	if err == nil {
+		m, err = j.admit(r, id)
 	}
-	if err == nil && !last {
-		err = j.keep(r, id, number)
-	} else if err == nil {
-		err = j.join(r, id, number)
+	if err != nil {
+		j.intake.refuse(w, r, err)
+		return
+	}
+	memory := &share{of: m.lane.reading}
+	defer memory.end()
+	if last {
+		err = j.join(r, id, number, memory)
+	} else {
+		err = j.keep(w, r, id, number, memory)
 	}
 	switch {
 	case err != nil:
-		j.fail(w, r, outward(err))
+		j.intake.refuse(w, r, err)
 	case last:
 		defer j.drop(r.Context(), id)
 		j.next.ServeHTTP(w, r)
@@ -77,6 +82,22 @@ func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(signpost.Part, place)
 		w.WriteHeader(http.StatusNoContent)
 	}
+}
+
+// admit says why a part is refused by its head alone.
+func (j *joiner) admit(r *http.Request, id uuid.UUID) (*method, error) {
+	m := j.intake.method(r.URL.Path)
+	if m == nil {
+		return nil, connect.NewError(connect.CodeUnimplemented, noMethod(r.URL.Path))
+	}
+	if !m.parts {
+		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%s takes no request in parts; send a smaller one as a whole", r.URL.Path))
+	}
+	err := j.intake.admit(r)
+	if errors.Is(err, model.ErrInvalid) { // the caller may call, and has sent too many nodes
+		j.drop(r.Context(), id)
+	}
+	return m, err
 }
 
 // parsePart reads "<UUID>/<number>".
@@ -92,26 +113,39 @@ func parsePart(text string) (id uuid.UUID, number int, err error) {
 	return id, number, nil
 }
 
-func (j *joiner) keep(r *http.Request, id uuid.UUID, number int) error {
-	body, err := io.ReadAll(io.LimitReader(r.Body, int64(j.most)+1))
+func (j *joiner) keep(w http.ResponseWriter, r *http.Request, id uuid.UUID, number int, memory *share) error {
+	size, most := int(r.ContentLength), j.intake.most
+	tooLarge := connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("the part is over the limit of %d bytes", most))
+	if r.ContentLength > int64(most) {
+		return tooLarge
+	}
+	if size < 0 {
+		size = most
+	}
+	if err := memory.try(size); err != nil {
+		return err
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(timeToSend(size))) // a program's own server may have none
+	body, err := io.ReadAll(io.LimitReader(r.Body, int64(most)+1))
 	switch {
 	case err != nil:
 		return connect.NewError(connect.CodeUnavailable, errors.New("the part was cut off; send it again"))
-	case len(body) > j.most:
-		return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("the part is over the limit of %d bytes", j.most))
+	case len(body) > most:
+		return tooLarge
 	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // the same
 	return j.parts.KeepPart(r.Context(), id, number, body)
 }
 
 // join puts the parts that came before in front of the body of the last one.
-func (j *joiner) join(r *http.Request, id uuid.UUID, before int) error {
+func (j *joiner) join(r *http.Request, id uuid.UUID, before int, memory *share) error {
 	switch kept, err := j.parts.CountParts(r.Context(), id); {
 	case err != nil:
 		return err
 	case kept != before:
 		return connect.NewError(connect.CodeUnavailable, errPartsGone)
 	}
-	kept := &keptParts{ctx: r.Context(), parts: j.parts, id: id, left: before}
+	kept := &keptParts{ctx: r.Context(), parts: j.parts, id: id, left: before, memory: memory}
 	r.Body = struct {
 		io.Reader
 		io.Closer
@@ -133,15 +167,6 @@ func (j *joiner) drop(ctx context.Context, id uuid.UUID) {
 	}
 }
 
-// fail refuses a call in its own protocol.
-func (j *joiner) fail(w http.ResponseWriter, r *http.Request, err *connect.Error) {
-	if j.refuse.IsSupported(r) {
-		_ = j.refuse.Write(w, r, err) // the caller has gone if this fails
-		return
-	}
-	http.Error(w, err.Message(), http.StatusBadRequest)
-}
-
 // keptParts reads the parts of a request one after the other.
 type keptParts struct {
 	ctx        context.Context
@@ -149,12 +174,14 @@ type keptParts struct {
 	id         uuid.UUID
 	next, left int
 	body       []byte
+	memory     *share // of body
 	err        error
 }
 
 // Read implements io.Reader.
 func (k *keptParts) Read(p []byte) (int, error) {
 	for len(k.body) == 0 && k.err == nil {
+		k.memory.release()
 		if k.left == 0 {
 			k.err = io.EOF
 			break
@@ -165,6 +192,10 @@ func (k *keptParts) Read(p []byte) (int, error) {
 			k.err = outward(err)
 		case body == nil:
 			k.err = connect.NewError(connect.CodeUnavailable, errPartsGone)
+		default:
+			if k.err = k.memory.await(k.ctx, len(body)); k.err != nil {
+				body = nil
+			}
 		}
 		k.body, k.next, k.left = body, k.next+1, k.left-1
 	}

@@ -86,6 +86,7 @@ func (s *worker) Poll(ctx context.Context, req *connect.Request[heddlev1.PollReq
 	if s.own.foreign(ctx, poll.Session) {
 		return nil, ErrUnknownSession
 	}
+	beginsToWait(ctx)
 	grants, epoch, err := s.scheduler.Poll(ctx, poll)
 	if err != nil {
 		return nil, err
@@ -249,6 +250,7 @@ func (s *worker) Heartbeat(ctx context.Context, req *connect.Request[heddlev1.He
 	if s.own.foreign(ctx, m.GetSession()) {
 		return s.reopen(), nil
 	}
+	beginsToWait(ctx)
 	c, err := s.scheduler.Heartbeat(ctx, raftsched.Heartbeat{
 		Session: m.GetSession(), PollsClosed: m.GetPollsClosed(), Held: held,
 		CommandsSeen: m.GetCommandsSeen(), Wait: wait,

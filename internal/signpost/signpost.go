@@ -15,6 +15,9 @@ const (
 	Forwarded = "Heddle-Forwarded"
 	// Doubt, on an error: what was asked for may have been done all the same.
 	Doubt = "Heddle-Doubt"
+	// Nodes is how many nodes a streamed workflow has at least. If that is too many, the engine
+	// refuses it without reading it.
+	Nodes = "Heddle-Nodes"
 
 	// Part, on a call: its body is a part of a longer one. The value is a random id
 	// of the whole, a UUID, and the number of the part from 0, as in

@@ -59,7 +59,7 @@ func (s *Stream) addNodes(specs []*heddlev1.NodeSpec) ([]model.NewNode, error) {
 	if s.edges > 0 {
 		return nil, withinItem("nodes", s.nodes, invalid("", "comes after the first edge; send all nodes first"))
 	}
-	if err := s.limits.room(s.nodes + len(specs)); err != nil {
+	if err := s.limits.Room(s.nodes + len(specs)); err != nil {
 		return nil, err
 	}
 	nodes := make([]model.NewNode, len(specs))
@@ -86,6 +86,10 @@ func (s *Stream) addNode(spec *heddlev1.NodeSpec, job *model.Job, out *model.New
 	}
 	if spec.GetChildren() < 0 {
 		return invalid("children", "%d is negative", spec.GetChildren())
+	}
+	// Each edge of a node leads to another one.
+	if err := s.limits.Room(1 + int(max(spec.GetParents(), spec.GetChildren()))); err != nil {
+		return err
 	}
 	number, container := int32(s.nodes+1), spec.GetContainer()
 	if container < 0 || container >= number || !s.nesting.enter(number, container, spec.GetBatch() != nil) {

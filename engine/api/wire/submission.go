@@ -127,7 +127,7 @@ func (l Limits) nodes(g *heddlev1.Graph, d *defaults, grown bool) ([]model.NewNo
 	if err := known(g); err != nil {
 		return nil, nil, err
 	}
-	if err := l.room(len(g.GetNodes())); err != nil {
+	if err := l.Room(len(g.GetNodes())); err != nil {
 		return nil, nil, err
 	}
 	s, err := arrange(g.GetNodes(), grown)
@@ -189,8 +189,8 @@ func after(p *heddlev1.ParentRef, s *shape, existing func(path string) (dag.ID, 
 // maxNumber is the highest number a node can have.
 const maxNumber = math.MaxInt32
 
-// room refuses a graph that has too many nodes.
-func (l Limits) room(nodes int) error {
+// Room refuses a graph that has too many nodes.
+func (l Limits) Room(nodes int) error {
 	if nodes > l.MaxNodes {
 		return invalid("nodes", "%d nodes are over the limit of %d; divide the workflow, or start the engine with a larger --max-nodes", nodes, l.MaxNodes)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -92,6 +93,14 @@ func (c *Carrier) knock(req *http.Request, w *way) error {
 	return res.Body.Close()
 }
 
+type nodesKey struct{}
+
+// WithNodes returns the context for a stream whose sender counts how many nodes it has at least.
+// The engine looks into parts only when it has all of them, so each one tells it that number.
+func WithNodes(ctx context.Context, nodes *atomic.Int64) context.Context {
+	return context.WithValue(ctx, nodesKey{}, nodes)
+}
+
 // inParts sends a request in parts. Each one is acknowledged before the next is
 // sent, so that balancers may lead them to any engine of the cluster.
 func (c *Carrier) inParts(req *http.Request, w *way) (*http.Response, error) {
@@ -115,6 +124,9 @@ func (c *Carrier) inParts(req *http.Request, w *way) (*http.Response, error) {
 		part.Header.Set("Content-Type", signpost.PartType)
 		part.Header.Set(signpost.PartOf, req.Header.Get("Content-Type"))
 		part.Header.Set(signpost.Part, fmt.Sprintf("%s/%d", id, n))
+		if nodes, ok := req.Context().Value(nodesKey{}).(*atomic.Int64); ok {
+			part.Header.Set(signpost.Nodes, strconv.FormatInt(nodes.Load(), 10))
+		}
 		if last {
 			part.Header.Set(signpost.PartLast, "1")
 		}
