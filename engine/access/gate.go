@@ -49,7 +49,7 @@ type Config struct {
 	PeerCert func(r *http.Request, node string) bool
 	// ReadOnly refuses all changes, whoever asks.
 	ReadOnly bool
-	// HidePayloads keeps arguments and results from viewers.
+	// HidePayloads keeps arguments, headers and results from viewers.
 	HidePayloads bool
 }
 

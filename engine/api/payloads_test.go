@@ -67,6 +67,8 @@ func fill(m protoreflect.Message, depth int) {
 			return v
 		}
 		switch {
+		case f.IsMap() && f.MapValue().Kind() == protoreflect.StringKind:
+			m.Mutable(f).Map().Set(protoreflect.ValueOfString("key").MapKey(), protoreflect.ValueOfString("SECRET"))
 		case f.IsMap(), f.Message() != nil && depth == 0:
 		case f.IsList():
 			l := m.Mutable(f).List()
@@ -84,7 +86,7 @@ func payloadsIn(m protoreflect.Message, at string) (found []string) {
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		path := at + "." + string(f.Name())
 		switch {
-		case slices.Contains([]string{"args", "result", "args_json", "result_json"}, string(f.Name())),
+		case slices.Contains([]string{"args", "result", "args_json", "result_json", "headers", "oldest_transaction_what"}, string(f.Name())),
 			f.FullName() == "heddle.v1.JobProgress.note", f.FullName() == "heddle.v1.ProgressServiceLogsResponse.lines":
 			found = append(found, path)
 		case f.Message() == nil || f.IsMap():
@@ -106,7 +108,7 @@ func TestMaskedAnswers(t *testing.T) {
 	carriers := 0
 	for _, m := range methodsOfAPI() {
 		answer := dynamicpb.NewMessage(m.Output())
-		fill(answer, 6)
+		fill(answer, 8)
 		before := proto.Clone(answer)
 		carried := payloadsIn(answer, "")
 		if len(carried) > 0 {

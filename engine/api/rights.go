@@ -104,8 +104,13 @@ func needOf(procedure string) need {
 // payloadFields are the fields of answers that hold arguments and results.
 var payloadFields = map[protoreflect.Name]bool{"args": true, "args_json": true, "result": true, "result_json": true}
 
-// told are fields with what handlers say of their work, which may hold the same.
-var told = map[protoreflect.FullName]bool{"heddle.v1.JobProgress.note": true, "heddle.v1.ProgressServiceLogsResponse.lines": true}
+// told are other fields that may hold the same: what handlers say of their work, headers, and
+// the text of a statement, which may be one of the application with its values.
+var told = map[protoreflect.FullName]bool{
+	"heddle.v1.JobProgress.note": true, "heddle.v1.ProgressServiceLogsResponse.lines": true,
+	"heddle.v1.JobOptions.headers": true, "heddle.v1.Submission.headers": true,
+	"heddle.v1.StatsServiceDatabaseResponse.oldest_transaction_what": true,
+}
 
 // mask empties the fields of an answer that hold arguments and results, however
 // deep they lie.

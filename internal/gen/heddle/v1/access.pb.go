@@ -125,7 +125,7 @@ type AccessServiceWhoAmIResponse struct {
 	LoginRequired bool `protobuf:"varint,3,opt,name=login_required,json=loginRequired,proto3" json:"login_required,omitempty"`
 	// No one may change anything.
 	ReadOnly bool `protobuf:"varint,4,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	// Arguments and results are not shown to this caller.
+	// Arguments, headers and results are not shown to this caller.
 	PayloadsHidden bool `protobuf:"varint,5,opt,name=payloads_hidden,json=payloadsHidden,proto3" json:"payloads_hidden,omitempty"`
 	// The engine runs for development on one machine: it offers a demo workflow.
 	Dev bool `protobuf:"varint,6,opt,name=dev,proto3" json:"dev,omitempty"`

@@ -22,7 +22,7 @@ export interface AccessServiceWhoAmIResponse {
   loginRequired?: boolean;
   /** No one may change anything. */
   readOnly?: boolean;
-  /** Arguments and results are not shown to this caller. */
+  /** Arguments, headers and results are not shown to this caller. */
   payloadsHidden?: boolean;
   /** The engine runs for development on one machine: it offers a demo workflow. */
   dev?: boolean;
