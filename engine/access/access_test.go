@@ -178,7 +178,7 @@ func TestIdentify(t *testing.T) {
 	none, open := neighbourly(Config{}), neighbourly(Config{Anonymous: Viewer})
 	unknown, unknownViewer := NewGate(Config{}), NewGate(Config{Anonymous: Viewer})
 	for _, g := range []*Gate{unknown, unknownViewer} {
-		g.judge = func(*http.Request) error { return errOtherUser }
+		g.judge = func(*http.Request) error { return refusal(errOtherUser, "another one") }
 	}
 	tokens := neighbourly(Config{Tokens: tokensOf(t, path)})
 	mixed := neighbourly(Config{Tokens: tokensOf(t, path), Anonymous: Viewer})

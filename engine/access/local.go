@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -20,13 +21,20 @@ import (
 // toLetIn ends every refusal: it says how the caller gets in.
 const toLetIn = `; create a token with "engine token NAME ROLE --file tokens", and start the engine with --tokens tokens (in Go: Config.Tokens)`
 
-// Why a caller does not count as one on this machine.
+// Why a caller does not count as one on this machine. A refusal adds what was found.
 var (
 	errElsewhere = errors.New("without tokens, this engine only accepts calls from its own machine" + toLetIn)
-	errRelayed   = errors.New("this call came through a proxy, so the engine cannot tell who sent it" + toLetIn)
-	errOtherUser = errors.New("without tokens, this engine only accepts calls from programs that run as its own user or as root" + toLetIn)
-	errUnseen    = errors.New("the engine cannot tell which program sent this call: it may be in another container, or may have hung up" + toLetIn)
+	errRelayed   = errors.New("this call came through a proxy, so the engine cannot tell who sent it")
+	errSuspect   = errors.New("this call may have come through a proxy")
+	errOtherUser = errors.New("without tokens, this engine only accepts calls from programs that run as its own user or as root")
+	errShared    = errors.New("without tokens, this engine only accepts calls from root")
+	errUnseen    = errors.New("the engine cannot tell which program sent this call")
 )
+
+// refusal says why a caller is refused, what was found, and how it gets in.
+func refusal(why error, found string, args ...any) error {
+	return fmt.Errorf("%w: %s%s", why, fmt.Sprintf(found, args...), toLetIn)
+}
 
 // stranger says why a request does not count as sent by a trusted program on
 // this machine; nil: it does.
@@ -35,8 +43,8 @@ func (g *Gate) stranger(r *http.Request) error {
 	if err != nil || !peer.Addr().Unmap().IsLoopback() {
 		return errElsewhere
 	}
-	if !direct(r) {
-		return errRelayed
+	if err := indirect(r); err != nil {
+		return err
 	}
 	c, ok := r.Context().Value(connectionKey{}).(*connection)
 	if !ok {
@@ -60,23 +68,28 @@ func relayed(name string) bool {
 	return false
 }
 
-// direct reports whether a request looks like one that was sent to this machine
+// indirect says why a request does not look like one that was sent to this machine
 // by name. A page whose name was made to point here shows its own name (DNS
 // rebinding). A proxy may show for whom it speaks, or what name it was called
 // by; nginx before 1.29.7 speaks HTTP/1.0, which programs no longer do.
-func direct(r *http.Request) bool {
+func indirect(r *http.Request) error {
 	for name := range r.Header {
 		if relayed(name) {
-			return false
+			return refusal(errRelayed, "it has the header %s", name)
 		}
 	}
 	if origin := r.Header.Get("Origin"); origin != "" {
-		u, err := url.Parse(origin)
-		if err != nil || !loopback(u.Host) {
-			return false
+		if u, err := url.Parse(origin); err != nil || !loopback(u.Host) {
+			return refusal(errSuspect, "it is from a page at %q, and not at localhost", origin)
 		}
 	}
-	return r.ProtoAtLeast(1, 1) && loopback(r.Host)
+	switch {
+	case !r.ProtoAtLeast(1, 1):
+		return refusal(errSuspect, "it uses HTTP/1.0, as nginx does")
+	case !loopback(r.Host):
+		return refusal(errSuspect, "it calls the engine %q, and not localhost, 127.0.0.1 or [::1]", r.Host)
+	}
+	return nil
 }
 
 // loopback reports whether a host, perhaps with a port, is this machine.

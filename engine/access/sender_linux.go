@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -23,32 +24,41 @@ const nobody = 65534
 func judge(r *http.Request) error {
 	local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if !ok {
-		return errUnseen
+		return refusal(errUnseen, "the server does not say at which address it arrived")
 	}
 	here, err := addressed(local.String())
-	if err != nil {
-		return errUnseen
-	}
-	there, err := addressed(r.RemoteAddr)
-	if err != nil {
-		return errUnseen
+	there, err2 := addressed(r.RemoteAddr)
+	if err != nil || err2 != nil {
+		return refusal(errUnseen, "%q to %q is not a TCP connection", r.RemoteAddr, local)
 	}
 	s, err := lookUp(there, here)
 	switch {
+	case errors.Is(err, errNoSocket):
+		return refusal(errUnseen, "this kernel has no socket at %s, so the caller has hung up or runs outside it, such as a browser on Windows beside WSL", there)
 	case err != nil:
-		return errUnseen
+		return refusal(errUnseen, "the kernel does not say whose the socket at %s is (%v)", there, err)
 	case s.inode == 0:
-		// Its program has closed it. The kernel has forgotten whose it was, and
-		// would say root.
-		return errUnseen
-	case !trusts(uint32(os.Geteuid()), s.uid):
-		return errOtherUser
+		// The kernel has forgotten whose it was, and would say root.
+		return refusal(errUnseen, "the caller has closed its socket at %s", there)
+	}
+	if err := distrusts(uint32(os.Geteuid()), s.uid); err != nil {
+		return err
 	}
 	return judged.of(s)
 }
 
-// trusts reports whether an engine that runs as own trusts the programs of uid.
-func trusts(own, uid uint32) bool { return uid == 0 || uid == own && uid != nobody }
+// distrusts says why an engine that runs as own does not trust the programs of uid.
+func distrusts(own, uid uint32) error {
+	switch {
+	case uid == 0, uid == own && uid != nobody:
+		return nil
+	case own == nobody:
+		return refusal(errShared, "the caller runs as user %d, and the engine as user %d (nobody), which unrelated programs share", uid, own)
+	case uid == nobody:
+		return refusal(errOtherUser, "the engine runs as user %d, and the caller as user %d (nobody) or as a user outside this container", own, uid)
+	}
+	return refusal(errOtherUser, "the engine runs as user %d, and the caller as user %d", own, uid)
+}
 
 // addressed reads an address. One of IPv4 may come in the clothes of IPv6.
 func addressed(text string) (netip.AddrPort, error) {
@@ -75,10 +85,7 @@ func (v *verdicts) of(s socket) error {
 	if known {
 		return err
 	}
-	name, err := holder(s)
-	if err == nil && relays[name] {
-		err = errRelayed
-	}
+	err = holder(s)
 	if s.cookie == 0 {
 		return err
 	}
@@ -101,19 +108,21 @@ var relays = map[string]bool{
 	"cloudflared": true, "ngrok": true, "frpc": true, "tailscaled": true, "systemd-socket-": true,
 }
 
-// holder names the program that has a socket open. An empty name: a program of
-// the right user, into which the engine may not look.
-func holder(s socket) (string, error) {
+// holder says why the program that has a socket open is not trusted; nil: it is.
+func holder(s socket) error {
 	pids, err := processes()
 	if err != nil {
-		return "", errUnseen
+		return refusal(errUnseen, "it cannot list the processes (%v)", err)
 	}
 	link := fmt.Sprintf("socket:[%d]", s.inode)
 	closed := map[string]process{}
 	for _, pid := range pids {
 		switch has, err := holds(pid, link); {
 		case has:
-			return look(pid).name, nil
+			if name := look(pid).name; relays[name] {
+				return refusal(errRelayed, "the connection belongs to %s (process %s)", name, pid)
+			}
+			return nil
 		case errors.Is(err, fs.ErrPermission):
 			closed[pid] = look(pid)
 		}
@@ -121,12 +130,12 @@ func holder(s socket) (string, error) {
 	return among(closed, s.uid)
 }
 
-// among names the program that may have a socket of uid, which is open in none of
-// the processes that the engine may look into. Only root may look into its own
-// ones, and into those that have changed their user, such as sshd, through which
-// people call from their desks. Where one of them is a proxy, it is taken for the
-// one, unless it has others of its name do the work, as the first nginx has.
-func among(closed map[string]process, uid uint32) (string, error) {
+// among is holder for a socket of uid that is open in none of the processes that the
+// engine may look into. Only root may look into its own ones, and into those that
+// have changed their user, such as sshd, through which people call from their desks.
+// Where one of them is a proxy, it is taken for the one, unless it has others of its
+// name do the work, as the first nginx has.
+func among(closed map[string]process, uid uint32) error {
 	masters := map[string]bool{}
 	for _, p := range closed {
 		if closed[p.parent].name == p.name {
@@ -134,18 +143,19 @@ func among(closed map[string]process, uid uint32) (string, error) {
 		}
 	}
 	found := false
-	for pid, p := range closed {
+	for _, pid := range slices.Sorted(maps.Keys(closed)) {
+		p := closed[pid]
 		if p.uid != uid || masters[pid] {
 			continue
 		}
 		if found = true; relays[p.name] {
-			return p.name, nil
+			return refusal(errSuspect, "the caller runs as user %d, and so does %s (process %s), whose connections the engine may not see", uid, p.name, pid)
 		}
 	}
 	if !found {
-		return "", errUnseen // its process is not among those that this container sees
+		return refusal(errUnseen, "its socket belongs to user %d, but to no process that the engine sees, so the caller may be in another container", uid)
 	}
-	return "", nil
+	return nil
 }
 
 // processes are the likeliest first: this one, then the youngest.

@@ -112,6 +112,14 @@ func (p pair) asRequest() *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, net.Addr(net.TCPAddrFromAddrPort(p.local))))
 }
 
+// refusedFor reports whether a refusal has a text and the way in; "": there is none.
+func refusedFor(err error, text string) bool {
+	if err == nil || text == "" {
+		return err == nil && text == ""
+	}
+	return strings.Contains(err.Error(), text) && strings.HasSuffix(err.Error(), toLetIn)
+}
+
 // Who made the socket decides, what program has it, and that one has it at all.
 func TestJudge(t *testing.T) {
 	own := os.Geteuid()
@@ -127,11 +135,21 @@ func TestJudge(t *testing.T) {
 	}
 	for _, c := range []struct {
 		own, uid uint32
-		want     bool
-	}{{0, 0, true}, {0, 33, false}, {33, 33, true}, {33, 0, true}, {33, 34, false}, {nobody, nobody, false}, {0, nobody, false}} {
-		if trusts(c.own, c.uid) != c.want {
-			t.Errorf("an engine of user %d trusts user %d: %t", c.own, c.uid, !c.want)
+		want     string
+	}{
+		{0, 0, ""}, {33, 33, ""}, {33, 0, ""}, {nobody, 0, ""},
+		{0, 33, "the engine runs as user 0, and the caller as user 33"}, {33, 34, "the caller as user 34"}, {0, nobody, "outside this container"},
+		{nobody, nobody, "only accepts calls from root: the caller runs as user 65534, and the engine as user 65534"},
+	} {
+		if err := distrusts(c.own, c.uid); !refusedFor(err, c.want) {
+			t.Errorf("an engine of user %d, a caller of user %d: %v, want %q", c.own, c.uid, err, c.want)
 		}
+	}
+
+	outside := connect(t, "127.0.0.1:0", unix.AF_INET, own)
+	outside.there = netip.MustParseAddrPort("127.0.0.9:1")
+	if err := judge(outside.asRequest()); !refusedFor(err, "this kernel has no socket at 127.0.0.9:1") {
+		t.Errorf("a caller without a socket: %v", err)
 	}
 
 	// The kernel forgets whose a socket was when its program closes it.
@@ -163,7 +181,7 @@ func TestRelay(t *testing.T) {
 	}
 	defer call(strings.TrimSpace(string(name)))
 	for _, as := range []string{"nginx", "haproxy", "caddy", "apache2"} {
-		if err := call(as); !errors.Is(err, errRelayed) {
+		if err := call(as); !errors.Is(err, errRelayed) || !refusedFor(err, "belongs to "+as) {
 			t.Errorf("%s: %v", as, err)
 		}
 	}
@@ -176,7 +194,7 @@ func TestRelay(t *testing.T) {
 func TestUnseen(t *testing.T) {
 	p := connect(t, "127.0.0.1:0", unix.AF_INET, os.Geteuid())
 	s := socket{uid: 1<<32 - 2, inode: p.inode(t)} // no process here is that user's
-	if _, err := holder(s); err != nil {
+	if err := holder(s); err != nil {
 		t.Errorf("a socket of this process: %v", err)
 	}
 	// It is under way between two ends of a socket pair, and so it lives.
@@ -200,8 +218,8 @@ func TestUnseen(t *testing.T) {
 	if got, err := lookUp(p.there, p.local); err != nil || got.inode != s.inode {
 		t.Fatalf("the socket does not live: %+v, %v", got, err)
 	}
-	if name, err := holder(s); !errors.Is(err, errUnseen) {
-		t.Errorf("a socket that nobody here has: %q, %v", name, err)
+	if err := holder(s); !errors.Is(err, errUnseen) {
+		t.Errorf("a socket that nobody here has: %v", err)
 	}
 }
 
@@ -213,18 +231,17 @@ func TestAmong(t *testing.T) {
 		closed map[string]process
 		uid    uint32
 		want   string
-		err    error
 	}{
-		"somebody at a desk":             {map[string]process{"1": init, "60": sshd}, 500, "", nil},
-		"root, beside a proxy":           {map[string]process{"1": init, "70": master, "71": worker}, 0, "", nil},
-		"a proxy that has changed":       {map[string]process{"1": init, "60": sshd, "80": {"haproxy", "1", 500}}, 500, "haproxy", nil},
-		"a proxy that is root":           {map[string]process{"1": init, "80": {"haproxy", "1", 0}}, 0, "haproxy", nil},
-		"nobody here":                    {map[string]process{"1": init}, 500, "", errUnseen},
-		"a container without root":       {nil, 0, "", errUnseen},
-		"one that ended in the meantime": {map[string]process{"90": {uid: nobody}}, 500, "", errUnseen},
+		"somebody at a desk":             {map[string]process{"1": init, "60": sshd}, 500, ""},
+		"root, beside a proxy":           {map[string]process{"1": init, "70": master, "71": worker}, 0, ""},
+		"a proxy that has changed":       {map[string]process{"1": init, "60": sshd, "80": {"haproxy", "1", 500}}, 500, "so does haproxy (process 80)"},
+		"a proxy that is root":           {map[string]process{"1": init, "80": {"haproxy", "1", 0}}, 0, "so does haproxy (process 80)"},
+		"nobody here":                    {map[string]process{"1": init}, 500, "another container"},
+		"a container without root":       {nil, 0, "another container"},
+		"one that ended in the meantime": {map[string]process{"90": {uid: nobody}}, 500, "another container"},
 	} {
-		if got, err := among(c.closed, c.uid); got != c.want || !errors.Is(err, c.err) {
-			t.Errorf("%s: %q, %v, want %q, %v", name, got, err, c.want, c.err)
+		if err := among(c.closed, c.uid); !refusedFor(err, c.want) {
+			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}
 }
