@@ -49,7 +49,7 @@ func (e *Engine) tryStore(ctx context.Context) error {
 	most := max(e.cfg.MaxConns, minConns)
 	d, err := e.connect(ctx, most)
 	if errors.Is(err, schema.ErrOlder) && !e.cfg.SkipMigrate {
-		if err := schema.Migrate(ctx, e.cfg.Postgres, e.cfg.Schema); err != nil {
+		if err := schema.MigrateWith(ctx, e.cfg.Postgres, e.cfg.Schema, e.cfg.BeforeConnect); err != nil {
 			return err
 		}
 		d, err = e.connect(ctx, most)
@@ -86,7 +86,7 @@ func (e *Engine) connect(ctx context.Context, most int32) (d database, err error
 	}
 	d.pg, err = pg.Open(ctx, pg.Config{
 		DSN: e.cfg.Postgres, Schema: e.cfg.Schema, MaxConns: main, FlushConns: flush, ReadConns: read, IdleTime: idle,
-		AnswerTime: e.cfg.timings().Answer, Logger: e.log,
+		BeforeConnect: e.cfg.BeforeConnect, Leads: e.reigns, AnswerTime: e.cfg.timings().Answer, Logger: e.log,
 	})
 	if err != nil {
 		return d, err
@@ -98,6 +98,18 @@ func (e *Engine) connect(ctx context.Context, most int32) (d database, err error
 	}
 	d.views = views.New(d.pg, d.store)
 	return d, nil
+}
+
+// reigns reports whether this node leads, also while it is taking over. It may be called
+// before the engine has a node.
+func (e *Engine) reigns() bool {
+	select {
+	case <-e.led:
+		epoch, _ := e.node.Leader()
+		return epoch != 0
+	default:
+		return false
+	}
 }
 
 func (d database) close() {

@@ -20,7 +20,7 @@ func (e *Engine) warnNeighbours() {
 	if !pace.Wait(e.life, nil, neighbourTime) {
 		return
 	}
-	place, err := neighbours.Look(e.life, e.cfg.Postgres, e.cfg.Schema)
+	place, err := neighbours.Look(e.life, e.cfg.Postgres, e.cfg.BeforeConnect, e.cfg.Schema)
 	if err != nil {
 		e.log.Debug("did not find out whose tables lie beside the engine's", "error", err)
 		return

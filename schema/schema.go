@@ -94,10 +94,27 @@ func Migrate(ctx context.Context, dsn, schema string) error {
 	return err
 }
 
+// MigrateWith is Migrate for a program that has to prepare its connections, as with
+// BeforeConnect in the configuration of an engine.
+func MigrateWith(ctx context.Context, dsn, schema string, beforeConnect func(context.Context, *pgx.ConnConfig) error) error {
+	_, err := up(ctx, target{dsn, schema, beforeConnect})
+	return err
+}
+
+// target says where the tables are.
+type target struct {
+	address, schema string
+	hook            dsn.Hook
+}
+
 // Up applies every missing migration in one transaction and returns them.
 func Up(ctx context.Context, dsn, schema string) ([]Migration, error) {
+	return up(ctx, target{address: dsn, schema: schema})
+}
+
+func up(ctx context.Context, at target) ([]Migration, error) {
 	var done []Migration
-	err := inTx(ctx, dsn, schema, true, func(tx pgx.Tx, steps []Migration, applied int) error {
+	err := inTx(ctx, at, true, func(tx pgx.Tx, steps []Migration, applied int) error {
 		done = nil
 		if err := asOwner(ctx, tx); err != nil {
 			return err
@@ -121,7 +138,7 @@ func Up(ctx context.Context, dsn, schema string) ([]Migration, error) {
 // While engines of this schema are connected, nothing is done: ErrInUse.
 func Down(ctx context.Context, dsn, schema string, n int) ([]Migration, error) {
 	var done []Migration
-	err := inTx(ctx, dsn, schema, false, func(tx pgx.Tx, steps []Migration, applied int) error {
+	err := inTx(ctx, target{address: dsn, schema: schema}, false, func(tx pgx.Tx, steps []Migration, applied int) error {
 		done = nil
 		if applied > 0 {
 			if err := errors.Join(unused(ctx, tx, cmp.Or(schema, Default)), asOwner(ctx, tx)); err != nil {
@@ -183,7 +200,7 @@ func unused(ctx context.Context, tx pgx.Tx, schema string) error {
 // Status lists all migrations with the time each was applied.
 func Status(ctx context.Context, dsn, schema string) ([]State, error) {
 	var states []State
-	err := inTx(ctx, dsn, schema, false, func(tx pgx.Tx, steps []Migration, applied int) error {
+	err := inTx(ctx, target{address: dsn, schema: schema}, false, func(tx pgx.Tx, steps []Migration, applied int) error {
 		at := map[int]time.Time{}
 		if applied > 0 {
 			rows, err := tx.Query(ctx, `SELECT version, applied_at FROM schema_migrations`)
@@ -269,19 +286,17 @@ func readVersion(ctx context.Context, q Querier) (int, error) {
 // inTx runs work in one transaction that holds the migration lock of this
 // schema, with the number of migrations applied so far. create makes the
 // Postgres schema and the version table where they are missing.
-func inTx(ctx context.Context, address, schema string, create bool, work func(tx pgx.Tx, steps []Migration, applied int) error) error {
-	if schema == "" {
-		schema = Default
-	}
+func inTx(ctx context.Context, at target, create bool, work func(tx pgx.Tx, steps []Migration, applied int) error) error {
+	schema := cmp.Or(at.schema, Default)
 	steps, err := Migrations()
 	if err != nil {
 		return err
 	}
-	config, err := dsn.Config(address, schema, map[string]string{"lock_timeout": "0"}) // for the turn; tables have one
+	source, err := dsn.NewSource(at.address, at.hook)
 	if err != nil {
-		return fmt.Errorf("postgres dsn: %w", err)
+		return err
 	}
-	conn, err := pgx.ConnectConfig(ctx, config.ConnConfig)
+	conn, err := source.Connect(ctx, schema, map[string]string{"lock_timeout": "0"}) // for the turn; tables have one
 	if err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}

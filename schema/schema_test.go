@@ -142,11 +142,11 @@ func TestDownWhileInUse(t *testing.T) {
 			}
 		}
 		for version, name := range map[string]string{"this": schema.ApplicationName(ours), "an earlier": "heddle engine " + ours} {
-			config, err := dsn.Config(address, ours, map[string]string{"application_name": name})
+			source, err := dsn.NewSource(address, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
-			engine, err := pgx.ConnectConfig(ctx, config.ConnConfig)
+			engine, err := source.Connect(ctx, ours, map[string]string{"application_name": name})
 			if err != nil {
 				t.Fatal(err)
 			}

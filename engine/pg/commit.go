@@ -69,6 +69,8 @@ const (
 	CodeLockTimeout = "55P03"
 
 	codeTooManyConnections = "53300"
+	codeWrongPassword      = "28P01"
+	codeNoPrivilege        = "42501"
 )
 
 // Passing tells the errors that another try may not meet.

@@ -1,14 +1,15 @@
 package pg
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/internal/dsn"
 	"github.com/heddle-io/heddle/internal/sqlstate"
@@ -21,9 +22,30 @@ const complaintKept = 10 * time.Second
 // complaint is what Postgres last refused that somebody has to mend, on whichever
 // connection.
 type complaint struct {
-	mu  sync.Mutex
+	mu    sync.Mutex
+	login heard // other complaints do not replace it
+	other heard
+}
+
+// heard is an error and its time.
+type heard struct {
 	err *pgconn.PgError
 	at  time.Time
+}
+
+// current returns nil if the error no longer counts.
+func (h heard) current() *pgconn.PgError {
+	if time.Since(h.at) > complaintKept {
+		return nil
+	}
+	return h.err
+}
+
+// refusesLogin reports whether an error says that the node cannot get new connections with
+// the credentials that it has.
+func refusesLogin(err *pgconn.PgError) bool {
+	return sqlstate.Of(err.Code).Kind == sqlstate.Refused || err.Code == sqlstate.HookFailed ||
+		err.Code == codeNoPrivilege && dsn.Ends(err) // the role may not connect to the database
 }
 
 func (c *complaint) hear(err *pgconn.PgError) {
@@ -32,15 +54,20 @@ func (c *complaint) hear(err *pgconn.PgError) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.err, c.at = err, time.Now()
+	if refusesLogin(err) {
+		c.login = heard{err, time.Now()}
+	} else {
+		c.other = heard{err, time.Now()}
+	}
 }
 
 // connected ends a complaint about connecting: of several hosts, one may refuse.
 func (c *complaint) connected() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.err != nil && (dsn.Ends(c.err) || sqlstate.Of(c.err.Code).Kind == sqlstate.ReadOnly) {
-		c.err = nil
+	c.login = heard{}
+	if err := c.other.err; err != nil && (dsn.Ends(err) || sqlstate.Of(err.Code).Kind == sqlstate.ReadOnly) {
+		c.other = heard{}
 	}
 }
 
@@ -48,25 +75,30 @@ func (c *complaint) connected() {
 func (c *complaint) last() *pgconn.PgError {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.at) > complaintKept {
-		return nil
-	}
-	return c.err
+	return cmp.Or(c.login.current(), c.other.current())
+}
+
+// refusal returns why the last login was refused, or nil.
+func (c *complaint) refusal() *pgconn.PgError {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.login.current()
 }
 
 // listen has the complaint hear of all errors of connections, and of servers that
 // were not good enough. When a session finds itself read-only, the others of its
 // pool probably are: renew replaces them.
-func (c *complaint) listen(config *pgxpool.Config, renew func()) {
-	keeps, check := config.ConnConfig.OnPgError, config.ConnConfig.ValidateConnect
-	config.ConnConfig.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
+func (c *complaint) listen(config *pgx.ConnConfig, renew func()) {
+	keeps, check := config.OnPgError, config.ValidateConnect
+	config.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
+		kept := keeps(conn, err) // first: it corrects the codes of poolers
 		c.hear(err)
 		if err.Code == sqlstate.ReadOnlyTransaction {
 			renew()
 		}
-		return keeps(conn, err)
+		return kept
 	}
-	config.ConnConfig.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+	config.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		err := check(ctx, conn)
 		if refused := (*pgconn.PgError)(nil); errors.As(err, &refused) {
 			c.hear(refused)
@@ -87,8 +119,11 @@ func (s *Server) Trouble() string {
 	return fmt.Sprintf("postgres: %s; %s", err.Message, sqlstate.Of(err.Code).Cure)
 }
 
-// Ping answers nil when the database can be reached and takes writes.
+// Ping answers nil when the database can be reached, takes writes and accepts the login.
 func (s *Server) Ping(ctx context.Context) error {
+	if err := s.complaint.refusal(); err != nil {
+		return err
+	}
 	readOnly, err := s.sql.ReadOnly(ctx)
 	if err != nil {
 		return err

@@ -35,11 +35,12 @@ var (
 	errCut    = fmt.Errorf("postgres is given up: %w", net.ErrClosed)
 )
 
+// dialer makes the connections, unless the program has a dialer of its own.
+var dialer = net.Dialer{KeepAlive: keepAlive, Control: giveUpUnacked}
+
 // line is the way to the server. It makes all connections, knows for how long
 // the server has left everything unanswered, and can give up what waits.
 type line struct {
-	dialer net.Dialer
-
 	mu      sync.Mutex
 	open    map[*lineConn]struct{}
 	waiting int       // connections and dials that wait for the server
@@ -51,20 +52,19 @@ type line struct {
 }
 
 func newLine() *line {
-	l := &line{dialer: net.Dialer{KeepAlive: keepAlive, Control: giveUpUnacked}, open: make(map[*lineConn]struct{})}
+	l := &line{open: make(map[*lineConn]struct{})}
 	l.breaks, l.breakUp = context.WithCancelCause(context.Background())
 	return l
 }
 
-// use makes the connections of a configuration go over this line.
-func (l *line) use(config *pgx.ConnConfig) {
-	config.DialFunc = l.dial
-	if config.ConnectTimeout == 0 {
-		config.ConnectTimeout = connectTime
+// through returns a dialer whose connections go over this line.
+func (l *line) through(dial pgconn.DialFunc) pgconn.DialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		return l.dial(ctx, dial, network, addr)
 	}
 }
 
-func (l *line) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (l *line) dial(ctx context.Context, dial pgconn.DialFunc, network, addr string) (net.Conn, error) {
 	l.mu.Lock()
 	if l.cut {
 		l.mu.Unlock()
@@ -77,7 +77,7 @@ func (l *line) dial(ctx context.Context, network, addr string) (net.Conn, error)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(breaks, func() { cancel(context.Cause(breaks)) })()
-	conn, err := l.dialer.DialContext(ctx, network, addr)
+	conn, err := dial(ctx, network, addr)
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -219,9 +219,13 @@ func (s *Server) Gone() bool { return s.line.isGone() }
 // them, the server gets one such connection at a time.
 func (s *Server) Answers(ctx context.Context) error {
 	return s.question.ask(ctx, func() error {
+		config, err := s.toAsk(s.watching)
+		if err != nil {
+			return err
+		}
 		asking, cancel := context.WithTimeout(s.watching, s.config.AnswerTime)
 		defer cancel()
-		if err := anyAnswers(asking, s.asking); err != nil {
+		if err := anyAnswers(asking, config); err != nil {
 			return fmt.Errorf("ask postgres for an answer: %w", err)
 		}
 		return nil
@@ -269,8 +273,8 @@ func eachHost(config *pgx.ConnConfig) (hosts []*pgx.ConnConfig) {
 
 func hostAnswers(ctx context.Context, config *pgx.ConnConfig) error {
 	conn, err := pgx.ConnectConfig(ctx, config)
-	if full := (*pgconn.PgError)(nil); errors.As(err, &full) && full.Code == codeTooManyConnections {
-		return nil // it is there, and has others to serve
+	if code := Code(err); code == codeTooManyConnections || code == codeWrongPassword {
+		return nil // it is there, and serves the connections that are open
 	}
 	if err != nil {
 		return err

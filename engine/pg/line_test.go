@@ -54,7 +54,7 @@ func newFar(t *testing.T) *far {
 // dial makes a connection over a line and gives both of its ends.
 func (f *far) dial(line *line) (near, away net.Conn) {
 	f.t.Helper()
-	near, err := line.dial(f.t.Context(), "tcp", f.l.Addr().String())
+	near, err := line.dial(f.t.Context(), dialer.DialContext, "tcp", f.l.Addr().String())
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -226,7 +226,7 @@ func TestBreakAndCut(t *testing.T) {
 	}
 
 	line.end(errCut, true)
-	if _, err := line.dial(context.Background(), "tcp", f.l.Addr().String()); !errors.Is(err, errCut) {
+	if _, err := line.dial(context.Background(), dialer.DialContext, "tcp", f.l.Addr().String()); !errors.Is(err, errCut) {
 		t.Errorf("a dial after the cut: %v", err)
 	}
 }
@@ -234,12 +234,7 @@ func TestBreakAndCut(t *testing.T) {
 // However many ask whether the server answers, it gets one connection.
 func TestAnswersIsBounded(t *testing.T) {
 	f := newFar(t) // it takes connections and says nothing
-	config, err := pgx.ParseConfig("postgres://anybody@" + f.l.Addr().String() + "/any?sslmode=disable")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &Server{asking: config, config: Config{AnswerTime: 500 * time.Millisecond}, watching: t.Context()}
-	defer s.question.close()
+	s := openWith(t, Config{DSN: "postgres://anybody@" + f.l.Addr().String() + "/any?sslmode=disable", AnswerTime: 500 * time.Millisecond})
 	var asking sync.WaitGroup
 	for range 30 {
 		asking.Go(func() {

@@ -29,7 +29,12 @@ func open(t testing.TB) *Server {
 
 func openDSN(t testing.TB, dsn string) *Server {
 	t.Helper()
-	s, err := Open(t.Context(), Config{DSN: dsn})
+	return openWith(t, Config{DSN: dsn})
+}
+
+func openWith(t testing.TB, config Config) *Server {
+	t.Helper()
+	s, err := Open(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}

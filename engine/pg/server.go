@@ -2,13 +2,12 @@
 // the server has been silent, errors that leave a COMMIT in doubt, and the
 // database's clock. It knows no tables.
 //
-// Open starts a goroutine that gives up what waits for a silent server; Close
-// waits for it. Everything may be used by several goroutines.
+// Open starts a goroutine that gives up what waits for a silent server, and one that
+// opens and closes the connections of the pools; Close waits for them. Everything may be used by several goroutines.
 package pg
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -26,6 +25,8 @@ import (
 type Config struct {
 	// DSN of the database, as pgx reads it.
 	DSN string
+	// BeforeConnect may change how each connection is made. If nil, DSN says it all.
+	BeforeConnect dsn.Hook
 	// Schema is the Postgres schema of Heddle's tables. Empty: "heddle".
 	Schema string
 	// MaxConns bounds the connections of Server.Main. 0: 8; at least 3.
@@ -36,8 +37,12 @@ type Config struct {
 	ReadConns int32
 	// ReadTimeout ends a statement on one of those. 0: 5 s.
 	ReadTimeout time.Duration
-	// IdleTime is how long a connection that nobody needs stays open. 0: half an hour.
+	// IdleTime is how long a connection that nobody needs stays open while the node does
+	// not lead. If 0, it is as long as on a leader: half an hour, unless DSN says otherwise.
 	IdleTime time.Duration
+	// Leads reports whether the node leads. It then keeps the connections that it needs
+	// to go on when Postgres has no more to give. If nil, it never leads.
+	Leads func() bool
 	// AnswerTime is how long the server has for an answer over a new connection,
 	// after it has left everything unanswered for twice as long. Otherwise what
 	// waits for it is given up. 0: 1 s.
@@ -61,7 +66,9 @@ type Server struct {
 
 	config    Config
 	log       *slog.Logger
+	source    *dsn.Source
 	line      *line
+	stocks    []*stock
 	sql       *server.Queries // over Flush
 	greet     atomic.Pointer[func(context.Context, *pgx.Conn) error]
 	complaint complaint
@@ -70,7 +77,9 @@ type Server struct {
 	endWatch context.CancelFunc
 	watcher  sync.WaitGroup
 	question shared
-	asking   *pgx.ConnConfig // of the connections that only ask for an answer
+
+	endTending context.CancelFunc
+	tender     sync.WaitGroup
 }
 
 // Open makes the pools. They connect when they are used.
@@ -97,47 +106,52 @@ func Open(ctx context.Context, config Config) (*Server, error) {
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Server{config: config, line: newLine(), log: config.Logger}
+	var err error
+	if s.source, err = dsn.NewSource(config.DSN, s.beforeConnect); err != nil {
+		return nil, err
+	}
 	for _, p := range []struct {
-		pool     **pgxpool.Pool
-		conns    int32
-		settings map[string]string
+		pool         **pgxpool.Pool
+		conns, needs int32
+		settings     map[string]string
 	}{
-		{&s.Main, config.MaxConns, nil},
-		{&s.Flush, config.FlushConns, flushSettings()},
-		{&s.Read, config.ReadConns, readSettings(config.ReadTimeout)},
+		// A submission beside the leader's background work.
+		{&s.Main, config.MaxConns, 3, nil},
+		// The beat, the log, group commit and the scheduler's reads, all at once.
+		{&s.Flush, config.FlushConns, 4, flushSettings()},
+		{&s.Read, config.ReadConns, 1, readSettings(config.ReadTimeout)},
 	} {
-		pool, err := s.openPool(ctx, p.conns, p.settings)
-		if err != nil {
+		if *p.pool, err = s.openPool(ctx, p.conns, p.needs, p.settings); err != nil {
 			s.closePools()
 			return nil, err
 		}
-		*p.pool = pool
 	}
 	s.sql = server.New(s.Flush)
 	s.Clock = &Clock{sql: server.New(s.Flush)}
 	s.watching, s.endWatch = context.WithCancel(context.WithoutCancel(ctx))
 	s.watcher.Go(s.watch)
+	var tending context.Context
+	tending, s.endTending = context.WithCancel(s.watching)
+	s.tender.Go(func() { s.tend(tending) })
 	return s, nil
 }
 
-func (s *Server) openPool(ctx context.Context, conns int32, settings map[string]string) (*pgxpool.Pool, error) {
-	c, err := dsn.Config(s.config.DSN, s.config.Schema, settings)
-	if err != nil {
-		return nil, fmt.Errorf("postgres dsn: %w", err)
-	}
+func (s *Server) openPool(ctx context.Context, conns, needs int32, settings map[string]string) (pool *pgxpool.Pool, err error) {
+	c := s.source.Pool()
 	c.MaxConns = conns
-	if s.config.IdleTime != 0 {
-		// Each check reverses the order in which the pool hands out what is idle. So a
-		// connection too many is only ever idle from one check to the next.
-		c.MaxConnIdleTime, c.HealthCheckPeriod = s.config.IdleTime/2, s.config.IdleTime
+	c.BeforeConnect = func(ctx context.Context, config *pgx.ConnConfig) error {
+		next, err := s.next(ctx)
+		if err != nil {
+			return err
+		}
+		if next.Tracer == nil {
+			next.Tracer = config.Tracer
+		}
+		next.DialFunc = s.line.through(next.DialFunc)
+		s.require(next, settings, pool.Reset)
+		*config = *next
+		return nil
 	}
-	c.ConnConfig.OnNotice = noteWarning
-	s.line.use(c.ConnConfig)
-	if s.asking == nil {
-		s.asking = c.ConnConfig.Copy() // one of its hosts may refuse
-	}
-	var pool *pgxpool.Pool
-	s.complaint.listen(c, func() { pool.Reset() })
 	c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		useArrays(conn.TypeMap())
 		if greet := s.greet.Load(); greet != nil {
@@ -145,25 +159,21 @@ func (s *Server) openPool(ctx context.Context, conns int32, settings map[string]
 		}
 		return nil
 	}
+	k := newStock(c, needs)
 	if pool, err = pgxpool.NewWithConfig(ctx, c); err != nil {
 		return nil, err
 	}
+	k.pool, s.stocks = pool, append(s.stocks, k)
 	return pool, nil
 }
 
 // Greet has f look at each new connection before it is used. An error closes it.
 func (s *Server) Greet(f func(context.Context, *pgx.Conn) error) { s.greet.Store(&f) }
 
-// ToListen configures a connection outside the pools that waits for notifications:
-// that the server says nothing on it is no silence.
-func (s *Server) ToListen() *pgx.ConnConfig {
-	config := s.Main.Config().ConnConfig.Copy()
-	config.DialFunc = s.line.dialer.DialContext
-	return config
-}
-
 // Close closes the connections. It waits for what uses them.
 func (s *Server) Close() {
+	s.endTending()
+	s.tender.Wait()
 	s.closePools()
 	s.endWatch()
 	s.watcher.Wait()

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/internal/pgtest"
 )
@@ -14,7 +15,7 @@ import (
 func TestSettingsOfTheDatabase(t *testing.T) {
 	s := open(t)
 	name := pgx.Identifier{s.Main.Config().ConnConfig.Database}.Sanitize()
-	exec(t, s, `ALTER DATABASE `+name+` SET statement_timeout = '20ms'`)
+	exec(t, s, `ALTER DATABASE `+name+` SET statement_timeout = '10s'`)
 	var set *Server
 	for _, commit := range []string{"on", "off"} {
 		exec(t, s, `ALTER DATABASE `+name+` SET synchronous_commit = `+commit)
@@ -23,12 +24,12 @@ func TestSettingsOfTheDatabase(t *testing.T) {
 			t.Errorf("synchronous_commit is %s, off: %q, %v", commit, off, err)
 		}
 	}
-	for _, pool := range []*pgx.ConnConfig{set.Main.Config().ConnConfig, set.Flush.Config().ConnConfig} {
-		if limit := pool.RuntimeParams["statement_timeout"]; limit != "0" {
-			t.Errorf("statements end after %q", limit)
+	for _, pool := range []*pgxpool.Pool{set.Main, set.Flush} {
+		var limit string
+		if err := pool.QueryRow(t.Context(), "SHOW statement_timeout").Scan(&limit); err != nil || limit != "0" {
+			t.Errorf("statements end after %q (%v)", limit, err)
 		}
 	}
-	exec(t, set, `SELECT pg_sleep(0.1)`)
 }
 
 // To commit without the standby loses as much in a failover as no standby does.

@@ -1,20 +1,21 @@
 // Package dsn makes connections to Postgres on which the engine can rely, out of
 // the address that somebody has configured. It is the one place that decides what
 // a connection must be: its server can be written, it has the settings that the
-// statements need, and rows come in the binary format. Each new connection is
-// asked whether that holds.
+// statements need and a session of its own to keep them, and rows come in the binary
+// format. Each new connection is asked whether that holds.
 package dsn
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"net"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/internal/sqlstate"
 )
@@ -58,34 +59,56 @@ func settings(schema string) map[string]string {
 		"statement_timeout":                   "0", // it would end what takes long for good
 		"idle_in_transaction_session_timeout": "30s",
 		"idle_session_timeout":                "0",
+		"transaction_timeout":                 "0", // since PostgreSQL 17
 		"timezone":                            "UTC",
 	}
 }
 
-// lateSettings are not known to every server. They are set once it has told.
-var lateSettings = map[string]string{"transaction_timeout": "0"}
-
-// Config returns how to connect to the tables in a Postgres schema. special
-// settings replace or complete those that all connections have.
-func Config(address, schema string, special map[string]string) (*pgxpool.Config, error) {
-	c, err := pgxpool.ParseConfig(address)
-	if err != nil {
-		return nil, err
+// Name has a connection log in under the engine's name, and without those settings of the
+// address that do not count: a pooler would refuse them.
+func Name(config *pgx.ConnConfig, schema string) {
+	for name := range settings(schema) {
+		delete(config.RuntimeParams, name)
 	}
+	config.RuntimeParams["application_name"] = ApplicationName(schema)
+}
+
+// Require makes a configuration from Next one for the tables in a Postgres schema. special
+// settings replace or complete those that all connections have. The configuration then
+// makes one connection at a time.
+func (s *Source) Require(config *pgx.ConnConfig, schema string, special map[string]string) {
 	want := settings(schema)
 	maps.Copy(want, special)
-	maps.Copy(c.ConnConfig.RuntimeParams, want)
+	Name(config, schema)
 
-	// The address may ask for rows as text, which the store does not read, and for
-	// sizes of a pool, of which there are several.
-	c.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement
-	c.ConnConfig.StatementCacheCapacity = statementCache
-	c.MinConns, c.MinIdleConns = 0, 0
+	// The address may ask for rows as text, which the store does not read.
+	config.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement
+	config.StatementCacheCapacity = statementCache
+	config.OnNotification = nil // the driver keeps them for WaitForNotification
 
-	// Instead of target_session_attrs: only one server will do.
-	c.ConnConfig.ValidateConnect = check(want)
-	c.ConnConfig.OnPgError = keeps
-	return c, nil
+	plain := config.Config.Copy()
+	var at endpoint
+	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		at = endpoint{network, address}
+		return plain.DialFunc(ctx, network, address)
+	}
+	// Instead of target_session_attrs: only one server will do. If a connection does not
+	// pass, the driver tries the next host of the address.
+	config.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		met, err := sessionOf(ctx, conn)
+		if err != nil {
+			return err
+		}
+		if err := met.serves(want["default_transaction_read_only"] != "on"); err != nil {
+			return err
+		}
+		if !met.direct(conn) {
+			if err := s.ownSession(ctx, conn, plain, at); err != nil {
+				return err
+			}
+		}
+		return settle(ctx, conn, want)
+	}
 }
 
 // statementCache is the number of prepared statements of a connection.
@@ -94,6 +117,7 @@ const statementCache = 512
 // keeps reports whether a connection is of use after an error. The driver closes
 // it otherwise.
 func keeps(_ *pgconn.PgConn, err *pgconn.PgError) bool {
+	recode(err)
 	return !Ends(err) && !sqlstate.Of(err.Code).Renew
 }
 

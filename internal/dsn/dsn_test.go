@@ -2,8 +2,11 @@ package dsn
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
+	"maps"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -11,17 +14,18 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/porttest"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
 func connect(t *testing.T, address string, special map[string]string) (*pgx.Conn, error) {
 	t.Helper()
-	c, err := Config(address, "heddle", special)
+	source, err := NewSource(address, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := pgx.ConnectConfig(t.Context(), c.ConnConfig)
+	conn, err := source.Connect(t.Context(), "heddle", special)
 	if err == nil {
 		t.Cleanup(func() { conn.Close(context.Background()) })
 	}
@@ -75,7 +79,70 @@ func TestSettingsHold(t *testing.T) {
 	}
 }
 
-// A session that lost what it was opened with is refused, and keeps nothing of the
+// The proxies of Neon and Supabase pass on the name of the application and drop other
+// settings of a login. PgBouncer refuses them.
+func TestLoginCarriesNoSettings(t *testing.T) {
+	source, err := NewSource("host=db search_path=nowhere statement_timeout=5", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	config, err := source.Next(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	source.Require(config, "heddle", map[string]string{"work_mem": "16MB"})
+	if want := map[string]string{"application_name": "heddle engine heddle"}; !maps.Equal(config.RuntimeParams, want) {
+		t.Errorf("the login carries %v", config.RuntimeParams)
+	}
+}
+
+func TestFilesAreReadAgain(t *testing.T) {
+	dir := t.TempDir()
+	passwords, roots := filepath.Join(dir, "passwords"), filepath.Join(dir, "roots")
+	replace := func(password string) *x509.CertPool {
+		t.Helper()
+		authority := porttest.New(t)
+		pem, err := os.ReadFile(authority.Issue(t, "db", nil).CA)
+		if err := errors.Join(err, os.WriteFile(roots, pem, 0o600), os.WriteFile(passwords, []byte("*:*:*:*:"+password), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		return authority.Client().RootCAs
+	}
+	replace("one")
+	source, err := NewSource("host=db sslmode=verify-full passfile="+passwords+" sslrootcert="+roots, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := replace("two")
+	for _, when := range []string{"after the change", "while a file is missing"} {
+		config, err := source.Next(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if fresh := config.TLSConfig.RootCAs.Equal(want); config.Password != "two" || !fresh {
+			t.Errorf("%s: password %q, new roots: %t", when, config.Password, fresh)
+		}
+		os.Remove(roots)
+	}
+}
+
+func TestErrorsOfPoolersGetTheirCodes(t *testing.T) {
+	for _, c := range []struct{ message, routine, want string }{
+		{"SASL authentication failed", "", "28P01"},
+		{"no more connections allowed (max_client_conn)", "", "53300"},
+		{"server login has been failing, try again later (server_login_retry)", "", "08006"},
+		{"server login has been failing, cached error: connect failed (server_login_retry)", "", "08006"},
+		{"unsupported startup parameter: options", "", "08P01"},
+		{"invalid message format", "pq_getmsgend", "08P01"},
+	} {
+		err := &pgconn.PgError{Severity: "FATAL", Code: "08P01", Message: c.message, Routine: c.routine}
+		if keeps(nil, err); err.Code != c.want {
+			t.Errorf("%q has the code %s, want %s", c.message, err.Code, c.want)
+		}
+	}
+}
+
+// A session that has lost its settings is refused, and keeps nothing of the
 // question: behind a pooler, it may be somebody else's.
 func TestLostSettingsAreNoticed(t *testing.T) {
 	conn, err := pgx.Connect(t.Context(), pgtest.DSN(t))
@@ -83,7 +150,7 @@ func TestLostSettingsAreNoticed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close(context.Background())
-	err = check(map[string]string{"search_path": `"heddle"`, "lock_timeout": "5000", "jit": "on"})(t.Context(), conn.PgConn())
+	err = holds(t.Context(), conn.PgConn(), []byte(`{"search_path": "\"heddle\"", "lock_timeout": "5000", "jit": "on"}`))
 	var refused *pgconn.PgError
 	if !errors.As(err, &refused) || refused.Code != "08P01" || !strings.Contains(refused.Message, `lock_timeout is 0 instead of 5s, search_path is "$user", public instead of "heddle"`) ||
 		strings.Contains(refused.Message, "jit") {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/dsn"
 	"github.com/heddle-io/heddle/schema"
 )
 
@@ -34,10 +35,10 @@ type Stranger struct {
 	Twice bool
 }
 
-// Look finds out where a program finds itself that connects with dsn, whose
-// engine has its tables in the Postgres schema of that name.
-func Look(ctx context.Context, dsn, name string) (Place, error) {
-	conn, err := connect(ctx, dsn)
+// Look finds out where a program finds itself that connects with address and hook,
+// whose engine has its tables in the Postgres schema of that name. hook may be nil.
+func Look(ctx context.Context, address string, hook dsn.Hook, name string) (Place, error) {
+	conn, err := connect(ctx, address, hook)
 	if err != nil {
 		return Place{}, err
 	}
@@ -45,12 +46,12 @@ func Look(ctx context.Context, dsn, name string) (Place, error) {
 	return look(ctx, conn, name)
 }
 
-// KeepApart has the role of dsn create its tables in public from now on. What has
+// KeepApart has the role of address create its tables in public from now on. What has
 // landed among the engine's tables before is still found: behind public, or before
 // it if public has tables of the same names, which are older. A search_path that
 // somebody else has set stays.
-func KeepApart(ctx context.Context, dsn, name string) error {
-	conn, err := connect(ctx, dsn)
+func KeepApart(ctx context.Context, address, name string) error {
+	conn, err := connect(ctx, address, nil)
 	if err != nil {
 		return err
 	}
@@ -80,10 +81,14 @@ func KeepApart(ctx context.Context, dsn, name string) error {
 	return nil
 }
 
-func connect(ctx context.Context, dsn string) (*pgx.Conn, error) {
-	config, err := pgx.ParseConfig(dsn)
+func connect(ctx context.Context, address string, hook dsn.Hook) (*pgx.Conn, error) {
+	source, err := dsn.NewSource(address, hook)
 	if err != nil {
-		return nil, fmt.Errorf("postgres dsn: %w", err)
+		return nil, err
+	}
+	config, err := source.Next(ctx)
+	if err != nil {
+		return nil, err
 	}
 	delete(config.RuntimeParams, "search_path") // that of the engine, if there is one
 	return pgx.ConnectConfig(ctx, config)

@@ -56,7 +56,7 @@ func run(t *testing.T, dsn string, statements ...string) (n int) {
 
 func place(t *testing.T, dsn, name string) Place {
 	t.Helper()
-	p, err := Look(t.Context(), dsn, name)
+	p, err := Look(t.Context(), dsn, nil, name)
 	if err != nil {
 		t.Fatal(err)
 	}

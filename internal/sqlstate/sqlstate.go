@@ -23,6 +23,9 @@ const (
 	ReadOnly
 	// Slow: the statement took longer than it may.
 	Slow
+	// Refused: the server does not accept the login. Like Lasting, that stays until somebody
+	// changes something, but connections that are open still work.
+	Refused
 )
 
 // Meaning of an error.
@@ -37,19 +40,22 @@ type Meaning struct {
 }
 
 // Passes reports whether the error may go away without anyone's doing.
-func (m Meaning) Passes() bool { return m.Kind != Lasting && m.Kind != Data }
+func (m Meaning) Passes() bool { return m.Kind != Lasting && m.Kind != Data && m.Kind != Refused }
 
 // Codes on which callers branch.
 const (
 	ReadOnlyTransaction = "25006"
 	ProtocolViolation   = "08P01"
+	// HookFailed is the engine's own: the program could not say how to connect.
+	HookFailed = "08H01"
 )
 
 // meanings by code, or by class: its first two characters. What is not here is
 // Lasting.
 var meanings = map[string]Meaning{
 	"08":    {Kind: Away},
-	"08P01": {Cure: "connect to Postgres directly: a pooler such as PgBouncer rejects settings that the engine needs, or drops them; set --postgres to the server itself"},
+	"08H01": {Kind: Away, Cure: "the engine's log has the error that Config.BeforeConnect returned"},
+	"08P01": {Cure: "a pooler such as PgBouncer rejects settings in --postgres that it does not know, and loses the engine's own in transaction mode; use its session mode, or connect to Postgres directly"},
 
 	"21": {Kind: Data},
 	"22": {Kind: Data},
@@ -64,8 +70,8 @@ var meanings = map[string]Meaning{
 	"26000": {Kind: Conflict, Renew: true},
 	"42P05": {Kind: Conflict, Renew: true},
 
-	"28000": {Cure: "use another user in --postgres, or allow this one in pg_hba.conf"},
-	"28P01": {Cure: "correct the user or the password in --postgres"},
+	"28000": {Kind: Refused, Cure: "use another user in --postgres, or allow this one in pg_hba.conf"},
+	"28P01": {Kind: Refused, Cure: "correct the user or the password in --postgres, or in the password file"},
 	"3D000": {Cure: "create the database first, or name another one in --postgres"},
 
 	"40": {Kind: Conflict},

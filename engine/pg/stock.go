@@ -1,0 +1,234 @@
+package pg
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/heddle-io/heddle/internal/pace"
+)
+
+const (
+	// tendEvery is the time between two looks at the pools.
+	tendEvery = 250 * time.Millisecond
+	// tendPause is the time between two tries to log in, or to get a connection that nobody
+	// is waiting for. It is well below complaintKept.
+	tendPause = 2 * time.Second
+	// leadGrace is how long a node keeps a leader's connections after it has led. It may only
+	// be between two reigns.
+	leadGrace = 10 * time.Second
+)
+
+// stock decides when the connections of a pool are opened and closed. The pool itself
+// would close them by the clock, although Postgres may have no others to give: when
+// another program has taken all that are free, or when the login is refused.
+type stock struct {
+	pool *pgxpool.Pool
+	// needs is how many connections a leader has at least.
+	needs int32
+	// idleTime and lifetime are those of the address. A lifetime of 0 has no end.
+	idleTime, lifetime time.Duration
+
+	mu    sync.Mutex
+	conns map[*pgx.Conn]age
+}
+
+// age says when a connection was opened, and when it was last handed out.
+type age struct{ opened, used time.Time }
+
+// opening is the key of a func() in the context of an Acquire. It is called if the pool
+// begins to open a connection for that caller.
+type opening struct{}
+
+// newStock takes the closing of connections out of the hands of a pool. config has all
+// its other hooks.
+func newStock(config *pgxpool.Config, needs int32) *stock {
+	k := &stock{needs: min(needs, config.MaxConns), idleTime: config.MaxConnIdleTime, lifetime: config.MaxConnLifetime, conns: map[*pgx.Conn]age{}}
+	config.MinConns, config.MinIdleConns = 0, 0
+	config.MaxConnLifetime, config.MaxConnIdleTime, config.HealthCheckPeriod = 0, math.MaxInt64, 24*time.Hour
+	before := config.BeforeConnect
+	config.BeforeConnect = func(ctx context.Context, c *pgx.ConnConfig) error {
+		if begins, ok := ctx.Value(opening{}).(func()); ok {
+			begins()
+		}
+		return before(ctx, c)
+	}
+	after := config.AfterConnect
+	config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		if err := after(ctx, conn); err != nil {
+			return err
+		}
+		k.use(conn)
+		return nil
+	}
+	config.ShouldPing = func(_ context.Context, p pgxpool.ShouldPingParams) bool {
+		return k.use(p.Conn) > time.Second // as by default, but takeIdle does not count as a use
+	}
+	config.BeforeClose = func(conn *pgx.Conn) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		delete(k.conns, conn)
+	}
+	return k
+}
+
+// use notes that a connection is handed out, and returns the time since it last was.
+func (k *stock) use(conn *pgx.Conn) time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := time.Now()
+	a, known := k.conns[conn]
+	if !known {
+		a = age{opened: now, used: now}
+	}
+	k.conns[conn] = age{opened: a.opened, used: now}
+	return now.Sub(a.used)
+}
+
+func (k *stock) ageOf(conn *pgxpool.Conn) age {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.conns[conn.Conn()]
+}
+
+// has reports whether any connection is due.
+func (k *stock) has(due func(age) bool) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, a := range k.conns {
+		if due(a) {
+			return true
+		}
+	}
+	return false
+}
+
+func (k *stock) old(a age) bool { return k.lifetime > 0 && time.Since(a.opened) > k.lifetime }
+
+// hasOldIdle reports whether an old connection could be closed now. The one that writes the
+// log is in use for a whole reign.
+func (k *stock) hasOldIdle(ctx context.Context) (has bool) {
+	if !k.has(k.old) {
+		return false
+	}
+	for _, conn := range k.takeIdle(ctx) {
+		has = has || k.old(k.ageOf(conn))
+		conn.Release()
+	}
+	return has
+}
+
+// takeIdle takes the connections that nobody uses, those that were used last at the end.
+// Given back in this order, the same few do all the work, and the others stay idle.
+func (k *stock) takeIdle(ctx context.Context) []*pgxpool.Conn {
+	idle := k.pool.AcquireAllIdle(ctx)
+	slices.SortFunc(idle, func(a, b *pgxpool.Conn) int { return k.ageOf(a).used.Compare(k.ageOf(b).used) })
+	return idle
+}
+
+// retire closes up to most idle connections that are due.
+func (k *stock) retire(ctx context.Context, most int32, due func(age) bool) {
+	if most <= 0 || !k.has(due) {
+		return
+	}
+	var retired []*pgxpool.Conn
+	for _, conn := range k.takeIdle(ctx) {
+		if len(retired) < int(most) && due(k.ageOf(conn)) {
+			retired = append(retired, conn)
+		} else {
+			conn.Release()
+		}
+	}
+	for _, conn := range retired {
+		_ = conn.Conn().Close(ctx) // it is closed all the same
+		conn.Release()
+	}
+}
+
+// size is the number of connections that are open.
+func (k *stock) size() int32 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return int32(len(k.conns))
+}
+
+// fill opens the connections that a leader lacks. A pool opens one only if none is idle,
+// so fill holds the idle ones until the pool has begun.
+func (k *stock) fill(ctx context.Context) error {
+	for range k.needs - k.pool.Stat().TotalConns() {
+		idle := k.takeIdle(ctx)
+		giveBack := sync.OnceFunc(func() {
+			for _, conn := range idle {
+				conn.Release()
+			}
+		})
+		if k.pool.Stat().TotalConns() >= k.needs { // callers have opened the rest
+			giveBack()
+			return nil
+		}
+		conn, err := k.pool.Acquire(context.WithValue(ctx, opening{}, giveBack))
+		giveBack()
+		if err != nil {
+			return err
+		}
+		conn.Release()
+	}
+	return nil
+}
+
+// tend looks after the pools until ctx ends.
+func (s *Server) tend(ctx context.Context) {
+	var led, paused time.Time
+	for pace.Wait(ctx, nil, tendEvery) {
+		if s.config.Leads != nil && s.config.Leads() {
+			led = time.Now()
+		}
+		leads := time.Since(led) < leadGrace
+		s.closeIdle(ctx, leads)
+		if time.Since(paused) >= tendPause && !s.renew(ctx, leads) {
+			paused = time.Now()
+		}
+	}
+}
+
+// closeIdle closes the connections that this node does not need.
+func (s *Server) closeIdle(ctx context.Context, leads bool) {
+	for _, k := range s.stocks {
+		idleTime, keep := k.idleTime, int32(0)
+		if leads {
+			keep = k.needs
+		} else if s.config.IdleTime != 0 {
+			idleTime = s.config.IdleTime
+		}
+		k.retire(ctx, k.size()-keep, func(a age) bool { return time.Since(a.used) > idleTime })
+	}
+}
+
+// renew does what takes new connections: it finds out whether a refused login is over,
+// fills a leader's pools, and closes an old connection of each pool if Postgres has just
+// given a new one. It returns false if it is of no use to go on at once.
+func (s *Server) renew(ctx context.Context, leads bool) bool {
+	if s.complaint.refusal() != nil {
+		return s.tryLogin(ctx) == nil
+	}
+	for _, k := range s.stocks {
+		if leads && k.fill(ctx) != nil {
+			return false
+		}
+	}
+	if !slices.ContainsFunc(s.stocks, func(k *stock) bool { return k.has(k.old) }) {
+		return true
+	}
+	if !slices.ContainsFunc(s.stocks, func(k *stock) bool { return k.hasOldIdle(ctx) }) || s.tryLogin(ctx) != nil {
+		return false
+	}
+	for _, k := range s.stocks {
+		k.retire(ctx, 1, k.old)
+	}
+	return true
+}
