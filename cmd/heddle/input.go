@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,32 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
+
+// interruptible is an input whose reads end with a context. The program catches Ctrl+C, so the
+// signal itself does not end them.
+type interruptible struct {
+	ctx context.Context
+	in  io.Reader
+}
+
+func (r interruptible) Read(p []byte) (int, error) {
+	if err := r.ctx.Err(); err != nil {
+		return 0, err
+	}
+	var n int
+	own, done := make([]byte, len(p)), make(chan error, 1)
+	go func() { // after an interruption it ends with the program
+		var err error
+		n, err = r.in.Read(own)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return copy(p, own[:n]), err
+	case <-r.ctx.Done():
+		return 0, r.ctx.Err()
+	}
+}
 
 // read returns the content of a file; - is stdin.
 func (p *program) read(file string) ([]byte, error) {

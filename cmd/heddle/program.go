@@ -48,7 +48,7 @@ func usage(format string, args ...any) error { return usageError{fmt.Errorf(form
 
 // run reads the command line and does what it says. It returns the exit code.
 func (p *program) run(ctx context.Context, args []string) int {
-	p.format = output.Table
+	p.format, p.in = output.Table, interruptible{ctx, p.in}
 	root := p.root()
 	root.SetArgs(args)
 	root.SetIn(p.in)
@@ -122,7 +122,8 @@ func (p *program) confirm(yes bool, format string, args ...any) error {
 	}
 	fmt.Fprintf(p.err, "%s [y/N] ", question)
 	answer, err := bufio.NewReader(p.in).ReadString('\n')
-	if err != nil && answer == "" {
+	if err != nil && (answer == "" || !errors.Is(err, io.EOF)) {
+		fmt.Fprintln(p.err) // nobody has ended the line of the question
 		return errors.New("no answer; nothing was changed")
 	}
 	if a := strings.ToLower(strings.TrimSpace(answer)); a != "y" && a != "yes" {

@@ -254,6 +254,7 @@ type bar struct {
 	out   io.Writer
 	tty   bool
 	tenth int64
+	drawn int // columns of the line on the terminal
 }
 
 func newBar(out io.Writer) *bar {
@@ -278,7 +279,7 @@ func (b *bar) show(c heddle.Counts) {
 				cells[i] = '█'
 			}
 		}
-		fmt.Fprintf(b.out, "\r\x1b[K%s %s", string(cells), line)
+		b.draw(string(cells) + " " + line)
 		return
 	}
 	if tenth := c.Ended() * 10 / c.Total; tenth != b.tenth {
@@ -289,9 +290,17 @@ func (b *bar) show(c heddle.Counts) {
 
 func (b *bar) note(text string) {
 	if b.tty {
-		fmt.Fprint(b.out, "\r\x1b[K")
+		b.draw("")
+		fmt.Fprint(b.out, "\r")
 	}
 	fmt.Fprintln(b.out, text)
+}
+
+// draw writes over the last line. It needs no escape sequences, which some consoles of Windows
+// show as text.
+func (b *bar) draw(line string) {
+	fmt.Fprintf(b.out, "\r%-*s", b.drawn, line)
+	b.drawn = len([]rune(line))
 }
 
 func (b *bar) end() {

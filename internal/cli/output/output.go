@@ -43,7 +43,7 @@ func NewScreen(w io.Writer, env func(string) string) Screen {
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return s
 	}
-	s.Color = env("NO_COLOR") == "" && env("TERM") != "dumb"
+	s.Color = env("NO_COLOR") == "" && env("TERM") != "dumb" && useEscapes(f)
 	if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
 		s.Width = width
 	} else if s.Width, err = strconv.Atoi(env("COLUMNS")); err != nil || s.Width <= 0 {
