@@ -2,6 +2,7 @@ package live
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -181,7 +182,10 @@ func (t *Tally) Write(ctx context.Context, add func(context.Context, []store.Min
 		return nil
 	}
 	err := add(ctx, sums)
-	if err != nil && pgconn.SafeToRetry(err) {
+	// add is one statement, so what pgx says of that holds for all of it. Before version 5.13,
+	// pgx also called some lost answers safe.
+	var unconnected *pgconn.ConnectError
+	if pgconn.SafeToRetry(err) || errors.As(err, &unconnected) {
 		t.putBack(sums)
 		return err
 	}
