@@ -1,0 +1,46 @@
+package engine
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	. "github.com/heddle-io/heddle/internal/enginetest"
+	"github.com/heddle-io/heddle/internal/rounds"
+)
+
+// A schedule whose row somebody has locked is trouble, and the others go on meanwhile.
+func TestLockedScheduleIsTrouble(t *testing.T) {
+	rounds.Long(t)
+	t.Parallel()
+	dsn := Database(t)
+	e := startEngine(t, testConfig(t, dsn))
+	for _, name := range []string{"locked", "free"} {
+		mustSay(t, "http://"+e.Addr(), "ScheduleService/Put", `{"schedule": {"name": "`+name+`", "cron": "@every 1s", "work": {"job": {"kind": "k"}}}}`)
+	}
+	conn, err := pgx.Connect(t.Context(), dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(context.Background())
+	if _, err := conn.Exec(t.Context(), "BEGIN; SELECT FROM heddle.schedules WHERE name = 'locked' FOR UPDATE"); err != nil {
+		t.Fatal(err)
+	}
+	for late := time.After(5 * time.Minute); !strings.Contains(e.work.Trouble(), "schedule"); {
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-late:
+			t.Fatalf("the trouble is %q", e.work.Trouble())
+		}
+	}
+	var ahead bool
+	err = conn.QueryRow(t.Context(), `SELECT f.decided_to > l.decided_to FROM heddle.schedules f, heddle.schedules l WHERE f.name = 'free' AND l.name = 'locked'`).Scan(&ahead)
+	if err != nil || !ahead {
+		t.Errorf("the other schedule has not gone on: %v", err)
+	}
+	conn.Close(t.Context())
+	eventually(t, "the trouble is over", func() bool { return e.work.Trouble() == "" })
+}
