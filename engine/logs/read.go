@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -142,7 +142,7 @@ func show(body []byte, job int32) (lines []*heddlev1.LogLine) {
 			for _, s := range stored.GetLines() {
 				lines = append(lines, &heddlev1.LogLine{
 					Node: n.GetLease().GetNode(), Attempt: n.GetAttempt(), Lease: n.GetLease().GetLease(), Number: s.GetNumber(),
-					At: timestamppb.New(time.UnixMicro(s.GetAtUs())), Level: strings.ToLower(slog.Level(s.GetLevel()).String()),
+					At: tables.At(time.UnixMicro(s.GetAtUs())), Level: strings.ToLower(slog.Level(s.GetLevel()).String()),
 					Text: strings.ToValidUTF8(string(s.GetText()), "\uFFFD"),
 				})
 			}

@@ -174,7 +174,7 @@ func stamp(t pgtype.Timestamptz) *timestamppb.Timestamp {
 	if !t.Valid || t.InfinityModifier != pgtype.Finite {
 		return nil
 	}
-	return timestamppb.New(t.Time)
+	return tables.At(t.Time)
 }
 
 // fire shows what became of a time, and of its run.
@@ -323,7 +323,7 @@ func hours(name string, rules *recur.Rules, from, to time.Time) []*heddlev1.Cale
 			end = to
 		}
 		n := rules.Count(at.Add(-time.Second), end.Add(-time.Nanosecond))
-		out = append(out, &heddlev1.CalendarEntry{Name: name, At: timestamppb.New(at), Times: int32(min(n, math.MaxInt32))})
+		out = append(out, &heddlev1.CalendarEntry{Name: name, At: tables.At(at), Times: int32(min(n, math.MaxInt32))})
 		at = rules.Next(end.Add(-time.Nanosecond))
 	}
 	return out

@@ -58,7 +58,25 @@ func Stamp(t pgtype.Timestamptz) *timestamppb.Timestamp {
 	if !t.Valid {
 		return nil
 	}
-	return timestamppb.New(t.Time)
+	if t.InfinityModifier == pgtype.Infinity {
+		return At(lastTime)
+	}
+	return At(t.Time)
+}
+
+// lastTime is the latest that a message can name. The earliest is the zero time.
+var lastTime = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
+
+// At is a stored time in a message. One outside the years 1 to 9999 becomes the nearest one
+// inside: otherwise the whole answer could not be written as JSON.
+func At(t time.Time) *timestamppb.Timestamp {
+	switch {
+	case t.Unix() > lastTime.Unix():
+		t = lastTime
+	case t.Before(time.Time{}):
+		t = time.Time{}
+	}
+	return timestamppb.New(t)
 }
 
 // CheckTime refuses what is no time; nil is none.

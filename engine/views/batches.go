@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -59,7 +58,7 @@ func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListReque
 	if next != nil {
 		resp.NextPageToken = paging.Token(*next)
 		if len(found) < int(size) {
-			resp.SearchedBackTo = timestamppb.New(uid.Time(next.ID))
+			resp.SearchedBackTo = tables.At(uid.Time(next.ID))
 		}
 	}
 	if resp.Batches, err = v.viewBatches(ctx, found); err != nil {
@@ -127,7 +126,7 @@ func (v *Views) viewBatches(ctx context.Context, rows []db.Batch) ([]*heddlev1.B
 	for i := range rows {
 		id := rows[i].WorkflowID
 		out[i] = &heddlev1.BatchOf{
-			WorkflowId: id.String(), Workflow: named[id].Name, CreatedAt: timestamppb.New(uid.Time(id)), Batch: viewBatch(&rows[i]),
+			WorkflowId: id.String(), Workflow: named[id].Name, CreatedAt: tables.At(uid.Time(id)), Batch: viewBatch(&rows[i]),
 			WorkflowPaused: named[id].Flags&tables.FlagPaused != 0,
 		}
 	}

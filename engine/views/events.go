@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
@@ -130,7 +129,7 @@ func (v *Views) Events(ctx context.Context, id uid.Workflow, req *heddlev1.Event
 		return nil, fmt.Errorf("events of workflow %s: %w", id, err)
 	}
 	for _, e := range all {
-		e.event.At = timestamppb.New(e.key.at)
+		e.event.At = tables.At(e.key.at)
 		resp.Events = append(resp.Events, e.event)
 	}
 	return resp, nil

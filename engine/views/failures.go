@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
@@ -68,7 +66,7 @@ func (v *Views) Failures(ctx context.Context, req *heddlev1.StatsServiceFailures
 		return nil, fmt.Errorf("failures: %w", err)
 	}
 	if next != nil {
-		resp.SearchedBackTo = timestamppb.New(next.At)
+		resp.SearchedBackTo = tables.At(next.At)
 	}
 	type groupKey struct{ kind, error string }
 	groups := map[groupKey]*heddlev1.FailureGroup{}
@@ -155,7 +153,7 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 			break
 		}
 		if read += groupedStep; read >= groupedRows || !time.Now().Before(f.until) {
-			resp.SearchedBackTo = timestamppb.New(found.back)
+			resp.SearchedBackTo = tables.At(found.back)
 			break
 		}
 	}

@@ -3,8 +3,7 @@ package views
 import (
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
+	"github.com/heddle-io/heddle/engine/tables"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -65,6 +64,6 @@ func (v *Views) showLease(id uid.Job, j *heddlev1.Job) {
 	}
 	if lease, worker, ok := v.leases().LeaseOf(id); ok {
 		j.State, j.Worker = heddlev1.State_STATE_RUNNING, worker
-		j.StartedAt = timestamppb.New(time.UnixMicro(lease.GrantedAt))
+		j.StartedAt = tables.At(time.UnixMicro(lease.GrantedAt))
 	}
 }

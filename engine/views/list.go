@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -62,7 +61,7 @@ func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
 	if found.token != "" && len(found.rows) < int(size) {
-		resp.SearchedBackTo = timestamppb.New(found.back)
+		resp.SearchedBackTo = tables.At(found.back)
 	}
 	return resp, nil
 }

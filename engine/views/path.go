@@ -178,7 +178,7 @@ func (p *pathWalk) released(f *fact) *timestamppb.Timestamp {
 			at = around.StartedAt
 		}
 	default:
-		return timestamppb.New(later(uid.Time(p.w.id), time.Unix(0, 0)))
+		return tables.At(later(uid.Time(p.w.id), time.Unix(0, 0)))
 	}
 	return tables.Stamp(at)
 }

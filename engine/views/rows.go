@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
@@ -58,7 +57,7 @@ func (v *Views) viewJob(ctx context.Context, r *viewRow, now time.Time) (*heddle
 		State:       jobState(r, now),
 		Attempt:     int32(r.Attempt),
 		MaxAttempts: int32(r.MaxAttempts),
-		CreatedAt:   timestamppb.New(uid.Time(r.WorkflowID)),
+		CreatedAt:   tables.At(uid.Time(r.WorkflowID)),
 		StartedAt:   tables.Stamp(r.StartedAt),
 		FinishedAt:  tables.Stamp(r.FinishedAt),
 		Worker:      r.Worker,

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -106,7 +104,7 @@ func (v *Views) minutes(ctx context.Context, from time.Time, n int, width time.D
 	}
 	points := make([]*heddlev1.Minute, n)
 	for i := range points {
-		points[i] = &heddlev1.Minute{At: timestamppb.New(from.Add(time.Duration(i) * width))}
+		points[i] = &heddlev1.Minute{At: tables.At(from.Add(time.Duration(i) * width))}
 	}
 	for _, sum := range sums {
 		if sum.Point < 0 || int(sum.Point) >= n {

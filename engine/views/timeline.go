@@ -59,7 +59,7 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 		to = w.FinishedAt.AsTime()
 	}
 	to = later(to, from.Add(leastStripTime))
-	resp := &heddlev1.TimelineResponse{From: timestamppb.New(from), To: timestamppb.New(to)}
+	resp := &heddlev1.TimelineResponse{From: tables.At(from), To: tables.At(to)}
 	if req.Group != nil {
 		nodes, next, err := v.members(ctx, shown, req.GetGroup(), tables.NewStateSet(nil), after.Node, int(size))
 		if err != nil {
@@ -318,10 +318,10 @@ func jobSpans(row *viewRow, job *heddlev1.Job, attempts []db.AttemptsOfRow, now 
 	var last time.Time // end of what is known so far
 	put := func(from, to time.Time, what, how, worker string) {
 		from = later(from, last)
-		span := &heddlev1.Span{From: timestamppb.New(from), What: what, How: how, Worker: worker}
+		span := &heddlev1.Span{From: tables.At(from), What: what, How: how, Worker: worker}
 		if !to.IsZero() {
 			to = later(to, from)
-			span.To = timestamppb.New(to)
+			span.To = tables.At(to)
 		}
 		spans = append(spans, span)
 		last = to

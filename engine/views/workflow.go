@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -125,7 +124,7 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 		state = heddlev1.State_STATE_RUNNING
 	}
 	w := &heddlev1.Workflow{
-		Id: id.String(), Name: rows[0].Name, State: heddlev1.State_STATE_RUNNING, CreatedAt: timestamppb.New(uid.Time(id)),
+		Id: id.String(), Name: rows[0].Name, State: heddlev1.State_STATE_RUNNING, CreatedAt: tables.At(uid.Time(id)),
 		FinishedAt: tables.Stamp(rows[0].FinishedAt), Nodes: 1, Jobs: &heddlev1.Counts{Total: 1}, Members: &heddlev1.Counts{Total: 1},
 	}
 	tables.Count(w.Jobs, state, 1)
@@ -182,7 +181,7 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 	if next != nil {
 		resp.NextPageToken = paging.Token(*next)
 		if len(found) < int(size) {
-			resp.SearchedBackTo = timestamppb.New(uid.Time(next.ID))
+			resp.SearchedBackTo = tables.At(uid.Time(next.ID))
 		}
 	}
 	return resp, nil
