@@ -40,6 +40,7 @@ func TestUnknownToWhomItIsAhead(t *testing.T) {
 				t.Errorf("%s of a session of another cluster than %v: %v", what, cluster, err)
 			}
 		}
+		defer w.log.stick()() // a deposed leader commits nothing
 		k.held[job(1)] = Grant{Lease: fsm.Lease{Job: job(1), ID: index + 1000}}
 		if c := k.mustBeat(); len(c.Lost) != 0 {
 			t.Errorf("a lease granted behind this node's state is lost: %+v", c)

@@ -33,6 +33,8 @@ type loop struct {
 	counts  map[int32]int // running attempts by route
 	timed   int           // running attempts with a deadline
 
+	unreported map[uid.Job]unreported
+
 	schedule schedule
 	reads    reads
 

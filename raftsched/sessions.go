@@ -29,11 +29,15 @@ type session struct {
 	snapshot *Heartbeat // the newest, kept until the leader may act on it
 
 	number  uint64 // of the newest command
+	issued  uint64 // the highest number that the worker can have from this history
 	seen    uint64
 	told    bool // it has had an answer of this reign, so it knows the epoch
 	drain   uint64
 	cancels map[HeldLease]uint64
 	lost    map[HeldLease]uint64
+
+	confirming bool // see loop.confirm
+	astray     bool // the worker has seen a number of another history, and ours are not yet above it
 }
 
 type waitingPoll struct {
@@ -66,7 +70,7 @@ func (l *loop) session(se fsm.Session) *session {
 			deadline: l.now.Add(l.cfg.SessionTTL),
 			polls:    map[uint64]*waitingPoll{}, cancels: map[HeldLease]uint64{}, lost: map[HeldLease]uint64{},
 			// Numbers rise from reign to reign.
-			number: l.r.epoch.Load() << 24,
+			number: l.r.epoch.Load() << 24, issued: l.r.epoch.Load() << 24,
 		}
 		l.sessions[se.ID] = s
 		if l.nextExpiry.IsZero() || s.deadline.Before(l.nextExpiry) {
@@ -173,7 +177,9 @@ func (l *loop) heartbeat(hb *Heartbeat, w *waitingBeat) {
 	if s.waiting != nil {
 		l.answerBeat(s)
 	}
-	s.seen = max(s.seen, hb.CommandsSeen)
+	if s.astray = s.astray || hb.CommandsSeen > s.issued; !s.astray {
+		s.seen = max(s.seen, hb.CommandsSeen)
+	}
 	for n := range s.polls {
 		if n <= hb.PollsClosed {
 			p := s.polls[n]
@@ -207,7 +213,7 @@ func (l *loop) takeBack(s *session, hb *Heartbeat) {
 	for _, h := range hb.Held {
 		held[h] = true
 	}
-	var never []HeldLease
+	var never, ahead []HeldLease
 	lost := map[HeldLease]uint64{}
 	l.n.replica.read(func(st *fsm.State) {
 		for lease := range st.SessionLeases(s.id) {
@@ -217,16 +223,25 @@ func (l *loop) takeBack(s *session, hb *Heartbeat) {
 			}
 		}
 		for _, h := range hb.Held {
-			if h.ID > st.Index() {
-				continue // another leader granted it (C2)
+			if h.ID > st.Index() && s.lost[h] == 0 {
+				ahead = append(ahead, h) // another leader granted it (C2)
+				continue
 			}
 			if lease, ok := st.Lease(h.Job); !ok || lease.ID != h.ID || lease.Session != s.id {
 				lost[h] = s.lost[h]
 			}
 		}
 	})
-	for _, h := range never {
-		l.takeBackLease(h.Job, h.ID)
+	l.missing(never)
+	if len(ahead) > 0 || s.astray {
+		l.confirm(s, func() {
+			if s.astray {
+				l.renumber(s, hb.CommandsSeen)
+			}
+			if len(ahead) > 0 {
+				l.disown(s, ahead)
+			}
+		})
 	}
 	for h, number := range lost {
 		if number == 0 {
@@ -277,7 +292,7 @@ func (l *loop) answerBeat(s *session) {
 		}
 	}
 	s.waiting.answer <- beatAnswer{commands: c}
-	s.waiting, s.told = nil, true
+	s.waiting, s.told, s.issued = nil, true, max(s.issued, s.number)
 }
 
 // retell has the next heartbeat of each session answered at once.
@@ -285,6 +300,7 @@ func (l *loop) retell() {
 	for _, s := range l.sessions {
 		s.told = false
 		s.number = max(s.number, l.r.epoch.Load()<<24)
+		s.issued = max(s.issued, l.r.epoch.Load()<<24)
 		l.answerBeat(s)
 	}
 }

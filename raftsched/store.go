@@ -82,6 +82,9 @@ const (
 	EndTimeout
 	// EndExpired: not leased; its wait in the queue or its deadline is over.
 	EndExpired
+	// EndUnreported: live workers took the job Unreported times in a row, and then neither
+	// held nor reported it; counted.
+	EndUnreported
 )
 
 // End is one such end. Lease is zero (but for Job and Turn) for EndExpired.

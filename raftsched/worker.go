@@ -186,12 +186,13 @@ func (n *Node) Heartbeat(ctx context.Context, hb Heartbeat) (Commands, error) {
 
 // Admit is the first check of a report: what the state says of the leases it
 // names. The answers stand in the order of leases; a lease is set where it was
-// admitted. A lease that was granted behind what this node has applied, and
-// every lease while it does not lead, is unknown here: a negative answer needs
-// knowledge too (C2).
+// admitted. Every lease is unknown while this node does not lead. One that was
+// granted behind what this node has applied is stale only once the node has made sure
+// that it leads, which takes a commit: a negative answer needs knowledge too (C2).
 func (n *Node) Admit(session uint64, leases []HeldLease) ([]Admission, []fsm.Lease) {
 	_, leading := n.Leader()
 	answers, found := make([]Admission, len(leases)), make([]fsm.Lease, len(leases))
+	var ahead []int
 	n.replica.read(func(s *fsm.State) {
 		for i, h := range leases {
 			lease, ok := s.Lease(h.Job)
@@ -202,11 +203,16 @@ func (n *Node) Admit(session uint64, leases []HeldLease) ([]Admission, []fsm.Lea
 					answers[i], found[i] = Admitted, lease
 				}
 			case h.ID > s.Index():
-				answers[i] = Unknown
+				answers[i], ahead = Unknown, append(ahead, i)
 			default:
 				answers[i] = Stale
 			}
 		}
 	})
+	if len(ahead) > 0 && leading && n.confirms() {
+		for _, i := range ahead {
+			answers[i] = Stale
+		}
+	}
 	return answers, found
 }

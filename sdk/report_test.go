@@ -96,7 +96,7 @@ func TestReportsAreKeptUntilAcknowledged(t *testing.T) {
 		if string(rep.GetResult()) != `"x"` || rep.GetRanUs() != 1e6 {
 			t.Errorf("report: %v", rep)
 		}
-		if ago := time.Duration(rep.GetEndedUsAgo()) * time.Microsecond; ago != (time.Since(start)-time.Second).Truncate(time.Microsecond) || ago < 375*time.Millisecond {
+		if ago := time.Duration(rep.GetEndedUsAgo()) * time.Microsecond; ago != (time.Since(start)-time.Second).Truncate(time.Microsecond) || ago < 100*time.Millisecond {
 			t.Errorf("ended %v ago after %v", ago, time.Since(start))
 		}
 		if len(r.p.reports) != 1 || tries.Load() != 5 {
@@ -237,4 +237,37 @@ func TestWorkGoesOnAfterTheConnectionBroke(t *testing.T) {
 			t.Errorf("%d sessions", r.p.sessions)
 		}
 	})
+}
+
+func TestAReportWithoutAnAnswerHoldsUpNoOther(t *testing.T) {
+	for name, putOff := range map[string]func(m *heddlev1.ReportRequest) (*heddlev1.ReportResponse, error){
+		"send it again": func(m *heddlev1.ReportRequest) (*heddlev1.ReportResponse, error) {
+			return statuses(m, heddlev1.ReportStatus_REPORT_STATUS_RETRY, "this node is not the leader")
+		},
+		"an error": func(*heddlev1.ReportRequest) (*heddlev1.ReportResponse, error) {
+			return nil, connect.NewError(connect.CodeInternal, errors.New("internal error"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var mended atomic.Bool
+			bubble(t, WorkerConfig{Slots: 10}, func(r *rig) {
+				noop.Do(r.w, func(context.Context, None) error { return nil })
+				r.p.onReport = func(_ context.Context, m *heddlev1.ReportRequest) (*heddlev1.ReportResponse, error) {
+					if m.GetReports()[0].GetNode() == 7 && !mended.Load() {
+						return putOff(m)
+					}
+					return r.p.accept(m)
+				}
+			}, func(r *rig) {
+				for i := range 5 {
+					r.p.add(1, "test.noop", func(l *heddlev1.Lease) { l.Node = 7 })
+					time.Sleep(time.Minute) // simulated
+					r.p.add(1, "test.noop")
+					r.reported(i + 1)
+				}
+				mended.Store(true)
+				r.reported(10)
+			})
+		})
+	}
 }

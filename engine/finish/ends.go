@@ -27,6 +27,11 @@ func lostEnd(e raftsched.End, now int64) attemptEnd {
 		end.Ending, end.Error = model.EndTimeout, "the attempt was silent for longer than its heartbeat timeout"
 		return end
 	}
+	if e.Reason == raftsched.EndUnreported {
+		end.Ending = model.EndLost
+		end.Error = fmt.Sprintf("the job was handed out %d times in a row and never reported, last to the worker %q; look in that worker's log for polls or reports that failed", raftsched.Unreported, e.Worker)
+		return end
+	}
 	end.Ending, end.Error = model.EndLost, "the worker was lost"
 	if e.Worker != "" {
 		end.Error = fmt.Sprintf("the worker %q was lost", e.Worker)

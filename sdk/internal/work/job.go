@@ -43,7 +43,8 @@ type job struct {
 	first  heddlev1.AttemptReport // its place, but for the report after a refused one
 	ended  time.Time
 	size   int
-	faulty bool // the engine refused the first report
+	faulty bool   // the engine refused the first report
+	putOff string // why the report has to be sent again, if it is the first of its call
 }
 
 var _ context.Context = (*job)(nil)
@@ -133,7 +134,7 @@ func (w *worker) finish(j *job, r *heddlev1.AttemptReport) {
 	}
 	w.release(j)
 	if r == nil {
-		delete(j.s.held, j.key)
+		j.s.drop(j)
 	} else {
 		w.put(j, r)
 	}

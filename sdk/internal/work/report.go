@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
@@ -28,12 +29,18 @@ const (
 	backlogBytes = 64 << 20
 	// reportLimit is how long one call may take.
 	reportLimit = 30 * time.Second
+	// patientRounds of sending reports again pass without a word in the log.
+	patientRounds = 6
 )
 
 // reports are the ends of attempts that are not acknowledged. They are guarded by
 // the worker's mutex.
 type reports struct {
 	pending []*job
+	// again are those that an engine has answered without taking them. They are sent beside
+	// the others, so that they hold up none of them.
+	again   []*job
+	retry   chan struct{}
 	bytes   int // of all that is not acknowledged
 	count   int // the same
 	flights int
@@ -49,7 +56,9 @@ type flight struct {
 	cancel context.CancelFunc
 }
 
-func (r *reports) init() { r.wake, r.under = make(chan struct{}, 1), make(map[*flight]struct{}) }
+func (r *reports) init() {
+	r.wake, r.retry, r.under = make(chan struct{}, 1), make(chan struct{}, 1), make(map[*flight]struct{})
+}
 
 func (r *reports) add(j *job) {
 	r.pending = append(r.pending, j)
@@ -90,21 +99,26 @@ func (r *reports) take() []*job {
 	if len(r.pending) == 0 || r.flights >= reportFlights || r.flights > 0 && len(r.pending) < ReportGather {
 		return nil
 	}
+	r.flights++
+	return cutGroup(&r.pending)
+}
+
+// cutGroup takes from the front of a list what one call can carry.
+func cutGroup(list *[]*job) []*job {
+	jobs := *list
 	n, bytes := 0, 0
-	for n < len(r.pending) && n < ReportCount {
-		j := r.pending[n]
-		if n > 0 && (bytes+j.size > reportBytes || j.s != r.pending[0].s) {
+	for n < len(jobs) && n < ReportCount {
+		j := jobs[n]
+		if n > 0 && (bytes+j.size > reportBytes || j.s != jobs[0].s) {
 			break
 		}
 		bytes += j.size
 		n++
 	}
-	group := r.pending[:n:n]
-	if r.pending = r.pending[n:]; len(r.pending) == 0 {
-		r.pending = nil
+	if *list = jobs[n:]; len(*list) == 0 {
+		*list = nil
 	}
-	r.flights++
-	return group
+	return jobs[:n:n]
 }
 
 // whenReported is closed once everything is acknowledged.
@@ -131,7 +145,7 @@ func (w *worker) reportLoop(ctx context.Context) {
 		if group != nil {
 			under++
 			go func() {
-				w.deliver(ctx, group)
+				w.setAside(w.deliver(ctx, group))
 				flights <- struct{}{}
 			}()
 			continue
@@ -152,47 +166,96 @@ func (w *worker) reportLoop(ctx context.Context) {
 	}
 }
 
-// deliver sends a group until each of its reports has been answered for good.
-func (w *worker) deliver(ctx context.Context, group []*job) {
+// setAside hands reports to retryLoop.
+func (w *worker) setAside(jobs []*job) {
+	if len(jobs) == 0 {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reports.again = append(w.reports.again, jobs...)
+	pace.Wake(w.reports.retry)
+}
+
+// retryLoop sends the reports that were set aside, round after round. Its pauses grow
+// while a round gets none of them through.
+func (w *worker) retryLoop(ctx context.Context) {
+	pause, rounds := reach.NewBackoff(), 0
+	for {
+		select {
+		case <-w.reports.retry:
+		case <-ctx.Done():
+			return
+		}
+		if w.rest(ctx, pause.Delay(), w.whenMended()) != nil {
+			return
+		}
+		w.mu.Lock()
+		round := w.reports.again
+		w.reports.again = nil
+		w.mu.Unlock()
+		var left []*job
+		sent := len(round)
+		for len(round) > 0 {
+			left = append(left, w.deliver(ctx, cutGroup(&round))...)
+		}
+		if rounds++; len(left) < sent || sent == 0 {
+			pause.Reset()
+			rounds = 0
+		} else if rounds == patientRounds {
+			w.log.Warn("the engine does not take some reports, trying again", "reports", len(left), "workflow", left[0].WorkflowID(), "node", left[0].Lease.GetNode(), "reason", left[0].putOff)
+		}
+		w.setAside(left)
+	}
+}
+
+// deliver sends a group until an engine has answered. It returns the reports that
+// have to be sent again.
+func (w *worker) deliver(ctx context.Context, group []*job) (again []*job) {
 	tries, told := reach.NewAttempts(), false
 	for len(group) > 0 {
 		mended := w.whenMended()
 		e := w.endpoint()
 		rest, err := w.send(ctx, e, group)
-		if err == nil && len(rest) == 0 {
-			return
+		switch {
+		case err == nil:
+			return append(again, rest...)
+		case ctx.Err() != nil:
+			return nil
+		case refused(err) && len(group) > 1:
+			// One of them is too much for the engine: find out which.
+			half := len(group) / 2
+			again = append(again, w.deliver(ctx, group[:half])...)
+			group = group[half:]
+			continue
+		case refused(err):
+			group = w.refuse(group[0], err)
+			continue
 		}
-		if ctx.Err() != nil {
-			return
-		}
-		if err != nil {
-			if refused(err) {
-				if len(group) > 1 {
-					// One of them is too much for the engine: find out which.
-					half := len(group) / 2
-					w.deliver(ctx, group[:half])
-					group = group[half:]
-					continue
-				}
-				group = w.refuse(group[0], err)
-				continue
+		w.failed(e, err)
+		d := tries.Pause(w.cfg.Engines.Number(), err)
+		if d > 0 && mayBeTheirs(err) {
+			for _, j := range group {
+				j.putOff = err.Error()
 			}
-			w.failed(e, err)
-			rest = group
+			return append(again, group...)
 		}
-		group = rest
-		d := tries.Backoff.Delay() // the engine answered, but knew nothing
-		if err != nil {
-			d = tries.Pause(w.cfg.Engines.Number(), err)
-			if d > 0 && !told { // once, not with every try
-				told = true
-				w.log.Warn("reports not delivered, trying again", "engine", e.Addr, "reports", len(group), "error", err)
-			}
+		if d > 0 && !told { // once, not with every try
+			told = true
+			w.log.Warn("reports not delivered, trying again", "engine", e.Addr, "reports", len(group), "error", err)
 		}
 		if w.rest(ctx, d, mended) != nil {
-			return
+			return nil
 		}
 	}
+	return again
+}
+
+// mayBeTheirs reports whether a call may have failed because of the reports in it, so that
+// others would get through.
+func mayBeTheirs(err error) bool {
+	code := connect.CodeOf(err)
+	return connect.IsWireError(err) && code != connect.CodeUnavailable && code != connect.CodeResourceExhausted
 }
 
 // refused: the engine will never take the request as it is.
@@ -240,7 +303,7 @@ func (w *worker) refuse(j *job, why error) []*job {
 		r.Error = errorText(fmt.Sprintf("%s (the report was refused: %s)", cut(old.GetError(), 1000), text))
 	default:
 		w.log.Error("report refused", "workflow", j.WorkflowID(), "node", old.GetNode(), "error", why)
-		delete(j.s.held, j.key)
+		j.s.drop(j)
 		w.reports.done(j)
 		return nil
 	}
@@ -291,11 +354,14 @@ func (w *worker) send(ctx context.Context, e *reach.Engine, group []*job) ([]*jo
 	for i, j := range group {
 		switch statuses[i] {
 		case heddlev1.ReportStatus_REPORT_STATUS_DONE, heddlev1.ReportStatus_REPORT_STATUS_STALE:
-			delete(j.s.held, j.key)
+			j.s.drop(j)
 			w.reports.done(j)
 		case heddlev1.ReportStatus_REPORT_STATUS_INVALID:
 			faulty = append(faulty, i)
 		default:
+			if len(rest) == 0 {
+				j.putOff = reason(res.Msg, i)
+			}
 			rest = append(rest, j)
 		}
 	}

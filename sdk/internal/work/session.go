@@ -278,6 +278,11 @@ func (s *session) heard(e *reach.Engine, sent time.Time, res *heddlev1.Heartbeat
 	if res.GetTtl() != nil {
 		s.ttl = ttlOf(res.GetTtl())
 	}
+	if res.GetEpoch() < s.epoch && res.GetCommands() > s.commands {
+		// The log has gone back, and the epoch with it. Only a leader that has made sure of
+		// its leadership gives numbers above those of a higher epoch.
+		s.enter(res.GetEpoch(), e)
+	}
 	s.observe(res.GetEpoch(), e)
 	s.obey(res)
 }
@@ -338,14 +343,17 @@ func (s *session) pollsClosed() uint64 {
 // Reports on their way to another engine than the one that told of it are sent
 // again (w.mu is held).
 func (s *session) observe(epoch uint64, from *reach.Engine) {
-	if epoch <= s.epoch {
-		return
+	if epoch > s.epoch {
+		s.enter(epoch, from)
 	}
+}
+
+func (s *session) enter(epoch uint64, from *reach.Engine) {
 	s.epoch = epoch
 	s.tellAgain()
 	stale := false
 	for _, p := range s.polls {
-		if p.epoch < epoch {
+		if p.epoch != epoch {
 			s.closePoll(p)
 			stale = true
 		}
@@ -354,7 +362,7 @@ func (s *session) observe(epoch uint64, from *reach.Engine) {
 		s.beatNow()
 	}
 	for f := range s.w.reports.under {
-		if f.epoch < epoch && f.to != from {
+		if f.epoch != epoch && f.to != from {
 			f.cancel()
 		}
 	}
@@ -386,9 +394,17 @@ func (s *session) obey(res *heddlev1.HeartbeatResponse) {
 // lose gives a lease up that the engine does not know any more (w.mu is held). A
 // report that is on its way is answered as stale by itself.
 func (s *session) lose(j *job) {
-	delete(s.held, j.key)
+	s.drop(j)
 	if j.running {
 		j.Cancel(attempt.ErrLeaseLost)
+	}
+}
+
+// drop ends the holding of a job. A log that has gone back may have given the number of its
+// lease to a later attempt, which stays (w.mu is held).
+func (s *session) drop(j *job) {
+	if s.held[j.key] == j {
+		delete(s.held, j.key)
 	}
 }
 

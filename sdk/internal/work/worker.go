@@ -81,6 +81,7 @@ func Run(ctx context.Context, cfg Config) error {
 	defer end()
 	var loops sync.WaitGroup
 	loops.Go(func() { w.reportLoop(life) })
+	loops.Go(func() { w.retryLoop(life) })
 	loops.Go(func() { w.outbox.Run(life, w.tell) })
 	defer loops.Wait()
 	defer end()
