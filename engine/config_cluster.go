@@ -183,9 +183,10 @@ func loopback(host string) bool {
 // openCluster makes this node's part in its cluster.
 func (e *Engine) openCluster() error {
 	c := cluster.Config{
-		Node: e.cfg.NodeID, Peers: e.cfg.Peers, DataDir: e.cfg.DataDir, Ephemeral: e.cfg.Ephemeral, Adopt: e.cfg.Adopt,
+		Node: e.cfg.NodeID, Peers: e.cfg.Peers, DataDir: e.cfg.DataDir, Ephemeral: e.cfg.Ephemeral, Adopt: e.cfg.Adopt, Paused: e.cfg.Paused,
 		Secret: e.cfg.ClusterSecret, Answer: e.cfg.timings().Answer, Observe: e.clock.observe, Logger: e.log,
-		Hint: func(hint api.Hint) { e.work.Hint(hint) },
+		Hint:  func(hint api.Hint) { e.work.Hint(hint) },
+		Stuck: func() string { return e.work.Trouble() },
 	}
 	fields := "TLSCert, TLSKey, TLSCA"
 	if e.cfg.TLSCert != "" {

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,6 +52,9 @@ func (c Config) validateDiscover(fault func(format string, args ...any)) {
 		if c.DiscoverListen != "" {
 			fault("DiscoverListen: %q is set, but Discover is not", c.DiscoverListen)
 		}
+		if c.DiscoverAdvertise != "" {
+			fault("DiscoverAdvertise: %q is set, but Discover is not", c.DiscoverAdvertise)
+		}
 		return
 	}
 	for _, f := range []struct {
@@ -69,6 +73,17 @@ func (c Config) validateDiscover(fault func(format string, args ...any)) {
 		if _, _, err := splitAddr(c.DiscoverListen); err != nil {
 			fault("DiscoverListen: %w", err)
 		}
+	}
+	if c.DiscoverAdvertise == "" {
+		return
+	}
+	if host, port, err := splitAddr(c.DiscoverAdvertise); err != nil {
+		fault("DiscoverAdvertise: %w", err)
+	} else if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() || port == 0 {
+		fault("DiscoverAdvertise: %q is not an address that others can call; name a host and a port, such as 203.0.113.7:7401", c.DiscoverAdvertise)
+	}
+	if _, port, err := splitAddr(cmp.Or(c.DiscoverListen, ":0")); err == nil && port == 0 {
+		fault("DiscoverAdvertise: %q is set, but the engine would listen on a random port; set DiscoverListen, such as :7401", c.DiscoverAdvertise)
 	}
 }
 
@@ -98,6 +113,15 @@ func (e *Engine) listenForReplicas() error {
 	return nil
 }
 
+// replicaAddresses are those at which other replicas try to reach this one, in order.
+func (e *Engine) replicaAddresses() []string {
+	own := link.Addresses(e.members.Addr())
+	if a := e.cfg.DiscoverAdvertise; a != "" {
+		return append([]string{a}, slices.DeleteFunc(own, func(o string) bool { return o == a })...)
+	}
+	return own
+}
+
 // openSeat tells the other replicas of this one. Without Discover, it only sees to it
 // that they are left alone.
 func (e *Engine) openSeat(ctx context.Context) error {
@@ -123,7 +147,7 @@ func (e *Engine) openSeat(ctx context.Context) error {
 		Workers: func() bool { return e.node.SessionCount() > 0 }, Called: e.front.workersCalled,
 		Self: seat.Replica{
 			Name: e.cfg.NodeID, Version: e.cfg.Version, API: api, Features: features,
-			Addresses: link.Addresses(e.members.Addr()), Key: e.link.Key(),
+			Addresses: e.replicaAddresses(), Key: e.link.Key(),
 		},
 		Changed: func() { e.node.Moved() },
 	})

@@ -237,6 +237,9 @@ func (e *Engine) start(ctx context.Context) error {
 	e.views.ShowLeases(node)
 	e.completer.Start(node, e.cfg.Flushers)
 	if e.cfg.Discover {
+		if err := e.cluster.Pause(ctx); err != nil {
+			return err
+		}
 		e.seat.Start()
 	} else if err := first.Start(ctx); err != nil {
 		e.node = nil

@@ -33,10 +33,14 @@ var (
 
 // Health implements live.Node.
 func (l looks) Health() *heddlev1.Health {
+	l.e.cluster.ExamineSoon()
 	here := l.e.cluster.Here()
 	h := &heddlev1.Health{
 		Node: here.GetNode(), Version: l.e.cfg.Version, Leader: here.GetLeader(), Dispatching: here.GetDispatching(),
 		Members: int32(len(here.GetMembers())), Trouble: here.GetTrouble(), ReadOnly: l.e.cfg.ReadOnly,
+	}
+	if moved, fresh := l.e.cluster.Moved(); fresh {
+		h.Moved = moved
 	}
 	if here.GetLeader() != here.GetNode() {
 		h.Dispatching = here.GetLeader() != ""

@@ -173,6 +173,7 @@ func (s state) Collect(out chan<- prometheus.Metric) {
 	counter := func(d *prometheus.Desc, v float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
 	}
+	s.e.cluster.Examine(s.e.life)
 	st := s.e.node.Status()
 	_, known := s.e.node.LeaderHint()
 	gauge(leaderDesc, flag(st.Dispatching))
@@ -185,7 +186,9 @@ func (s state) Collect(out chan<- prometheus.Metric) {
 		}
 		if st.State == "leader" && m.ID != st.Node && m.LastContact >= 0 {
 			gauge(contactDesc, m.LastContact.Seconds(), m.ID)
-			gauge(lagDesc, float64(st.LastIndex-min(st.LastIndex, m.Match)), m.ID)
+			if !s.e.cfg.Discover { // replicas share one log
+				gauge(lagDesc, float64(st.LastIndex-min(st.LastIndex, m.Match)), m.ID)
+			}
 		}
 	}
 	gauge(membersDesc, float64(voters), "voter")

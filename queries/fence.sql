@@ -19,6 +19,11 @@ UPDATE fence SET cluster_id = @cluster, epoch = @epoch;
 -- name: DisownFence :execrows
 UPDATE fence SET cluster_id = NULL, adopted_at = clock_timestamp() WHERE cluster_id = @owner;
 
+-- A new log gives out the numbers of leases again, and lines under a number that is there would count as repeated.
+-- name: RetireLeases :exec
+UPDATE job_logs l SET lease = l.lease - ((f.epoch % 4194304 + 1) << 40) FROM fence f, jobs j
+ WHERE f.cluster_id = @owner AND l.workflow_id = j.workflow_id AND l.node = j.node AND l.lease BETWEEN 0 AND 1099511627775;
+
 -- name: EndFenceHolders :one
 SELECT heddle_end_fence_holders();
 

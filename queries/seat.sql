@@ -1,8 +1,9 @@
+-- The row is read by its key: a long snapshot leaves the table with many empty pages.
 -- name: Seat :one
-SELECT cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers, features FROM seat;
+SELECT cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers, features FROM seat WHERE one;
 
 -- name: BeatSeat :one
-UPDATE seat SET beat = beat + 1, workers = @workers WHERE term = @term AND holder = @name::text
+UPDATE seat SET beat = beat + 1, workers = @workers WHERE one AND term = @term AND holder = @name::text
 RETURNING cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers, features;
 
 -- name: TakeSeat :one
@@ -13,10 +14,10 @@ SELECT heddle_take_seat(@name, @term, @beat);
 UPDATE seat SET beat = beat + 1, holder = (
     SELECT r.name FROM replicas r WHERE r.name <> @name::text AND (@heir::text = '' OR r.name = @heir::text) AND r.seen_at > now() - interval '15 s'
      ORDER BY r.misses <> '', r.started_at DESC LIMIT 1)
- WHERE term = @term AND holder = @name::text RETURNING coalesce(holder, '')::text AS holder;
+ WHERE one AND term = @term AND holder = @name::text RETURNING coalesce(holder, '')::text AS holder;
 
 -- name: RaiseSeatFeatures :execrows
-UPDATE seat SET features = features || @features::jsonb WHERE term = @term AND holder = @name::text;
+UPDATE seat SET features = features || @features::jsonb WHERE one AND term = @term AND holder = @name::text;
 
 -- name: HoldSeat :exec
 SELECT heddle_hold_seat(@term, @timeline);
@@ -42,7 +43,8 @@ VALUES (@name, now() - make_interval(0,0,0,0,0,0,@age::float8), @version, @api, 
 ON CONFLICT (name) DO UPDATE SET seen_at = now(), misses = excluded.misses;
 
 -- name: Replicas :many
-SELECT name, started_at, version, api, addresses, key, features, misses, seen_at > now() - interval '15 s' AS here
+SELECT name, started_at, version, api, addresses, key, features, misses, seen_at > now() - interval '15 s' AS here,
+       extract(epoch FROM now() - seen_at)::float8 AS silent_seconds
   FROM replicas WHERE seen_at > now() - interval '1 min' ORDER BY started_at, name;
 
 -- name: ForgetReplicas :exec

@@ -47,6 +47,11 @@ func (c *clock) sample(asked, received time.Time, now int64) {
 	c.known, c.learned = true, received
 }
 
+// atMost sets the estimate back to a reading. If that was only slow, the next read corrects it.
+func (c *clock) atMost(at time.Time, now int64) {
+	c.offset = min(c.offset, now-at.Sub(c.base).Microseconds())
+}
+
 // now in microseconds of the database's clock; unknown before the first read.
 func (c *clock) now() int64 {
 	if !c.known {

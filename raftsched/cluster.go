@@ -114,4 +114,7 @@ type MemberStatus struct {
 	// leader. Only Others know.
 	StartedAt time.Time
 	Lonely    bool
+	// Unproven: the replica has never answered this one. Its row may have come with a copy
+	// of the database, so callers must not be sent there.
+	Unproven bool
 }

@@ -104,6 +104,7 @@ func (c *Current) Begin() (m Mark)                          { return c.now().Beg
 func (c *Current) End(m Mark)                               { c.now().End(m) }
 func (c *Current) Done(d Done)                              { c.now().Done(d) }
 func (c *Current) Hint(lanes []dispatch.LanePriority)       { c.now().Hint(lanes) }
+func (c *Current) ClockBack(micros int64)                   { c.now().ClockBack(micros) }
 func (c *Current) Tell(jobs []uid.Job)                      { c.now().Tell(jobs) }
 func (c *Current) Drain(session uint64) (ok bool)           { return c.now().Drain(session) }
 func (c *Current) SetQueuePaused(queue string, paused bool) { c.now().SetQueuePaused(queue, paused) }

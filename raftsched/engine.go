@@ -3,6 +3,7 @@ package raftsched
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -90,6 +91,15 @@ func streams(rows []dispatch.Row) []dispatch.LanePriority {
 func (n *Node) Hint(lanes []dispatch.LanePriority) {
 	if r := n.reign.Load(); r != nil && len(lanes) > 0 {
 		r.put(func(l *loop) { l.d.Hint(lanes) })
+	}
+}
+
+// ClockBack tells of a reading of the database's clock, in microseconds, that is behind earlier
+// ones. Rows that are dated by it would else seem due until the dispatcher's next read.
+func (n *Node) ClockBack(micros int64) {
+	if r := n.reign.Load(); r != nil {
+		at := time.Now()
+		r.put(func(l *loop) { l.clock.atMost(at, micros) })
 	}
 }
 

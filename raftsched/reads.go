@@ -2,6 +2,7 @@ package raftsched
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -17,6 +18,8 @@ const (
 	readFirstWait = 50 * time.Millisecond
 	readMostWait  = 2 * time.Second
 )
+
+var errUnread = errors.New("the leader cannot read jobs from postgres; its log says why")
 
 // reads are the dispatcher's reads of the database: what it wants, what is
 // under way, and how long to leave a database alone that does not answer.
@@ -106,6 +109,7 @@ func (l *loop) readDone(err error) bool {
 	if err == nil {
 		if r.failures > 0 {
 			l.cfg.Logger.Info("database answers again", "epoch", l.r.epoch.Load())
+			l.n.cannotRead(nil)
 		}
 		r.failures, r.failing = 0, time.Time{}
 		return true
@@ -116,6 +120,7 @@ func (l *loop) readDone(err error) bool {
 		}
 		if l.now.Sub(r.failing) >= l.cfg.Timings.Silence {
 			l.r.doubt()
+			l.n.cannotRead(errUnread)
 		}
 		if r.failures == 0 {
 			l.cfg.Logger.Warn("database does not answer the dispatcher", "epoch", l.r.epoch.Load(), "error", err)

@@ -21,6 +21,8 @@ type news struct {
 
 	seek, suffer error     // trouble: in finding a cluster; else
 	suffered     time.Time // when suffer was noted
+	unread       error     // why the dispatcher has been unable to read for a while
+	unreadAt     time.Time // when it last was
 	sought       time.Time // since when it looks for one
 	said         string    // of that, in the log
 }
@@ -55,6 +57,17 @@ func (n *Node) troubled(err error) {
 	defer n.news.mu.Unlock()
 	n.news.suffer, n.news.suffered = err, time.Now()
 }
+
+// cannotRead notes that the dispatcher's reads keep failing; nil: they work.
+func (n *Node) cannotRead(err error) {
+	n.news.mu.Lock()
+	defer n.news.mu.Unlock()
+	n.news.unread, n.news.unreadAt = err, time.Now()
+}
+
+// unreadShown is how long that counts. A dispatcher without workers reads nothing, and so
+// never learns that the trouble is over.
+const unreadShown = 3 * readMostWait
 
 // sufferShown is how long a reign's failure is shown after this node lost the
 // leadership: the next leader may do better.
@@ -160,8 +173,12 @@ func (n *Node) Status() Status {
 	if time.Since(n.news.suffered) > sufferShown && n.running() && n.raft.State() == raft.Follower {
 		suffer = nil
 	}
+	var unread error
+	if time.Since(n.news.unreadAt) < unreadShown {
+		unread = n.news.unread
+	}
 	n.news.mu.Unlock()
-	for _, err := range []error{suffer, n.health.disk(), seek} {
+	for _, err := range []error{suffer, n.health.disk(), seek, unread} {
 		if err != nil && st.Trouble == "" {
 			st.Trouble = strings.ReplaceAll(err.Error(), "\n", "; ")
 		}

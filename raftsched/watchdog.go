@@ -115,7 +115,10 @@ func (p *proposer) watch(n *Node) {
 		}
 		done := p.outcomes.Load()
 		if done != seen || p.proposed.Load() == done {
-			seen, still = done, 0
+			if told {
+				n.troubled(nil)
+			}
+			seen, still, told = done, 0, false
 			continue
 		}
 		if still++; still <= stallTicks {

@@ -131,6 +131,9 @@ func (p program) clusterDo(ctx context.Context, client heddlev1connect.ClusterSe
 		if !res.Msg.GetDispatching() {
 			return noLeader(res.Msg)
 		}
+		if why := res.Msg.GetStalled(); why != "" {
+			return errors.New("no job can start: " + why)
+		}
 	}
 	return nil
 }
@@ -189,10 +192,18 @@ func (p program) showCluster(s *heddlev1.ClusterServiceStatusResponse) error {
 			fmt.Fprintf(p.out, "\n%s: %s\n", m.GetId(), m.GetTrouble())
 		}
 	}
+	p.showNotes(s)
+	return nil
+}
+
+// showNotes prints what is wrong with the node that has answered, and where its database comes from.
+func (p program) showNotes(s *heddlev1.ClusterServiceStatusResponse) {
+	if s.GetMoved() != "" {
+		fmt.Fprintf(p.out, "\n%s\n", s.GetMoved())
+	}
 	if s.GetTrouble() != "" {
 		fmt.Fprintf(p.out, "\n%s: %s\n", s.GetNode(), s.GetTrouble())
 	}
-	return nil
 }
 
 func votersOf(s *heddlev1.ClusterServiceStatusResponse) (n int) {

@@ -51,7 +51,7 @@ var flagOf = map[string]string{
 	"Postgres": "postgres", "Schema": "schema", "MaxConns": "max-conns", "DataDir": "data-dir", "NodeID": "node-id",
 	"Listen": "listen", "Pprof": "pprof", "SessionTTL": "session-ttl", "Flushers": "flushers", "Retention": "retention",
 	"MaxBody": "max-body", "MaxNodes": "max-nodes",
-	"Discover": "discover", "DiscoverListen": "discover-listen",
+	"Discover": "discover", "DiscoverListen": "discover-listen", "DiscoverAdvertise": "discover-advertise",
 	"Advertise": "advertise", "Peers": "peers", "ClusterExpect": "cluster-expect", "RaftProfile": "raft-profile",
 	"Tokens": "tokens", "Anonymous": "allow-anonymous", "ClusterSecret": "cluster-secret",
 	"PublicURL": "public-url", "PublicTLSCert": "public-tls-cert", "PublicTLSKey": "public-tls-key",
@@ -59,7 +59,7 @@ var flagOf = map[string]string{
 }
 
 // fieldWord finds the fields that a sentence about another one names.
-var fieldWord = regexp.MustCompile(`\b(Advertise|AllowPlaintext|ClusterExpect|DataDir|Discover|DiscoverListen|Listen|NodeID|Peers|PublicTLSCert|PublicTLSKey|TLSCert|TLSKey|TLSCA)\b`)
+var fieldWord = regexp.MustCompile(`\b(Advertise|AllowPlaintext|ClusterExpect|DataDir|Discover|DiscoverAdvertise|DiscoverListen|Listen|NodeID|Peers|PublicTLSCert|PublicTLSKey|TLSCert|TLSKey|TLSCA)\b`)
 
 func flagged(text string) string {
 	return fieldWord.ReplaceAllStringFunc(text, func(field string) string { return "--" + flagOf[field] })

@@ -21,9 +21,7 @@ func (p program) showReplicas(s *heddlev1.ClusterServiceStatusResponse) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	if s.GetTrouble() != "" {
-		fmt.Fprintf(p.out, "\n%s: %s\n", s.GetNode(), s.GetTrouble())
-	}
+	p.showNotes(s)
 	return nil
 }
 
@@ -32,6 +30,8 @@ func place(m *heddlev1.Member) string {
 	switch {
 	case m.GetState() == "":
 		return "does not answer"
+	case m.GetLeader() && m.GetTrouble() != "":
+		return "leads; " + m.GetTrouble()
 	case m.GetLeader():
 		return "leads"
 	case m.GetLonely():

@@ -41,6 +41,7 @@ func (p program) serve(ctx context.Context, args []string) error {
 	fs.StringVar(&c.Schema, "schema", c.Schema, "Postgres schema that holds Heddle's tables")
 	fs.BoolVar(&c.Discover, "discover", false, "find the other engines in the database; needs no --data-dir and no --peers")
 	fs.StringVar(&c.DiscoverListen, "discover-listen", "", "`address` at which engines that find each other call this one; default: a free port on all interfaces")
+	fs.StringVar(&c.DiscoverAdvertise, "discover-advertise", "", "`host:port` at which other engines reach --discover-listen, if that is not an address of this machine, such as behind NAT")
 	fs.StringVar(&c.DataDir, "data-dir", "", "`directory` for the scheduler's log; every engine needs its own")
 	conns := fs.Int("max-conns", int(c.MaxConns), "largest number of connections to Postgres")
 	clusterMember(fs, &c)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -16,7 +17,11 @@ import (
 type Cluster interface {
 	// Here is what this node knows of itself and the others.
 	Here() *heddlev1.ClusterServiceStatusResponse
-	// Status is the same, with what the other members say of themselves.
+	// Examine asks Postgres whether it works, so that Here can tell.
+	Examine(ctx context.Context)
+	// Stalled says why the leader hands out no jobs; "" if it does, or if there is none.
+	Stalled(ctx context.Context) string
+	// Status is Here, with what the other members say of themselves.
 	Status(ctx context.Context) *heddlev1.ClusterServiceStatusResponse
 	// Remove takes a member out for good; Transfer hands the leadership on and
 	// tells to whom. Both answer ErrNotLeader on a node that does not lead.
@@ -53,6 +58,7 @@ var _ heddlev1connect.ClusterServiceHandler = (*cluster)(nil)
 // Status shows the cluster.
 func (s *cluster) Status(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceStatusRequest]) (*connect.Response[heddlev1.ClusterServiceStatusResponse], error) {
 	if req.Msg.GetHere() {
+		s.cluster.Examine(ctx)
 		return connect.NewResponse(s.cluster.Here()), nil
 	}
 	return connect.NewResponse(s.cluster.Status(ctx)), nil
@@ -181,10 +187,18 @@ func (s *peers) Reach(ctx context.Context, _ *connect.Request[heddlev1.PeerServi
 	return connect.NewResponse(&heddlev1.PeerServiceReachResponse{}), nil
 }
 
+// examineWait is how long Describe waits for Postgres. The node that asks has a second.
+const examineWait = 300 * time.Millisecond
+
 // Describe tells what this node knows.
-func (s *peers) Describe(ctx context.Context, _ *connect.Request[heddlev1.PeerServiceDescribeRequest]) (*connect.Response[heddlev1.PeerServiceDescribeResponse], error) {
+func (s *peers) Describe(ctx context.Context, req *connect.Request[heddlev1.PeerServiceDescribeRequest]) (*connect.Response[heddlev1.PeerServiceDescribeResponse], error) {
 	if err := certified(ctx, ""); err != nil {
 		return nil, err
+	}
+	if req.Msg.GetExamine() {
+		ctx, cancel := context.WithTimeout(ctx, examineWait)
+		defer cancel()
+		s.cluster.Examine(ctx)
 	}
 	return connect.NewResponse(&heddlev1.PeerServiceDescribeResponse{Status: s.cluster.Here()}), nil
 }

@@ -26,6 +26,10 @@ type fakeCluster struct {
 	err     error
 }
 
+func (f *fakeCluster) Examine(context.Context) {}
+
+func (f *fakeCluster) Stalled(context.Context) string { return "" }
+
 func (f *fakeCluster) Here() *heddlev1.ClusterServiceStatusResponse {
 	return &heddlev1.ClusterServiceStatusResponse{Node: "here", Trouble: f.trouble}
 }

@@ -25,7 +25,7 @@ func unusable(err error) string {
 }
 
 // ready answers whether calls can be served: Postgres is there and takes writes,
-// and a leader dispatches.
+// and the leader hands out jobs.
 func ready(deps Deps) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), pingTimeout)
@@ -38,7 +38,11 @@ func ready(deps Deps) http.HandlerFunc {
 			missing = append(missing, "no leader dispatches")
 		}
 		if deps.Cluster != nil {
-			if trouble := deps.Cluster.Here().GetTrouble(); trouble != "" && len(missing) > 0 {
+			if len(missing) == 0 {
+				if why := deps.Cluster.Stalled(ctx); why != "" {
+					missing = append(missing, why)
+				}
+			} else if trouble := deps.Cluster.Here().GetTrouble(); trouble != "" {
 				missing = append(missing, trouble)
 			}
 		}

@@ -7,7 +7,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +44,9 @@ type Config struct {
 	Ephemeral bool
 	// Adopt has the database taken from another cluster that owns it.
 	Adopt bool
+	// Paused has all queues and schedules paused, as soon as the database is known to be
+	// this cluster's.
+	Paused bool
 	// Files of the certificate; nil: nodes talk in plaintext.
 	Files *port.Files
 	// Link is how replicas that find each other talk; nil: this is none.
@@ -57,7 +59,9 @@ type Config struct {
 	Hint func(api.Hint)
 	// Observe takes readings of the database's clock, in microseconds.
 	Observe func(micros int64)
-	Logger  *slog.Logger
+	// Stuck says which work of the leader makes no progress; "": none.
+	Stuck  func() string
+	Logger *slog.Logger
 }
 
 // Cluster is this node among the others: it answers for the node, and asks the
@@ -76,6 +80,8 @@ type Cluster struct {
 	leadership leadership
 	foreign    foreign
 	stray      stray
+	bearings   bearings
+	health     health
 	refused    seldom.Log // nodes that were refused: each tries on and on
 }
 
@@ -96,6 +102,8 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c.leadership.init(c)
 	c.stray.c = c
+	c.bearings.init(c)
+	c.health.init(c)
 	return c, nil
 }
 
@@ -110,7 +118,7 @@ func (c *Cluster) Listens(address string) {
 func (c *Cluster) Open(server *pg.Server, s *store.Store, limits *rules.Rules) raftsched.Store {
 	c.pg, c.store = server, s
 	c.foreign.init(c)
-	c.sched = &schedStore{Store: s, Server: server, rules: limits, observe: c.cfg.Observe, foreign: &c.foreign, stray: &c.stray}
+	c.sched = &schedStore{Store: s, Server: server, rules: limits, observe: c.cfg.Observe, foreign: &c.foreign, stray: &c.stray, bearings: &c.bearings}
 	if c.cfg.Link != nil {
 		c.sched.owner = func() uid.Workflow { return c.node.Cluster() }
 	}
@@ -118,13 +126,20 @@ func (c *Cluster) Open(server *pg.Server, s *store.Store, limits *rules.Rules) r
 }
 
 // Enter gives this node its scheduler, before that starts.
-func (c *Cluster) Enter(node *raftsched.Current) { c.node = node }
+func (c *Cluster) Enter(node *raftsched.Current) {
+	c.node = node
+	c.pg.Clock.OnBack(func(now time.Time) {
+		node.ClockBack(now.UnixMicro())
+		c.bearings.observe(now.UnixMicro())
+	})
+}
 
-// Run follows who leads, and whether this node has the leader's database, until
-// ctx ends.
+// Run follows who leads, whether this node has the leader's database, and that
+// database's clock, until ctx ends.
 func (c *Cluster) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { c.leadership.run(ctx) })
+	wg.Go(func() { c.bearings.run(ctx) })
 	if c.cfg.Link == nil { // else the database is where they have found each other
 		wg.Go(func() { c.stray.run(ctx) })
 	}
@@ -132,7 +147,10 @@ func (c *Cluster) Run(ctx context.Context) {
 }
 
 // Close lets go of the connections to other nodes.
-func (c *Cluster) Close() { c.peers.Close() }
+func (c *Cluster) Close() {
+	c.health.close()
+	c.peers.Close()
+}
 
 // Identity is this node's certificate; nil: it has none.
 func (c *Cluster) Identity() *port.Identity { return c.identity }
@@ -220,8 +238,9 @@ func (c *Cluster) Here() *heddlev1.ClusterServiceStatusResponse {
 		LastIndex: s.LastIndex, CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex, SnapshotIndex: s.SnapshotIndex,
 		Leases: int64(s.Leases), Sessions: int64(s.Sessions), Elections: int64(s.Elections), Terms: int64(s.Terms),
 		Dispatching: s.Dispatching, CheckedIndex: s.CheckedIndex, StateHash: stateHash(s), Trouble: c.Trouble(s),
-		Quorum: int32(s.Quorum), Features: s.Features, Discover: c.cfg.Link != nil,
+		Quorum: int32(s.Quorum), Features: s.Features, Discover: c.cfg.Link != nil, Stalled: c.stalled(s),
 	}
+	out.Moved, _ = c.Moved()
 	if s.Cluster != (uid.Workflow{}) {
 		out.ClusterId = s.Cluster.String()
 	}
@@ -243,14 +262,6 @@ func (c *Cluster) Here() *heddlev1.ClusterServiceStatusResponse {
 		out.Members = append(out.Members, one)
 	}
 	return out
-}
-
-// Trouble of this node, in a sentence; "": none.
-func (c *Cluster) Trouble(s raftsched.Status) string {
-	if err := c.stray.err(); err != nil {
-		return err.Error()
-	}
-	return cmp.Or(c.foreign.trouble(), c.pg.Trouble(), s.Trouble)
 }
 
 func stateHash(s raftsched.Status) string {

@@ -97,7 +97,7 @@ func (l *leadership) members() (list string, cut bool) {
 	var urls []string
 	for _, m := range l.c.node.Status().Members {
 		cut = cut || m.Lonely && m.ID == l.c.cfg.Node
-		if m.APIAddr != "" {
+		if m.APIAddr != "" && !m.Unproven {
 			urls = append(urls, m.APIAddr)
 		}
 	}

@@ -157,9 +157,18 @@ func (p *Peers) Replace(ctx context.Context, leader string, holder uid.Workflow,
 
 // describe asks a member how it is.
 func (p *Peers) describe(ctx context.Context, base string) (*heddlev1.ClusterServiceStatusResponse, error) {
+	return p.ask(ctx, base, &heddlev1.PeerServiceDescribeRequest{})
+}
+
+// examine is describe, but the node first asks Postgres whether it works.
+func (p *Peers) examine(ctx context.Context, base string) (*heddlev1.ClusterServiceStatusResponse, error) {
+	return p.ask(ctx, base, &heddlev1.PeerServiceDescribeRequest{Examine: true})
+}
+
+func (p *Peers) ask(ctx context.Context, base string, req *heddlev1.PeerServiceDescribeRequest) (*heddlev1.ClusterServiceStatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, describeTime)
 	defer cancel()
-	res, err := p.at(base).Describe(ctx, connect.NewRequest(&heddlev1.PeerServiceDescribeRequest{}))
+	res, err := p.at(base).Describe(ctx, connect.NewRequest(req))
 	if err != nil {
 		return nil, err
 	}

@@ -23,12 +23,13 @@ import (
 type schedStore struct {
 	*store.Store
 	*pg.Server
-	rules   *rules.Rules
-	observe func(micros int64)
-	owner   func() uid.Workflow // nil: the cluster that the log names
-	reign   atomic.Pointer[model.Reign]
-	foreign *foreign
-	stray   *stray
+	rules    *rules.Rules
+	observe  func(micros int64)
+	owner    func() uid.Workflow // nil: the cluster that the log names
+	reign    atomic.Pointer[model.Reign]
+	foreign  *foreign
+	stray    *stray
+	bearings *bearings
 }
 
 var (
@@ -68,7 +69,9 @@ func (s *schedStore) takeover(ctx context.Context, cluster uid.Workflow, epoch u
 	}
 	floor, err := s.Store.Takeover(ctx, cluster, epoch)
 	if err == nil && floor < epoch {
-		s.reign.Store(&model.Reign{Epoch: epoch, Timeline: timeline})
+		reign := model.Reign{Epoch: epoch, Timeline: timeline}
+		s.reign.Store(&reign)
+		err = s.bearings.take(ctx, reign)
 	}
 	return floor, err
 }
@@ -132,6 +135,8 @@ func (s *schedStore) Load(ctx context.Context, loads []dispatch.Load) ([]dispatc
 
 func (s *schedStore) tell(loaded []dispatch.Loaded) {
 	if len(loaded) > 0 {
-		s.observe(loaded[len(loaded)-1].Now)
+		now := loaded[len(loaded)-1].Now
+		s.observe(now)
+		s.bearings.observe(now)
 	}
 }

@@ -13,8 +13,9 @@ import (
 
 // Status implements api.Cluster: what this node knows, with what the others say
 // of themselves. All of them are asked at once, so that one that is away delays
-// the answer by describeTime at most.
+// the answer by describeTime at most. A silent Postgres adds examineTime.
 func (c *Cluster) Status(ctx context.Context) *heddlev1.ClusterServiceStatusResponse {
+	c.Examine(ctx)
 	out := c.Here()
 	answers := make([]*heddlev1.ClusterServiceStatusResponse, len(out.GetMembers()))
 	var wg sync.WaitGroup
@@ -25,7 +26,7 @@ func (c *Cluster) Status(ctx context.Context) *heddlev1.ClusterServiceStatusResp
 		wg.Go(func() {
 			// Without a leader its record may not be known here; API and Raft share a
 			// port.
-			answer, err := c.peers.describe(ctx, c.way(m.GetId(), cmp.Or(m.GetApi(), c.peers.scheme+m.GetAddress())))
+			answer, err := c.peers.examine(ctx, c.way(m.GetId(), cmp.Or(m.GetApi(), c.peers.scheme+m.GetAddress())))
 			switch {
 			case err != nil:
 				m.Trouble = unanswered(err)
@@ -70,7 +71,7 @@ func saysOfItself(m *heddlev1.Member, s *heddlev1.ClusterServiceStatusResponse) 
 
 // ofLeader takes over what only the leader knows.
 func ofLeader(out, leader *heddlev1.ClusterServiceStatusResponse) {
-	out.Dispatching = leader.GetDispatching()
+	out.Dispatching, out.Stalled, out.Moved = leader.GetDispatching(), leader.GetStalled(), leader.GetMoved()
 	if out.GetDiscover() { // only the leader has the log
 		out.Epoch, out.Leases, out.Sessions, out.Features = leader.GetEpoch(), leader.GetLeases(), leader.GetSessions(), leader.GetFeatures()
 		out.LastIndex, out.CommitIndex, out.AppliedIndex, out.SnapshotIndex = leader.GetLastIndex(), leader.GetCommitIndex(), leader.GetAppliedIndex(), leader.GetSnapshotIndex()

@@ -75,6 +75,9 @@ func (s *stray) look(ctx context.Context, place *api.Place) (settled bool) {
 			s.found(lost, leader.GetNode())
 			return false
 		}
+		if s.c.Pause(ctx) != nil {
+			return false
+		}
 	}
 	s.seen = 0
 	s.now.Store(&strays{})

@@ -152,6 +152,9 @@ func (p *Planner) Job(number int32, n *model.NewNode, batch int32, inherited int
 	}
 	now := p.Now.UnixMicro()
 	row.RunAt = now
+	if !j.RunAt.IsZero() || j.Delay > 0 {
+		row.Flags |= tables.FlagTimed
+	}
 	if !j.RunAt.IsZero() {
 		row.RunAt = j.RunAt.UnixMicro()
 		if row.RunAt <= 0 || row.RunAt > maxRunAt {

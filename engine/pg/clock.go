@@ -37,6 +37,15 @@ type Clock struct {
 	base    time.Time // the database's clock ...
 	at      time.Time // ... at this instant or a little before
 	checked time.Time // when a reading last agreed
+	back    func(now time.Time)
+}
+
+// OnBack has f told of each reading that is well behind the ones before: the clock was set
+// back, or the answer was slow. f must not block, nor use the Clock.
+func (c *Clock) OnBack(f func(now time.Time)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.back = f
 }
 
 // Set takes a reading. One that came back slower than the one before it would
@@ -49,6 +58,9 @@ func (c *Clock) Set(base, at time.Time) {
 	slower := c.base.Add(at.Sub(c.at)).Sub(base) // by which the known one is ahead
 	if slower > 0 && slower < clockJump && at.Sub(c.at) < clockDrift {
 		return
+	}
+	if slower >= clockJump && !c.at.IsZero() && c.back != nil {
+		c.back(base)
 	}
 	c.base, c.at = base, at
 }

@@ -54,6 +54,29 @@ func (s *Seat) reaches(name string, within time.Duration) bool {
 	return s.cfg.Reaches(ctx, name) == nil
 }
 
+// prove calls the replicas that have an API and have never answered. Callers are told only of those that
+// have: a copy of a database lists the replicas of the original.
+func (s *Seat) prove() {
+	var wg sync.WaitGroup
+	s.rows.mu.Lock()
+	for _, r := range s.rows.all {
+		if r.API == "" || !r.Here || r.Name == s.cfg.Self.Name || s.rows.proven[r.Name] {
+			continue
+		}
+		wg.Go(func() {
+			if !s.reaches(r.Name, reachTime) {
+				return
+			}
+			s.rows.mu.Lock()
+			s.rows.proven[r.Name] = true
+			s.rows.mu.Unlock()
+			s.cfg.Changed()
+		})
+	}
+	s.rows.mu.Unlock()
+	wg.Wait()
+}
+
 // tellMissed has the others know which leader this replica does not reach.
 func (s *Seat) tellMissed(leader string) {
 	s.rows.mu.Lock()

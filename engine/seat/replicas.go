@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,8 +41,9 @@ type Replica struct {
 	Features map[string]uint64
 
 	StartedAt time.Time
-	Misses    string // the leader that it does not reach; "": it does
-	Here      bool   // it has shown signs of life
+	Misses    string    // the leader that it does not reach; "": it does
+	Here      bool      // it has shown signs of life
+	SeenAt    time.Time // its last one, by this process's clock
 }
 
 // rows are the replicas as last read.
@@ -52,6 +55,9 @@ type rows struct {
 	at     time.Time // when they were read
 	put    time.Time // when this replica's own row was written
 	misses string    // the leader that this replica does not reach
+	// proven are the replicas that have answered this one. Only those with this database
+	// can: they know its key.
+	proven map[string]bool
 }
 
 // put writes this replica's row and reads all of them.
@@ -102,6 +108,7 @@ func (s *Seat) readRows(ctx context.Context) error {
 		all[i] = Replica{
 			Name: f.Name, Version: f.Version, API: f.Api, Addresses: f.Addresses, Key: f.Key,
 			StartedAt: f.StartedAt.Time, Misses: f.Misses, Here: f.Here,
+			SeenAt: begun.Add(-time.Duration(f.SilentSeconds * float64(time.Second))),
 		}
 		if err := json.Unmarshal(f.Features, &all[i].Features); err != nil {
 			return fmt.Errorf("read what replica %s understands: %w", f.Name, err)
@@ -110,6 +117,9 @@ func (s *Seat) readRows(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.all, r.at = all, begun
+	maps.DeleteFunc(r.proven, func(name string, _ bool) bool {
+		return !slices.ContainsFunc(all, func(o Replica) bool { return o.Name == name })
+	})
 	return nil
 }
 
@@ -229,10 +239,13 @@ func (s *Seat) Leader() (leader fsm.Member, known bool) {
 	s.mu.Unlock()
 	r, known := s.replica(holder)
 	s.rows.mu.Lock()
-	misses := s.rows.misses
+	misses, proven := s.rows.misses, s.rows.proven[holder]
 	s.rows.mu.Unlock()
 	if !known || holder == s.cfg.Self.Name || holder == misses {
 		return fsm.Member{}, false
+	}
+	if !proven {
+		r.API = ""
 	}
 	return r.member(), true
 }
@@ -249,12 +262,13 @@ func (r Replica) member() fsm.Member {
 func (s *Seat) Describe(st *raftsched.Status) {
 	s.mu.Lock()
 	now, trouble := s.now, cmp.Or(s.trouble, s.failure)
+	st.Terms, st.Elections = s.terms, s.takes // each reign has another node
 	s.mu.Unlock()
 	st.Node, st.Cluster, st.Term, st.Leader, st.Members = s.cfg.Self.Name, now.cluster, uint64(now.term), fsm.Member{}, nil
 	if st.State != "leader" {
 		st.State = "follower"
 	}
-	if st.Trouble == "" {
+	if st.Trouble == "" && !st.Dispatching {
 		st.Trouble = trouble
 	}
 	s.rows.mu.Lock()
@@ -264,6 +278,12 @@ func (s *Seat) Describe(st *raftsched.Status) {
 			r.Misses = s.rows.misses // newer than the row
 		}
 		m := raftsched.MemberStatus{Member: r.member(), Leader: r.Name == now.holder, LastContact: -1, StartedAt: r.StartedAt, Lonely: r.Misses != "" && r.Misses == now.holder}
+		if r.Name != s.cfg.Self.Name {
+			m.Unproven = !s.rows.proven[r.Name]
+			if st.State == "leader" {
+				m.LastContact = max(time.Since(r.SeenAt), 0)
+			}
+		}
 		if m.Leader {
 			st.Leader = m.Member
 		}

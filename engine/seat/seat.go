@@ -7,7 +7,7 @@
 // no new beat several times in a row. Then it reads the log and reigns over it, by
 // Config.Reign.
 //
-// Start begins two goroutines, and each reign has one. The methods may be called by
+// Start begins three goroutines, and each reign has one. The methods may be called by
 // several goroutines. DESIGN.md in engine tells what breaks otherwise.
 package seat
 
@@ -90,10 +90,14 @@ type Seat struct {
 	trouble  string // why it does not take the seat
 	failure  string // why it could not reign, if that was so again and again
 	deposes  int64  // the term of a leader that may be deposed though it lives
+	terms    uint64 // that it has seen begin
+	takes    uint64 // of the seat by this replica
 
 	rows    rows
-	missed  miss // of the tries to reach the leader alone
-	unmoved int  // looks in a row that found nothing new; of the looks alone
+	missed  miss          // of the tries to reach the leader alone
+	blind   bool          // the last look failed; of the looks alone
+	proving chan struct{} // holds one: there may be replicas that have not answered yet
+	unmoved int           // looks in a row that found nothing new; of the looks alone
 }
 
 // state of the seat.
@@ -120,7 +124,8 @@ type reign struct {
 
 // Open makes this replica known to the others, and has a first look.
 func Open(ctx context.Context, cfg Config) (*Seat, error) {
-	s := &Seat{cfg: cfg, sql: db.New(cfg.Server.Flush), log: cfg.Logger, born: time.Now()}
+	s := &Seat{cfg: cfg, sql: db.New(cfg.Server.Flush), log: cfg.Logger, born: time.Now(), proving: make(chan struct{}, 1)}
+	s.rows.proven = map[string]bool{}
 	s.life, s.end = context.WithCancel(context.Background())
 	row, err := s.sql.Seat(ctx)
 	if err != nil {
@@ -154,6 +159,12 @@ func (s *Seat) Start() {
 			s.reach()
 		}
 	})
+	s.work.Go(func() {
+		for pace.Wait(s.life, s.proving, reachEvery) {
+			s.prove()
+		}
+	})
+	pace.Wake(s.proving)
 }
 
 // look at the seat, and take it if nobody else has it.
@@ -161,10 +172,12 @@ func (s *Seat) look() {
 	ctx, cancel := context.WithTimeout(s.life, answerTime)
 	defer cancel()
 	found, err := s.read(ctx)
+	s.noteSight(err)
 	if err != nil {
 		return // it says nothing about the holder
 	}
 	s.mu.Lock()
+	s.terms += uint64(max(found.term-s.now.term, 0))
 	if s.now == found {
 		s.unmoved++
 	} else {
@@ -189,8 +202,22 @@ func (s *Seat) look() {
 		s.take(ctx, found)
 	}
 	if moved {
+		pace.Wake(s.proving)
 		s.cfg.Changed()
 	}
+}
+
+// noteSight logs that looks begin to fail, and that they work again.
+func (s *Seat) noteSight(err error) {
+	switch {
+	case s.blind == (err != nil) || s.life.Err() != nil:
+		return
+	case err != nil:
+		s.log.Warn("cannot read from postgres which engine leads", "error", err)
+	default:
+		s.log.Info("postgres answers again")
+	}
+	s.blind = err != nil
 }
 
 // read the seat. The look of the holder is its beat, unless its reign is ending: others
@@ -240,6 +267,7 @@ func (s *Seat) take(ctx context.Context, seen state) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.terms, s.takes = s.terms+1, s.takes+1
 	s.now.term, s.now.holder, s.since = term, s.cfg.Self.Name, time.Now()
 	ctx, end := context.WithCancelCause(s.life)
 	r := &reign{term: term, begun: time.Now(), ctx: ctx, end: end, over: make(chan struct{})}

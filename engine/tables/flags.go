@@ -32,6 +32,9 @@ const (
 	// FlagUnique: the workflow or lone job was submitted with a unique key, which
 	// its end may set free.
 	FlagUnique int32 = 1024
+	// FlagTimed: the job was submitted with a time or a delay. Rows of earlier versions
+	// lack it.
+	FlagTimed int32 = 2048
 )
 
 // The size of args that lie in payloads is in five bits of a job's flags: of how

@@ -77,6 +77,9 @@ func (s *Reader) Owner(ctx context.Context) (cluster uid.Workflow, epoch uint64,
 // over next has it, and it is foreign to owner from then on. done tells whether
 // it was owner's.
 func (s *Reader) Disown(ctx context.Context, owner uid.Workflow) (done bool, err error) {
+	if err := s.fdb.RetireLeases(ctx, &owner); err != nil {
+		return false, fmt.Errorf("set aside what the owner's attempts have logged: %w", err)
+	}
 	rows, err := s.fdb.DisownFence(ctx, &owner)
 	if err != nil {
 		return false, fmt.Errorf("take the database from its owner: %w", err)

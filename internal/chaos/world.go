@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/oracle"
+	"github.com/heddle-io/heddle/internal/pgtest"
 	"github.com/heddle-io/heddle/internal/rig"
 	"github.com/heddle-io/heddle/schema"
 )
@@ -25,6 +26,8 @@ type Setup struct {
 	Standby bool
 	// Discover has the engines find each other in the database.
 	Discover bool
+	// Clock lets faults set the clock of Postgres.
+	Clock bool
 	// TTL of the sessions.
 	TTL time.Duration
 	// Start is how soon lone jobs must start while all is well (I10).
@@ -77,6 +80,11 @@ func Create(ctx context.Context, s Setup) (w *World, err error) {
 	}
 	if w.Postgres, err = rig.StartPostgres(ctx, s.Dir, w.Net, s.Standby); err != nil {
 		return w, err
+	}
+	if s.Clock {
+		if err = pgtest.TurnableClock(w.Postgres.Direct()); err != nil {
+			return w, err
+		}
 	}
 	if err = schema.Migrate(ctx, w.Postgres.Direct(), "heddle"); err != nil {
 		return w, err

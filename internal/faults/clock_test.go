@@ -21,25 +21,14 @@ import (
 func turnableClock(t testing.TB) (dsn string, set func(step time.Duration)) {
 	t.Helper()
 	dsn = pgtest.DSN(t)
-	for _, sql := range []string{
-		"CREATE SCHEMA turned",
-		"CREATE TABLE turned.clock (step interval NOT NULL)",
-		"INSERT INTO turned.clock VALUES ('0')",
-	} {
-		pgtest.Exec(t, dsn, sql)
-	}
-	for _, f := range []string{"now", "clock_timestamp", "statement_timestamp", "transaction_timestamp"} {
-		volatility := "STABLE"
-		if f == "clock_timestamp" {
-			volatility = "VOLATILE"
-		}
-		pgtest.Exec(t, dsn, fmt.Sprintf("ALTER FUNCTION pg_catalog.%s() RENAME TO true_%s", f, f))
-		pgtest.Exec(t, dsn, fmt.Sprintf(
-			"CREATE FUNCTION pg_catalog.%s() RETURNS timestamptz LANGUAGE sql %s AS 'SELECT pg_catalog.true_%s() + step FROM turned.clock'", f, volatility, f))
+	if err := pgtest.TurnableClock(dsn); err != nil {
+		t.Fatal(err)
 	}
 	return dsn, func(step time.Duration) {
 		t.Helper()
-		pgtest.Exec(t, dsn, "UPDATE turned.clock SET step = make_interval(secs => $1)", step.Seconds())
+		if err := pgtest.TurnClock(dsn, step); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

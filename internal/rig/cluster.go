@@ -27,6 +27,8 @@ type Cluster struct {
 	TTL time.Duration
 	// Discover has the nodes find each other in the database.
 	Discover bool
+	// Adopt has them take the database from another cluster.
+	Adopt bool
 
 	Nodes []*Node
 	http  *http.Client
@@ -88,7 +90,7 @@ func (c *Cluster) URLs() []string {
 
 // Start starts the process of a node.
 func (c *Cluster) Start(n *Node) error {
-	config := EngineConfig{Postgres: c.Postgres, Listen: n.Listen, TTL: c.TTL, ID: n.ID, Advertise: n.proxy.Addr(), SkipMigrate: true}
+	config := EngineConfig{Postgres: c.Postgres, Listen: n.Listen, TTL: c.TTL, ID: n.ID, Advertise: n.proxy.Addr(), SkipMigrate: true, Adopt: c.Adopt}
 	if c.Discover {
 		config.Discover = n.members
 	} else {
@@ -110,7 +112,7 @@ func (c *Cluster) Start(n *Node) error {
 
 // StartAll starts all nodes and waits until one dispatches.
 func (c *Cluster) StartAll(ctx context.Context) (*Node, error) {
-	if c.Discover {
+	if c.Discover && c.Nodes[0].members == "" {
 		if err := c.leadReplicas(ctx); err != nil {
 			return nil, err
 		}

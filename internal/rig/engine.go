@@ -23,6 +23,7 @@ type EngineConfig struct {
 	Peers         []string
 	Discover      string // where others call it that find each other in the database
 	SkipMigrate   bool
+	Adopt         bool
 }
 
 // playEngine is the engine process: what cmd/engine does, without its flags. It
@@ -44,7 +45,7 @@ func playEngine(config func(any) error) error {
 		e.NodeID, e.Advertise, e.Peers, e.ClusterExpect = c.ID, c.Advertise, c.Peers, len(c.Peers)
 	}
 	e.Discover, e.DiscoverListen = c.Discover != "", c.Discover
-	e.SkipMigrate = c.SkipMigrate
+	e.SkipMigrate, e.Adopt = c.SkipMigrate, c.Adopt
 	e.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	e.Fatal = func(err error) { fail(err) }
 	running, err := engine.New(e)

@@ -73,6 +73,15 @@ func (p *Postgres) AddStandby(ctx context.Context) error {
 	return p.primary.WaitForStandby(ctx)
 }
 
+// Lag has the standby receive nothing more, and COMMITs no longer wait for it. A Failover
+// loses all that is committed from now on.
+func (p *Postgres) Lag(ctx context.Context) error {
+	if err := p.primary.WaitForNobody(ctx); err != nil {
+		return err
+	}
+	return p.standby.Unfollow(ctx)
+}
+
 // HasStandby says whether Failover can be called.
 func (p *Postgres) HasStandby() bool { return p.standby != nil }
 

@@ -84,6 +84,17 @@ func (q *Queries) FenceState(ctx context.Context) (FenceStateRow, error) {
 	return i, err
 }
 
+const retireLeases = `-- name: RetireLeases :exec
+UPDATE job_logs l SET lease = l.lease - ((f.epoch % 4194304 + 1) << 40) FROM fence f, jobs j
+ WHERE f.cluster_id = $1 AND l.workflow_id = j.workflow_id AND l.node = j.node AND l.lease BETWEEN 0 AND 1099511627775
+`
+
+// A new log gives out the numbers of leases again, and lines under a number that is there would count as repeated.
+func (q *Queries) RetireLeases(ctx context.Context, owner *uid.Workflow) error {
+	_, err := q.db.Exec(ctx, retireLeases, owner)
+	return err
+}
+
 const setFence = `-- name: SetFence :exec
 UPDATE fence SET cluster_id = $1, epoch = $2
 `

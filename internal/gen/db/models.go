@@ -66,6 +66,18 @@ type Batch struct {
 	Name             *string
 }
 
+type Bearing struct {
+	One      bool
+	Timeline *int32
+	Tables   *int64
+	MovedAt  pgtype.Timestamptz
+	SeenAt   pgtype.Timestamptz
+	SeenXid  *int64
+	Server   *string
+	Database *string
+	Moved    *string
+}
+
 type Cascade struct {
 	WorkflowID uid.Workflow
 	Node       int32
@@ -369,6 +381,12 @@ type SeatLog struct {
 type SeatSnapshot struct {
 	One  bool
 	Body []byte
+}
+
+type SeatTerm struct {
+	One     bool
+	LockKey int64
+	Term    int64
 }
 
 type Signal struct {

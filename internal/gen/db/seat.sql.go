@@ -34,7 +34,7 @@ func (q *Queries) AppendToSeat(ctx context.Context, arg AppendToSeatParams) erro
 }
 
 const beatSeat = `-- name: BeatSeat :one
-UPDATE seat SET beat = beat + 1, workers = $1 WHERE term = $2 AND holder = $3::text
+UPDATE seat SET beat = beat + 1, workers = $1 WHERE one AND term = $2 AND holder = $3::text
 RETURNING cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers, features
 `
 
@@ -80,7 +80,7 @@ const giveSeat = `-- name: GiveSeat :one
 UPDATE seat SET beat = beat + 1, holder = (
     SELECT r.name FROM replicas r WHERE r.name <> $1::text AND ($2::text = '' OR r.name = $2::text) AND r.seen_at > now() - interval '15 s'
      ORDER BY r.misses <> '', r.started_at DESC LIMIT 1)
- WHERE term = $3 AND holder = $1::text RETURNING coalesce(holder, '')::text AS holder
+ WHERE one AND term = $3 AND holder = $1::text RETURNING coalesce(holder, '')::text AS holder
 `
 
 type GiveSeatParams struct {
@@ -152,7 +152,7 @@ func (q *Queries) PutReplica(ctx context.Context, arg PutReplicaParams) error {
 }
 
 const raiseSeatFeatures = `-- name: RaiseSeatFeatures :execrows
-UPDATE seat SET features = features || $1::jsonb WHERE term = $2 AND holder = $3::text
+UPDATE seat SET features = features || $1::jsonb WHERE one AND term = $2 AND holder = $3::text
 `
 
 type RaiseSeatFeaturesParams struct {
@@ -170,20 +170,22 @@ func (q *Queries) RaiseSeatFeatures(ctx context.Context, arg RaiseSeatFeaturesPa
 }
 
 const replicas = `-- name: Replicas :many
-SELECT name, started_at, version, api, addresses, key, features, misses, seen_at > now() - interval '15 s' AS here
+SELECT name, started_at, version, api, addresses, key, features, misses, seen_at > now() - interval '15 s' AS here,
+       extract(epoch FROM now() - seen_at)::float8 AS silent_seconds
   FROM replicas WHERE seen_at > now() - interval '1 min' ORDER BY started_at, name
 `
 
 type ReplicasRow struct {
-	Name      string
-	StartedAt pgtype.Timestamptz
-	Version   string
-	Api       string
-	Addresses []string
-	Key       []byte
-	Features  []byte
-	Misses    string
-	Here      bool
+	Name          string
+	StartedAt     pgtype.Timestamptz
+	Version       string
+	Api           string
+	Addresses     []string
+	Key           []byte
+	Features      []byte
+	Misses        string
+	Here          bool
+	SilentSeconds float64
 }
 
 func (q *Queries) Replicas(ctx context.Context) ([]ReplicasRow, error) {
@@ -205,6 +207,7 @@ func (q *Queries) Replicas(ctx context.Context) ([]ReplicasRow, error) {
 			&i.Features,
 			&i.Misses,
 			&i.Here,
+			&i.SilentSeconds,
 		); err != nil {
 			return nil, err
 		}
@@ -217,7 +220,7 @@ func (q *Queries) Replicas(ctx context.Context) ([]ReplicasRow, error) {
 }
 
 const seat = `-- name: Seat :one
-SELECT cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers, features FROM seat
+SELECT cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers, features FROM seat WHERE one
 `
 
 type SeatRow struct {
@@ -229,6 +232,7 @@ type SeatRow struct {
 	Features  []byte
 }
 
+// The row is read by its key: a long snapshot leaves the table with many empty pages.
 func (q *Queries) Seat(ctx context.Context) (SeatRow, error) {
 	row := q.db.QueryRow(ctx, seat)
 	var i SeatRow

@@ -218,6 +218,7 @@ function Warnings(): JSX.Element | null {
     if (h && !h.leader) texts.push("The cluster has no leader: no new jobs start until a majority of the nodes has elected one. Running jobs continue.");
     else if (h && !h.dispatching && !h.trouble) texts.push("The leader is not handing out jobs right now.");
     if (h?.trouble) texts.push(capital(h.trouble) + (h.trouble.endsWith(".") ? "" : "."));
+    if (h?.moved) texts.push(`${capital(h.moved)}.`);
   }
   if (texts.length === 0) return null;
   return (

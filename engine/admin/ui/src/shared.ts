@@ -22,7 +22,7 @@ export { Tabs } from "./components/tabs.tsx";
 export { Ago, At } from "./components/time.tsx";
 export { toast } from "./components/toast.tsx";
 export { faultsOf, spanOf, spanText } from "./form.ts";
-export { bytes, clock, dateTime, duration, lengthOf, millis, number, plural, relative, shortId } from "./format.ts";
+export { bytes, capital, clock, dateTime, duration, lengthOf, millis, number, plural, relative, shortId } from "./format.ts";
 export { useSubject } from "./frame.tsx";
 export { useKeys } from "./keyboard.ts";
 export { health, refresh } from "./live.ts";

@@ -333,7 +333,13 @@ type ClusterServiceStatusResponse struct {
 	// Terms this node has seen begin since it started.
 	Terms int64 `protobuf:"varint,22,opt,name=terms,proto3" json:"terms,omitempty"`
 	// The engines find each other in the database. One of them leads; nobody votes.
-	Discover      bool `protobuf:"varint,23,opt,name=discover,proto3" json:"discover,omitempty"`
+	Discover bool `protobuf:"varint,23,opt,name=discover,proto3" json:"discover,omitempty"`
+	// Why no job can start although the leader dispatches, such as an outage of
+	// Postgres; otherwise empty.
+	Stalled string `protobuf:"bytes,24,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	// Says that the database was copied or restored, and when the leader found
+	// that; empty if it never was.
+	Moved         string `protobuf:"bytes,25,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -527,6 +533,20 @@ func (x *ClusterServiceStatusResponse) GetDiscover() bool {
 		return x.Discover
 	}
 	return false
+}
+
+func (x *ClusterServiceStatusResponse) GetStalled() string {
+	if x != nil {
+		return x.Stalled
+	}
+	return ""
+}
+
+func (x *ClusterServiceStatusResponse) GetMoved() string {
+	if x != nil {
+		return x.Moved
+	}
+	return ""
 }
 
 type ClusterServiceRemoveRequest struct {
@@ -1372,7 +1392,9 @@ func (x *PeerServiceReplaceResponse) GetRun() string {
 }
 
 type PeerServiceDescribeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Ask Postgres first whether it works.
+	Examine       bool `protobuf:"varint,1,opt,name=examine,proto3" json:"examine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1405,6 +1427,13 @@ func (x *PeerServiceDescribeRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use PeerServiceDescribeRequest.ProtoReflect.Descriptor instead.
 func (*PeerServiceDescribeRequest) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_cluster_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *PeerServiceDescribeRequest) GetExamine() bool {
+	if x != nil {
+		return x.Examine
+	}
+	return false
 }
 
 type PeerServiceDescribeResponse struct {
@@ -1481,7 +1510,7 @@ const file_heddle_v1_cluster_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"1\n" +
 	"\x1bClusterServiceStatusRequest\x12\x12\n" +
-	"\x04here\x18\x01 \x01(\bR\x04here\"\xaf\x06\n" +
+	"\x04here\x18\x01 \x01(\bR\x04here\"\xdf\x06\n" +
 	"\x1cClusterServiceStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -1510,7 +1539,9 @@ const file_heddle_v1_cluster_proto_rawDesc = "" +
 	"\x06quorum\x18\x14 \x01(\x05R\x06quorum\x12Q\n" +
 	"\bfeatures\x18\x15 \x03(\v25.heddle.v1.ClusterServiceStatusResponse.FeaturesEntryR\bfeatures\x12\x14\n" +
 	"\x05terms\x18\x16 \x01(\x03R\x05terms\x12\x1a\n" +
-	"\bdiscover\x18\x17 \x01(\bR\bdiscover\x1a;\n" +
+	"\bdiscover\x18\x17 \x01(\bR\bdiscover\x12\x18\n" +
+	"\astalled\x18\x18 \x01(\tR\astalled\x12\x14\n" +
+	"\x05moved\x18\x19 \x01(\tR\x05moved\x1a;\n" +
 	"\rFeaturesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"-\n" +
@@ -1563,8 +1594,9 @@ const file_heddle_v1_cluster_proto_rawDesc = "" +
 	"submission\x12\x16\n" +
 	"\x06author\x18\x03 \x01(\tR\x06author\".\n" +
 	"\x1aPeerServiceReplaceResponse\x12\x10\n" +
-	"\x03run\x18\x01 \x01(\tR\x03run\"\x1c\n" +
-	"\x1aPeerServiceDescribeRequest\"^\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\"6\n" +
+	"\x1aPeerServiceDescribeRequest\x12\x18\n" +
+	"\aexamine\x18\x01 \x01(\bR\aexamine\"^\n" +
 	"\x1bPeerServiceDescribeResponse\x12?\n" +
 	"\x06status\x18\x01 \x01(\v2'.heddle.v1.ClusterServiceStatusResponseR\x06status*O\n" +
 	"\bSuffrage\x12\x18\n" +

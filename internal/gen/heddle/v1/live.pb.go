@@ -592,8 +592,10 @@ type Health struct {
 	// Voters that answer the leader; 0: not known here.
 	Reachable int32 `protobuf:"varint,6,opt,name=reachable,proto3" json:"reachable,omitempty"`
 	// What is wrong, in a sentence; empty: nothing.
-	Trouble       string `protobuf:"bytes,7,opt,name=trouble,proto3" json:"trouble,omitempty"`
-	ReadOnly      bool   `protobuf:"varint,8,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	Trouble  string `protobuf:"bytes,7,opt,name=trouble,proto3" json:"trouble,omitempty"`
+	ReadOnly bool   `protobuf:"varint,8,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	// Says that the database was copied or restored within the last day; otherwise empty.
+	Moved         string `protobuf:"bytes,9,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -682,6 +684,13 @@ func (x *Health) GetReadOnly() bool {
 		return x.ReadOnly
 	}
 	return false
+}
+
+func (x *Health) GetMoved() string {
+	if x != nil {
+		return x.Moved
+	}
+	return ""
 }
 
 type Overview struct {
@@ -1292,7 +1301,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\n" +
 	"unresolved\x18\x0f \x01(\v2\x10.heddle.v1.CountR\n" +
 	"unresolved\x12.\n" +
-	"\tapprovals\x18\x10 \x01(\v2\x10.heddle.v1.CountR\tapprovals\"\xdf\x01\n" +
+	"\tapprovals\x18\x10 \x01(\v2\x10.heddle.v1.CountR\tapprovals\"\xf5\x01\n" +
 	"\x06Health\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x16\n" +
@@ -1301,7 +1310,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\amembers\x18\x05 \x01(\x05R\amembers\x12\x1c\n" +
 	"\treachable\x18\x06 \x01(\x05R\treachable\x12\x18\n" +
 	"\atrouble\x18\a \x01(\tR\atrouble\x12\x1b\n" +
-	"\tread_only\x18\b \x01(\bR\breadOnly\"\x99\x02\n" +
+	"\tread_only\x18\b \x01(\bR\breadOnly\x12\x14\n" +
+	"\x05moved\x18\t \x01(\tR\x05moved\"\x99\x02\n" +
 	"\bOverview\x12%\n" +
 	"\x05rates\x18\x01 \x03(\v2\x0f.heddle.v1.RateR\x05rates\x12+\n" +
 	"\aminutes\x18\x02 \x03(\v2\x11.heddle.v1.MinuteR\aminutes\x123\n" +

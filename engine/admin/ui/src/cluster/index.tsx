@@ -8,7 +8,7 @@ import { Loading, Notice } from "../components/notice.tsx";
 import { Table } from "../components/table.tsx";
 import { Tabs } from "../components/tabs.tsx";
 import { Ago } from "../components/time.tsx";
-import { bytes, duration, lengthOf, number, plural } from "../format.ts";
+import { bytes, capital, duration, lengthOf, number, plural } from "../format.ts";
 import type { ClusterServiceStatusResponse, Member } from "../gen/api.ts";
 import { health } from "../live.ts";
 import { useLoad } from "../load.ts";
@@ -33,6 +33,7 @@ function Status({ s, reload }: { s: ClusterServiceStatusResponse; reload: () => 
   return (
     <>
       {s.trouble && s.trouble !== health.value?.trouble ? <Notice kind="warn">{s.trouble}</Notice> : null}
+      {s.moved && s.moved !== health.value?.moved ? <Notice>{capital(s.moved)}.</Notice> : null}
       {s.discover ? null : voters === 1 ? <Notice>This engine runs alone: if it stops, no jobs start until it is back. A cluster of three nodes keeps working if one of them fails.</Notice>
         : voters === 2 ? <Notice kind="warn">With two voters, both must be running. Add a third node, and any one of them may fail.</Notice> : null}
       {s.discover ? <Replicas s={s} reload={reload} /> : <section class="panel" aria-labelledby="members">
@@ -109,7 +110,7 @@ function Replicas({ s, reload }: { s: ClusterServiceStatusResponse; reload: () =
 
 function Place({ m, here }: { m: Member; here: boolean }): JSX.Element | null {
   if (!m.state && !here) return <span class="tag danger">does not answer</span>;
-  if (m.leader) return <span class="tag">leads</span>;
+  if (m.leader) return m.trouble ? <span class="tag warn">leads; {m.trouble}</span> : <span class="tag">leads</span>;
   if (m.lonely) return <span class="tag warn">does not reach the leader</span>;
   return m.trouble ? <span class="tag warn">{m.trouble}</span> : null;
 }

@@ -1443,6 +1443,16 @@ export interface ClusterServiceStatusResponse {
   terms?: Int64;
   /** The engines find each other in the database. One of them leads; nobody votes. */
   discover?: boolean;
+  /**
+   * Why no job can start although the leader dispatches, such as an outage of
+   * Postgres; otherwise empty.
+   */
+  stalled?: string;
+  /**
+   * Says that the database was copied or restored, and when the leader found
+   * that; empty if it never was.
+   */
+  moved?: string;
 }
 
 export interface ClusterServiceRemoveRequest {
@@ -1553,6 +1563,8 @@ export interface PeerServiceReplaceResponse {
 }
 
 export interface PeerServiceDescribeRequest {
+  /** Ask Postgres first whether it works. */
+  examine?: boolean;
 }
 
 export interface PeerServiceDescribeResponse {
@@ -1774,6 +1786,8 @@ export interface Health {
   /** What is wrong, in a sentence; empty: nothing. */
   trouble?: string;
   readOnly?: boolean;
+  /** Says that the database was copied or restored within the last day; otherwise empty. */
+  moved?: string;
 }
 
 export interface Overview {

@@ -1,0 +1,250 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/internal/enginetest"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/porttest"
+	"github.com/heddle-io/heddle/internal/signpost"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+var echo = heddle.NewKind[int, int]("echo")
+
+// serveEcho runs a worker in the engine's process until the test ends.
+func serveEcho(t *testing.T, e *Engine, queues ...string) {
+	w := heddle.NewWorker(inside(t, e), heddle.WorkerConfig{Queues: queues, Slots: 4, Logger: e.log})
+	echo.Handle(w, func(_ context.Context, n int) (int, error) { return n, nil })
+	ctx, stop := context.WithCancel(context.Background())
+	done := make(chan error)
+	go func() { done <- w.Run(ctx) }()
+	t.Cleanup(func() {
+		stop()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func submitted(t *testing.T, c *heddle.Client, work heddle.Work) string {
+	t.Helper()
+	run, err := c.Submit(t.Context(), work)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return run.ID()
+}
+
+func succeeds(t *testing.T, c *heddle.Client, id string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	if _, err := c.Run(id).Wait(ctx); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Jobs that were due stay due, and so do those behind them. Jobs that wait for a time go on waiting.
+func TestClockGoesBack(t *testing.T) {
+	t.Parallel()
+	for _, restarts := range []bool{false, true} {
+		t.Run(fmt.Sprint("restart ", restarts), func(t *testing.T) {
+			t.Parallel()
+			dsn := pgtest.DSN(t)
+			if err := pgtest.TurnableClock(dsn); err != nil {
+				t.Fatal(err)
+			}
+			cfg := testConfig(t, dsn)
+			e := startEngine(t, cfg)
+			c := inside(t, e)
+			chain := func() string {
+				wf := heddle.NewWorkflow("chain")
+				wf.Add(echo.Job(2)).After(wf.Add(echo.Job(1)))
+				return submitted(t, c, wf)
+			}
+			due := []string{submitted(t, c, echo.Job(1)), chain()}
+			timed := []string{submitted(t, c, echo.Job(1, heddle.JobOptions{Delay: 30 * time.Minute}))}
+			reign, _ := e.cluster.Reign()
+			e.node.Fenced(reign.Epoch) // the next reign notes the clock after these, and before the others
+			eventually(t, "it leads again", func() bool { r, leads := e.cluster.Reign(); return leads && r != reign })
+			due = append(due, submitted(t, c, echo.Job(1)), chain())
+			if restarts {
+				stopEngine(t, e)
+			}
+			if err := pgtest.TurnClock(dsn, -time.Hour); err != nil {
+				t.Fatal(err)
+			}
+			if restarts {
+				e = startEngine(t, cfg)
+				c = inside(t, e)
+			}
+			if _, err := e.pg.Clock.Read(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			for _, delay := range []time.Duration{30 * time.Minute, time.Hour - time.Second} {
+				timed = append(timed, submitted(t, c, echo.Job(1, heddle.JobOptions{Delay: delay})))
+			}
+			serveEcho(t, e)
+			for _, id := range due {
+				succeeds(t, c, id)
+			}
+			for i, id := range timed {
+				if job := enginetest.Dial(t, e.Addr()).JobOf(id, 1); job.GetState() != heddlev1.State_STATE_SCHEDULED {
+					t.Errorf("job %d with a delay is %v", i, job.GetState())
+				}
+			}
+		})
+	}
+}
+
+// copyOf copies a database that nobody is connected to.
+func copyOf(t *testing.T, dsn string) string {
+	t.Helper()
+	u, err := url.Parse(dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	name := u.Path[1:]
+	u.Path = "/postgres"
+	admin := u.String()
+	pgtest.Exec(t, admin, fmt.Sprintf("CREATE DATABASE %s_copy TEMPLATE %[1]s", name))
+	t.Cleanup(func() { pgtest.Exec(t, admin, fmt.Sprintf("DROP DATABASE %s_copy WITH (FORCE)", name)) })
+	u.Path = "/" + name + "_copy"
+	return u.String()
+}
+
+// A copy says that it is one. With Paused, nothing of the original runs there until somebody wants it to.
+func TestPausedCopy(t *testing.T) {
+	t.Parallel()
+	for name, config := range map[string]func(testing.TB, string) Config{"replicas": replicaOf, "a data directory": testConfig} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dsn := enginetest.Database(t)
+			original := startEngine(t, config(t, dsn))
+			c := inside(t, original)
+			open := submitted(t, c, echo.Job(1, heddle.JobOptions{Queue: "mail"}))
+			if err := c.PutSchedule(t.Context(), heddle.Schedule{Name: "nightly", Cron: "30 2 * * *", Work: echo.Job(1)}); err != nil {
+				t.Fatal(err)
+			}
+			if moved := original.cluster.Status(t.Context()).GetMoved(); moved != "" {
+				t.Errorf("the original says: %s", moved)
+			}
+			stopEngine(t, original)
+
+			cfg := config(t, copyOf(t, dsn))
+			cfg.Paused, cfg.Adopt = true, !cfg.Discover
+			e := startEngine(t, cfg)
+			c = inside(t, e)
+			serveEcho(t, e, "mail", "staging")
+			succeeds(t, c, submitted(t, c, echo.Job(1, heddle.JobOptions{Queue: "staging"})))
+			if s, err := c.Run(open).Get(t.Context()); err != nil || s.Jobs.Available != 1 {
+				t.Errorf("the job of the original: %+v, %v", s, err)
+			}
+			paused := 0
+			for s, err := range c.Schedules(t.Context()) {
+				if err == nil && s.Paused && strings.Contains(s.PauseNote, "--paused") {
+					paused++
+				}
+			}
+			if paused != 1 {
+				t.Error("the schedule is not paused")
+			}
+			for where, moved := range map[string]string{"status": e.cluster.Status(t.Context()).GetMoved(), "page": looks{e}.Health().GetMoved()} {
+				if !strings.Contains(moved, "copied or restored") || !strings.Contains(moved, "its tables come from the database") {
+					t.Errorf("the %s says %q", where, moved)
+				}
+			}
+			if err := c.ResumeQueue(t.Context(), "mail"); err != nil {
+				t.Fatal(err)
+			}
+			succeeds(t, c, open)
+		})
+	}
+}
+
+// The leader learns of the pause also if another engine has made it.
+func TestPausedBesideALeader(t *testing.T) {
+	t.Parallel()
+	dsn := enginetest.Database(t)
+	leader := replicas(t, dsn, 1)[0]
+	c := inside(t, leader)
+	id := submitted(t, c, echo.Job(1))
+	before, _ := leader.cluster.Reign()
+	cfg := replicaOf(t, dsn)
+	cfg.Paused = true
+	other := startEngine(t, cfg)
+	eventually(t, "the leader takes over anew", func() bool {
+		_ = c.ResumeQueue(t.Context(), "staging") // any write tells it
+		now, leads := leader.cluster.Reign()
+		return leads && now != before || other.leads()
+	})
+	serveEcho(t, leader, "default", "staging")
+	succeeds(t, c, submitted(t, c, echo.Job(1, heddle.JobOptions{Queue: "staging"})))
+	if s, err := c.Run(id).Get(t.Context()); err != nil || s.Jobs.Available != 1 {
+		t.Errorf("the job in the paused queue: %+v, %v", s, err)
+	}
+}
+
+// A copy of a database lists the replicas of the original, which do not know the key of an engine on the copy.
+func TestCallersLearnOnlyOfReplicasThatAnswer(t *testing.T) {
+	t.Parallel()
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	start := func(dsn string) *Engine {
+		c := replicaOf(t, dsn)
+		c.Listen = porttest.Addrs(t, 1)[0]
+		// It is loopback, but counts as a name that others can use.
+		c.Advertise, c.AllowPlaintext = strings.Replace(c.Listen, "127.0.0.1", "LOCALHOST", 1), true
+		return startEngine(t, c)
+	}
+	production, dsn := start(enginetest.Database(t)), enginetest.Database(t)
+	pgtest.Exec(t, dsn, `INSERT INTO heddle.replicas (name, seen_at, version, api, addresses, key, features) VALUES ($1, now() + interval '1 h', '', $2, $3, $4, '{}')`,
+		production.cfg.NodeID, production.URL(), []string{production.members.Addr().String()}, production.link.Key())
+	pgtest.Exec(t, dsn, "UPDATE heddle.seat SET holder = $1", production.cfg.NodeID)
+	a, b := start(dsn), start(dsn)
+	c := enginetest.Dial(t, a.Addr())
+	eventually(t, "callers learn of the other replica", func() bool {
+		for _, e := range []*Engine{a, b} {
+			if place, _ := e.cluster.Leadership().Leader(); strings.Contains(place.API+place.Members, production.URL()) {
+				t.Fatalf("callers are told of production: %+v", place)
+			}
+		}
+		res, err := c.OpenSession(t.Context(), connect.NewRequest(&heddlev1.OpenSessionRequest{Worker: "w", Slots: 1}))
+		return err == nil && strings.Contains(res.Header().Get(signpost.Members), b.URL())
+	})
+}
+
+// A job that a worker takes again and again without reporting it ends, and its history says why.
+func TestJobThatIsNeverReported(t *testing.T) {
+	t.Parallel()
+	_, c := newEngine(t, nil)
+	id := c.Put(enginetest.Lone("k", "", &heddlev1.JobOptions{Retry: &heddlev1.RetryPolicy{Attempts: 1}}))[0]
+	open, err := c.OpenSession(t.Context(), connect.NewRequest(&heddlev1.OpenSessionRequest{Worker: "forgetful", Slots: 1}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for poll := uint64(1); poll <= 5; poll++ {
+		got, err := c.Poll(t.Context(), connect.NewRequest(&heddlev1.PollRequest{
+			Session: open.Msg.GetSession(), Poll: poll, MaxJobs: 1, Queues: []*heddlev1.QueueWeight{{Queue: "default"}}, Kinds: []string{"k"},
+		}))
+		if err != nil || len(got.Msg.GetLeases()) != 1 {
+			t.Fatalf("poll %d: %v, %v", poll, got, err)
+		}
+		if _, err := c.Heartbeat(t.Context(), connect.NewRequest(&heddlev1.HeartbeatRequest{Session: open.Msg.GetSession(), PollsClosed: poll})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Want(id, "", heddlev1.State_STATE_FAILED)
+	if job := c.JobOf(id, 1); !strings.Contains(job.GetError(), `5 times in a row and never reported, last to the worker "forgetful"`) {
+		t.Errorf("the job: %v", job)
+	}
+}

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/pace"
+)
+
+const (
+	// settleTime is how long a leader waits after it has noticed that the database's clock went back. By
+	// then, all nodes date new jobs by the new clock.
+	settleTime = 2 * time.Second
+	// noticeTime is how long every page says that the database was copied or restored.
+	noticeTime = 24 * time.Hour
+)
+
+// bearings follows which database this node leads over, and its clock. Its one goroutine is run.
+type bearings struct {
+	c     *Cluster
+	known atomic.Pointer[takeover.Bearings]
+	doubt chan struct{} // holds one: a reading says that the clock has gone back
+
+	noting sync.Mutex // held while the clock is stored
+
+	pausing sync.Mutex
+	paused  bool // Config.Paused has been carried out
+}
+
+func (b *bearings) init(c *Cluster) {
+	b.c, b.doubt = c, make(chan struct{}, 1)
+	b.known.Store(&takeover.Bearings{})
+}
+
+// take is the part of a takeover between the fence and the first read of jobs.
+func (b *bearings) take(ctx context.Context, reign model.Reign) error {
+	b.noting.Lock()
+	defer b.noting.Unlock()
+	found, err := b.c.store.TakeBearings(ctx, reign, b.known.Load().Noted)
+	if err != nil {
+		return err
+	}
+	b.known.Store(&found)
+	return b.pause(ctx, false)
+}
+
+// observe takes a reading of the database's clock, in microseconds.
+func (b *bearings) observe(micros int64) {
+	if micros > 0 && b.known.Load().Noted.Contradicts(time.UnixMicro(micros)) {
+		pace.Wake(b.doubt)
+	}
+}
+
+// run stores the clock now and then while this node leads, until ctx ends. A clock that has gone back ends the reign:
+// the next takeover mends the jobs, and reads them again.
+func (b *bearings) run(ctx context.Context) {
+	for pace.Wait(ctx, b.doubt, takeover.NoteEvery) {
+		reign, leading := b.c.Reign()
+		if leading && errors.Is(b.note(ctx, reign), takeover.ErrFenced) && pace.Wait(ctx, nil, settleTime) {
+			b.c.node.Fenced(reign.Epoch)
+		}
+		pace.Wait(ctx, nil, time.Second) // slow reads look like a clock that is behind
+	}
+}
+
+func (b *bearings) note(ctx context.Context, reign model.Reign) error {
+	ctx, cancel := context.WithTimeout(ctx, examineTime)
+	defer cancel()
+	b.noting.Lock()
+	defer b.noting.Unlock()
+	next := *b.known.Load()
+	var err error
+	next.Noted, err = b.c.store.NoteTime(ctx, reign, next.Noted)
+	b.known.Store(&next)
+	return err
+}
+
+// pause carries out Config.Paused, once. Call it only if the database is this cluster's.
+func (b *bearings) pause(ctx context.Context, depose bool) error {
+	b.pausing.Lock()
+	defer b.pausing.Unlock()
+	if !b.c.cfg.Paused || b.paused {
+		return nil
+	}
+	err := b.c.store.PauseAll(ctx, b.c.cfg.Node, depose)
+	b.paused = err == nil
+	return err
+}
+
+// Pause carries out Config.Paused at once. The caller knows that the database is this cluster's.
+func (c *Cluster) Pause(ctx context.Context) error { return c.bearings.pause(ctx, true) }
+
+// Moved says that the database was copied or restored, as this node found when it last took over; "": it never was.
+// fresh reports whether that is still news.
+func (c *Cluster) Moved() (text string, fresh bool) {
+	b := c.bearings.known.Load()
+	if b.Moved == "" {
+		return "", false
+	}
+	return fmt.Sprintf("the database was copied or restored before %s: %s", b.MovedAt.UTC().Format("2006-01-02 15:04 MST"), b.Moved),
+		b.Noted.Time.Sub(b.MovedAt) < noticeTime
+}

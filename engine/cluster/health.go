@@ -1,0 +1,168 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/raftsched"
+)
+
+const (
+	// examineTime bounds how long Postgres may take to show that it works.
+	examineTime = 2 * time.Second
+	// examineEvery is the least time between two examinations, and findingKept how long
+	// the last one counts.
+	examineEvery = 250 * time.Millisecond
+	findingKept  = 5 * time.Second
+)
+
+// health finds out whether Postgres and the leader work. It asks them only when somebody
+// wants to know: an idle node would otherwise notice no outage, or keep its database busy.
+type health struct {
+	database pace.Reading[struct{}]
+	leader   pace.Reading[string] // why it hands out no jobs
+	finding  atomic.Pointer[finding]
+
+	life  context.Context
+	end   context.CancelFunc
+	mu    sync.Mutex // of the start of reads, and their end
+	reads sync.WaitGroup
+}
+
+type finding struct {
+	trouble string
+	at      time.Time
+}
+
+func (h *health) init(c *Cluster) {
+	h.life, h.end = context.WithCancel(context.Background())
+	h.finding.Store(&finding{})
+	h.database.Every, h.database.Go = examineEvery, h.start
+	h.database.Read = func(ctx context.Context) (struct{}, error) {
+		ctx, cancel := context.WithTimeout(ctx, examineTime)
+		defer cancel()
+		err := c.pg.Ping(ctx)
+		h.finding.Store(&finding{trouble: unusable(err), at: time.Now()})
+		return struct{}{}, nil
+	}
+	h.leader.Every, h.leader.Go, h.leader.Read = examineEvery, h.start, c.askLeader
+}
+
+func (h *health) start(read func(context.Context)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.life.Err() != nil {
+		read(h.life) // it fails at once
+		return
+	}
+	h.reads.Go(func() { read(h.life) })
+}
+
+func (h *health) close() {
+	h.mu.Lock()
+	h.end()
+	h.mu.Unlock()
+	h.reads.Wait()
+}
+
+// trouble is what the last examination found wrong with Postgres.
+func (h *health) trouble() string {
+	if f := h.finding.Load(); time.Since(f.at) < findingKept {
+		return f.trouble
+	}
+	return ""
+}
+
+// unusable says what is wrong with a Postgres that answered a ping with err.
+func unusable(err error) string {
+	var refusal interface {
+		error
+		SQLState() string
+	}
+	switch {
+	case err == nil:
+		return ""
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Sprintf("postgres has not answered within %v", examineTime)
+	case errors.As(err, &refusal):
+		return "postgres: " + store.Advised(refusal).Error()
+	}
+	// Anybody may read this at /readyz, so it names neither host nor role.
+	var errno syscall.Errno
+	var name *net.DNSError
+	switch {
+	case errors.As(err, &errno):
+		return "postgres cannot be reached: " + errno.Error()
+	case errors.As(err, &name):
+		return "postgres cannot be reached: " + name.Err
+	}
+	return "postgres cannot be reached"
+}
+
+// Examine asks Postgres whether it works, so that Trouble and Here can tell. If ctx ends first, the question goes on.
+func (c *Cluster) Examine(ctx context.Context) { _, _ = c.health.database.Recent(ctx) }
+
+// ExamineSoon is Examine for those who look again and again, and cannot wait.
+func (c *Cluster) ExamineSoon() {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	c.Examine(ctx)
+}
+
+// Trouble of this node, in a sentence; "": none.
+func (c *Cluster) Trouble(s raftsched.Status) string {
+	if err := c.stray.err(); err != nil {
+		return err.Error()
+	}
+	return cmp.Or(c.foreign.trouble(), c.pg.Trouble(), c.health.trouble(), s.Trouble, c.cfg.Stuck())
+}
+
+// stalled says why no job can start although this node leads and dispatches.
+func (c *Cluster) stalled(s raftsched.Status) string {
+	if !s.Dispatching || c.health.trouble() == "" && s.Trouble == "" {
+		return ""
+	}
+	return c.Trouble(s)
+}
+
+// Stalled implements api.Cluster.
+func (c *Cluster) Stalled(ctx context.Context) string {
+	if s := c.node.Status(); s.Dispatching {
+		if s.Trouble == "" {
+			return ""
+		}
+		return c.Trouble(s)
+	}
+	why, err := c.health.leader.Recent(ctx)
+	if err != nil {
+		return "the leader does not answer"
+	}
+	return why
+}
+
+// askLeader asks another node that leads why it hands out no jobs.
+func (c *Cluster) askLeader(ctx context.Context) (string, error) {
+	place, _ := c.leadership.Leader()
+	if place.Elsewhere() == "" {
+		return "", nil // it has just changed; Led tells whether there is one
+	}
+	leader, err := c.peers.examine(ctx, place.Elsewhere())
+	switch {
+	case err != nil:
+		return "", err
+	case !leader.GetDispatching():
+		return "the leader hands out no jobs: " + cmp.Or(leader.GetTrouble(), "it is taking over"), nil
+	case leader.GetStalled() != "":
+		return "the leader hands out no jobs: " + leader.GetStalled(), nil
+	}
+	return "", nil
+}

@@ -1,0 +1,155 @@
+package takeover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+)
+
+const (
+	// NoteEvery is the time between two calls of NoteTime.
+	NoteEvery = 10 * time.Second
+	// clockSlack is how far the clock may go back unnoticed.
+	clockSlack = 2 * time.Second
+)
+
+// Noted is a reading of the database's clock that is stored there. The zero value is none.
+type Noted struct {
+	Time time.Time
+	At   time.Time // when the answer came, by this process's monotonic clock
+}
+
+// wouldBe is what the database's clock shows at least, unless it has been set back.
+func (n Noted) wouldBe() time.Time { return n.Time.Add(time.Since(n.At)) }
+
+// Contradicts reports whether a reading that has just arrived shows a clock that has been set back.
+func (n Noted) Contradicts(now time.Time) bool {
+	return !n.At.IsZero() && now.Before(n.wouldBe().Add(-clockSlack))
+}
+
+// Bearings are what a new leader knows of its database.
+type Bearings struct {
+	Noted Noted
+	// Moved says how the database was last found to be a copy, at MovedAt. Empty: it never was.
+	Moved   string
+	MovedAt time.Time
+}
+
+// TakeBearings compares the database with what the last leader has noted of it. It logs that it was copied or
+// restored. If the clock has gone back, it makes the jobs due again that were. Call it after Takeover, before any job is
+// read. own is what this process has noted last.
+func (s *Reader) TakeBearings(ctx context.Context, reign model.Reign, own Noted) (Bearings, error) {
+	b, err := s.takeBearings(ctx, reign, own)
+	if pg.Code(err) == CodeFenced {
+		err = ErrFenced
+	}
+	if err != nil {
+		return Bearings{}, fmt.Errorf("compare the database with the last leader's: %w", err)
+	}
+	return b, nil
+}
+
+func (s *Reader) takeBearings(ctx context.Context, reign model.Reign, own Noted) (Bearings, error) {
+	tx, err := s.flush.Begin(ctx)
+	if err != nil {
+		return Bearings{}, err
+	}
+	defer tx.Rollback(context.WithoutCancel(ctx))
+	q := db.New(tx)
+	if err := q.Fence(ctx, db.FenceParams{Epoch: int64(reign.Epoch), Timeline: reign.Timeline}); err != nil {
+		return Bearings{}, err
+	}
+	was := own.wouldBe()
+	row, err := q.Bearings(ctx)
+	if err != nil {
+		return Bearings{}, err
+	}
+	b, now := Bearings{Moved: row.Moved, MovedAt: row.MovedAt.Time}, row.Now.Time
+	moved := movement(row, reign.Timeline)
+	if moved != "" {
+		b.Moved, b.MovedAt = moved, now
+	}
+	margin := clockSlack // by which the old clock may have been later than was
+	if !own.Time.Equal(row.SeenAt.Time) {
+		was, margin = row.SeenAt.Time, NoteEvery
+	}
+	back, jobs := row.SeenAt.Valid && was.Sub(now) > clockSlack, int64(0)
+	if back {
+		if jobs, err = q.TakeBackJobs(ctx, db.TakeBackJobsParams{Was: tables.Timestamp(was.Add(margin)), SeenXid: row.SeenXid}); err != nil {
+			return b, err
+		}
+		if err := q.TakeBackReplicas(ctx); err != nil {
+			return b, err
+		}
+	}
+	seen, err := q.SetBearings(ctx, db.SetBearingsParams{
+		Server: row.Server, Database: row.Database, Tables: row.Tables, Timeline: reign.Timeline,
+		Moved: b.Moved, MovedAt: pgTime{Time: b.MovedAt, Valid: b.Moved != ""},
+	})
+	if err != nil {
+		return b, err
+	}
+	b.Noted = Noted{Time: seen.Time, At: time.Now()}
+	if err := pg.Commit(ctx, tx); err != nil {
+		return b, err
+	}
+	if moved != "" {
+		s.log.Warn("the database was copied or restored", "how", moved,
+			"advice", "its open jobs and its schedules run from here; if the original is still in use, stop this engine and start it with --paused")
+	}
+	if back {
+		s.log.Warn("the clock of postgres has gone back; jobs that were due stay due", "by", was.Sub(now).Round(time.Second), "jobs", jobs)
+	}
+	return b, nil
+}
+
+// movement says how a database differs from the one that the last leader had; "": it does not.
+func movement(r db.BearingsRow, timeline int32) string {
+	switch {
+	case r.WasDatabase == "":
+		return ""
+	case r.WasServer != r.Server && r.WasServer != "" && r.Server != "":
+		return fmt.Sprintf("its tables come from the database %q of another server", r.WasDatabase)
+	case r.WasDatabase != r.Database:
+		return fmt.Sprintf("its tables come from the database %q", r.WasDatabase)
+	case r.WasTables != r.Tables:
+		return "its tables come from a dump"
+	case r.WasTimeline != timeline && r.WasTimeline > 0 && timeline > 0: // below 0, every restart changes it
+		return fmt.Sprintf("its server is a promoted standby or a recovered backup (timeline %d, was %d)", timeline, r.WasTimeline)
+	}
+	return ""
+}
+
+// NoteTime stores the database's clock for the next leader. It returns ErrFenced if the leader has to take over
+// anew: the clock has gone back since last, or the reign is over.
+func (s *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (Noted, error) {
+	seen, err := s.fdb.NoteTime(ctx, db.NoteTimeParams{
+		Earliest: tables.Timestamp(last.wouldBe().Add(-clockSlack)), Epoch: int64(reign.Epoch), Timeline: reign.Timeline,
+	})
+	if errors.Is(err, pgx.ErrNoRows) {
+		err = ErrFenced
+	}
+	if err != nil {
+		return last, fmt.Errorf("note the database's clock: %w", err)
+	}
+	return Noted{Time: seen.Time, At: time.Now()}, nil
+}
+
+// PauseAll pauses all queues and schedules. With depose, a leader that may be running takes over anew at its next
+// write, and so learns of it.
+func (s *Reader) PauseAll(ctx context.Context, author string, depose bool) error {
+	paused, err := s.fdb.PauseAll(ctx, db.PauseAllParams{Author: author, Note: "the engine was started with --paused", Depose: depose})
+	if err != nil {
+		return fmt.Errorf("pause all queues and schedules: %w", err)
+	}
+	s.log.Warn("all queues and schedules are paused; resume them on the admin page", "queues", paused.Queues, "schedules", paused.Schedules)
+	return nil
+}

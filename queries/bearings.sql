@@ -1,0 +1,46 @@
+-- How leaders find the database: which one it is, and what time it has.
+
+-- name: Bearings :one
+SELECT coalesce(b.server, '')::text AS was_server, coalesce(b.database, '')::text AS was_database, coalesce(b.tables, 0)::int8 AS was_tables,
+       coalesce(b.timeline, 0)::int4 AS was_timeline, b.moved_at, coalesce(b.moved, '')::text AS moved, b.seen_at, coalesce(b.seen_xid, 0)::int8 AS seen_xid,
+       heddle_server()::text AS server, current_database()::text AS database, b.tableoid::int8 AS tables, clock_timestamp()::timestamptz AS now
+  FROM bearings b WHERE b.one;
+
+-- name: SetBearings :one
+UPDATE bearings SET server = @server::text, database = @database::text, tables = @tables::int8, timeline = @timeline::int4,
+       moved_at = sqlc.narg(moved_at)::timestamptz, moved = nullif(@moved::text, ''),
+       seen_at = clock_timestamp(), seen_xid = pg_snapshot_xmax(pg_current_snapshot())::text::int8
+ WHERE one RETURNING seen_at;
+
+-- No row: the clock has gone back, or the reign is over.
+-- name: NoteTime :one
+UPDATE bearings SET seen_at = clock_timestamp(), seen_xid = pg_snapshot_xmax(pg_current_snapshot())::text::int8
+ WHERE one AND clock_timestamp() >= @earliest::timestamptz AND (SELECT f.epoch FROM fence f) = @epoch::int8 AND heddle_timeline() = @timeline::int4
+RETURNING seen_at;
+
+-- The clock has gone back from @was. Jobs that were due then are due again, in their order, and blocked ones will be
+-- when they are released. A row that was written since the leader last looked may be dated by either clock: it is
+-- moved only if nobody has asked for a time (flag 2048) and it does not wait for another attempt. The engines that
+-- submit learn of the new time a little later, hence the minute.
+-- name: TakeBackJobs :execrows
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), run_at = least(j.run_at, sqlc.arg(was)::timestamptz) - (sqlc.arg(was)::timestamptz - now())
+ WHERE j.run_at > now() AND (j.state + 0 = 0 OR j.route >= 0)
+   AND CASE WHEN age(j.xmin) > age(((sqlc.arg(seen_xid)::int8) & 4294967295)::text::xid) THEN j.run_at <= sqlc.arg(was)::timestamptz
+            ELSE j.run_at <= sqlc.arg(was)::timestamptz + interval '1 min' AND j.turn = 0 AND coalesce(j.flags, 0) & 2048 = 0 END;
+
+-- Replicas that have gone would seem to be there until the clock has caught up.
+-- name: TakeBackReplicas :exec
+UPDATE replicas SET seen_at = now() WHERE seen_at > now();
+
+-- Pauses all queues and schedules. A leader learns of it when it takes over, so if one may be there, it is fenced out.
+-- name: PauseAll :one
+WITH q AS (
+    INSERT INTO queues (name, paused_at) SELECT DISTINCT r.queue, now() FROM routes r WHERE r.id > 0 UNION SELECT 'default', now()
+    ON CONFLICT (name) DO UPDATE SET paused_at = now() WHERE queues.paused_at IS NULL RETURNING name
+), s AS (
+    UPDATE schedules SET paused_at = now(), paused_by = @author::text, pause_note = @note::text, due_at = NULL, decided_to = greatest(decided_to, now())
+     WHERE paused_at IS NULL RETURNING id
+), f AS (
+    UPDATE fence SET epoch = epoch + 1 WHERE @depose::bool AND cluster_id IS NOT NULL AND (EXISTS (SELECT FROM q) OR EXISTS (SELECT FROM s))
+)
+SELECT (SELECT count(*) FROM q)::int8 AS queues, (SELECT count(*) FROM s)::int8 AS schedules;
