@@ -133,68 +133,12 @@ func up(ctx context.Context, at target) ([]Migration, error) {
 	return done, err
 }
 
-// Down takes the last n migrations back in one transaction and returns them,
-// newest first. Taking the first one back removes every table with its data.
-// While engines of this schema are connected, nothing is done: ErrInUse.
-func Down(ctx context.Context, dsn, schema string, n int) ([]Migration, error) {
-	var done []Migration
-	err := inTx(ctx, target{address: dsn, schema: schema}, false, func(tx pgx.Tx, steps []Migration, applied int) error {
-		done = nil
-		if applied > 0 {
-			if err := errors.Join(unused(ctx, tx, cmp.Or(schema, Default)), asOwner(ctx, tx)); err != nil {
-				return err
-			}
-		}
-		for ; len(done) < n && applied > 0; applied-- {
-			m := steps[applied-1]
-			if err := run(ctx, tx, m.Down); err != nil {
-				return fmt.Errorf("migration %d (%s) back: %w", m.Version, m.Name, err)
-			}
-			if _, err := tx.Exec(ctx, `DELETE FROM schema_migrations WHERE version = $1`, m.Version); err != nil {
-				return err
-			}
-			done = append(done, m)
-		}
-		return nil
-	})
-	return done, err
-}
-
 // asOwner goes on as the role that owns the tables: they keep one owner, whoever
 // migrates them.
 func asOwner(ctx context.Context, tx pgx.Tx) error {
 	_, err := tx.Exec(ctx, `SELECT set_config('role', pg_get_userbyid(relowner), true) FROM pg_class
 		WHERE oid = to_regclass('schema_migrations') AND pg_get_userbyid(relowner) <> current_user`)
 	return err
-}
-
-// partingWait is how long the connections of an engine that has stopped may take
-// to end at the server.
-var partingWait = 5 * time.Second
-
-// unused looks for the connections of engines by their names. Those of earlier
-// versions are known by what the server shows if this connection asks for the same
-// name as they.
-func unused(ctx context.Context, tx pgx.Tx, schema string) error {
-	if _, err := tx.Exec(ctx, `SELECT set_config('application_name', $1, true)`, dsn.PlainApplicationName(schema)); err != nil {
-		return err
-	}
-	for began := time.Now(); ; {
-		var n int
-		err := tx.QueryRow(ctx, `SELECT count(*) FROM pg_stat_activity a JOIN pg_stat_activity own USING (datname)
-			WHERE own.pid = pg_backend_pid() AND a.pid <> own.pid AND a.application_name IN (own.application_name, $1)`, ApplicationName(schema)).Scan(&n)
-		switch {
-		case err != nil:
-			return err
-		case n == 0:
-			return nil
-		case time.Since(began) > partingWait:
-			return fmt.Errorf("%w, by %d connections", ErrInUse, n)
-		}
-		if _, err := tx.Exec(ctx, `SELECT pg_stat_clear_snapshot(), pg_sleep(0.05)`); err != nil {
-			return err
-		}
-	}
 }
 
 // Status lists all migrations with the time each was applied.

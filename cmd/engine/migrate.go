@@ -14,7 +14,9 @@ const migrateSynopsis = `migrate up|down|status --postgres URL [flags]
 
   up      applies the missing migrations
   down    rolls back the newest migration, or --steps of them; stop all engines
-          first. Rolling back the first one deletes all tables and their data
+          first. If that drops data, it says which, and needs --yes. Rolling back
+          the first one deletes all tables. --dry-run only says what would be
+          dropped and what forbids it; engines may be running then
   status  lists the migrations`
 
 // migrate changes or shows the version of the tables.
@@ -23,6 +25,8 @@ func (p program) migrate(ctx context.Context, args []string) error {
 	dsn := fs.String("postgres", "", "`URL` of the database")
 	name := fs.String("schema", schema.Default, "Postgres schema that holds Heddle's tables")
 	steps := fs.Int("steps", 1, "how many migrations down rolls back")
+	dryRun := fs.Bool("dry-run", false, "only say what down would drop, and what forbids it")
+	yes := fs.Bool("yes", false, "let down drop data")
 	action := ""
 	if len(args) > 0 && len(args[0]) > 0 && args[0][0] != '-' {
 		action, args = args[0], args[1:]
@@ -43,6 +47,9 @@ func (p program) migrate(ctx context.Context, args []string) error {
 	if *dsn == "" {
 		return fmt.Errorf("--postgres (or %s) is required", variable("postgres"))
 	}
+	if *dryRun && action == "up" {
+		return errors.New(`--dry-run is for down; "engine migrate status" lists the migrations that up applies`)
+	}
 	switch action {
 	case "up":
 		done, err := schema.Up(ctx, *dsn, *name)
@@ -51,8 +58,7 @@ func (p program) migrate(ctx context.Context, args []string) error {
 		if *steps < 1 {
 			return errors.New("--steps must be at least 1")
 		}
-		done, err := schema.Down(ctx, *dsn, *name, *steps)
-		return p.migrated("rolled back", done, err)
+		return p.down(ctx, *dsn, *name, *steps, *dryRun, *yes)
 	}
 	states, err := schema.Status(ctx, *dsn, *name)
 	if err != nil {
@@ -68,6 +74,49 @@ func (p program) migrate(ctx context.Context, args []string) error {
 		fmt.Fprintf(w, "%d\t%s\t%s\n", s.Version, s.Name, at)
 	}
 	return w.Flush()
+}
+
+// down says what it drops, and all that stands in its way, before it changes anything.
+func (p program) down(ctx context.Context, dsn, name string, steps int, dryRun, yes bool) error {
+	preview, err := schema.PreviewDown(ctx, dsn, name, steps)
+	if err != nil || len(preview.Steps) == 0 {
+		return p.migrated("", nil, err)
+	}
+	if dryRun {
+		for _, m := range preview.Steps {
+			fmt.Fprintf(p.out, "would roll back: %d %s\n", m.Version, m.Name)
+		}
+	}
+	if len(preview.Losses) > 0 {
+		fmt.Fprintln(p.out, "rolling back drops:")
+	} else if dryRun {
+		fmt.Fprintln(p.out, "rolling back drops no data")
+	}
+	for _, loss := range preview.Losses {
+		fmt.Fprintf(p.out, "  %s\n", loss)
+	}
+	if dryRun {
+		if preview.Connections > 0 {
+			fmt.Fprintln(p.out, "engines are connected; stop all of them before you roll back")
+		}
+		return preview.Forbidden
+	}
+	refusal := preview.Forbidden
+	if len(preview.Losses) > 0 && !yes {
+		refusal = errors.Join(refusal, fmt.Errorf("%w; make a backup, then run the command again with --yes", schema.ErrLoss))
+	}
+	if refusal != nil && preview.Connections > 0 {
+		refusal = errors.Join(refusal, schema.ErrInUse)
+	}
+	if refusal != nil {
+		return refusal
+	}
+	down := schema.DownWithoutLoss // engines that are stopping may still write something
+	if yes {
+		down = schema.Down
+	}
+	done, err := down(ctx, dsn, name, steps)
+	return p.migrated("rolled back", done, err)
 }
 
 func (p program) migrated(what string, done []schema.Migration, err error) error {

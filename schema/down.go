@@ -1,0 +1,289 @@
+package schema
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/heddle-io/heddle/internal/dsn"
+)
+
+// ErrLoss is returned by DownWithoutLoss if the migrations would drop data.
+var ErrLoss = errors.New("rolling back would drop data")
+
+// Preview says what it would do to take migrations back.
+type Preview struct {
+	// Steps are the migrations, newest first.
+	Steps []Migration
+	// Losses are the data that they drop. What engines keep only for themselves is left out.
+	Losses []Loss
+	// Forbidden says which data do not allow it, and what to do about them. It is nil if
+	// there are none.
+	Forbidden error
+	// Connections is the number of connections that engines have. They must stop first.
+	Connections int
+}
+
+// Loss is one kind of data that a migration drops.
+type Loss struct {
+	// What is a plural, such as "schedules".
+	What string
+	// Count is above MostCounted if there are more than that.
+	Count int64
+}
+
+// MostCounted is where counting ends, so that a long history does not make it slow.
+const MostCounted = 1_000_000
+
+// String returns the loss as in "schedules: 3".
+func (l Loss) String() string {
+	if l.Count > MostCounted {
+		return fmt.Sprintf("%s: more than %d", l.What, MostCounted)
+	}
+	return fmt.Sprintf("%s: %d", l.What, l.Count)
+}
+
+// PreviewDown finds out what Down would do. It changes nothing, and engines may be running.
+func PreviewDown(ctx context.Context, dsn, schema string, n int) (Preview, error) {
+	var p Preview
+	err := inTx(ctx, target{address: dsn, schema: schema}, false, func(tx pgx.Tx, steps []Migration, applied int) (err error) {
+		p = Preview{Steps: newest(steps[:applied], n)}
+		if p.Losses, err = losses(ctx, tx, p.Steps); err != nil {
+			return err
+		}
+		if p.Forbidden, err = forbidden(ctx, tx, p.Steps); err != nil {
+			return err
+		}
+		p.Connections, err = connections(ctx, tx, schema)
+		return err
+	})
+	return p, err
+}
+
+// Down takes the last n migrations back in one transaction and returns them,
+// newest first. It drops the data that they hold; PreviewDown says which. Taking the
+// first one back removes every table.
+// While engines of this schema are connected, nothing is done: ErrInUse.
+func Down(ctx context.Context, dsn, schema string, n int) ([]Migration, error) {
+	return down(ctx, target{address: dsn, schema: schema}, n, true)
+}
+
+// DownWithoutLoss is Down, but does nothing and returns ErrLoss if data would be dropped.
+func DownWithoutLoss(ctx context.Context, dsn, schema string, n int) ([]Migration, error) {
+	return down(ctx, target{address: dsn, schema: schema}, n, false)
+}
+
+func down(ctx context.Context, at target, n int, mayLose bool) ([]Migration, error) {
+	var back []Migration
+	err := inTx(ctx, at, false, func(tx pgx.Tx, steps []Migration, applied int) error {
+		if back = newest(steps[:applied], n); len(back) == 0 {
+			return nil
+		}
+		if err := errors.Join(unused(ctx, tx, at.schema), asOwner(ctx, tx)); err != nil {
+			return err
+		}
+		if why, err := forbidden(ctx, tx, back); why != nil || err != nil {
+			return cmp.Or(err, why)
+		}
+		if !mayLose {
+			if lost, err := losses(ctx, tx, back); len(lost) > 0 || err != nil {
+				return cmp.Or(err, ErrLoss)
+			}
+		}
+		for _, m := range back {
+			if err := run(ctx, tx, m.Down); err != nil {
+				if refused := (*pgconn.PgError)(nil); errors.As(err, &refused) && refused.Hint != "" {
+					err = fmt.Errorf("%w\n%s", err, strings.TrimSpace(refused.Detail+"\n"+refused.Hint))
+				}
+				return fmt.Errorf("migration %d (%s) back: %w", m.Version, m.Name, err)
+			}
+			if _, err := tx.Exec(ctx, `DELETE FROM schema_migrations WHERE version = $1`, m.Version); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return back, nil
+}
+
+// newest returns the last n steps, the last one first.
+func newest(steps []Migration, n int) []Migration {
+	last := slices.Clone(steps[len(steps)-min(max(n, 0), len(steps)):])
+	slices.Reverse(last)
+	return last
+}
+
+// contents says in the words of users what a table or a column holds. "" is for what
+// they do not miss: it is part of something else in this list, or engines keep it for
+// themselves. What is not listed counts as a loss under its name in the database.
+var contents = map[string]string{
+	"workflows":           "workflows",
+	"jobs":                "open jobs",
+	"finished_jobs":       "finished jobs",
+	"submissions":         "submissions that no engine has imported yet",
+	"queues.paused_at":    "pauses of queues",
+	"audit":               "records of who did what",
+	"audit.author":        "names in the records of who did what",
+	"operations":          "operations on many jobs",
+	"attempts.undone_at":  "times at which somebody retried a finished job",
+	"schedules":           "schedules",
+	"schedule_fires":      "past times of schedules",
+	"unique_keys":         "unique keys",
+	"unique_keys.next_id": "submissions that wait for a unique key",
+	"limits":              "limits",
+	"closings":            "closings of resources",
+	"signals":             "signals that no node has taken",
+	"links":               "approval links",
+	"steps":               "stored steps",
+	"done_jobs":           "records of jobs that handlers finished in their own transactions",
+	"job_logs":            "pieces of logs",
+	"job_progress":        "reports of progress",
+	"read_tokens":         "read tokens",
+
+	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",
+	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",
+	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "",
+	"seat": "", "seat_term": "", "seat_log": "", "seat_snapshot": "", "replicas": "",
+	"jobs.entered": "", "finished_jobs.entered": "", "operations.seen": "", "schedules.paused_by": "", "schedules.pause_note": "",
+}
+
+// columnsApart are columns that are counted beside their table when that is dropped.
+var columnsApart = map[string]string{"unique_keys": "next_id", "queues": "paused_at"}
+
+var (
+	dropTable  = regexp.MustCompile(`(?m)^DROP TABLE ([\w,\s]+);`)
+	alterTable = regexp.MustCompile(`(?m)^ALTER TABLE (\w+)([^;]+);`)
+	dropColumn = regexp.MustCompile(`DROP COLUMN (\w+)`)
+)
+
+// dropped lists the tables that steps drop, and as table.column the columns of other tables.
+func dropped(steps []Migration) []string {
+	var tables, columns []string
+	for _, m := range steps {
+		for _, drop := range dropTable.FindAllStringSubmatch(m.Down, -1) {
+			for _, table := range strings.Fields(strings.ReplaceAll(drop[1], ",", " ")) {
+				if slices.Contains(tables, table) { // an earlier table of that name
+					continue
+				}
+				tables = append(tables, table)
+				if column := columnsApart[table]; column != "" {
+					tables = append(tables, table+"."+column)
+				}
+			}
+		}
+		for _, alter := range alterTable.FindAllStringSubmatch(m.Down, -1) {
+			for _, drop := range dropColumn.FindAllStringSubmatch(alter[2], -1) {
+				columns = append(columns, alter[1]+"."+drop[1])
+			}
+		}
+	}
+	return append(tables, slices.DeleteFunc(columns, func(name string) bool {
+		table, _, _ := strings.Cut(name, ".")
+		return slices.Contains(tables, table)
+	})...)
+}
+
+// losses counts what steps would drop.
+func losses(ctx context.Context, tx pgx.Tx, steps []Migration) ([]Loss, error) {
+	var all []Loss
+	for _, name := range dropped(steps) {
+		what, listed := contents[name]
+		if listed && what == "" {
+			continue
+		}
+		table, column, isColumn := strings.Cut(name, ".")
+		rows := "SELECT FROM " + pgx.Identifier{table}.Sanitize()
+		if isColumn {
+			rows += " WHERE " + pgx.Identifier{column}.Sanitize() + "::text <> ''"
+		}
+		var has bool // an earlier table of that name lacks the column
+		err := tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass($1) AND $2::text IN ('', attname::text))`, table, column).Scan(&has)
+		loss := Loss{What: cmp.Or(what, "entries of "+name)}
+		if err == nil && has {
+			err = tx.QueryRow(ctx, "SELECT count(*) FROM ("+rows+" LIMIT $1) r", MostCounted+1).Scan(&loss.Count)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("count the %s: %w", loss.What, err)
+		}
+		if loss.Count > 0 {
+			all = append(all, loss)
+		}
+	}
+	return all, nil
+}
+
+// obstacles are the workflows with which a migration refuses to be taken back, by its version.
+var obstacles = map[int]struct{ workflows, what, cure string }{
+	14: {
+		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE route < 0`,
+		what:      "workflows wait for a signal, an approval or a time, which the earlier release does not know",
+		cure:      "let them end, or cancel them on the admin page, while the engines are running",
+	},
+}
+
+// forbidden returns why steps cannot be taken back, or nil.
+func forbidden(ctx context.Context, tx pgx.Tx, steps []Migration) (why, err error) {
+	for _, m := range steps {
+		o, has := obstacles[m.Version]
+		if !has {
+			continue
+		}
+		var n int64
+		var some []string
+		err := tx.QueryRow(ctx, `SELECT count(*), (array_agg(workflow_id::text ORDER BY workflow_id))[:5] FROM (`+o.workflows+`) w`).Scan(&n, &some)
+		if err != nil {
+			return nil, fmt.Errorf("migration %d (%s): look for what forbids the way back: %w", m.Version, m.Name, err)
+		}
+		if n > 0 {
+			why = errors.Join(why, fmt.Errorf("migration %d (%s) cannot be rolled back: %s (%d in all, such as %s); %s",
+				m.Version, m.Name, o.what, n, strings.Join(some, ", "), o.cure))
+		}
+	}
+	return why, nil
+}
+
+// partingWait is how long the connections of an engine that has stopped may take
+// to end at the server.
+var partingWait = 5 * time.Second
+
+// unused waits a moment for the connections of engines to end.
+func unused(ctx context.Context, tx pgx.Tx, schema string) error {
+	for began := time.Now(); ; {
+		n, err := connections(ctx, tx, schema)
+		switch {
+		case err != nil:
+			return err
+		case n == 0:
+			return nil
+		case time.Since(began) > partingWait:
+			return fmt.Errorf("%w, by %d connections", ErrInUse, n)
+		}
+		if _, err := tx.Exec(ctx, `SELECT pg_stat_clear_snapshot(), pg_sleep(0.05)`); err != nil {
+			return err
+		}
+	}
+}
+
+// connections counts the connections of engines by their names. Those of earlier
+// versions are known by what the server shows if this connection asks for the same
+// name as they.
+func connections(ctx context.Context, tx pgx.Tx, schema string) (n int, err error) {
+	schema = cmp.Or(schema, Default)
+	if _, err := tx.Exec(ctx, `SELECT set_config('application_name', $1, true)`, dsn.PlainApplicationName(schema)); err != nil {
+		return 0, err
+	}
+	err = tx.QueryRow(ctx, `SELECT count(*) FROM pg_stat_activity a JOIN pg_stat_activity own USING (datname)
+		WHERE own.pid = pg_backend_pid() AND a.pid <> own.pid AND a.application_name IN (own.application_name, $1)`, ApplicationName(schema)).Scan(&n)
+	return n, err
+}
