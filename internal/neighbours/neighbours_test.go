@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -154,5 +155,24 @@ func TestOwnSearchPath(t *testing.T) {
 	keepApart(t, dsn, role)
 	if n := run(t, dsn, "SELECT count(*) FROM pg_settings WHERE name = 'search_path' AND setting = 'shop, public'"); n != 1 {
 		t.Error("the search_path was changed")
+	}
+}
+
+// The role that the manual creates has the name of the schema, and causes no warning.
+func TestRoleOfTheManual(t *testing.T) {
+	admin := pgtest.DSN(t)
+	u, err := url.Parse(admin)
+	if err != nil {
+		t.Fatal(err)
+	}
+	role := "role_" + u.Path[1:]
+	pgtest.Exec(t, admin, strings.NewReplacer("heddle", role, "shop", u.Path[1:]).Replace(pgtest.Manual(t, "../../OPERATIONS.md", "### Roles")[0]))
+	t.Cleanup(func() { pgtest.Exec(t, admin, "DROP OWNED BY "+role+" CASCADE; DROP ROLE "+role) })
+	u.User = url.UserPassword(role, "secret")
+	if err := schema.Migrate(t.Context(), u.String(), role); err != nil {
+		t.Fatal(err)
+	}
+	if p := place(t, u.String(), role); p.Mixed || len(p.Strangers) > 0 {
+		t.Errorf("%+v", p)
 	}
 }
