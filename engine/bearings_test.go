@@ -107,6 +107,34 @@ func TestClockGoesBack(t *testing.T) {
 	}
 }
 
+// A clock that was wrong for a moment parks nothing, and starts nothing early.
+func TestClockGoesForwardAndBack(t *testing.T) {
+	t.Parallel()
+	dsn := pgtest.DSN(t)
+	if err := pgtest.TurnableClock(dsn); err != nil {
+		t.Fatal(err)
+	}
+	e := startEngine(t, testConfig(t, dsn))
+	c := inside(t, e)
+	turn := func(step time.Duration) {
+		if err := pgtest.TurnClock(dsn, step); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := e.pg.Clock.Read(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	timed := submitted(t, c, echo.Job(1, heddle.JobOptions{Delay: 30 * time.Minute}))
+	turn(time.Hour)
+	due := submitted(t, c, echo.Job(1))
+	turn(0)
+	serveEcho(t, e)
+	succeeds(t, c, due)
+	if job := enginetest.Dial(t, e.Addr()).JobOf(timed, 1); job.GetState() != heddlev1.State_STATE_SCHEDULED {
+		t.Errorf("the job with a delay is %v", job.GetState())
+	}
+}
+
 // copyOf copies a database that nobody is connected to.
 func copyOf(t *testing.T, dsn string) string {
 	t.Helper()

@@ -18,15 +18,20 @@ UPDATE bearings SET seen_at = clock_timestamp(), seen_xid = pg_snapshot_xmax(pg_
  WHERE one AND clock_timestamp() >= @earliest::timestamptz AND (SELECT f.epoch FROM fence f) = @epoch::int8 AND heddle_timeline() = @timeline::int4
 RETURNING seen_at;
 
--- The clock has gone back from @was. Jobs that were due then are due again, in their order, and blocked ones will be
--- when they are released. A row that was written since the leader last looked may be dated by either clock: it is
--- moved only if nobody has asked for a time (flag 2048) and it does not wait for another attempt. The engines that
--- submit learn of the new time a little later, hence the minute.
+-- The clock has gone back from "was". Jobs that were due then are due again, in their order, and blocked ones will be
+-- when they are released. A job that was submitted with a time (flag 2048) must have been due by "truly_was", which
+-- leaves out that the clock had been set forward before.
+-- A row that was written since the leader last looked may be dated by either clock. It stays if it was submitted with a
+-- time, or if it waits for an attempt that the old clock cannot have planned. The engines that submit learn of the new
+-- time a little later, hence the minute.
 -- name: TakeBackJobs :execrows
 UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), run_at = least(j.run_at, sqlc.arg(was)::timestamptz) - (sqlc.arg(was)::timestamptz - now())
  WHERE j.run_at > now() AND (j.state + 0 = 0 OR j.route >= 0)
-   AND CASE WHEN age(j.xmin) > age(((sqlc.arg(seen_xid)::int8) & 4294967295)::text::xid) THEN j.run_at <= sqlc.arg(was)::timestamptz
-            ELSE j.run_at <= sqlc.arg(was)::timestamptz + interval '1 min' AND j.turn = 0 AND coalesce(j.flags, 0) & 2048 = 0 END;
+   AND CASE WHEN j.turn = 0 AND coalesce(j.flags, 0) & 2048 <> 0
+            THEN j.run_at <= sqlc.arg(truly_was)::timestamptz AND age(j.xmin) > age(((sqlc.arg(seen_xid)::int8) & 4294967295)::text::xid)
+            WHEN age(j.xmin) > age(((sqlc.arg(seen_xid)::int8) & 4294967295)::text::xid) THEN j.run_at <= sqlc.arg(was)::timestamptz
+            WHEN j.turn > 0 THEN j.run_at BETWEEN sqlc.arg(seen_at)::timestamptz - interval '1 min' AND sqlc.arg(was)::timestamptz
+            ELSE j.run_at <= sqlc.arg(was)::timestamptz + interval '1 min' END;
 
 -- Replicas that have gone would seem to be there until the clock has caught up.
 -- name: TakeBackReplicas :exec

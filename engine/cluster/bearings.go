@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
@@ -24,8 +23,11 @@ const (
 // bearings follows which database this node leads over, and its clock. Its one goroutine is run.
 type bearings struct {
 	c     *Cluster
-	known atomic.Pointer[takeover.Bearings]
-	doubt chan struct{} // holds one: a reading says that the clock has gone back
+	doubt chan struct{} // holds one: a reading says that the clock has been set
+
+	mu    sync.Mutex
+	found takeover.Bearings // at the last takeover
+	clock takeover.Noted
 
 	noting sync.Mutex // held while the clock is stored
 
@@ -35,24 +37,34 @@ type bearings struct {
 
 func (b *bearings) init(c *Cluster) {
 	b.c, b.doubt = c, make(chan struct{}, 1)
-	b.known.Store(&takeover.Bearings{})
 }
 
 // take is the part of a takeover between the fence and the first read of jobs.
 func (b *bearings) take(ctx context.Context, reign model.Reign) error {
 	b.noting.Lock()
 	defer b.noting.Unlock()
-	found, err := b.c.store.TakeBearings(ctx, reign, b.known.Load().Noted)
+	found, err := b.c.store.TakeBearings(ctx, reign, b.noted())
 	if err != nil {
 		return err
 	}
-	b.known.Store(&found)
+	b.mu.Lock()
+	b.found = found
+	b.clock.Store(found.Now)
+	b.mu.Unlock()
 	return b.pause(ctx, false)
+}
+
+func (b *bearings) noted() takeover.Noted {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.clock
 }
 
 // observe takes a reading of the database's clock, in microseconds.
 func (b *bearings) observe(micros int64) {
-	if micros > 0 && b.known.Load().Noted.Contradicts(time.UnixMicro(micros)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if micros > 0 && b.clock.See(time.UnixMicro(micros)) {
 		pace.Wake(b.doubt)
 	}
 }
@@ -74,10 +86,12 @@ func (b *bearings) note(ctx context.Context, reign model.Reign) error {
 	defer cancel()
 	b.noting.Lock()
 	defer b.noting.Unlock()
-	next := *b.known.Load()
-	var err error
-	next.Noted, err = b.c.store.NoteTime(ctx, reign, next.Noted)
-	b.known.Store(&next)
+	now, err := b.c.store.NoteTime(ctx, reign, b.noted())
+	if err == nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.clock.Store(now)
+	}
 	return err
 }
 
@@ -99,10 +113,12 @@ func (c *Cluster) Pause(ctx context.Context) error { return c.bearings.pause(ctx
 // Moved says that the database was copied or restored, as this node found when it last took over; "": it never was.
 // fresh reports whether that is still news.
 func (c *Cluster) Moved() (text string, fresh bool) {
-	b := c.bearings.known.Load()
+	c.bearings.mu.Lock()
+	b, now := c.bearings.found, c.bearings.clock.Stored
+	c.bearings.mu.Unlock()
 	if b.Moved == "" {
 		return "", false
 	}
 	return fmt.Sprintf("the database was copied or restored before %s: %s", b.MovedAt.UTC().Format("2006-01-02 15:04 MST"), b.Moved),
-		b.Noted.Time.Sub(b.MovedAt) < noticeTime
+		now.Sub(b.MovedAt) < noticeTime
 }

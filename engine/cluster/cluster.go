@@ -128,8 +128,10 @@ func (c *Cluster) Open(server *pg.Server, s *store.Store, limits *rules.Rules) r
 // Enter gives this node its scheduler, before that starts.
 func (c *Cluster) Enter(node *raftsched.Current) {
 	c.node = node
-	c.pg.Clock.OnBack(func(now time.Time) {
-		node.ClockBack(now.UnixMicro())
+	c.pg.Clock.OnStep(func(now time.Time, back bool) {
+		if back {
+			node.ClockBack(now.UnixMicro())
+		}
 		c.bearings.observe(now.UnixMicro())
 	})
 }

@@ -37,15 +37,15 @@ type Clock struct {
 	base    time.Time // the database's clock ...
 	at      time.Time // ... at this instant or a little before
 	checked time.Time // when a reading last agreed
-	back    func(now time.Time)
+	step    func(now time.Time, back bool)
 }
 
-// OnBack has f told of each reading that is well behind the ones before: the clock was set
-// back, or the answer was slow. f must not block, nor use the Clock.
-func (c *Clock) OnBack(f func(now time.Time)) {
+// OnStep has f told of each reading that is far from the ones before: the clock was set, or
+// an answer was slow. f must not block, nor use the Clock.
+func (c *Clock) OnStep(f func(now time.Time, back bool)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.back = f
+	c.step = f
 }
 
 // Set takes a reading. One that came back slower than the one before it would
@@ -59,8 +59,8 @@ func (c *Clock) Set(base, at time.Time) {
 	if slower > 0 && slower < clockJump && at.Sub(c.at) < clockDrift {
 		return
 	}
-	if slower >= clockJump && !c.at.IsZero() && c.back != nil {
-		c.back(base)
+	if slower.Abs() >= clockJump && !c.at.IsZero() && c.step != nil {
+		c.step(base, slower > 0)
 	}
 	c.base, c.at = base, at
 }

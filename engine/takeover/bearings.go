@@ -21,23 +21,45 @@ const (
 	clockSlack = 2 * time.Second
 )
 
-// Noted is a reading of the database's clock that is stored there. The zero value is none.
+// Noted is what a process knows of the database's clock. The zero value is nothing.
 type Noted struct {
-	Time time.Time
-	At   time.Time // when the answer came, by this process's monotonic clock
+	// Stored is the reading that the process has last stored there.
+	Stored time.Time
+
+	last  time.Time     // that reading, or a later one that was further ahead
+	at    time.Time     // when it came, by this process's monotonic clock
+	ahead time.Duration // by which the clock has been set forward, and not back again
 }
 
 // wouldBe is what the database's clock shows at least, unless it has been set back.
-func (n Noted) wouldBe() time.Time { return n.Time.Add(time.Since(n.At)) }
+func (n Noted) wouldBe() time.Time { return n.last.Add(time.Since(n.at)) }
 
-// Contradicts reports whether a reading that has just arrived shows a clock that has been set back.
-func (n Noted) Contradicts(now time.Time) bool {
-	return !n.At.IsZero() && now.Before(n.wouldBe().Add(-clockSlack))
+// See takes a reading that has just arrived. It reports whether the clock seems to have been set.
+func (n *Noted) See(now time.Time) bool {
+	if n.at.IsZero() {
+		return false
+	}
+	step := now.Sub(n.wouldBe())
+	if step > clockSlack {
+		n.last, n.at, n.ahead = now, time.Now(), n.ahead+step
+	}
+	return step.Abs() > clockSlack
+}
+
+// Store takes a reading that has just been stored.
+func (n *Noted) Store(now time.Time) {
+	if !n.at.IsZero() {
+		if step := now.Sub(n.wouldBe()); step.Abs() > clockSlack {
+			n.ahead = max(n.ahead+step, 0)
+		}
+	}
+	n.Stored, n.last, n.at = now, now, time.Now()
 }
 
 // Bearings are what a new leader knows of its database.
 type Bearings struct {
-	Noted Noted
+	// Now is the reading of the clock that is stored.
+	Now time.Time
 	// Moved says how the database was last found to be a copy, at MovedAt. Empty: it never was.
 	Moved   string
 	MovedAt time.Time
@@ -78,12 +100,15 @@ func (s *Reader) takeBearings(ctx context.Context, reign model.Reign, own Noted)
 		b.Moved, b.MovedAt = moved, now
 	}
 	margin := clockSlack // by which the old clock may have been later than was
-	if !own.Time.Equal(row.SeenAt.Time) {
+	if !own.Stored.Equal(row.SeenAt.Time) {
 		was, margin = row.SeenAt.Time, NoteEvery
 	}
 	back, jobs := row.SeenAt.Valid && was.Sub(now) > clockSlack, int64(0)
 	if back {
-		if jobs, err = q.TakeBackJobs(ctx, db.TakeBackJobsParams{Was: tables.Timestamp(was.Add(margin)), SeenXid: row.SeenXid}); err != nil {
+		until := was.Add(margin)
+		if jobs, err = q.TakeBackJobs(ctx, db.TakeBackJobsParams{
+			Was: tables.Timestamp(until), TrulyWas: tables.Timestamp(until.Add(-own.ahead)), SeenAt: row.SeenAt, SeenXid: row.SeenXid,
+		}); err != nil {
 			return b, err
 		}
 		if err := q.TakeBackReplicas(ctx); err != nil {
@@ -97,7 +122,7 @@ func (s *Reader) takeBearings(ctx context.Context, reign model.Reign, own Noted)
 	if err != nil {
 		return b, err
 	}
-	b.Noted = Noted{Time: seen.Time, At: time.Now()}
+	b.Now = seen.Time
 	if err := pg.Commit(ctx, tx); err != nil {
 		return b, err
 	}
@@ -130,7 +155,7 @@ func movement(r db.BearingsRow, timeline int32) string {
 
 // NoteTime stores the database's clock for the next leader. It returns ErrFenced if the leader has to take over
 // anew: the clock has gone back since last, or the reign is over.
-func (s *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (Noted, error) {
+func (s *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (time.Time, error) {
 	seen, err := s.fdb.NoteTime(ctx, db.NoteTimeParams{
 		Earliest: tables.Timestamp(last.wouldBe().Add(-clockSlack)), Epoch: int64(reign.Epoch), Timeline: reign.Timeline,
 	})
@@ -138,9 +163,9 @@ func (s *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (N
 		err = ErrFenced
 	}
 	if err != nil {
-		return last, fmt.Errorf("note the database's clock: %w", err)
+		return time.Time{}, fmt.Errorf("note the database's clock: %w", err)
 	}
-	return Noted{Time: seen.Time, At: time.Now()}, nil
+	return seen.Time, nil
 }
 
 // PauseAll pauses all queues and schedules. With depose, a leader that may be running takes over anew at its next

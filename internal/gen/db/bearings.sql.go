@@ -140,21 +140,33 @@ func (q *Queries) SetBearings(ctx context.Context, arg SetBearingsParams) (pgtyp
 const takeBackJobs = `-- name: TakeBackJobs :execrows
 UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), run_at = least(j.run_at, $1::timestamptz) - ($1::timestamptz - now())
  WHERE j.run_at > now() AND (j.state + 0 = 0 OR j.route >= 0)
-   AND CASE WHEN age(j.xmin) > age((($2::int8) & 4294967295)::text::xid) THEN j.run_at <= $1::timestamptz
-            ELSE j.run_at <= $1::timestamptz + interval '1 min' AND j.turn = 0 AND coalesce(j.flags, 0) & 2048 = 0 END
+   AND CASE WHEN j.turn = 0 AND coalesce(j.flags, 0) & 2048 <> 0
+            THEN j.run_at <= $2::timestamptz AND age(j.xmin) > age((($3::int8) & 4294967295)::text::xid)
+            WHEN age(j.xmin) > age((($3::int8) & 4294967295)::text::xid) THEN j.run_at <= $1::timestamptz
+            WHEN j.turn > 0 THEN j.run_at BETWEEN $4::timestamptz - interval '1 min' AND $1::timestamptz
+            ELSE j.run_at <= $1::timestamptz + interval '1 min' END
 `
 
 type TakeBackJobsParams struct {
-	Was     pgtype.Timestamptz
-	SeenXid int64
+	Was      pgtype.Timestamptz
+	TrulyWas pgtype.Timestamptz
+	SeenXid  int64
+	SeenAt   pgtype.Timestamptz
 }
 
-// The clock has gone back from @was. Jobs that were due then are due again, in their order, and blocked ones will be
-// when they are released. A row that was written since the leader last looked may be dated by either clock: it is
-// moved only if nobody has asked for a time (flag 2048) and it does not wait for another attempt. The engines that
-// submit learn of the new time a little later, hence the minute.
+// The clock has gone back from "was". Jobs that were due then are due again, in their order, and blocked ones will be
+// when they are released. A job that was submitted with a time (flag 2048) must have been due by "truly_was", which
+// leaves out that the clock had been set forward before.
+// A row that was written since the leader last looked may be dated by either clock. It stays if it was submitted with a
+// time, or if it waits for an attempt that the old clock cannot have planned. The engines that submit learn of the new
+// time a little later, hence the minute.
 func (q *Queries) TakeBackJobs(ctx context.Context, arg TakeBackJobsParams) (int64, error) {
-	result, err := q.db.Exec(ctx, takeBackJobs, arg.Was, arg.SeenXid)
+	result, err := q.db.Exec(ctx, takeBackJobs,
+		arg.Was,
+		arg.TrulyWas,
+		arg.SeenXid,
+		arg.SeenAt,
+	)
 	if err != nil {
 		return 0, err
 	}
