@@ -226,6 +226,10 @@ func (e *Engine) start(ctx context.Context) error {
 	e.news = live.NewWatchers(e.log, e.leads, nil) // nothing else touches them: Run is not needed
 	e.logs = logs.New(logs.Config{
 		Write: e.pg.Main, Read: e.pg.Read, Reign: e.cluster.Reign, Now: e.clock.now, Logger: e.log, Told: func(ids []uid.Workflow) { e.news.Tell(ids, nil) },
+		LeaseOf: func(job uid.Job) (uint64, bool) {
+			lease, _, leased := node.LeaseOf(job)
+			return lease.ID, leased
+		},
 	})
 	e.wg.Go(func() { e.logs.Run(e.life) })
 	e.work = lead.New(lead.Config{

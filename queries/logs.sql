@@ -23,7 +23,7 @@ DELETE FROM job_logs l USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::
 -- name: DropAttemptLogs :exec
 -- All but the first and the newest attempts of some jobs. Rows of several jobs stay.
 DELETE FROM job_logs l USING (
-    SELECT a.workflow_id, a.node, a.lease, row_number() OVER (PARTITION BY a.workflow_id, a.node ORDER BY a.lease) AS n,
+    SELECT a.workflow_id, a.node, a.lease, row_number() OVER (PARTITION BY a.workflow_id, a.node ORDER BY min(a.ord)) AS n,
            count(*) OVER (PARTITION BY a.workflow_id, a.node) AS total
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
       JOIN job_logs a ON a.workflow_id = ANY(ARRAY[r.id]) AND a.node = r.node AND a.workflow_id BETWEEN @first::uuid AND @last::uuid

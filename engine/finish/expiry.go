@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -47,6 +48,7 @@ func (c *Completer) Expire(ctx context.Context) (next time.Time, err error) {
 			return next, err
 		}
 		left = len(leased) + refused
+		pace.Progress(ctx)
 	}
 }
 

@@ -34,6 +34,8 @@ type row struct {
 
 // board has the progress of running jobs, and of ended ones until it is written.
 type board struct {
+	leaseOf func(uid.Job) (lease uint64, leased bool)
+
 	mu   sync.Mutex
 	runs map[uid.Workflow]map[int32]told
 }
@@ -50,14 +52,27 @@ func (b *board) tell(news []model.News, now int64) {
 			continue
 		}
 		run := b.runs[n.Job.Workflow]
+		if !b.counts(n.Job, n.GetLease().GetLease(), run[n.Job.Node].lease) {
+			continue
+		}
 		if run == nil {
 			run = make(map[int32]told, 1)
 			b.runs[n.Job.Workflow] = run
 		}
-		if n.GetLease().GetLease() >= run[n.Job.Node].lease {
-			run[n.Job.Node] = told{batch: n.GetBatch(), lease: n.GetLease().GetLease(), at: now, is: n.GetProgress()}
-		}
+		run[n.Job.Node] = told{batch: n.GetBatch(), lease: n.GetLease().GetLease(), at: now, is: n.GetProgress()}
 	}
+}
+
+// counts reports whether what is told under a lease takes the place of what was told under another. A higher number
+// need not be a later lease: the log may have gone back (C16).
+func (b *board) counts(job uid.Job, lease, before uint64) bool {
+	if lease == before {
+		return true
+	}
+	if now, leased := b.leaseOf(job); leased && (now == lease || now == before) {
+		return now == lease
+	}
+	return lease > before
 }
 
 // written takes jobs off the board that have ended.
@@ -66,7 +81,7 @@ func (b *board) written(news []model.News) {
 	defer b.mu.Unlock()
 	for _, n := range news {
 		if n.GetEnded() {
-			b.remove(n.Job, func(t told) bool { return t.lease <= n.GetLease().GetLease() })
+			b.remove(n.Job, func(t told) bool { return b.counts(n.Job, n.GetLease().GetLease(), t.lease) })
 		}
 	}
 }

@@ -43,6 +43,8 @@ type Config struct {
 	Reign func() (reign model.Reign, leading bool)
 	// Now is the database's clock, in microseconds since the Unix epoch.
 	Now func() int64
+	// LeaseOf returns the number of a job's lease, if it has one.
+	LeaseOf func(uid.Job) (lease uint64, leased bool)
 	// Told is called with the workflows whose jobs have told something.
 	Told   func([]uid.Workflow)
 	Logger *slog.Logger
@@ -70,7 +72,7 @@ type call struct {
 }
 
 // New returns the logs of a database.
-func New(config Config) *Logs { return &Logs{cfg: config} }
+func New(config Config) *Logs { return &Logs{cfg: config, board: board{leaseOf: config.LeaseOf}} }
 
 // Wait returns when nothing is being written. No more news may come.
 func (l *Logs) Wait() { l.wg.Wait() }

@@ -68,7 +68,7 @@ func open(t *testing.T) *place {
 		t.Fatal(err)
 	}
 	p.Logs = New(Config{
-		Reign: func() (model.Reign, bool) { return p.reign, true },
+		Reign: func() (model.Reign, bool) { return p.reign, true }, LeaseOf: func(uid.Job) (uint64, bool) { return 0, false },
 		Write: server.Main, Read: server.Read, Logger: slog.New(slog.DiscardHandler), Told: func([]uid.Workflow) {},
 		Now: func() int64 { return time.Now().UnixMicro() + p.now.Load() },
 	})

@@ -102,6 +102,11 @@ func (w *World) upheave(ctx context.Context, client *heddle.Client, u upheaval) 
 	if err := u.prepare(ctx, w); err != nil {
 		return err
 	}
+	if !w.submitter.Alive() {
+		if err := w.Submit(); err != nil {
+			return err
+		}
+	}
 	if err := w.AwaitStarts(ctx, 200); err != nil {
 		return err
 	}
@@ -140,5 +145,5 @@ func (w *World) upheave(ctx context.Context, client *heddle.Client, u upheaval) 
 	if _, err := run.Wait(ctx); err != nil {
 		return fmt.Errorf("the workflow that was submitted afterwards: %w", err)
 	}
-	return w.Submit()
+	return nil
 }

@@ -20,9 +20,6 @@ func TestChaosOfHistory(t *testing.T) {
 			if err := w.Upheave(t.Context(), testWriter{t}, time.Duration(*minutes*float64(time.Minute)/4)); err != nil {
 				t.Fatal(err)
 			}
-			if err := w.Settle(t.Context(), 2*time.Minute); err != nil {
-				t.Fatal(err)
-			}
 			for _, line := range w.Ended() {
 				t.Error(line)
 			}

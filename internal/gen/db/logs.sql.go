@@ -14,7 +14,7 @@ import (
 
 const dropAttemptLogs = `-- name: DropAttemptLogs :exec
 DELETE FROM job_logs l USING (
-    SELECT a.workflow_id, a.node, a.lease, row_number() OVER (PARTITION BY a.workflow_id, a.node ORDER BY a.lease) AS n,
+    SELECT a.workflow_id, a.node, a.lease, row_number() OVER (PARTITION BY a.workflow_id, a.node ORDER BY min(a.ord)) AS n,
            count(*) OVER (PARTITION BY a.workflow_id, a.node) AS total
       FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
       JOIN job_logs a ON a.workflow_id = ANY(ARRAY[r.id]) AND a.node = r.node AND a.workflow_id BETWEEN $3::uuid AND $4::uuid
