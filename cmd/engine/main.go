@@ -56,6 +56,7 @@ func main() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(collectAt)
 	}
+	keepWithinMemory()
 	if err := engine.CollectRaftMetrics(); err != nil {
 		explain(os.Stderr, err)
 		os.Exit(1)

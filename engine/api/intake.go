@@ -61,8 +61,8 @@ func newIntake(next http.Handler, config Config) *intake {
 		return newLane(max(reading, 2*config.MaxRequest), max(decoded, 4*config.MaxRequest))
 	}
 	var (
-		sessions, logs   = newLane(16*mib, 64*mib), newLane(16*mib, 32*mib)
-		reports, changes = large(32*mib, 128*mib), large(64*mib, 128*mib)
+		sessions, logs   = newLane(16*mib, 32*mib), newLane(16*mib, 32*mib)
+		reports, changes = large(32*mib, 64*mib), large(32*mib, 64*mib)
 		reads, open      = newLane(8*mib, 16*mib), newLane(4*mib, 8*mib)
 	)
 	in := &intake{

@@ -183,7 +183,7 @@ func TestMemoryOfAllRequests(t *testing.T) {
 				t.Fatalf("%s after %d times %s", <-entered, times, what)
 			}
 		}
-		heavy := within(emptyNodes(200_000), 4, 1) // two fit
+		heavy := within(emptyNodes(100_000), 4, 1) // two fit
 
 		send(3, submitPath, heavy)
 		want(2, submitPath)
@@ -201,8 +201,8 @@ func TestMemoryOfAllRequests(t *testing.T) {
 
 		// Those that wait have a bound, too.
 		send(20, submitPath, append(within(make([]byte, 3<<20), 15), heavy...))
-		if len(entered) != 2 {
-			t.Errorf("%d of 20 are refused at once, want 2", len(entered))
+		if len(entered) != 10 {
+			t.Errorf("%d of 20 are refused at once, want 10", len(entered))
 		}
 		want(20, "resource_exhausted 1")
 

@@ -8,7 +8,7 @@ import (
 // What a message costs once it is decoded and converted, in bytes of memory. Its size does not
 // tell: an empty node is two bytes on the wire.
 const (
-	byteCost    = 3
+	byteCost    = 4
 	messageCost = 256 // of each message inside it
 	itemCost    = 32  // of each string or number in a list
 )
