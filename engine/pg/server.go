@@ -80,6 +80,7 @@ type Server struct {
 
 	endTending context.CancelFunc
 	tender     sync.WaitGroup
+	short      bool // the tender has said that a leader lacks connections
 }
 
 // Open makes the pools. They connect when they are used.

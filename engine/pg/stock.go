@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/internal/pace"
@@ -53,10 +54,20 @@ func newStock(config *pgxpool.Config, needs int32) *stock {
 	config.MaxConnLifetime, config.MaxConnIdleTime, config.HealthCheckPeriod = 0, math.MaxInt64, 24*time.Hour
 	before := config.BeforeConnect
 	config.BeforeConnect = func(ctx context.Context, c *pgx.ConnConfig) error {
-		if begins, ok := ctx.Value(opening{}).(func()); ok {
-			begins()
+		begins, spare := ctx.Value(opening{}).(func())
+		if !spare {
+			return before(ctx, c)
 		}
-		return before(ctx, c)
+		begins()
+		if err := before(ctx, c); err != nil {
+			return err
+		}
+		// Nobody is waiting for this connection, so a server that is full has failed nobody.
+		hears := c.OnPgError
+		c.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
+			return err.Code != codeTooManyConnections && hears(conn, err)
+		}
+		return nil
 	}
 	after := config.AfterConnect
 	config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
@@ -217,10 +228,19 @@ func (s *Server) renew(ctx context.Context, leads bool) bool {
 		return s.tryLogin(ctx) == nil
 	}
 	for _, k := range s.stocks {
-		if leads && k.fill(ctx) != nil {
+		if !leads {
+			break
+		}
+		if err := k.fill(ctx); err != nil {
+			if Code(err) == codeTooManyConnections && !s.short {
+				s.short = true
+				s.log.Warn("postgres has too few free connections for a leader; jobs may pause under load", "error", err,
+					"advice", "raise the CONNECTION LIMIT of the role or the database or max_connections")
+			}
 			return false
 		}
 	}
+	s.short = false
 	if !slices.ContainsFunc(s.stocks, func(k *stock) bool { return k.has(k.old) }) {
 		return true
 	}

@@ -3,6 +3,7 @@ package pg
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/logtest"
 	"github.com/heddle-io/heddle/internal/pgtest"
 )
 
@@ -74,6 +76,25 @@ func TestLeaderKeepsItsConnections(t *testing.T) {
 
 	s.closeIdle(t.Context(), false)
 	wantOpen(t, s, 0, 0, 0)
+}
+
+// A leader that gets fewer connections than it would like stays ready.
+func TestLeaderOnAFullServer(t *testing.T) {
+	t.Parallel()
+	dsn := pgtest.DSN(t)
+	role, address := pgtest.Role(t, dsn)
+	var log logtest.Log
+	s := untended(t, Config{DSN: address.String(), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	if err := s.Ping(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	pgtest.Exec(t, dsn, `ALTER ROLE `+role+` CONNECTION LIMIT 0`)
+	for range 2 {
+		s.renew(t.Context(), true)
+	}
+	if err := s.Ping(t.Context()); err != nil || strings.Count(log.String(), "too few free connections") != 1 {
+		t.Errorf("ping: %v, log:\n%s", err, log.String())
+	}
 }
 
 // An old connection that stays in use is no reason to log in again and again.
