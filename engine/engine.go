@@ -416,6 +416,10 @@ func (e *Engine) handOver(ctx context.Context) {
 // programs on this machine that run as your user are admins, and that includes
 // your own one: if it passes on what others send, with an
 // httputil.ReverseProxy for example, set one of the two.
+//
+// Do not serve http.DefaultServeMux to others. This package imports Prometheus's
+// client, which puts /debug/vars there, and that shows your program's command line,
+// with any password in it.
 func (e *Engine) Handler() http.Handler { return &e.front }
 
 // Addr returns the address at which the engine's own API server listens, or ""

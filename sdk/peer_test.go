@@ -347,6 +347,8 @@ func serveAll(t testing.TB, cfg ClientConfig, peers ...services) (*Client, []*pi
 		mux := http.NewServeMux()
 		mux.Handle(heddlev1connect.NewWorkerServiceHandler(p))
 		mux.Handle(heddlev1connect.NewWorkflowServiceHandler(p))
+		// An engine says so itself if it does not know a method.
+		mux.Handle(heddlev1connect.NewClusterServiceHandler(heddlev1connect.UnimplementedClusterServiceHandler{}))
 		if plain, ok := p.(*peer); ok && plain.queues != nil {
 			mux.Handle(heddlev1connect.NewQueueServiceHandler(plain.queues))
 		}

@@ -114,7 +114,7 @@ func TestFailures(t *testing.T) {
 		{"HEDDLE_ENGINE=http://127.0.0.1:1", "schedule list", exitNoAnswer, "heddle: http://127.0.0.1:1: connection refused; check that the engine is running there, or name another one with --engine\n"},
 		{"HEDDLE_ENGINE=" + url, "schedule list", exitRefused, "this engine needs a token; send a token with --token (or HEDDLE_TOKEN)"},
 		{"HEDDLE_ENGINE=" + url, "schedule show no --token secret", exitRefused, "heddle: there is no schedule \"no\"\n"},
-		{"HEDDLE_ENGINE=" + url, "show 01a28863-1f0e", exitRefused, "does not know this command; check that it is a Heddle engine, and not an older one"},
+		{"HEDDLE_ENGINE=" + url, "show 01a28863-1f0e", exitRefused, "no Heddle API at this address (the server answered 404 Not Found); check --engine and its path"},
 		{"HEDDLE_ENGINE=http://127.0.0.1:1," + url, "schedule list --token secret", exitDone, ""},
 	} {
 		got := call([]string{c.env}, strings.Fields(c.args)...)

@@ -46,7 +46,7 @@ func (t Target) explain(err error, e *connect.Error) string {
 	case strings.HasPrefix(at, "http:") && message == "400 Bad Request":
 		return fmt.Sprintf("%s: this engine may accept only TLS; try https:// in --engine", at)
 	case message == "405 Method Not Allowed" || message == "404 Not Found":
-		return fmt.Sprintf("%s does not know this command; check that it is a Heddle engine, and not an older one", at)
+		return fmt.Sprintf("%s: no Heddle API at this address (the server answered %s); check --engine and its path", at, message)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("%s: connection refused; check that the engine is running there, or name another one with --engine", at)
 	case errors.Is(err, context.DeadlineExceeded):

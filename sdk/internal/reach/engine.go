@@ -60,7 +60,7 @@ func API(e *Engine) *Services { return e.services.(*Services) }
 func (e *Engine) Supports(ctx context.Context, feature, what string) error {
 	res, err := API(e).Cluster.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
 	switch {
-	case connect.CodeOf(err) == connect.CodeUnimplemented:
+	case TooOld(err):
 		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the engine does not support %s; upgrade it", what))
 	case err != nil:
 		return err

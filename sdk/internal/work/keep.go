@@ -126,7 +126,7 @@ func aboutSteps[T any](ctx context.Context, w *worker, op string, do func(contex
 			return res.Msg, nil
 		case ctx.Err() != nil:
 			return nil, callerr.GaveUp(ctx, op, err)
-		case connect.CodeOf(err) == connect.CodeUnimplemented:
+		case reach.TooOld(err):
 			return nil, fmt.Errorf("%w: the engine does not support steps; upgrade it", dag.ErrRefused)
 		}
 		if err = reach.NotOurs(ctx, err); !reach.Again(err, reach.Repeatable) {
