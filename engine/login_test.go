@@ -86,8 +86,15 @@ func TestPasswordChanges(t *testing.T) {
 		code, body := get(t, e.URL()+"/readyz")
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "password authentication failed")
 	})
+	eventually(t, "callers are told to try again", func() bool {
+		_, err := c.Jobs.List(t.Context(), connect.NewRequest(&heddlev1.JobServiceListRequest{}))
+		return connect.CodeOf(err) == connect.CodeUnavailable && strings.Contains(err.Error(), "login")
+	})
 
 	write("another")
+	eventually(t, "the engine listens for submissions", func() bool {
+		return len(column(t, dsn, `SELECT query FROM pg_stat_activity WHERE usename = '`+role+`' AND query LIKE 'LISTEN%'`)) > 0
+	})
 	eventually(t, "the engine is ready, and lists jobs", func() bool {
 		code, _ := get(t, e.URL()+"/readyz")
 		_, err := c.Jobs.List(t.Context(), connect.NewRequest(&heddlev1.JobServiceListRequest{}))

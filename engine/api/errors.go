@@ -165,6 +165,7 @@ var outages = map[sqlstate.Kind]struct {
 	sqlstate.Away:     {connect.CodeUnavailable, "postgres cannot be reached", time.Second},
 	sqlstate.ReadOnly: {connect.CodeUnavailable, "postgres is read-only", time.Second},
 	sqlstate.Full:     {connect.CodeResourceExhausted, "postgres is out of resources", time.Second},
+	sqlstate.Refused:  {connect.CodeUnavailable, "postgres refuses the engine's login", time.Second},
 	sqlstate.Slow:     {connect.CodeDeadlineExceeded, "postgres took too long to answer", 0},
 }
 

@@ -83,14 +83,3 @@ func (s *Server) ConnectToListen(ctx context.Context) (*pgx.Conn, error) {
 	s.require(config, nil, func() {})
 	return pgx.ConnectConfig(ctx, config)
 }
-
-// ToListen configures a connection like that of ConnectToListen, with the password of
-// this moment.
-func (s *Server) ToListen() *pgx.ConnConfig {
-	config, err := s.next(s.watching)
-	if err != nil {
-		config = s.source.Pool().ConnConfig
-	}
-	s.require(config, nil, func() {})
-	return config
-}

@@ -174,10 +174,9 @@ const listenPause = time.Second
 // once whenever it begins to listen, until ctx ends. It keeps a connection of
 // its own and makes it anew when it is lost.
 func (s *Store) Listen(ctx context.Context, wake func()) error {
-	config := s.server.ToListen()
 	lost := false
 	for {
-		err := listen(ctx, config, wake)
+		err := s.listen(ctx, wake)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -195,8 +194,8 @@ func (s *Store) Listen(ctx context.Context, wake func()) error {
 	}
 }
 
-func listen(ctx context.Context, config *pgx.ConnConfig, wake func()) error {
-	conn, err := pgx.ConnectConfig(ctx, config)
+func (s *Store) listen(ctx context.Context, wake func()) error {
+	conn, err := s.server.ConnectToListen(ctx)
 	if err != nil {
 		return err
 	}
