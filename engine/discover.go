@@ -32,8 +32,8 @@ const (
 	voter = "engine"
 	// voteTime is how long a node waits for other voters that nobody can join. There are none.
 	voteTime = 10 * time.Millisecond
-	// replicaIdle is how long a replica keeps connections to Postgres that it does not
-	// need. There may be fifty of them.
+	// replicaIdle is how long a replica that does not lead keeps connections to Postgres
+	// that it does not need. There may be fifty of them.
 	replicaIdle = 4 * time.Second
 	// leaderTime bounds how long a start waits for a leader.
 	leaderTime = 2 * time.Second

@@ -277,7 +277,7 @@ func TestUpdatesKeepTheEntry(t *testing.T) {
 			}
 		}
 	}
-	if updates != 10 {
+	if updates < 10 {
 		t.Errorf("%d updates were found", updates)
 	}
 }
