@@ -135,6 +135,28 @@ func TestClockGoesForwardAndBack(t *testing.T) {
 	}
 }
 
+// The engine's own ids are refused then, so it must not look healthy.
+func TestClocksDaysApartAreTrouble(t *testing.T) {
+	t.Parallel()
+	dsn := pgtest.DSN(t)
+	if err := pgtest.TurnableClock(dsn); err != nil {
+		t.Fatal(err)
+	}
+	e := startEngine(t, testConfig(t, dsn))
+	for _, step := range []time.Duration{48 * time.Hour, 0} {
+		if err := pgtest.TurnClock(dsn, step); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, fmt.Sprint("the trouble follows a clock that is ahead by ", step), func() bool {
+			if _, err := e.pg.Clock.Read(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			trouble := e.cluster.Trouble(e.node.Status())
+			return step == 0 && trouble == "" || step > 0 && strings.Contains(trouble, "are 48 hours apart")
+		})
+	}
+}
+
 // copyOf copies a database that nobody is connected to.
 func copyOf(t *testing.T, dsn string) string {
 	t.Helper()

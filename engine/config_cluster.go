@@ -154,6 +154,9 @@ func (c Config) advertised(addr net.Addr) string {
 }
 
 func splitAddr(addr string) (host string, port int, err error) {
+	if strings.Contains(addr, "://") || strings.ContainsAny(addr, " \t") {
+		return "", 0, fmt.Errorf("%q is not an address; use host:port, without a scheme and without spaces", addr)
+	}
 	host, p, err := net.SplitHostPort(addr)
 	if why := (*net.AddrError)(nil); errors.As(err, &why) {
 		return "", 0, fmt.Errorf("%q: %s; use host:port, with an IPv6 address in brackets", addr, why.Err)

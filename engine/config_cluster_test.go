@@ -37,7 +37,7 @@ func TestClusterConfig(t *testing.T) {
 		{"advertised anywhere", func(c *Config) { c.Advertise = "127.0.0.1:0" }, "Advertise:"},
 		{"advertised without a port", func(c *Config) { c.Advertise = "127.0.0.1" }, "Advertise:"},
 		{"a peer without a port", func(c *Config) { c.Peers = []string{"127.0.0.1"} }, "Peers:"},
-		{"a peer that says what it speaks", func(c *Config) { c.Peers = []string{"http://b:7400"} }, `Peers: "http://b:7400": too many colons in address; use host:port`},
+		{"a peer that says what it speaks", func(c *Config) { c.Peers = []string{"http://b:7400"} }, `Peers: "http://b:7400" is not an address; use host:port`},
 		{"a peer of this machine only", func(c *Config) { c.Peers = []string{"[fe80::1%eth0]:7400"} }, `Peers: "[fe80::1%eth0]:7400" is not an address`},
 		{"IPv6 without brackets", func(c *Config) { c.Advertise = "fd00::1:7400" }, `Advertise: "fd00::1:7400": too many colons in address; use host:port, with an IPv6 address in brackets`},
 		{"IPv6", func(c *Config) {

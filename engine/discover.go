@@ -79,7 +79,7 @@ func (c Config) validateDiscover(fault func(format string, args ...any)) {
 	}
 	if host, port, err := splitAddr(c.DiscoverAdvertise); err != nil {
 		fault("DiscoverAdvertise: %w", err)
-	} else if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() || port == 0 {
+	} else if unspecified(host) || port == 0 {
 		fault("DiscoverAdvertise: %q is not an address that others can call; name a host and a port, such as 203.0.113.7:7401", c.DiscoverAdvertise)
 	}
 	if _, port, err := splitAddr(cmp.Or(c.DiscoverListen, ":0")); err == nil && port == 0 {
@@ -179,7 +179,7 @@ func (e *Engine) ownDatabase(ctx context.Context) error {
 		return err
 	}
 	if !e.cfg.Adopt {
-		return fmt.Errorf("%w; if you want to replace that cluster by engines that find each other, stop all of its engines and start one with Adopt: jobs that were running there then run again",
+		return fmt.Errorf("%w; if this database is a copy, or if you have stopped that cluster for good, start once with Adopt: jobs that were running there then run again",
 			&takeover.ForeignError{Owner: owner, Cluster: own})
 	}
 	taken, err := e.store.Disown(ctx, owner)

@@ -132,7 +132,7 @@ func (p program) clusterDo(ctx context.Context, client heddlev1connect.ClusterSe
 			return noLeader(res.Msg)
 		}
 		if why := res.Msg.GetStalled(); why != "" {
-			return errors.New("no job can start: " + why)
+			return errors.New("the cluster is not ready: " + why)
 		}
 	}
 	return nil

@@ -29,7 +29,7 @@ func explain(w io.Writer, err error) {
 		{syscall.EADDRINUSE, "another program, perhaps another engine, is already using this address; stop it, or choose another address with --listen"},
 		{syscall.EADDRNOTAVAIL, "this machine does not have this address; set --listen to one that it has, and --advertise to the one that others call"},
 		{engine.ErrDataDirInUse, "stop the other engine, or give this one a directory of its own with --data-dir"},
-		{engine.ErrForeign, "start with the data directory that belongs to this database; if it is lost for good, start once with --adopt"},
+		{engine.ErrForeign, "if you use --data-dir, start with the data directory that belongs to this database; if it is lost for good, start once with --adopt"},
 		{schema.ErrOlder, `run "engine migrate up", or start without --migrate=false`},
 		{schema.ErrInUse, "stop all engines first, then try again"},
 	} {
@@ -52,14 +52,14 @@ var flagOf = map[string]string{
 	"Listen": "listen", "Pprof": "pprof", "SessionTTL": "session-ttl", "Flushers": "flushers", "Retention": "retention",
 	"MaxBody": "max-body", "MaxNodes": "max-nodes",
 	"Discover": "discover", "DiscoverListen": "discover-listen", "DiscoverAdvertise": "discover-advertise",
-	"Advertise": "advertise", "Peers": "peers", "ClusterExpect": "cluster-expect", "RaftProfile": "raft-profile",
+	"Adopt": "adopt", "Advertise": "advertise", "Peers": "peers", "ClusterExpect": "cluster-expect", "RaftProfile": "raft-profile",
 	"Tokens": "tokens", "Anonymous": "allow-anonymous", "ClusterSecret": "cluster-secret",
 	"PublicURL": "public-url", "PublicTLSCert": "public-tls-cert", "PublicTLSKey": "public-tls-key",
 	"TLSCert": "tls-cert", "TLSKey": "tls-key", "TLSCA": "tls-ca", "AllowPlaintext": "allow-plaintext",
 }
 
 // fieldWord finds the fields that a sentence about another one names.
-var fieldWord = regexp.MustCompile(`\b(Advertise|AllowPlaintext|ClusterExpect|DataDir|Discover|DiscoverAdvertise|DiscoverListen|Listen|NodeID|Peers|PublicTLSCert|PublicTLSKey|TLSCert|TLSKey|TLSCA)\b`)
+var fieldWord = regexp.MustCompile(`\b(Adopt|Advertise|AllowPlaintext|ClusterExpect|DataDir|Discover|DiscoverAdvertise|DiscoverListen|Listen|NodeID|Peers|PublicTLSCert|PublicTLSKey|TLSCert|TLSKey|TLSCA)\b`)
 
 func flagged(text string) string {
 	return fieldWord.ReplaceAllStringFunc(text, func(field string) string { return "--" + flagOf[field] })

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/envflag"
 )
 
 // program is one run of the command.
@@ -61,8 +62,8 @@ func (p program) parse(fs *flag.FlagSet, args []string) error {
 		if !ok || given[f.Name] {
 			return
 		}
-		if err := fs.Set(f.Name, value); err != nil {
-			faults = append(faults, fmt.Errorf("%s=%q: %w", name, value, err))
+		if err := envflag.Set(fs, f, name, value); err != nil {
+			faults = append(faults, err)
 		}
 	})
 	return errors.Join(faults...)

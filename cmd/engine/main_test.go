@@ -262,5 +262,5 @@ func TestMigrate(t *testing.T) {
 	step("nothing to do", "up")
 	step("1  ", "status")
 	step("rolled back: 1", "down", "--steps", "100")
-	step("nothing to do", "down")
+	step(`nothing to do: the schema "heddle" has no migrations`, "down")
 }

@@ -56,7 +56,7 @@ func (p program) migrate(ctx context.Context, args []string) error {
 		return p.migrated("applied", done, err)
 	case "down":
 		if *steps < 1 {
-			return errors.New("--steps must be at least 1")
+			return fmt.Errorf("--steps is %d; it must be at least 1", *steps)
 		}
 		return p.down(ctx, *dsn, *name, *steps, *dryRun, *yes)
 	}
@@ -79,8 +79,12 @@ func (p program) migrate(ctx context.Context, args []string) error {
 // down says what it drops, and all that stands in its way, before it changes anything.
 func (p program) down(ctx context.Context, dsn, name string, steps int, dryRun, yes bool) error {
 	preview, err := schema.PreviewDown(ctx, dsn, name, steps)
-	if err != nil || len(preview.Steps) == 0 {
-		return p.migrated("", nil, err)
+	if err != nil {
+		return err
+	}
+	if len(preview.Steps) == 0 {
+		fmt.Fprintf(p.out, "nothing to do: the schema %q has no migrations\n", name)
+		return nil
 	}
 	if dryRun {
 		for _, m := range preview.Steps {

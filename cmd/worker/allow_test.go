@@ -113,7 +113,7 @@ func TestSpellingsOfHosts(t *testing.T) {
 }
 
 func TestWrongLists(t *testing.T) {
-	for _, item := range []string{"https://a.test", "a.test/path", "10.0.0.0/8", "*", "a.*.test", ".a.test", "a.test:0", "ada@a.test", "*.127.0.0.1"} {
+	for _, item := range []string{"https://a.test", "a.test/path", "10.0.0.0/8", "*", "a.*.test", ".a.test", "a.test:0", "a.test:", "ada@a.test", "*.127.0.0.1"} {
 		if err := new(hosts).allow(item); err == nil || !strings.Contains(err.Error(), "is not a host such as") {
 			t.Errorf("%s: %v", item, err)
 		}

@@ -46,7 +46,7 @@ func (v *variables) allow(text string) error {
 		*v = variables{}
 	}
 	for _, name := range split(text) {
-		if strings.ContainsAny(strings.TrimSuffix(name, "*"), "=* \t") {
+		if strings.ContainsAny(strings.TrimSuffix(name, "*"), "=*;: \t") {
 			return fmt.Errorf("%q is not a name such as REGION, or a beginning such as BACKUP_*", name)
 		}
 		*v = append(*v, name)

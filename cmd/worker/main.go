@@ -22,6 +22,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/envflag"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -117,8 +118,8 @@ func parse(args []string, env func(string) string, stdout, stderr io.Writer) (co
 	fs.VisitAll(func(f *flag.Flag) {
 		name := "HEDDLE_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 		if v := env(name); v != "" && !given[f.Name] {
-			if err := fs.Set(f.Name, v); err != nil {
-				faults = append(faults, fmt.Errorf("%s=%q: %w", name, v, err))
+			if err := envflag.Set(fs, f, name, v); err != nil {
+				faults = append(faults, err)
 			}
 		}
 	})

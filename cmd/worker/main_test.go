@@ -64,7 +64,7 @@ func TestFlags(t *testing.T) {
 	}
 	env = map[string]string{"HEDDLE_SLOTS": "many"}
 	_, err = parse(nil, func(k string) string { return env[k] }, &out, &errs)
-	if err == nil || err.Error() != `HEDDLE_SLOTS="many": parse error` {
+	if err == nil || err.Error() != `HEDDLE_SLOTS="many": parse error; use a whole number` {
 		t.Errorf("a bad value in the environment: %v", err)
 	}
 	if out.Len()+errs.Len() > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/limits"
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
@@ -28,6 +29,7 @@ type bearings struct {
 	mu    sync.Mutex
 	found takeover.Bearings // at the last takeover
 	clock takeover.Noted
+	apart string // says that the clocks of the database and of this machine are too far apart for new ids
 
 	noting sync.Mutex // held while the clock is stored
 
@@ -49,7 +51,7 @@ func (b *bearings) take(ctx context.Context, reign model.Reign) error {
 	}
 	b.mu.Lock()
 	b.found = found
-	b.clock.Store(found.Now)
+	b.store(found.Now)
 	b.mu.Unlock()
 	return b.pause(ctx, false)
 }
@@ -90,9 +92,32 @@ func (b *bearings) note(ctx context.Context, reign model.Reign) error {
 	if err == nil {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.clock.Store(now)
+		b.store(now)
 	}
 	return err
+}
+
+// store takes a reading that has just been stored. The caller holds mu.
+func (b *bearings) store(now time.Time) {
+	b.clock.Store(now)
+	was := b.apart
+	b.apart = ""
+	if off := time.Until(now).Abs(); off > limits.IDWindow {
+		b.apart = fmt.Sprintf("the clocks of postgres and of the leader are %.0f hours apart, so new work is refused; correct the one that is wrong", off.Hours())
+		if was == "" {
+			b.c.log.Error(b.apart, "postgres", now.UTC())
+		}
+	}
+}
+
+// trouble says what is wrong with the clocks, as far as this node knows.
+func (b *bearings) trouble(leading bool) string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !leading {
+		return ""
+	}
+	return b.apart
 }
 
 // pause carries out Config.Paused, once. Call it only if the database is this cluster's.

@@ -123,7 +123,7 @@ func (c *Cluster) Trouble(s raftsched.Status) string {
 	if err := c.stray.err(); err != nil {
 		return err.Error()
 	}
-	return cmp.Or(c.foreign.trouble(), c.pg.Trouble(), c.health.trouble(), s.Trouble, c.cfg.Stuck())
+	return cmp.Or(c.foreign.trouble(), c.pg.Trouble(), c.health.trouble(), s.Trouble, c.bearings.trouble(s.Dispatching), c.cfg.Stuck())
 }
 
 // stalled says why no job can start although this node leads and dispatches.
@@ -162,7 +162,7 @@ func (c *Cluster) askLeader(ctx context.Context) (string, error) {
 	case !leader.GetDispatching():
 		return "the leader hands out no jobs: " + cmp.Or(leader.GetTrouble(), "it is taking over"), nil
 	case leader.GetStalled() != "":
-		return "the leader hands out no jobs: " + leader.GetStalled(), nil
+		return "the leader is not ready: " + leader.GetStalled(), nil
 	}
 	return "", nil
 }

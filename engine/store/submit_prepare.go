@@ -105,7 +105,7 @@ func checkID(id uid.Workflow, now time.Time) error {
 		return tables.Invalid("id %s is not a UUIDv7", id)
 	}
 	if off := uid.Time(id).Sub(now); off.Abs() > limits.IDWindow {
-		return tables.Invalid("id %s: its time %s is more than a day off the database's clock, %s",
+		return tables.Invalid("id %s: its time %s is more than a day off the database's clock, %s; make a new id, and check the clocks of the caller, the engine and Postgres",
 			id, uid.Time(id).Format(time.RFC3339), now.Format(time.RFC3339))
 	}
 	return nil

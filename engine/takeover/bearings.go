@@ -128,7 +128,7 @@ func (s *Reader) takeBearings(ctx context.Context, reign model.Reign, own Noted)
 	}
 	if moved != "" {
 		s.log.Warn("the database was copied or restored", "how", moved,
-			"advice", "its open jobs and its schedules run from here; if the original is still in use, stop this engine and start it with --paused")
+			"advice", "its open jobs and its schedules run from here; if the original is still in use, the engines here need --paused")
 	}
 	if back {
 		s.log.Warn("the clock of postgres has gone back; jobs that were due stay due", "by", was.Sub(now).Round(time.Second), "jobs", jobs)
@@ -175,6 +175,6 @@ func (s *Reader) PauseAll(ctx context.Context, author string, depose bool) error
 	if err != nil {
 		return fmt.Errorf("pause all queues and schedules: %w", err)
 	}
-	s.log.Warn("all queues and schedules are paused; resume them on the admin page", "queues", paused.Queues, "schedules", paused.Schedules)
+	s.log.Warn("all queues and schedules are paused; resume them on the admin page", "more_queues", paused.Queues, "more_schedules", paused.Schedules)
 	return nil
 }
