@@ -61,6 +61,7 @@ func TestForeignNode(t *testing.T) {
 	if !errors.Is(err, raftsched.ErrForeignCluster) || !strings.Contains(err.Error(), "correct its --peers") {
 		t.Errorf("a node of another cluster joins: %v", err)
 	}
+	other.troubled("b", "node of another cluster")
 	if ok, body := other.ready("b"); !ok {
 		t.Errorf("its own cluster suffers: %s", body)
 	}

@@ -98,6 +98,8 @@ type Status struct {
 	// Trouble is what this node waits for or suffers from, in a sentence; empty:
 	// nothing.
 	Trouble string
+	// Hindered says that a trouble keeps this node from its work. Peers that are wrong do not.
+	Hindered bool
 }
 
 // MemberStatus is a member as this node sees it.

@@ -178,7 +178,9 @@ func (n *Node) Status() Status {
 		unread = n.news.unread
 	}
 	n.news.mu.Unlock()
-	for _, err := range []error{suffer, n.health.disk(), seek, unread} {
+	disk := n.health.disk()
+	st.Hindered = suffer != nil || disk != nil || unread != nil
+	for _, err := range []error{suffer, disk, unread, seek} {
 		if err != nil && st.Trouble == "" {
 			st.Trouble = strings.ReplaceAll(err.Error(), "\n", "; ")
 		}

@@ -128,7 +128,7 @@ func (c *Cluster) Trouble(s raftsched.Status) string {
 
 // stalled says why no job can start although this node leads and dispatches.
 func (c *Cluster) stalled(s raftsched.Status) string {
-	if !s.Dispatching || c.health.trouble() == "" && s.Trouble == "" {
+	if !s.Dispatching || c.health.trouble() == "" && !s.Hindered {
 		return ""
 	}
 	return c.Trouble(s)
@@ -137,7 +137,7 @@ func (c *Cluster) stalled(s raftsched.Status) string {
 // Stalled implements api.Cluster.
 func (c *Cluster) Stalled(ctx context.Context) string {
 	if s := c.node.Status(); s.Dispatching {
-		if s.Trouble == "" {
+		if !s.Hindered {
 			return ""
 		}
 		return c.Trouble(s)
