@@ -87,7 +87,7 @@ func (c coded) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.S
 }
 
 // code gives the coded error and logs it if it is internal.
-func (c coded) code(ctx context.Context, procedure string, err error) error {
+func (c coded) code(ctx context.Context, procedure string, err error) *connect.Error {
 	e := outward(err)
 	switch {
 	case e.Code() != connect.CodeInternal || ctx.Err() != nil:
@@ -144,11 +144,11 @@ func away(err error) *connect.Error {
 		return stateCode(state.SQLState())
 	}
 	var network net.Error
-	var safe interface{ SafeToRetry() bool }
+	var connection interface{ SafeToRetry() bool } // whatever it answers: only errors of a connection have it
 	switch {
 	case errors.As(err, &network), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF),
 		errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
-		errors.As(err, &safe) && safe.SafeToRetry():
+		errors.As(err, &connection):
 		return later(connect.NewError(connect.CodeUnavailable, errors.New("postgres cannot be reached")), time.Second)
 	}
 	return nil

@@ -56,7 +56,7 @@ func (s *workflows) Submit(ctx context.Context, req *connect.Request[heddlev1.Su
 			}
 			continue
 		}
-		e := outward(done.Err)
+		e := s.errors.code(ctx, req.Spec().Procedure, done.Err)
 		results[places[j]] = refusal(id, e)
 		if transient(e) {
 			passing = e

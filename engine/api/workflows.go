@@ -15,6 +15,7 @@ import (
 // workflows is the WorkflowService.
 type workflows struct {
 	own       ownWork
+	errors    coded
 	limits    wire.Limits
 	scheduler Scheduler
 	reader    Reader
