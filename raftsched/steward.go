@@ -99,7 +99,7 @@ func (r *reign) raiseFeatures() error {
 				m, _ := s.Member(string(server.ID))
 				level = min(level, m.Features[name])
 			}
-			if level > s.Feature(name) {
+			if level > s.Feature(name) && name != fsm.Abilities {
 				raise[name] = level
 			}
 		}

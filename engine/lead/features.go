@@ -100,3 +100,13 @@ func (w *Work) uses(ctx context.Context, f *feature) error {
 	}
 	return nil
 }
+
+// allCan answers nil if no member is of a release that cannot do what, which is stored for whoever leads later.
+func (w *Work) allCan(what string) error {
+	for _, m := range w.node.Status().Members {
+		if m.Version != "" && m.Features[fsm.Abilities] < fsm.AbilitiesNow {
+			return fmt.Errorf("%w: engine %s (version %s) does not support %s; upgrade it", model.ErrRefused, m.ID, m.Version, what)
+		}
+	}
+	return nil
+}

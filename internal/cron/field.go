@@ -53,20 +53,33 @@ var fields = [6]field{
 var six = robfig.NewParser(robfig.Second | robfig.Minute | robfig.Hour | robfig.Dom | robfig.Month | robfig.Dow)
 
 var (
-	quartz  = regexp.MustCompile(`^(l|lw|l-\d+|\d+w|(\d+|\w{3})l|\w+#\d)$`)
 	jenkins = regexp.MustCompile(`^h([/(].*)?$`)
 	ranged  = regexp.MustCompile(`^(\w+)-(\w+)(/\d+)?$`)
 )
 
-func (f *field) parse(text string) (set, error) {
-	items := strings.Split(strings.ToLower(text), ",")
-	for i, item := range items {
-		if err := f.check(item, len(items) == 1); err != nil {
-			return 0, err
+// parse returns the values of a field. What it has of the signs L, W and # goes into m. newer reports whether
+// it has those, or a range that wraps.
+func (f *field) parse(text string, m *moving) (values set, newer bool, err error) {
+	written := strings.Split(strings.ToLower(text), ",")
+	var items []string
+	for _, item := range written {
+		if taken, err := m.take(f, item); err != nil {
+			return 0, false, err
+		} else if taken {
+			newer = true
+			continue
+		}
+		if err := f.check(item, len(written) == 1); err != nil {
+			return 0, false, err
 		}
 		if f.name == "day of week" {
-			items[i] = f.days(item)
+			item = f.days(item)
 		}
+		list, wraps := f.unwrap(item)
+		items, newer = append(items, list), newer || wraps
+	}
+	if len(items) == 0 {
+		return 0, newer, nil
 	}
 	all := [6]string{"*", "*", "*", "*", "*", "*"}
 	for i := range fields {
@@ -76,10 +89,10 @@ func (f *field) parse(text string) (set, error) {
 	}
 	parsed, err := six.Parse(strings.Join(all[:], " "))
 	if err != nil {
-		return 0, f.explain(err)
+		return 0, false, f.explain(err)
 	}
 	const starred = 1 << 63 // robfig's mark of a star
-	return set(f.of(parsed.(*robfig.SpecSchedule)) &^ starred), nil
+	return set(f.of(parsed.(*robfig.SpecSchedule)) &^ starred), newer, nil
 }
 
 // check refuses what the parser accepts or rejects without saying what to do.
@@ -87,8 +100,6 @@ func (f *field) check(item string, alone bool) error {
 	switch {
 	case item == "":
 		return fmt.Errorf("an item of the list is empty; remove the comma")
-	case quartz.MatchString(item):
-		return fmt.Errorf("the signs L, W and # are not supported; name more days, such as 28-31 for the last one, and let the job check the date")
 	case jenkins.MatchString(item):
 		return fmt.Errorf("the letter H is not supported; set the schedule's jitter instead")
 	}
@@ -101,20 +112,27 @@ func (f *field) check(item string, alone bool) error {
 			return fmt.Errorf("with a step of %d it would run once in each %s; use %s instead", n, f.above, instead)
 		}
 	}
-	if m := ranged.FindStringSubmatch(item); m != nil {
-		a, b := f.number(m[1]), f.number(m[2])
-		if f.name == "day of week" && m[2] == "sun" {
-			b = 7
-		}
-		if a > b && b >= f.lo && a <= f.hi {
-			lo, hi := strconv.Itoa(f.lo), strconv.Itoa(f.hi)
-			if f.names != nil && m[1][0] > '9' {
-				lo, hi = f.names[0], f.names[f.hi-f.lo]
-			}
-			return fmt.Errorf("%s-%s runs backwards; write %s-%s,%s-%s", m[1], m[2], m[1], hi, lo, m[2])
-		}
-	}
 	return nil
+}
+
+// unwrap writes a range that passes the end of the field, such as 22-2, as a list. Its step goes on across that end.
+func (f *field) unwrap(item string) (list string, wraps bool) {
+	m := ranged.FindStringSubmatch(item)
+	if m == nil {
+		return item, false
+	}
+	a, b, step, size := f.number(m[1]), f.number(m[2]), 1, f.hi-f.lo+1
+	if m[3] != "" {
+		step, _ = strconv.Atoi(m[3][1:])
+	}
+	if a <= b || b < f.lo || a > f.hi || step < 1 {
+		return item, false // the parser takes it, or refuses it
+	}
+	var values []string
+	for v := a; v <= b+size; v += min(step, size) {
+		values = append(values, strconv.Itoa(f.lo+(v-f.lo)%size))
+	}
+	return strings.Join(values, ","), true
 }
 
 func (f *field) explain(err error) error {

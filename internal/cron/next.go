@@ -121,7 +121,7 @@ func (s Spec) nextWall(t time.Time) time.Time {
 }
 
 func (s Spec) onDay(t time.Time) bool {
-	day, weekday := s.day.has(t.Day()), s.weekday.has(int(t.Weekday()))
+	day, weekday := s.day.has(t.Day()) || s.moving.onDate(t), s.weekday.has(int(t.Weekday())) || s.moving.onWeekday(t)
 	if s.either {
 		return day || weekday
 	}

@@ -27,6 +27,19 @@ func TestForms(t *testing.T) {
 		{"*/60 * * * *", "Fri 18 Dec 13:00:00, Fri 18 Dec 14:00:00"},
 		{"0 0 29 2 *", "Tue 29 Feb 00:00:00, Sun 29 Feb 00:00:00"},
 		{"0 0 29 2 */6", "Sun 29 Feb 00:00:00, Sat 29 Feb 00:00:00"},
+		{"0 23-3/2 * * *", "Fri 18 Dec 23:00:00, Sat 19 Dec 01:00:00"},
+		{"0 9 * * sat-mon/2", "Sat 19 Dec 09:00:00, Mon 21 Dec 09:00:00"},
+		{"0 9 1 nov-feb *", "Fri 1 Jan 09:00:00, Mon 1 Feb 09:00:00"},
+		{"0 9 1 jun-jul wed-wed", "Tue 1 Jun 09:00:00, Wed 2 Jun 09:00:00"},
+		{"0 9 30-3/2 * *", "Wed 30 Dec 09:00:00, Fri 1 Jan 09:00:00"},
+		{"0 9 L * *", "Thu 31 Dec 09:00:00, Sun 31 Jan 09:00:00"},
+		{"0 9 15,l-1 * *", "Wed 30 Dec 09:00:00, Fri 15 Jan 09:00:00"},
+		{"0 9 LW * *", "Thu 31 Dec 09:00:00, Fri 29 Jan 09:00:00"},
+		{"0 9 1W 5 *", "Mon 3 May 09:00:00, Mon 1 May 09:00:00"},
+		{"0 9 * * MON#1", "Mon 4 Jan 09:00:00, Mon 1 Feb 09:00:00"},
+		{"0 9 * * 5L", "Fri 25 Dec 09:00:00, Fri 29 Jan 09:00:00"},
+		{"0 9 13 * +fri", "Fri 13 Aug 09:00:00, Fri 13 Oct 09:00:00"},
+		{"0 9 L * mon#1", "Thu 31 Dec 09:00:00, Mon 4 Jan 09:00:00"},
 		{"@daily", "Sat 19 Dec 00:00:00, Sun 20 Dec 00:00:00"},
 		{"@Weekly", "Sun 20 Dec 00:00:00, Sun 27 Dec 00:00:00"},
 		{"@every 90s", "Fri 18 Dec 12:01:30, Fri 18 Dec 12:03:00"},
@@ -42,18 +55,22 @@ func TestForms(t *testing.T) {
 }
 
 func TestRefused(t *testing.T) {
-	const quartz = "the signs L, W and # are not supported; name more days, such as 28-31 for the last one, and let the job check the date"
+	const days = "write L for the last day, L-2 for two days before it, 15W for the weekday nearest to the 15th, or LW for the last weekday; # belongs in the day of the week"
+	const weekdays = "write mon#1 for the first Monday of the month, or friL for the last Friday; W and L alone belong in the day of the month"
 	for _, c := range []struct{ expr, want string }{
-		{"0 22-2 * * *", `hour "22-2": 22-2 runs backwards; write 22-23,0-2`},
-		{"0 9 * * fri-mon", `day of week "fri-mon": fri-mon runs backwards; write fri-sat,sun-mon`},
-		{"0 9 * nov-feb *", `month "nov-feb": nov-feb runs backwards; write nov-dec,jan-feb`},
 		{"*/90 * * * *", `minute "*/90": with a step of 90 it would run once in each hour; use @every 90m instead`},
 		{"0 */36 * * *", `hour "*/36": with a step of 36 it would run once in each day; use @every 36h instead`},
 		{"0 0 */40 * *", `day of month "*/40": with a step of 40 it would run once in each month; use @every with a number of hours instead`},
-		{"0 0 L * *", `day of month "L": ` + quartz},
-		{"0 0 15W * *", `day of month "15W": ` + quartz},
-		{"0 9 * * 2#1", `day of week "2#1": ` + quartz},
-		{"0 9 * * friL", `day of week "friL": ` + quartz},
+		{"0 0 L-31 * *", `day of month "L-31": no month has a day 31 days before its last one; write L-30 at most`},
+		{"0 0 1-5W * *", `day of month "1-5W": ` + days},
+		{"0 0 32W * *", `day of month "32W": ` + days},
+		{"0 0 2#1 * *", `day of month "2#1": ` + days},
+		{"0 9 * * L", `day of week "L": ` + weekdays},
+		{"0 9 * * 8L", `day of week "8L": ` + weekdays},
+		{"0 9 * * mon#6", `day of week "mon#6": the number after # must be from 1 to 5; for the last one of the month, write monL`},
+		{"0 L * * *", `hour "L": the signs L, W and # are only for the day of the month and the day of the week`},
+		{"0 0 L-30 2 *", `"0 0 L-30 2 *" would never run: there is no such day`},
+		{"0 0 8 * +mon#1", `"0 0 8 * +mon#1" would never run: there is no such day`},
 		{"H/15 * * * *", `minute "H/15": the letter H is not supported; set the schedule's jitter instead`},
 		{"0 0 31 2 *", `"0 0 31 2 *" would never run: there is no such day`},
 		{"0 0 31 4,6,9,11 *", `"0 0 31 4,6,9,11 *" would never run: there is no such day`},
@@ -88,7 +105,7 @@ func TestRefused(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	for _, expr := range []string{
 		"* * * * *", "@every 1s", "1-7/2 * ? jan sun", "0 0 29 2 */6", "TZ=", "0 0 1 1 mon-7/9223372036854775807,1",
-		"0 9 * * fri-mon", "*/15,3 1,2 */2 * 1", "@every 2562047h", "5/20 * * * * 7-1",
+		"0 9 * * fri-mon", "*/15,3 1,2 */2 * 1", "@every 2562047h", "5/20 * * * * 7-1", "0 0 L-3W,15 * +friL", "0 22-2/3 * * 1#5,2",
 	} {
 		f.Add(expr)
 	}

@@ -102,7 +102,7 @@ func (s Spec) clockFields() string {
 func (s Spec) everyDay() string {
 	days := s.weekday.values()
 	switch {
-	case s.either || s.day != allDays:
+	case s.either || s.day != allDays || s.moving != moving{}:
 		return ""
 	case s.weekday == allWeekdays:
 		return "every day"
@@ -118,6 +118,9 @@ const workdays set = 0b0111110
 
 // days says on which days, as the end of a sentence.
 func (s Spec) days() string {
+	if s.moving != (moving{}) {
+		return s.movingDays()
+	}
 	dates := " on the " + ordinals(s.day.values())
 	switch s.day {
 	case oddDays:

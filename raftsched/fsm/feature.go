@@ -22,13 +22,19 @@ const (
 	FeatureSteps = "steps"
 	// FeatureWaits: nodes may wait for signals and times, which every leader ends.
 	FeatureWaits = "waits"
+
+	// Abilities is what a member can do with stored work, as one level that rises with releases. Members only tell
+	// it. It is never set in the log, so it keeps no earlier release from reading the log.
+	Abilities = "abilities"
+	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap.
+	AbilitiesNow = 1
 )
 
 // Features this build understands, each up to a level. What changes the meaning
 // of the log or of snapshots is a new name here, or a higher level; it is used
 // once every member understands it and a SetFeature says so.
 func Features() map[string]uint64 {
-	return map[string]uint64{FeatureCheck: 1, FeatureUnique: 1, FeatureSchedules: 1, FeatureLimits: 1, FeatureSteps: 1, FeatureWaits: 1}
+	return map[string]uint64{FeatureCheck: 1, FeatureUnique: 1, FeatureSchedules: 1, FeatureLimits: 1, FeatureSteps: 1, FeatureWaits: 1, Abilities: AbilitiesNow}
 }
 
 // understands tells by an error which feature is beyond this state's.
