@@ -201,6 +201,7 @@ func (e *Engine) start(ctx context.Context) error {
 		Worker:   func(session uint64) string { return e.scheduler().Name(session) },
 		KeptBack: func(lane dispatch.LanePriority) string { return e.scheduler().fullFor(lane) },
 		Done:     func(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) { return e.steps.Done(ctx, jobs) },
+		HasPlace: func(ctx context.Context, job uid.Job) (bool, error) { return e.scheduler().hasPlace(ctx, job) },
 		Wait:     e.cfg.ReportWait, Logger: e.log,
 		Written: func(finishes []model.Finish, flushed []model.Flushed) {
 			e.tally.Ended(e.clock.now(), finishes, flushed)

@@ -146,6 +146,15 @@ func (s scheduler) KeptBackBy(j *heddlev1.Job) ([]dispatch.Resource, error) {
 	return s.Current.KeptBackBy(dispatch.LanePriority{Lane: dispatch.Lane{Route: route, Key: lane.Pack()}, Priority: int16(j.GetPriority())})
 }
 
+// hasPlace reports whether a running job keeps others from starting. So it does if this node no longer leads and
+// cannot know: the next leader decides.
+func (s scheduler) hasPlace(ctx context.Context, job uid.Job) (bool, error) {
+	if _, places, err := s.Holding(job); err != nil || len(places) > 0 {
+		return true, nil
+	}
+	return s.e.views.Excludes(ctx, job.Workflow)
+}
+
 // fullFor says what keeps the jobs of a stream back; empty: nothing does.
 func (s scheduler) fullFor(lane dispatch.LanePriority) string {
 	full, err := s.Current.KeptBackBy(lane)

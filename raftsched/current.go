@@ -125,6 +125,12 @@ func (c *Current) OpenResource(resource string) { c.now().OpenResource(resource)
 func (c *Current) Resources(ctx context.Context, prefix string, limit int) ([]dispatch.Resource, error) {
 	return c.now().Resources(ctx, prefix, limit)
 }
+func (c *Current) Holders(resource string, most int) ([]Holder, error) {
+	return c.now().Holders(resource, most)
+}
+func (c *Current) Holding(job uid.Job) (h Holder, places []string, err error) {
+	return c.now().Holding(job)
+}
 func (c *Current) Unkept() ([]dispatch.Kept, error)      { return c.now().Unkept() }
 func (c *Current) Limited() ([]dispatch.LimitUse, error) { return c.now().Limited() }
 func (c *Current) KeptBackBy(lane dispatch.LanePriority) ([]dispatch.Resource, error) {

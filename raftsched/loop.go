@@ -49,6 +49,7 @@ type attempt struct {
 	turn     int32
 	route    int32 // 0: unknown
 	ordinal  uint32
+	overdue  bool  // the sink was asked to end it
 	deadline int64 // microseconds of the database clock; 0: none
 }
 
@@ -278,7 +279,7 @@ func (l *loop) endSilent() time.Time {
 	now := l.clock.now()
 	for job, a := range l.running.All() {
 		if a.deadline != 0 && a.deadline <= now {
-			a.deadline = now + againAfter.Microseconds()
+			a.deadline, a.overdue = now+againAfter.Microseconds(), true
 			ends = append(ends, l.endOf(job, a, EndTimeout))
 		}
 	}

@@ -16,8 +16,9 @@ type Reason struct {
 	// Code is a fixed text to branch on: "ended", "running", "parents", "batch",
 	// "time", "workflow paused", "queue paused", "no worker for this queue", "no
 	// worker for this kind", "limit", "no free slot", "no leader", "dispatching", "ahead" (other
-	// jobs of the same kind, key and resources come first) or, of a batch or workflow
-	// that waits for [Run.Seal], "open".
+	// jobs of the same kind, key and resources come first), "overdue" (a handler has overrun
+	// its time limit and keeps its place), "deadlock" (the jobs that fill a limit are waiting,
+	// one of them for this job) or, of a batch or workflow that waits for [Run.Seal], "open".
 	Code string
 	// Text is the same in a sentence, with names.
 	Text string

@@ -50,7 +50,10 @@ type JobOptions struct {
 	// Delay is how long the job waits after its release, which is the Submit or
 	// the end of the last of its parents.
 	Delay time.Duration
-	// Timeout limits one attempt, by the worker's clock. Default: none.
+	// Timeout limits one attempt, by the worker's clock: the handler's context ends. If the
+	// handler has not returned 10 seconds later, the attempt fails without it. But a job that
+	// counts for a limit, or whose run holds a unique key or may not overlap with the next one of
+	// its schedule, stays running until its handler returns or its worker is gone. Default: none.
 	Timeout time.Duration
 	// HeartbeatTimeout is how long a running handler may go without calling
 	// Progress. Default: none.

@@ -135,6 +135,9 @@ type Scheduler interface {
 	Serving(queue, kind string) Serving
 	// KeptBackBy gives the resources without room for a job that is due.
 	KeptBackBy(j *heddlev1.Job) ([]dispatch.Resource, error)
+	// Holders lists running jobs that have a place at a resource; Holding describes one running job.
+	Holders(resource string, most int) ([]raftsched.Holder, error)
+	Holding(job uid.Job) (h raftsched.Holder, places []string, err error)
 }
 
 // Completer makes ends of attempts durable.

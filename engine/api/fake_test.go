@@ -404,3 +404,9 @@ func dial(t testing.TB, url string, opts ...connect.ClientOption) clients {
 func ended() *heddlev1.Workflow {
 	return &heddlev1.Workflow{Id: textID, State: heddlev1.State_STATE_SUCCEEDED, FinishedAt: timestamppb.Now()}
 }
+
+func (f *fake) Holders(string, int) ([]raftsched.Holder, error) { return nil, nil }
+
+func (f *fake) Holding(uid.Job) (raftsched.Holder, []string, error) {
+	return raftsched.Holder{}, nil, nil
+}

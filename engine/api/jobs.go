@@ -21,6 +21,7 @@ type jobs struct {
 	pages     Pages
 	scheduler Scheduler
 	commander Commander
+	waiters   *waiters
 }
 
 var _ heddlev1connect.JobServiceHandler = (*jobs)(nil)
@@ -97,6 +98,10 @@ func (s *jobs) Explain(ctx context.Context, req *connect.Request[heddlev1.JobSer
 	if _, worker, leased := s.scheduler.LeaseOf(id); leased {
 		res.State = heddlev1.State_STATE_RUNNING
 		res.Reasons = []*heddlev1.Reason{{Code: "running", Text: fmt.Sprintf("it is running on worker %q", worker)}}
+		if h, _, _ := s.scheduler.Holding(id); h.Overdue { // only the leader knows
+			res.Reasons = append(res.Reasons, &heddlev1.Reason{Code: "overdue", Text: fmt.Sprintf(
+				"it has overrun its time limit, but its handler has not returned, so it keeps its place; restart worker %q to end it", worker)})
+		}
 		return connect.NewResponse(res), nil
 	}
 	if res.GetState() == heddlev1.State_STATE_AVAILABLE {
@@ -127,6 +132,9 @@ func (s *jobs) explainWaiting(ctx context.Context, id uid.Job, res *heddlev1.Job
 	}
 	for _, r := range full {
 		add("limit", "%s", FullText(r, time.Now()))
+		if err := s.explainHolders(id, r, add); err != nil {
+			return err
+		}
 	}
 	switch served := s.scheduler.Serving(j.GetQueue(), j.GetKind()); {
 	case !served.Queue:

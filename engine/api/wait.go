@@ -58,6 +58,9 @@ func (s *workflows) Wait(ctx context.Context, req *connect.Request[heddlev1.Wait
 			return nil, err
 		}
 	}
+	if lease != nil {
+		defer s.waiters.enter(*lease, id)()
+	}
 	res, err := s.await(ctx, id, node, timeout)
 	if err != nil {
 		return nil, err

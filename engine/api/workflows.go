@@ -14,6 +14,7 @@ import (
 
 // workflows is the WorkflowService.
 type workflows struct {
+	waiters   waiters
 	own       ownWork
 	errors    coded
 	limits    wire.Limits

@@ -21,6 +21,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/seldom"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -77,6 +78,9 @@ type Config struct {
 	// Done returns the results of those jobs that a handler has finished in a transaction
 	// of its own.
 	Done func(context.Context, []uid.Job) (map[uid.Job][]byte, error)
+	// HasPlace reports whether a running job keeps others from starting: by a limit, a unique
+	// key or the overlap of a schedule.
+	HasPlace func(context.Context, uid.Job) (bool, error)
 	// Wait is how long a report waits for its answer.
 	Wait time.Duration
 	// Written is told what a flush has written, before the reports are answered.
@@ -94,6 +98,8 @@ type Completer struct {
 	cfg   Config
 	sched Scheduler
 	held  heldJobs
+
+	overrun seldom.Log
 
 	seed     maphash.Seed
 	flushers []*flusher
@@ -428,7 +434,30 @@ func (c *Completer) runFound() {
 	}
 }
 
+// withoutOverrun leaves out the attempts that have overrun their time limit and have a place. Their handlers still
+// run: the leader would have taken back a lease that heartbeats do not name. The scheduler asks again for each.
+func (c *Completer) withoutOverrun(ends []raftsched.End) (rest []raftsched.End, err error) {
+	for _, e := range ends {
+		stays := false
+		if e.Reason == raftsched.EndTimeout {
+			if stays, err = c.cfg.HasPlace(c.ctx, e.Lease.Job); err != nil {
+				return nil, err
+			}
+		}
+		if !stays {
+			rest = append(rest, e)
+		} else if c.overrun.News(e.Worker) {
+			c.cfg.Logger.Warn("a handler has overrun its time limit, and keeps other jobs from starting until it returns", "worker", e.Worker, "job", e.Lease.Job.String())
+		}
+	}
+	return rest, nil
+}
+
 func (c *Completer) takeFound(ends []raftsched.End, now int64) error {
+	ends, err := c.withoutOverrun(ends)
+	if err != nil {
+		return err
+	}
 	items := make([]*item, len(ends))
 	leases := make([]fsm.Lease, len(ends))
 	for i, e := range ends {

@@ -161,6 +161,7 @@ func newTestCompleter(facts Store) *Completer {
 		Now:   func() int64 { return 0 }, Worker: func(uint64) string { return "w" },
 		KeptBack: func(dispatch.LanePriority) string { return "" },
 		Done:     func(context.Context, []uid.Job) (map[uid.Job][]byte, error) { return nil, nil },
+		HasPlace: func(context.Context, uid.Job) (bool, error) { return false, nil },
 		Wait:     10 * time.Second,
 		Written:  func([]model.Finish, []model.Flushed) {}, Effects: func(*model.Effects) {},
 	})

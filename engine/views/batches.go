@@ -28,6 +28,11 @@ const (
 // and what else is open where that is not much. Filters are searched with a
 // budget: a page may be short, or empty, and still have a next one.
 func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
@@ -230,6 +235,11 @@ func (v *Views) countMembers(ctx context.Context, rows []db.Batch, ids []uid.Wor
 
 // Batch gives one batch with what belongs to it; 0 is the root.
 func (v *Views) Batch(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.BatchServiceGetResponse, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	resp, err := v.batch(ctx, id, node)
 	if err != nil {
 		return nil, fmt.Errorf("batch %s/%d: %w", id, node, err)

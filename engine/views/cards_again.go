@@ -3,8 +3,6 @@ package views
 import (
 	"context"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/dag/layout"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -103,11 +101,4 @@ func (v *Views) readStructure(ctx context.Context, id uid.Workflow, n int32) (*s
 		}
 	}
 	return g, nil
-}
-
-// snapshot runs reads that see the same state.
-func (v *Views) snapshot(ctx context.Context, read func(*db.Queries) error) error {
-	return pgx.BeginTxFunc(ctx, v.read, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
-		return read(db.New(tx))
-	})
 }

@@ -88,6 +88,11 @@ type happened struct {
 // Events pages through what happened to a workflow, or to one node of it, the
 // latest first. What has been pruned from the history is missing.
 func (v *Views) Events(ctx context.Context, id uid.Workflow, req *heddlev1.EventsRequest) (*heddlev1.EventsResponse, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err

@@ -23,6 +23,11 @@ const nodesExplained = 100
 // ended, its parents or its batch keep it, its time has not come, its workflow
 // or queue is paused. No reason: it may run.
 func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceExplainResponse, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	now, err := v.clock.Read(ctx)
 	if err != nil {
 		return nil, err

@@ -40,22 +40,23 @@ func (v *Views) Graph(ctx context.Context, id uid.Workflow, maxCards int) (*hedd
 
 // WorkflowGraph gives a workflow with its Graph.
 func (v *Views) WorkflowGraph(ctx context.Context, id uid.Workflow, maxCards int) (*heddlev1.Workflow, *heddlev1.GraphResponse, error) {
-	maxCards, err := cardLimit(maxCards)
+	if _, err := cardLimit(maxCards); err != nil {
+		return nil, nil, err
+	}
+	shown, err := v.show(ctx, id, int32(maxCards))
 	if err != nil {
 		return nil, nil, err
 	}
-	now, err := v.clock.Now(ctx)
+	v, done, err := v.still(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
+	defer done()
 	w, err := v.Workflow(ctx, id)
 	if err != nil {
 		return nil, nil, err
 	}
-	p, err := v.picture(ctx, id, maxCards, w.Nodes)
-	if err != nil {
-		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
-	}
+	p, now := shown.picture, shown.now // what was appended in this moment is in the next answer
 	resp := p.view()
 	if err := v.countCards(ctx, id, resp, p, now); err != nil {
 		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)

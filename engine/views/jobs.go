@@ -26,6 +26,11 @@ var attemptWords = map[int16]string{
 // one, and what people did to it, the newest first. model.ErrNotFound if there
 // is none of that number; the text tells if it is that of a batch.
 func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err

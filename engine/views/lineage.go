@@ -27,6 +27,11 @@ const (
 // from the batch to a member that stands on it, or from a member to the batch
 // that stands on it.
 func (v *Views) Lineage(ctx context.Context, id uid.Workflow, req *heddlev1.LineageRequest) (*heddlev1.LineageResponse, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	limit := int(req.GetLimit())
 	switch {
 	case limit == 0:

@@ -34,6 +34,11 @@ const laterFew = 50_000
 // have a next one; SearchedBackTo then tells how far it went. A token goes on
 // behind the last row wherever that row is by now.
 func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err

@@ -99,6 +99,11 @@ func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.Mosai
 	if err != nil {
 		return nil, err
 	}
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	if _, err := w.picture.card(req.GetGroup()); err != nil {
 		return nil, err
 	}
@@ -162,6 +167,11 @@ func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.Memb
 	if err != nil {
 		return nil, err
 	}
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	nodes, next, err := v.members(ctx, w, req.GetGroup(), tables.NewStateSet(req.GetStates()), after.Node, int(size))
 	if err != nil {
 		return nil, err

@@ -24,6 +24,11 @@ const AllNodes dag.ID = -1
 // a batch, or all. The edges are those into the nodes of the page, at most
 // 5,000.
 func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest) (*heddlev1.NodesResponse, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err

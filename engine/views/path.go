@@ -26,6 +26,11 @@ func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1
 	if err != nil {
 		return nil, err
 	}
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	walk := pathWalk{v: v, w: w, facts: map[int32]*fact{}, seen: map[int32]bool{}}
 	if err := walk.back(ctx); err != nil {
 		return nil, fmt.Errorf("critical path of workflow %s: %w", id, err)

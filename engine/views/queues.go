@@ -27,6 +27,11 @@ const (
 // Queues lists every queue a job was ever submitted to, with what waits in it.
 // What runs is left to the scheduler.
 func (v *Views) Queues(ctx context.Context) ([]*heddlev1.Queue, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err

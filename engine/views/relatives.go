@@ -17,6 +17,11 @@ const relativesShown = 100
 // Relatives gives what stands directly before and behind a node, job or batch,
 // and the batches around it, the workflow first.
 func (v *Views) Relatives(ctx context.Context, id uid.Job) (*heddlev1.JobServiceRelativesResponse, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	resp, err := v.relatives(ctx, id)
 	if err != nil {
 		return nil, fmt.Errorf("relatives of %s: %w", id, err)

@@ -46,11 +46,16 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 	if after.ID != id {
 		return nil, tables.Invalid("page_token %q belongs to another workflow", req.GetPageToken())
 	}
-	w, err := v.Workflow(ctx, id)
+	shown, err := v.show(ctx, id, req.GetMaxCards())
 	if err != nil {
 		return nil, err
 	}
-	shown, err := v.show(ctx, id, req.GetMaxCards())
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	w, err := v.Workflow(ctx, id)
 	if err != nil {
 		return nil, err
 	}

@@ -26,6 +26,11 @@ func bounded(n int64) *heddlev1.Count {
 // some milliseconds however much there is: every count is bounded. What
 // succeeded is left to the statistics.
 func (v *Views) Totals(ctx context.Context) (*heddlev1.Totals, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	t, err := v.totals(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("totals: %w", err)

@@ -34,14 +34,17 @@ type Writer interface {
 type Views struct {
 	writer   Writer
 	clock    *pg.Clock
-	read     *pgxpool.Pool
-	db       *db.Queries // for programs and the leader, who do not wait for people
-	rdb      *db.Queries // over read
-	held     atomic.Pointer[Leases]
-	pictures pictures
+	read     *pgxpool.Pool // nil: see still
+	db       *db.Queries   // for programs and the leader, who do not wait for people
+	rdb      *db.Queries   // over read
+	held     *atomic.Pointer[Leases]
+	pictures *pictures
 }
 
 // New gives the views of a database.
 func New(server *pg.Server, writer Writer) *Views {
-	return &Views{writer: writer, clock: server.Clock, read: server.Read, db: db.New(server.Main), rdb: db.New(server.Read)}
+	return &Views{
+		writer: writer, clock: server.Clock, read: server.Read, db: db.New(server.Main), rdb: db.New(server.Read),
+		held: new(atomic.Pointer[Leases]), pictures: new(pictures),
+	}
 }

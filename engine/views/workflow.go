@@ -23,6 +23,11 @@ const batchesShown = 1000
 // shape of one. Ended jobs are counted by the batches' counters, so the cost
 // is that of the open jobs. model.ErrNotFound if there is neither.
 func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err
@@ -142,6 +147,11 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 // is not much. A page may be short, or empty, and still have a next one:
 // filters are searched with a budget.
 func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*heddlev1.ListResponse, error) {
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err

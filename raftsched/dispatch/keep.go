@@ -3,14 +3,14 @@ package dispatch
 import "slices"
 
 // Each of several full resources has room now and then, but never all at once, since
-// others take what comes free. So one place at each of them is kept for a job that waits
-// for long: at all of them in one step, so that two jobs never hold what the other needs.
+// others take what comes free. So one place at each of them is kept for a job that is
+// passed over: at all of them in one step, so that two jobs never hold what the other needs.
 const (
 	lookEvery = 1_000_000
-	keepAfter = 30_000_000 // a job has waited so long
-	keepLooks = 5          // and others were seen to start before it so often
-	unused    = 2_000_000  // then a place is given up that no worker takes
-	maxLooks  = 1_000      // streams looked at together
+	keepAfter = 2_000_000 // a job has waited so long
+	keepLooks = 2         // and others were seen to start before it so often
+	unused    = 2_000_000 // then a place is given up that no worker takes
+	maxLooks  = 1_000     // streams looked at together
 )
 
 // start is a job that started, as it stood in the order.

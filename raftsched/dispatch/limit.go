@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // Unlimited as a limit's Running lifts that of a wider one.
@@ -158,4 +159,16 @@ func (d *Dispatcher) KeptBackBy(id LanePriority) []Resource {
 		}
 	}
 	return out
+}
+
+// Places names the resources at which a running job has one of a limited number of places.
+func (d *Dispatcher) Places(id uid.Job) (names []string) {
+	if e, _ := d.index.Get(id); e.job != nil && e.job.lane != nil {
+		for _, g := range e.job.lane.gates {
+			if g.most > 0 {
+				names = append(names, g.name)
+			}
+		}
+	}
+	return names
 }

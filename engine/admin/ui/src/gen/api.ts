@@ -663,7 +663,8 @@ export interface Reason {
   /**
    * "ended", "running", "parents", "batch", "time", "workflow paused",
    * "queue paused", "no worker for this queue", "no worker for this kind",
-   * "limit", "no free slot", "no leader", "dispatching", "ahead".
+   * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
+   * "deadlock".
    */
   code?: string;
   /** The same in a sentence. */

@@ -1,0 +1,64 @@
+package raftsched
+
+import (
+	"slices"
+
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// Holder is a job that runs.
+type Holder struct {
+	Job    uid.Job
+	Worker string
+	// Overdue: its time limit is long over, and its handler has not returned.
+	Overdue bool
+}
+
+// Holders lists running jobs that have a place at a limited resource, at most most.
+func (n *Node) Holders(resource string, most int) ([]Holder, error) {
+	r, err := n.current()
+	if err != nil {
+		return nil, err
+	}
+	all, err := ask(r.ctx, r, func(l *loop) (all []Holder) {
+		for job, a := range l.running.All() {
+			if !slices.Contains(l.d.Places(job), resource) {
+				continue
+			}
+			if all = append(all, l.holder(job, a)); len(all) == most {
+				break
+			}
+		}
+		return all
+	})
+	slices.SortFunc(all, func(a, b Holder) int { return compareJobs(a.Job, b.Job) })
+	return all, err
+}
+
+// Holding describes a running job, and names the resources at which it has one of a limited
+// number of places. The Holder is zero if the job does not run.
+func (n *Node) Holding(job uid.Job) (h Holder, places []string, err error) {
+	r, err := n.current()
+	if err != nil {
+		return h, nil, err
+	}
+	type holding struct {
+		Holder
+		places []string
+	}
+	got, err := ask(r.ctx, r, func(l *loop) holding {
+		if a := l.running.Find(job); a != nil {
+			return holding{l.holder(job, a), l.d.Places(job)}
+		}
+		return holding{}
+	})
+	return got.Holder, got.places, err
+}
+
+func (l *loop) holder(job uid.Job, a *attempt) Holder {
+	h := Holder{Job: job, Overdue: a.overdue}
+	if s := l.sessions[a.session]; s != nil {
+		h.Worker = s.worker
+	}
+	return h
+}
