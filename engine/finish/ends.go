@@ -63,34 +63,15 @@ func decide(f *model.Finish, e attemptEnd, j heldJob, now int64, rnd float64) {
 		return
 	}
 	options := policy.Decode(j.opts)
-	switch e.Ending {
-	case model.EndReleased:
-		f.Again, f.Wait = true, options.Wait
-		return
-	case model.EndSnoozed, model.EndThrottled:
-		if e.After != nil {
-			f.Delay = max(*e.After, 0)
-		}
-	default:
-		attempt := int(j.attempt) + 1
-		if attempt >= int(j.maxAttempts) {
-			return
-		}
-		if e.After != nil {
-			f.Delay = max(*e.After, 0)
-		} else {
-			f.Delay = policy.DelayOfAll(options.Retry, attempt, int(j.maxAttempts), rnd)
-		}
-	}
-	if j.deadlineAt == 0 || now+f.Delay.Microseconds() < j.deadlineAt {
+	if e.Ending == model.EndReleased {
 		f.Again, f.Wait = true, options.Wait
 		return
 	}
-	// The next start would lie behind the deadline: failed at once (T3).
-	f.Delay = 0
-	if f.Error == "" {
-		f.Error = "deadline exceeded"
-	} else {
-		f.Error = "deadline exceeded; the last attempt: " + f.Error
+	next := policy.Follow(policy.Unfinished{
+		Counts: !e.Ending.Uncounted(), After: e.After, Error: e.Error, Before: int(j.attempt), Most: int(j.maxAttempts), Retry: options.Retry,
+		Left: time.Duration(j.deadlineAt-now) * time.Microsecond, HasDeadline: j.deadlineAt != 0,
+	}, rnd)
+	if f.Again, f.Delay, f.Error = next.Again, next.Delay, next.Error; next.Again {
+		f.Wait = options.Wait
 	}
 }

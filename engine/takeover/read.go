@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/policy"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -266,14 +267,8 @@ type ExpiredJob struct {
 	Turn   int32
 	Batch  int32 // -1: a lone job
 	Flags  int32
-	Reason string // its error, if it is not running: pastWait or pastDeadline
+	Reason string // its error, if it is not running: policy.PastWait or policy.PastDeadline
 }
-
-// The errors of jobs that no worker has started in time.
-const (
-	pastWait     = "wait timeout exceeded: no worker has started the job"
-	pastDeadline = "deadline exceeded: the job was not running"
-)
 
 // Expired lists jobs whose time is over, the oldest first, leased ones among
 // them, and when the next one follows (zero: none in sight). While a workflow
@@ -295,7 +290,7 @@ func (s *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, nex
 	}
 	for _, r := range rows {
 		lane := dispatch.LanePriority{Lane: dispatch.Lane{Route: r.Route, Key: r.Key}, Priority: r.Priority}
-		j := ExpiredJob{Job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, Lane: lane, Turn: r.Turn, Batch: -1, Reason: pastWait}
+		j := ExpiredJob{Job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, Lane: lane, Turn: r.Turn, Batch: -1, Reason: policy.PastWait}
 		if r.Batch != nil {
 			j.Batch = *r.Batch
 		}
@@ -303,7 +298,7 @@ func (s *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, nex
 			j.Flags = *r.Flags
 		}
 		if r.Deadline {
-			j.Reason = pastDeadline
+			j.Reason = policy.PastDeadline
 		}
 		jobs = append(jobs, j)
 	}

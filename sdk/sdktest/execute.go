@@ -39,12 +39,7 @@ func (r *Run) execute(id dag.ID) {
 		r.wake(id)
 		return
 	}
-	if !j.deadline.IsZero() && !e.now.Before(j.deadline) {
-		j.err = "deadline over all attempts exceeded"
-		r.end(id, dag.Failed)
-		return
-	}
-	if r.heldBack(id) {
+	if r.expired(id) || r.heldBack(id) {
 		return
 	}
 	h := e.handlers[j.spec.GetKind()]
@@ -109,7 +104,7 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 
 // ended decides what becomes of a job after an attempt.
 func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Answer, cause error) {
-	j, e := r.jobs[id], r.e
+	j := r.jobs[id]
 	end := attempt.Classify(answer.Err, cause)
 	if end.Ending == heddlev1.Ending_ENDING_SUCCEEDED {
 		j.attempt++
@@ -132,42 +127,7 @@ func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Answer, cause 
 		j.result = nil
 		end = attempt.Classify(attempt.Final(err), nil)
 	}
-	j.err = end.Error
-	told := r.sim.Node(id).Cancelled
-	if end.Ending == heddlev1.Ending_ENDING_SNOOZED && !told {
-		due, failure := e.now.Add(end.After), ""
-		if end.Throttled != "" {
-			due, failure = r.throttled(id, end)
-		}
-		if failure == "" {
-			r.sim.Stop(id)
-			r.queue(&e.waiting, id, due)
-			return
-		}
-		j.err, end.Ending = failure, heddlev1.Ending_ENDING_FAILED_NO_RETRY
-	}
-	j.refused = 0
-	j.attempt++
-	j.tries++
-	retry := j.spec.GetOptions().GetRetry()
-	switch {
-	case told || end.Ending == heddlev1.Ending_ENDING_CANCELLED:
-		r.end(id, dag.Cancelled)
-	case end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY || j.tries >= policy.Attempts(retry):
-		r.end(id, dag.Failed)
-	default:
-		delay := end.After
-		if delay == 0 {
-			delay = policy.Delay(retry, j.tries, 0.5)
-		}
-		next := e.now.Add(delay)
-		if !j.deadline.IsZero() && !next.Before(j.deadline) {
-			r.end(id, dag.Failed)
-			return
-		}
-		r.sim.Stop(id)
-		r.queue(&e.retries, id, next)
-	}
+	r.unfinished(id, end)
 }
 
 // succeeded ends a job well, together with the graph it returned.

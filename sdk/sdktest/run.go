@@ -53,6 +53,7 @@ type job struct {
 	attempt  int                // counted, over all lives
 	tries    int                // counted, in this life
 	deadline time.Time
+	expires  time.Time // when it fails unless it has started: the deadline, or the end of its WaitTimeout
 	due      time.Time // when it runs next
 	again    bool      // because an attempt failed
 	result   []byte
@@ -110,6 +111,9 @@ func (r *Run) start() {
 func (r *Run) graph(wire *heddlev1.Graph, batch dag.ID) (*dag.Graph, error) {
 	g := &dag.Graph{}
 	for i, spec := range wire.GetNodes() {
+		if n := len(spec.GetJob().GetArgs()); n > attempt.MaxResult {
+			return nil, fmt.Errorf("%w: args: %d bytes are over the limit of %d", heddle.ErrInvalid, n, attempt.MaxResult)
+		}
 		def := dag.Def{
 			Name: spec.GetName(), Kind: spec.GetJob().GetKind(), Batch: dag.ID(spec.GetContainer()), IsBatch: spec.GetBatch() != nil,
 			Join: spec.GetJoin(), Hold: spec.GetHold(), Cleanup: spec.GetCleanup(), Open: spec.GetBatch().GetOpen(),
@@ -209,15 +213,15 @@ func (r *Run) release(id dag.ID) {
 	if d := j.spec.GetOptions().GetDeadline().AsDuration(); d > 0 {
 		j.deadline = due.Add(d)
 	}
-	r.queue(&r.e.waiting, id, due)
+	r.await(&r.e.waiting, id, due)
 }
 
 // queue lets a job wait; what it waited for before is history.
 func (r *Run) queue(q *queue, id dag.ID, due time.Time) {
 	j := r.jobs[id]
 	j.turn++
-	if !j.deadline.IsZero() && j.deadline.Before(due) {
-		due = j.deadline
+	if !j.expires.IsZero() && j.expires.Before(due) {
+		due = j.expires
 	}
 	j.due, j.again, j.full = due, q == &r.e.retries, ""
 	r.e.order++

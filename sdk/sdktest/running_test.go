@@ -15,6 +15,7 @@ import (
 )
 
 func TestTimeoutsOfAttempts(t *testing.T) {
+	const late = "deadline exceeded; the last attempt: attempt timed out: the deadline of 1m0s has expired: context deadline exceeded"
 	retry := &heddle.Retry{Attempts: 3, Backoff: heddle.Fixed, Initial: time.Second}
 	for name, c := range map[string]struct {
 		opts  heddle.JobOptions
@@ -25,8 +26,8 @@ func TestTimeoutsOfAttempts(t *testing.T) {
 	}{
 		"repeated":         {heddle.JobOptions{Timeout: time.Hour, Retry: retry}, 1, heddle.Succeeded, "", []time.Duration{0, time.Hour + time.Second, time.Hour + time.Second}},
 		"to the end":       {heddle.JobOptions{Timeout: time.Minute, Retry: retry}, 3, heddle.Failed, "attempt timed out: the timeout of 1m0s has expired: context deadline exceeded", []time.Duration{0, 61 * time.Second, 122 * time.Second, 182 * time.Second}},
-		"deadline":         {heddle.JobOptions{Deadline: time.Minute, Retry: retry}, 3, heddle.Failed, "attempt timed out: the deadline of 1m0s has expired: context deadline exceeded", []time.Duration{0, time.Minute}},
-		"deadline of both": {heddle.JobOptions{Timeout: 40 * time.Second, Deadline: time.Minute, Retry: retry}, 3, heddle.Failed, "attempt timed out: the deadline of 1m0s has expired: context deadline exceeded", []time.Duration{0, 41 * time.Second, time.Minute}},
+		"deadline":         {heddle.JobOptions{Deadline: time.Minute, Retry: retry}, 3, heddle.Failed, late, []time.Duration{0, time.Minute}},
+		"deadline of both": {heddle.JobOptions{Timeout: 40 * time.Second, Deadline: time.Minute, Retry: retry}, 3, heddle.Failed, late, []time.Duration{0, 41 * time.Second, time.Minute}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -24,7 +24,6 @@
 // the engine's clock the attempt took exactly that long. Timeouts use the clock
 // of package time, so run such a test in a [testing/synctest] bubble, where
 // hours pass in an instant; anywhere else the test really waits.
-// HeartbeatTimeout is not simulated.
 //
 // Run.Cancel of a running job ends the context of its handler with ErrCancelled.
 //
@@ -33,6 +32,17 @@
 // the error, so sdktest fails the test. It assumes this mistake if the handler
 // has looked at its context and returns nil within a millisecond after the
 // context ended.
+//
+// # What is not simulated
+//
+//   - Workers: there are no slots, and none is ever lost or stopped. Every queue is served, and
+//     none can be paused. Neither can a workflow.
+//   - HeartbeatTimeout, and a handler that does not return after its Timeout.
+//   - Jobs side by side. So Weight has no effect, and Running has one only while a handler calls
+//     Drain. Jobs start all at once when a closed resource opens.
+//   - Jitter of retries: each delay is the one in the middle.
+//   - Settings of an engine: arguments and results may have 1 MiB, as by default.
+//   - Restarts, outages and retention, and transactions of your own (sdkpgx.Submit).
 package sdktest
 
 import (

@@ -1,0 +1,78 @@
+package sdktest
+
+import (
+	"time"
+
+	"github.com/heddle-io/heddle/dag"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// unfinished decides what becomes of a job whose attempt has not succeeded.
+func (r *Run) unfinished(id dag.ID, end attempt.End) {
+	j, e := r.jobs[id], r.e
+	j.err = end.Error
+	if r.sim.Node(id).Cancelled || end.Ending == heddlev1.Ending_ENDING_CANCELLED {
+		r.end(id, dag.Cancelled)
+		return
+	}
+	retry := j.spec.GetOptions().GetRetry()
+	u := policy.Unfinished{
+		Counts: end.Ending != heddlev1.Ending_ENDING_SNOOZED, Error: end.Error, Before: j.tries, Most: policy.Attempts(retry), Retry: retry,
+		Left: j.deadline.Sub(e.now), HasDeadline: !j.deadline.IsZero(),
+	}
+	final := end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY
+	if !u.Counts && end.Throttled != "" {
+		due, failure := r.throttled(id, end)
+		if end.After = due.Sub(e.now); failure != "" {
+			u.Error, final = failure, true
+		}
+	}
+	if end.After > 0 {
+		u.After = &end.After
+	}
+	next := policy.Next{Error: u.Error}
+	if !final {
+		next = policy.Follow(u, 0.5)
+	}
+	if u.Counts || !next.Again {
+		j.attempt, j.tries, j.refused = j.attempt+1, j.tries+1, 0
+	}
+	if j.err = next.Error; !next.Again {
+		r.end(id, dag.Failed)
+		return
+	}
+	r.sim.Stop(id)
+	if u.Counts {
+		r.await(&e.retries, id, e.now.Add(next.Delay))
+	} else {
+		r.await(&e.waiting, id, e.now.Add(next.Delay))
+	}
+}
+
+// await queues a job that is due anew, and lets its WaitTimeout count from then.
+func (r *Run) await(q *queue, id dag.ID, due time.Time) {
+	j := r.jobs[id]
+	j.expires = j.deadline
+	if wait := j.spec.GetOptions().GetWaitTimeout().AsDuration(); wait > 0 && (j.expires.IsZero() || due.Add(wait).Before(j.expires)) {
+		j.expires = due.Add(wait)
+	}
+	r.queue(q, id, due)
+}
+
+// expired fails a job that has not started within its time limits.
+func (r *Run) expired(id dag.ID) bool {
+	j := r.jobs[id]
+	if j.expires.IsZero() || r.e.now.Before(j.expires) {
+		return false
+	}
+	if j.err = policy.PastWait; j.expires.Equal(j.deadline) {
+		j.err = policy.PastDeadline
+	}
+	if j.full != "" {
+		j.err += "; " + j.full
+	}
+	r.end(id, dag.Failed)
+	return true
+}
