@@ -79,7 +79,8 @@ SELECT (r.ord)::int4 AS ord, p.body
 SELECT name FROM queues WHERE paused_at IS NOT NULL ORDER BY name;
 
 -- name: PausedWorkflows :many
-SELECT id FROM workflows WHERE flags & 1 <> 0 ORDER BY id;
+-- With them the runs of schedules that may be too late to begin, until the leader has looked.
+SELECT id FROM workflows WHERE flags & 1 <> 0 UNION SELECT run FROM timely_runs WHERE start_by <= now() ORDER BY 1;
 
 -- Jobs whose time is over, leased or not. A wait in the queue of a paused
 -- workflow does not end; its deadline does.

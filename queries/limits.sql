@@ -12,6 +12,14 @@ ON CONFLICT (match) DO UPDATE
  WHERE (limits.running, limits.rate, limits.per_us, limits.smooth, limits.weight)
        IS DISTINCT FROM (excluded.running, excluded.rate, excluded.per_us, excluded.smooth, excluded.weight);
 
+-- name: LockLimit :many
+SELECT COALESCE(running, 0)::int4 AS running, COALESCE(rate, 0)::int4 AS rate, COALESCE(per_us, 0)::int8 AS per_us, smooth,
+       COALESCE(weight, 0)::float8 AS weight, overwritten
+  FROM limits WHERE match = @match FOR UPDATE;
+
+-- name: SetOverwrittenLimit :exec
+UPDATE limits SET overwritten = sqlc.narg(overwritten)::text WHERE match = @match AND overwritten IS DISTINCT FROM sqlc.narg(overwritten)::text;
+
 -- name: DeleteLimit :execrows
 DELETE FROM limits WHERE match = @match;
 

@@ -31,10 +31,10 @@ SELECT * FROM schedules WHERE name = @name FOR UPDATE;
 SELECT * FROM schedules WHERE owner = @owner OR name = ANY(@names::text[]) ORDER BY id FOR UPDATE;
 
 -- name: RunsThatGoOn :many
--- Of these runs, those that have not ended, and whether somebody asked for them. A
--- run is a lone job or a workflow.
-SELECT r.id::uuid AS id, COALESCE((SELECT f.filled FROM schedule_fires f WHERE f.run = r.id AND f.fate = 1 LIMIT 1), 0)::int2 AS filled
-  FROM unnest(@ids::uuid[]) r(id)
+-- Of these runs, those that have not ended, whether somebody asked for them, and when
+-- they were created. A run is a lone job or a workflow.
+SELECT r.id::uuid AS id, COALESCE(f.filled, 0)::int2 AS filled, f.decided_at
+  FROM unnest(@ids::uuid[]) r(id) LEFT JOIN schedule_fires f ON f.run = r.id AND f.fate = 1
  WHERE EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1 AND j.batch IS NULL)
     OR EXISTS (SELECT FROM workflows w WHERE w.id = ANY(ARRAY[r.id]) AND w.state <> 2);
 
@@ -50,7 +50,8 @@ SELECT r.id::uuid AS id, x.state::int2 AS state, x.outcome::int2 AS outcome
     SELECT 2, f.outcome FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = 1 AND f.batch IS NULL) x;
 
 -- name: LatelyStarted :many
--- The last runs of schedules: somebody may have retried one, so that it goes on.
+-- The last runs of schedules: one may go on again without being in schedules.runs,
+-- because an engine of an earlier release retried it.
 SELECT f.schedule, f.run::uuid AS run FROM unnest(@ids::int8[]) i(id)
  CROSS JOIN LATERAL (SELECT x.schedule, x.run FROM schedule_fires x WHERE x.schedule = i.id AND x.fate = 1 ORDER BY x.fire_at DESC LIMIT 5) f;
 
@@ -63,7 +64,7 @@ SELECT f.schedule, f.fire_at, f.filled, (f.fate = 2)::bool AS waits
  ORDER BY f.schedule, f.fire_at;
 
 -- name: SchedulesThatWait :many
-SELECT DISTINCT schedule FROM schedule_fires WHERE fate = 2;
+SELECT s.id FROM schedules s WHERE s.id = ANY(ARRAY(SELECT DISTINCT f.schedule FROM schedule_fires f WHERE f.fate = 2));
 
 -- name: AddFires :many
 -- A time has one fate: only one that waits gets another, and one that was missed in
@@ -148,13 +149,18 @@ DELETE FROM schedule_fires WHERE schedule = ANY(@ids::int8[]) AND fire_at > @now
 SELECT COALESCE(min(due_at), 'infinity')::timestamptz AS due FROM schedules WHERE due_at IS NOT NULL AND paused_at IS NULL;
 
 -- name: RetainFires :exec
--- Old fates go, but for the last twenty of each schedule, and what waits.
+-- Old fates go, but for the last twenty of each schedule, what waits, the last time that
+-- ran, and those whose run somebody may still retry.
 WITH old AS (
-  SELECT s.id, (SELECT f.fire_at FROM schedule_fires f WHERE f.schedule = s.id ORDER BY f.fire_at DESC, f.times DESC OFFSET 19 LIMIT 1) AS keep
+  SELECT s.id, (SELECT f.fire_at FROM schedule_fires f WHERE f.schedule = s.id ORDER BY f.fire_at DESC, f.times DESC OFFSET 19 LIMIT 1) AS keep,
+         (SELECT max(f.fire_at) FROM schedule_fires f WHERE f.schedule = s.id AND f.fate = 1 AND f.times > 0) AS ran
     FROM schedules s
 ), gone AS (
   DELETE FROM schedule_fires f USING old
    WHERE f.schedule = old.id AND f.fire_at < old.keep AND f.fire_at < @cutoff AND f.fate <> 2
+     AND NOT (f.fate = 1 AND (f.fire_at IS NOT DISTINCT FROM old.ran OR f.decided_at >= @cutoff
+              OR EXISTS (SELECT FROM workflows w WHERE w.id = f.run AND w.state = 2)
+              OR EXISTS (SELECT FROM finished_jobs j WHERE j.workflow_id = f.run AND j.node = 1 AND j.batch IS NULL)))
   RETURNING f.schedule, f.fire_at
 )
 UPDATE schedules s SET kept_from = greatest(s.kept_from, g.last)
@@ -188,3 +194,98 @@ SELECT id, created_at, name, spec FROM schedules WHERE paused_at IS NULL AND nam
 -- name: FiresOfRun :many
 -- The schedule and time that started a run.
 SELECT s.name, f.fire_at, f.times FROM schedule_fires f JOIN schedules s ON s.id = f.schedule WHERE f.run = @run AND f.fate = 1;
+
+-- name: LastTimesThatRan :many
+-- For each of these times, the newest earlier one of its schedule whose run was not
+-- cancelled. Who cancels a thousand in a row has none.
+SELECT (t.ord)::int4 AS ord, f.fire_at
+  FROM (SELECT unnest(@schedules::int8[]) AS schedule, unnest(@fire_ats::timestamptz[]) AS fire_at, generate_subscripts(@schedules::int8[], 1) AS ord) t
+ CROSS JOIN LATERAL (
+    SELECT x.fire_at FROM (SELECT y.fire_at, y.run FROM schedule_fires y
+                            WHERE y.schedule = t.schedule AND y.fate = 1 AND y.times > 0 AND y.fire_at < t.fire_at ORDER BY y.fire_at DESC LIMIT 1000) x
+     WHERE COALESCE((SELECT w.outcome FROM workflows w WHERE w.id = x.run AND w.state = 2),
+                    (SELECT j.outcome FROM finished_jobs j WHERE j.workflow_id = x.run AND j.node = 1 AND j.batch IS NULL), 0) <> 4
+     ORDER BY x.fire_at DESC LIMIT 1) f;
+
+-- name: RunsInBackoff :many
+-- Of these runs, those whose next job to be due is one that has failed. Only the first
+-- open jobs of a large run are looked at.
+SELECT r.id::uuid AS id, j.run_at, j.attempt, j.max_attempts, k.kind
+  FROM unnest(@ids::uuid[]) r(id)
+ CROSS JOIN LATERAL (
+    SELECT x.run_at, x.attempt, x.max_attempts, x.route
+      FROM (SELECT y.run_at, y.attempt, y.max_attempts, y.route, y.state FROM jobs y WHERE y.workflow_id = ANY(ARRAY[r.id]) LIMIT 10000) x
+     WHERE x.state = 1 AND x.route > 0 ORDER BY x.run_at LIMIT 1) j
+  JOIN routes k ON k.id = j.route
+ WHERE j.attempt > 0 AND j.run_at > now();
+
+-- Runs that go on again, after a retry.
+
+-- name: SchedulesOfRuns :many
+-- Also of runs that were dropped because they were late.
+SELECT f.schedule, f.run::uuid AS run, f.filled, f.fire_at FROM schedule_fires f WHERE f.run = ANY(@ids::uuid[]) AND f.fate = 1
+UNION ALL
+SELECT f.schedule, f.run::uuid, f.filled, f.fire_at FROM schedule_fires f WHERE f.run = ANY(@ids::uuid[]) AND f.fate = 5 AND f.run IS NOT NULL
+ORDER BY 4;
+
+-- name: LockSchedulesByID :many
+SELECT id, name, spec FROM schedules WHERE id = ANY(@ids::int8[]) ORDER BY id FOR UPDATE;
+
+-- name: GoingRuns :many
+SELECT s.id AS schedule, r.id::uuid AS run FROM schedules s CROSS JOIN LATERAL unnest(s.runs) r(id)
+ WHERE s.id = ANY(@ids::int8[]) AND NOT heddle_ended(r.id);
+
+-- name: RejoinSchedule :exec
+WITH listed AS (
+  UPDATE schedules s SET runs = array_append(s.runs, @run::uuid) WHERE s.id = @schedule AND NOT s.runs @> ARRAY[@run::uuid]
+), removed AS (
+  UPDATE removed_schedules s SET runs = array_append(s.runs, @run::uuid) WHERE s.id = @schedule AND NOT s.runs @> ARRAY[@run::uuid]
+)
+UPDATE schedule_fires f SET fate = 1, reason = NULL WHERE f.run = @run::uuid AND f.fate = 5 AND f.run IS NOT NULL;
+
+-- Runs that must begin in time.
+
+-- name: AddTimelyRuns :exec
+INSERT INTO timely_runs (run, start_by, reason) SELECT unnest(@runs::uuid[]), unnest(@start_bys::timestamptz[]), unnest(@reasons::text[]);
+
+-- name: TimelyRuns :many
+-- The first ones. Of those that are due, whether a job has ended, or begun in vain.
+SELECT t.run, t.start_by, t.reason,
+       (t.start_by <= @now::timestamptz AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = t.run) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = t.run)))::bool AS begun
+  FROM timely_runs t ORDER BY t.start_by LIMIT @max_rows;
+
+-- name: MissLateRun :exec
+UPDATE schedule_fires f SET fate = 5, reason = t.reason FROM timely_runs t WHERE t.run = @run AND f.run = t.run AND f.fate = 1;
+
+-- name: ForgetTimelyRuns :many
+WITH gone AS (DELETE FROM timely_runs WHERE run = ANY(@runs::uuid[]) RETURNING run)
+SELECT gone.run FROM gone WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = gone.run AND w.flags & 1 <> 0);
+
+-- name: RetainTimelyRuns :exec
+-- Those that are overdue are left to the leader, which may be holding them back.
+DELETE FROM timely_runs WHERE start_by > now() + interval '1 hour' AND heddle_ended(run);
+
+-- Schedules that their owner no longer lists.
+
+-- name: RemoveSchedules :exec
+WITH gone AS (DELETE FROM schedules WHERE id = ANY(@ids::int8[]) RETURNING *)
+INSERT INTO removed_schedules (id, removed_at, created_at, changed_at, paused_at, decided_to, kept_from, nodes, name, paused_by, pause_note, put_digest, spec, work, runs)
+SELECT g.id, @now::timestamptz, g.created_at, g.changed_at, g.paused_at, g.decided_to, g.kept_from, g.nodes, g.name, g.paused_by, g.pause_note, g.put_digest, g.spec, g.work, g.runs
+  FROM gone g;
+
+-- name: RestoreSchedules :many
+-- They come back as they were removed, and go on from now.
+WITH back AS (
+  DELETE FROM removed_schedules r WHERE r.name = ANY(@names::text[]) AND NOT EXISTS (SELECT FROM schedules s WHERE s.name = r.name) RETURNING r.*
+), listed AS (
+  INSERT INTO schedules (id, created_at, changed_at, paused_at, decided_to, due_at, kept_from, nodes, name, owner, paused_by, pause_note, put_digest, spec, work, runs)
+  OVERRIDING SYSTEM VALUE
+  SELECT b.id, b.created_at, b.changed_at, b.paused_at, greatest(b.decided_to, @now::timestamptz), CASE WHEN b.paused_at IS NULL THEN @now::timestamptz END,
+         b.kept_from, b.nodes, b.name, @owner::text, b.paused_by, b.pause_note, b.put_digest, b.spec, b.work, b.runs
+    FROM back b
+)
+SELECT back.id, back.name, back.created_at, back.paused_at, back.decided_to, back.spec FROM back;
+
+-- name: ForgetRemovedSchedules :exec
+WITH gone AS (DELETE FROM removed_schedules r WHERE r.name = ANY(@names::text[]) OR r.removed_at < @before::timestamptz RETURNING r.id)
+DELETE FROM schedule_fires f WHERE f.schedule = ANY(ARRAY(SELECT gone.id FROM gone));

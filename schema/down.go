@@ -139,6 +139,7 @@ var contents = map[string]string{
 	"attempts.undone_at":  "times at which somebody retried a finished job",
 	"schedules":           "schedules",
 	"schedule_fires":      "past times of schedules",
+	"removed_schedules":   "removed schedules that could still return",
 	"unique_keys":         "unique keys",
 	"unique_keys.next_id": "submissions that wait for a unique key",
 	"limits":              "limits",
@@ -153,7 +154,7 @@ var contents = map[string]string{
 
 	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",
 	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",
-	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "",
+	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "", "timely_runs": "", "limits.overwritten": "",
 	"seat": "", "seat_term": "", "seat_log": "", "seat_snapshot": "", "replicas": "",
 	"jobs.entered": "", "finished_jobs.entered": "", "operations.seen": "", "schedules.paused_by": "", "schedules.pause_note": "",
 }

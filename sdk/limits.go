@@ -41,10 +41,16 @@ type Limit struct {
 	// Match that begins with "key/" or "tenant/". Zero does not set it; without any limit
 	// it is 1.
 	Weight float64
+	// Overwrite makes PutLimit count as an operator's change: it takes effect even if
+	// somebody has changed the limit by hand. Leave it unset in what a program puts at its
+	// start.
+	Overwrite bool
 }
 
 // PutLimit creates a limit, or replaces the whole limit with this Match. It counts at
-// once. A program may call it at every start.
+// once. A program may call it at every start: as long as the limit is what the program put
+// last, a change that an operator has made since stays, and the client logs that. To undo
+// such a change, set Overwrite.
 func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 	rule := resource.Limit{Match: l.Match, Running: int64(l.Running), Rate: int64(l.Rate), Per: l.Per, Smooth: l.Smooth, Weight: l.Weight}
 	if err := rule.Check(); err != nil {
@@ -54,9 +60,14 @@ func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 	if l.Per != 0 {
 		msg.Per = durationpb.New(l.Per)
 	}
-	_, err := onLimits(ctx, c, "put limit "+l.Match, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServicePutResponse], error) {
-		return reach.API(e).Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: msg}))
+	res, err := onLimits(ctx, c, "put limit "+l.Match, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServicePutResponse], error) {
+		return reach.API(e).Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: msg, Overwrite: l.Overwrite}))
 	})
+	if res.GetKept() {
+		is := limitOf(res.GetLimit())
+		c.cfg.Logger.Warn("somebody has changed a limit by hand, and their change stays; set Overwrite to undo it",
+			"match", l.Match, "running", is.Running, "rate", is.Rate, "per", is.Per, "weight", is.Weight)
+	}
 	return err
 }
 
@@ -67,11 +78,13 @@ func (c *Client) Limits(ctx context.Context) ([]Limit, error) {
 	})
 	all := make([]Limit, len(res.GetLimits()))
 	for i, l := range res.GetLimits() {
-		all[i] = Limit{
-			Match: l.GetMatch(), Running: int(l.GetRunning()), Rate: int(l.GetRate()), Per: l.GetPer().AsDuration(), Smooth: l.GetSmooth(), Weight: l.GetWeight(),
-		}
+		all[i] = limitOf(l)
 	}
 	return all, err
+}
+
+func limitOf(l *heddlev1.Limit) Limit {
+	return Limit{Match: l.GetMatch(), Running: int(l.GetRunning()), Rate: int(l.GetRate()), Per: l.GetPer().AsDuration(), Smooth: l.GetSmooth(), Weight: l.GetWeight()}
 }
 
 // DeleteLimit removes the limit with this Match. It returns ErrNotFound if there is none.

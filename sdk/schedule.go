@@ -31,7 +31,8 @@ type Schedule struct {
 	// Overlap says what happens at a time at which an earlier run still goes on.
 	// Default OverlapSkip.
 	Overlap Overlap
-	// QueueMax is how many times may wait with OverlapQueue. Default 1.
+	// QueueMax is how many times may wait with OverlapQueue. Default 1; with
+	// MissedAll, all missed times then wait as well.
 	QueueMax int
 	// Missed says what happens to times at which no engine was running. Default
 	// MissedOnce.
@@ -40,8 +41,9 @@ type Schedule struct {
 	// start at once. A time is always delayed by the same amount, and by less than
 	// half of the time until the next one.
 	Jitter time.Duration
-	// StartWithin drops a time that can only start later than this. Default: no
-	// limit.
+	// StartWithin drops a time whose first job can only start later than this, such as
+	// while no worker runs: the run is cancelled, and the time is missed. Jitter and the
+	// job's own Delay do not count. Default: no limit.
 	StartWithin time.Duration
 	// Start and End bound the times: none is before Start, and none at or after
 	// End. "@every" counts from Start, or else from when the schedule was created.
@@ -161,16 +163,44 @@ func (s Schedule) Next(n int) ([]NextTime, error) {
 	return times, nil
 }
 
+// Warnings returns where the schedule does something else than it seems to say, because
+// one setting defeats another. It needs no engine. [Client.PutSchedule] logs the same.
+func (s Schedule) Warnings() ([]string, error) {
+	msg, err := s.encode(context.Background())
+	if err != nil {
+		return nil, err
+	}
+	now := time.Now()
+	rules, err := recur.New(msg, now)
+	if err != nil {
+		return nil, err
+	}
+	return rules.Warnings(msg.GetWork(), now), nil
+}
+
 // FireTime returns the time for which a schedule started the run of a handler, and
 // the schedule's time before that one, both in the schedule's zone. Use them to say
-// which period the run is for: it may start late. In a run that somebody started by
-// hand, the first is the time at which that was. Both are zero if the job belongs to
-// no schedule.
+// which period the run is for: it may start late. The time before may not have run;
+// see [LastRunTime]. In a run that somebody started by hand, the first is the time at
+// which that was. Both are zero if the job belongs to no schedule.
 func FireTime(ctx context.Context) (at, previous time.Time) {
+	t := fireTimes(ctx)
+	return t.At, t.Previous
+}
+
+// LastRunTime returns the last time of the schedule that ran before the time of this
+// run, in the schedule's zone. A report from there to [FireTime] leaves no period out,
+// also if times in between were skipped, missed or paused.
+//
+// A time has run if its run was started and not cancelled. One whose run failed counts,
+// since a retry of that run does its work. Runs that somebody triggered do not count.
+// The result is zero in the first run, and if the job belongs to no schedule.
+func LastRunTime(ctx context.Context) time.Time { return fireTimes(ctx).LastRan }
+
+func fireTimes(ctx context.Context) firetime.Times {
 	a := attempt.From(ctx)
 	if a == nil {
-		return at, previous
+		return firetime.Times{}
 	}
-	t := firetime.Of(a.Lease.GetOptions().GetHeaders())
-	return t.At, t.Previous
+	return firetime.Of(a.Lease.GetOptions().GetHeaders())
 }

@@ -19,22 +19,33 @@ import (
 // PutSchedule creates a schedule, or changes the one with this name. A program may
 // call it at every start: as long as the schedule is what the program put last, edits
 // that somebody has made on the admin page stay. A pause stays in any case. A change
-// counts from now on.
+// counts from now on. If one setting defeats another, the client logs a warning; see
+// [Schedule.Warnings].
 func (c *Client) PutSchedule(ctx context.Context, s Schedule) error {
 	msg, err := s.encode(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = onSchedules(ctx, c, "put schedule "+s.Name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
+	res, err := onSchedules(ctx, c, "put schedule "+s.Name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
 		return reach.API(e).Schedules.Put(ctx, connect.NewRequest(&heddlev1.ScheduleServicePutRequest{Schedule: msg}))
 	})
+	for _, text := range res.GetSchedule().GetWarnings() {
+		c.warnOfSchedule(s.Name, text)
+	}
 	return err
+}
+
+func (c *Client) warnOfSchedule(name, text string) {
+	c.cfg.Logger.Warn("a schedule may not do what you expect", "schedule", name, "warning", text)
 }
 
 // ApplySchedules makes the schedules of an owner those given: it creates and changes
 // them, as [Client.PutSchedule] does, and deletes those that the owner no longer
 // lists. Either all of it happens or nothing. An owner is a name that you choose, such
 // as that of the program.
+//
+// In a rolling deploy, a replica of the old release may delete what the new one has added.
+// A schedule that is put again within 30 days has its pause, its runs and its fates again.
 func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []Schedule) error {
 	req := &heddlev1.ScheduleServiceApplyRequest{Owner: owner}
 	for i := range schedules {
@@ -44,9 +55,15 @@ func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []S
 		}
 		req.Schedules = append(req.Schedules, msg)
 	}
-	_, err := onSchedules(ctx, c, "apply schedules of "+owner, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
+	res, err := onSchedules(ctx, c, "apply schedules of "+owner, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
 		return reach.API(e).Schedules.Apply(ctx, connect.NewRequest(req))
 	})
+	for _, w := range res.GetWarnings() {
+		c.warnOfSchedule(w.GetName(), w.GetText())
+	}
+	if gone := res.GetDeleted(); len(gone) > 0 {
+		c.cfg.Logger.Info("deleted schedules that their owner no longer lists", "owner", owner, "schedules", gone)
+	}
 	return err
 }
 
@@ -119,6 +136,9 @@ type ScheduleStatus struct {
 	Fires []Fire
 	// Running are the ids of the runs that go on.
 	Running []string
+	// Blocked says why no run can start although none is at work: an earlier run waits
+	// for the next attempt of a job. It is empty otherwise.
+	Blocked string
 }
 
 // Fire is what became of a time of a schedule, or of several missed ones in a row.
@@ -148,7 +168,8 @@ const (
 	FateSkipped Fate = "skipped"
 	// FateJoined: another run held its unique key.
 	FateJoined Fate = "joined"
-	// FateMissed: no engine was running.
+	// FateMissed: no engine was running, it could only start too late, or the schedule
+	// was removed.
 	FateMissed Fate = "missed"
 	// FateFailed: the run could not be created. If it was, and then failed, Fire.State
 	// says so.
@@ -192,7 +213,7 @@ func scheduleStatus(v *heddlev1.ScheduleView) *ScheduleStatus {
 	}
 	out := &ScheduleStatus{
 		Name: s.GetName(), Cron: s.GetCron(), Zone: s.GetZone(), Owner: v.GetOwner(), Words: v.GetWords(), Running: v.GetRunning(),
-		Paused: v.GetPausedAt() != nil, PausedBy: v.GetPausedBy(), PauseNote: v.GetPauseNote(),
+		Paused: v.GetPausedAt() != nil, PausedBy: v.GetPausedBy(), PauseNote: v.GetPauseNote(), Blocked: v.GetBlocked(),
 	}
 	if out.Paused {
 		out.PausedAt = v.GetPausedAt().AsTime().In(zone)

@@ -241,7 +241,7 @@ func (p *program) setLimit(cmd *cobra.Command, flags *limitFlags, match string) 
 	if err := flags.apply(cmd.Flags(), limit); err != nil {
 		return err
 	}
-	res, err := e.Limits.Put(cmd.Context(), connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: limit}))
+	res, err := e.Limits.Put(cmd.Context(), connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: limit, Overwrite: true}))
 	if err != nil {
 		return err
 	}

@@ -142,7 +142,11 @@ func (p *program) listSchedules(all []*heddlev1.ScheduleView, more string) error
 		if zone := s.GetSchedule().GetZone(); !sameClock(zone, p.now) {
 			fires += ", " + cmp.Or(zone, "UTC")
 		}
-		g.Rows = append(g.Rows, []string{s.GetSchedule().GetName(), cmp.Or(outcomeOf(last), fateOf(last)), at, next, fires})
+		outcome := cmp.Or(outcomeOf(last), fateOf(last))
+		if s.GetBlocked() != "" {
+			outcome = "blocked"
+		}
+		g.Rows = append(g.Rows, []string{s.GetSchedule().GetName(), outcome, at, next, fires})
 	}
 	return p.out.Grid(g)
 }

@@ -38,6 +38,9 @@ a schedule. - reads it from stdin.`,
 			if err != nil {
 				return err
 			}
+			for _, w := range res.Msg.GetWarnings() {
+				p.warnOf(w.GetName(), w.GetText())
+			}
 			return p.applied(res.Msg, req.GetDryRun())
 		},
 	}

@@ -41,6 +41,10 @@ heddle schedule next @daily -n 3`,
 				return usage("--rows: %d is not between 1 and 1000", times)
 			}
 			answer := &heddlev1.ScheduleServicePreviewResponse{Words: spec.Words()}
+			if text := cron.Warning(strings.Join(args, " ")); text != "" {
+				answer.Warnings = []string{"cron: " + text}
+				p.warnOf("cron", text)
+			}
 			for at := p.now; len(answer.Next) < int(times); {
 				if at = spec.Next(clock, p.now, at); at.IsZero() {
 					break

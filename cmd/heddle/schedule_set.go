@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -52,10 +53,10 @@ heddle schedule set ping --cron @hourly`,
 	f.StringVar(&s.zone, "zone", "", "time `zone` such as Europe/Berlin; if empty, UTC")
 	f.StringVar(&s.file, "file", "", "`file` with the workflow to run, as JSON; - reads it from stdin")
 	f.StringVar(&s.overlap, "overlap", "", "`what` happens while an earlier run goes on: skip (as in new schedules), queue, allow or cancel")
-	f.Int32Var(&s.queueMax, "queue-max", 0, "with --overlap queue: `how many` times may wait, 1 in new schedules")
+	f.Int32Var(&s.queueMax, "queue-max", 0, "with --overlap queue: `how many` times may wait; if 0, one, and with --missed all also all missed times")
 	f.StringVar(&s.missed, "missed", "", "`what` happens to times at which no engine ran: once (as in new schedules) starts the newest, skip none, all each")
 	f.StringVar(&s.jitter, "jitter", "", "start each run up to this `duration` later")
-	f.StringVar(&s.within, "start-within", "", "drop a time that can only start later than this `duration`; if empty, none")
+	f.StringVar(&s.within, "start-within", "", "drop a time whose first job can only start later than this `duration`; if empty, none")
 	f.StringVar(&s.start, "start", "", "no run before this `time`: 2026-12-18, 2026-12-18T14:00, or 3d for in three days")
 	f.StringVar(&s.end, "end", "", "no run from this `time` on; if empty, it has no end")
 	complete(cmd, "overlap", words("skip", "queue", "allow", "cancel"))
@@ -87,6 +88,9 @@ func (p *program) setSchedule(cmd *cobra.Command, e *dial.Engine, s *settings, n
 		}
 		return p.apply(s, cmd.Flags(), schedule)
 	})
+	for _, text := range res.GetSchedule().GetWarnings() {
+		p.warnOf(name, text)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -108,6 +112,11 @@ func (p *program) setSchedule(cmd *cobra.Command, e *dial.Engine, s *settings, n
 		line += "; next " + when.Show(at.AsTime(), now)
 	}
 	return p.out.Line("%s", line)
+}
+
+// warnOf prints a warning about a schedule, apart from what scripts read.
+func (p *program) warnOf(name, text string) {
+	fmt.Fprintln(p.err, output.Plain("warning: "+name+": "+text))
 }
 
 // editSchedule edits a schedule as it is now, or a new one. If somebody else changes it at the

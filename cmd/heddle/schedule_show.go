@@ -53,12 +53,16 @@ func (p *program) showSchedule(v *heddlev1.ScheduleView) error {
 	overlap := nameOf(s.GetOverlap(), "OVERLAP_", "skip")
 	if s.GetOverlap() == heddlev1.Overlap_OVERLAP_QUEUE {
 		overlap += fmt.Sprintf(", at most %d", max(s.GetQueueMax(), 1))
+		if s.GetQueueMax() == 0 && s.GetMissed() == heddlev1.Missed_MISSED_ALL {
+			overlap += " besides missed times"
+		}
 	}
-	if err := p.out.Fields([][2]string{
+	fields := [][2]string{
 		{"schedule", s.GetName()},
 		{"owner", v.GetOwner()},
 		{"paused", p.paused(v)},
 		{"last", p.last(v)},
+		{"blocked", v.GetBlocked()},
 		{"fires", v.GetWords()},
 		{"cron", s.GetCron()},
 		{"zone", cmp.Or(s.GetZone(), "UTC")},
@@ -72,7 +76,11 @@ func (p *program) showSchedule(v *heddlev1.ScheduleView) error {
 		{"changed", p.time(v.GetChangedAt())},
 		{"running", strings.Join(v.GetRunning(), ", ")},
 		{"waiting", waiting},
-	}); err != nil {
+	}
+	for _, text := range v.GetWarnings() {
+		fields = append(fields, [2]string{"warning", text})
+	}
+	if err := p.out.Fields(fields); err != nil {
 		return err
 	}
 	if v.GetPausedAt() != nil || len(v.GetNext()) == 0 {

@@ -21,7 +21,8 @@ import (
 // author of a change, which the leader makes.
 type Limits interface {
 	List(ctx context.Context) ([]dispatch.Limit, error)
-	Put(ctx context.Context, l dispatch.Limit) error
+	// Put returns the rule that counts: without overwrite, it may be one that somebody else set.
+	Put(ctx context.Context, l dispatch.Limit, overwrite bool) (counts dispatch.Limit, err error)
 	Delete(ctx context.Context, match string) error
 	// Closed are the resources that are closed.
 	Closed(ctx context.Context) ([]dispatch.Closed, error)
@@ -89,9 +90,9 @@ func (s *limitService) Put(ctx context.Context, req *connect.Request[heddlev1.Li
 	if err := faulty("limit.", rule.Check()); err != nil {
 		return nil, err
 	}
-	return reply(&heddlev1.LimitServicePutResponse{}, s.limits.Put(ctx, dispatch.Limit{
-		Match: l.GetMatch(), Running: l.GetRunning(), Rate: l.GetRate(), Per: per.Microseconds(), Smooth: l.GetSmooth(), Weight: l.GetWeight(),
-	}))
+	put := dispatch.Limit{Match: l.GetMatch(), Running: l.GetRunning(), Rate: l.GetRate(), Per: per.Microseconds(), Smooth: l.GetSmooth(), Weight: l.GetWeight()}
+	counts, err := s.limits.Put(ctx, put, req.Msg.GetOverwrite())
+	return reply(&heddlev1.LimitServicePutResponse{Kept: counts != put, Limit: limitMessage(counts)}, err)
 }
 
 // Close lets no job start that uses a resource.

@@ -2,12 +2,14 @@ package lead
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/cron"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -70,10 +72,12 @@ func (l limitRules) Use() []dispatch.LimitUse {
 }
 
 // Put implements api.Limits.
-func (l limitRules) Put(ctx context.Context, limit dispatch.Limit) error {
-	return l.change(ctx, func(ctx context.Context, reign model.Reign) ([]dispatch.Limit, error) {
-		return l.w.cfg.Rules.Put(ctx, reign, limit)
+func (l limitRules) Put(ctx context.Context, limit dispatch.Limit, overwrite bool) (counts dispatch.Limit, err error) {
+	err = l.change(ctx, func(ctx context.Context, reign model.Reign) (all []dispatch.Limit, err error) {
+		counts, all, err = l.w.cfg.Rules.Put(ctx, reign, limit, overwrite)
+		return all, err
 	})
+	return counts, err
 }
 
 // Delete implements api.Limits.
@@ -147,10 +151,15 @@ func (w *Work) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane, n
 // microseconds.
 const closingSlack = 1_000_000
 
-// mayRecur answers nil if the cluster uses what the work of the schedules has.
+// mayRecur answers nil if the cluster uses what the schedules and their work have.
 func (w *Work) mayRecur(ctx context.Context, all ...*heddlev1.Schedule) error {
 	limited := func(j *heddlev1.JobSpec) bool { return j.GetTenant() != "" || len(j.GetUses()) > 0 }
 	for _, s := range all {
+		if cron.Newer(s.GetCron()) {
+			if err := w.allCan(fmt.Sprintf("the cron expression %q", s.GetCron())); err != nil {
+				return err
+			}
+		}
 		nodes := s.GetWork().GetGraph().GetNodes()
 		if limited(s.GetWork().GetJob()) || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return limited(n.GetJob()) }) {
 			if err := w.uses(ctx, &w.features.limits); err != nil {

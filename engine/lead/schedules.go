@@ -3,6 +3,7 @@ package lead
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/engine/schedule"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/seldom"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -41,6 +43,8 @@ type awaited struct {
 	runs  map[uid.Workflow]int64
 	ended map[int64]bool // schedules to look at
 	wake  chan struct{}
+
+	blocked seldom.Log // schedules about which the log has spoken
 }
 
 func newAwaited() *awaited {
@@ -98,7 +102,7 @@ func (w *Work) keepSchedules(ctx context.Context) {
 	loop := w.begin(ctx, "schedules")
 	loop.pause = pace.NewBackoff(firstPause, scheduleRetry)
 	w.awaited.forget()
-	l := &lookout{w: w, loop: loop, held: w.loop("start of a schedule that is due")}
+	l := &lookout{w: w, loop: loop, held: w.loop("start of a schedule that is due"), late: w.loop("drop of runs that are too late")}
 	for {
 		again, stop := loop.try(ctx, func() error { return l.look(ctx, w.now()) })
 		if stop {
@@ -119,6 +123,7 @@ type lookout struct {
 	w      *Work
 	loop   *loop
 	held   *loop     // fails while a look leaves behind what is due
+	late   *loop     // fails while a run that is too late cannot be dropped
 	seen   time.Time // the clock at the last look; zero: there was none
 	polled time.Time // at the last look at all times that wait
 	waits  bool      // there are some
@@ -142,6 +147,7 @@ func (l *lookout) look(ctx context.Context, now time.Time) error {
 		l.polled = time.Time{}
 	}
 	l.seen = now
+	nextLate := l.dropLate(ctx, reign, now) // first, so that no time is skipped for a run that is too late
 	woken := w.awaited.take()
 	if pause := now.Sub(l.polled); l.waits && pause >= schedulePoll || pause >= scheduleRest {
 		waiting, err := w.schedules.Waiting(ctx)
@@ -165,6 +171,9 @@ func (l *lookout) look(ctx context.Context, now time.Time) error {
 		if err != nil {
 			return err
 		}
+		if len(done.Submitted) > 0 {
+			nextLate = l.dropLate(ctx, reign, now)
+		}
 		if next = now; !done.More {
 			if next, err = w.schedules.NextDue(ctx); err != nil {
 				return err
@@ -178,15 +187,25 @@ func (l *lookout) look(ctx context.Context, now time.Time) error {
 		}
 	}
 	l.held.note(held)
-	l.next = next
 	rest := scheduleRest
 	if l.waits {
 		rest = schedulePoll
 	}
-	if latest := now.Add(rest); next.After(latest) {
-		l.next = latest
-	}
+	l.next = slices.MinFunc([]time.Time{next, nextLate, now.Add(rest)}, time.Time.Compare)
 	return nil
+}
+
+// dropLate drops the runs that are too late, and returns when to do so again. If it fails,
+// other runs start all the same.
+func (l *lookout) dropLate(ctx context.Context, reign model.Reign, now time.Time) time.Time {
+	next, err := l.w.dropLateRuns(ctx, reign, now)
+	if ctx.Err() == nil {
+		l.late.note(err)
+	}
+	if err != nil {
+		return now.Add(scheduleRetry)
+	}
+	return next
 }
 
 // turned runs transactions about schedules, and hands on what they have started, also
@@ -203,6 +222,11 @@ func (w *Work) turned(reign model.Reign, run func() (*schedule.Turned, error)) (
 	w.submitted(mark, done.Submitted)
 	for name, why := range done.Aside {
 		w.log.Error("a schedule cannot start runs; put it again or delete it", "schedule", name, "error", why)
+	}
+	for name, why := range done.Blocked {
+		if w.awaited.blocked.News(name) {
+			w.log.Warn("a schedule is blocked by a run that waits to retry", "schedule", name, "reason", why)
+		}
 	}
 	return done, w.commandError(reign, err)
 }
@@ -258,7 +282,7 @@ func (s schedules) Apply(ctx context.Context, req *heddlev1.ScheduleServiceApply
 		}
 		applied, done, err := s.w.schedules.Apply(ctx, reign, now, req.GetOwner(), req.GetSchedules(), req.GetDryRun())
 		if err == nil {
-			out = &heddlev1.ScheduleServiceApplyResponse{Created: applied.Created, Changed: applied.Changed, Deleted: applied.Deleted}
+			out = &heddlev1.ScheduleServiceApplyResponse{Created: applied.Created, Changed: applied.Changed, Deleted: applied.Deleted, Warnings: applied.Warnings}
 		}
 		return done, err
 	})

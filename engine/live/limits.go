@@ -64,9 +64,9 @@ func (l *limits) Resources(ctx context.Context, prefix string, most int) ([]disp
 }
 
 // Put implements api.Limits.
-func (l *limits) Put(ctx context.Context, limit dispatch.Limit) error {
+func (l *limits) Put(ctx context.Context, limit dispatch.Limit, overwrite bool) (dispatch.Limit, error) {
 	defer l.change()
-	return l.Limits.Put(ctx, limit)
+	return l.Limits.Put(ctx, limit, overwrite)
 }
 
 // Delete implements api.Limits.

@@ -65,9 +65,10 @@ func list(ctx context.Context, q *db.Queries) ([]dispatch.Limit, error) {
 	return all, err
 }
 
-// Put writes a rule in the place of that of the same match. It returns all rules; nil if
-// nothing has changed.
-func (r *Rules) Put(ctx context.Context, reign model.Reign, l dispatch.Limit) ([]dispatch.Limit, error) {
+// Put writes a rule in the place of that of the same match. Unless overwrite is set, it
+// is a program's: if that is what somebody has overwritten, their rule stays. Put returns the
+// rule that counts, and all rules; nil if nothing has changed.
+func (r *Rules) Put(ctx context.Context, reign model.Reign, l dispatch.Limit, overwrite bool) (counts dispatch.Limit, all []dispatch.Limit, err error) {
 	note := l.Match
 	if l.Running != 0 {
 		note += fmt.Sprintf(", running %d", l.Running)
@@ -78,11 +79,49 @@ func (r *Rules) Put(ctx context.Context, reign model.Reign, l dispatch.Limit) ([
 	if l.Weight != 0 {
 		note += fmt.Sprintf(", weight %v", l.Weight)
 	}
-	return r.change(ctx, reign, "set limit", note, func(q *db.Queries) (int64, error) {
-		return q.PutLimit(ctx, db.PutLimitParams{
+	all, err = r.change(ctx, reign, "set limit", note, func(q *db.Queries) (int64, error) {
+		was, programs, err := current(ctx, q, l.Match)
+		if err != nil {
+			return 0, err
+		}
+		if !overwrite && programs == settings(l) {
+			counts = was
+			return 0, nil
+		}
+		counts = l
+		n, err := q.PutLimit(ctx, db.PutLimitParams{
 			Match: l.Match, Running: l.Running, Rate: l.Rate, PerUs: l.Per, Smooth: l.Smooth, Weight: l.Weight,
 		})
+		if err != nil {
+			return 0, err
+		}
+		mark := db.SetOverwrittenLimitParams{Match: l.Match}
+		if overwrite && programs != settings(l) {
+			mark.Overwritten = &programs
+		}
+		return n, q.SetOverwrittenLimit(ctx, mark)
 	})
+	return counts, all, err
+}
+
+// current locks a rule. It returns the rule, and the settings that a program put last; they
+// are empty if none has.
+func current(ctx context.Context, q *db.Queries, match string) (l dispatch.Limit, programs string, err error) {
+	rows, err := q.LockLimit(ctx, match)
+	if err != nil || len(rows) == 0 {
+		return l, "", err
+	}
+	row := rows[0]
+	l = dispatch.Limit{Match: match, Running: row.Running, Rate: row.Rate, Per: row.PerUs, Smooth: row.Smooth, Weight: row.Weight}
+	if row.Overwritten != nil {
+		return l, *row.Overwritten, nil
+	}
+	return l, settings(l), nil
+}
+
+// settings is the form in which a rule is remembered. It is stored, and must not change.
+func settings(l dispatch.Limit) string {
+	return fmt.Sprintf("running=%d rate=%d per_us=%d smooth=%t weight=%v", l.Running, l.Rate, l.Per, l.Smooth, l.Weight)
 }
 
 // Delete removes a rule, and returns the others.

@@ -37,7 +37,7 @@ func (k *Keeper) oneByOne(ctx context.Context, reign model.Reign, now time.Time,
 	}
 	// Those that fail slowly must not always use up the time of the same others.
 	rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
-	all := &Turned{More: len(due) >= schedulesPerTurn, Awaited: map[uid.Workflow]int64{}, Fates: map[heddlev1.Fate]int64{}, Aside: map[string]error{}}
+	all := &Turned{More: len(due) >= schedulesPerTurn, Awaited: map[uid.Workflow]int64{}, Fates: map[heddlev1.Fate]int64{}, Aside: map[string]error{}, Blocked: map[string]string{}}
 	var failed error
 	began := time.Now()
 	for _, s := range due {
@@ -106,6 +106,7 @@ func (d *Turned) add(more *Turned) {
 	d.Waits, d.More = d.Waits || more.Waits, d.More || more.More
 	maps.Copy(d.Awaited, more.Awaited)
 	maps.Copy(d.Aside, more.Aside)
+	maps.Copy(d.Blocked, more.Blocked)
 	for fate, n := range more.Fates {
 		d.Fates[fate] += n
 	}

@@ -2,10 +2,12 @@ package schedule
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -125,14 +127,22 @@ func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req 
 		return false, nil, wire.Within("schedule", err)
 	}
 	done, err = k.change(ctx, reign, now, func(c *change) error {
+		back, err := c.restore(ctx, "", []string{p.name})
+		if err != nil {
+			return err
+		}
 		rows, err := c.q.LockSchedule(ctx, p.name)
 		if err != nil {
 			return err
 		}
-		if len(rows) == 0 {
-			if v := req.GetVersion(); v != "" && v != newVersion {
+		want := req.GetVersion()
+		if len(rows) == 0 || back[p.name] {
+			if want != "" && want != newVersion {
 				return unknown(p.name)
 			}
+			want = ""
+		}
+		if len(rows) == 0 {
 			digest := p.digest
 			if overwrite {
 				digest = nil
@@ -140,14 +150,17 @@ func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req 
 			changed = true
 			return c.insert(ctx, p, "", digest)
 		}
-		if changed = p.differs(&rows[0], overwrite); !changed {
+		differs := p.differs(&rows[0], overwrite)
+		if changed = differs || back[p.name]; !differs {
 			return nil
 		}
-		if err := isStill(&rows[0], req.GetVersion()); err != nil {
+		if err := isStill(&rows[0], want); err != nil {
 			return err
 		}
-		if err := c.upToNow(ctx, rows); err != nil {
-			return err
+		if !back[p.name] { // what still waits of one that is back gets the new work
+			if err := c.upToNow(ctx, rows); err != nil {
+				return err
+			}
 		}
 		return c.replace(ctx, &rows[0], p, rows[0].Owner, overwrite)
 	})
@@ -209,7 +222,10 @@ func (c *change) replace(ctx context.Context, old *db.Schedule, p *put, owner st
 }
 
 // Applied names the schedules that an Apply creates, changes and deletes.
-type Applied struct{ Created, Changed, Deleted []string }
+type Applied struct {
+	Created, Changed, Deleted []string
+	Warnings                  []*heddlev1.ScheduleWarning
+}
 
 // errDry ends a transaction that was only to tell what it would do.
 var errDry = errors.New("dry run")
@@ -236,80 +252,95 @@ func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, ow
 		puts[p.name], names = p, append(names, p.name)
 	}
 	var out *Applied
-	done, err := k.change(ctx, reign, now, func(c *change) error {
-		out = &Applied{}
-		rows, err := c.q.LockSchedulesOf(ctx, db.LockSchedulesOfParams{Owner: owner, Names: names})
-		if err != nil {
-			return err
+	created := map[string]time.Time{}
+	done, err := k.change(ctx, reign, now, func(c *change) (err error) {
+		if out, err = c.apply(ctx, owner, names, puts, created); err == nil && dry {
+			err = errDry
 		}
-		there := make(map[string]bool, len(rows))
-		var gone []int64
-		var changed []db.Schedule
-		for _, r := range rows {
-			there[r.Name] = true
-			p := puts[r.Name]
-			switch {
-			case p == nil:
-				gone, out.Deleted = append(gone, r.ID), append(out.Deleted, r.Name)
-			case r.Owner != "" && r.Owner != owner:
-				return fmt.Errorf("%w: schedule %q belongs to the owner %q; choose another name, or delete it first", model.ErrAlreadyExists, r.Name, r.Owner)
-			case r.Owner != owner, p.differs(&r, false):
-				changed, out.Changed = append(changed, r), append(out.Changed, r.Name)
-			}
-		}
-		if err := c.upToNow(ctx, changed); err != nil {
-			return err
-		}
-		for i := range changed {
-			if err := c.replace(ctx, &changed[i], puts[changed[i].Name], owner, false); err != nil {
-				return err
-			}
-		}
-		for _, name := range names {
-			if !there[name] {
-				out.Created = append(out.Created, name)
-				if err := c.insert(ctx, puts[name], owner, puts[name].digest); err != nil {
-					return err
-				}
-			}
-		}
-		if dry {
-			return errDry
-		}
-		return c.remove(ctx, gone, out.Deleted)
+		return err
 	})
 	if errors.Is(err, errDry) {
 		err, done = nil, &Turned{}
 	}
-	return out, done, err
-}
-
-func (c *change) remove(ctx context.Context, ids []int64, names []string) error {
-	if len(ids) == 0 {
-		return nil
+	if err != nil {
+		return nil, nil, err
 	}
-	if err := c.q.DeleteFires(ctx, ids); err != nil {
-		return err
-	}
-	if err := c.q.DeleteSchedules(ctx, ids); err != nil {
-		return err
-	}
-	for _, name := range names {
-		if err := c.note(ctx, "delete schedule", name, ""); err != nil {
-			return err
+	for _, s := range schedules {
+		rules, err := recur.New(s, cmp.Or(created[s.GetName()], now))
+		if err != nil {
+			continue // prepare has checked it
+		}
+		for _, text := range rules.Warnings(s.GetWork(), now) {
+			out.Warnings = append(out.Warnings, &heddlev1.ScheduleWarning{Name: s.GetName(), Text: text})
 		}
 	}
-	return nil
+	return out, done, nil
 }
 
-// Delete removes a schedule and what is known of its times. Its runs go on.
+// apply writes the schedules of an owner. It notes in created since when those exist that
+// are not new.
+func (c *change) apply(ctx context.Context, owner string, names []string, puts map[string]*put, created map[string]time.Time) (*Applied, error) {
+	back, err := c.restore(ctx, owner, names)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := c.q.LockSchedulesOf(ctx, db.LockSchedulesOfParams{Owner: owner, Names: names})
+	if err != nil {
+		return nil, err
+	}
+	out := &Applied{}
+	var gone []int64
+	var changed, changedAndBack []db.Schedule
+	for _, r := range rows {
+		created[r.Name] = r.CreatedAt.Time
+		switch p := puts[r.Name]; {
+		case p == nil:
+			gone, out.Deleted = append(gone, r.ID), append(out.Deleted, r.Name)
+		case r.Owner != "" && r.Owner != owner:
+			return nil, fmt.Errorf("%w: schedule %q belongs to the owner %q; choose another name, or delete it first", model.ErrAlreadyExists, r.Name, r.Owner)
+		case r.Owner == owner && !p.differs(&r, false):
+		case back[r.Name]:
+			changedAndBack = append(changedAndBack, r)
+		default:
+			changed, out.Changed = append(changed, r), append(out.Changed, r.Name)
+		}
+	}
+	if err := c.upToNow(ctx, changed); err != nil {
+		return nil, err
+	}
+	for _, r := range slices.Concat(changed, changedAndBack) {
+		if err := c.replace(ctx, &r, puts[r.Name], owner, false); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range names {
+		_, there := created[name]
+		if !there || back[name] {
+			out.Created = append(out.Created, name)
+		}
+		if !there {
+			if err := c.insert(ctx, puts[name], owner, puts[name].digest); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return out, c.setApart(ctx, gone, out.Deleted)
+}
+
+// Delete removes a schedule and what is known of its times, for good. Its runs go on.
 func (k *Keeper) Delete(ctx context.Context, reign model.Reign, now time.Time, name string) (*Turned, error) {
 	return k.change(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
 		if err != nil {
 			return err
 		}
-		return c.remove(ctx, []int64{row.ID}, []string{name})
+		if err := c.q.DeleteFires(ctx, []int64{row.ID}); err != nil {
+			return err
+		}
+		if err := c.q.DeleteSchedules(ctx, []int64{row.ID}); err != nil {
+			return err
+		}
+		return c.note(ctx, "delete schedule", name, "")
 	})
 }
 

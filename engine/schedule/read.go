@@ -52,6 +52,9 @@ func (k *Keeper) Get(ctx context.Context, now time.Time, name string) (*heddlev1
 		return nil, fmt.Errorf("schedule %q: %w", name, err)
 	}
 	views[0].Schedule.Work = work
+	if rules, err := recur.New(views[0].GetSchedule(), r.CreatedAt.Time); err == nil {
+		views[0].Warnings = rules.Warnings(work, now)
+	}
 	return views[0], nil
 }
 
@@ -93,9 +96,13 @@ func (k *Keeper) views(ctx context.Context, now time.Time, next int, rows []db.L
 	if err != nil {
 		return nil, err
 	}
+	retrying, err := backoffs(ctx, k.read, runs)
+	if err != nil {
+		return nil, err
+	}
 	out := make([]*heddlev1.ScheduleView, len(rows))
 	for i, r := range rows {
-		v := view(&r, now, next)
+		v, rules := view(&r, now, next)
 		for _, f := range latest {
 			if f.Schedule == r.ID {
 				v.Fires = append(v.Fires, fire(&f, states))
@@ -109,6 +116,9 @@ func (k *Keeper) views(ctx context.Context, now time.Time, next int, rows []db.L
 		for _, id := range r.Runs {
 			if states[id] == heddlev1.State_STATE_RUNNING {
 				v.Running = append(v.Running, id.String())
+			}
+			if b, waits := retrying[id]; waits && rules != nil && rules.WaitsForRuns() && !r.PausedAt.Valid && b.costsTimes(v) {
+				v.Blocked = b.blocks()
 			}
 		}
 		out[i] = v
@@ -144,7 +154,8 @@ func hasRun(f *db.ScheduleFire) bool {
 	return f.Run != nil && (fate == heddlev1.Fate_FATE_STARTED || fate == heddlev1.Fate_FATE_JOINED)
 }
 
-func view(r *db.ListSchedulesRow, now time.Time, next int) *heddlev1.ScheduleView {
+// view shows what the row of a schedule says. The rules are nil if it cannot be read.
+func view(r *db.ListSchedulesRow, now time.Time, next int) (*heddlev1.ScheduleView, *recur.Rules) {
 	s := &heddlev1.Schedule{}
 	damage := proto.Unmarshal(r.Spec, s)
 	if damage != nil {
@@ -161,13 +172,13 @@ func view(r *db.ListSchedulesRow, now time.Time, next int) *heddlev1.ScheduleVie
 	rules, err := recur.New(s, r.CreatedAt.Time)
 	if err = cmp.Or(damaged(damage), err); err != nil { // of an earlier version, or a zone that is gone: it is shown all the same
 		v.Words = err.Error()
-		return v
+		return v, nil
 	}
 	v.Words = rules.Spec.Words()
 	if !r.PausedAt.Valid {
 		v.Next = rules.Coming(now, next)
 	}
-	return v
+	return v, rules
 }
 
 func stamp(t pgtype.Timestamptz) *timestamppb.Timestamp {
@@ -262,7 +273,14 @@ func (k *Keeper) Preview(now time.Time, req *heddlev1.ScheduleServicePreviewRequ
 	if err != nil {
 		return nil, wire.Within("schedule", outward(err))
 	}
-	return &heddlev1.ScheduleServicePreviewResponse{Words: rules.Spec.Words(), Next: rules.Coming(now, int(req.GetTimes()))}, nil
+	out := &heddlev1.ScheduleServicePreviewResponse{Words: rules.Spec.Words(), Next: rules.Coming(now, int(req.GetTimes()))}
+	whole := proto.CloneOf(s)
+	whole.Name = "preview"
+	if all, err := recur.New(whole, now); err == nil { // Put says what else is wrong
+		rules = all
+	}
+	out.Warnings = rules.Warnings(s.GetWork(), now)
+	return out, nil
 }
 
 const (

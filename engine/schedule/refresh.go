@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -76,9 +77,14 @@ func (l *locked) due() (at time.Time, err error) {
 }
 
 // Retain removes the fates of times before an instant, but for the last ones of each
-// schedule.
+// schedule, and schedules that were removed long before it.
 func (k *Keeper) Retain(ctx context.Context, before time.Time) error {
-	if err := k.read.RetainFires(ctx, tables.Timestamp(before)); err != nil {
+	err := errors.Join(
+		k.read.RetainFires(ctx, tables.Timestamp(before)),
+		k.read.RetainTimelyRuns(ctx),
+		k.read.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Before: tables.Timestamp(before.Add(-keepRemoved))}),
+	)
+	if err != nil {
 		return fmt.Errorf("remove fates of schedules: %w", err)
 	}
 	return nil

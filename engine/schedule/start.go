@@ -36,7 +36,11 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 		if err != nil {
 			return err
 		}
-		sub, err := k.submission(row.Work, rules, now)
+		s := &starting{Fire: &recur.Fire{At: now}, row: &l, rules: rules}
+		if err := findLastRuns(ctx, c.q, []*starting{s}); err != nil {
+			return err
+		}
+		sub, err := k.submission(s)
 		if err != nil {
 			return err
 		}

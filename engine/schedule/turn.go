@@ -16,7 +16,6 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/firetime"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/recur"
@@ -65,6 +64,9 @@ type Turned struct {
 	Late  []time.Duration
 	// Aside are schedules about which nothing can be decided, by name, with the reason.
 	Aside map[string]error
+	// Blocked are schedules of which a time could not start because a run waits for its
+	// next attempt, by name, with what to do.
+	Blocked map[string]string
 }
 
 // Turn decides what is due by now, of as many schedules as one transaction takes,
@@ -141,10 +143,11 @@ type turn struct {
 	fates    map[heddlev1.Fate]int64
 	late     []time.Duration
 	aside    map[string]error
+	blocked  map[string]string
 }
 
 func (t *turn) done() *Turned {
-	d := &Turned{Cancel: t.cancel, Awaited: t.awaited, Waits: t.waits, More: t.more, Fates: t.fates, Late: t.late, Aside: t.aside}
+	d := &Turned{Cancel: t.cancel, Awaited: t.awaited, Waits: t.waits, More: t.more, Fates: t.fates, Late: t.late, Aside: t.aside, Blocked: t.blocked}
 	if t.creation != nil {
 		d.Submitted = t.creation.Committed()
 	}
@@ -189,6 +192,9 @@ func (t *turn) decide(ctx context.Context, tx pgx.Tx, due []locked) error {
 		}
 		all = append(all, d)
 	}
+	if err := t.explainSkips(ctx, db.New(tx), all); err != nil {
+		return err
+	}
 	if err := t.create(ctx, tx, all); err != nil {
 		return err
 	}
@@ -225,8 +231,11 @@ func (t *turn) look(ctx context.Context, tx pgx.Tx, due []locked) ([]*recur.Situ
 			s.Rules.AtOnce()
 		}
 		for _, id := range l.runs {
-			if how, on := going[id]; on {
-				s.Going = append(s.Going, recur.Run{ID: id, Asked: how})
+			if run, on := going[id]; on {
+				s.Going = append(s.Going, recur.Run{ID: id, Asked: recur.Asked(run.Filled)})
+				if run.DecidedAt.Time.After(s.Since) {
+					s.Since = run.DecidedAt.Time
+				}
 			}
 		}
 		out[i] = s
@@ -246,9 +255,8 @@ func (t *turn) look(ctx context.Context, tx pgx.Tx, due []locked) ([]*recur.Situ
 	return out, nil
 }
 
-// goOn finds the runs of schedules that have not ended, and whether somebody asked for
-// them.
-func goOn(ctx context.Context, q *db.Queries, due []locked) (map[uid.Workflow]recur.Asked, error) {
+// goOn finds the runs of schedules that have not ended.
+func goOn(ctx context.Context, q *db.Queries, due []locked) (map[uid.Workflow]db.RunsThatGoOnRow, error) {
 	var runs []uid.Workflow
 	for _, l := range due {
 		runs = append(runs, l.runs...)
@@ -260,80 +268,11 @@ func goOn(ctx context.Context, q *db.Queries, due []locked) (map[uid.Workflow]re
 	if err != nil {
 		return nil, err
 	}
-	going := make(map[uid.Workflow]recur.Asked, len(rows))
+	going := make(map[uid.Workflow]db.RunsThatGoOnRow, len(rows))
 	for _, r := range rows {
-		going[r.ID] = recur.Asked(r.Filled)
+		going[r.ID] = r
 	}
 	return going, nil
-}
-
-// create writes the runs that start. Who is at fault gets the fate failed.
-func (t *turn) create(ctx context.Context, tx pgx.Tx, all []decided) error {
-	var subs []model.Submission
-	var of []*recur.Fire
-	for i := range all {
-		d := &all[i]
-		for j := range d.out.Fires {
-			f := &d.out.Fires[j]
-			if f.Fate != heddlev1.Fate_FATE_STARTED {
-				continue
-			}
-			if t.fault != nil {
-				fail(f, t.fault)
-				continue
-			}
-			sub, err := t.k.submission(d.row.work, d.in.Rules, f.At)
-			if err != nil {
-				fail(f, err)
-				continue
-			}
-			if sub.Unique != nil && f.Asked != recur.ByClock { // what somebody asked for waits until the key is free
-				sub.Unique.Conflict = heddlev1.OnConflict_ON_CONFLICT_REFUSE
-			}
-			subs, of = append(subs, sub), append(of, f)
-		}
-	}
-	if len(subs) == 0 {
-		return nil
-	}
-	creation, err := t.k.store.CreateWithin(ctx, tx, subs)
-	if err != nil {
-		return err
-	}
-	for i, b := range creation.Each() {
-		f := of[i]
-		switch f.Run = b.Run; {
-		case b.Moving: // it may go on in a moment
-			f.Fate, f.Run, f.Reason = heddlev1.Fate_FATE_WAITING, uid.Workflow{}, "its unique key was just changing hands"
-		case errors.Is(b.Err, model.ErrKeyTaken) && f.Asked != recur.ByClock:
-			f.Fate, f.Run, f.Reason = heddlev1.Fate_FATE_WAITING, uid.Workflow{}, keyHeld
-		case b.Err != nil:
-			fail(f, b.Err)
-		case b.Joined:
-			f.Fate, f.Reason = heddlev1.Fate_FATE_JOINED, keyHeld
-		}
-	}
-	t.creation = creation
-	return nil
-}
-
-const keyHeld = "another run held its unique key"
-
-func fail(f *recur.Fire, err error) {
-	f.Fate, f.Run, f.Reason = heddlev1.Fate_FATE_FAILED, uid.Workflow{}, reason(err)
-}
-
-// submission makes the run of a schedule's work for a time.
-func (k *Keeper) submission(work []byte, rules *recur.Rules, at time.Time) (model.Submission, error) {
-	var s heddlev1.Submission
-	if err := proto.Unmarshal(work, &s); err != nil {
-		return model.Submission{}, damaged(err)
-	}
-	if s.Headers == nil {
-		s.Headers = map[string]string{}
-	}
-	firetime.Times{At: at.In(rules.Zone), Previous: rules.Before(at).In(rules.Zone)}.Put(s.Headers)
-	return k.limits.Submission(&s)
 }
 
 // settle notes which runs go on now, and who waits for them.

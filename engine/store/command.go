@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -171,6 +172,10 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 	refused, err := gs.decide(ctx, w, func(uid.Workflow) ([]int32, error) { return c.leased, nil })
 	if err == nil {
 		err = refused[c.id]
+	}
+	if err == nil {
+		refused, err = rejoinSchedules(ctx, w, g)
+		err = cmp.Or(err, refused[c.id])
 	}
 	if err != nil {
 		return fail(err)

@@ -188,8 +188,16 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 			done.passedOver++
 		}
 	}
+	overlapping, err := rejoinSchedules(ctx, w, gs.sorted()...)
+	if err != nil {
+		return model.Effects{}, err
+	}
 	wr := &writer{}
 	for _, g := range gs.sorted() {
+		if overlapping[g.id] != nil {
+			done.passedOver += int64(len(g.events))
+			continue
+		}
 		if len(g.events) == 0 {
 			continue
 		}

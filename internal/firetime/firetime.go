@@ -7,10 +7,12 @@ import "time"
 const (
 	at       = "heddle-fire-time"
 	previous = "heddle-fire-time-before"
+	lastRan  = "heddle-fire-time-last-run"
 )
 
-// Times are those of a run: the time for which it was started, and the one before.
-type Times struct{ At, Previous time.Time }
+// Times are those of a run: the time for which it was started, the one before, and the
+// last one before it that ran.
+type Times struct{ At, Previous, LastRan time.Time }
 
 // Put adds the times to the headers of a run.
 func (t Times) Put(headers map[string]string) {
@@ -18,11 +20,14 @@ func (t Times) Put(headers map[string]string) {
 	if !t.Previous.IsZero() {
 		headers[previous] = t.Previous.Format(time.RFC3339Nano)
 	}
+	if !t.LastRan.IsZero() {
+		headers[lastRan] = t.LastRan.Format(time.RFC3339Nano)
+	}
 }
 
 // Of reads them; zero: the run belongs to no schedule.
 func Of(headers map[string]string) Times {
-	return Times{At: read(headers[at]), Previous: read(headers[previous])}
+	return Times{At: read(headers[at]), Previous: read(headers[previous]), LastRan: read(headers[lastRan])}
 }
 
 func read(text string) time.Time {

@@ -173,6 +173,32 @@ func TestHowRunsWent(t *testing.T) {
 	p.picture("recurring-record")
 }
 
+// The form and the page warn of settings that defeat each other, and say when a retry
+// blocks a schedule.
+func TestScheduleInTrouble(t *testing.T) {
+	rounds.Long(t)
+	t.Parallel()
+	s := newSite(t)
+	p := open(t, s.url, "/recurring/new", wide)
+	p.writes("Name", "first-monday")
+	p.writes("Cron expression", "1 9 1-7 1 1")
+	p.writes("Kind", "card.charge")
+	p.sees("sets both day fields")
+	p.click("Create schedule")
+	p.sees("Created first-monday", "sets both day fields")
+	if _, err := s.client.TriggerSchedule(t.Context(), "first-monday"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.db.Exec(t.Context(), `update heddle.jobs set attempt = 3, run_at = now() + interval '2 years'`); err != nil {
+		t.Fatal(err)
+	}
+	p.sees("Blocked:", "attempt 4 of 10")
+	p.accessible()
+	p.picture("recurring-blocked")
+	p.visit("/recurring")
+	p.sees("blocked by a retry")
+}
+
 // A form does not write over what somebody else has done meanwhile.
 func TestScheduleOfTwoPeople(t *testing.T) {
 	rounds.Long(t)

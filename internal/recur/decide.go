@@ -14,6 +14,8 @@ const (
 	Grace = time.Minute
 	// catchUp is the most missed times that are made up for.
 	catchUp = 1000
+	// maxBehind is the most times that wait, after several outages in a row.
+	maxBehind = 10 * catchUp
 )
 
 // Fire is what became of a time, or of several missed ones in a row.
@@ -54,6 +56,7 @@ type Situation struct {
 	DecidedTo time.Time
 	Now       time.Time
 	Going     []Run
+	Since     time.Time   // when the newest of them was created
 	Waits     []Wait      // oldest first
 	Known     []time.Time // after DecidedTo, but with a fate: the clock was set back
 	Room      int         // how many runs may start now; the others wait for the next turn
@@ -85,7 +88,11 @@ func Decide(s *Situation) *Decision {
 			d.waited(w)
 		}
 	}
-	if newest := s.Rules.lastDue(s.DecidedTo, s.Now); !newest.IsZero() {
+	newest := s.Rules.lastDue(s.DecidedTo, s.Now)
+	if s.Rules.atOnce {
+		newest = s.Rules.Last(s.DecidedTo, s.Now)
+	}
+	if !newest.IsZero() {
 		d.fresh(newest)
 		d.out.DecidedTo = newest
 	}
@@ -114,6 +121,7 @@ type deciding struct {
 	queued        int  // times of the clock that wait
 	started       int  // runs begun here
 	more          bool // something could start if there were room
+	behind        bool // no engine was there for the times that are decided now
 }
 
 func (d *deciding) add(f Fire) {
@@ -177,11 +185,11 @@ func (d *deciding) waited(w Wait) {
 }
 
 func (d *deciding) tooLate(at time.Time) bool {
-	return d.Rules.within > 0 && d.Now.After(at.Add(d.Rules.within))
+	return d.Rules.within > 0 && d.Now.After(d.Rules.Due(at).Add(d.Rules.within))
 }
 
 func (d *deciding) late(at time.Time) Fire {
-	return Fire{At: at, Fate: heddlev1.Fate_FATE_MISSED, Reason: "it could only start more than " + text(d.Rules.within) + " late"}
+	return Fire{At: at, Fate: heddlev1.Fate_FATE_MISSED, Reason: d.Rules.TooLate()}
 }
 
 // text writes a duration as people do: "2h" instead of "2h0m0s".
@@ -200,7 +208,7 @@ func text(d time.Duration) string {
 func (d *deciding) fresh(newest time.Time) {
 	from := d.DecidedTo // times after it go one by one
 	if old := d.Rules.lastDue(d.DecidedTo, d.Now.Add(-Grace)); !old.IsZero() {
-		from = old
+		from, d.behind = old, true
 		switch d.Rules.missed {
 		case heddlev1.Missed_MISSED_ONCE:
 			if old.Equal(newest) {
@@ -218,6 +226,7 @@ func (d *deciding) fresh(newest time.Time) {
 		}
 		d.missedTo(from)
 	}
+	d.behind = d.behind || d.Rules.Next(from).Before(newest)
 	for at := d.Rules.Next(from); !at.IsZero() && !at.After(newest); at = d.Rules.Next(at) {
 		if !slices.ContainsFunc(d.Known, at.Equal) {
 			d.fire(at)
@@ -227,18 +236,24 @@ func (d *deciding) fresh(newest time.Time) {
 
 // missedTo notes the times up to an instant as missed, in one entry.
 func (d *deciding) missedTo(until time.Time) {
-	last := d.Rules.Last(d.DecidedTo, until)
+	f := d.Rules.Stretch(d.DecidedTo, until, "no engine was running")
+	if f.Times > 1 || f.Times == 1 && !slices.ContainsFunc(d.Known, f.At.Equal) {
+		d.add(f)
+	}
+}
+
+// Stretch returns the times in (after, until] as one missed entry; zero: there are none.
+func (r *Rules) Stretch(after, until time.Time, reason string) Fire {
+	last := r.Last(after, until)
 	if last.IsZero() {
-		return
+		return Fire{}
 	}
-	f := Fire{At: last, Fate: heddlev1.Fate_FATE_MISSED, Reason: "no engine was running"}
-	if first := d.Rules.Next(d.DecidedTo); !first.Equal(last) {
+	f := Fire{At: last, Times: 1, Fate: heddlev1.Fate_FATE_MISSED, Reason: reason}
+	if first := r.Next(after); !first.Equal(last) {
 		f.Since = first
-		f.Times = int32(min(d.Rules.Count(first.Add(-time.Second), last), 1<<30))
-	} else if slices.ContainsFunc(d.Known, last.Equal) {
-		return // it has a fate
+		f.Times = int32(min(r.Count(first.Add(-time.Second), last), 1<<30))
 	}
-	d.add(f)
+	return f
 }
 
 // fire decides about one time of the clock.
@@ -252,13 +267,27 @@ func (d *deciding) fire(at time.Time) {
 	case d.Rules.overlap == heddlev1.Overlap_OVERLAP_CANCEL:
 		d.supersede()
 		d.queue(at)
-	case queue && d.queued < d.Rules.queueMax, d.normal == 0 && d.queued == 0:
+	case queue && (d.queued < d.Rules.queueMax || d.catchingUp()), d.normal == 0 && d.queued == 0:
 		d.queue(at)
 	case queue:
 		d.skip(at, "an earlier run was still going, and the queue was full")
 	default:
 		d.skip(at, "an earlier run was still going")
 	}
+}
+
+// catchingUp reports whether a time may wait although the queue is full, because missed times
+// fill it. They all may. While they are worked off, one more time may come during each run,
+// as always; so the queue never grows but by an outage.
+func (d *deciding) catchingUp() bool {
+	if !d.Rules.catchesUp || d.queued >= maxBehind {
+		return false
+	}
+	if d.behind || d.started > 0 {
+		return true
+	}
+	since := d.Since.Add(-time.Second) // a time may have come in the turn that started the run
+	return !slices.ContainsFunc(d.Waits, func(w Wait) bool { return w.Asked == ByClock && d.Rules.Due(w.At).After(since) })
 }
 
 func (d *deciding) skip(at time.Time, reason string) {

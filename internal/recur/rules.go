@@ -40,11 +40,16 @@ type Rules struct {
 	Zone *time.Location
 
 	name       string
+	expr       string
+	created    time.Time
 	anchor     time.Time // "@every" counts from it
 	start, end time.Time // zero: none
 	overlap    heddlev1.Overlap
 	missed     heddlev1.Missed
+	missedSet  bool // missed is not just the default
 	queueMax   int
+	catchesUp  bool // missed times wait, however many there are
+	atOnce     bool
 	jitter     time.Duration
 	within     time.Duration // 0: no limit
 }
@@ -52,7 +57,7 @@ type Rules struct {
 // New checks a schedule but for its work. created is when it was put first. The error
 // is a *Fault.
 func New(s *heddlev1.Schedule, created time.Time) (*Rules, error) {
-	r := &Rules{name: s.GetName(), overlap: s.GetOverlap(), missed: s.GetMissed(), queueMax: int(s.GetQueueMax())}
+	r := &Rules{name: s.GetName(), expr: s.GetCron(), created: created, missedSet: s.GetMissed() != 0, overlap: s.GetOverlap(), missed: s.GetMissed(), queueMax: int(s.GetQueueMax())}
 	if r.name == "" || len(r.name) > limits.Text {
 		return nil, fault("name", "has %d bytes, must have 1 to %d", len(r.name), limits.Text)
 	}
@@ -137,13 +142,18 @@ func (r *Rules) settle() error {
 	case r.queueMax < 0 || r.queueMax > maxQueue:
 		return fault("queue_max", "%d is not from 1 to %d", r.queueMax, maxQueue)
 	case r.queueMax == 0:
-		r.queueMax = 1
+		r.queueMax, r.catchesUp = 1, r.missed == heddlev1.Missed_MISSED_ALL
 	}
 	return nil
 }
 
-// AtOnce leaves the jitter out.
-func (r *Rules) AtOnce() { r.jitter = 0 }
+// AtOnce has times decided that the clock has reached, without waiting for their jitter.
+func (r *Rules) AtOnce() { r.atOnce = true }
+
+// WaitsForRuns reports whether no run starts until the earlier ones have ended by themselves.
+func (r *Rules) WaitsForRuns() bool {
+	return r.overlap == heddlev1.Overlap_OVERLAP_SKIP || r.overlap == heddlev1.Overlap_OVERLAP_QUEUE
+}
 
 // Next is the first time after an instant; zero: there is none.
 func (r *Rules) Next(after time.Time) time.Time {

@@ -175,7 +175,7 @@ func TestMistakesInSchedules(t *testing.T) {
 		want []string
 	}{
 		{heddle.Schedule{Cron: "@daily", Work: task.Job("x")}, []string{"name"}},
-		{heddle.Schedule{Name: "n", Cron: "0 22-2 * * *", Work: task.Job("x")}, []string{"22-23,0-2"}},
+		{heddle.Schedule{Name: "n", Cron: "0 H * * *", Work: task.Job("x")}, []string{"jitter"}},
 		{heddle.Schedule{Name: "n", Cron: "@daily", Zone: "Berlin", Work: task.Job("x")}, []string{"zone", "Berlin"}},
 		{heddle.Schedule{Name: "n", Cron: "@daily"}, []string{"work"}},
 		{heddle.Schedule{Name: "n", Cron: "@daily", Work: wf}, []string{"run_at", "schedule says when"}},

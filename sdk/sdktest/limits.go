@@ -16,6 +16,7 @@ import (
 // limits are the rules, and what jobs have done with what they use.
 type limits struct {
 	rules map[string]heddle.Limit // by match
+	put   map[string]heddle.Limit // what was put last without Overwrite, by match
 	used  map[string]*used        // by name
 	full  bool                    // jobs wait until others have ended
 }
@@ -39,6 +40,12 @@ func (e *Engine) PutLimit(l heddle.Limit) {
 		e.t.Fatalf("sdktest: limit %q: %v", l.Match, err)
 	}
 	defer e.lock()()
+	if !l.Overwrite {
+		if e.limits.put[l.Match] == l {
+			return
+		}
+		e.limits.put[l.Match] = l
+	}
 	e.limits.rules[l.Match] = l
 	e.lookAgain()
 }

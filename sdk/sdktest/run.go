@@ -361,6 +361,7 @@ func (r *Run) each(event dag.Event, paths []string) {
 		}
 	}
 	r.keep()
+	r.stayAlone()
 }
 
 // Result returns the result of the job at the path. The test ends if the job

@@ -1,14 +1,13 @@
 package sdktest
 
 import (
-	"maps"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/internal/firetime"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/recur"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -21,16 +20,26 @@ const roomForRuns = 10_000
 // Schedule is a schedule whose times pass with the engine's clock.
 type Schedule struct {
 	e         *Engine
+	name      string
+	alone     bool // its runs must not overlap
 	rules     *recur.Rules
 	work      *heddlev1.Submission
 	decidedTo time.Time
 	due       time.Time // zero: there is no time to come
 	waits     []recur.Wait
 	runs      []*Run
+	times     []time.Time // of the runs
+	timely    []timelyRun
+}
+
+// timelyRun is a run that is cancelled unless one of its jobs has begun by then.
+type timelyRun struct {
+	run     *Run
+	startBy time.Time
 }
 
 // PutSchedule adds a schedule. Advance starts its runs, by the same rules as the
-// engine. Mistakes end the test.
+// engine. Mistakes end the test, and warnings go to its log.
 func (e *Engine) PutSchedule(s heddle.Schedule) *Schedule {
 	e.t.Helper()
 	body, err := heddle.EncodeSchedule(e.t.Context(), s)
@@ -46,7 +55,10 @@ func (e *Engine) PutSchedule(s heddle.Schedule) *Schedule {
 	if err != nil {
 		e.t.Fatalf("sdktest: schedule %q: %v", s.Name, err)
 	}
-	put := &Schedule{e: e, rules: rules, work: msg.GetWork(), decidedTo: e.now}
+	for _, text := range rules.Warnings(msg.GetWork(), e.now) {
+		e.t.Logf("sdktest: schedule %q: %s", s.Name, text)
+	}
+	put := &Schedule{e: e, name: s.Name, alone: s.Overlap != heddle.OverlapAllow, rules: rules, work: msg.GetWork(), decidedTo: e.now}
 	put.due = rules.Due(rules.Next(e.now))
 	e.schedules = append(e.schedules, put)
 	return put
@@ -76,6 +88,11 @@ func (e *Engine) nextSchedule() *Schedule {
 		if len(s.waits) > 0 && len(s.going()) == 0 {
 			s.due = e.now
 		}
+		for _, t := range s.timely {
+			if s.due.IsZero() || t.startBy.Before(s.due) {
+				s.due = t.startBy
+			}
+		}
 		if !s.due.IsZero() && (first == nil || s.due.Before(first.due)) {
 			first = s
 		}
@@ -89,6 +106,7 @@ func (e *Engine) fire(s *Schedule) {
 	if s.due.After(e.now) {
 		e.now = s.due
 	}
+	s.dropLate()
 	d := recur.Decide(&recur.Situation{Rules: s.rules, DecidedTo: s.decidedTo, Now: e.now, Going: s.going(), Waits: s.waits, Room: roomForRuns})
 	s.decidedTo, s.due = d.DecidedTo, d.Due
 	decided := map[int64]bool{}
@@ -107,6 +125,7 @@ func (e *Engine) fire(s *Schedule) {
 			waits = append(waits, w)
 		}
 	}
+	slices.SortFunc(waits, func(a, b recur.Wait) int { return a.At.Compare(b.At) })
 	s.waits = waits
 	for _, id := range d.Cancel {
 		for _, r := range s.runs {
@@ -123,16 +142,58 @@ func (s *Schedule) start(at time.Time) {
 	s.e.t.Helper()
 	work := proto.CloneOf(s.work)
 	work.Id = uuid.Must(uuid.NewV7()).String()
-	work.Headers = maps.Clone(work.GetHeaders())
-	if work.Headers == nil {
-		work.Headers = map[string]string{}
-	}
-	firetime.Times{At: at.In(s.rules.Zone), Previous: s.rules.Before(at).In(s.rules.Zone)}.Put(work.Headers)
+	s.rules.Stamp(work, at, s.lastRan())
 	r, err := s.e.submit(work)
 	if err != nil {
 		s.e.t.Fatalf("sdktest: start a run of a schedule: %v", err)
 	}
-	if r.ID() == work.GetId() { // else it has joined the holder of its unique key
-		s.runs = append(s.runs, r)
+	if r.ID() != work.GetId() { // it has joined the holder of its unique key
+		return
+	}
+	s.runs, s.times = append(s.runs, r), append(s.times, at)
+	if by := s.rules.StartBy(at, work); !by.IsZero() {
+		s.timely = append(s.timely, timelyRun{r, by})
+	}
+}
+
+// lastRan returns the newest time whose run was not cancelled.
+func (s *Schedule) lastRan() time.Time {
+	for i, r := range slices.Backward(s.runs) {
+		if !r.over() || r.sim.Node(dag.Root).Outcome != dag.Cancelled {
+			return s.times[i]
+		}
+	}
+	return time.Time{}
+}
+
+// dropLate cancels the runs of which no job has begun in time.
+func (s *Schedule) dropLate() {
+	s.e.t.Helper()
+	s.timely = slices.DeleteFunc(s.timely, func(t timelyRun) bool {
+		if t.run.over() || t.run.begun() {
+			return true
+		}
+		if t.startBy.After(s.e.now) {
+			return false
+		}
+		if _, err := t.run.apply(dag.Event{Kind: dag.Cancel, Node: t.run.find(""), Force: true}); err != nil {
+			s.e.t.Fatalf("sdktest: cancel a run of a schedule: %v", err)
+		}
+		return true
+	})
+}
+
+// stayAlone ends the test if a run goes on beside another one of a schedule that forbids it.
+func (r *Run) stayAlone() {
+	r.e.t.Helper()
+	for _, s := range r.e.schedules {
+		if r.over() || !s.alone || !slices.ContainsFunc(s.runs, func(own *Run) bool { return own.state == r.state }) {
+			continue
+		}
+		for _, other := range s.runs {
+			if other.state != r.state && !other.over() {
+				r.e.t.Fatalf("sdktest: runs of the schedule %q must not overlap, and its run %s is still going", s.name, other.ID())
+			}
+		}
 	}
 }

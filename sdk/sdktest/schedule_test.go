@@ -43,3 +43,25 @@ func TestAdvanceFiresSchedules(t *testing.T) {
 		t.Errorf("the runs are for %v", at)
 	}
 }
+
+// A run that cannot begin in time is cancelled, and the next one covers its period.
+func TestLateRunIsDropped(t *testing.T) {
+	e := sdktest.New(t)
+	var periods []time.Duration
+	report := heddle.NewKind[string, heddle.None]("report")
+	report.Do(e, func(ctx context.Context, _ string) error {
+		if at, _ := heddle.FireTime(ctx); !heddle.LastRunTime(ctx).IsZero() {
+			periods = append(periods, at.Sub(heddle.LastRunTime(ctx)))
+		}
+		return nil
+	})
+	program := heddle.Limit{Match: "kind/report", Running: 50}
+	e.PutLimit(program)
+	e.PutLimit(heddle.Limit{Match: "kind/report", Rate: 1, Per: 90 * time.Minute, Overwrite: true})
+	e.PutLimit(program)
+	s := e.PutSchedule(heddle.Schedule{Name: "hourly", Cron: "@every 1h", StartWithin: 10 * time.Minute, Work: report.Job("x")})
+	e.Advance(3*time.Hour + time.Minute)
+	if len(s.Runs()) != 3 || len(periods) != 1 || periods[0] != 2*time.Hour {
+		t.Errorf("%d runs, and after the first they cover %v", len(s.Runs()), periods)
+	}
+}

@@ -93,7 +93,7 @@ func New(t testing.TB) *Engine {
 		t: t, log: slog.New(slog.NewTextHandler(t.Output(), nil)), now: time.Now(),
 		handlers: make(map[string]heddle.HandlerFunc), calls: make(map[string][][]byte),
 		holders: make(map[string]*holder), latest: make(map[string]*Run),
-		limits: limits{rules: make(map[string]heddle.Limit), used: make(map[string]*used)},
+		limits: limits{rules: make(map[string]heddle.Limit), put: make(map[string]heddle.Limit), used: make(map[string]*used)},
 	}
 }
 

@@ -439,9 +439,10 @@ func (q *Queries) PausedQueues(ctx context.Context) ([]string, error) {
 }
 
 const pausedWorkflows = `-- name: PausedWorkflows :many
-SELECT id FROM workflows WHERE flags & 1 <> 0 ORDER BY id
+SELECT id FROM workflows WHERE flags & 1 <> 0 UNION SELECT run FROM timely_runs WHERE start_by <= now() ORDER BY 1
 `
 
+// With them the runs of schedules that may be too late to begin, until the leader has looked.
 func (q *Queries) PausedWorkflows(ctx context.Context) ([]uid.Workflow, error) {
 	rows, err := q.db.Query(ctx, pausedWorkflows)
 	if err != nil {

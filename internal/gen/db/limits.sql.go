@@ -181,6 +181,48 @@ func (q *Queries) ListStarts(ctx context.Context) ([]ListStartsRow, error) {
 	return items, nil
 }
 
+const lockLimit = `-- name: LockLimit :many
+SELECT COALESCE(running, 0)::int4 AS running, COALESCE(rate, 0)::int4 AS rate, COALESCE(per_us, 0)::int8 AS per_us, smooth,
+       COALESCE(weight, 0)::float8 AS weight, overwritten
+  FROM limits WHERE match = $1 FOR UPDATE
+`
+
+type LockLimitRow struct {
+	Running     int32
+	Rate        int32
+	PerUs       int64
+	Smooth      bool
+	Weight      float64
+	Overwritten *string
+}
+
+func (q *Queries) LockLimit(ctx context.Context, match string) ([]LockLimitRow, error) {
+	rows, err := q.db.Query(ctx, lockLimit, match)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []LockLimitRow
+	for rows.Next() {
+		var i LockLimitRow
+		if err := rows.Scan(
+			&i.Running,
+			&i.Rate,
+			&i.PerUs,
+			&i.Smooth,
+			&i.Weight,
+			&i.Overwritten,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const openResource = `-- name: OpenResource :execrows
 DELETE FROM closings WHERE resource = $1
 `
@@ -251,4 +293,18 @@ func (q *Queries) Refusals(ctx context.Context, arg RefusalsParams) (RefusalsRow
 	var i RefusalsRow
 	err := row.Scan(&i.Times, &i.Since)
 	return i, err
+}
+
+const setOverwrittenLimit = `-- name: SetOverwrittenLimit :exec
+UPDATE limits SET overwritten = $1::text WHERE match = $2 AND overwritten IS DISTINCT FROM $1::text
+`
+
+type SetOverwrittenLimitParams struct {
+	Overwritten *string
+	Match       string
+}
+
+func (q *Queries) SetOverwrittenLimit(ctx context.Context, arg SetOverwrittenLimitParams) error {
+	_, err := q.db.Exec(ctx, setOverwrittenLimit, arg.Overwritten, arg.Match)
+	return err
 }

@@ -252,12 +252,13 @@ type Keyed struct {
 }
 
 type Limit struct {
-	Match   string
-	PerUs   *int64
-	Weight  *float64
-	Running *int32
-	Rate    *int32
-	Smooth  bool
+	Match       string
+	PerUs       *int64
+	Weight      *float64
+	Running     *int32
+	Rate        *int32
+	Smooth      bool
+	Overwritten *string
 }
 
 type Link struct {
@@ -304,6 +305,24 @@ type ReadToken struct {
 	Hash       []byte
 	WorkflowID uid.Workflow
 	ExpiresAt  pgtype.Timestamptz
+}
+
+type RemovedSchedule struct {
+	ID        int64
+	RemovedAt pgtype.Timestamptz
+	CreatedAt pgtype.Timestamptz
+	ChangedAt pgtype.Timestamptz
+	PausedAt  pgtype.Timestamptz
+	DecidedTo pgtype.Timestamptz
+	KeptFrom  pgtype.Timestamptz
+	Nodes     int32
+	Name      string
+	PausedBy  *string
+	PauseNote *string
+	PutDigest []byte
+	Spec      []byte
+	Work      []byte
+	Runs      []uid.Workflow
 }
 
 type Replica struct {
@@ -432,6 +451,12 @@ type Submission struct {
 	Parts      int32
 	CreatedAt  pgtype.Timestamptz
 	Body       []byte
+}
+
+type TimelyRun struct {
+	Run     uid.Workflow
+	StartBy pgtype.Timestamptz
+	Reason  string
 }
 
 type UniqueKey struct {

@@ -83,6 +83,23 @@ func (q *Queries) AddRun(ctx context.Context, arg AddRunParams) error {
 	return err
 }
 
+const addTimelyRuns = `-- name: AddTimelyRuns :exec
+
+INSERT INTO timely_runs (run, start_by, reason) SELECT unnest($1::uuid[]), unnest($2::timestamptz[]), unnest($3::text[])
+`
+
+type AddTimelyRunsParams struct {
+	Runs     []uid.Workflow
+	StartBys []pgtype.Timestamptz
+	Reasons  []string
+}
+
+// Runs that must begin in time.
+func (q *Queries) AddTimelyRuns(ctx context.Context, arg AddTimelyRunsParams) error {
+	_, err := q.db.Exec(ctx, addTimelyRuns, arg.Runs, arg.StartBys, arg.Reasons)
+	return err
+}
+
 const changeSchedule = `-- name: ChangeSchedule :exec
 UPDATE schedules SET changed_at = $1::timestamptz, due_at = CASE WHEN paused_at IS NULL THEN $1::timestamptz END, decided_to = greatest(decided_to, $1::timestamptz), nodes = $2, owner = $3,
        put_digest = $4, spec = $5, work = $6
@@ -302,6 +319,46 @@ func (q *Queries) ForgetFires(ctx context.Context, arg ForgetFiresParams) error 
 	return err
 }
 
+const forgetRemovedSchedules = `-- name: ForgetRemovedSchedules :exec
+WITH gone AS (DELETE FROM removed_schedules r WHERE r.name = ANY($1::text[]) OR r.removed_at < $2::timestamptz RETURNING r.id)
+DELETE FROM schedule_fires f WHERE f.schedule = ANY(ARRAY(SELECT gone.id FROM gone))
+`
+
+type ForgetRemovedSchedulesParams struct {
+	Names  []string
+	Before pgtype.Timestamptz
+}
+
+func (q *Queries) ForgetRemovedSchedules(ctx context.Context, arg ForgetRemovedSchedulesParams) error {
+	_, err := q.db.Exec(ctx, forgetRemovedSchedules, arg.Names, arg.Before)
+	return err
+}
+
+const forgetTimelyRuns = `-- name: ForgetTimelyRuns :many
+WITH gone AS (DELETE FROM timely_runs WHERE run = ANY($1::uuid[]) RETURNING run)
+SELECT gone.run FROM gone WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = gone.run AND w.flags & 1 <> 0)
+`
+
+func (q *Queries) ForgetTimelyRuns(ctx context.Context, runs []uid.Workflow) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, forgetTimelyRuns, runs)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var run uid.Workflow
+		if err := rows.Scan(&run); err != nil {
+			return nil, err
+		}
+		items = append(items, run)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const getSchedule = `-- name: GetSchedule :many
 SELECT id, created_at, changed_at, paused_at, decided_to, due_at, kept_from, nodes, name, owner, put_digest, spec, work, runs, paused_by, pause_note FROM schedules WHERE name = $1
 `
@@ -333,6 +390,36 @@ func (q *Queries) GetSchedule(ctx context.Context, name string) ([]Schedule, err
 			&i.PausedBy,
 			&i.PauseNote,
 		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const goingRuns = `-- name: GoingRuns :many
+SELECT s.id AS schedule, r.id::uuid AS run FROM schedules s CROSS JOIN LATERAL unnest(s.runs) r(id)
+ WHERE s.id = ANY($1::int8[]) AND NOT heddle_ended(r.id)
+`
+
+type GoingRunsRow struct {
+	Schedule int64
+	Run      uid.Workflow
+}
+
+func (q *Queries) GoingRuns(ctx context.Context, ids []int64) ([]GoingRunsRow, error) {
+	rows, err := q.db.Query(ctx, goingRuns, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []GoingRunsRow
+	for rows.Next() {
+		var i GoingRunsRow
+		if err := rows.Scan(&i.Schedule, &i.Run); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -388,6 +475,49 @@ func (q *Queries) InsertSchedule(ctx context.Context, arg InsertScheduleParams) 
 	return items, nil
 }
 
+const lastTimesThatRan = `-- name: LastTimesThatRan :many
+SELECT (t.ord)::int4 AS ord, f.fire_at
+  FROM (SELECT unnest($1::int8[]) AS schedule, unnest($2::timestamptz[]) AS fire_at, generate_subscripts($1::int8[], 1) AS ord) t
+ CROSS JOIN LATERAL (
+    SELECT x.fire_at FROM (SELECT y.fire_at, y.run FROM schedule_fires y
+                            WHERE y.schedule = t.schedule AND y.fate = 1 AND y.times > 0 AND y.fire_at < t.fire_at ORDER BY y.fire_at DESC LIMIT 1000) x
+     WHERE COALESCE((SELECT w.outcome FROM workflows w WHERE w.id = x.run AND w.state = 2),
+                    (SELECT j.outcome FROM finished_jobs j WHERE j.workflow_id = x.run AND j.node = 1 AND j.batch IS NULL), 0) <> 4
+     ORDER BY x.fire_at DESC LIMIT 1) f
+`
+
+type LastTimesThatRanParams struct {
+	Schedules []int64
+	FireAts   []pgtype.Timestamptz
+}
+
+type LastTimesThatRanRow struct {
+	Ord    int32
+	FireAt pgtype.Timestamptz
+}
+
+// For each of these times, the newest earlier one of its schedule whose run was not
+// cancelled. Who cancels a thousand in a row has none.
+func (q *Queries) LastTimesThatRan(ctx context.Context, arg LastTimesThatRanParams) ([]LastTimesThatRanRow, error) {
+	rows, err := q.db.Query(ctx, lastTimesThatRan, arg.Schedules, arg.FireAts)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []LastTimesThatRanRow
+	for rows.Next() {
+		var i LastTimesThatRanRow
+		if err := rows.Scan(&i.Ord, &i.FireAt); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const latelyStarted = `-- name: LatelyStarted :many
 SELECT f.schedule, f.run::uuid AS run FROM unnest($1::int8[]) i(id)
  CROSS JOIN LATERAL (SELECT x.schedule, x.run FROM schedule_fires x WHERE x.schedule = i.id AND x.fate = 1 ORDER BY x.fire_at DESC LIMIT 5) f
@@ -398,7 +528,8 @@ type LatelyStartedRow struct {
 	Run      uid.Workflow
 }
 
-// The last runs of schedules: somebody may have retried one, so that it goes on.
+// The last runs of schedules: one may go on again without being in schedules.runs,
+// because an engine of an earlier release retried it.
 func (q *Queries) LatelyStarted(ctx context.Context, ids []int64) ([]LatelyStartedRow, error) {
 	rows, err := q.db.Query(ctx, latelyStarted, ids)
 	if err != nil {
@@ -673,6 +804,36 @@ func (q *Queries) LockSchedule(ctx context.Context, name string) ([]Schedule, er
 	return items, nil
 }
 
+const lockSchedulesByID = `-- name: LockSchedulesByID :many
+SELECT id, name, spec FROM schedules WHERE id = ANY($1::int8[]) ORDER BY id FOR UPDATE
+`
+
+type LockSchedulesByIDRow struct {
+	ID   int64
+	Name string
+	Spec []byte
+}
+
+func (q *Queries) LockSchedulesByID(ctx context.Context, ids []int64) ([]LockSchedulesByIDRow, error) {
+	rows, err := q.db.Query(ctx, lockSchedulesByID, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []LockSchedulesByIDRow
+	for rows.Next() {
+		var i LockSchedulesByIDRow
+		if err := rows.Scan(&i.ID, &i.Name, &i.Spec); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const lockSchedulesOf = `-- name: LockSchedulesOf :many
 SELECT id, created_at, changed_at, paused_at, decided_to, due_at, kept_from, nodes, name, owner, put_digest, spec, work, runs, paused_by, pause_note FROM schedules WHERE owner = $1 OR name = ANY($2::text[]) ORDER BY id FOR UPDATE
 `
@@ -720,6 +881,15 @@ func (q *Queries) LockSchedulesOf(ctx context.Context, arg LockSchedulesOfParams
 	return items, nil
 }
 
+const missLateRun = `-- name: MissLateRun :exec
+UPDATE schedule_fires f SET fate = 5, reason = t.reason FROM timely_runs t WHERE t.run = $1 AND f.run = t.run AND f.fate = 1
+`
+
+func (q *Queries) MissLateRun(ctx context.Context, run uid.Workflow) error {
+	_, err := q.db.Exec(ctx, missLateRun, run)
+	return err
+}
+
 const moveSchedules = `-- name: MoveSchedules :exec
 UPDATE schedules s SET decided_to = r.decided_to, due_at = NULLIF(r.due_at, 'infinity'), runs = CAST(r.runs AS uuid[])
   FROM (SELECT unnest($1::int8[]) AS id, unnest($2::timestamptz[]) AS decided_to, unnest($3::timestamptz[]) AS due_at,
@@ -755,39 +925,196 @@ func (q *Queries) NextDue(ctx context.Context) (pgtype.Timestamptz, error) {
 	return due, err
 }
 
+const rejoinSchedule = `-- name: RejoinSchedule :exec
+WITH listed AS (
+  UPDATE schedules s SET runs = array_append(s.runs, $1::uuid) WHERE s.id = $2 AND NOT s.runs @> ARRAY[$1::uuid]
+), removed AS (
+  UPDATE removed_schedules s SET runs = array_append(s.runs, $1::uuid) WHERE s.id = $2 AND NOT s.runs @> ARRAY[$1::uuid]
+)
+UPDATE schedule_fires f SET fate = 1, reason = NULL WHERE f.run = $1::uuid AND f.fate = 5 AND f.run IS NOT NULL
+`
+
+type RejoinScheduleParams struct {
+	Run      uid.Workflow
+	Schedule int64
+}
+
+func (q *Queries) RejoinSchedule(ctx context.Context, arg RejoinScheduleParams) error {
+	_, err := q.db.Exec(ctx, rejoinSchedule, arg.Run, arg.Schedule)
+	return err
+}
+
+const removeSchedules = `-- name: RemoveSchedules :exec
+
+WITH gone AS (DELETE FROM schedules WHERE id = ANY($2::int8[]) RETURNING id, created_at, changed_at, paused_at, decided_to, due_at, kept_from, nodes, name, owner, put_digest, spec, work, runs, paused_by, pause_note)
+INSERT INTO removed_schedules (id, removed_at, created_at, changed_at, paused_at, decided_to, kept_from, nodes, name, paused_by, pause_note, put_digest, spec, work, runs)
+SELECT g.id, $1::timestamptz, g.created_at, g.changed_at, g.paused_at, g.decided_to, g.kept_from, g.nodes, g.name, g.paused_by, g.pause_note, g.put_digest, g.spec, g.work, g.runs
+  FROM gone g
+`
+
+type RemoveSchedulesParams struct {
+	Now pgtype.Timestamptz
+	Ids []int64
+}
+
+// Schedules that their owner no longer lists.
+func (q *Queries) RemoveSchedules(ctx context.Context, arg RemoveSchedulesParams) error {
+	_, err := q.db.Exec(ctx, removeSchedules, arg.Now, arg.Ids)
+	return err
+}
+
+const restoreSchedules = `-- name: RestoreSchedules :many
+WITH back AS (
+  DELETE FROM removed_schedules r WHERE r.name = ANY($1::text[]) AND NOT EXISTS (SELECT FROM schedules s WHERE s.name = r.name) RETURNING r.id, r.removed_at, r.created_at, r.changed_at, r.paused_at, r.decided_to, r.kept_from, r.nodes, r.name, r.paused_by, r.pause_note, r.put_digest, r.spec, r.work, r.runs
+), listed AS (
+  INSERT INTO schedules (id, created_at, changed_at, paused_at, decided_to, due_at, kept_from, nodes, name, owner, paused_by, pause_note, put_digest, spec, work, runs)
+  OVERRIDING SYSTEM VALUE
+  SELECT b.id, b.created_at, b.changed_at, b.paused_at, greatest(b.decided_to, $2::timestamptz), CASE WHEN b.paused_at IS NULL THEN $2::timestamptz END,
+         b.kept_from, b.nodes, b.name, $3::text, b.paused_by, b.pause_note, b.put_digest, b.spec, b.work, b.runs
+    FROM back b
+)
+SELECT back.id, back.name, back.created_at, back.paused_at, back.decided_to, back.spec FROM back
+`
+
+type RestoreSchedulesParams struct {
+	Names []string
+	Now   pgtype.Timestamptz
+	Owner string
+}
+
+type RestoreSchedulesRow struct {
+	ID        int64
+	Name      string
+	CreatedAt pgtype.Timestamptz
+	PausedAt  pgtype.Timestamptz
+	DecidedTo pgtype.Timestamptz
+	Spec      []byte
+}
+
+// They come back as they were removed, and go on from now.
+func (q *Queries) RestoreSchedules(ctx context.Context, arg RestoreSchedulesParams) ([]RestoreSchedulesRow, error) {
+	rows, err := q.db.Query(ctx, restoreSchedules, arg.Names, arg.Now, arg.Owner)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []RestoreSchedulesRow
+	for rows.Next() {
+		var i RestoreSchedulesRow
+		if err := rows.Scan(
+			&i.ID,
+			&i.Name,
+			&i.CreatedAt,
+			&i.PausedAt,
+			&i.DecidedTo,
+			&i.Spec,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const retainFires = `-- name: RetainFires :exec
 WITH old AS (
-  SELECT s.id, (SELECT f.fire_at FROM schedule_fires f WHERE f.schedule = s.id ORDER BY f.fire_at DESC, f.times DESC OFFSET 19 LIMIT 1) AS keep
+  SELECT s.id, (SELECT f.fire_at FROM schedule_fires f WHERE f.schedule = s.id ORDER BY f.fire_at DESC, f.times DESC OFFSET 19 LIMIT 1) AS keep,
+         (SELECT max(f.fire_at) FROM schedule_fires f WHERE f.schedule = s.id AND f.fate = 1 AND f.times > 0) AS ran
     FROM schedules s
 ), gone AS (
   DELETE FROM schedule_fires f USING old
    WHERE f.schedule = old.id AND f.fire_at < old.keep AND f.fire_at < $1 AND f.fate <> 2
+     AND NOT (f.fate = 1 AND (f.fire_at IS NOT DISTINCT FROM old.ran OR f.decided_at >= $1
+              OR EXISTS (SELECT FROM workflows w WHERE w.id = f.run AND w.state = 2)
+              OR EXISTS (SELECT FROM finished_jobs j WHERE j.workflow_id = f.run AND j.node = 1 AND j.batch IS NULL)))
   RETURNING f.schedule, f.fire_at
 )
 UPDATE schedules s SET kept_from = greatest(s.kept_from, g.last)
   FROM (SELECT schedule, max(fire_at) + interval '1 microsecond' AS last FROM gone GROUP BY schedule) g WHERE s.id = g.schedule
 `
 
-// Old fates go, but for the last twenty of each schedule, and what waits.
+// Old fates go, but for the last twenty of each schedule, what waits, the last time that
+// ran, and those whose run somebody may still retry.
 func (q *Queries) RetainFires(ctx context.Context, cutoff pgtype.Timestamptz) error {
 	_, err := q.db.Exec(ctx, retainFires, cutoff)
 	return err
 }
 
-const runsThatGoOn = `-- name: RunsThatGoOn :many
-SELECT r.id::uuid AS id, COALESCE((SELECT f.filled FROM schedule_fires f WHERE f.run = r.id AND f.fate = 1 LIMIT 1), 0)::int2 AS filled
+const retainTimelyRuns = `-- name: RetainTimelyRuns :exec
+DELETE FROM timely_runs WHERE start_by > now() + interval '1 hour' AND heddle_ended(run)
+`
+
+// Those that are overdue are left to the leader, which may be holding them back.
+func (q *Queries) RetainTimelyRuns(ctx context.Context) error {
+	_, err := q.db.Exec(ctx, retainTimelyRuns)
+	return err
+}
+
+const runsInBackoff = `-- name: RunsInBackoff :many
+SELECT r.id::uuid AS id, j.run_at, j.attempt, j.max_attempts, k.kind
   FROM unnest($1::uuid[]) r(id)
+ CROSS JOIN LATERAL (
+    SELECT x.run_at, x.attempt, x.max_attempts, x.route
+      FROM (SELECT y.run_at, y.attempt, y.max_attempts, y.route, y.state FROM jobs y WHERE y.workflow_id = ANY(ARRAY[r.id]) LIMIT 10000) x
+     WHERE x.state = 1 AND x.route > 0 ORDER BY x.run_at LIMIT 1) j
+  JOIN routes k ON k.id = j.route
+ WHERE j.attempt > 0 AND j.run_at > now()
+`
+
+type RunsInBackoffRow struct {
+	ID          uid.Workflow
+	RunAt       pgtype.Timestamptz
+	Attempt     int16
+	MaxAttempts int16
+	Kind        string
+}
+
+// Of these runs, those whose next job to be due is one that has failed. Only the first
+// open jobs of a large run are looked at.
+func (q *Queries) RunsInBackoff(ctx context.Context, ids []uid.Workflow) ([]RunsInBackoffRow, error) {
+	rows, err := q.db.Query(ctx, runsInBackoff, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []RunsInBackoffRow
+	for rows.Next() {
+		var i RunsInBackoffRow
+		if err := rows.Scan(
+			&i.ID,
+			&i.RunAt,
+			&i.Attempt,
+			&i.MaxAttempts,
+			&i.Kind,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const runsThatGoOn = `-- name: RunsThatGoOn :many
+SELECT r.id::uuid AS id, COALESCE(f.filled, 0)::int2 AS filled, f.decided_at
+  FROM unnest($1::uuid[]) r(id) LEFT JOIN schedule_fires f ON f.run = r.id AND f.fate = 1
  WHERE EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1 AND j.batch IS NULL)
     OR EXISTS (SELECT FROM workflows w WHERE w.id = ANY(ARRAY[r.id]) AND w.state <> 2)
 `
 
 type RunsThatGoOnRow struct {
-	ID     uid.Workflow
-	Filled int16
+	ID        uid.Workflow
+	Filled    int16
+	DecidedAt pgtype.Timestamptz
 }
 
-// Of these runs, those that have not ended, and whether somebody asked for them. A
-// run is a lone job or a workflow.
+// Of these runs, those that have not ended, whether somebody asked for them, and when
+// they were created. A run is a lone job or a workflow.
 func (q *Queries) RunsThatGoOn(ctx context.Context, ids []uid.Workflow) ([]RunsThatGoOnRow, error) {
 	rows, err := q.db.Query(ctx, runsThatGoOn, ids)
 	if err != nil {
@@ -797,7 +1124,7 @@ func (q *Queries) RunsThatGoOn(ctx context.Context, ids []uid.Workflow) ([]RunsT
 	var items []RunsThatGoOnRow
 	for rows.Next() {
 		var i RunsThatGoOnRow
-		if err := rows.Scan(&i.ID, &i.Filled); err != nil {
+		if err := rows.Scan(&i.ID, &i.Filled, &i.DecidedAt); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -895,8 +1222,50 @@ func (q *Queries) SchedulesAfter(ctx context.Context, arg SchedulesAfterParams) 
 	return items, nil
 }
 
+const schedulesOfRuns = `-- name: SchedulesOfRuns :many
+
+SELECT f.schedule, f.run::uuid AS run, f.filled, f.fire_at FROM schedule_fires f WHERE f.run = ANY($1::uuid[]) AND f.fate = 1
+UNION ALL
+SELECT f.schedule, f.run::uuid, f.filled, f.fire_at FROM schedule_fires f WHERE f.run = ANY($1::uuid[]) AND f.fate = 5 AND f.run IS NOT NULL
+ORDER BY 4
+`
+
+type SchedulesOfRunsRow struct {
+	Schedule int64
+	Run      uid.Workflow
+	Filled   int16
+	FireAt   pgtype.Timestamptz
+}
+
+// Runs that go on again, after a retry.
+// Also of runs that were dropped because they were late.
+func (q *Queries) SchedulesOfRuns(ctx context.Context, ids []uid.Workflow) ([]SchedulesOfRunsRow, error) {
+	rows, err := q.db.Query(ctx, schedulesOfRuns, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []SchedulesOfRunsRow
+	for rows.Next() {
+		var i SchedulesOfRunsRow
+		if err := rows.Scan(
+			&i.Schedule,
+			&i.Run,
+			&i.Filled,
+			&i.FireAt,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const schedulesThatWait = `-- name: SchedulesThatWait :many
-SELECT DISTINCT schedule FROM schedule_fires WHERE fate = 2
+SELECT s.id FROM schedules s WHERE s.id = ANY(ARRAY(SELECT DISTINCT f.schedule FROM schedule_fires f WHERE f.fate = 2))
 `
 
 func (q *Queries) SchedulesThatWait(ctx context.Context) ([]int64, error) {
@@ -907,11 +1276,11 @@ func (q *Queries) SchedulesThatWait(ctx context.Context) ([]int64, error) {
 	defer rows.Close()
 	var items []int64
 	for rows.Next() {
-		var schedule int64
-		if err := rows.Scan(&schedule); err != nil {
+		var id int64
+		if err := rows.Scan(&id); err != nil {
 			return nil, err
 		}
-		items = append(items, schedule)
+		items = append(items, id)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
@@ -1057,6 +1426,50 @@ func (q *Queries) TakeBackSchedules(ctx context.Context, arg TakeBackSchedulesPa
 			return nil, err
 		}
 		items = append(items, id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const timelyRuns = `-- name: TimelyRuns :many
+SELECT t.run, t.start_by, t.reason,
+       (t.start_by <= $1::timestamptz AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = t.run) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = t.run)))::bool AS begun
+  FROM timely_runs t ORDER BY t.start_by LIMIT $2
+`
+
+type TimelyRunsParams struct {
+	Now     pgtype.Timestamptz
+	MaxRows int32
+}
+
+type TimelyRunsRow struct {
+	Run     uid.Workflow
+	StartBy pgtype.Timestamptz
+	Reason  string
+	Begun   bool
+}
+
+// The first ones. Of those that are due, whether a job has ended, or begun in vain.
+func (q *Queries) TimelyRuns(ctx context.Context, arg TimelyRunsParams) ([]TimelyRunsRow, error) {
+	rows, err := q.db.Query(ctx, timelyRuns, arg.Now, arg.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []TimelyRunsRow
+	for rows.Next() {
+		var i TimelyRunsRow
+		if err := rows.Scan(
+			&i.Run,
+			&i.StartBy,
+			&i.Reason,
+			&i.Begun,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

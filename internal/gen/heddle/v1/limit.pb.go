@@ -623,8 +623,12 @@ func (*LimitServiceOpenResponse) Descriptor() ([]byte, []int) {
 }
 
 type LimitServicePutRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Limit         *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Limit *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The rule counts, whatever was put before, and stays until a program puts
+	// something else than it did last. The admin page and the command line set it.
+	// Programs leave it unset, so that a restart keeps what an operator has set.
+	Overwrite     bool `protobuf:"varint,2,opt,name=overwrite,proto3" json:"overwrite,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -666,8 +670,20 @@ func (x *LimitServicePutRequest) GetLimit() *Limit {
 	return nil
 }
 
+func (x *LimitServicePutRequest) GetOverwrite() bool {
+	if x != nil {
+		return x.Overwrite
+	}
+	return false
+}
+
 type LimitServicePutResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The request changed nothing: it is what a program put last, and somebody has
+	// overwritten that since.
+	Kept bool `protobuf:"varint,1,opt,name=kept,proto3" json:"kept,omitempty"`
+	// The rule that counts now.
+	Limit         *Limit `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -700,6 +716,20 @@ func (x *LimitServicePutResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use LimitServicePutResponse.ProtoReflect.Descriptor instead.
 func (*LimitServicePutResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_limit_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *LimitServicePutResponse) GetKept() bool {
+	if x != nil {
+		return x.Kept
+	}
+	return false
+}
+
+func (x *LimitServicePutResponse) GetLimit() *Limit {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
 }
 
 type LimitServiceDeleteRequest struct {
@@ -920,10 +950,13 @@ const file_heddle_v1_limit_proto_rawDesc = "" +
 	"\x19LimitServiceCloseResponse\"5\n" +
 	"\x17LimitServiceOpenRequest\x12\x1a\n" +
 	"\bresource\x18\x01 \x01(\tR\bresource\"\x1a\n" +
-	"\x18LimitServiceOpenResponse\"@\n" +
+	"\x18LimitServiceOpenResponse\"^\n" +
 	"\x16LimitServicePutRequest\x12&\n" +
-	"\x05limit\x18\x01 \x01(\v2\x10.heddle.v1.LimitR\x05limit\"\x19\n" +
-	"\x17LimitServicePutResponse\"1\n" +
+	"\x05limit\x18\x01 \x01(\v2\x10.heddle.v1.LimitR\x05limit\x12\x1c\n" +
+	"\toverwrite\x18\x02 \x01(\bR\toverwrite\"U\n" +
+	"\x17LimitServicePutResponse\x12\x12\n" +
+	"\x04kept\x18\x01 \x01(\bR\x04kept\x12&\n" +
+	"\x05limit\x18\x02 \x01(\v2\x10.heddle.v1.LimitR\x05limit\"1\n" +
 	"\x19LimitServiceDeleteRequest\x12\x14\n" +
 	"\x05match\x18\x01 \x01(\tR\x05match\"\x1c\n" +
 	"\x1aLimitServiceDeleteResponse\"L\n" +
@@ -984,24 +1017,25 @@ var file_heddle_v1_limit_proto_depIdxs = []int32{
 	17, // 7: heddle.v1.Closed.until:type_name -> google.protobuf.Timestamp
 	16, // 8: heddle.v1.LimitServiceCloseRequest.for:type_name -> google.protobuf.Duration
 	0,  // 9: heddle.v1.LimitServicePutRequest.limit:type_name -> heddle.v1.Limit
-	1,  // 10: heddle.v1.LimitServiceResourcesResponse.resources:type_name -> heddle.v1.Resource
-	2,  // 11: heddle.v1.LimitService.List:input_type -> heddle.v1.LimitServiceListRequest
-	10, // 12: heddle.v1.LimitService.Put:input_type -> heddle.v1.LimitServicePutRequest
-	12, // 13: heddle.v1.LimitService.Delete:input_type -> heddle.v1.LimitServiceDeleteRequest
-	6,  // 14: heddle.v1.LimitService.Close:input_type -> heddle.v1.LimitServiceCloseRequest
-	8,  // 15: heddle.v1.LimitService.Open:input_type -> heddle.v1.LimitServiceOpenRequest
-	14, // 16: heddle.v1.LimitService.Resources:input_type -> heddle.v1.LimitServiceResourcesRequest
-	4,  // 17: heddle.v1.LimitService.List:output_type -> heddle.v1.LimitServiceListResponse
-	11, // 18: heddle.v1.LimitService.Put:output_type -> heddle.v1.LimitServicePutResponse
-	13, // 19: heddle.v1.LimitService.Delete:output_type -> heddle.v1.LimitServiceDeleteResponse
-	7,  // 20: heddle.v1.LimitService.Close:output_type -> heddle.v1.LimitServiceCloseResponse
-	9,  // 21: heddle.v1.LimitService.Open:output_type -> heddle.v1.LimitServiceOpenResponse
-	15, // 22: heddle.v1.LimitService.Resources:output_type -> heddle.v1.LimitServiceResourcesResponse
-	17, // [17:23] is the sub-list for method output_type
-	11, // [11:17] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	0,  // 10: heddle.v1.LimitServicePutResponse.limit:type_name -> heddle.v1.Limit
+	1,  // 11: heddle.v1.LimitServiceResourcesResponse.resources:type_name -> heddle.v1.Resource
+	2,  // 12: heddle.v1.LimitService.List:input_type -> heddle.v1.LimitServiceListRequest
+	10, // 13: heddle.v1.LimitService.Put:input_type -> heddle.v1.LimitServicePutRequest
+	12, // 14: heddle.v1.LimitService.Delete:input_type -> heddle.v1.LimitServiceDeleteRequest
+	6,  // 15: heddle.v1.LimitService.Close:input_type -> heddle.v1.LimitServiceCloseRequest
+	8,  // 16: heddle.v1.LimitService.Open:input_type -> heddle.v1.LimitServiceOpenRequest
+	14, // 17: heddle.v1.LimitService.Resources:input_type -> heddle.v1.LimitServiceResourcesRequest
+	4,  // 18: heddle.v1.LimitService.List:output_type -> heddle.v1.LimitServiceListResponse
+	11, // 19: heddle.v1.LimitService.Put:output_type -> heddle.v1.LimitServicePutResponse
+	13, // 20: heddle.v1.LimitService.Delete:output_type -> heddle.v1.LimitServiceDeleteResponse
+	7,  // 21: heddle.v1.LimitService.Close:output_type -> heddle.v1.LimitServiceCloseResponse
+	9,  // 22: heddle.v1.LimitService.Open:output_type -> heddle.v1.LimitServiceOpenResponse
+	15, // 23: heddle.v1.LimitService.Resources:output_type -> heddle.v1.LimitServiceResourcesResponse
+	18, // [18:24] is the sub-list for method output_type
+	12, // [12:18] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_limit_proto_init() }

@@ -150,7 +150,7 @@ const (
 	Fate_FATE_SKIPPED Fate = 3
 	// Another run held its unique key.
 	Fate_FATE_JOINED Fate = 4
-	// No engine ran then.
+	// No engine ran then, it could only start too late, or the schedule was removed.
 	Fate_FATE_MISSED Fate = 5
 	// The run could not be created.
 	Fate_FATE_FAILED Fate = 6
@@ -215,13 +215,16 @@ type Schedule struct {
 	// Time zone as in "Europe/Berlin". Empty: UTC.
 	Zone    string  `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
 	Overlap Overlap `protobuf:"varint,4,opt,name=overlap,proto3,enum=heddle.v1.Overlap" json:"overlap,omitempty"`
-	// With OVERLAP_QUEUE: how many times may wait, 1 to 1,000. 0: 1.
+	// With OVERLAP_QUEUE: how many times may wait, 1 to 1,000. 0: 1, and with
+	// MISSED_ALL all missed times as well.
 	QueueMax int32  `protobuf:"varint,5,opt,name=queue_max,json=queueMax,proto3" json:"queue_max,omitempty"`
 	Missed   Missed `protobuf:"varint,6,opt,name=missed,proto3,enum=heddle.v1.Missed" json:"missed,omitempty"`
 	// Each time starts up to so much later, always by the same amount, and by less
 	// than half of the time until the next one.
 	Jitter *durationpb.Duration `protobuf:"bytes,7,opt,name=jitter,proto3" json:"jitter,omitempty"`
-	// A time that can only start later than this is missed. Unset: no limit.
+	// A time is missed if its first job can only start later than this, counted from
+	// the end of the jitter and of the job's own delay. A run that exists by then is
+	// cancelled. Unset: no limit.
 	StartWithin *durationpb.Duration `protobuf:"bytes,8,opt,name=start_within,json=startWithin,proto3" json:"start_within,omitempty"`
 	// No time before start, and none from end on. "@every" counts from start.
 	// Unset: since it was created, and for ever.
@@ -543,7 +546,13 @@ type ScheduleView struct {
 	PausedBy  string `protobuf:"bytes,11,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
 	PauseNote string `protobuf:"bytes,12,opt,name=pause_note,json=pauseNote,proto3" json:"pause_note,omitempty"`
 	// Every change of the schedule gives it another version. A pause does not.
-	Version       string `protobuf:"bytes,13,opt,name=version,proto3" json:"version,omitempty"`
+	Version string `protobuf:"bytes,13,opt,name=version,proto3" json:"version,omitempty"`
+	// Where it does something else than it seems to say, as "field: problem; way out".
+	// List leaves them out.
+	Warnings []string `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Why no run can start although none is at work: an earlier one waits for the next
+	// attempt of a job. Empty: that is not so.
+	Blocked       string `protobuf:"bytes,15,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -665,6 +674,20 @@ func (x *ScheduleView) GetPauseNote() string {
 func (x *ScheduleView) GetVersion() string {
 	if x != nil {
 		return x.Version
+	}
+	return ""
+}
+
+func (x *ScheduleView) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ScheduleView) GetBlocked() string {
+	if x != nil {
+		return x.Blocked
 	}
 	return ""
 }
@@ -851,10 +874,12 @@ func (x *ScheduleServiceApplyRequest) GetDryRun() bool {
 }
 
 type ScheduleServiceApplyResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Created       []string               `protobuf:"bytes,1,rep,name=created,proto3" json:"created,omitempty"`
-	Changed       []string               `protobuf:"bytes,2,rep,name=changed,proto3" json:"changed,omitempty"`
-	Deleted       []string               `protobuf:"bytes,3,rep,name=deleted,proto3" json:"deleted,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Created []string               `protobuf:"bytes,1,rep,name=created,proto3" json:"created,omitempty"`
+	Changed []string               `protobuf:"bytes,2,rep,name=changed,proto3" json:"changed,omitempty"`
+	Deleted []string               `protobuf:"bytes,3,rep,name=deleted,proto3" json:"deleted,omitempty"`
+	// About the schedules of the request, in their order.
+	Warnings      []*ScheduleWarning `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -910,6 +935,66 @@ func (x *ScheduleServiceApplyResponse) GetDeleted() []string {
 	return nil
 }
 
+func (x *ScheduleServiceApplyResponse) GetWarnings() []*ScheduleWarning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// ScheduleWarning is one of ScheduleView.warnings, with the name of its schedule.
+type ScheduleWarning struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleWarning) Reset() {
+	*x = ScheduleWarning{}
+	mi := &file_heddle_v1_schedule_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleWarning) ProtoMessage() {}
+
+func (x *ScheduleWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_schedule_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleWarning.ProtoReflect.Descriptor instead.
+func (*ScheduleWarning) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ScheduleWarning) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ScheduleWarning) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 type ScheduleServiceGetRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -919,7 +1004,7 @@ type ScheduleServiceGetRequest struct {
 
 func (x *ScheduleServiceGetRequest) Reset() {
 	*x = ScheduleServiceGetRequest{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[8]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1016,7 @@ func (x *ScheduleServiceGetRequest) String() string {
 func (*ScheduleServiceGetRequest) ProtoMessage() {}
 
 func (x *ScheduleServiceGetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[8]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1029,7 @@ func (x *ScheduleServiceGetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceGetRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceGetRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{8}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ScheduleServiceGetRequest) GetName() string {
@@ -963,7 +1048,7 @@ type ScheduleServiceGetResponse struct {
 
 func (x *ScheduleServiceGetResponse) Reset() {
 	*x = ScheduleServiceGetResponse{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[9]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +1060,7 @@ func (x *ScheduleServiceGetResponse) String() string {
 func (*ScheduleServiceGetResponse) ProtoMessage() {}
 
 func (x *ScheduleServiceGetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[9]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +1073,7 @@ func (x *ScheduleServiceGetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceGetResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceGetResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{9}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ScheduleServiceGetResponse) GetSchedule() *ScheduleView {
@@ -1012,7 +1097,7 @@ type ScheduleServiceListRequest struct {
 
 func (x *ScheduleServiceListRequest) Reset() {
 	*x = ScheduleServiceListRequest{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[10]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1109,7 @@ func (x *ScheduleServiceListRequest) String() string {
 func (*ScheduleServiceListRequest) ProtoMessage() {}
 
 func (x *ScheduleServiceListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[10]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1122,7 @@ func (x *ScheduleServiceListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceListRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceListRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{10}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ScheduleServiceListRequest) GetSearch() string {
@@ -1079,7 +1164,7 @@ type ScheduleServiceListResponse struct {
 
 func (x *ScheduleServiceListResponse) Reset() {
 	*x = ScheduleServiceListResponse{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[11]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1176,7 @@ func (x *ScheduleServiceListResponse) String() string {
 func (*ScheduleServiceListResponse) ProtoMessage() {}
 
 func (x *ScheduleServiceListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[11]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1189,7 @@ func (x *ScheduleServiceListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceListResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceListResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{11}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ScheduleServiceListResponse) GetSchedules() []*ScheduleView {
@@ -1137,7 +1222,7 @@ type ScheduleServiceRunsRequest struct {
 
 func (x *ScheduleServiceRunsRequest) Reset() {
 	*x = ScheduleServiceRunsRequest{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[12]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1234,7 @@ func (x *ScheduleServiceRunsRequest) String() string {
 func (*ScheduleServiceRunsRequest) ProtoMessage() {}
 
 func (x *ScheduleServiceRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[12]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1247,7 @@ func (x *ScheduleServiceRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceRunsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceRunsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ScheduleServiceRunsRequest) GetName() string {
@@ -1217,7 +1302,7 @@ type ScheduleServiceRunsResponse struct {
 
 func (x *ScheduleServiceRunsResponse) Reset() {
 	*x = ScheduleServiceRunsResponse{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[13]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1314,7 @@ func (x *ScheduleServiceRunsResponse) String() string {
 func (*ScheduleServiceRunsResponse) ProtoMessage() {}
 
 func (x *ScheduleServiceRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[13]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1327,7 @@ func (x *ScheduleServiceRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceRunsResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceRunsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ScheduleServiceRunsResponse) GetFires() []*Fire {
@@ -1261,7 +1346,7 @@ func (x *ScheduleServiceRunsResponse) GetNextPageToken() string {
 
 type ScheduleServicePreviewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only cron, zone, start and end count.
+	// Only cron, zone, start and end must be right. The rest counts for the warnings.
 	Schedule *Schedule `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	// 1 to 100. 0: 10.
 	Times         int32 `protobuf:"varint,2,opt,name=times,proto3" json:"times,omitempty"`
@@ -1271,7 +1356,7 @@ type ScheduleServicePreviewRequest struct {
 
 func (x *ScheduleServicePreviewRequest) Reset() {
 	*x = ScheduleServicePreviewRequest{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[14]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1368,7 @@ func (x *ScheduleServicePreviewRequest) String() string {
 func (*ScheduleServicePreviewRequest) ProtoMessage() {}
 
 func (x *ScheduleServicePreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[14]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1381,7 @@ func (x *ScheduleServicePreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServicePreviewRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleServicePreviewRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ScheduleServicePreviewRequest) GetSchedule() *Schedule {
@@ -1314,16 +1399,18 @@ func (x *ScheduleServicePreviewRequest) GetTimes() int32 {
 }
 
 type ScheduleServicePreviewResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Words         string                 `protobuf:"bytes,1,opt,name=words,proto3" json:"words,omitempty"`
-	Next          []*NextTime            `protobuf:"bytes,2,rep,name=next,proto3" json:"next,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Words string                 `protobuf:"bytes,1,opt,name=words,proto3" json:"words,omitempty"`
+	Next  []*NextTime            `protobuf:"bytes,2,rep,name=next,proto3" json:"next,omitempty"`
+	// As in ScheduleView.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ScheduleServicePreviewResponse) Reset() {
 	*x = ScheduleServicePreviewResponse{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[15]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1335,7 +1422,7 @@ func (x *ScheduleServicePreviewResponse) String() string {
 func (*ScheduleServicePreviewResponse) ProtoMessage() {}
 
 func (x *ScheduleServicePreviewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[15]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1348,7 +1435,7 @@ func (x *ScheduleServicePreviewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServicePreviewResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleServicePreviewResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ScheduleServicePreviewResponse) GetWords() string {
@@ -1365,6 +1452,13 @@ func (x *ScheduleServicePreviewResponse) GetNext() []*NextTime {
 	return nil
 }
 
+func (x *ScheduleServicePreviewResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type ScheduleServiceCalendarRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unset: now, and a week later. At most 31 days.
@@ -1376,7 +1470,7 @@ type ScheduleServiceCalendarRequest struct {
 
 func (x *ScheduleServiceCalendarRequest) Reset() {
 	*x = ScheduleServiceCalendarRequest{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[16]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1482,7 @@ func (x *ScheduleServiceCalendarRequest) String() string {
 func (*ScheduleServiceCalendarRequest) ProtoMessage() {}
 
 func (x *ScheduleServiceCalendarRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[16]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1495,7 @@ func (x *ScheduleServiceCalendarRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceCalendarRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceCalendarRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ScheduleServiceCalendarRequest) GetFrom() *timestamppb.Timestamp {
@@ -1430,7 +1524,7 @@ type CalendarEntry struct {
 
 func (x *CalendarEntry) Reset() {
 	*x = CalendarEntry{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[17]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1536,7 @@ func (x *CalendarEntry) String() string {
 func (*CalendarEntry) ProtoMessage() {}
 
 func (x *CalendarEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[17]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1549,7 @@ func (x *CalendarEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CalendarEntry.ProtoReflect.Descriptor instead.
 func (*CalendarEntry) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CalendarEntry) GetName() string {
@@ -1491,7 +1585,7 @@ type ScheduleServiceCalendarResponse struct {
 
 func (x *ScheduleServiceCalendarResponse) Reset() {
 	*x = ScheduleServiceCalendarResponse{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[18]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1503,7 +1597,7 @@ func (x *ScheduleServiceCalendarResponse) String() string {
 func (*ScheduleServiceCalendarResponse) ProtoMessage() {}
 
 func (x *ScheduleServiceCalendarResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[18]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1516,7 +1610,7 @@ func (x *ScheduleServiceCalendarResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceCalendarResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceCalendarResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ScheduleServiceCalendarResponse) GetEntries() []*CalendarEntry {
@@ -1545,7 +1639,7 @@ type ScheduleServiceTriggerRequest struct {
 
 func (x *ScheduleServiceTriggerRequest) Reset() {
 	*x = ScheduleServiceTriggerRequest{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[19]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1651,7 @@ func (x *ScheduleServiceTriggerRequest) String() string {
 func (*ScheduleServiceTriggerRequest) ProtoMessage() {}
 
 func (x *ScheduleServiceTriggerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[19]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1664,7 @@ func (x *ScheduleServiceTriggerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceTriggerRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceTriggerRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ScheduleServiceTriggerRequest) GetName() string {
@@ -1598,7 +1692,7 @@ type ScheduleServiceTriggerResponse struct {
 
 func (x *ScheduleServiceTriggerResponse) Reset() {
 	*x = ScheduleServiceTriggerResponse{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[20]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1704,7 @@ func (x *ScheduleServiceTriggerResponse) String() string {
 func (*ScheduleServiceTriggerResponse) ProtoMessage() {}
 
 func (x *ScheduleServiceTriggerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[20]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1717,7 @@ func (x *ScheduleServiceTriggerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceTriggerResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceTriggerResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ScheduleServiceTriggerResponse) GetWorkflowId() string {
@@ -1651,7 +1745,7 @@ type ScheduleServicePauseRequest struct {
 
 func (x *ScheduleServicePauseRequest) Reset() {
 	*x = ScheduleServicePauseRequest{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[21]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1757,7 @@ func (x *ScheduleServicePauseRequest) String() string {
 func (*ScheduleServicePauseRequest) ProtoMessage() {}
 
 func (x *ScheduleServicePauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[21]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1770,7 @@ func (x *ScheduleServicePauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServicePauseRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleServicePauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ScheduleServicePauseRequest) GetName() string {
@@ -1701,7 +1795,7 @@ type ScheduleServicePauseResponse struct {
 
 func (x *ScheduleServicePauseResponse) Reset() {
 	*x = ScheduleServicePauseResponse{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[22]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1807,7 @@ func (x *ScheduleServicePauseResponse) String() string {
 func (*ScheduleServicePauseResponse) ProtoMessage() {}
 
 func (x *ScheduleServicePauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[22]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1820,7 @@ func (x *ScheduleServicePauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServicePauseResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleServicePauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{23}
 }
 
 type ScheduleServiceResumeRequest struct {
@@ -1740,7 +1834,7 @@ type ScheduleServiceResumeRequest struct {
 
 func (x *ScheduleServiceResumeRequest) Reset() {
 	*x = ScheduleServiceResumeRequest{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[23]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1752,7 +1846,7 @@ func (x *ScheduleServiceResumeRequest) String() string {
 func (*ScheduleServiceResumeRequest) ProtoMessage() {}
 
 func (x *ScheduleServiceResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[23]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1765,7 +1859,7 @@ func (x *ScheduleServiceResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceResumeRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ScheduleServiceResumeRequest) GetName() string {
@@ -1790,7 +1884,7 @@ type ScheduleServiceResumeResponse struct {
 
 func (x *ScheduleServiceResumeResponse) Reset() {
 	*x = ScheduleServiceResumeResponse{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[24]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1802,7 +1896,7 @@ func (x *ScheduleServiceResumeResponse) String() string {
 func (*ScheduleServiceResumeResponse) ProtoMessage() {}
 
 func (x *ScheduleServiceResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[24]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1815,7 +1909,7 @@ func (x *ScheduleServiceResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceResumeResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{25}
 }
 
 type ScheduleServiceDeleteRequest struct {
@@ -1827,7 +1921,7 @@ type ScheduleServiceDeleteRequest struct {
 
 func (x *ScheduleServiceDeleteRequest) Reset() {
 	*x = ScheduleServiceDeleteRequest{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[25]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1933,7 @@ func (x *ScheduleServiceDeleteRequest) String() string {
 func (*ScheduleServiceDeleteRequest) ProtoMessage() {}
 
 func (x *ScheduleServiceDeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[25]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1946,7 @@ func (x *ScheduleServiceDeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceDeleteRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceDeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ScheduleServiceDeleteRequest) GetName() string {
@@ -1870,7 +1964,7 @@ type ScheduleServiceDeleteResponse struct {
 
 func (x *ScheduleServiceDeleteResponse) Reset() {
 	*x = ScheduleServiceDeleteResponse{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[26]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +1976,7 @@ func (x *ScheduleServiceDeleteResponse) String() string {
 func (*ScheduleServiceDeleteResponse) ProtoMessage() {}
 
 func (x *ScheduleServiceDeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[26]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +1989,7 @@ func (x *ScheduleServiceDeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceDeleteResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceDeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{27}
 }
 
 type ScheduleServiceBackfillRequest struct {
@@ -1915,7 +2009,7 @@ type ScheduleServiceBackfillRequest struct {
 
 func (x *ScheduleServiceBackfillRequest) Reset() {
 	*x = ScheduleServiceBackfillRequest{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[27]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2021,7 @@ func (x *ScheduleServiceBackfillRequest) String() string {
 func (*ScheduleServiceBackfillRequest) ProtoMessage() {}
 
 func (x *ScheduleServiceBackfillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[27]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2034,7 @@ func (x *ScheduleServiceBackfillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceBackfillRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceBackfillRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ScheduleServiceBackfillRequest) GetName() string {
@@ -1988,7 +2082,7 @@ type ScheduleServiceBackfillResponse struct {
 
 func (x *ScheduleServiceBackfillResponse) Reset() {
 	*x = ScheduleServiceBackfillResponse{}
-	mi := &file_heddle_v1_schedule_proto_msgTypes[28]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2000,7 +2094,7 @@ func (x *ScheduleServiceBackfillResponse) String() string {
 func (*ScheduleServiceBackfillResponse) ProtoMessage() {}
 
 func (x *ScheduleServiceBackfillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_schedule_proto_msgTypes[28]
+	mi := &file_heddle_v1_schedule_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2013,7 +2107,7 @@ func (x *ScheduleServiceBackfillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleServiceBackfillResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleServiceBackfillResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ScheduleServiceBackfillResponse) GetTimes() int32 {
@@ -2059,7 +2153,7 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	" \x01(\x0e2\x10.heddle.v1.StateR\x05state\"L\n" +
 	"\bNextTime\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x14\n" +
-	"\x05moved\x18\x02 \x01(\bR\x05moved\"\xf4\x03\n" +
+	"\x05moved\x18\x02 \x01(\bR\x05moved\"\xaa\x04\n" +
 	"\fScheduleView\x12/\n" +
 	"\bschedule\x18\x01 \x01(\v2\x13.heddle.v1.ScheduleR\bschedule\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -2077,7 +2171,9 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"\tpaused_by\x18\v \x01(\tR\bpausedBy\x12\x1d\n" +
 	"\n" +
 	"pause_note\x18\f \x01(\tR\tpauseNote\x12\x18\n" +
-	"\aversion\x18\r \x01(\tR\aversion\"\x84\x01\n" +
+	"\aversion\x18\r \x01(\tR\aversion\x12\x1a\n" +
+	"\bwarnings\x18\x0e \x03(\tR\bwarnings\x12\x18\n" +
+	"\ablocked\x18\x0f \x01(\tR\ablocked\"\x84\x01\n" +
 	"\x19ScheduleServicePutRequest\x12/\n" +
 	"\bschedule\x18\x01 \x01(\v2\x13.heddle.v1.ScheduleR\bschedule\x12\x1c\n" +
 	"\toverwrite\x18\x02 \x01(\bR\toverwrite\x12\x18\n" +
@@ -2088,11 +2184,15 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"\x1bScheduleServiceApplyRequest\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x121\n" +
 	"\tschedules\x18\x02 \x03(\v2\x13.heddle.v1.ScheduleR\tschedules\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"l\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\xa4\x01\n" +
 	"\x1cScheduleServiceApplyResponse\x12\x18\n" +
 	"\acreated\x18\x01 \x03(\tR\acreated\x12\x18\n" +
 	"\achanged\x18\x02 \x03(\tR\achanged\x12\x18\n" +
-	"\adeleted\x18\x03 \x03(\tR\adeleted\"/\n" +
+	"\adeleted\x18\x03 \x03(\tR\adeleted\x126\n" +
+	"\bwarnings\x18\x04 \x03(\v2\x1a.heddle.v1.ScheduleWarningR\bwarnings\"9\n" +
+	"\x0fScheduleWarning\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"/\n" +
 	"\x19ScheduleServiceGetRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"Q\n" +
 	"\x1aScheduleServiceGetResponse\x123\n" +
@@ -2119,10 +2219,11 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"f\n" +
 	"\x1dScheduleServicePreviewRequest\x12/\n" +
 	"\bschedule\x18\x01 \x01(\v2\x13.heddle.v1.ScheduleR\bschedule\x12\x14\n" +
-	"\x05times\x18\x02 \x01(\x05R\x05times\"_\n" +
+	"\x05times\x18\x02 \x01(\x05R\x05times\"{\n" +
 	"\x1eScheduleServicePreviewResponse\x12\x14\n" +
 	"\x05words\x18\x01 \x01(\tR\x05words\x12'\n" +
-	"\x04next\x18\x02 \x03(\v2\x13.heddle.v1.NextTimeR\x04next\"|\n" +
+	"\x04next\x18\x02 \x03(\v2\x13.heddle.v1.NextTimeR\x04next\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"|\n" +
 	"\x1eScheduleServiceCalendarRequest\x12.\n" +
 	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\"e\n" +
@@ -2207,7 +2308,7 @@ func file_heddle_v1_schedule_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_schedule_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_heddle_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_heddle_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_heddle_v1_schedule_proto_goTypes = []any{
 	(Overlap)(0),                            // 0: heddle.v1.Overlap
 	(Missed)(0),                             // 1: heddle.v1.Missed
@@ -2220,99 +2321,101 @@ var file_heddle_v1_schedule_proto_goTypes = []any{
 	(*ScheduleServicePutResponse)(nil),      // 8: heddle.v1.ScheduleServicePutResponse
 	(*ScheduleServiceApplyRequest)(nil),     // 9: heddle.v1.ScheduleServiceApplyRequest
 	(*ScheduleServiceApplyResponse)(nil),    // 10: heddle.v1.ScheduleServiceApplyResponse
-	(*ScheduleServiceGetRequest)(nil),       // 11: heddle.v1.ScheduleServiceGetRequest
-	(*ScheduleServiceGetResponse)(nil),      // 12: heddle.v1.ScheduleServiceGetResponse
-	(*ScheduleServiceListRequest)(nil),      // 13: heddle.v1.ScheduleServiceListRequest
-	(*ScheduleServiceListResponse)(nil),     // 14: heddle.v1.ScheduleServiceListResponse
-	(*ScheduleServiceRunsRequest)(nil),      // 15: heddle.v1.ScheduleServiceRunsRequest
-	(*ScheduleServiceRunsResponse)(nil),     // 16: heddle.v1.ScheduleServiceRunsResponse
-	(*ScheduleServicePreviewRequest)(nil),   // 17: heddle.v1.ScheduleServicePreviewRequest
-	(*ScheduleServicePreviewResponse)(nil),  // 18: heddle.v1.ScheduleServicePreviewResponse
-	(*ScheduleServiceCalendarRequest)(nil),  // 19: heddle.v1.ScheduleServiceCalendarRequest
-	(*CalendarEntry)(nil),                   // 20: heddle.v1.CalendarEntry
-	(*ScheduleServiceCalendarResponse)(nil), // 21: heddle.v1.ScheduleServiceCalendarResponse
-	(*ScheduleServiceTriggerRequest)(nil),   // 22: heddle.v1.ScheduleServiceTriggerRequest
-	(*ScheduleServiceTriggerResponse)(nil),  // 23: heddle.v1.ScheduleServiceTriggerResponse
-	(*ScheduleServicePauseRequest)(nil),     // 24: heddle.v1.ScheduleServicePauseRequest
-	(*ScheduleServicePauseResponse)(nil),    // 25: heddle.v1.ScheduleServicePauseResponse
-	(*ScheduleServiceResumeRequest)(nil),    // 26: heddle.v1.ScheduleServiceResumeRequest
-	(*ScheduleServiceResumeResponse)(nil),   // 27: heddle.v1.ScheduleServiceResumeResponse
-	(*ScheduleServiceDeleteRequest)(nil),    // 28: heddle.v1.ScheduleServiceDeleteRequest
-	(*ScheduleServiceDeleteResponse)(nil),   // 29: heddle.v1.ScheduleServiceDeleteResponse
-	(*ScheduleServiceBackfillRequest)(nil),  // 30: heddle.v1.ScheduleServiceBackfillRequest
-	(*ScheduleServiceBackfillResponse)(nil), // 31: heddle.v1.ScheduleServiceBackfillResponse
-	(*durationpb.Duration)(nil),             // 32: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),           // 33: google.protobuf.Timestamp
-	(*Submission)(nil),                      // 34: heddle.v1.Submission
-	(State)(0),                              // 35: heddle.v1.State
+	(*ScheduleWarning)(nil),                 // 11: heddle.v1.ScheduleWarning
+	(*ScheduleServiceGetRequest)(nil),       // 12: heddle.v1.ScheduleServiceGetRequest
+	(*ScheduleServiceGetResponse)(nil),      // 13: heddle.v1.ScheduleServiceGetResponse
+	(*ScheduleServiceListRequest)(nil),      // 14: heddle.v1.ScheduleServiceListRequest
+	(*ScheduleServiceListResponse)(nil),     // 15: heddle.v1.ScheduleServiceListResponse
+	(*ScheduleServiceRunsRequest)(nil),      // 16: heddle.v1.ScheduleServiceRunsRequest
+	(*ScheduleServiceRunsResponse)(nil),     // 17: heddle.v1.ScheduleServiceRunsResponse
+	(*ScheduleServicePreviewRequest)(nil),   // 18: heddle.v1.ScheduleServicePreviewRequest
+	(*ScheduleServicePreviewResponse)(nil),  // 19: heddle.v1.ScheduleServicePreviewResponse
+	(*ScheduleServiceCalendarRequest)(nil),  // 20: heddle.v1.ScheduleServiceCalendarRequest
+	(*CalendarEntry)(nil),                   // 21: heddle.v1.CalendarEntry
+	(*ScheduleServiceCalendarResponse)(nil), // 22: heddle.v1.ScheduleServiceCalendarResponse
+	(*ScheduleServiceTriggerRequest)(nil),   // 23: heddle.v1.ScheduleServiceTriggerRequest
+	(*ScheduleServiceTriggerResponse)(nil),  // 24: heddle.v1.ScheduleServiceTriggerResponse
+	(*ScheduleServicePauseRequest)(nil),     // 25: heddle.v1.ScheduleServicePauseRequest
+	(*ScheduleServicePauseResponse)(nil),    // 26: heddle.v1.ScheduleServicePauseResponse
+	(*ScheduleServiceResumeRequest)(nil),    // 27: heddle.v1.ScheduleServiceResumeRequest
+	(*ScheduleServiceResumeResponse)(nil),   // 28: heddle.v1.ScheduleServiceResumeResponse
+	(*ScheduleServiceDeleteRequest)(nil),    // 29: heddle.v1.ScheduleServiceDeleteRequest
+	(*ScheduleServiceDeleteResponse)(nil),   // 30: heddle.v1.ScheduleServiceDeleteResponse
+	(*ScheduleServiceBackfillRequest)(nil),  // 31: heddle.v1.ScheduleServiceBackfillRequest
+	(*ScheduleServiceBackfillResponse)(nil), // 32: heddle.v1.ScheduleServiceBackfillResponse
+	(*durationpb.Duration)(nil),             // 33: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),           // 34: google.protobuf.Timestamp
+	(*Submission)(nil),                      // 35: heddle.v1.Submission
+	(State)(0),                              // 36: heddle.v1.State
 }
 var file_heddle_v1_schedule_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Schedule.overlap:type_name -> heddle.v1.Overlap
 	1,  // 1: heddle.v1.Schedule.missed:type_name -> heddle.v1.Missed
-	32, // 2: heddle.v1.Schedule.jitter:type_name -> google.protobuf.Duration
-	32, // 3: heddle.v1.Schedule.start_within:type_name -> google.protobuf.Duration
-	33, // 4: heddle.v1.Schedule.start:type_name -> google.protobuf.Timestamp
-	33, // 5: heddle.v1.Schedule.end:type_name -> google.protobuf.Timestamp
-	34, // 6: heddle.v1.Schedule.work:type_name -> heddle.v1.Submission
-	33, // 7: heddle.v1.Fire.at:type_name -> google.protobuf.Timestamp
+	33, // 2: heddle.v1.Schedule.jitter:type_name -> google.protobuf.Duration
+	33, // 3: heddle.v1.Schedule.start_within:type_name -> google.protobuf.Duration
+	34, // 4: heddle.v1.Schedule.start:type_name -> google.protobuf.Timestamp
+	34, // 5: heddle.v1.Schedule.end:type_name -> google.protobuf.Timestamp
+	35, // 6: heddle.v1.Schedule.work:type_name -> heddle.v1.Submission
+	34, // 7: heddle.v1.Fire.at:type_name -> google.protobuf.Timestamp
 	2,  // 8: heddle.v1.Fire.fate:type_name -> heddle.v1.Fate
-	33, // 9: heddle.v1.Fire.decided_at:type_name -> google.protobuf.Timestamp
-	33, // 10: heddle.v1.Fire.since:type_name -> google.protobuf.Timestamp
-	35, // 11: heddle.v1.Fire.state:type_name -> heddle.v1.State
-	33, // 12: heddle.v1.NextTime.at:type_name -> google.protobuf.Timestamp
+	34, // 9: heddle.v1.Fire.decided_at:type_name -> google.protobuf.Timestamp
+	34, // 10: heddle.v1.Fire.since:type_name -> google.protobuf.Timestamp
+	36, // 11: heddle.v1.Fire.state:type_name -> heddle.v1.State
+	34, // 12: heddle.v1.NextTime.at:type_name -> google.protobuf.Timestamp
 	3,  // 13: heddle.v1.ScheduleView.schedule:type_name -> heddle.v1.Schedule
-	33, // 14: heddle.v1.ScheduleView.created_at:type_name -> google.protobuf.Timestamp
-	33, // 15: heddle.v1.ScheduleView.changed_at:type_name -> google.protobuf.Timestamp
-	33, // 16: heddle.v1.ScheduleView.paused_at:type_name -> google.protobuf.Timestamp
+	34, // 14: heddle.v1.ScheduleView.created_at:type_name -> google.protobuf.Timestamp
+	34, // 15: heddle.v1.ScheduleView.changed_at:type_name -> google.protobuf.Timestamp
+	34, // 16: heddle.v1.ScheduleView.paused_at:type_name -> google.protobuf.Timestamp
 	5,  // 17: heddle.v1.ScheduleView.next:type_name -> heddle.v1.NextTime
 	4,  // 18: heddle.v1.ScheduleView.fires:type_name -> heddle.v1.Fire
 	3,  // 19: heddle.v1.ScheduleServicePutRequest.schedule:type_name -> heddle.v1.Schedule
 	6,  // 20: heddle.v1.ScheduleServicePutResponse.schedule:type_name -> heddle.v1.ScheduleView
 	3,  // 21: heddle.v1.ScheduleServiceApplyRequest.schedules:type_name -> heddle.v1.Schedule
-	6,  // 22: heddle.v1.ScheduleServiceGetResponse.schedule:type_name -> heddle.v1.ScheduleView
-	6,  // 23: heddle.v1.ScheduleServiceListResponse.schedules:type_name -> heddle.v1.ScheduleView
-	2,  // 24: heddle.v1.ScheduleServiceRunsRequest.fates:type_name -> heddle.v1.Fate
-	33, // 25: heddle.v1.ScheduleServiceRunsRequest.from:type_name -> google.protobuf.Timestamp
-	33, // 26: heddle.v1.ScheduleServiceRunsRequest.to:type_name -> google.protobuf.Timestamp
-	4,  // 27: heddle.v1.ScheduleServiceRunsResponse.fires:type_name -> heddle.v1.Fire
-	3,  // 28: heddle.v1.ScheduleServicePreviewRequest.schedule:type_name -> heddle.v1.Schedule
-	5,  // 29: heddle.v1.ScheduleServicePreviewResponse.next:type_name -> heddle.v1.NextTime
-	33, // 30: heddle.v1.ScheduleServiceCalendarRequest.from:type_name -> google.protobuf.Timestamp
-	33, // 31: heddle.v1.ScheduleServiceCalendarRequest.to:type_name -> google.protobuf.Timestamp
-	33, // 32: heddle.v1.CalendarEntry.at:type_name -> google.protobuf.Timestamp
-	20, // 33: heddle.v1.ScheduleServiceCalendarResponse.entries:type_name -> heddle.v1.CalendarEntry
-	33, // 34: heddle.v1.ScheduleServiceBackfillRequest.from:type_name -> google.protobuf.Timestamp
-	33, // 35: heddle.v1.ScheduleServiceBackfillRequest.to:type_name -> google.protobuf.Timestamp
-	0,  // 36: heddle.v1.ScheduleServiceBackfillRequest.overlap:type_name -> heddle.v1.Overlap
-	7,  // 37: heddle.v1.ScheduleService.Put:input_type -> heddle.v1.ScheduleServicePutRequest
-	9,  // 38: heddle.v1.ScheduleService.Apply:input_type -> heddle.v1.ScheduleServiceApplyRequest
-	11, // 39: heddle.v1.ScheduleService.Get:input_type -> heddle.v1.ScheduleServiceGetRequest
-	13, // 40: heddle.v1.ScheduleService.List:input_type -> heddle.v1.ScheduleServiceListRequest
-	15, // 41: heddle.v1.ScheduleService.Runs:input_type -> heddle.v1.ScheduleServiceRunsRequest
-	17, // 42: heddle.v1.ScheduleService.Preview:input_type -> heddle.v1.ScheduleServicePreviewRequest
-	19, // 43: heddle.v1.ScheduleService.Calendar:input_type -> heddle.v1.ScheduleServiceCalendarRequest
-	22, // 44: heddle.v1.ScheduleService.Trigger:input_type -> heddle.v1.ScheduleServiceTriggerRequest
-	24, // 45: heddle.v1.ScheduleService.Pause:input_type -> heddle.v1.ScheduleServicePauseRequest
-	26, // 46: heddle.v1.ScheduleService.Resume:input_type -> heddle.v1.ScheduleServiceResumeRequest
-	28, // 47: heddle.v1.ScheduleService.Delete:input_type -> heddle.v1.ScheduleServiceDeleteRequest
-	30, // 48: heddle.v1.ScheduleService.Backfill:input_type -> heddle.v1.ScheduleServiceBackfillRequest
-	8,  // 49: heddle.v1.ScheduleService.Put:output_type -> heddle.v1.ScheduleServicePutResponse
-	10, // 50: heddle.v1.ScheduleService.Apply:output_type -> heddle.v1.ScheduleServiceApplyResponse
-	12, // 51: heddle.v1.ScheduleService.Get:output_type -> heddle.v1.ScheduleServiceGetResponse
-	14, // 52: heddle.v1.ScheduleService.List:output_type -> heddle.v1.ScheduleServiceListResponse
-	16, // 53: heddle.v1.ScheduleService.Runs:output_type -> heddle.v1.ScheduleServiceRunsResponse
-	18, // 54: heddle.v1.ScheduleService.Preview:output_type -> heddle.v1.ScheduleServicePreviewResponse
-	21, // 55: heddle.v1.ScheduleService.Calendar:output_type -> heddle.v1.ScheduleServiceCalendarResponse
-	23, // 56: heddle.v1.ScheduleService.Trigger:output_type -> heddle.v1.ScheduleServiceTriggerResponse
-	25, // 57: heddle.v1.ScheduleService.Pause:output_type -> heddle.v1.ScheduleServicePauseResponse
-	27, // 58: heddle.v1.ScheduleService.Resume:output_type -> heddle.v1.ScheduleServiceResumeResponse
-	29, // 59: heddle.v1.ScheduleService.Delete:output_type -> heddle.v1.ScheduleServiceDeleteResponse
-	31, // 60: heddle.v1.ScheduleService.Backfill:output_type -> heddle.v1.ScheduleServiceBackfillResponse
-	49, // [49:61] is the sub-list for method output_type
-	37, // [37:49] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	11, // 22: heddle.v1.ScheduleServiceApplyResponse.warnings:type_name -> heddle.v1.ScheduleWarning
+	6,  // 23: heddle.v1.ScheduleServiceGetResponse.schedule:type_name -> heddle.v1.ScheduleView
+	6,  // 24: heddle.v1.ScheduleServiceListResponse.schedules:type_name -> heddle.v1.ScheduleView
+	2,  // 25: heddle.v1.ScheduleServiceRunsRequest.fates:type_name -> heddle.v1.Fate
+	34, // 26: heddle.v1.ScheduleServiceRunsRequest.from:type_name -> google.protobuf.Timestamp
+	34, // 27: heddle.v1.ScheduleServiceRunsRequest.to:type_name -> google.protobuf.Timestamp
+	4,  // 28: heddle.v1.ScheduleServiceRunsResponse.fires:type_name -> heddle.v1.Fire
+	3,  // 29: heddle.v1.ScheduleServicePreviewRequest.schedule:type_name -> heddle.v1.Schedule
+	5,  // 30: heddle.v1.ScheduleServicePreviewResponse.next:type_name -> heddle.v1.NextTime
+	34, // 31: heddle.v1.ScheduleServiceCalendarRequest.from:type_name -> google.protobuf.Timestamp
+	34, // 32: heddle.v1.ScheduleServiceCalendarRequest.to:type_name -> google.protobuf.Timestamp
+	34, // 33: heddle.v1.CalendarEntry.at:type_name -> google.protobuf.Timestamp
+	21, // 34: heddle.v1.ScheduleServiceCalendarResponse.entries:type_name -> heddle.v1.CalendarEntry
+	34, // 35: heddle.v1.ScheduleServiceBackfillRequest.from:type_name -> google.protobuf.Timestamp
+	34, // 36: heddle.v1.ScheduleServiceBackfillRequest.to:type_name -> google.protobuf.Timestamp
+	0,  // 37: heddle.v1.ScheduleServiceBackfillRequest.overlap:type_name -> heddle.v1.Overlap
+	7,  // 38: heddle.v1.ScheduleService.Put:input_type -> heddle.v1.ScheduleServicePutRequest
+	9,  // 39: heddle.v1.ScheduleService.Apply:input_type -> heddle.v1.ScheduleServiceApplyRequest
+	12, // 40: heddle.v1.ScheduleService.Get:input_type -> heddle.v1.ScheduleServiceGetRequest
+	14, // 41: heddle.v1.ScheduleService.List:input_type -> heddle.v1.ScheduleServiceListRequest
+	16, // 42: heddle.v1.ScheduleService.Runs:input_type -> heddle.v1.ScheduleServiceRunsRequest
+	18, // 43: heddle.v1.ScheduleService.Preview:input_type -> heddle.v1.ScheduleServicePreviewRequest
+	20, // 44: heddle.v1.ScheduleService.Calendar:input_type -> heddle.v1.ScheduleServiceCalendarRequest
+	23, // 45: heddle.v1.ScheduleService.Trigger:input_type -> heddle.v1.ScheduleServiceTriggerRequest
+	25, // 46: heddle.v1.ScheduleService.Pause:input_type -> heddle.v1.ScheduleServicePauseRequest
+	27, // 47: heddle.v1.ScheduleService.Resume:input_type -> heddle.v1.ScheduleServiceResumeRequest
+	29, // 48: heddle.v1.ScheduleService.Delete:input_type -> heddle.v1.ScheduleServiceDeleteRequest
+	31, // 49: heddle.v1.ScheduleService.Backfill:input_type -> heddle.v1.ScheduleServiceBackfillRequest
+	8,  // 50: heddle.v1.ScheduleService.Put:output_type -> heddle.v1.ScheduleServicePutResponse
+	10, // 51: heddle.v1.ScheduleService.Apply:output_type -> heddle.v1.ScheduleServiceApplyResponse
+	13, // 52: heddle.v1.ScheduleService.Get:output_type -> heddle.v1.ScheduleServiceGetResponse
+	15, // 53: heddle.v1.ScheduleService.List:output_type -> heddle.v1.ScheduleServiceListResponse
+	17, // 54: heddle.v1.ScheduleService.Runs:output_type -> heddle.v1.ScheduleServiceRunsResponse
+	19, // 55: heddle.v1.ScheduleService.Preview:output_type -> heddle.v1.ScheduleServicePreviewResponse
+	22, // 56: heddle.v1.ScheduleService.Calendar:output_type -> heddle.v1.ScheduleServiceCalendarResponse
+	24, // 57: heddle.v1.ScheduleService.Trigger:output_type -> heddle.v1.ScheduleServiceTriggerResponse
+	26, // 58: heddle.v1.ScheduleService.Pause:output_type -> heddle.v1.ScheduleServicePauseResponse
+	28, // 59: heddle.v1.ScheduleService.Resume:output_type -> heddle.v1.ScheduleServiceResumeResponse
+	30, // 60: heddle.v1.ScheduleService.Delete:output_type -> heddle.v1.ScheduleServiceDeleteResponse
+	32, // 61: heddle.v1.ScheduleService.Backfill:output_type -> heddle.v1.ScheduleServiceBackfillResponse
+	50, // [50:62] is the sub-list for method output_type
+	38, // [38:50] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_schedule_proto_init() }
@@ -2328,7 +2431,7 @@ func file_heddle_v1_schedule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_schedule_proto_rawDesc), len(file_heddle_v1_schedule_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1677,9 +1677,22 @@ export interface LimitServiceOpenResponse {
 
 export interface LimitServicePutRequest {
   limit?: Limit;
+  /**
+   * The rule counts, whatever was put before, and stays until a program puts
+   * something else than it did last. The admin page and the command line set it.
+   * Programs leave it unset, so that a restart keeps what an operator has set.
+   */
+  overwrite?: boolean;
 }
 
 export interface LimitServicePutResponse {
+  /**
+   * The request changed nothing: it is what a program put last, and somebody has
+   * overwritten that since.
+   */
+  kept?: boolean;
+  /** The rule that counts now. */
+  limit?: Limit;
 }
 
 export interface LimitServiceDeleteRequest {
@@ -2340,7 +2353,10 @@ export interface Schedule {
   /** Time zone as in "Europe/Berlin". Empty: UTC. */
   zone?: string;
   overlap?: Overlap;
-  /** With OVERLAP_QUEUE: how many times may wait, 1 to 1,000. 0: 1. */
+  /**
+   * With OVERLAP_QUEUE: how many times may wait, 1 to 1,000. 0: 1, and with
+   * MISSED_ALL all missed times as well.
+   */
   queueMax?: number;
   missed?: Missed;
   /**
@@ -2348,7 +2364,11 @@ export interface Schedule {
    * than half of the time until the next one.
    */
   jitter?: Duration;
-  /** A time that can only start later than this is missed. Unset: no limit. */
+  /**
+   * A time is missed if its first job can only start later than this, counted from
+   * the end of the jitter and of the job's own delay. A run that exists by then is
+   * cancelled. Unset: no limit.
+   */
   startWithin?: Duration;
   /**
    * No time before start, and none from end on. "@every" counts from start.
@@ -2419,6 +2439,16 @@ export interface ScheduleView {
   pauseNote?: string;
   /** Every change of the schedule gives it another version. A pause does not. */
   version?: string;
+  /**
+   * Where it does something else than it seems to say, as "field: problem; way out".
+   * List leaves them out.
+   */
+  warnings?: string[];
+  /**
+   * Why no run can start although none is at work: an earlier one waits for the next
+   * attempt of a job. Empty: that is not so.
+   */
+  blocked?: string;
 }
 
 export interface ScheduleServicePutRequest {
@@ -2455,6 +2485,14 @@ export interface ScheduleServiceApplyResponse {
   created?: string[];
   changed?: string[];
   deleted?: string[];
+  /** About the schedules of the request, in their order. */
+  warnings?: ScheduleWarning[];
+}
+
+/** ScheduleWarning is one of ScheduleView.warnings, with the name of its schedule. */
+export interface ScheduleWarning {
+  name?: string;
+  text?: string;
 }
 
 export interface ScheduleServiceGetRequest {
@@ -2497,7 +2535,7 @@ export interface ScheduleServiceRunsResponse {
 }
 
 export interface ScheduleServicePreviewRequest {
-  /** Only cron, zone, start and end count. */
+  /** Only cron, zone, start and end must be right. The rest counts for the warnings. */
   schedule?: Schedule;
   /** 1 to 100. 0: 10. */
   times?: number;
@@ -2506,6 +2544,8 @@ export interface ScheduleServicePreviewRequest {
 export interface ScheduleServicePreviewResponse {
   words?: string;
   next?: NextTime[];
+  /** As in ScheduleView. */
+  warnings?: string[];
 }
 
 export interface ScheduleServiceCalendarRequest {

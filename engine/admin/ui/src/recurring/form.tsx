@@ -13,7 +13,7 @@ import { here } from "../zone.ts";
 import { draftOf, emptyDraft, jobOf, scheduleOf, withJob, type Draft } from "./draft.ts";
 import { scheduleHref } from "./fates.ts";
 import { Field, useSettled } from "../components/field.tsx";
-import { Coming, Crumbs } from "./schedule.tsx";
+import { Coming, Crumbs, Warnings } from "./schedule.tsx";
 import { missedWords, overlapWords } from "./words.ts";
 
 export function NewSchedulePage(): JSX.Element {
@@ -44,6 +44,9 @@ function Form({ was }: { was?: ScheduleView }): JSX.Element {
 
   const asked = useSettled(d.cron.trim() ? JSON.stringify({ cron: schedule.cron, zone: schedule.zone, start: schedule.start, end: schedule.end }) : "");
   const preview = useLoad(asked, (signal) => call("ScheduleService/Preview", { schedule: JSON.parse(asked) }, signal));
+  // Asked apart from the times, which are shown even while the work cannot be read.
+  const whole = useSettled(d.cron.trim() ? JSON.stringify(schedule) : "");
+  const checked = useLoad(whole && `warnings ${whole}`, (signal) => call("ScheduleService/Preview", { schedule: JSON.parse(whole), times: 1 }, signal));
   const faults: Faults = { ...(asked && preview.error ? faultsOf(preview.error.message) : {}), ...said, ...own };
 
   // What was refused gets the focus.
@@ -110,13 +113,14 @@ function Form({ was }: { was?: ScheduleView }): JSX.Element {
               <Field label="If an earlier run is still going" fault={faults["overlap"]}>
                 <select value={d.overlap} onChange={(e) => change({ overlap: e.currentTarget.value as Overlap })}>{options(overlapWords)}</select>
               </Field>
-              {d.overlap === "OVERLAP_QUEUE" ? <Field label="Times that can wait" fault={faults["queueMax"]} hint="1 if empty"><input type="number" min="1" max="1000" {...text("queueMax")} /></Field> : null}
+              {d.overlap === "OVERLAP_QUEUE" ? <Field label="Times that can wait" fault={faults["queueMax"]} hint={d.missed === "MISSED_ALL" ? "If empty: 1, and all missed times" : "1 if empty"}><input type="number" min="1" max="1000" {...text("queueMax")} /></Field> : null}
               <Field label="If no engine was running" fault={faults["missed"]}>
                 <select value={d.missed} onChange={(e) => change({ missed: e.currentTarget.value as Missed })}>{options(missedWords)}</select>
               </Field>
               <Field label="Start within" fault={faults["startWithin"]} hint="Later than this it does not start, such as 2h"><input {...text("startWithin")} /></Field>
             </div>
           </section>
+          <Warnings all={whole && !checked.error ? checked.data?.warnings : undefined} />
           {elsewhere.map((text) => <Notice key={text} kind="error">{text}</Notice>)}
           <div class="row">
             <button type="submit" class="primary" disabled={saving}>{was ? "Save" : "Create schedule"}</button>

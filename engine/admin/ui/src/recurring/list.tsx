@@ -12,7 +12,7 @@ import { scheduleHref, timesOf } from "./fates.ts";
 import { OutcomeBadge, Paused, Strip, When, Words } from "./parts.tsx";
 
 const columns: Column<ScheduleView>[] = [
-  { head: "Schedule", class: "bare whole", cell: (v) => <><b>{v.schedule?.name}</b> <Paused of={v} /></> },
+  { head: "Schedule", class: "bare whole", cell: (v) => <><b>{v.schedule?.name}</b> <Paused of={v} />{v.blocked ? <span class="tag warn" title={v.blocked}>blocked by a retry</span> : null}</> },
   { head: "Runs", class: "bare whole", cell: (v) => <><Words of={v} /> <code class="below muted">{v.schedule?.cron}</code></> },
   { head: "Next", cell: (v) => <Next of={v} /> },
   { head: "Last", class: "whole", cell: (v) => (v.fires?.[0] ? <Last fire={v.fires[0]} zone={v.schedule?.zone} /> : <span class="muted">never</span>) },

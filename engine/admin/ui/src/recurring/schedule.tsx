@@ -52,6 +52,8 @@ function One({ name }: { name: string }): JSX.Element {
               </div>
             </div>
             {v.pausedAt ? <Notice kind="warn">Paused <Ago at={v.pausedAt} />{v.pausedBy ? <> by <b>{v.pausedBy}</b></> : null}: nothing starts until it is resumed.{v.pauseNote ? <q class="below">{v.pauseNote}</q> : null}</Notice> : null}
+            {v.blocked ? <Notice kind="warn"><b>Blocked:</b> {v.blocked}</Notice> : null}
+            <Warnings all={v.warnings} />
             <div class="columns side">
               <FireRecord name={name} zone={s.zone} backfill={setPast} />
               <div class="stack">
@@ -70,6 +72,11 @@ function One({ name }: { name: string }): JSX.Element {
 
 export function Crumbs({ name }: { name: string }): JSX.Element {
   return <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/recurring")}>Recurring</a></li><li>{name}</li></ol></nav>;
+}
+
+/** Where a schedule does something else than it seems to say. */
+export function Warnings({ all }: { all: string[] | undefined }): JSX.Element {
+  return <>{(all ?? []).map((text) => <Notice key={text} kind="warn">{text}</Notice>)}</>;
 }
 
 /** Times to come. */
@@ -95,7 +102,7 @@ function Settings({ v, s }: { v: ScheduleView; s: Schedule }): JSX.Element {
       <dt>Runs</dt><dd><Words of={v} /> <code class="below">{s.cron}</code></dd>
       {s.start ? <><dt>From</dt><dd><When at={s.start} zone={s.zone} /></dd></> : null}
       {s.end ? <><dt>Until</dt><dd><When at={s.end} zone={s.zone} /></dd></> : null}
-      <dt>If a run is still going</dt><dd>{overlapWords[s.overlap ?? "OVERLAP_UNSPECIFIED"]}{s.overlap === "OVERLAP_QUEUE" ? `; at most ${plural(s.queueMax || 1, "time")} can wait` : ""}</dd>
+      <dt>If a run is still going</dt><dd>{overlapWords[s.overlap ?? "OVERLAP_UNSPECIFIED"]}{s.overlap === "OVERLAP_QUEUE" ? `; at most ${plural(s.queueMax || 1, "time")} can wait${!s.queueMax && s.missed === "MISSED_ALL" ? ", besides missed ones" : ""}` : ""}</dd>
       <dt>If no engine was running</dt><dd>{missedWords[s.missed ?? "MISSED_UNSPECIFIED"]}</dd>
       {s.startWithin ? <><dt>Starts within</dt><dd>{duration(lengthOf(s.startWithin))}, or not at all</dd></> : null}
       {s.jitter ? <><dt>Jitter</dt><dd>up to {duration(lengthOf(s.jitter))}</dd></> : null}

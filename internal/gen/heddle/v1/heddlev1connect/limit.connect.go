@@ -52,7 +52,8 @@ type LimitServiceClient interface {
 	// List returns all rules, by match.
 	List(context.Context, *connect.Request[v1.LimitServiceListRequest]) (*connect.Response[v1.LimitServiceListResponse], error)
 	// Put creates a rule, or replaces the whole rule of that match. It counts at
-	// once, and stops no running job.
+	// once, and stops no running job. A program that puts the same as last time
+	// leaves alone what somebody has overwritten since.
 	Put(context.Context, *connect.Request[v1.LimitServicePutRequest]) (*connect.Response[v1.LimitServicePutResponse], error)
 	Delete(context.Context, *connect.Request[v1.LimitServiceDeleteRequest]) (*connect.Response[v1.LimitServiceDeleteResponse], error)
 	// Close lets no job start that uses a resource, until it opens. Then one may
@@ -161,7 +162,8 @@ type LimitServiceHandler interface {
 	// List returns all rules, by match.
 	List(context.Context, *connect.Request[v1.LimitServiceListRequest]) (*connect.Response[v1.LimitServiceListResponse], error)
 	// Put creates a rule, or replaces the whole rule of that match. It counts at
-	// once, and stops no running job.
+	// once, and stops no running job. A program that puts the same as last time
+	// leaves alone what somebody has overwritten since.
 	Put(context.Context, *connect.Request[v1.LimitServicePutRequest]) (*connect.Response[v1.LimitServicePutResponse], error)
 	Delete(context.Context, *connect.Request[v1.LimitServiceDeleteRequest]) (*connect.Response[v1.LimitServiceDeleteResponse], error)
 	// Close lets no job start that uses a resource, until it opens. Then one may

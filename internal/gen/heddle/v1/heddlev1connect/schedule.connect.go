@@ -67,7 +67,8 @@ type ScheduleServiceClient interface {
 	// counts from now on; a pause stays.
 	Put(context.Context, *connect.Request[v1.ScheduleServicePutRequest]) (*connect.Response[v1.ScheduleServicePutResponse], error)
 	// Apply makes the schedules of an owner those given: it creates, changes and
-	// deletes, all or nothing.
+	// deletes, all or nothing. A schedule that it deletes has its pause, runs and
+	// fates again if it is put within 30 days.
 	Apply(context.Context, *connect.Request[v1.ScheduleServiceApplyRequest]) (*connect.Response[v1.ScheduleServiceApplyResponse], error)
 	Get(context.Context, *connect.Request[v1.ScheduleServiceGetRequest]) (*connect.Response[v1.ScheduleServiceGetResponse], error)
 	// List pages through schedules, by name.
@@ -262,7 +263,8 @@ type ScheduleServiceHandler interface {
 	// counts from now on; a pause stays.
 	Put(context.Context, *connect.Request[v1.ScheduleServicePutRequest]) (*connect.Response[v1.ScheduleServicePutResponse], error)
 	// Apply makes the schedules of an owner those given: it creates, changes and
-	// deletes, all or nothing.
+	// deletes, all or nothing. A schedule that it deletes has its pause, runs and
+	// fates again if it is put within 30 days.
 	Apply(context.Context, *connect.Request[v1.ScheduleServiceApplyRequest]) (*connect.Response[v1.ScheduleServiceApplyResponse], error)
 	Get(context.Context, *connect.Request[v1.ScheduleServiceGetRequest]) (*connect.Response[v1.ScheduleServiceGetResponse], error)
 	// List pages through schedules, by name.

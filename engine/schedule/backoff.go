@@ -1,0 +1,78 @@
+package schedule
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// backoff is the next attempt of a run in which nothing runs until then.
+type backoff db.RunsInBackoffRow
+
+// backoffs finds the runs among these that only wait for the next attempt of a job.
+func backoffs(ctx context.Context, q *db.Queries, runs []uid.Workflow) (map[uid.Workflow]backoff, error) {
+	if len(runs) == 0 {
+		return nil, nil
+	}
+	rows, err := q.RunsInBackoff(ctx, runs)
+	if err != nil {
+		return nil, fmt.Errorf("runs that wait for another attempt: %w", err)
+	}
+	out := make(map[uid.Workflow]backoff, len(rows))
+	for _, r := range rows {
+		out[r.ID] = backoff(r)
+	}
+	return out, nil
+}
+
+func (b backoff) String() string {
+	return fmt.Sprintf("attempt %d of %d of its job %s is due at %s", b.Attempt+1, b.MaxAttempts, b.Kind, b.RunAt.Time.UTC().Format(time.DateTime+" UTC"))
+}
+
+// blocks says what the backoff means for the schedule, and what to do.
+func (b backoff) blocks() string {
+	return fmt.Sprintf("no run can start while run %s waits to retry: %s; run that job now or cancel the run, and give the work a deadline or fewer attempts", b.ID, b)
+}
+
+// costsTimes reports whether the run has kept a time from starting, or is about to.
+func (b backoff) costsTimes(v *heddlev1.ScheduleView) bool {
+	return v.GetWaiting() > 0 || len(v.GetFires()) > 0 && v.GetFires()[0].GetFate() == heddlev1.Fate_FATE_SKIPPED ||
+		len(v.GetNext()) > 0 && v.GetNext()[0].GetAt().AsTime().Before(b.RunAt.Time)
+}
+
+// explainSkips says so where a time is skipped or waits because of a run in backoff, which can
+// last for hours and looks like one that is at work.
+func (t *turn) explainSkips(ctx context.Context, q *db.Queries, all []decided) error {
+	held := func(f heddlev1.Fate) bool { return f == heddlev1.Fate_FATE_SKIPPED || f == heddlev1.Fate_FATE_WAITING }
+	var runs []uid.Workflow
+	for _, d := range all {
+		for _, f := range d.out.Fires {
+			if held(f.Fate) && len(d.in.Going) > 0 && d.in.Rules.WaitsForRuns() {
+				runs = append(runs, d.in.Going[0].ID)
+				break
+			}
+		}
+	}
+	found, err := backoffs(ctx, q, runs)
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	t.blocked = map[string]string{}
+	for _, d := range all {
+		if len(d.in.Going) == 0 {
+			continue
+		}
+		b, waits := found[d.in.Going[0].ID]
+		for i := range d.out.Fires {
+			if f := &d.out.Fires[i]; waits && held(f.Fate) {
+				f.Reason = "an earlier run was waiting to retry: " + b.String()
+				t.blocked[d.row.name] = b.blocks()
+			}
+		}
+	}
+	return nil
+}

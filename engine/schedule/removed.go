@@ -1,0 +1,62 @@
+package schedule
+
+import (
+	"context"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/recur"
+)
+
+// keepRemoved is how long a schedule can return at least. The rollback of a release may last
+// for weeks.
+const keepRemoved = 30 * 24 * time.Hour
+
+// setApart removes schedules that their owner no longer lists, and keeps all about them: the
+// list may be that of an old release, which is about to be replaced.
+func (c *change) setApart(ctx context.Context, ids []int64, names []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	// An engine of an earlier release creates a schedule anew where this one restores it.
+	if err := c.q.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Names: names, Before: orBefore(time.Time{})}); err != nil {
+		return err
+	}
+	if err := c.q.RemoveSchedules(ctx, db.RemoveSchedulesParams{Ids: ids, Now: tables.Timestamp(c.now)}); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := c.note(ctx, "delete schedule", name, ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restore brings back the removed schedules of these names, and returns which there were.
+// The times in between are missed, and only a backfill starts them.
+func (c *change) restore(ctx context.Context, owner string, names []string) (map[string]bool, error) {
+	rows, err := c.q.RestoreSchedules(ctx, db.RestoreSchedulesParams{Names: names, Owner: owner, Now: tables.Timestamp(c.now)})
+	if err != nil {
+		return nil, err
+	}
+	back, gaps := make(map[string]bool, len(rows)), newFires(c.now)
+	for _, r := range rows {
+		back[r.Name] = true
+		l := locked{created: r.CreatedAt.Time, spec: r.Spec}
+		if rules, err := l.rules(); err == nil && !r.PausedAt.Valid {
+			if f := rules.Stretch(r.DecidedTo.Time, c.now, "its owner did not list the schedule"); f != (recur.Fire{}) {
+				gaps.add(r.ID, f)
+				c.count(rules, &f)
+			}
+		}
+		if err := c.note(ctx, "put schedule", r.Name, "it is back, as it was when it was removed"); err != nil {
+			return nil, err
+		}
+	}
+	if len(gaps.Schedules) > 0 { // a time that has a fate keeps it
+		_, err = c.q.AddFires(ctx, db.AddFiresParams(*gaps))
+	}
+	return back, err
+}

@@ -1,0 +1,117 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// goesOnAgain reports whether the decision brings a run back that had ended.
+func (g *graph) goesOnAgain() bool {
+	return g.decided && g.rows[dag.Root].was.State == dag.Ended && slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool {
+		return c.Node.ID == dag.Root && c.Node.State != dag.Ended
+	})
+}
+
+// rejoinSchedules counts runs that go on again among those of their schedules, so that the
+// clock starts none beside them. It returns the runs that would overlap another one, which
+// must stay as they are. Runs are locked before schedules, and schedules before unique keys.
+func rejoinSchedules(ctx context.Context, w *work, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
+	var ids []uid.Workflow
+	for _, g := range graphs {
+		if g.goesOnAgain() {
+			ids = append(ids, g.id)
+		}
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	if err := w.send(ctx); err != nil {
+		return nil, err
+	}
+	q := db.New(w.conn)
+	runs, err := q.SchedulesOfRuns(ctx, ids)
+	if err != nil || len(runs) == 0 {
+		return nil, err
+	}
+	var of []int64
+	for _, r := range runs {
+		of = append(of, r.Schedule)
+	}
+	alone, err := exclusive(ctx, q, of)
+	if err != nil {
+		return nil, err
+	}
+	going, err := q.GoingRuns(ctx, of)
+	if err != nil {
+		return nil, err
+	}
+	inTheWay := map[int64]uid.Workflow{}
+	for _, r := range going {
+		inTheWay[r.Schedule] = r.Run
+	}
+	refused = map[uid.Workflow]error{}
+	for _, r := range runs {
+		other, taken := inTheWay[r.Schedule]
+		if name, is := alone[r.Schedule]; is && taken && recur.Asked(r.Filled) != recur.Beside {
+			refused[r.Run] = fmt.Errorf("%w: runs of the schedule %q must not overlap, and its run %s is still going; cancel that one, or wait until it ends (pause the schedule to keep the next one from starting)",
+				model.ErrRefused, name, other)
+			continue
+		}
+		inTheWay[r.Schedule] = r.Run
+		if err := q.RejoinSchedule(ctx, db.RejoinScheduleParams{Schedule: r.Schedule, Run: r.Run}); err != nil {
+			return nil, err
+		}
+	}
+	return refused, nil
+}
+
+// exclusive locks schedules, and returns the names of those whose runs must not overlap.
+func exclusive(ctx context.Context, q *db.Queries, ids []int64) (map[int64]string, error) {
+	rows, err := q.LockSchedulesByID(ctx, ids)
+	names := map[int64]string{}
+	for _, r := range rows {
+		var s heddlev1.Schedule
+		if proto.Unmarshal(r.Spec, &s) != nil || s.GetOverlap() != heddlev1.Overlap_OVERLAP_ALLOW {
+			names[r.ID] = r.Name
+		}
+	}
+	return names, err
+}
+
+// DropLateRun cancels a run of a schedule unless one of its jobs has begun, and gives its time
+// the fate missed. Nothing has happened that a job would have to clean up.
+func (s *Store) DropLateRun(ctx context.Context, reign model.Reign, id uid.Workflow, leased []int32) (dropped bool, eff model.Effects, err error) {
+	if len(leased) > 0 {
+		return false, eff, nil
+	}
+	c := command{
+		name: "cancel", id: id,
+		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
+		before: func(w *work) error {
+			started, err := db.New(w.conn).HasStarted(ctx, id)
+			if err == nil && started {
+				err = errStarted
+			}
+			if err == nil {
+				err = db.New(w.conn).MissLateRun(ctx, id)
+			}
+			return err
+		},
+	}
+	eff, _, err = s.run(ctx, reign, &c)
+	if errors.Is(err, errStarted) || errors.Is(err, model.ErrNotFound) {
+		return false, eff, nil
+	}
+	return err == nil, eff, err
+}
