@@ -49,6 +49,9 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 			return err
 		}
 		became := c.creation.Each()[0]
+		if became.Moving {
+			return fmt.Errorf("%w: the run that holds the unique key of schedule %q is about to end; trigger it again when that run has ended", model.ErrRefused, name)
+		}
 		if became.Err != nil {
 			return became.Err
 		}

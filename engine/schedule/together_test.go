@@ -186,6 +186,22 @@ func TestRunThatIsTooLate(t *testing.T) {
 	l.want("s", "01:00 started, 02:00 skipped")
 }
 
+// The leader learns that a time waits for a unique key, and looks again soon.
+func TestTimeThatWaitsForItsKey(t *testing.T) {
+	l := lead(t)
+	work := task()
+	work.Unique = "nightly"
+	l.put(&heddlev1.Schedule{Name: "a", Cron: "0 * * * *", Work: work})
+	l.put(&heddlev1.Schedule{Name: "b", Cron: "@daily", Work: work})
+	l.at(clock(1, 0))
+	_, done, err := l.Backfill(l.ctx, l.reign, l.now, &heddlev1.ScheduleServiceBackfillRequest{Name: "b", From: timestamppb.New(epoch)})
+	l.must(done, err)
+	if !l.must(l.Turn(l.ctx, l.reign, l.now, nil)).Waits {
+		t.Error("the turn does not say that a time waits")
+	}
+	l.want("b", "00:00 waiting")
+}
+
 // A run that waits for its next attempt does not look like one that is at work.
 func TestBlockedByBackoff(t *testing.T) {
 	l := lead(t)

@@ -282,14 +282,16 @@ func (t *turn) settle(all []decided) {
 		for _, r := range d.in.Going {
 			d.runs = append(d.runs, r.ID)
 		}
+		waits := d.out.Waiting > 0
 		for _, f := range d.out.Fires {
 			t.count(d.in.Rules, &f)
+			waits = waits || f.Fate == heddlev1.Fate_FATE_WAITING // for its unique key
 			if f.Fate == heddlev1.Fate_FATE_STARTED {
 				d.runs = append(d.runs, f.Run)
 			}
 		}
 		t.cancel = append(t.cancel, d.out.Cancel...)
-		if d.out.Waiting == 0 {
+		if !waits {
 			continue
 		}
 		t.waits = true
