@@ -341,6 +341,7 @@ func tries(n int, delay time.Duration) *heddle.Retry {
 }
 
 var (
+	bell     = heddle.NewSignal[int]("bell")
 	thrice   = heddle.JobOptions{Retry: tries(3, time.Millisecond)}
 	theWait  = heddle.JobOptions{Name: "wait"}
 	question = heddle.Approval{Title: "May we?"}
