@@ -11,7 +11,7 @@ func (d *decider) append(i int, e *Event) error {
 	if !d.nodes[b].IsBatch {
 		return invalid("%s is not a batch; nodes can only be appended to a batch", noun(&d.nodes[b]))
 	}
-	fits, err := d.accepts(b, e.Inside)
+	fits, err := d.accepts(b, e)
 	if err != nil || !fits {
 		if err == nil && d.missing.Empty() {
 			d.dropped = append(d.dropped, i)
@@ -31,6 +31,11 @@ func (d *decider) append(i int, e *Event) error {
 	if err := d.addCounters(first); err != nil {
 		return err
 	}
+	if e.Force {
+		if err := d.cancelAdded(b, first, e.Inside); err != nil {
+			return err
+		}
+	}
 	if d.nodes[b].State == Ended { // only the root comes here
 		d.reset(b, false)
 		d.reopen = d.reopen[:0]
@@ -39,9 +44,27 @@ func (d *decider) append(i int, e *Event) error {
 	return nil
 }
 
+// cancelAdded hands a cancel of the batches around them down to the nodes that a job has added: see AddedBy.
+func (d *decider) cancelAdded(b int32, first int, returned bool) error {
+	for s := int32(first); int(s) < len(d.nodes); s++ {
+		if d.nodes[s].Batch != d.nodes[b].ID {
+			continue
+		}
+		shut, ok := d.shut(s)
+		switch {
+		case !ok || !shut:
+		case returned:
+			d.bringDown(s, d.nodes[s].Cleanup)
+		default:
+			return refused("%s is cancelled; only nodes that clean up can be added to it", noun(&d.nodes[b]))
+		}
+	}
+	return nil
+}
+
 // accepts tells whether nodes may go into a batch. An outsider is refused when
-// they may not; the graph of a job inside is dropped.
-func (d *decider) accepts(b int32, inside bool) (bool, error) {
+// they may not; the graph of a job inside is dropped, unless it comes from AddedBy.
+func (d *decider) accepts(b int32, e *Event) (bool, error) {
 	n := &d.nodes[b]
 	fate, ok := d.fate(b)
 	if !ok {
@@ -57,7 +80,9 @@ func (d *decider) accepts(b int32, inside bool) (bool, error) {
 		id = d.nodes[a].Batch
 	}
 	switch {
-	case cancelled && inside:
+	case cancelled && e.Force && n.State == Released:
+		return true, nil
+	case cancelled && e.Inside:
 		return false, nil
 	case cancelled:
 		return false, refused("%s is cancelled; nothing can be appended to it", noun(n))

@@ -102,3 +102,17 @@ func (g *Graph) Grow(into Into, limits Limits) ([]Node, []Edge, error) {
 	}
 	return nodes, edges, nil
 }
+
+// AddedBy returns the Append event for nodes that a running job adds to its own batch. If the job cleans up, so do
+// they, unless the job itself was told to stop.
+//
+// A cancel of a batch around them treats the nodes as if they had been there. Those that clean up follow their edges.
+// The others are cancelled if the job has returned them with its success, and else the event is refused.
+func AddedBy(job Node, returned bool, nodes []Node, edges []Edge) Event {
+	for i := range nodes {
+		if n := &nodes[i]; n.Batch == job.Batch && job.Cleanup {
+			n.Cleanup = !job.Cancelled
+		}
+	}
+	return Event{Kind: Append, Node: job.Batch, New: nodes, Edges: edges, Inside: returned, Force: true}
+}

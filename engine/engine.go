@@ -222,11 +222,12 @@ func (e *Engine) start(ctx context.Context) error {
 	e.node = node
 	e.steps = steps.New(steps.Config{
 		Handlers: e.pg.Main, Ends: e.pg.Flush, Pipeline: e.store.Pipeline, Reign: e.cluster.Reign, Admit: node.Admit, Wait: e.cfg.ReportWait, Logger: e.log,
-		May: func(ctx context.Context) error { return e.work.MaySteps(ctx) },
+		May: func(ctx context.Context) error { return e.work.MaySteps(ctx) }, Renewed: e.completer.Renewed,
 	})
 	e.news = live.NewWatchers(e.log, e.leads, nil) // nothing else touches them: Run is not needed
 	e.logs = logs.New(logs.Config{
 		Write: e.pg.Main, Read: e.pg.Read, Reign: e.cluster.Reign, Now: e.clock.now, Logger: e.log, Told: func(ids []uid.Workflow) { e.news.Tell(ids, nil) },
+		Leased: node.Leased,
 		LeaseOf: func(job uid.Job) (uint64, bool) {
 			lease, _, leased := node.LeaseOf(job)
 			return lease.ID, leased

@@ -32,35 +32,60 @@ DELETE FROM job_logs l USING (
    AND l.last_node = l.node AND l.workflow_id BETWEEN @first::uuid AND @last::uuid;
 
 -- name: StoreProgress :exec
-INSERT INTO job_progress AS p (workflow_id, told_at, done, total, node, batch, note)
+INSERT INTO job_progress AS p (workflow_id, told_at, done, total, node, batch, note, attempt, lease)
 SELECT unnest(@ids::uuid[]), unnest(@told_ats::timestamptz[]), unnest(@dones::int8[]), unnest(@totals::int8[]), unnest(@nodes::int4[]), unnest(@batches::int4[]),
-       unnest(@notes::text[])
-ON CONFLICT (workflow_id, node) DO UPDATE SET told_at = excluded.told_at, done = excluded.done, total = excluded.total, note = excluded.note
+       unnest(@notes::text[]), unnest(@attempts::int4[]), unnest(@leases::int8[])
+ON CONFLICT (workflow_id, node) DO UPDATE SET told_at = excluded.told_at, done = excluded.done, total = excluded.total, note = excluded.note, attempt = excluded.attempt,
+                                              lease = excluded.lease
                                         WHERE p.told_at <= excluded.told_at;
 
 -- name: SumProgress :one
--- Of a node and all that is in it. What the leader knows better than the table is given.
+-- Of a job, or of a batch and all that is in it. What the leader knows better than the table is given. What an attempt
+-- has told counts until that attempt has failed and the job goes on. A job that has not ended and has told no total is
+-- expected to have the average of its kind. With or without that, it keeps the sum from being complete.
 WITH RECURSIVE inside AS (
     SELECT @node::int4 AS node
     UNION
     SELECT b.node FROM inside i JOIN batches b ON b.workflow_id = @workflow_id::uuid AND b.parent = i.node AND b.node > 0
 ), news AS (
-    SELECT unnest(@nodes::int4[]) AS node, unnest(@batches::int4[]) AS batch, unnest(@dones::int8[]) AS done, unnest(@totals::int8[]) AS total, unnest(@notes::text[]) AS note
-), told AS (
+    SELECT unnest(@nodes::int4[]) AS node, unnest(@batches::int4[]) AS batch, unnest(@dones::int8[]) AS done, unnest(@totals::int8[]) AS total,
+           unnest(@notes::text[]) AS note, unnest(@attempts::int4[]) AS attempt, unnest(@leases::int8[]) AS lease
+), known AS (
     SELECT * FROM news
     UNION ALL
-    SELECT p.node, p.batch, p.done, p.total, p.note FROM job_progress p
-     WHERE p.workflow_id = @workflow_id::uuid AND NOT EXISTS (SELECT FROM news n WHERE n.node = p.node)
+    SELECT p.node, p.batch, p.done, p.total, p.note, coalesce(p.attempt, 0), p.lease FROM job_progress p
+     WHERE p.workflow_id = @workflow_id::uuid AND p.node BETWEEN @lo::int4 AND @hi::int4 AND NOT EXISTS (SELECT FROM news n WHERE n.node = p.node)
+), told AS (
+    SELECT t.done, t.total, t.note, coalesce(j.route, f.route) AS route, j.node IS NOT NULL AS open
+      FROM known t
+      LEFT JOIN (SELECT unnest(@running::int4[]) AS node, unnest(@running_leases::int8[]) AS lease) l ON l.node = t.node
+      LEFT JOIN LATERAL (SELECT o.node, o.route, o.attempt, o.life FROM jobs o WHERE o.workflow_id = @workflow_id::uuid AND o.node = t.node OFFSET 0) j ON true
+      LEFT JOIN LATERAL (SELECT e.route, e.attempt FROM finished_jobs e WHERE e.workflow_id = @workflow_id::uuid AND e.node = t.node OFFSET 0) f ON true
+     WHERE (@whole::bool OR t.node = @node::int4 OR t.batch IN (SELECT i.node FROM inside i))
+       AND (t.attempt = 0 OR t.attempt >= coalesce(j.attempt + 1, f.attempt, 0))
+       -- A cancelled attempt has the number of the next one, and its last news may have come after the retry.
+       AND (j.life > 0 AND l.lease <> t.lease) IS NOT TRUE
+), kinds AS (
+    SELECT t.route, avg(t.total) AS average, count(*) FILTER (WHERE t.open) AS open FROM told t WHERE t.total > 0 GROUP BY t.route
+), rest AS (
+    SELECT coalesce(sum((o.jobs - coalesce(k.open, 0)) * k.average), 0) AS expected, coalesce(sum(o.jobs - coalesce(k.open, 0)), 0) AS jobs
+      FROM (SELECT j.route, count(*) AS jobs FROM jobs j
+             WHERE j.workflow_id = @workflow_id::uuid AND j.node BETWEEN @lo::int4 AND @hi::int4 AND EXISTS (SELECT FROM kinds)
+               AND (@whole::bool OR j.batch IN (SELECT i.node FROM inside i)) GROUP BY j.route) o
+      LEFT JOIN kinds k ON k.route = o.route
 )
-SELECT count(*)::int8 AS jobs, LEAST(COALESCE(sum(t.done), 0), 9e18)::int8 AS done, LEAST(COALESCE(sum(t.total), 0), 9e18)::int8 AS total,
+SELECT count(*)::int8 AS jobs, LEAST(COALESCE(sum(t.done), 0), 9e18)::int8 AS done,
+       LEAST(GREATEST(COALESCE(sum(t.total), 0) + (SELECT r.expected FROM rest r), (SELECT r.jobs FROM rest r WHERE r.jobs > 0) + sum(t.done)), 9e18)::int8 AS total,
        (CASE WHEN count(*) = 1 THEN max(t.note) ELSE '' END)::text AS note
-  FROM told t WHERE @whole::bool OR t.node = @node::int4 OR t.batch IN (SELECT i.node FROM inside i);
+  FROM told t;
+
+-- name: ForgetProgress :exec
+-- Of jobs that begin anew.
+DELETE FROM job_progress p USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ WHERE p.workflow_id = ANY(ARRAY[r.id]) AND p.node = r.node;
 
 -- name: IsBatch :one
 SELECT EXISTS (SELECT FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = @node);
-
--- name: OneProgress :many
-SELECT p.done, p.total, p.note FROM job_progress p WHERE p.workflow_id = @workflow_id AND p.node = @node;
 
 -- name: ReadLogs :many
 SELECT l.ord, l.body FROM job_logs l WHERE l.workflow_id = @workflow_id AND l.ord > @after ORDER BY l.ord LIMIT @max_rows;

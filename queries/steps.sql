@@ -30,8 +30,8 @@ SELECT (r.ord)::int4 AS ord, (j.turn IS NOT NULL)::bool AS running, s.result
   LEFT JOIN steps s ON s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node AND s.name = r.name;
 
 -- name: StepTotals :many
--- What an attempt finds: the life of its job, and how much is stored.
-SELECT coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes
+-- What an attempt finds: the life of its job, how much is stored, and what says how many attempts it has.
+SELECT coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes, j.attempt, j.opts
   FROM jobs j
  CROSS JOIN LATERAL (SELECT count(*)::int4 AS steps, coalesce(sum(octet_length(s.result)), 0)::int8 AS bytes
                        FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node) t
@@ -61,6 +61,22 @@ UPDATE steps s SET result = NULL
 -- Of jobs that begin anew.
 DELETE FROM steps s USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  WHERE s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node;
+
+-- name: ForgetFailedSteps :exec
+-- Of jobs that somebody retries. A failure stays if a step that began after it has succeeded:
+-- that one may have undone other work because of it. See internal/failedstep for chr(21).
+DELETE FROM steps s
+ USING (SELECT r.id, r.node, (SELECT max(l.stored_at - l.ran_us * interval '1 microsecond') FROM steps l
+                               WHERE l.workflow_id = r.id AND l.node = r.node AND ascii(l.name) <> 21) AS began
+          FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r OFFSET 0) x
+ WHERE s.workflow_id = ANY(ARRAY[x.id]) AND s.node = x.node AND ascii(s.name) = 21 AND (x.began IS NULL OR x.began <= s.stored_at);
+
+-- name: RenewAttempts :exec
+-- Of jobs whose attempts have just stored a step, so that StoreSteps holds their rows.
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), max_attempts = r.most
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@mosts::int2[]) AS most) r
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.max_attempts < r.most
+   AND EXISTS (SELECT FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node AND s.turn = j.turn AND s.stored_at = now());
 
 -- name: FindDone :many
 -- Jobs that an attempt of their present life has finished in its own transaction.

@@ -152,6 +152,8 @@ var contents = map[string]string{
 	"job_progress":        "reports of progress",
 	"read_tokens":         "read tokens",
 
+	"append_keys.by_node": "", "append_keys.replaced": "", "job_progress.attempt": "", "job_progress.lease": "",
+
 	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",
 	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",
 	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "", "timely_runs": "", "limits.overwritten": "",

@@ -162,6 +162,9 @@ func (p *program) showJob(cmd *cobra.Command, e *dial.Engine, id string) error {
 		if int(s.GetSize()) > len(s.GetResult()) {
 			result = fmt.Sprintf("%d bytes", s.GetSize())
 		}
+		if s.GetFailed() {
+			result = strings.TrimSpace("failed " + result)
+		}
 		steps.Rows = append(steps.Rows, []string{s.GetName(), p.time(s.GetStoredAt()), when.Span(s.GetRan().AsDuration()), result})
 	}
 	return p.below(steps)

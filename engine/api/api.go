@@ -129,7 +129,7 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	mux.Handle(heddlev1connect.NewSessionServiceHandler(&sessions{sessions: deps.Sessions, commander: deps.Commander}, people...))
 	mux.Handle(heddlev1connect.NewWorkerServiceHandler(&worker{
 		limits: config.Limits, ttl: config.SessionTTL, scheduler: deps.Scheduler, completer: deps.Completer, steps: deps.Steps, logs: deps.Logs,
-		followers: followers, own: workflows.own, leadership: deps.Routing.Leadership,
+		reader: workflows.reader, followers: followers, own: workflows.own, leadership: deps.Routing.Leadership,
 	}, workers...))
 	mux.Handle(heddlev1connect.NewOperationServiceHandler(&operations{deps.Operations}, people...))
 	mux.Handle(heddlev1connect.NewScheduleServiceHandler(&schedules{deps.Schedules}, people...))

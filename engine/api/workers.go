@@ -10,12 +10,14 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/limits"
 	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 )
 
@@ -37,6 +39,7 @@ type worker struct {
 	ttl       time.Duration
 	scheduler Scheduler
 	completer Completer
+	reader    Reader
 	steps     Steps
 	logs      Logs
 	followers *followers
@@ -189,8 +192,13 @@ func (s *worker) Report(ctx context.Context, req *connect.Request[heddlev1.Repor
 	}
 	sound := make([]model.Report, 0, len(reports))
 	var faults map[int]error // of those that cannot be taken, by their place
+	existing := &parents{reader: s.reader}
+	find := func(id uid.Workflow, path string) (dag.ID, error) { return existing.find(ctx, id, path) }
 	for i, r := range reports {
-		report, err := s.limits.Report(r)
+		report, err := s.limits.ReportIn(r, find)
+		if existing.err != nil { // the report is not at fault
+			return nil, existing.err
+		}
 		if err == nil {
 			sound = append(sound, report)
 			continue

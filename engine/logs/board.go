@@ -20,10 +20,15 @@ const (
 
 // told is the progress of a job.
 type told struct {
-	batch int32
-	lease uint64
-	at    int64 // when it was told, by the database's clock
-	is    *heddlev1.JobProgress
+	batch   int32
+	lease   uint64
+	attempt int32
+	at      int64 // when it was told, by the database's clock
+	is      *heddlev1.JobProgress
+}
+
+func toldBy(n model.News, at int64) told {
+	return told{batch: n.GetBatch(), lease: n.GetLease().GetLease(), attempt: n.GetAttempt(), at: at, is: n.GetProgress()}
 }
 
 // row is the progress of a job that is to be written.
@@ -59,7 +64,7 @@ func (b *board) tell(news []model.News, now int64) {
 			run = make(map[int32]told, 1)
 			b.runs[n.Job.Workflow] = run
 		}
-		run[n.Job.Node] = told{batch: n.GetBatch(), lease: n.GetLease().GetLease(), at: now, is: n.GetProgress()}
+		run[n.Job.Node] = toldBy(n, now)
 	}
 }
 
@@ -109,11 +114,11 @@ func (b *board) of(id uid.Workflow) []row {
 }
 
 // one returns the progress of a job.
-func (b *board) one(job uid.Job) (*heddlev1.JobProgress, bool) {
+func (b *board) one(job uid.Job) (told, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t, there := b.runs[job.Workflow][job.Node]
-	return t.is, there
+	return t, there
 }
 
 // quiet returns progress that has not changed since a time.

@@ -23,6 +23,7 @@ import (
 	"github.com/heddle-io/heddle/internal/limits"
 	"github.com/heddle-io/heddle/internal/seldom"
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 const (
@@ -35,7 +36,7 @@ const (
 	writeTime    = 30 * time.Second
 )
 
-// Config of Logs. All fields must be set.
+// Config of Logs. All fields but Leased must be set.
 type Config struct {
 	// Write is for what jobs tell, Read for people.
 	Write, Read *pgxpool.Pool
@@ -45,6 +46,8 @@ type Config struct {
 	Now func() int64
 	// LeaseOf returns the number of a job's lease, if it has one.
 	LeaseOf func(uid.Job) (lease uint64, leased bool)
+	// Leased returns the leases of a workflow's jobs. It may be nil.
+	Leased func(uid.Workflow) []fsm.Lease
 	// Told is called with the workflows whose jobs have told something.
 	Told   func([]uid.Workflow)
 	Logger *slog.Logger
@@ -209,7 +212,7 @@ func (l *Logs) pipe(ctx context.Context, reign model.Reign, news []piece) *creat
 		lines.add(piece)
 		for _, n := range piece {
 			if n.GetEnded() && n.GetProgress() != nil {
-				ended = append(ended, row{n.Job, told{batch: n.GetBatch(), lease: n.GetLease().GetLease(), at: l.cfg.Now(), is: n.GetProgress()}})
+				ended = append(ended, row{n.Job, toldBy(n, l.cfg.Now())})
 			}
 			if n.GetAgain() && lastOf(n) > 0 && n.GetChunks()[0].GetFirst() == 1 {
 				again.add(n.Job)
@@ -253,8 +256,10 @@ func progressParams(rows []row) db.StoreProgressParams {
 			i = len(p.Ids)
 			places[r.job] = i
 			p.Ids, p.Nodes, p.Batches = append(p.Ids, r.job.Workflow), append(p.Nodes, r.job.Node), append(p.Batches, r.batch)
+			p.Attempts, p.Leases = append(p.Attempts, 0), append(p.Leases, 0)
 			p.Dones, p.Totals, p.Notes, p.ToldAts = append(p.Dones, 0), append(p.Totals, 0), append(p.Notes, ""), append(p.ToldAts, tables.Timestamp(time.UnixMicro(r.at)))
 		}
+		p.Attempts[i], p.Leases[i] = r.attempt, int64(r.lease)
 		p.Dones[i], p.Totals[i], p.Notes[i], p.ToldAts[i] = r.is.GetDone(), r.is.GetTotal(), r.is.GetNote(), tables.Timestamp(time.UnixMicro(r.at))
 	}
 	return p

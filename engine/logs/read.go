@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"strings"
 	"time"
 
@@ -25,23 +26,24 @@ const (
 // told.
 func (l *Logs) Progress(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.JobProgress, error) {
 	job := uid.Job{Workflow: id, Node: node}
-	if p, running := l.board.one(job); running {
-		return p, nil
+	t, there := l.board.one(job)
+	if lease, leased := l.cfg.LeaseOf(job); there && leased && lease == t.lease {
+		return t.is, nil
 	}
-	if batch, err := l.isBatch(ctx, job); err != nil || batch {
-		if err != nil {
-			return nil, err
-		}
-		return l.sum(ctx, id, node)
+	batch, err := l.isBatch(ctx, job)
+	if err != nil {
+		return nil, err
 	}
-	rows, err := db.New(l.cfg.Read).OneProgress(ctx, db.OneProgressParams{WorkflowID: id, Node: node})
+	// What leaves the board from here on is counted once: as it was on the board.
+	p := db.SumProgressParams{WorkflowID: id, Node: node, Whole: node == 0, Lo: node, Hi: node}
 	switch {
-	case err != nil:
-		return nil, fmt.Errorf("progress of job %s: %w", job, err)
-	case len(rows) == 0:
-		return nil, nil
+	case batch:
+		p.Hi = math.MaxInt32
+		return l.sum(ctx, p, l.board.of(id))
+	case there:
+		return l.sum(ctx, p, []row{{job, t}})
 	}
-	return &heddlev1.JobProgress{Done: rows[0].Done, Total: rows[0].Total, Note: rows[0].Note}, nil
+	return l.sum(ctx, p, nil)
 }
 
 func (l *Logs) isBatch(ctx context.Context, node uid.Job) (bool, error) {
@@ -55,18 +57,22 @@ func (l *Logs) isBatch(ctx context.Context, node uid.Job) (bool, error) {
 	return batch, nil
 }
 
-// sum adds up what the members of a batch have told.
-func (l *Logs) sum(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.JobProgress, error) {
-	// What leaves the board from here on is counted once: as it was on the board.
-	p := db.SumProgressParams{WorkflowID: id, Node: node, Whole: node == 0}
-	for _, r := range l.board.of(id) {
+// sum adds up what a job or the members of a batch have told.
+func (l *Logs) sum(ctx context.Context, p db.SumProgressParams, news []row) (*heddlev1.JobProgress, error) {
+	for _, r := range news {
+		p.Attempts, p.Leases = append(p.Attempts, r.attempt), append(p.Leases, int64(r.lease))
 		p.Nodes, p.Batches = append(p.Nodes, r.job.Node), append(p.Batches, r.batch)
 		p.Dones, p.Totals, p.Notes = append(p.Dones, r.is.GetDone()), append(p.Totals, r.is.GetTotal()), append(p.Notes, r.is.GetNote())
+	}
+	if l.cfg.Leased != nil {
+		for _, lease := range l.cfg.Leased(p.WorkflowID) {
+			p.Running, p.RunningLeases = append(p.Running, lease.Job.Node), append(p.RunningLeases, int64(lease.ID))
+		}
 	}
 	r, err := db.New(l.cfg.Read).SumProgress(ctx, p)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("progress of workflow %s: %w", id, err)
+		return nil, fmt.Errorf("progress of workflow %s: %w", p.WorkflowID, err)
 	case r.Jobs == 0:
 		return nil, nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/failedstep"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -84,8 +85,9 @@ func Show(ctx context.Context, from db.DBTX, job uid.Job) ([]*heddlev1.Step, err
 	}
 	var steps []*heddlev1.Step
 	for _, r := range rows {
+		name, failed := failedstep.Cut(r.Name)
 		steps = append(steps, &heddlev1.Step{
-			Name: r.Name, StoredAt: tables.Stamp(r.StoredAt), Ran: durationpb.New(time.Duration(r.RanUs) * time.Microsecond), Result: r.Result, Size: r.Size,
+			Name: name, Failed: failed, StoredAt: tables.Stamp(r.StoredAt), Ran: durationpb.New(time.Duration(r.RanUs) * time.Microsecond), Result: r.Result, Size: r.Size,
 		})
 	}
 	return steps, nil

@@ -20,13 +20,14 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/policy"
 	"github.com/heddle-io/heddle/internal/seldom"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Config of Steps. All fields must be set.
+// Config of Steps. All fields but Renewed must be set.
 type Config struct {
 	// Handlers reads for them, and Ends for the ends of attempts, which must not wait for
 	// handlers.
@@ -39,6 +40,8 @@ type Config struct {
 	Reign func() (reign model.Reign, leading bool)
 	// Admit says whether leases stand.
 	Admit func(session uint64, leases []raftsched.HeldLease) ([]raftsched.Admission, []fsm.Lease)
+	// Renewed is told that the job of a lease now has so many attempts, if it had fewer.
+	Renewed func(lease fsm.Lease, maxAttempts int16)
 	// Wait is how long a step waits for its answer.
 	Wait   time.Duration
 	Logger *slog.Logger
@@ -89,6 +92,9 @@ func (s *Steps) total(ctx context.Context, job uid.Job, lease uint64) (total, er
 		return total{}, raftsched.ErrStaleLease // it has ended
 	}
 	t := total{lease: lease, life: rows[0].Life, steps: int(rows[0].Steps), bytes: rows[0].Bytes}
+	if before := int(rows[0].Attempt); before > 0 {
+		t.renewal = int16(policy.Renewed(policy.Decode(rows[0].Opts).Retry, before))
+	}
 	s.used.put(job, t)
 	return t, nil
 }
@@ -99,6 +105,8 @@ type total struct {
 	life  int32
 	steps int
 	bytes int64
+	// renewal is how many attempts the job has once this one has stored a step. 0: as many as now.
+	renewal int16
 }
 
 // errFull: a job can store no more.
@@ -146,6 +154,7 @@ func (u *usage) add(job uid.Job, lease uint64, size int) {
 	defer u.mu.Unlock()
 	if t, known := u.jobs[job]; known && t.lease == lease {
 		t.steps++
+		t.renewal = 0
 		t.bytes += int64(size)
 		u.jobs[job] = t
 	}

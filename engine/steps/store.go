@@ -30,6 +30,7 @@ type item struct {
 	model.Step
 	session uint64
 	lease   fsm.Lease
+	renewal int16           // see total
 	place   int             // in its call
 	to      chan<- answered // has room for all answers to the call
 	// reached, of an item without a step, is closed when all before it are written.
@@ -55,13 +56,13 @@ func (s *Steps) Store(ctx context.Context, session uint64, steps []model.Step) [
 	to := make(chan answered, len(steps))
 	var items []*item
 	for i, step := range steps {
-		lease, err := s.may(ctx, session, &step)
+		lease, renewal, err := s.may(ctx, session, &step)
 		if err != nil {
 			answers[i].Reported = refusal(err)
 			continue
 		}
 		answers[i].Reported = model.Reported{Verdict: model.Again, Reason: "not yet durable"}
-		items = append(items, &item{Step: step, session: session, lease: lease, place: i, to: to})
+		items = append(items, &item{Step: step, session: session, lease: lease, renewal: renewal, place: i, to: to})
 	}
 	s.push(items)
 	for range items {
@@ -76,18 +77,18 @@ func (s *Steps) Store(ctx context.Context, session uint64, steps []model.Step) [
 }
 
 // may answers with the lease under which a step can be stored, or says why it cannot.
-func (s *Steps) may(ctx context.Context, session uint64, step *model.Step) (fsm.Lease, error) {
-	lease, err := s.admit(session, raftsched.HeldLease{Job: step.Job, ID: step.Lease})
+func (s *Steps) may(ctx context.Context, session uint64, step *model.Step) (lease fsm.Lease, renewal int16, err error) {
+	lease, err = s.admit(session, raftsched.HeldLease{Job: step.Job, ID: step.Lease})
 	if err != nil {
-		return lease, err
+		return lease, 0, err
 	}
 	t, known := s.used.of(step.Job, step.Lease)
 	if !known {
 		if t, err = s.total(ctx, step.Job, step.Lease); err != nil {
-			return lease, err
+			return lease, 0, err
 		}
 	}
-	return lease, t.room(len(step.Result))
+	return lease, t.renewal, t.room(len(step.Result))
 }
 
 func refusal(err error) model.Reported {
@@ -203,6 +204,9 @@ func (s *Steps) write(group []*item) {
 				stored[key{uid.Job{Workflow: r.ID(0), Node: r.Int4(1)}, r.Text(2)}] = true
 			})
 		})
+		if r := renewals(group); len(r.Ids) > 0 {
+			b.Queue(db.RenewAttemptsSQL, r.Ids, r.Nodes, r.Turns, r.Mosts)
+		}
 	})
 	switch {
 	case err == nil:
@@ -240,6 +244,9 @@ func (s *Steps) answer(ctx context.Context, group []*item, stored map[key]bool) 
 		if !stored[key{it.Job, it.Name}] {
 			rest = append(rest, it)
 			continue
+		}
+		if it.renewal > 0 && s.cfg.Renewed != nil {
+			s.cfg.Renewed(it.lease, it.renewal)
 		}
 		s.used.add(it.Job, it.Lease, len(it.Result))
 		it.end(model.Written, "")
@@ -290,6 +297,18 @@ func params(group []*item) db.StoreStepsParams {
 			result = []byte{} // not NULL
 		}
 		p.Results = append(p.Results, result)
+	}
+	return p
+}
+
+// renewals are the arguments that give the jobs of a group their attempts anew.
+func renewals(group []*item) db.RenewAttemptsParams {
+	var p db.RenewAttemptsParams
+	for _, it := range group {
+		if it.renewal > 0 {
+			p.Ids, p.Nodes = append(p.Ids, it.Job.Workflow), append(p.Nodes, it.Job.Node)
+			p.Turns, p.Mosts = append(p.Turns, it.lease.Turn), append(p.Mosts, it.renewal)
+		}
 	}
 	return p
 }

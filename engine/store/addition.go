@@ -80,9 +80,10 @@ func (s *Store) knowChunk(ctx context.Context, chunk *model.Chunk) error {
 }
 
 // append plans the nodes of a chunk behind the last node of the workflow and
-// gives the event that adds them to batch. Priority is what they inherit,
-// taken the names among theirs that the batch has.
-func (g *graph) append(s *Store, now time.Time, batch dag.ID, priority int16, chunk *model.Chunk, inside bool, taken []string) (dag.Event, error) {
+// gives the event that adds them to batch. They inherit its priority, and the
+// headers of the workflow. Taken are the names among theirs that the batch has.
+func (g *graph) append(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, taken []string) (dag.Event, error) {
+	priority, headers := g.rows[batch].priority, g.inherited()
 	if g.added == nil {
 		g.added = newAddition(now)
 		g.added.first = g.nextNode
@@ -114,6 +115,10 @@ func (g *graph) append(s *Store, now time.Time, batch dag.ID, priority int16, ch
 				Priority: create.FirstPriority(n.Batch.Priority, inherited), Name: n.Name,
 			}
 		} else {
+			n, err := headers.give(n)
+			if err != nil {
+				return dag.Event{}, err
+			}
 			row, err := p.Job(int32(node.ID), n, int32(node.Batch), inherited, false)
 			if err != nil {
 				return dag.Event{}, err
@@ -126,7 +131,19 @@ func (g *graph) append(s *Store, now time.Time, batch dag.ID, priority int16, ch
 	a.edges = edges
 	g.added.merge(a)
 	g.nextNode += int32(len(nodes))
-	return dag.Event{Kind: dag.Append, Node: batch, Inside: inside, New: nodes, Edges: edges}, nil
+	return dag.Event{Kind: dag.Append, Node: batch, New: nodes, Edges: edges}, nil
+}
+
+// addedBy makes an event that of a job of its batch. The cancel of a lone job was
+// meant for the whole run, and so for what the job adds.
+func (g *graph) addedBy(job dag.ID, lone, returned bool, event dag.Event) dag.Event {
+	by := g.rows[job].was
+	if lone && by.Cancelled {
+		root, _ := g.region.Node(dag.Root)
+		root.Cancelled = true
+		g.region.Put(root)
+	}
+	return dag.AddedBy(by, returned, event.New, event.Edges)
 }
 
 // chunkGraph gives the structure of a chunk as the rules take it.
@@ -275,7 +292,7 @@ func (g *graph) putLone(r tables.Raw) *lonely {
 			root.NumCancelled = 1
 		}
 	}
-	g.nextNode = 2
+	g.nextNode, g.headers = 2, r.Bytes(7)
 	g.region.Put(job)
 	g.region.Put(root)
 	g.rows[1] = nodeRow{kind: l.kind, flags: flags, turn: r.Int4(1), attempt: r.Int2(5), priority: r.Int2(6), opts: r.Bytes(7), was: job}

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
@@ -12,6 +13,9 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
+
+// keyOfJob begins the stored keys of what jobs have added: see queries/additions.sql.
+const keyOfJob = "\x1f"
 
 // AppendRequest adds nodes to a workflow.
 type AppendRequest struct {
@@ -25,7 +29,8 @@ type AppendRequest struct {
 	// -1 the first; edge parents from 0 on are existing nodes.
 	Chunk model.Chunk
 	// Key makes the append repeatable: a second one of the same key adds
-	// nothing and answers with the nodes of the first. Empty: none.
+	// nothing and answers with the nodes of the first. Each job has keys of its
+	// own. Empty: none.
 	Key string
 	// Lease of the job of this workflow that appends while it runs; it must
 	// still hold, else model.ErrStale. Nil: from outside.
@@ -42,6 +47,9 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	}
 	if err := tables.CheckText("key", req.Key, tables.MaxName); err != nil {
 		return fail(err)
+	}
+	if strings.HasPrefix(req.Key, keyOfJob) {
+		return fail(tables.Invalid("key %q begins with a control character that the engine uses; choose another key", req.Key))
 	}
 	if err := s.knowChunk(ctx, &req.Chunk); err != nil {
 		return fail(err)
@@ -61,7 +69,7 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(err)
 	}
 	g := gs.get(req.ID)
-	row, found := g.rows[batch]
+	_, found := g.rows[batch]
 	switch {
 	case req.Lease != nil && !look.leased(g, req.Lease):
 		return fail(fmt.Errorf("%w: %s", model.ErrStale, req.Lease.Job))
@@ -73,9 +81,12 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	if lone != nil {
 		look.taken = append(look.taken, lone.name)
 	}
-	event, err := g.append(s, now, batch, row.priority, &req.Chunk, false, look.taken)
+	event, err := g.append(s, now, batch, &req.Chunk, look.taken)
 	if err != nil {
 		return fail(err)
+	}
+	if l := req.Lease; l != nil && g.rows[dag.ID(l.Job.Node)].was.Batch == batch {
+		event = g.addedBy(dag.ID(l.Job.Node), lone != nil, false, event)
 	}
 	if lone != nil {
 		g.added.adopt = lone
@@ -96,7 +107,11 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(err)
 	}
 	wr.queue(w)
-	if req.Key != "" {
+	switch {
+	case req.Key == "":
+	case req.Lease != nil:
+		w.queue(db.PutAdditionOfJobSQL, req.ID, req.Lease.Job.Node, req.Key, int32(first), n)
+	default:
 		w.queue(db.PutAppendKeySQL, req.ID, req.Key, int32(first), n)
 	}
 	if req.Lease == nil { // what running jobs add, they are the authors of
@@ -119,12 +134,18 @@ type appendLook struct {
 // its batch lies in, which of its names are taken, and the job that appends.
 func (s *Store) lookAppend(w *work, gs *graphs, req *AppendRequest, batch dag.ID, graph bool) *appendLook {
 	look := &appendLook{}
-	if req.Key != "" {
-		w.each(func(r tables.Raw) { look.first, look.n = dag.ID(r.Int4(0)), r.Int4(1) }, db.AppendOfKeySQL, req.ID, req.Key)
+	taken := func(r tables.Raw) { look.first, look.n = dag.ID(r.Int4(0)), r.Int4(1) }
+	switch {
+	case req.Key == "":
+	case req.Lease != nil:
+		w.each(taken, db.AdditionOfJobSQL, req.ID, req.Lease.Job.Node, req.Key)
+	default:
+		w.each(taken, db.AppendOfKeySQL, req.ID, req.Key)
 	}
 	if !graph {
 		return look
 	}
+	gs.get(req.ID).readHeaders(w)
 	if batch != dag.Root {
 		w.each(gs.put, db.BatchesUpSQL, []uid.Workflow{req.ID}, []int32{int32(batch)})
 	}

@@ -28,8 +28,8 @@ func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, 
 
 // Retry takes the outcome of a node back: of a job that failed or was
 // cancelled, or of all such jobs below a batch; node 0 is the workflow. With
-// downstream also what ran after it. Fresh jobs forget their steps, as those do that had
-// succeeded. It answers how many jobs run again.
+// downstream also what ran after it. Fresh jobs forget their steps, as those do that run
+// again because of downstream. It answers how many jobs run again.
 func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased []int32) (jobs int, eff model.Effects, err error) {
 	c := command{
 		name: "retry", id: id, node: node, leased: leased, fresh: fresh,

@@ -220,7 +220,7 @@ func (tw *twin) report(intn func(int) int) {
 			f.Then = chunkOf(&g)
 			nodes, edges, err := g.Grow(dag.Into{Batch: n.Batch, First: next}, dag.Limits{})
 			events := []dag.Event{
-				{Kind: dag.Append, Node: n.Batch, New: nodes, Edges: edges, Inside: true},
+				dag.AddedBy(n, true, nodes, edges),
 				{Kind: dag.Report, Node: id, Outcome: dag.Succeeded},
 			}
 			if err == nil {

@@ -358,7 +358,7 @@ func TestFlushReturnedGraph(t *testing.T) {
 			t.Errorf("%+v %+v %v", answers, eff, err)
 		}
 	})
-	t.Run("dropped in a cancelled batch", func(t *testing.T) {
+	t.Run("cancelled in a cancelled batch", func(t *testing.T) {
 		out := submitOne(t, s, graphOf([]model.NewNode{job("a"), job("b")}))
 		if _, err := s.Cancel(ctx, reign, out.ID, 0, false, []int32{1, 2}); err != nil {
 			t.Fatal(err)
@@ -366,8 +366,8 @@ func TestFlushReturnedGraph(t *testing.T) {
 		f := finish(out.Ready[0], model.EndSucceeded)
 		f.Then = graph()
 		mustFlush(t, s, reign, f)
-		if n := jobs(out.ID); n != 1 {
-			t.Errorf("%d open nodes", n)
+		if n := queryInt(t, s, `SELECT count(*) FROM finished_jobs WHERE workflow_id = $1 AND outcome = 4`, out.ID); n != 2 {
+			t.Errorf("%d of 2 added jobs are cancelled", n)
 		}
 	})
 }

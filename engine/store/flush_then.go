@@ -66,6 +66,7 @@ func (f *flush) queueThens(w *work, gs *graphs, p *flushPlan) {
 		if item.Batch < 0 {
 			w.each(func(r tables.Raw) { t.adopt = gs.get(id).putLone(r) }, db.LockLoneSQL, id)
 		} else {
+			gs.get(id).readHeaders(w)
 			nodes.Ids, nodes.Nodes = append(nodes.Ids, id), append(nodes.Nodes, item.Job.Node)
 		}
 		if item.Batch > 0 {
@@ -126,11 +127,11 @@ func (f *flush) decide(ctx context.Context, w *work, gs *graphs, p *flushPlan) (
 	}
 	for id, thens := range byGraph {
 		g := gs.byID[id]
-		for _, k := range g.decision.Dropped {
-			g.added.drop(&g.events[k])
-		}
 		for _, t := range thens {
 			p.thenEnds.add(&f.items[t.item], &p.thenBig)
+			added, r := g.events[t.append].New, &p.returned
+			r.Ids, r.ByNodes = append(r.Ids, id), append(r.ByNodes, f.items[t.item].Job.Node)
+			r.FirstNodes, r.Nodes = append(r.FirstNodes, int32(added[0].ID)), append(r.Nodes, int32(len(added)))
 		}
 	}
 	return left, nil
@@ -148,7 +149,7 @@ func (f *flush) planThen(gs *graphs, t *then) (planned, stale bool) {
 	if t.adopt != nil {
 		t.taken = append(t.taken, t.adopt.name)
 	}
-	event, err := g.append(f.s, f.now, row.was.Batch, g.rows[row.was.Batch].priority, item.Then, true, t.taken)
+	event, err := g.append(f.s, f.now, row.was.Batch, item.Then, t.taken)
 	if err != nil {
 		f.answers[t.item].Err = err
 		return false, false
@@ -164,7 +165,7 @@ func (f *flush) planThen(gs *graphs, t *then) (planned, stale bool) {
 	g.rows[id] = row
 	g.ended[id] = dag.Succeeded
 	t.append = len(g.events)
-	g.events = append(g.events, event, dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Succeeded})
+	g.events = append(g.events, g.addedBy(id, t.adopt != nil, true, event), dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Succeeded})
 	return true, false
 }
 
@@ -186,6 +187,7 @@ func (f *flush) queueThenEnds(w *work, p *flushPlan) {
 		return
 	}
 	w.queue(db.FinishNodesSQL, p.thenEnds.args()...)
+	w.queue(db.PutReturnedGraphsSQL, p.returned.Ids, p.returned.FirstNodes, p.returned.Nodes, p.returned.ByNodes)
 	if p := &p.thenBig; len(p.Ids) > 0 {
 		w.queue(tables.OfOneDay(db.PutResultsSQL, p.Ids), p.Ids, p.Nodes, p.Turns, p.Bodies)
 	}

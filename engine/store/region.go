@@ -61,6 +61,11 @@ type graph struct {
 	decision dag.Decision
 	decided  bool
 	added    *addition // what an append writes
+
+	// Read only for the events that need them.
+	headers                      []byte // JobOptions that have those of the workflow
+	additions                    []db.AdditionsRow
+	headersAsked, additionsAsked bool
 }
 
 func newGraph(id uid.Workflow) *graph {
@@ -334,6 +339,9 @@ func (gs *graphs) load(ctx context.Context, w *work, l *missing) (map[uid.Workfl
 		}, tables.OfOneDay(db.EdgesInSQL, l.inIDs), l.inIDs, l.ins)
 	}
 	if len(l.members) > 0 {
+		for _, m := range l.graphs {
+			m.g.readAdditions(w)
+		}
 		w.each(func(r tables.Raw) {
 			id := gs.get(r.ID(1)).putNode(r)
 			batch := end{r.ID(1), dag.ID(r.Int4(3))}
@@ -360,7 +368,7 @@ func (gs *graphs) load(ctx context.Context, w *work, l *missing) (map[uid.Workfl
 			m.g.region.PutIn(id, in[end{m.g.id, id}])
 		}
 		for _, id := range m.m.Members {
-			m.g.region.PutMembers(id, member[end{m.g.id, id}])
+			m.g.region.PutMembers(id, m.g.withoutAdded(slices.Clone(member[end{m.g.id, id}])))
 		}
 		for _, id := range m.m.Troubled {
 			m.g.region.PutTroubled(id, member[end{m.g.id, id}])

@@ -31,7 +31,7 @@ type writer struct {
 	cascades  db.PutCascadesParams
 	over      db.DropCascadesParams
 	keys      unique.Ends
-	forget    db.ForgetStepsParams
+	anew      anew
 
 	fresh   bool // jobs that are taken back forget their steps
 	revived int  // jobs that were taken back
@@ -225,10 +225,8 @@ func counters(n *dag.Node) (need, slack int32) {
 func (wr *writer) finishedJob(g *graph, c *dag.Change, row *nodeRow) {
 	n := &c.Node
 	flags := flagsOf(n, row.flags)
-	if c.Reset && (wr.fresh || row.was.Outcome == dag.Succeeded) {
-		wr.forget.Ids, wr.forget.Nodes = append(wr.forget.Ids, g.id), append(wr.forget.Nodes, int32(n.ID))
-	}
 	if c.Reset && row.was.Outcome != dag.Skipped {
+		wr.anew.add(g.id, c, row, wr.fresh)
 		wr.keep.Ids = append(wr.keep.Ids, g.id)
 		wr.keep.Nodes = append(wr.keep.Nodes, int32(n.ID))
 	}
@@ -309,9 +307,7 @@ func (wr *writer) queue(w *work) {
 	if p := &wr.cascades; len(p.Ids) > 0 {
 		w.queue(db.PutCascadesSQL, p.Ids, p.Nodes, p.Kinds, p.Cursors)
 	}
-	if p := &wr.forget; len(p.Ids) > 0 {
-		w.queue(db.ForgetStepsSQL, p.Ids, p.Nodes)
-	}
+	wr.anew.queue(w)
 	wr.keys.Queue(w.batch)
 	if wr.keys.Uncertain() {
 		w.checks = append(w.checks, wr.keys.Lost)

@@ -63,8 +63,12 @@ func (v *Views) readStructure(ctx context.Context, id uid.Workflow, n int32) (*s
 		batches: make([]dag.ID, n+1), kind: make([]int32, n+1), names: make([]string, n+1), isBatch: make([]bool, n+1), kinds: []string{""},
 	}
 	var nodes []db.NodesOfGraphRow
+	var additions []db.AdditionsRow
 	err := v.snapshot(ctx, func(q *db.Queries) (err error) {
 		if nodes, err = q.NodesOfGraph(ctx, db.NodesOfGraphParams{WorkflowID: id, MaxRows: layoutNodes + 1}); err != nil {
+			return err
+		}
+		if additions, err = q.Additions(ctx, db.AdditionsParams{ID: id}); err != nil {
 			return err
 		}
 		g.edges, err = q.EdgesOfGraph(ctx, db.EdgesOfGraphParams{WorkflowID: id, MaxRows: layoutEdges + 1})
@@ -100,5 +104,27 @@ func (v *Views) readStructure(ctx context.Context, id uid.Workflow, n int32) (*s
 			return nil, nil
 		}
 	}
+	g.drawAdditions(additions)
 	return g, nil
+}
+
+// drawAdditions adds lines from jobs to the first nodes of what they have added. These are no edges of the workflow.
+func (g *structure) drawAdditions(additions []db.AdditionsRow) {
+	tied := map[int32]bool{} // it follows the job already, or another of its nodes
+	for _, e := range g.edges {
+		if a, added := db.AdditionOf(additions, e.Child); added && (e.Parent >= a.FirstNode || e.Parent == a.ByNode) {
+			tied[e.Child] = true
+		}
+	}
+	for _, a := range additions {
+		on := dag.Succeeded
+		if a.AtOnce {
+			on = dag.Always
+		}
+		for node := a.FirstNode; node < a.FirstNode+a.Nodes && int(node) < len(g.batches); node++ {
+			if !tied[node] && g.batches[node] == g.batches[a.ByNode] {
+				g.edges = append(g.edges, db.EdgesOfGraphRow{Parent: a.ByNode, Child: node, OnSet: int16(on)})
+			}
+		}
+	}
 }

@@ -23,6 +23,8 @@ const (
 	resultsBytes = 2 << 20
 )
 
+const pathOfSingleJob = "/"
+
 // Resolve finds the node that a path names. The first name is looked up in the
 // batch around from, then in the batch around that, up to the root; the rest
 // of the path leads inwards. From the root itself (0) a path starts there. An
@@ -127,14 +129,18 @@ func (v *Views) member(ctx context.Context, id uid.Workflow, batch dag.ID, name 
 // Results sends the results of the job at a path, or of the ended jobs
 // directly in the batch at a path, in node order, as of its start. The empty
 // path is the workflow, or the job of a lone one. send gets at most 1,000 at a
-// time; its error ends the reading. A job that has not ended gives nothing.
+// time; its error ends the reading. A job that has not ended gives nothing. Jobs
+// that an earlier life of another job has added are left out. The path "/" is the
+// job of a run that was submitted as a single job, whatever was added since.
 func (v *Views) Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, send func([]*heddlev1.Result) error) (isBatch bool, err error) {
-	node, isBatch, err := v.Resolve(ctx, id, from, path)
-	if err != nil {
-		return false, err
+	node, isBatch := dag.Root, true
+	if path != pathOfSingleJob {
+		if node, isBatch, err = v.Resolve(ctx, id, from, path); err != nil {
+			return false, err
+		}
 	}
 	if node == dag.Root {
-		if node, isBatch, err = v.whole(ctx, id); err != nil {
+		if node, isBatch, err = v.whole(ctx, id, path == pathOfSingleJob); err != nil {
 			return false, err
 		}
 	}
@@ -164,6 +170,14 @@ func (v *Views) Results(ctx context.Context, id uid.Workflow, from dag.ID, path 
 			after, hi = batches[0].Lo-1, batches[0].Hi
 		}
 	}
+	replaced, err := v.db.Additions(ctx, db.AdditionsParams{ID: id, OnlyReplaced: true})
+	if err != nil {
+		return true, fmt.Errorf("results of batch %d of workflow %s: %w", node, id, err)
+	}
+	isReplaced := func(r db.ResultsRow) bool {
+		a, found := db.AdditionOf(replaced, r.Node)
+		return found && int32(node) < a.FirstNode // else the batch itself was added
+	}
 	for {
 		rows, err := v.db.Results(ctx, db.ResultsParams{
 			WorkflowID: id, Batch: int32(node), After: after, Hi: hi, AsOf: tables.Timestamp(asOf), MaxRows: resultsPage,
@@ -171,7 +185,7 @@ func (v *Views) Results(ctx context.Context, id uid.Workflow, from dag.ID, path 
 		if err != nil {
 			return true, fmt.Errorf("results of batch %d of workflow %s: %w", node, id, err)
 		}
-		if err := v.sendResults(ctx, id, rows, send); err != nil {
+		if err := v.sendResults(ctx, id, slices.DeleteFunc(slices.Clone(rows), isReplaced), send); err != nil {
 			return true, err
 		}
 		if len(rows) < resultsPage {
@@ -182,9 +196,12 @@ func (v *Views) Results(ctx context.Context, id uid.Workflow, from dag.ID, path 
 }
 
 // whole is what an id stands for by itself: the root of a workflow, or a lone
-// job.
-func (v *Views) whole(ctx context.Context, id uid.Workflow) (node dag.ID, isBatch bool, err error) {
-	if _, err := v.db.GetWorkflow(ctx, id); err == nil {
+// job. With submitted, a lone job that has become a graph still stands for itself.
+func (v *Views) whole(ctx context.Context, id uid.Workflow, submitted bool) (node dag.ID, isBatch bool, err error) {
+	if w, err := v.db.GetWorkflow(ctx, id); err == nil {
+		if submitted && wasLone(&w) {
+			return 1, false, nil
+		}
 		return dag.Root, true, nil
 	} else if !errors.Is(err, pgx.ErrNoRows) {
 		return 0, false, fmt.Errorf("workflow %s: %w", id, err)
@@ -198,6 +215,9 @@ func (v *Views) whole(ctx context.Context, id uid.Workflow) (node dag.ID, isBatc
 	}
 	return 1, false, nil
 }
+
+// wasLone reports whether a workflow was submitted as a single job: only graphs have a digest.
+func wasLone(w *db.Workflow) bool { return w.Digest == nil }
 
 // sendResults adds what lies in payloads and sends the rows in pages of
 // bounded size.
@@ -262,18 +282,12 @@ func (v *Views) Ended(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow
 }
 
 // NodeState gives the state of a node, and the result and error of a job that
-// has ended. Node 0 is the workflow; that of a lone job is its job.
+// has ended. Node 0 is the workflow; that of a lone job is its job. Once that has
+// become a graph, the state is that of the graph, and the result still the job's.
 func (v *Views) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.WaitResponse, error) {
-	batch := func(state, outcome int16) *heddlev1.WaitResponse {
-		return &heddlev1.WaitResponse{State: tables.BatchState(state, outcome), Ended: state == tables.StateEnded}
-	}
 	if node == dag.Root {
-		w, err := v.db.GetWorkflow(ctx, id)
-		if err == nil {
-			return batch(w.State, w.Outcome), nil
-		}
-		if !errors.Is(err, pgx.ErrNoRows) {
-			return nil, fmt.Errorf("workflow %s: %w", id, err)
+		if out, err := v.workflowState(ctx, id); !errors.Is(err, pgx.ErrNoRows) {
+			return out, err
 		}
 	}
 	job := uid.Job{Workflow: id, Node: max(int32(node), 1)}
@@ -296,15 +310,49 @@ func (v *Views) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 		if len(batches) == 0 {
 			return nil, notFoundJob(job)
 		}
-		return batch(batches[0].State, batches[0].Outcome), nil
+		return stateOfBatch(batches[0].State, batches[0].Outcome), nil
 	}
 	r := &rows[0]
+	if node == dag.Root && r.Batch >= 0 { // it has become a graph since the first read
+		out, err := v.workflowState(ctx, id)
+		if errors.Is(err, pgx.ErrNoRows) {
+			return nil, notFoundWorkflow(id)
+		}
+		return out, err
+	}
 	out := &heddlev1.WaitResponse{State: jobState(r, now), Error: r.Error, Ended: r.State == tables.StateEnded, Refused: r.Flags&tables.FlagRefused != 0}
 	if out.Ended {
 		if _, out.Result, err = v.bodies(ctx, job, r.Flags); err != nil {
 			return nil, fmt.Errorf("result of job %s: %w", job, err)
 		}
 	}
+	return out, nil
+}
+
+func stateOfBatch(state, outcome int16) *heddlev1.WaitResponse {
+	return &heddlev1.WaitResponse{State: tables.BatchState(state, outcome), Ended: state == tables.StateEnded}
+}
+
+// workflowState is NodeState for the root of a graph; pgx.ErrNoRows: there is none.
+func (v *Views) workflowState(ctx context.Context, id uid.Workflow) (*heddlev1.WaitResponse, error) {
+	w, err := v.db.GetWorkflow(ctx, id)
+	if err != nil {
+		return nil, fmt.Errorf("workflow %s: %w", id, err)
+	}
+	out := stateOfBatch(w.State, w.Outcome)
+	if !out.Ended || !wasLone(&w) {
+		return out, nil
+	}
+	job, err := v.NodeState(ctx, id, 1)
+	switch {
+	case err != nil:
+		return nil, err
+	case !job.Ended: // retried since
+		return stateOfBatch(tables.StateReleased, 0), nil
+	case job.State == heddlev1.State_STATE_SUCCEEDED && out.State != job.State:
+		job.Error = "the job itself succeeded, but the nodes that were added to it did not"
+	}
+	out.Result, out.Error = job.Result, job.Error
 	return out, nil
 }
 

@@ -3,9 +3,11 @@ package wire
 import (
 	"time"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // endings are those that a worker may report.
@@ -23,6 +25,11 @@ var endings = map[heddlev1.Ending]model.Ending{
 // a report of a success may have a result or a graph. What is wrong with the graph
 // itself is noted in the report.
 func (l Limits) Report(r *heddlev1.AttemptReport) (model.Report, error) {
+	return l.ReportIn(r, nil)
+}
+
+// ReportIn is Report for graphs that may name nodes of their workflow by path. existing finds those.
+func (l Limits) ReportIn(r *heddlev1.AttemptReport, existing func(id uid.Workflow, path string) (dag.ID, error)) (model.Report, error) {
 	job, err := Bytes(r.GetWorkflowId(), r.GetNode())
 	if err != nil {
 		return model.Report{}, err
@@ -73,8 +80,12 @@ func (l Limits) Report(r *heddlev1.AttemptReport) (model.Report, error) {
 	if r.GetError() != "" {
 		out.Error = keep(r.GetError(), maxError)
 	}
-	if r.GetThen() != nil {
+	switch {
+	case r.GetThen() == nil:
+	case existing == nil:
 		out.Then, out.Fault = l.Then(r.GetThen())
+	default:
+		out.Then, out.Fault = l.Append(r.GetThen(), func(path string) (dag.ID, error) { return existing(job.Workflow, path) })
 	}
 	return out, nil
 }

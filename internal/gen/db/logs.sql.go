@@ -72,6 +72,22 @@ func (q *Queries) FindReadToken(ctx context.Context, hash []byte) ([]FindReadTok
 	return items, nil
 }
 
+const forgetProgress = `-- name: ForgetProgress :exec
+DELETE FROM job_progress p USING (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+ WHERE p.workflow_id = ANY(ARRAY[r.id]) AND p.node = r.node
+`
+
+type ForgetProgressParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+// Of jobs that begin anew.
+func (q *Queries) ForgetProgress(ctx context.Context, arg ForgetProgressParams) error {
+	_, err := q.db.Exec(ctx, forgetProgress, arg.Ids, arg.Nodes)
+	return err
+}
+
 const isBatch = `-- name: IsBatch :one
 SELECT EXISTS (SELECT FROM batches b WHERE b.workflow_id = $1 AND b.node = $2)
 `
@@ -86,41 +102,6 @@ func (q *Queries) IsBatch(ctx context.Context, arg IsBatchParams) (bool, error) 
 	var exists bool
 	err := row.Scan(&exists)
 	return exists, err
-}
-
-const oneProgress = `-- name: OneProgress :many
-SELECT p.done, p.total, p.note FROM job_progress p WHERE p.workflow_id = $1 AND p.node = $2
-`
-
-type OneProgressParams struct {
-	WorkflowID uid.Workflow
-	Node       int32
-}
-
-type OneProgressRow struct {
-	Done  int64
-	Total int64
-	Note  string
-}
-
-func (q *Queries) OneProgress(ctx context.Context, arg OneProgressParams) ([]OneProgressRow, error) {
-	rows, err := q.db.Query(ctx, oneProgress, arg.WorkflowID, arg.Node)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []OneProgressRow
-	for rows.Next() {
-		var i OneProgressRow
-		if err := rows.Scan(&i.Done, &i.Total, &i.Note); err != nil {
-			return nil, err
-		}
-		items = append(items, i)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
 }
 
 const orderLogs = `-- name: OrderLogs :exec
@@ -353,21 +334,24 @@ func (q *Queries) StoreLogs(ctx context.Context, arg StoreLogsParams) error {
 }
 
 const storeProgress = `-- name: StoreProgress :exec
-INSERT INTO job_progress AS p (workflow_id, told_at, done, total, node, batch, note)
+INSERT INTO job_progress AS p (workflow_id, told_at, done, total, node, batch, note, attempt, lease)
 SELECT unnest($1::uuid[]), unnest($2::timestamptz[]), unnest($3::int8[]), unnest($4::int8[]), unnest($5::int4[]), unnest($6::int4[]),
-       unnest($7::text[])
-ON CONFLICT (workflow_id, node) DO UPDATE SET told_at = excluded.told_at, done = excluded.done, total = excluded.total, note = excluded.note
+       unnest($7::text[]), unnest($8::int4[]), unnest($9::int8[])
+ON CONFLICT (workflow_id, node) DO UPDATE SET told_at = excluded.told_at, done = excluded.done, total = excluded.total, note = excluded.note, attempt = excluded.attempt,
+                                              lease = excluded.lease
                                         WHERE p.told_at <= excluded.told_at
 `
 
 type StoreProgressParams struct {
-	Ids     []uid.Workflow
-	ToldAts []pgtype.Timestamptz
-	Dones   []int64
-	Totals  []int64
-	Nodes   []int32
-	Batches []int32
-	Notes   []string
+	Ids      []uid.Workflow
+	ToldAts  []pgtype.Timestamptz
+	Dones    []int64
+	Totals   []int64
+	Nodes    []int32
+	Batches  []int32
+	Notes    []string
+	Attempts []int32
+	Leases   []int64
 }
 
 func (q *Queries) StoreProgress(ctx context.Context, arg StoreProgressParams) error {
@@ -379,6 +363,8 @@ func (q *Queries) StoreProgress(ctx context.Context, arg StoreProgressParams) er
 		arg.Nodes,
 		arg.Batches,
 		arg.Notes,
+		arg.Attempts,
+		arg.Leases,
 	)
 	return err
 }
@@ -400,31 +386,57 @@ func (q *Queries) StoreReadToken(ctx context.Context, arg StoreReadTokenParams) 
 
 const sumProgress = `-- name: SumProgress :one
 WITH RECURSIVE inside AS (
-    SELECT $2::int4 AS node
+    SELECT $1::int4 AS node
     UNION
-    SELECT b.node FROM inside i JOIN batches b ON b.workflow_id = $3::uuid AND b.parent = i.node AND b.node > 0
+    SELECT b.node FROM inside i JOIN batches b ON b.workflow_id = $2::uuid AND b.parent = i.node AND b.node > 0
 ), news AS (
-    SELECT unnest($4::int4[]) AS node, unnest($5::int4[]) AS batch, unnest($6::int8[]) AS done, unnest($7::int8[]) AS total, unnest($8::text[]) AS note
-), told AS (
-    SELECT node, batch, done, total, note FROM news
+    SELECT unnest($3::int4[]) AS node, unnest($4::int4[]) AS batch, unnest($5::int8[]) AS done, unnest($6::int8[]) AS total,
+           unnest($7::text[]) AS note, unnest($8::int4[]) AS attempt, unnest($9::int8[]) AS lease
+), known AS (
+    SELECT node, batch, done, total, note, attempt, lease FROM news
     UNION ALL
-    SELECT p.node, p.batch, p.done, p.total, p.note FROM job_progress p
-     WHERE p.workflow_id = $3::uuid AND NOT EXISTS (SELECT FROM news n WHERE n.node = p.node)
+    SELECT p.node, p.batch, p.done, p.total, p.note, coalesce(p.attempt, 0), p.lease FROM job_progress p
+     WHERE p.workflow_id = $2::uuid AND p.node BETWEEN $10::int4 AND $11::int4 AND NOT EXISTS (SELECT FROM news n WHERE n.node = p.node)
+), told AS (
+    SELECT t.done, t.total, t.note, coalesce(j.route, f.route) AS route, j.node IS NOT NULL AS open
+      FROM known t
+      LEFT JOIN (SELECT unnest($12::int4[]) AS node, unnest($13::int8[]) AS lease) l ON l.node = t.node
+      LEFT JOIN LATERAL (SELECT o.node, o.route, o.attempt, o.life FROM jobs o WHERE o.workflow_id = $2::uuid AND o.node = t.node OFFSET 0) j ON true
+      LEFT JOIN LATERAL (SELECT e.route, e.attempt FROM finished_jobs e WHERE e.workflow_id = $2::uuid AND e.node = t.node OFFSET 0) f ON true
+     WHERE ($14::bool OR t.node = $1::int4 OR t.batch IN (SELECT i.node FROM inside i))
+       AND (t.attempt = 0 OR t.attempt >= coalesce(j.attempt + 1, f.attempt, 0))
+       -- A cancelled attempt has the number of the next one, and its last news may have come after the retry.
+       AND (j.life > 0 AND l.lease <> t.lease) IS NOT TRUE
+), kinds AS (
+    SELECT t.route, avg(t.total) AS average, count(*) FILTER (WHERE t.open) AS open FROM told t WHERE t.total > 0 GROUP BY t.route
+), rest AS (
+    SELECT coalesce(sum((o.jobs - coalesce(k.open, 0)) * k.average), 0) AS expected, coalesce(sum(o.jobs - coalesce(k.open, 0)), 0) AS jobs
+      FROM (SELECT j.route, count(*) AS jobs FROM jobs j
+             WHERE j.workflow_id = $2::uuid AND j.node BETWEEN $10::int4 AND $11::int4 AND EXISTS (SELECT FROM kinds)
+               AND ($14::bool OR j.batch IN (SELECT i.node FROM inside i)) GROUP BY j.route) o
+      LEFT JOIN kinds k ON k.route = o.route
 )
-SELECT count(*)::int8 AS jobs, LEAST(COALESCE(sum(t.done), 0), 9e18)::int8 AS done, LEAST(COALESCE(sum(t.total), 0), 9e18)::int8 AS total,
+SELECT count(*)::int8 AS jobs, LEAST(COALESCE(sum(t.done), 0), 9e18)::int8 AS done,
+       LEAST(GREATEST(COALESCE(sum(t.total), 0) + (SELECT r.expected FROM rest r), (SELECT r.jobs FROM rest r WHERE r.jobs > 0) + sum(t.done)), 9e18)::int8 AS total,
        (CASE WHEN count(*) = 1 THEN max(t.note) ELSE '' END)::text AS note
-  FROM told t WHERE $1::bool OR t.node = $2::int4 OR t.batch IN (SELECT i.node FROM inside i)
+  FROM told t
 `
 
 type SumProgressParams struct {
-	Whole      bool
-	Node       int32
-	WorkflowID uid.Workflow
-	Nodes      []int32
-	Batches    []int32
-	Dones      []int64
-	Totals     []int64
-	Notes      []string
+	Node          int32
+	WorkflowID    uid.Workflow
+	Nodes         []int32
+	Batches       []int32
+	Dones         []int64
+	Totals        []int64
+	Notes         []string
+	Attempts      []int32
+	Leases        []int64
+	Lo            int32
+	Hi            int32
+	Running       []int32
+	RunningLeases []int64
+	Whole         bool
 }
 
 type SumProgressRow struct {
@@ -434,10 +446,11 @@ type SumProgressRow struct {
 	Note  string
 }
 
-// Of a node and all that is in it. What the leader knows better than the table is given.
+// Of a job, or of a batch and all that is in it. What the leader knows better than the table is given. What an attempt
+// has told counts until that attempt has failed and the job goes on. A job that has not ended and has told no total is
+// expected to have the average of its kind. With or without that, it keeps the sum from being complete.
 func (q *Queries) SumProgress(ctx context.Context, arg SumProgressParams) (SumProgressRow, error) {
 	row := q.db.QueryRow(ctx, sumProgress,
-		arg.Whole,
 		arg.Node,
 		arg.WorkflowID,
 		arg.Nodes,
@@ -445,6 +458,13 @@ func (q *Queries) SumProgress(ctx context.Context, arg SumProgressParams) (SumPr
 		arg.Dones,
 		arg.Totals,
 		arg.Notes,
+		arg.Attempts,
+		arg.Leases,
+		arg.Lo,
+		arg.Hi,
+		arg.Running,
+		arg.RunningLeases,
+		arg.Whole,
 	)
 	var i SumProgressRow
 	err := row.Scan(

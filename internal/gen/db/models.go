@@ -14,6 +14,8 @@ type AppendKey struct {
 	Key        string
 	FirstNode  int32
 	Nodes      int32
+	ByNode     *int32
+	Replaced   *bool
 }
 
 type Attempt struct {
@@ -242,6 +244,8 @@ type JobProgress struct {
 	Node       int32
 	Batch      int32
 	Note       string
+	Attempt    *int32
+	Lease      *int64
 }
 
 type Keyed struct {

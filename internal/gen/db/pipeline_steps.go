@@ -2,9 +2,11 @@ package db
 
 // The SQL text of what becomes of the steps of jobs that succeed or begin anew.
 const (
-	DropStepResultsSQL = dropStepResults
-	ForgetStepsSQL     = forgetSteps
-	StoreStepsSQL      = storeSteps
-	FindStepsSQL       = findSteps
-	FindDoneSQL        = findDone
+	DropStepResultsSQL   = dropStepResults
+	ForgetStepsSQL       = forgetSteps
+	ForgetFailedStepsSQL = forgetFailedSteps
+	RenewAttemptsSQL     = renewAttempts
+	StoreStepsSQL        = storeSteps
+	FindStepsSQL         = findSteps
+	FindDoneSQL          = findDone
 )

@@ -118,6 +118,26 @@ func (q *Queries) FindSteps(ctx context.Context, arg FindStepsParams) ([]FindSte
 	return items, nil
 }
 
+const forgetFailedSteps = `-- name: ForgetFailedSteps :exec
+DELETE FROM steps s
+ USING (SELECT r.id, r.node, (SELECT max(l.stored_at - l.ran_us * interval '1 microsecond') FROM steps l
+                               WHERE l.workflow_id = r.id AND l.node = r.node AND ascii(l.name) <> 21) AS began
+          FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r OFFSET 0) x
+ WHERE s.workflow_id = ANY(ARRAY[x.id]) AND s.node = x.node AND ascii(s.name) = 21 AND (x.began IS NULL OR x.began <= s.stored_at)
+`
+
+type ForgetFailedStepsParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+// Of jobs that somebody retries. A failure stays if a step that began after it has succeeded:
+// that one may have undone other work because of it. See internal/failedstep for chr(21).
+func (q *Queries) ForgetFailedSteps(ctx context.Context, arg ForgetFailedStepsParams) error {
+	_, err := q.db.Exec(ctx, forgetFailedSteps, arg.Ids, arg.Nodes)
+	return err
+}
+
 const forgetSteps = `-- name: ForgetSteps :exec
 DELETE FROM steps s USING (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
  WHERE s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node
@@ -257,8 +277,33 @@ func (q *Queries) RemoveStepsOfDay(ctx context.Context, arg RemoveStepsOfDayPara
 	return err
 }
 
+const renewAttempts = `-- name: RenewAttempts :exec
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), max_attempts = r.most
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::int2[]) AS most) r
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.max_attempts < r.most
+   AND EXISTS (SELECT FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node AND s.turn = j.turn AND s.stored_at = now())
+`
+
+type RenewAttemptsParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+	Turns []int32
+	Mosts []int16
+}
+
+// Of jobs whose attempts have just stored a step, so that StoreSteps holds their rows.
+func (q *Queries) RenewAttempts(ctx context.Context, arg RenewAttemptsParams) error {
+	_, err := q.db.Exec(ctx, renewAttempts,
+		arg.Ids,
+		arg.Nodes,
+		arg.Turns,
+		arg.Mosts,
+	)
+	return err
+}
+
 const stepTotals = `-- name: StepTotals :many
-SELECT coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes
+SELECT coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes, j.attempt, j.opts
   FROM jobs j
  CROSS JOIN LATERAL (SELECT count(*)::int4 AS steps, coalesce(sum(octet_length(s.result)), 0)::int8 AS bytes
                        FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node) t
@@ -271,12 +316,14 @@ type StepTotalsParams struct {
 }
 
 type StepTotalsRow struct {
-	Life  int32
-	Steps int32
-	Bytes int64
+	Life    int32
+	Steps   int32
+	Bytes   int64
+	Attempt int16
+	Opts    []byte
 }
 
-// What an attempt finds: the life of its job, and how much is stored.
+// What an attempt finds: the life of its job, how much is stored, and what says how many attempts it has.
 func (q *Queries) StepTotals(ctx context.Context, arg StepTotalsParams) ([]StepTotalsRow, error) {
 	rows, err := q.db.Query(ctx, stepTotals, arg.WorkflowID, arg.Node)
 	if err != nil {
@@ -286,7 +333,13 @@ func (q *Queries) StepTotals(ctx context.Context, arg StepTotalsParams) ([]StepT
 	var items []StepTotalsRow
 	for rows.Next() {
 		var i StepTotalsRow
-		if err := rows.Scan(&i.Life, &i.Steps, &i.Bytes); err != nil {
+		if err := rows.Scan(
+			&i.Life,
+			&i.Steps,
+			&i.Bytes,
+			&i.Attempt,
+			&i.Opts,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

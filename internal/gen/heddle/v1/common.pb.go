@@ -1712,7 +1712,9 @@ type Step struct {
 	// JSON themselves.
 	ResultJson string `protobuf:"bytes,5,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
 	// Bytes of the whole result.
-	Size          int32 `protobuf:"varint,6,opt,name=size,proto3" json:"size,omitempty"`
+	Size int32 `protobuf:"varint,6,opt,name=size,proto3" json:"size,omitempty"`
+	// The step has failed for good, and the result says why.
+	Failed        bool `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1787,6 +1789,13 @@ func (x *Step) GetSize() int32 {
 		return x.Size
 	}
 	return 0
+}
+
+func (x *Step) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
 }
 
 // Attempt is one counted or uncounted try that did not finish its job, or an
@@ -2162,7 +2171,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06unique\x18\x1e \x01(\tR\x06unique\x12\x16\n" +
 	"\x06tenant\x18\x1f \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04uses\x18  \x03(\tR\x04uses\x12%\n" +
-	"\x05steps\x18! \x03(\v2\x0f.heddle.v1.StepR\x05steps\"\xcd\x01\n" +
+	"\x05steps\x18! \x03(\v2\x0f.heddle.v1.StepR\x05steps\"\xe5\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\tstored_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bstoredAt\x12+\n" +
@@ -2170,7 +2179,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\fR\x06result\x12\x1f\n" +
 	"\vresult_json\x18\x05 \x01(\tR\n" +
 	"resultJson\x12\x12\n" +
-	"\x04size\x18\x06 \x01(\x05R\x04size\"\x94\x02\n" +
+	"\x04size\x18\x06 \x01(\x05R\x04size\x12\x16\n" +
+	"\x06failed\x18\a \x01(\bR\x06failed\"\x94\x02\n" +
 	"\aAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\x05R\aattempt\x12\x10\n" +
 	"\x03how\x18\x02 \x01(\tR\x03how\x12\x16\n" +

@@ -679,7 +679,8 @@ type AttemptReport struct {
 	// monotonic clock.
 	RanUs      int64 `protobuf:"varint,8,opt,name=ran_us,json=ranUs,proto3" json:"ran_us,omitempty"`
 	EndedUsAgo int64 `protobuf:"varint,9,opt,name=ended_us_ago,json=endedUsAgo,proto3" json:"ended_us_ago,omitempty"`
-	// Graph that continues the workflow, committed with the success.
+	// Graph that continues the workflow, committed with the success. Its nodes may wait
+	// for nodes of the workflow, by their path from the root.
 	Then *Graph `protobuf:"bytes,10,opt,name=then,proto3" json:"then,omitempty"`
 	// With ENDING_SNOOZED: a resource that turned the job away. If the job uses it, it is
 	// closed to all jobs for as long as `after` says, and this job goes behind the others.
@@ -1433,7 +1434,8 @@ func (x *ReadStepsResponse) GetLife() int32 {
 
 type StoredStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 200 bytes, unique in the job.
+	// 1 to 200 bytes, unique in the job. U+0015 before the name marks a step that has
+	// failed for good. A retry by hand forgets it, unless a later step has succeeded.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Result        []byte `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields

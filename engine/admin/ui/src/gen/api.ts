@@ -350,6 +350,8 @@ export interface Step {
   resultJson?: string;
   /** Bytes of the whole result. */
   size?: number;
+  /** The step has failed for good, and the result says why. */
+  failed?: boolean;
 }
 
 /**
@@ -2070,7 +2072,10 @@ export interface AttemptReport {
    */
   ranUs?: Int64;
   endedUsAgo?: Int64;
-  /** Graph that continues the workflow, committed with the success. */
+  /**
+   * Graph that continues the workflow, committed with the success. Its nodes may wait
+   * for nodes of the workflow, by their path from the root.
+   */
   then?: Graph;
   /**
    * With ENDING_SNOOZED: a resource that turned the job away. If the job uses it, it is
@@ -2166,7 +2171,10 @@ export interface ReadStepsResponse {
 }
 
 export interface StoredStep {
-  /** 1 to 200 bytes, unique in the job. */
+  /**
+   * 1 to 200 bytes, unique in the job. U+0015 before the name marks a step that has
+   * failed for good. A retry by hand forgets it, unless a later step has succeeded.
+   */
   name?: string;
   result?: Bytes;
 }

@@ -11,7 +11,7 @@ export function Steps({ job }: { job: Job }): JSX.Element {
   const all = job.steps ?? [];
   return (
     <>
-      <ol class="history">{all.slice(0, MOST).map((s) => <Line key={s.name} s={s} />)}</ol>
+      <ol class="history">{all.slice(0, MOST).map((s) => <Line key={`${s.failed ?? false} ${s.name}`} s={s} />)}</ol>
       {all.length > MOST ? <p class="muted">and {number(all.length - MOST)} earlier ones</p> : null}
     </>
   );
@@ -22,7 +22,7 @@ function Line({ s }: { s: Step }): JSX.Element {
   const result = s.resultJson ? plain(s.resultJson) : s.result ? bytes(s.size ?? 0) : undefined;
   return (
     <li>
-      <StateIcon state="succeeded" />
+      <StateIcon state={s.failed ? "failed" : "succeeded"} />
       <span class="what">{s.name}</span>
       <span class="num">{ran < 1 ? "<1 ms" : duration(ran)}</span>
       <time class="more muted num" dateTime={s.storedAt}>{dateTime(millis(s.storedAt) ?? 0, true)}</time>

@@ -1,0 +1,12 @@
+package finish
+
+import "github.com/heddle-io/heddle/raftsched/fsm"
+
+// Renewed notes that the row of a leased job now allows so many attempts, because it has stored a step.
+func (c *Completer) Renewed(lease fsm.Lease, maxAttempts int16) {
+	c.held.mu.Lock()
+	defer c.held.mu.Unlock()
+	if j := c.held.jobs.Find(lease.Job); j != nil && j.lease == lease.ID {
+		j.maxAttempts = max(j.maxAttempts, maxAttempts)
+	}
+}

@@ -1,0 +1,36 @@
+package store
+
+import (
+	"slices"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+)
+
+// A retry with downstream starts all members of a batch again. A job among them then adds its nodes anew, so those
+// that it has added before must not run again as well. The rules are not shown them, if they have succeeded.
+
+// readAdditions queues the read of what jobs have added, if a retry with downstream is being decided.
+func (g *graph) readAdditions(w *work) {
+	if g.additionsAsked || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream }) {
+		return
+	}
+	g.additionsAsked = true
+	w.each(func(r tables.Raw) {
+		g.additions = append(g.additions, db.AdditionsRow{FirstNode: r.Int4(0), Nodes: r.Int4(1), ByNode: r.Int4(2)})
+	}, db.AdditionsSQL, g.id, false)
+}
+
+// withoutAdded leaves those members out that one of the others has added, and that are done with.
+func (g *graph) withoutAdded(members []dag.ID) []dag.ID {
+	return slices.DeleteFunc(members, func(id dag.ID) bool {
+		a, added := db.AdditionOf(g.additions, int32(id))
+		if !added {
+			return false
+		}
+		n := g.rows[id].was
+		by, known := g.rows[dag.ID(a.ByNode)]
+		return known && by.was.Batch == n.Batch && n.Outcome == dag.Succeeded && n.NumFailed+n.NumCancelled == 0
+	})
+}

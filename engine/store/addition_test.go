@@ -1,0 +1,24 @@
+package store
+
+import (
+	"testing"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/raftsched/fsm"
+)
+
+// Leaders of earlier releases store and look for a job's key as that of an outsider. Whichever leads during
+// two attempts, the nodes are added once.
+func TestKeyOfAJobDuringAnUpgrade(t *testing.T) {
+	s := openStore(t)
+	row := submitOne(t, s, graphOf([]model.NewNode{job("a"), job("b")})).Ready[0]
+	lease := &fsm.Lease{Job: row.Job, Turn: row.Turn}
+	for key, leases := range map[string][]*fsm.Lease{"old first": {nil, lease}, "new first": {lease, nil}} {
+		for i, l := range leases {
+			_, _, created, _, err := s.Append(t.Context(), AppendRequest{ID: row.Job.Workflow, Key: key, Lease: l, Chunk: model.Chunk{Nodes: []model.NewNode{job("x")}}})
+			if err != nil || created != (i == 0) {
+				t.Errorf("%s, call %d: created %t, %v", key, i, created, err)
+			}
+		}
+	}
+}

@@ -1,0 +1,56 @@
+-- What jobs add to their workflows. The key of AddNow is stored as chr(31) || job || '/' || key,
+-- and nodes from Then have the key chr(31) || first_node.
+
+-- name: AdditionOfJob :many
+-- What a job has added under a key, also through an engine of an earlier release.
+SELECT first_node, nodes FROM append_keys
+ WHERE workflow_id = @id AND key IN (chr(31) || @by_node::int4 || '/' || @key::text, @key::text) AND (by_node IS NULL OR by_node = @by_node::int4);
+
+-- name: PutAdditionOfJob :exec
+-- The second row keeps a leader of an earlier release from adding the nodes again.
+INSERT INTO append_keys (workflow_id, key, first_node, nodes, by_node)
+VALUES (@id, chr(31) || @by_node::int4 || '/' || @key::text, @first_node, @nodes, @by_node::int4), (@id, @key::text, @first_node, @nodes, 0)
+ON CONFLICT DO NOTHING;
+
+-- name: PutReturnedGraphs :exec
+INSERT INTO append_keys (workflow_id, key, first_node, nodes, by_node)
+SELECT r.id, chr(31) || r.first_node, r.first_node, r.nodes, r.by_node
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@first_nodes::int4[]) AS first_node, unnest(@nodes::int4[]) AS nodes, unnest(@by_nodes::int4[]) AS by_node) r
+ON CONFLICT DO NOTHING;
+
+-- name: Additions :many
+-- In the order of their nodes. at_once: with AddNow.
+SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once
+  FROM append_keys WHERE workflow_id = @id AND by_node > 0 AND (replaced OR NOT @only_replaced::bool) ORDER BY first_node;
+
+-- name: ReplaceAdditions :exec
+-- Of jobs whose inputs change, and of the jobs that those have added. Keys and names become free.
+WITH RECURSIVE gone AS (
+    SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, false AS added FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+    UNION
+    SELECT a.workflow_id, generate_series(a.first_node, a.first_node + a.nodes - 1), true
+      FROM gone g JOIN append_keys a ON a.workflow_id = g.id AND a.by_node = g.node AND a.replaced IS NULL
+     WHERE a.workflow_id = ANY(@ids::uuid[])
+), keys AS (
+    UPDATE append_keys a SET replaced = true, key = chr(31) || a.first_node || CASE WHEN strpos(a.key, '/') > 0 THEN '/' ELSE '' END
+      FROM gone g WHERE a.workflow_id = g.id AND a.by_node = g.node AND a.replaced IS NULL AND a.workflow_id = ANY(@ids::uuid[])
+    RETURNING a.workflow_id, a.first_node, a.nodes
+), named AS (
+    -- Names in an added batch are in nobody's way.
+    SELECT k.workflow_id AS id, k.first_node AS lo, k.first_node + k.nodes - 1 AS hi FROM keys k
+), open AS (
+    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), name = left(j.name, 45) || '~' || j.node
+      FROM named n WHERE j.workflow_id = ANY(ARRAY[n.id]) AND j.node BETWEEN n.lo AND n.hi AND j.batch < n.lo AND j.name <> ''
+), finished AS (
+    UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), name = left(f.name, 45) || '~' || f.node
+      FROM named n WHERE f.workflow_id = ANY(ARRAY[n.id]) AND f.node BETWEEN n.lo AND n.hi AND f.batch < n.lo AND f.name <> ''
+)
+UPDATE batches b SET name = left(b.name, 45) || '~' || b.node
+  FROM named n WHERE b.workflow_id = n.id AND b.node BETWEEN n.lo AND n.hi AND b.parent < n.lo AND b.name <> '';
+
+-- name: HeadersOfWorkflow :many
+-- As JobOptions. A workflow without a digest was submitted as a single job, which has them.
+SELECT (CASE WHEN w.digest IS NOT NULL THEN w.headers
+             ELSE coalesce((SELECT j.opts FROM jobs j WHERE j.workflow_id = @id AND j.node = 1),
+                           (SELECT f.opts FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = 1)) END)::bytea AS headers
+  FROM workflows w WHERE w.id = @id;
