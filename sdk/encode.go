@@ -133,7 +133,7 @@ func (j *Job) loneOnly() error {
 // encode numbers the nodes below the group, depth first, and hands the graph on
 // in chunks: all nodes, then all edges. last marks the last chunk.
 func (g *Group) encode(emit func(chunk *heddlev1.Graph, last bool) error) error {
-	e := &encoder{emit: emit, chunk: &heddlev1.Graph{}, numbers: make([]int32, len(g.b.nodes)), sign: 1}
+	e := &encoder{emit: emit, chunk: &heddlev1.Graph{}, numbers: make([]int32, len(g.b.nodes)), sign: 1, headers: g.b.headers}
 	if !g.root {
 		e.sign = -1
 	}
@@ -167,6 +167,7 @@ type encoder struct {
 	next    int32
 	sign    int32 // -1 in graphs that are appended
 	runAt   *timestamppb.Timestamp
+	headers map[string]string
 
 	// The options of the last job of a sequence: checked and encoded once.
 	opts *JobOptions
@@ -243,6 +244,14 @@ func (e *encoder) options(job *Job) error {
 		return err
 	}
 	e.opts, e.rare = job.opts, job.opts.proto()
+	if len(e.headers) > 0 {
+		if e.rare == nil {
+			e.rare = &heddlev1.JobOptions{}
+		}
+		all := maps.Clone(e.headers)
+		maps.Copy(all, e.rare.GetHeaders())
+		e.rare.Headers = all
+	}
 	e.size = proto.Size(e.rare) + len(job.opts.lane().Pack())
 	return nil
 }
@@ -337,7 +346,7 @@ func outcomes(set Outcome) []heddlev1.Outcome {
 
 // whole gives the group's graph in one message.
 func (g *Group) whole() (*heddlev1.Graph, error) {
-	if err := g.b.check(); err != nil {
+	if err := errors.Join(g.b.check(), checkHeaders(g.b.headers)); err != nil {
 		return nil, invalid(err)
 	}
 	graph := &heddlev1.Graph{}

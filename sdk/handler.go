@@ -23,7 +23,8 @@ type Info struct {
 	Name        string
 	Kind, Queue string
 	// Attempt is the number of this attempt, starting at 1. If an attempt was
-	// snoozed or given back, the next one has the same number.
+	// snoozed or given back, the next one has the same number. MaxAttempts rises
+	// when an attempt gets further with its steps: see [Step].
 	Attempt, MaxAttempts int
 	// MaxDelay is the longest delay between two attempts that the retry policy
 	// allows. Keep to it when you pass on to [RetryAfter] what another system asks
@@ -102,9 +103,16 @@ func Progress(ctx context.Context, done, total int64, note string) {
 // Then returns a group for the nodes that continue the job. They are added to
 // the batch of the job in the same transaction that records its success, so
 // they exist if and only if this attempt succeeds. The nodes may wait for each
-// other. A mistake in the graph fails the job for good, because another attempt
-// would make the same one. Only the handler's own goroutine may fill the group.
-// Outside a handler Then panics.
+// other and, with [Existing], for other nodes in that batch. Their jobs get the
+// headers of the workflow, and what propagators find in the ctx of the first call.
+//
+// What a Cleanup job adds cleans up too. If the workflow or batch was cancelled
+// while the job ran, other nodes are added as cancelled, and a retry runs them.
+//
+// A mistake in the graph fails the job for good, because another attempt would
+// make the same one. So does Then inside a [Step], which a later attempt would
+// skip. Only the handler's own goroutine may fill the group. Outside a handler
+// Then panics.
 func Then(ctx context.Context) *Group {
 	a := attempt.From(ctx)
 	if a == nil {
@@ -114,7 +122,7 @@ func Then(ctx context.Context) *Group {
 		panic("heddle.Then: the handler has finished the job with sdkpgx.Done; submit what follows with sdkpgx.Submit, in the same transaction")
 	}
 	if a.ThenGroup == nil {
-		g := &Group{b: &builder{}}
+		g := &Group{b: &builder{paths: true, headers: handedOn(ctx)}}
 		a.ThenGroup = g
 		a.Then = func() (*heddlev1.Graph, error) {
 			graph, err := g.whole()
@@ -127,26 +135,31 @@ func Then(ctx context.Context) *Group {
 			return graph, nil
 		}
 	}
-	return a.ThenGroup.(*Group)
+	g := a.ThenGroup.(*Group)
+	g.b.may = func() error { return a.MayContinue(ctx) }
+	return g
 }
 
 // AddNow adds nodes to the batch of the running job at once, whether or not the
 // job succeeds. The key makes sure that this happens only once: if a later
 // attempt adds nodes under the same key, nothing changes. The key has 1 to
-// 200 bytes and must be unique in the workflow. AddNow returns ErrLeaseLost if
-// the engine has taken the job away from this worker.
+// 200 bytes. It belongs to the job, until that runs again because of a retry with
+// Downstream. The nodes inherit as those of [Then] do.
+//
+// AddNow returns ErrLeaseLost if the engine has taken the job away from this
+// worker, and ErrRefused after a cancel, unless the nodes clean up.
 func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	a := attempt.From(ctx)
 	if a == nil || a.Backend == nil {
 		return fmt.Errorf("add now: %w", ErrNotInHandler)
 	}
 	if key == "" {
-		return fmt.Errorf("add now: %w", invalid(errors.New("key: empty; every AddNow needs a key that is unique in the workflow")))
+		return fmt.Errorf("add now: %w", invalid(errors.New("key: empty; every AddNow needs a key that is unique in the job")))
 	}
 	if err := checkText("key", key); err != nil {
 		return fmt.Errorf("add now: %w", invalid(err))
 	}
-	graph, err := build(fn)
+	graph, err := build(withHeaders(handedOn(ctx), fn))
 	if err != nil {
 		return fmt.Errorf("add now: %w", err)
 	}

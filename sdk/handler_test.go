@@ -96,7 +96,7 @@ func TestThenTravelsWithTheSuccess(t *testing.T) {
 		if rep := run(3, `"mistake"`); rep.GetThen() != nil || rep.GetEnding() != heddlev1.Ending_ENDING_FAILED_NO_RETRY || !strings.Contains(rep.GetError(), `two nodes are named "a"`) {
 			t.Errorf("graph with a mistake: %v", rep)
 		}
-		if rep := run(4, `"existing"`); rep.GetEnding() != heddlev1.Ending_ENDING_FAILED_NO_RETRY {
+		if rep := run(4, `"existing"`); len(rep.GetThen().GetNodes()) != 3 || rep.GetThen().GetNodes()[2].GetAfter()[0].GetPath() != "x" {
 			t.Errorf("graph that names an existing node: %v", rep)
 		}
 		r.p.add(1, "test.noop")

@@ -139,7 +139,8 @@ func (k Kind[A, R]) misfit(err error) error {
 
 // Call submits one job and waits for its result. If the job ends without
 // succeeding, Call returns an [*OutcomeError]. If ctx ends first, the job keeps
-// running. Before you use Call inside a handler, read [Run.Wait].
+// running. If the job adds nodes, with [Then] for example, Call waits for them too,
+// and they have to succeed. Before you use Call inside a handler, read [Run.Wait].
 func (k Kind[A, R]) Call(ctx context.Context, c *Client, args A, opts ...JobOptions) (R, error) {
 	var zero R
 	run, err := c.Submit(ctx, k.Job(args, opts...))

@@ -49,5 +49,36 @@ func (c *Client) extract(ctx context.Context) context.Context {
 	for _, p := range c.cfg.Propagators {
 		ctx = p.Extract(ctx, headers)
 	}
+	if len(c.cfg.Propagators) > 0 {
+		ctx = context.WithValue(ctx, propagating{}, c)
+	}
 	return ctx
+}
+
+// propagating is the context key of the client whose worker runs a handler, if it has propagators.
+type propagating struct{}
+
+// handedOn gives the headers for the jobs that a handler adds.
+func handedOn(ctx context.Context) map[string]string {
+	c, _ := ctx.Value(propagating{}).(*Client)
+	return c.carried(ctx)
+}
+
+// carried gives the headers of the propagators for jobs that are added to a workflow. They come before those of the
+// workflow, unless they are empty.
+func (c *Client) carried(ctx context.Context) map[string]string {
+	headers := c.inject(ctx, nil)
+	maps.DeleteFunc(headers, func(_, value string) bool { return value == "" })
+	return headers
+}
+
+// withHeaders returns fn, with headers for all jobs that it adds. A nil fn stays nil.
+func withHeaders(headers map[string]string, fn func(g *Group)) func(g *Group) {
+	if fn == nil {
+		return nil
+	}
+	return func(g *Group) {
+		g.b.headers = headers
+		fn(g)
+	}
 }

@@ -15,7 +15,8 @@ import (
 )
 
 // JobProgress is what a handler has told with [Progress]. That of a batch or workflow is the
-// sum of its jobs, without a note if several jobs have told.
+// sum of its jobs, without a note if several jobs have told. Its Total includes an estimate
+// for jobs that have neither told nor ended.
 type JobProgress struct {
 	// Done out of Total, which is 0 if unknown.
 	Done, Total int64

@@ -108,7 +108,7 @@ func result[R any](ctx context.Context, from source, path string) (R, error) {
 		found *heddlev1.Result
 		batch bool
 	)
-	err := from.results(ctx, path, func(res *heddlev1.ResultsResponse) error {
+	first := func(res *heddlev1.ResultsResponse) error {
 		if batch = res.GetBatch(); batch {
 			return errNoMore
 		}
@@ -117,7 +117,13 @@ func result[R any](ctx context.Context, from source, path string) (R, error) {
 			return errNoMore
 		}
 		return nil
-	})
+	}
+	err := from.results(ctx, path, first)
+	if batch && path == "" { // a single job may have become a workflow
+		if err = from.results(ctx, attempt.SingleJob, first); errors.Is(err, ErrNotFound) {
+			err = nil // an engine of an earlier release
+		}
+	}
 	switch {
 	case err != nil && !errors.Is(err, errNoMore):
 		return zero, fmt.Errorf("result of %q: %w", path, err)

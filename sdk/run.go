@@ -432,7 +432,7 @@ func (r *Run) Append(ctx context.Context, batch string, fn func(g *Group)) error
 	if err != nil {
 		return err
 	}
-	graph, err := build(fn)
+	graph, err := build(withHeaders(c.carried(ctx), fn))
 	if err != nil {
 		return fmt.Errorf("append: %w", err)
 	}

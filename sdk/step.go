@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/heddle-io/heddle/internal/failedstep"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
@@ -18,13 +19,18 @@ import (
 // another order while jobs run. Use each name once in a handler. In a loop it holds the
 // item, such as "page/7".
 //
-// If do returns an error, Step returns it, and nothing is stored. If the worker dies after
+// If do returns an error, Step returns it, and nothing is stored. Only an error from [NoRetry]
+// is stored. Later attempts get its text, and [errors.Is] finds what it wrapped; [errors.As]
+// does not. A retry of the job forgets the error, unless a later step has succeeded. An
+// attempt that stores a step counts as the first one for the job's retry policy.
+//
+// If the worker dies after
 // the work is done but before its result is stored, the step runs again: pass [StepKey] on
 // to systems that recognize repeated requests. Do not make steps of questions whose answer
 // changes, such as whether a file is there yet.
 //
 // Stored results outlive [Snooze], [Throttled] and the retry of a failed job, unless
-// [RetryOptions] says Fresh. Once the job has succeeded they are dropped. A job can store
+// [RetryOptions] says Fresh, or Downstream runs the job again. Once the job has succeeded they are dropped. A job can store
 // 10,000 steps, with 16 MiB in all, and each result may be as large as that of a job.
 // Results are sent as JSON; what Step returns has been through it, also the first time.
 func Step[T any](ctx context.Context, name string, do func(ctx context.Context) (T, error)) (T, error) {
@@ -37,6 +43,9 @@ func Step[T any](ctx context.Context, name string, do func(ctx context.Context) 
 		return zero, fmt.Errorf("step: %w", invalid(errors.New("name: empty; later attempts find the result by it")))
 	case do == nil:
 		return zero, fmt.Errorf("step %q: %w", name, invalid(errors.New("the function is nil")))
+	}
+	if _, marked := failedstep.Cut(name); marked {
+		return zero, fmt.Errorf("step: %w", invalid(fmt.Errorf("name %q: begins with a control character that marks failures; choose another name", name)))
 	}
 	if err := checkText("name", name); err != nil {
 		return zero, fmt.Errorf("step: %w", invalid(err))
@@ -67,7 +76,10 @@ func Step[T any](ctx context.Context, name string, do func(ctx context.Context) 
 	if ran && bytes.Equal(stored, sent) {
 		return value, nil
 	}
-	if value, err = decode[T](stored); err != nil {
+	if value, err = decode[T](stored); err == nil {
+		err = renamed(stored, reflect.TypeFor[T]())
+	}
+	if err != nil {
 		return zero, fmt.Errorf("step %q: what an earlier attempt has stored does not fit the type %v: %w; change the type back, or give the step another name to run it again", name, reflect.TypeFor[T](), err)
 	}
 	return value, nil

@@ -17,6 +17,8 @@ type StoredStep struct {
 	StoredAt time.Time
 	// Ran is how long it took.
 	Ran time.Duration
+	// Failed is true if the step has returned an error from [NoRetry]. Result then has its text.
+	Failed bool
 	// Result is nil if it has more than 1,000 bytes, if the engine hides results, and once
 	// the job has succeeded: then it is dropped.
 	Result json.RawMessage
@@ -47,7 +49,7 @@ func (r *Run) Steps(ctx context.Context, path string) ([]StoredStep, error) {
 	}
 	steps := make([]StoredStep, len(res.GetJob().GetSteps()))
 	for i, s := range res.GetJob().GetSteps() {
-		steps[i] = StoredStep{Name: s.GetName(), StoredAt: s.GetStoredAt().AsTime(), Ran: s.GetRan().AsDuration()}
+		steps[i] = StoredStep{Name: s.GetName(), Failed: s.GetFailed(), StoredAt: s.GetStoredAt().AsTime(), Ran: s.GetRan().AsDuration()}
 		if len(s.GetResult()) == int(s.GetSize()) {
 			steps[i].Result = s.GetResult()
 		}

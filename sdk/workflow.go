@@ -65,6 +65,17 @@ type builder struct {
 	// paths: nodes may continue nodes that exist already, named by path.
 	paths bool
 	runAt time.Time // no job starts before
+	// headers are given to all jobs, under their own.
+	headers map[string]string
+	// may says why nothing can be added right now. It may be nil.
+	may func() error
+}
+
+// adding is called before something is added to the group.
+func (g *Group) adding() {
+	if g.b.may != nil && len(g.b.errs) == 0 {
+		g.b.mistake(g.where(), g.b.may())
+	}
 }
 
 // mistake keeps a fault; nil is none.
@@ -133,8 +144,9 @@ func (b *Batch) condition() Condition    { return Condition{node: b.n, on: Succe
 func (c Condition) condition() Condition { return c }
 
 // Existing names a node that is already in the workflow, by its path from the
-// root, so that appended nodes can wait for it. Without outcomes they wait for
-// its success.
+// root, so that nodes from [Then], [AddNow] and [Run.Append] can wait for it. It
+// must be inside the batch that they go into. Without outcomes they wait for its
+// success.
 func Existing(path string, on ...Outcome) Condition {
 	c := Condition{path: path}
 	for _, o := range on {
@@ -195,6 +207,7 @@ func (g *Group) AddSeq(jobs iter.Seq2[Job, error]) {
 		g.b.mistake(g.where(), errors.New("nil sequence of jobs"))
 		return
 	}
+	g.adding()
 	g.items = append(g.items, item{jobs: jobs})
 }
 
@@ -214,6 +227,7 @@ func (g *Group) Batch(name string, opts ...BatchOptions) *Batch {
 }
 
 func (g *Group) add(name string) *Node {
+	g.adding()
 	n := &Node{b: g.b, in: g, name: name, index: len(g.b.nodes)}
 	g.b.nodes = append(g.b.nodes, n)
 	g.items = append(g.items, item{node: n})
@@ -335,7 +349,7 @@ func (n *Node) parent(p Parent) {
 func (n *Node) On(outcomes Outcome) Condition { return Condition{node: n, on: outcomes} }
 
 // Cleanup lets the node run when its edges fire, even if the batches around it
-// were cancelled.
+// were cancelled. Nodes that the job adds with [Then] or [AddNow] inherit this.
 func (n *Node) Cleanup() *Node {
 	n.cleanup = true
 	return n

@@ -83,6 +83,9 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 	if headers == nil {
 		headers = make(map[string]string)
 	}
+	if r.lone { // what it adds inherits all of its headers
+		maps.Copy(headers, r.jobs[1].spec.GetOptions().GetHeaders())
+	}
 	maps.Copy(headers, opts.GetHeaders())
 	opts.Headers = headers
 	queue := j.spec.GetQueue()
@@ -97,7 +100,7 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 		DeadlineIn: left,
 		WorkflowId: r.id[:], Node: int32(id), Lease: uint64(j.turn), Kind: j.spec.GetKind(), Queue: queue, Name: j.name,
 		Attempt: int32(j.attempt + 1), MaxAttempts: int32(j.attempt - j.tries + policy.Attempts(j.spec.GetOptions().GetRetry())),
-		Args: j.spec.GetArgs(), Options: opts, Batch: int32(n.Batch), Lone: r.lone, Priority: r.priority(id),
+		Args: j.spec.GetArgs(), Options: opts, Batch: int32(n.Batch), Lone: r.alone(), Priority: r.priority(id),
 		CreatedUs: r.created.UnixMicro(), RunAtUs: r.e.now.UnixMicro(), Uses: j.spec.GetUses(),
 	}
 }
@@ -137,11 +140,13 @@ func (r *Run) succeeded(id dag.ID, then *heddlev1.Graph) error {
 		_, err := r.apply(report)
 		return err
 	}
-	return r.grow(r.sim.Node(id).Batch, then, report)
+	return r.grow(id, then, report)
 }
 
-// grow puts a graph into a batch, with what happens in the same moment.
-func (r *Run) grow(batch dag.ID, wire *heddlev1.Graph, after ...dag.Event) error {
+// grow puts a graph into the batch of a job, with the job's end if it has returned the graph.
+func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, end ...dag.Event) error {
+	job := r.sim.Node(by)
+	batch := job.Batch
 	graph, err := r.graph(wire, batch)
 	if err != nil {
 		return err
@@ -152,11 +157,13 @@ func (r *Run) grow(batch dag.ID, wire *heddlev1.Graph, after ...dag.Event) error
 	if err != nil {
 		return err
 	}
-	events := append([]dag.Event{{Kind: dag.Append, Node: batch, New: nodes, Edges: edges, Inside: true}}, after...)
+	events := append([]dag.Event{dag.AddedBy(job, len(end) > 0, nodes, edges)}, end...)
+	if r.alone() && job.Cancelled { // that was meant for the whole run
+		events = slices.Insert(events, 0, dag.Event{Kind: dag.Cancel, Node: dag.Root})
+	}
 	before := len(r.jobs)
 	r.record(wire, graph, first) // apply queues the new jobs
-	d, err := r.apply(events...)
-	if err != nil || len(d.Dropped) > 0 {
+	if _, err = r.apply(events...); err != nil {
 		for i, spec := range wire.GetNodes() {
 			delete(r.names, first+dag.ID(i))
 			if graph.Nodes[i].Batch == batch {
@@ -226,12 +233,13 @@ func (r *Run) result(id dag.ID) *heddlev1.Result {
 // Append adds nodes to the job's batch, once per key.
 func (b backend) Append(_ context.Context, key string, wire *heddlev1.Graph) error {
 	defer b.r.e.lock()()
-	if b.r.keys[key] {
+	own := fmt.Sprintf("%d/%s", b.id, key)
+	if b.r.keys[own] {
 		return nil
 	}
-	if err := b.r.grow(b.r.sim.Node(b.id).Batch, wire); err != nil {
+	if err := b.r.grow(b.id, wire); err != nil {
 		return fmt.Errorf("append under key %q: %w", key, err)
 	}
-	b.r.keys[key] = true
+	b.r.keys[own] = true
 	return nil
 }

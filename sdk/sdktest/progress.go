@@ -5,13 +5,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/heddle-io/heddle/dag"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // Told notes how far the handler is.
 func (b backend) Told(done, total int64, note string) {
 	defer b.r.e.lock()()
-	b.r.jobs[b.id].told = heddle.JobProgress{Done: done, Total: total, Note: note}
+	j := b.r.jobs[b.id]
+	j.told, j.toldIn = heddle.JobProgress{Done: done, Total: total, Note: note}, j.attempt+1
 }
 
 // Log notes a line that the handler has logged.
@@ -21,11 +23,17 @@ func (b backend) Log(_ time.Time, level slog.Level, text []byte) {
 	j.lines = append(j.lines, heddle.LogLine{Node: int(b.id), Attempt: j.attempt + 1, Time: b.r.e.now, Level: level, Text: string(text)})
 }
 
-// Progress returns what the handler of a job has told last with [heddle.Progress].
+// Progress returns what the handler of a job has told last with [heddle.Progress]. That is forgotten when the
+// attempt fails and another one follows.
 func (r *Run) Progress(path string) heddle.JobProgress {
 	r.e.t.Helper()
 	defer r.e.lock()()
-	return r.jobs[r.find(path)].told
+	id := r.findJob(path)
+	j := r.jobs[id]
+	if j.toldIn < j.attempt || j.toldIn == j.attempt && r.sim.Node(id).State != dag.Ended {
+		return heddle.JobProgress{}
+	}
+	return j.told
 }
 
 // Logs returns all lines that the handler of a job has logged with [heddle.Logger], from
@@ -33,5 +41,5 @@ func (r *Run) Progress(path string) heddle.JobProgress {
 func (r *Run) Logs(path string) []heddle.LogLine {
 	r.e.t.Helper()
 	defer r.e.lock()()
-	return slices.Clone(r.jobs[r.find(path)].lines)
+	return slices.Clone(r.jobs[r.findJob(path)].lines)
 }

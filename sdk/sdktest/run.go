@@ -1,6 +1,7 @@
 package sdktest
 
 import (
+	"cmp"
 	"container/heap"
 	"encoding/json"
 	"fmt"
@@ -36,7 +37,7 @@ type state struct {
 	sim     *dagtest.Sim
 	jobs    []*job // by number; batches have a name and a priority only
 	names   map[dag.ID]map[string]dag.ID
-	keys    map[string]bool // of AddNow
+	keys    map[string]bool // of AddNow, each behind the number of its job
 	created time.Time
 	unique  *heddlev1.Submission // its key, and for how long
 	work    string               // what may join it
@@ -59,6 +60,8 @@ type job struct {
 	result   []byte
 	err      string
 	steps    map[string][]byte // results of its handler's steps
+	failures []string          // of those, the failed ones that no later step rests on
+	toldIn   int               // attempt
 	told     heddle.JobProgress
 	lines    []heddle.LogLine
 	done     []byte   // result with which its handler finishes it itself
@@ -168,6 +171,12 @@ func (r *Run) record(wire *heddlev1.Graph, g *dag.Graph, first dag.ID) {
 // resolve finds a node by its path, from a batch outwards.
 func (r *Run) resolve(scope dag.ID, path string) (dag.ID, error) {
 	if path == "" {
+		if r.alone() {
+			return 1, nil
+		}
+		return dag.Root, nil
+	}
+	if path == attempt.SingleJob {
 		if r.lone {
 			return 1, nil
 		}
@@ -255,6 +264,7 @@ func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
 			j := r.jobs[c.Node.ID]
 			j.turn++
 			j.tries, j.result, j.err = 0, nil, ""
+			j.beginAnew()
 		}
 		if c.Node.State == dag.Released && (c.Released || c.Reset) {
 			r.release(c.Node.ID)
@@ -288,7 +298,7 @@ func (r *Run) outcome(path string) heddle.Outcome {
 func (r *Run) Error(path string) string {
 	r.e.t.Helper()
 	defer r.e.lock()()
-	return r.jobs[r.find(path)].err
+	return r.jobs[r.findJob(path)].err
 }
 
 // find ends the test if there is no such node.
@@ -300,6 +310,15 @@ func (r *Run) find(path string) dag.ID {
 	}
 	return id
 }
+
+// findJob is find for what only jobs have: a single job stays the empty path when nodes are added to it.
+func (r *Run) findJob(path string) dag.ID {
+	r.e.t.Helper()
+	return r.find(cmp.Or(path, attempt.SingleJob))
+}
+
+// alone reports whether the run is a single job, to which nothing was added.
+func (r *Run) alone() bool { return r.lone && len(r.jobs) == 2 }
 
 // Want compares the outcomes of the nodes at these paths with the ones you
 // expect, and reports every difference. Zero means that the node has not ended.
@@ -369,11 +388,11 @@ func (r *Run) each(event dag.Event, paths []string) {
 func Result[A, R any](r *Run, k heddle.Kind[A, R], path string) R {
 	r.e.t.Helper()
 	defer r.e.lock()()
-	if o := r.outcome(path); o != heddle.Succeeded {
-		r.e.t.Fatalf("sdktest: result of %q: it %s %s", path, word(o), r.jobs[r.find(path)].err)
+	if o := r.outcome(cmp.Or(path, attempt.SingleJob)); o != heddle.Succeeded {
+		r.e.t.Fatalf("sdktest: result of %q: it %s %s", path, word(o), r.jobs[r.findJob(path)].err)
 	}
 	var v R
-	if raw := r.jobs[r.find(path)].result; len(raw) > 0 {
+	if raw := r.jobs[r.findJob(path)].result; len(raw) > 0 {
 		if why, lost := attempt.WhyLost(raw); lost {
 			r.e.t.Fatalf("sdktest: result of %q: the job succeeded, but its result was lost: %s", path, why)
 		}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/failedstep"
+	"github.com/heddle-io/heddle/internal/policy"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -28,7 +30,22 @@ func (b backend) StoreStep(_ context.Context, name string, result []byte, _ time
 		j.steps = make(map[string][]byte)
 	}
 	j.steps[name] = slices.Clone(result)
+	if _, failed := failedstep.Cut(name); failed {
+		j.failures = append(j.failures, name)
+	} else {
+		j.failures = nil
+	}
+	retry := j.spec.GetOptions().GetRetry()
+	j.tries = min(j.tries, policy.Attempts(retry)-(policy.Renewed(retry, j.attempt)-j.attempt))
 	return result, nil
+}
+
+// beginAnew drops what a retry does not keep of the job's last life.
+func (j *job) beginAnew() {
+	for _, name := range j.failures {
+		delete(j.steps, name)
+	}
+	j.failures, j.told = nil, heddle.JobProgress{}
 }
 
 // Finish notes the result with which the job ends if its handler returns nil. There are no

@@ -15,6 +15,10 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
+// SingleJob is the path, in Results, of the job of a run that was submitted as a single job, also after nodes were
+// added to it. In other runs it is the workflow.
+const SingleJob = "/"
+
 // Backend is what a running handler may ask of the engine.
 type Backend interface {
 	// Results reads the results of a job or of the jobs directly in a batch.

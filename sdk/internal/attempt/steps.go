@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/heddle-io/heddle/internal/failedstep"
 	"github.com/heddle-io/heddle/internal/limits"
 )
 
@@ -25,12 +27,17 @@ var ErrDone = errors.New("an earlier attempt has finished the job already, and i
 
 // memory is what an attempt knows of the steps of its job.
 type memory struct {
+	running    atomic.Int32 // steps
+	thenInStep atomic.Bool
+
 	mu     sync.Mutex
 	read   bool
 	stored Stored
 	used   map[string]struct{} // names, by this attempt
 	count  int
 	bytes  int
+	// broken is why a failure is not stored. No step may rest on that failure.
+	broken error
 	done   bool // it has tried to finish the job itself
 }
 
@@ -81,12 +88,18 @@ func (m *memory) begin(ctx context.Context, from Backend, name string) (result [
 	if _, twice := m.used[name]; twice {
 		return nil, false, fmt.Errorf("this attempt has used the name already; give each step a name of its own, in a loop with the item, such as %q", name+"/7")
 	}
+	if m.broken != nil {
+		return nil, false, m.broken
+	}
 	if err := m.learn(ctx, from); err != nil {
 		return nil, false, err
 	}
 	if result, stored = m.stored.Steps[name]; stored {
 		m.used[name] = struct{}{}
 		return result, true, nil
+	}
+	if why, failed := m.stored.Steps[failedstep.Name(name)]; failed {
+		return nil, false, readFailure(why)
 	}
 	switch {
 	case m.count >= limits.Steps:
@@ -114,14 +127,16 @@ func (m *memory) keep(size int) {
 }
 
 // Step returns what is stored under a name. If that is nothing, it runs do and stores its
-// result before it returns.
+// result before it returns, or its error if that is final.
 func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context) ([]byte, error)) ([]byte, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	m := a.memory()
 	result, stored, err := m.begin(ctx, a.Backend, name)
-	if err != nil {
+	if failure := (*storedFailure)(nil); errors.As(err, &failure) {
+		return nil, Final(failure)
+	} else if err != nil {
 		return nil, fmt.Errorf("step %q: %w", name, err)
 	}
 	if stored {
@@ -134,9 +149,9 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 		}
 	}()
 	start := time.Now()
-	result, err = do(context.WithValue(ctx, stepKey{}, a.stepKey(name)))
+	result, err = m.run(context.WithValue(ctx, stepKey{}, a.stepKey(name)), do)
 	if err != nil {
-		return nil, err
+		return nil, a.failed(ctx, name, err, time.Since(start))
 	}
 	returned = true
 	if result, err = a.Backend.StoreStep(ctx, name, result, time.Since(start)); err != nil {
