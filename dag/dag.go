@@ -83,12 +83,14 @@ type Node struct {
 	Hold    bool // edges that would die by its failure stay open
 	Cleanup bool // follows its edges even inside a cancelled batch
 	Open    bool // batch: does not end until sealed
+	Wait    bool // job: waits for a signal, a decision or a time, and no worker runs it
 
 	State     State
 	Outcome   Outcome // of an ended node
 	Released  bool    // was released in this life (also of ended nodes)
 	Cancelled bool    // batch: marked cancelled; job: its running attempt was told
 	Running   bool    // job: a session holds, or may hold, a lease
+	Withdrawn bool    // wait: skipped, as its children went on without it; it counts as never released
 	Life      int32   // raised by each reset of a retry
 
 	// Need and Slack mean something only while the node is blocked: edges that

@@ -25,6 +25,7 @@ const (
 	markInside
 	markReachedStart
 	markReachedEnd
+	markRacing
 	askedOut
 	askedIn
 	askedMembers
@@ -54,6 +55,7 @@ type decider struct {
 	reopen   []int32 // nodes that a retry took back, to be closed over
 	passed   []int32 // skipped nodes that retries passed by, as their batch was cancelled
 	recount  []int32 // blocked nodes whose counters a retry made doubtful
+	racing   []int32 // waits that may have lost their race
 
 	missing Missing
 	asked   map[ID]struct{}

@@ -27,6 +27,8 @@ const (
 	faultPlainCycles
 	faultSkipsOverlooked
 	faultFateOverlooked
+	faultLoserWaits
+	faultLoserStaysOut
 	faults // how many
 )
 

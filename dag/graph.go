@@ -10,6 +10,7 @@ type Def struct {
 	Join    int32 // k of "at least k of n" edges; 0: all
 	Hold    bool
 	Cleanup bool
+	Wait    bool // jobs only: see Node.Wait
 
 	Open      bool      // batches only
 	Tolerance Tolerance // batches only

@@ -20,6 +20,8 @@ type fact struct {
 	outcome   dag.Outcome // None: has not ended
 	cancelled bool
 	running   bool
+	withdrawn bool
+	dismissed bool // right now: it counts as running
 }
 
 func newModel(g *dag.Graph) *model {
@@ -81,7 +83,31 @@ func (m *model) settle() {
 		for i := len(m.nodes) - 1; i >= 0; i-- {
 			again = m.look(dag.ID(i)) || again
 		}
+		again = again || m.withdraw()
 	}
+}
+
+// withdraw skips all waits that have lost their race.
+func (m *model) withdraw() bool {
+	var losers []int
+	for i := range m.nodes {
+		children, needing := 0, 0
+		for _, e := range m.edges {
+			if c := &m.nodes[e.Child]; e.Parent == dag.ID(i) {
+				children++
+				if !c.withdrawn && (!c.released || c.def.Join == 0) {
+					needing++
+				}
+			}
+		}
+		if n := &m.nodes[i]; n.def.Wait && n.outcome == dag.None && !n.dismissed && children > 0 && needing == 0 {
+			losers = append(losers, i)
+		}
+	}
+	for _, i := range losers {
+		m.nodes[i].outcome, m.nodes[i].withdrawn, m.nodes[i].released = dag.Skipped, true, false
+	}
+	return len(losers) > 0
 }
 
 func (m *model) look(id dag.ID) bool {
@@ -91,7 +117,7 @@ func (m *model) look(id dag.ID) bool {
 		return false
 	case n.released && n.def.IsBatch:
 		return m.endBatch(id)
-	case n.released:
+	case n.released, n.dismissed:
 		return false
 	}
 	batch := &m.nodes[n.def.Batch]
@@ -192,12 +218,11 @@ func (m *model) apply(e dag.Event) bool {
 	case dag.Retry:
 		ok = m.retry(e.Node, e.Downstream)
 	case dag.Dismiss:
-		was := n.released
-		n.released = true // as if it ran
+		n.dismissed = true
 		if ok = !n.def.IsBatch && m.retry(e.Node, false); ok {
 			n.outcome = dag.Succeeded
 		}
-		n.released = was
+		n.dismissed = false
 	case dag.GiveUp:
 		ok = n.def.Hold
 		n.def.Hold = false
@@ -249,7 +274,8 @@ func (m *model) retry(id dag.ID, downstream bool) bool {
 	var chosen []dag.ID
 	unmarked := map[dag.ID]bool{}
 	if !n.def.IsBatch {
-		if n.outcome != dag.Failed && n.outcome != dag.Cancelled {
+		opens := n.def.Wait && downstream && n.outcome == dag.Succeeded
+		if n.outcome != dag.Failed && n.outcome != dag.Cancelled && !opens {
 			return false
 		}
 		chosen = append(chosen, id)
@@ -281,7 +307,7 @@ func (m *model) retry(id dag.ID, downstream bool) bool {
 			if !in.released {
 				continue
 			}
-			if !in.def.IsBatch && in.outcome == dag.None {
+			if !in.def.IsBatch && !in.def.Wait && in.outcome == dag.None {
 				return false
 			}
 			for at := in.def.Batch; at != dag.NoBatch; at = m.nodes[at].def.Batch {
@@ -295,7 +321,7 @@ func (m *model) retry(id dag.ID, downstream bool) bool {
 	reset := map[dag.ID]bool{}
 	back := func(i dag.ID) {
 		in := &m.nodes[i]
-		in.outcome = dag.None
+		in.outcome, in.withdrawn = dag.None, false
 		if !in.def.IsBatch {
 			in.cancelled = false
 		}
@@ -339,6 +365,8 @@ func (m *model) closeOver(reset map[dag.ID]bool, back func(dag.ID)) {
 			after := false
 			for _, e := range m.edges {
 				after = after || e.Child == id && reset[e.Parent]
+				c := &m.nodes[e.Child] // one that waits again needs its losers again
+				after = after || e.Parent == id && in.withdrawn && reset[e.Child] && !c.released && !c.dismissed
 			}
 			within := false
 			if b := in.def.Batch; b != dag.NoBatch {

@@ -30,6 +30,8 @@ func check(t *testing.T, property func(intn) error) {
 var (
 	full  = dagtest.Shape{Nodes: 12, Edges: 16, Waits: true}
 	quiet = dagtest.Shape{Nodes: 12, Edges: 16}
+	// Who wins a race depends on the order of events, so properties that compare orders have none.
+	racing = dagtest.Shape{Nodes: 9, Edges: 24, Races: true}
 )
 
 // TestModel plays random events on the rules and on the model: both accept the
@@ -38,7 +40,7 @@ var (
 func TestModel(t *testing.T) { check(t, followsModel) }
 
 func followsModel(intn intn) error {
-	g := dagtest.Random(intn, full)
+	g := dagtest.Random(intn, [...]dagtest.Shape{full, racing}[intn(2)])
 	sim, err := dagtest.New(&g, 0)
 	if err != nil {
 		return err
@@ -87,7 +89,9 @@ func randomEvent(intn intn, sim *dagtest.Sim) (event dag.Event, start dag.ID) {
 	switch intn(16) {
 	case 0, 1, 2:
 		if len(ready) > 0 {
-			return dag.Event{}, ready[intn(len(ready))]
+			if id := ready[intn(len(ready))]; !sim.Node(id).Wait {
+				return dag.Event{}, id
+			}
 		}
 	case 3:
 		return dag.Event{Kind: dag.Cancel, Node: node, Force: intn(3) == 0}, 0
@@ -193,7 +197,7 @@ func drain(sim *dagtest.Sim, log *[]string) error {
 func TestRetryDuringCascades(t *testing.T) { check(t, retriesAmongCascades) }
 
 func retriesAmongCascades(intn intn) error {
-	g := dagtest.Random(intn, quiet)
+	g := dagtest.Random(intn, [...]dagtest.Shape{quiet, racing}[intn(2)])
 	sim, err := dagtest.New(&g, 1)
 	if err != nil {
 		return err

@@ -12,7 +12,8 @@ const (
 	Report Kind = iota
 	// Cancel ends or marks Node and what is inside it. Force: cleanup nodes too.
 	Cancel
-	// Retry takes the outcome of Node back. Downstream: also what ran after it.
+	// Retry takes the outcome of Node back. Downstream: also what ran after it,
+	// and Node may be a wait that has succeeded.
 	Retry
 	// Dismiss declares a failed or cancelled job succeeded.
 	Dismiss

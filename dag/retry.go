@@ -16,8 +16,12 @@ func (d *decider) retry(e *Event) error {
 			return err
 		}
 	} else {
-		if err := retriable(n, "retried"); err != nil {
+		switch err := retriable(n, "retried"); {
+		case err == nil:
+		case !n.Wait || n.Outcome != Succeeded:
 			return err
+		case !e.Downstream:
+			return refused("%s has succeeded; to let it wait again, retry it with downstream", noun(n))
 		}
 		d.reset(s, false)
 	}
@@ -52,7 +56,7 @@ func (d *decider) dismiss(e *Event) error {
 		return err
 	}
 	d.reset(s, false)
-	n.State = Released // as if it ran, so that nobody skips or releases it
+	n.State, n.Running = Released, true // as if it ran, so that nobody skips, releases or withdraws it
 	d.closeOver()
 	d.settle()
 	d.end(s, Succeeded)
@@ -174,6 +178,7 @@ func (d *decider) reset(s int32, unrun bool) {
 		n.Outcome = None
 	}
 	n.Life++
+	n.Withdrawn = false
 	if unrun {
 		n.Released = false
 	}
@@ -191,6 +196,7 @@ func (d *decider) reset(s int32, unrun bool) {
 	d.marks[s] |= markReset
 	d.marks[s] &^= markEnded | markReleased | markTold | markDoomed
 	d.reopen = append(d.reopen, s)
+	d.race(s)
 }
 
 // doubt notes that the counters of a node must be counted again.
@@ -220,6 +226,9 @@ func (d *decider) closeOver() {
 		d.push(s)
 		d.reopenBatch(n.Batch)
 		d.reopenChildren(s)
+		if n.State == Blocked {
+			d.reopenLosers(s)
+		}
 		if faulty(faultSettleBetween) {
 			d.countDoubted()
 			d.settle()
@@ -269,6 +278,9 @@ func (d *decider) reopenChildren(s int32) {
 			case d.doomed(c):
 				d.undoom(c)
 			case d.nodes[c].State == Blocked:
+				if d.nodes[c].Wait && d.marks[c]&markReset == 0 {
+					d.touch(c).Life++ // what was kept for it was meant for the parent's last life
+				}
 				d.doubt(c)
 			default:
 				d.unskip(c)
@@ -397,7 +409,7 @@ func (d *decider) unrun() error {
 			continue
 		}
 		switch {
-		case !n.IsBatch && n.State != Ended && d.marks[s]&markReset == 0:
+		case !n.IsBatch && !n.Wait && n.State != Ended && d.marks[s]&markReset == 0:
 			return refused("%s has not ended; a retry with downstream would start it again", noun(n))
 		case n.Cascade == CascadeStart:
 			return refused("%s is being started; a retry with downstream would start it again", noun(n))

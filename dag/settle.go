@@ -1,15 +1,18 @@
 package dag
 
 // settle looks at queued nodes until none is left. Every step only ends or
-// releases nodes, so that the order makes no difference to the end.
+// releases nodes, so that the order makes no difference to the end. Waits are
+// withdrawn only when nothing else is left to do, for the same reason.
 func (d *decider) settle() {
-	for d.head < len(d.queue) {
-		s := d.queue[d.head]
-		d.head++
-		d.marks[s] &^= markQueued
-		d.look(s)
+	for more := true; more; more = d.withdrawLosers() {
+		for d.head < len(d.queue) {
+			s := d.queue[d.head]
+			d.head++
+			d.marks[s] &^= markQueued
+			d.look(s)
+		}
+		d.queue, d.head = d.queue[:0], 0
 	}
-	d.queue, d.head = d.queue[:0], 0
 }
 
 // look applies the equations to one node.
@@ -151,6 +154,9 @@ func (d *decider) release(s int32) {
 	n.State = Released
 	n.Released = true
 	d.marks[s] |= markReleased
+	if n.Join > 0 && n.Need+n.Slack > 0 { // some of its edges are still open
+		d.outrun(s)
+	}
 	if n.IsBatch {
 		d.start(s)
 	}

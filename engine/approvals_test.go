@@ -45,10 +45,13 @@ func TestApprove(t *testing.T) {
 	if _, err := c.Signal(t.Context(), connect.NewRequest(&heddlev1.SignalRequest{WorkflowId: id, Path: "ok", ValueJson: "true"})); connect.CodeOf(err) != connect.CodeFailedPrecondition {
 		t.Errorf("a signal: %v", err)
 	}
-	for _, people := range []string{"500", "700"} {
+	for _, people := range []string{"500", "500"} {
 		if a, err := decide(t, c, id, "ok", &heddlev1.Decision{By: "ada", Note: "as agreed", ValuesJson: `{"people": "` + people + `"}`}); err != nil || a.GetState() != heddlev1.State_STATE_SUCCEEDED {
 			t.Errorf("%s people: %v, %v", people, a, err)
 		}
+	}
+	if _, err := decide(t, c, id, "ok", &heddlev1.Decision{ValuesJson: `{"people": 700}`}); connect.CodeOf(err) != connect.CodeFailedPrecondition {
+		t.Errorf("other values after the end: %v", err)
 	}
 	var got question.Decision
 	if err := json.Unmarshal(c.Want(id, "ok", heddlev1.State_STATE_SUCCEEDED).GetResult(), &got); err != nil {

@@ -59,11 +59,14 @@ func TestSignal(t *testing.T) {
 	if r := c.Want(id, "paid", heddlev1.State_STATE_SUCCEEDED); string(r.GetResult()) != `{"cents":500}` {
 		t.Errorf("result: %s", r.GetResult())
 	}
-	send.ValueJson = `{"cents":700}`
-	if a := signal(t, c, send); a.GetState() != heddlev1.State_STATE_SUCCEEDED {
-		t.Errorf("second signal: %v", a)
+	if a := signal(t, c, send); a.GetState() != heddlev1.State_STATE_SUCCEEDED || a.GetNotTaken() {
+		t.Errorf("the same again: %v", a)
 	}
 	c.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
+	send.ValueJson = `{"cents":700}`
+	if _, err := c.Signal(t.Context(), connect.NewRequest(send)); connect.CodeOf(err) != connect.CodeFailedPrecondition {
+		t.Errorf("second signal: %v", err)
+	}
 	if r := c.Want(id, "paid", heddlev1.State_STATE_SUCCEEDED); string(r.GetResult()) != `{"cents":500}` {
 		t.Errorf("result after the second: %s", r.GetResult())
 	}

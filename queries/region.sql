@@ -1,5 +1,6 @@
 -- What the rules need of a graph, and what they change in it. Every node is
--- read in one shape: kind 0 is an open job, 1 a finished one, 2 a batch.
+-- read in one shape: kind 0 is an open job, 1 a finished one, 2 a batch. Its flags
+-- have bit 30, which no row has, if it is a wait.
 
 -- Edges out of nodes that have ended, and out of the batches that end if none
 -- but lim of their members were open; each with its child, unless that has
@@ -20,7 +21,7 @@ WITH RECURSIVE up AS (
     SELECT up.workflow_id, up.node FROM up
 )
 SELECT CASE WHEN j.node IS NOT NULL THEN 0 WHEN b.node IS NOT NULL THEN 2 ELSE -1 END::int2 AS kind, e.workflow_id, e.child AS node,
-       coalesce(j.batch, b.parent) AS batch, coalesce(j.state, b.state) AS state, b.outcome, coalesce(j.flags, b.flags) AS flags,
+       coalesce(j.batch, b.parent) AS batch, coalesce(j.state, b.state) AS state, b.outcome, (coalesce(j.flags, b.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
        coalesce(j.need, b.need) AS need, coalesce(j.slack, b.slack) AS slack, coalesce(j.join_k, b.join_k) AS join_k, coalesce(j.life, b.life) AS life,
        coalesce(j.released_by, b.released_by) AS released_by, j.turn, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped,
        b.tolerance_count, b.tolerance_percent, b.priority, j.opts, j.attempt, e.parent, e.on_set
@@ -45,12 +46,14 @@ SELECT 2::int2 AS kind, b.workflow_id, b.node, b.parent AS batch, b.state, b.out
 
 -- name: NodesByNumber :many
 WITH r AS (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node)
-SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, j.flags, j.need, j.slack, j.join_k, j.life, j.released_by,
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+       j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, 0::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 UNION ALL
-SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, f.flags, 0, 0, f.join_k, f.life, f.released_by,
+SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
+       0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
   FROM r JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node
 UNION ALL
@@ -72,13 +75,15 @@ SELECT e.workflow_id, e.parent, e.child, e.on_set
 -- other than succeeded.
 -- name: MembersOf :many
 WITH r AS (SELECT unnest(@ids::uuid[]) AS id, unnest(@batches::int4[]) AS batch, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi, unnest(@troubled::bool[]) AS troubled)
-SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, j.flags, j.need, j.slack, j.join_k, j.life, j.released_by,
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+       j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, 0::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node BETWEEN r.lo AND r.hi AND j.batch = r.batch
  WHERE NOT r.troubled
 UNION ALL
-SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, f.flags, 0, 0, f.join_k, f.life, f.released_by,
+SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
+       0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
   FROM r JOIN finished_jobs f ON f.workflow_id = r.id AND f.node BETWEEN r.lo AND r.hi AND f.batch = r.batch
  WHERE NOT r.troubled OR f.outcome <> 1

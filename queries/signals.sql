@@ -7,9 +7,9 @@ SELECT w.state FROM workflows w WHERE w.id = @id FOR UPDATE;
 
 -- The node that a signal is for. State 2: it has ended.
 -- name: WaitingNode :many
-SELECT j.route, j.state, 0::int2 AS outcome, j.args, ''::text AS error FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
+SELECT j.route, j.state, 0::int2 AS outcome, j.args, ''::text AS error, 0::int4 AS flags FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
 UNION ALL
-SELECT f.route, 2::int2, f.outcome, f.args, COALESCE(f.error, '')::text FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = @node;
+SELECT f.route, 2::int2, f.outcome, f.args, COALESCE(f.error, '')::text, COALESCE(f.flags, 0)::int4 FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = @node;
 
 -- name: KeepSignal :exec
 INSERT INTO signals (workflow_id, node, rejected, body, sent_by) VALUES (@id, @node, @rejected, @body, @sent_by)
@@ -17,6 +17,26 @@ ON CONFLICT DO NOTHING;
 
 -- name: TakeSignal :many
 DELETE FROM signals WHERE workflow_id = @id AND node = @node RETURNING rejected, body, sent_by;
+
+-- name: KeptSignal :many
+SELECT rejected, body FROM signals WHERE workflow_id = @id AND node = @node;
+
+-- What a node that has succeeded was sent.
+-- name: TakenSignal :one
+SELECT coalesce(p.body, f.result, '')::bytea FROM finished_jobs f
+  LEFT JOIN payloads p ON f.flags & 128 <> 0 AND p.workflow_id = @id AND p.node = @node AND p.slot = 1
+ WHERE f.workflow_id = @id AND f.node = @node;
+
+-- Nodes begin a new life: what was kept for the one before goes, and the record says so.
+-- name: DropSignals :exec
+WITH dropped AS (
+    DELETE FROM signals s WHERE s.workflow_id = @id AND s.node = ANY(@nodes::int4[]) RETURNING s.workflow_id, s.node, s.sent_by
+)
+INSERT INTO audit (workflow_id, node, action, note)
+SELECT d.workflow_id, d.node, 'signal dropped', 'it was sent before the retry' || CASE WHEN d.sent_by <> '' THEN ', by ' || d.sent_by ELSE '' END FROM dropped d;
+
+-- name: DropLinks :exec
+DELETE FROM links WHERE workflow_id = @id AND node = ANY(@nodes::int4[]);
 
 -- name: SetError :exec
 UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = @error::text WHERE f.workflow_id = @id AND f.node = @node;

@@ -16,8 +16,9 @@ ON CONFLICT DO NOTHING
 RETURNING workflow_id;
 
 -- name: KeyHolders :many
--- A statement of its own, behind TakeKeys: who has them.
-SELECT key, workflow_id, work, (coalesce(expires_at <= now(), false) AND heddle_ended(workflow_id))::bool AS over
+-- A statement of its own, behind TakeKeys: who has them. taken are the runs that have just got theirs.
+SELECT key, workflow_id, work, (coalesce(expires_at <= now(), false) AND heddle_ended(workflow_id))::bool AS over,
+       (CASE WHEN workflow_id = ANY(@taken::uuid[]) THEN false ELSE heddle_leaving(workflow_id, expires_at, next_id IS NOT NULL) END)::bool AS leaving
   FROM unique_keys WHERE key = ANY(@keys::text[]);
 
 -- name: NoteKeyed :exec
@@ -30,10 +31,18 @@ UPDATE unique_keys k SET expires_at = now() + r.micros * interval '1 microsecond
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@fors::int8[]) AS micros) r
  WHERE k.workflow_id = r.id AND k.expires_at IS NULL AND r.micros > 0;
 
+-- name: FreeOnFailure :exec
+-- Notes that these holders lose their keys if they fail or are cancelled.
+UPDATE keyed d SET held_until = k.expires_at FROM unique_keys k WHERE k.workflow_id = ANY(@ids::uuid[]) AND d.workflow_id = k.workflow_id;
+
 -- name: LockKey :many
 -- Of a run that holds it. What follows in later statements sees what this one has
 -- waited for.
-SELECT next_id, (expires_at IS NOT NULL)::bool AS kept FROM unique_keys WHERE key = @key AND workflow_id = @holder FOR UPDATE;
+SELECT next_id, (expires_at IS NOT NULL)::bool AS kept, heddle_leaving(workflow_id, expires_at, next_id IS NOT NULL)::bool AS leaving
+  FROM unique_keys WHERE key = @key AND workflow_id = @holder FOR UPDATE;
+
+-- name: WorkOf :one
+SELECT work FROM keyed WHERE workflow_id = @id;
 
 -- name: SetNext :exec
 UPDATE unique_keys SET next_id = @next_id::uuid, next_body = @next_body::bytea, next_at = coalesce(next_at, now()) WHERE key = @key;
@@ -55,7 +64,9 @@ WITH ended AS (
      WHERE k.workflow_id = ANY(@ids::uuid[]) AND k.next_id IS NOT NULL
        AND heddle_ended(k.workflow_id)
 ), passed AS (
-    UPDATE unique_keys k SET workflow_id = e.next_id, expires_at = NULL, next_id = NULL, next_at = NULL, next_body = NULL FROM ended e WHERE k.key = e.key
+    UPDATE unique_keys k SET workflow_id = e.next_id, expires_at = NULL, next_id = NULL, next_at = NULL, next_body = NULL,
+           work = coalesce((SELECT d.work FROM keyed d WHERE d.workflow_id = e.next_id), k.work)
+      FROM ended e WHERE k.key = e.key
 ), put AS (
     INSERT INTO submissions (workflow_id, part, parts, created_at, body) SELECT e.next_id, 0, 1, e.next_at, e.next_body FROM ended e RETURNING 1
 )
@@ -63,16 +74,19 @@ SELECT pg_notify('heddle_submissions', '') FROM put;
 
 -- name: FreeKeys :exec
 DELETE FROM unique_keys k
- WHERE k.workflow_id = ANY(@ids::uuid[]) AND (k.expires_at IS NULL OR k.expires_at <= now()) AND heddle_ended(k.workflow_id);
+ WHERE k.workflow_id = ANY(@ids::uuid[]) AND heddle_ended(k.workflow_id)
+   AND CASE WHEN k.expires_at IS NULL OR k.expires_at <= now() THEN true
+            WHEN EXISTS (SELECT FROM keyed d WHERE d.workflow_id = ANY(@ids::uuid[]) AND d.workflow_id = k.workflow_id AND d.held_until IS NOT NULL) THEN heddle_failed(k.workflow_id)
+            ELSE false END;
 
 -- name: KeepKeys :exec
 -- Runs that go on again keep a key that they still have, for as long as they go on.
 UPDATE unique_keys SET expires_at = CASE WHEN expires_at > now() THEN expires_at END WHERE workflow_id = ANY(@ids::uuid[]);
 
 -- name: TakeKeysAgain :exec
--- And take one again that they have lost.
-INSERT INTO unique_keys (key, work, workflow_id)
-SELECT d.key, d.work, d.workflow_id FROM keyed d
+-- And take one again that they have lost; if by their failure, for the rest of its time.
+INSERT INTO unique_keys (key, work, workflow_id, expires_at)
+SELECT d.key, d.work, d.workflow_id, CASE WHEN d.held_until > now() THEN d.held_until END FROM keyed d
  WHERE d.workflow_id = ANY(@ids::uuid[]) AND d.run = d.workflow_id
  ORDER BY d.key
 ON CONFLICT DO NOTHING;

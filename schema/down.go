@@ -142,6 +142,7 @@ var contents = map[string]string{
 	"removed_schedules":   "removed schedules that could still return",
 	"unique_keys":         "unique keys",
 	"unique_keys.next_id": "submissions that wait for a unique key",
+	"keyed.held_until":    "notes that a failure frees a unique key",
 	"limits":              "limits",
 	"closings":            "closings of resources",
 	"signals":             "signals that no node has taken",

@@ -74,12 +74,13 @@ type JobOptions struct {
 	// with keys of at most 200 bytes and values of at most 8 KiB. When options
 	// are merged, the last value of a key wins.
 	Headers map[string]string
-	// Unique, UniqueFor and OnConflict make a job exist only once, as in
+	// Unique, UniqueFor, OnConflict and FreeOnFailure make a job exist only once, as in
 	// WorkflowOptions. They are for a job that is submitted on its own, not for one in
 	// a graph, and not for the defaults of a kind.
-	Unique     string
-	UniqueFor  time.Duration
-	OnConflict Conflict
+	Unique        string
+	UniqueFor     time.Duration
+	OnConflict    Conflict
+	FreeOnFailure bool
 }
 
 // Retry is a retry policy. A field that is zero takes its value from the policy
@@ -129,6 +130,7 @@ func (o JobOptions) merge(p JobOptions) JobOptions {
 	o.Priority, o.OnConflict = cmp.Or(p.Priority, o.Priority), cmp.Or(p.OnConflict, o.OnConflict)
 	o.Delay, o.Timeout, o.HeartbeatTimeout = cmp.Or(p.Delay, o.Delay), cmp.Or(p.Timeout, o.Timeout), cmp.Or(p.HeartbeatTimeout, o.HeartbeatTimeout)
 	o.WaitTimeout, o.Deadline, o.UniqueFor = cmp.Or(p.WaitTimeout, o.WaitTimeout), cmp.Or(p.Deadline, o.Deadline), cmp.Or(p.UniqueFor, o.UniqueFor)
+	o.FreeOnFailure = o.FreeOnFailure || p.FreeOnFailure
 	if !p.RunAt.IsZero() {
 		o.RunAt = p.RunAt
 	}
@@ -357,6 +359,9 @@ type WorkflowOptions struct {
 	// OnConflict says what happens if another run holds the key. With ConflictReplace
 	// and ConflictRunAgain, the workflow may have at most 10,000 nodes.
 	OnConflict Conflict
+	// FreeOnFailure frees the key at once if the run fails or is cancelled. Without it,
+	// UniqueFor holds the key however the run ends.
+	FreeOnFailure bool
 }
 
 // Tolerance is a number or a share of members; see [Percent] and [Count]. The

@@ -331,7 +331,8 @@ type RetryOptions struct {
 	// cancelled is retried.
 	Path string
 	// Downstream also reruns what already ran after it. Otherwise a continuation
-	// that has already run does not run again.
+	// that has already run does not run again. With it, Path may name a wait that
+	// has succeeded, which then waits again.
 	Downstream bool
 	// Fresh makes the jobs forget the results of their steps (see [Step]), and repeat all
 	// of their work.

@@ -53,12 +53,20 @@ func (s Signal[T]) Wait(limit time.Duration, opts ...JobOptions) Job {
 
 // Send ends the node at the path that waits for this signal. If the node has not been
 // reached yet, the signal is kept for it. A node takes the first signal that is sent to it,
-// and Send can be repeated: it returns nil if the node has taken one. If the node has ended
-// without a signal, Send returns ErrRefused with the reason.
+// and Send can be repeated: it returns nil if the node has taken one. Send returns ErrRefused
+// with the reason if the node has ended without a signal, or if the run has ended and the
+// node has taken another value.
 func (s Signal[T]) Send(ctx context.Context, run *Run, path string, value T) error {
+	_, err := s.Offer(ctx, run, path, value)
+	return err
+}
+
+// Offer is Send, and also reports whether this value is the one that counts. It is not if
+// another one came first. Engines of earlier releases do not compare values.
+func (s Signal[T]) Offer(ctx context.Context, run *Run, path string, value T) (taken bool, err error) {
 	body, err := encode(value)
 	if err != nil {
-		return invalid(fmt.Errorf("signal %q: %w", s.name, err))
+		return false, invalid(fmt.Errorf("signal %q: %w", s.name, err))
 	}
 	return run.signal(ctx, "send "+s.name+" to", heddlev1.State_STATE_SUCCEEDED, &heddlev1.SignalRequest{Path: path, Signal: s.name, Value: body})
 }
@@ -81,18 +89,21 @@ func (r *Run) Reject(ctx context.Context, path, reason string) error {
 	if reason == "" {
 		return invalid(errors.New("reason: empty; say why the node fails"))
 	}
-	return r.signal(ctx, "reject", heddlev1.State_STATE_FAILED, &heddlev1.SignalRequest{Path: path, Reject: reason})
+	_, err := r.signal(ctx, "reject", heddlev1.State_STATE_FAILED, &heddlev1.SignalRequest{Path: path, Reject: reason})
+	return err
 }
 
-func (r *Run) signal(ctx context.Context, op string, want heddlev1.State, m *heddlev1.SignalRequest) error {
+func (r *Run) signal(ctx context.Context, op string, want heddlev1.State, m *heddlev1.SignalRequest) (taken bool, err error) {
 	m.WorkflowId = r.id
-	return r.ends(ctx, op, m.GetPath(), want, func(ctx context.Context, e *reach.Engine) (outcome, error) {
+	err = r.ends(ctx, op, m.GetPath(), want, func(ctx context.Context, e *reach.Engine) (outcome, error) {
 		res, err := reach.API(e).Workflows.Signal(ctx, connect.NewRequest(m))
 		if err != nil {
 			return nil, err
 		}
+		taken = !res.Msg.GetNotTaken()
 		return res.Msg, nil
 	})
+	return taken && err == nil, err
 }
 
 // outcome is what has become of a node that waited.

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/origin"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
@@ -148,8 +149,18 @@ func (c *Client) prepare(ctx context.Context, w Work) (*submission, error) {
 	if err := c.askKeys(ctx, msg); err != nil {
 		return nil, err
 	}
+	noteOrigin(ctx, msg)
+	s, err := c.pack(ctx, w, msg, mayWait(msg))
+	if errors.Is(err, ErrRefused) && msg.GetHeaders()[origin.Header] != "" {
+		return c.pack(ctx, w, msg, true) // a successor has to wait, which a stream cannot
+	}
+	return s, err
+}
+
+// pack adds the graph of a work to its message, or streams it unless it has to stay whole.
+func (c *Client) pack(ctx context.Context, w Work, msg *heddlev1.Submission, whole bool) (*submission, error) {
 	s := &submission{id: msg.GetId(), msg: msg, done: make(chan struct{})}
-	if wf, ok := w.(*Workflow); ok && mayWait(msg) {
+	if wf, ok := w.(*Workflow); ok && whole {
 		graph, err := wf.Group.whole()
 		if err != nil {
 			return nil, err

@@ -34,7 +34,7 @@ func openStream(ctx context.Context, e *reach.Engine, wf *Workflow, of *submissi
 	s.stream.RequestHeader().Set(signpost.Nodes, strconv.Itoa(len(wf.b.nodes)))
 	h := &heddlev1.Submission{
 		Id: header.GetId(), Name: header.GetName(), Root: header.GetRoot(), Headers: header.GetHeaders(), Repeat: repeat,
-		Unique: header.GetUnique(), UniqueFor: header.GetUniqueFor(), OnConflict: header.GetOnConflict(),
+		Unique: header.GetUnique(), UniqueFor: header.GetUniqueFor(), OnConflict: header.GetOnConflict(), FreeOnFailure: header.GetFreeOnFailure(),
 	}
 	s.broken = s.stream.Send(&heddlev1.SubmitStreamRequest{Part: &heddlev1.SubmitStreamRequest_Header{Header: h}}) != nil
 	return s

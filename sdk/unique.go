@@ -9,10 +9,16 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/origin"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/reach"
 )
 
 // Conflict says what happens to work whose unique key another run holds.
+//
+// A run that is being cancelled is not joined, unless UniqueFor keeps its key: the work starts
+// after it. Work that a handler submits with its context, under the key of its own run,
+// always starts after that run.
 type Conflict int
 
 const (
@@ -38,10 +44,13 @@ type once struct {
 	key      string
 	period   time.Duration
 	conflict Conflict
+	frees    bool
 }
 
-func (o *JobOptions) once() once      { return once{o.Unique, o.UniqueFor, o.OnConflict} }
-func (o *WorkflowOptions) once() once { return once{o.Unique, o.UniqueFor, o.OnConflict} }
+func (o *JobOptions) once() once { return once{o.Unique, o.UniqueFor, o.OnConflict, o.FreeOnFailure} }
+func (o *WorkflowOptions) once() once {
+	return once{o.Unique, o.UniqueFor, o.OnConflict, o.FreeOnFailure}
+}
 
 var errNotAlone = errors.New("unique: a unique key or its options are set, but only a workflow, or a job that is submitted on its own, can have a unique key")
 
@@ -59,19 +68,30 @@ func (o once) put(s *heddlev1.Submission) error {
 	case o == once{}:
 		return nil
 	case o.key == "":
-		return errors.New("UniqueFor or OnConflict is set, but Unique is empty; name the key")
+		return errors.New("UniqueFor, OnConflict or FreeOnFailure is set, but Unique is empty; name the key")
 	case o.period < 0:
 		return fmt.Errorf("unique for %v: must not be negative", o.period)
 	case o.conflict < 0 || o.conflict > ConflictRunAgain:
 		return fmt.Errorf("on conflict %d: must be ConflictJoin, ConflictRefuse, ConflictReplace or ConflictRunAgain", o.conflict)
 	}
 	s.Unique, s.UniqueFor, s.OnConflict = o.key, duration(o.period), heddlev1.OnConflict(o.conflict+1)
+	s.FreeOnFailure = o.frees
 	return checkText("unique", o.key)
 }
 
 // mayWait: the engine may have to keep the submission until another run has ended.
 func mayWait(s *heddlev1.Submission) bool {
 	return s.GetOnConflict() >= heddlev1.OnConflict_ON_CONFLICT_REPLACE
+}
+
+// noteOrigin lets the engine know which run has sent a submission with a key, if ctx is that of a handler.
+func noteOrigin(ctx context.Context, s *heddlev1.Submission) {
+	if s.GetUnique() == "" {
+		return
+	}
+	if a := attempt.From(ctx); a != nil {
+		origin.Put(s, a.WorkflowID())
+	}
 }
 
 // askKeys makes sure, once, that all engines know unique keys: others would pass over

@@ -120,7 +120,7 @@ func TestSignal(t *testing.T) {
 		{[]string{"signal"}, 2, "heddle signal needs ID, as in: heddle signal 01a28863-1f0e/paid"},
 		{[]string{"signal", id}, 2, id + " is a workflow; add the path of the node that waits, as in " + id + "/paid"},
 		{[]string{"signal", id + "/paid", "500"}, 0, id + "/paid has succeeded"},
-		{[]string{"signal", id + "/paid", "700"}, 0, id + "/paid has succeeded"},
+		{[]string{"signal", id + "/paid", "700"}, 0, "this was not taken: " + id + "/paid has already succeeded"},
 		{[]string{"signal", id + "/later", "by=ada", "cents:=5"}, 0, id + "/later has not been reached yet; this is kept for it"},
 		{[]string{"signal", id + "/later", "yes"}, 2, `"yes" is not KEY=VALUE`},
 		{[]string{"reject", id + "/approved"}, 2, "heddle reject needs REASON"},

@@ -95,15 +95,20 @@ type outcome interface {
 	proto.Message
 	GetState() heddlev1.State
 	GetError() string
+	GetNotTaken() bool
 }
 
 // ended tells what has become of a node that was to end in a certain way.
 func (p *program) ended(res outcome, n node, id string, want heddlev1.State) error {
 	state := stateOf(res.GetState())
-	switch res.GetState() {
-	case heddlev1.State_STATE_BLOCKED:
+	switch got := res.GetState(); {
+	case res.GetNotTaken() && got == heddlev1.State_STATE_BLOCKED:
+		return p.done(res, n.String(), "this was not taken: %s has not been reached yet, and keeps what came first", id)
+	case res.GetNotTaken() && got == want:
+		return p.done(res, n.String(), "this was not taken: %s has already %s", id, state)
+	case got == heddlev1.State_STATE_BLOCKED:
 		return p.done(res, n.String(), "%s has not been reached yet; this is kept for it", id)
-	case want:
+	case got == want:
 		return p.done(res, n.String(), "%s has %s", id, state)
 	}
 	if why := res.GetError(); why != "" {

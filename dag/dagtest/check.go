@@ -21,7 +21,7 @@ func (s *Sim) Check() error {
 			faults = append(faults, s.checkMembers(n))
 		}
 		if len(s.cascades) == 0 {
-			faults = append(faults, s.checkWaiting(n))
+			faults = append(faults, s.checkWaiting(n), s.checkRace(n))
 		}
 	}
 	for l, n := range s.begun {
@@ -85,6 +85,19 @@ func (s *Sim) checkWaiting(n *dag.Node) error {
 		}
 	}
 	return nil
+}
+
+// checkRace reports a wait that goes on although nothing needs it.
+func (s *Sim) checkRace(n *dag.Node) error {
+	if !n.Wait || n.State == dag.Ended || len(s.out[n.ID]) == 0 {
+		return nil
+	}
+	for _, e := range s.out[n.ID] {
+		if c := &s.nodes[e.Child]; !c.Withdrawn && (!c.Released || c.Join == 0) {
+			return nil
+		}
+	}
+	return fmt.Errorf("node %d has lost its race and waits", n.ID)
 }
 
 func (s *Sim) unended(batch dag.ID) int {

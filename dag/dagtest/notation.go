@@ -132,6 +132,9 @@ func (p *parser) node(batch dag.ID) {
 		case '^':
 			def.Hold = true
 			continue
+		case '?':
+			def.Wait = true
+			continue
 		case '!':
 			def.Cleanup = true
 			continue

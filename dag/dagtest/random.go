@@ -13,6 +13,8 @@ type Shape struct {
 	Cyclic bool
 	// Waits lets batches be open and nodes hold.
 	Waits bool
+	// Races lets jobs be waits, which can lose a race.
+	Races bool
 }
 
 // Random draws a graph. intn(n) draws from 0 to n-1. Kinds are a few letters, so
@@ -40,6 +42,7 @@ func Random(intn func(int) int, shape Shape) dag.Graph {
 		}
 		def.Cleanup = intn(6) == 0
 		def.Hold = shape.Waits && intn(6) == 0
+		def.Wait = shape.Races && !def.IsBatch && intn(2) == 0
 		if def.IsBatch {
 			def.Open = shape.Waits && intn(6) == 0
 			if intn(3) == 0 {

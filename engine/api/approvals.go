@@ -56,7 +56,7 @@ func (s *approvals) Decide(ctx context.Context, req *connect.Request[heddlev1.Ap
 		ctx = access.With(ctx, caller)
 	}
 	a, err := s.decide(ctx, uid.Job{Workflow: id, Node: int32(node)}, d, nil)
-	return reply(&heddlev1.ApprovalServiceDecideResponse{State: a.State, Error: a.Error}, err)
+	return reply(&heddlev1.ApprovalServiceDecideResponse{State: a.State, Error: a.Error, NotTaken: a.NotTaken}, err)
 }
 
 // through stands between who has decided and who has passed it on.
@@ -68,6 +68,16 @@ func onBehalf(ctx context.Context, by string) string {
 		return by + through + caller
 	}
 	return by
+}
+
+// withoutToken returns why an approval has failed, for people outside.
+func withoutToken(why string) string {
+	who, reason, rejected := strings.Cut(why, ": ")
+	if !rejected {
+		return why
+	}
+	who, _, _ = strings.Cut(who, through)
+	return who + ": " + reason
 }
 
 // decide ends an approval as the caller of ctx wants.
@@ -142,7 +152,7 @@ func (s *approvals) Open(ctx context.Context, req *connect.Request[heddlev1.Appr
 	madeFor, _, _ = strings.Cut(madeFor, through) // people outside do not learn the names of tokens
 	answer := &heddlev1.ApprovalServiceOpenResponse{Question: q, By: madeFor, Until: j.GetRunAt()}
 	if over(j.GetState()) {
-		answer.State, answer.Error = j.GetState(), j.GetError()
+		answer.State, answer.Error = j.GetState(), withoutToken(j.GetError())
 	}
 	return connect.NewResponse(answer), nil
 }
@@ -159,5 +169,5 @@ func (s *approvals) Answer(ctx context.Context, req *connect.Request[heddlev1.Ap
 	}
 	ctx = access.With(ctx, access.Caller{Name: madeFor, Role: access.Operator})
 	a, err := s.decide(ctx, job, req.Msg.GetDecision(), link)
-	return reply(&heddlev1.ApprovalServiceAnswerResponse{State: a.State, Error: a.Error}, err)
+	return reply(&heddlev1.ApprovalServiceAnswerResponse{State: a.State, Error: withoutToken(a.Error), NotTaken: a.NotTaken}, err)
 }

@@ -130,7 +130,7 @@ func (s *workflows) Signal(ctx context.Context, req *connect.Request[heddlev1.Si
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.SignalResponse{State: a.State, Error: a.Error}), nil
+	return connect.NewResponse(&heddlev1.SignalResponse{State: a.State, Error: a.Error, NotTaken: a.NotTaken}), nil
 }
 
 // GiveUp ends the hold of a failed node.

@@ -47,6 +47,7 @@ var rules = []rule{
 	{dag.ErrRefused, connect.CodeFailedPrecondition, 0},
 	{model.ErrDoubt, connect.CodeUnavailable, time.Second},
 	{model.ErrOutdated, connect.CodeUnavailable, 200 * time.Millisecond},
+	{model.ErrKeyBusy, connect.CodeUnavailable, 200 * time.Millisecond},
 	{ErrNotLeader, connect.CodeUnavailable, 200 * time.Millisecond},
 	{ErrUnavailable, connect.CodeUnavailable, time.Second},
 	{ErrOverloaded, connect.CodeResourceExhausted, time.Second},

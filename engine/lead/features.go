@@ -26,6 +26,9 @@ type feature struct {
 	used atomic.Bool
 }
 
+// freeOnFailure names the option for people.
+const freeOnFailure = "unique keys that a failure frees"
+
 // features of this release.
 type features struct{ unique, schedules, limits, steps, waits feature }
 
@@ -40,13 +43,18 @@ func (f *features) init() {
 // newer reports whether a submission has what a leader of an earlier release would not
 // do, unless the cluster is known to use it.
 func (f *features) newer(sub *model.Submission) bool {
-	return sub.Unique != nil && !f.unique.used.Load() || f.newerNodes(sub.Nodes)
+	return sub.Unique != nil && (!f.unique.used.Load() || sub.Unique.FreeOnFailure) || f.newerNodes(sub.Nodes)
 }
 
 // may answers nil if the cluster uses what a submission has.
 func (w *Work) may(ctx context.Context, sub *model.Submission) error {
 	if sub.Unique != nil {
 		if err := w.uses(ctx, &w.features.unique); err != nil {
+			return err
+		}
+	}
+	if sub.Unique != nil && sub.Unique.FreeOnFailure {
+		if err := w.allCan(freeOnFailure); err != nil {
 			return err
 		}
 	}

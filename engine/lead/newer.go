@@ -26,11 +26,15 @@ func (w *Work) refuseNewer(ctx context.Context, subs []model.Submission, out []m
 func (w *Work) allowNewer(ctx context.Context) {
 	loop := w.loop("announcement of features")
 	said := limits.Engine{MaxBody: w.cfg.Limits.MaxBody, MaxNodes: w.cfg.Limits.MaxNodes, LooksAgain: true}
+	used := func(f *feature) func() error { return func() error { return w.uses(ctx, f) } }
 	for _, f := range []struct {
-		feature *feature
-		said    *bool
-	}{{&w.features.unique, &said.Unique}, {&w.features.limits, &said.Limits}, {&w.features.waits, &said.Waits}} {
-		for w.uses(ctx, f.feature) != nil {
+		may  func() error
+		said *bool
+	}{
+		{used(&w.features.unique), &said.Unique}, {used(&w.features.limits), &said.Limits}, {used(&w.features.waits), &said.Waits},
+		{func() error { return w.allCan(freeOnFailure) }, &said.Frees},
+	} {
+		for f.may() != nil {
 			if !pace.Wait(ctx, nil, raiseTime) {
 				return
 			}

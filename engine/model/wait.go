@@ -37,6 +37,8 @@ var Never = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 type Signalled struct {
 	State heddlev1.State // blocked: it has not been reached, and will take the signal
 	Error string
+	// NotTaken: another signal counts, or none.
+	NotTaken bool
 }
 
 // Signal is what ends a wait.

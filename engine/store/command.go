@@ -183,6 +183,7 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 	wr := &writer{fresh: c.fresh}
 	wr.add(g)
 	wr.queue(w)
+	g.dropKept(w)
 	if c.after != nil {
 		c.after(w, node)
 	}

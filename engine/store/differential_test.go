@@ -48,7 +48,7 @@ func TestDifferential(t *testing.T) {
 
 func runTwin(rt *rapid.T, s *opened, reign model.Reign, nodes int) {
 	intn := func(n int) int { return rapid.IntRange(0, n-1).Draw(rt, "n") }
-	g := dagtest.Random(intn, dagtest.Shape{Nodes: nodes, Edges: nodes + 2, Waits: true})
+	g := dagtest.Random(intn, dagtest.Shape{Nodes: nodes, Edges: nodes + 2, Waits: true, Races: true})
 	sortEdges(&g)
 	sim, err := dagtest.New(&g, s.cascadeLimit)
 	if err != nil {

@@ -202,6 +202,7 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 			continue
 		}
 		wr.add(g)
+		g.dropKept(w)
 		for _, e := range g.events {
 			done.change(g.id, int32(e.Node))
 		}

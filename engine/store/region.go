@@ -31,7 +31,11 @@ const (
 )
 
 // ruleFlags are the bits of a row's flags that the rules own.
-const ruleFlags = tables.FlagChildren | tables.FlagHold | tables.FlagCleanup | tables.FlagOpen | tables.FlagCancelled | tables.FlagReleased | cascadeMask
+const ruleFlags = tables.FlagChildren | tables.FlagHold | tables.FlagCleanup | tables.FlagOpen | tables.FlagCancelled | tables.FlagReleased |
+	tables.FlagWithdrawn | cascadeMask
+
+// flagWait is in no row. The queries of nodes add it to the flags of waits.
+const flagWait int32 = 1 << 30
 
 // nodeRow is what a row says of a node beyond the rules.
 type nodeRow struct {
@@ -133,12 +137,12 @@ func (g *graph) putNode(r tables.Raw) dag.ID {
 	if _, known := g.rows[id]; known {
 		return id
 	}
-	kind, flags := r.Int2(0), r.Int4(6)
+	kind, flags := r.Int2(0), r.Int4(6)&^flagWait
 	n := dag.Node{
 		ID: id, Batch: dag.ID(r.Int4(3)), IsBatch: kind == rowBatch,
 		State: dag.State(r.Int2(4)), Outcome: dag.Outcome(r.Int2(5)),
 		Need: r.Int4(7), Slack: r.Int4(8), Join: r.Int4(9), Life: r.Int4(10), ReleasedBy: dag.ID(r.Int4(11)),
-		Hi: -1,
+		Hi: -1, Wait: r.Int4(6)&flagWait != 0,
 	}
 	setRuleFlags(&n, flags)
 	switch kind {
@@ -162,6 +166,7 @@ func setRuleFlags(n *dag.Node, flags int32) {
 	n.Open = flags&tables.FlagOpen != 0
 	n.Cancelled = flags&tables.FlagCancelled != 0
 	n.Released = flags&tables.FlagReleased != 0
+	n.Withdrawn = flags&tables.FlagWithdrawn != 0 && n.Outcome == dag.Skipped // a retry by an earlier release leaves the bit
 	n.Cascade = dag.Cascade(flags & cascadeMask >> cascadeShift)
 }
 
@@ -171,6 +176,9 @@ func flagsOf(n *dag.Node, row int32) int32 {
 	flags := row&^ruleFlags | create.NodeFlags(n) | int32(n.Cascade)<<cascadeShift
 	if n.Cancelled {
 		flags |= tables.FlagCancelled
+	}
+	if n.Withdrawn {
+		flags |= tables.FlagWithdrawn
 	}
 	if n.Released && (n.IsBatch || n.State == dag.Ended) {
 		flags |= tables.FlagReleased

@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/jackc/pgx/v5"
 
@@ -60,9 +59,6 @@ func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan
 	return made, effects, unique.Created(ctx, tx, late)
 }
 
-// errEnded has the stream sent again.
-var errEnded = fmt.Errorf("%w: the run that held the unique key has just ended", model.ErrOutdated)
-
 // keyStream takes the key of a streamed submission, last in its transaction, so that
 // nobody waits for its sender. If another run holds it, the transaction is undone, and
 // the answer names that run.
@@ -82,7 +78,7 @@ func (s *Store) keyStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, hea
 	}
 	out := []model.Submitted{plan.Out}
 	s.Keys.Settle(ctx, []model.Submission{*header}, out, func([]model.Submission) []model.Submitted {
-		return []model.Submitted{{ID: plan.ID, Err: errEnded}}
+		return []model.Submitted{{ID: plan.ID, Err: model.ErrKeyBusy}}
 	})
 	if out[0].Err != nil || out[0].How != model.HowJoined {
 		return out[0], out[0].Err
@@ -92,7 +88,7 @@ func (s *Store) keyStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, hea
 		return out[0], nil
 	}
 	if done, err = s.Keys.Join(ctx, header, out[0].Run); errors.Is(err, unique.ErrMoved) {
-		err = errEnded
+		err = model.ErrKeyBusy
 	}
 	return done, err
 }

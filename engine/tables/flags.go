@@ -35,6 +35,8 @@ const (
 	// FlagTimed: the job was submitted with a time or a delay. Rows of earlier versions
 	// lack it.
 	FlagTimed int32 = 2048
+	// FlagWithdrawn: the wait was skipped, because what follows it went on without it.
+	FlagWithdrawn int32 = 1 << 15
 )
 
 // The size of args that lie in payloads is in five bits of a job's flags: of how

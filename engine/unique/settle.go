@@ -22,9 +22,6 @@ import (
 // pauses that grow to a fifth of a second.
 const settleTries = 50
 
-// errBusy is the answer after that.
-var errBusy = fmt.Errorf("%w: the unique key goes from run to run; try again", model.ErrOutdated)
-
 // Settle goes on with the submissions that Take has answered with Held, until each
 // has its run. again submits some of them once more.
 func (k *Keys) Settle(ctx context.Context, subs []model.Submission, out []model.Submitted, again func([]model.Submission) []model.Submitted) {
@@ -44,7 +41,7 @@ func (k *Keys) Settle(ctx context.Context, subs []model.Submission, out []model.
 			case !errors.Is(err, ErrMoved):
 				out[i].Err = err
 			case try == settleTries:
-				out[i].Err = errBusy
+				out[i].Err = model.ErrKeyBusy
 			default:
 				left, at = append(left, subs[i]), append(at, i)
 			}
@@ -76,7 +73,7 @@ func (k *Keys) settle(ctx context.Context, sub *model.Submission, held *Held) (m
 		return none, ErrMoved
 	case held.Holder == (uid.Workflow{}):
 		return none, ErrMoved
-	case sub.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REPLACE:
+	case sub.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REPLACE && sub.Unique.From != held.Holder:
 		run, err := k.Replace(ctx, held.Holder, sub)
 		if err != nil || run != held.Holder {
 			return model.Submitted{ID: sub.ID, Run: run, How: model.HowReplaced}, err
@@ -91,81 +88,109 @@ func (k *Keys) Join(ctx context.Context, sub *model.Submission, holder uid.Workf
 		done, err = Wait(ctx, tx, sub, holder)
 		return err
 	})
-	if err != nil && (pg.Passing(err) || pg.Code(err) == pg.CodeUnique || pg.LostConnection(err)) {
+	switch {
+	case err == nil, errors.Is(err, model.ErrRefused), errors.Is(err, model.ErrKeyTaken), errors.Is(err, model.ErrKeyBusy):
+	case pg.Passing(err), pg.Code(err) == pg.CodeUnique, pg.LostConnection(err):
 		err = ErrMoved // if it was written after all, the next look finds it
 	}
 	return done, err
 }
 
 // Wait has a submission run when the holder of its key has ended, or joins the
-// holder, as it asks. ErrMoved if another run holds the key now.
+// holder: as it asks, but it follows a holder that is leaving or has submitted it.
+// ErrMoved if another run holds the key now.
 func Wait(ctx context.Context, tx pgx.Tx, sub *model.Submission, holder uid.Workflow) (model.Submitted, error) {
-	run, err := attach(ctx, db.New(tx), sub, holder, func(kept bool) bool {
-		return sub.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN && !kept
+	u := sub.Unique
+	done, err := attach(ctx, db.New(tx), sub, holder, func(key *db.LockKeyRow) bool {
+		switch {
+		case u.From == holder:
+			return true
+		case u.Conflict == heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN && !key.Kept:
+			return true
+		}
+		return key.Leaving
 	})
-	how := model.HowWaits
-	if run == holder {
-		how = model.HowJoined
+	if err == nil && u.From == holder { // it may have ended, and only keep the key for its time
+		err = Free(ctx, tx, holder)
 	}
-	return model.Submitted{ID: sub.ID, Run: run, How: how}, err
+	return done, err
 }
 
 // Succeed has a submission run when a holder has ended that its caller has locked,
 // and is about to end in the same transaction.
 func Succeed(ctx context.Context, tx db.DBTX, sub *model.Submission, holder uid.Workflow) (run uid.Workflow, err error) {
-	return attach(ctx, db.New(tx), sub, holder, func(bool) bool { return true })
+	done, err := attach(ctx, db.New(tx), sub, holder, func(*db.LockKeyRow) bool { return true })
+	return done.Run, err
 }
 
 // attach notes which run answers for a submission: the holder of its key, or the one
-// that waits for the holder's end. follows decides, and learns whether the key is
-// kept beyond that end.
-func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder uid.Workflow, follows func(kept bool) bool) (run uid.Workflow, err error) {
-	u := sub.Unique
+// that waits for the holder's end. follows decides.
+func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder uid.Workflow, follows func(*db.LockKeyRow) bool) (model.Submitted, error) {
+	u, done := sub.Unique, model.Submitted{ID: sub.ID, Run: holder, How: model.HowJoined}
 	locked, err := q.LockKey(ctx, db.LockKeyParams{Key: u.Key, Holder: holder})
 	if err != nil {
-		return run, err
+		return done, err
 	}
 	if len(locked) == 0 {
-		return run, ErrMoved
+		return done, ErrMoved
 	}
 	var notes db.NoteKeyedParams
 	note := func(id, run uid.Workflow) {
 		notes.Ids, notes.Runs = append(notes.Ids, id), append(notes.Runs, run)
 		notes.Keys, notes.Works = append(notes.Keys, u.Key), append(notes.Works, u.Work)
 	}
-	run = holder
-	if follows(locked[0].Kept) {
-		if next := locked[0].NextID; next != nil {
-			run = *next
+	if next := locked[0].NextID; follows(&locked[0]) {
+		if next != nil {
+			done.Run, err = *next, sameWork(ctx, q, u, *next)
 		} else {
 			// Not the submission's own id: under that, it may lie in the inbox.
-			id, err := uuid.NewV7()
-			if err != nil {
-				return run, err
-			}
-			run = uid.Workflow(id)
-			note(run, run)
+			var id uuid.UUID
+			id, err = uuid.NewV7()
+			done.Run = uid.Workflow(id)
+			note(done.Run, done.Run)
 		}
-		if err := setNext(ctx, q, sub, run); err != nil {
-			return run, err
+		// Who only wants to join leaves the content of a run that waits as it is.
+		if err == nil && (next == nil || u.Body != nil || u.From == holder) {
+			done.How, err = model.HowWaits, setNext(ctx, q, u, holder, done.Run)
+		}
+		if err != nil {
+			return done, err
 		}
 	}
-	note(sub.ID, run)
+	note(sub.ID, done.Run)
 	// It fails if the submission was counted before, and is only repeated.
-	return run, q.NoteKeyed(ctx, notes)
+	return done, q.NoteKeyed(ctx, notes)
+}
+
+// sameWork refuses a submission if the run that waits for its key is of another name or kind.
+func sameWork(ctx context.Context, q *db.Queries, u *model.Unique, next uid.Workflow) error {
+	work, err := q.WorkOf(ctx, next)
+	if err == nil && work != u.Work {
+		err = fmt.Errorf("%w: %s (%s) is waiting for the unique key %q", model.ErrKeyTaken, next, work, u.Key)
+	}
+	return err
 }
 
 // setNext lets a run wait. Newer submissions give it their content, and lead to it.
-func setNext(ctx context.Context, q *db.Queries, sub *model.Submission, run uid.Workflow) error {
-	var s heddlev1.Submission
-	if err := proto.Unmarshal(sub.Unique.Body, &s); err != nil {
-		return fmt.Errorf("%w: the submission cannot be decoded: %w", model.ErrInvalid, err)
+func setNext(ctx context.Context, q *db.Queries, u *model.Unique, holder, run uid.Workflow) error {
+	s := &heddlev1.Submission{}
+	switch {
+	case u.Body != nil:
+		if err := proto.Unmarshal(u.Body, s); err != nil {
+			return fmt.Errorf("%w: the submission cannot be decoded: %w", model.ErrInvalid, err)
+		}
+	case u.Message != nil:
+		s = proto.CloneOf(u.Message)
+	case u.From == holder:
+		return fmt.Errorf("%w: the successor of run %s has to wait for its end, which a stream cannot; send it with Submit", model.ErrRefused, holder)
+	default: // its sender repeats it
+		return model.ErrKeyBusy
 	}
 	// When its turn comes, the key is its own.
 	s.Id, s.OnConflict = run.String(), heddlev1.OnConflict_ON_CONFLICT_JOIN
-	body, err := proto.Marshal(&s)
+	body, err := proto.Marshal(s)
 	if err != nil {
 		return err
 	}
-	return q.SetNext(ctx, db.SetNextParams{Key: sub.Unique.Key, NextID: run, NextBody: body})
+	return q.SetNext(ctx, db.SetNextParams{Key: u.Key, NextID: run, NextBody: body})
 }

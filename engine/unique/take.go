@@ -76,7 +76,7 @@ func take(ctx context.Context, q *db.Queries, fresh []*create.Plan) (won []*crea
 	if err != nil {
 		return nil, err
 	}
-	rows, err := q.KeyHolders(ctx, want.Keys)
+	rows, err := q.KeyHolders(ctx, db.KeyHoldersParams{Keys: want.Keys, Taken: taken})
 	if err != nil {
 		return nil, err
 	}
@@ -100,9 +100,25 @@ func take(ctx context.Context, q *db.Queries, fresh []*create.Plan) (won []*crea
 		notes.Keys, notes.Works = append(notes.Keys, p.Unique.Key), append(notes.Works, p.Unique.Work)
 	}
 	if len(notes.Ids) > 0 {
-		err = q.NoteKeyed(ctx, notes)
+		if err := q.NoteKeyed(ctx, notes); err != nil {
+			return nil, err
+		}
 	}
-	return won, err
+	return won, freeOnFailure(ctx, q, won)
+}
+
+// freeOnFailure notes which of some new holders lose their keys if they fail.
+func freeOnFailure(ctx context.Context, q *db.Queries, plans []*create.Plan) error {
+	var ids []uid.Workflow
+	for _, p := range plans {
+		if p.Unique.FreeOnFailure && p.Unique.For > 0 {
+			ids = append(ids, p.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	return q.FreeOnFailure(ctx, ids)
 }
 
 // meet answers a submission whose key another run holds, and returns that run if it
@@ -113,9 +129,11 @@ func meet(p *create.Plan, h *db.KeyHoldersRow) (joined uid.Workflow) {
 		p.Out = model.Submitted{ID: p.ID, Err: &Held{}}
 	case h.Over:
 		p.Out = model.Submitted{ID: p.ID, Err: &Held{Holder: h.WorkflowID, Over: true}}
+	case h.WorkflowID == p.Unique.From:
+		p.Out = model.Submitted{ID: p.ID, Err: &Held{Holder: h.WorkflowID}}
 	case h.Work != p.Unique.Work, p.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REFUSE:
 		p.Out = model.Submitted{ID: p.ID, Err: fmt.Errorf("%w: %s (%s) holds the unique key %q", model.ErrKeyTaken, h.WorkflowID, h.Work, p.Unique.Key)}
-	case p.Unique.Body != nil:
+	case p.Unique.Body != nil, h.Leaving:
 		p.Out = model.Submitted{ID: p.ID, Err: &Held{Holder: h.WorkflowID}}
 	default:
 		p.Out = answer(p, h.WorkflowID, model.HowJoined)
@@ -148,5 +166,9 @@ func Created(ctx context.Context, tx pgx.Tx, plans []*create.Plan) error {
 	if len(p.Ids) == 0 {
 		return nil
 	}
-	return db.New(tx).HoldKeysFor(ctx, p)
+	q := db.New(tx)
+	if err := q.HoldKeysFor(ctx, p); err != nil {
+		return err
+	}
+	return freeOnFailure(ctx, q, plans)
 }

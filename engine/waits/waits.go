@@ -11,14 +11,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/question"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -34,7 +32,7 @@ func New(s *store.Store, server *pg.Server) *Waits {
 }
 
 // Send ends the node that waits, or keeps the signal for it. A node takes the first signal
-// that is sent to it; a later one learns what became of the node.
+// that is sent to it; a later one learns what became of the node, and whether it was another.
 func (ws *Waits) Send(ctx context.Context, reign model.Reign, job uid.Job, s model.Signal) (a model.Signalled, eff model.Effects, err error) {
 	err = ws.store.Within(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)
@@ -45,9 +43,10 @@ func (ws *Waits) Send(ctx context.Context, reign model.Reign, job uid.Job, s mod
 		if err := meant(&node, &s); err != nil {
 			return err
 		}
+		sent := stored(ctx, &node, &s)
 		if node.State == tables.StateEnded {
-			a = model.Signalled{State: tables.OutcomeState(node.Outcome), Error: node.Error}
-			return nil
+			a, err = late(ctx, q, job, &node, sent)
+			return err
 		}
 		if s.Link != nil {
 			n, err := q.UseLink(ctx, db.UseLinkParams{ID: job.Workflow, Node: job.Node, Hash: s.Link})
@@ -58,18 +57,15 @@ func (ws *Waits) Send(ctx context.Context, reign model.Reign, job uid.Job, s mod
 				return fmt.Errorf("%w: this link has been used", model.ErrRefused)
 			}
 		}
-		p := db.KeepSignalParams{ID: job.Workflow, Node: job.Node, Body: s.Value, SentBy: access.From(ctx).Name}
-		if s.Reject != "" {
-			p.Rejected, p.Body = true, []byte(s.Reject)
-			if node.Route == model.RouteApproval {
-				p.Body = []byte(question.Rejected(p.SentBy, s.Reject))
-			}
-		}
-		if err := q.KeepSignal(ctx, p); err != nil || node.State == tables.StateBlocked {
-			a.State = heddlev1.State_STATE_BLOCKED
+		counts, err := keep(ctx, q, job, sent)
+		if err != nil {
 			return err
 		}
-		a, eff, err = ws.take(ctx, tx, job)
+		a.State = heddlev1.State_STATE_BLOCKED
+		if node.State != tables.StateBlocked {
+			a, eff, err = ws.take(ctx, tx, job)
+		}
+		a.NotTaken = !counts
 		return err
 	})
 	if err != nil {

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"testing"
 	"time"
@@ -81,5 +82,8 @@ func payTwice(ctx context.Context, c *heddle.Client, n int) (*heddle.Run, error)
 	if err := paid.Send(ctx, run, "paid", n); err != nil {
 		return nil, err
 	}
-	return run, paid.Send(ctx, run, "paid", -1)
+	if err := paid.Send(ctx, run, "paid", -1); !errors.Is(err, heddle.ErrRefused) { // it is, once the run has ended
+		return run, err
+	}
+	return run, nil
 }

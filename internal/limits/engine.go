@@ -19,6 +19,8 @@ type Engine struct {
 	Limits bool
 	// Waits: nodes may wait for signals and times.
 	Waits bool
+	// Frees: a failure may free a unique key.
+	Frees bool
 	// LooksAgain: after a notification, the leader looks for submissions that were committed
 	// without one. Only the leader needs to do so.
 	LooksAgain bool
@@ -39,6 +41,7 @@ const (
 	withLimits = " and knows limits"
 	withWaits  = " and knows waits"
 	withLooks  = " and looks again"
+	withFrees  = " and frees keys"
 	withKeys   = " and takes unique keys"
 )
 
@@ -54,6 +57,9 @@ func (e Engine) String() string {
 	if e.LooksAgain {
 		text += withLooks
 	}
+	if e.Frees {
+		text += withFrees
+	}
 	if e.Unique {
 		text += withKeys
 	}
@@ -68,6 +74,6 @@ func ReadEngine(text string) Engine {
 		return DefaultEngine()
 	}
 	e.Unique, e.Limits, e.Waits = strings.HasSuffix(text, withKeys), strings.Contains(text, withLimits), strings.Contains(text, withWaits)
-	e.LooksAgain = strings.Contains(text, withLooks)
+	e.LooksAgain, e.Frees = strings.Contains(text, withLooks), strings.Contains(text, withFrees)
 	return e
 }

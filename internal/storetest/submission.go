@@ -55,6 +55,9 @@ func ChunkOf(g *dag.Graph) *model.Chunk {
 		} else {
 			n.Job = &model.Job{Kind: "k", Queue: "q", MaxAttempts: 3}
 		}
+		if def.Wait {
+			n.Job = &model.Job{Kind: model.KindSleep, Queue: model.WaitQueue, Priority: model.WaitPriority, MaxAttempts: 1}
+		}
 		c.Nodes = append(c.Nodes, n)
 	}
 	return c

@@ -51,7 +51,7 @@ func (b *bounds) check(id string, body []byte) error {
 		return invalid("id %s was made at %s, more than a day off the database's clock, %s; make a new id, and check the clock of this machine",
 			id, at.UTC().Format(time.RFC3339), b.now.UTC().Format(time.RFC3339))
 	}
-	if len(body) <= min(b.MaxBody, b.MaxNodes) && b.Unique && b.Limits && b.Waits {
+	if len(body) <= min(b.MaxBody, b.MaxNodes) && b.Unique && b.Limits && b.Waits && b.Frees {
 		return nil // whatever is in it
 	}
 	var s heddlev1.Submission
@@ -60,6 +60,9 @@ func (b *bounds) check(id string, body []byte) error {
 	}
 	if s.GetUnique() != "" && !b.Unique {
 		return fmt.Errorf("submit in a transaction: %w: the engines of this database do not support unique keys yet; upgrade all of them", heddle.ErrRefused)
+	}
+	if s.GetFreeOnFailure() && !b.Frees {
+		return fmt.Errorf("submit in a transaction: %w: the engines of this database do not support FreeOnFailure yet; upgrade all of them", heddle.ErrRefused)
 	}
 	if job := s.GetJob(); job != nil {
 		return b.job("the job", job)

@@ -12,8 +12,12 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
 
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/origin"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
 // Tx is a pgx transaction, such as pool.Begin returns.
@@ -56,6 +60,8 @@ const (
 // Work with a unique key (WorkflowOptions.Unique) gets it after the commit. If another
 // run holds the key then, the returned Run leads to that one. With
 // [heddle.ConflictRefuse], the workflow has failed instead, and names the holder.
+// Work that a handler submits with its context, under the key of its own run, starts
+// after that run.
 //
 // If an engine has to refuse a submission after the commit all the same, for
 // example because it was restarted with lower limits, the workflow has failed:
@@ -73,6 +79,9 @@ func Submit(ctx context.Context, tx Tx, w heddle.Work, opts ...Options) (*heddle
 	if err != nil {
 		return nil, err
 	}
+	if body, err = fromHandler(ctx, body); err != nil {
+		return nil, fmt.Errorf("submit in a transaction: %w", err)
+	}
 	bounds, err := readBounds(ctx, tx, o.Schema)
 	if err != nil {
 		return nil, fmt.Errorf("submit in a transaction: %w", err)
@@ -84,6 +93,20 @@ func Submit(ctx context.Context, tx Tx, w heddle.Work, opts ...Options) (*heddle
 		return nil, fmt.Errorf("submit in a transaction: %w", err)
 	}
 	return heddle.NewRun(o.Client, id), nil
+}
+
+// fromHandler notes in an encoded submission which run has sent it, if ctx is that of a handler.
+func fromHandler(ctx context.Context, body []byte) ([]byte, error) {
+	a := attempt.From(ctx)
+	if a == nil {
+		return body, nil
+	}
+	var s heddlev1.Submission
+	if err := proto.Unmarshal(body, &s); err != nil || s.GetUnique() == "" {
+		return body, err
+	}
+	origin.Put(&s, a.WorkflowID())
+	return proto.Marshal(&s)
 }
 
 // chosen are the options that count.

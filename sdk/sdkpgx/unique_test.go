@@ -3,6 +3,7 @@ package sdkpgx
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -29,7 +30,7 @@ func allowed(t *testing.T, conn *pgx.Conn) {
 		if err := tx.Rollback(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if b.Unique && b.Limits && b.Waits {
+		if b.Unique && b.Limits && b.Waits && b.Frees {
 			return
 		}
 	}
@@ -163,5 +164,67 @@ func TestUsesInATransaction(t *testing.T) {
 	var said string
 	if err := conn.QueryRow(t.Context(), "SELECT concat_ws(' ', key, tenant, uses) FROM heddle.heddle_jobs").Scan(&said); err != nil || said != "shop 7 acme {smtp/gmail.com}" {
 		t.Errorf("%q, %v", said, err)
+	}
+}
+
+// A job finishes itself and submits its next run in one transaction. The engine may read the
+// submission before or after it has ended the job.
+func TestSuccessorInATransaction(t *testing.T) {
+	dsn := enginetest.Database(t)
+	client := start(t, dsn, func(*engine.Config) {})
+	allowed(t, connect(t, dsn))
+	pool, err := pgxpool.New(t.Context(), dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pool.Close()
+	type turn struct{ Chain, N int }
+	chains := []struct {
+		o     heddle.JobOptions
+		plain bool // as a worker of the last release does it: the submission does not say where it comes from
+	}{{}, {plain: true}, {o: heddle.JobOptions{UniqueFor: time.Hour}}, {o: heddle.JobOptions{OnConflict: heddle.ConflictRefuse}}}
+	poll := heddle.NewKind[turn, heddle.None]("poll")
+	job := func(t turn) heddle.Job {
+		return poll.Job(t, chains[t.Chain].o, heddle.JobOptions{Unique: fmt.Sprint(t.Chain)})
+	}
+	ended := make(chan error, len(chains))
+	w := heddle.NewWorker(client, heddle.WorkerConfig{})
+	poll.Do(w, func(ctx context.Context, at turn) error {
+		if at.N == 6 {
+			ended <- nil
+			return nil
+		}
+		from := ctx
+		if chains[at.Chain].plain {
+			from = t.Context()
+		}
+		var next *heddle.Run
+		err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) (err error) {
+			if next, err = Submit(from, tx, job(turn{at.Chain, at.N + 1}), Options{Client: client}); err != nil {
+				return err
+			}
+			return Done(ctx, tx, nil)
+		})
+		if err == nil && at.N%2 == 0 { // Get has the submission read
+			if s, err := next.Get(t.Context()); err == nil && s.ID == heddle.JobInfo(ctx).WorkflowID {
+				ended <- fmt.Errorf("%+v has joined itself", at)
+			}
+		}
+		return err
+	})
+	ctx, stop := context.WithCancel(t.Context())
+	var working sync.WaitGroup
+	working.Go(func() { _ = w.Run(ctx) })
+	defer working.Wait()
+	defer stop()
+	for i := range chains {
+		if _, err := client.Submit(ctx, job(turn{i, 1})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range chains {
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
 	}
 }

@@ -40,6 +40,7 @@ type state struct {
 	keys    map[string]bool // of AddNow, each behind the number of its job
 	created time.Time
 	unique  *heddlev1.Submission // its key, and for how long
+	until   time.Time            // with FreeOnFailure: until when it holds its key unless it fails
 	work    string               // what may join it
 }
 
@@ -80,7 +81,7 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 	r := &Run{submitted: "created", state: &state{
 		e: e, id: id, headers: s.GetHeaders(), created: e.now, names: make(map[dag.ID]map[string]dag.ID), keys: make(map[string]bool),
 		jobs:   []*job{{priority: s.GetRoot().GetPriority()}},
-		unique: &heddlev1.Submission{Unique: s.GetUnique(), UniqueFor: s.GetUniqueFor()},
+		unique: &heddlev1.Submission{Unique: s.GetUnique(), UniqueFor: s.GetUniqueFor(), FreeOnFailure: s.GetFreeOnFailure()},
 	}}
 	wire := s.GetGraph()
 	if j := s.GetJob(); j != nil {
@@ -119,7 +120,7 @@ func (r *Run) graph(wire *heddlev1.Graph, batch dag.ID) (*dag.Graph, error) {
 		}
 		def := dag.Def{
 			Name: spec.GetName(), Kind: spec.GetJob().GetKind(), Batch: dag.ID(spec.GetContainer()), IsBatch: spec.GetBatch() != nil,
-			Join: spec.GetJoin(), Hold: spec.GetHold(), Cleanup: spec.GetCleanup(), Open: spec.GetBatch().GetOpen(),
+			Join: spec.GetJoin(), Hold: spec.GetHold(), Cleanup: spec.GetCleanup(), Wait: spec.GetWait() != nil, Open: spec.GetBatch().GetOpen(),
 			Tolerance: dag.Tolerance{Count: spec.GetBatch().GetToleranceCount(), Percent: spec.GetBatch().GetTolerancePercent()},
 		}
 		if def.Batch == dag.Root {
@@ -260,6 +261,9 @@ func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
 		if j := r.jobs[c.Node.ID]; c.Told && j.running != nil {
 			j.running.tell(heddle.ErrCancelled)
 		}
+		if j := r.jobs[c.Node.ID]; j.sent != nil && j.sent.life != c.Node.Life {
+			j.sent = nil
+		}
 		if c.Reset {
 			j := r.jobs[c.Node.ID]
 			j.turn++
@@ -348,6 +352,12 @@ func word(o heddle.Outcome) string {
 // because of them. Drain then runs them again. If the retry is refused, the
 // test ends.
 func (r *Run) Retry(paths ...string) { r.each(dag.Event{Kind: dag.Retry}, paths) }
+
+// RetryDownstream is Retry with [heddle.RetryOptions.Downstream]: what has run after the nodes
+// runs again, too. A wait that has succeeded waits again.
+func (r *Run) RetryDownstream(paths ...string) {
+	r.each(dag.Event{Kind: dag.Retry, Downstream: true}, paths)
+}
 
 // Cancel cancels the nodes at the paths or, without paths, the workflow. The
 // context of a running handler ends with ErrCancelled.

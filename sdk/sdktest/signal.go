@@ -15,10 +15,12 @@ import (
 type sent struct {
 	value  []byte
 	reject string
+	life   int32 // of the node, when it was sent
 }
 
 // Send sends a signal to the node at the path, as [heddle.Signal.Send] does. The test ends
-// if the node does not wait for it, or has ended without one.
+// if the node does not wait for it or has ended without one, or if the run has ended with
+// another value.
 func Send[T any](r *Run, s heddle.Signal[T], path string, value T) {
 	r.e.t.Helper()
 	body, err := json.Marshal(value)
@@ -79,9 +81,12 @@ func (r *Run) signal(path, name string, s sent, want dag.Outcome) {
 		r.e.t.Fatalf("sdktest: %s waits for the signal %q, not for %q", r.called(id), waits, name)
 	case n.State == dag.Ended && n.Outcome != want:
 		r.e.t.Fatalf("sdktest: %s has already ended: %s %s", r.called(id), n.Outcome, j.err)
+	case r.over() && want == dag.Succeeded && question.Compare(j.result, s.value, waits == "") == question.Different:
+		r.e.t.Fatalf("sdktest: the workflow has ended, and %s has taken another value", r.called(id))
 	case n.State == dag.Ended || j.sent != nil:
 		return // the first one counts
 	}
+	s.life = n.Life
 	j.sent = &s
 	if n.State == dag.Released {
 		r.wake(id)

@@ -1,10 +1,14 @@
 package sdktest
 
 import (
+	"context"
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/origin"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
 // holder is the run that holds a unique key.
@@ -17,7 +21,7 @@ type holder struct {
 // once submits work with a unique key.
 func (e *Engine) once(s *heddlev1.Submission) (*Run, error) {
 	e.t.Helper()
-	key, how := s.GetUnique(), s.GetOnConflict()
+	key, how, from := s.GetUnique(), s.GetOnConflict(), origin.Take(s)
 	work := "workflow " + s.GetName()
 	if job := s.GetJob(); job != nil {
 		work = "job " + job.GetKind()
@@ -38,6 +42,12 @@ func (e *Engine) once(s *heddlev1.Submission) (*Run, error) {
 		r.start()
 		r.free()
 		return r, nil
+	case h.next != nil && h.next.work != work && (from == h.run.ID() || h.leaving()):
+		e.t.Fatalf("sdktest: %s (%s) is waiting for the unique key %q", h.next.ID(), h.next.work, key)
+	case from == h.run.ID():
+		next := h.wait(r)
+		h.run.free()
+		return next.as("waits"), nil
 	case h.run.work != work, how == heddlev1.OnConflict_ON_CONFLICT_REFUSE:
 		e.t.Fatalf("sdktest: %s (%s) holds the unique key %q", h.run.ID(), h.run.work, key)
 	case how == heddlev1.OnConflict_ON_CONFLICT_REPLACE && !h.run.begun():
@@ -46,10 +56,35 @@ func (e *Engine) once(s *heddlev1.Submission) (*Run, error) {
 			return nil, err
 		}
 		return next.as("replaced"), nil
-	case how == heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN && h.until.IsZero():
+	case h.leaving() && h.next != nil && how < heddlev1.OnConflict_ON_CONFLICT_REPLACE:
+		return h.next.as("joined"), nil
+	case h.leaving(), how == heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN && h.until.IsZero():
 		return h.wait(r).as("waits"), nil
 	}
 	return h.run.as("joined"), nil
+}
+
+// SubmitFrom is Submit for a handler, with its context. As with [heddle.Client.Submit], work
+// under the unique key of the handler's own run starts after that run.
+func (e *Engine) SubmitFrom(ctx context.Context, w heddle.Work) *Run {
+	e.t.Helper()
+	s, _ := e.encode(w)
+	if a := attempt.From(ctx); a != nil {
+		origin.Put(s, a.WorkflowID())
+	}
+	defer e.lock()()
+	r, err := e.submit(s)
+	if err != nil {
+		e.t.Fatalf("sdktest: %v", err)
+	}
+	return r
+}
+
+// leaving reports whether the holder is being cancelled, and loses the key at its end.
+func (h *holder) leaving() bool {
+	r := h.run
+	cancelled := r.sim.Node(dag.Root).Cancelled || r.lone && r.sim.Node(1).Cancelled
+	return cancelled && !r.over() && (h.next != nil || !r.e.now.Before(h.until) || r.unique.GetFreeOnFailure())
 }
 
 // wait lets a run begin after the holder. One that waits already gets its content.
@@ -77,6 +112,9 @@ func (r *Run) free() {
 		next.free() // it may have been cancelled meanwhile
 	} else if h.until.IsZero() {
 		delete(r.e.holders, r.unique.GetUnique())
+	} else if r.unique.GetFreeOnFailure() && r.sim.Node(dag.Root).Outcome&(dag.Failed|dag.Cancelled) != 0 {
+		r.until = h.until
+		delete(r.e.holders, r.unique.GetUnique())
 	}
 }
 
@@ -92,7 +130,7 @@ func (r *Run) keep() {
 		r.e.t.Fatalf("sdktest: %s holds the unique key %q now", h.run.ID(), key)
 	}
 	if h == nil || h.run.state != r.state {
-		r.e.holders[key] = &holder{run: r}
+		r.e.holders[key] = &holder{run: r, until: r.until}
 	}
 }
 

@@ -53,14 +53,14 @@ func (l Limits) header(s *heddlev1.Submission) (model.Submission, defaults, erro
 	if err := name("name", s.GetName()); err != nil {
 		return sub, defaults{}, err
 	}
+	if sub.Unique, err = unique(s, id.String()); err != nil { // it takes its header out
+		return sub, defaults{}, err
+	}
 	d, err := newDefaults(s.GetHeaders())
 	if err != nil {
 		return sub, d, err
 	}
 	if d.runAt, err = moment("run_at", s.GetRunAt()); err != nil {
-		return sub, d, err
-	}
-	if sub.Unique, err = unique(s, id.String()); err != nil {
 		return sub, d, err
 	}
 	sub.Headers = d.encoded

@@ -7,6 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/origin"
 )
 
 // maxWaiting is the most nodes of a submission that may wait for another run's end.
@@ -14,13 +15,16 @@ const maxWaiting = 10_000
 
 // unique converts the unique key of a submission; nil: it has none.
 func unique(s *heddlev1.Submission, id string) (*model.Unique, error) {
-	how := s.GetOnConflict()
+	how, from := s.GetOnConflict(), origin.Take(s)
 	if s.GetUnique() == "" {
 		if s.GetUniqueFor() != nil {
 			return nil, invalid("unique_for", "is set, but unique is empty")
 		}
 		if how != heddlev1.OnConflict_ON_CONFLICT_UNSPECIFIED {
 			return nil, invalid("on_conflict", "is set, but unique is empty")
+		}
+		if s.GetFreeOnFailure() {
+			return nil, invalid("free_on_failure", "is set, but unique is empty")
 		}
 		return nil, nil
 	}
@@ -34,7 +38,15 @@ func unique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 	if err != nil {
 		return nil, err
 	}
-	u := &model.Unique{Key: s.GetUnique(), Work: "workflow " + s.GetName(), For: period, Conflict: how}
+	u := &model.Unique{Key: s.GetUnique(), Work: "workflow " + s.GetName(), For: period, Conflict: how, FreeOnFailure: s.GetFreeOnFailure()}
+	if from != "" {
+		if u.From, err = WorkflowID("headers["+origin.Header+"]", from); err != nil {
+			return nil, err
+		}
+	}
+	if s.GetWork() != nil {
+		u.Message = s
+	}
 	if job := s.GetJob(); job != nil {
 		u.Work = "job " + job.GetKind()
 	}

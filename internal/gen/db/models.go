@@ -253,6 +253,7 @@ type Keyed struct {
 	Run        uid.Workflow
 	Key        string
 	Work       string
+	HeldUntil  pgtype.Timestamptz
 }
 
 type Limit struct {

@@ -71,6 +71,39 @@ func (q *Queries) AllSignalsWaitedFor(ctx context.Context, arg AllSignalsWaitedF
 	return items, nil
 }
 
+const dropLinks = `-- name: DropLinks :exec
+DELETE FROM links WHERE workflow_id = $1 AND node = ANY($2::int4[])
+`
+
+type DropLinksParams struct {
+	ID    uid.Workflow
+	Nodes []int32
+}
+
+func (q *Queries) DropLinks(ctx context.Context, arg DropLinksParams) error {
+	_, err := q.db.Exec(ctx, dropLinks, arg.ID, arg.Nodes)
+	return err
+}
+
+const dropSignals = `-- name: DropSignals :exec
+WITH dropped AS (
+    DELETE FROM signals s WHERE s.workflow_id = $1 AND s.node = ANY($2::int4[]) RETURNING s.workflow_id, s.node, s.sent_by
+)
+INSERT INTO audit (workflow_id, node, action, note)
+SELECT d.workflow_id, d.node, 'signal dropped', 'it was sent before the retry' || CASE WHEN d.sent_by <> '' THEN ', by ' || d.sent_by ELSE '' END FROM dropped d
+`
+
+type DropSignalsParams struct {
+	ID    uid.Workflow
+	Nodes []int32
+}
+
+// Nodes begin a new life: what was kept for the one before goes, and the record says so.
+func (q *Queries) DropSignals(ctx context.Context, arg DropSignalsParams) error {
+	_, err := q.db.Exec(ctx, dropSignals, arg.ID, arg.Nodes)
+	return err
+}
+
 const findLink = `-- name: FindLink :many
 SELECT workflow_id, node, made_for FROM links WHERE hash = $1
 `
@@ -123,6 +156,40 @@ func (q *Queries) KeepSignal(ctx context.Context, arg KeepSignalParams) error {
 		arg.SentBy,
 	)
 	return err
+}
+
+const keptSignal = `-- name: KeptSignal :many
+SELECT rejected, body FROM signals WHERE workflow_id = $1 AND node = $2
+`
+
+type KeptSignalParams struct {
+	ID   uid.Workflow
+	Node int32
+}
+
+type KeptSignalRow struct {
+	Rejected bool
+	Body     []byte
+}
+
+func (q *Queries) KeptSignal(ctx context.Context, arg KeptSignalParams) ([]KeptSignalRow, error) {
+	rows, err := q.db.Query(ctx, keptSignal, arg.ID, arg.Node)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []KeptSignalRow
+	for rows.Next() {
+		var i KeptSignalRow
+		if err := rows.Scan(&i.Rejected, &i.Body); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }
 
 const lockGraph = `-- name: LockGraph :many
@@ -295,6 +362,25 @@ func (q *Queries) TakeSignal(ctx context.Context, arg TakeSignalParams) ([]TakeS
 	return items, nil
 }
 
+const takenSignal = `-- name: TakenSignal :one
+SELECT coalesce(p.body, f.result, '')::bytea FROM finished_jobs f
+  LEFT JOIN payloads p ON f.flags & 128 <> 0 AND p.workflow_id = $1 AND p.node = $2 AND p.slot = 1
+ WHERE f.workflow_id = $1 AND f.node = $2
+`
+
+type TakenSignalParams struct {
+	ID   uid.Workflow
+	Node int32
+}
+
+// What a node that has succeeded was sent.
+func (q *Queries) TakenSignal(ctx context.Context, arg TakenSignalParams) ([]byte, error) {
+	row := q.db.QueryRow(ctx, takenSignal, arg.ID, arg.Node)
+	var column_1 []byte
+	err := row.Scan(&column_1)
+	return column_1, err
+}
+
 const useLink = `-- name: UseLink :execrows
 UPDATE links SET used = true WHERE workflow_id = $1 AND node = $2 AND hash = $3 AND NOT used
 `
@@ -314,9 +400,9 @@ func (q *Queries) UseLink(ctx context.Context, arg UseLinkParams) (int64, error)
 }
 
 const waitingNode = `-- name: WaitingNode :many
-SELECT j.route, j.state, 0::int2 AS outcome, j.args, ''::text AS error FROM jobs j WHERE j.workflow_id = $1 AND j.node = $2
+SELECT j.route, j.state, 0::int2 AS outcome, j.args, ''::text AS error, 0::int4 AS flags FROM jobs j WHERE j.workflow_id = $1 AND j.node = $2
 UNION ALL
-SELECT f.route, 2::int2, f.outcome, f.args, COALESCE(f.error, '')::text FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = $2
+SELECT f.route, 2::int2, f.outcome, f.args, COALESCE(f.error, '')::text, COALESCE(f.flags, 0)::int4 FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = $2
 `
 
 type WaitingNodeParams struct {
@@ -330,6 +416,7 @@ type WaitingNodeRow struct {
 	Outcome int16
 	Args    []byte
 	Error   string
+	Flags   int32
 }
 
 // The node that a signal is for. State 2: it has ended.
@@ -348,6 +435,7 @@ func (q *Queries) WaitingNode(ctx context.Context, arg WaitingNodeParams) ([]Wai
 			&i.Outcome,
 			&i.Args,
 			&i.Error,
+			&i.Flags,
 		); err != nil {
 			return nil, err
 		}

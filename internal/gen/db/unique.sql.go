@@ -59,7 +59,10 @@ func (q *Queries) ForgetOldKeyed(ctx context.Context, before uid.Workflow) error
 
 const freeKeys = `-- name: FreeKeys :exec
 DELETE FROM unique_keys k
- WHERE k.workflow_id = ANY($1::uuid[]) AND (k.expires_at IS NULL OR k.expires_at <= now()) AND heddle_ended(k.workflow_id)
+ WHERE k.workflow_id = ANY($1::uuid[]) AND heddle_ended(k.workflow_id)
+   AND CASE WHEN k.expires_at IS NULL OR k.expires_at <= now() THEN true
+            WHEN EXISTS (SELECT FROM keyed d WHERE d.workflow_id = ANY($1::uuid[]) AND d.workflow_id = k.workflow_id AND d.held_until IS NOT NULL) THEN heddle_failed(k.workflow_id)
+            ELSE false END
 `
 
 func (q *Queries) FreeKeys(ctx context.Context, ids []uid.Workflow) error {
@@ -75,6 +78,16 @@ DELETE FROM unique_keys k
 // Keys whose time is over, and that nobody has asked for.
 func (q *Queries) FreeOldKeys(ctx context.Context) error {
 	_, err := q.db.Exec(ctx, freeOldKeys)
+	return err
+}
+
+const freeOnFailure = `-- name: FreeOnFailure :exec
+UPDATE keyed d SET held_until = k.expires_at FROM unique_keys k WHERE k.workflow_id = ANY($1::uuid[]) AND d.workflow_id = k.workflow_id
+`
+
+// Notes that these holders lose their keys if they fail or are cancelled.
+func (q *Queries) FreeOnFailure(ctx context.Context, ids []uid.Workflow) error {
+	_, err := q.db.Exec(ctx, freeOnFailure, ids)
 	return err
 }
 
@@ -147,20 +160,27 @@ func (q *Queries) KeepKeys(ctx context.Context, ids []uid.Workflow) error {
 }
 
 const keyHolders = `-- name: KeyHolders :many
-SELECT key, workflow_id, work, (coalesce(expires_at <= now(), false) AND heddle_ended(workflow_id))::bool AS over
-  FROM unique_keys WHERE key = ANY($1::text[])
+SELECT key, workflow_id, work, (coalesce(expires_at <= now(), false) AND heddle_ended(workflow_id))::bool AS over,
+       (CASE WHEN workflow_id = ANY($1::uuid[]) THEN false ELSE heddle_leaving(workflow_id, expires_at, next_id IS NOT NULL) END)::bool AS leaving
+  FROM unique_keys WHERE key = ANY($2::text[])
 `
+
+type KeyHoldersParams struct {
+	Taken []uid.Workflow
+	Keys  []string
+}
 
 type KeyHoldersRow struct {
 	Key        string
 	WorkflowID uid.Workflow
 	Work       string
 	Over       bool
+	Leaving    bool
 }
 
-// A statement of its own, behind TakeKeys: who has them.
-func (q *Queries) KeyHolders(ctx context.Context, keys []string) ([]KeyHoldersRow, error) {
-	rows, err := q.db.Query(ctx, keyHolders, keys)
+// A statement of its own, behind TakeKeys: who has them. taken are the runs that have just got theirs.
+func (q *Queries) KeyHolders(ctx context.Context, arg KeyHoldersParams) ([]KeyHoldersRow, error) {
+	rows, err := q.db.Query(ctx, keyHolders, arg.Taken, arg.Keys)
 	if err != nil {
 		return nil, err
 	}
@@ -173,6 +193,7 @@ func (q *Queries) KeyHolders(ctx context.Context, keys []string) ([]KeyHoldersRo
 			&i.WorkflowID,
 			&i.Work,
 			&i.Over,
+			&i.Leaving,
 		); err != nil {
 			return nil, err
 		}
@@ -343,7 +364,8 @@ func (q *Queries) LastOfKey(ctx context.Context, key string) ([]uid.Workflow, er
 }
 
 const lockKey = `-- name: LockKey :many
-SELECT next_id, (expires_at IS NOT NULL)::bool AS kept FROM unique_keys WHERE key = $1 AND workflow_id = $2 FOR UPDATE
+SELECT next_id, (expires_at IS NOT NULL)::bool AS kept, heddle_leaving(workflow_id, expires_at, next_id IS NOT NULL)::bool AS leaving
+  FROM unique_keys WHERE key = $1 AND workflow_id = $2 FOR UPDATE
 `
 
 type LockKeyParams struct {
@@ -352,8 +374,9 @@ type LockKeyParams struct {
 }
 
 type LockKeyRow struct {
-	NextID *uid.Workflow
-	Kept   bool
+	NextID  *uid.Workflow
+	Kept    bool
+	Leaving bool
 }
 
 // Of a run that holds it. What follows in later statements sees what this one has
@@ -367,7 +390,7 @@ func (q *Queries) LockKey(ctx context.Context, arg LockKeyParams) ([]LockKeyRow,
 	var items []LockKeyRow
 	for rows.Next() {
 		var i LockKeyRow
-		if err := rows.Scan(&i.NextID, &i.Kept); err != nil {
+		if err := rows.Scan(&i.NextID, &i.Kept, &i.Leaving); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -448,7 +471,9 @@ WITH ended AS (
      WHERE k.workflow_id = ANY($1::uuid[]) AND k.next_id IS NOT NULL
        AND heddle_ended(k.workflow_id)
 ), passed AS (
-    UPDATE unique_keys k SET workflow_id = e.next_id, expires_at = NULL, next_id = NULL, next_at = NULL, next_body = NULL FROM ended e WHERE k.key = e.key
+    UPDATE unique_keys k SET workflow_id = e.next_id, expires_at = NULL, next_id = NULL, next_at = NULL, next_body = NULL,
+           work = coalesce((SELECT d.work FROM keyed d WHERE d.workflow_id = e.next_id), k.work)
+      FROM ended e WHERE k.key = e.key
 ), put AS (
     INSERT INTO submissions (workflow_id, part, parts, created_at, body) SELECT e.next_id, 0, 1, e.next_at, e.next_body FROM ended e RETURNING 1
 )
@@ -580,15 +605,26 @@ func (q *Queries) TakeKeys(ctx context.Context, arg TakeKeysParams) ([]uid.Workf
 }
 
 const takeKeysAgain = `-- name: TakeKeysAgain :exec
-INSERT INTO unique_keys (key, work, workflow_id)
-SELECT d.key, d.work, d.workflow_id FROM keyed d
+INSERT INTO unique_keys (key, work, workflow_id, expires_at)
+SELECT d.key, d.work, d.workflow_id, CASE WHEN d.held_until > now() THEN d.held_until END FROM keyed d
  WHERE d.workflow_id = ANY($1::uuid[]) AND d.run = d.workflow_id
  ORDER BY d.key
 ON CONFLICT DO NOTHING
 `
 
-// And take one again that they have lost.
+// And take one again that they have lost; if by their failure, for the rest of its time.
 func (q *Queries) TakeKeysAgain(ctx context.Context, ids []uid.Workflow) error {
 	_, err := q.db.Exec(ctx, takeKeysAgain, ids)
 	return err
+}
+
+const workOf = `-- name: WorkOf :one
+SELECT work FROM keyed WHERE workflow_id = $1
+`
+
+func (q *Queries) WorkOf(ctx context.Context, id uid.Workflow) (string, error) {
+	row := q.db.QueryRow(ctx, workOf, id)
+	var work string
+	err := row.Scan(&work)
+	return work, err
 }

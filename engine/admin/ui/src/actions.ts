@@ -52,6 +52,7 @@ export function jobActions(t: Target): Action[] {
   if (!isOperator.value) return [];
   const list: Action[] = [];
   if (t.state === "failed" || t.state === "cancelled") list.push(retry(t, "job"), dismiss(t));
+  if (t.state === "succeeded" && (t.kind === "heddle.signal" || t.kind === "heddle.approval")) list.push(waitAgain(t));
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
   else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
   else if (t.state === "scheduled" || t.state === "retryable") list.push(runNow(t));
@@ -159,8 +160,8 @@ function signal(t: Target): Action {
     action: "Send",
     field: "Value: JSON or text",
   }, async ({ field }) => {
-    await call("WorkflowService/Signal", { ...address(t), ...(field ? { valueJson: isJSON(field) ? field : JSON.stringify(field) } : {}) });
-    return `Sent ${t.label} its signal`;
+    const a = await call("WorkflowService/Signal", { ...address(t), ...(field ? { valueJson: isJSON(field) ? field : JSON.stringify(field) } : {}) });
+    return a.notTaken ? `${t.label} did not take the signal: it already has one, or has ended` : `Sent ${t.label} its signal`;
   });
 }
 
@@ -172,8 +173,20 @@ function reject(t: Target): Action {
     danger: true,
     field: "Reason",
   }, async ({ field }) => {
-    await call("WorkflowService/Signal", { ...address(t), reject: field || "rejected" });
-    return `Rejected ${t.label}`;
+    const a = await call("WorkflowService/Signal", { ...address(t), reject: field || "rejected" });
+    return a.notTaken ? `${t.label} was not rejected: it already has a signal, or has ended` : `Rejected ${t.label}`;
+  });
+}
+
+function waitAgain(t: Target): Action {
+  return asking("Wait again", {
+    title: `Let ${t.label} wait again?`,
+    text: "It forgets what it was sent, and everything that ran after it runs again.",
+    action: "Wait again",
+    danger: true,
+  }, async () => {
+    await call("WorkflowService/Retry", { ...address(t), downstream: true });
+    return `${t.label} is waiting again`;
   });
 }
 

@@ -13,6 +13,8 @@ const deeds: Record<string, Deed> = {
   cancel: { icon: "close", done: "cancelled" },
   dismiss: { icon: "check", done: "dismissed" },
   signal: { icon: "check", done: "sent its signal" },
+  "signal not taken": { icon: "info", done: "sent a signal that it did not take" },
+  "signal dropped": { icon: "info", done: "reset, and its kept signal was dropped" },
   reject: { icon: "close", done: "rejected" },
   "give up": { icon: "close", done: "given up" },
   pause: { icon: "pause", done: "paused" },

@@ -360,6 +360,7 @@ type ApprovalServiceDecideResponse struct {
 	// What has become of the node: see SignalResponse.
 	State         State  `protobuf:"varint,1,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	NotTaken      bool   `protobuf:"varint,3,opt,name=not_taken,json=notTaken,proto3" json:"not_taken,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -406,6 +407,13 @@ func (x *ApprovalServiceDecideResponse) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *ApprovalServiceDecideResponse) GetNotTaken() bool {
+	if x != nil {
+		return x.NotTaken
+	}
+	return false
 }
 
 type ApprovalServiceLinkRequest struct {
@@ -699,9 +707,11 @@ func (x *ApprovalServiceAnswerRequest) GetDecision() *Decision {
 }
 
 type ApprovalServiceAnswerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         State                  `protobuf:"varint,1,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State State                  `protobuf:"varint,1,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
+	Error string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// As in SignalResponse.
+	NotTaken      bool `protobuf:"varint,3,opt,name=not_taken,json=notTaken,proto3" json:"not_taken,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -750,6 +760,13 @@ func (x *ApprovalServiceAnswerResponse) GetError() string {
 	return ""
 }
 
+func (x *ApprovalServiceAnswerResponse) GetNotTaken() bool {
+	if x != nil {
+		return x.NotTaken
+	}
+	return false
+}
+
 var File_heddle_v1_approval_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_approval_proto_rawDesc = "" +
@@ -781,10 +798,11 @@ const file_heddle_v1_approval_proto_rawDesc = "" +
 	"workflowId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\x05R\x04node\x12/\n" +
-	"\bdecision\x18\x04 \x01(\v2\x13.heddle.v1.DecisionR\bdecision\"]\n" +
+	"\bdecision\x18\x04 \x01(\v2\x13.heddle.v1.DecisionR\bdecision\"z\n" +
 	"\x1dApprovalServiceDecideResponse\x12&\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"u\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1b\n" +
+	"\tnot_taken\x18\x03 \x01(\bR\bnotTaken\"u\n" +
 	"\x1aApprovalServiceLinkRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -803,10 +821,11 @@ const file_heddle_v1_approval_proto_rawDesc = "" +
 	"\x05error\x18\x05 \x01(\tR\x05error\"c\n" +
 	"\x1cApprovalServiceAnswerRequest\x12\x12\n" +
 	"\x04link\x18\x01 \x01(\tR\x04link\x12/\n" +
-	"\bdecision\x18\x02 \x01(\v2\x13.heddle.v1.DecisionR\bdecision\"]\n" +
+	"\bdecision\x18\x02 \x01(\v2\x13.heddle.v1.DecisionR\bdecision\"z\n" +
 	"\x1dApprovalServiceAnswerResponse\x12&\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error2\xda\x03\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1b\n" +
+	"\tnot_taken\x18\x03 \x01(\bR\bnotTaken2\xda\x03\n" +
 	"\x0fApprovalService\x12Z\n" +
 	"\x04List\x12%.heddle.v1.ApprovalServiceListRequest\x1a&.heddle.v1.ApprovalServiceListResponse\"\x03\x90\x02\x01\x12[\n" +
 	"\x06Decide\x12'.heddle.v1.ApprovalServiceDecideRequest\x1a(.heddle.v1.ApprovalServiceDecideResponse\x12U\n" +

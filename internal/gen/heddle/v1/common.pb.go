@@ -1903,7 +1903,8 @@ type Event struct {
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	// "submitted", "attempt", "ended", "batch ended", "workflow ended", or what
 	// an operator did: "retry", "cancel", "dismiss", "give up", "pause",
-	// "resume", "run now", "append", "seal".
+	// "resume", "run now", "append", "seal". Of waits: "signal", "reject", "signal not
+	// taken" (another came first), "signal dropped" (it was kept, and a retry came).
 	What    string `protobuf:"bytes,2,opt,name=what,proto3" json:"what,omitempty"`
 	Node    int32  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
 	Name    string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`

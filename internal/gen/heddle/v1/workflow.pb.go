@@ -24,6 +24,10 @@ const (
 )
 
 // OnConflict says what a submission does whose unique key is taken.
+//
+// A holder that is being cancelled is not joined, unless unique_for keeps its key: the
+// submission starts after it. So does, with every value, a submission whose header
+// "heddle-submitted-by" has the id of the holder. Jobs submit their successors that way.
 type OnConflict int32
 
 const (
@@ -110,8 +114,10 @@ type Submission struct {
 	Unique string `protobuf:"bytes,9,opt,name=unique,proto3" json:"unique,omitempty"`
 	// How long the key is held at least, from the run's creation. Unset: until its
 	// last job has stopped. From 100 years on: until the run is deleted by hand.
-	UniqueFor     *durationpb.Duration `protobuf:"bytes,10,opt,name=unique_for,json=uniqueFor,proto3" json:"unique_for,omitempty"`
-	OnConflict    OnConflict           `protobuf:"varint,11,opt,name=on_conflict,json=onConflict,proto3,enum=heddle.v1.OnConflict" json:"on_conflict,omitempty"`
+	UniqueFor  *durationpb.Duration `protobuf:"bytes,10,opt,name=unique_for,json=uniqueFor,proto3" json:"unique_for,omitempty"`
+	OnConflict OnConflict           `protobuf:"varint,11,opt,name=on_conflict,json=onConflict,proto3,enum=heddle.v1.OnConflict" json:"on_conflict,omitempty"`
+	// If the run fails or is cancelled, its key is free at once, in spite of unique_for.
+	FreeOnFailure bool `protobuf:"varint,12,opt,name=free_on_failure,json=freeOnFailure,proto3" json:"free_on_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -232,6 +238,13 @@ func (x *Submission) GetOnConflict() OnConflict {
 		return x.OnConflict
 	}
 	return OnConflict_ON_CONFLICT_UNSPECIFIED
+}
+
+func (x *Submission) GetFreeOnFailure() bool {
+	if x != nil {
+		return x.FreeOnFailure
+	}
+	return false
 }
 
 type isSubmission_Work interface {
@@ -2596,8 +2609,12 @@ type SignalResponse struct {
 	// not been reached yet and will take the signal then. A node takes the first signal
 	// that is sent to it; a later one gets the outcome of the first.
 	State State `protobuf:"varint,1,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// Why the node failed.
-	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// Why the node failed, or was withdrawn.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// This signal does not count: the node has taken or keeps another one, or has ended
+	// without one. A repeat of the signal that counts is not marked. Once the workflow has
+	// ended, another value for a node that has succeeded is refused with failed_precondition.
+	NotTaken      bool `protobuf:"varint,3,opt,name=not_taken,json=notTaken,proto3" json:"not_taken,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2644,6 +2661,13 @@ func (x *SignalResponse) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *SignalResponse) GetNotTaken() bool {
+	if x != nil {
+		return x.NotTaken
+	}
+	return false
 }
 
 type GiveUpRequest struct {
@@ -3237,7 +3261,7 @@ var File_heddle_v1_workflow_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
-	"\x18heddle/v1/workflow.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x17heddle/v1/picture.proto\"\x83\x04\n" +
+	"\x18heddle/v1/workflow.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x17heddle/v1/picture.proto\"\xab\x04\n" +
 	"\n" +
 	"Submission\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -3253,7 +3277,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"unique_for\x18\n" +
 	" \x01(\v2\x19.google.protobuf.DurationR\tuniqueFor\x126\n" +
 	"\von_conflict\x18\v \x01(\x0e2\x15.heddle.v1.OnConflictR\n" +
-	"onConflict\x1a:\n" +
+	"onConflict\x12&\n" +
+	"\x0ffree_on_failure\x18\f \x01(\bR\rfreeOnFailure\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x06\n" +
@@ -3446,10 +3471,11 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05value\x18\x05 \x01(\fR\x05value\x12\x1d\n" +
 	"\n" +
 	"value_json\x18\x06 \x01(\tR\tvalueJson\x12\x16\n" +
-	"\x06reject\x18\a \x01(\tR\x06reject\"N\n" +
+	"\x06reject\x18\a \x01(\tR\x06reject\"k\n" +
 	"\x0eSignalResponse\x12&\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"l\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1b\n" +
+	"\tnot_taken\x18\x03 \x01(\bR\bnotTaken\"l\n" +
 	"\rGiveUpRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +

@@ -66,7 +66,7 @@ function Decide({ id }: { id: string }): JSX.Element {
             question={question} back={close}
             decide={async (decision) => {
               const a = await call("ApprovalService/Decide", { workflowId: workflowId!, node: Number(node), decision });
-              toast(outcome(a.state, a.error));
+              toast(outcome(a.state, a.error, a.notTaken));
               refresh();
               close();
             }}
@@ -78,10 +78,11 @@ function Decide({ id }: { id: string }): JSX.Element {
 }
 
 /** What has become of the node. */
-export function outcome(state: string | undefined, error = ""): string {
+export function outcome(state: string | undefined, error = "", notTaken = false): string {
   switch (state) {
-    case "STATE_SUCCEEDED": return "Approved";
-    case "STATE_BLOCKED": return "Kept: the workflow takes the answer when it gets there";
+    case "STATE_SUCCEEDED": return notTaken ? "Already approved: the first answer counts" : "Approved";
+    case "STATE_SKIPPED": return "The workflow no longer needs an answer";
+    case "STATE_BLOCKED": return notTaken ? "Already answered: the first answer counts" : "Kept: the workflow takes the answer when it gets there";
     default: return `The workflow got a no: ${error}`;
   }
 }

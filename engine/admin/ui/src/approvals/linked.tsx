@@ -24,7 +24,7 @@ export function Linked({ link }: { link: string }): JSX.Element {
                   question={q.question ?? {}}
                   decide={async (decision) => {
                     const a = await call("ApprovalService/Answer", { link, decision });
-                    setSaid(outcome(a.state, a.error));
+                    setSaid(outcome(a.state, a.error, a.notTaken));
                   }}
                 />}
             {q.by ? <p class="muted">This link is for {q.by}.</p> : null}

@@ -383,7 +383,8 @@ export interface Event {
   /**
    * "submitted", "attempt", "ended", "batch ended", "workflow ended", or what
    * an operator did: "retry", "cancel", "dismiss", "give up", "pause",
-   * "resume", "run now", "append", "seal".
+   * "resume", "run now", "append", "seal". Of waits: "signal", "reject", "signal not
+   * taken" (another came first), "signal dropped" (it was kept, and a retry came).
    */
   what?: string;
   node?: number;
@@ -445,6 +446,7 @@ export interface ApprovalServiceDecideResponse {
   /** What has become of the node: see SignalResponse. */
   state?: State;
   error?: string;
+  notTaken?: boolean;
 }
 
 export interface ApprovalServiceLinkRequest {
@@ -486,6 +488,8 @@ export interface ApprovalServiceAnswerRequest {
 export interface ApprovalServiceAnswerResponse {
   state?: State;
   error?: string;
+  /** As in SignalResponse. */
+  notTaken?: boolean;
 }
 
 export interface Queue {
@@ -882,7 +886,13 @@ export interface EventsResponse {
   nextPageToken?: string;
 }
 
-/** OnConflict says what a submission does whose unique key is taken. */
+/**
+ * OnConflict says what a submission does whose unique key is taken.
+ * 
+ * A holder that is being cancelled is not joined, unless unique_for keeps its key: the
+ * submission starts after it. So does, with every value, a submission whose header
+ * "heddle-submitted-by" has the id of the holder. Jobs submit their successors that way.
+ */
 export type OnConflict = "ON_CONFLICT_UNSPECIFIED" | "ON_CONFLICT_JOIN" | "ON_CONFLICT_REFUSE" | "ON_CONFLICT_REPLACE" | "ON_CONFLICT_RUN_AGAIN";
 
 /** Submission is one workflow: either a lone job or a graph. */
@@ -918,6 +928,8 @@ export interface Submission {
    */
   uniqueFor?: Duration;
   onConflict?: OnConflict;
+  /** If the run fails or is cancelled, its key is free at once, in spite of unique_for. */
+  freeOnFailure?: boolean;
 }
 
 export interface SubmitRequest {
@@ -1250,8 +1262,14 @@ export interface SignalResponse {
    * that is sent to it; a later one gets the outcome of the first.
    */
   state?: State;
-  /** Why the node failed. */
+  /** Why the node failed, or was withdrawn. */
   error?: string;
+  /**
+   * This signal does not count: the node has taken or keeps another one, or has ended
+   * without one. A repeat of the signal that counts is not marked. Once the workflow has
+   * ended, another value for a node that has succeeded is refused with failed_precondition.
+   */
+  notTaken?: boolean;
 }
 
 export interface GiveUpRequest {

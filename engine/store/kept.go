@@ -1,0 +1,31 @@
+package store
+
+import (
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/gen/db"
+)
+
+// dropKept queues the end of what was stored for the last life of the waits that a decision
+// gives a new one: their kept signals, and the links to a question that was asked about
+// results which are now made again.
+func (g *graph) dropKept(w *work) {
+	var renewed, unasked []int32
+	for i := range g.decision.Changes {
+		n := &g.decision.Changes[i].Node
+		if !n.Wait {
+			continue
+		}
+		if was := g.rows[n.ID].was; n.Life != was.Life {
+			renewed = append(renewed, int32(n.ID))
+			if was.Released && n.State == dag.Blocked {
+				unasked = append(unasked, int32(n.ID))
+			}
+		}
+	}
+	if len(renewed) > 0 {
+		w.queue(db.DropSignalsSQL, g.id, renewed)
+	}
+	if len(unasked) > 0 {
+		w.queue(db.DropLinksSQL, g.id, unasked)
+	}
+}

@@ -1,0 +1,7 @@
+package db
+
+// The statements about signals that travel in pipelines.
+const (
+	DropSignalsSQL = dropSignals
+	DropLinksSQL   = dropLinks
+)
