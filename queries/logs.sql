@@ -51,20 +51,21 @@ WITH RECURSIVE inside AS (
     SELECT unnest(@nodes::int4[]) AS node, unnest(@batches::int4[]) AS batch, unnest(@dones::int8[]) AS done, unnest(@totals::int8[]) AS total,
            unnest(@notes::text[]) AS note, unnest(@attempts::int4[]) AS attempt, unnest(@leases::int8[]) AS lease
 ), known AS (
+    -- Without statistics, a join with the arrays would be a nested loop. A subquery with "IN" is hashed.
     SELECT * FROM news
     UNION ALL
     SELECT p.node, p.batch, p.done, p.total, p.note, coalesce(p.attempt, 0), p.lease FROM job_progress p
-     WHERE p.workflow_id = @workflow_id::uuid AND p.node BETWEEN @lo::int4 AND @hi::int4 AND NOT EXISTS (SELECT FROM news n WHERE n.node = p.node)
+     WHERE p.workflow_id = @workflow_id::uuid AND p.node BETWEEN @lo::int4 AND @hi::int4 AND p.node NOT IN (SELECT unnest(@nodes::int4[]))
 ), told AS (
     SELECT t.done, t.total, t.note, coalesce(j.route, f.route) AS route, j.node IS NOT NULL AS open
       FROM known t
-      LEFT JOIN (SELECT unnest(@running::int4[]) AS node, unnest(@running_leases::int8[]) AS lease) l ON l.node = t.node
       LEFT JOIN LATERAL (SELECT o.node, o.route, o.attempt, o.life FROM jobs o WHERE o.workflow_id = @workflow_id::uuid AND o.node = t.node OFFSET 0) j ON true
-      LEFT JOIN LATERAL (SELECT e.route, e.attempt FROM finished_jobs e WHERE e.workflow_id = @workflow_id::uuid AND e.node = t.node OFFSET 0) f ON true
+      LEFT JOIN LATERAL (SELECT e.route, e.attempt FROM finished_jobs e WHERE e.workflow_id = @workflow_id::uuid AND e.node = t.node AND j.node IS NULL OFFSET 0) f ON true
      WHERE (@whole::bool OR t.node = @node::int4 OR t.batch IN (SELECT i.node FROM inside i))
        AND (t.attempt = 0 OR t.attempt >= coalesce(j.attempt + 1, f.attempt, 0))
        -- A cancelled attempt has the number of the next one, and its last news may have come after the retry.
-       AND (j.life > 0 AND l.lease <> t.lease) IS NOT TRUE
+       AND (j.life > 0 AND t.node IN (SELECT unnest(@running::int4[]))
+            AND (t.node, t.lease) NOT IN (SELECT unnest(@running::int4[]), unnest(@running_leases::int8[]))) IS NOT TRUE
 ), kinds AS (
     SELECT t.route, avg(t.total) AS average, count(*) FILTER (WHERE t.open) AS open FROM told t WHERE t.total > 0 GROUP BY t.route
 ), rest AS (

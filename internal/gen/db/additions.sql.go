@@ -174,14 +174,13 @@ func (q *Queries) PutReturnedGraphs(ctx context.Context, arg PutReturnedGraphsPa
 
 const replaceAdditions = `-- name: ReplaceAdditions :exec
 WITH RECURSIVE gone AS (
-    SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, false AS added FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+    SELECT (r.id)::uuid AS id, (r.node)::int4 AS node FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
     UNION
-    SELECT a.workflow_id, generate_series(a.first_node, a.first_node + a.nodes - 1), true
-      FROM gone g JOIN append_keys a ON a.workflow_id = g.id AND a.by_node = g.node AND a.replaced IS NULL
-     WHERE a.workflow_id = ANY($1::uuid[])
+    SELECT a.workflow_id, generate_series(a.first_node, a.first_node + a.nodes - 1)
+      FROM gone g JOIN append_keys a ON a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node = g.node AND a.replaced IS NULL
 ), keys AS (
     UPDATE append_keys a SET replaced = true, key = chr(31) || a.first_node || CASE WHEN strpos(a.key, '/') > 0 THEN '/' ELSE '' END
-      FROM gone g WHERE a.workflow_id = g.id AND a.by_node = g.node AND a.replaced IS NULL AND a.workflow_id = ANY($1::uuid[])
+      FROM gone g WHERE a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node = g.node AND a.replaced IS NULL
     RETURNING a.workflow_id, a.first_node, a.nodes
 ), named AS (
     -- Names in an added batch are in nobody's way.
@@ -194,7 +193,7 @@ WITH RECURSIVE gone AS (
       FROM named n WHERE f.workflow_id = ANY(ARRAY[n.id]) AND f.node BETWEEN n.lo AND n.hi AND f.batch < n.lo AND f.name <> ''
 )
 UPDATE batches b SET name = left(b.name, 45) || '~' || b.node
-  FROM named n WHERE b.workflow_id = n.id AND b.node BETWEEN n.lo AND n.hi AND b.parent < n.lo AND b.name <> ''
+  FROM named n WHERE b.workflow_id = ANY(ARRAY[n.id]) AND b.node BETWEEN n.lo AND n.hi AND b.parent < n.lo AND b.name <> ''
 `
 
 type ReplaceAdditionsParams struct {

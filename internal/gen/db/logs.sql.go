@@ -393,27 +393,28 @@ WITH RECURSIVE inside AS (
     SELECT unnest($3::int4[]) AS node, unnest($4::int4[]) AS batch, unnest($5::int8[]) AS done, unnest($6::int8[]) AS total,
            unnest($7::text[]) AS note, unnest($8::int4[]) AS attempt, unnest($9::int8[]) AS lease
 ), known AS (
+    -- Without statistics, a join with the arrays would be a nested loop. A subquery with "IN" is hashed.
     SELECT node, batch, done, total, note, attempt, lease FROM news
     UNION ALL
     SELECT p.node, p.batch, p.done, p.total, p.note, coalesce(p.attempt, 0), p.lease FROM job_progress p
-     WHERE p.workflow_id = $2::uuid AND p.node BETWEEN $10::int4 AND $11::int4 AND NOT EXISTS (SELECT FROM news n WHERE n.node = p.node)
+     WHERE p.workflow_id = $2::uuid AND p.node BETWEEN $10::int4 AND $11::int4 AND p.node NOT IN (SELECT unnest($3::int4[]))
 ), told AS (
     SELECT t.done, t.total, t.note, coalesce(j.route, f.route) AS route, j.node IS NOT NULL AS open
       FROM known t
-      LEFT JOIN (SELECT unnest($12::int4[]) AS node, unnest($13::int8[]) AS lease) l ON l.node = t.node
       LEFT JOIN LATERAL (SELECT o.node, o.route, o.attempt, o.life FROM jobs o WHERE o.workflow_id = $2::uuid AND o.node = t.node OFFSET 0) j ON true
-      LEFT JOIN LATERAL (SELECT e.route, e.attempt FROM finished_jobs e WHERE e.workflow_id = $2::uuid AND e.node = t.node OFFSET 0) f ON true
-     WHERE ($14::bool OR t.node = $1::int4 OR t.batch IN (SELECT i.node FROM inside i))
+      LEFT JOIN LATERAL (SELECT e.route, e.attempt FROM finished_jobs e WHERE e.workflow_id = $2::uuid AND e.node = t.node AND j.node IS NULL OFFSET 0) f ON true
+     WHERE ($12::bool OR t.node = $1::int4 OR t.batch IN (SELECT i.node FROM inside i))
        AND (t.attempt = 0 OR t.attempt >= coalesce(j.attempt + 1, f.attempt, 0))
        -- A cancelled attempt has the number of the next one, and its last news may have come after the retry.
-       AND (j.life > 0 AND l.lease <> t.lease) IS NOT TRUE
+       AND (j.life > 0 AND t.node IN (SELECT unnest($13::int4[]))
+            AND (t.node, t.lease) NOT IN (SELECT unnest($13::int4[]), unnest($14::int8[]))) IS NOT TRUE
 ), kinds AS (
     SELECT t.route, avg(t.total) AS average, count(*) FILTER (WHERE t.open) AS open FROM told t WHERE t.total > 0 GROUP BY t.route
 ), rest AS (
     SELECT coalesce(sum((o.jobs - coalesce(k.open, 0)) * k.average), 0) AS expected, coalesce(sum(o.jobs - coalesce(k.open, 0)), 0) AS jobs
       FROM (SELECT j.route, count(*) AS jobs FROM jobs j
              WHERE j.workflow_id = $2::uuid AND j.node BETWEEN $10::int4 AND $11::int4 AND EXISTS (SELECT FROM kinds)
-               AND ($14::bool OR j.batch IN (SELECT i.node FROM inside i)) GROUP BY j.route) o
+               AND ($12::bool OR j.batch IN (SELECT i.node FROM inside i)) GROUP BY j.route) o
       LEFT JOIN kinds k ON k.route = o.route
 )
 SELECT count(*)::int8 AS jobs, LEAST(COALESCE(sum(t.done), 0), 9e18)::int8 AS done,
@@ -434,9 +435,9 @@ type SumProgressParams struct {
 	Leases        []int64
 	Lo            int32
 	Hi            int32
+	Whole         bool
 	Running       []int32
 	RunningLeases []int64
-	Whole         bool
 }
 
 type SumProgressRow struct {
@@ -462,9 +463,9 @@ func (q *Queries) SumProgress(ctx context.Context, arg SumProgressParams) (SumPr
 		arg.Leases,
 		arg.Lo,
 		arg.Hi,
+		arg.Whole,
 		arg.Running,
 		arg.RunningLeases,
-		arg.Whole,
 	)
 	var i SumProgressRow
 	err := row.Scan(
