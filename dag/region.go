@@ -37,11 +37,11 @@ type Event struct {
 	Kind       Kind
 	Node       ID
 	Outcome    Outcome // Report
-	Force      bool    // Cancel
+	Force      bool    // Cancel; Append: see AddedBy
 	Downstream bool    // Retry
 	New        []Node  // Append: ID, Batch, IsBatch, options, Join, Lo/Hi/Total; numbered from the workflow's next number
 	Edges      []Edge  // Append: only into new nodes
-	Inside     bool    // Append by a running job of the batch (returned graph, AddNow): dropped, not refused, if the batch is cancelled
+	Inside     bool    // Append by a running job of the batch (returned graph, AddNow): without Force dropped, not refused, if the batch is cancelled
 	Members    []ID    // Step
 	Last       bool    // Step
 }

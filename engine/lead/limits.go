@@ -160,6 +160,11 @@ func (w *Work) mayRecur(ctx context.Context, all ...*heddlev1.Schedule) error {
 				return err
 			}
 		}
+		if s.GetWork().GetFreeOnFailure() {
+			if err := w.allCan(freeOnFailure); err != nil {
+				return err
+			}
+		}
 		nodes := s.GetWork().GetGraph().GetNodes()
 		if limited(s.GetWork().GetJob()) || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return limited(n.GetJob()) }) {
 			if err := w.uses(ctx, &w.features.limits); err != nil {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/internal/firetime"
@@ -122,6 +123,39 @@ func TestRetryAndOverlap(t *testing.T) {
 				t.Errorf("with the overlap allow: %v, and %v go on", err, l.get("s").GetRunning())
 			}
 		})
+	}
+}
+
+// Jobs that are appended to a run that has ended bring it back, as a retry does.
+func TestAppendAndOverlap(t *testing.T) {
+	l := lead(t)
+	l.put(&heddlev1.Schedule{Name: "s", Cron: "0 * * * *", Work: pair()})
+	l.at(clock(1, 0))
+	first := l.runs[0]
+	for node := range dag.ID(2) {
+		if _, err := l.store.Cancel(l.ctx, l.reign, first, node+1, true, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l.at(clock(2, 0))
+	chunk, err := wire.DefaultLimits().Then(pair().GetGraph())
+	if err != nil {
+		t.Fatal(err)
+	}
+	add := func() error {
+		_, _, _, _, err := l.store.Append(l.ctx, store.AppendRequest{Reign: &l.reign, ID: first, Chunk: *chunk})
+		return err
+	}
+	if err := add(); !errors.Is(err, model.ErrRefused) || !strings.Contains(err.Error(), l.runs[1].String()) {
+		t.Errorf("beside the second run: %v", err)
+	}
+	l.end(l.runs[1])
+	if err := add(); err != nil {
+		t.Fatal(err)
+	}
+	l.at(clock(3, 0))
+	if got := l.fates("s"); !strings.HasSuffix(got, "03:00 skipped") {
+		t.Errorf("beside the first run: %s", got)
 	}
 }
 

@@ -158,7 +158,7 @@ func chunkGraph(chunk *model.Chunk, batch dag.ID) dag.Graph {
 		if n.Batch != nil {
 			def.Open, def.Tolerance = n.Batch.Open, n.Batch.Tolerance
 		} else {
-			def.Kind = n.Job.Kind
+			def.Kind, def.Wait = n.Job.Kind, n.Job.Queue == model.WaitQueue
 		}
 		g.Nodes[i] = def
 	}

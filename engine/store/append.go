@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -96,6 +97,10 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	refused, err := gs.decide(ctx, w, nil)
 	if err == nil {
 		err = refused[req.ID]
+	}
+	if err == nil {
+		refused, err = rejoinSchedules(ctx, w, g)
+		err = cmp.Or(err, refused[req.ID])
 	}
 	if err != nil {
 		return fail(err)

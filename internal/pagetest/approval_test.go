@@ -86,6 +86,6 @@ func TestApprovals(t *testing.T) {
 	q.sees("Say why")
 	q.writes("Why not?", "too expensive")
 	q.click("Reject")
-	q.sees("rejected by grace, through ada: too expensive")
+	q.sees("rejected by grace: too expensive")
 	s.ended(r, heddle.Failed)
 }

@@ -26,7 +26,8 @@ const (
 	// Abilities is what a member can do with stored work, as one level that rises with releases. Members only tell
 	// it. It is never set in the log, so it keeps no earlier release from reading the log.
 	Abilities = "abilities"
-	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap.
+	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap; unique
+	// keys that a failure frees.
 	AbilitiesNow = 1
 )
 

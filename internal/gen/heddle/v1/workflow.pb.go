@@ -621,7 +621,7 @@ type AppendRequest struct {
 	// grows.
 	Graph *Graph `protobuf:"bytes,3,opt,name=graph,proto3" json:"graph,omitempty"`
 	// If two calls have the same key, the second one changes nothing and returns
-	// the nodes of the first. Unique in the workflow.
+	// the nodes of the first. Under a lease, it belongs to that job.
 	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	// AddNow of a running handler: its lease, checked by the leader.
 	Lease         *LeaseRef `protobuf:"bytes,5,opt,name=lease,proto3" json:"lease,omitempty"`
@@ -1850,7 +1850,7 @@ type WaitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ended bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
 	State State                  `protobuf:"varint,2,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// Result and error of a job.
+	// Result and error of a job, also of a single one to which nodes were added.
 	Result []byte `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
 	Error  string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	// The result as text, where it is JSON; only in answers that are JSON
@@ -1940,7 +1940,8 @@ type ResultsRequest struct {
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	// The node whose scope resolves the path: its batch first, then outwards.
 	// 0: the root.
-	FromNode      int32  `protobuf:"varint,2,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	FromNode int32 `protobuf:"varint,2,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	// "/" is the job of a run that was submitted as a single job, also after nodes were added.
 	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -991,7 +991,7 @@ export interface AppendRequest {
   graph?: Graph;
   /**
    * If two calls have the same key, the second one changes nothing and returns
-   * the nodes of the first. Unique in the workflow.
+   * the nodes of the first. Under a lease, it belongs to that job.
    */
   key?: string;
   /** AddNow of a running handler: its lease, checked by the leader. */
@@ -1150,7 +1150,7 @@ export interface WaitRequest {
 export interface WaitResponse {
   ended?: boolean;
   state?: State;
-  /** Result and error of a job. */
+  /** Result and error of a job, also of a single one to which nodes were added. */
   result?: Bytes;
   error?: string;
   /**
@@ -1172,6 +1172,7 @@ export interface ResultsRequest {
    * 0: the root.
    */
   fromNode?: number;
+  /** "/" is the job of a run that was submitted as a single job, also after nodes were added. */
   path?: string;
 }
 
