@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -88,6 +89,30 @@ func TestAHandlerThatOverrunsKeepsItsPlace(t *testing.T) {
 	close(over)
 	for _, id := range append(placed, behind) {
 		succeeds(t, c, id)
+	}
+}
+
+// The advice of Explain holds: the stop of its worker ends such an attempt, and is not taken for a deploy.
+func TestAStopEndsAHandlerThatOverruns(t *testing.T) {
+	rounds.Long(t)
+	t.Parallel()
+	e, _ := newEngine(t, nil)
+	c := inside(t, e)
+	stuck := heddle.NewKind[int, heddle.None]("stuck", heddle.JobOptions{Timeout: time.Millisecond, Retry: &heddle.Retry{Attempts: 1}})
+	over := make(chan struct{})
+	defer close(over)
+	w := heddle.NewWorker(c, heddle.WorkerConfig{StopTimeout: -1, StopGrace: time.Millisecond, Logger: e.log})
+	stuck.Do(w, func(context.Context, int) error { <-over; return nil })
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	stopped := make(chan error, 1)
+	go func() { stopped <- w.Run(ctx) }()
+	id := submitted(t, c, stuck.Job(1, heddle.JobOptions{Unique: "once"}))
+	reasonOf(t, c, id, "overdue")
+	stop()
+	t.Log(<-stopped)
+	if _, err := stuck.ResultOf(t.Context(), c.Run(id), ""); err == nil || !strings.Contains(err.Error(), "overran its time limit") {
+		t.Errorf("the job: %v", err)
 	}
 }
 

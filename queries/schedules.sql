@@ -286,6 +286,9 @@ WITH back AS (
 )
 SELECT back.id, back.name, back.created_at, back.paused_at, back.decided_to, back.spec FROM back;
 
+-- name: IsRemovedSchedule :one
+SELECT EXISTS (SELECT FROM removed_schedules WHERE name = @name);
+
 -- name: ForgetRemovedSchedules :exec
 WITH gone AS (DELETE FROM removed_schedules r WHERE r.name = ANY(@names::text[]) OR r.removed_at < @before::timestamptz RETURNING r.id)
 DELETE FROM schedule_fires f WHERE f.schedule = ANY(ARRAY(SELECT gone.id FROM gone));

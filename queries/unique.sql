@@ -38,7 +38,7 @@ UPDATE keyed d SET held_until = k.expires_at FROM unique_keys k WHERE k.workflow
 -- name: LockKey :many
 -- Of a run that holds it. What follows in later statements sees what this one has
 -- waited for.
-SELECT next_id, (expires_at IS NOT NULL)::bool AS kept, heddle_leaving(workflow_id, expires_at, next_id IS NOT NULL)::bool AS leaving
+SELECT next_id, next_body, (expires_at IS NOT NULL)::bool AS kept, heddle_leaving(workflow_id, expires_at, next_id IS NOT NULL)::bool AS leaving
   FROM unique_keys WHERE key = @key AND workflow_id = @holder FOR UPDATE;
 
 -- name: WorkOf :one

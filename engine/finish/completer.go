@@ -446,7 +446,9 @@ func (c *Completer) withoutOverrun(ends []raftsched.End) (rest []raftsched.End, 
 		}
 		if !stays {
 			rest = append(rest, e)
-		} else if c.overrun.News(e.Worker) {
+			continue
+		}
+		if c.held.overran(e.Lease); c.overrun.News(e.Worker) {
 			c.cfg.Logger.Warn("a handler has overrun its time limit, and keeps other jobs from starting until it returns", "worker", e.Worker, "job", e.Lease.Job.String())
 		}
 	}

@@ -44,6 +44,9 @@ func lostEnd(e raftsched.End, now int64) attemptEnd {
 // precedence is success, cancel, deadline, not retryable, retry (T5). now is
 // the database's clock in microseconds; rnd in [0, 1) places the jitter.
 func decide(f *model.Finish, e attemptEnd, j heldJob, now int64, rnd float64) {
+	if e.Ending == model.EndReleased && j.overrun { // or it would take its place again, for ever
+		e.Ending, e.Error = model.EndTimeout, "the attempt overran its time limit, and its handler had not returned when the worker stopped"
+	}
 	f.Batch, f.Flags = j.batch, j.flags
 	f.Ending, f.Error, f.Ran, f.Ago = e.Ending, e.Error, e.Ran, e.Ago
 	f.Again, f.Delay, f.Wait = false, 0, 0 // an earlier try may have decided otherwise

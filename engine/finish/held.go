@@ -22,6 +22,7 @@ type heldJob struct {
 	attempt     int16
 	maxAttempts int16
 	told        bool // a cancel was requested while it ran
+	overrun     bool // its handler has gone on long after its time limit
 	opts        []byte
 }
 
@@ -59,7 +60,7 @@ func (h *heldJobs) put(job uid.Job, j heldJob) {
 	defer h.mu.Unlock()
 	old := h.jobs.At(job)
 	if old.lease == j.lease {
-		j.told = j.told || old.told
+		j.told, j.overrun = j.told || old.told, old.overrun
 	}
 	*old = j
 }
@@ -87,6 +88,15 @@ func (h *heldJobs) tell(jobs []uid.Job) {
 		if j := h.jobs.Find(id); j != nil {
 			j.told = true
 		}
+	}
+}
+
+// overran marks a lease whose handler has gone on after its time limit.
+func (h *heldJobs) overran(lease fsm.Lease) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if j := h.jobs.Find(lease.Job); j != nil && j.lease == lease.ID {
+		j.overrun = true
 	}
 }
 

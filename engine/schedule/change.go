@@ -331,6 +331,9 @@ func (c *change) apply(ctx context.Context, owner string, names []string, puts m
 func (k *Keeper) Delete(ctx context.Context, reign model.Reign, now time.Time, name string) (*Turned, error) {
 	return k.change(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
+		if errors.Is(err, model.ErrNotFound) {
+			return c.forgetRemoved(ctx, name)
+		}
 		if err != nil {
 			return err
 		}

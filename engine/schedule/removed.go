@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -32,6 +33,17 @@ func (c *change) setApart(ctx context.Context, ids []int64, names []string) erro
 		}
 	}
 	return nil
+}
+
+// forgetRemoved keeps a removed schedule from returning as it was.
+func (c *change) forgetRemoved(ctx context.Context, name string) error {
+	if is, err := c.q.IsRemovedSchedule(ctx, name); err != nil || !is {
+		return cmp.Or(err, unknown(name))
+	}
+	if err := c.q.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Names: []string{name}, Before: orBefore(time.Time{})}); err != nil {
+		return err
+	}
+	return c.note(ctx, "delete schedule", name, "")
 }
 
 // restore brings back the removed schedules of these names, and returns which there were.

@@ -80,6 +80,16 @@ func TestRemovedScheduleReturns(t *testing.T) {
 	}
 	l.apply(slow)
 	l.want("slow", "")
+
+	l.must(l.Pause(l.ctx, l.reign, l.now, "slow", "audit"))
+	l.apply()
+	l.must(l.Delete(l.ctx, l.reign, l.now, "slow"))
+	if _, err := l.Delete(l.ctx, l.reign, l.now, "slow"); !errors.Is(err, model.ErrNotFound) {
+		t.Errorf("deleted twice: %v", err)
+	}
+	if l.apply(slow); l.get("slow").GetPausedAt() != nil {
+		t.Error("a removed schedule that was deleted has its pause again")
+	}
 }
 
 // Neither the clock nor a retry starts a run beside another one, however old that is.

@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/origin"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -150,7 +151,12 @@ func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder ui
 			note(done.Run, done.Run)
 		}
 		// Who only wants to join leaves the content of a run that waits as it is.
-		if err == nil && (next == nil || u.Body != nil || u.From == holder) {
+		// So does a successor, unless that content is an earlier successor's.
+		takes := u.Body != nil
+		if u.From == holder {
+			takes = isSuccessor(locked[0].NextBody)
+		}
+		if err == nil && (next == nil || takes) {
 			done.How, err = model.HowWaits, setNext(ctx, q, u, holder, done.Run)
 		}
 		if err != nil {
@@ -160,6 +166,12 @@ func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder ui
 	note(sub.ID, done.Run)
 	// It fails if the submission was counted before, and is only repeated.
 	return done, q.NoteKeyed(ctx, notes)
+}
+
+// isSuccessor reports whether the submission that waits for a key has come from the key's holder.
+func isSuccessor(body []byte) bool {
+	var s heddlev1.Submission
+	return proto.Unmarshal(body, &s) == nil && origin.Take(&s) != ""
 }
 
 // sameWork refuses a submission if the run that waits for its key is of another name or kind.
@@ -188,6 +200,9 @@ func setNext(ctx context.Context, q *db.Queries, u *model.Unique, holder, run ui
 	}
 	// When its turn comes, the key is its own.
 	s.Id, s.OnConflict = run.String(), heddlev1.OnConflict_ON_CONFLICT_JOIN
+	if origin.Take(s); u.From == holder {
+		origin.Put(s, holder.String())
+	}
 	body, err := proto.Marshal(s)
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -160,5 +161,55 @@ func TestSuccessor(t *testing.T) {
 	}
 	if run := p.submit(many("large", heddle.WorkflowOptions{Unique: "0"}, poll.Job(turn{}), 0)); run.Submitted() != "joined" {
 		t.Errorf("the key is not that of the successor's work: %s", run.Submitted())
+	}
+}
+
+// A successor takes the place of an earlier one, but not that of work which somebody else was promised.
+func TestSuccessorGivesWay(t *testing.T) {
+	p := open(t)
+	poll := heddle.NewKind[string, string]("m.poll")
+	job := func(name, key string) heddle.Job {
+		return poll.Job(name, heddle.JobOptions{Unique: key, OnConflict: heddle.ConflictRunAgain})
+	}
+	type step struct {
+		ctx  context.Context
+		done chan struct{}
+	}
+	running := make(chan step)
+	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		poll.Handle(w, func(ctx context.Context, name string) (string, error) {
+			if name == "first" {
+				s := step{ctx, make(chan struct{})}
+				running <- s
+				<-s.done
+			}
+			return name, nil
+		})
+	})
+	for key, c := range map[string]struct{ order, answers, runs string }{
+		"two successors":       {"own own", "waits waits", "own1"},
+		"somebody comes first": {"other own", "waits joined", "other0"},
+		"somebody in between":  {"own other own", "waits waits joined", "other1"},
+	} {
+		p.submit(job("first", key))
+		handler := <-running
+		var answers []string
+		var run *heddle.Run
+		for i, who := range strings.Fields(c.order) {
+			ctx := p.ctx
+			if who == "own" {
+				ctx = handler.ctx
+			}
+			var err error
+			if run, err = p.c.Submit(ctx, job(fmt.Sprint(who, i), key)); err != nil {
+				t.Fatal(err)
+			}
+			answers = append(answers, run.Submitted())
+		}
+		close(handler.done)
+		p.ends(run, heddle.Succeeded)
+		if got, err := poll.ResultOf(p.ctx, run, ""); err != nil || got != c.runs || strings.Join(answers, " ") != c.answers {
+			t.Errorf("%s: %v, and %q has run, %v", key, answers, got, err)
+		}
 	}
 }

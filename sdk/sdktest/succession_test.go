@@ -25,6 +25,7 @@ func TestRunsFollowEachOther(t *testing.T) {
 			e.Find("feed").Cancel()
 			e.Submit(job(3))
 			e.Submit(job(-3))
+			e.SubmitFrom(ctx, job(-2)) // it gives way
 			return ctx.Err()
 		case 3:
 			return heddle.NoRetry(errors.New("gone"))

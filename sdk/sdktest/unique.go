@@ -16,6 +16,7 @@ type holder struct {
 	run   *Run
 	until time.Time // it holds the key at least so long
 	next  *Run      // has not begun: it waits for run's end; nil: none
+	own   bool      // run has submitted next
 }
 
 // once submits work with a unique key.
@@ -44,8 +45,11 @@ func (e *Engine) once(s *heddlev1.Submission) (*Run, error) {
 		return r, nil
 	case h.next != nil && h.next.work != work && (from == h.run.ID() || h.leaving()):
 		e.t.Fatalf("sdktest: %s (%s) is waiting for the unique key %q", h.next.ID(), h.next.work, key)
+	case from == h.run.ID() && h.next != nil && !h.own:
+		return h.next.as("joined"), nil
 	case from == h.run.ID():
 		next := h.wait(r)
+		h.own = true
 		h.run.free()
 		return next.as("waits"), nil
 	case h.run.work != work, how == heddlev1.OnConflict_ON_CONFLICT_REFUSE:
@@ -89,6 +93,7 @@ func (h *holder) leaving() bool {
 
 // wait lets a run begin after the holder. One that waits already gets its content.
 func (h *holder) wait(r *Run) *Run {
+	h.own = false
 	if h.next == nil {
 		h.next = r
 	} else {

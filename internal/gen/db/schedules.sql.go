@@ -475,6 +475,17 @@ func (q *Queries) InsertSchedule(ctx context.Context, arg InsertScheduleParams) 
 	return items, nil
 }
 
+const isRemovedSchedule = `-- name: IsRemovedSchedule :one
+SELECT EXISTS (SELECT FROM removed_schedules WHERE name = $1)
+`
+
+func (q *Queries) IsRemovedSchedule(ctx context.Context, name string) (bool, error) {
+	row := q.db.QueryRow(ctx, isRemovedSchedule, name)
+	var exists bool
+	err := row.Scan(&exists)
+	return exists, err
+}
+
 const lastTimesThatRan = `-- name: LastTimesThatRan :many
 SELECT (t.ord)::int4 AS ord, f.fire_at
   FROM (SELECT unnest($1::int8[]) AS schedule, unnest($2::timestamptz[]) AS fire_at, generate_subscripts($1::int8[], 1) AS ord) t

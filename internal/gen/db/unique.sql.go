@@ -364,7 +364,7 @@ func (q *Queries) LastOfKey(ctx context.Context, key string) ([]uid.Workflow, er
 }
 
 const lockKey = `-- name: LockKey :many
-SELECT next_id, (expires_at IS NOT NULL)::bool AS kept, heddle_leaving(workflow_id, expires_at, next_id IS NOT NULL)::bool AS leaving
+SELECT next_id, next_body, (expires_at IS NOT NULL)::bool AS kept, heddle_leaving(workflow_id, expires_at, next_id IS NOT NULL)::bool AS leaving
   FROM unique_keys WHERE key = $1 AND workflow_id = $2 FOR UPDATE
 `
 
@@ -374,9 +374,10 @@ type LockKeyParams struct {
 }
 
 type LockKeyRow struct {
-	NextID  *uid.Workflow
-	Kept    bool
-	Leaving bool
+	NextID   *uid.Workflow
+	NextBody []byte
+	Kept     bool
+	Leaving  bool
 }
 
 // Of a run that holds it. What follows in later statements sees what this one has
@@ -390,7 +391,12 @@ func (q *Queries) LockKey(ctx context.Context, arg LockKeyParams) ([]LockKeyRow,
 	var items []LockKeyRow
 	for rows.Next() {
 		var i LockKeyRow
-		if err := rows.Scan(&i.NextID, &i.Kept, &i.Leaving); err != nil {
+		if err := rows.Scan(
+			&i.NextID,
+			&i.NextBody,
+			&i.Kept,
+			&i.Leaving,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
