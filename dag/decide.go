@@ -115,6 +115,9 @@ func (d *decider) apply(i int, e *Event) error {
 		return d.append(i, e)
 	case Step:
 		return d.step(e)
+	case Drop:
+		d.drop(e.Members)
+		return nil
 	case Settle:
 		if s, ok := d.find(e.Node); ok {
 			d.push(s)

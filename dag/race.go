@@ -39,7 +39,8 @@ func (d *decider) withdrawLosers() bool {
 }
 
 // lost tells whether a wait has children, and all of them were released without it, or are
-// waits that were withdrawn. A child that needs all its parents was not released without it.
+// waits that were withdrawn. A child that needs all its parents was not released without it,
+// nor was one that is dropped.
 func (d *decider) lost(s int32) bool {
 	if n := &d.nodes[s]; n.State == Ended || n.Running {
 		return false
@@ -51,7 +52,7 @@ func (d *decider) lost(s int32) bool {
 			if !ok {
 				return false
 			}
-			if n := &d.nodes[c]; !n.Withdrawn && (!n.Released || n.Join == 0) {
+			if n := &d.nodes[c]; !n.Withdrawn && (!n.Released || n.Join == 0 || n.Outcome == Skipped) {
 				return false
 			}
 		}

@@ -30,6 +30,10 @@ const (
 	// Settle looks at Node again: an empty batch that was released at submit, a
 	// blocked node whose counters allow its release.
 	Settle
+	// Drop skips the jobs and waits in Members that are no longer wanted, also those
+	// that have failed or were cancelled. What has succeeded or is running stays, and so
+	// does what lies in a cancelled batch. Only a Retry with Downstream brings them back.
+	Drop
 )
 
 // Event is something that happened to a graph.
@@ -42,8 +46,15 @@ type Event struct {
 	New        []Node  // Append: ID, Batch, IsBatch, options, Join, Lo/Hi/Total; numbered from the workflow's next number
 	Edges      []Edge  // Append: only into new nodes
 	Inside     bool    // Append by a running job of the batch (returned graph, AddNow): without Force dropped, not refused, if the batch is cancelled
-	Members    []ID    // Step
+	Members    []ID    // Step, Drop
 	Last       bool    // Step
+}
+
+// OtherInputs reports whether a job that had been released begins anew from its edges: it waits
+// for its parents again, or they have released it anew. was is the job before the decision.
+func (c *Change) OtherInputs(was *Node) bool {
+	return c.Reset && was.Outcome != Skipped && c.Node.Outcome != Succeeded &&
+		(was.Outcome == Succeeded || was.Released && (!c.Node.Released || c.Released))
 }
 
 // Change is what a Decision does to one node.

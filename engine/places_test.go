@@ -2,11 +2,13 @@ package engine
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/logtest"
 	"github.com/heddle-io/heddle/internal/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -96,7 +98,8 @@ func TestAHandlerThatOverrunsKeepsItsPlace(t *testing.T) {
 func TestAStopEndsAHandlerThatOverruns(t *testing.T) {
 	rounds.Long(t)
 	t.Parallel()
-	e, _ := newEngine(t, nil)
+	var log logtest.Log
+	e, _ := newEngine(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	c := inside(t, e)
 	stuck := heddle.NewKind[int, heddle.None]("stuck", heddle.JobOptions{Timeout: time.Millisecond, Retry: &heddle.Retry{Attempts: 1}})
 	over := make(chan struct{})
@@ -108,7 +111,7 @@ func TestAStopEndsAHandlerThatOverruns(t *testing.T) {
 	stopped := make(chan error, 1)
 	go func() { stopped <- w.Run(ctx) }()
 	id := submitted(t, c, stuck.Job(1, heddle.JobOptions{Unique: "once"}))
-	reasonOf(t, c, id, "overdue")
+	eventually(t, "the engine warns", func() bool { return strings.Contains(log.String(), "a handler has overrun") })
 	stop()
 	t.Log(<-stopped)
 	if _, err := stuck.ResultOf(t.Context(), c.Run(id), ""); err == nil || !strings.Contains(err.Error(), "overran its time limit") {

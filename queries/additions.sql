@@ -23,6 +23,17 @@ ON CONFLICT DO NOTHING;
 SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once
   FROM append_keys WHERE workflow_id = @id AND by_node > 0 AND (replaced OR NOT @only_replaced::bool) ORDER BY first_node;
 
+-- name: OutdatedAdditions :many
+-- What ReplaceAdditions is about to replace for these jobs, and what it has replaced before.
+WITH RECURSIVE gone AS (
+    SELECT generate_series(a.first_node, a.first_node + a.nodes - 1) AS node
+      FROM append_keys a WHERE a.workflow_id = @id AND a.by_node > 0 AND (a.replaced OR a.by_node = ANY(@nodes::int4[]))
+    UNION
+    SELECT generate_series(a.first_node, a.first_node + a.nodes - 1)
+      FROM gone g JOIN append_keys a ON a.workflow_id = @id AND a.by_node = g.node AND a.replaced IS NULL
+)
+SELECT node::int4 FROM gone ORDER BY node;
+
 -- name: ReplaceAdditions :exec
 -- Of jobs whose inputs change, and of the jobs that those have added. Keys and names become free.
 WITH RECURSIVE gone AS (

@@ -42,7 +42,7 @@ func (s *Sim) checkMembers(n *dag.Node) error {
 		if id < n.Lo || id > n.Hi {
 			return fmt.Errorf("member %d lies outside %d..%d of batch %d", id, n.Lo, n.Hi, n.ID)
 		}
-		if m.Released && !n.Released {
+		if m.Released && !n.Released && m.Outcome != dag.Skipped { // else it was dropped
 			return fmt.Errorf("node %d was released before its batch %d", id, n.ID)
 		}
 		if n.State == dag.Ended && m.State != dag.Ended {
@@ -93,7 +93,7 @@ func (s *Sim) checkRace(n *dag.Node) error {
 		return nil
 	}
 	for _, e := range s.out[n.ID] {
-		if c := &s.nodes[e.Child]; !c.Withdrawn && (!c.Released || c.Join == 0) {
+		if c := &s.nodes[e.Child]; !c.Withdrawn && (!c.Released || c.Join == 0 || c.Outcome == dag.Skipped) {
 			return nil
 		}
 	}

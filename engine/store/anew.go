@@ -1,6 +1,10 @@
 package store
 
 import (
+	"cmp"
+	"context"
+	"slices"
+
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -33,8 +37,7 @@ func (a *anew) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh bool) {
 		return
 	}
 	a.progress.add(id, n.ID)
-	// It waits for its parents again, or has been released by them anew.
-	otherInputs := row.was.Outcome == dag.Succeeded || row.was.Released && (!n.Released || c.Released)
+	otherInputs := c.OtherInputs(&row.was)
 	if otherInputs {
 		a.additions.add(id, n.ID)
 	}
@@ -50,4 +53,42 @@ func (a *anew) queue(w *work) {
 	a.failedSteps.queue(w, db.ForgetFailedStepsSQL)
 	a.steps.queue(w, db.ForgetStepsSQL)
 	a.additions.queue(w, db.ReplaceAdditionsSQL)
+}
+
+// dropOutdated decides a retry with downstream once more, with the end of the nodes that the jobs
+// which run again had added. Otherwise those would do their work beside the new ones.
+func (gs *graphs) dropOutdated(ctx context.Context, w *work, leased func(uid.Workflow) ([]int32, error)) error {
+	asked := map[*graph][]dag.Event{} // callers count these
+	for _, g := range gs.sorted() {
+		if !g.decided || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream }) {
+			continue
+		}
+		var again []int32
+		for i := range g.decision.Changes {
+			c := &g.decision.Changes[i]
+			if row := g.rows[c.Node.ID]; !c.Node.IsBatch && c.OtherInputs(&row.was) {
+				again = append(again, int32(c.Node.ID))
+			}
+		}
+		if err := w.send(ctx); err != nil {
+			return err
+		}
+		nodes, err := db.New(w.conn).OutdatedAdditions(ctx, db.OutdatedAdditionsParams{ID: g.id, Nodes: again})
+		if err != nil {
+			return err
+		}
+		drop := dag.Event{Kind: dag.Drop}
+		for _, n := range nodes {
+			drop.Members = append(drop.Members, dag.ID(n))
+		}
+		if len(nodes) > 0 {
+			asked[g] = g.events
+			g.events, g.decision, g.decided = append(g.events, drop), dag.Decision{}, false
+		}
+	}
+	refused, err := gs.decide(ctx, w, leased)
+	for g, events := range asked {
+		g.events, err = events, cmp.Or(err, refused[g.id])
+	}
+	return err
 }

@@ -169,9 +169,13 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 	}
 	g := gs.get(c.id)
 	g.events = c.events(node)
-	refused, err := gs.decide(ctx, w, func(uid.Workflow) ([]int32, error) { return c.leased, nil })
+	leased := func(uid.Workflow) ([]int32, error) { return c.leased, nil }
+	refused, err := gs.decide(ctx, w, leased)
 	if err == nil {
 		err = refused[c.id]
+	}
+	if err == nil {
+		err = gs.dropOutdated(ctx, w, leased)
 	}
 	if err == nil {
 		refused, err = rejoinSchedules(ctx, w, g)

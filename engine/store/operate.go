@@ -188,6 +188,9 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 			done.passedOver++
 		}
 	}
+	if err := gs.dropOutdated(ctx, w, leased); err != nil {
+		return model.Effects{}, err
+	}
 	overlapping, err := rejoinSchedules(ctx, w, gs.sorted()...)
 	if err != nil {
 		return model.Effects{}, err

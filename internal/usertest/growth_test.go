@@ -295,6 +295,49 @@ func TestGraphsThatGrow(t *testing.T) {
 	})
 
 	for _, inBatch := range []bool{false, true} {
+		s.run(fmt.Sprint("what was added for other inputs is skipped, in a batch: ", inBatch), func(t *testing.T) {
+			amount, paid := heddle.NewSignal[int]("amount"), make(chan int, 16)
+			plan := s.job("plan", func(ctx context.Context) (int, error) {
+				cents, err := amount.Result(ctx, "amount")
+				pay := s.job("pay", func(context.Context) (int, error) {
+					if paid <- cents; cents > 50 {
+						return 0, heddle.NoRetry(errors.New("too much"))
+					}
+					return 0, nil
+				})
+				g := heddle.Then(ctx)
+				g.Add(s.job("ship", func(context.Context) (int, error) { paid <- -cents; return 0, nil })).
+					After(g.Add(pay), g.Add(amount.Wait(0, heddle.JobOptions{Name: "sure"})))
+				return 0, err
+			})
+			wf, in := heddle.NewWorkflow("pay"), ""
+			if first := wf.Add(amount.Wait(0, heddle.JobOptions{Name: "amount"})); inBatch {
+				in = "b/"
+				wf.Batch("b").After(first).Add(plan)
+			} else {
+				wf.Add(plan).After(first)
+			}
+			run := s.submit(wf)
+			for i, cents := range []int{5000, 500, 50} {
+				if i > 0 {
+					_, err := run.Retry(s.ctx, heddle.RetryOptions{Path: "amount", Downstream: true})
+					s.must(err)
+				}
+				s.must(amount.Send(s.ctx, run, "amount", cents))
+				for _, path := range []string{"plan", "pay"} {
+					_, err := run.Wait(s.ctx, in+path)
+					s.must(err)
+				}
+				if got := <-paid; got != cents {
+					t.Fatalf("paid %d, want %d", got, cents)
+				}
+			}
+			s.must(amount.Send(s.ctx, run, in+"sure", 1))
+			s.ends(run, heddle.Succeeded)
+			if got := <-paid; got != -50 || len(paid) > 0 {
+				t.Errorf("then %d, and %d more", got, len(paid))
+			}
+		})
 		s.run(fmt.Sprint("other inputs, in a batch: ", inBatch), func(t *testing.T) {
 			var (
 				price atomic.Int32

@@ -163,6 +163,9 @@ func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, end ...dag.Event) error {
 	}
 	before := len(r.jobs)
 	r.record(wire, graph, first) // apply queues the new jobs
+	for _, j := range r.jobs[before:] {
+		j.addedBy = job.ID
+	}
 	if _, err = r.apply(events...); err != nil {
 		for i, spec := range wire.GetNodes() {
 			delete(r.names, first+dag.ID(i))
@@ -213,7 +216,7 @@ func (b backend) results(path string) (*heddlev1.ResultsResponse, error) {
 	}
 	res.Batch = true
 	for _, m := range slices.Sorted(slices.Values(r.sim.Members(id))) {
-		if n := r.sim.Node(m); !n.IsBatch && n.State == dag.Ended {
+		if n := r.sim.Node(m); !n.IsBatch && n.State == dag.Ended && !r.jobs[m].outdated {
 			res.Results = append(res.Results, r.result(m))
 		}
 	}

@@ -62,6 +62,8 @@ type job struct {
 	err      string
 	steps    map[string][]byte // results of its handler's steps
 	failures []string          // of those, the failed ones that no later step rests on
+	addedBy  dag.ID            // the job that has added it; 0: none
+	outdated bool              // that job has got other inputs since
 	toldIn   int               // attempt
 	told     heddle.JobProgress
 	lines    []heddle.LogLine
@@ -385,7 +387,12 @@ func (r *Run) each(event dag.Event, paths []string) {
 	defer r.e.lock()()
 	for _, path := range paths {
 		event.Node = r.find(path)
-		if _, err := r.apply(event); err != nil {
+		was := slices.Clone(r.sim.Nodes())
+		d, err := r.apply(event)
+		if err == nil && event.Downstream {
+			err = r.forgetInputs(was, d)
+		}
+		if err != nil {
 			r.e.t.Fatalf("sdktest: %q: %v", path, err)
 		}
 	}

@@ -63,3 +63,35 @@ func TestRaceOfApprovals(t *testing.T) {
 	run.RetryDownstream("ada")
 	run.Want(map[string]heddle.Outcome{"ada": 0, "bob": 0})
 }
+
+// As on an engine: steps, keys and added nodes belong to the inputs that a job had.
+func TestDownstreamForgetsOldInputs(t *testing.T) {
+	e := sdktest.New(t)
+	amount := heddle.NewSignal[int]("amount")
+	plan, pay := heddle.NewKind[heddle.None, heddle.None]("plan"), heddle.NewKind[int, heddle.None]("pay")
+	plan.Do(e, func(ctx context.Context, _ heddle.None) error {
+		cents, err := heddle.Step(ctx, "read", func(context.Context) (int, error) { return amount.Result(ctx, "amount") })
+		return errors.Join(err, heddle.AddNow(ctx, "k", func(g *heddle.Group) { g.Add(pay.Job(cents, heddle.JobOptions{Name: "pay"})) }))
+	})
+	pay.Do(e, func(_ context.Context, cents int) error {
+		if cents > 50 {
+			return heddle.NoRetry(errors.New("too much"))
+		}
+		return nil
+	})
+	wf := heddle.NewWorkflow("pay")
+	first := wf.Add(amount.Wait(0, heddle.JobOptions{Name: "amount"}))
+	wf.Batch("b").After(first).Add(plan.Job(heddle.None{}))
+	run := e.Submit(wf)
+	for i, cents := range []int{5000, 500, 50} {
+		if i > 0 {
+			run.RetryDownstream("amount")
+		}
+		sdktest.Send(run, amount, "amount", cents)
+		e.Drain()
+	}
+	run.Want(map[string]heddle.Outcome{"": heddle.Succeeded, "b/pay": heddle.Succeeded, "b/pay~4": heddle.Skipped})
+	if got := sdktest.Calls(e, pay); !slices.Equal(got, []int{5000, 500, 50}) {
+		t.Errorf("paid %v", got)
+	}
+}

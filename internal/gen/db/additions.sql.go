@@ -122,6 +122,43 @@ func (q *Queries) HeadersOfWorkflow(ctx context.Context, id uid.Workflow) ([][]b
 	return items, nil
 }
 
+const outdatedAdditions = `-- name: OutdatedAdditions :many
+WITH RECURSIVE gone AS (
+    SELECT generate_series(a.first_node, a.first_node + a.nodes - 1) AS node
+      FROM append_keys a WHERE a.workflow_id = $1 AND a.by_node > 0 AND (a.replaced OR a.by_node = ANY($2::int4[]))
+    UNION
+    SELECT generate_series(a.first_node, a.first_node + a.nodes - 1)
+      FROM gone g JOIN append_keys a ON a.workflow_id = $1 AND a.by_node = g.node AND a.replaced IS NULL
+)
+SELECT node::int4 FROM gone ORDER BY node
+`
+
+type OutdatedAdditionsParams struct {
+	ID    uid.Workflow
+	Nodes []int32
+}
+
+// What ReplaceAdditions is about to replace for these jobs, and what it has replaced before.
+func (q *Queries) OutdatedAdditions(ctx context.Context, arg OutdatedAdditionsParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, outdatedAdditions, arg.ID, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var node int32
+		if err := rows.Scan(&node); err != nil {
+			return nil, err
+		}
+		items = append(items, node)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const putAdditionOfJob = `-- name: PutAdditionOfJob :exec
 INSERT INTO append_keys (workflow_id, key, first_node, nodes, by_node)
 VALUES ($1, chr(31) || $2::int4 || '/' || $3::text, $4, $5, $2::int4), ($1, $3::text, $4, $5, 0)

@@ -1,0 +1,39 @@
+package sdktest
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/heddle-io/heddle/dag"
+)
+
+// forgetInputs follows a retry with Downstream. Jobs that get other inputs forget their steps, and
+// what they had added gives up its names and is skipped. was are the nodes before the retry.
+func (r *Run) forgetInputs(was []dag.Node, d dag.Decision) error {
+	again := map[dag.ID]bool{}
+	for i := range d.Changes {
+		if c := &d.Changes[i]; !c.Node.IsBatch && c.OtherInputs(&was[c.Node.ID]) {
+			again[c.Node.ID] = true
+			clear(r.jobs[c.Node.ID].steps)
+			maps.DeleteFunc(r.keys, func(key string, _ bool) bool { return strings.HasPrefix(key, fmt.Sprint(c.Node.ID, "/")) })
+		}
+	}
+	drop := dag.Event{Kind: dag.Drop}
+	for i, j := range r.jobs { // what a job adds comes after it
+		id := dag.ID(i)
+		if j.addedBy != 0 && !j.outdated && (again[j.addedBy] || r.jobs[j.addedBy].outdated) {
+			j.outdated = true
+			if batch := was[id].Batch; j.name != "" && batch == was[j.addedBy].Batch {
+				delete(r.names[batch], j.name)
+				j.name = fmt.Sprint(j.name, "~", i)
+				r.names[batch][j.name] = id
+			}
+		}
+		if j.outdated {
+			drop.Members = append(drop.Members, id)
+		}
+	}
+	_, err := r.apply(drop)
+	return err
+}
