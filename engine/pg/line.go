@@ -82,12 +82,14 @@ func (l *line) dial(ctx context.Context, dial pgconn.DialFunc, network, addr str
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting--
+	if breaks.Err() != nil { // the dialer's own error would say that the caller has given up
+		if err == nil {
+			conn.Close()
+		}
+		return nil, context.Cause(breaks)
+	}
 	if err != nil {
 		return nil, err
-	}
-	if breaks.Err() != nil {
-		conn.Close()
-		return nil, context.Cause(breaks)
 	}
 	c := &lineConn{Conn: conn, line: l}
 	l.open[c] = struct{}{}
