@@ -83,7 +83,7 @@ func (tw *twin) event(intn func(int) int) {
 	switch intn(12) {
 	case 0, 1, 2:
 		for _, id := range tw.sim.Ready() {
-			if intn(3) > 0 {
+			if intn(3) > 0 && !tw.sim.Node(id).Wait { // no worker ever holds a wait
 				tw.start(id)
 			}
 		}
