@@ -8,10 +8,10 @@ CORES := $(shell getconf _NPROCESSORS_ONLN)
 # Most small rounds wait: more packages at once than there are processors.
 ATONCE ?= $(shell echo $$((2 * $(CORES))))
 # The packages that take longest begin first: none is left alone in the end.
-ALL := ./internal/pagetest ./engine/store ./engine/views ./engine ./internal/faults ./cmd/... ./raftsched/... ./sdk/... \
-	./internal/chaos ./internal/usertest ./internal/pgembed ./schema ./deploy/... ./engine/seat ./examples/... ./...
+ALL := ./internal/test/pagetest ./engine/store ./engine/views ./engine ./internal/test/faults ./cmd/... ./raftsched/... ./sdk/... \
+	./internal/test/chaos ./internal/test/usertest ./internal/pgembed ./schema ./deploy/... ./engine/seat ./examples/... ./...
 # Packages that are not part of the product, and are only tested by "make test-all".
-BESIDE := /(internal/(rig|oracle)|deploy/proxy|examples(/.*)?)$$
+BESIDE := /(internal/test/(rig|oracle)|deploy/proxy|examples(/.*)?)$$
 # "go test" would also compile the packages without tests.
 TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(ALL) | grep -Ev '$(BESIDE)')
 
@@ -64,8 +64,8 @@ bench: ## Heddle beside River on one Postgres
 	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain,fan -runs 3 -json
 
 soak: ## kill leaders for SOAK=10 minutes while 200 schedules are due every second
-	HEDDLE_TEST=all $(GO) test ./internal/chaos -count=1 -v -timeout 0 -run TestSchedulesWhileLeadersDie -chaos.minutes=$(SOAK) -chaos.seed=$(SEED)
+	HEDDLE_TEST=all $(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run TestSchedulesWhileLeadersDie -chaos.minutes=$(SOAK) -chaos.seed=$(SEED)
 
 chaos: ## hurt a cluster, then engines that find each other, for MINUTES=60 each as SEED says, then measure failovers
-	$(GO) test ./internal/chaos -count=1 -v -timeout 0 -run 'TestChaos' -chaos.minutes=$(MINUTES) -chaos.seed=$(SEED)
-	HEDDLE_TEST=bars $(GO) test ./internal/chaos -count=1 -v -timeout 0 -run 'TestLeaderKilled|TestRestartInTurn|TestDeployOfReplicas|TestLeaderCutOffPostgres' -chaos.kills=20
+	$(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run 'TestChaos' -chaos.minutes=$(MINUTES) -chaos.seed=$(SEED)
+	HEDDLE_TEST=bars $(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run 'TestLeaderKilled|TestRestartInTurn|TestDeployOfReplicas|TestLeaderCutOffPostgres' -chaos.kills=20

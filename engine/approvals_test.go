@@ -10,9 +10,9 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/heddle-io/heddle/internal/enginetest"
+	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/question"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
 func ask(title string, fields ...*heddlev1.Field) *heddlev1.WaitSpec {
@@ -53,7 +53,7 @@ func TestApprove(t *testing.T) {
 	if _, err := decide(t, c, id, "ok", &heddlev1.Decision{ValuesJson: `{"people": 700}`}); connect.CodeOf(err) != connect.CodeFailedPrecondition {
 		t.Errorf("other values after the end: %v", err)
 	}
-	var got question.Decision
+	var got approval.Decision
 	if err := json.Unmarshal(c.Want(id, "ok", heddlev1.State_STATE_SUCCEEDED).GetResult(), &got); err != nil {
 		t.Fatal(err)
 	}

@@ -11,11 +11,11 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pgtest"
-	"github.com/heddle-io/heddle/internal/porttest"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -269,7 +269,7 @@ func TestCallersLearnOnlyOfReplicasThatAnswer(t *testing.T) {
 			}
 		}
 		res, err := c.OpenSession(t.Context(), connect.NewRequest(&heddlev1.OpenSessionRequest{Worker: "w", Slots: 1}))
-		return err == nil && strings.Contains(res.Header().Get(signpost.Members), b.URL())
+		return err == nil && strings.Contains(res.Header().Get(header.Members), b.URL())
 	})
 }
 

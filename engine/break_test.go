@@ -8,10 +8,10 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pgtest"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // At whatever moment the engine gives up its connections, a submission gets an error that says to try again.

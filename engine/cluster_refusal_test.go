@@ -13,9 +13,9 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine/cluster"
-	. "github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/rounds"
+	. "github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"

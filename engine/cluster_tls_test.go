@@ -10,12 +10,12 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine/cluster"
-	. "github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/port"
-	"github.com/heddle-io/heddle/internal/porttest"
-	"github.com/heddle-io/heddle/internal/rounds"
+	. "github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/heddle-io/heddle/engine/seat"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -265,7 +265,7 @@ const workerCalls = 10 * time.Second
 
 // noteWorker notes a call of a worker that comes here first, and not from another engine.
 func (f *front) noteWorker(r *http.Request) {
-	if strings.Contains(r.URL.Path, "/"+heddlev1connect.WorkerServiceName+"/") && r.Header.Get(signpost.Forwarded) == "" {
+	if strings.Contains(r.URL.Path, "/"+heddlev1connect.WorkerServiceName+"/") && r.Header.Get(header.Forwarded) == "" {
 		f.worked.Store(time.Now().UnixNano())
 	}
 }

@@ -12,11 +12,11 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine/seat"
-	"github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/pgtest"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched"
 	heddle "github.com/heddle-io/heddle/sdk"
 )

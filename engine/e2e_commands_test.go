@@ -11,8 +11,8 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	. "github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	. "github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
 // A running job is told to cancel within a second; success counts all the same.

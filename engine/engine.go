@@ -38,9 +38,9 @@ import (
 	"github.com/heddle-io/heddle/engine/steps"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/waits"
-	"github.com/heddle-io/heddle/internal/limits"
-	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/process"
+	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -187,7 +187,7 @@ func (e *Engine) start(ctx context.Context) error {
 		e.clock.observe(now.UnixMicro())
 	}
 	e.examine(ctx)
-	if err := e.store.PublishLimits(ctx, limits.Engine{MaxBody: e.cfg.MaxBody, MaxNodes: e.cfg.MaxNodes}); err != nil {
+	if err := e.store.PublishLimits(ctx, bounds.Engine{MaxBody: e.cfg.MaxBody, MaxNodes: e.cfg.MaxNodes}); err != nil {
 		e.log.Warn("programs that submit in their own transactions do not learn of this engine's limits", "error", err)
 	}
 	e.watchers = live.NewWatchers(e.log, e.leads, e.views.Ended)
@@ -298,7 +298,7 @@ func (e *Engine) nodeConfig() raftsched.Config {
 		c.Timings.Heartbeat, c.Timings.LeaderLease = voteTime, voteTime
 	}
 	c.Features = e.cfg.features
-	c.TimeoutOf = func(opts []byte) time.Duration { return policy.Decode(opts).Timeout }
+	c.TimeoutOf = func(opts []byte) time.Duration { return retry.Decode(opts).Timeout }
 	c.CancelTold = func(flags int32) bool { return flags&tables.FlagCancelled != 0 }
 	c.DeadProcess = e.deadProcess
 	c.Lead = func(ctx context.Context, epoch uint64) {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/heddle-io/heddle/internal/enginetest"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/enginetest"
-	"github.com/heddle-io/heddle/internal/pgtest"
-	"github.com/heddle-io/heddle/internal/porttest"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // The symptoms and alarms of OPERATIONS.md hold for both kinds of engine, at the leader and at followers.

@@ -18,9 +18,9 @@ import (
 
 	"github.com/heddle-io/heddle/engine/lead"
 	"github.com/heddle-io/heddle/engine/takeover"
-	. "github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/rounds"
+	. "github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 func get(t *testing.T, url string) (status int, body string) {

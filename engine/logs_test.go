@@ -10,8 +10,8 @@ import (
 	"connectrpc.com/connect"
 	"github.com/google/uuid"
 
-	. "github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	. "github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
 // What a worker tells one node, all nodes show, also to pages of other sites. These get each

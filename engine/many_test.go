@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/limits"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -23,13 +23,13 @@ func TestOneWorkerForManyQueues(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	queues := make([]string, limits.Queues)
+	queues := make([]string, bounds.Queues)
 	for i := range queues {
 		queues[i] = fmt.Sprintf("customer %d", i)
 	}
 	w := heddle.NewWorker(c, heddle.WorkerConfig{Queues: queues})
 	var ran atomic.Int32
-	for i := range limits.Kinds {
+	for i := range bounds.Kinds {
 		heddle.NewKind[int, heddle.None](fmt.Sprintf("kind %d", i)).Do(w, func(context.Context, int) error { ran.Add(1); return nil })
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -38,7 +38,7 @@ func TestOneWorkerForManyQueues(t *testing.T) {
 	const each = 3
 	wf.AddAll(func(yield func(heddle.Job) bool) {
 		for i := range each * len(queues) {
-			kind := heddle.NewKind[int, heddle.None](fmt.Sprintf("kind %d", limits.Kinds-1-i%10))
+			kind := heddle.NewKind[int, heddle.None](fmt.Sprintf("kind %d", bounds.Kinds-1-i%10))
 			if !yield(kind.Job(i, heddle.JobOptions{Queue: queues[i%len(queues)]})) {
 				return
 			}
@@ -60,7 +60,7 @@ func TestOneWorkerForManyQueues(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if n := ran.Load(); n != each*limits.Queues {
+	if n := ran.Load(); n != each*bounds.Queues {
 		t.Errorf("%d ran", n)
 	}
 }

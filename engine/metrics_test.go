@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
-	. "github.com/heddle-io/heddle/internal/enginetest"
+	. "github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
 // What is measured is served for Prometheus, Raft's own measures with it.

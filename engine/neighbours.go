@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/heddle-io/heddle/internal/neighbours"
 	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/searchpath"
 )
 
 // neighbourTime is how long after its start the engine looks at its neighbours: that takes a
@@ -20,7 +20,7 @@ func (e *Engine) warnNeighbours() {
 	if !pace.Wait(e.life, nil, neighbourTime) {
 		return
 	}
-	place, err := neighbours.Look(e.life, e.cfg.Postgres, e.cfg.BeforeConnect, e.cfg.Schema)
+	place, err := searchpath.Look(e.life, e.cfg.Postgres, e.cfg.BeforeConnect, e.cfg.Schema)
 	if err != nil {
 		e.log.Debug("did not find out whose tables lie beside the engine's", "error", err)
 		return

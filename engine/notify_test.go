@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/engine/lead"
-	. "github.com/heddle-io/heddle/internal/enginetest"
-	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/bounds"
+	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkpgx"
 )
@@ -37,10 +37,10 @@ func TestLeaderLooksAgainAfterANotification(t *testing.T) {
 	announced := func() bool {
 		var said string
 		must(nil, conns[0].QueryRow(ctx, "select obj_description('heddle.submissions'::regclass, 'pg_class')").Scan(&said))
-		return limits.ReadEngine(said).LooksAgain && limits.ReadEngine(said).Waits
+		return bounds.ReadEngine(said).LooksAgain && bounds.ReadEngine(said).Waits
 	}
 	eventually(t, "the leader says what it does", announced)
-	must(nil, e.store.PublishLimits(ctx, limits.DefaultEngine()))
+	must(nil, e.store.PublishLimits(ctx, bounds.DefaultEngine()))
 	if !announced() {
 		t.Error("an engine that starts takes back what the leader has said")
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/enginetest"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // byName lets callers say who they are: ada is an operator, and all others are workers.

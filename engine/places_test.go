@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/logtest"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/logtest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/enginetest"
 	"github.com/heddle-io/heddle/internal/stoptime"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

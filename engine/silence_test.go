@@ -16,9 +16,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	. "github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/rounds"
+	. "github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // mute is a way to the database whose answers can be held back: what is sent

@@ -7,7 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 

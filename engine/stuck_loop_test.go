@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	. "github.com/heddle-io/heddle/internal/enginetest"
-	"github.com/heddle-io/heddle/internal/rounds"
+	. "github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // A schedule whose row somebody has locked is trouble, and the others go on meanwhile.

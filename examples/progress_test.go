@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 func TestProgress(t *testing.T) {

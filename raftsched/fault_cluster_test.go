@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // TestFollowersDoNotStore: entries are not stored by the others, though they

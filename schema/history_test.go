@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/schema"
 )
 

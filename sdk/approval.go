@@ -10,9 +10,9 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/question"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Approval is a question to people, such as whether to send a campaign. The admin page
@@ -82,7 +82,7 @@ func (a Approval) Wait(limit time.Duration, opts ...JobOptions) Job {
 	if limit > 0 && limit < Forever {
 		w.For = durationpb.New(limit)
 	}
-	_, err := question.Encode(q)
+	_, err := approval.Encode(q)
 	if err != nil {
 		err = fmt.Errorf("approval: %w", err)
 	}
@@ -115,8 +115,8 @@ func (r *Run) Approve(ctx context.Context, path string, d Decision) error {
 		}
 		m.ValuesJson = string(values)
 	}
-	return r.ends(ctx, "approve", path, heddlev1.State_STATE_SUCCEEDED, func(ctx context.Context, e *reach.Engine) (outcome, error) {
-		res, err := reach.API(e).Approvals.Decide(ctx, connect.NewRequest(&heddlev1.ApprovalServiceDecideRequest{WorkflowId: r.id, Path: path, Decision: m}))
+	return r.ends(ctx, "approve", path, heddlev1.State_STATE_SUCCEEDED, func(ctx context.Context, e *rpc.Engine) (outcome, error) {
+		res, err := rpc.API(e).Approvals.Decide(ctx, connect.NewRequest(&heddlev1.ApprovalServiceDecideRequest{WorkflowId: r.id, Path: path, Decision: m}))
 		if err != nil {
 			return nil, err
 		}
@@ -133,8 +133,8 @@ func (r *Run) ApprovalLink(ctx context.Context, path, by string) (string, error)
 		return "", invalid(errors.New("by: empty; say for whom the link is"))
 	}
 	var link string
-	err := r.each(ctx, "link to", reach.Repeatable, []string{path}, func(ctx context.Context, e *reach.Engine, _ string) error {
-		res, err := reach.API(e).Approvals.Link(ctx, connect.NewRequest(&heddlev1.ApprovalServiceLinkRequest{WorkflowId: r.id, Path: path, By: by}))
+	err := r.each(ctx, "link to", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, _ string) error {
+		res, err := rpc.API(e).Approvals.Link(ctx, connect.NewRequest(&heddlev1.ApprovalServiceLinkRequest{WorkflowId: r.id, Path: path, By: by}))
 		if err == nil {
 			link = res.Msg.GetUrl()
 		}

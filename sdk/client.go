@@ -15,8 +15,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/internal/seldom"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // ClientConfig says how to reach the engines. Only Addrs is required.
@@ -58,13 +58,13 @@ type ClientConfig struct {
 // process is enough. It starts no goroutine that outlives a call.
 type Client struct {
 	cfg       ClientConfig
-	engines   *reach.Engines
+	engines   *rpc.Engines
 	submitter *submitter
 	submit    SubmitFunc
-	own       *reach.Network // nil with a transport of the user's
-	outage    reach.Outage
-	idle      seldom.Log  // kinds and queues without a worker, that were logged
-	keys      atomic.Bool // all engines know unique keys
+	own       *rpc.Network // nil with a transport of the user's
+	outage    rpc.Outage
+	idle      logthrottle.Log // kinds and queues without a worker, that were logged
+	keys      atomic.Bool     // all engines know unique keys
 }
 
 // NewClient returns a client. It does not connect yet, so the engines may start
@@ -95,15 +95,15 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	c := &Client{cfg: cfg}
 	c.outage.Log = cfg.Logger
 	if cfg.HTTPClient == nil {
-		c.own = reach.NewNetwork(cfg.TLS, len(cfg.Addrs))
+		c.own = rpc.NewNetwork(cfg.TLS, len(cfg.Addrs))
 		c.cfg.HTTPClient = &http.Client{
 			Transport: c.own,
 			// After a redirect the call would arrive without its body.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}
 	}
-	c.cfg.HTTPClient = &reach.Carrier{Next: c.cfg.HTTPClient}
-	c.engines = reach.NewEngines(cfg.Addrs, c.endpoint)
+	c.cfg.HTTPClient = &rpc.Carrier{Next: c.cfg.HTTPClient}
+	c.engines = rpc.NewEngines(cfg.Addrs, c.endpoint)
 	c.submitter = &submitter{c: c}
 	c.submit = c.submitOne
 	for i := len(cfg.Middleware) - 1; i >= 0; i-- {
@@ -112,7 +112,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	return c, nil
 }
 
-func (c *Client) endpoint(addr string) *reach.Engine {
+func (c *Client) endpoint(addr string) *rpc.Engine {
 	opts := []connect.ClientOption{
 		// Both ends are usually near each other: time is worth more than bytes.
 		connect.WithAcceptCompression("gzip", nil, nil),
@@ -123,7 +123,7 @@ func (c *Client) endpoint(addr string) *reach.Engine {
 	if len(c.cfg.Interceptors) > 0 {
 		opts = append(opts, connect.WithInterceptors(connect.UnaryInterceptorFunc(caught)), connect.WithInterceptors(c.cfg.Interceptors...))
 	}
-	return reach.NewEngine(c.cfg.HTTPClient, addr, opts...)
+	return rpc.NewEngine(c.cfg.HTTPClient, addr, opts...)
 }
 
 // caught stands before the user's interceptors, which also see the calls that a

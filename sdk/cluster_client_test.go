@@ -13,7 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 // doubter cannot say whether it has done what it was asked for.
@@ -25,7 +25,7 @@ type doubter struct {
 func (d *doubter) Retry(context.Context, *connect.Request[heddlev1.RetryRequest]) (*connect.Response[heddlev1.RetryResponse], error) {
 	d.calls.Add(1)
 	e := connect.NewError(connect.CodeUnavailable, errors.New("who knows"))
-	e.Meta().Set(signpost.Doubt, "1")
+	e.Meta().Set(header.Doubt, "1")
 	return nil, e
 }
 
@@ -55,7 +55,7 @@ func TestRemovalWhoseAnswerIsLost(t *testing.T) {
 		}{
 			{"is cut off", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, nil},
 			{"is in doubt", func(w http.ResponseWriter, r *http.Request) {
-				w.Header().Set(signpost.Doubt, "1")
+				w.Header().Set(header.Doubt, "1")
 				refuse(w, r, connect.CodeUnavailable)
 			}, nil},
 			{"does nothing", func(w http.ResponseWriter, r *http.Request) { refuse(w, r, connect.CodeUnavailable) }, ErrNotFound},

@@ -17,8 +17,8 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/signpost"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // cluster is a worker in a bubble with peers that are nodes of one cluster.
@@ -82,9 +82,9 @@ func (k *cluster) lead(leader int) {
 	for i, p := range k.peers {
 		p.epoch++
 		p.strict = true
-		p.says = map[string]string{signpost.Members: "http://a:1,http://b:1,http://c:1"}
+		p.says = map[string]string{header.Members: "http://a:1,http://b:1,http://c:1"}
 		if i != leader {
-			p.says[signpost.Leader] = addrs[leader]
+			p.says[header.Leader] = addrs[leader]
 		}
 		p.happened()
 	}
@@ -136,7 +136,7 @@ func TestWorkerOfAnotherNodeGoesToTheLeader(t *testing.T) {
 		// A poll that comes to the old leader late is not kept waiting there.
 		k.peers[0].onPoll = func(_ context.Context, _ *heddlev1.PollRequest, answer func() (*heddlev1.PollResponse, error)) (*heddlev1.PollResponse, error) {
 			k.peers[0].mu.Lock()
-			led := k.peers[0].says[signpost.Leader] == ""
+			led := k.peers[0].says[header.Leader] == ""
 			k.peers[0].mu.Unlock()
 			if !led {
 				return nil, connect.NewError(connect.CodeUnavailable, errors.New("not the leader"))
@@ -244,8 +244,8 @@ func TestLostLeaderIsPassedOver(t *testing.T) {
 		k.peers[2].says = nil // so the worker stays there
 		k.peers[2].onReport = func(context.Context, *heddlev1.ReportRequest) (*heddlev1.ReportResponse, error) {
 			e := connect.NewError(connect.CodeUnavailable, errors.New("lost the connection to the leader"))
-			e.Meta().Set(signpost.Doubt, "1")
-			e.Meta().Set(signpost.Leader, addrs[0])
+			e.Meta().Set(header.Doubt, "1")
+			e.Meta().Set(header.Leader, addrs[0])
 			return nil, e
 		}
 	}, func(k *cluster) {
@@ -361,7 +361,7 @@ func TestFailingPollIsPaced(t *testing.T) {
 func TestUnreachableLeader(t *testing.T) {
 	among(t, []int{1}, ignore, func(k *cluster) {
 		for _, p := range k.peers {
-			p.do(func() { p.says = map[string]string{signpost.Leader: "http://inside:1"} })
+			p.do(func() { p.says = map[string]string{header.Leader: "http://inside:1"} })
 		}
 		k.kill(0)
 		time.Sleep(time.Minute) // it knows of three others, and ends where it began
@@ -399,13 +399,13 @@ func TestLeaderBehindAHole(t *testing.T) {
 		k.nets[0].mu.Lock()
 		k.nets[0].hole = false
 		k.nets[0].mu.Unlock()
-		time.Sleep(2 * reach.ShunMost)
+		time.Sleep(2 * rpc.ShunMost)
 		k.works(0, time.Second)
 	})
 }
 
 func TestAddresses(t *testing.T) {
-	list := func(a *reach.Engines) (out []string) {
+	list := func(a *rpc.Engines) (out []string) {
 		e := a.Given[0]
 		for range a.Number() {
 			out = append(out, e.Addr)
@@ -413,7 +413,7 @@ func TestAddresses(t *testing.T) {
 		}
 		return out
 	}
-	members := func(text string) http.Header { return http.Header{signpost.Members: {text}} }
+	members := func(text string) http.Header { return http.Header{header.Members: {text}} }
 	for _, test := range []struct {
 		name  string
 		given []string
@@ -428,7 +428,7 @@ func TestAddresses(t *testing.T) {
 		{"told nonsense", []string{"http://a"}, []string{"b:1,::,ftp://c,http://,,http://d"}, "[http://a http://d]"},
 		{"a token is not sent in clear text", []string{"https://a"}, []string{"http://b,https://c"}, "[https://a https://c]"},
 	} {
-		a := reach.NewEngines(test.given, func(addr string) *reach.Engine { return &reach.Engine{Addr: addr} })
+		a := rpc.NewEngines(test.given, func(addr string) *rpc.Engine { return &rpc.Engine{Addr: addr} })
 		for _, text := range test.told {
 			a.Learn(members(text))
 		}
@@ -436,7 +436,7 @@ func TestAddresses(t *testing.T) {
 			t.Errorf("%s: %s, want %s", test.name, got, test.want)
 		}
 	}
-	a := reach.NewEngines([]string{"https://a"}, func(addr string) *reach.Engine { return &reach.Engine{Addr: addr} })
+	a := rpc.NewEngines([]string{"https://a"}, func(addr string) *rpc.Engine { return &rpc.Engine{Addr: addr} })
 	if a.Leader("http://b") != nil || a.Leader("") != nil || a.Leader("https://b/") != a.At("https://b") {
 		t.Error("the wrong leader")
 	}
@@ -444,7 +444,7 @@ func TestAddresses(t *testing.T) {
 	if a.Leader("https://b") != nil {
 		t.Error("sent to an engine that could not be reached")
 	}
-	b := reach.NewEngines([]string{"http://a", "http://b", "http://c"}, func(addr string) *reach.Engine { return &reach.Engine{Addr: addr} })
+	b := rpc.NewEngines([]string{"http://a", "http://b", "http://c"}, func(addr string) *rpc.Engine { return &rpc.Engine{Addr: addr} })
 	b.At("http://b").Shun(context.DeadlineExceeded)
 	if e := b.Next(b.At("http://a")); e.Addr != "http://c" {
 		t.Errorf("after a, while b cannot be reached: %s", e.Addr)
@@ -469,14 +469,14 @@ func TestRestartedEngineIsTurnedTo(t *testing.T) {
 	_ = gone.Close()
 	_, refused := net.Dial("tcp", gone.Addr().String())
 	synctest.Test(t, func(t *testing.T) {
-		a := reach.NewEngines([]string{"http://a", "http://b"}, func(addr string) *reach.Engine { return &reach.Engine{Addr: addr} })
+		a := rpc.NewEngines([]string{"http://a", "http://b"}, func(addr string) *rpc.Engine { return &rpc.Engine{Addr: addr} })
 		for _, test := range []struct {
 			name string
 			why  error
 			away time.Duration
 		}{
-			{"a program that has ended", connect.NewError(connect.CodeUnavailable, refused), reach.ShunBrief},
-			{"a machine that is silent", context.DeadlineExceeded, reach.ShunFirst},
+			{"a program that has ended", connect.NewError(connect.CodeUnavailable, refused), rpc.ShunBrief},
+			{"a machine that is silent", context.DeadlineExceeded, rpc.ShunFirst},
 		} {
 			b := a.At("http://b")
 			b.Reached()

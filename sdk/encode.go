@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/limits"
 )
 
 // chunkBytes and chunkNodes bound one message of a graph.
@@ -363,8 +363,8 @@ func (g *Group) whole() (*heddlev1.Graph, error) {
 
 // checkText refuses what neither the wire nor the database takes as text.
 func checkText(what, text string) error {
-	if len(text) > limits.Text {
-		return fmt.Errorf("%s: %d bytes, but at most %d are allowed", what, len(text), limits.Text)
+	if len(text) > bounds.Text {
+		return fmt.Errorf("%s: %d bytes, but at most %d are allowed", what, len(text), bounds.Text)
 	}
 	if !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
 		return fmt.Errorf("%s %q: must be UTF-8 without zero bytes", what, text)
@@ -382,15 +382,15 @@ func checkName(what, name string) error {
 
 func checkHeaders(headers map[string]string) error {
 	var errs []error
-	if len(headers) > limits.Headers {
-		errs = append(errs, fmt.Errorf("%d headers, but at most %d are allowed", len(headers), limits.Headers))
+	if len(headers) > bounds.Headers {
+		errs = append(errs, fmt.Errorf("%d headers, but at most %d are allowed", len(headers), bounds.Headers))
 	}
 	for _, k := range slices.Sorted(maps.Keys(headers)) {
 		switch v := headers[k]; {
 		case k == "":
 			errs = append(errs, errors.New("headers: one of the keys is empty"))
-		case len(v) > limits.HeaderValue:
-			errs = append(errs, fmt.Errorf("header %q: the value has %d bytes, but at most %d are allowed", k, len(v), limits.HeaderValue))
+		case len(v) > bounds.HeaderValue:
+			errs = append(errs, fmt.Errorf("header %q: the value has %d bytes, but at most %d are allowed", k, len(v), bounds.HeaderValue))
 		case !utf8.ValidString(v) || strings.ContainsRune(v, 0):
 			errs = append(errs, fmt.Errorf("header %q: value %q: must be UTF-8 without zero bytes", k, v))
 		}

@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Reason is one reason why a job is not running.
@@ -48,8 +48,8 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 	var all []Reason
 	told := make(map[string]bool)
 	for _, id := range jobs {
-		res, err := call(ctx, c, "explain", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.JobServiceExplainResponse, error) {
-			return message(reach.API(e).Jobs.Explain(ctx, connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: id})))
+		res, err := call(ctx, c, "explain", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.JobServiceExplainResponse, error) {
+			return message(rpc.API(e).Jobs.Explain(ctx, connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: id})))
 		})
 		if err != nil {
 			return nil, err
@@ -106,8 +106,8 @@ func message[T any](res *connect.Response[T], err error) (*T, error) {
 
 // workflow reads a workflow.
 func (c *Client) workflow(ctx context.Context, op, id string) (*heddlev1.Workflow, error) {
-	res, err := call(ctx, c, op, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.GetResponse, error) {
-		return message(reach.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id})))
+	res, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.GetResponse, error) {
+		return message(rpc.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id})))
 	})
 	return res.GetWorkflow(), err
 }
@@ -203,8 +203,8 @@ func (c *Client) named(ctx context.Context, op string, w *heddlev1.Workflow, pat
 
 // jobs reads a page of jobs.
 func (c *Client) jobs(ctx context.Context, op string, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
-	return call(ctx, c, op, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.JobServiceListResponse, error) {
-		return message(reach.API(e).Jobs.List(ctx, connect.NewRequest(req)))
+	return call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.JobServiceListResponse, error) {
+		return message(rpc.API(e).Jobs.List(ctx, connect.NewRequest(req)))
 	})
 }
 

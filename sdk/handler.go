@@ -10,7 +10,7 @@ import (
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
@@ -57,7 +57,7 @@ func JobInfo(ctx context.Context) Info {
 	l := a.Lease
 	return Info{
 		WorkflowID: a.WorkflowID(), Node: int(l.GetNode()), Name: l.GetName(), Kind: l.GetKind(), Queue: l.GetQueue(),
-		Attempt: int(l.GetAttempt()), MaxAttempts: int(l.GetMaxAttempts()), MaxDelay: policy.Longest(l.GetOptions().GetRetry()),
+		Attempt: int(l.GetAttempt()), MaxAttempts: int(l.GetMaxAttempts()), MaxDelay: retry.Longest(l.GetOptions().GetRetry()),
 		Priority: int(l.GetPriority()),
 		Batch:    int(l.GetBatch()), Lone: l.GetLone(),
 		Headers: maps.Clone(l.GetOptions().GetHeaders()), Tags: slices.Clone(l.GetOptions().GetTags()), Uses: slices.Clone(l.GetUses()),

@@ -10,7 +10,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Unlimited, as Limit.Running, lets any number of jobs run at once, whatever a wider
@@ -60,8 +60,8 @@ func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 	if l.Per != 0 {
 		msg.Per = durationpb.New(l.Per)
 	}
-	res, err := onLimits(ctx, c, "put limit "+l.Match, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServicePutResponse], error) {
-		return reach.API(e).Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: msg, Overwrite: l.Overwrite}))
+	res, err := onLimits(ctx, c, "put limit "+l.Match, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServicePutResponse], error) {
+		return rpc.API(e).Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: msg, Overwrite: l.Overwrite}))
 	})
 	if res.GetKept() {
 		is := limitOf(res.GetLimit())
@@ -73,8 +73,8 @@ func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 
 // Limits lists all limits by their Match.
 func (c *Client) Limits(ctx context.Context) ([]Limit, error) {
-	res, err := onLimits(ctx, c, "list limits", func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceListResponse], error) {
-		return reach.API(e).Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
+	res, err := onLimits(ctx, c, "list limits", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceListResponse], error) {
+		return rpc.API(e).Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
 	})
 	all := make([]Limit, len(res.GetLimits()))
 	for i, l := range res.GetLimits() {
@@ -89,8 +89,8 @@ func limitOf(l *heddlev1.Limit) Limit {
 
 // DeleteLimit removes the limit with this Match. It returns ErrNotFound if there is none.
 func (c *Client) DeleteLimit(ctx context.Context, match string) error {
-	_, err := onLimits(ctx, c, "delete limit "+match, removal(func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
-		return reach.API(e).Limits.Delete(ctx, connect.NewRequest(&heddlev1.LimitServiceDeleteRequest{Match: match}))
+	_, err := onLimits(ctx, c, "delete limit "+match, removal(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
+		return rpc.API(e).Limits.Delete(ctx, connect.NewRequest(&heddlev1.LimitServiceDeleteRequest{Match: match}))
 	}))
 	return err
 }
@@ -98,25 +98,25 @@ func (c *Client) DeleteLimit(ctx context.Context, match string) error {
 // CloseResource lets no job start that uses a name for a while, as for maintenance. When it
 // opens, one job may run, and one more for each that ends.
 func (c *Client) CloseResource(ctx context.Context, name string, d time.Duration) error {
-	_, err := onLimits(ctx, c, "close "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceCloseResponse], error) {
-		return reach.API(e).Limits.Close(ctx, connect.NewRequest(&heddlev1.LimitServiceCloseRequest{Resource: name, For: durationpb.New(d)}))
+	_, err := onLimits(ctx, c, "close "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceCloseResponse], error) {
+		return rpc.API(e).Limits.Close(ctx, connect.NewRequest(&heddlev1.LimitServiceCloseRequest{Resource: name, For: durationpb.New(d)}))
 	})
 	return err
 }
 
 // OpenResource opens a name at once. It returns ErrNotFound if it is not closed.
 func (c *Client) OpenResource(ctx context.Context, name string) error {
-	_, err := onLimits(ctx, c, "open "+name, removal(func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.LimitServiceOpenResponse], error) {
-		return reach.API(e).Limits.Open(ctx, connect.NewRequest(&heddlev1.LimitServiceOpenRequest{Resource: name}))
+	_, err := onLimits(ctx, c, "open "+name, removal(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceOpenResponse], error) {
+		return rpc.API(e).Limits.Open(ctx, connect.NewRequest(&heddlev1.LimitServiceOpenRequest{Resource: name}))
 	}))
 	return err
 }
 
 // onLimits calls the LimitService. All of its methods may be repeated.
-func onLimits[T any](ctx context.Context, c *Client, what string, do func(context.Context, *reach.Engine) (*connect.Response[T], error)) (*T, error) {
-	return call(ctx, c, what, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*T, error) {
+func onLimits[T any](ctx context.Context, c *Client, what string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
+	return call(ctx, c, what, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*T, error) {
 		msg, err := message(do(ctx, e))
-		if reach.TooOld(err) {
+		if rpc.TooOld(err) {
 			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support limits; upgrade it"))
 		}
 		return msg, err

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Filter selects workflows. A workflow must match every field that is set.
@@ -40,8 +40,8 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*Status, error] {
 			return
 		}
 		for {
-			res, err := call(ctx, c, "list workflows", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.ListResponse, error) {
-				return message(reach.API(e).Workflows.List(ctx, connect.NewRequest(req)))
+			res, err := call(ctx, c, "list workflows", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ListResponse, error) {
+				return message(rpc.API(e).Workflows.List(ctx, connect.NewRequest(req)))
 			})
 			if err != nil {
 				yield(nil, err)

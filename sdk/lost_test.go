@@ -14,7 +14,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // A machine that is gone without a word leaves connections neither made nor
@@ -61,7 +61,7 @@ func TestALostMachineIsLeft(t *testing.T) {
 				c, nets, stop := serve(t, ClientConfig{}, newPeer(), second)
 				defer stop()
 				nets[0].hole = true
-				for _, most := range []time.Duration{reach.DialTimeout + time.Second, 10 * time.Millisecond} {
+				for _, most := range []time.Duration{rpc.DialTimeout + time.Second, 10 * time.Millisecond} {
 					began := time.Now()
 					// The second peer need not know the call: then it says so.
 					if err := do(t.Context(), c); err != nil && connect.CodeOf(err) != connect.CodeUnimplemented && !errors.Is(err, ErrNotFound) {

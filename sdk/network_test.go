@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/limits"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // listener listens on loopback, at an address that may be of an earlier one.
@@ -189,12 +189,12 @@ func TestTooManyQueuesAndKinds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	queues := make([]string, limits.Queues+1)
+	queues := make([]string, bounds.Queues+1)
 	for i := range queues {
 		queues[i] = fmt.Sprint(i)
 	}
 	w := NewWorker(c, WorkerConfig{Queues: queues})
-	for i := range limits.Kinds + 1 {
+	for i := range bounds.Kinds + 1 {
 		w.Register(fmt.Sprint(i), func(context.Context, []byte) ([]byte, error) { return nil, nil })
 	}
 	err = w.Run(t.Context())

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/limits"
-	"github.com/heddle-io/heddle/internal/policy"
 	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/retry"
 )
 
 // JobOptions are the settings of a job. A field that is zero takes its value
@@ -189,8 +189,8 @@ func (o *JobOptions) check() error {
 		errs = append(errs, err)
 	}
 	errs = append(errs, checkText("queue", o.Queue), checkText("key", o.Key), checkHeaders(o.Headers), o.lane().Check())
-	if len(o.Tags) > limits.Tags {
-		errs = append(errs, fmt.Errorf("%d tags, but at most %d are allowed", len(o.Tags), limits.Tags))
+	if len(o.Tags) > bounds.Tags {
+		errs = append(errs, fmt.Errorf("%d tags, but at most %d are allowed", len(o.Tags), bounds.Tags))
 	}
 	for _, tag := range o.Tags {
 		if tag == "" {
@@ -211,14 +211,14 @@ func (o *JobOptions) check() error {
 	} {
 		if d.value < 0 {
 			errs = append(errs, fmt.Errorf("%s %v: must not be negative", d.name, d.value))
-		} else if d.value > limits.Duration {
-			errs = append(errs, fmt.Errorf("%s %v: must be at most %v", d.name, d.value, limits.Duration))
+		} else if d.value > bounds.Duration {
+			errs = append(errs, fmt.Errorf("%s %v: must be at most %v", d.name, d.value, bounds.Duration))
 		}
 	}
 	if o.Retry != nil {
 		if o.Retry.Backoff < 0 || o.Retry.Backoff > List {
 			errs = append(errs, fmt.Errorf("retry.backoff: %d is not one of Exponential, Fixed, Polynomial and List", o.Retry.Backoff))
-		} else if err := errors.Join(policy.Validate(o.Retry.proto()), o.Retry.idle()); err != nil {
+		} else if err := errors.Join(retry.Validate(o.Retry.proto()), o.Retry.idle()); err != nil {
 			errs = append(errs, err)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -366,7 +366,7 @@ func serveAll(t testing.TB, cfg ClientConfig, peers ...services) (*Client, []*pi
 		cfg.Addrs = append(cfg.Addrs, "http://"+host)
 		wg.Go(func() { _ = srv.Serve(l) })
 	}
-	transport := reach.NewTransport(nil, len(cfg.Addrs))
+	transport := rpc.NewTransport(nil, len(cfg.Addrs))
 	transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if nets[addr] == nil {
 			return nil, &net.OpError{Op: "dial", Net: "pipe", Err: errors.New("nobody is at " + addr)}

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // pipes is a network in memory.
@@ -51,7 +51,7 @@ func (l *pipes) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	hole := l.hole
 	l.mu.Unlock()
 	if hole {
-		ctx, cancel := context.WithTimeout(ctx, reach.DialTimeout)
+		ctx, cancel := context.WithTimeout(ctx, rpc.DialTimeout)
 		defer cancel()
 		<-ctx.Done()
 		return nil, &net.OpError{Op: "dial", Net: "pipe", Err: ctx.Err()}

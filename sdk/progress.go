@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // JobProgress is what a handler has told with [Progress]. That of a batch or workflow is the
@@ -30,8 +30,8 @@ func (r *Run) Progress(ctx context.Context, path string) (JobProgress, error) {
 	if err != nil {
 		return JobProgress{}, err
 	}
-	res, err := call(ctx, c, "progress", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.ProgressServiceGetResponse, error) {
-		return message(reach.API(e).Progress.Get(ctx, connect.NewRequest(&heddlev1.ProgressServiceGetRequest{WorkflowId: r.id, Path: path})))
+	res, err := call(ctx, c, "progress", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ProgressServiceGetResponse, error) {
+		return message(rpc.API(e).Progress.Get(ctx, connect.NewRequest(&heddlev1.ProgressServiceGetRequest{WorkflowId: r.id, Path: path})))
 	})
 	if err != nil {
 		return JobProgress{}, err
@@ -82,8 +82,8 @@ func (r *Run) logs(ctx context.Context, path string, follow bool) iter.Seq2[LogL
 		}
 		last := make(map[uint64]int64) // number of the last line, by attempt
 		for {
-			res, err := call(ctx, c, "logs", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.ProgressServiceLogsResponse, error) {
-				return message(reach.API(e).Progress.Logs(ctx, connect.NewRequest(req)))
+			res, err := call(ctx, c, "logs", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ProgressServiceLogsResponse, error) {
+				return message(rpc.API(e).Progress.Logs(ctx, connect.NewRequest(req)))
 			})
 			if err != nil {
 				yield(LogLine{}, err)
@@ -125,8 +125,8 @@ func (r *Run) ReadToken(ctx context.Context, validFor time.Duration) (string, er
 	if validFor > 0 {
 		req.ValidFor = durationpb.New(validFor)
 	}
-	res, err := call(ctx, c, "read token", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.ProgressServiceCreateTokenResponse, error) {
-		return message(reach.API(e).Progress.CreateToken(ctx, connect.NewRequest(req)))
+	res, err := call(ctx, c, "read token", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ProgressServiceCreateTokenResponse, error) {
+		return message(rpc.API(e).Progress.CreateToken(ctx, connect.NewRequest(req)))
 	})
 	return res.GetToken(), err
 }

@@ -7,7 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // QueueStatus is a snapshot of a queue.
@@ -26,8 +26,8 @@ type QueueStatus struct {
 
 // Queues lists the queues the engine knows.
 func (c *Client) Queues(ctx context.Context) ([]QueueStatus, error) {
-	return call(ctx, c, "list queues", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) ([]QueueStatus, error) {
-		res, err := reach.API(e).Queues.List(ctx, connect.NewRequest(&heddlev1.QueueServiceListRequest{}))
+	return call(ctx, c, "list queues", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) ([]QueueStatus, error) {
+		res, err := rpc.API(e).Queues.List(ctx, connect.NewRequest(&heddlev1.QueueServiceListRequest{}))
 		if err != nil {
 			return nil, err
 		}
@@ -45,8 +45,8 @@ func (c *Client) Queues(ctx context.Context) ([]QueueStatus, error) {
 // queue can be paused before it has had any jobs, so a misspelt name is not an
 // error.
 func (c *Client) PauseQueue(ctx context.Context, queue string) error {
-	_, err := call(ctx, c, "pause queue "+queue, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
-		_, err := reach.API(e).Queues.Pause(ctx, connect.NewRequest(&heddlev1.QueueServicePauseRequest{Queue: queue}))
+	_, err := call(ctx, c, "pause queue "+queue, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
+		_, err := rpc.API(e).Queues.Pause(ctx, connect.NewRequest(&heddlev1.QueueServicePauseRequest{Queue: queue}))
 		return struct{}{}, err
 	})
 	return err
@@ -54,8 +54,8 @@ func (c *Client) PauseQueue(ctx context.Context, queue string) error {
 
 // ResumeQueue lets the jobs of a paused queue start again.
 func (c *Client) ResumeQueue(ctx context.Context, queue string) error {
-	_, err := call(ctx, c, "resume queue "+queue, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
-		_, err := reach.API(e).Queues.Resume(ctx, connect.NewRequest(&heddlev1.QueueServiceResumeRequest{Queue: queue}))
+	_, err := call(ctx, c, "resume queue "+queue, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
+		_, err := rpc.API(e).Queues.Resume(ctx, connect.NewRequest(&heddlev1.QueueServiceResumeRequest{Queue: queue}))
 		return struct{}{}, err
 	})
 	return err

@@ -14,7 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/work"
+	"github.com/heddle-io/heddle/sdk/internal/worker"
 )
 
 // statuses answers all reports of a call alike.
@@ -45,7 +45,7 @@ func TestReportsGatherWhileOneIsUnderWay(t *testing.T) {
 	}, func(r *rig) {
 		r.p.add(1, "test.noop")
 		synctest.Wait()
-		r.p.add(work.ReportGather-1, "test.noop") // too few for a second call
+		r.p.add(worker.ReportGather-1, "test.noop") // too few for a second call
 		synctest.Wait()
 		time.Sleep(time.Second)
 		if n := calls.Load(); n != 1 {
@@ -64,9 +64,9 @@ func TestReportsGatherWhileOneIsUnderWay(t *testing.T) {
 		}
 		close(first)
 		close(second)
-		r.reported(3000 + work.ReportGather + 1)
+		r.reported(3000 + worker.ReportGather + 1)
 		for _, n := range r.p.groups {
-			if n > work.ReportCount {
+			if n > worker.ReportCount {
 				t.Errorf("%d reports in one call", n)
 			}
 		}
@@ -213,13 +213,13 @@ func TestNoMoreJobsWhileReportsPileUp(t *testing.T) {
 			return r.p.accept(m)
 		}
 	}, func(r *rig) {
-		r.p.add(2*work.BacklogCount, "test.noop")
+		r.p.add(2*worker.BacklogCount, "test.noop")
 		time.Sleep(time.Second)
-		if n := ran.Load(); n < work.BacklogCount || n > work.BacklogCount+200 {
+		if n := ran.Load(); n < worker.BacklogCount || n > worker.BacklogCount+200 {
 			t.Errorf("%d ran before anything was acknowledged", n)
 		}
 		close(open)
-		r.reported(2 * work.BacklogCount)
+		r.reported(2 * worker.BacklogCount)
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // breaking is a connection that is reset under the first calls, as by an
@@ -55,7 +55,7 @@ func TestResetConnection(t *testing.T) {
 		t.Errorf("submit without repeats over a connection that was reset: %v", err)
 	}
 	reset := connect.NewError(connect.CodeCanceled, &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET})
-	if reach.Again(reset, reach.OnceOnly) {
+	if rpc.Again(reset, rpc.OnceOnly) {
 		t.Error("a call that may have happened is repeated, though it must happen once only")
 	}
 }

@@ -11,7 +11,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Member is a member of a batch that has ended, with its outcome.
@@ -55,8 +55,8 @@ func (c *Client) results(ctx context.Context, req *heddlev1.ResultsRequest, each
 	)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	_, err := call(ctx, c, "results", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
-		stream, err := reach.API(e).Workflows.Results(ctx, connect.NewRequest(req))
+	_, err := call(ctx, c, "results", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
+		stream, err := rpc.API(e).Workflows.Results(ctx, connect.NewRequest(req))
 		if err != nil {
 			return struct{}{}, err
 		}

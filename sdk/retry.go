@@ -9,7 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // tellAfter is how long a call may fail before that is logged: its caller may wait
@@ -20,10 +20,10 @@ const tellAfter = time.Second
 // time. Answers that are errors of the request itself end it at once. The time for
 // retries begins with the first failure: a call that waited for long before it
 // broke has used up none of it.
-func call[T any](ctx context.Context, c *Client, op string, s reach.Safety, do func(ctx context.Context, e *reach.Engine, try int) (T, error)) (T, error) {
+func call[T any](ctx context.Context, c *Client, op string, s rpc.Safety, do func(ctx context.Context, e *rpc.Engine, try int) (T, error)) (T, error) {
 	var (
 		zero  T
-		wait  = reach.NewBackoff()
+		wait  = rpc.NewBackoff()
 		since time.Time // of the first failure
 	)
 	if ctx == nil {
@@ -37,29 +37,29 @@ func call[T any](ctx context.Context, c *Client, op string, s reach.Safety, do f
 			c.outage.Answered(e)
 			return v, nil
 		}
-		if errors.Is(err, reach.ErrNarrow) {
+		if errors.Is(err, rpc.ErrNarrow) {
 			continue // the way is known now
 		}
-		err = e.Named(reach.NotOurs(ctx, err))
+		err = e.Named(rpc.NotOurs(ctx, err))
 		if since.IsZero() {
 			since = time.Now()
 		}
 		lasts := time.Since(since)
 		switch {
-		case ctx.Err() != nil && (reach.Again(err, s) || !connect.IsWireError(err)):
+		case ctx.Err() != nil && (rpc.Again(err, s) || !connect.IsWireError(err)):
 			return zero, callerr.GaveUp(ctx, op, err)
-		case !reach.Again(err, s) || c.cfg.RetryFor < 0 || lasts >= c.cfg.RetryFor,
-			reach.Hopeless(err) && try+1 >= c.engines.Number():
+		case !rpc.Again(err, s) || c.cfg.RetryFor < 0 || lasts >= c.cfg.RetryFor,
+			rpc.Hopeless(err) && try+1 >= c.engines.Number():
 			return zero, callerr.FromConnect(op, err)
 		}
 		c.leave(e, err)
 		// The other engines are asked without delay, then all of them with one.
 		if (try+1)%c.engines.Number() == 0 || connect.CodeOf(err) == connect.CodeResourceExhausted {
-			d := min(max(wait.Delay(), reach.Pause(err)), max(c.cfg.RetryFor-lasts, 0))
+			d := min(max(wait.Delay(), rpc.Pause(err)), max(c.cfg.RetryFor-lasts, 0))
 			if lasts+d >= tellAfter {
 				c.outage.Failed(e, err, d)
 			}
-			if reach.Sleep(ctx, d) != nil {
+			if rpc.Sleep(ctx, d) != nil {
 				return zero, callerr.GaveUp(ctx, op, err)
 			}
 		}
@@ -68,14 +68,14 @@ func call[T any](ctx context.Context, c *Client, op string, s reach.Safety, do f
 
 // removal prepares a call that removes something for being repeated. If an earlier
 // try may have worked and only its answer was lost, "not found" means success.
-func removal[T any](do func(context.Context, *reach.Engine) (*connect.Response[T], error)) func(context.Context, *reach.Engine) (*connect.Response[T], error) {
+func removal[T any](do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) func(context.Context, *rpc.Engine) (*connect.Response[T], error) {
 	mayBeDone := false
-	return func(ctx context.Context, e *reach.Engine) (*connect.Response[T], error) {
+	return func(ctx context.Context, e *rpc.Engine) (*connect.Response[T], error) {
 		res, err := do(ctx, e)
 		if mayBeDone && connect.CodeOf(err) == connect.CodeNotFound {
 			return connect.NewResponse(new(T)), nil
 		}
-		if err != nil && !errors.Is(err, reach.ErrNarrow) && !reach.Again(err, reach.OnceOnly) {
+		if err != nil && !errors.Is(err, rpc.ErrNarrow) && !rpc.Again(err, rpc.OnceOnly) {
 			mayBeDone = true
 		}
 		return res, err
@@ -83,7 +83,7 @@ func removal[T any](do func(context.Context, *reach.Engine) (*connect.Response[T
 }
 
 // leave turns calls away from an engine that did not answer, for the reason err.
-func (c *Client) leave(e *reach.Engine, err error) {
+func (c *Client) leave(e *rpc.Engine, err error) {
 	c.engines.Blame(e, err)
 	c.engines.Leave(e)
 }

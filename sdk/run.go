@@ -14,7 +14,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Run is the handle of a submitted workflow. [Client.Run] returns it for a
@@ -143,10 +143,10 @@ func (r *Run) Get(ctx context.Context) (*Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	return call(ctx, c, "get workflow", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*Status, error) {
+	return call(ctx, c, "get workflow", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*Status, error) {
 		ctx, cancel := context.WithTimeout(ctx, answerWithin)
 		defer cancel()
-		res, err := reach.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: r.id}))
+		res, err := rpc.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: r.id}))
 		if err != nil {
 			return nil, err
 		}
@@ -206,10 +206,10 @@ func (r *Run) wait(ctx context.Context, path string) (*heddlev1.WaitResponse, er
 	defer why.stop()
 	for {
 		req.Timeout = durationpb.New(why.patience(ctx))
-		end, err := call(ctx, c, "wait", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.WaitResponse, error) {
+		end, err := call(ctx, c, "wait", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.WaitResponse, error) {
 			ctx, cancel := context.WithTimeout(ctx, waitFor+answerWithin)
 			defer cancel()
-			res, err := reach.API(e).Workflows.Wait(ctx, connect.NewRequest(req))
+			res, err := rpc.API(e).Workflows.Wait(ctx, connect.NewRequest(req))
 			if err != nil {
 				return nil, err
 			}
@@ -239,11 +239,11 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 		defer cancel()
 		for {
 			var more, ended bool
-			_, err := call(ctx, c, "watch", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
+			_, err := call(ctx, c, "watch", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
 				more, ended = true, false
 				sctx, cancel := context.WithCancel(ctx)
 				defer cancel()
-				stream, err := reach.API(e).Workflows.Watch(sctx, connect.NewRequest(&heddlev1.WatchRequest{WorkflowId: r.id}))
+				stream, err := rpc.API(e).Workflows.Watch(sctx, connect.NewRequest(&heddlev1.WatchRequest{WorkflowId: r.id}))
 				if err != nil {
 					return struct{}{}, err
 				}
@@ -273,7 +273,7 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 				yield(nil, fmt.Errorf("watch: %w", ctx.Err()))
 				return
 			}
-			if reach.Sleep(ctx, reach.NewBackoff().Delay()) != nil {
+			if rpc.Sleep(ctx, rpc.NewBackoff().Delay()) != nil {
 				yield(nil, fmt.Errorf("watch: %w", ctx.Err()))
 				return
 			}
@@ -282,7 +282,7 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 }
 
 // each calls do for each path, or for the empty one.
-func (r *Run) each(ctx context.Context, op string, s reach.Safety, paths []string, do func(ctx context.Context, e *reach.Engine, path string) error) error {
+func (r *Run) each(ctx context.Context, op string, s rpc.Safety, paths []string, do func(ctx context.Context, e *rpc.Engine, path string) error) error {
 	c, err := r.client()
 	if err != nil {
 		return err
@@ -295,7 +295,7 @@ func (r *Run) each(ctx context.Context, op string, s reach.Safety, paths []strin
 		if path != "" {
 			what += " " + path
 		}
-		_, err := call(ctx, c, what, s, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
+		_, err := call(ctx, c, what, s, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
 			return struct{}{}, do(ctx, e, path)
 		})
 		if err != nil {
@@ -319,8 +319,8 @@ func (r *Run) ForceCancel(ctx context.Context, paths ...string) error {
 }
 
 func (r *Run) cancel(ctx context.Context, force bool, paths []string) error {
-	return r.each(ctx, "cancel", reach.Repeatable, paths, func(ctx context.Context, e *reach.Engine, path string) error {
-		_, err := reach.API(e).Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: r.id, Path: path, Force: force}))
+	return r.each(ctx, "cancel", rpc.Repeatable, paths, func(ctx context.Context, e *rpc.Engine, path string) error {
+		_, err := rpc.API(e).Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: r.id, Path: path, Force: force}))
 		return err
 	})
 }
@@ -349,8 +349,8 @@ func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return call(ctx, c, "retry", reach.OnceOnly, func(ctx context.Context, e *reach.Engine, _ int) (int, error) {
-		res, err := reach.API(e).Workflows.Retry(ctx, connect.NewRequest(&heddlev1.RetryRequest{
+	return call(ctx, c, "retry", rpc.OnceOnly, func(ctx context.Context, e *rpc.Engine, _ int) (int, error) {
+		res, err := rpc.API(e).Workflows.Retry(ctx, connect.NewRequest(&heddlev1.RetryRequest{
 			WorkflowId: r.id, Path: opts.Path, Downstream: opts.Downstream, Fresh: opts.Fresh,
 		}))
 		if err != nil {
@@ -372,8 +372,8 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 			return invalid(fmt.Errorf("result: %w", err))
 		}
 	}
-	return r.each(ctx, "dismiss", reach.OnceOnly, []string{path}, func(ctx context.Context, e *reach.Engine, path string) error {
-		_, err := reach.API(e).Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: r.id, Path: path, Result: body, Note: note}))
+	return r.each(ctx, "dismiss", rpc.OnceOnly, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
+		_, err := rpc.API(e).Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: r.id, Path: path, Result: body, Note: note}))
 		return err
 	})
 }
@@ -381,8 +381,8 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 // GiveUp ends the hold of a failed node (see [Node.HoldOnFailure]): the edges
 // that it kept open die. It returns ErrRefused if the node holds nothing.
 func (r *Run) GiveUp(ctx context.Context, path string) error {
-	return r.each(ctx, "give up", reach.Repeatable, []string{path}, func(ctx context.Context, e *reach.Engine, path string) error {
-		_, err := reach.API(e).Workflows.GiveUp(ctx, connect.NewRequest(&heddlev1.GiveUpRequest{WorkflowId: r.id, Path: path}))
+	return r.each(ctx, "give up", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
+		_, err := rpc.API(e).Workflows.GiveUp(ctx, connect.NewRequest(&heddlev1.GiveUpRequest{WorkflowId: r.id, Path: path}))
 		return err
 	})
 }
@@ -391,8 +391,8 @@ func (r *Run) GiveUp(ctx context.Context, path string) error {
 // ended. Without paths it seals the workflow. A sealed batch cannot be opened
 // again.
 func (r *Run) Seal(ctx context.Context, paths ...string) error {
-	return r.each(ctx, "seal", reach.Repeatable, paths, func(ctx context.Context, e *reach.Engine, path string) error {
-		_, err := reach.API(e).Workflows.Seal(ctx, connect.NewRequest(&heddlev1.SealRequest{WorkflowId: r.id, Path: path}))
+	return r.each(ctx, "seal", rpc.Repeatable, paths, func(ctx context.Context, e *rpc.Engine, path string) error {
+		_, err := rpc.API(e).Workflows.Seal(ctx, connect.NewRequest(&heddlev1.SealRequest{WorkflowId: r.id, Path: path}))
 		return err
 	})
 }
@@ -400,16 +400,16 @@ func (r *Run) Seal(ctx context.Context, paths ...string) error {
 // Pause keeps the jobs of the workflow from starting; running jobs finish. It
 // returns ErrRefused if the workflow has ended.
 func (r *Run) Pause(ctx context.Context) error {
-	return r.each(ctx, "pause", reach.Repeatable, nil, func(ctx context.Context, e *reach.Engine, _ string) error {
-		_, err := reach.API(e).Workflows.Pause(ctx, connect.NewRequest(&heddlev1.PauseRequest{WorkflowId: r.id}))
+	return r.each(ctx, "pause", rpc.Repeatable, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
+		_, err := rpc.API(e).Workflows.Pause(ctx, connect.NewRequest(&heddlev1.PauseRequest{WorkflowId: r.id}))
 		return err
 	})
 }
 
 // Resume ends a pause. It returns ErrRefused if the workflow has ended.
 func (r *Run) Resume(ctx context.Context) error {
-	return r.each(ctx, "resume", reach.Repeatable, nil, func(ctx context.Context, e *reach.Engine, _ string) error {
-		_, err := reach.API(e).Workflows.Resume(ctx, connect.NewRequest(&heddlev1.ResumeRequest{WorkflowId: r.id}))
+	return r.each(ctx, "resume", rpc.Repeatable, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
+		_, err := rpc.API(e).Workflows.Resume(ctx, connect.NewRequest(&heddlev1.ResumeRequest{WorkflowId: r.id}))
 		return err
 	})
 }
@@ -417,8 +417,8 @@ func (r *Run) Resume(ctx context.Context) error {
 // Delete removes a workflow that has ended, with everything the engine has
 // stored about it. It returns ErrRefused if the workflow has not ended.
 func (r *Run) Delete(ctx context.Context) error {
-	return r.each(ctx, "delete", reach.OnceOnly, nil, func(ctx context.Context, e *reach.Engine, _ string) error {
-		_, err := reach.API(e).Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: r.id}))
+	return r.each(ctx, "delete", rpc.OnceOnly, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
+		_, err := rpc.API(e).Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: r.id}))
 		return err
 	})
 }
@@ -458,8 +458,8 @@ func (c *Client) appendGraph(ctx context.Context, req *heddlev1.AppendRequest) e
 	if len(req.GetGraph().GetNodes()) == 0 {
 		return nil
 	}
-	_, err := call(ctx, c, "append", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
-		_, err := reach.API(e).Workflows.Append(ctx, connect.NewRequest(req))
+	_, err := call(ctx, c, "append", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
+		_, err := rpc.API(e).Workflows.Append(ctx, connect.NewRequest(req))
 		return struct{}{}, err
 	})
 	return err

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // desk is a peer that answers the calls of a Run, and records them as text.
@@ -82,7 +82,7 @@ func (d *desk) Watch(ctx context.Context, r *connect.Request[heddlev1.WatchReque
 		if err := d.note("watch", r.Msg); err != nil {
 			return err
 		}
-		if err := reach.Sleep(ctx, 250*time.Millisecond); err != nil {
+		if err := rpc.Sleep(ctx, 250*time.Millisecond); err != nil {
 			return err
 		}
 		w := d.workflow(r.Msg.GetWorkflowId())
@@ -196,7 +196,7 @@ func TestOnlySafeCallsAreRepeated(t *testing.T) {
 		connect.NewError(connect.CodeUnavailable, errors.New("connection lost")): false, // by the transport: who knows
 		connect.NewError(connect.CodeInternal, errors.New("broken")):             false,
 	} {
-		if got := reach.Again(err, reach.OnceOnly); got != want {
+		if got := rpc.Again(err, rpc.OnceOnly); got != want {
 			t.Errorf("%v: repeated %v", err, got)
 		}
 	}

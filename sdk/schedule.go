@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/heddle-io/heddle/internal/firetime"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/recur"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -197,10 +197,10 @@ func FireTime(ctx context.Context) (at, previous time.Time) {
 // The result is zero in the first run, and if the job belongs to no schedule.
 func LastRunTime(ctx context.Context) time.Time { return fireTimes(ctx).LastRan }
 
-func fireTimes(ctx context.Context) firetime.Times {
+func fireTimes(ctx context.Context) header.FireTimes {
 	a := attempt.From(ctx)
 	if a == nil {
-		return firetime.Times{}
+		return header.FireTimes{}
 	}
-	return firetime.Of(a.Lease.GetOptions().GetHeaders())
+	return header.FireTimesOf(a.Lease.GetOptions().GetHeaders())
 }

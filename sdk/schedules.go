@@ -13,7 +13,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/cron"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // PutSchedule creates a schedule, or changes the one with this name. A program may
@@ -26,8 +26,8 @@ func (c *Client) PutSchedule(ctx context.Context, s Schedule) error {
 	if err != nil {
 		return err
 	}
-	res, err := onSchedules(ctx, c, "put schedule "+s.Name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
-		return reach.API(e).Schedules.Put(ctx, connect.NewRequest(&heddlev1.ScheduleServicePutRequest{Schedule: msg}))
+	res, err := onSchedules(ctx, c, "put schedule "+s.Name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
+		return rpc.API(e).Schedules.Put(ctx, connect.NewRequest(&heddlev1.ScheduleServicePutRequest{Schedule: msg}))
 	})
 	for _, text := range res.GetSchedule().GetWarnings() {
 		c.warnOfSchedule(s.Name, text)
@@ -55,8 +55,8 @@ func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []S
 		}
 		req.Schedules = append(req.Schedules, msg)
 	}
-	res, err := onSchedules(ctx, c, "apply schedules of "+owner, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
-		return reach.API(e).Schedules.Apply(ctx, connect.NewRequest(req))
+	res, err := onSchedules(ctx, c, "apply schedules of "+owner, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
+		return rpc.API(e).Schedules.Apply(ctx, connect.NewRequest(req))
 	})
 	for _, w := range res.GetWarnings() {
 		c.warnOfSchedule(w.GetName(), w.GetText())
@@ -74,8 +74,8 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string) (*Run, error)
 	if err != nil {
 		return nil, fmt.Errorf("make an id: %w", err)
 	}
-	res, err := onSchedules(ctx, c, "trigger schedule "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
-		return reach.API(e).Schedules.Trigger(ctx, connect.NewRequest(&heddlev1.ScheduleServiceTriggerRequest{Name: name, WorkflowId: id.String()}))
+	res, err := onSchedules(ctx, c, "trigger schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
+		return rpc.API(e).Schedules.Trigger(ctx, connect.NewRequest(&heddlev1.ScheduleServiceTriggerRequest{Name: name, WorkflowId: id.String()}))
 	})
 	if err != nil {
 		return nil, err
@@ -86,16 +86,16 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string) (*Run, error)
 // PauseSchedule lets the times of a schedule pass until [Client.ResumeSchedule].
 // Runs that have started go on.
 func (c *Client) PauseSchedule(ctx context.Context, name string) error {
-	_, err := onSchedules(ctx, c, "pause schedule "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServicePauseResponse], error) {
-		return reach.API(e).Schedules.Pause(ctx, connect.NewRequest(&heddlev1.ScheduleServicePauseRequest{Name: name}))
+	_, err := onSchedules(ctx, c, "pause schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServicePauseResponse], error) {
+		return rpc.API(e).Schedules.Pause(ctx, connect.NewRequest(&heddlev1.ScheduleServicePauseRequest{Name: name}))
 	})
 	return err
 }
 
 // ResumeSchedule ends a pause. The times that have passed in it do not run.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
-	_, err := onSchedules(ctx, c, "resume schedule "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceResumeResponse], error) {
-		return reach.API(e).Schedules.Resume(ctx, connect.NewRequest(&heddlev1.ScheduleServiceResumeRequest{Name: name}))
+	_, err := onSchedules(ctx, c, "resume schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceResumeResponse], error) {
+		return rpc.API(e).Schedules.Resume(ctx, connect.NewRequest(&heddlev1.ScheduleServiceResumeRequest{Name: name}))
 	})
 	return err
 }
@@ -103,8 +103,8 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 // DeleteSchedule removes a schedule and the record of its times. Runs that have
 // started go on.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	_, err := onSchedules(ctx, c, "delete schedule "+name, removal(func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
-		return reach.API(e).Schedules.Delete(ctx, connect.NewRequest(&heddlev1.ScheduleServiceDeleteRequest{Name: name}))
+	_, err := onSchedules(ctx, c, "delete schedule "+name, removal(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
+		return rpc.API(e).Schedules.Delete(ctx, connect.NewRequest(&heddlev1.ScheduleServiceDeleteRequest{Name: name}))
 	}))
 	return err
 }
@@ -114,8 +114,8 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 // OverlapAllow beside each other. A time that has run is never repeated.
 func (c *Client) Backfill(ctx context.Context, name string, from, to time.Time, overlap Overlap) (int, error) {
 	req := &heddlev1.ScheduleServiceBackfillRequest{Name: name, From: timestamppb.New(from), To: timestamppb.New(to), Overlap: heddlev1.Overlap(overlap)}
-	res, err := onSchedules(ctx, c, "backfill schedule "+name, func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
-		return reach.API(e).Schedules.Backfill(ctx, connect.NewRequest(req))
+	res, err := onSchedules(ctx, c, "backfill schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
+		return rpc.API(e).Schedules.Backfill(ctx, connect.NewRequest(req))
 	})
 	return int(res.GetTimes()), err
 }
@@ -186,8 +186,8 @@ func (c *Client) Schedules(ctx context.Context) iter.Seq2[*ScheduleStatus, error
 	return func(yield func(*ScheduleStatus, error) bool) {
 		req := &heddlev1.ScheduleServiceListRequest{}
 		for {
-			res, err := onSchedules(ctx, c, "list schedules", func(ctx context.Context, e *reach.Engine) (*connect.Response[heddlev1.ScheduleServiceListResponse], error) {
-				return reach.API(e).Schedules.List(ctx, connect.NewRequest(req))
+			res, err := onSchedules(ctx, c, "list schedules", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceListResponse], error) {
+				return rpc.API(e).Schedules.List(ctx, connect.NewRequest(req))
 			})
 			if err != nil {
 				yield(nil, err)
@@ -231,10 +231,10 @@ func scheduleStatus(v *heddlev1.ScheduleView) *ScheduleStatus {
 }
 
 // onSchedules calls the ScheduleService. All of its methods may be repeated.
-func onSchedules[T any](ctx context.Context, c *Client, what string, do func(context.Context, *reach.Engine) (*connect.Response[T], error)) (*T, error) {
-	return call(ctx, c, what, reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*T, error) {
+func onSchedules[T any](ctx context.Context, c *Client, what string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
+	return call(ctx, c, what, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*T, error) {
 		msg, err := message(do(ctx, e))
-		if reach.TooOld(err) {
+		if rpc.TooOld(err) {
 			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support schedules; upgrade it"))
 		}
 		return msg, err

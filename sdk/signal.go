@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Signal is a type of event that workflows wait for, such as a payment: its name, and the
@@ -95,8 +95,8 @@ func (r *Run) Reject(ctx context.Context, path, reason string) error {
 
 func (r *Run) signal(ctx context.Context, op string, want heddlev1.State, m *heddlev1.SignalRequest) (taken bool, err error) {
 	m.WorkflowId = r.id
-	err = r.ends(ctx, op, m.GetPath(), want, func(ctx context.Context, e *reach.Engine) (outcome, error) {
-		res, err := reach.API(e).Workflows.Signal(ctx, connect.NewRequest(m))
+	err = r.ends(ctx, op, m.GetPath(), want, func(ctx context.Context, e *rpc.Engine) (outcome, error) {
+		res, err := rpc.API(e).Workflows.Signal(ctx, connect.NewRequest(m))
 		if err != nil {
 			return nil, err
 		}
@@ -114,9 +114,9 @@ type outcome interface {
 
 // ends makes a call that ends a node, and returns an error if the node has already ended in
 // another way than wanted.
-func (r *Run) ends(ctx context.Context, op, path string, want heddlev1.State, call func(context.Context, *reach.Engine) (outcome, error)) error {
+func (r *Run) ends(ctx context.Context, op, path string, want heddlev1.State, call func(context.Context, *rpc.Engine) (outcome, error)) error {
 	var answer outcome
-	err := r.each(ctx, op, reach.Repeatable, []string{path}, func(ctx context.Context, e *reach.Engine, _ string) (err error) {
+	err := r.each(ctx, op, rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, _ string) (err error) {
 		answer, err = call(ctx, e)
 		return err
 	})

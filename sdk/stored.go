@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // StoredStep is a [Step] that a job has done.
@@ -41,8 +41,8 @@ func (r *Run) Steps(ctx context.Context, path string) ([]StoredStep, error) {
 			return nil, err
 		}
 	}
-	res, err := call(ctx, c, "steps", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.JobServiceGetResponse, error) {
-		return message(reach.API(e).Jobs.Get(ctx, connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: id})))
+	res, err := call(ctx, c, "steps", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.JobServiceGetResponse, error) {
+		return message(rpc.API(e).Jobs.Get(ctx, connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: id})))
 	})
 	if err != nil {
 		return nil, err

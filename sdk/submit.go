@@ -15,15 +15,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/origin"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Bounds of one Submit call that carries several submissions.
 const (
 	groupCount = 1000
-	groupBytes = reach.PartBytes - 16<<10 // one request, also through a proxy
+	groupBytes = rpc.PartBytes - 16<<10 // one request, also through a proxy
 	// groupFlights is how many such calls are under way at most. A second one
 	// starts only when groupWorth submissions are waiting, or a call's bytes.
 	groupFlights = 4
@@ -151,7 +151,7 @@ func (c *Client) prepare(ctx context.Context, w Work) (*submission, error) {
 	}
 	noteOrigin(ctx, msg)
 	s, err := c.pack(ctx, w, msg, mayWait(msg))
-	if errors.Is(err, ErrRefused) && msg.GetHeaders()[origin.Header] != "" {
+	if errors.Is(err, ErrRefused) && msg.GetHeaders()[header.Origin] != "" {
 		return c.pack(ctx, w, msg, true) // a successor has to wait, which a stream cannot
 	}
 	return s, err
@@ -193,8 +193,8 @@ func (c *Client) pack(ctx context.Context, w Work, msg *heddlev1.Submission, who
 			if faulty(err) {
 				return nil, err
 			}
-			if errors.Is(err, reach.ErrNarrow) || reach.Again(reach.NotOurs(ctx, err), reach.Repeatable) && ctx.Err() == nil && c.cfg.RetryFor > 0 {
-				if !errors.Is(err, reach.ErrNarrow) {
+			if errors.Is(err, rpc.ErrNarrow) || rpc.Again(rpc.NotOurs(ctx, err), rpc.Repeatable) && ctx.Err() == nil && c.cfg.RetryFor > 0 {
+				if !errors.Is(err, rpc.ErrNarrow) {
 					c.leave(e, err)
 				}
 				if err = c.restream(ctx, wf, s); err == nil {
@@ -339,7 +339,7 @@ func (q *submitter) take() []*submission {
 // of any of them, but to the time for which calls are repeated.
 func (q *submitter) send(group []*submission) {
 	left := group
-	_, err := call(context.Background(), q.c, "submit", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (none struct{}, err error) {
+	_, err := call(context.Background(), q.c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (none struct{}, err error) {
 		defer func() {
 			if err != nil {
 				tried := e.Named(err)
@@ -356,7 +356,7 @@ func (q *submitter) send(group []*submission) {
 			s.sent = true
 			req.Submissions[i] = s.msg
 		}
-		res, err := reach.API(e).Workflows.Submit(ctx, connect.NewRequest(req))
+		res, err := rpc.API(e).Workflows.Submit(ctx, connect.NewRequest(req))
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return struct{}{}, connect.NewError(connect.CodeUnavailable, fmt.Errorf("no answer within %v", submitPatience))

@@ -11,9 +11,9 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // submitStream is one streamed submission.
@@ -26,15 +26,15 @@ type submitStream struct {
 	nodes  atomic.Int64 // that the workflow has at least
 }
 
-func openStream(ctx context.Context, e *reach.Engine, wf *Workflow, of *submission, repeat bool) *submitStream {
+func openStream(ctx context.Context, e *rpc.Engine, wf *Workflow, of *submission, repeat bool) *submitStream {
 	ctx, cancel := context.WithCancel(ctx)
-	s, header := &submitStream{cancel: cancel, of: of}, of.msg
+	s, head := &submitStream{cancel: cancel, of: of}, of.msg
 	s.nodes.Store(int64(len(wf.b.nodes))) // without the jobs of sequences
-	s.stream = reach.API(e).Workflows.SubmitStream(reach.WithNodes(ctx, &s.nodes))
-	s.stream.RequestHeader().Set(signpost.Nodes, strconv.Itoa(len(wf.b.nodes)))
+	s.stream = rpc.API(e).Workflows.SubmitStream(rpc.WithNodes(ctx, &s.nodes))
+	s.stream.RequestHeader().Set(header.Nodes, strconv.Itoa(len(wf.b.nodes)))
 	h := &heddlev1.Submission{
-		Id: header.GetId(), Name: header.GetName(), Root: header.GetRoot(), Headers: header.GetHeaders(), Repeat: repeat,
-		Unique: header.GetUnique(), UniqueFor: header.GetUniqueFor(), OnConflict: header.GetOnConflict(), FreeOnFailure: header.GetFreeOnFailure(),
+		Id: head.GetId(), Name: head.GetName(), Root: head.GetRoot(), Headers: head.GetHeaders(), Repeat: repeat,
+		Unique: head.GetUnique(), UniqueFor: head.GetUniqueFor(), OnConflict: head.GetOnConflict(), FreeOnFailure: head.GetFreeOnFailure(),
 	}
 	s.broken = s.stream.Send(&heddlev1.SubmitStreamRequest{Part: &heddlev1.SubmitStreamRequest_Header{Header: h}}) != nil
 	return s
@@ -110,7 +110,7 @@ func fromStream(err error) error {
 // persisted, so the engine is told that this is a repeat.
 func (c *Client) restream(ctx context.Context, wf *Workflow, s *submission) error {
 	var mistake error
-	_, err := call(ctx, c, "submit", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
+	_, err := call(ctx, c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
 		streaming := openStream(ctx, e, wf, s, true)
 		defer streaming.cancel()
 		err := wf.Group.encode(streaming.send)

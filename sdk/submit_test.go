@@ -15,7 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 func unavailable() error { return connect.NewError(connect.CodeUnavailable, errors.New("not now")) }
@@ -391,7 +391,7 @@ func TestMiddlewareAndPropagatorsOfTheClient(t *testing.T) {
 }
 
 func TestBackoffDoublesWithinBounds(t *testing.T) {
-	b := reach.NewBackoff()
+	b := rpc.NewBackoff()
 	want := 50 * time.Millisecond
 	for range 12 {
 		if d := b.Delay(); d < want/2 || d > want {

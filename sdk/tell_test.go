@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/tell"
+	"github.com/heddle-io/heddle/sdk/internal/outbox"
 )
 
 func (p *peer) Tell(ctx context.Context, req *connect.Request[heddlev1.TellRequest]) (*connect.Response[heddlev1.TellResponse], error) {
@@ -128,7 +128,7 @@ func TestLogInAnOutage(t *testing.T) {
 			t.Error(err)
 		}
 		numbers, _ := linesOf(t, stored)
-		if size := 3000 * len(numbers); size < tell.MaxBytes*9/10 || size > tell.MaxBytes {
+		if size := 3000 * len(numbers); size < outbox.MaxBytes*9/10 || size > outbox.MaxBytes {
 			t.Errorf("%d lines are stored", len(numbers))
 		}
 	})

@@ -9,9 +9,9 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/origin"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Conflict says what happens to work whose unique key another run holds.
@@ -90,7 +90,7 @@ func noteOrigin(ctx context.Context, s *heddlev1.Submission) {
 		return
 	}
 	if a := attempt.From(ctx); a != nil {
-		origin.Put(s, a.WorkflowID())
+		header.PutOrigin(s, a.WorkflowID())
 	}
 }
 
@@ -100,7 +100,7 @@ func (c *Client) askKeys(ctx context.Context, s *heddlev1.Submission) error {
 	if s.GetUnique() == "" || c.keys.Load() {
 		return nil
 	}
-	_, err := call(ctx, c, "submit", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (struct{}, error) {
+	_, err := call(ctx, c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
 		return struct{}{}, e.Supports(ctx, "unique", "unique keys")
 	})
 	if err == nil {
@@ -112,8 +112,8 @@ func (c *Client) askKeys(ctx context.Context, s *heddlev1.Submission) error {
 // Find returns the run that holds a unique key, or else the newest one that had it. It
 // returns ErrNotFound if no run is known that had the key.
 func (c *Client) Find(ctx context.Context, key string) (*Run, error) {
-	res, err := call(ctx, c, "find", reach.Repeatable, func(ctx context.Context, e *reach.Engine, _ int) (*heddlev1.FindResponse, error) {
-		return message(reach.API(e).Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: key})))
+	res, err := call(ctx, c, "find", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.FindResponse, error) {
+		return message(rpc.API(e).Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: key})))
 	})
 	if err != nil {
 		return nil, err

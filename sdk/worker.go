@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/limits"
 	"github.com/heddle-io/heddle/internal/stoptime"
-	"github.com/heddle-io/heddle/sdk/internal/work"
+	"github.com/heddle-io/heddle/sdk/internal/worker"
 )
 
 // WorkerConfig says what a worker takes and how it stops. All fields have
@@ -144,11 +144,11 @@ func (w *Worker) check() error {
 	if len(w.cfg.Queues) > 0 && len(w.cfg.Weighted) > 0 {
 		errs = append(errs, errors.New("set Queues or Weighted, not both"))
 	}
-	if n := len(w.queues); n > limits.Queues {
-		errs = append(errs, fmt.Errorf("queues: %d queues, but a worker can serve at most %d; start several workers", n, limits.Queues))
+	if n := len(w.queues); n > bounds.Queues {
+		errs = append(errs, fmt.Errorf("queues: %d queues, but a worker can serve at most %d; start several workers", n, bounds.Queues))
 	}
-	if n := len(w.handlers); n > limits.Kinds {
-		errs = append(errs, fmt.Errorf("handlers: %d kinds, but a worker can have at most %d; start several workers", n, limits.Kinds))
+	if n := len(w.handlers); n > bounds.Kinds {
+		errs = append(errs, fmt.Errorf("handlers: %d kinds, but a worker can have at most %d; start several workers", n, bounds.Kinds))
 	}
 	seen := make(map[string]bool)
 	for _, q := range w.queues {
@@ -225,8 +225,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	if err := w.start(ctx); err != nil {
 		return err
 	}
-	cfg := work.Config{
-		Name: w.cfg.Name, Queues: w.queues, Slots: w.cfg.Slots, Handlers: make(map[string]work.Handler, len(w.handlers)),
+	cfg := worker.Config{
+		Name: w.cfg.Name, Queues: w.queues, Slots: w.cfg.Slots, Handlers: make(map[string]worker.Handler, len(w.handlers)),
 		Logger: cmp.Or(w.cfg.Logger, w.c.cfg.Logger), NoJobLogs: w.cfg.NoJobLogs, ReplaceLogAttr: w.cfg.ReplaceLogAttr,
 		Engines: w.c.engines, Results: w.c.results, Append: w.c.appendGraph,
 		Stop: stoptime.Limits{Handlers: max(w.cfg.StopTimeout, 0), Grace: max(w.cfg.StopGrace, 0), Reports: reportsAtStop, Close: closeAtStop},
@@ -235,7 +235,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		cfg.Stop = cfg.Stop.Within(l)
 	}
 	if w.cfg.OnFailure != nil {
-		cfg.OnFailure = func(ctx context.Context, f work.Failure) { w.cfg.OnFailure(w.c.extract(ctx), Failure(f)) }
+		cfg.OnFailure = func(ctx context.Context, f worker.Failure) { w.cfg.OnFailure(w.c.extract(ctx), Failure(f)) }
 	}
 	for kind := range w.handlers {
 		h, err := w.wrapped(kind)
@@ -244,7 +244,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		}
 		cfg.Handlers[kind] = h
 	}
-	return work.Run(ctx, cfg)
+	return worker.Run(ctx, cfg)
 }
 
 // start checks the worker, which takes no more handlers from then on.

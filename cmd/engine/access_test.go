@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine/access"
-	"github.com/heddle-io/heddle/internal/enginetest"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
 // A token is shown once; the file gets its hash only, and an engine takes it

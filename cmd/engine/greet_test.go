@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/enginetest"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
 // What an engine recommends at its start works, with tokens too.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/neighbours"
 	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/searchpath"
 )
 
 // stopTime bounds a clean end. Kubernetes waits for 30 seconds, "docker stop" for
@@ -119,7 +119,7 @@ func (p program) dev(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := neighbours.KeepApart(ctx, pg.DSN(), c.Schema); err != nil {
+	if err := searchpath.KeepApart(ctx, pg.DSN(), c.Schema); err != nil {
 		return errors.Join(err, pg.Stop(context.WithoutCancel(ctx)))
 	}
 	// The demo's worker has no token, and its jobs cannot be submitted to an

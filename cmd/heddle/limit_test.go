@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
-	. "github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	. "github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
 func TestLimits(t *testing.T) {

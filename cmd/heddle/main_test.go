@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/cli/output"
-	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
 
 // TestMain is also the command, when it is called by its name.

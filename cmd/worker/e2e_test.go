@@ -20,8 +20,8 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/enginetest"
-	"github.com/heddle-io/heddle/internal/logtest"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/logtest"
 )
 
 // curl speaks to an engine as people without Go do: JSON over plain HTTP.

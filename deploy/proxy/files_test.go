@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/porttest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
 )
 
 // site is the name that the files have.

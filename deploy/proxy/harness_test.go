@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/enginetest"
-	"github.com/heddle-io/heddle/internal/logtest"
-	"github.com/heddle-io/heddle/internal/pgtest"
-	"github.com/heddle-io/heddle/internal/porttest"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/logtest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/porttest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
 )
 
 // Without tokens, programs on this machine may do everything. Whoever comes

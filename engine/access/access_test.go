@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 func TestRoles(t *testing.T) {
@@ -155,7 +155,7 @@ func request(change ...func(*http.Request)) *http.Request {
 	return r
 }
 
-func header(name, value string) func(*http.Request) {
+func withHeader(name, value string) func(*http.Request) {
 	return func(r *http.Request) { r.Header.Set(name, value) }
 }
 
@@ -174,7 +174,7 @@ func neighbourly(c Config) *Gate {
 
 func TestIdentify(t *testing.T) {
 	path, secrets := tokenFile(t)
-	bearer := func(r Role) func(*http.Request) { return header("Authorization", "Bearer "+secrets[r]) }
+	bearer := func(r Role) func(*http.Request) { return withHeader("Authorization", "Bearer "+secrets[r]) }
 	none, open := neighbourly(Config{}), neighbourly(Config{Anonymous: Viewer})
 	unknown, unknownViewer := NewGate(Config{}), NewGate(Config{Anonymous: Viewer})
 	for _, g := range []*Gate{unknown, unknownViewer} {
@@ -216,44 +216,44 @@ func TestIdentify(t *testing.T) {
 		{"a program that the kernel does not vouch for", unknown, request(), Caller{Anonymous, Nobody, false}, true},
 		{"a program that the kernel does not vouch for, where all may look", unknownViewer, request(), Caller{Anonymous, Viewer, false}, false},
 		{"HTTP/1.0, as nginx speaks it", none, request(func(r *http.Request) { r.ProtoMinor = 0 }), Caller{Anonymous, Nobody, false}, true},
-		{"a page that a proxy shows", none, request(header("Origin", "https://heddle.example")), Caller{Anonymous, Nobody, false}, true},
-		{"a page of this machine", none, request(header("Origin", "http://localhost:8000")), Caller{Anonymous, Admin, true}, false},
-		{"a proxy here", none, request(header("X-Forwarded-For", "1.2.3.4")), Caller{Anonymous, Nobody, false}, true},
-		{"another proxy here", none, request(header("Forwarded", "for=1.2.3.4")), Caller{Anonymous, Nobody, false}, true},
-		{"a third proxy here", none, request(header("Via", "1.1 squid")), Caller{Anonymous, Nobody, false}, true},
-		{"a proxy that says nothing of the client", none, request(header("X-Forwarded-Server", "www")), Caller{Anonymous, Nobody, false}, true},
-		{"somebody who says a node sent it", none, request(away, header(signpost.Forwarded, "n2"), header(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false}, true},
-		{"a proxy that passes on who says so", none, request(header("X-Forwarded-For", "1.2.3.4"), header(signpost.Forwarded, "n2"), header(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false}, true},
-		{"a node on this machine", none, request(header(signpost.Forwarded, "n2"), header(callerHeader, "viewer ada")), Caller{"ada", Viewer, true}, false},
+		{"a page that a proxy shows", none, request(withHeader("Origin", "https://heddle.example")), Caller{Anonymous, Nobody, false}, true},
+		{"a page of this machine", none, request(withHeader("Origin", "http://localhost:8000")), Caller{Anonymous, Admin, true}, false},
+		{"a proxy here", none, request(withHeader("X-Forwarded-For", "1.2.3.4")), Caller{Anonymous, Nobody, false}, true},
+		{"another proxy here", none, request(withHeader("Forwarded", "for=1.2.3.4")), Caller{Anonymous, Nobody, false}, true},
+		{"a third proxy here", none, request(withHeader("Via", "1.1 squid")), Caller{Anonymous, Nobody, false}, true},
+		{"a proxy that says nothing of the client", none, request(withHeader("X-Forwarded-Server", "www")), Caller{Anonymous, Nobody, false}, true},
+		{"somebody who says a node sent it", none, request(away, withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false}, true},
+		{"a proxy that passes on who says so", none, request(withHeader("X-Forwarded-For", "1.2.3.4"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false}, true},
+		{"a node on this machine", none, request(withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer ada")), Caller{"ada", Viewer, true}, false},
 		{"open to viewers", open, request(away), Caller{Anonymous, Viewer, false}, false},
 		{"open to viewers, this machine", open, request(), Caller{Anonymous, Admin, true}, false},
 
 		{"no token", tokens, request(), Caller{Anonymous, Nobody, false}, false},
-		{"a wrong token", tokens, request(header("Authorization", "Bearer nonsense")), Caller{Anonymous, Nobody, false}, true},
-		{"another scheme", tokens, request(header("Authorization", "Basic "+secrets[Admin])), Caller{Anonymous, Nobody, false}, false},
+		{"a wrong token", tokens, request(withHeader("Authorization", "Bearer nonsense")), Caller{Anonymous, Nobody, false}, true},
+		{"another scheme", tokens, request(withHeader("Authorization", "Basic "+secrets[Admin])), Caller{Anonymous, Nobody, false}, false},
 		{"a viewer's token", tokens, request(away, bearer(Viewer)), Caller{"the-viewer", Viewer, false}, false},
 		{"a worker's token", tokens, request(away, bearer(Worker)), Caller{"the-worker", Worker, false}, false},
-		{"small letters", tokens, request(away, header("Authorization", "bearer "+secrets[Admin])), Caller{"the-admin", Admin, false}, false},
+		{"small letters", tokens, request(away, withHeader("Authorization", "bearer "+secrets[Admin])), Caller{"the-admin", Admin, false}, false},
 		{"a cookie", tokens, request(away, withCookie(session)), Caller{"the-operator", Operator, false}, false},
 		{"a broken cookie", tokens, request(withCookie(&http.Cookie{Name: cookieName, Value: "?"})), Caller{Anonymous, Nobody, false}, false},
 		{"an old cookie", mixed, request(withCookie(&http.Cookie{Name: cookieName, Value: "b2xk"})), Caller{Anonymous, Viewer, false}, false},
-		{"a wrong token where all may look", mixed, request(header("Authorization", "Bearer nonsense")), Caller{Anonymous, Nobody, false}, true},
-		{"somebody with tokens who says a node sent it", tokens, request(header(signpost.Forwarded, "n2"), header(callerHeader, "admin eve"), bearer(Viewer)), Caller{"the-viewer", Viewer, false}, false},
+		{"a wrong token where all may look", mixed, request(withHeader("Authorization", "Bearer nonsense")), Caller{Anonymous, Nobody, false}, true},
+		{"somebody with tokens who says a node sent it", tokens, request(withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve"), bearer(Viewer)), Caller{"the-viewer", Viewer, false}, false},
 
-		{"a node by the secret", secret, request(away, header(SecretHeader, "between us nodes")), Caller{"cluster", Admin, true}, false},
-		{"a node by the secret for a viewer", secret, request(away, header(SecretHeader, "between us nodes"), header(signpost.Forwarded, "n2"), header(callerHeader, "viewer ada+lovelace")), Caller{"ada lovelace", Viewer, true}, false},
-		{"a node by the secret for nobody", secret, request(away, header(SecretHeader, "between us nodes"), header(signpost.Forwarded, "n2"), header(callerHeader, "nobody anonymous")), Caller{Anonymous, Nobody, true}, false},
-		{"a node of before, with the caller's token", secret, request(away, header(SecretHeader, "between us nodes"), header(signpost.Forwarded, "n2"), bearer(Operator)), Caller{"the-operator", Operator, true}, false},
-		{"a wrong secret", secret, request(away, header(SecretHeader, "between us node"), header(signpost.Forwarded, "n2"), header(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false}, false},
-		{"an empty secret", tokens, request(away, header(SecretHeader, "")), Caller{Anonymous, Nobody, false}, false},
-		{"a certificate", certs, request(away, overTLS, header(signpost.Forwarded, "n2"), header(callerHeader, "operator ada")), Caller{"ada", Operator, true}, false},
-		{"another node's certificate", certs, request(away, overTLS, header(signpost.Forwarded, "n3"), header(callerHeader, "operator ada")), Caller{Anonymous, Nobody, false}, true},
+		{"a node by the secret", secret, request(away, withHeader(SecretHeader, "between us nodes")), Caller{"cluster", Admin, true}, false},
+		{"a node by the secret for a viewer", secret, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer ada+lovelace")), Caller{"ada lovelace", Viewer, true}, false},
+		{"a node by the secret for nobody", secret, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "nobody anonymous")), Caller{Anonymous, Nobody, true}, false},
+		{"a node of before, with the caller's token", secret, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), bearer(Operator)), Caller{"the-operator", Operator, true}, false},
+		{"a wrong secret", secret, request(away, withHeader(SecretHeader, "between us node"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false}, false},
+		{"an empty secret", tokens, request(away, withHeader(SecretHeader, "")), Caller{Anonymous, Nobody, false}, false},
+		{"a certificate", certs, request(away, overTLS, withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "operator ada")), Caller{"ada", Operator, true}, false},
+		{"another node's certificate", certs, request(away, overTLS, withHeader(header.Forwarded, "n3"), withHeader(callerHeader, "operator ada")), Caller{Anonymous, Nobody, false}, true},
 		{"a certificate is no admin", certs, request(away, overTLS), Caller{Anonymous, Nobody, true}, true},
-		{"no certificate", certs, request(header(signpost.Forwarded, "n2"), header(callerHeader, "viewer ada")), Caller{Anonymous, Admin, false}, false},
+		{"no certificate", certs, request(withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer ada")), Caller{Anonymous, Admin, false}, false},
 
-		{"own rights", own, request(away, header("X-User", "ada")), Caller{"ada", Operator, false}, false},
+		{"own rights", own, request(away, withHeader("X-User", "ada")), Caller{"ada", Operator, false}, false},
 		{"own rights refuse", own, request(), Caller{Anonymous, Nobody, false}, true},
-		{"own rights behind a node", own, request(away, header(SecretHeader, "between us nodes"), header(signpost.Forwarded, "n2"), header(callerHeader, "viewer bob")), Caller{"bob", Viewer, true}, false},
+		{"own rights behind a node", own, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer bob")), Caller{"bob", Viewer, true}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := c.gate.identify(c.req)
@@ -270,10 +270,10 @@ func TestVouch(t *testing.T) {
 	for name, cfg := range map[string]Config{"secret": {Secret: "between us nodes"}, "nothing": {}} {
 		t.Run(name, func(t *testing.T) {
 			g := neighbourly(cfg)
-			out := request(header("Origin", "http://127.0.0.1:7400"), header("Sec-Fetch-Site", "same-origin"), header(callerHeader, "admin eve"),
-				header(SecretHeader, "guessed"), header("X-Forwarded-For", "127.0.0.1"), header("Cookie", "a=b"))
+			out := request(withHeader("Origin", "http://127.0.0.1:7400"), withHeader("Sec-Fetch-Site", "same-origin"), withHeader(callerHeader, "admin eve"),
+				withHeader(SecretHeader, "guessed"), withHeader("X-Forwarded-For", "127.0.0.1"), withHeader("Cookie", "a=b"))
 			g.Vouch(With(context.Background(), Caller{Name: "ada / lovelace", Role: Operator}), out.Header)
-			out.Header.Set(signpost.Forwarded, "n1")
+			out.Header.Set(header.Forwarded, "n1")
 			if got, err := g.identify(out); err != nil || got != (Caller{"ada / lovelace", Operator, true}) {
 				t.Errorf("%+v, %v", got, err)
 			}
@@ -303,17 +303,17 @@ func TestForeignPages(t *testing.T) {
 		pass bool
 	}{
 		"a program":                      {request(), true},
-		"our page":                       {request(header("Sec-Fetch-Site", "same-origin"), header("Origin", "http://127.0.0.1:7400")), true},
-		"our page, an older browser":     {request(header("Origin", "http://127.0.0.1:7400")), true},
-		"another page":                   {request(header("Sec-Fetch-Site", "cross-site"), header("Origin", "http://evil.example")), false},
-		"another page, an older browser": {request(header("Origin", "http://evil.example")), false},
-		"our page, behind a proxy that puts another Host in": {request(header("Origin", "http://heddle.example"), header(pageHeader, "1")), true},
-		"another page that says so":                          {request(header("Sec-Fetch-Site", "cross-site"), header("Origin", "http://evil.example"), header(pageHeader, "1")), false},
-		"a page on another port":                             {request(header("Sec-Fetch-Site", "same-site"), header("Origin", "http://127.0.0.1:9")), false},
-		"a form that sends text":                             {request(header("Origin", "null"), header("Content-Type", "text/plain")), false},
-		"a page of a neighbour domain":                       {request(header("Sec-Fetch-Site", "same-site")), false},
+		"our page":                       {request(withHeader("Sec-Fetch-Site", "same-origin"), withHeader("Origin", "http://127.0.0.1:7400")), true},
+		"our page, an older browser":     {request(withHeader("Origin", "http://127.0.0.1:7400")), true},
+		"another page":                   {request(withHeader("Sec-Fetch-Site", "cross-site"), withHeader("Origin", "http://evil.example")), false},
+		"another page, an older browser": {request(withHeader("Origin", "http://evil.example")), false},
+		"our page, behind a proxy that puts another Host in": {request(withHeader("Origin", "http://heddle.example"), withHeader(pageHeader, "1")), true},
+		"another page that says so":                          {request(withHeader("Sec-Fetch-Site", "cross-site"), withHeader("Origin", "http://evil.example"), withHeader(pageHeader, "1")), false},
+		"a page on another port":                             {request(withHeader("Sec-Fetch-Site", "same-site"), withHeader("Origin", "http://127.0.0.1:9")), false},
+		"a form that sends text":                             {request(withHeader("Origin", "null"), withHeader("Content-Type", "text/plain")), false},
+		"a page of a neighbour domain":                       {request(withHeader("Sec-Fetch-Site", "same-site")), false},
 		"another page that looks":                            {httptest.NewRequest(http.MethodGet, "/", nil), true},
-		"the origin of a name made to point":                 {request(host("evil.example"), header("Origin", "http://127.0.0.1:7400")), false},
+		"the origin of a name made to point":                 {request(host("evil.example"), withHeader("Origin", "http://127.0.0.1:7400")), false},
 	} {
 		reached = false
 		w := httptest.NewRecorder()

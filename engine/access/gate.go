@@ -12,7 +12,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 // Headers between the nodes of a cluster.
@@ -135,7 +135,7 @@ func (g *Gate) identify(r *http.Request) (Caller, error) {
 	if g.cfg.Tokens == nil && g.cfg.Authorize == nil {
 		stranger = g.stranger(r)
 	}
-	node := r.Header.Get(signpost.Forwarded)
+	node := r.Header.Get(header.Forwarded)
 	proof := g.proof(r, node, stranger == nil)
 	if way == ofReplicas {
 		proof = bySecret

@@ -13,9 +13,9 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/question"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -95,8 +95,8 @@ func (s *approvals) decide(ctx context.Context, job uid.Job, d *heddlev1.Decisio
 	if err != nil {
 		return model.Signalled{}, err
 	}
-	yes := question.Decision{By: access.From(ctx).Name, At: time.Now().UTC().Truncate(time.Millisecond), Note: d.GetNote()}
-	if yes.Values, err = question.Values(q, d.GetValuesJson()); err != nil {
+	yes := approval.Decision{By: access.From(ctx).Name, At: time.Now().UTC().Truncate(time.Millisecond), Note: d.GetNote()}
+	if yes.Values, err = approval.Values(q, d.GetValuesJson()); err != nil {
 		return model.Signalled{}, wire.Question("decision", err)
 	}
 	value, err := json.Marshal(yes)
@@ -115,7 +115,7 @@ func (s *approvals) asked(ctx context.Context, id uid.Job) (*heddlev1.Job, *hedd
 	if j.GetKind() != model.KindApproval {
 		return nil, nil, fmt.Errorf("%w: job %s does not wait for a decision", model.ErrRefused, id)
 	}
-	q, err := question.Read(j.GetArgs())
+	q, err := approval.Read(j.GetArgs())
 	return j, q, err
 }
 

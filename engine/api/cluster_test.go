@@ -15,7 +15,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/porttest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 

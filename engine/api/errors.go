@@ -20,7 +20,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/sqlstate"
 )
 
@@ -117,7 +117,7 @@ func outward(err error) *connect.Error {
 		if errors.Is(err, r.err) {
 			e := later(connect.NewError(r.code, shown(r, err)), r.retry)
 			if errors.Is(r.err, model.ErrDoubt) {
-				e.Meta().Set(signpost.Doubt, "1")
+				e.Meta().Set(header.Doubt, "1")
 			}
 			return e
 		}

@@ -20,7 +20,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 // Routing says how the calls reach the leader. Leave it empty for a node that
@@ -192,7 +192,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.next.ServeHTTP(w, r)
 		return
 	}
-	passedOn := r.Header.Get(signpost.Forwarded) != ""
+	passedOn := r.Header.Get(header.Forwarded) != ""
 	var body []byte
 	held := false
 	turn := waiter{f: f}
@@ -240,7 +240,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // here has this node answer as the leader.
 func (f *forwarder) here(w http.ResponseWriter, r *http.Request, how manner, place *Place) {
 	if how == ofWorker && place.Members != "" {
-		w.Header().Set(signpost.Members, place.Members)
+		w.Header().Set(header.Members, place.Members)
 	}
 	f.next.ServeHTTP(w, r)
 }
@@ -301,7 +301,7 @@ func (f *forwarder) rewrite(pr *httputil.ProxyRequest) {
 	if f.gate != nil {
 		f.gate.Vouch(pr.In.Context(), pr.Out.Header)
 	}
-	pr.Out.Header.Set(signpost.Forwarded, f.routing.Node)
+	pr.Out.Header.Set(header.Forwarded, f.routing.Node)
 }
 
 // answered sees the head of the leader's answer.
@@ -311,7 +311,7 @@ func (f *forwarder) answered(res *http.Response) error {
 		return errOld
 	}
 	if p.place.API != "" {
-		res.Header.Set(signpost.Leader, p.place.API)
+		res.Header.Set(header.Leader, p.place.API)
 	}
 	endProperly(res)
 	return nil
@@ -349,11 +349,11 @@ func unsent(p *passage, err error) bool {
 // unavailable refuses a call in its own protocol.
 func (f *forwarder) unavailable(w http.ResponseWriter, r *http.Request, place *Place, why error, doubt bool) {
 	if place.API != "" {
-		w.Header().Set(signpost.Leader, place.API)
+		w.Header().Set(header.Leader, place.API)
 	}
 	e := connect.NewError(connect.CodeUnavailable, why)
 	if doubt {
-		e.Meta().Set(signpost.Doubt, "1")
+		e.Meta().Set(header.Doubt, "1")
 	} else {
 		e = later(e, time.Second)
 	}

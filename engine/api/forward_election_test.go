@@ -15,7 +15,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 // direct answers requests by a handler, without a network.
@@ -75,7 +75,7 @@ func TestWithoutALeader(t *testing.T) {
 						_, err := c.workers.Poll(t.Context(), poll())
 						took[i] = time.Since(began)
 						var e *connect.Error
-						if !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || e.Meta().Get("Retry-After") != "1" || e.Meta().Get(signpost.Doubt) != "" {
+						if !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || e.Meta().Get("Retry-After") != "1" || e.Meta().Get(header.Doubt) != "" {
 							t.Errorf("poll: %v", err)
 						}
 					})

@@ -20,7 +20,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 )
@@ -169,7 +169,7 @@ func TestAnyNodeTakesAnyCall(t *testing.T) {
 				t.Errorf("at the leader:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 			}
 			for path, h := range leader.seen {
-				if h.Get(signpost.Forwarded) != "a" || h.Get("X-Forwarded-For") != "127.0.0.1" {
+				if h.Get(header.Forwarded) != "a" || h.Get("X-Forwarded-For") != "127.0.0.1" {
 					t.Errorf("%s came with %v", path, h)
 				}
 			}
@@ -189,11 +189,11 @@ func TestAnswersSayWhereTheLeaderIs(t *testing.T) {
 				return res
 			}
 			res := open(follower)
-			if res.Msg.GetLeader() != leader.URL || res.Header().Get(signpost.Leader) != leader.URL || res.Header().Get(signpost.Members) != "http://a,http://b" {
+			if res.Msg.GetLeader() != leader.URL || res.Header().Get(header.Leader) != leader.URL || res.Header().Get(header.Members) != "http://a,http://b" {
 				t.Errorf("by another node: %v, %v", res.Msg, res.Header())
 			}
 			res = open(leader)
-			if res.Msg.GetLeader() != "" || res.Header().Get(signpost.Leader) != "" || res.Header().Get(signpost.Members) != "http://a,http://b" {
+			if res.Msg.GetLeader() != "" || res.Header().Get(header.Leader) != "" || res.Header().Get(header.Members) != "http://a,http://b" {
 				t.Errorf("by the leader: %v, %v", res.Msg, res.Header())
 			}
 		})
@@ -279,7 +279,7 @@ func TestLeaderDiesInTheMiddle(t *testing.T) {
 			}
 			leader.CloseClientConnections()
 			var e *connect.Error
-			if err := <-answer; !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || !connect.IsWireError(err) || e.Meta().Get(signpost.Doubt) == "" {
+			if err := <-answer; !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || !connect.IsWireError(err) || e.Meta().Get(header.Doubt) == "" {
 				t.Errorf("poll: %v", err)
 			}
 			if watch.Receive() {
@@ -326,7 +326,7 @@ func TestNoLoops(t *testing.T) {
 	c := dial(t, follower.URL)
 	_, err := c.workers.Poll(t.Context(), poll())
 	var e *connect.Error
-	if !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || e.Meta().Get(signpost.Doubt) != "" || e.Message() != errElsewhere.Error() {
+	if !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || e.Meta().Get(header.Doubt) != "" || e.Message() != errElsewhere.Error() {
 		t.Errorf("poll: %v", err)
 	}
 	if len(follower.seen) != 1 || len(leader.seen) != 1 {
@@ -374,7 +374,7 @@ func TestDoubtIsSaid(t *testing.T) {
 			f := &fake{err: fmt.Errorf("%w: %w", ErrUnavailable, model.ErrDoubt)}
 			_, err := dial(t, serve(t, f, nil).URL, opts...).workflows.Cancel(t.Context(), connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: textID}))
 			var e *connect.Error
-			if !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || e.Meta().Get(signpost.Doubt) != "1" {
+			if !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || e.Meta().Get(header.Doubt) != "1" {
 				t.Errorf("got %v, %v", err, e.Meta())
 			}
 		})

@@ -15,7 +15,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 const (
@@ -140,10 +140,10 @@ func (in *intake) admit(r *http.Request) error {
 			return err
 		}
 	}
-	if text := r.Header.Get(signpost.Nodes); text != "" {
+	if text := r.Header.Get(header.Nodes); text != "" {
 		nodes, err := strconv.Atoi(text)
 		if err != nil {
-			return wire.Invalid(signpost.Nodes, "%q is not a number", text)
+			return wire.Invalid(header.Nodes, "%q is not a number", text)
 		}
 		return wire.Within("graph", in.limits.Room(nodes))
 	}

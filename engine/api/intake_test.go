@@ -21,7 +21,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 const (
@@ -86,7 +86,7 @@ func TestRefusedBeforeReading(t *testing.T) {
 	h, s := gated(t, access.Nobody)
 	const place = "1b4e28ba-2fa1-11d2-883f-0016d3cca427/0"
 	eachMethod(func(path string, _ protoreflect.MethodDescriptor) {
-		if got := sent(h, path, signpost.PartType, unread{t}, signpost.Part, place, signpost.PartOf, "application/proto"); !strings.Contains(got, `"code"`) {
+		if got := sent(h, path, header.PartType, unread{t}, header.Part, place, header.PartOf, "application/proto"); !strings.Contains(got, `"code"`) {
 			t.Errorf("a part for %s: %s", path, got)
 		}
 		if needOf(path).open {
@@ -101,7 +101,7 @@ func TestRefusedBeforeReading(t *testing.T) {
 	}
 
 	h, _ = gated(t, access.Operator)
-	if got := sent(h, streamPath, "application/connect+proto", unread{t}, signpost.Nodes, "1100001"); !strings.Contains(got, "--max-nodes") {
+	if got := sent(h, streamPath, "application/connect+proto", unread{t}, header.Nodes, "1100001"); !strings.Contains(got, "--max-nodes") {
 		t.Errorf("a stream that announces too many nodes: %s", got)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 // Parts keeps the parts of requests that are too long for a proxy on their way,
@@ -46,14 +46,14 @@ type joiner struct {
 
 // ServeHTTP implements http.Handler.
 func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	place := r.Header.Get(signpost.Part)
-	if place == "" || r.Header.Get("Content-Type") != signpost.PartType {
+	place := r.Header.Get(header.Part)
+	if place == "" || r.Header.Get("Content-Type") != header.PartType {
 		j.next.ServeHTTP(w, r)
 		return
 	}
-	r.Header.Set("Content-Type", r.Header.Get(signpost.PartOf))
-	last := r.Header.Get(signpost.PartLast) != ""
-	for _, name := range []string{signpost.Part, signpost.PartOf, signpost.PartLast} {
+	r.Header.Set("Content-Type", r.Header.Get(header.PartOf))
+	last := r.Header.Get(header.PartLast) != ""
+	for _, name := range []string{header.Part, header.PartOf, header.PartLast} {
 		r.Header.Del(name)
 	}
 	id, number, err := parsePart(place)
@@ -79,7 +79,7 @@ func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		defer j.drop(r.Context(), id)
 		j.next.ServeHTTP(w, r)
 	default:
-		w.Header().Set(signpost.Part, place)
+		w.Header().Set(header.Part, place)
 		w.WriteHeader(http.StatusNoContent)
 	}
 }
@@ -108,7 +108,7 @@ func parsePart(text string) (id uuid.UUID, number int, err error) {
 		number, err = strconv.Atoi(place)
 	}
 	if err != nil || number < 0 || number >= maxParts {
-		return id, 0, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%s: %q is not a UUID, a slash and a number below %d", signpost.Part, text, maxParts))
+		return id, 0, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%s: %q is not a UUID, a slash and a number below %d", header.Part, text, maxParts))
 	}
 	return id, number, nil
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 // shelf keeps parts in memory.
@@ -62,11 +62,11 @@ func part(t *testing.T, url, place, body string, last bool) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	req.Header.Set("Content-Type", signpost.PartType)
-	req.Header.Set(signpost.PartOf, "application/json")
-	req.Header.Set(signpost.Part, place)
+	req.Header.Set("Content-Type", header.PartType)
+	req.Header.Set(header.PartOf, "application/json")
+	req.Header.Set(header.Part, place)
 	if last {
-		req.Header.Set(signpost.PartLast, "1")
+		req.Header.Set(header.PartLast, "1")
 	}
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -77,7 +77,7 @@ func part(t *testing.T, url, place, body string, last bool) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return fmt.Sprintf("%d %s%s", res.StatusCode, res.Header.Get(signpost.Part), answer)
+	return fmt.Sprintf("%d %s%s", res.StatusCode, res.Header.Get(header.Part), answer)
 }
 
 func TestRequestInParts(t *testing.T) {

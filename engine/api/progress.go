@@ -15,9 +15,9 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/limits"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -81,8 +81,8 @@ func newsOf(n *heddlev1.JobNews) (uid.Job, error) {
 	if err != nil {
 		return job, wire.Within("lease", err)
 	}
-	if len(n.GetProgress().GetNote()) > limits.Note {
-		return job, wire.Invalid("progress.note", "%d bytes are over the limit of %d", len(n.GetProgress().GetNote()), limits.Note)
+	if len(n.GetProgress().GetNote()) > bounds.Note {
+		return job, wire.Invalid("progress.note", "%d bytes are over the limit of %d", len(n.GetProgress().GetNote()), bounds.Note)
 	}
 	if err := wire.Note("progress.note", n.GetProgress().GetNote()); err != nil {
 		return job, err

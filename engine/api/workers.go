@@ -13,10 +13,10 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/limits"
-	"github.com/heddle-io/heddle/internal/signpost"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 )
@@ -25,8 +25,8 @@ import (
 const (
 	maxSlots    = 100_000
 	maxPoll     = 10_000
-	maxQueues   = limits.Queues
-	maxKinds    = limits.Kinds
+	maxQueues   = bounds.Queues
+	maxKinds    = bounds.Kinds
 	maxWeight   = 1_000_000
 	maxReports  = 10_000
 	maxHeld     = 1_000_000
@@ -73,7 +73,7 @@ func (s *worker) OpenSession(ctx context.Context, req *connect.Request[heddlev1.
 		return nil, err
 	}
 	res := &heddlev1.OpenSessionResponse{Session: session, Ttl: durationpb.New(s.ttl), Epoch: epoch}
-	if s.leadership != nil && req.Header().Get(signpost.Forwarded) != "" {
+	if s.leadership != nil && req.Header().Get(header.Forwarded) != "" {
 		place, _ := s.leadership.Leader()
 		res.Leader = place.Self
 	}

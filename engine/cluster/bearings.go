@@ -9,7 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/takeover"
-	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
@@ -102,7 +102,7 @@ func (b *bearings) store(now time.Time) {
 	b.clock.Store(now)
 	was := b.apart
 	b.apart = ""
-	if off := time.Until(now).Abs(); off > limits.IDWindow {
+	if off := time.Until(now).Abs(); off > bounds.IDWindow {
 		b.apart = fmt.Sprintf("the clocks of postgres and of the leader are %.0f hours apart, so new work is refused; correct the one that is wrong", off.Hours())
 		if was == "" {
 			b.c.log.Error(b.apart, "postgres", now.UTC())

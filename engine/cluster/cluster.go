@@ -27,8 +27,8 @@ import (
 	"github.com/heddle-io/heddle/engine/rules"
 	"github.com/heddle-io/heddle/engine/store"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/logthrottle"
 	"github.com/heddle-io/heddle/internal/port"
-	"github.com/heddle-io/heddle/internal/seldom"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 )
@@ -82,7 +82,7 @@ type Cluster struct {
 	stray      stray
 	bearings   bearings
 	health     health
-	refused    seldom.Log // nodes that were refused: each tries on and on
+	refused    logthrottle.Log // nodes that were refused: each tries on and on
 }
 
 var _ api.Cluster = (*Cluster)(nil)

@@ -7,7 +7,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/bounds"
 )
 
 // GraphPlanner turns a graph into rows while its nodes and edges arrive. It
@@ -27,8 +27,8 @@ func NewGraphPlanner(r Rules, sub *model.Submission, now time.Time) (*GraphPlann
 	if err := tables.CheckText("name of the workflow", sub.Name, tables.MaxName); err != nil {
 		return nil, err
 	}
-	if len(sub.Headers) > limits.Options {
-		return nil, tables.Invalid("headers have %d bytes, the limit is %d", len(sub.Headers), limits.Options)
+	if len(sub.Headers) > bounds.Options {
+		return nil, tables.Invalid("headers have %d bytes, the limit is %d", len(sub.Headers), bounds.Options)
 	}
 	if sub.Root.Priority < 0 || sub.Root.Priority > 4 {
 		return nil, tables.Invalid("priority of the workflow is %d, must be 1 to 4", sub.Root.Priority)

@@ -8,7 +8,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -119,8 +119,8 @@ func (p *Planner) Job(number int32, n *model.NewNode, batch int32, inherited int
 	if len(j.Args) > p.Rules.MaxBody {
 		return fail(tables.Invalid("args have %d bytes, the limit is %d", len(j.Args), p.Rules.MaxBody))
 	}
-	if len(j.Opts) > limits.Options {
-		return fail(tables.Invalid("options have %d bytes, the limit is %d", len(j.Opts), limits.Options))
+	if len(j.Opts) > bounds.Options {
+		return fail(tables.Invalid("options have %d bytes, the limit is %d", len(j.Opts), bounds.Options))
 	}
 	if j.Priority < 0 || j.Priority > 4 {
 		return fail(tables.Invalid("priority is %d, must be 1 to 4", j.Priority))

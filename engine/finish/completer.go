@@ -20,8 +20,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/logthrottle"
 	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/internal/seldom"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -99,7 +99,7 @@ type Completer struct {
 	sched Scheduler
 	held  heldJobs
 
-	overrun seldom.Log
+	overrun logthrottle.Log
 
 	seed     maphash.Seed
 	flushers []*flusher

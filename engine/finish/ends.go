@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/raftsched"
 )
 
@@ -65,12 +65,12 @@ func decide(f *model.Finish, e attemptEnd, j heldJob, now int64, rnd float64) {
 	case e.Final:
 		return
 	}
-	options := policy.Decode(j.opts)
+	options := retry.Decode(j.opts)
 	if e.Ending == model.EndReleased {
 		f.Again, f.Wait = true, options.Wait
 		return
 	}
-	next := policy.Follow(policy.Unfinished{
+	next := retry.Follow(retry.Unfinished{
 		Counts: !e.Ending.Uncounted(), After: e.After, Error: e.Error, Before: int(j.attempt), Most: int(j.maxAttempts), Retry: options.Retry,
 		Left: time.Duration(j.deadlineAt-now) * time.Microsecond, HasDeadline: j.deadlineAt != 0,
 	}, rnd)

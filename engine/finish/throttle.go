@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/internal/retry"
 )
 
 // throttle closes the resource that turned a job away, before the job is ready again. The
@@ -23,14 +23,14 @@ func (c *Completer) throttle(ctx context.Context, it *item) error {
 	if e.Ending = model.EndThrottled; used {
 		e.After = new(time.Duration)
 	}
-	if it.lease.Turn < policy.ThrottledTimes-1 { // each time has raised it
+	if it.lease.Turn < retry.ThrottledTimes-1 { // each time has raised it
 		return nil
 	}
 	times, since, err := c.cfg.Refusals(ctx, it.lease.Job)
 	if err != nil {
 		return fmt.Errorf("cannot tell how often %s was throttled: %w", it.lease.Job, err)
 	}
-	if failure, fails := policy.Throttled(e.Throttled, times+1, since, time.UnixMicro(c.cfg.Now()), e.Error); fails {
+	if failure, fails := retry.Throttled(e.Throttled, times+1, since, time.UnixMicro(c.cfg.Now()), e.Error); fails {
 		e.Ending, e.Final, e.Error = model.EndFailed, true, failure
 	}
 	return nil

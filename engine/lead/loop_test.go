@@ -13,8 +13,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/heddle-io/heddle/internal/logtest"
 	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/test/logtest"
 )
 
 // watched runs a loop in simulated time, as Lead does.

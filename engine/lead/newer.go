@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
@@ -25,7 +25,7 @@ func (w *Work) refuseNewer(ctx context.Context, subs []model.Submission, out []m
 // understand.
 func (w *Work) allowNewer(ctx context.Context) {
 	loop := w.loop("announcement of features")
-	said := limits.Engine{MaxBody: w.cfg.Limits.MaxBody, MaxNodes: w.cfg.Limits.MaxNodes, LooksAgain: true}
+	said := bounds.Engine{MaxBody: w.cfg.Limits.MaxBody, MaxNodes: w.cfg.Limits.MaxNodes, LooksAgain: true}
 	used := func(f *feature) func() error { return func() error { return w.uses(ctx, f) } }
 	for _, f := range []struct {
 		may  func() error

@@ -12,8 +12,8 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/schedule"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/logthrottle"
 	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/internal/seldom"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -44,7 +44,7 @@ type awaited struct {
 	ended map[int64]bool // schedules to look at
 	wake  chan struct{}
 
-	blocked seldom.Log // schedules about which the log has spoken
+	blocked logthrottle.Log // schedules about which the log has spoken
 }
 
 func newAwaited() *awaited {

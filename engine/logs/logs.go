@@ -19,9 +19,9 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/limits"
-	"github.com/heddle-io/heddle/internal/seldom"
+	"github.com/heddle-io/heddle/internal/logthrottle"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -57,7 +57,7 @@ type Config struct {
 type Logs struct {
 	cfg   Config
 	board board
-	said  seldom.Log
+	said  logthrottle.Log
 	text  []byte // memory for pipe
 
 	mu      sync.Mutex
@@ -217,7 +217,7 @@ func (l *Logs) pipe(ctx context.Context, reign model.Reign, news []piece) *creat
 			if n.GetAgain() && lastOf(n) > 0 && n.GetChunks()[0].GetFirst() == 1 {
 				again.add(n.Job)
 			}
-			if last := lastOf(n); last > limits.LogHead+limits.LogTail {
+			if last := lastOf(n); last > bounds.LogHead+bounds.LogTail {
 				long.add(n.Job)
 				trim.Leases, trim.Lasts = append(trim.Leases, int64(n.GetLease().GetLease())), append(trim.Lasts, last)
 			}
@@ -234,7 +234,7 @@ func (l *Logs) pipe(ctx context.Context, reign model.Reign, news []piece) *creat
 		_ = q.StoreLogs(ctx, lines.StoreLogsParams)
 	}
 	if len(long.ids) > 0 {
-		trim.Ids, trim.Nodes, trim.First, trim.Last, trim.Head, trim.Tail = long.ids, long.nodes, long.first, long.last, limits.LogHead, limits.LogTail
+		trim.Ids, trim.Nodes, trim.First, trim.Last, trim.Head, trim.Tail = long.ids, long.nodes, long.first, long.last, bounds.LogHead, bounds.LogTail
 		_ = q.TrimLogs(ctx, trim)
 	}
 	if len(again.ids) > 0 {

@@ -7,9 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/limits"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -52,7 +52,7 @@ func together(a, b model.News) bool {
 
 // stays reports whether lines are kept for as long as the job: those of later attempts and of
 // long logs may have to go.
-func stays(n model.News) bool { return !n.GetAgain() && lastOf(n) <= limits.LogHead+limits.LogTail }
+func stays(n model.News) bool { return !n.GetAgain() && lastOf(n) <= bounds.LogHead+bounds.LogTail }
 
 // lastOf returns the number of the last line; 0: there are none.
 func lastOf(n model.News) int64 {

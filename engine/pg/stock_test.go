@@ -11,8 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/heddle-io/heddle/internal/logtest"
-	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/test/logtest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
 
 // untended opens a server whose pools the test looks after.

@@ -18,10 +18,10 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/takeover"
-	"github.com/heddle-io/heddle/internal/enginetest"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pgtest"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
 
 func (l *leader) get(name string) *heddlev1.ScheduleView {

@@ -15,8 +15,8 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
-	"github.com/heddle-io/heddle/internal/firetime"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -179,7 +179,7 @@ func TestLastTimeThatRan(t *testing.T) {
 		if err := l.pg.Main.QueryRow(l.ctx, "SELECT opts FROM jobs WHERE workflow_id = $1", l.runs[len(l.runs)-1]).Scan(&opts); err != nil || proto.Unmarshal(opts, &o) != nil {
 			t.Fatal(err)
 		}
-		if got := firetime.Of(o.GetHeaders()); !got.LastRan.Equal(lastRan) {
+		if got := header.FireTimesOf(o.GetHeaders()); !got.LastRan.Equal(lastRan) {
 			t.Errorf("the run of %v follows %v, want %v", got.At, got.LastRan, lastRan)
 		}
 	}

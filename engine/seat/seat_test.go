@@ -15,8 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/heddle-io/heddle/engine/pg"
-	"github.com/heddle-io/heddle/internal/enginetest"
-	"github.com/heddle-io/heddle/internal/pgtest"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/raftsched"
 )
 

@@ -18,10 +18,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/limits"
-	"github.com/heddle-io/heddle/internal/policy"
-	"github.com/heddle-io/heddle/internal/seldom"
+	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -53,7 +53,7 @@ type Steps struct {
 	read *db.Queries // for handlers
 	ends *db.Queries
 	used usage
-	said seldom.Log
+	said logthrottle.Log
 
 	mu      sync.Mutex
 	pending []*item
@@ -93,7 +93,7 @@ func (s *Steps) total(ctx context.Context, job uid.Job, lease uint64) (total, er
 	}
 	t := total{lease: lease, life: rows[0].Life, steps: int(rows[0].Steps), bytes: rows[0].Bytes}
 	if before := int(rows[0].Attempt); before > 0 {
-		t.renewal = int16(policy.Renewed(policy.Decode(rows[0].Opts).Retry, before))
+		t.renewal = int16(retry.Renewed(retry.Decode(rows[0].Opts).Retry, before))
 	}
 	s.used.put(job, t)
 	return t, nil
@@ -115,11 +115,11 @@ var errFull = errors.New("no room for another step")
 // room says why there is none for another step.
 func (t total) room(size int) error {
 	switch {
-	case t.steps >= limits.Steps:
+	case t.steps >= bounds.Steps:
 		return fmt.Errorf("%w: the job has stored %d, and more are not allowed; do several pieces of work in one step, or divide the work among several jobs", errFull, t.steps)
-	case t.bytes+int64(size) > limits.StepBytes:
+	case t.bytes+int64(size) > bounds.StepBytes:
 		return fmt.Errorf("%w: with these %d bytes, the results of the job's steps would have more than %d MiB; keep large results elsewhere, and return where they are",
-			errFull, size, limits.StepBytes>>20)
+			errFull, size, bounds.StepBytes>>20)
 	}
 	return nil
 }

@@ -19,12 +19,12 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
-	"github.com/heddle-io/heddle/internal/enginetest"
+	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/limits"
-	"github.com/heddle-io/heddle/internal/pgtest"
-	"github.com/heddle-io/heddle/internal/rounds"
-	"github.com/heddle-io/heddle/internal/storetest"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
+	"github.com/heddle-io/heddle/internal/test/storetest"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -329,14 +329,14 @@ func TestStepsHaveBounds(t *testing.T) {
 	l := lead(t)
 	many := l.grant(l.job(), 0)
 	storetest.Exec(t, l, `INSERT INTO steps (workflow_id, node, turn, ran_us, name, result) SELECT $1, 1, 0, 0, 's' || n, '1' FROM generate_series(1, $2) n`,
-		many.Job.Workflow, limits.Steps-1)
+		many.Job.Workflow, bounds.Steps-1)
 	if got := l.stores(many, "last", "1"); got.Verdict != model.Written {
 		t.Errorf("the last one that fits: %+v", got)
 	}
 	if got := l.stores(many, "more", "1"); got.Verdict != model.Invalid || !strings.Contains(got.Reason, "has stored 10000, and more are not allowed; do several") {
 		t.Errorf("one too many: %+v", got)
 	}
-	if found := l.finds(many); len(found) != limits.Steps {
+	if found := l.finds(many); len(found) != bounds.Steps {
 		t.Errorf("%d steps are found", len(found))
 	}
 	large := l.grant(l.job(), 0)

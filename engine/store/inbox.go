@@ -13,8 +13,8 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/limits"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -107,9 +107,9 @@ func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Subm
 
 // PublishLimits lets programs that submit in their own transactions know what this
 // engine takes. Of several engines, the last one to start counts.
-func (s *Store) PublishLimits(ctx context.Context, l limits.Engine) error {
+func (s *Store) PublishLimits(ctx context.Context, l bounds.Engine) error {
 	said, err := s.fdb.SubmissionLimits(ctx)
-	known := limits.ReadEngine(said)
+	known := bounds.ReadEngine(said)
 	// An engine that starts takes back nothing that the leader has announced.
 	l.Unique, l.Limits, l.Waits = l.Unique || known.Unique, l.Limits || known.Limits, l.Waits || known.Waits
 	l.LooksAgain, l.Frees = l.LooksAgain || known.LooksAgain, l.Frees || known.Frees

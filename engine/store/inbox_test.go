@@ -14,7 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/storetest"
+	"github.com/heddle-io/heddle/internal/test/storetest"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/unique"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
@@ -249,7 +249,7 @@ func (wr *writer) finishedJob(g *graph, c *dag.Change, row *nodeRow) {
 	p.Flags = append(p.Flags, flags&^tables.FlagResultInPayloads)
 	p.Lives = append(p.Lives, n.Life)
 	p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
-	p.Budgets = append(p.Budgets, int32(policy.Attempts(o.GetRetry())))
+	p.Budgets = append(p.Budgets, int32(retry.Attempts(o.GetRetry())))
 	p.Delays = append(p.Delays, micros(o.GetDelay()))
 	p.Waits = append(p.Waits, micros(o.GetWaitTimeout()))
 	p.Deadlines = append(p.Deadlines, micros(o.GetDeadline()))

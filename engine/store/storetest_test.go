@@ -1,6 +1,6 @@
 package store
 
-import "github.com/heddle-io/heddle/internal/storetest"
+import "github.com/heddle-io/heddle/internal/test/storetest"
 
 // What the tests of this package share with others, by its short names.
 var (

@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -104,7 +104,7 @@ func checkID(id uid.Workflow, now time.Time) error {
 	if id[6]>>4 != 7 || id[8]>>6 != 2 {
 		return tables.Invalid("id %s is not a UUIDv7", id)
 	}
-	if off := uid.Time(id).Sub(now); off.Abs() > limits.IDWindow {
+	if off := uid.Time(id).Sub(now); off.Abs() > bounds.IDWindow {
 		return tables.Invalid("id %s: its time %s is more than a day off the database's clock, %s; make a new id, and check the clocks of the caller, the engine and Postgres",
 			id, uid.Time(id).Format(time.RFC3339), now.Format(time.RFC3339))
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -290,7 +290,7 @@ func (s *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, nex
 	}
 	for _, r := range rows {
 		lane := dispatch.LanePriority{Lane: dispatch.Lane{Route: r.Route, Key: r.Key}, Priority: r.Priority}
-		j := ExpiredJob{Job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, Lane: lane, Turn: r.Turn, Batch: -1, Reason: policy.PastWait}
+		j := ExpiredJob{Job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, Lane: lane, Turn: r.Turn, Batch: -1, Reason: retry.PastWait}
 		if r.Batch != nil {
 			j.Batch = *r.Batch
 		}
@@ -298,7 +298,7 @@ func (s *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, nex
 			j.Flags = *r.Flags
 		}
 		if r.Deadline {
-			j.Reason = policy.PastDeadline
+			j.Reason = retry.PastDeadline
 		}
 		jobs = append(jobs, j)
 	}

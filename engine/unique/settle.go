@@ -14,7 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/origin"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -171,7 +171,7 @@ func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder ui
 // isSuccessor reports whether the submission that waits for a key has come from the key's holder.
 func isSuccessor(body []byte) bool {
 	var s heddlev1.Submission
-	return proto.Unmarshal(body, &s) == nil && origin.Take(&s) != ""
+	return proto.Unmarshal(body, &s) == nil && header.TakeOrigin(&s) != ""
 }
 
 // sameWork refuses a submission if the run that waits for its key is of another name or kind.
@@ -200,8 +200,8 @@ func setNext(ctx context.Context, q *db.Queries, u *model.Unique, holder, run ui
 	}
 	// When its turn comes, the key is its own.
 	s.Id, s.OnConflict = run.String(), heddlev1.OnConflict_ON_CONFLICT_JOIN
-	if origin.Take(s); u.From == holder {
-		origin.Put(s, holder.String())
+	if header.TakeOrigin(s); u.From == holder {
+		header.PutOrigin(s, holder.String())
 	}
 	body, err := proto.Marshal(s)
 	if err != nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/approval"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/question"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -48,7 +48,7 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 				return nil, fmt.Errorf("list approvals: %w", err)
 			}
 		}
-		if a.Question, err = question.Read(args); err != nil {
+		if a.Question, err = approval.Read(args); err != nil {
 			return nil, fmt.Errorf("list approvals: %w", err)
 		}
 		resp.Approvals = append(resp.Approvals, a)

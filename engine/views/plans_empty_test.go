@@ -8,8 +8,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/rounds"
-	"github.com/heddle-io/heddle/internal/storetest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
+	"github.com/heddle-io/heddle/internal/test/storetest"
 )
 
 // The page's reads of jobs that it knows by their keys do so too.

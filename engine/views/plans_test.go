@@ -14,7 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/storetest"
+	"github.com/heddle-io/heddle/internal/test/storetest"
 )
 
 // traceReads has a tracer see the statements of the page's. It answers with the

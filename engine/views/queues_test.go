@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/storetest"
+	"github.com/heddle-io/heddle/internal/test/storetest"
 )
 
 // However many queues there are, they are read in the same few statements.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/question"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -35,7 +35,7 @@ func (v *Views) explainWait(ctx context.Context, row *viewRow, now time.Time) (*
 	}
 	var code, text string
 	if row.Route == model.RouteApproval {
-		q, err := question.Read(args)
+		q, err := approval.Read(args)
 		if err != nil {
 			return nil, err
 		}

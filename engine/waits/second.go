@@ -8,8 +8,8 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/approval"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/question"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -26,21 +26,21 @@ func stored(ctx context.Context, node *db.WaitingNodeRow, s *model.Signal) sent 
 	if s.Reject != "" {
 		out.rejected, out.body = true, []byte(s.Reject)
 		if out.decision {
-			out.body = []byte(question.Rejected(out.by, s.Reject))
+			out.body = []byte(approval.Rejected(out.by, s.Reject))
 		}
 	}
 	return out
 }
 
 // compare returns how a signal stands to the one that came first.
-func (s sent) compare(rejected bool, body []byte) question.Likeness {
+func (s sent) compare(rejected bool, body []byte) approval.Likeness {
 	switch {
 	case s.rejected != rejected, rejected && string(s.body) != string(body):
-		return question.Different
+		return approval.Different
 	case rejected:
-		return question.Repeated
+		return approval.Repeated
 	}
-	return question.Compare(body, s.body, s.decision)
+	return approval.Compare(body, s.body, s.decision)
 }
 
 // keep keeps a signal for a node, unless it has one, and reports whether this is the one that counts.
@@ -51,7 +51,7 @@ func keep(ctx context.Context, q *db.Queries, job uid.Job, s sent) (counts bool,
 		return false, err
 	case len(first) == 0:
 		return true, q.KeepSignal(ctx, db.KeepSignalParams{ID: job.Workflow, Node: job.Node, Rejected: s.rejected, Body: s.body, SentBy: s.by})
-	case s.compare(first[0].Rejected, first[0].Body) == question.Repeated:
+	case s.compare(first[0].Rejected, first[0].Body) == approval.Repeated:
 		return true, nil
 	}
 	return false, notTaken(ctx, q, job, s)
@@ -73,7 +73,7 @@ func late(ctx context.Context, q *db.Queries, job uid.Job, node *db.WaitingNodeR
 		return a, err
 	}
 	likeness := s.compare(false, first)
-	if likeness == question.Repeated {
+	if likeness == approval.Repeated {
 		a.NotTaken = false
 		return a, nil
 	}
@@ -81,7 +81,7 @@ func late(ctx context.Context, q *db.Queries, job uid.Job, node *db.WaitingNodeR
 	if err != nil {
 		return a, err
 	}
-	if likeness == question.Different && len(states) > 0 && states[0] == tables.StateEnded {
+	if likeness == approval.Different && len(states) > 0 && states[0] == tables.StateEnded {
 		return a, fmt.Errorf("%w: the workflow has ended, and the node has taken another value; if this one is for a later run, send it again when that has been submitted", model.ErrRefused)
 	}
 	return a, notTaken(ctx, q, job, s)

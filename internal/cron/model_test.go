@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // zones with odd changes of their clocks, and the first day of those that are looked at.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/bounds"
 )
 
 // mark is chr(21) in queries/steps.sql.
@@ -15,11 +15,11 @@ const mark = "\x15"
 
 // Name returns the name under which the failure of a step is stored.
 func Name(step string) string {
-	if len(mark)+len(step) <= limits.Text {
+	if len(mark)+len(step) <= bounds.Text {
 		return mark + step
 	}
 	sum := sha256.Sum256([]byte(step))
-	return fmt.Sprintf("%s%s...%x", mark, strings.ToValidUTF8(step[:limits.Text-20], ""), sum[:8])
+	return fmt.Sprintf("%s%s...%x", mark, strings.ToValidUTF8(step[:bounds.Text-20], ""), sum[:8])
 }
 
 // Cut returns the name of a step as people know it, and whether it stands for a failure.

@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/porttest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
 )
 
 // byURI names the node by the URI alone.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/logtest"
-	"github.com/heddle-io/heddle/internal/porttest"
+	"github.com/heddle-io/heddle/internal/test/logtest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
 )
 
 // A certificate with which a node could not talk to others is refused at once.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/seldom"
+	"github.com/heddle-io/heddle/internal/logthrottle"
 )
 
 const (
@@ -340,7 +340,7 @@ func (i *inlet) Addr() net.Addr { return i.addr }
 // refused tries again many times a second.
 type refusals struct {
 	log  *slog.Logger
-	said seldom.Log
+	said logthrottle.Log
 }
 
 func (r *refusals) note(from net.Addr, why string) {

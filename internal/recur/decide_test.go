@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

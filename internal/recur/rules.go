@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/cron"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/limits"
 )
 
 const (
@@ -58,8 +58,8 @@ type Rules struct {
 // is a *Fault.
 func New(s *heddlev1.Schedule, created time.Time) (*Rules, error) {
 	r := &Rules{name: s.GetName(), expr: s.GetCron(), created: created, missedSet: s.GetMissed() != 0, overlap: s.GetOverlap(), missed: s.GetMissed(), queueMax: int(s.GetQueueMax())}
-	if r.name == "" || len(r.name) > limits.Text {
-		return nil, fault("name", "has %d bytes, must have 1 to %d", len(r.name), limits.Text)
+	if r.name == "" || len(r.name) > bounds.Text {
+		return nil, fault("name", "has %d bytes, must have 1 to %d", len(r.name), bounds.Text)
 	}
 	var err error
 	if r.Spec, err = cron.Parse(s.GetCron()); err != nil {

@@ -3,9 +3,9 @@ package recur
 import (
 	"time"
 
-	"github.com/heddle-io/heddle/internal/firetime"
+	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 // Stamp tells the work of a run its times. lastRan is the newest earlier time that ran;
@@ -14,8 +14,8 @@ func (r *Rules) Stamp(work *heddlev1.Submission, at, lastRan time.Time) {
 	if work.Headers == nil {
 		work.Headers = map[string]string{}
 	}
-	times := firetime.Times{At: at.In(r.Zone), Previous: r.Before(at).In(r.Zone)}
-	if len(work.Headers)+ownHeaders < limits.Headers {
+	times := header.FireTimes{At: at.In(r.Zone), Previous: r.Before(at).In(r.Zone)}
+	if len(work.Headers)+ownHeaders < bounds.Headers {
 		times.LastRan = lastRan.In(r.Zone)
 	}
 	times.Put(work.Headers)

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/cron"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/limits"
 )
 
 const (
@@ -38,8 +38,8 @@ func (r *Rules) Warnings(work *heddlev1.Submission, now time.Time) []string {
 	w.lateness()
 	w.key(work)
 	w.pauses(work)
-	if n := len(work.GetHeaders()); n > limits.Headers-ownHeaders {
-		w.warn("work.headers", "%d headers leave no room for the time of a run, so no run can be created; use at most %d", n, limits.Headers-ownHeaders-1)
+	if n := len(work.GetHeaders()); n > bounds.Headers-ownHeaders {
+		w.warn("work.headers", "%d headers leave no room for the time of a run, so no run can be created; use at most %d", n, bounds.Headers-ownHeaders-1)
 	}
 	return w.all
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/internal/resource"
-	"github.com/heddle-io/heddle/internal/rounds"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 

@@ -9,14 +9,14 @@ import (
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/limits"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// bounds are what the engines of a database will judge a submission by.
-type bounds struct {
-	limits.Engine
+// engineBounds are what the engines of a database will judge a submission by.
+type engineBounds struct {
+	bounds.Engine
 	now time.Time // when the transaction began, by the clock of the database
 	// notify: the leader is of an earlier release, and must be told of every submission.
 	// Otherwise a trigger tells it, without making commits wait for each other.
@@ -25,8 +25,8 @@ type bounds struct {
 
 // readBounds asks the caller's transaction. The statement fails in no database in
 // which the submission can be written, whatever version its tables have.
-func readBounds(ctx context.Context, tx Tx, schema string) (bounds, error) {
-	var b bounds
+func readBounds(ctx context.Context, tx Tx, schema string) (engineBounds, error) {
+	var b engineBounds
 	var said string
 	var there bool
 	table := pgx.Identifier{schema, "submissions"}.Sanitize()
@@ -35,19 +35,19 @@ func readBounds(ctx context.Context, tx Tx, schema string) (bounds, error) {
 	if err == nil && !there {
 		return b, fmt.Errorf("this database has no table %s; connect to the database of the engine, and start the engine once before", table)
 	}
-	b.Engine = limits.ReadEngine(said)
+	b.Engine = bounds.ReadEngine(said)
 	b.notify = said != "" && !b.LooksAgain
 	return b, err
 }
 
 // check refuses what the engine would refuse after the commit, beyond what
 // heddle.Encode has looked at.
-func (b *bounds) check(id string, body []byte) error {
+func (b *engineBounds) check(id string, body []byte) error {
 	parsed, err := uuid.Parse(id)
 	if err != nil {
 		return invalid("id %q: %w", id, err)
 	}
-	if at := time.Unix(parsed.Time().UnixTime()); at.Sub(b.now).Abs() > limits.IDWindow {
+	if at := time.Unix(parsed.Time().UnixTime()); at.Sub(b.now).Abs() > bounds.IDWindow {
 		return invalid("id %s was made at %s, more than a day off the database's clock, %s; make a new id, and check the clock of this machine",
 			id, at.UTC().Format(time.RFC3339), b.now.UTC().Format(time.RFC3339))
 	}
@@ -90,7 +90,7 @@ func (b *bounds) check(id string, body []byte) error {
 	return nil
 }
 
-func (b *bounds) job(where string, job *heddlev1.JobSpec) error {
+func (b *engineBounds) job(where string, job *heddlev1.JobSpec) error {
 	if !b.Limits && (job.GetTenant() != "" || len(job.GetUses()) > 0) {
 		return fmt.Errorf("submit in a transaction: %w: %s of kind %q has a tenant or uses, but the engines of this database do not support limits yet; upgrade all of them",
 			heddle.ErrRefused, where, job.GetKind())

@@ -7,8 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/heddle-io/heddle/internal/enginetest"
-	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
 // ear counts the notifications of a database.
@@ -89,11 +89,11 @@ func TestCommitBesideAnotherIsSilent(t *testing.T) {
 	e := listen(t)
 	e.exec(enginetest.CommitUnderWay)
 	for _, c := range []struct {
-		leader limits.Engine
+		leader bounds.Engine
 		want   int
 	}{
-		{limits.Engine{MaxBody: 100, MaxNodes: 100, LooksAgain: true}, 0},
-		{limits.Engine{MaxBody: 100, MaxNodes: 100}, 1}, // of the last release
+		{bounds.Engine{MaxBody: 100, MaxNodes: 100, LooksAgain: true}, 0},
+		{bounds.Engine{MaxBody: 100, MaxNodes: 100}, 1}, // of the last release
 	} {
 		e.exec("comment on table heddle.submissions is '" + c.leader.String() + "'")
 		e.commit(e.submitted(), c.want, c.leader.String())

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/enginetest"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/origin"
+	"github.com/heddle-io/heddle/internal/header"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -105,7 +105,7 @@ func fromHandler(ctx context.Context, body []byte) ([]byte, error) {
 	if err := proto.Unmarshal(body, &s); err != nil || s.GetUnique() == "" {
 		return body, err
 	}
-	origin.Put(&s, a.WorkflowID())
+	header.PutOrigin(&s, a.WorkflowID())
 	return proto.Marshal(&s)
 }
 

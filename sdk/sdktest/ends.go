@@ -5,7 +5,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
@@ -17,9 +17,9 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 		r.end(id, dag.Cancelled)
 		return
 	}
-	retry := j.spec.GetOptions().GetRetry()
-	u := policy.Unfinished{
-		Counts: end.Ending != heddlev1.Ending_ENDING_SNOOZED, Error: end.Error, Before: j.tries, Most: policy.Attempts(retry), Retry: retry,
+	policy := j.spec.GetOptions().GetRetry()
+	u := retry.Unfinished{
+		Counts: end.Ending != heddlev1.Ending_ENDING_SNOOZED, Error: end.Error, Before: j.tries, Most: retry.Attempts(policy), Retry: policy,
 		Left: j.deadline.Sub(e.now), HasDeadline: !j.deadline.IsZero(),
 	}
 	final := end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY
@@ -32,9 +32,9 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 	if end.After > 0 {
 		u.After = &end.After
 	}
-	next := policy.Next{Error: u.Error}
+	next := retry.Next{Error: u.Error}
 	if !final {
-		next = policy.Follow(u, 0.5)
+		next = retry.Follow(u, 0.5)
 	}
 	if u.Counts || !next.Again {
 		j.attempt, j.tries, j.refused = j.attempt+1, j.tries+1, 0
@@ -67,8 +67,8 @@ func (r *Run) expired(id dag.ID) bool {
 	if j.expires.IsZero() || r.e.now.Before(j.expires) {
 		return false
 	}
-	if j.err = policy.PastWait; j.expires.Equal(j.deadline) {
-		j.err = policy.PastDeadline
+	if j.err = retry.PastWait; j.expires.Equal(j.deadline) {
+		j.err = retry.PastDeadline
 	}
 	if j.full != "" {
 		j.err += "; " + j.full

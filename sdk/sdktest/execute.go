@@ -13,7 +13,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/internal/retry"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -99,7 +99,7 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 	return &heddlev1.Lease{
 		DeadlineIn: left,
 		WorkflowId: r.id[:], Node: int32(id), Lease: uint64(j.turn), Kind: j.spec.GetKind(), Queue: queue, Name: j.name,
-		Attempt: int32(j.attempt + 1), MaxAttempts: int32(j.attempt - j.tries + policy.Attempts(j.spec.GetOptions().GetRetry())),
+		Attempt: int32(j.attempt + 1), MaxAttempts: int32(j.attempt - j.tries + retry.Attempts(j.spec.GetOptions().GetRetry())),
 		Args: j.spec.GetArgs(), Options: opts, Batch: int32(n.Batch), Lone: r.alone(), Priority: r.priority(id),
 		CreatedUs: r.created.UnixMicro(), RunAtUs: r.e.now.UnixMicro(), Uses: j.spec.GetUses(),
 	}

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/internal/policy"
 	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/retry"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -154,7 +154,7 @@ func (r *Run) throttled(id dag.ID, end attempt.End) (due time.Time, failure stri
 	if j.refused++; j.refused == 1 {
 		j.since = e.now
 	}
-	if failure, fails := policy.Throttled(end.Throttled, j.refused, j.since, e.now, end.Error); fails {
+	if failure, fails := retry.Throttled(end.Throttled, j.refused, j.since, e.now, end.Error); fails {
 		return e.now, failure
 	}
 	opens := e.now.Add(end.After)

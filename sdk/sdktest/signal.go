@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/question"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -57,11 +57,11 @@ func (r *Run) Approve(path string, d heddle.Decision) {
 	if err != nil {
 		r.e.t.Fatalf("sdktest: approve %q: %v", path, err)
 	}
-	values, err := question.Values(q, string(given))
+	values, err := approval.Values(q, string(given))
 	if err != nil {
 		r.e.t.Fatalf("sdktest: approve %q: %v", path, err)
 	}
-	body, err := json.Marshal(question.Decision{By: cmp.Or(d.By, "anonymous"), At: r.e.now, Note: d.Note, Values: values})
+	body, err := json.Marshal(approval.Decision{By: cmp.Or(d.By, "anonymous"), At: r.e.now, Note: d.Note, Values: values})
 	if err != nil {
 		r.e.t.Fatalf("sdktest: approve %q: %v", path, err)
 	}
@@ -81,7 +81,7 @@ func (r *Run) signal(path, name string, s sent, want dag.Outcome) {
 		r.e.t.Fatalf("sdktest: %s waits for the signal %q, not for %q", r.called(id), waits, name)
 	case n.State == dag.Ended && n.Outcome != want:
 		r.e.t.Fatalf("sdktest: %s has already ended: %s %s", r.called(id), n.Outcome, j.err)
-	case r.over() && want == dag.Succeeded && question.Compare(j.result, s.value, waits == "") == question.Different:
+	case r.over() && want == dag.Succeeded && approval.Compare(j.result, s.value, waits == "") == approval.Different:
 		r.e.t.Fatalf("sdktest: the workflow has ended, and %s has taken another value", r.called(id))
 	case n.State == dag.Ended || j.sent != nil:
 		return // the first one counts
@@ -122,7 +122,7 @@ func (r *Run) wake(id dag.ID) {
 	case s != nil && s.reject != "":
 		j.err = s.reject
 		if j.wait.GetQuestion() != nil {
-			j.err = question.Rejected("", s.reject)
+			j.err = approval.Rejected("", s.reject)
 		}
 	default:
 		if s != nil {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/failedstep"
-	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/internal/retry"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -35,8 +35,8 @@ func (b backend) StoreStep(_ context.Context, name string, result []byte, _ time
 	} else {
 		j.failures = nil
 	}
-	retry := j.spec.GetOptions().GetRetry()
-	j.tries = min(j.tries, policy.Attempts(retry)-(policy.Renewed(retry, j.attempt)-j.attempt))
+	policy := j.spec.GetOptions().GetRetry()
+	j.tries = min(j.tries, retry.Attempts(policy)-(retry.Renewed(policy, j.attempt)-j.attempt))
 	return result, nil
 }
 

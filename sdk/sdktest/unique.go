@@ -6,7 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/origin"
+	"github.com/heddle-io/heddle/internal/header"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -22,7 +22,7 @@ type holder struct {
 // once submits work with a unique key.
 func (e *Engine) once(s *heddlev1.Submission) (*Run, error) {
 	e.t.Helper()
-	key, how, from := s.GetUnique(), s.GetOnConflict(), origin.Take(s)
+	key, how, from := s.GetUnique(), s.GetOnConflict(), header.TakeOrigin(s)
 	work := "workflow " + s.GetName()
 	if job := s.GetJob(); job != nil {
 		work = "job " + job.GetKind()
@@ -74,7 +74,7 @@ func (e *Engine) SubmitFrom(ctx context.Context, w heddle.Work) *Run {
 	e.t.Helper()
 	s, _ := e.encode(w)
 	if a := attempt.From(ctx); a != nil {
-		origin.Put(s, a.WorkflowID())
+		header.PutOrigin(s, a.WorkflowID())
 	}
 	defer e.lock()()
 	r, err := e.submit(s)

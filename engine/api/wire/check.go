@@ -23,8 +23,8 @@ func define(n *model.NewNode, container dag.ID) dag.Def {
 	return d
 }
 
-// bounds are the limits of the rules: nodes are counted here already.
-func bounds() dag.Limits {
+// graphBounds are the limits of the rules: nodes are counted here already.
+func graphBounds() dag.Limits {
 	return dag.Limits{Nodes: math.MaxInt32, NameBytes: maxText}
 }
 
@@ -37,7 +37,7 @@ func check(root model.NewBatch, nodes []model.NewNode, edges []dag.Edge) error {
 	for i := range nodes {
 		g.Nodes[i] = define(&nodes[i], nodes[i].Container)
 	}
-	return unsound(g.Validate(bounds()))
+	return unsound(g.Validate(graphBounds()))
 }
 
 // anyNumber stands for the first number that new nodes will take: above all
@@ -50,7 +50,7 @@ func checkGrown(nodes []model.NewNode, edges []dag.Edge) error {
 	for i := range nodes {
 		g.Nodes[i] = define(&nodes[i], nodes[i].Container)
 	}
-	_, _, err := g.Grow(dag.Into{Batch: dag.Root, First: anyNumber}, bounds())
+	_, _, err := g.Grow(dag.Into{Batch: dag.Root, First: anyNumber}, graphBounds())
 	return unsound(err)
 }
 

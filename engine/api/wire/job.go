@@ -153,7 +153,7 @@ func options(o *heddlev1.JobOptions, d *defaults, out *model.Job) error {
 		return err
 	}
 	if r := o.GetRetry(); r != nil {
-		if err := retry(r); err != nil {
+		if err := checkRetry(r); err != nil {
 			return Within("retry", err)
 		}
 		if n := r.GetAttempts(); n > 0 {
@@ -229,8 +229,8 @@ func checkHeaders(headers map[string]string) error {
 	return nil
 }
 
-// retry checks a retry policy.
-func retry(r *heddlev1.RetryPolicy) error {
+// checkRetry checks a retry policy.
+func checkRetry(r *heddlev1.RetryPolicy) error {
 	if err := known(r); err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/origin"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 // maxWaiting is the most nodes of a submission that may wait for another run's end.
@@ -15,7 +15,7 @@ const maxWaiting = 10_000
 
 // unique converts the unique key of a submission; nil: it has none.
 func unique(s *heddlev1.Submission, id string) (*model.Unique, error) {
-	how, from := s.GetOnConflict(), origin.Take(s)
+	how, from := s.GetOnConflict(), header.TakeOrigin(s)
 	if s.GetUnique() == "" {
 		if s.GetUniqueFor() != nil {
 			return nil, invalid("unique_for", "is set, but unique is empty")
@@ -40,7 +40,7 @@ func unique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 	}
 	u := &model.Unique{Key: s.GetUnique(), Work: "workflow " + s.GetName(), For: period, Conflict: how, FreeOnFailure: s.GetFreeOnFailure()}
 	if from != "" {
-		if u.From, err = WorkflowID("headers["+origin.Header+"]", from); err != nil {
+		if u.From, err = WorkflowID("headers["+header.Origin+"]", from); err != nil {
 			return nil, err
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/question"
 )
 
 // atOnce is the shortest deadline: a wait ends as soon as it is due.
@@ -76,13 +76,13 @@ func asked(q *heddlev1.Question) ([]byte, error) {
 	if err := known(q); err != nil {
 		return nil, Within("question", err)
 	}
-	args, err := question.Encode(q)
+	args, err := approval.Encode(q)
 	return args, Question("question", err)
 }
 
 // Question words what is wrong with a question or an answer.
 func Question(field string, err error) error {
-	var f *question.Fault
+	var f *approval.Fault
 	if errors.As(err, &f) {
 		return Within(field, invalid(f.Field, "%s", f.Problem))
 	}

@@ -10,19 +10,19 @@ import (
 	"fmt"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/limits"
-	"github.com/heddle-io/heddle/internal/policy"
+	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/retry"
 )
 
 // Bounds of what people write by hand; none of them is configurable.
 const (
-	maxText     = limits.Text
-	maxAttempts = policy.MaxAttempts
-	maxDelays   = policy.MaxDelays
-	maxTags     = limits.Tags
-	maxHeaders  = limits.Headers
-	maxHeader   = limits.HeaderValue
-	maxDuration = limits.Duration
+	maxText     = bounds.Text
+	maxAttempts = retry.MaxAttempts
+	maxDelays   = retry.MaxDelays
+	maxTags     = bounds.Tags
+	maxHeaders  = bounds.Headers
+	maxHeader   = bounds.HeaderValue
+	maxDuration = bounds.Duration
 	maxError    = 64 << 10 // bytes of an attempt's error that are kept
 )
 
@@ -34,10 +34,10 @@ const defaultQueue = "default"
 
 // Limits bounds what is accepted. The zero value refuses every body; see
 // DefaultLimits.
-type Limits limits.Engine
+type Limits bounds.Engine
 
 // DefaultLimits are those of an engine that is given none.
-func DefaultLimits() Limits { return Limits(limits.DefaultEngine()) }
+func DefaultLimits() Limits { return Limits(bounds.DefaultEngine()) }
 
 // FieldError says what is wrong with one field of a message. It wraps
 // model.ErrInvalid, and Cause if there is one.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/neighbours"
 	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/searchpath"
 )
 
 // Local is a running engine with its Postgres.
@@ -49,7 +49,7 @@ func Postgres(ctx context.Context) (l *Local, err error) {
 		return l, err
 	}
 	l.DSN = l.postgres.DSN()
-	return l, neighbours.KeepApart(ctx, l.DSN, engine.DefaultConfig().Schema)
+	return l, searchpath.KeepApart(ctx, l.DSN, engine.DefaultConfig().Schema)
 }
 
 // Start runs both. listen is the engine's address; port 0 picks one. A worker that

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/heddle-io/heddle/internal/seldom"
+	"github.com/heddle-io/heddle/internal/logthrottle"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -33,7 +33,7 @@ type wire struct {
 	mu      sync.Mutex
 	conns   map[*wireConn]struct{}
 	closed  bool
-	refused seldom.Log // senders whose refusal was logged
+	refused logthrottle.Log // senders whose refusal was logged
 }
 
 const (

@@ -15,7 +15,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/heddle-io/heddle/internal/limits"
+	"github.com/heddle-io/heddle/internal/bounds"
 )
 
 // tee is the handler of a job's logger. It prints as the logger of whoever runs the attempt
@@ -62,10 +62,10 @@ func (t *tee) pass(r *slog.Record) {
 	text := append(append((*room)[:0], r.Message...), t.attrs...)
 	r.Attrs(func(a slog.Attr) bool {
 		text = t.appendAttr(text, t.groups, a)
-		return len(text) <= limits.LogBytes // the rest is cut anyway
+		return len(text) <= bounds.LogBytes // the rest is cut anyway
 	})
 	t.of.Backend.Log(at, r.Level, text)
-	if cap(text) <= 2*limits.LogBytes {
+	if cap(text) <= 2*bounds.LogBytes {
 		*room = text
 	}
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/failedstep"
-	"github.com/heddle-io/heddle/internal/limits"
 )
 
 // Stored is what earlier attempts have stored of their work.
@@ -102,10 +102,10 @@ func (m *memory) begin(ctx context.Context, from Backend, name string) (result [
 		return nil, false, readFailure(why)
 	}
 	switch {
-	case m.count >= limits.Steps:
+	case m.count >= bounds.Steps:
 		return nil, false, fmt.Errorf("the job has stored %d steps, and more are not allowed; do several pieces of work in one step, or divide the work among several jobs", m.count)
-	case m.bytes >= limits.StepBytes:
-		return nil, false, fmt.Errorf("the results of the job's steps have %d MiB, and more are not allowed; keep large results elsewhere, and return where they are", limits.StepBytes>>20)
+	case m.bytes >= bounds.StepBytes:
+		return nil, false, fmt.Errorf("the results of the job's steps have %d MiB, and more are not allowed; keep large results elsewhere, and return where they are", bounds.StepBytes>>20)
 	}
 	m.used[name] = struct{}{}
 	m.count++

@@ -12,7 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
-	"github.com/heddle-io/heddle/sdk/internal/reach"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // The SDK exports and documents these errors.
@@ -79,13 +79,13 @@ func FromConnect(op string, err error) error {
 	if !errors.As(err, &ce) {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	if reach.WasReset(err) {
+	if rpc.WasReset(err) {
 		return &answerError{op: op, sentinel: ErrUnavailable, message: ce.Message(), cause: err}
 	}
 	sentinel := sentinels[ce.Code()]
 	message := inGo(ce.Code(), Own(ce.Message()))
 	switch {
-	case errors.Is(err, reach.ErrNoAPI):
+	case errors.Is(err, rpc.ErrNoAPI):
 	case sentinel == nil:
 		message = ce.Code().String() + ": " + message
 	case TooLarge(err):
@@ -106,7 +106,7 @@ func GaveUp(ctx context.Context, op string, err error) error {
 // TooLarge reports whether the engine does not even read such a request. One that has too
 // much to do says for how long.
 func TooLarge(err error) bool {
-	return connect.CodeOf(err) == connect.CodeResourceExhausted && connect.IsWireError(err) && reach.Pause(err) == 0
+	return connect.CodeOf(err) == connect.CodeResourceExhausted && connect.IsWireError(err) && rpc.Pause(err) == 0
 }
 
 // Own takes away the place among others that travelled in the same request, as in

@@ -1,0 +1,79 @@
+package bounds
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/heddle-io/heddle/dag"
+)
+
+// Engine are the limits that an engine is started with.
+type Engine struct {
+	// MaxBody is the most bytes of a job's arguments or result.
+	MaxBody int
+	// MaxNodes is the most nodes of one graph.
+	MaxNodes int
+	// Unique: submissions may have unique keys.
+	Unique bool
+	// Limits: jobs may have tenants and name resources.
+	Limits bool
+	// Waits: nodes may wait for signals and times.
+	Waits bool
+	// Frees: a failure may free a unique key.
+	Frees bool
+	// LooksAgain: after a notification, the leader looks for submissions that were committed
+	// without one. Only the leader needs to do so.
+	LooksAgain bool
+}
+
+// DefaultEngine are 1 MiB for arguments and results, and what the rules allow of
+// nodes.
+func DefaultEngine() Engine { return Engine{MaxBody: 1 << 20, MaxNodes: dag.DefaultLimits.Nodes} }
+
+// published is how engines write their limits into the comment of the table
+// submissions. Whoever may write into that table can read it, and so can programs
+// that are older or newer than the tables.
+const published = "submissions from transactions of users; the engine runs with --max-body %d --max-nodes %d"
+
+// These follow it once all engines understand them. Programs of earlier releases look
+// for unique keys at the end.
+const (
+	withLimits = " and knows limits"
+	withWaits  = " and knows waits"
+	withLooks  = " and looks again"
+	withFrees  = " and frees keys"
+	withKeys   = " and takes unique keys"
+)
+
+// String is what engines publish.
+func (e Engine) String() string {
+	text := fmt.Sprintf(published, e.MaxBody, e.MaxNodes)
+	if e.Limits {
+		text += withLimits
+	}
+	if e.Waits {
+		text += withWaits
+	}
+	if e.LooksAgain {
+		text += withLooks
+	}
+	if e.Frees {
+		text += withFrees
+	}
+	if e.Unique {
+		text += withKeys
+	}
+	return text
+}
+
+// ReadEngine reads what engines publish. If it says nothing, the limits are the
+// defaults: so are those of an engine that does not publish its own.
+func ReadEngine(text string) Engine {
+	var e Engine
+	if _, err := fmt.Sscanf(text, published, &e.MaxBody, &e.MaxNodes); err != nil {
+		return DefaultEngine()
+	}
+	e.Unique, e.Limits, e.Waits = strings.HasSuffix(text, withKeys), strings.Contains(text, withLimits), strings.Contains(text, withWaits)
+	e.LooksAgain, e.Frees = strings.Contains(text, withLooks), strings.Contains(text, withFrees)
+	return e
+}

@@ -1,0 +1,45 @@
+package pagetest
+
+import (
+	"io"
+	"log/slog"
+	"testing"
+
+	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
+)
+
+// Engines that find each other have a line each, and any of them can be made the
+// leader.
+func TestReplicas(t *testing.T) {
+	rounds.Long(t)
+	t.Parallel()
+	dsn := enginetest.Database(t)
+	s := &site{t: t, nodes: make(map[string]*engine.Engine)}
+	for _, addr := range porttest.Addrs(t, 2) {
+		c := engine.DefaultConfig()
+		c.Postgres, c.NodeID, c.Listen, c.Discover, c.DiscoverListen, c.Version = dsn, "web", addr, true, "127.0.0.1:0", "1.0.0"
+		c.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
+		e, err := engine.New(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := e.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		s.nodes[addr], s.url = e, "http://"+addr
+		t.Cleanup(func() { s.stop(addr) })
+	}
+	s.eventually("both are known", func() bool { c := s.cluster(); return c.GetDispatching() && len(c.GetMembers()) == 2 })
+	p := open(t, s.url, "/cluster", wide)
+	p.sees("they find each other in the database", "leads", "answered", "1.0.0")
+	p.settled()
+	p.accessible()
+	to := s.followers()[0]
+	p.press(`[aria-label="Actions on ` + to + `"] button`)
+	p.agree("Make " + to + " the leader?")
+	s.eventually(to+" leads", func() bool { c := s.cluster(); return c.GetLeader() == to && c.GetDispatching() })
+	p.until(`[...document.querySelectorAll("tbody tr")].some((r) => r.innerText.startsWith("` + to + `") && /\bleads\b/.test(r.innerText))`)
+}

@@ -1,0 +1,35 @@
+package pagetest
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/heddle-io/heddle/internal/test/rounds"
+)
+
+// Whoever zooms into the timeline and goes back at once sees the whole time, also while the
+// page writes the part into its address.
+func TestWholeTimeRightAfterZooming(t *testing.T) {
+	rounds.Long(t)
+	t.Parallel()
+	s := newSite(t)
+	s.crew("mailer", 8)
+	r := s.submit(campaign(5, 0))
+	p := open(t, s.url, "/workflows/"+r.ID()+"?view=timeline", wide)
+	p.sees("succeeded", "mail.send")
+	p.settled()
+	for after := 110; after <= 140; after += 3 { // the address follows after 120 ms
+		lost := ask[string](p, fmt.Sprintf(`(async () => {
+			const press = (key) => document.body.dispatchEvent(new KeyboardEvent("keydown", { key, bubbles: true }));
+			const rest = (ms) => new Promise((done) => setTimeout(done, ms));
+			press("+");
+			await rest(%d);
+			press("f");
+			await rest(400);
+			return new URLSearchParams(location.search).get("time") ?? "";
+		})()`, after))
+		if lost != "" {
+			t.Errorf("after %d ms the page shows %s, not the whole time", after, lost)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+// Package rounds decides how much of the long tests runs: nothing that needs a
+// Postgres or much real time with "go test -short", small rounds with "make test",
+// all of it with "make test-all", which sets HEDDLE_TEST=all. HEDDLE_TEST=bars is for
+// a machine that does nothing else: it also holds the product to the speeds it promises.
+package rounds
+
+import (
+	"flag"
+	"os"
+	"runtime"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+)
+
+// Env set to "all" makes the rounds long, set to "bars" the times short as well.
+const Env = "HEDDLE_TEST"
+
+// asked looks once, and not before the tests run: "go test" notes each look at the
+// environment, and needs one to know which results it may take from its cache.
+var asked = sync.OnceValue(func() string { return os.Getenv(Env) })
+
+// All reports whether everything runs.
+func All() bool { return (asked() == "all" || asked() == "bars") && !testing.Short() }
+
+// Most is the longest that something may take. How fast the product is can only be
+// told on a machine that does nothing else; elsewhere, patience is all that is asked.
+func Most(promised, patience time.Duration) time.Duration {
+	if asked() == "bars" {
+		return promised
+	}
+	return patience
+}
+
+// atOnce is how many parallel tests of a package run at once.
+const atOnce = 8
+
+// AtOnce lets more parallel tests run at once than there are processors, unless
+// -parallel says how many. A TestMain calls it if the tests mostly wait.
+func AtOnce() {
+	flag.Parse()
+	chosen := false
+	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
+	if chosen {
+		return
+	}
+	if err := flag.Set("test.parallel", strconv.Itoa(max(atOnce, runtime.GOMAXPROCS(0)))); err != nil {
+		panic(err) // the package testing has lost a flag
+	}
+}
+
+// Of returns the size of a round: how many kills, rows or pages there are.
+func Of[T any](usual, long T) T {
+	if All() {
+		return long
+	}
+	return usual
+}
+
+// Long is called by tests of which there is no small round. They run with "make
+// test-all".
+func Long(t testing.TB) {
+	t.Helper()
+	if !All() {
+		t.Skip("a long test: make test-all runs it")
+	}
+}
+
+// Usual is called by tests that need a Postgres or another program, or take seconds
+// of real time. internal/test/pgtest does so for those that use it.
+func Usual(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("left out by -short: make test runs it")
+	}
+}

@@ -1,0 +1,137 @@
+package usertest
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/logtest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+func TestMain(m *testing.M) {
+	if addr, dsn, yes := strings.Cut(os.Getenv(stepsWorker), " "); yes {
+		if err := workUntilKilled(addr, dsn); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
+	os.Exit(pgtest.Main(m))
+}
+
+// limit bounds a test that hangs.
+const limit = 3 * time.Minute
+
+// lines is a log to look into.
+type lines struct{ logtest.Log }
+
+// with gives the lines that hold all of these parts.
+func (l *lines) with(parts ...string) (found []string) {
+next:
+	for line := range strings.Lines(l.String()) {
+		for _, part := range parts {
+			if !strings.Contains(line, part) {
+				continue next
+			}
+		}
+		found = append(found, line)
+	}
+	return found
+}
+
+func (l *lines) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
+
+// place is an engine with a client.
+type place struct {
+	t        *testing.T
+	ctx      context.Context
+	addr     string
+	c        *heddle.Client
+	log, his lines // the client's and the engine's
+}
+
+// open starts an engine on a database of its own.
+func open(t *testing.T) *place {
+	t.Helper()
+	t.Parallel()
+	return openWith(t, func(*engine.Config) {})
+}
+
+func openWith(t *testing.T, change func(*engine.Config)) *place {
+	t.Helper()
+	p := &place{t: t}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the engine's complaints:\n%s", strings.Join(append(p.his.with("level=WARN"), p.his.with("level=ERROR")...), ""))
+		}
+	})
+	cfg := engine.DefaultConfig()
+	cfg.Postgres, cfg.Ephemeral, cfg.Listen, cfg.Logger = enginetest.Database(t), true, "127.0.0.1:0", p.his.logger()
+	change(&cfg)
+	e, err := engine.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	t.Cleanup(cancel)
+	p.ctx = ctx
+	if err := e.Start(ctx); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		within, cancel := context.WithTimeout(context.Background(), limit)
+		defer cancel()
+		if err := e.Stop(within); err != nil {
+			t.Errorf("stop: %v", err)
+		}
+	})
+	p.addr = "http://" + e.Addr()
+	p.c, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{p.addr}, Logger: p.log.logger()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.c.Close)
+	return p
+}
+
+// work runs a worker until the test ends.
+func (p *place) work(cfg heddle.WorkerConfig, register func(w *heddle.Worker)) {
+	p.t.Helper()
+	w := heddle.NewWorker(p.c, cfg)
+	register(w)
+	ctx, stop := context.WithCancel(context.WithoutCancel(p.ctx))
+	done := make(chan error, 1)
+	go func() { done <- w.Run(ctx) }()
+	p.t.Cleanup(func() {
+		stop()
+		if err := <-done; err != nil {
+			p.t.Errorf("worker: %v", err)
+		}
+	})
+}
+
+// submit submits and ends the test if that fails.
+func (p *place) submit(w heddle.Work) *heddle.Run {
+	p.t.Helper()
+	run, err := p.c.Submit(p.ctx, w)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	return run
+}
+
+// ends awaits the end of a run.
+func (p *place) ends(run *heddle.Run, want heddle.Outcome) {
+	p.t.Helper()
+	if o, err := run.Wait(p.ctx); err != nil || o != want {
+		p.t.Fatalf("%s: %v, %v, want %v", run.ID(), o, err, want)
+	}
+}

@@ -1,0 +1,91 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"sync/atomic"
+
+	"connectrpc.com/connect"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+)
+
+// Engine is one engine.
+type Engine struct {
+	Addr   string
+	until  atomic.Int64 // shunned until then, in Unix nanoseconds
+	Missed atomic.Int32 // how often it was, since it was reached
+	// services is a *Services. If its type stood here, or in a method, each package that uses
+	// the SDK would compile some 1,400 generic methods of connect again.
+	services any
+}
+
+// Services are the calls that an engine takes.
+type Services struct {
+	Workflows heddlev1connect.WorkflowServiceClient
+	Workers   heddlev1connect.WorkerServiceClient
+	Queues    heddlev1connect.QueueServiceClient
+	Jobs      heddlev1connect.JobServiceClient
+	Schedules heddlev1connect.ScheduleServiceClient
+	Limits    heddlev1connect.LimitServiceClient
+	Progress  heddlev1connect.ProgressServiceClient
+	Approvals heddlev1connect.ApprovalServiceClient
+	Cluster   heddlev1connect.ClusterServiceClient
+}
+
+// NewEngine returns the engine at an address. It does not connect.
+func NewEngine(client connect.HTTPClient, addr string, opts ...connect.ClientOption) *Engine {
+	return &Engine{Addr: addr, services: &Services{
+		Workflows: heddlev1connect.NewWorkflowServiceClient(client, addr, opts...),
+		Workers:   heddlev1connect.NewWorkerServiceClient(client, addr, opts...),
+		Queues:    heddlev1connect.NewQueueServiceClient(client, addr, opts...),
+		Jobs:      heddlev1connect.NewJobServiceClient(client, addr, opts...),
+		Progress:  heddlev1connect.NewProgressServiceClient(client, addr, opts...),
+		Schedules: heddlev1connect.NewScheduleServiceClient(client, addr, opts...),
+		Limits:    heddlev1connect.NewLimitServiceClient(client, addr, opts...),
+		Approvals: heddlev1connect.NewApprovalServiceClient(client, addr, opts...),
+		Cluster:   heddlev1connect.NewClusterServiceClient(client, addr, opts...),
+	}}
+}
+
+// API returns the services of an engine.
+func API(e *Engine) *Services { return e.services.(*Services) }
+
+// Supports answers nil if all engines of the cluster use a feature. what names it for
+// people.
+func (e *Engine) Supports(ctx context.Context, feature, what string) error {
+	res, err := API(e).Cluster.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
+	switch {
+	case TooOld(err):
+		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the engine does not support %s; upgrade it", what))
+	case err != nil:
+		return err
+	case res.Msg.GetFeatures()[feature] > 0:
+		return nil
+	}
+	for _, m := range res.Msg.GetMembers() {
+		if m.GetFeatures()[feature] == 0 {
+			return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("engine %s (version %s) does not support %s; upgrade it", m.GetId(), m.GetVersion(), what))
+		}
+	}
+	return connect.NewError(connect.CodeUnavailable, fmt.Errorf("the engines do not use %s yet", what)) // they will in a moment
+}
+
+// Named adds the engine's address to an error that is none of its answers.
+func (e *Engine) Named(err error) error {
+	var ce *connect.Error
+	if !errors.As(err, &ce) || connect.IsWireError(err) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	addr := e.Addr
+	if u, perr := url.Parse(addr); perr == nil {
+		addr = u.Redacted()
+	}
+	n := connect.NewError(ce.Code(), fmt.Errorf("%s: %w", addr, ce.Unwrap()))
+	maps.Copy(n.Meta(), ce.Meta())
+	return n
+}
