@@ -17,7 +17,6 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/ids"
 	"github.com/heddle-io/heddle/engine/owners"
-	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/port"
 	"github.com/heddle-io/heddle/internal/profiles"
 )
@@ -172,7 +171,7 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer f.leave()
 	f.noteWorker(r)
-	if isLong(r.URL.Path) {
+	if api.IsLong(r.URL.Path) {
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
 		stop := context.AfterFunc(f.long, func() { cancel(ErrStopped) })
@@ -197,20 +196,6 @@ func (f *front) unavailable(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Retry-After", "1")
 	http.Error(w, err.Message(), http.StatusServiceUnavailable)
-}
-
-// isLong reports whether a call waits for events rather than for work.
-func isLong(path string) bool {
-	for _, p := range []string{
-		heddlev1connect.WorkerServicePollProcedure, heddlev1connect.WorkerServiceHeartbeatProcedure,
-		heddlev1connect.WorkflowServiceWatchProcedure, heddlev1connect.WorkflowServiceWaitProcedure,
-		heddlev1connect.LiveServiceWatchProcedure, heddlev1connect.ProgressServiceGetProcedure, heddlev1connect.ProgressServiceLogsProcedure,
-	} {
-		if strings.HasSuffix(path, p) {
-			return true
-		}
-	}
-	return false
 }
 
 func (f *front) enter() bool {

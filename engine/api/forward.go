@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,94 +35,6 @@ type Routing struct {
 	// Transport carries calls to other nodes. It must speak HTTP/2, and must not
 	// limit how long an answer takes.
 	Transport http.RoundTripper
-}
-
-// manner is how a call is routed. Calls without one are answered by the node
-// that got them.
-type manner uint8
-
-const (
-	// toLeader: only the leader can answer. It changes something, and a second
-	// time it may change it again.
-	toLeader manner = iota + 1
-	// ofWorker: as toLeader, but it may be repeated at will.
-	ofWorker
-	// preferLeader: the leader answers best; without one the node itself does.
-	preferLeader
-)
-
-// manners of the procedures that are not answered where they arrive.
-var manners = map[string]manner{
-	heddlev1connect.WorkerServiceOpenSessionProcedure:  ofWorker,
-	heddlev1connect.WorkerServicePollProcedure:         ofWorker,
-	heddlev1connect.WorkerServiceReportProcedure:       ofWorker,
-	heddlev1connect.WorkerServiceHeartbeatProcedure:    ofWorker,
-	heddlev1connect.WorkerServiceCloseSessionProcedure: ofWorker,
-	heddlev1connect.WorkerServiceReadStepsProcedure:    ofWorker,
-	heddlev1connect.WorkerServiceStoreStepsProcedure:   ofWorker,
-	heddlev1connect.WorkerServiceTellProcedure:         ofWorker,
-
-	heddlev1connect.WorkflowServiceAppendProcedure:   toLeader,
-	heddlev1connect.WorkflowServiceCancelProcedure:   toLeader,
-	heddlev1connect.WorkflowServiceRetryProcedure:    toLeader,
-	heddlev1connect.WorkflowServiceDismissProcedure:  toLeader,
-	heddlev1connect.WorkflowServiceSignalProcedure:   toLeader,
-	heddlev1connect.WorkflowServiceGiveUpProcedure:   toLeader,
-	heddlev1connect.WorkflowServiceSealProcedure:     toLeader,
-	heddlev1connect.WorkflowServicePauseProcedure:    toLeader,
-	heddlev1connect.WorkflowServiceResumeProcedure:   toLeader,
-	heddlev1connect.QueueServicePauseProcedure:       toLeader,
-	heddlev1connect.QueueServiceResumeProcedure:      toLeader,
-	heddlev1connect.JobServiceRunNowProcedure:        toLeader,
-	heddlev1connect.SessionServiceDrainProcedure:     toLeader,
-	heddlev1connect.OperationServiceStartProcedure:   toLeader,
-	heddlev1connect.OperationServiceStopProcedure:    toLeader,
-	heddlev1connect.ScheduleServicePutProcedure:      toLeader,
-	heddlev1connect.ScheduleServiceApplyProcedure:    toLeader,
-	heddlev1connect.ScheduleServiceTriggerProcedure:  toLeader,
-	heddlev1connect.ScheduleServicePauseProcedure:    toLeader,
-	heddlev1connect.ScheduleServiceResumeProcedure:   toLeader,
-	heddlev1connect.ScheduleServiceDeleteProcedure:   toLeader,
-	heddlev1connect.ScheduleServiceBackfillProcedure: toLeader,
-	heddlev1connect.LimitServicePutProcedure:         toLeader,
-	heddlev1connect.LimitServiceDeleteProcedure:      toLeader,
-	heddlev1connect.LimitServiceCloseProcedure:       toLeader,
-	heddlev1connect.LimitServiceOpenProcedure:        toLeader,
-	heddlev1connect.ApprovalServiceDecideProcedure:   toLeader,
-	heddlev1connect.ApprovalServiceLinkProcedure:     toLeader,
-	heddlev1connect.ApprovalServiceAnswerProcedure:   toLeader,
-	heddlev1connect.ClusterServiceRemoveProcedure:    toLeader,
-	heddlev1connect.ClusterServiceTransferProcedure:  toLeader,
-
-	heddlev1connect.WorkflowServiceWatchProcedure:  preferLeader,
-	heddlev1connect.WorkflowServiceWaitProcedure:   preferLeader,
-	heddlev1connect.JobServiceExplainProcedure:     preferLeader,
-	heddlev1connect.QueueServiceListProcedure:      preferLeader,
-	heddlev1connect.SessionServiceListProcedure:    preferLeader,
-	heddlev1connect.LimitServiceListProcedure:      preferLeader,
-	heddlev1connect.LimitServiceResourcesProcedure: preferLeader,
-	heddlev1connect.LiveServiceWatchProcedure:      preferLeader,
-	heddlev1connect.LiveServiceLookProcedure:       preferLeader,
-	heddlev1connect.ProgressServiceGetProcedure:    preferLeader,
-	heddlev1connect.ProgressServiceLogsProcedure:   preferLeader,
-}
-
-// showsJobs tells the procedures whose answers depend on which jobs run, beside those
-// that the leader answers anyway.
-func showsJobs(path string) bool {
-	if path == heddlev1connect.WorkflowServiceResultsProcedure {
-		return false // of jobs that have ended
-	}
-	n := needs()[path]
-	if n.changes || n.role != access.Viewer {
-		return false
-	}
-	for _, service := range []string{heddlev1connect.WorkflowServiceName, heddlev1connect.JobServiceName, heddlev1connect.BatchServiceName, heddlev1connect.OperationServiceName} {
-		if strings.HasPrefix(path, "/"+service+"/") {
-			return true
-		}
-	}
-	return false
 }
 
 const (
@@ -184,11 +95,11 @@ func newForwarder(routing Routing, next http.Handler, most int, gate *access.Gat
 
 // ServeHTTP implements http.Handler.
 func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	how := manners[r.URL.Path]
-	if how == 0 && f.routing.Blind && showsJobs(r.URL.Path) {
+	how := methods[r.URL.Path].route
+	if how == showsJobs && f.routing.Blind {
 		how = preferLeader
 	}
-	if how == 0 {
+	if how == anyNode || how == showsJobs {
 		f.next.ServeHTTP(w, r)
 		return
 	}
@@ -238,7 +149,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // here has this node answer as the leader.
-func (f *forwarder) here(w http.ResponseWriter, r *http.Request, how manner, place *Place) {
+func (f *forwarder) here(w http.ResponseWriter, r *http.Request, how route, place *Place) {
 	if how == ofWorker && place.Members != "" {
 		w.Header().Set(header.Members, place.Members)
 	}
@@ -260,7 +171,7 @@ type passageKey struct{}
 
 // pass passes a call on; false: the leader surely got nothing of it, and it may
 // be passed on to another one.
-func (f *forwarder) pass(w http.ResponseWriter, r *http.Request, body []byte, how manner, place *Place) bool {
+func (f *forwarder) pass(w http.ResponseWriter, r *http.Request, body []byte, how route, place *Place) bool {
 	to := f.target.Load()
 	if at := place.Elsewhere(); to == nil || to.text != at {
 		u, err := url.Parse(at)

@@ -164,7 +164,7 @@ func TestAnyNodeTakesAnyCall(t *testing.T) {
 			callOthers(t, c)
 			callStreams(t, c)
 			got := slices.Sorted(maps.Keys(leader.seen))
-			want := slices.DeleteFunc(slices.Sorted(maps.Keys(follower.seen)), func(path string) bool { return manners[path] == 0 })
+			want := slices.DeleteFunc(slices.Sorted(maps.Keys(follower.seen)), func(path string) bool { return answeredAnywhere(path) })
 			if !slices.Equal(got, want) || len(want) < 18 {
 				t.Errorf("at the leader:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 			}

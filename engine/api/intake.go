@@ -77,9 +77,9 @@ func newIntake(next http.Handler, config Config) *intake {
 			m.lane, m.most, m.open = open, maxAnswer, true
 		case n.open:
 			m.lane, m.most, m.open = open, maxOpen, true
-		case looks[path], path == heddlev1connect.ProgressServiceGetProcedure, path == heddlev1connect.ProgressServiceLogsProcedure:
+		case n.role == access.Viewer && (IsLong(path) || d.IsStreamingServer()):
 			m.lane, m.most, m.waits = reads, maxWaiting, true
-		case path == heddlev1connect.WorkerServicePollProcedure, path == heddlev1connect.WorkerServiceHeartbeatProcedure:
+		case n.role == access.Worker && IsLong(path):
 			m.lane, m.parts, m.waits = sessions, true, true
 		case path == heddlev1connect.WorkerServiceTellProcedure:
 			m.lane, m.parts = logs, true
