@@ -1,6 +1,102 @@
 package api
 
-import "connectrpc.com/connect"
+import (
+	"sync"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// payloadFields are the fields of answers that hold arguments and results.
+var payloadFields = map[protoreflect.Name]bool{"args": true, "args_json": true, "result": true, "result_json": true}
+
+// told are other fields that may hold the same: what handlers say of their work, headers, and
+// the text of a statement, which may be one of the application with its values.
+var told = map[protoreflect.FullName]bool{
+	"heddle.v1.JobProgress.note": true, "heddle.v1.ProgressServiceLogsResponse.lines": true,
+	"heddle.v1.JobOptions.headers": true, "heddle.v1.Submission.headers": true,
+	"heddle.v1.StatsServiceDatabaseResponse.oldest_transaction_what": true,
+}
+
+// mask empties the fields of an answer that hold arguments and results, however
+// deep they lie.
+func mask(answer any) {
+	if m, ok := answer.(proto.Message); ok {
+		maskMessage(m.ProtoReflect())
+	}
+}
+
+// masked gives an answer without arguments and results. The given one stays as
+// it is: streams send one message to many.
+func masked(answer any) any {
+	m, ok := answer.(proto.Message)
+	if !ok || !carries(m.ProtoReflect().Descriptor(), nil) {
+		return answer
+	}
+	m = proto.Clone(m)
+	maskMessage(m.ProtoReflect())
+	return m
+}
+
+func maskMessage(m protoreflect.Message) {
+	if !carries(m.Descriptor(), nil) {
+		return
+	}
+	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		switch {
+		case isPayload(f):
+			m.Clear(f)
+		case f.Message() == nil:
+		case f.IsMap():
+			if f.MapValue().Message() != nil {
+				v.Map().Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool {
+					maskMessage(v.Message())
+					return true
+				})
+			}
+		case f.IsList():
+			for i := range v.List().Len() {
+				maskMessage(v.List().Get(i).Message())
+			}
+		default:
+			maskMessage(v.Message())
+		}
+		return true
+	})
+}
+
+func isPayload(f protoreflect.FieldDescriptor) bool {
+	return told[f.FullName()] || payloadFields[f.Name()] && !f.IsList() && (f.Kind() == protoreflect.BytesKind || f.Kind() == protoreflect.StringKind)
+}
+
+// carriers remembers what carries answered.
+var carriers sync.Map // protoreflect.FullName to bool
+
+// carries tells whether messages of a type can hold arguments or results. above
+// are the types around it that are being looked at.
+func carries(d protoreflect.MessageDescriptor, above []protoreflect.FullName) bool {
+	if known, ok := carriers.Load(d.FullName()); ok {
+		return known.(bool)
+	}
+	for _, name := range above {
+		if name == d.FullName() {
+			return false // that of the outer one is to be found elsewhere
+		}
+	}
+	found := false
+	for i := range d.Fields().Len() {
+		f := d.Fields().Get(i)
+		if isPayload(f) || f.Message() != nil && carries(f.Message(), append(above, d.FullName())) {
+			found = true
+			break
+		}
+	}
+	if found || len(above) == 0 {
+		carriers.Store(d.FullName(), found)
+	}
+	return found
+}
 
 // maskedConn sends messages without arguments and results.
 type maskedConn struct{ connect.StreamingHandlerConn }
