@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/envflag"
 	"github.com/heddle-io/heddle/internal/sqlstate"
 	"github.com/heddle-io/heddle/schema"
 )
@@ -40,7 +41,7 @@ func explain(w io.Writer, err error) {
 	var refused *pgconn.PgError
 	if errors.As(err, &refused) {
 		if cure := sqlstate.Of(refused.Code).Cure; cure != "" {
-			flag := fmt.Sprintf("--postgres (or %s)", variable("postgres"))
+			flag := fmt.Sprintf("--postgres (or %s)", envflag.Variable("postgres"))
 			fmt.Fprintf(w, "engine: %s\n", strings.ReplaceAll(cure, "--postgres", flag))
 		}
 	}

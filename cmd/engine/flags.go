@@ -53,25 +53,7 @@ func (p program) parse(fs *flag.FlagSet, args []string) error {
 		}
 		return errUsage
 	}
-	given := make(map[string]bool)
-	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
-	var faults []error
-	fs.VisitAll(func(f *flag.Flag) {
-		name := variable(f.Name)
-		value, ok := p.env[name]
-		if !ok || given[f.Name] {
-			return
-		}
-		if err := envflag.Set(fs, f, name, value); err != nil {
-			faults = append(faults, err)
-		}
-	})
-	return errors.Join(faults...)
-}
-
-// variable names the environment's twin of a flag.
-func variable(flagName string) string {
-	return "HEDDLE_" + strings.ToUpper(strings.ReplaceAll(flagName, "-", "_"))
+	return envflag.Fill(fs, func(name string) string { return p.env[name] })
 }
 
 // noArguments refuses what is left behind the flags.

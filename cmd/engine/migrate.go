@@ -7,6 +7,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/envflag"
 	"github.com/heddle-io/heddle/schema"
 )
 
@@ -45,7 +46,7 @@ func (p program) migrate(ctx context.Context, args []string) error {
 		return errUsage
 	}
 	if *dsn == "" {
-		return fmt.Errorf("--postgres (or %s) is required", variable("postgres"))
+		return fmt.Errorf("--postgres (or %s) is required", envflag.Variable("postgres"))
 	}
 	if *dryRun && action == "up" {
 		return errors.New(`--dry-run is for down; "engine migrate status" lists the migrations that up applies`)

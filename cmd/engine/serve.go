@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/envflag"
 	"github.com/heddle-io/heddle/internal/pgembed"
 	"github.com/heddle-io/heddle/internal/searchpath"
 )
@@ -55,10 +56,10 @@ func (p program) serve(ctx context.Context, args []string) error {
 	}
 	var missing []error
 	if c.Postgres == "" {
-		missing = append(missing, fmt.Errorf("--postgres (or %s) is required", variable("postgres")))
+		missing = append(missing, fmt.Errorf("--postgres (or %s) is required", envflag.Variable("postgres")))
 	}
 	if c.DataDir == "" && !c.Discover {
-		missing = append(missing, fmt.Errorf("--discover (or %s) or --data-dir (or %s) is required", variable("discover"), variable("data-dir")))
+		missing = append(missing, fmt.Errorf("--discover (or %s) or --data-dir (or %s) is required", envflag.Variable("discover"), envflag.Variable("data-dir")))
 	}
 	if len(missing) > 0 {
 		return errors.Join(missing...)

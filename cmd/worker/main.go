@@ -112,20 +112,10 @@ func parse(args []string, env func(string) string, stdout, stderr io.Writer) (co
 		fs.Usage()
 		return c, errUsage
 	}
-	given := map[string]bool{}
-	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
-	var faults []error
-	fs.VisitAll(func(f *flag.Flag) {
-		name := "HEDDLE_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
-		if v := env(name); v != "" && !given[f.Name] {
-			if err := envflag.Set(fs, f, name, v); err != nil {
-				faults = append(faults, err)
-			}
-		}
-	})
-	if len(faults) > 0 {
-		return c, errors.Join(faults...)
+	if err := envflag.Fill(fs, env); err != nil {
+		return c, err
 	}
+	var faults []error
 	c.engines, c.queues = split(*engines), split(*queues)
 	if len(c.engines) == 0 {
 		faults = append(faults, errors.New("--engine is empty; give at least one URL, such as http://127.0.0.1:7400"))

@@ -1,14 +1,36 @@
-// Package envflag sets a flag from a variable of the environment. It starts no goroutines.
+// Package envflag sets flags from the HEDDLE_ variables of the environment. It starts no goroutines.
 package envflag
 
 import (
+	"errors"
 	"flag"
 	"fmt"
+	"strings"
 	"time"
 )
 
-// Set gives f the value of a variable. Its error names both, and says what the flag takes, which package flag does not.
-func Set(fs *flag.FlagSet, f *flag.Flag, variable, value string) error {
+// Variable returns the name of a flag's variable, such as HEDDLE_DATA_DIR for data-dir.
+func Variable(flagName string) string {
+	return "HEDDLE_" + strings.ToUpper(strings.ReplaceAll(flagName, "-", "_"))
+}
+
+// Fill sets each flag that the command line has not set from its variable. Call it after
+// fs.Parse. An empty variable counts as not set. The error names every wrong value.
+func Fill(fs *flag.FlagSet, getenv func(string) string) error {
+	given := make(map[string]bool)
+	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	var faults []error
+	fs.VisitAll(func(f *flag.Flag) {
+		name := Variable(f.Name)
+		if value := getenv(name); value != "" && !given[f.Name] {
+			faults = append(faults, set(fs, f, name, value))
+		}
+	})
+	return errors.Join(faults...)
+}
+
+// set gives f the value of a variable. Its error names both, and says what the flag takes, which package flag does not.
+func set(fs *flag.FlagSet, f *flag.Flag, variable, value string) error {
 	err := fs.Set(f.Name, value)
 	if err == nil {
 		return nil
