@@ -178,7 +178,7 @@ func TestMistakesAreCollected(t *testing.T) {
 		}, []string{"retry.factor: 2 is set, but only the backoff Exponential"}},
 		"two backoffs": {func(wf *Workflow) {
 			wf.Add(noop.Job(None{}, JobOptions{Retry: &Retry{Backoff: Fixed, Delays: []time.Duration{time.Second}}}))
-		}, []string{"retry.delays: given, but retry.backoff is BACKOFF_FIXED"}},
+		}, []string{"retry.delays: is set, but backoff is not BACKOFF_LIST"}},
 		"backoff":         {func(wf *Workflow) { wf.Add(noop.Job(None{}, JobOptions{Retry: &Retry{Backoff: 9}})) }, []string{"retry.backoff: 9 is not one of"}},
 		"arguments":       {func(wf *Workflow) { wf.Add(number.Job(math.NaN())) }, []string{`arguments of kind "test.number"`, "NaN"}},
 		"no kind":         {func(wf *Workflow) { wf.Add(Job{}) }, []string{"the job has no kind"}},

@@ -10,15 +10,13 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// Bounds of what is indexed or shown.
-const (
-	maxAttempts = 10 // of a job that gives none
-	maxRunAt    = 253_402_300_799_000_000
-)
+// maxRunAt is the last second of the year 9999, in microseconds.
+const maxRunAt = 253_402_300_799_000_000
 
 // Plan is a submission as rows to write.
 type Plan struct {
@@ -138,7 +136,7 @@ func (p *Planner) Job(number int32, n *model.NewNode, batch int32, inherited int
 		key: j.Key, name: n.Name, Args: j.Args, opts: j.Opts,
 	}
 	if row.maxAttempts == 0 {
-		row.maxAttempts = maxAttempts
+		row.maxAttempts = retry.DefaultAttempts
 	}
 	if len(j.Args) > tables.PayloadThreshold {
 		row.Args, row.Payload = nil, j.Args

@@ -10,6 +10,8 @@ import (
 	"math"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -100,59 +102,74 @@ func base(p *heddlev1.RetryPolicy, attempt int) float64 {
 	return a*a*a*a + polynomialBase.Seconds()
 }
 
-// Validate reports every fault of a policy at once, each with the field's name
-// and the value. A nil policy is the default and valid.
+// Fault is what is wrong with one field of a policy.
+type Fault struct {
+	Field   string // as in the proto, such as "delays[1]"
+	Problem string // names the value and what is expected
+}
+
+// Validate returns all faults of a policy as one error, or nil.
 func Validate(p *heddlev1.RetryPolicy) error {
+	var errs []error
+	for _, f := range Faults(p) {
+		errs = append(errs, fmt.Errorf("retry.%s: %s", f.Field, f.Problem))
+	}
+	return errors.Join(errs...)
+}
+
+// Faults checks a policy, for the engine and the SDK alike. A nil policy is the
+// default and valid.
+func Faults(p *heddlev1.RetryPolicy) []Fault {
 	if p == nil {
 		return nil
 	}
-	var faults []error
-	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf(format, args...)) }
-
-	if n := p.GetAttempts(); n < 0 || n > MaxAttempts {
-		fault("retry.attempts: %d is not between 1 and %d", n, MaxAttempts)
+	var faults []Fault
+	fault := func(field, format string, args ...any) {
+		faults = append(faults, Fault{Field: field, Problem: fmt.Sprintf(format, args...)})
 	}
-	duration := func(field string, d interface {
-		AsDuration() time.Duration
-		CheckValid() error
-	}) {
-		if err := d.CheckValid(); err != nil {
-			fault("%s: %w", field, err)
-		} else if v := d.AsDuration(); v < 0 || v > bounds.Duration {
-			fault("%s: %s is not between 0s and %s", field, v, bounds.Duration)
+	duration := func(field string, d *durationpb.Duration) {
+		switch v := d.AsDuration(); {
+		case d == nil:
+		case d.CheckValid() != nil:
+			fault(field, "%ds %dns is not a valid duration", d.GetSeconds(), d.GetNanos())
+		case v < 0:
+			fault(field, "%v is negative", v)
+		case v > bounds.Duration:
+			fault(field, "%v is longer than %v", v, bounds.Duration)
 		}
 	}
-	if p.Initial != nil {
-		duration("retry.initial", p.Initial)
+
+	if n := p.GetAttempts(); n < 0 || n > MaxAttempts {
+		fault("attempts", "%d is not between 1 and %d", n, MaxAttempts)
 	}
-	if p.Max != nil {
-		duration("retry.max", p.Max)
-	}
-	for i, d := range p.GetDelays() {
-		duration(fmt.Sprintf("retry.delays[%d]", i), d)
-	}
+	duration("initial", p.GetInitial())
+	duration("max", p.GetMax())
 	if highest := p.GetMax().AsDuration(); highest > 0 && p.GetInitial().AsDuration() > highest {
-		fault("retry.initial: %s is longer than retry.max, %s", p.GetInitial().AsDuration(), highest)
+		fault("initial", "%v is longer than retry.max, %v", p.GetInitial().AsDuration(), highest)
 	}
 	if f := p.GetFactor(); f != 0 && !(f >= 1 && f <= 1000) {
-		fault("retry.factor: %g is not between 1 and 1000", f)
+		fault("factor", "%g is not between 1 and 1000", f)
 	}
-	if p.Jitter != nil && !(p.GetJitter() >= 0 && p.GetJitter() <= 1) {
-		fault("retry.jitter: %g is not between 0 and 1", p.GetJitter())
+	if j := p.GetJitter(); !(j >= 0 && j <= 1) {
+		fault("jitter", "%g is not between 0 and 1", j)
 	}
 
-	backoff := p.GetBackoff()
+	backoff, delays := p.GetBackoff(), p.GetDelays()
 	name, known := heddlev1.Backoff_name[int32(backoff)]
 	switch {
 	case !known:
-		fault("retry.backoff: %d is unknown", backoff)
-	case backoff == heddlev1.Backoff_BACKOFF_LIST && len(p.GetDelays()) == 0:
-		fault("retry.delays: empty, but retry.backoff is %s; list at least one delay", name)
-	case backoff != heddlev1.Backoff_BACKOFF_LIST && len(p.GetDelays()) > 0:
-		fault("retry.delays: given, but retry.backoff is %s", name)
+		fault("backoff", "%d is unknown", backoff)
+	case backoff == heddlev1.Backoff_BACKOFF_LIST && len(delays) == 0:
+		fault("delays", "is empty, but backoff is %s; list at least one delay", name)
+	case backoff != heddlev1.Backoff_BACKOFF_LIST && len(delays) > 0:
+		fault("delays", "is set, but backoff is not BACKOFF_LIST")
 	}
-	if n := len(p.GetDelays()); n > MaxDelays {
-		fault("retry.delays: %d entries, but at most %d are allowed", n, MaxDelays)
+	if len(delays) > MaxDelays {
+		fault("delays", "%d delays are over the limit of %d", len(delays), MaxDelays)
+		return faults // a list of any length must not make as many faults
 	}
-	return errors.Join(faults...)
+	for i, d := range delays {
+		duration(fmt.Sprintf("delays[%d]", i), d)
+	}
+	return faults
 }

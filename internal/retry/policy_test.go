@@ -87,7 +87,7 @@ func TestValidateNamesEveryFault(t *testing.T) {
 		"retry.delays[0]":  {Backoff: heddlev1.Backoff_BACKOFF_LIST, Delays: []*durationpb.Duration{dur(-5)}},
 		"retry.delays: 10": {Backoff: heddlev1.Backoff_BACKOFF_LIST, Delays: slices.Repeat([]*durationpb.Duration{dur(5)}, MaxDelays+1)},
 		"longer than":      {Initial: dur(2), Max: dur(1)},
-		"retry.delays: gi": {Delays: []*durationpb.Duration{dur(5)}},
+		"retry.delays: is": {Delays: []*durationpb.Duration{dur(5)}},
 		"retry.initial":    {Initial: &durationpb.Duration{Seconds: 1, Nanos: -1}},
 	} {
 		if err := Validate(p); err == nil || !strings.Contains(err.Error(), field) {

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/retry"
 )
 
 // encoding of options is deterministic: the digest of a repeated submission
@@ -77,7 +77,7 @@ func (l Limits) job(spec *heddlev1.JobSpec, d *defaults, out *model.Job) error {
 	*out = model.Job{
 		Kind: spec.GetKind(), Queue: spec.GetQueue(), Key: key,
 		Priority: int16(spec.GetPriority()), RunAt: at, Args: args,
-		MaxAttempts: defaultAttempts, Opts: d.encoded,
+		MaxAttempts: retry.DefaultAttempts, Opts: d.encoded,
 	}
 	if out.Queue == "" {
 		out.Queue = defaultQueue
@@ -234,49 +234,8 @@ func checkRetry(r *heddlev1.RetryPolicy) error {
 	if err := known(r); err != nil {
 		return err
 	}
-	if err := between("attempts", r.GetAttempts(), 0, maxAttempts); err != nil {
-		return err
-	}
-	if _, known := heddlev1.Backoff_name[int32(r.GetBackoff())]; !known {
-		return invalid("backoff", "%d is unknown", r.GetBackoff())
-	}
-	if r.Jitter != nil {
-		if err := fraction("jitter", r.GetJitter(), 1); err != nil {
-			return err
-		}
-	}
-	initial, err := Duration("initial", r.GetInitial(), maxDuration)
-	if err != nil {
-		return err
-	}
-	highest, err := Duration("max", r.GetMax(), maxDuration)
-	if err != nil {
-		return err
-	}
-	if highest > 0 && initial > highest {
-		return invalid("initial", "%v is longer than max, %v", initial, highest)
-	}
-	if f := r.GetFactor(); f != 0 && !(f >= 1 && f <= 1000) {
-		return invalid("factor", "%v is not in 1..1000", f)
-	}
-	return delays(r.GetBackoff(), r.GetDelays())
-}
-
-// delays checks an explicit list of delays.
-func delays(backoff heddlev1.Backoff, list []*durationpb.Duration) error {
-	isList := backoff == heddlev1.Backoff_BACKOFF_LIST
-	switch {
-	case isList && len(list) == 0:
-		return invalid("delays", "is empty, but backoff is BACKOFF_LIST; list at least one delay")
-	case !isList && len(list) > 0:
-		return invalid("delays", "is set, but backoff is not BACKOFF_LIST")
-	case len(list) > maxDelays:
-		return invalid("delays", "%d delays are over the limit of %d", len(list), maxDelays)
-	}
-	for i, d := range list {
-		if _, err := Duration(fmt.Sprintf("delays[%d]", i), d, maxDuration); err != nil {
-			return err
-		}
+	if faults := retry.Faults(r); len(faults) > 0 {
+		return invalid(faults[0].Field, "%s", faults[0].Problem)
 	}
 	return nil
 }

@@ -11,23 +11,17 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/bounds"
-	"github.com/heddle-io/heddle/internal/retry"
 )
 
 // Bounds of what people write by hand; none of them is configurable.
 const (
 	maxText     = bounds.Text
-	maxAttempts = retry.MaxAttempts
-	maxDelays   = retry.MaxDelays
 	maxTags     = bounds.Tags
 	maxHeaders  = bounds.Headers
 	maxHeader   = bounds.HeaderValue
 	maxDuration = bounds.Duration
 	maxError    = 64 << 10 // bytes of an attempt's error that are kept
 )
-
-// defaultAttempts is how often a job is tried when no policy says otherwise.
-const defaultAttempts = 10
 
 // defaultQueue takes the jobs that name none.
 const defaultQueue = "default"
