@@ -13,7 +13,8 @@ import (
 
 // Raw is a row in PostgreSQL's binary format. NULL reads as zero. The hot
 // reads take rows apart by hand: scanning a wide row into values of any costs
-// more than the database spends on it.
+// more than the database spends on it. engine/store/columns_test.go lists the
+// columns that each of these reads expects.
 type Raw [][]byte
 
 func (r Raw) Int2(i int) int16 {

@@ -1,0 +1,146 @@
+package store
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// Columns that several queries share, because one function reads them.
+const (
+	// tables.Raw.Ready
+	readyColumns = `0:ord 1:workflow_id 2:node 3:route 4:key 5:priority 6:run_at 7:expires_at 8:deadline_at
+		9:turn 10:attempt 11:losses 12:max_attempts 13:batch 14:flags 15:name 16:args 17:opts`
+	// graph.putNode
+	nodeColumns = `0:kind 1:workflow_id 2:node 3:batch 4:state 5:outcome 6:flags 7:need 8:slack 9:join_k 10:life
+		11:released_by 12:turn 13:lo 14:hi 15:total 16:succeeded 17:failed 18:cancelled 19:skipped
+		20:tolerance_count 21:tolerance_percent 22:priority 23:opts 24:attempt`
+	// graph.putLone
+	loneColumns = `0:kind 1:turn 2:state 3:outcome 4:flags 5:attempt 6:priority 7:opts 8:name`
+	// edgeOf
+	edgeColumns = `0:workflow_id 1:parent 2:child 3:on_set`
+)
+
+// byPosition has the queries whose rows are read as tables.Raw, here or in another package.
+// "25:parent" says that r.Int4(25) expects the column parent. Copy the number from the
+// code that reads the row, not from the query.
+var byPosition = map[string]string{
+	"LoadReadySQL":   readyColumns,
+	"WalkStreamsSQL": readyColumns,
+	"WalkRowsSQL":    readyColumns,
+	"LeasedRowsSQL":  readyColumns,
+	"RequeueJobsSQL": readyColumns,
+	"ReleaseJobsSQL": readyColumns,
+	"ReviveJobsSQL":  readyColumns,
+	"RunJobsNowSQL":  readyColumns,
+
+	"BatchesUpSQL":     nodeColumns,
+	"NodesByNumberSQL": nodeColumns,
+	"MembersOfSQL":     nodeColumns,
+	"EdgesOfEndsSQL":   nodeColumns + ` 25:parent 26:on_set`,
+
+	"LockLoneSQL":         loneColumns,
+	"LockFinishedLoneSQL": loneColumns,
+
+	"EdgesOutSQL": edgeColumns,
+	"EdgesInSQL":  edgeColumns,
+
+	"LockWorkflowsSQL": `0:id 1:state 2:outcome 3:flags 4:life 5:total 6:succeeded 7:failed 8:cancelled 9:skipped
+		10:tolerance_count 11:tolerance_percent 12:next_node 13:priority`,
+	"FinishNodesSQL":       `0:workflow_id 1:node 2:batch 3:outcome 4:flags 5:join_k 6:life 7:released_by 8:turn`,
+	"FindOpenSQL":          `0:ord 1:turn 2:state 3:batch 4:flags`,
+	"FindFinishedSQL":      `0:ord 1:turn 2:outcome 3:flags 4:batch`,
+	"FindAttemptsSQL":      `0:ord 1:how`,
+	"AdditionOfJobSQL":     `0:first_node 1:nodes`,
+	"AppendOfKeySQL":       `0:first_node 1:nodes`,
+	"AdditionsSQL":         `0:first_node 1:nodes 2:by_node 3:at_once`,
+	"HeadersOfWorkflowSQL": `0:headers`,
+	"CascadesSQL":          `0:node 1:cursor`,
+	"OpenMembersSQL":       `0:node`,
+	"TakenNamesSQL":        `0:name`,
+	"WaitingJobsSQL":       `0:node 1:run_at 2:deadline_at 3:opts`,
+	"StoreStepsSQL":        `0:workflow_id 1:node 2:name`,
+	"LostKeysSQL":          `0:key 1:holder`,
+
+	// These are read with Scan, which also goes by position.
+	"FindStepsSQL":              `0:ord 1:running 2:result`,
+	"FindDoneSQL":               `0:workflow_id 1:node 2:result`,
+	"TextFindLoneJobs":          `0:workflow_id`,
+	"TextDeleteResurrectedJobs": `0:workflow_id`,
+	"TextDeleteMisplacedJobs":   `0:workflow_id`,
+}
+
+// neverRead are the queries that return a column only because they begin with SELECT.
+var neverRead = []string{"FenceSQL", "WriteCommitRecordSQL", "SetIdleTimeoutSQL", "LockLoneJobsSQL", "LockKeysSQL", "PassKeysSQL"}
+
+func TestColumnsAreWhereTheyAreRead(t *testing.T) {
+	conn, err := openStore(t).Pool().Acquire(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Release()
+	queries := exportedQueries(t)
+	for name := range byPosition {
+		if queries[name] == "" {
+			t.Errorf("db.%s is not a query; remove it from byPosition", name)
+		}
+	}
+	for name, sql := range queries {
+		described, err := conn.Conn().Prepare(t.Context(), "", sql)
+		if err != nil {
+			t.Errorf("db.%s: %v", name, err)
+			continue
+		}
+		var got []string
+		for i, f := range described.Fields {
+			got = append(got, fmt.Sprintf("%d:%s", i, f.Name))
+		}
+		want := strings.Fields(byPosition[name])
+		if !slices.Equal(got, want) && !slices.Contains(neverRead, name) {
+			t.Errorf("db.%s returns\n\t%s\nbut byPosition expects\n\t%s", name, got, want)
+		}
+	}
+}
+
+// exportedQueries returns the SQL texts that package db exports, by name. Only these can be
+// run without the functions that sqlc generates.
+func exportedQueries(t *testing.T) map[string]string {
+	t.Helper()
+	files, err := filepath.Glob("../../internal/gen/db/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	values := map[string]ast.Expr{}
+	for _, name := range files {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for n := range ast.Preorder(file) {
+			if spec, ok := n.(*ast.ValueSpec); ok && len(spec.Values) == 1 {
+				values[spec.Names[0].Name] = spec.Values[0]
+			}
+		}
+	}
+	queries := map[string]string{}
+	for name, value := range values {
+		alias, ok := value.(*ast.Ident)
+		if !ok || !token.IsExported(name) {
+			continue
+		}
+		text, ok := values[alias.Name].(*ast.BasicLit)
+		if !ok {
+			t.Fatalf("db.%s is not the text of a query", name)
+		}
+		if queries[name], err = strconv.Unquote(text.Value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return queries
+}
