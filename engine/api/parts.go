@@ -35,7 +35,7 @@ const maxParts = 100_000
 // errPartsGone: the caller has to begin anew, and clients do.
 var errPartsGone = errors.New("parts of this request are missing; send all of it again")
 
-// joiner makes whole requests of those that come in parts (see signpost.Part). What
+// joiner makes whole requests of those that come in parts (see header.Part). What
 // is behind it sees one request, when its last part is there.
 type joiner struct {
 	next   http.Handler

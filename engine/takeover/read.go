@@ -267,7 +267,7 @@ type ExpiredJob struct {
 	Turn   int32
 	Batch  int32 // -1: a lone job
 	Flags  int32
-	Reason string // its error, if it is not running: policy.PastWait or policy.PastDeadline
+	Reason string // its error, if it is not running: retry.PastWait or retry.PastDeadline
 }
 
 // Expired lists jobs whose time is over, the oldest first, leased ones among
