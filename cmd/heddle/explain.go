@@ -7,6 +7,7 @@ import (
 	"github.com/heddle-io/heddle/internal/cli/dial"
 	"github.com/heddle-io/heddle/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 func (p *program) explain() *cobra.Command {
@@ -65,7 +66,10 @@ func reasons(cmd *cobra.Command, e *dial.Engine, n node) (*heddlev1.JobServiceEx
 		}
 		answer.State = res.Msg.GetWorkflow().GetState()
 	}
-	client, err := e.Client()
+	addr, caller, interceptor := e.Connection()
+	client, err := heddle.NewClient(heddle.ClientConfig{
+		Addrs: []string{addr}, HTTPClient: caller, Interceptors: []connect.Interceptor{interceptor}, RetryFor: -1,
+	})
 	if err != nil {
 		return nil, err
 	}

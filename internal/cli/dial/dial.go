@@ -20,7 +20,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // Target is where to call, and as whom.
@@ -98,11 +97,10 @@ func (t Target) Open() (*Engine, error) {
 	}, nil
 }
 
-// Client returns a client of the SDK, which does more than a single call does.
-func (e *Engine) Client() (*heddle.Client, error) {
-	return heddle.NewClient(heddle.ClientConfig{
-		Addrs: []string{e.at}, HTTPClient: e.caller, Interceptors: []connect.Interceptor{e.target.interceptor()}, RetryFor: -1,
-	})
+// Connection returns what another client, such as the SDK's, needs to call the same engine
+// as the same caller.
+func (e *Engine) Connection() (addr string, caller *http.Client, interceptor connect.Interceptor) {
+	return e.at, e.caller, e.target.interceptor()
 }
 
 const (
