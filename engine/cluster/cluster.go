@@ -1,6 +1,6 @@
-// Package cluster owns this node's part among the others: who leads, who may join,
-// how nodes call each other, and whether the database is the cluster's. raftsched
-// decides who leads and who votes.
+// Package cluster (internal to the engine, not API) owns this node's part among the others:
+// who leads, who may join, how nodes call each other, and whether the database is the
+// cluster's. raftsched decides who leads and who votes.
 //
 // A Cluster is made before the node's scheduler, which needs its Peers and the
 // store that Open returns. It starts no goroutine but those of Run.

@@ -1,7 +1,7 @@
-// Package finish owns the way of an attempt from its end to the written fact: it
-// takes the reports of workers and what the scheduler finds, applies the jobs'
-// retry policies, and writes the ends in groups. What nobody runs any more ends
-// here too, when its time is up.
+// Package finish (internal to the engine, not API) owns the way of an attempt from its end
+// to the written fact: it takes the reports of workers and what the scheduler finds,
+// applies the jobs' retry policies, and writes the ends in groups. What nobody runs any
+// more ends here too, when its time is up.
 //
 // A Completer starts one goroutine per flusher and one for the ends that the
 // scheduler finds; Stop waits for them. Its methods may be called by anyone, at

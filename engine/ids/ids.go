@@ -1,5 +1,6 @@
-// Package ids finds workflows by the beginning of their ids, since people do not type 36
-// characters. An id begins with its time, so the beginning is a range of the primary keys.
+// Package ids (internal to the engine, not API) finds workflows by the beginning of their
+// ids, since people do not type 36 characters. An id begins with its time, so the beginning
+// is a range of the primary keys.
 package ids
 
 import (

@@ -1,7 +1,7 @@
-// Package lead owns what changes jobs, but for the ends of attempts: submissions,
-// commands, operations on many jobs, and the work that only the leader does in
-// the background, from expiry to retention. New work of the leader is a function
-// in Lead's list.
+// Package lead (internal to the engine, not API) owns what changes jobs, but for the ends
+// of attempts: submissions, commands, operations on many jobs, and the work that only the
+// leader does in the background, from expiry to retention. New work of the leader is a
+// function in Lead's list.
 //
 // Every node has a Work. Submissions are written by any of them; the others are
 // done by the node that leads, as long as Lead runs. Its goroutines are those of

@@ -1,7 +1,7 @@
-// Package link lets replicas call each other that know no more of each other than what
-// their database says: addresses, and the fingerprint of a certificate that each of
-// them makes when it starts. Both sides of a connection check it. Whoever may write
-// the database is a replica, and nobody else.
+// Package link (internal to the engine, not API) lets replicas call each other that know no
+// more of each other than what their database says: addresses, and the fingerprint of a
+// certificate that each of them makes when it starts. Both sides of a connection check it.
+// Whoever may write the database is a replica, and nobody else.
 //
 // The package starts no goroutine that outlives its call.
 package link

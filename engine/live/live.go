@@ -1,6 +1,6 @@
-// Package live owns what open pages and waiting callers follow: the views of the
-// admin page, which are read once for all who look at them, the changes and ends
-// of watched workflows, and the counts of jobs by second and minute.
+// Package live (internal to the engine, not API) owns what open pages and waiting callers
+// follow: the views of the admin page, which are read once for all who look at them, the
+// changes and ends of watched workflows, and the counts of jobs by second and minute.
 //
 // Its types start goroutines that end with the context they were given. Their
 // methods may be called by anyone, at the same time.

@@ -1,4 +1,5 @@
-// Package logs keeps what running jobs tell: how far they are, and what they log.
+// Package logs (internal to the engine, not API) keeps what running jobs tell: how far they
+// are, and what they log.
 //
 // Progress is in the leader's memory while a job runs, and in the database afterwards. Lines
 // are written as they come, those of many jobs together. While there are some to write, the

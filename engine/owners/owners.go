@@ -1,6 +1,6 @@
-// Package owners knows whose the sessions and leases are, so that a caller with the role
-// worker acts only on its own work. An owner is the name of a token, or the name that
-// Config.Authorize returns.
+// Package owners (internal to the engine, not API) knows whose the sessions and leases are,
+// so that a caller with the role worker acts only on its own work. An owner is the name of
+// a token, or the name that Config.Authorize returns.
 //
 // The owner of a session is in the replicated log. A session that has none there, because an
 // earlier release opened it or its caller had no name, belongs to the first caller that uses

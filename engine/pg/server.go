@@ -1,6 +1,6 @@
-// Package pg is the connection to Postgres: the pools with their settings, how long
-// the server has been silent, errors that leave a COMMIT in doubt, and the
-// database's clock. It knows no tables.
+// Package pg (internal to the engine, not API) is the connection to Postgres: the pools
+// with their settings, how long the server has been silent, errors that leave a COMMIT in
+// doubt, and the database's clock. It knows no tables.
 //
 // Open starts a goroutine that gives up what waits for a silent server, and one that
 // opens and closes the connections of the pools; Close waits for them. Everything may be used by several goroutines.

@@ -1,5 +1,5 @@
-// Package routes owns the dictionary of the pairs of queue and kind: the table routes,
-// and what a node has cached of it.
+// Package routes (internal to the engine, not API) owns the dictionary of the pairs of
+// queue and kind: the table routes, and what a node has cached of it.
 package routes
 
 import (

@@ -1,6 +1,6 @@
-// Package rules keeps the limits that people set. Only the leader writes them, and
-// tells its dispatcher of all of them after each change; a new leader reads them when it
-// takes over. The package starts no goroutine.
+// Package rules (internal to the engine, not API) keeps the limits that people set. Only
+// the leader writes them, and tells its dispatcher of all of them after each change; a new
+// leader reads them when it takes over. The package starts no goroutine.
 package rules
 
 import (

@@ -1,6 +1,7 @@
-// Package seat lets engines that share nothing but a database find out which of them
-// leads. A row, the seat, names it. The log of who runs what is in tables, and only
-// who has the seat can write it: each write checks the term in its own transaction.
+// Package seat (internal to the engine, not API) lets engines that share nothing but a
+// database find out which of them leads. A row, the seat, names it. The log of who runs
+// what is in tables, and only who has the seat can write it: each write checks the term in
+// its own transaction.
 //
 // Every replica looks at the seat a few times a second. The look of the one that has
 // it is its beat. Another replica takes the seat when it is free, or when it has seen

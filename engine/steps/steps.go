@@ -1,6 +1,6 @@
-// Package steps keeps what handlers store of their work: results of steps, which the next
-// attempt of a job finds, and ends of jobs that a handler has committed in a transaction
-// of its own.
+// Package steps (internal to the engine, not API) keeps what handlers store of their work:
+// results of steps, which the next attempt of a job finds, and ends of jobs that a handler
+// has committed in a transaction of its own.
 //
 // Only the leader stores steps. While there are some to write, the package runs one
 // goroutine, and Wait waits for it. Its methods may be called by anyone, at the same time.

@@ -1,5 +1,5 @@
-// Package takeover lets a new leader take over: it shuts out the one before it, and
-// reads from the tables what the scheduler hands out.
+// Package takeover (internal to the engine, not API) lets a new leader take over: it shuts
+// out the one before it, and reads from the tables what the scheduler hands out.
 package takeover
 
 import (

@@ -1,6 +1,6 @@
-// Package unique owns the keys of work that exists only once: which run holds a key
-// (the table unique_keys), and which run answers for a submission that had one (the
-// table keyed).
+// Package unique (internal to the engine, not API) owns the keys of work that exists only
+// once: which run holds a key (the table unique_keys), and which run answers for a
+// submission that had one (the table keyed).
 //
 // A run takes its key in the transaction that creates it, and loses it in the one
 // that ends it. Whoever locks runs and keys locks the runs first, and keys in their

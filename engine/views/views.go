@@ -1,6 +1,6 @@
-// Package views reads the facts for people and programs: lists and search, the graph
-// of a workflow with its timeline and paths, why a job does not run, statistics,
-// and which jobs an operation on many takes. It writes nothing.
+// Package views (internal to the engine, not API) reads the facts for people and programs:
+// lists and search, the graph of a workflow with its timeline and paths, why a job does not
+// run, statistics, and which jobs an operation on many takes. It writes nothing.
 //
 // What people look at goes over a pool of its own, so that it never holds up the
 // work. Every method may be called from several goroutines; there are none of its

@@ -1,6 +1,6 @@
-// Package waits ends the nodes that wait for signals, and those that wait for somebody's
-// decision, which is a signal, too. Only the leader does so. The package
-// starts no goroutine.
+// Package waits (internal to the engine, not API) ends the nodes that wait for signals, and
+// those that wait for somebody's decision, which is a signal, too. Only the leader does so.
+// The package starts no goroutine.
 package waits
 
 import (

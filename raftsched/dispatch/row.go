@@ -1,7 +1,7 @@
-// Package dispatch decides which waiting poll gets which ready job. It is plain
-// data without goroutines, clocks or I/O: the scheduler's one loop owns a
-// Dispatcher, tells it what happened and what time it is, and carries out what
-// it asks for.
+// Package dispatch (internal to the engine, not API) decides which waiting poll gets which
+// ready job. It is plain data without goroutines, clocks or I/O: the scheduler's one loop
+// owns a Dispatcher, tells it what happened and what time it is, and carries out what it
+// asks for.
 package dispatch
 
 import (

@@ -1,6 +1,6 @@
-// Package fsm is the replicated state of the scheduler: members, sessions and
-// leases, and the commands that change them. It is deterministic: no clock, no
-// randomness, no I/O. Every node of a cluster applies the same commands in the
+// Package fsm (internal to the engine, not API) is the replicated state of the scheduler:
+// members, sessions and leases, and the commands that change them. It is deterministic: no
+// clock, no randomness, no I/O. Every node of a cluster applies the same commands in the
 // same order and holds the same state at the same index (I11).
 package fsm
 

@@ -1,8 +1,8 @@
-// Package wire turns messages of the API into values of the engine and refuses
-// those that are not sound. It is pure: no network, no database, no clock. Its
-// errors wrap model.ErrInvalid and name the field, in the words of the proto,
-// and the value. The handlers of engine/api use it, and the import of submissions
-// written in users' own transactions.
+// Package wire (internal to the engine, not API) turns messages of the API into values of
+// the engine and refuses those that are not sound. It is pure: no network, no database, no
+// clock. Its errors wrap model.ErrInvalid and name the field, in the words of the proto,
+// and the value. The handlers of engine/api use it, and the import of submissions written
+// in users' own transactions.
 package wire
 
 import (

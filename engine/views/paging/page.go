@@ -1,5 +1,6 @@
-// Package paging divides long lists into pages: positions, the tokens that stand for them, and
-// searches that stop when their time is spent. It runs no SQL and starts no goroutine.
+// Package paging (internal to the engine, not API) divides long lists into pages:
+// positions, the tokens that stand for them, and searches that stop when their time is
+// spent. It runs no SQL and starts no goroutine.
 package paging
 
 import (
