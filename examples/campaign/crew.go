@@ -33,7 +33,7 @@ func startCrew(ctx context.Context, o options, l *local.Local, box *inbox, book 
 		ctx, end := context.WithCancel(ctx)
 		c := &crew{end: end, done: make(chan error, 1)}
 		office := &office{post: newPostOffice(box.addr, slots), ledger: book}
-		go func() { c.done <- work(ctx, l.URL, office) }()
+		go func() { c.done <- work(ctx, l.URL, office, o.verbose) }()
 		return c, nil
 	}
 	self, err := os.Executable()
@@ -43,7 +43,7 @@ func startCrew(ctx context.Context, o options, l *local.Local, box *inbox, book 
 	c := &crew{}
 	for range 2 {
 		cmd := exec.Command(self, "worker", l.URL, box.addr)
-		cmd.Env = append(os.Environ(), "CAMPAIGN_DSN="+l.DSN)
+		cmd.Env = append(os.Environ(), "CAMPAIGN_DSN="+l.DSN, fmt.Sprint("CAMPAIGN_VERBOSE=", o.verbose))
 		cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 		input, err := cmd.StdinPipe()
 		if err == nil {
@@ -106,13 +106,13 @@ func workerMain(ctx context.Context, args []string) error {
 		return err
 	}
 	defer book.pool.Close()
-	return work(ctx, args[0], &office{post: newPostOffice(args[1], slots), ledger: book})
+	return work(ctx, args[0], &office{post: newPostOffice(args[1], slots), ledger: book}, os.Getenv("CAMPAIGN_VERBOSE") == "true")
 }
 
 // work serves the campaign's jobs until ctx ends.
-func work(ctx context.Context, engine string, o *office) error {
+func work(ctx context.Context, engine string, o *office, verbose bool) error {
 	defer o.post.close()
-	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{engine}, Logger: quiet})
+	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{engine}, Logger: workerLog(verbose)})
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
@@ -59,6 +58,7 @@ type options struct {
 	refuse, busy float64
 	tolerance    float64
 	killWorker   bool
+	verbose      bool
 	stay         time.Duration
 }
 
@@ -76,6 +76,7 @@ func parse(args []string) (o options, err error) {
 	fs.Float64Var(&o.busy, "busy", 0.05, "share of the addresses that it puts off once or twice")
 	fs.Float64Var(&o.tolerance, "tolerance", 2, "percent of the mails that may fail")
 	fs.BoolVar(&o.killWorker, "kill-worker", false, "run the workers as processes, and kill one of them half way")
+	fs.BoolVar(&o.verbose, "verbose", false, "also show what the workers log about mails that are refused or put off")
 	fs.DurationVar(&o.stay, "stay", 0, "how long the page stays afterwards; Ctrl+C ends it (default: 10m on a terminal, else 0s)")
 	if err := fs.Parse(args); err != nil {
 		return o, err
@@ -308,5 +309,3 @@ func (b *bar) end() {
 		fmt.Fprintln(b.out)
 	}
 }
-
-var quiet = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))

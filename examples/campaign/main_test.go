@@ -40,9 +40,21 @@ func finish(t *testing.T, args ...string) (line []string, out string) {
 	return found[1:], b.String()
 }
 
+// captureLog collects what the workers in this process log.
+func captureLog(t *testing.T) *strings.Builder {
+	var log strings.Builder
+	logOutput = &log
+	t.Cleanup(func() { logOutput = os.Stderr })
+	return &log
+}
+
 func TestCampaign(t *testing.T) {
 	rounds.Usual(t)
+	log := captureLog(t)
 	n, out := finish(t)
+	if strings.Contains(log.String(), "SMTP error") {
+		t.Errorf("the log names single mails:\n%s", log)
+	}
 	if n[0] == "0" || n[1] == "0" || n[2] == "0" || n[3] != "0" {
 		t.Errorf("sent, refused, retried, duplicates: %v\n%s", n, out)
 	}
@@ -89,7 +101,11 @@ func TestPageStays(t *testing.T) {
 func TestFailureBranch(t *testing.T) {
 	rounds.Usual(t)
 	file := save(t, "email,name\r\n\r\na@example.org,\"A, a\"\r\nb@example.org,Bé\r\na@example.org,again\r\n")
-	n, out := finish(t, "-recipients", file, "-skip-bad-rows", "-refuse", "1", "-busy", "0")
+	log := captureLog(t)
+	n, out := finish(t, "-recipients", file, "-skip-bad-rows", "-refuse", "1", "-busy", "0", "-verbose")
+	if !strings.Contains(log.String(), "SMTP error 550") {
+		t.Errorf("-verbose does not name the refused mails:\n%s", log)
+	}
 	if n[0] != "0" || n[1] != "2" || !strings.Contains(out, "the report lists 2 refused addresses") {
 		t.Errorf("%v\n%s", n, out)
 	}
