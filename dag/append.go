@@ -8,6 +8,9 @@ func (d *decider) append(i int, e *Event) error {
 	if !ok {
 		return nil
 	}
+	if d.nodes[b].Flow {
+		return refused("only the function of %s can add nodes to it; start a job that adds nodes inside Flow.Batch", noun(&d.nodes[b]))
+	}
 	if !d.nodes[b].IsBatch {
 		return invalid("%s is not a batch; nodes can only be appended to a batch", noun(&d.nodes[b]))
 	}
@@ -22,13 +25,7 @@ func (d *decider) append(i int, e *Event) error {
 		return nil
 	}
 	first := len(d.nodes)
-	if err := d.addNodes(b, e.New); err != nil {
-		return err
-	}
-	if err := d.addEdges(b, first, e.Edges); err != nil {
-		return err
-	}
-	if err := d.addCounters(first); err != nil {
+	if err := d.grow(b, e); err != nil {
 		return err
 	}
 	if e.Force {
@@ -42,6 +39,21 @@ func (d *decider) append(i int, e *Event) error {
 	}
 	d.push(b)
 	return nil
+}
+
+// grow puts the nodes and edges of an event into a batch or flow.
+func (d *decider) grow(b int32, e *Event) error {
+	if len(e.New) == 0 {
+		return nil
+	}
+	first := len(d.nodes)
+	if err := d.addNodes(b, e.New); err != nil {
+		return err
+	}
+	if err := d.addEdges(b, first, e.Edges); err != nil {
+		return err
+	}
+	return d.addCounters(first)
 }
 
 // cancelAdded hands a cancel of the batches around them down to the nodes that a job has added: see AddedBy.
@@ -125,7 +137,7 @@ func (d *decider) addNodes(b int32, news []Node) error {
 		n.State, n.Outcome, n.Released, n.Cancelled, n.Running = Blocked, None, false, false, false
 		n.Cascade, n.ReleasedBy, n.HasChildren, n.Life = NoCascade, 0, false, 0
 		n.Total, n.NumSucceeded, n.NumFailed, n.NumCancelled, n.NumSkipped = 0, 0, 0, 0, 0
-		n.Lo, n.Hi = 0, -1
+		n.Lo, n.Hi, n.Call = 0, -1, d.nodes[at].Flow
 		if n.IsBatch {
 			n.Lo, n.Hi = n.ID+1, n.ID
 		}
@@ -144,10 +156,10 @@ func (d *decider) addNodes(b int32, news []Node) error {
 		}
 	}
 	// The range of an older batch covers its new members; other nodes may lie
-	// in it too.
+	// in it too. The calls of a flow are in no range outside it.
 	for id := target; id != NoBatch; {
 		a, ok := d.find(id)
-		if !ok {
+		if !ok || d.nodes[a].Flow {
 			return nil
 		}
 		n := d.touch(a)

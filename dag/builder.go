@@ -147,7 +147,7 @@ func (b *Builder) add(def *Def) Node {
 
 	n := Node{
 		ID: ID(id), Batch: ID(b.batch[id]), IsBatch: def.IsBatch,
-		Hold: def.Hold, Cleanup: def.Cleanup, Wait: def.Wait && !def.IsBatch,
+		Hold: def.Hold, Cleanup: def.Cleanup, Wait: def.Wait && !def.IsBatch, Flow: def.Flow && !def.IsBatch,
 		Join: def.Join, HasChildren: children > 0,
 	}
 	n.Need = n.required(parents)

@@ -35,6 +35,8 @@ func (d *decider) bringDown(s int32, force bool) {
 		case n.State == Ended:
 		case n.IsBatch:
 			d.bringDownBatch(s, force)
+		case n.Flow && n.State == Released && (n.Begun || n.Running):
+			d.stopFlow(s, force)
 		case n.Running:
 			if !n.Cancelled {
 				d.touch(s).Cancelled = true

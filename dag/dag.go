@@ -84,6 +84,9 @@ type Node struct {
 	Cleanup bool // follows its edges even inside a cancelled batch
 	Open    bool // batch: does not end until sealed
 	Wait    bool // job: waits for a signal, a decision or a time, and no worker runs it
+	Flow    bool // job: it holds nodes of its own, and waits for them without a worker
+	Call    bool // it lies directly in a flow
+	Filling bool // batch: does not start until its flow has added all of it
 
 	State     State
 	Outcome   Outcome // of an ended node
@@ -92,6 +95,12 @@ type Node struct {
 	Running   bool    // job: a session holds, or may hold, a lease
 	Withdrawn bool    // wait: skipped, as its children went on without it; it counts as never released
 	Life      int32   // raised by each reset of a retry
+
+	Begun    bool // flow: a round has stored something, so there may be work to undo
+	Stopping bool // flow: it was cancelled, and has to undo its work
+	Parked   bool // flow: it is released, but not due until something wakes it
+	Awaits   ID   // parked flow: the call whose end wakes it, or AnyCall; 0: none
+	Used     bool // call: its flow has acted on its outcome, which a retry therefore leaves alone
 
 	// Need and Slack mean something only while the node is blocked: edges that
 	// must still fire, and edges that may still die (I2).
@@ -104,7 +113,8 @@ type Node struct {
 	ReleasedBy ID
 
 	// Of batches: the range of the numbers of all members, nested ones inside
-	// (empty: Hi < Lo), direct members in all, and by outcome (I3).
+	// (empty: Hi < Lo), direct members in all, and by outcome (I3). Of a flow, Total
+	// counts the calls that have not ended.
 	Lo, Hi                                            ID
 	Total                                             int32
 	NumSucceeded, NumFailed, NumCancelled, NumSkipped int32

@@ -26,6 +26,7 @@ const (
 	markReachedStart
 	markReachedEnd
 	markRacing
+	markWoken
 	askedOut
 	askedIn
 	askedMembers
@@ -56,6 +57,7 @@ type decider struct {
 	passed   []int32 // skipped nodes that retries passed by, as their batch was cancelled
 	recount  []int32 // blocked nodes whose counters a retry made doubtful
 	racing   []int32 // waits that may have lost their race
+	flows    []int32 // flows that a retry took back, whose calls are still to be looked at
 
 	missing Missing
 	asked   map[ID]struct{}
@@ -118,6 +120,20 @@ func (d *decider) apply(i int, e *Event) error {
 	case Drop:
 		d.drop(e.Members)
 		return nil
+	case Call:
+		return d.call(i, e)
+	case Filled:
+		d.filled(e)
+		return nil
+	case Use:
+		return d.use(e)
+	case Park:
+		return d.park(e)
+	case Wake:
+		if s, ok := d.find(e.Node); ok && (e.Force || d.nodes[s].Parked) {
+			d.wake(s)
+		}
+		return nil
 	case Settle:
 		if s, ok := d.find(e.Node); ok {
 			d.push(s)
@@ -146,6 +162,8 @@ func (d *decider) report(e *Event) error {
 		return refused("%s has already ended (%s)", noun(n), n.Outcome)
 	case n.State == Blocked:
 		return refused("%s has not been released", noun(n))
+	case n.Flow && n.Total > 0:
+		return refused("%s has %d calls that have not ended", noun(n), n.Total)
 	}
 	o := e.Outcome
 	if o == Failed {
@@ -251,10 +269,10 @@ func (d *decider) membersOf(s int32) (stored, appended []ID) {
 func (d *decider) troubledOf(s int32) (stored, appended []ID) {
 	appended = d.members[d.nodes[s].ID]
 	p := d.put(s)
-	if p == nil || p.node.Total == 0 {
+	if p == nil || p.node.Total == 0 && !p.node.Flow {
 		return nil, appended
 	}
-	if p.have&haveMembers != 0 {
+	if p.have&haveMembers != 0 && !p.node.Flow {
 		return p.members, appended
 	}
 	if p.have&haveTroubled == 0 {
@@ -312,7 +330,7 @@ func (d *decider) changes() []Change {
 				marks &^= markReset | markEnded
 				n.Life, n.Need, n.Slack, n.ReleasedBy = p.node.Life, p.node.Need, p.node.Slack, p.node.ReleasedBy
 			}
-			if marks&(markReleased|markEnded|markReset|markTold|markCascade) == 0 && *n == p.node {
+			if marks&(markReleased|markEnded|markReset|markTold|markCascade|markWoken) == 0 && *n == p.node {
 				continue
 			}
 		}
@@ -323,6 +341,7 @@ func (d *decider) changes() []Change {
 			Ended:    marks&markEnded != 0,
 			Reset:    marks&markReset != 0,
 			Told:     marks&markTold != 0,
+			Woken:    marks&markWoken != 0 && n.State == Released && !n.Parked,
 			Cascade:  marks&markCascade != 0,
 		})
 	}

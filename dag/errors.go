@@ -28,6 +28,8 @@ func noun(n *Node) string {
 		return "the workflow"
 	case n.IsBatch:
 		return fmt.Sprintf("batch %d", n.ID)
+	case n.Flow:
+		return fmt.Sprintf("flow %d", n.ID)
 	}
 	return fmt.Sprintf("job %d", n.ID)
 }

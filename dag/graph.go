@@ -11,6 +11,7 @@ type Def struct {
 	Hold    bool
 	Cleanup bool
 	Wait    bool // jobs only: see Node.Wait
+	Flow    bool // jobs only: see Node.Flow
 
 	Open      bool      // batches only
 	Tolerance Tolerance // batches only

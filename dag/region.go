@@ -34,6 +34,19 @@ const (
 	// that have failed or were cancelled. What has succeeded or is running stays, and so
 	// does what lies in a cancelled batch. Only a Retry with Downstream brings them back.
 	Drop
+	// Call adds New nodes with their Edges for the running flow Flow. Node is that flow, or a
+	// batch that it is filling.
+	Call
+	// Filled lets the batch Node start, which was added with Filling.
+	Filled
+	// Use marks the calls Members of the flow Node as used.
+	Use
+	// Park ends a round of the flow Node, which then waits for one of the calls Members; AnyCall
+	// may be among them. With Force, the next round is due at once.
+	Park
+	// Wake makes the flow Node due if it is parked. With Force, it does so for any flow that is
+	// not Running.
+	Wake
 )
 
 // Event is something that happened to a graph.
@@ -41,12 +54,14 @@ type Event struct {
 	Kind       Kind
 	Node       ID
 	Outcome    Outcome // Report
-	Force      bool    // Cancel; Append: see AddedBy
+	Force      bool    // Cancel; Append: see AddedBy; Retry: also a flow that has succeeded
+	Fresh      bool    // Retry: flows are to forget their calls, so those are not taken back
+	Flow       ID      // Call
 	Downstream bool    // Retry
 	New        []Node  // Append: ID, Batch, IsBatch, options, Join, Lo/Hi/Total; numbered from the workflow's next number
 	Edges      []Edge  // Append: only into new nodes
 	Inside     bool    // Append by a running job of the batch (returned graph, AddNow): without Force dropped, not refused, if the batch is cancelled
-	Members    []ID    // Step, Drop
+	Members    []ID    // Step, Drop, Use, Park
 	Last       bool    // Step
 }
 
@@ -65,6 +80,7 @@ type Change struct {
 	Ended    bool // ended by this decision, by the rules (not the Report itself): skipped, cancelled, or a batch's outcome
 	Reset    bool // a retry took it back: a job that had ended moves from the history to the open jobs
 	Told     bool // a running job that is to be told to cancel
+	Woken    bool // a released flow is due now
 	Cascade  bool // Node.Cascade was started by this decision: its cursor begins at the first member, also if one of that kind was pending
 }
 
@@ -73,7 +89,7 @@ type Missing struct {
 	Nodes    []ID // these nodes
 	Out      []ID // all edges out of these nodes, and their children as nodes
 	In       []ID // all edges into these nodes, and their parents as nodes
-	Members  []ID // all direct members of these batches, as nodes
+	Members  []ID // all direct members of these batches, as nodes; of a flow, the calls that have not ended will do
 	Troubled []ID // the direct members of these batches that are batches, or ended other than succeeded
 }
 

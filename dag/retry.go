@@ -10,6 +10,10 @@ func (d *decider) retry(e *Event) error {
 	if err := d.enclosed(s); err != nil {
 		return err
 	}
+	if err := d.settled(s); err != nil {
+		return err
+	}
+	d.flows = d.flows[:0]
 	n := &d.nodes[s]
 	if n.IsBatch {
 		if err := d.retryBatch(s); err != nil {
@@ -17,7 +21,7 @@ func (d *decider) retry(e *Event) error {
 		}
 	} else {
 		switch err := retriable(n, "retried"); {
-		case err == nil:
+		case err == nil, e.Force && n.Flow && n.Outcome == Succeeded:
 		case !n.Wait || n.Outcome != Succeeded:
 			return err
 		case !e.Downstream:
@@ -30,12 +34,19 @@ func (d *decider) retry(e *Event) error {
 			return err
 		}
 	}
+	d.unskipPassed()
+	d.closeOver()
+	if !e.Fresh {
+		d.reopenCalls()
+	}
+	return nil
+}
+
+func (d *decider) unskipPassed() {
 	for _, s := range d.passed {
 		d.unskip(s)
 	}
 	d.passed = d.passed[:0]
-	d.closeOver()
-	return nil
 }
 
 // dismiss takes the outcome of a job back as if it ran again, and reports its
@@ -55,9 +66,14 @@ func (d *decider) dismiss(e *Event) error {
 	if err := retriable(n, "dismissed"); err != nil {
 		return err
 	}
+	if err := d.settled(s); err != nil {
+		return err
+	}
+	d.flows = d.flows[:0]
 	d.reset(s, false)
 	n.State, n.Running = Released, true // as if it ran, so that nobody skips, releases or withdraws it
 	d.closeOver()
+	d.reopenCalls()
 	d.settle()
 	d.end(s, Succeeded)
 	return nil
@@ -107,7 +123,14 @@ func (d *decider) retryBatch(s int32) error {
 	if n.State == Ended && n.Outcome == Skipped || d.doomed(s) || n.State != Ended && fate == fateSkip {
 		return refused("%s was skipped; retry the nodes that it waited for", noun(n))
 	}
-	found := false
+	if !d.resetTroubled(s) {
+		return refused("nothing in %s failed or was cancelled", noun(&d.nodes[s]))
+	}
+	return nil
+}
+
+// resetTroubled does the work of retryBatch, and reports whether there was any.
+func (d *decider) resetTroubled(s int32) (found bool) {
 	stack := []int32{s}
 	for len(stack) > 0 {
 		b := stack[len(stack)-1]
@@ -143,10 +166,7 @@ func (d *decider) retryBatch(s int32) error {
 			}
 		}
 	}
-	if !found {
-		return refused("nothing in %s failed or was cancelled", noun(&d.nodes[s]))
-	}
-	return nil
+	return found
 }
 
 // unmark takes a cancel of a batch back. A cancel still on its way down stops;
@@ -171,7 +191,9 @@ func (d *decider) reset(s int32, unrun bool) {
 	n := d.touch(s)
 	if n.State == Ended {
 		if n.Batch != NoBatch {
-			if b, ok := d.find(n.Batch); ok {
+			if b, ok := d.find(n.Batch); ok && d.nodes[b].Flow {
+				d.touch(b).Total++
+			} else if ok {
 				d.touch(b).count(n.Outcome, -1)
 			}
 		}
@@ -183,7 +205,10 @@ func (d *decider) reset(s int32, unrun bool) {
 		n.Released = false
 	}
 	if !n.IsBatch {
-		n.Cancelled = false
+		n.Cancelled, n.Stopping = false, false
+	}
+	if n.Flow {
+		d.flows = append(d.flows, s)
 	}
 	n.Cascade = NoCascade
 	n.State = Blocked

@@ -24,6 +24,8 @@ func (d *decider) look(s int32) {
 	case Released:
 		if n.IsBatch && n.unended() == 0 {
 			d.endReleased(s)
+		} else if n.Flow && n.Parked && n.Cancelled && n.Total == 0 {
+			d.endByRule(s, Cancelled)
 		}
 	}
 }
@@ -43,7 +45,7 @@ func (d *decider) lookBlocked(s int32) {
 		return
 	}
 	doomed := n.Slack < 0
-	ready := n.Need <= 0
+	ready := n.Need <= 0 && !n.Filling
 	if !doomed && ready && !faulty(faultGateIgnored) {
 		open, ok := d.gateOpen(n)
 		if !ok {
@@ -306,7 +308,7 @@ func (d *decider) end(s int32, o Outcome) {
 	n := d.touch(s)
 	n.State = Ended
 	n.Outcome = o
-	n.Running = false
+	n.Running, n.Parked, n.Awaits = false, false, 0
 	n.Cascade = NoCascade
 	parent, hold := n.ID, n.Hold && !faulty(faultHoldIgnored)
 	stored, appended := d.outOf(s)
@@ -321,7 +323,9 @@ func (d *decider) end(s int32, o Outcome) {
 		}
 	}
 	if batch := d.nodes[s].Batch; batch != NoBatch {
-		if b, ok := d.find(batch); ok {
+		if b, ok := d.find(batch); ok && d.nodes[b].Flow {
+			d.callEnded(b, parent)
+		} else if ok {
 			n := d.touch(b)
 			n.count(o, 1)
 			if n.unended() == 0 {
