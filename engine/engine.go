@@ -206,7 +206,9 @@ func (e *Engine) start(ctx context.Context) error {
 		Written: func(finishes []model.Finish, flushed []model.Flushed) {
 			e.tally.Ended(e.clock.now(), finishes, flushed)
 		},
-		Effects: func(eff *model.Effects) { e.work.Effects(eff) },
+		WakeFlows:   func(ctx context.Context, jobs []uid.Job) error { return e.work.WakeFlows(ctx, jobs) },
+		StopOverdue: func(ctx context.Context, job uid.Job) error { return e.work.StopOverdue(ctx, job) },
+		Effects:     func(eff *model.Effects) { e.work.Effects(eff) },
 		Throttled: func(ctx context.Context, job uid.Job, lane dispatch.Lane, resource string, wait time.Duration) (bool, error) {
 			return e.work.Throttled(ctx, job, lane, resource, wait)
 		},
@@ -299,6 +301,7 @@ func (e *Engine) nodeConfig() raftsched.Config {
 	}
 	c.Features = e.cfg.features
 	c.TimeoutOf = func(opts []byte) time.Duration { return retry.Decode(opts).Timeout }
+	c.Untimed = tables.FlagFlow // their timeouts apply to each step
 	c.CancelTold = func(flags int32) bool { return flags&tables.FlagCancelled != 0 }
 	c.DeadProcess = e.deadProcess
 	c.Lead = func(ctx context.Context, epoch uint64) {

@@ -58,7 +58,8 @@ RETURNING workflow_id, node, batch, outcome, flags, join_k, life, released_by, t
 -- name: RequeueJobs :many
 WITH u AS (
     UPDATE jobs j
-       SET entered = coalesce(j.entered, j.xmin), turn = j.turn + 1, attempt = j.attempt + r.counted, losses = j.losses + CASE WHEN r.how = 2 THEN 1 ELSE 0 END,
+       SET entered = coalesce(j.entered, j.xmin), turn = j.turn + 1, attempt = least(j.attempt::int4 + r.counted, 32766),
+           losses = least(j.losses::int4 + CASE WHEN r.how = 2 THEN 1 ELSE 0 END, 32767),
            run_at = CASE WHEN r.how = 4 THEN j.run_at ELSE now() + r.delay * interval '1 microsecond' END,
            expires_at = least(CASE WHEN r.wait > 0 THEN now() + (r.delay + r.wait) * interval '1 microsecond' END, j.deadline_at)
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@lone::bool[]) AS lone,

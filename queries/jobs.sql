@@ -90,8 +90,8 @@ SELECT j.expires_at, (j.expires_at <= now())::bool AS past FROM jobs j WHERE j.e
 -- name: ExpiredJobs :many
 SELECT j.workflow_id, j.node, j.route, j.turn, j.batch, j.flags, j.key, j.priority, (j.deadline_at IS NOT NULL AND j.deadline_at <= now())::bool AS deadline
   FROM jobs j
- WHERE j.expires_at <= now() AND j.state + 0 = 1
-   AND (j.deadline_at <= now() OR NOT EXISTS (SELECT 1 FROM workflows w WHERE w.id = j.workflow_id AND w.flags & 1 <> 0))
+ WHERE j.expires_at <= now() AND (j.state + 0 = 1 OR j.flags & 8192 <> 0)
+   AND (j.deadline_at <= now() OR j.flags & 8192 <> 0 OR NOT EXISTS (SELECT 1 FROM workflows w WHERE w.id = j.workflow_id AND w.flags & 1 <> 0))
  ORDER BY j.expires_at LIMIT @lim;
 
 -- name: NextExpiry :many

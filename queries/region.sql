@@ -23,7 +23,7 @@ WITH RECURSIVE up AS (
 SELECT CASE WHEN j.node IS NOT NULL THEN 0 WHEN b.node IS NOT NULL THEN 2 ELSE -1 END::int2 AS kind, e.workflow_id, e.child AS node,
        coalesce(j.batch, b.parent) AS batch, coalesce(j.state, b.state) AS state, b.outcome, (coalesce(j.flags, b.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
        coalesce(j.need, b.need) AS need, coalesce(j.slack, b.slack) AS slack, coalesce(j.join_k, b.join_k) AS join_k, coalesce(j.life, b.life) AS life,
-       coalesce(j.released_by, b.released_by) AS released_by, j.turn, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped,
+       coalesce(j.released_by, b.released_by) AS released_by, j.turn, b.lo, b.hi, coalesce(j.members, b.total) AS total, b.succeeded, b.failed, b.cancelled, b.skipped,
        b.tolerance_count, b.tolerance_percent, b.priority, j.opts, j.attempt, e.parent, e.on_set
   FROM p
   JOIN edges e ON e.workflow_id = p.id AND e.parent = p.node
@@ -48,7 +48,7 @@ SELECT 2::int2 AS kind, b.workflow_id, b.node, b.parent AS batch, b.state, b.out
 WITH r AS (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node)
 SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
-       j.turn, 0::int4 AS lo, 0::int4 AS hi, 0::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
+       j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 UNION ALL
@@ -77,7 +77,7 @@ SELECT e.workflow_id, e.parent, e.child, e.on_set
 WITH r AS (SELECT unnest(@ids::uuid[]) AS id, unnest(@batches::int4[]) AS batch, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi, unnest(@troubled::bool[]) AS troubled)
 SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
-       j.turn, 0::int4 AS lo, 0::int4 AS hi, 0::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
+       j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node BETWEEN r.lo AND r.hi AND j.batch = r.batch
  WHERE NOT r.troubled
@@ -212,17 +212,18 @@ INSERT INTO audit (workflow_id, node, action, note, author) VALUES (@id, @node, 
 
 -- A lone job's row, locked; none if an append has made it a graph meanwhile.
 -- name: LockLone :many
-SELECT 0::int2 AS kind, j.turn, j.state, 0::int2 AS outcome, coalesce(j.flags, 0)::int4 AS flags, j.attempt, j.priority, j.opts, j.name
+SELECT 0::int2 AS kind, j.turn, j.state, 0::int2 AS outcome, coalesce(j.flags, 0)::int4 AS flags, j.attempt, j.priority, j.opts, j.name, j.life
   FROM jobs j WHERE j.workflow_id = @id AND j.node = 1 AND j.batch IS NULL FOR UPDATE;
 
 -- name: LockFinishedLone :many
-SELECT 1::int2 AS kind, f.turn, 2::int2 AS state, f.outcome, coalesce(f.flags, 0)::int4 AS flags, f.attempt, f.priority, f.opts, f.name
+SELECT 1::int2 AS kind, f.turn, 2::int2 AS state, f.outcome, coalesce(f.flags, 0)::int4 AS flags, f.attempt, f.priority, f.opts, f.name, f.life
   FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = 1 AND f.batch IS NULL FOR UPDATE;
 
--- A lone job becomes node 1 of a graph.
+-- A lone job becomes node 1 of a graph. That of a flow gets the name of its kind.
 -- name: AdoptWorkflow :exec
-INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, state, outcome)
-VALUES (@id, @created_at, CASE WHEN @state::int2 = 2 THEN now() END, 2, @flags, 1, @succeeded, @failed, @cancelled, @state::int2, @outcome);
+INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, state, outcome, name)
+VALUES (@id, @created_at, CASE WHEN @state::int2 = 2 THEN now() END, 2, @flags, 1, @succeeded, @failed, @cancelled, @state::int2, @outcome,
+        (SELECT substr(r.kind, 6) FROM jobs j JOIN routes r ON r.id = j.route WHERE j.workflow_id = @id AND j.node = 1 AND j.flags & 4096 <> 0));
 
 -- name: AdoptJob :exec
 UPDATE jobs SET entered = coalesce(entered, xmin), batch = 0 WHERE workflow_id = @id AND node = 1 AND batch IS NULL;
@@ -249,7 +250,8 @@ INSERT INTO append_keys (workflow_id, key, first_node, nodes) VALUES (@id, @key,
 
 -- Jobs of a workflow that wait with a limit, to begin their wait anew.
 -- name: WaitingJobs :many
-SELECT j.node, j.run_at, j.deadline_at, j.opts FROM jobs j WHERE j.workflow_id = @id AND j.state + 0 = 1 AND j.expires_at IS NOT NULL;
+SELECT j.node, j.run_at, j.deadline_at, j.opts FROM jobs j WHERE j.workflow_id = @id AND j.state + 0 = 1 AND j.expires_at IS NOT NULL
+   AND coalesce(j.flags, 0) & 524288 = 0;
 
 -- name: SetWaits :exec
 UPDATE jobs j

@@ -86,9 +86,16 @@ SELECT d.workflow_id, d.node, d.result
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[d.workflow_id]) AND j.node = d.node AND coalesce(j.life, 0) = d.life;
 
 -- name: RemoveSteps :exec
-WITH d AS (DELETE FROM done_jobs WHERE workflow_id = ANY(@ids::uuid[]))
+-- With all that flows have stored.
+WITH d AS (DELETE FROM done_jobs WHERE workflow_id = ANY(@ids::uuid[])),
+     c AS (DELETE FROM calls WHERE workflow_id = ANY(@ids::uuid[])),
+     f AS (DELETE FROM flows WHERE workflow_id = ANY(@ids::uuid[])),
+     m AS (DELETE FROM messages WHERE workflow_id = ANY(@ids::uuid[]))
 DELETE FROM steps WHERE workflow_id = ANY(@ids::uuid[]);
 
 -- name: RemoveStepsOfDay :exec
-WITH d AS (DELETE FROM done_jobs WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid)
+WITH d AS (DELETE FROM done_jobs WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid),
+     c AS (DELETE FROM calls WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid),
+     f AS (DELETE FROM flows WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid),
+     m AS (DELETE FROM messages WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid)
 DELETE FROM steps WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid;

@@ -48,8 +48,9 @@ SELECT work FROM keyed WHERE workflow_id = @id;
 UPDATE unique_keys SET next_id = @next_id::uuid, next_body = @next_body::bytea, next_at = coalesce(next_at, now()) WHERE key = @key;
 
 -- name: HasStarted :one
--- Whether a job of a run has ended, or begun in vain.
-SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = @id))::bool;
+-- Whether a job of a run has ended, or begun in vain, or a flow has made a call.
+SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = @id)
+        OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = @id))::bool;
 
 -- name: LockKeys :exec
 -- The first of three at the end of runs: see PassKeys and FreeKeys. All of it comes

@@ -83,6 +83,9 @@ type Config struct {
 	// TimeoutOf reads the timeout of one attempt from a row's options; 0: none.
 	// Nil: no attempt has one. Called from one goroutine at a time.
 	TimeoutOf func(opts []byte) time.Duration
+	// Untimed are bits of a row's flags. If one of them is set, neither the timeout nor the
+	// deadline of the row ends its attempts.
+	Untimed int32
 	// CancelTold tells from a row's flags that its running job was told to
 	// cancel: a new leader tells it again. Nil: none was.
 	CancelTold func(flags int32) bool

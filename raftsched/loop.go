@@ -240,6 +240,9 @@ func (l *loop) uncount(a *attempt) {
 // deadline of an attempt, by which its holder should have reported: its own
 // timeout or the end of all attempts, and the grace.
 func (l *loop) deadline(row *dispatch.Row, granted int64) int64 {
+	if row.Flags&l.cfg.Untimed != 0 {
+		return 0
+	}
 	end := row.DeadlineAt
 	if l.cfg.TimeoutOf != nil && len(row.Opts) > 0 {
 		if t := l.cfg.TimeoutOf(row.Opts); t > 0 {

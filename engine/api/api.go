@@ -109,7 +109,7 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	mux := http.NewServeMux()
 	workflows := &workflows{
 		limits: config.Limits, scheduler: deps.Scheduler, reader: deps.Reader, ids: deps.IDs, pages: deps.Pages, submitter: deps.Submitter,
-		commander: deps.Commander, watcher: deps.Watcher, own: ownWork{deps.Owners}, errors: coded{config.Logger},
+		commander: deps.Commander, flows: deps.Flows, watcher: deps.Watcher, own: ownWork{deps.Owners}, errors: coded{config.Logger},
 	}
 	mux.Handle(heddlev1connect.NewWorkflowServiceHandler(workflows, people...))
 	mux.Handle(heddlev1connect.NewApprovalServiceHandler(&approvals{workflows, deps.Pages, config.PublicURL}, people...))
@@ -128,7 +128,7 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	mux.Handle(heddlev1connect.NewLiveServiceHandler(&live{deps.Live}, people...))
 	mux.Handle(heddlev1connect.NewSessionServiceHandler(&sessions{sessions: deps.Sessions, commander: deps.Commander}, people...))
 	mux.Handle(heddlev1connect.NewWorkerServiceHandler(&worker{
-		limits: config.Limits, ttl: config.SessionTTL, scheduler: deps.Scheduler, completer: deps.Completer, steps: deps.Steps, logs: deps.Logs,
+		limits: config.Limits, ttl: config.SessionTTL, scheduler: deps.Scheduler, completer: deps.Completer, steps: deps.Steps, flows: deps.Flows, commander: deps.Commander, logs: deps.Logs,
 		reader: workflows.reader, followers: followers, own: workflows.own, leadership: deps.Routing.Leadership,
 	}, workers...))
 	mux.Handle(heddlev1connect.NewOperationServiceHandler(&operations{deps.Operations}, people...))

@@ -36,6 +36,10 @@ func readable(answer proto.Message) {
 	switch m := answer.(type) {
 	case *heddlev1.WaitResponse:
 		m.ResultJson = jsonText(m.GetResult())
+	case *heddlev1.PostResponse:
+		m.ReplyJson = jsonText(m.GetReply())
+	case *heddlev1.PublishedResponse:
+		m.StateJson = jsonText(m.GetState())
 	case *heddlev1.JobServiceGetResponse:
 		readableJobs(m.GetJob())
 	case *heddlev1.JobServiceListResponse:

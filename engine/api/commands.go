@@ -78,11 +78,18 @@ func (s *workflows) Retry(ctx context.Context, req *connect.Request[heddlev1.Ret
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.target(ctx, req.Msg)
-	if err != nil {
-		return nil, err
+	m, jobs := req.Msg, 0
+	id, node, err := s.target(ctx, m)
+	switch {
+	case m.GetFromCall() != "":
+		jobs, err = s.retryFrom(ctx, m)
+	case errors.Is(err, model.ErrNotFound) && m.GetDownstream():
+		if n, failed := s.retryFrom(ctx, m); !errors.Is(failed, model.ErrNotFound) {
+			jobs, err = n, failed
+		}
+	case err == nil:
+		jobs, err = s.commander.Retry(ctx, id, node, m.GetDownstream(), m.GetFresh())
 	}
-	jobs, err := s.commander.Retry(ctx, id, node, req.Msg.GetDownstream(), req.Msg.GetFresh())
 	if err != nil {
 		return nil, err
 	}

@@ -39,6 +39,7 @@ type Deps struct {
 	Scheduler Scheduler
 	Completer Completer
 	Steps     Steps
+	Flows     Flows
 	Logs      Logs
 	Commander Commander
 	Watcher   Watcher
@@ -170,6 +171,12 @@ type Commander interface {
 	Append(ctx context.Context, req Append) (first dag.ID, n int32, created bool, err error)
 	Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) error
 	Retry(ctx context.Context, id uid.Workflow, node dag.ID, downstream, fresh bool) (jobs int, err error)
+	// RetryFrom lets a flow forget a call and all later ones, and run again.
+	RetryFrom(ctx context.Context, id uid.Workflow, node dag.ID, call string, downstream bool) (jobs int, err error)
+	// CancelCalls cancels calls for a round of their flow.
+	CancelCalls(ctx context.Context, lease LeaseRef, calls []dag.ID) error
+	// Post puts a message into the mailbox of a flow.
+	Post(ctx context.Context, p model.Post) model.Posted
 	// Signal ends the node that waits for it.
 	Signal(ctx context.Context, job uid.Job, s model.Signal) (model.Signalled, error)
 	// Link lets whoever has a secret with this hash decide about an approval, once.

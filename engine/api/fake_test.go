@@ -410,3 +410,15 @@ func (f *fake) Holders(string, int) ([]raftsched.Holder, error) { return nil, ni
 func (f *fake) Holding(uid.Job) (raftsched.Holder, []string, error) {
 	return raftsched.Holder{}, nil, nil
 }
+
+func (f *fake) RetryFrom(_ context.Context, _ uid.Workflow, node dag.ID, call string, downstream bool) (int, error) {
+	return 1, f.ask(command{"retry from", node, downstream, call})
+}
+
+func (f *fake) CancelCalls(_ context.Context, lease LeaseRef, _ []dag.ID) error {
+	return f.ask(command{"cancel calls", dag.ID(lease.Job.Node), false, ""})
+}
+
+func (f *fake) Post(_ context.Context, p model.Post) model.Posted {
+	return model.Posted{Run: p.To.Workflow, Err: f.ask(command{"post", dag.ID(p.To.Node), false, p.Signal + " " + string(p.Value)})}
+}

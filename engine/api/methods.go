@@ -30,6 +30,8 @@ var methods = map[string]row{
 	rpc.WorkflowServiceRetryProcedure:        {forOperators, toLeader, brief},
 	rpc.WorkflowServiceDismissProcedure:      {forOperators, toLeader, brief},
 	rpc.WorkflowServiceSignalProcedure:       {forOperators, toLeader, brief},
+	rpc.WorkflowServicePostProcedure:         {forOperators, toLeader, long},
+	rpc.WorkflowServicePublishedProcedure:    {forViewers, anyNode, brief},
 	rpc.WorkflowServiceGiveUpProcedure:       {forOperators, toLeader, brief},
 	rpc.WorkflowServiceSealProcedure:         {forOperators, toLeader, brief},
 	rpc.WorkflowServicePauseProcedure:        {forOperators, toLeader, brief},
@@ -49,6 +51,9 @@ var methods = map[string]row{
 	rpc.WorkerServiceCloseSessionProcedure: {forWorkers, ofWorker, brief},
 	rpc.WorkerServiceReadStepsProcedure:    {forWorkers, ofWorker, brief},
 	rpc.WorkerServiceStoreStepsProcedure:   {forWorkers, ofWorker, brief},
+	rpc.WorkerServiceReadCallsProcedure:    {forWorkers, ofWorker, brief},
+	rpc.WorkerServiceStoreCallsProcedure:   {forWorkers, ofWorker, brief},
+	rpc.WorkerServiceCancelCallsProcedure:  {forWorkers, ofWorker, brief},
 	rpc.WorkerServiceTellProcedure:         {forWorkers, ofWorker, brief},
 
 	rpc.AccessServiceWhoAmIProcedure: {forAnybody, anyNode, brief},

@@ -116,7 +116,7 @@ func allowed(code string) bool {
 // method that is in no list fails the test.
 var (
 	operators = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Append WorkflowService/Cancel
-		WorkflowService/Retry WorkflowService/Dismiss WorkflowService/Signal WorkflowService/GiveUp WorkflowService/Seal WorkflowService/Pause
+		WorkflowService/Retry WorkflowService/Dismiss WorkflowService/Signal WorkflowService/Post WorkflowService/GiveUp WorkflowService/Seal WorkflowService/Pause
 		WorkflowService/Resume WorkflowService/Delete QueueService/Pause QueueService/Resume JobService/RunNow
 		SessionService/Drain OperationService/Start OperationService/Stop ScheduleService/Put ScheduleService/Apply
 		ScheduleService/Trigger ScheduleService/Pause ScheduleService/Resume ScheduleService/Delete ScheduleService/Backfill
@@ -133,7 +133,7 @@ var (
 		ScheduleService/Preview ScheduleService/Calendar LimitService/List LimitService/Resources ApprovalService/List
 		ProgressService/Get ProgressService/Logs`)
 	workers = words(`WorkerService/OpenSession WorkerService/Poll WorkerService/Report WorkerService/Heartbeat WorkerService/CloseSession
-		WorkerService/ReadSteps WorkerService/StoreSteps WorkerService/Tell`)
+		WorkerService/ReadSteps WorkerService/StoreSteps WorkerService/ReadCalls WorkerService/StoreCalls WorkerService/CancelCalls WorkerService/Tell`)
 	peers   = words(`PeerService/Meet PeerService/Join PeerService/Hint PeerService/Describe PeerService/Reach PeerService/Replace`)
 	anybody = words(`AccessService/WhoAmI AccessService/Login AccessService/Logout ApprovalService/Open ApprovalService/Answer`)
 	// forHandlers are what a worker's handlers may beside: Append under a lease,

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -61,11 +62,33 @@ func (s *workflows) Wait(ctx context.Context, req *connect.Request[heddlev1.Wait
 	if lease != nil {
 		defer s.waiters.enter(*lease, id)()
 	}
-	res, err := s.await(ctx, id, node, timeout)
+	res, err := s.awaitLast(ctx, id, node, timeout)
 	if err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(res), nil
+}
+
+// awaitLast is await, but goes on with the runs that Again starts from a flow.
+func (s *workflows) awaitLast(ctx context.Context, id uid.Workflow, node dag.ID, timeout time.Duration) (*heddlev1.WaitResponse, error) {
+	end := time.Now().Add(timeout)
+	for run := id; ; {
+		res, err := s.await(ctx, run, node, time.Until(end))
+		if err != nil {
+			return nil, err
+		}
+		if run != id {
+			res.ContinuedBy = run.String()
+		}
+		if _, continued := flow.ContinuedBy(res.GetResult()); !continued || node != dag.Root {
+			return res, nil
+		}
+		last, err := s.flows.LastRun(ctx, run)
+		if err != nil || last == run {
+			return res, err
+		}
+		run = last
+	}
 }
 
 // patience gives how long a call may take; unset: usual.

@@ -41,6 +41,8 @@ type worker struct {
 	completer Completer
 	reader    Reader
 	steps     Steps
+	flows     Flows
+	commander Commander
 	logs      Logs
 	followers *followers
 	own       ownWork

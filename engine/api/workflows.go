@@ -24,6 +24,7 @@ type workflows struct {
 	pages     Pages
 	submitter Submitter
 	commander Commander
+	flows     Flows
 	watcher   Watcher
 }
 

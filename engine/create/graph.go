@@ -55,7 +55,7 @@ func (g *GraphPlanner) Node(n *model.NewNode) (*JobRow, error) {
 	if n.Batch != nil {
 		def.Open, def.Tolerance = n.Batch.Open, n.Batch.Tolerance
 	} else {
-		def.Kind = n.Job.Kind
+		def.Kind, def.Flow = n.Job.Kind, n.Job.Flow
 	}
 	node := g.structure.Add(def)
 	var inherited int16

@@ -138,6 +138,9 @@ func (p *Planner) Job(number int32, n *model.NewNode, batch int32, inherited int
 	if row.maxAttempts == 0 {
 		row.maxAttempts = retry.DefaultAttempts
 	}
+	if j.Flow {
+		row.Flags = tables.FlagFlow
+	}
 	if len(j.Args) > tables.PayloadThreshold {
 		row.Args, row.Payload = nil, j.Args
 		row.Flags |= tables.ArgsFlags(len(j.Args))

@@ -81,6 +81,9 @@ type Config struct {
 	// HasPlace reports whether a running job keeps others from starting: by a limit, a unique
 	// key or the overlap of a schedule.
 	HasPlace func(context.Context, uid.Job) (bool, error)
+	// WakeFlows makes parked flows due, and StopOverdue cancels a flow whose deadline is over.
+	WakeFlows   func(context.Context, []uid.Job) error
+	StopOverdue func(context.Context, uid.Job) error
 	// Wait is how long a report waits for its answer.
 	Wait time.Duration
 	// Written is told what a flush has written, before the reports are answered.
@@ -185,8 +188,7 @@ func invalid(why string) model.Reported {
 }
 
 var (
-	reportWritten = model.Reported{Verdict: model.Written}
-	reportStale   = model.Reported{Verdict: model.Stale, Reason: "the lease is gone"}
+	reportStale = model.Reported{Verdict: model.Stale, Reason: "the lease is gone"}
 )
 
 // New makes a completer; nothing runs before Start.
@@ -321,6 +323,9 @@ func (c *Completer) enqueue(ctx context.Context, session uint64, reports []model
 // sizeOf is how many bytes a report keeps.
 func sizeOf(r *model.Report) int {
 	size := len(r.Result) + len(r.Error)
+	if r.Round != nil {
+		size += r.Round.Size
+	}
 	if r.Then == nil {
 		return size
 	}

@@ -20,7 +20,7 @@ func (f *flusher) acceptDone(group []*item, finishes []model.Finish) error {
 	var jobs []uid.Job
 	for i := range finishes {
 		e := &finishes[i]
-		if group[i].end.Done || e.Ending == model.EndLost || !e.Again && e.Ending != model.EndSucceeded {
+		if e.Round == nil && (group[i].end.Done || e.Ending == model.EndLost || !e.Again && e.Ending != model.EndSucceeded) {
 			jobs = append(jobs, e.Job)
 		}
 	}

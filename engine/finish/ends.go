@@ -24,7 +24,7 @@ func lostEnd(e raftsched.End, now int64) attemptEnd {
 		end.Ran = time.Duration(max(now-e.Lease.GrantedAt, 0)) * time.Microsecond
 	}
 	if e.Reason == raftsched.EndTimeout {
-		end.Ending, end.Error = model.EndTimeout, "the attempt was silent for longer than its heartbeat timeout"
+		end.Ending, end.Error = model.EndTimeout, "the attempt overran its time limit, and its worker did not report it"
 		return end
 	}
 	if e.Reason == raftsched.EndUnreported {
@@ -54,6 +54,9 @@ func decide(f *model.Finish, e attemptEnd, j heldJob, now int64, rnd float64) {
 		f.Ago = time.Duration(max(now-e.found, 0)) * time.Microsecond
 	}
 	switch {
+	case ofFlow(&e, &j):
+		decideFlow(f, &e, &j, rnd)
+		return
 	case e.Ending == model.EndSucceeded:
 		f.Result, f.Then = e.Result, e.Then
 		return

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched"
@@ -32,7 +33,11 @@ func (c *Completer) Expire(ctx context.Context) (next time.Time, err error) {
 		if err != nil {
 			return time.Time{}, err
 		}
-		ended, leased, release, err := c.holdDue(ctx, due)
+		rest, err := c.expireFlows(ctx, due)
+		if err != nil {
+			return time.Time{}, err
+		}
+		ended, leased, release, err := c.holdDue(ctx, rest)
 		if err != nil {
 			return time.Time{}, err
 		}
@@ -141,7 +146,7 @@ func (c *Completer) endOverdue(ctx context.Context, leased []fsm.Lease) error {
 	limit := c.cfg.Now() - deadlineGrace.Microseconds()
 	var ends []raftsched.End
 	for i, j := range jobs {
-		if j.deadlineAt != 0 && j.deadlineAt <= limit {
+		if j.deadlineAt != 0 && j.deadlineAt <= limit && j.flags&tables.FlagFlow == 0 {
 			_, worker, _ := c.sched.LeaseOf(leased[i].Job)
 			ends = append(ends, raftsched.End{Lease: leased[i], Reason: raftsched.EndTimeout, Worker: worker})
 		}

@@ -212,6 +212,8 @@ func (f *flusher) done(group []*item, finishes []model.Finish, flushed []model.F
 		switch {
 		case flushed[i].Err != nil:
 			// Nothing was written of it; the lease stands.
+		case finishes[i].Ending == model.EndStored:
+			// The round goes on under its lease.
 		case group[i].lease.ID != 0:
 			ended = append(ended, group[i].lease)
 		case !flushed[i].Stale:
@@ -229,7 +231,7 @@ func (f *flusher) done(group []*item, finishes []model.Finish, flushed []model.F
 		case flushed[i].Stale:
 			it.call.answer(it.index, reportStale)
 		default:
-			it.call.answer(it.index, reportWritten)
+			it.call.answer(it.index, model.Reported{Verdict: model.Written, Round: flushed[i].Round})
 		}
 	}
 	c.cfg.Effects(effects)

@@ -88,15 +88,11 @@ func (c commander) Append(ctx context.Context, req api.Append) (first dag.ID, n 
 	}
 	ask := store.AppendRequest{Reign: &reign, ID: req.ID, Batch: req.Batch, Chunk: req.Chunk, Key: req.Key}
 	if req.Lease != nil {
-		admissions, leases := w.node.Admit(req.Lease.Session, []raftsched.HeldLease{{Job: req.Lease.Job, ID: req.Lease.ID}})
-		switch admissions[0] {
-		case raftsched.Admitted:
-			ask.Lease = &leases[0]
-		case raftsched.Stale:
-			return 0, 0, false, api.ErrStaleLease
-		default:
-			return 0, 0, false, api.ErrNotLeader
+		lease, err := w.Admit(*req.Lease)
+		if err != nil {
+			return 0, 0, false, err
 		}
+		ask.Lease = &lease
 	}
 	first, err = Find(ctx, w, req.ID, func() (first dag.ID, err error) {
 		mark := w.node.Begin()
@@ -110,9 +106,15 @@ func (c commander) Append(ctx context.Context, req api.Append) (first dag.ID, n 
 
 // Cancel implements api.Commander.
 func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) error {
-	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased []int32) (model.Effects, error) {
-		return c.w.store.Cancel(ctx, reign, id, node, force, leased)
-	})
+	cancel := func(id uid.Workflow) error {
+		return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased []int32) (model.Effects, error) {
+			return c.w.store.Cancel(ctx, reign, id, node, force, leased)
+		})
+	}
+	if node > 1 {
+		return cancel(id)
+	}
+	return c.w.onLastRun(ctx, id, cancel)
 }
 
 // Retry implements api.Commander.
@@ -126,8 +128,8 @@ func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, down
 
 // Dismiss implements api.Commander.
 func (c commander) Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, result []byte) error {
-	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, _ []int32) (model.Effects, error) {
-		return c.w.store.Dismiss(ctx, reign, id, node, result)
+	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased []int32) (model.Effects, error) {
+		return c.w.store.Dismiss(ctx, reign, id, node, result, leased...)
 	})
 }
 
@@ -147,6 +149,10 @@ func (c commander) Seal(ctx context.Context, id uid.Workflow, node dag.ID) error
 
 // SetPaused implements api.Commander.
 func (c commander) SetPaused(ctx context.Context, id uid.Workflow, paused bool) error {
+	return c.w.onLastRun(ctx, id, func(id uid.Workflow) error { return c.setPaused(ctx, id, paused) })
+}
+
+func (c commander) setPaused(ctx context.Context, id uid.Workflow, paused bool) error {
 	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, _ []int32) (model.Effects, error) {
 		c.w.pauses.Lock()
 		defer c.w.pauses.Unlock()
@@ -251,5 +257,6 @@ func (w *Work) Effects(eff *model.Effects) {
 		pace.Wake(w.wakes.cascades)
 	}
 	w.wakes.expect(eff.Ready)
+	w.wakes.expectAt(eff.Expires)
 	w.waiting.add(eff)
 }

@@ -30,7 +30,16 @@ type feature struct {
 const freeOnFailure = "unique keys that a failure frees"
 
 // features of this release.
-type features struct{ unique, schedules, limits, steps, waits feature }
+type features struct {
+	unique, schedules, limits, steps, waits feature
+	// flows is when all members were last seen to run flows. One of an earlier release may join later.
+	flows atomic.Pointer[time.Time]
+}
+
+func (f *features) flowsChecked() bool {
+	at := f.flows.Load()
+	return at != nil && time.Since(*at) < time.Second
+}
 
 func (f *features) init() {
 	f.unique.name, f.unique.what = fsm.FeatureUnique, "unique keys"
@@ -66,6 +75,11 @@ func (w *Work) mayAdd(ctx context.Context, nodes []model.NewNode) error {
 	if !w.features.newerNodes(nodes) {
 		return nil
 	}
+	if slices.ContainsFunc(nodes, isFlow) {
+		if err := w.mayFlows(ctx); err != nil {
+			return err
+		}
+	}
 	if slices.ContainsFunc(nodes, limited) {
 		if err := w.uses(ctx, &w.features.limits); err != nil {
 			return err
@@ -81,13 +95,31 @@ func (w *Work) mayAdd(ctx context.Context, nodes []model.NewNode) error {
 func (w *Work) MaySteps(ctx context.Context) error { return w.uses(ctx, &w.features.steps) }
 
 func (f *features) newerNodes(nodes []model.NewNode) bool {
-	return !f.limits.used.Load() && slices.ContainsFunc(nodes, limited) || !f.waits.used.Load() && slices.ContainsFunc(nodes, isWait)
+	return !f.limits.used.Load() && slices.ContainsFunc(nodes, limited) || !f.waits.used.Load() && slices.ContainsFunc(nodes, isWait) ||
+		!f.flowsChecked() && slices.ContainsFunc(nodes, isFlow)
 }
 
 // limited: the job has a tenant or names resources.
 func limited(n model.NewNode) bool { return n.Job != nil && resource.Packed(n.Job.Key) }
 
 func isWait(n model.NewNode) bool { return n.Job != nil && n.Job.Queue == model.WaitQueue }
+
+func isFlow(n model.NewNode) bool { return n.Job != nil && n.Job.Flow }
+
+// mayFlows answers nil if all members can run flows, with whatever those may call.
+func (w *Work) mayFlows(ctx context.Context) error {
+	if err := w.allHave(fsm.AbilitiesFlows, "flows"); err != nil {
+		return err
+	}
+	if err := w.uses(ctx, &w.features.limits); err != nil {
+		return err
+	}
+	if err := w.uses(ctx, &w.features.waits); err != nil {
+		return err
+	}
+	w.features.flows.Store(new(time.Now()))
+	return nil
+}
 
 // uses answers nil if the cluster uses a feature.
 func (w *Work) uses(ctx context.Context, f *feature) error {
@@ -110,9 +142,12 @@ func (w *Work) uses(ctx context.Context, f *feature) error {
 }
 
 // allCan answers nil if no member is of a release that cannot do what, which is stored for whoever leads later.
-func (w *Work) allCan(what string) error {
+func (w *Work) allCan(what string) error { return w.allHave(1, what) }
+
+// allHave is allCan for what needs a level of fsm.Abilities.
+func (w *Work) allHave(level uint64, what string) error {
 	for _, m := range w.node.Status().Members {
-		if m.Version != "" && m.Features[fsm.Abilities] < fsm.AbilitiesNow {
+		if m.Version != "" && m.Features[fsm.Abilities] < level {
 			return fmt.Errorf("%w: engine %s (version %s) does not support %s; upgrade it", model.ErrRefused, m.ID, m.Version, what)
 		}
 	}

@@ -100,6 +100,7 @@ type Work struct {
 	awaited   *awaited
 	waiting   waiting
 
+	posts     posts
 	loops     loops
 	features  features
 	unkept    unkept

@@ -166,6 +166,11 @@ func (w *Work) mayRecur(ctx context.Context, all ...*heddlev1.Schedule) error {
 			}
 		}
 		nodes := s.GetWork().GetGraph().GetNodes()
+		if s.GetWork().GetFlow() != nil || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return n.GetFlow() != nil }) {
+			if err := w.mayFlows(ctx); err != nil {
+				return err
+			}
+		}
 		if limited(s.GetWork().GetJob()) || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return limited(n.GetJob()) }) {
 			if err := w.uses(ctx, &w.features.limits); err != nil {
 				return err

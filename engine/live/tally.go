@@ -80,7 +80,7 @@ func (t *Tally) Ended(now int64, finishes []model.Finish, flushed []model.Flushe
 	minute := now / 60e6
 	var sum *store.MinuteSum
 	for i := range finishes {
-		if flushed[i].Err != nil || flushed[i].Stale {
+		if flushed[i].Err != nil || flushed[i].Stale || flushed[i].Parked {
 			continue
 		}
 		f := &finishes[i]

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/recur"
 )
@@ -38,11 +39,11 @@ func checkWork(work *heddlev1.Submission) (nodes int, err error) {
 	if nodes = len(work.GetGraph().GetNodes()); nodes > maxWork {
 		return 0, wire.Invalid("work.graph", "%d nodes are over the limit of %d; let a job of the run add the others", nodes, maxWork)
 	}
-	if at := work.GetJob().GetRunAt(); at != nil {
+	if at := flow.Spec(work).GetRunAt(); at != nil {
 		return 0, wire.Invalid("work.job.run_at", "is set, but the schedule says when a run starts; use the option delay")
 	}
 	for i, n := range work.GetGraph().GetNodes() {
-		if n.GetJob().GetRunAt() != nil {
+		if flow.Spec(n).GetRunAt() != nil {
 			return 0, wire.Invalid("work.graph.nodes["+strconv.Itoa(i)+"].job.run_at", "is set, but the schedule says when a run starts; use the option delay")
 		}
 	}

@@ -83,18 +83,29 @@ func (s *Store) knowChunk(ctx context.Context, chunk *model.Chunk) error {
 // gives the event that adds them to batch. They inherit its priority, and the
 // headers of the workflow. Taken are the names among theirs that the batch has.
 func (g *graph) append(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, taken []string) (dag.Event, error) {
-	priority, headers := g.rows[batch].priority, g.inherited()
+	return g.appendAs(s, now, batch, chunk, taken, &inheritance{headers: jobOptions(g.headers).GetHeaders(), most: s.config.MaxNodes})
+}
+
+// appendAs is append for nodes that inherit something else.
+func (g *graph) appendAs(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, taken []string, heir *inheritance) (dag.Event, error) {
 	if g.added == nil {
 		g.added = newAddition(now)
 		g.added.first = g.nextNode
 	}
-	if most := s.config.MaxNodes; int(g.nextNode)-1+len(chunk.Nodes) > most {
-		return dag.Event{}, tables.Invalid("the workflow would have more than %d nodes; submit another one, or start the engine with a larger --max-nodes", most)
+	priority := heir.priority
+	if row, ok := g.rows[batch]; ok {
+		priority = row.priority
+	} else if b, ok := g.added.batches[batch]; ok {
+		priority = b.Priority
+	}
+	limits := s.bounds()
+	if limits.Nodes = heir.most; int(g.nextNode)-1+len(chunk.Nodes) > heir.most {
+		return dag.Event{}, tables.Invalid("the workflow would have more than %d nodes; submit another one, or start the engine with a larger --max-nodes", heir.most)
 	}
 	structure := chunkGraph(chunk, batch)
 	nodes, edges, err := structure.Grow(dag.Into{Batch: batch, First: dag.ID(g.nextNode), Taken: func(name string) bool {
 		return g.added.names[batchName{batch, name}] || slices.Contains(taken, name)
-	}}, s.bounds())
+	}}, limits)
 	if err != nil {
 		return dag.Event{}, create.AsInvalid(err)
 	}
@@ -115,7 +126,7 @@ func (g *graph) append(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk
 				Priority: create.FirstPriority(n.Batch.Priority, inherited), Name: n.Name,
 			}
 		} else {
-			n, err := headers.give(n)
+			n, err := heir.give(n)
 			if err != nil {
 				return dag.Event{}, err
 			}
@@ -158,7 +169,7 @@ func chunkGraph(chunk *model.Chunk, batch dag.ID) dag.Graph {
 		if n.Batch != nil {
 			def.Open, def.Tolerance = n.Batch.Open, n.Batch.Tolerance
 		} else {
-			def.Kind, def.Wait = n.Job.Kind, n.Job.Queue == model.WaitQueue
+			def.Kind, def.Wait, def.Flow = n.Job.Kind, n.Job.Queue == model.WaitQueue, n.Job.Flow
 		}
 		g.Nodes[i] = def
 	}
@@ -275,13 +286,30 @@ type lonely struct {
 func (g *graph) putLone(r tables.Raw) *lonely {
 	l := &lonely{kind: r.Int2(0), outcome: dag.Outcome(r.Int2(3)), name: r.Text(8)}
 	flags := r.Int4(4)
-	l.marks = tables.FlagReleased | flags&tables.FlagUnique
 	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(r.Int2(2)), Outcome: l.outcome, Hi: -1}
 	setRuleFlags(&job, flags)
 	job.Released = true
-	root := dag.Node{ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, State: dag.Released, Released: true, Lo: 1, Hi: 1, Total: 1}
+	if job.Flow {
+		job.Life = r.Int4(9)
+	}
+	if job.Parked {
+		job.State = dag.Released
+	}
 	if l.kind == rowFinished {
 		flags |= tables.FlagReleased
+	}
+	g.headers = r.Bytes(7)
+	g.region.Put(job)
+	g.rows[1] = nodeRow{kind: l.kind, flags: flags, turn: r.Int4(1), attempt: r.Int2(5), priority: r.Int2(6), opts: r.Bytes(7), was: job}
+	g.implyRoot(l, flags)
+	return l
+}
+
+// implyRoot puts the root that a lone job with these flags would have in a graph.
+func (g *graph) implyRoot(l *lonely, flags int32) {
+	l.marks = tables.FlagReleased | flags&(tables.FlagUnique|tables.FlagFlow)
+	root := dag.Node{ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, State: dag.Released, Released: true, Lo: 1, Hi: 1, Total: 1}
+	if l.kind == rowFinished {
 		root.State, root.Outcome = dag.Ended, l.outcome
 		switch l.outcome {
 		case dag.Succeeded:
@@ -292,12 +320,9 @@ func (g *graph) putLone(r tables.Raw) *lonely {
 			root.NumCancelled = 1
 		}
 	}
-	g.nextNode, g.headers = 2, r.Bytes(7)
-	g.region.Put(job)
+	g.nextNode = 2
 	g.region.Put(root)
-	g.rows[1] = nodeRow{kind: l.kind, flags: flags, turn: r.Int4(1), attempt: r.Int2(5), priority: r.Int2(6), opts: r.Bytes(7), was: job}
 	g.rows[dag.Root] = nodeRow{kind: rowBatch, flags: l.marks, was: root}
-	return l
 }
 
 // queue queues the birth of the workflow's row and the job's entry into it.

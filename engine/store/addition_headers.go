@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/resource"
 )
 
 // readHeaders queues the read of the workflow's headers, once.
@@ -20,21 +22,30 @@ func (g *graph) readHeaders(w *work) {
 	}
 }
 
-// inheritance gives the headers of a workflow to the jobs that are added to it.
+// inheritance is what jobs get that are added to a workflow: its headers, or what their flow hands down.
 type inheritance struct {
-	headers map[string]string
-	// The options of the last job, without and with them: neighbours mostly have the same.
+	headers  map[string]string
+	key      string // of a flow's row
+	priority int16  // of a flow
+	most     int    // nodes of the workflow
+	// The options of the last job, without and with the headers: neighbours mostly have the same.
 	own, merged []byte
 }
 
-func (g *graph) inherited() *inheritance {
-	return &inheritance{headers: jobOptions(g.headers).GetHeaders()}
-}
-
-// give returns a job with the headers under its own. n stays as it is: a flush may be repeated.
+// give returns a job with the headers, key and tenant under its own. n stays as it is: a flush may be repeated.
 func (h *inheritance) give(n *model.NewNode) (*model.NewNode, error) {
-	if len(h.headers) == 0 || n.Job.Queue == model.WaitQueue {
+	if len(h.headers) == 0 && h.key == "" || n.Job.Queue == model.WaitQueue {
 		return n, nil
+	}
+	node, job := *n, *n.Job
+	node.Job = &job
+	if h.key != "" {
+		own, from := resource.Unpack(job.Key), resource.Unpack(h.key)
+		own.Key, own.Tenant = cmp.Or(own.Key, from.Key), cmp.Or(own.Tenant, from.Tenant)
+		job.Key = own.Pack()
+	}
+	if len(h.headers) == 0 {
+		return &node, nil
 	}
 	if h.merged == nil || !bytes.Equal(h.own, n.Job.Opts) {
 		o, all := jobOptions(n.Job.Opts), maps.Clone(h.headers)
@@ -46,7 +57,6 @@ func (h *inheritance) give(n *model.NewNode) (*model.NewNode, error) {
 		}
 		h.own, h.merged = n.Job.Opts, merged
 	}
-	node, job := *n, *n.Job
-	job.Opts, node.Job = h.merged, &job
+	job.Opts = h.merged
 	return &node, nil
 }

@@ -76,6 +76,8 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(fmt.Errorf("%w: %s", model.ErrStale, req.Lease.Job))
 	case look.n > 0:
 		return look.first, look.n, false, model.Effects{}, nil
+	case g.single(1) && batch == dag.Root:
+		return fail(fmt.Errorf("%w: the run is a flow, and only its function can add nodes to it; post it a message", model.ErrRefused))
 	case !found:
 		return fail(fmt.Errorf("%w: batch %d", model.ErrNotFound, batch))
 	}
@@ -152,6 +154,7 @@ func (s *Store) lookAppend(w *work, gs *graphs, req *AppendRequest, batch dag.ID
 	}
 	gs.get(req.ID).readHeaders(w)
 	if batch != dag.Root {
+		w.each(gs.put, db.NodesByNumberSQL, []uid.Workflow{req.ID}, []int32{int32(batch)}) // it may be a flow
 		w.each(gs.put, db.BatchesUpSQL, []uid.Workflow{req.ID}, []int32{int32(batch)})
 	}
 	if names := outerNames(&req.Chunk); len(names) > 0 {

@@ -22,7 +22,7 @@ const (
 		11:released_by 12:turn 13:lo 14:hi 15:total 16:succeeded 17:failed 18:cancelled 19:skipped
 		20:tolerance_count 21:tolerance_percent 22:priority 23:opts 24:attempt`
 	// graph.putLone
-	loneColumns = `0:kind 1:turn 2:state 3:outcome 4:flags 5:attempt 6:priority 7:opts 8:name`
+	loneColumns = `0:kind 1:turn 2:state 3:outcome 4:flags 5:attempt 6:priority 7:opts 8:name 9:life`
 	// edgeOf
 	edgeColumns = `0:workflow_id 1:parent 2:child 3:on_set`
 )
@@ -44,6 +44,18 @@ var byPosition = map[string]string{
 	"NodesByNumberSQL": nodeColumns,
 	"MembersOfSQL":     nodeColumns,
 	"EdgesOfEndsSQL":   nodeColumns + ` 25:parent 26:on_set`,
+
+	"CallNodesSQL":      nodeColumns,
+	"FlowRowsSQL":       nodeColumns + ` 25:writes 26:key 27:listens`,
+	"SetFlowsSQL":       readyColumns,
+	"StartNextRunsSQL":  readyColumns,
+	"HaveMailSQL":       `0:ord`,
+	"FirstStartsSQL":    `0:ord 1:number 2:start`,
+	"MailboxSizesSQL":   `0:id 1:node 2:messages 3:bytes`,
+	"FindAddresseesSQL": `0:ord 1:run 2:scope 3:work 4:holds 5:flags 6:open 7:ended 8:graph 9:graph_flags 10:posted_to`,
+	"FlowHeadSQL":       `0:writes 1:life 2:flags 3:now 4:era 5:published_sum 6:unreached 7:args`,
+	"ReadMailSQL":       `0:number 1:signal 2:sent_at 3:body`,
+	"ReadCallsSQL":      `0:child 1:body 2:flags 3:outcome 4:ended_at 5:args 6:result 7:error 8:total 9:succeeded 10:failed 11:cancelled 12:skipped 13:bytes`,
 
 	"LockLoneSQL":         loneColumns,
 	"LockFinishedLoneSQL": loneColumns,

@@ -20,7 +20,11 @@ import (
 func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, force bool, leased []int32) (model.Effects, error) {
 	c := command{
 		name: "cancel", id: id, node: node, leased: leased,
-		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: force}} },
+		plan: func(h *held) error {
+			h.resume()
+			h.g.events = []dag.Event{{Kind: dag.Cancel, Node: h.node, Force: force}}
+			return nil
+		},
 	}
 	eff, _, err := s.run(ctx, reign, &c)
 	return eff, err
@@ -33,9 +37,7 @@ func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, 
 func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased []int32) (jobs int, eff model.Effects, err error) {
 	c := command{
 		name: "retry", id: id, node: node, leased: leased, fresh: fresh,
-		events: func(node dag.ID) []dag.Event {
-			return []dag.Event{{Kind: dag.Retry, Node: node, Downstream: downstream}}
-		},
+		plan: func(h *held) error { return h.retry(downstream, fresh) },
 	}
 	eff, jobs, err = s.run(ctx, reign, &c)
 	return jobs, eff, err
@@ -43,13 +45,13 @@ func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, n
 
 // Dismiss declares a failed or cancelled job succeeded, with a result that may
 // be nil.
-func (s *Store) Dismiss(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, result []byte) (eff model.Effects, err error) {
+func (s *Store) Dismiss(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, result []byte, leased ...int32) (eff model.Effects, err error) {
 	if len(result) > s.config.MaxBody {
 		return eff, tables.Invalid("the result has %d bytes, the limit is %d", len(result), s.config.MaxBody)
 	}
 	c := command{
 		name: "dismiss", id: id, node: node,
-		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Dismiss, Node: node}} },
+		plan: func(h *held) error { return h.dismiss(leased) },
 		after: func(w *work, node dag.ID) {
 			body, flags := result, int32(0)
 			if len(result) > tables.PayloadThreshold {
@@ -92,8 +94,11 @@ type command struct {
 	leased []int32
 	fresh  bool
 	events func(node dag.ID) []dag.Event
-	before func(w *work) error        // refuses it, behind the locks
-	after  func(w *work, node dag.ID) // queues more behind the rules' changes
+	plan   func(h *held) error // in place of events, if they depend on what is stored
+	// unaudited: the engine or a flow does it, not a person.
+	unaudited bool
+	before    func(w *work) error        // refuses it, behind the locks
+	after     func(w *work, node dag.ID) // queues more behind the rules' changes
 }
 
 // lockTries bounds how often a lone job that an append makes a graph meanwhile
@@ -162,13 +167,21 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 		}
 		node = 1
 	}
+	g := gs.get(c.id)
+	if node == dag.Root && g.single(1) {
+		node = 1
+	}
 	if c.before != nil {
 		if err := c.before(w); err != nil {
 			return fail(err)
 		}
 	}
-	g := gs.get(c.id)
-	g.events = c.events(node)
+	wr := &writer{fresh: c.fresh}
+	if c.plan == nil {
+		g.events = c.events(node)
+	} else if err := c.plan(&held{ctx: ctx, w: w, gs: gs, g: g, wr: wr, node: node}); err != nil {
+		return fail(err)
+	}
 	leased := func(uid.Workflow) ([]int32, error) { return c.leased, nil }
 	refused, err := gs.decide(ctx, w, leased)
 	if err == nil {
@@ -184,14 +197,15 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 	if err != nil {
 		return fail(err)
 	}
-	wr := &writer{fresh: c.fresh}
 	wr.add(g)
 	wr.queue(w)
 	g.dropKept(w)
 	if c.after != nil {
 		c.after(w, node)
 	}
-	w.queue(db.AddAuditSQL, c.id, int32(node), c.name, access.Note(ctx), access.From(ctx).Name)
+	if !c.unaudited {
+		w.queue(db.AddAuditSQL, c.id, int32(node), c.name, access.Note(ctx), access.From(ctx).Name)
+	}
 	if err := w.commit(ctx); err != nil {
 		return fail(err)
 	}

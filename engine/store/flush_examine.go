@@ -91,6 +91,9 @@ func (f *flush) find(ctx context.Context, w *work, items []int) ([]found, error)
 
 // holds tells whether the tables hold the item's end.
 func (x *found) holds(item *model.Finish) bool {
+	if item.Ending == model.EndStored {
+		return false
+	}
 	if item.Again && x.how == int16(item.Ending) {
 		return true
 	}
@@ -110,7 +113,7 @@ func (x *found) correct(item *model.Finish) bool {
 		return false
 	}
 	item.Batch, item.Flags = x.batch, x.flags
-	if item.Again && x.flags&tables.FlagCancelled != 0 {
+	if item.Again && x.flags&tables.FlagCancelled != 0 && !ofFlow(item) {
 		item.Ending, item.Again = model.EndCancelled, false
 	}
 	return true

@@ -2,6 +2,8 @@ package store
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
@@ -38,11 +40,8 @@ func (f *flush) knowThens(ctx context.Context, todo []int) (ok []int, err error)
 			f.items[i].Then = nil
 			item = &f.items[i]
 		}
-		if returns(item) {
-			if f.now, err = f.s.clock.Now(ctx); err != nil {
-				return nil, err
-			}
-			if err := f.s.knowChunk(ctx, item.Then); isInput(err) {
+		if returns(item) || item.Round != nil || ofFlow(item) && !item.Again {
+			if err := f.know(ctx, item); isInput(err) {
 				f.answers[i].Err = err
 				continue
 			} else if err != nil {
@@ -52,6 +51,29 @@ func (f *flush) knowThens(ctx context.Context, todo []int) (ok []int, err error)
 		ok = append(ok, i)
 	}
 	return ok, nil
+}
+
+// know prepares for the nodes that an item adds, and for the run that may follow a flow.
+func (f *flush) know(ctx context.Context, item *model.Finish) (err error) {
+	if f.now.IsZero() {
+		if f.now, err = f.s.clock.Now(ctx); err != nil {
+			return err
+		}
+	}
+	if returns(item) {
+		return f.s.knowChunk(ctx, item.Then)
+	}
+	for i := 0; item.Round != nil && i < len(item.Round.Nodes); i++ {
+		if chunk := &item.Round.Nodes[i].Chunk; len(chunk.Nodes) > 0 {
+			if err := f.s.knowChunk(ctx, chunk); err != nil {
+				return err
+			}
+		}
+	}
+	if item.Again {
+		return nil
+	}
+	return f.s.ensureDay(ctx, tables.DayOf(f.now))
 }
 
 // queueThens queues the reads of what the returned graphs go into. Lone jobs
@@ -110,7 +132,7 @@ func (f *flush) decide(ctx context.Context, w *work, gs *graphs, p *flushPlan) (
 		}
 		for id, reason := range refused {
 			thens := byGraph[id]
-			if len(thens) == 0 {
+			if len(thens) == 0 || slices.ContainsFunc(p.rounds.list, func(r round) bool { return f.items[r.item].Job.Workflow == id }) {
 				return nil, reason
 			}
 			// One graph alone is to blame for the refusal. Of several, the
@@ -145,6 +167,10 @@ func (f *flush) planThen(gs *graphs, t *then) (planned, stale bool) {
 	row, ok := g.rows[id]
 	if _, twice := g.ended[id]; twice || !ok || row.kind != rowOpen || row.turn != item.Turn || row.was.State != dag.Released || (item.Batch < 0) != (t.adopt != nil) {
 		return false, true
+	}
+	if row.was.Call {
+		f.answers[t.item].Err = fmt.Errorf("%w: a job that a flow has started cannot add nodes with Then; start it inside Flow.Batch", model.ErrRefused)
+		return false, false
 	}
 	if t.adopt != nil {
 		t.taken = append(t.taken, t.adopt.name)

@@ -112,7 +112,7 @@ func (s *Store) PublishLimits(ctx context.Context, l bounds.Engine) error {
 	known := bounds.ReadEngine(said)
 	// An engine that starts takes back nothing that the leader has announced.
 	l.Unique, l.Limits, l.Waits = l.Unique || known.Unique, l.Limits || known.Limits, l.Waits || known.Waits
-	l.LooksAgain, l.Frees = l.LooksAgain || known.LooksAgain, l.Frees || known.Frees
+	l.LooksAgain, l.Frees, l.Flows = l.LooksAgain || known.LooksAgain, l.Frees || known.Frees, l.Flows || known.Flows
 	if err == nil && said != l.String() { // a comment takes no parameters; this one is plain words and numbers
 		_, err = s.flush.Exec(ctx, "COMMENT ON TABLE submissions IS '"+l.String()+"'")
 	}

@@ -32,7 +32,7 @@ const (
 
 // ruleFlags are the bits of a row's flags that the rules own.
 const ruleFlags = tables.FlagChildren | tables.FlagHold | tables.FlagCleanup | tables.FlagOpen | tables.FlagCancelled | tables.FlagReleased |
-	tables.FlagWithdrawn | cascadeMask
+	tables.FlagWithdrawn | cascadeMask | tables.FlagParked | tables.FlagStopping | tables.FlagFilling
 
 // flagWait is in no row. The queries of nodes add it to the flags of waits.
 const flagWait int32 = 1 << 30
@@ -65,6 +65,8 @@ type graph struct {
 	decision dag.Decision
 	decided  bool
 	added    *addition // what an append writes
+	// flows are the open ones that readFlows has read.
+	flows map[dag.ID]*flowRow
 
 	// Read only for the events that need them.
 	headers                      []byte // JobOptions that have those of the workflow
@@ -147,6 +149,9 @@ func (g *graph) putNode(r tables.Raw) dag.ID {
 	setRuleFlags(&n, flags)
 	switch kind {
 	case rowOpen:
+		if n.Total = r.Int4(15); n.Parked { // to the rules it is released
+			n.State, n.Awaits, n.Need = dag.Released, dag.ID(n.Need), 0
+		}
 		n.Released = n.State == dag.Released
 	case rowBatch:
 		n.Lo, n.Hi, n.Total = dag.ID(r.Int4(13)), dag.ID(r.Int4(14)), r.Int4(15)
@@ -168,6 +173,9 @@ func setRuleFlags(n *dag.Node, flags int32) {
 	n.Released = flags&tables.FlagReleased != 0
 	n.Withdrawn = flags&tables.FlagWithdrawn != 0 && n.Outcome == dag.Skipped // a retry by an earlier release leaves the bit
 	n.Cascade = dag.Cascade(flags & cascadeMask >> cascadeShift)
+	n.Flow = flags&tables.FlagFlow != 0 && !n.IsBatch
+	n.Parked, n.Stopping, n.Begun = flags&tables.FlagParked != 0, flags&tables.FlagStopping != 0, flags&tables.FlagBegun != 0
+	n.Call, n.Used, n.Filling = flags&tables.FlagCall != 0, flags&tables.FlagUsed != 0, flags&tables.FlagFilling != 0
 }
 
 // flagsOf writes the bits that the rules own over those of a row. Open jobs
@@ -182,6 +190,28 @@ func flagsOf(n *dag.Node, row int32) int32 {
 	}
 	if n.Released && (n.IsBatch || n.State == dag.Ended) {
 		flags |= tables.FlagReleased
+	}
+	if n.Flow || n.Call {
+		flags = flowFlags(n, flags)
+	}
+	return flags
+}
+
+// flowFlags adds the bits of flows and their calls.
+func flowFlags(n *dag.Node, flags int32) int32 {
+	set := func(bit int32, is bool) {
+		if is {
+			flags |= bit
+		}
+	}
+	set(tables.FlagParked, n.Parked)
+	set(tables.FlagStopping, n.Stopping)
+	set(tables.FlagBegun, n.Begun)
+	set(tables.FlagCall, n.Call)
+	set(tables.FlagUsed, n.Used)
+	set(tables.FlagFilling, n.Filling)
+	if !n.Stopping {
+		flags &^= tables.FlagOverdue
 	}
 	return flags
 }
@@ -283,6 +313,7 @@ type missing struct {
 	memberIDs        []uid.Workflow
 	members, los, hi []int32
 	troubled         []bool
+	calls            db.CallNodesParams
 }
 
 type missingOf struct {
@@ -315,6 +346,10 @@ func (l *missing) node(g *graph, id dag.ID) {
 
 func (l *missing) batch(g *graph, id dag.ID, troubled bool) {
 	n, _ := g.region.Node(id)
+	if p := &l.calls; n.Flow {
+		p.Ids, p.Flows, p.Troubled = append(p.Ids, g.id), append(p.Flows, int32(id)), append(p.Troubled, troubled)
+		return
+	}
 	l.memberIDs, l.members = append(l.memberIDs, g.id), append(l.members, int32(id))
 	l.los, l.hi = append(l.los, int32(n.Lo)), append(l.hi, int32(n.Hi))
 	l.troubled = append(l.troubled, troubled)
@@ -346,15 +381,19 @@ func (gs *graphs) load(ctx context.Context, w *work, l *missing) (map[uid.Workfl
 			ends = append(ends, end{r.ID(0), e.Parent})
 		}, tables.OfOneDay(db.EdgesInSQL, l.inIDs), l.inIDs, l.ins)
 	}
+	putMember := func(r tables.Raw) {
+		id := gs.get(r.ID(1)).putNode(r)
+		batch := end{r.ID(1), dag.ID(r.Int4(3))}
+		member[batch] = append(member[batch], id)
+	}
+	if p := &l.calls; len(p.Ids) > 0 {
+		w.each(putMember, tables.OfOneDay(db.CallNodesSQL, p.Ids), p.Ids, p.Flows, p.Troubled)
+	}
 	if len(l.members) > 0 {
 		for _, m := range l.graphs {
 			m.g.readAdditions(w)
 		}
-		w.each(func(r tables.Raw) {
-			id := gs.get(r.ID(1)).putNode(r)
-			batch := end{r.ID(1), dag.ID(r.Int4(3))}
-			member[batch] = append(member[batch], id)
-		}, tables.OfOneDay(db.MembersOfSQL, l.memberIDs), l.memberIDs, l.members, l.los, l.hi, l.troubled)
+		w.each(putMember, tables.OfOneDay(db.MembersOfSQL, l.memberIDs), l.memberIDs, l.members, l.los, l.hi, l.troubled)
 	}
 	if len(l.nodes) > 0 {
 		w.each(gs.put, tables.OfOneDay(db.NodesByNumberSQL, l.nodeIDs), l.nodeIDs, l.nodes)

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/unique"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -32,6 +33,7 @@ type writer struct {
 	over      db.DropCascadesParams
 	keys      unique.Ends
 	anew      anew
+	flows     flowWrites
 
 	fresh   bool // jobs that are taken back forget their steps
 	revived int  // jobs that were taken back
@@ -62,11 +64,15 @@ func (e *effects) list() model.Effects {
 
 // add takes the decision of one graph.
 func (wr *writer) add(g *graph) {
+	defer wr.flows.unchanged(wr, g)
 	if !g.decided {
 		return
 	}
 	if len(g.events) > 0 {
 		wr.eff.Touched = append(wr.eff.Touched, g.id)
+	}
+	for _, i := range g.decision.Dropped {
+		g.added.drop(&g.events[i])
 	}
 	for i := range g.decision.Changes {
 		c := &g.decision.Changes[i]
@@ -181,6 +187,8 @@ func (wr *writer) openJob(g *graph, c *dag.Change, row *nodeRow) {
 		p.Flags = append(p.Flags, flags)
 		p.Lives = append(p.Lives, n.Life)
 		p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
+	case n.Flow && n.State == dag.Released && was == dag.Released:
+		wr.flows.add(wr, g, c, row)
 	case n.State == dag.Released && was != dag.Released:
 		o := jobOptions(row.opts)
 		p := &wr.release
@@ -190,7 +198,7 @@ func (wr *writer) openJob(g *graph, c *dag.Change, row *nodeRow) {
 		p.Flags = append(p.Flags, flags)
 		p.Lives = append(p.Lives, n.Life)
 		p.Delays = append(p.Delays, micros(o.GetDelay()))
-		p.Waits = append(p.Waits, micros(o.GetWaitTimeout()))
+		p.Waits = append(p.Waits, waitOf(n, o))
 		p.Deadlines = append(p.Deadlines, micros(o.GetDeadline()))
 	default:
 		wr.setJob(g.id, n, flags)
@@ -227,6 +235,9 @@ func (wr *writer) finishedJob(g *graph, c *dag.Change, row *nodeRow) {
 	flags := flagsOf(n, row.flags)
 	if c.Reset && row.was.Outcome != dag.Skipped {
 		wr.anew.add(g.id, c, row, wr.fresh)
+		if n.Begun && n.Total == 0 && n.Outcome != dag.Succeeded && (wr.fresh || c.OtherInputs(&row.was) && !g.rewinds(n.ID)) {
+			wr.flows.forgetCalls(g.id, n.ID, -1, false)
+		}
 		wr.keep.Ids = append(wr.keep.Ids, g.id)
 		wr.keep.Nodes = append(wr.keep.Nodes, int32(n.ID))
 	}
@@ -251,8 +262,11 @@ func (wr *writer) finishedJob(g *graph, c *dag.Change, row *nodeRow) {
 	p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
 	p.Budgets = append(p.Budgets, int32(retry.Attempts(o.GetRetry())))
 	p.Delays = append(p.Delays, micros(o.GetDelay()))
-	p.Waits = append(p.Waits, micros(o.GetWaitTimeout()))
+	p.Waits = append(p.Waits, waitOf(n, o))
 	p.Deadlines = append(p.Deadlines, micros(o.GetDeadline()))
+	if n.Total > 0 { // a flow whose calls run again
+		wr.flows.put(g.id, n, flags&^tables.FlagResultInPayloads, roundMark{}, flowStays, 0)
+	}
 	if row.was.Outcome != dag.Skipped { // what never ran waits again, no more
 		wr.revived++
 	}
@@ -266,6 +280,14 @@ func (wr *writer) finishedRow(id uid.Workflow, n *dag.Node, flags, ended int32) 
 	p.Flags = append(p.Flags, flags)
 	p.Lives = append(p.Lives, n.Life)
 	p.Ended = append(p.Ended, ended)
+}
+
+// waitOf returns the wait timeout of a job in microseconds. A flow that has begun has none.
+func waitOf(n *dag.Node, o *heddlev1.JobOptions) int64 {
+	if n.Begun {
+		return 0
+	}
+	return micros(o.GetWaitTimeout())
 }
 
 // micros gives a duration in microseconds; none, or a negative one, is 0.
@@ -307,6 +329,7 @@ func (wr *writer) queue(w *work) {
 	if p := &wr.cascades; len(p.Ids) > 0 {
 		w.queue(db.PutCascadesSQL, p.Ids, p.Nodes, p.Kinds, p.Cursors)
 	}
+	wr.flows.queue(w, &wr.eff)
 	wr.anew.queue(w)
 	wr.keys.Queue(w.batch)
 	if wr.keys.Uncertain() {

@@ -57,6 +57,8 @@ func (s *Store) runOneNow(ctx context.Context, w *work, job uid.Job, leased []in
 		return eff, fmt.Errorf("%w: node %d is a batch", model.ErrRefused, job.Node)
 	case row.kind == rowFinished:
 		return eff, fmt.Errorf("%w: the job has ended", model.ErrRefused)
+	case row.was.Parked:
+		return eff, fmt.Errorf("%w: the flow is waiting for one of its calls, and would only go on waiting", model.ErrRefused)
 	case row.was.State == dag.Blocked:
 		return eff, fmt.Errorf("%w: the job is waiting for other jobs, not for a time", model.ErrRefused)
 	case slices.Contains(leased, job.Node):
@@ -80,12 +82,15 @@ func (s *Store) runNow(ctx context.Context, w *work, gs *graphs, step *Operation
 			continue
 		}
 		row, known := g.rows[dag.ID(j.Node)]
-		if !known || row.kind != rowOpen || row.was.State != dag.Released || slices.Contains(step.Leased[j.Workflow], j.Node) {
+		if !known || row.kind != rowOpen || row.was.State != dag.Released || row.was.Parked || slices.Contains(step.Leased[j.Workflow], j.Node) {
 			continue
 		}
 		o := jobOptions(row.opts)
+		if row.was.Stopping {
+			o.Deadline = nil
+		}
 		p.Ids, p.Nodes = append(p.Ids, j.Workflow), append(p.Nodes, j.Node)
-		p.Waits, p.Deadlines = append(p.Waits, micros(o.GetWaitTimeout())), append(p.Deadlines, micros(o.GetDeadline()))
+		p.Waits, p.Deadlines = append(p.Waits, waitOf(&row.was, o)), append(p.Deadlines, micros(o.GetDeadline()))
 	}
 	eff := effects{}
 	if len(p.Ids) > 0 {

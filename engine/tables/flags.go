@@ -35,6 +35,22 @@ const (
 	// FlagTimed: the job was submitted with a time or a delay. Rows of earlier versions
 	// lack it.
 	FlagTimed int32 = 2048
+	// FlagFlow: the job is a flow. On workflows: node 1 is a flow that was submitted alone.
+	FlagFlow int32 = 1 << 12
+	// FlagParked: the flow waits for a call, a message or a time. Its row has StateBlocked.
+	FlagParked int32 = 1 << 13
+	// FlagStopping: the flow was cancelled, and has to undo its work.
+	FlagStopping int32 = 1 << 14
+	// FlagBegun: a round of the flow has stored something.
+	FlagBegun int32 = 1 << 19
+	// FlagUsed: the flow has acted on the outcome of this call, or has forgotten it.
+	FlagUsed int32 = 1 << 25
+	// FlagFilling: the batch does not start until its flow has added all of it.
+	FlagFilling int32 = 1 << 26
+	// FlagOverdue: the flow is stopping because its deadline is over.
+	FlagOverdue int32 = 1 << 27
+	// FlagCall: the node is a call of a flow. Its batch, or parent, is the job of that flow.
+	FlagCall int32 = 1 << 28
 	// FlagWithdrawn: the wait was skipped, because what follows it went on without it.
 	FlagWithdrawn int32 = 1 << 15
 )

@@ -31,6 +31,15 @@ func (r Raw) Int4(i int) int32 {
 	return int32(binary.BigEndian.Uint32(r[i]))
 }
 
+func (r Raw) Int8(i int) int64 {
+	if r[i] == nil {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint64(r[i]))
+}
+
+func (r Raw) Bool(i int) bool { return r[i] != nil && r[i][0] != 0 }
+
 // Int4Or gives otherwise for NULL.
 func (r Raw) Int4Or(i int, otherwise int32) int32 {
 	if r[i] == nil {

@@ -50,9 +50,6 @@ func (v *Views) Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path 
 			continue
 		}
 		for _, name := range names[1:] {
-			if !isBatch {
-				return 0, false, v.noPath(ctx, id, path)
-			}
 			if node, isBatch, found, err = v.member(ctx, id, node, name); err != nil {
 				return 0, false, err
 			}
@@ -66,45 +63,22 @@ func (v *Views) Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path 
 }
 
 // scopes lists the batches around a node, the innermost first.
-func (v *Views) scopes(ctx context.Context, id uid.Workflow, from dag.ID) ([]dag.ID, error) {
-	if from == dag.Root {
-		return []dag.ID{dag.Root}, nil
+func (v *Views) scopes(ctx context.Context, id uid.Workflow, from dag.ID) (scopes []dag.ID, err error) {
+	if from != dag.Root {
+		nodes, err := v.db.Surroundings(ctx, db.SurroundingsParams{ID: id, Node: int32(from)})
+		if err != nil {
+			return nil, fmt.Errorf("batches around node %d of workflow %s: %w", from, id, err)
+		}
+		if len(nodes) == 0 {
+			return nil, notFoundJob(uid.Job{Workflow: id, Node: int32(from)})
+		}
+		for _, n := range nodes {
+			if dag.ID(n.Node) != from || n.Flags&tables.FlagFlow != 0 {
+				scopes = append(scopes, dag.ID(n.Node))
+			}
+		}
 	}
-	around, err := v.container(ctx, id, from)
-	if err != nil {
-		return nil, err
-	}
-	scopes := []dag.ID{around}
-	if around == dag.Root {
-		return scopes, nil
-	}
-	up, err := v.db.BatchAncestry(ctx, db.BatchAncestryParams{WorkflowID: id, Node: int32(around)})
-	if err != nil {
-		return nil, fmt.Errorf("batches around node %d of workflow %s: %w", from, id, err)
-	}
-	for _, b := range up {
-		scopes = append(scopes, dag.ID(b.Parent))
-	}
-	return scopes, nil
-}
-
-// container gives the batch around a node; the root for a lone job.
-func (v *Views) container(ctx context.Context, id uid.Workflow, node dag.ID) (dag.ID, error) {
-	jobs, err := v.db.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: int32(node)})
-	if err != nil {
-		return 0, fmt.Errorf("node %d of workflow %s: %w", node, id, err)
-	}
-	if len(jobs) > 0 {
-		return max(dag.ID(jobs[0].Batch), dag.Root), nil
-	}
-	batches, err := v.db.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: int32(node)})
-	if err != nil {
-		return 0, fmt.Errorf("node %d of workflow %s: %w", node, id, err)
-	}
-	if len(batches) == 0 {
-		return 0, notFoundJob(uid.Job{Workflow: id, Node: int32(node)})
-	}
-	return dag.ID(batches[0].Parent), nil
+	return append(scopes, dag.Root), nil
 }
 
 // member finds a direct member of a batch by its name.
@@ -123,7 +97,17 @@ func (v *Views) member(ctx context.Context, id uid.Workflow, batch dag.ID, name 
 	if len(jobs) > 0 {
 		return dag.ID(jobs[0]), false, true, nil
 	}
-	return 0, false, false, nil
+	if batch != dag.Root {
+		return 0, false, false, nil
+	}
+	// A flow that was submitted alone has no name, so the paths of its calls begin at the root.
+	w, err := v.db.GetWorkflow(ctx, id)
+	if err == nil && w.Flags&tables.FlagFlow != 0 {
+		return v.member(ctx, id, 1, name)
+	} else if errors.Is(err, pgx.ErrNoRows) {
+		err = nil
+	}
+	return 0, false, false, err
 }
 
 // Results sends the results of the job at a path, or of the ended jobs

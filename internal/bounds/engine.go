@@ -21,6 +21,8 @@ type Engine struct {
 	Waits bool
 	// Frees: a failure may free a unique key.
 	Frees bool
+	// Flows: workflows may be written as functions.
+	Flows bool
 	// LooksAgain: after a notification, the leader looks for submissions that were committed
 	// without one. Only the leader needs to do so.
 	LooksAgain bool
@@ -42,6 +44,7 @@ const (
 	withWaits  = " and knows waits"
 	withLooks  = " and looks again"
 	withFrees  = " and frees keys"
+	withFlows  = " and runs flows"
 	withKeys   = " and takes unique keys"
 )
 
@@ -60,6 +63,9 @@ func (e Engine) String() string {
 	if e.Frees {
 		text += withFrees
 	}
+	if e.Flows {
+		text += withFlows
+	}
 	if e.Unique {
 		text += withKeys
 	}
@@ -74,6 +80,6 @@ func ReadEngine(text string) Engine {
 		return DefaultEngine()
 	}
 	e.Unique, e.Limits, e.Waits = strings.HasSuffix(text, withKeys), strings.Contains(text, withLimits), strings.Contains(text, withWaits)
-	e.LooksAgain, e.Frees = strings.Contains(text, withLooks), strings.Contains(text, withFrees)
+	e.LooksAgain, e.Frees, e.Flows = strings.Contains(text, withLooks), strings.Contains(text, withFrees), strings.Contains(text, withFlows)
 	return e
 }

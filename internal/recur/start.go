@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
 )
@@ -29,7 +30,7 @@ func (r *Rules) StartBy(at time.Time, work *heddlev1.Submission) time.Time {
 		return time.Time{}
 	}
 	by := r.Due(at).Add(r.within)
-	if job := work.GetJob(); job != nil {
+	if job := flow.Spec(work); job != nil {
 		return by.Add(job.GetOptions().GetDelay().AsDuration())
 	}
 	var first time.Time
@@ -37,7 +38,7 @@ func (r *Rules) StartBy(at time.Time, work *heddlev1.Submission) time.Time {
 		if n.GetWait() != nil {
 			return time.Time{}
 		}
-		if at := by.Add(n.GetJob().GetOptions().GetDelay().AsDuration()); n.GetJob() != nil && (first.IsZero() || at.Before(first)) {
+		if at := by.Add(flow.Spec(n).GetOptions().GetDelay().AsDuration()); flow.Spec(n) != nil && (first.IsZero() || at.Before(first)) {
 			first = at
 		}
 	}

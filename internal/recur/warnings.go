@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/cron"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -114,9 +115,9 @@ func (w *warner) key(work *heddlev1.Submission) {
 
 // pauses checks the delays and sleeps of the work, which are part of a run.
 func (w *warner) pauses(work *heddlev1.Submission) {
-	longest := work.GetJob().GetOptions().GetDelay().AsDuration()
+	longest := flow.Spec(work).GetOptions().GetDelay().AsDuration()
 	for i, n := range work.GetGraph().GetNodes() {
-		longest = max(longest, n.GetJob().GetOptions().GetDelay().AsDuration())
+		longest = max(longest, flow.Spec(n).GetOptions().GetDelay().AsDuration())
 		wait := n.GetWait()
 		if wait.GetSignal() == "" && wait.GetQuestion() == nil {
 			longest = max(longest, wait.GetFor().AsDuration())

@@ -27,8 +27,9 @@ const (
 	// it. It is never set in the log, so it keeps no earlier release from reading the log.
 	Abilities = "abilities"
 	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap; unique
-	// keys that a failure frees.
-	AbilitiesNow = 1
+	// keys that a failure frees. 2: flows.
+	AbilitiesNow   = AbilitiesFlows
+	AbilitiesFlows = 2
 )
 
 // Features this build understands, each up to a level. What changes the meaning

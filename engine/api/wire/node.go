@@ -25,6 +25,9 @@ func (l Limits) node(spec *heddlev1.NodeSpec, d *defaults, job *model.Job, out *
 	case *heddlev1.NodeSpec_Job:
 		out.Job = job
 		return Within("job", l.job(work.Job, d, job))
+	case *heddlev1.NodeSpec_Flow:
+		out.Job = job
+		return Within("flow", l.flow(work.Flow, d, job))
 	case *heddlev1.NodeSpec_Batch:
 		b, err := batch(work.Batch)
 		out.Batch = &b
@@ -33,7 +36,7 @@ func (l Limits) node(spec *heddlev1.NodeSpec, d *defaults, job *model.Job, out *
 		out.Job = job
 		return Within("wait", wait(work.Wait, d, job))
 	}
-	return invalid("", "has neither a job nor a batch nor a wait; set one of them")
+	return invalid("", "has neither a job nor a batch nor a wait nor a flow; set one of them")
 }
 
 // batch converts the options of a batch.

@@ -19,6 +19,7 @@ var endings = map[heddlev1.Ending]model.Ending{
 	heddlev1.Ending_ENDING_CANCELLED:       model.EndCancelled,
 	heddlev1.Ending_ENDING_RELEASED:        model.EndReleased,
 	heddlev1.Ending_ENDING_TIMEOUT:         model.EndTimeout,
+	heddlev1.Ending_ENDING_PARKED:          model.EndParked,
 }
 
 // Report checks and converts one report, and makes its error fit to be kept. Only
@@ -79,6 +80,14 @@ func (l Limits) ReportIn(r *heddlev1.AttemptReport, existing func(id uid.Workflo
 	}
 	if r.GetError() != "" {
 		out.Error = keep(r.GetError(), maxError)
+	}
+	if r.GetRound() != nil {
+		if r.GetThen() != nil {
+			return model.Report{}, invalid("then", "is set, but so is round; a flow adds nodes with its calls")
+		}
+		if out.Round, err = l.Round(r.GetRound()); err != nil {
+			return model.Report{}, Within("round", err)
+		}
 	}
 	switch {
 	case r.GetThen() == nil:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -20,12 +21,12 @@ func (l Limits) Submission(s *heddlev1.Submission) (model.Submission, error) {
 		return sub, err
 	}
 	switch work := s.GetWork().(type) {
-	case *heddlev1.Submission_Job:
-		err = l.lone(s, work.Job, &d, &sub)
+	case *heddlev1.Submission_Job, *heddlev1.Submission_Flow:
+		err = l.lone(s, &d, &sub)
 	case *heddlev1.Submission_Graph:
 		err = Within("graph", l.graph(work.Graph, &d, &sub))
 	default:
-		err = invalid("", "has neither a job nor a graph; set one of them")
+		err = invalid("", "has neither a job nor a graph nor a flow; set one of them")
 	}
 	return sub, err
 }
@@ -68,8 +69,8 @@ func (l Limits) header(s *heddlev1.Submission) (model.Submission, defaults, erro
 	return sub, d, Within("root", err)
 }
 
-// lone makes the workflow of a single job.
-func (l Limits) lone(s *heddlev1.Submission, spec *heddlev1.JobSpec, d *defaults, sub *model.Submission) error {
+// lone makes the workflow of a single job or flow.
+func (l Limits) lone(s *heddlev1.Submission, d *defaults, sub *model.Submission) error {
 	if s.GetName() != "" {
 		return invalid("name", "%q is set, but only a graph has a name", s.GetName())
 	}
@@ -77,8 +78,12 @@ func (l Limits) lone(s *heddlev1.Submission, spec *heddlev1.JobSpec, d *defaults
 		return invalid("root", "is set, but only a graph has options of its own")
 	}
 	job := new(model.Job)
-	if err := l.job(spec, d, job); err != nil {
-		return Within("job", err)
+	convert, field := l.job, "job"
+	if s.GetFlow() != nil {
+		convert, field = l.flow, "flow"
+	}
+	if err := convert(flow.Spec(s), d, job); err != nil {
+		return Within(field, err)
 	}
 	sub.Lone, sub.Headers = true, nil
 	sub.Nodes = []model.NewNode{{Job: job}}

@@ -49,6 +49,8 @@ func unique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 	}
 	if job := s.GetJob(); job != nil {
 		u.Work = "job " + job.GetKind()
+	} else if job := s.GetFlow(); job != nil {
+		u.Work = "flow " + job.GetKind()
 	}
 	if how != heddlev1.OnConflict_ON_CONFLICT_REPLACE && how != heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN {
 		return u, nil

@@ -355,7 +355,8 @@ func (q *Queries) PutResults(ctx context.Context, arg PutResultsParams) error {
 const requeueJobs = `-- name: RequeueJobs :many
 WITH u AS (
     UPDATE jobs j
-       SET entered = coalesce(j.entered, j.xmin), turn = j.turn + 1, attempt = j.attempt + r.counted, losses = j.losses + CASE WHEN r.how = 2 THEN 1 ELSE 0 END,
+       SET entered = coalesce(j.entered, j.xmin), turn = j.turn + 1, attempt = least(j.attempt::int4 + r.counted, 32766),
+           losses = least(j.losses::int4 + CASE WHEN r.how = 2 THEN 1 ELSE 0 END, 32767),
            run_at = CASE WHEN r.how = 4 THEN j.run_at ELSE now() + r.delay * interval '1 microsecond' END,
            expires_at = least(CASE WHEN r.wait > 0 THEN now() + (r.delay + r.wait) * interval '1 microsecond' END, j.deadline_at)
       FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::bool[]) AS lone,

@@ -80,6 +80,14 @@ type Bearing struct {
 	Moved    *string
 }
 
+type Call struct {
+	WorkflowID uid.Workflow
+	Node       int32
+	Place      int32
+	Child      *int32
+	Body       []byte
+}
+
 type Cascade struct {
 	WorkflowID uid.Workflow
 	Node       int32
@@ -141,6 +149,17 @@ type FinishedJob struct {
 	Result      []byte
 	Error       *string
 	Entered     pgtype.Uint32
+}
+
+type Flow struct {
+	WorkflowID  uid.Workflow
+	Origin      *uid.Workflow
+	ContinuedBy *uid.Workflow
+	Node        int32
+	Era         int32
+	Unreached   []int32
+	Published   []byte
+	Args        []byte
 }
 
 type Group struct {
@@ -222,6 +241,9 @@ type Job struct {
 	Args        []byte
 	Opts        []byte
 	Entered     pgtype.Uint32
+	Writes      *int32
+	Members     *int32
+	Listens     []byte
 }
 
 type JobLog struct {
@@ -272,6 +294,23 @@ type Link struct {
 	Used       bool
 	Hash       []byte
 	MadeFor    string
+}
+
+type Message struct {
+	WorkflowID uid.Workflow
+	Number     int64
+	SentAt     pgtype.Timestamptz
+	Node       int32
+	TakenBy    *int32
+	Size       int32
+	Rejected   bool
+	Signal     string
+	Scope      string
+	ID         string
+	SentBy     string
+	Body       []byte
+	Start      []byte
+	Reply      []byte
 }
 
 type Operation struct {

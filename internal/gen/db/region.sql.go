@@ -54,8 +54,9 @@ func (q *Queries) AdoptJob(ctx context.Context, id uid.Workflow) error {
 }
 
 const adoptWorkflow = `-- name: AdoptWorkflow :exec
-INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, state, outcome)
-VALUES ($1, $2, CASE WHEN $3::int2 = 2 THEN now() END, 2, $4, 1, $5, $6, $7, $3::int2, $8)
+INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, state, outcome, name)
+VALUES ($1, $2, CASE WHEN $3::int2 = 2 THEN now() END, 2, $4, 1, $5, $6, $7, $3::int2, $8,
+        (SELECT substr(r.kind, 6) FROM jobs j JOIN routes r ON r.id = j.route WHERE j.workflow_id = $1 AND j.node = 1 AND j.flags & 4096 <> 0))
 `
 
 type AdoptWorkflowParams struct {
@@ -69,7 +70,7 @@ type AdoptWorkflowParams struct {
 	Outcome   int16
 }
 
-// A lone job becomes node 1 of a graph.
+// A lone job becomes node 1 of a graph. That of a flow gets the name of its kind.
 func (q *Queries) AdoptWorkflow(ctx context.Context, arg AdoptWorkflowParams) error {
 	_, err := q.db.Exec(ctx, adoptWorkflow,
 		arg.ID,
@@ -267,7 +268,7 @@ WITH RECURSIVE up AS (
 SELECT CASE WHEN j.node IS NOT NULL THEN 0 WHEN b.node IS NOT NULL THEN 2 ELSE -1 END::int2 AS kind, e.workflow_id, e.child AS node,
        coalesce(j.batch, b.parent) AS batch, coalesce(j.state, b.state) AS state, b.outcome, (coalesce(j.flags, b.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
        coalesce(j.need, b.need) AS need, coalesce(j.slack, b.slack) AS slack, coalesce(j.join_k, b.join_k) AS join_k, coalesce(j.life, b.life) AS life,
-       coalesce(j.released_by, b.released_by) AS released_by, j.turn, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped,
+       coalesce(j.released_by, b.released_by) AS released_by, j.turn, b.lo, b.hi, coalesce(j.members, b.total) AS total, b.succeeded, b.failed, b.cancelled, b.skipped,
        b.tolerance_count, b.tolerance_percent, b.priority, j.opts, j.attempt, e.parent, e.on_set
   FROM p
   JOIN edges e ON e.workflow_id = p.id AND e.parent = p.node
@@ -299,7 +300,7 @@ type EdgesOfEndsRow struct {
 	Turn             *int32
 	Lo               *int32
 	Hi               *int32
-	Total            *int32
+	Total            int32
 	Succeeded        *int32
 	Failed           *int32
 	Cancelled        *int32
@@ -448,7 +449,7 @@ func (q *Queries) EndJobs(ctx context.Context, arg EndJobsParams) error {
 }
 
 const lockFinishedLone = `-- name: LockFinishedLone :many
-SELECT 1::int2 AS kind, f.turn, 2::int2 AS state, f.outcome, coalesce(f.flags, 0)::int4 AS flags, f.attempt, f.priority, f.opts, f.name
+SELECT 1::int2 AS kind, f.turn, 2::int2 AS state, f.outcome, coalesce(f.flags, 0)::int4 AS flags, f.attempt, f.priority, f.opts, f.name, f.life
   FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = 1 AND f.batch IS NULL FOR UPDATE
 `
 
@@ -462,6 +463,7 @@ type LockFinishedLoneRow struct {
 	Priority int16
 	Opts     []byte
 	Name     *string
+	Life     *int32
 }
 
 func (q *Queries) LockFinishedLone(ctx context.Context, id uid.Workflow) ([]LockFinishedLoneRow, error) {
@@ -483,6 +485,7 @@ func (q *Queries) LockFinishedLone(ctx context.Context, id uid.Workflow) ([]Lock
 			&i.Priority,
 			&i.Opts,
 			&i.Name,
+			&i.Life,
 		); err != nil {
 			return nil, err
 		}
@@ -495,7 +498,7 @@ func (q *Queries) LockFinishedLone(ctx context.Context, id uid.Workflow) ([]Lock
 }
 
 const lockLone = `-- name: LockLone :many
-SELECT 0::int2 AS kind, j.turn, j.state, 0::int2 AS outcome, coalesce(j.flags, 0)::int4 AS flags, j.attempt, j.priority, j.opts, j.name
+SELECT 0::int2 AS kind, j.turn, j.state, 0::int2 AS outcome, coalesce(j.flags, 0)::int4 AS flags, j.attempt, j.priority, j.opts, j.name, j.life
   FROM jobs j WHERE j.workflow_id = $1 AND j.node = 1 AND j.batch IS NULL FOR UPDATE
 `
 
@@ -509,6 +512,7 @@ type LockLoneRow struct {
 	Priority int16
 	Opts     []byte
 	Name     *string
+	Life     *int32
 }
 
 // A lone job's row, locked; none if an append has made it a graph meanwhile.
@@ -531,6 +535,7 @@ func (q *Queries) LockLone(ctx context.Context, id uid.Workflow) ([]LockLoneRow,
 			&i.Priority,
 			&i.Opts,
 			&i.Name,
+			&i.Life,
 		); err != nil {
 			return nil, err
 		}
@@ -546,7 +551,7 @@ const membersOf = `-- name: MembersOf :many
 WITH r AS (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS batch, unnest($3::int4[]) AS lo, unnest($4::int4[]) AS hi, unnest($5::bool[]) AS troubled)
 SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
-       j.turn, 0::int4 AS lo, 0::int4 AS hi, 0::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
+       j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node BETWEEN r.lo AND r.hi AND j.batch = r.batch
  WHERE NOT r.troubled
@@ -656,7 +661,7 @@ const nodesByNumber = `-- name: NodesByNumber :many
 WITH r AS (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node)
 SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
-       j.turn, 0::int4 AS lo, 0::int4 AS hi, 0::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
+       j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 UNION ALL
@@ -1272,6 +1277,7 @@ func (q *Queries) TakenNames(ctx context.Context, arg TakenNamesParams) ([]*stri
 
 const waitingJobs = `-- name: WaitingJobs :many
 SELECT j.node, j.run_at, j.deadline_at, j.opts FROM jobs j WHERE j.workflow_id = $1 AND j.state + 0 = 1 AND j.expires_at IS NOT NULL
+   AND coalesce(j.flags, 0) & 524288 = 0
 `
 
 type WaitingJobsRow struct {

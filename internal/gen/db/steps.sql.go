@@ -253,17 +253,24 @@ func (q *Queries) ReadSteps(ctx context.Context, arg ReadStepsParams) ([]ReadSte
 }
 
 const removeSteps = `-- name: RemoveSteps :exec
-WITH d AS (DELETE FROM done_jobs WHERE workflow_id = ANY($1::uuid[]))
+WITH d AS (DELETE FROM done_jobs WHERE workflow_id = ANY($1::uuid[])),
+     c AS (DELETE FROM calls WHERE workflow_id = ANY($1::uuid[])),
+     f AS (DELETE FROM flows WHERE workflow_id = ANY($1::uuid[])),
+     m AS (DELETE FROM messages WHERE workflow_id = ANY($1::uuid[]))
 DELETE FROM steps WHERE workflow_id = ANY($1::uuid[])
 `
 
+// With all that flows have stored.
 func (q *Queries) RemoveSteps(ctx context.Context, ids []uid.Workflow) error {
 	_, err := q.db.Exec(ctx, removeSteps, ids)
 	return err
 }
 
 const removeStepsOfDay = `-- name: RemoveStepsOfDay :exec
-WITH d AS (DELETE FROM done_jobs WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid)
+WITH d AS (DELETE FROM done_jobs WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid),
+     c AS (DELETE FROM calls WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid),
+     f AS (DELETE FROM flows WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid),
+     m AS (DELETE FROM messages WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid)
 DELETE FROM steps WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid
 `
 

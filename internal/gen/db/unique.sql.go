@@ -92,10 +92,11 @@ func (q *Queries) FreeOnFailure(ctx context.Context, ids []uid.Workflow) error {
 }
 
 const hasStarted = `-- name: HasStarted :one
-SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $1) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = $1))::bool
+SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $1) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = $1)
+        OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = $1))::bool
 `
 
-// Whether a job of a run has ended, or begun in vain.
+// Whether a job of a run has ended, or begun in vain, or a flow has made a call.
 func (q *Queries) HasStarted(ctx context.Context, id uid.Workflow) (bool, error) {
 	row := q.db.QueryRow(ctx, hasStarted, id)
 	var column_1 bool

@@ -982,6 +982,7 @@ type NodeSpec struct {
 	//	*NodeSpec_Job
 	//	*NodeSpec_Batch
 	//	*NodeSpec_Wait
+	//	*NodeSpec_Flow
 	Node isNodeSpec_Node `protobuf_oneof:"node"`
 	// How many edges must fire: 0 = all.
 	Join int32 `protobuf:"varint,6,opt,name=join,proto3" json:"join,omitempty"`
@@ -1085,6 +1086,15 @@ func (x *NodeSpec) GetWait() *WaitSpec {
 	return nil
 }
 
+func (x *NodeSpec) GetFlow() *JobSpec {
+	if x != nil {
+		if x, ok := x.Node.(*NodeSpec_Flow); ok {
+			return x.Flow
+		}
+	}
+	return nil
+}
+
 func (x *NodeSpec) GetJoin() int32 {
 	if x != nil {
 		return x.Join
@@ -1144,11 +1154,19 @@ type NodeSpec_Wait struct {
 	Wait *WaitSpec `protobuf:"bytes,12,opt,name=wait,proto3,oneof"`
 }
 
+type NodeSpec_Flow struct {
+	// A workflow that is written as a function. Its job has the kind "flow:" and this kind.
+	// Needs engines that support flows.
+	Flow *JobSpec `protobuf:"bytes,13,opt,name=flow,proto3,oneof"`
+}
+
 func (*NodeSpec_Job) isNodeSpec_Node() {}
 
 func (*NodeSpec_Batch) isNodeSpec_Node() {}
 
 func (*NodeSpec_Wait) isNodeSpec_Node() {}
+
+func (*NodeSpec_Flow) isNodeSpec_Node() {}
 
 // Edge ties a child to a parent by their numbers. In an appended graph the
 // new nodes are -1, -2, ... in order and numbers >= 0 are existing nodes.
@@ -2097,14 +2115,15 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x05value\x18\x06 \x01(\tR\x05value\"C\n" +
 	"\tParentRef\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\"\n" +
-	"\x02on\x18\x02 \x03(\x0e2\x12.heddle.v1.OutcomeR\x02on\"\xf9\x02\n" +
+	"\x02on\x18\x02 \x03(\x0e2\x12.heddle.v1.OutcomeR\x02on\"\xa3\x03\n" +
 	"\bNodeSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tcontainer\x18\x02 \x01(\x05R\tcontainer\x12\x0e\n" +
 	"\x02in\x18\x03 \x01(\tR\x02in\x12&\n" +
 	"\x03job\x18\x04 \x01(\v2\x12.heddle.v1.JobSpecH\x00R\x03job\x12,\n" +
 	"\x05batch\x18\x05 \x01(\v2\x14.heddle.v1.BatchSpecH\x00R\x05batch\x12)\n" +
-	"\x04wait\x18\f \x01(\v2\x13.heddle.v1.WaitSpecH\x00R\x04wait\x12\x12\n" +
+	"\x04wait\x18\f \x01(\v2\x13.heddle.v1.WaitSpecH\x00R\x04wait\x12(\n" +
+	"\x04flow\x18\r \x01(\v2\x12.heddle.v1.JobSpecH\x00R\x04flow\x12\x12\n" +
 	"\x04join\x18\x06 \x01(\x05R\x04join\x12\x18\n" +
 	"\aparents\x18\a \x01(\x05R\aparents\x12\x1a\n" +
 	"\bchildren\x18\v \x01(\x05R\bchildren\x12*\n" +
@@ -2297,30 +2316,31 @@ var file_heddle_v1_common_proto_depIdxs = []int32{
 	6,  // 19: heddle.v1.NodeSpec.job:type_name -> heddle.v1.JobSpec
 	7,  // 20: heddle.v1.NodeSpec.batch:type_name -> heddle.v1.BatchSpec
 	8,  // 21: heddle.v1.NodeSpec.wait:type_name -> heddle.v1.WaitSpec
-	11, // 22: heddle.v1.NodeSpec.after:type_name -> heddle.v1.ParentRef
-	12, // 23: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
-	13, // 24: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
-	1,  // 25: heddle.v1.Job.state:type_name -> heddle.v1.State
-	22, // 26: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
-	22, // 27: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
-	22, // 28: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	22, // 29: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
-	5,  // 30: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
-	18, // 31: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
-	19, // 32: heddle.v1.Job.actions:type_name -> heddle.v1.Event
-	17, // 33: heddle.v1.Job.steps:type_name -> heddle.v1.Step
-	22, // 34: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
-	21, // 35: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
-	22, // 36: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	22, // 37: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	22, // 38: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
-	22, // 39: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
-	1,  // 40: heddle.v1.Event.state:type_name -> heddle.v1.State
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	6,  // 22: heddle.v1.NodeSpec.flow:type_name -> heddle.v1.JobSpec
+	11, // 23: heddle.v1.NodeSpec.after:type_name -> heddle.v1.ParentRef
+	12, // 24: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
+	13, // 25: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
+	1,  // 26: heddle.v1.Job.state:type_name -> heddle.v1.State
+	22, // 27: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
+	22, // 28: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
+	22, // 29: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	22, // 30: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
+	5,  // 31: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
+	18, // 32: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
+	19, // 33: heddle.v1.Job.actions:type_name -> heddle.v1.Event
+	17, // 34: heddle.v1.Job.steps:type_name -> heddle.v1.Step
+	22, // 35: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
+	21, // 36: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
+	22, // 37: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	22, // 38: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	22, // 39: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
+	22, // 40: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
+	1,  // 41: heddle.v1.Event.state:type_name -> heddle.v1.State
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_common_proto_init() }
@@ -2333,6 +2353,7 @@ func file_heddle_v1_common_proto_init() {
 		(*NodeSpec_Job)(nil),
 		(*NodeSpec_Batch)(nil),
 		(*NodeSpec_Wait)(nil),
+		(*NodeSpec_Flow)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

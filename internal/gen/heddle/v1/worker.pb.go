@@ -39,6 +39,8 @@ const (
 	Ending_ENDING_RELEASED Ending = 6
 	// The attempt ran into its timeout; counted like a failure.
 	Ending_ENDING_TIMEOUT Ending = 7
+	// The round of a flow is over, and the flow waits. Not counted.
+	Ending_ENDING_PARKED Ending = 8
 )
 
 // Enum value maps for Ending.
@@ -52,6 +54,7 @@ var (
 		5: "ENDING_CANCELLED",
 		6: "ENDING_RELEASED",
 		7: "ENDING_TIMEOUT",
+		8: "ENDING_PARKED",
 	}
 	Ending_value = map[string]int32{
 		"ENDING_UNSPECIFIED":     0,
@@ -62,6 +65,7 @@ var (
 		"ENDING_CANCELLED":       5,
 		"ENDING_RELEASED":        6,
 		"ENDING_TIMEOUT":         7,
+		"ENDING_PARKED":          8,
 	}
 )
 
@@ -511,7 +515,9 @@ type Lease struct {
 	// Microseconds since the Unix epoch.
 	RunAtUs int64 `protobuf:"varint,18,opt,name=run_at_us,json=runAtUs,proto3" json:"run_at_us,omitempty"`
 	// What the job names that it uses.
-	Uses          []string `protobuf:"bytes,19,rep,name=uses,proto3" json:"uses,omitempty"`
+	Uses []string `protobuf:"bytes,19,rep,name=uses,proto3" json:"uses,omitempty"`
+	// The job is a flow. Its timeouts apply to each step, and the engine watches its deadline.
+	Flow          bool `protobuf:"varint,20,opt,name=flow,proto3" json:"flow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -665,6 +671,13 @@ func (x *Lease) GetUses() []string {
 	return nil
 }
 
+func (x *Lease) GetFlow() bool {
+	if x != nil {
+		return x.Flow
+	}
+	return false
+}
+
 type AttemptReport struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId []byte                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -689,7 +702,9 @@ type AttemptReport struct {
 	Steps bool `protobuf:"varint,12,opt,name=steps,proto3" json:"steps,omitempty"`
 	// The attempt has tried to finish the job in a transaction of its own. If that has
 	// committed, the job ends with the result from there, whatever this report says.
-	Done          bool `protobuf:"varint,13,opt,name=done,proto3" json:"done,omitempty"`
+	Done bool `protobuf:"varint,13,opt,name=done,proto3" json:"done,omitempty"`
+	// What the round of a flow stores with its end. Without it, a failure never ends a flow.
+	Round         *Round `protobuf:"bytes,14,opt,name=round,proto3" json:"round,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -813,6 +828,13 @@ func (x *AttemptReport) GetDone() bool {
 		return x.Done
 	}
 	return false
+}
+
+func (x *AttemptReport) GetRound() *Round {
+	if x != nil {
+		return x.Round
+	}
+	return nil
 }
 
 type ReportRequest struct {
@@ -1717,6 +1739,462 @@ func (x *EarlierStep) GetResult() []byte {
 	return nil
 }
 
+type ReadCallsRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Lease   *HeldLease             `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
+	// The place of the first call to return.
+	From int32 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
+	// Return only the path of the flow.
+	Path          bool `protobuf:"varint,4,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadCallsRequest) Reset() {
+	*x = ReadCallsRequest{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadCallsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadCallsRequest) ProtoMessage() {}
+
+func (x *ReadCallsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadCallsRequest.ProtoReflect.Descriptor instead.
+func (*ReadCallsRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ReadCallsRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *ReadCallsRequest) GetLease() *HeldLease {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *ReadCallsRequest) GetFrom() int32 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *ReadCallsRequest) GetPath() bool {
+	if x != nil {
+		return x.Path
+	}
+	return false
+}
+
+type ReadCallsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State *FlowState             `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// Unset: the flow or a batch around it has no name.
+	Path          *string `protobuf:"bytes,2,opt,name=path,proto3,oneof" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadCallsResponse) Reset() {
+	*x = ReadCallsResponse{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadCallsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadCallsResponse) ProtoMessage() {}
+
+func (x *ReadCallsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadCallsResponse.ProtoReflect.Descriptor instead.
+func (*ReadCallsResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ReadCallsResponse) GetState() *FlowState {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+func (x *ReadCallsResponse) GetPath() string {
+	if x != nil && x.Path != nil {
+		return *x.Path
+	}
+	return ""
+}
+
+type StoreCallsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Rounds        []*LeasedRound         `protobuf:"bytes,2,rep,name=rounds,proto3" json:"rounds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreCallsRequest) Reset() {
+	*x = StoreCallsRequest{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreCallsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreCallsRequest) ProtoMessage() {}
+
+func (x *StoreCallsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreCallsRequest.ProtoReflect.Descriptor instead.
+func (*StoreCallsRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *StoreCallsRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *StoreCallsRequest) GetRounds() []*LeasedRound {
+	if x != nil {
+		return x.Rounds
+	}
+	return nil
+}
+
+type LeasedRound struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lease         *HeldLease             `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	Round         *Round                 `protobuf:"bytes,2,opt,name=round,proto3" json:"round,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeasedRound) Reset() {
+	*x = LeasedRound{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeasedRound) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeasedRound) ProtoMessage() {}
+
+func (x *LeasedRound) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeasedRound.ProtoReflect.Descriptor instead.
+func (*LeasedRound) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *LeasedRound) GetLease() *HeldLease {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *LeasedRound) GetRound() *Round {
+	if x != nil {
+		return x.Round
+	}
+	return nil
+}
+
+type StoreCallsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One for each round, in their order.
+	Rounds        []*StoredRound `protobuf:"bytes,1,rep,name=rounds,proto3" json:"rounds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreCallsResponse) Reset() {
+	*x = StoreCallsResponse{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreCallsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreCallsResponse) ProtoMessage() {}
+
+func (x *StoreCallsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreCallsResponse.ProtoReflect.Descriptor instead.
+func (*StoreCallsResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *StoreCallsResponse) GetRounds() []*StoredRound {
+	if x != nil {
+		return x.Rounds
+	}
+	return nil
+}
+
+type StoredRound struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Status ReportStatus           `protobuf:"varint,1,opt,name=status,proto3,enum=heddle.v1.ReportStatus" json:"status,omitempty"`
+	// Why, if it is not done.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Nothing was stored, because the flow has had other writes than the round knows of.
+	// The round has to start again.
+	Outdated bool `protobuf:"varint,3,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	// The numbers of the nodes that the calls have got, by their places.
+	Nodes         map[int32]int32 `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Stopping      bool            `protobuf:"varint,5,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Paused        bool            `protobuf:"varint,6,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredRound) Reset() {
+	*x = StoredRound{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredRound) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredRound) ProtoMessage() {}
+
+func (x *StoredRound) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredRound.ProtoReflect.Descriptor instead.
+func (*StoredRound) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *StoredRound) GetStatus() ReportStatus {
+	if x != nil {
+		return x.Status
+	}
+	return ReportStatus_REPORT_STATUS_UNSPECIFIED
+}
+
+func (x *StoredRound) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *StoredRound) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
+	}
+	return false
+}
+
+func (x *StoredRound) GetNodes() map[int32]int32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *StoredRound) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
+}
+
+func (x *StoredRound) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+type CancelCallsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Lease         *HeldLease             `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
+	Nodes         []int32                `protobuf:"varint,3,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelCallsRequest) Reset() {
+	*x = CancelCallsRequest{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelCallsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelCallsRequest) ProtoMessage() {}
+
+func (x *CancelCallsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelCallsRequest.ProtoReflect.Descriptor instead.
+func (*CancelCallsRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *CancelCallsRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *CancelCallsRequest) GetLease() *HeldLease {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *CancelCallsRequest) GetNodes() []int32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+type CancelCallsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelCallsResponse) Reset() {
+	*x = CancelCallsResponse{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelCallsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelCallsResponse) ProtoMessage() {}
+
+func (x *CancelCallsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelCallsResponse.ProtoReflect.Descriptor instead.
+func (*CancelCallsResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{29}
+}
+
 type TellRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	News          []*JobNews             `protobuf:"bytes,1,rep,name=news,proto3" json:"news,omitempty"`
@@ -1726,7 +2204,7 @@ type TellRequest struct {
 
 func (x *TellRequest) Reset() {
 	*x = TellRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[22]
+	mi := &file_heddle_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +2216,7 @@ func (x *TellRequest) String() string {
 func (*TellRequest) ProtoMessage() {}
 
 func (x *TellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[22]
+	mi := &file_heddle_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +2229,7 @@ func (x *TellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellRequest.ProtoReflect.Descriptor instead.
 func (*TellRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TellRequest) GetNews() []*JobNews {
@@ -1771,7 +2249,7 @@ type TellResponse struct {
 
 func (x *TellResponse) Reset() {
 	*x = TellResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	mi := &file_heddle_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +2261,7 @@ func (x *TellResponse) String() string {
 func (*TellResponse) ProtoMessage() {}
 
 func (x *TellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	mi := &file_heddle_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +2274,7 @@ func (x *TellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellResponse.ProtoReflect.Descriptor instead.
 func (*TellResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TellResponse) GetFollowed() [][]byte {
@@ -1826,7 +2304,7 @@ type JobNews struct {
 
 func (x *JobNews) Reset() {
 	*x = JobNews{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	mi := &file_heddle_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +2316,7 @@ func (x *JobNews) String() string {
 func (*JobNews) ProtoMessage() {}
 
 func (x *JobNews) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	mi := &file_heddle_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +2329,7 @@ func (x *JobNews) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNews.ProtoReflect.Descriptor instead.
 func (*JobNews) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *JobNews) GetLease() *HeldLease {
@@ -1915,7 +2393,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[25]
+	mi := &file_heddle_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2405,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[25]
+	mi := &file_heddle_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2418,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *JobProgress) GetDone() int64 {
@@ -1979,7 +2457,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[26]
+	mi := &file_heddle_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1991,7 +2469,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[26]
+	mi := &file_heddle_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2004,7 +2482,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LogChunk) GetFirst() int64 {
@@ -2037,7 +2515,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[27]
+	mi := &file_heddle_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2527,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[27]
+	mi := &file_heddle_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2540,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LogLines) GetLines() []*StoredLine {
@@ -2086,7 +2564,7 @@ type StoredLine struct {
 
 func (x *StoredLine) Reset() {
 	*x = StoredLine{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[28]
+	mi := &file_heddle_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2098,7 +2576,7 @@ func (x *StoredLine) String() string {
 func (*StoredLine) ProtoMessage() {}
 
 func (x *StoredLine) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[28]
+	mi := &file_heddle_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2111,7 +2589,7 @@ func (x *StoredLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredLine.ProtoReflect.Descriptor instead.
 func (*StoredLine) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *StoredLine) GetNumber() int64 {
@@ -2146,7 +2624,7 @@ var File_heddle_v1_worker_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16heddle/v1/worker.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x16heddle/v1/common.proto\"v\n" +
+	"\x16heddle/v1/worker.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x16heddle/v1/common.proto\x1a\x14heddle/v1/flow.proto\"v\n" +
 	"\x12OpenSessionRequest\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -2169,7 +2647,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"N\n" +
 	"\fPollResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12(\n" +
-	"\x06leases\x18\x02 \x03(\v2\x10.heddle.v1.LeaseR\x06leases\"\xef\x03\n" +
+	"\x06leases\x18\x02 \x03(\v2\x10.heddle.v1.LeaseR\x06leases\"\x83\x04\n" +
 	"\x05Lease\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -2191,7 +2669,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\vdeadline_in\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"deadlineIn\x12\x1a\n" +
 	"\trun_at_us\x18\x12 \x01(\x03R\arunAtUs\x12\x12\n" +
-	"\x04uses\x18\x13 \x03(\tR\x04usesJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\x8b\x03\n" +
+	"\x04uses\x18\x13 \x03(\tR\x04uses\x12\x12\n" +
+	"\x04flow\x18\x14 \x01(\bR\x04flowJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xb3\x03\n" +
 	"\rAttemptReport\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -2208,7 +2687,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	" \x01(\v2\x10.heddle.v1.GraphR\x04then\x12\x1c\n" +
 	"\tthrottled\x18\v \x01(\tR\tthrottled\x12\x14\n" +
 	"\x05steps\x18\f \x01(\bR\x05steps\x12\x12\n" +
-	"\x04done\x18\r \x01(\bR\x04done\"]\n" +
+	"\x04done\x18\r \x01(\bR\x04done\x12&\n" +
+	"\x05round\x18\x0e \x01(\v2\x10.heddle.v1.RoundR\x05round\"]\n" +
 	"\rReportRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x122\n" +
 	"\areports\x18\x02 \x03(\v2\x18.heddle.v1.AttemptReportR\areports\"\x94\x01\n" +
@@ -2268,7 +2748,40 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\aearlier\x18\x03 \x03(\v2\x16.heddle.v1.EarlierStepR\aearlier\"9\n" +
 	"\vEarlierStep\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x05R\x04step\x12\x16\n" +
-	"\x06result\x18\x02 \x01(\fR\x06result\"5\n" +
+	"\x06result\x18\x02 \x01(\fR\x06result\"\x80\x01\n" +
+	"\x10ReadCallsRequest\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
+	"\x05lease\x18\x02 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\x05R\x04from\x12\x12\n" +
+	"\x04path\x18\x04 \x01(\bR\x04path\"a\n" +
+	"\x11ReadCallsResponse\x12*\n" +
+	"\x05state\x18\x01 \x01(\v2\x14.heddle.v1.FlowStateR\x05state\x12\x17\n" +
+	"\x04path\x18\x02 \x01(\tH\x00R\x04path\x88\x01\x01B\a\n" +
+	"\x05_path\"]\n" +
+	"\x11StoreCallsRequest\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12.\n" +
+	"\x06rounds\x18\x02 \x03(\v2\x16.heddle.v1.LeasedRoundR\x06rounds\"a\n" +
+	"\vLeasedRound\x12*\n" +
+	"\x05lease\x18\x01 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12&\n" +
+	"\x05round\x18\x02 \x01(\v2\x10.heddle.v1.RoundR\x05round\"D\n" +
+	"\x12StoreCallsResponse\x12.\n" +
+	"\x06rounds\x18\x01 \x03(\v2\x16.heddle.v1.StoredRoundR\x06rounds\"\x99\x02\n" +
+	"\vStoredRound\x12/\n" +
+	"\x06status\x18\x01 \x01(\x0e2\x17.heddle.v1.ReportStatusR\x06status\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
+	"\boutdated\x18\x03 \x01(\bR\boutdated\x127\n" +
+	"\x05nodes\x18\x04 \x03(\v2!.heddle.v1.StoredRound.NodesEntryR\x05nodes\x12\x1a\n" +
+	"\bstopping\x18\x05 \x01(\bR\bstopping\x12\x16\n" +
+	"\x06paused\x18\x06 \x01(\bR\x06paused\x1a8\n" +
+	"\n" +
+	"NodesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"p\n" +
+	"\x12CancelCallsRequest\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
+	"\x05lease\x18\x02 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x14\n" +
+	"\x05nodes\x18\x03 \x03(\x05R\x05nodes\"\x15\n" +
+	"\x13CancelCallsResponse\"5\n" +
 	"\vTellRequest\x12&\n" +
 	"\x04news\x18\x01 \x03(\v2\x12.heddle.v1.JobNewsR\x04news\"*\n" +
 	"\fTellResponse\x12\x1a\n" +
@@ -2296,7 +2809,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x13\n" +
 	"\x05at_us\x18\x02 \x01(\x03R\x04atUs\x12\x14\n" +
 	"\x05level\x18\x03 \x01(\x05R\x05level\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\fR\x04text*\xb8\x01\n" +
+	"\x04text\x18\x04 \x01(\fR\x04text*\xcb\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10ENDING_SUCCEEDED\x10\x01\x12\x11\n" +
@@ -2305,13 +2818,14 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x0eENDING_SNOOZED\x10\x04\x12\x14\n" +
 	"\x10ENDING_CANCELLED\x10\x05\x12\x13\n" +
 	"\x0fENDING_RELEASED\x10\x06\x12\x12\n" +
-	"\x0eENDING_TIMEOUT\x10\a*\x92\x01\n" +
+	"\x0eENDING_TIMEOUT\x10\a\x12\x11\n" +
+	"\rENDING_PARKED\x10\b*\x92\x01\n" +
 	"\fReportStatus\x12\x1d\n" +
 	"\x19REPORT_STATUS_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12REPORT_STATUS_DONE\x10\x01\x12\x17\n" +
 	"\x13REPORT_STATUS_STALE\x10\x02\x12\x17\n" +
 	"\x13REPORT_STATUS_RETRY\x10\x03\x12\x19\n" +
-	"\x15REPORT_STATUS_INVALID\x10\x042\xba\x04\n" +
+	"\x15REPORT_STATUS_INVALID\x10\x042\x9b\x06\n" +
 	"\rWorkerService\x12L\n" +
 	"\vOpenSession\x12\x1d.heddle.v1.OpenSessionRequest\x1a\x1e.heddle.v1.OpenSessionResponse\x127\n" +
 	"\x04Poll\x12\x16.heddle.v1.PollRequest\x1a\x17.heddle.v1.PollResponse\x12=\n" +
@@ -2320,7 +2834,11 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\fCloseSession\x12\x1e.heddle.v1.CloseSessionRequest\x1a\x1f.heddle.v1.CloseSessionResponse\x12F\n" +
 	"\tReadSteps\x12\x1b.heddle.v1.ReadStepsRequest\x1a\x1c.heddle.v1.ReadStepsResponse\x12I\n" +
 	"\n" +
-	"StoreSteps\x12\x1c.heddle.v1.StoreStepsRequest\x1a\x1d.heddle.v1.StoreStepsResponse\x127\n" +
+	"StoreSteps\x12\x1c.heddle.v1.StoreStepsRequest\x1a\x1d.heddle.v1.StoreStepsResponse\x12F\n" +
+	"\tReadCalls\x12\x1b.heddle.v1.ReadCallsRequest\x1a\x1c.heddle.v1.ReadCallsResponse\x12I\n" +
+	"\n" +
+	"StoreCalls\x12\x1c.heddle.v1.StoreCallsRequest\x1a\x1d.heddle.v1.StoreCallsResponse\x12L\n" +
+	"\vCancelCalls\x12\x1d.heddle.v1.CancelCallsRequest\x1a\x1e.heddle.v1.CancelCallsResponse\x127\n" +
 	"\x04Tell\x12\x16.heddle.v1.TellRequest\x1a\x17.heddle.v1.TellResponseB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
@@ -2336,7 +2854,7 @@ func file_heddle_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_heddle_v1_worker_proto_goTypes = []any{
 	(Ending)(0),                  // 0: heddle.v1.Ending
 	(ReportStatus)(0),            // 1: heddle.v1.ReportStatus
@@ -2362,69 +2880,96 @@ var file_heddle_v1_worker_proto_goTypes = []any{
 	(*StepResult)(nil),           // 21: heddle.v1.StepResult
 	(*StoreStepsResponse)(nil),   // 22: heddle.v1.StoreStepsResponse
 	(*EarlierStep)(nil),          // 23: heddle.v1.EarlierStep
-	(*TellRequest)(nil),          // 24: heddle.v1.TellRequest
-	(*TellResponse)(nil),         // 25: heddle.v1.TellResponse
-	(*JobNews)(nil),              // 26: heddle.v1.JobNews
-	(*JobProgress)(nil),          // 27: heddle.v1.JobProgress
-	(*LogChunk)(nil),             // 28: heddle.v1.LogChunk
-	(*LogLines)(nil),             // 29: heddle.v1.LogLines
-	(*StoredLine)(nil),           // 30: heddle.v1.StoredLine
-	(*durationpb.Duration)(nil),  // 31: google.protobuf.Duration
-	(*JobOptions)(nil),           // 32: heddle.v1.JobOptions
-	(*Graph)(nil),                // 33: heddle.v1.Graph
+	(*ReadCallsRequest)(nil),     // 24: heddle.v1.ReadCallsRequest
+	(*ReadCallsResponse)(nil),    // 25: heddle.v1.ReadCallsResponse
+	(*StoreCallsRequest)(nil),    // 26: heddle.v1.StoreCallsRequest
+	(*LeasedRound)(nil),          // 27: heddle.v1.LeasedRound
+	(*StoreCallsResponse)(nil),   // 28: heddle.v1.StoreCallsResponse
+	(*StoredRound)(nil),          // 29: heddle.v1.StoredRound
+	(*CancelCallsRequest)(nil),   // 30: heddle.v1.CancelCallsRequest
+	(*CancelCallsResponse)(nil),  // 31: heddle.v1.CancelCallsResponse
+	(*TellRequest)(nil),          // 32: heddle.v1.TellRequest
+	(*TellResponse)(nil),         // 33: heddle.v1.TellResponse
+	(*JobNews)(nil),              // 34: heddle.v1.JobNews
+	(*JobProgress)(nil),          // 35: heddle.v1.JobProgress
+	(*LogChunk)(nil),             // 36: heddle.v1.LogChunk
+	(*LogLines)(nil),             // 37: heddle.v1.LogLines
+	(*StoredLine)(nil),           // 38: heddle.v1.StoredLine
+	nil,                          // 39: heddle.v1.StoredRound.NodesEntry
+	(*durationpb.Duration)(nil),  // 40: google.protobuf.Duration
+	(*JobOptions)(nil),           // 41: heddle.v1.JobOptions
+	(*Graph)(nil),                // 42: heddle.v1.Graph
+	(*Round)(nil),                // 43: heddle.v1.Round
+	(*FlowState)(nil),            // 44: heddle.v1.FlowState
 }
 var file_heddle_v1_worker_proto_depIdxs = []int32{
-	31, // 0: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
+	40, // 0: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
 	4,  // 1: heddle.v1.PollRequest.queues:type_name -> heddle.v1.QueueWeight
-	31, // 2: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
+	40, // 2: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
 	7,  // 3: heddle.v1.PollResponse.leases:type_name -> heddle.v1.Lease
-	32, // 4: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
-	31, // 5: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
+	41, // 4: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
+	40, // 5: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
 	0,  // 6: heddle.v1.AttemptReport.ending:type_name -> heddle.v1.Ending
-	31, // 7: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
-	33, // 8: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
-	8,  // 9: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
-	1,  // 10: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
-	11, // 11: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
-	12, // 12: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
-	31, // 13: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
-	12, // 14: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
-	12, // 15: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
-	31, // 16: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
-	12, // 17: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
-	19, // 18: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
-	21, // 19: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
-	12, // 20: heddle.v1.StepResult.lease:type_name -> heddle.v1.HeldLease
-	19, // 21: heddle.v1.StepResult.step:type_name -> heddle.v1.StoredStep
-	1,  // 22: heddle.v1.StoreStepsResponse.statuses:type_name -> heddle.v1.ReportStatus
-	11, // 23: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
-	23, // 24: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
-	26, // 25: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
-	12, // 26: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
-	27, // 27: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
-	28, // 28: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
-	30, // 29: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
-	2,  // 30: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
-	5,  // 31: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
-	9,  // 32: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
-	13, // 33: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
-	15, // 34: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
-	17, // 35: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
-	20, // 36: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
-	24, // 37: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
-	3,  // 38: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
-	6,  // 39: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
-	10, // 40: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
-	14, // 41: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
-	16, // 42: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
-	18, // 43: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
-	22, // 44: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
-	25, // 45: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
-	38, // [38:46] is the sub-list for method output_type
-	30, // [30:38] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	40, // 7: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
+	42, // 8: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
+	43, // 9: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
+	8,  // 10: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
+	1,  // 11: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
+	11, // 12: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
+	12, // 13: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
+	40, // 14: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
+	12, // 15: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
+	12, // 16: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
+	40, // 17: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
+	12, // 18: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
+	19, // 19: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
+	21, // 20: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
+	12, // 21: heddle.v1.StepResult.lease:type_name -> heddle.v1.HeldLease
+	19, // 22: heddle.v1.StepResult.step:type_name -> heddle.v1.StoredStep
+	1,  // 23: heddle.v1.StoreStepsResponse.statuses:type_name -> heddle.v1.ReportStatus
+	11, // 24: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
+	23, // 25: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
+	12, // 26: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	44, // 27: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
+	27, // 28: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
+	12, // 29: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
+	43, // 30: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
+	29, // 31: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
+	1,  // 32: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
+	39, // 33: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
+	12, // 34: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	34, // 35: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
+	12, // 36: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
+	35, // 37: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
+	36, // 38: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
+	38, // 39: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
+	2,  // 40: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
+	5,  // 41: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
+	9,  // 42: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
+	13, // 43: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
+	15, // 44: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
+	17, // 45: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
+	20, // 46: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
+	24, // 47: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
+	26, // 48: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
+	30, // 49: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
+	32, // 50: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
+	3,  // 51: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
+	6,  // 52: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
+	10, // 53: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
+	14, // 54: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
+	16, // 55: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
+	18, // 56: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
+	22, // 57: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
+	25, // 58: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
+	28, // 59: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
+	31, // 60: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
+	33, // 61: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
+	51, // [51:62] is the sub-list for method output_type
+	40, // [40:51] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_worker_proto_init() }
@@ -2433,13 +2978,15 @@ func file_heddle_v1_worker_proto_init() {
 		return
 	}
 	file_heddle_v1_common_proto_init()
+	file_heddle_v1_flow_proto_init()
+	file_heddle_v1_worker_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_worker_proto_rawDesc), len(file_heddle_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   29,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

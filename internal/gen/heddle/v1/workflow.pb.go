@@ -87,6 +87,71 @@ func (OnConflict) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{0}
 }
 
+type MessageState int32
+
+const (
+	MessageState_MESSAGE_STATE_UNSPECIFIED MessageState = 0
+	// In the mailbox of a flow that has not ended.
+	MessageState_MESSAGE_STATE_WAITING MessageState = 1
+	// Received; a reply may still come.
+	MessageState_MESSAGE_STATE_RECEIVED MessageState = 2
+	MessageState_MESSAGE_STATE_REPLIED  MessageState = 3
+	MessageState_MESSAGE_STATE_REJECTED MessageState = 4
+	// Received, and the flow has gone on to another message or has ended.
+	MessageState_MESSAGE_STATE_NO_REPLY MessageState = 5
+	// The flow has ended without receiving it.
+	MessageState_MESSAGE_STATE_UNREAD MessageState = 6
+)
+
+// Enum value maps for MessageState.
+var (
+	MessageState_name = map[int32]string{
+		0: "MESSAGE_STATE_UNSPECIFIED",
+		1: "MESSAGE_STATE_WAITING",
+		2: "MESSAGE_STATE_RECEIVED",
+		3: "MESSAGE_STATE_REPLIED",
+		4: "MESSAGE_STATE_REJECTED",
+		5: "MESSAGE_STATE_NO_REPLY",
+		6: "MESSAGE_STATE_UNREAD",
+	}
+	MessageState_value = map[string]int32{
+		"MESSAGE_STATE_UNSPECIFIED": 0,
+		"MESSAGE_STATE_WAITING":     1,
+		"MESSAGE_STATE_RECEIVED":    2,
+		"MESSAGE_STATE_REPLIED":     3,
+		"MESSAGE_STATE_REJECTED":    4,
+		"MESSAGE_STATE_NO_REPLY":    5,
+		"MESSAGE_STATE_UNREAD":      6,
+	}
+)
+
+func (x MessageState) Enum() *MessageState {
+	p := new(MessageState)
+	*p = x
+	return p
+}
+
+func (x MessageState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (MessageState) Descriptor() protoreflect.EnumDescriptor {
+	return file_heddle_v1_workflow_proto_enumTypes[1].Descriptor()
+}
+
+func (MessageState) Type() protoreflect.EnumType {
+	return &file_heddle_v1_workflow_proto_enumTypes[1]
+}
+
+func (x MessageState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use MessageState.Descriptor instead.
+func (MessageState) EnumDescriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{1}
+}
+
 // Submission is one workflow: either a lone job or a graph.
 type Submission struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -99,6 +164,7 @@ type Submission struct {
 	//
 	//	*Submission_Job
 	//	*Submission_Graph
+	//	*Submission_Flow
 	Work isSubmission_Work `protobuf_oneof:"work"`
 	// Options of the root batch: tolerance, open, priority.
 	Root *BatchSpec `protobuf:"bytes,5,opt,name=root,proto3" json:"root,omitempty"`
@@ -191,6 +257,15 @@ func (x *Submission) GetGraph() *Graph {
 	return nil
 }
 
+func (x *Submission) GetFlow() *JobSpec {
+	if x != nil {
+		if x, ok := x.Work.(*Submission_Flow); ok {
+			return x.Flow
+		}
+	}
+	return nil
+}
+
 func (x *Submission) GetRoot() *BatchSpec {
 	if x != nil {
 		return x.Root
@@ -259,9 +334,16 @@ type Submission_Graph struct {
 	Graph *Graph `protobuf:"bytes,4,opt,name=graph,proto3,oneof"`
 }
 
+type Submission_Flow struct {
+	// As in NodeSpec.
+	Flow *JobSpec `protobuf:"bytes,13,opt,name=flow,proto3,oneof"`
+}
+
 func (*Submission_Job) isSubmission_Work() {}
 
 func (*Submission_Graph) isSubmission_Work() {}
+
+func (*Submission_Flow) isSubmission_Work() {}
 
 type SubmitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1858,7 +1940,9 @@ type WaitResponse struct {
 	ResultJson string `protobuf:"bytes,5,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
 	// The workflow was written in the user's own transaction, and the engine has
 	// refused it after the commit: error says why.
-	Refused       bool `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
+	Refused bool `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
+	// The run is a flow that has begun anew with Again, and the answer is that of this later run.
+	ContinuedBy   string `protobuf:"bytes,7,opt,name=continued_by,json=continuedBy,proto3" json:"continued_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1933,6 +2017,13 @@ func (x *WaitResponse) GetRefused() bool {
 		return x.Refused
 	}
 	return false
+}
+
+func (x *WaitResponse) GetContinuedBy() string {
+	if x != nil {
+		return x.ContinuedBy
+	}
+	return ""
 }
 
 type ResultsRequest struct {
@@ -2263,8 +2354,11 @@ type RetryRequest struct {
 	Node int32 `protobuf:"varint,4,opt,name=node,proto3" json:"node,omitempty"`
 	// Why, for the record.
 	Note string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
-	// The jobs forget their steps, and repeat all of their work.
-	Fresh         bool `protobuf:"varint,6,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	// The jobs forget their steps, flows forget their calls, and they repeat all of their work.
+	Fresh bool `protobuf:"varint,6,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	// The name of a call of the flow at path or node. The flow, which must have ended, forgets that
+	// call and all later ones, and runs again from there. The path of a call with downstream does the same.
+	FromCall      string `protobuf:"bytes,7,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2339,6 +2433,13 @@ func (x *RetryRequest) GetFresh() bool {
 		return x.Fresh
 	}
 	return false
+}
+
+func (x *RetryRequest) GetFromCall() string {
+	if x != nil {
+		return x.FromCall
+	}
+	return ""
 }
 
 type RetryResponse struct {
@@ -2671,6 +2772,364 @@ func (x *SignalResponse) GetNotTaken() bool {
 	return false
 }
 
+type PostRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set one of workflow_id, unique and start.
+	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// The run that holds this unique key.
+	Unique string `protobuf:"bytes,2,opt,name=unique,proto3" json:"unique,omitempty"`
+	// A flow with a unique key. It is started unless a run holds the key.
+	Start *Submission `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
+	// Path of the flow in its run. Empty: the run itself.
+	Path string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	// The number of the flow's node, instead of the path.
+	Node int32 `protobuf:"varint,10,opt,name=node,proto3" json:"node,omitempty"`
+	// The signal, such as "order.paid": 1 to 200 bytes.
+	Signal string `protobuf:"bytes,5,opt,name=signal,proto3" json:"signal,omitempty"`
+	Value  []byte `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
+	// The same as JSON text. Exclusive with value.
+	ValueJson string `protobuf:"bytes,7,opt,name=value_json,json=valueJson,proto3" json:"value_json,omitempty"`
+	// At most 200 bytes. A message with the same id and signal counts once, in all runs of a unique
+	// key that the engine still has. If empty, a repeated call posts another message.
+	Id string `protobuf:"bytes,8,opt,name=id,proto3" json:"id,omitempty"`
+	// How long to wait for the flow's reply, at most 10 minutes. To wait longer, post again with the same id.
+	Wait          *durationpb.Duration `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PostRequest) Reset() {
+	*x = PostRequest{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PostRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PostRequest) ProtoMessage() {}
+
+func (x *PostRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
+func (*PostRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *PostRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *PostRequest) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *PostRequest) GetStart() *Submission {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *PostRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *PostRequest) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *PostRequest) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
+func (x *PostRequest) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *PostRequest) GetValueJson() string {
+	if x != nil {
+		return x.ValueJson
+	}
+	return ""
+}
+
+func (x *PostRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *PostRequest) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+type PostResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The run that has the message.
+	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// This call has stored the message; false for a repeat.
+	Posted bool `protobuf:"varint,2,opt,name=posted,proto3" json:"posted,omitempty"`
+	// This call has started the run.
+	Started bool `protobuf:"varint,3,opt,name=started,proto3" json:"started,omitempty"`
+	// What has become of the message, if the call has waited.
+	State MessageState `protobuf:"varint,4,opt,name=state,proto3,enum=heddle.v1.MessageState" json:"state,omitempty"`
+	Reply []byte       `protobuf:"bytes,5,opt,name=reply,proto3" json:"reply,omitempty"`
+	// The reply as text, where it is JSON; only in answers that are JSON themselves.
+	ReplyJson string `protobuf:"bytes,6,opt,name=reply_json,json=replyJson,proto3" json:"reply_json,omitempty"`
+	// Why the flow has rejected the message.
+	Error         string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PostResponse) Reset() {
+	*x = PostResponse{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PostResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PostResponse) ProtoMessage() {}
+
+func (x *PostResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
+func (*PostResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *PostResponse) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *PostResponse) GetPosted() bool {
+	if x != nil {
+		return x.Posted
+	}
+	return false
+}
+
+func (x *PostResponse) GetStarted() bool {
+	if x != nil {
+		return x.Started
+	}
+	return false
+}
+
+func (x *PostResponse) GetState() MessageState {
+	if x != nil {
+		return x.State
+	}
+	return MessageState_MESSAGE_STATE_UNSPECIFIED
+}
+
+func (x *PostResponse) GetReply() []byte {
+	if x != nil {
+		return x.Reply
+	}
+	return nil
+}
+
+func (x *PostResponse) GetReplyJson() string {
+	if x != nil {
+		return x.ReplyJson
+	}
+	return ""
+}
+
+func (x *PostResponse) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+type PublishedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set one of workflow_id and unique.
+	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// The run that holds this unique key, else the newest one that had it.
+	Unique string `protobuf:"bytes,2,opt,name=unique,proto3" json:"unique,omitempty"`
+	// Path of the flow in its run. Empty: the run itself.
+	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishedRequest) Reset() {
+	*x = PublishedRequest{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishedRequest) ProtoMessage() {}
+
+func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
+func (*PublishedRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *PublishedRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *PublishedRequest) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *PublishedRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+type PublishedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The run that was read.
+	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// False: the flow has not published anything yet.
+	Published bool   `protobuf:"varint,2,opt,name=published,proto3" json:"published,omitempty"`
+	State     []byte `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	// The state as text, where it is JSON; only in answers that are JSON themselves.
+	StateJson     string `protobuf:"bytes,4,opt,name=state_json,json=stateJson,proto3" json:"state_json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishedResponse) Reset() {
+	*x = PublishedResponse{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishedResponse) ProtoMessage() {}
+
+func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
+func (*PublishedResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *PublishedResponse) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *PublishedResponse) GetPublished() bool {
+	if x != nil {
+		return x.Published
+	}
+	return false
+}
+
+func (x *PublishedResponse) GetState() []byte {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+func (x *PublishedResponse) GetStateJson() string {
+	if x != nil {
+		return x.StateJson
+	}
+	return ""
+}
+
 type GiveUpRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -2684,7 +3143,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2696,7 +3155,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2709,7 +3168,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -2748,7 +3207,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +3219,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +3232,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 type SealRequest struct {
@@ -2787,7 +3246,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2799,7 +3258,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2812,7 +3271,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -2844,7 +3303,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2856,7 +3315,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2869,7 +3328,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 type PauseRequest struct {
@@ -2881,7 +3340,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2893,7 +3352,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2906,7 +3365,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -2924,7 +3383,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3395,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3408,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 type ResumeRequest struct {
@@ -2961,7 +3420,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2973,7 +3432,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2986,7 +3445,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -3004,7 +3463,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3016,7 +3475,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3029,7 +3488,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 type DeleteRequest struct {
@@ -3041,7 +3500,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3053,7 +3512,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3066,7 +3525,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -3084,7 +3543,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3096,7 +3555,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3109,7 +3568,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
 }
 
 type MembersRequest struct {
@@ -3127,7 +3586,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3139,7 +3598,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3152,7 +3611,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -3209,7 +3668,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3221,7 +3680,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3234,7 +3693,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -3262,13 +3721,14 @@ var File_heddle_v1_workflow_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
-	"\x18heddle/v1/workflow.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x17heddle/v1/picture.proto\"\xab\x04\n" +
+	"\x18heddle/v1/workflow.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x17heddle/v1/picture.proto\"\xd5\x04\n" +
 	"\n" +
 	"Submission\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
 	"\x03job\x18\x03 \x01(\v2\x12.heddle.v1.JobSpecH\x00R\x03job\x12(\n" +
 	"\x05graph\x18\x04 \x01(\v2\x10.heddle.v1.GraphH\x00R\x05graph\x12(\n" +
+	"\x04flow\x18\r \x01(\v2\x12.heddle.v1.JobSpecH\x00R\x04flow\x12(\n" +
 	"\x04root\x18\x05 \x01(\v2\x14.heddle.v1.BatchSpecR\x04root\x12<\n" +
 	"\aheaders\x18\x06 \x03(\v2\".heddle.v1.Submission.HeadersEntryR\aheaders\x12\x16\n" +
 	"\x06repeat\x18\a \x01(\bR\x06repeat\x121\n" +
@@ -3409,7 +3869,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"workflowId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12)\n" +
-	"\x05lease\x18\x04 \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\xb5\x01\n" +
+	"\x05lease\x18\x04 \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\xd8\x01\n" +
 	"\fWaitResponse\x12\x14\n" +
 	"\x05ended\x18\x01 \x01(\bR\x05ended\x12&\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x16\n" +
@@ -3417,7 +3877,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1f\n" +
 	"\vresult_json\x18\x05 \x01(\tR\n" +
 	"resultJson\x12\x18\n" +
-	"\arefused\x18\x06 \x01(\bR\arefused\"b\n" +
+	"\arefused\x18\x06 \x01(\bR\arefused\x12!\n" +
+	"\fcontinued_by\x18\a \x01(\tR\vcontinuedBy\"b\n" +
 	"\x0eResultsRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
@@ -3440,7 +3901,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04note\x18\x05 \x01(\tR\x04note\"\x10\n" +
-	"\x0eCancelResponse\"\xa1\x01\n" +
+	"\x0eCancelResponse\"\xbe\x01\n" +
 	"\fRetryRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -3450,7 +3911,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"downstream\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04note\x18\x05 \x01(\tR\x04note\x12\x14\n" +
-	"\x05fresh\x18\x06 \x01(\bR\x05fresh\"#\n" +
+	"\x05fresh\x18\x06 \x01(\bR\x05fresh\x12\x1b\n" +
+	"\tfrom_call\x18\a \x01(\tR\bfromCall\"#\n" +
 	"\rRetryResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\"\xa6\x01\n" +
 	"\x0eDismissRequest\x12\x1f\n" +
@@ -3476,7 +3938,43 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x0eSignalResponse\x12&\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1b\n" +
-	"\tnot_taken\x18\x03 \x01(\bR\bnotTaken\"l\n" +
+	"\tnot_taken\x18\x03 \x01(\bR\bnotTaken\"\xa7\x02\n" +
+	"\vPostRequest\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x16\n" +
+	"\x06unique\x18\x02 \x01(\tR\x06unique\x12+\n" +
+	"\x05start\x18\x03 \x01(\v2\x15.heddle.v1.SubmissionR\x05start\x12\x12\n" +
+	"\x04path\x18\x04 \x01(\tR\x04path\x12\x12\n" +
+	"\x04node\x18\n" +
+	" \x01(\x05R\x04node\x12\x16\n" +
+	"\x06signal\x18\x05 \x01(\tR\x06signal\x12\x14\n" +
+	"\x05value\x18\x06 \x01(\fR\x05value\x12\x1d\n" +
+	"\n" +
+	"value_json\x18\a \x01(\tR\tvalueJson\x12\x0e\n" +
+	"\x02id\x18\b \x01(\tR\x02id\x12-\n" +
+	"\x04wait\x18\t \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xdb\x01\n" +
+	"\fPostResponse\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x16\n" +
+	"\x06posted\x18\x02 \x01(\bR\x06posted\x12\x18\n" +
+	"\astarted\x18\x03 \x01(\bR\astarted\x12-\n" +
+	"\x05state\x18\x04 \x01(\x0e2\x17.heddle.v1.MessageStateR\x05state\x12\x14\n" +
+	"\x05reply\x18\x05 \x01(\fR\x05reply\x12\x1d\n" +
+	"\n" +
+	"reply_json\x18\x06 \x01(\tR\treplyJson\x12\x14\n" +
+	"\x05error\x18\a \x01(\tR\x05error\"_\n" +
+	"\x10PublishedRequest\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x16\n" +
+	"\x06unique\x18\x02 \x01(\tR\x06unique\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\"\x87\x01\n" +
+	"\x11PublishedResponse\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x1c\n" +
+	"\tpublished\x18\x02 \x01(\bR\tpublished\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\fR\x05state\x12\x1d\n" +
+	"\n" +
+	"state_json\x18\x04 \x01(\tR\tstateJson\"l\n" +
 	"\rGiveUpRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -3521,7 +4019,15 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x10ON_CONFLICT_JOIN\x10\x01\x12\x16\n" +
 	"\x12ON_CONFLICT_REFUSE\x10\x02\x12\x17\n" +
 	"\x13ON_CONFLICT_REPLACE\x10\x03\x12\x19\n" +
-	"\x15ON_CONFLICT_RUN_AGAIN\x10\x042\x81\x0e\n" +
+	"\x15ON_CONFLICT_RUN_AGAIN\x10\x04*\xd1\x01\n" +
+	"\fMessageState\x12\x1d\n" +
+	"\x19MESSAGE_STATE_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15MESSAGE_STATE_WAITING\x10\x01\x12\x1a\n" +
+	"\x16MESSAGE_STATE_RECEIVED\x10\x02\x12\x19\n" +
+	"\x15MESSAGE_STATE_REPLIED\x10\x03\x12\x1a\n" +
+	"\x16MESSAGE_STATE_REJECTED\x10\x04\x12\x1a\n" +
+	"\x16MESSAGE_STATE_NO_REPLY\x10\x05\x12\x18\n" +
+	"\x14MESSAGE_STATE_UNREAD\x10\x062\x87\x0f\n" +
 	"\x0fWorkflowService\x12=\n" +
 	"\x06Submit\x12\x18.heddle.v1.SubmitRequest\x1a\x19.heddle.v1.SubmitResponse\x12Q\n" +
 	"\fSubmitStream\x12\x1e.heddle.v1.SubmitStreamRequest\x1a\x1f.heddle.v1.SubmitStreamResponse(\x01\x12=\n" +
@@ -3538,7 +4044,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x06Cancel\x12\x18.heddle.v1.CancelRequest\x1a\x19.heddle.v1.CancelResponse\x12:\n" +
 	"\x05Retry\x12\x17.heddle.v1.RetryRequest\x1a\x18.heddle.v1.RetryResponse\x12@\n" +
 	"\aDismiss\x12\x19.heddle.v1.DismissRequest\x1a\x1a.heddle.v1.DismissResponse\x12=\n" +
-	"\x06Signal\x12\x18.heddle.v1.SignalRequest\x1a\x19.heddle.v1.SignalResponse\x12=\n" +
+	"\x06Signal\x12\x18.heddle.v1.SignalRequest\x1a\x19.heddle.v1.SignalResponse\x127\n" +
+	"\x04Post\x12\x16.heddle.v1.PostRequest\x1a\x17.heddle.v1.PostResponse\x12K\n" +
+	"\tPublished\x12\x1b.heddle.v1.PublishedRequest\x1a\x1c.heddle.v1.PublishedResponse\"\x03\x90\x02\x01\x12=\n" +
 	"\x06GiveUp\x12\x18.heddle.v1.GiveUpRequest\x1a\x19.heddle.v1.GiveUpResponse\x127\n" +
 	"\x04Seal\x12\x16.heddle.v1.SealRequest\x1a\x17.heddle.v1.SealResponse\x12:\n" +
 	"\x05Pause\x12\x17.heddle.v1.PauseRequest\x1a\x18.heddle.v1.PauseResponse\x12=\n" +
@@ -3563,185 +4071,198 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_workflow_proto_rawDescData
 }
 
-var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
-	(*Submission)(nil),            // 1: heddle.v1.Submission
-	(*SubmitRequest)(nil),         // 2: heddle.v1.SubmitRequest
-	(*SubmitResult)(nil),          // 3: heddle.v1.SubmitResult
-	(*SubmitResponse)(nil),        // 4: heddle.v1.SubmitResponse
-	(*SubmitStreamRequest)(nil),   // 5: heddle.v1.SubmitStreamRequest
-	(*SubmitStreamResponse)(nil),  // 6: heddle.v1.SubmitStreamResponse
-	(*AppendRequest)(nil),         // 7: heddle.v1.AppendRequest
-	(*LeaseRef)(nil),              // 8: heddle.v1.LeaseRef
-	(*AppendResponse)(nil),        // 9: heddle.v1.AppendResponse
-	(*Workflow)(nil),              // 10: heddle.v1.Workflow
-	(*Batch)(nil),                 // 11: heddle.v1.Batch
-	(*GetRequest)(nil),            // 12: heddle.v1.GetRequest
-	(*GetResponse)(nil),           // 13: heddle.v1.GetResponse
-	(*FindRequest)(nil),           // 14: heddle.v1.FindRequest
-	(*FindResponse)(nil),          // 15: heddle.v1.FindResponse
-	(*FindIdsRequest)(nil),        // 16: heddle.v1.FindIdsRequest
-	(*FindIdsResponse)(nil),       // 17: heddle.v1.FindIdsResponse
-	(*ListRequest)(nil),           // 18: heddle.v1.ListRequest
-	(*ListResponse)(nil),          // 19: heddle.v1.ListResponse
-	(*NodesRequest)(nil),          // 20: heddle.v1.NodesRequest
-	(*NodesResponse)(nil),         // 21: heddle.v1.NodesResponse
-	(*WatchRequest)(nil),          // 22: heddle.v1.WatchRequest
-	(*WatchResponse)(nil),         // 23: heddle.v1.WatchResponse
-	(*WaitRequest)(nil),           // 24: heddle.v1.WaitRequest
-	(*WaitResponse)(nil),          // 25: heddle.v1.WaitResponse
-	(*ResultsRequest)(nil),        // 26: heddle.v1.ResultsRequest
-	(*Result)(nil),                // 27: heddle.v1.Result
-	(*ResultsResponse)(nil),       // 28: heddle.v1.ResultsResponse
-	(*CancelRequest)(nil),         // 29: heddle.v1.CancelRequest
-	(*CancelResponse)(nil),        // 30: heddle.v1.CancelResponse
-	(*RetryRequest)(nil),          // 31: heddle.v1.RetryRequest
-	(*RetryResponse)(nil),         // 32: heddle.v1.RetryResponse
-	(*DismissRequest)(nil),        // 33: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 34: heddle.v1.DismissResponse
-	(*SignalRequest)(nil),         // 35: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 36: heddle.v1.SignalResponse
-	(*GiveUpRequest)(nil),         // 37: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 38: heddle.v1.GiveUpResponse
-	(*SealRequest)(nil),           // 39: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 40: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 41: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 42: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 43: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 44: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 45: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 46: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 47: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 48: heddle.v1.MembersResponse
-	nil,                           // 49: heddle.v1.Submission.HeadersEntry
-	(*JobSpec)(nil),               // 50: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 51: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 52: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 54: google.protobuf.Duration
-	(State)(0),                    // 55: heddle.v1.State
-	(*Counts)(nil),                // 56: heddle.v1.Counts
-	(*Job)(nil),                   // 57: heddle.v1.Job
-	(*Edge)(nil),                  // 58: heddle.v1.Edge
-	(Outcome)(0),                  // 59: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 60: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 61: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 62: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 63: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 64: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 65: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 66: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 67: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 68: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 69: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 70: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 71: heddle.v1.EventsResponse
+	(MessageState)(0),             // 1: heddle.v1.MessageState
+	(*Submission)(nil),            // 2: heddle.v1.Submission
+	(*SubmitRequest)(nil),         // 3: heddle.v1.SubmitRequest
+	(*SubmitResult)(nil),          // 4: heddle.v1.SubmitResult
+	(*SubmitResponse)(nil),        // 5: heddle.v1.SubmitResponse
+	(*SubmitStreamRequest)(nil),   // 6: heddle.v1.SubmitStreamRequest
+	(*SubmitStreamResponse)(nil),  // 7: heddle.v1.SubmitStreamResponse
+	(*AppendRequest)(nil),         // 8: heddle.v1.AppendRequest
+	(*LeaseRef)(nil),              // 9: heddle.v1.LeaseRef
+	(*AppendResponse)(nil),        // 10: heddle.v1.AppendResponse
+	(*Workflow)(nil),              // 11: heddle.v1.Workflow
+	(*Batch)(nil),                 // 12: heddle.v1.Batch
+	(*GetRequest)(nil),            // 13: heddle.v1.GetRequest
+	(*GetResponse)(nil),           // 14: heddle.v1.GetResponse
+	(*FindRequest)(nil),           // 15: heddle.v1.FindRequest
+	(*FindResponse)(nil),          // 16: heddle.v1.FindResponse
+	(*FindIdsRequest)(nil),        // 17: heddle.v1.FindIdsRequest
+	(*FindIdsResponse)(nil),       // 18: heddle.v1.FindIdsResponse
+	(*ListRequest)(nil),           // 19: heddle.v1.ListRequest
+	(*ListResponse)(nil),          // 20: heddle.v1.ListResponse
+	(*NodesRequest)(nil),          // 21: heddle.v1.NodesRequest
+	(*NodesResponse)(nil),         // 22: heddle.v1.NodesResponse
+	(*WatchRequest)(nil),          // 23: heddle.v1.WatchRequest
+	(*WatchResponse)(nil),         // 24: heddle.v1.WatchResponse
+	(*WaitRequest)(nil),           // 25: heddle.v1.WaitRequest
+	(*WaitResponse)(nil),          // 26: heddle.v1.WaitResponse
+	(*ResultsRequest)(nil),        // 27: heddle.v1.ResultsRequest
+	(*Result)(nil),                // 28: heddle.v1.Result
+	(*ResultsResponse)(nil),       // 29: heddle.v1.ResultsResponse
+	(*CancelRequest)(nil),         // 30: heddle.v1.CancelRequest
+	(*CancelResponse)(nil),        // 31: heddle.v1.CancelResponse
+	(*RetryRequest)(nil),          // 32: heddle.v1.RetryRequest
+	(*RetryResponse)(nil),         // 33: heddle.v1.RetryResponse
+	(*DismissRequest)(nil),        // 34: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 35: heddle.v1.DismissResponse
+	(*SignalRequest)(nil),         // 36: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 37: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 38: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 39: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 40: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 41: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 42: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 43: heddle.v1.GiveUpResponse
+	(*SealRequest)(nil),           // 44: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 45: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 46: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 47: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 48: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 49: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 50: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 51: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 52: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 53: heddle.v1.MembersResponse
+	nil,                           // 54: heddle.v1.Submission.HeadersEntry
+	(*JobSpec)(nil),               // 55: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 56: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 57: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 58: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 59: google.protobuf.Duration
+	(State)(0),                    // 60: heddle.v1.State
+	(*Counts)(nil),                // 61: heddle.v1.Counts
+	(*Job)(nil),                   // 62: heddle.v1.Job
+	(*Edge)(nil),                  // 63: heddle.v1.Edge
+	(Outcome)(0),                  // 64: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 65: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 66: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 67: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 68: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 69: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 70: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 71: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 72: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 73: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 74: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 75: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 76: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	50, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	51, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	52, // 2: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	49, // 3: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	53, // 4: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	54, // 5: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
-	0,  // 6: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
-	1,  // 7: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
-	3,  // 8: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
-	1,  // 9: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	51, // 10: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	51, // 11: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
-	8,  // 12: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	55, // 13: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	53, // 14: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	53, // 15: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	56, // 16: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	56, // 17: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
-	11, // 18: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	55, // 19: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	56, // 20: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	53, // 21: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	53, // 22: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
-	10, // 23: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	55, // 24: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	53, // 25: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	53, // 26: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
-	10, // 27: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	53, // 28: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	55, // 29: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	57, // 30: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	11, // 31: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	58, // 32: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	10, // 33: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	54, // 34: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	8,  // 35: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	55, // 36: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	59, // 37: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	27, // 38: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	55, // 39: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	55, // 40: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	57, // 41: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	11, // 42: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	2,  // 43: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	5,  // 44: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	7,  // 45: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	12, // 46: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	14, // 47: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	16, // 48: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	18, // 49: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	60, // 50: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	20, // 51: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	22, // 52: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	24, // 53: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	26, // 54: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	29, // 55: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	31, // 56: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	33, // 57: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	35, // 58: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	37, // 59: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	39, // 60: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	41, // 61: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	43, // 62: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	45, // 63: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	61, // 64: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	47, // 65: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	62, // 66: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	63, // 67: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	64, // 68: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	65, // 69: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	4,  // 70: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	6,  // 71: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	9,  // 72: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	13, // 73: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	15, // 74: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	17, // 75: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	19, // 76: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	66, // 77: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	21, // 78: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	23, // 79: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	25, // 80: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	28, // 81: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	30, // 82: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	32, // 83: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	34, // 84: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	36, // 85: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	38, // 86: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	40, // 87: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	42, // 88: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	44, // 89: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	46, // 90: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	67, // 91: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	48, // 92: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	68, // 93: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	69, // 94: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	70, // 95: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	71, // 96: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	70, // [70:97] is the sub-list for method output_type
-	43, // [43:70] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	55, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	56, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	55, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	57, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	54, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	58, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	59, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	0,  // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
+	2,  // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
+	4,  // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
+	2,  // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
+	56, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	56, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	9,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
+	60, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	58, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	58, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	61, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	61, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	12, // 19: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
+	60, // 20: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	61, // 21: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	58, // 22: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	58, // 23: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	11, // 24: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
+	60, // 25: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	58, // 26: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	58, // 27: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	11, // 28: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
+	58, // 29: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	60, // 30: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	62, // 31: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	12, // 32: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	63, // 33: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	11, // 34: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	59, // 35: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	9,  // 36: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	60, // 37: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	64, // 38: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	28, // 39: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	60, // 40: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,  // 41: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	59, // 42: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,  // 43: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	60, // 44: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	62, // 45: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	12, // 46: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,  // 47: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,  // 48: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,  // 49: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	13, // 50: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	15, // 51: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	17, // 52: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	19, // 53: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	65, // 54: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	21, // 55: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	23, // 56: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	25, // 57: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	27, // 58: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	30, // 59: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	32, // 60: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	34, // 61: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	36, // 62: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	38, // 63: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	40, // 64: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	42, // 65: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	44, // 66: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	46, // 67: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	48, // 68: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	50, // 69: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	66, // 70: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	52, // 71: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	67, // 72: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	68, // 73: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	69, // 74: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	70, // 75: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,  // 76: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,  // 77: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	10, // 78: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	14, // 79: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	16, // 80: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	18, // 81: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	20, // 82: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	71, // 83: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	22, // 84: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	24, // 85: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	26, // 86: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	29, // 87: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	31, // 88: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	33, // 89: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	35, // 90: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	37, // 91: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	39, // 92: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	41, // 93: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	43, // 94: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	45, // 95: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	47, // 96: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	49, // 97: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	51, // 98: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	72, // 99: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	53, // 100: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	73, // 101: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	74, // 102: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	75, // 103: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	76, // 104: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	76, // [76:105] is the sub-list for method output_type
+	47, // [47:76] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -3754,6 +4275,7 @@ func file_heddle_v1_workflow_proto_init() {
 	file_heddle_v1_workflow_proto_msgTypes[0].OneofWrappers = []any{
 		(*Submission_Job)(nil),
 		(*Submission_Graph)(nil),
+		(*Submission_Flow)(nil),
 	}
 	file_heddle_v1_workflow_proto_msgTypes[4].OneofWrappers = []any{
 		(*SubmitStreamRequest_Header)(nil),
@@ -3764,8 +4286,8 @@ func file_heddle_v1_workflow_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   49,
+			NumEnums:      2,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -225,6 +225,11 @@ export interface NodeSpec {
   batch?: BatchSpec;
   /** Needs engines that support waits. */
   wait?: WaitSpec;
+  /**
+   * A workflow that is written as a function. Its job has the kind "flow:" and this kind.
+   * Needs engines that support flows.
+   */
+  flow?: JobSpec;
   /** How many edges must fire: 0 = all. */
   join?: number;
   /**
@@ -895,6 +900,8 @@ export interface EventsResponse {
  */
 export type OnConflict = "ON_CONFLICT_UNSPECIFIED" | "ON_CONFLICT_JOIN" | "ON_CONFLICT_REFUSE" | "ON_CONFLICT_REPLACE" | "ON_CONFLICT_RUN_AGAIN";
 
+export type MessageState = "MESSAGE_STATE_UNSPECIFIED" | "MESSAGE_STATE_WAITING" | "MESSAGE_STATE_RECEIVED" | "MESSAGE_STATE_REPLIED" | "MESSAGE_STATE_REJECTED" | "MESSAGE_STATE_NO_REPLY" | "MESSAGE_STATE_UNREAD";
+
 /** Submission is one workflow: either a lone job or a graph. */
 export interface Submission {
   /**
@@ -906,6 +913,8 @@ export interface Submission {
   name?: string;
   job?: JobSpec;
   graph?: Graph;
+  /** As in NodeSpec. */
+  flow?: JobSpec;
   /** Options of the root batch: tolerance, open, priority. */
   root?: BatchSpec;
   /** Default headers of all jobs. */
@@ -1163,6 +1172,8 @@ export interface WaitResponse {
    * refused it after the commit: error says why.
    */
   refused?: boolean;
+  /** The run is a flow that has begun anew with Again, and the answer is that of this later run. */
+  continuedBy?: string;
 }
 
 export interface ResultsRequest {
@@ -1219,8 +1230,13 @@ export interface RetryRequest {
   node?: number;
   /** Why, for the record. */
   note?: string;
-  /** The jobs forget their steps, and repeat all of their work. */
+  /** The jobs forget their steps, flows forget their calls, and they repeat all of their work. */
   fresh?: boolean;
+  /**
+   * The name of a call of the flow at path or node. The flow, which must have ended, forgets that
+   * call and all later ones, and runs again from there. The path of a call with downstream does the same.
+   */
+  fromCall?: string;
 }
 
 export interface RetryResponse {
@@ -1271,6 +1287,66 @@ export interface SignalResponse {
    * ended, another value for a node that has succeeded is refused with failed_precondition.
    */
   notTaken?: boolean;
+}
+
+export interface PostRequest {
+  /** Set one of workflow_id, unique and start. */
+  workflowId?: string;
+  /** The run that holds this unique key. */
+  unique?: string;
+  /** A flow with a unique key. It is started unless a run holds the key. */
+  start?: Submission;
+  /** Path of the flow in its run. Empty: the run itself. */
+  path?: string;
+  /** The number of the flow's node, instead of the path. */
+  node?: number;
+  /** The signal, such as "order.paid": 1 to 200 bytes. */
+  signal?: string;
+  value?: Bytes;
+  /** The same as JSON text. Exclusive with value. */
+  valueJson?: string;
+  /**
+   * At most 200 bytes. A message with the same id and signal counts once, in all runs of a unique
+   * key that the engine still has. If empty, a repeated call posts another message.
+   */
+  id?: string;
+  /** How long to wait for the flow's reply, at most 10 minutes. To wait longer, post again with the same id. */
+  wait?: Duration;
+}
+
+export interface PostResponse {
+  /** The run that has the message. */
+  workflowId?: string;
+  /** This call has stored the message; false for a repeat. */
+  posted?: boolean;
+  /** This call has started the run. */
+  started?: boolean;
+  /** What has become of the message, if the call has waited. */
+  state?: MessageState;
+  reply?: Bytes;
+  /** The reply as text, where it is JSON; only in answers that are JSON themselves. */
+  replyJson?: string;
+  /** Why the flow has rejected the message. */
+  error?: string;
+}
+
+export interface PublishedRequest {
+  /** Set one of workflow_id and unique. */
+  workflowId?: string;
+  /** The run that holds this unique key, else the newest one that had it. */
+  unique?: string;
+  /** Path of the flow in its run. Empty: the run itself. */
+  path?: string;
+}
+
+export interface PublishedResponse {
+  /** The run that was read. */
+  workflowId?: string;
+  /** False: the flow has not published anything yet. */
+  published?: boolean;
+  state?: Bytes;
+  /** The state as text, where it is JSON; only in answers that are JSON themselves. */
+  stateJson?: string;
 }
 
 export interface GiveUpRequest {
@@ -1591,6 +1667,179 @@ export interface PeerServiceDescribeRequest {
 
 export interface PeerServiceDescribeResponse {
   status?: ClusterServiceStatusResponse;
+}
+
+export type CallType = "CALL_TYPE_UNSPECIFIED" | "CALL_TYPE_CHILD" | "CALL_TYPE_MAP" | "CALL_TYPE_BATCH" | "CALL_TYPE_APPROVAL" | "CALL_TYPE_STEP" | "CALL_TYPE_SLEEP" | "CALL_TYPE_RECEIVE" | "CALL_TYPE_FIRST" | "CALL_TYPE_UNDO";
+
+/** Call is one thing that a flow has asked for. */
+export interface Call {
+  /** Calls are numbered from 0, in the order in which they were first made. */
+  place?: number;
+  /** Unique in the flow, at most 200 bytes. Its node, if it has one, has the same name. */
+  name?: string;
+  type?: CallType;
+  /** The kind of a child or of the jobs of a map; the signal of a receive. */
+  kind?: string;
+  /** When it was made. */
+  atUs?: Int64;
+  /** When the time of a sleep, receive or first is over. 0: never. */
+  dueUs?: Int64;
+  /**
+   * The answer. For a call with a node, the engine takes these four from the node when it
+   * reads the call. The error of a step that has not ended is that of its last attempt.
+   */
+  endedUs?: Int64;
+  outcome?: Outcome;
+  result?: Bytes;
+  error?: string;
+  /** The number of its node. The engine sets it. */
+  node?: number;
+  /** The flow has cancelled the call, or has gone on after its failure. A retry leaves it alone. */
+  used?: boolean;
+  /** An undo function has made it. A cancel of the flow leaves it alone. */
+  undo?: boolean;
+  /** The flow has replied to the message of this receive. */
+  replied?: boolean;
+  /** More jobs of the batch are to come. None of them starts until this is cleared. */
+  filling?: boolean;
+  /** Failed attempts of a step, and the life of the flow in which they count. */
+  tries?: number;
+  life?: number;
+  /** The number of the message that a receive has taken. 0: none. */
+  message?: Int64;
+  /** When the flow began. Only set in the first call. */
+  flowBeganUs?: Int64;
+  /** What a first waits for: "call:" or "signal:" and a name, or "time:" and a number. */
+  events?: string[];
+  /** The event that has ended a first. */
+  winner?: string;
+  /**
+   * The places of the calls whose answers the flow has read since the call before this one.
+   * If empty, this call runs beside that one.
+   */
+  after?: number[];
+  /** A round has waited for the end of its node. */
+  awaited?: boolean;
+  /** The jobs of the batch could not be made. The call has its own answer, not that of its node. */
+  unfilled?: boolean;
+  /** The engine fills in the rest when it reads a call with a node. */
+  args?: Bytes;
+  cancelRequested?: boolean;
+  /** The members of a batch that has ended. */
+  counts?: Counts;
+  /** The jobs of a map that has ended. */
+  members?: CallMember[];
+}
+
+export interface CallMember {
+  outcome?: Outcome;
+  args?: Bytes;
+  result?: Bytes;
+  error?: string;
+}
+
+/** Mail is a message in the mailbox of a flow that the flow has not received. */
+export interface Mail {
+  /** Rises with each message of a flow. */
+  number?: Int64;
+  signal?: string;
+  value?: Bytes;
+  sentUs?: Int64;
+  /** The mailbox has more messages of this signal than the answer. */
+  more?: boolean;
+}
+
+/** FlowState is what a round reads. */
+export interface FlowState {
+  /** How often rounds have stored something. The next write has to name this number. */
+  writes?: number;
+  nowUs?: Int64;
+  /** Rises when somebody retries the flow or changes one of its answers. */
+  life?: number;
+  /** Rises when the flow forgets calls. It is part of the keys of steps. */
+  era?: number;
+  /** The flow was cancelled, or its deadline is over. It has to undo its work and end. */
+  stopping?: boolean;
+  overdue?: boolean;
+  /** The calls from the place that was asked for. */
+  calls?: Call[];
+  /** There are more calls: ask again. Mail comes with the last of them. */
+  more?: boolean;
+  /** The oldest messages of each signal, in their order. */
+  mail?: Mail[];
+  /** SHA-256 of the published state. Empty: there is none. */
+  publishedSum?: Bytes;
+  /** The places of stored calls that the last round did not make. */
+  unreached?: number[];
+  /** The most bytes of arguments, a result, a reply or the published state. */
+  maxBody?: number;
+  /** If set, these count in place of the job's arguments: the flow has begun anew in its place. */
+  again?: Bytes;
+}
+
+/**
+ * Round is what a round stores: before or after a step, or with its report. It is stored
+ * completely or not at all.
+ */
+export interface Round {
+  /**
+   * As in FlowState, plus 1 for each write of this round. If the engine counts otherwise,
+   * it stores nothing, and the round has to start again.
+   */
+  writes?: number;
+  /** New and changed calls. */
+  calls?: Call[];
+  nodes?: CallNodes[];
+  /** Batches that were never filled, and that a new one of the same name replaces. */
+  abandoned?: number[];
+  replies?: Reply[];
+  /** Unset: as before. */
+  published?: Bytes;
+  /** Unset: as before. */
+  unreached?: Places;
+  /** The round knows that the flow is stopping. */
+  stopping?: boolean;
+  /** With ENDING_PARKED: what wakes the flow. If unset, the next round starts at once. */
+  awaited?: Awaited;
+  /** With ENDING_SUCCEEDED: the flow begins anew, with these arguments. */
+  again?: Bytes;
+}
+
+/** CallNodes adds the node of a call, or more jobs to its batch. */
+export interface CallNodes {
+  /** The place of a call in Round.calls. */
+  place?: number;
+  /** The new nodes are -1, -2, ..., and edges connect only those. */
+  graph?: Graph;
+  /**
+   * If unset, the first node is that of the call, and holds the others. Otherwise they go into
+   * the batch that comes so many nodes after that of the call.
+   */
+  into?: number;
+}
+
+export interface Reply {
+  /** The number of the message. */
+  message?: Int64;
+  value?: Bytes;
+  /** If set, the flow rejects the message with this reason. */
+  error?: string;
+}
+
+export interface Places {
+  places?: number[];
+}
+
+/** Awaited lists events. The first of them wakes the flow; so does a cancel. */
+export interface Awaited {
+  /** The end of one of these nodes. */
+  nodes?: number[];
+  /** The same for calls whose nodes come with this round, by their places. */
+  places?: number[];
+  /** A message of one of these signals. */
+  signals?: string[];
+  /** 0: no time. */
+  untilUs?: Int64;
 }
 
 /**
@@ -2000,7 +2249,7 @@ export interface OperationServiceStopRequest {
 export interface OperationServiceStopResponse {
 }
 
-export type Ending = "ENDING_UNSPECIFIED" | "ENDING_SUCCEEDED" | "ENDING_FAILED" | "ENDING_FAILED_NO_RETRY" | "ENDING_SNOOZED" | "ENDING_CANCELLED" | "ENDING_RELEASED" | "ENDING_TIMEOUT";
+export type Ending = "ENDING_UNSPECIFIED" | "ENDING_SUCCEEDED" | "ENDING_FAILED" | "ENDING_FAILED_NO_RETRY" | "ENDING_SNOOZED" | "ENDING_CANCELLED" | "ENDING_RELEASED" | "ENDING_TIMEOUT" | "ENDING_PARKED";
 
 export type ReportStatus = "REPORT_STATUS_UNSPECIFIED" | "REPORT_STATUS_DONE" | "REPORT_STATUS_STALE" | "REPORT_STATUS_RETRY" | "REPORT_STATUS_INVALID";
 
@@ -2074,6 +2323,8 @@ export interface Lease {
   runAtUs?: Int64;
   /** What the job names that it uses. */
   uses?: string[];
+  /** The job is a flow. Its timeouts apply to each step, and the engine watches its deadline. */
+  flow?: boolean;
 }
 
 export interface AttemptReport {
@@ -2108,6 +2359,8 @@ export interface AttemptReport {
    * committed, the job ends with the result from there, whatever this report says.
    */
   done?: boolean;
+  /** What the round of a flow stores with its end. Without it, a failure never ends a flow. */
+  round?: Round;
 }
 
 export interface ReportRequest {
@@ -2227,6 +2480,60 @@ export interface EarlierStep {
   /** The place of the step in the request, from 0. */
   step?: number;
   result?: Bytes;
+}
+
+export interface ReadCallsRequest {
+  session?: Int64;
+  lease?: HeldLease;
+  /** The place of the first call to return. */
+  from?: number;
+  /** Return only the path of the flow. */
+  path?: boolean;
+}
+
+export interface ReadCallsResponse {
+  state?: FlowState;
+  /** Unset: the flow or a batch around it has no name. */
+  path?: string;
+}
+
+export interface StoreCallsRequest {
+  session?: Int64;
+  rounds?: LeasedRound[];
+}
+
+export interface LeasedRound {
+  lease?: HeldLease;
+  round?: Round;
+}
+
+export interface StoreCallsResponse {
+  /** One for each round, in their order. */
+  rounds?: StoredRound[];
+}
+
+export interface StoredRound {
+  status?: ReportStatus;
+  /** Why, if it is not done. */
+  reason?: string;
+  /**
+   * Nothing was stored, because the flow has had other writes than the round knows of.
+   * The round has to start again.
+   */
+  outdated?: boolean;
+  /** The numbers of the nodes that the calls have got, by their places. */
+  nodes?: Record<string, number>;
+  stopping?: boolean;
+  paused?: boolean;
+}
+
+export interface CancelCallsRequest {
+  session?: Int64;
+  lease?: HeldLease;
+  nodes?: number[];
+}
+
+export interface CancelCallsResponse {
 }
 
 export interface TellRequest {
@@ -2794,6 +3101,8 @@ export interface Methods {
   "WorkflowService/Retry": { request: RetryRequest; response: RetryResponse; stream: false };
   "WorkflowService/Dismiss": { request: DismissRequest; response: DismissResponse; stream: false };
   "WorkflowService/Signal": { request: SignalRequest; response: SignalResponse; stream: false };
+  "WorkflowService/Post": { request: PostRequest; response: PostResponse; stream: false };
+  "WorkflowService/Published": { request: PublishedRequest; response: PublishedResponse; stream: false };
   "WorkflowService/GiveUp": { request: GiveUpRequest; response: GiveUpResponse; stream: false };
   "WorkflowService/Seal": { request: SealRequest; response: SealResponse; stream: false };
   "WorkflowService/Pause": { request: PauseRequest; response: PauseResponse; stream: false };
@@ -2837,6 +3146,9 @@ export interface Methods {
   "WorkerService/CloseSession": { request: CloseSessionRequest; response: CloseSessionResponse; stream: false };
   "WorkerService/ReadSteps": { request: ReadStepsRequest; response: ReadStepsResponse; stream: false };
   "WorkerService/StoreSteps": { request: StoreStepsRequest; response: StoreStepsResponse; stream: false };
+  "WorkerService/ReadCalls": { request: ReadCallsRequest; response: ReadCallsResponse; stream: false };
+  "WorkerService/StoreCalls": { request: StoreCallsRequest; response: StoreCallsResponse; stream: false };
+  "WorkerService/CancelCalls": { request: CancelCallsRequest; response: CancelCallsResponse; stream: false };
   "WorkerService/Tell": { request: TellRequest; response: TellResponse; stream: false };
   "ProgressService/Get": { request: ProgressServiceGetRequest; response: ProgressServiceGetResponse; stream: false };
   "ProgressService/Logs": { request: ProgressServiceLogsRequest; response: ProgressServiceLogsResponse; stream: false };

@@ -50,6 +50,14 @@ const (
 	// WorkerServiceStoreStepsProcedure is the fully-qualified name of the WorkerService's StoreSteps
 	// RPC.
 	WorkerServiceStoreStepsProcedure = "/heddle.v1.WorkerService/StoreSteps"
+	// WorkerServiceReadCallsProcedure is the fully-qualified name of the WorkerService's ReadCalls RPC.
+	WorkerServiceReadCallsProcedure = "/heddle.v1.WorkerService/ReadCalls"
+	// WorkerServiceStoreCallsProcedure is the fully-qualified name of the WorkerService's StoreCalls
+	// RPC.
+	WorkerServiceStoreCallsProcedure = "/heddle.v1.WorkerService/StoreCalls"
+	// WorkerServiceCancelCallsProcedure is the fully-qualified name of the WorkerService's CancelCalls
+	// RPC.
+	WorkerServiceCancelCallsProcedure = "/heddle.v1.WorkerService/CancelCalls"
 	// WorkerServiceTellProcedure is the fully-qualified name of the WorkerService's Tell RPC.
 	WorkerServiceTellProcedure = "/heddle.v1.WorkerService/Tell"
 )
@@ -80,6 +88,13 @@ type WorkerServiceClient interface {
 	// StoreSteps stores the results of steps, so that the next attempt finds them. The
 	// answer comes once that is durable. Each step may be sent again.
 	StoreSteps(context.Context, *connect.Request[v1.StoreStepsRequest]) (*connect.Response[v1.StoreStepsResponse], error)
+	// ReadCalls returns the calls and the unread messages of a flow. Each round begins with it.
+	ReadCalls(context.Context, *connect.Request[v1.ReadCallsRequest]) (*connect.Response[v1.ReadCallsResponse], error)
+	// StoreCalls stores what rounds have gathered, before and after a step. The answer comes
+	// once that is durable.
+	StoreCalls(context.Context, *connect.Request[v1.StoreCallsRequest]) (*connect.Response[v1.StoreCallsResponse], error)
+	// CancelCalls cancels stored calls of a flow.
+	CancelCalls(context.Context, *connect.Request[v1.CancelCallsRequest]) (*connect.Response[v1.CancelCallsResponse], error)
 	// Tell passes on how far handlers are, and what they have logged. The answer comes
 	// once log lines and the last progress of ended handlers are durable. It may be
 	// repeated.
@@ -139,6 +154,24 @@ func NewWorkerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(workerServiceMethods.ByName("StoreSteps")),
 			connect.WithClientOptions(opts...),
 		),
+		readCalls: connect.NewClient[v1.ReadCallsRequest, v1.ReadCallsResponse](
+			httpClient,
+			baseURL+WorkerServiceReadCallsProcedure,
+			connect.WithSchema(workerServiceMethods.ByName("ReadCalls")),
+			connect.WithClientOptions(opts...),
+		),
+		storeCalls: connect.NewClient[v1.StoreCallsRequest, v1.StoreCallsResponse](
+			httpClient,
+			baseURL+WorkerServiceStoreCallsProcedure,
+			connect.WithSchema(workerServiceMethods.ByName("StoreCalls")),
+			connect.WithClientOptions(opts...),
+		),
+		cancelCalls: connect.NewClient[v1.CancelCallsRequest, v1.CancelCallsResponse](
+			httpClient,
+			baseURL+WorkerServiceCancelCallsProcedure,
+			connect.WithSchema(workerServiceMethods.ByName("CancelCalls")),
+			connect.WithClientOptions(opts...),
+		),
 		tell: connect.NewClient[v1.TellRequest, v1.TellResponse](
 			httpClient,
 			baseURL+WorkerServiceTellProcedure,
@@ -157,6 +190,9 @@ type workerServiceClient struct {
 	closeSession *connect.Client[v1.CloseSessionRequest, v1.CloseSessionResponse]
 	readSteps    *connect.Client[v1.ReadStepsRequest, v1.ReadStepsResponse]
 	storeSteps   *connect.Client[v1.StoreStepsRequest, v1.StoreStepsResponse]
+	readCalls    *connect.Client[v1.ReadCallsRequest, v1.ReadCallsResponse]
+	storeCalls   *connect.Client[v1.StoreCallsRequest, v1.StoreCallsResponse]
+	cancelCalls  *connect.Client[v1.CancelCallsRequest, v1.CancelCallsResponse]
 	tell         *connect.Client[v1.TellRequest, v1.TellResponse]
 }
 
@@ -195,6 +231,21 @@ func (c *workerServiceClient) StoreSteps(ctx context.Context, req *connect.Reque
 	return c.storeSteps.CallUnary(ctx, req)
 }
 
+// ReadCalls calls heddle.v1.WorkerService.ReadCalls.
+func (c *workerServiceClient) ReadCalls(ctx context.Context, req *connect.Request[v1.ReadCallsRequest]) (*connect.Response[v1.ReadCallsResponse], error) {
+	return c.readCalls.CallUnary(ctx, req)
+}
+
+// StoreCalls calls heddle.v1.WorkerService.StoreCalls.
+func (c *workerServiceClient) StoreCalls(ctx context.Context, req *connect.Request[v1.StoreCallsRequest]) (*connect.Response[v1.StoreCallsResponse], error) {
+	return c.storeCalls.CallUnary(ctx, req)
+}
+
+// CancelCalls calls heddle.v1.WorkerService.CancelCalls.
+func (c *workerServiceClient) CancelCalls(ctx context.Context, req *connect.Request[v1.CancelCallsRequest]) (*connect.Response[v1.CancelCallsResponse], error) {
+	return c.cancelCalls.CallUnary(ctx, req)
+}
+
 // Tell calls heddle.v1.WorkerService.Tell.
 func (c *workerServiceClient) Tell(ctx context.Context, req *connect.Request[v1.TellRequest]) (*connect.Response[v1.TellResponse], error) {
 	return c.tell.CallUnary(ctx, req)
@@ -226,6 +277,13 @@ type WorkerServiceHandler interface {
 	// StoreSteps stores the results of steps, so that the next attempt finds them. The
 	// answer comes once that is durable. Each step may be sent again.
 	StoreSteps(context.Context, *connect.Request[v1.StoreStepsRequest]) (*connect.Response[v1.StoreStepsResponse], error)
+	// ReadCalls returns the calls and the unread messages of a flow. Each round begins with it.
+	ReadCalls(context.Context, *connect.Request[v1.ReadCallsRequest]) (*connect.Response[v1.ReadCallsResponse], error)
+	// StoreCalls stores what rounds have gathered, before and after a step. The answer comes
+	// once that is durable.
+	StoreCalls(context.Context, *connect.Request[v1.StoreCallsRequest]) (*connect.Response[v1.StoreCallsResponse], error)
+	// CancelCalls cancels stored calls of a flow.
+	CancelCalls(context.Context, *connect.Request[v1.CancelCallsRequest]) (*connect.Response[v1.CancelCallsResponse], error)
 	// Tell passes on how far handlers are, and what they have logged. The answer comes
 	// once log lines and the last progress of ended handlers are durable. It may be
 	// repeated.
@@ -281,6 +339,24 @@ func NewWorkerServiceHandler(svc WorkerServiceHandler, opts ...connect.HandlerOp
 		connect.WithSchema(workerServiceMethods.ByName("StoreSteps")),
 		connect.WithHandlerOptions(opts...),
 	)
+	workerServiceReadCallsHandler := connect.NewUnaryHandler(
+		WorkerServiceReadCallsProcedure,
+		svc.ReadCalls,
+		connect.WithSchema(workerServiceMethods.ByName("ReadCalls")),
+		connect.WithHandlerOptions(opts...),
+	)
+	workerServiceStoreCallsHandler := connect.NewUnaryHandler(
+		WorkerServiceStoreCallsProcedure,
+		svc.StoreCalls,
+		connect.WithSchema(workerServiceMethods.ByName("StoreCalls")),
+		connect.WithHandlerOptions(opts...),
+	)
+	workerServiceCancelCallsHandler := connect.NewUnaryHandler(
+		WorkerServiceCancelCallsProcedure,
+		svc.CancelCalls,
+		connect.WithSchema(workerServiceMethods.ByName("CancelCalls")),
+		connect.WithHandlerOptions(opts...),
+	)
 	workerServiceTellHandler := connect.NewUnaryHandler(
 		WorkerServiceTellProcedure,
 		svc.Tell,
@@ -303,6 +379,12 @@ func NewWorkerServiceHandler(svc WorkerServiceHandler, opts ...connect.HandlerOp
 			workerServiceReadStepsHandler.ServeHTTP(w, r)
 		case WorkerServiceStoreStepsProcedure:
 			workerServiceStoreStepsHandler.ServeHTTP(w, r)
+		case WorkerServiceReadCallsProcedure:
+			workerServiceReadCallsHandler.ServeHTTP(w, r)
+		case WorkerServiceStoreCallsProcedure:
+			workerServiceStoreCallsHandler.ServeHTTP(w, r)
+		case WorkerServiceCancelCallsProcedure:
+			workerServiceCancelCallsHandler.ServeHTTP(w, r)
 		case WorkerServiceTellProcedure:
 			workerServiceTellHandler.ServeHTTP(w, r)
 		default:
@@ -340,6 +422,18 @@ func (UnimplementedWorkerServiceHandler) ReadSteps(context.Context, *connect.Req
 
 func (UnimplementedWorkerServiceHandler) StoreSteps(context.Context, *connect.Request[v1.StoreStepsRequest]) (*connect.Response[v1.StoreStepsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkerService.StoreSteps is not implemented"))
+}
+
+func (UnimplementedWorkerServiceHandler) ReadCalls(context.Context, *connect.Request[v1.ReadCallsRequest]) (*connect.Response[v1.ReadCallsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkerService.ReadCalls is not implemented"))
+}
+
+func (UnimplementedWorkerServiceHandler) StoreCalls(context.Context, *connect.Request[v1.StoreCallsRequest]) (*connect.Response[v1.StoreCallsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkerService.StoreCalls is not implemented"))
+}
+
+func (UnimplementedWorkerServiceHandler) CancelCalls(context.Context, *connect.Request[v1.CancelCallsRequest]) (*connect.Response[v1.CancelCallsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkerService.CancelCalls is not implemented"))
 }
 
 func (UnimplementedWorkerServiceHandler) Tell(context.Context, *connect.Request[v1.TellRequest]) (*connect.Response[v1.TellResponse], error) {

@@ -66,6 +66,11 @@ const (
 	WorkflowServiceDismissProcedure = "/heddle.v1.WorkflowService/Dismiss"
 	// WorkflowServiceSignalProcedure is the fully-qualified name of the WorkflowService's Signal RPC.
 	WorkflowServiceSignalProcedure = "/heddle.v1.WorkflowService/Signal"
+	// WorkflowServicePostProcedure is the fully-qualified name of the WorkflowService's Post RPC.
+	WorkflowServicePostProcedure = "/heddle.v1.WorkflowService/Post"
+	// WorkflowServicePublishedProcedure is the fully-qualified name of the WorkflowService's Published
+	// RPC.
+	WorkflowServicePublishedProcedure = "/heddle.v1.WorkflowService/Published"
 	// WorkflowServiceGiveUpProcedure is the fully-qualified name of the WorkflowService's GiveUp RPC.
 	WorkflowServiceGiveUpProcedure = "/heddle.v1.WorkflowService/GiveUp"
 	// WorkflowServiceSealProcedure is the fully-qualified name of the WorkflowService's Seal RPC.
@@ -129,6 +134,10 @@ type WorkflowServiceClient interface {
 	// Signal ends a node that waits for a signal. If the node has not been reached yet,
 	// the signal is kept for it.
 	Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error)
+	// Post puts a message into the mailbox of a flow.
+	Post(context.Context, *connect.Request[v1.PostRequest]) (*connect.Response[v1.PostResponse], error)
+	// Published returns the state that a flow has published.
+	Published(context.Context, *connect.Request[v1.PublishedRequest]) (*connect.Response[v1.PublishedResponse], error)
 	// GiveUp ends the hold of a failed node: the edges that it kept open die.
 	GiveUp(context.Context, *connect.Request[v1.GiveUpRequest]) (*connect.Response[v1.GiveUpResponse], error)
 	// Seal lets an open batch end once its members have ended.
@@ -266,6 +275,19 @@ func NewWorkflowServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			connect.WithSchema(workflowServiceMethods.ByName("Signal")),
 			connect.WithClientOptions(opts...),
 		),
+		post: connect.NewClient[v1.PostRequest, v1.PostResponse](
+			httpClient,
+			baseURL+WorkflowServicePostProcedure,
+			connect.WithSchema(workflowServiceMethods.ByName("Post")),
+			connect.WithClientOptions(opts...),
+		),
+		published: connect.NewClient[v1.PublishedRequest, v1.PublishedResponse](
+			httpClient,
+			baseURL+WorkflowServicePublishedProcedure,
+			connect.WithSchema(workflowServiceMethods.ByName("Published")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 		giveUp: connect.NewClient[v1.GiveUpRequest, v1.GiveUpResponse](
 			httpClient,
 			baseURL+WorkflowServiceGiveUpProcedure,
@@ -359,6 +381,8 @@ type workflowServiceClient struct {
 	retry        *connect.Client[v1.RetryRequest, v1.RetryResponse]
 	dismiss      *connect.Client[v1.DismissRequest, v1.DismissResponse]
 	signal       *connect.Client[v1.SignalRequest, v1.SignalResponse]
+	post         *connect.Client[v1.PostRequest, v1.PostResponse]
+	published    *connect.Client[v1.PublishedRequest, v1.PublishedResponse]
 	giveUp       *connect.Client[v1.GiveUpRequest, v1.GiveUpResponse]
 	seal         *connect.Client[v1.SealRequest, v1.SealResponse]
 	pause        *connect.Client[v1.PauseRequest, v1.PauseResponse]
@@ -450,6 +474,16 @@ func (c *workflowServiceClient) Dismiss(ctx context.Context, req *connect.Reques
 // Signal calls heddle.v1.WorkflowService.Signal.
 func (c *workflowServiceClient) Signal(ctx context.Context, req *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error) {
 	return c.signal.CallUnary(ctx, req)
+}
+
+// Post calls heddle.v1.WorkflowService.Post.
+func (c *workflowServiceClient) Post(ctx context.Context, req *connect.Request[v1.PostRequest]) (*connect.Response[v1.PostResponse], error) {
+	return c.post.CallUnary(ctx, req)
+}
+
+// Published calls heddle.v1.WorkflowService.Published.
+func (c *workflowServiceClient) Published(ctx context.Context, req *connect.Request[v1.PublishedRequest]) (*connect.Response[v1.PublishedResponse], error) {
+	return c.published.CallUnary(ctx, req)
 }
 
 // GiveUp calls heddle.v1.WorkflowService.GiveUp.
@@ -544,6 +578,10 @@ type WorkflowServiceHandler interface {
 	// Signal ends a node that waits for a signal. If the node has not been reached yet,
 	// the signal is kept for it.
 	Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error)
+	// Post puts a message into the mailbox of a flow.
+	Post(context.Context, *connect.Request[v1.PostRequest]) (*connect.Response[v1.PostResponse], error)
+	// Published returns the state that a flow has published.
+	Published(context.Context, *connect.Request[v1.PublishedRequest]) (*connect.Response[v1.PublishedResponse], error)
 	// GiveUp ends the hold of a failed node: the edges that it kept open die.
 	GiveUp(context.Context, *connect.Request[v1.GiveUpRequest]) (*connect.Response[v1.GiveUpResponse], error)
 	// Seal lets an open batch end once its members have ended.
@@ -677,6 +715,19 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 		connect.WithSchema(workflowServiceMethods.ByName("Signal")),
 		connect.WithHandlerOptions(opts...),
 	)
+	workflowServicePostHandler := connect.NewUnaryHandler(
+		WorkflowServicePostProcedure,
+		svc.Post,
+		connect.WithSchema(workflowServiceMethods.ByName("Post")),
+		connect.WithHandlerOptions(opts...),
+	)
+	workflowServicePublishedHandler := connect.NewUnaryHandler(
+		WorkflowServicePublishedProcedure,
+		svc.Published,
+		connect.WithSchema(workflowServiceMethods.ByName("Published")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	workflowServiceGiveUpHandler := connect.NewUnaryHandler(
 		WorkflowServiceGiveUpProcedure,
 		svc.GiveUp,
@@ -783,6 +834,10 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 			workflowServiceDismissHandler.ServeHTTP(w, r)
 		case WorkflowServiceSignalProcedure:
 			workflowServiceSignalHandler.ServeHTTP(w, r)
+		case WorkflowServicePostProcedure:
+			workflowServicePostHandler.ServeHTTP(w, r)
+		case WorkflowServicePublishedProcedure:
+			workflowServicePublishedHandler.ServeHTTP(w, r)
 		case WorkflowServiceGiveUpProcedure:
 			workflowServiceGiveUpHandler.ServeHTTP(w, r)
 		case WorkflowServiceSealProcedure:
@@ -876,6 +931,14 @@ func (UnimplementedWorkflowServiceHandler) Dismiss(context.Context, *connect.Req
 
 func (UnimplementedWorkflowServiceHandler) Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.Signal is not implemented"))
+}
+
+func (UnimplementedWorkflowServiceHandler) Post(context.Context, *connect.Request[v1.PostRequest]) (*connect.Response[v1.PostResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.Post is not implemented"))
+}
+
+func (UnimplementedWorkflowServiceHandler) Published(context.Context, *connect.Request[v1.PublishedRequest]) (*connect.Response[v1.PublishedResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.Published is not implemented"))
 }
 
 func (UnimplementedWorkflowServiceHandler) GiveUp(context.Context, *connect.Request[v1.GiveUpRequest]) (*connect.Response[v1.GiveUpResponse], error) {

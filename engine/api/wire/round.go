@@ -1,0 +1,165 @@
+package wire
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// flow converts the description of a flow.
+func (l Limits) flow(spec *heddlev1.JobSpec, d *defaults, out *model.Job) error {
+	if err := needed("kind", spec.GetKind(), maxText-len(flow.Prefix)); err != nil {
+		return err
+	}
+	if strings.HasPrefix(spec.GetKind(), flow.Prefix) {
+		return invalid("kind", "%q begins with %q, which the engine adds; leave that out", spec.GetKind(), flow.Prefix)
+	}
+	if len(spec.GetUses()) > 0 {
+		return invalid("uses", "%q is set, but a flow holds nothing while it waits; give it to the jobs that the flow starts", spec.GetUses())
+	}
+	if err := l.job(spec, d, out); err != nil {
+		return err
+	}
+	out.Kind, out.Flow = flow.Prefix+out.Kind, true
+	return nil
+}
+
+// Round checks and converts what a round of a flow stores. It may change the options in r.
+func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
+	if err := known(r); err != nil {
+		return nil, err
+	}
+	out := &model.Round{
+		Writes: r.GetWrites(), Replies: r.GetReplies(), Published: r.Published, Unreached: r.GetUnreached(),
+		Stopping: r.GetStopping(), Awaited: r.GetAwaited(), Again: r.Again, Size: proto.Size(r),
+	}
+	calls := make(map[int32]*heddlev1.Call, len(r.GetCalls()))
+	for i, c := range r.GetCalls() {
+		call, err := l.call(c)
+		if err == nil && calls[c.GetPlace()] != nil {
+			err = invalid("place", "%d is there twice", c.GetPlace())
+		}
+		if err != nil {
+			return nil, withinItem("calls", i, err)
+		}
+		calls[c.GetPlace()], out.Calls = c, append(out.Calls, call)
+	}
+	opened := map[int32]bool{}
+	for i, n := range r.GetNodes() {
+		add, err := l.callNodes(n, calls[n.GetPlace()], opened[n.GetPlace()])
+		if err != nil {
+			return nil, withinItem("nodes", i, err)
+		}
+		opened[add.Place], out.Nodes = opened[add.Place] || add.Into < 0, append(out.Nodes, add)
+	}
+	for _, node := range r.GetAbandoned() {
+		out.Abandoned = append(out.Abandoned, dag.ID(node))
+	}
+	for i, reply := range r.GetReplies() {
+		if err := l.reply(reply); err != nil {
+			return nil, withinItem("replies", i, err)
+		}
+	}
+	if err := awaited(r.GetAwaited(), opened); err != nil {
+		return nil, Within("awaited", err)
+	}
+	if err := l.body("published", len(r.Published)); err != nil {
+		return nil, err
+	}
+	return out, l.body("again", len(r.Again))
+}
+
+func (l Limits) call(c *heddlev1.Call) (model.Call, error) {
+	out := model.Call{Place: c.GetPlace(), Node: dag.ID(c.GetNode()), Used: c.GetUsed(), Filling: c.GetFilling(), Message: c.GetMessage()}
+	if err := between("place", c.GetPlace(), 0, 2*flow.Calls); err != nil {
+		return out, err
+	}
+	if err := needed("name", c.GetName(), maxText); err != nil {
+		return out, err
+	}
+	if _, known := heddlev1.CallType_name[int32(c.GetType())]; !known || c.GetType() == 0 {
+		return out, invalid("type", "%d is unknown", c.GetType())
+	}
+	if err := l.body("result", len(c.GetResult())); err != nil {
+		return out, err
+	}
+	var err error
+	if out.Body, err = proto.Marshal(c); err != nil {
+		return out, invalid("", "cannot be encoded: %v", err)
+	}
+	return out, nil
+}
+
+// callNodes converts nodes for a call. opened: this round has brought the call's own node before.
+func (l Limits) callNodes(n *heddlev1.CallNodes, c *heddlev1.Call, opened bool) (model.CallNodes, error) {
+	out := model.CallNodes{Place: n.GetPlace(), Into: -1}
+	switch {
+	case !flow.HasNode(c.GetType()):
+		return out, invalid("place", "%d is not that of a call in this round that has a node", n.GetPlace())
+	case n.Into == nil && opened:
+		return out, invalid("into", "is not set, but call %d has its node already", n.GetPlace())
+	case n.Into != nil && (n.GetInto() < 0 || !opened && c.GetNode() <= 0):
+		return out, invalid("into", "%d does not lead to a batch of call %d", n.GetInto(), n.GetPlace())
+	case n.Into != nil:
+		if out.Into = n.GetInto(); len(n.GetGraph().GetNodes()) == 0 {
+			return out, nil
+		}
+	}
+	chunk, err := l.Append(n.GetGraph(), nil)
+	if err != nil {
+		return out, Within("graph", err)
+	}
+	out.Chunk = *chunk
+	for _, e := range chunk.Edges {
+		if e.Parent >= 0 {
+			return out, invalid("graph", "has an edge from the existing node %d; a call can only connect its own nodes", e.Parent)
+		}
+	}
+	for i, node := range chunk.Nodes {
+		if n.Into == nil && (i == 0) != (node.Container >= 0) {
+			return out, invalid("graph", "must be one node, with all others inside it")
+		}
+	}
+	if n.Into == nil && chunk.Nodes[0].Name != c.GetName() {
+		return out, invalid("graph", "begins with a node named %q, but the call is %q", chunk.Nodes[0].Name, c.GetName())
+	}
+	return out, nil
+}
+
+func (l Limits) reply(r *heddlev1.Reply) error {
+	if len(r.GetValue()) > 0 && r.GetError() != "" {
+		return invalid("error", "is set, but so is the value; set only one of them")
+	}
+	if err := text("error", r.GetError(), maxError); err != nil {
+		return err
+	}
+	return l.body("value", len(r.GetValue()))
+}
+
+// awaited checks what a flow waits for. opened are the places of the calls that get their nodes now.
+func awaited(a *heddlev1.Awaited, opened map[int32]bool) error {
+	if n := len(a.GetNodes()) + len(a.GetPlaces()) + len(a.GetSignals()); n > flow.Events {
+		return invalid("", "%d events are over the limit of %d", n, flow.Events)
+	}
+	for i, signal := range a.GetSignals() {
+		if err := needed(fmt.Sprintf("signals[%d]", i), signal, maxText); err != nil {
+			return err
+		}
+	}
+	for _, place := range a.GetPlaces() {
+		if !opened[place] {
+			return invalid("places", "%d is not that of a call whose node comes with this round", place)
+		}
+	}
+	if until := a.GetUntilUs(); until < 0 || until > model.Never.UnixMicro() {
+		return invalid("until_us", "%s is out of range", time.UnixMicro(until).UTC())
+	}
+	return nil
+}

@@ -1,0 +1,47 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/heddle-io/heddle/engine/api"
+	"github.com/heddle-io/heddle/engine/internal/flows"
+	"github.com/heddle-io/heddle/engine/lead"
+	"github.com/heddle-io/heddle/engine/store"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// flowReader reads for rounds only while their leases are valid, and looks into the inbox as reader does.
+type flowReader struct {
+	*flows.Reader
+	store *store.Store
+	work  *lead.Work
+}
+
+var _ api.Flows = flowReader{}
+
+// Read implements api.Flows.
+func (r flowReader) Read(ctx context.Context, lease api.LeaseRef, from int32) (*heddlev1.FlowState, error) {
+	if _, err := r.work.Admit(lease); err != nil {
+		return nil, err
+	}
+	return r.Reader.Read(ctx, lease.Job, from)
+}
+
+// Path implements api.Flows.
+func (r flowReader) Path(ctx context.Context, lease api.LeaseRef) (*string, error) {
+	if _, err := r.work.Admit(lease); err != nil {
+		return nil, err
+	}
+	return r.Reader.Path(ctx, lease.Job)
+}
+
+// Published implements api.Flows.
+func (r flowReader) Published(ctx context.Context, flow uid.Job) ([]byte, error) {
+	return lead.Find(ctx, r.work, flow.Workflow, func() ([]byte, error) { return r.Reader.Published(ctx, flow) })
+}
+
+// LastRun implements api.Flows.
+func (r flowReader) LastRun(ctx context.Context, id uid.Workflow) (uid.Workflow, error) {
+	return r.store.LastRun(ctx, id)
+}

@@ -1,0 +1,230 @@
+// Package flows reads what flows have stored: for their rounds, and for those who post messages to them.
+// What they write goes through the store. The package starts no goroutine.
+package flows
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+const (
+	// pageBytes is about how much one answer to Read holds, of calls and of mail.
+	pageBytes = 2 << 20
+	// mailOfSignal is how many messages of one signal a round gets.
+	mailOfSignal = 100
+)
+
+// Reader reads from one database.
+type Reader struct {
+	pool *pgxpool.Pool
+	db   *db.Queries
+}
+
+// New returns the reader of a pool.
+func New(pool *pgxpool.Pool) *Reader { return &Reader{pool: pool, db: db.New(pool)} }
+
+// Read returns the state of an open flow, with its calls from a place on. It reads the count of writes and
+// the time first, and the mail last: a round that has missed a write then fails its own next one, and no
+// timer wins against an event that came before it.
+func (r *Reader) Read(ctx context.Context, job uid.Job, from int32) (*heddlev1.FlowState, error) {
+	var state *heddlev1.FlowState
+	var calls []*heddlev1.Call
+	var mail []*heddlev1.Mail
+	var bytes int64
+	var damaged error
+	b := &pgx.Batch{}
+	b.Queue(db.FlowHeadSQL, job.Workflow, job.Node).Query(func(rows pgx.Rows) error {
+		if rows.Next() {
+			var head db.FlowHeadRow
+			if err := rows.Scan(&head.Writes, &head.Life, &head.Flags, &head.Now, &head.Era, &head.PublishedSum, &head.Unreached, &head.Args); err != nil {
+				return err
+			}
+			state = stateOf(&head)
+		}
+		return rows.Err()
+	})
+	b.Queue(db.ReadCallsSQL, job.Workflow, job.Node, from, pageBytes).Query(func(rows pgx.Rows) error {
+		return tables.EachRow(rows, func(row tables.Raw) {
+			c, err := callOf(row, state.GetLife())
+			if err != nil {
+				damaged = err
+			}
+			calls, bytes = append(calls, c), row.Int8(13)
+		})
+	})
+	b.Queue(db.ReadMailSQL, pageBytes, job.Workflow, job.Node, mailOfSignal+1).Query(func(rows pgx.Rows) error {
+		last, count := map[string]*heddlev1.Mail{}, map[string]int{}
+		return tables.EachRow(rows, func(row tables.Raw) {
+			signal := row.Text(1)
+			if count[signal]++; row[3] == nil || count[signal] > mailOfSignal {
+				last[signal].More = true
+				return
+			}
+			last[signal] = &heddlev1.Mail{Number: row.Int8(0), Signal: signal, SentUs: row.Micros(2), Value: row.Bytes(3)}
+			mail = append(mail, last[signal])
+		})
+	})
+	err := r.pool.SendBatch(ctx, b).Close()
+	switch {
+	case err != nil || damaged != nil:
+		return nil, fmt.Errorf("read the calls of flow %s: %w", job, cmp.Or(err, damaged))
+	case state == nil:
+		return nil, fmt.Errorf("%w: flow %s has ended", model.ErrStale, job)
+	}
+	state.Calls, state.More = calls, bytes >= pageBytes
+	if err := r.readMaps(ctx, job.Workflow, state); err != nil {
+		return nil, fmt.Errorf("read the calls of flow %s: %w", job, err)
+	}
+	if !state.More {
+		state.Mail = mail
+	}
+	return state, nil
+}
+
+func stateOf(head *db.FlowHeadRow) *heddlev1.FlowState {
+	flags := orZero(head.Flags)
+	return &heddlev1.FlowState{
+		Writes: orZero(head.Writes), NowUs: head.Now.Time.UnixMicro(), Life: orZero(head.Life), Era: orZero(head.Era),
+		Stopping: flags&(tables.FlagStopping|tables.FlagCancelled) != 0, Overdue: flags&tables.FlagOverdue != 0,
+		PublishedSum: head.PublishedSum, Unreached: head.Unreached, Again: head.Args,
+	}
+}
+
+func orZero(n *int32) int32 {
+	if n == nil {
+		return 0
+	}
+	return *n
+}
+
+// callOf reads a row of ReadCalls. life is that of the flow.
+func callOf(row tables.Raw, life int32) (*heddlev1.Call, error) {
+	c := &heddlev1.Call{}
+	if err := proto.Unmarshal(row[1], c); err != nil {
+		return c, err
+	}
+	if c.Node = row.Int4(0); c.Node == 0 || c.Unfilled {
+		return c, nil
+	}
+	flags := row.Int4(2)
+	c.Outcome, c.EndedUs, c.Args, c.Result, c.Error = heddlev1.Outcome(row.Int2(3)), row.Micros(4), row.Bytes(5), row.Bytes(6), row.Text(7)
+	c.CancelRequested = flags&(tables.FlagCancelled|tables.FlagStopping) != 0
+	// A batch that was cancelled before it was complete is filled anew after a retry.
+	c.Filling = c.Filling || flags&tables.FlagFilling != 0 && c.Life < life && !c.Used
+	if row[8] != nil && c.Outcome != 0 {
+		c.Counts = &heddlev1.Counts{
+			Total: int64(row.Int4(8)), Succeeded: int64(row.Int4(9)), Failed: int64(row.Int4(10)), Cancelled: int64(row.Int4(11)), Skipped: int64(row.Int4(12)),
+		}
+	}
+	return c, nil
+}
+
+// readMaps adds their jobs to the maps that have ended. The page ends with the map that fills it.
+func (r *Reader) readMaps(ctx context.Context, id uid.Workflow, state *heddlev1.FlowState) error {
+	bytes := 0
+	for i, c := range state.GetCalls() {
+		if c.GetType() != heddlev1.CallType_CALL_TYPE_MAP || c.GetCounts() == nil || c.GetFilling() {
+			continue
+		}
+		rows, err := r.db.MapMembers(ctx, db.MapMembersParams{ID: id, Node: c.GetNode(), Bytes: flow.Bytes})
+		if err != nil {
+			return err
+		}
+		for _, m := range rows {
+			c.Members = append(c.Members, &heddlev1.CallMember{Outcome: heddlev1.Outcome(m.Outcome), Args: m.Args, Result: m.Result, Error: m.Error})
+			bytes += len(m.Args) + len(m.Result) + len(m.Error)
+		}
+		if bytes >= pageBytes {
+			state.Calls, state.More = state.Calls[:i+1], true
+			break
+		}
+	}
+	return nil
+}
+
+// Path returns the path of an open flow, or nil if it or something around it has no name.
+func (r *Reader) Path(ctx context.Context, job uid.Job) (*string, error) {
+	var names []string
+	for node := job.Node; node != 0; {
+		rows, err := r.db.NodeName(ctx, db.NodeNameParams{ID: job.Workflow, Node: node})
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("path of flow %s: %w", job, err)
+		case len(rows) == 0:
+			return nil, fmt.Errorf("%w: flow %s has ended", model.ErrStale, job)
+		case rows[0].Single:
+		case rows[0].Name == "":
+			return nil, nil
+		default:
+			names = append(names, rows[0].Name)
+		}
+		node = rows[0].Holder
+	}
+	slices.Reverse(names)
+	path := strings.Join(names, "/")
+	return &path, nil
+}
+
+// Published returns the state of a flow, or nil if it has none. Node 0 is a flow that was submitted alone.
+func (r *Reader) Published(ctx context.Context, job uid.Job) ([]byte, error) {
+	rows, err := r.db.PublishedState(ctx, db.PublishedStateParams{ID: job.Workflow, Node: max(job.Node, 1)})
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("published state of %s: %w", job, err)
+	case len(rows) == 0:
+		return nil, fmt.Errorf("%w: no flow is node %d of workflow %s", model.ErrNotFound, max(job.Node, 1), job.Workflow)
+	case rows[0].Flags&tables.FlagFlow == 0 || job.Node == 0 && !rows[0].Single:
+		return nil, fmt.Errorf("%w: only a flow publishes a state; name the path of one in run %s", model.ErrRefused, job.Workflow)
+	}
+	return rows[0].Published, nil
+}
+
+// Fate says what has become of a message.
+func (r *Reader) Fate(ctx context.Context, scope, signal, id string) (*heddlev1.PostResponse, error) {
+	rows, err := r.db.MessageFate(ctx, db.MessageFateParams{Scope: scope, Signal: signal, ID: id})
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("message %q: %w", id, err)
+	case len(rows) == 0:
+		return nil, fmt.Errorf("%w: message %q; its run was deleted", model.ErrNotFound, id)
+	}
+	m := &rows[0]
+	res := &heddlev1.PostResponse{WorkflowId: m.WorkflowID.String(), State: StateOf(m.TakenBy != nil, m.Reply != nil, m.Rejected, m.Open, m.Passed)}
+	if m.Rejected {
+		res.Error = string(m.Reply)
+	} else {
+		res.Reply = m.Reply
+	}
+	return res, nil
+}
+
+// StateOf returns the state of a message. open: its flow has not ended. passed: that has received another one since.
+func StateOf(taken, replied, rejected, open, passed bool) heddlev1.MessageState {
+	switch {
+	case rejected:
+		return heddlev1.MessageState_MESSAGE_STATE_REJECTED
+	case replied:
+		return heddlev1.MessageState_MESSAGE_STATE_REPLIED
+	case taken && open && !passed:
+		return heddlev1.MessageState_MESSAGE_STATE_RECEIVED
+	case taken:
+		return heddlev1.MessageState_MESSAGE_STATE_NO_REPLY
+	case open:
+		return heddlev1.MessageState_MESSAGE_STATE_WAITING
+	}
+	return heddlev1.MessageState_MESSAGE_STATE_UNREAD
+}

@@ -1,0 +1,85 @@
+package model
+
+import (
+	"errors"
+	"time"
+
+	"github.com/heddle-io/heddle/dag"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// Round is what a round of a flow stores: see heddle.v1.Round.
+type Round struct {
+	Writes    int32
+	Calls     []Call
+	Nodes     []CallNodes
+	Abandoned []dag.ID
+	Replies   []*heddlev1.Reply
+	Published []byte           // nil: as before
+	Unreached *heddlev1.Places // nil: as before
+	Stopping  bool
+	Awaited   *heddlev1.Awaited // nil: nothing
+	Again     []byte            // nil: the flow does not begin anew
+	Size      int               // about how many bytes it keeps
+}
+
+// Call is a new or changed call.
+type Call struct {
+	Place         int32
+	Node          dag.ID // 0: it has none, or gets one with this round
+	Used, Filling bool
+	// Message is the one that it has received; 0: none.
+	Message int64
+	Body    []byte // encoded heddle.v1.Call
+}
+
+// CallNodes are the node of a call with what is in it, or more jobs for its batch.
+type CallNodes struct {
+	Place int32
+	// Into counts from the node of the call to the batch that gets the chunk. -1: the chunk
+	// begins with the node of the call.
+	Into  int32
+	Chunk Chunk
+}
+
+// StoredRound is what has become of a Round.
+type StoredRound struct {
+	// Outdated: nothing was stored, because the round does not know all writes of its flow.
+	Outdated bool
+	// Nodes are those that calls have got, by their places.
+	Nodes            map[int32]int32
+	Stopping, Paused bool
+}
+
+// Post is a message for a flow.
+type Post struct {
+	// To is the flow, unless Key is set. Node 0 is one that was submitted alone.
+	To uid.Job
+	// Key is the unique key that the flow holds.
+	Key string
+	// Start is a flow with that key, to start if no run holds it; nil: none is started.
+	Start  *Submission
+	Signal string
+	ID     string
+	Value  []byte
+	By     string
+	// Wait is how long the sender waits for a reply.
+	Wait time.Duration
+}
+
+// Posted is the answer to one Post.
+type Posted struct {
+	Run uid.Workflow
+	// Scope, with the signal and the id, finds the message again.
+	Scope           string
+	Stored, Started bool
+	Err             error
+}
+
+var (
+	// ErrMailboxFull: a flow has too many unread messages.
+	ErrMailboxFull = errors.New("the mailbox is full")
+	// ErrNotStarted: no run holds the key of a Post, and the one that it brings has to be started.
+	ErrNotStarted = errors.New("no run holds the unique key")
+)

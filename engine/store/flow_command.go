@@ -1,0 +1,211 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/fsm"
+)
+
+// CancelCalls cancels calls for the round of a flow that runs under a lease.
+func (s *Store) CancelCalls(ctx context.Context, reign model.Reign, lease fsm.Lease, calls []dag.ID, leased []int32) (model.Effects, error) {
+	flow := dag.ID(lease.Job.Node)
+	c := command{name: "cancel", id: lease.Job.Workflow, node: flow, leased: leased, unaudited: true}
+	c.plan = func(h *held) error {
+		if err := h.load(append([]dag.ID{flow}, calls...)...); err != nil {
+			return err
+		}
+		if row, ok := h.g.rows[flow]; !ok || row.kind != rowOpen || row.turn != lease.Turn {
+			return fmt.Errorf("%w: %s", model.ErrStale, lease.Job)
+		}
+		for _, id := range calls {
+			if n := h.g.rows[id].was; !n.Call || n.Batch != flow {
+				return tables.Invalid("node %d is not a call of the flow", id)
+			}
+			h.g.events = append(h.g.events, dag.Event{Kind: dag.Cancel, Node: id})
+		}
+		return nil
+	}
+	eff, _, err := s.run(ctx, reign, &c)
+	return eff, err
+}
+
+// StopOverdue cancels a flow whose deadline is over. Unless it succeeds after all, it ends as failed.
+func (s *Store) StopOverdue(ctx context.Context, reign model.Reign, job uid.Job, leased []int32) (model.Effects, error) {
+	c := command{name: "cancel", id: job.Workflow, node: dag.ID(job.Node), leased: leased, unaudited: true}
+	c.plan = func(h *held) error {
+		if err := h.load(h.node); err != nil {
+			return err
+		}
+		if n := h.g.rows[h.node].was; n.State == dag.Released && !n.Stopping && (n.Begun || slices.Contains(leased, job.Node)) {
+			h.g.events = []dag.Event{{Kind: dag.Cancel, Node: h.node}}
+			c.after = func(w *work, node dag.ID) { w.queue(db.MarkOverdueSQL, job.Workflow, int32(node)) }
+		}
+		return nil
+	}
+	eff, _, err := s.run(ctx, reign, &c)
+	return eff, err
+}
+
+// RetryFrom lets a flow that has ended forget a call and all later ones, and run again. With
+// downstream, so does what ran after the flow. It answers how many jobs run again.
+func (s *Store) RetryFrom(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, call string, downstream bool, leased []int32) (jobs int, eff model.Effects, err error) {
+	c := command{name: "retry", id: id, node: node, leased: leased}
+	c.plan = func(h *held) error {
+		return h.rewind(h.node, downstream, call, func(c *heddlev1.Call) bool { return c.GetName() == call })
+	}
+	eff, jobs, err = s.run(ctx, reign, &c)
+	return jobs, eff, err
+}
+
+// held is a command behind its locks, before the rules decide.
+type held struct {
+	ctx  context.Context
+	w    *work
+	gs   *graphs
+	g    *graph
+	wr   *writer
+	node dag.ID
+}
+
+// load reads nodes.
+func (h *held) load(nodes ...dag.ID) error {
+	var ask jobList
+	for _, id := range nodes {
+		if _, known := h.g.rows[id]; !known && !h.g.alone {
+			ask.add(h.g.id, id)
+		}
+	}
+	if len(ask.ids) > 0 {
+		h.w.each(h.gs.put, tables.OfOneDay(db.NodesByNumberSQL, ask.ids), ask.ids, ask.nodes)
+	}
+	return h.w.send(h.ctx)
+}
+
+// calls reads the calls of a flow.
+func (h *held) calls(flow dag.ID) ([]*heddlev1.Call, error) {
+	rows, err := db.New(h.w.conn).CallsOf(h.ctx, db.CallsOfParams{ID: h.g.id, Node: int32(flow)})
+	if err != nil {
+		return nil, err
+	}
+	calls := make([]*heddlev1.Call, len(rows))
+	for i, r := range rows {
+		calls[i] = &heddlev1.Call{}
+		if err := proto.Unmarshal(r.Body, calls[i]); err != nil {
+			return nil, fmt.Errorf("call %d of flow %d: %w", r.Place, flow, err)
+		}
+		calls[i].Node = r.Child
+	}
+	return calls, nil
+}
+
+// rewind plans a retry of a flow from one of its calls on. name is that call, for people.
+func (h *held) rewind(flow dag.ID, downstream bool, name string, is func(*heddlev1.Call) bool) error {
+	if err := h.load(flow); err != nil {
+		return err
+	}
+	switch n := h.g.rows[flow].was; {
+	case !n.Flow:
+		return fmt.Errorf("%w: node %d is not a flow, so it has no call %q", model.ErrNotFound, flow, name)
+	case n.State != dag.Ended:
+		return fmt.Errorf("%w: the flow has not ended; to run it again from %q, cancel it with force first, which undoes nothing", model.ErrRefused, name)
+	}
+	calls, err := h.calls(flow)
+	if err != nil {
+		return err
+	}
+	from := slices.IndexFunc(calls, is)
+	switch {
+	case from < 0:
+		return fmt.Errorf("%w: the flow has no call %q", model.ErrNotFound, name)
+	case from > 0 && slices.ContainsFunc(calls, func(c *heddlev1.Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO }):
+		return fmt.Errorf("%w: the flow has begun to undo its work, so what came before %q may no longer hold; retry it with fresh to run all of it again", model.ErrRefused, name)
+	}
+	if last, err := db.New(h.w.conn).LastRun(h.ctx, h.g.id); err != nil {
+		return err
+	} else if last != h.g.id {
+		return fmt.Errorf("%w: the flow has begun anew as run %s; retry that one", model.ErrRefused, last)
+	}
+	use := dag.Event{Kind: dag.Use, Node: flow}
+	for _, c := range calls[from:] {
+		if c.GetNode() != 0 {
+			use.Members = append(use.Members, dag.ID(c.GetNode()))
+		}
+	}
+	h.g.events = []dag.Event{use, {Kind: dag.Retry, Node: flow, Force: true, Downstream: downstream}}
+	h.wr.flows.forgetCalls(h.g.id, flow, calls[from].GetPlace(), false)
+	return h.load(use.Members...)
+}
+
+// retry plans a retry. That of a call with downstream runs its flow again from there.
+func (h *held) retry(downstream, fresh bool) error {
+	if err := h.load(h.node); err != nil {
+		return err
+	}
+	if n := h.g.rows[h.node].was; n.Call && downstream {
+		return h.rewind(n.Batch, true, fmt.Sprint("node ", n.ID), func(c *heddlev1.Call) bool { return dag.ID(c.GetNode()) == n.ID })
+	}
+	h.g.events = []dag.Event{{Kind: dag.Retry, Node: h.node, Downstream: downstream, Fresh: fresh}}
+	return nil
+}
+
+// dismiss plans a dismissal. That of a child that has succeeded replaces an answer which its flow cannot read.
+func (h *held) dismiss(leased []int32) error {
+	if err := h.load(h.node); err != nil {
+		return err
+	}
+	child := h.g.rows[h.node].was
+	if !child.Call || child.IsBatch || child.Outcome != dag.Succeeded {
+		h.g.events = []dag.Event{{Kind: dag.Dismiss, Node: h.node}}
+		return nil
+	}
+	if err := h.load(child.Batch); err != nil {
+		return err
+	}
+	flow := h.g.rows[child.Batch].was
+	switch {
+	case flow.State != dag.Released:
+		return fmt.Errorf("%w: the job has succeeded, and its flow has ended", model.ErrRefused)
+	case slices.Contains(leased, int32(flow.ID)):
+		return fmt.Errorf("%w: the flow is running right now; try again in a moment", model.ErrRefused)
+	}
+	calls, err := h.calls(flow.ID)
+	if err != nil {
+		return err
+	}
+	for _, c := range calls {
+		if slices.ContainsFunc(c.GetAfter(), func(place int32) bool { return int(place) < len(calls) && dag.ID(calls[place].GetNode()) == child.ID }) {
+			return fmt.Errorf("%w: the flow has read this answer and has made the call %q after it; change the code so that it can read the answer", model.ErrRefused, c.GetName())
+		}
+	}
+	flow.Life++ // workers drop what they have cached
+	h.g.region.Put(flow)
+	h.g.events = []dag.Event{{Kind: dag.Wake, Node: flow.ID, Force: true}}
+	return nil
+}
+
+// resume lifts the pause of a flow that was submitted alone, as a cancel of any other workflow does.
+func (h *held) resume() {
+	root := h.g.rows[dag.Root]
+	if !h.g.single(h.node) || root.flags&tables.FlagPaused == 0 {
+		return
+	}
+	root.flags &^= tables.FlagPaused
+	h.g.rows[dag.Root] = root
+	h.w.queue(db.SetWorkflowFlagsSQL, root.flags, h.g.id)
+	h.wr.eff.Resumed = append(h.wr.eff.Resumed, h.g.id)
+}
+
+// rewinds reports whether the events retry a flow from one of its calls.
+func (g *graph) rewinds(flow dag.ID) bool {
+	return slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Kind == dag.Retry && e.Force && e.Node == flow })
+}

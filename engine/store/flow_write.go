@@ -1,0 +1,164 @@
+package store
+
+import (
+	"bytes"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/create"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/dispatch"
+)
+
+// flowRow is what the row of an open flow has beyond a nodeRow.
+type flowRow struct {
+	writes  int32
+	key     string
+	listens []byte
+	lone    bool
+	// round is what this transaction takes from a round of the flow; nil: nothing.
+	round *roundMark
+}
+
+// roundMark is what a round changes in the row of its flow.
+type roundMark struct {
+	wrote    bool
+	advanced bool // the attempts count anew
+	parks    bool
+	until    int64
+	listens  []byte
+}
+
+// The values of "how" in SetFlows.
+const (
+	flowStays int16 = iota
+	flowParks
+	flowDue
+)
+
+// listening returns the column listens for signals.
+func listening(signals []string) []byte {
+	var all []byte
+	for _, s := range signals {
+		all = append(append(all, s...), 0)
+	}
+	return all
+}
+
+// hears reports whether a message of a signal wakes the flow.
+func (f *flowRow) hears(signal string) bool {
+	for name := range bytes.SplitSeq(f.listens, []byte{0}) {
+		if string(name) == signal {
+			return true
+		}
+	}
+	return false
+}
+
+// readFlows queues the read of open jobs that should be flows. Their workflows are locked, or
+// they are lone jobs and locked themselves. One that became part of a graph in between is left out.
+func (gs *graphs) readFlows(w *work, jobs jobList) {
+	w.each(func(r tables.Raw) {
+		g := gs.get(r.ID(1))
+		_, locked := g.rows[dag.Root]
+		lone := r[3] == nil
+		if !lone && !locked {
+			return
+		}
+		id := g.putNode(r)
+		if g.flows == nil {
+			g.flows = map[dag.ID]*flowRow{}
+		}
+		g.flows[id] = &flowRow{writes: r.Int4(25), key: r.Text(26), listens: r.Bytes(27), lone: lone}
+		if lone && !locked {
+			g.alone = true
+			g.implyRoot(&lonely{kind: rowOpen}, g.rows[id].flags)
+		}
+	}, db.FlowRowsSQL, jobs.ids, jobs.nodes)
+}
+
+// single reports whether a node is a flow that was submitted alone.
+func (g *graph) single(id dag.ID) bool {
+	return id == 1 && g.rows[dag.Root].flags&tables.FlagFlow != 0
+}
+
+// flowWrites are the rows of released flows that a transaction changes.
+type flowWrites struct {
+	set     db.SetFlowsParams
+	stopped jobList
+	forget  db.ForgetCallsParams
+}
+
+// add takes a flow that is released, and was so before.
+func (fw *flowWrites) add(wr *writer, g *graph, c *dag.Change, row *nodeRow) {
+	n, mark := &c.Node, roundMark{}
+	if f := g.flows[n.ID]; f != nil && f.round != nil {
+		mark, f.round = *f.round, nil
+	}
+	how, turns := flowStays, int32(0)
+	switch {
+	case c.Woken:
+		how = flowDue
+	case mark.parks:
+		how = flowParks
+	}
+	switch {
+	case mark.parks:
+		turns = 1
+	case !row.was.Parked && (c.Woken || n.Parked): // the dispatcher may have it, for another time
+		turns = 1
+		wr.eff.Gone = append(wr.eff.Gone, dispatch.JobTurn{Job: uid.Job{Workflow: g.id, Node: int32(n.ID)}, Turn: row.turn})
+	}
+	if n.Stopping && !row.was.Stopping {
+		fw.stopped.add(g.id, n.ID)
+	}
+	fw.put(g.id, n, flagsOf(n, row.flags), mark, how, turns)
+}
+
+func (fw *flowWrites) put(id uid.Workflow, n *dag.Node, flags int32, mark roundMark, how int16, turns int32) {
+	writes := int32(0)
+	if mark.wrote {
+		writes = 1
+	}
+	p := &fw.set
+	p.Ids, p.Nodes, p.Flags, p.Lives = append(p.Ids, id), append(p.Nodes, int32(n.ID)), append(p.Flags, flags), append(p.Lives, n.Life)
+	p.Awaits, p.Members = append(p.Awaits, int32(n.Awaits)), append(p.Members, n.Total)
+	p.Writes, p.Turns, p.Advanced = append(p.Writes, writes), append(p.Turns, turns), append(p.Advanced, mark.advanced)
+	p.Hows, p.Untils, p.Listens = append(p.Hows, how), append(p.Untils, create.Micros(mark.until)), append(p.Listens, mark.listens)
+}
+
+// unchanged takes the flows of a graph that a round has written to, and the rules have left as they were.
+func (fw *flowWrites) unchanged(wr *writer, g *graph) {
+	for id, f := range g.flows {
+		if _, ends := g.ended[id]; f.round != nil && !ends {
+			n, _ := g.region.Node(id)
+			row := g.rows[id]
+			fw.add(wr, g, &dag.Change{Node: n}, &row)
+		}
+	}
+}
+
+// forgetCalls lets a flow forget its calls from a place on; -1 also takes back every Again.
+// With keep, their messages stay received.
+func (fw *flowWrites) forgetCalls(id uid.Workflow, node dag.ID, place int32, keep bool) {
+	p := &fw.forget
+	p.Ids, p.Nodes, p.Places, p.Keeps = append(p.Ids, id), append(p.Nodes, int32(node)), append(p.Places, place), append(p.Keeps, keep)
+}
+
+// queue comes after the statements for other nodes: it changes flows that those have revived.
+func (fw *flowWrites) queue(w *work, eff *effects) {
+	if p := &fw.set; len(p.Ids) > 0 {
+		w.each(func(r tables.Raw) {
+			if row := r.Ready(); row.Flags&tables.FlagParked == 0 {
+				eff.ready(row)
+			} else {
+				eff.Expect(row.ExpiresAt)
+			}
+		}, db.SetFlowsSQL, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils, p.Listens)
+	}
+	fw.stopped.queue(w, db.DropStartsSQL)
+	if p := &fw.forget; len(p.Ids) > 0 {
+		w.queue(db.ForgetCallsSQL, p.Ids, p.Nodes, p.Places, p.Keeps)
+	}
+}

@@ -1,0 +1,374 @@
+package store
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// All items of flows come this way. What becomes of one is known only behind the lock: its round
+// may be outdated, what it waits for may have happened, and a cancel may have come in between.
+
+// round is such an item within a transaction.
+type round struct {
+	item  int
+	mail  bool   // a message is there for which it would wait
+	first int64  // an unread message that asks for a start; 0: none
+	start []byte // the arguments for that
+}
+
+// roundsPlan is what the rounds of a transaction write beyond the rules.
+type roundsPlan struct {
+	list        []round
+	calls       db.PutCallsParams
+	taken       db.TakeMessagesParams
+	replies     db.PutRepliesParams
+	published   db.PublishParams
+	lone, nodes ends
+	big         db.PutResultsParams
+	requeue     requeued
+	next        nextRuns
+	more        []func(*work)
+}
+
+// ofFlow reports whether an item comes this way.
+func ofFlow(item *model.Finish) bool {
+	return item.Round != nil || item.Ending == model.EndParked || item.Flags&tables.FlagFlow != 0
+}
+
+// queueRounds queues the reads of the flows and their mailboxes.
+func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
+	var flows, holders jobList
+	var mail db.HaveMailParams
+	var starts db.FirstStartsParams
+	taken := []int64{}
+	for k, r := range p.list {
+		item := &f.items[r.item]
+		id := item.Job.Workflow
+		flows.add(id, dag.ID(item.Job.Node))
+		if item.Batch > 0 {
+			holders.add(id, dag.ID(item.Batch))
+		}
+		if !item.Again && item.Flags&tables.FlagUnique != 0 {
+			starts.Ords, starts.Ids = append(starts.Ords, int32(k)), append(starts.Ids, id)
+		}
+		if item.Round == nil {
+			continue
+		}
+		for _, c := range item.Round.Calls {
+			if c.Message != 0 {
+				taken = append(taken, c.Message)
+			}
+		}
+		for _, signal := range item.Round.Awaited.GetSignals() {
+			mail.Ords, mail.Ids = append(mail.Ords, int32(k)), append(mail.Ids, id)
+			mail.Nodes, mail.Signals = append(mail.Nodes, item.Job.Node), append(mail.Signals, signal)
+		}
+	}
+	gs.readFlows(w, flows)
+	if len(holders.ids) > 0 {
+		w.each(gs.put, db.BatchesUpSQL, holders.ids, holders.nodes)
+	}
+	if len(mail.Ords) > 0 {
+		w.each(func(r tables.Raw) { p.list[r.Int4(0)].mail = true }, db.HaveMailSQL, mail.Ords, mail.Ids, mail.Nodes, mail.Signals, taken)
+	}
+	if len(starts.Ords) > 0 {
+		w.each(func(r tables.Raw) {
+			round := &p.list[r.Int4(0)]
+			round.first, round.start = r.Int8(1), r.Bytes(2)
+		}, db.FirstStartsSQL, starts.Ords, starts.Ids, taken)
+	}
+}
+
+// planRounds adds the events of all rounds. It returns the items whose rows are not as they say.
+// An error is the fault of one item.
+func (f *flush) planRounds(gs *graphs, wr *writer, p *roundsPlan) (left []int, err error) {
+	for k := range p.list {
+		r := &p.list[k]
+		item := &f.items[r.item]
+		g, id := gs.get(item.Job.Workflow), dag.ID(item.Job.Node)
+		fr, row := g.flows[id], g.rows[id]
+		switch {
+		case fr == nil || row.turn != item.Turn || row.was.State != dag.Released || row.was.Parked:
+			left = append(left, r.item)
+		case !row.was.Flow:
+			f.answers[r.item].Err = tables.Invalid("job %s is not a flow, so it has no rounds", item.Job)
+		case item.Worker == "" && row.was.Begun: // its wait in the queue was over, but it has begun after all
+			f.answers[r.item].Stale = true
+		default:
+			t := turn{f: f, p: p, wr: wr, g: g, id: id, row: fr, round: r, item: *item, answer: &f.answers[r.item]}
+			if err := t.plan(); err != nil {
+				return nil, fmt.Errorf("flow %s: %w", item.Job, err)
+			}
+		}
+	}
+	return left, nil
+}
+
+// turn plans one item whose flow is as it says.
+type turn struct {
+	f      *flush
+	p      *roundsPlan
+	wr     *writer
+	g      *graph
+	id     dag.ID
+	row    *flowRow
+	round  *round
+	item   model.Finish // a copy
+	answer *model.Flushed
+	stored model.StoredRound
+}
+
+func (t *turn) plan() error {
+	g, item, in := t.g, &t.item, t.item.Round
+	n := g.rows[t.id].was
+	n.Running = true
+	t.row.round = &roundMark{}
+	t.stored = model.StoredRound{
+		Outdated: in != nil && in.Writes != t.row.writes, Stopping: n.Stopping || n.Cancelled, Paused: g.rows[dag.Root].flags&tables.FlagPaused != 0,
+	}
+	*t.answer = model.Flushed{Round: &t.stored}
+	if in != nil && !t.stored.Outdated {
+		n.Begun = n.Begun || len(in.Calls) > 0 || in.Published != nil
+		if err := t.write(in); err != nil {
+			return err
+		}
+	}
+	g.region.Put(n)
+	unaware := n.Stopping && (in == nil || !in.Stopping)
+	open := n.Total > 0 || len(t.stored.Nodes) > 0
+	if n.Cancelled && item.Ending != model.EndStored && (item.Ending != model.EndSucceeded || t.stored.Outdated || in != nil && in.Again != nil) {
+		item.Ending, item.Again, item.Result, in = model.EndCancelled, false, nil, nil
+	}
+	switch {
+	case item.Ending == model.EndStored:
+		t.row.round.advanced = true
+		if t.stored.Outdated {
+			t.row.round = nil
+		}
+	case t.stored.Outdated && !n.Cancelled:
+		t.park(true)
+	case item.Ending == model.EndParked:
+		t.await(in, unaware)
+	case item.Again:
+		if unaware {
+			item.Delay = 0
+		}
+		if item.Batch = -1; !t.row.lone || len(t.stored.Nodes) > 0 {
+			item.Batch = int32(n.Batch)
+		}
+		t.p.requeue.add(item)
+	case open:
+		t.park(false, dag.AnyCall)
+	case in != nil && in.Again != nil && (n.Stopping || t.stored.Paused):
+		t.park(true) // the next round sees the cancel, or runs after the pause
+	case in != nil && in.Again != nil && !g.single(t.id):
+		t.againInPlace(in.Again)
+	default:
+		return t.end(&n, in)
+	}
+	return nil
+}
+
+// write plans what the round has gathered.
+func (t *turn) write(in *model.Round) error {
+	g, p, id, node := t.g, t.p, t.g.id, int32(t.id)
+	t.row.round.wrote = true
+	use := dag.Event{Kind: dag.Use, Node: t.id, Members: slices.Clone(in.Abandoned)}
+	for _, batch := range in.Abandoned {
+		p.more = append(p.more, func(w *work) { w.queue(db.AbandonBatchSQL, id, int32(batch)) })
+	}
+	filled, err := t.addNodes(in)
+	if err != nil {
+		return err
+	}
+	for _, c := range in.Calls {
+		child := t.stored.Nodes[c.Place]
+		p.calls.Ids, p.calls.Nodes, p.calls.Places = append(p.calls.Ids, id), append(p.calls.Nodes, node), append(p.calls.Places, c.Place)
+		p.calls.Children, p.calls.Bodies = append(p.calls.Children, child), append(p.calls.Bodies, c.Body)
+		if child := t.nodeOf(&c); c.Used && child != 0 {
+			use.Members = append(use.Members, child)
+		}
+		if c.Message != 0 {
+			p.taken.Ids, p.taken.Nodes = append(p.taken.Ids, id), append(p.taken.Nodes, node)
+			p.taken.Numbers, p.taken.Places = append(p.taken.Numbers, c.Message), append(p.taken.Places, c.Place)
+		}
+	}
+	if len(use.Members) > 0 {
+		g.events = append(g.events, use)
+	}
+	g.events = append(g.events, filled...)
+	for _, r := range in.Replies {
+		body := append([]byte(r.GetError()), r.GetValue()...) // never nil
+		q := &p.replies
+		q.Ids, q.Nodes, q.Numbers = append(q.Ids, id), append(q.Nodes, node), append(q.Numbers, r.GetMessage())
+		q.Replies, q.Rejected = append(q.Replies, body), append(q.Rejected, r.GetError() != "")
+	}
+	if q := &p.published; in.Published != nil {
+		q.Ids, q.Nodes, q.Bodies = append(q.Ids, id), append(q.Nodes, node), append(q.Bodies, in.Published)
+	}
+	if in.Unreached != nil {
+		p.more = append(p.more, func(w *work) { w.queue(db.SetUnreachedSQL, id, node, in.Unreached.GetPlaces()) })
+	}
+	t.wr.eff.Touched = append(t.wr.eff.Touched, id)
+	return nil
+}
+
+// nodeOf returns the node of a call, which it may have got just now; 0: it has none.
+func (t *turn) nodeOf(c *model.Call) dag.ID {
+	if node, ok := t.stored.Nodes[c.Place]; ok {
+		return dag.ID(node)
+	}
+	return c.Node
+}
+
+// addNodes plans the nodes of calls. It returns the events for the batches that are complete with them.
+func (t *turn) addNodes(in *model.Round) (filled []dag.Event, err error) {
+	if len(in.Nodes) == 0 {
+		return nil, nil
+	}
+	g, own := t.g, t.g.rows[t.id]
+	t.stored.Nodes = map[int32]int32{}
+	calls := make(map[int32]*model.Call, len(in.Calls))
+	for i := range in.Calls {
+		calls[in.Calls[i].Place] = &in.Calls[i]
+	}
+	growing := map[int32]bool{}
+	for _, add := range in.Nodes {
+		growing[add.Place] = growing[add.Place] || add.Into >= 0
+	}
+	heir := &inheritance{headers: jobOptions(own.opts).GetHeaders(), key: t.row.key, priority: own.priority, most: flow.Growth * t.f.s.config.MaxNodes}
+	for i := range in.Nodes {
+		add, into := &in.Nodes[i], t.id
+		c := calls[add.Place]
+		if add.Into >= 0 {
+			into = t.nodeOf(c) + dag.ID(add.Into)
+		}
+		event, err := g.appendAs(t.f.s, t.f.now, into, &add.Chunk, nil, heir)
+		if err != nil {
+			return nil, err
+		}
+		event.Kind, event.Flow = dag.Call, t.id
+		if add.Into < 0 {
+			event.New[0].Filling = event.New[0].IsBatch && (c.Filling || growing[add.Place])
+			t.stored.Nodes[add.Place] = int32(event.New[0].ID)
+		}
+		if len(event.New) > 0 {
+			g.events = append(g.events, event)
+		}
+	}
+	for _, c := range in.Calls {
+		if growing[c.Place] && !c.Filling {
+			filled = append(filled, dag.Event{Kind: dag.Filled, Node: t.nodeOf(&c)})
+		}
+	}
+	if t.row.lone {
+		g.added.adopt, g.alone = &lonely{kind: rowOpen, marks: g.rows[dag.Root].flags}, false
+	}
+	return filled, nil
+}
+
+// await parks the flow for what its round has named.
+func (t *turn) await(in *model.Round, unaware bool) {
+	if in == nil || in.Awaited == nil || unaware || t.round.mail {
+		t.park(true)
+		return
+	}
+	var calls []dag.ID
+	for _, node := range in.Awaited.GetNodes() {
+		calls = append(calls, dag.ID(node))
+	}
+	for _, place := range in.Awaited.GetPlaces() {
+		calls = append(calls, dag.ID(t.stored.Nodes[place]))
+	}
+	t.row.round.until, t.row.round.listens = in.Awaited.GetUntilUs(), listening(in.Awaited.GetSignals())
+	t.park(false, calls...)
+}
+
+func (t *turn) park(due bool, calls ...dag.ID) {
+	t.row.round.parks, t.row.round.advanced, t.answer.Parked = true, true, true
+	t.g.events = append(t.g.events, dag.Event{Kind: dag.Park, Node: t.id, Force: due, Members: calls})
+}
+
+// end moves the flow to the history.
+func (t *turn) end(n *dag.Node, in *model.Round) error {
+	g, item, row := t.g, &t.item, t.g.rows[t.id]
+	if n.Stopping && item.Ending != model.EndSucceeded && row.flags&tables.FlagOverdue == 0 {
+		item.Ending = model.EndCancelled
+	}
+	var err error
+	switch {
+	case !g.single(t.id) || n.Cancelled:
+	case in != nil && in.Again != nil:
+		var next uid.Workflow
+		next, err = t.p.next.add(t.f.now, g, in.Again, 0)
+		item.Result = flow.Continued(next.String())
+	case t.round.first != 0:
+		_, err = t.p.next.add(t.f.now, g, t.round.start, t.round.first)
+	}
+	to := &t.p.nodes
+	if t.row.lone {
+		to = &t.p.lone
+	}
+	to.add(item, &t.p.big)
+	if n.Begun {
+		to.Flags[len(to.Flags)-1] |= tables.FlagBegun
+	}
+	g.ended[t.id] = outcomeOf(item.Ending)
+	if t.row.lone {
+		t.wr.keys.Ended(g.id, row.flags)
+		t.wr.eff.Ended = append(t.wr.eff.Ended, g.id)
+		return err
+	}
+	// As the move will leave the flags; a change beyond them is written after.
+	row.flags |= tables.FlagReleased | to.Flags[len(to.Flags)-1]
+	g.rows[t.id] = row
+	g.events = append(g.events, dag.Event{Kind: dag.Report, Node: t.id, Outcome: g.ended[t.id]})
+	return err
+}
+
+// queue queues what the rounds have gathered, and the ends of their flows. The rules' changes follow.
+func (p *roundsPlan) queue(w *work, eff *effects) {
+	if q := &p.calls; len(q.Ids) > 0 {
+		w.queue(db.PutCallsSQL, q.Ids, q.Nodes, q.Places, q.Children, q.Bodies)
+	}
+	if q := &p.taken; len(q.Ids) > 0 {
+		w.queue(db.TakeMessagesSQL, q.Ids, q.Nodes, q.Numbers, q.Places)
+	}
+	if q := &p.replies; len(q.Ids) > 0 {
+		w.queue(db.PutRepliesSQL, q.Ids, q.Nodes, q.Numbers, q.Replies, q.Rejected)
+	}
+	if q := &p.published; len(q.Ids) > 0 {
+		w.queue(db.PublishSQL, q.Ids, q.Nodes, q.Bodies)
+	}
+	for _, queue := range p.more {
+		queue(w)
+	}
+	p.next.queue(w, eff)
+	if len(p.lone.Ids) > 0 {
+		w.queue(db.FinishLoneSQL, p.lone.args()...)
+	}
+	if len(p.nodes.Ids) > 0 {
+		w.queue(db.FinishNodesSQL, p.nodes.args()...)
+	}
+	if q := &p.big; len(q.Ids) > 0 {
+		w.queue(tables.OfOneDay(db.PutResultsSQL, q.Ids), q.Ids, q.Nodes, q.Turns, q.Bodies)
+	}
+}
+
+// queueAgain comes after the rules' changes: it lets the flows wait whose attempts have failed.
+func (p *roundsPlan) queueAgain(w *work, eff *effects) {
+	if len(p.requeue.Ids) > 0 {
+		w.each(func(r tables.Raw) {
+			row := r.Ready()
+			eff.ready(row)
+			eff.Touched = append(eff.Touched, row.Job.Workflow)
+		}, db.RequeueJobsSQL, p.requeue.args()...)
+	}
+}

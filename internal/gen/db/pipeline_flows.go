@@ -1,0 +1,30 @@
+package db
+
+// The statements of flows that travel in pipelines.
+const (
+	FlowRowsSQL          = flowRows
+	CallNodesSQL         = callNodes
+	SetFlowsSQL          = setFlows
+	PutCallsSQL          = putCalls
+	PublishSQL           = publish
+	SetUnreachedSQL      = setUnreached
+	AbandonBatchSQL      = abandonBatch
+	ForgetCallsSQL       = forgetCalls
+	SetArgsSQL           = setArgs
+	PutArgsSQL           = putArgs
+	StartNextRunsSQL     = startNextRuns
+	MoveScheduledRunsSQL = moveScheduledRuns
+	MoveKeysSQL          = moveKeys
+	MarkOverdueSQL       = markOverdue
+	FlowHeadSQL          = flowHead
+	ReadCallsSQL         = readCalls
+	FindAddresseesSQL    = findAddressees
+	MailboxSizesSQL      = mailboxSizes
+	PutMessagesSQL       = putMessages
+	TakeMessagesSQL      = takeMessages
+	PutRepliesSQL        = putReplies
+	DropStartsSQL        = dropStarts
+	HaveMailSQL          = haveMail
+	FirstStartsSQL       = firstStarts
+	ReadMailSQL          = readMail
+)

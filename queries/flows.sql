@@ -1,0 +1,238 @@
+-- What the rounds of flows write. Whoever writes has locked the flow's workflow, or the flow itself if it is a lone
+-- job. See flush.sql for "ANY(ARRAY[...])", and engine/tables/flags.go for the bits.
+
+-- name: FlowRows :many
+-- Open jobs in the shape of region.sql, with what else a flow has. The batch of a lone one is NULL.
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, j.flags, j.need, j.slack, j.join_k, j.life, j.released_by,
+       j.turn, 0::int4 AS lo, 0::int4 AS hi, j.members AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
+       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node;
+
+-- name: CallNodes :many
+-- The calls of flows that have not ended; with troubled, those that have ended other than succeeded.
+WITH r AS (
+    SELECT c.workflow_id AS id, c.child AS node, (a.troubled)::bool AS troubled
+      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@flows::int4[]) AS flow, unnest(@troubled::bool[]) AS troubled) a
+      JOIN calls c ON c.workflow_id = ANY(ARRAY[a.id]) AND c.node = a.flow AND c.child IS NOT NULL
+)
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+       j.need, j.slack, j.join_k, j.life, j.released_by,
+       j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
+       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
+  FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
+ WHERE NOT r.troubled
+UNION ALL
+SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
+       0, 0, f.join_k, f.life, f.released_by,
+       f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
+  FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
+ WHERE r.troubled AND f.outcome <> 1
+UNION ALL
+SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
+       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, NULL::bytea, 0::int2
+  FROM r JOIN batches b ON b.workflow_id = ANY(ARRAY[r.id]) AND b.node = r.node
+ WHERE r.troubled = (b.state = 2);
+
+-- name: SetFlows :many
+-- Released flows, as a round and the rules leave them. how: 1 the flow parks until a time, which may be NULL; 2 it is
+-- due now; 0 neither. A flow that is stopping has no deadline, and one that has begun has no wait timeout.
+WITH u AS (
+    UPDATE jobs j
+       SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & 8192 = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
+           need = nullif(r.awaits, 0), members = nullif(r.members, 0), writes = coalesce(j.writes, 0) + r.writes, turn = j.turn + r.turns,
+           attempt = CASE WHEN r.advanced THEN 0 ELSE j.attempt END,
+           run_at = CASE r.how WHEN 1 THEN coalesce(r.until, now()) WHEN 2 THEN now() ELSE j.run_at END,
+           deadline_at = CASE WHEN r.flags & (32 | 16384) = 0 THEN j.deadline_at END,
+           expires_at = CASE WHEN r.flags & (32 | 16384 | 524288) = 0 THEN j.expires_at
+                             WHEN r.flags & 32 <> 0 THEN NULL
+                             WHEN r.how = 0 AND r.flags & 8192 <> 0 THEN j.expires_at
+                             ELSE least(CASE WHEN r.how = 1 THEN r.until END, CASE WHEN r.flags & 16384 = 0 THEN j.deadline_at END) END,
+           listens = CASE WHEN r.how = 1 THEN r.listens WHEN r.flags & 8192 <> 0 THEN j.listens END
+      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@flags::int4[]) AS flags, unnest(@lives::int4[]) AS life,
+                   unnest(@awaits::int4[]) AS awaits, unnest(@members::int4[]) AS members, unnest(@writes::int4[]) AS writes, unnest(@turns::int4[]) AS turns,
+                   unnest(@advanced::bool[]) AS advanced, unnest(@hows::int2[]) AS how, unnest(@untils::timestamptz[]) AS until, unnest(@listens::bytea[]) AS listens) r
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
+    RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
+              j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.how)::int2 AS how
+)
+SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_at, u.expires_at, u.deadline_at, u.turn, u.attempt,
+       u.losses, u.max_attempts, u.batch, u.flags, u.name, u.args, u.opts
+  FROM u WHERE u.how = 2 OR u.how = 1 AND u.expires_at IS NOT NULL;
+
+-- name: PutCalls :exec
+INSERT INTO calls AS c (workflow_id, node, place, child, body)
+SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place, unnest(@children::int4[]) AS child,
+               unnest(@bodies::bytea[]) AS body) r
+ON CONFLICT (workflow_id, node, place) DO UPDATE SET child = coalesce(excluded.child, c.child), body = excluded.body;
+
+-- name: Publish :exec
+INSERT INTO flows (workflow_id, node, published)
+SELECT unnest(@ids::uuid[]), unnest(@nodes::int4[]), unnest(@bodies::bytea[])
+ON CONFLICT (workflow_id, node) DO UPDATE SET published = excluded.published;
+
+-- name: SetUnreached :exec
+INSERT INTO flows (workflow_id, node, unreached) VALUES (@id, @node, @places::int4[])
+ON CONFLICT (workflow_id, node) DO UPDATE SET unreached = excluded.unreached;
+
+-- name: AbandonBatch :exec
+-- Frees the name of a batch that its flow fills anew.
+UPDATE batches SET name = left(name, 45) || '~' || node WHERE workflow_id = @id AND node = @node;
+
+-- name: ForgetCalls :exec
+-- Flows forget their calls from a place on, whose nodes have all ended. The names of those become free, and no retry
+-- brings them back. Their messages return to the mailbox, unless keep is set. Place -1 also takes back every Again.
+WITH r AS (
+    SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place, unnest(@keeps::bool[]) AS keep
+), gone AS (
+    DELETE FROM calls c USING r WHERE c.workflow_id = ANY(ARRAY[r.id]) AND c.node = r.node AND c.place >= r.place RETURNING c.workflow_id AS id, c.child
+), ended AS (
+    UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), name = left(f.name, 45) || '~' || f.node, flags = f.flags | 33554432
+      FROM gone g WHERE f.workflow_id = ANY(ARRAY[g.id]) AND f.node = g.child
+), whole AS (
+    UPDATE batches b SET name = left(b.name, 45) || '~' || b.node, flags = b.flags | 33554432
+      FROM gone g WHERE b.workflow_id = ANY(ARRAY[g.id]) AND b.node = g.child
+), mail AS (
+    UPDATE messages m SET taken_by = CASE WHEN r.keep THEN -1 END, reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected
+      FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by >= r.place
+)
+INSERT INTO flows AS x (workflow_id, node, era) SELECT r.id, r.node, 1 FROM r
+ON CONFLICT (workflow_id, node) DO UPDATE SET era = x.era + 1, unreached = NULL,
+   args = CASE WHEN NOT EXISTS (SELECT FROM r WHERE r.id = x.workflow_id AND r.node = x.node AND r.place < 0) THEN x.args END;
+
+-- name: CallsOf :many
+SELECT place, coalesce(child, 0)::int4 AS child, body FROM calls WHERE workflow_id = @id AND node = @node ORDER BY place;
+
+-- name: SetArgs :exec
+-- Of a flow that begins anew in its place. Its job keeps the first arguments, which its parent compares.
+INSERT INTO flows (workflow_id, node, args) VALUES (@id, @node, @args)
+ON CONFLICT (workflow_id, node) DO UPDATE SET args = excluded.args;
+
+-- name: PutArgs :exec
+INSERT INTO payloads (workflow_id, node, slot, body) VALUES (@id, @node, 0, @body)
+ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
+
+-- name: StartNextRuns :many
+-- Flows that were submitted alone are followed by a copy with other arguments. With again, that continues the old run,
+-- and gets its deadline, state and unread messages. Otherwise it gets the messages that ask for a start, and the first
+-- of them has had its start.
+WITH r AS (
+    SELECT unnest(@ids::uuid[]) AS id, unnest(@nexts::uuid[]) AS next, unnest(@agains::bool[]) AS again, unnest(@flags::int4[]) AS flags,
+           unnest(@args::bytea[]) AS args, unnest(@firsts::int8[]) AS first, unnest(@delays::int8[]) AS delay, unnest(@deadlines::int8[]) AS deadline
+), mail AS (
+    UPDATE messages m SET workflow_id = r.next, start = CASE WHEN m.number <> r.first THEN m.start END
+      FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = 1 AND m.taken_by IS NULL AND (r.again OR m.start IS NOT NULL)
+), linked AS (
+    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published)
+    SELECT r.id, 1, r.next, NULL, NULL FROM r WHERE r.again
+    UNION ALL
+    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node = 1 WHERE r.again
+    ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by
+), n AS (
+    SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, j.opts, now() + r.delay * interval '1 microsecond' AS run_at,
+           CASE WHEN r.again THEN j.deadline_at WHEN r.deadline > 0 THEN now() + (r.delay + r.deadline) * interval '1 microsecond' END AS deadline_at
+      FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1
+)
+INSERT INTO jobs (workflow_id, run_at, expires_at, deadline_at, node, route, flags, state, priority, max_attempts, key, args, opts)
+SELECT n.next, n.run_at, n.deadline_at, n.deadline_at, 1, n.route, n.flags, 1, n.priority, n.max_attempts, n.key, n.args, n.opts FROM n
+RETURNING 0::int4 AS ord, workflow_id, node, route, key, priority, run_at, expires_at, deadline_at, turn, attempt,
+          losses, max_attempts, batch, flags, name, args, opts;
+
+-- name: MoveScheduledRuns :exec
+-- Schedules count the next runs in place of these.
+WITH fired AS (
+    UPDATE schedule_fires f SET run = r.next
+      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nexts::uuid[]) AS next) r WHERE f.fate = 1 AND f.run = r.id
+    RETURNING f.schedule
+)
+UPDATE schedules s SET runs = ARRAY(SELECT coalesce((@nexts::uuid[])[array_position(@ids::uuid[], x)], x) FROM unnest(s.runs) x)
+ WHERE s.id IN (SELECT schedule FROM fired);
+
+-- name: MoveKeys :exec
+-- The next runs get the unique keys of these.
+WITH r AS (
+    SELECT unnest(@ids::uuid[]) AS id, unnest(@nexts::uuid[]) AS next
+), held AS (
+    UPDATE unique_keys k SET workflow_id = r.next FROM r WHERE k.workflow_id = r.id
+)
+INSERT INTO keyed (workflow_id, run, key, work, held_until)
+SELECT r.next, r.next, d.key, d.work, d.held_until FROM r JOIN keyed d ON d.workflow_id = r.id;
+
+-- name: LastRun :one
+SELECT heddle_last_run(@id::uuid)::uuid;
+
+-- name: MarkOverdue :exec
+UPDATE jobs SET entered = coalesce(entered, xmin), flags = flags | 134217728 WHERE workflow_id = @id AND node = @node AND flags & 16384 <> 0;
+
+-- What rounds read.
+
+-- name: FlowHead :many
+SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args
+  FROM jobs j LEFT JOIN flows f ON f.workflow_id = j.workflow_id AND f.node = j.node
+ WHERE j.workflow_id = @id AND j.node = @node;
+
+-- name: ReadCalls :many
+-- Calls from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
+SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes
+  FROM (SELECT s.*, sum(s.size) OVER (ORDER BY s.place) - s.size AS before
+          FROM (SELECT c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
+                       coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
+                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped,
+                       octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
+                           + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
+                  FROM calls c
+                  LEFT JOIN jobs j ON j.workflow_id = @id AND j.node = c.child
+                  LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error FROM finished_jobs i
+                                      WHERE c.child IS NOT NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) f ON true
+                  LEFT JOIN LATERAL (SELECT i.* FROM batches i WHERE j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) b ON true
+                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i
+                                      WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND i.workflow_id = @id AND i.node = c.child AND i.slot = 0 LIMIT 1) a ON true
+                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = @id AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true
+                 WHERE c.workflow_id = @id AND c.node = @node AND c.place >= @place) s) r
+ WHERE r.before < @bytes::int8 ORDER BY r.place;
+
+-- name: MapMembers :many
+-- The jobs of a batch that has ended, as many as end within so many bytes.
+SELECT r.outcome, r.args, r.result, r.error
+  FROM (SELECT s.*, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
+          FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error
+                  FROM batches b
+                  JOIN finished_jobs f ON f.workflow_id = @id AND f.node BETWEEN b.lo AND b.hi AND f.batch = b.node
+                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 64 <> 0 AND i.workflow_id = @id AND i.node = f.node AND i.slot = 0 LIMIT 1) a ON true
+                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = @id AND i.node = f.node AND i.slot = 1 LIMIT 1) p ON true
+                 WHERE b.workflow_id = @id AND b.node = @node) s) r
+ WHERE r.bytes <= @bytes::int8 ORDER BY r.node;
+
+-- name: NodeName :many
+-- The name of an open job or a batch, and what holds it. single: it is a flow that was submitted alone.
+SELECT coalesce(j.name, '')::text AS name, coalesce(j.batch, 0)::int4 AS holder,
+       (j.node = 1 AND (j.batch IS NULL OR EXISTS (SELECT FROM workflows w WHERE w.id = @id AND w.flags & 4096 <> 0)))::bool AS single
+  FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
+UNION ALL
+SELECT coalesce(b.name, ''), b.parent, false FROM batches b WHERE b.workflow_id = @id AND b.node = @node;
+
+-- name: PublishedState :many
+-- Of a flow that is open or has ended.
+SELECT n.flags, (n.lone OR EXISTS (SELECT FROM workflows w WHERE w.id = @id AND w.flags & 4096 <> 0))::bool AS single, x.published
+  FROM (SELECT coalesce(j.flags, 0)::int4 AS flags, (j.batch IS NULL)::bool AS lone FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
+        UNION ALL
+        SELECT coalesce(f.flags, 0), f.batch IS NULL FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = @node) n
+  LEFT JOIN flows x ON x.workflow_id = @id AND x.node = @node;
+
+-- name: Surroundings :many
+-- A node, and the batches and flows around it but the root, the innermost first.
+WITH RECURSIVE up AS (
+    SELECT 0 AS depth, 0::int4 AS node, 0::int4 AS flags, ''::text AS name, @node::int4 AS holder
+    UNION ALL
+    SELECT up.depth + 1, up.holder, n.flags, n.name, n.holder
+      FROM up CROSS JOIN LATERAL (
+               SELECT coalesce(j.flags, 0) AS flags, coalesce(j.name, '') AS name, coalesce(j.batch, 0) AS holder FROM jobs j WHERE j.workflow_id = @id AND j.node = up.holder
+               UNION ALL
+               SELECT b.flags, coalesce(b.name, ''), b.parent FROM batches b WHERE b.workflow_id = @id AND b.node = up.holder
+               UNION ALL
+               SELECT coalesce(f.flags, 0), coalesce(f.name, ''), coalesce(f.batch, 0) FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = up.holder
+               LIMIT 1) n
+     WHERE up.holder <> 0
+)
+SELECT up.node::int4 AS node, up.flags::int4 AS flags, up.name::text AS name FROM up WHERE up.depth > 0 ORDER BY up.depth;
