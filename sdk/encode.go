@@ -1,6 +1,7 @@
 package heddle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,7 +63,11 @@ func newSubmission(ctx context.Context, c *Client, w Work) (*heddlev1.Submission
 		if err := errors.Join(w.opts.check(), w.loneOnly(), w.opts.once().put(s)); err != nil {
 			return nil, invalid(placed(fmt.Sprintf("job of kind %q", w.kind), err))
 		}
-		s.Work = &heddlev1.Submission_Job{Job: w.spec(w.opts.proto())}
+		if spec := w.spec(w.opts.proto()); w.flow {
+			s.Work = &heddlev1.Submission_Flow{Flow: spec}
+		} else {
+			s.Work = &heddlev1.Submission_Job{Job: spec}
+		}
 	case *Workflow:
 		if w == nil || w.b == nil {
 			return nil, invalid(errors.New("workflow: empty; create it with NewWorkflow"))
@@ -163,6 +168,7 @@ type encoder struct {
 	emit    func(*heddlev1.Graph, bool) error
 	chunk   *heddlev1.Graph
 	bytes   int
+	most    int     // nodes and edges of a chunk; 0: chunkNodes
 	numbers []int32 // of the builder's nodes, by index
 	next    int32
 	sign    int32 // -1 in graphs that are appended
@@ -178,7 +184,7 @@ type encoder struct {
 // room makes place for so many bytes in the chunk.
 func (e *encoder) room(bytes int) error {
 	count := len(e.chunk.Nodes) + len(e.chunk.Edges)
-	if count > 0 && (e.bytes+bytes > chunkBytes || count >= chunkNodes) {
+	if count > 0 && (e.bytes+bytes > chunkBytes || count >= cmp.Or(e.most, chunkNodes)) {
 		if err := e.emit(e.chunk, false); err != nil {
 			return err
 		}
@@ -258,6 +264,10 @@ func (e *encoder) options(job *Job) error {
 
 // work puts a job, or what it waits for, into its node.
 func (e *encoder) work(job *Job, spec *heddlev1.NodeSpec) {
+	if job.flow {
+		spec.Node = &heddlev1.NodeSpec_Flow{Flow: e.job(job)}
+		return
+	}
 	if job.wait == nil {
 		spec.Node = &heddlev1.NodeSpec_Job{Job: e.job(job)}
 		return

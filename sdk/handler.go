@@ -118,6 +118,9 @@ func Then(ctx context.Context) *Group {
 	if a == nil {
 		panic("heddle.Then: the context does not come from a handler; pass the one that the handler was given")
 	}
+	if a.Lease.GetFlow() {
+		panic("heddle.Then: " + attempt.ErrInFlow.Error())
+	}
 	if a.Finished() {
 		panic("heddle.Then: the handler has finished the job with sdkpgx.Done; submit what follows with sdkpgx.Submit, in the same transaction")
 	}
@@ -152,6 +155,9 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	a := attempt.From(ctx)
 	if a == nil || a.Backend == nil {
 		return fmt.Errorf("add now: %w", ErrNotInHandler)
+	}
+	if a.Lease.GetFlow() {
+		return NoRetry(fmt.Errorf("add now: %w: %w", ErrRefused, attempt.ErrInFlow))
 	}
 	if key == "" {
 		return fmt.Errorf("add now: %w", invalid(errors.New("key: empty; every AddNow needs a key that is unique in the job")))

@@ -1,6 +1,7 @@
 package heddle
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -47,6 +48,7 @@ type Job struct {
 	// The name is one of this job, not of its kind.
 	named bool
 	wait  *heddlev1.WaitSpec // it waits, and no worker runs it
+	flow  bool
 }
 
 var noOptions JobOptions
@@ -142,8 +144,12 @@ func (k Kind[A, R]) misfit(err error) error {
 // running. If the job adds nodes, with [Then] for example, Call waits for them too,
 // and they have to succeed. Before you use Call inside a handler, read [Run.Wait].
 func (k Kind[A, R]) Call(ctx context.Context, c *Client, args A, opts ...JobOptions) (R, error) {
+	return k.call(ctx, c, k.Job(args, opts...))
+}
+
+func (k Kind[A, R]) call(ctx context.Context, c *Client, job Job) (R, error) {
 	var zero R
-	run, err := c.Submit(ctx, k.Job(args, opts...))
+	run, err := c.Submit(ctx, job)
 	if err != nil {
 		return zero, err
 	}
@@ -152,7 +158,7 @@ func (k Kind[A, R]) Call(ctx context.Context, c *Client, args A, opts ...JobOpti
 		return zero, err
 	}
 	if o := stateOf(end.GetState()).Outcome(); o != Succeeded {
-		return zero, &OutcomeError{WorkflowID: run.ID(), Outcome: o, Message: end.GetError()}
+		return zero, &OutcomeError{WorkflowID: cmp.Or(end.GetContinuedBy(), run.ID()), Outcome: o, Message: end.GetError()}
 	}
 	v, err := decodeResult[R](end.GetResult())
 	if err != nil {

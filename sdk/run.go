@@ -332,10 +332,11 @@ type RetryOptions struct {
 	Path string
 	// Downstream also reruns what already ran after it. Otherwise a continuation
 	// that has already run does not run again. With it, Path may name a wait that
-	// has succeeded, which then waits again.
+	// has succeeded, which then waits again. It may also name any call of a flow that has ended:
+	// the flow forgets that call and all later ones, and runs again from there.
 	Downstream bool
 	// Fresh makes the jobs forget the results of their steps (see [Step]), and repeat all
-	// of their work.
+	// of their work. Flows forget all their calls.
 	Fresh bool
 }
 

@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
@@ -400,9 +401,9 @@ func (q *submitter) send(group []*submission) {
 
 // largest names the job with the most arguments.
 func (s *submission) largest() string {
-	job, where := s.msg.GetJob(), "job "
+	job, where := flow.Spec(s.msg), "job "
 	for i, n := range s.msg.GetGraph().GetNodes() {
-		if spec := n.GetJob(); spec != nil && (job == nil || len(spec.GetArgs()) > len(job.GetArgs())) {
+		if spec := flow.Spec(n); spec != nil && (job == nil || len(spec.GetArgs()) > len(job.GetArgs())) {
 			job, where = spec, fmt.Sprintf("node %d ", i+1)
 			if n.GetName() != "" {
 				where = fmt.Sprintf("node %q ", n.GetName())

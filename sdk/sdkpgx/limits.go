@@ -3,6 +3,7 @@ package sdkpgx
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -51,7 +53,7 @@ func (b *engineBounds) check(id string, body []byte) error {
 		return invalid("id %s was made at %s, more than a day off the database's clock, %s; make a new id, and check the clock of this machine",
 			id, at.UTC().Format(time.RFC3339), b.now.UTC().Format(time.RFC3339))
 	}
-	if len(body) <= min(b.MaxBody, b.MaxNodes) && b.Unique && b.Limits && b.Waits && b.Frees {
+	if len(body) <= min(b.MaxBody, b.MaxNodes) && b.Unique && b.Limits && b.Waits && b.Frees && b.Flows {
 		return nil // whatever is in it
 	}
 	var s heddlev1.Submission
@@ -64,7 +66,10 @@ func (b *engineBounds) check(id string, body []byte) error {
 	if s.GetFreeOnFailure() && !b.Frees {
 		return fmt.Errorf("submit in a transaction: %w: the engines of this database do not support FreeOnFailure yet; upgrade all of them", heddle.ErrRefused)
 	}
-	if job := s.GetJob(); job != nil {
+	if !b.Flows && (s.GetFlow() != nil || slices.ContainsFunc(s.GetGraph().GetNodes(), func(n *heddlev1.NodeSpec) bool { return n.GetFlow() != nil })) {
+		return fmt.Errorf("submit in a transaction: %w: the engines of this database do not support flows yet; upgrade all of them", heddle.ErrRefused)
+	}
+	if job := flow.Spec(&s); job != nil {
 		return b.job("the job", job)
 	}
 	nodes := s.GetGraph().GetNodes()
@@ -79,7 +84,7 @@ func (b *engineBounds) check(id string, body []byte) error {
 		if n.GetWait() != nil && !b.Waits {
 			return fmt.Errorf("submit in a transaction: %w: %s waits for a signal or a time, but the engines of this database do not support waits yet; upgrade all of them", heddle.ErrRefused, where)
 		}
-		job := n.GetJob()
+		job := flow.Spec(n)
 		if job == nil {
 			continue
 		}

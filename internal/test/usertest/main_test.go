@@ -53,6 +53,7 @@ func (l *lines) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, n
 type place struct {
 	t        *testing.T
 	ctx      context.Context
+	giveUp   context.CancelFunc // ends ctx
 	addr     string
 	c        *heddle.Client
 	log, his lines // the client's and the engine's
@@ -82,7 +83,7 @@ func openWith(t *testing.T, change func(*engine.Config)) *place {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
-	p.ctx = ctx
+	p.ctx, p.giveUp = ctx, cancel
 	if err := e.Start(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -53,6 +53,8 @@ type Attempt struct {
 	// Progress is called by a handler that is alive; nil: nobody wants to know.
 	Progress func(done, total int64, note string)
 
+	// Left is how the round of a flow has ended; nil: none has.
+	Left *Left
 	// Silent: what the handler logs is only printed.
 	Silent bool
 	// Replace rewrites the attributes of lines for the Backend. It may be nil.

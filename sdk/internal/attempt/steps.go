@@ -132,6 +132,9 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
+	if a.Lease.GetFlow() {
+		return nil, Final(fmt.Errorf("step %q: %w", name, ErrInFlow))
+	}
 	m := a.memory()
 	result, stored, err := m.begin(ctx, a.Backend, name)
 	if failure := (*storedFailure)(nil); errors.As(err, &failure) {
@@ -179,6 +182,9 @@ func StepKey(ctx context.Context) string {
 // Finish lets a handler finish its job in a transaction of its own: write inserts a row
 // under the life of the job. It may be called again, for a transaction that is tried again.
 func (a *Attempt) Finish(ctx context.Context, result []byte, write func(life int32) error) error {
+	if a.Lease.GetFlow() {
+		return Final(ErrInFlow)
+	}
 	if a.Then != nil {
 		return errors.New("nodes added with Then are not part of the transaction; submit what follows with sdkpgx.Submit, in the same transaction")
 	}

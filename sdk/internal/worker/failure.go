@@ -52,12 +52,12 @@ func (w *worker) reportRefused(j *job, refused *heddlev1.AttemptReport) {
 // nextAttempt says after what time a failed job runs again, but for the jitter;
 // false: never. The attempt took so long. The engine decides by the same rules.
 func nextAttempt(l *heddlev1.Lease, end attempt.End, took time.Duration) (time.Duration, bool) {
-	if end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY || l.GetAttempt() >= l.GetMaxAttempts() {
+	if end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY || l.GetAttempt() >= l.GetMaxAttempts() && !l.GetFlow() {
 		return 0, false
 	}
 	delay := end.After
 	if delay == 0 {
-		delay = retry.DelayOfAll(l.GetOptions().GetRetry(), int(l.GetAttempt()), int(l.GetMaxAttempts()), 0.5)
+		delay = retry.DelayOfAll(l.GetOptions().GetRetry(), int(min(l.GetAttempt(), l.GetMaxAttempts())), int(l.GetMaxAttempts()), 0.5)
 	}
 	if left := l.GetDeadlineIn(); left != nil && took+delay >= left.AsDuration() {
 		return 0, false

@@ -35,6 +35,10 @@ type job struct {
 	stop    context.CancelFunc // of the timeout
 	pulse   *attempt.Pulse     // of the heartbeat timeout; nil: none
 
+	// Of a flow: the engine's clock when the round read its calls, and the worker's.
+	read   int64
+	readAt time.Time
+
 	// guarded by the worker's mutex
 	running bool // its handler has not returned and is not given up
 
@@ -65,6 +69,9 @@ func newJob(s *session, l *heddlev1.Lease, now time.Time) *job {
 	j := &job{s: s, key: keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease()), start: now, running: true}
 	j.Attempt = attempt.Attempt{Lease: l, Session: s.id, Backend: j, Log: s.w.log, Silent: s.w.cfg.NoJobLogs, Replace: s.w.cfg.ReplaceLogAttr}
 	j.Base = s.w.base
+	if l.GetFlow() { // its limits apply to each step
+		return j
+	}
 	if limit, over := attempt.Limit(l); limit > 0 {
 		j.limited, j.stop = context.WithTimeoutCause(j, limit, over)
 	}
@@ -96,7 +103,7 @@ func (j *job) done(answer attempt.Answer) {
 	if j.limited != nil {
 		cause = context.Cause(j.limited)
 	}
-	end := attempt.Classify(answer.Err, cause)
+	end, round := j.End(&answer, cause)
 	if j.pulse != nil {
 		j.pulse.Stop()
 	}
@@ -112,7 +119,7 @@ func (j *job) done(answer attempt.Answer) {
 		r = &j.first
 		r.WorkflowId, r.Node, r.Lease = j.Lease.GetWorkflowId(), j.Lease.GetNode(), j.Lease.GetLease()
 		r.Ending, r.Result, r.Error, r.Then = end.Ending, answer.Result, errorText(end.Error), answer.Then
-		r.Steps, r.Done = j.Stepped(), j.Finished()
+		r.Steps, r.Done, r.Round = j.Stepped(), j.Finished(), round
 		if end.After > 0 {
 			r.After = durationpb.New(end.After)
 			r.Throttled = end.Throttled
@@ -168,6 +175,9 @@ func (w *worker) put(j *job, r *heddlev1.AttemptReport) {
 	j.size = 96 + len(r.Result) + len(r.Error)
 	if r.Then != nil {
 		j.size += proto.Size(r.Then)
+	}
+	if r.Round != nil {
+		j.size += proto.Size(r.Round)
 	}
 	w.reports.add(j)
 }

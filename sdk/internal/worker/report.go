@@ -291,6 +291,10 @@ func (w *worker) refuse(j *job, why error) []*job {
 	r := &heddlev1.AttemptReport{WorkflowId: old.GetWorkflowId(), Node: old.GetNode(), Lease: old.GetLease(), RanUs: old.GetRanUs()}
 	_, lost := attempt.WhyLost(old.GetResult())
 	switch {
+	case j.Lease.GetFlow() && !j.faulty: // it is tried again, without what the round has gathered
+		w.log.Error("the engine refused the round of a flow", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
+		j.faulty = true
+		r.Ending, r.Error = heddlev1.Ending_ENDING_FAILED, errorText(text)
 	case old.GetEnding() == heddlev1.Ending_ENDING_SUCCEEDED && len(old.GetResult()) > 0 && !lost:
 		w.log.Warn("job succeeded, but the engine refused its result", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
 		r.Ending, r.Result, r.Then = old.GetEnding(), attempt.LostResult(text), old.GetThen()

@@ -62,6 +62,7 @@ type worker struct {
 
 	runners runners
 	reports reports
+	calls   callCache
 	outbox  *outbox.Outbox
 	outage  rpc.Outage
 	told    logthrottle.Few // failed attempts

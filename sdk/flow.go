@@ -1,0 +1,224 @@
+package heddle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"time"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/round"
+)
+
+// Errors of flows, to test for with [errors.Is].
+var (
+	// ErrRejected: somebody said no to an approval, or a flow replied with an error.
+	ErrRejected = errors.New("rejected")
+	// ErrUndecided: the limit of an approval is over.
+	ErrUndecided = errors.New("nobody decided in time")
+)
+
+// FlowKind is a type of flow: a workflow that is written as one function, which holds no
+// worker while it waits. Create it with [NewFlowKind]. A flow goes wherever a job goes, and
+// a FlowKind has the methods of a [Kind].
+//
+// There is one rule. The function runs again from its first line each time the flow wakes,
+// so everything that changes the world or reads it belongs in a call: [Kind.Start], [RunStep],
+// [Flow.Sleep], [Signal.Receive] and the like. A call finds its stored answer by its name.
+// Repeated names are numbered, as in "charge#2". So a release may add, remove and move calls,
+// but calls of the same name must keep their order.
+type FlowKind[A, R any] struct{ kind Kind[A, R] }
+
+// NewFlowKind returns a kind of flow. The name has 1 to 195 bytes. Of the options, Retry,
+// Timeout and HeartbeatTimeout apply to each step, and Deadline to the whole flow. Uses is
+// refused: give it to the jobs that the flow starts. Those inherit its priority, key, tenant
+// and headers, but not its queue.
+func NewFlowKind[A, R any](name string, defaults ...JobOptions) FlowKind[A, R] {
+	return FlowKind[A, R]{NewKind[A, R](name, defaults...)}
+}
+
+// Name returns the name of the kind. The flow's job has the kind "flow:" and this name.
+func (k FlowKind[A, R]) Name() string { return k.kind.name }
+
+// Job returns the flow as work: to submit, to schedule, or to add to a graph.
+func (k FlowKind[A, R]) Job(args A, opts ...JobOptions) Job {
+	j := k.kind.Job(args, opts...)
+	j.flow = true
+	if j.err == nil && len(j.opts.Uses) > 0 {
+		j.err = fmt.Errorf("flow %q: uses %q: a flow holds nothing while it waits; give Uses to the jobs that it starts", k.kind.name, j.opts.Uses)
+	}
+	return j
+}
+
+// Handle registers the function. Unlike the error of a job's handler, an error that it returns
+// is final: steps and children have had their attempts by then. The flow then cancels its
+// children and runs its [Flow.Undo] functions. After a success, it waits for its children.
+//
+// A panic or a lost worker never ends a flow. It is tried again, with the delays of its retry
+// policy, until the code is mended or somebody cancels it.
+func (k FlowKind[A, R]) Handle(w Registry, fn func(f *Flow, args A) (R, error)) {
+	if fn == nil {
+		w.Register(flow.Prefix+k.kind.name, nil)
+		return
+	}
+	k.register(w, func(f *Flow, args A) ([]byte, error) {
+		result, err := fn(f, args)
+		if err != nil {
+			return nil, err
+		}
+		return encodeResult(f.r.Context(), result), nil
+	})
+}
+
+// Do registers a function that has no result.
+func (k FlowKind[A, R]) Do(w Registry, fn func(f *Flow, args A) error) {
+	if fn == nil {
+		w.Register(flow.Prefix+k.kind.name, nil)
+		return
+	}
+	k.register(w, func(f *Flow, args A) ([]byte, error) { return nil, fn(f, args) })
+}
+
+func (k FlowKind[A, R]) register(w Registry, fn func(f *Flow, args A) ([]byte, error)) {
+	w.Register(flow.Prefix+k.kind.name, func(ctx context.Context, raw []byte) ([]byte, error) {
+		return round.Run(ctx, func(r *round.Round) ([]byte, error) {
+			args, err := decode[A](r.Args(raw))
+			if err != nil {
+				r.Misfit("%v", k.kind.misfit(err))
+			}
+			return fn(&Flow{r: r}, args)
+		})
+	})
+}
+
+// Again returns an error that lets the flow begin anew with these arguments, once its children
+// have ended. No Undo runs. Each round repeats all earlier calls in memory, so return Again after
+// some hundred turns of a loop.
+//
+// A flow that was submitted alone continues as a new run. That has its unique key, unread messages,
+// published state, deadline and schedule. Calls on the old [Run] follow to the new one for as long as the
+// engine keeps the old one; after that, use [Client.Find]. In a graph, a flow begins anew in its place.
+func (k FlowKind[A, R]) Again(args A) error {
+	body, err := encode(args)
+	return &round.Again{Kind: k.kind.name, Args: body, Err: err}
+}
+
+// Call submits the flow and waits for its result, as [Kind.Call] does. Inside a flow, use Run.
+func (k FlowKind[A, R]) Call(ctx context.Context, c *Client, args A, opts ...JobOptions) (R, error) {
+	return k.kind.call(ctx, c, k.Job(args, opts...))
+}
+
+// Result is [Kind.Result] for a flow.
+func (k FlowKind[A, R]) Result(ctx context.Context, path string) (R, error) {
+	return k.kind.Result(ctx, path)
+}
+
+// Results is [Kind.Results] for a batch of flows.
+func (k FlowKind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R], error] {
+	return k.kind.Results(ctx, path)
+}
+
+// ResultOf is [Kind.ResultOf] for a flow. After Again, it returns the result of the last run.
+func (k FlowKind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, error) {
+	if path == "" {
+		last, err := run.last(ctx)
+		if err != nil {
+			var zero R
+			return zero, err
+		}
+		run = last
+	}
+	return k.kind.ResultOf(ctx, run, path)
+}
+
+// ResultsOf is [Kind.ResultsOf] for a batch of flows.
+func (k FlowKind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
+	return k.kind.ResultsOf(ctx, run, path)
+}
+
+// ArgsOf is [Kind.ArgsOf] for a flow.
+func (k FlowKind[A, R]) ArgsOf(m Member[R]) (A, error) { return k.kind.ArgsOf(m) }
+
+// Start is [Kind.Start] for a flow inside another.
+func (k FlowKind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
+	return start[A, R](f, k.Job(args, opts...))
+}
+
+// Run is Start and Get. Outside a flow, use Call.
+func (k FlowKind[A, R]) Run(f *Flow, args A, opts ...JobOptions) (R, error) {
+	return k.Start(f, args, opts...).Get()
+}
+
+// Map is [Kind.Map] for flows inside another.
+func (k FlowKind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) {
+	return mapAll[A, R](f, k.Job, args, opts)
+}
+
+// Flow is what the function of a flow makes its calls with. Only the function's own goroutine
+// may use it, and not inside a step. It is not a context: what needs one belongs in a step, and so
+// do the clock and random numbers.
+//
+// A call that has to wait ends the goroutine with [runtime.Goexit]. So deferred functions run
+// at every wait and at a cancel, but calls in them count only after the function has returned. To clean up
+// after a cancel, use [Flow.Undo].
+type Flow struct {
+	r   *round.Round
+	log *slog.Logger
+}
+
+// Undo registers a function that runs if the flow fails or is cancelled: the last one first, until
+// one returns an error. All children have ended by then, so Get tells it what they have done.
+// Register it before the next call that waits, because a cancel stops the function there.
+// Undo functions make calls as the flow's function does, and no cancel without force stops those.
+func (f *Flow) Undo(fn func() error) { f.r.Undo(fn) }
+
+// Publish sets what [Run.Published] reads. The value is encoded whenever the flow stores
+// something, so pass a pointer once.
+func (f *Flow) Publish(state any) { f.r.Publish(state) }
+
+// Reply answers the message that was received last: with v, or with err if that is not nil. Only the
+// first reply counts. It is sent before the next step, or when the flow waits or ends.
+func (f *Flow) Reply(v any, err error) {
+	f.r.Reply(func() ([]byte, error) { return encode(v) }, err)
+}
+
+// Now returns the time of the newest answer that the function has read or, before the first
+// one, the start of the flow. It is the same in every round, so it may lag behind the clock.
+func (f *Flow) Now() time.Time { return time.UnixMicro(f.r.Now()).UTC() }
+
+// ID returns that of the flow's run.
+func (f *Flow) ID() string { return attempt.From(f.r.Context()).WorkflowID() }
+
+// Path returns where the flow is in its run. It is empty for a flow that was submitted alone.
+// If the flow or a batch around it has no name, Path fails the attempt.
+func (f *Flow) Path() string { return f.r.Path() }
+
+// Logger returns the logger of the flow's job. It is silent while the function repeats what an earlier
+// round has done.
+func (f *Flow) Logger() *slog.Logger {
+	if f.log == nil {
+		f.log = slog.New(whenLive{Logger(f.r.Context()).Handler(), f.r})
+	}
+	return f.log
+}
+
+// whenLive passes on the lines that no earlier round has logged.
+type whenLive struct {
+	slog.Handler
+	r *round.Round
+}
+
+func (h whenLive) Enabled(ctx context.Context, level slog.Level) bool {
+	return h.r.Live() && h.Handler.Enabled(ctx, level)
+}
+
+func (h whenLive) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return whenLive{h.Handler.WithAttrs(attrs), h.r}
+}
+
+func (h whenLive) WithGroup(name string) slog.Handler {
+	return whenLive{h.Handler.WithGroup(name), h.r}
+}

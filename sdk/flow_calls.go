@@ -1,0 +1,266 @@
+package heddle
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/round"
+)
+
+// Future is a job or a batch that a flow has started, or a question that it has asked. It is
+// valid in the round that made it: keep it in a local variable of the function.
+type Future[R any] struct {
+	c    *round.Call
+	read func(*round.Call) (R, error)
+}
+
+// Get waits for the end. As with a step, the error is an [*OutcomeError] that has the text of
+// the handler's error, but not its type. An answer that the flow has to tell apart, such as a
+// declined card, belongs in the result.
+func (x *Future[R]) Get() (R, error) {
+	x.c.Get()
+	return x.read(x.c)
+}
+
+// Cancel asks the job, batch or question to stop. It may still succeed: Get has the outcome.
+func (x *Future[R]) Cancel() { x.c.Cancel() }
+
+// Path returns where its node is in the run, for [Run.ApprovalLink], [Kind.Results] and [PostOptions].
+func (x *Future[R]) Path() string {
+	if around := x.c.Round().Path(); around != "" {
+		return around + "/" + x.c.GetName()
+	}
+	return x.c.GetName()
+}
+
+// callError is the error of a call that has not succeeded.
+type callError struct {
+	name string
+	end  *OutcomeError
+	is   error // more that it wraps; it may be nil
+}
+
+func errorOf(c *round.Call, name string, outcome heddlev1.Outcome, message string) *callError {
+	id := attempt.From(c.Round().Context()).WorkflowID()
+	return &callError{name: name, end: &OutcomeError{WorkflowID: id, Outcome: Outcome(outcome), Message: message}}
+}
+
+func (e *callError) Error() string {
+	text := e.name + " " + e.end.Outcome.String()
+	if e.end.Message != "" {
+		text += ": " + e.end.Message
+	}
+	return text
+}
+
+func (e *callError) Unwrap() error        { return e.end }
+func (e *callError) Is(target error) bool { return e.is != nil && target == e.is }
+
+// answerOf reads the answer of a call that has ended.
+func answerOf[R any](c *round.Call) (R, error) {
+	if c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
+		var zero R
+		return zero, errorOf(c, c.GetName(), c.GetOutcome(), c.GetError())
+	}
+	return fitting[R](c, c.GetResult()), nil
+}
+
+// fitting decodes a stored value. If it does not fit, the attempt fails: as an error, that would look
+// like work that has not happened.
+func fitting[R any](c *round.Call, stored []byte) R {
+	v, err := decodeResult[R](stored)
+	if err == nil && bytes.IndexByte(stored, '{') >= 0 && reflect.TypeFor[R]() != reflect.TypeFor[None]() {
+		err = renamed(stored, reflect.TypeFor[R]())
+	}
+	if err != nil {
+		way := "change the type, or give the call another name to make it again"
+		if c.GetType() == heddlev1.CallType_CALL_TYPE_CHILD {
+			way = "change the type, or dismiss the job with a result that fits"
+		}
+		c.Round().Misfit("the answer of the call %q does not fit the type %v: %v; %s", c.GetName(), reflect.TypeFor[R](), err, way)
+	}
+	return v
+}
+
+// sameArgs returns a test of whether stored arguments are these, as today's type reads them.
+func sameArgs[A any](args []byte) func([]byte) bool {
+	normal := func(raw []byte) ([]byte, error) {
+		v, err := decode[A](raw)
+		if err != nil {
+			return nil, err
+		}
+		return encode(v)
+	}
+	return func(stored []byte) bool {
+		a, errA := normal(stored)
+		b, errB := normal(args)
+		return errA == nil && errB == nil && bytes.Equal(a, b)
+	}
+}
+
+// namedAs returns how the call of a job is found.
+func namedAs(f *Flow, job *Job, t heddlev1.CallType) round.Named {
+	if err := job.check(); err != nil {
+		f.r.Misfit("%v", err)
+	}
+	n := round.Named{Name: cmp.Or(job.opts.Name, strings.ReplaceAll(job.kind, "/", "-")), Exact: job.named, Type: t, Kind: job.kind}
+	if job.flow {
+		n.Kind = flow.Prefix + job.kind
+	}
+	return n
+}
+
+// nodeOf returns what makes the graph of a job under the name of its call.
+func nodeOf(f *Flow, job Job) func(string, bool) (*heddlev1.Graph, error) {
+	return func(name string, cleanup bool) (*heddlev1.Graph, error) {
+		opts := *job.opts
+		opts.Name, job.opts = name, &opts
+		g := &Group{b: &builder{headers: handedOn(f.r.Context())}}
+		g.Add(job).cleanup = cleanup
+		return g.whole()
+	}
+}
+
+// Start starts a job from a flow, and does not wait. The call has the name of the kind, numbered
+// if it is repeated, or the Name in the options, which may be used once. The flow ends only after the job has.
+//
+// If a numbered call has other arguments than in an earlier round, the attempt fails. So in a loop over a
+// map, give each job a Name.
+func (k Kind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
+	return start[A, R](f, k.Job(args, opts...))
+}
+
+func start[A, R any](f *Flow, job Job) *Future[R] {
+	c := f.r.Start(round.Child{Named: namedAs(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), Args: job.args, Same: sameArgs[A](job.args), Node: nodeOf(f, job)})
+	return &Future[R]{c: c, read: answerOf[R]}
+}
+
+// Run is [Kind.Start] and [Future.Get]. Outside a flow, use [Kind.Call].
+func (k Kind[A, R]) Run(f *Flow, args A, opts ...JobOptions) (R, error) {
+	return k.Start(f, args, opts...).Get()
+}
+
+// Ask puts the question to people. As in [Approval.Wait], a limit of 0 waits for ever. The error
+// of Get wraps [ErrRejected] or [ErrUndecided]. A question that is open when the flow ends is withdrawn.
+func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decision] {
+	c := f.r.Start(round.Child{Named: round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_APPROVAL}, Node: nodeOf(f, a.Wait(limit))})
+	return &Future[Decision]{c: c, read: func(c *round.Call) (Decision, error) {
+		d, err := answerOf[Decision](c)
+		if failure := (*callError)(nil); errors.As(err, &failure) && failure.end.Outcome == Failed {
+			if failure.is = ErrRejected; failure.end.Message == ErrUndecided.Error() {
+				failure.is = ErrUndecided
+			}
+		}
+		return d, err
+	}}
+}
+
+// RunStep runs do in this worker, and stores its result before it returns. If do fails, the flow's retry policy
+// repeats it, and RunStep returns only the last error, as an [*OutcomeError]. In do, [StepKey], [NoRetry],
+// [RetryAfter], [Snooze] and [Progress] work as in a handler. [Step], [Then], [AddNow] and sdkpgx.Done are refused.
+//
+// If the worker dies before the result is stored, the step runs again, so pass StepKey on. The next step may run
+// on another machine. A cancel of the flow lets a running step finish.
+func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error)) (T, error) {
+	if do == nil {
+		f.r.Misfit("step %q: the function is nil", name)
+	}
+	return answerOf[T](f.r.Step(name, func(ctx context.Context) ([]byte, error) {
+		v, err := do(ctx)
+		if err != nil {
+			return nil, err
+		}
+		body, err := encode(v)
+		if err != nil { // the work is done, so this must not look like its failure
+			return attempt.LostResult(fmt.Sprintf("the result cannot be encoded: %v", err)), nil
+		}
+		return body, nil
+	}))
+}
+
+// Event is what [Flow.First] waits for: the end of a [*Future], a message of a [Signal], or a
+// time from [For] or [Until].
+type Event interface{ event() round.Event }
+
+type moment struct {
+	after time.Duration
+	at    time.Time
+	isAt  bool
+}
+
+func (x *Future[R]) event() round.Event {
+	if x == nil {
+		return round.Event{Call: &round.Call{}}
+	}
+	return round.Event{Call: x.c}
+}
+func (s Signal[T]) event() round.Event { return round.Event{Signal: s.name, IsSignal: true} }
+func (m moment) event() round.Event    { return round.Event{After: m.after, At: m.at, IsAt: m.isAt} }
+
+// For happens when the wait has lasted for d. With zero or less, that is at once.
+func For(d time.Duration) Event { return moment{after: d} }
+
+// Until happens at t, by the engine's clock, or at once if t has passed.
+func Until(t time.Time) Event { return moment{at: t, isAt: true} }
+
+// First waits for one of up to 100 events and returns it. If several have happened already, the
+// first in the list wins. It cancels nothing, and it leaves a message in the mailbox: call
+// [Signal.Receive] next.
+func (f *Flow) First(name string, of ...Event) Event {
+	events := make([]round.Event, len(of))
+	for i, e := range of {
+		if e == nil {
+			f.r.Misfit("the call %q waits for a nil event", name)
+		}
+		events[i] = e.event()
+	}
+	winner, _ := f.r.Wait(round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_FIRST}, events, nil)
+	return of[winner]
+}
+
+// Sleep waits for a while, counted from when the flow first gets here.
+func (f *Flow) Sleep(name string, d time.Duration) { f.sleep(name, For(d)) }
+
+// SleepUntil waits until a time, by the engine's clock.
+func (f *Flow) SleepUntil(name string, t time.Time) { f.sleep(name, Until(t)) }
+
+func (f *Flow) sleep(name string, e Event) {
+	f.r.Wait(round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_SLEEP}, []round.Event{e.event()}, nil)
+}
+
+// Receive takes the oldest message of this signal from the flow's mailbox, and waits for as long as there
+// is none. [Signal.Post] puts messages there.
+func (s Signal[T]) Receive(f *Flow) T {
+	v, _ := s.receive(f, s.event())
+	return v
+}
+
+// ReceiveWithin is Receive, but returns false if no message comes within d. With zero or less,
+// it takes only what is there.
+func (s Signal[T]) ReceiveWithin(f *Flow, d time.Duration) (T, bool) {
+	return s.receive(f, s.event(), For(d).event())
+}
+
+func (s Signal[T]) receive(f *Flow, events ...round.Event) (v T, ok bool) {
+	winner, c := f.r.Wait(round.Named{Name: s.name, Type: heddlev1.CallType_CALL_TYPE_RECEIVE, Kind: s.name}, events, func(value []byte) error {
+		_, err := decode[T](value)
+		return err
+	})
+	if winner != 0 {
+		return v, false
+	}
+	v, err := decode[T](c.GetResult())
+	if err != nil {
+		f.r.Misfit("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), err)
+	}
+	return v, true
+}

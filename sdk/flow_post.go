@@ -1,0 +1,177 @@
+package heddle
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"connectrpc.com/connect"
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
+)
+
+// PostOptions are the settings of a message. If there are several, the last one counts.
+type PostOptions struct {
+	// ID, of at most 200 bytes, makes a message of a signal count once, however often you post it, and in all runs of
+	// a unique key that the engine still has. In a webhook, use the id of the event. Without it, each call of Post
+	// is another message, unlike with Send.
+	ID string
+	// Path of the flow in its run. Default: the run itself.
+	Path string
+	// Reply, if set, is a pointer. The call then waits for the flow's reply, and decodes it into that. If the
+	// flow replies with an error, the call returns ErrRejected with its text. If the flow takes
+	// another message first, or ends, the call returns ErrNoResult.
+	Reply any
+}
+
+// Post puts a message into the mailbox of a flow, where it waits until the flow receives it. Post returns
+// ErrRefused if the flow has ended, and ErrOverloaded if it has 10,000 unread messages, or 16 MiB of them.
+// For a node of a graph that waits for the signal, use [Signal.Send].
+func (s Signal[T]) Post(ctx context.Context, run *Run, value T, opts ...PostOptions) error {
+	c, err := run.client()
+	if err != nil {
+		return err
+	}
+	_, err = s.post(ctx, c, &heddlev1.PostRequest{WorkflowId: run.id}, value, opts)
+	return err
+}
+
+// PostOrStart posts to the run that holds the unique key of a flow, and starts the flow if no run does. If the
+// flow ends without having received the message, and was not cancelled, the message starts another run, once.
+// The run is also returned with an error about the reply.
+func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T, opts ...PostOptions) (*Run, error) {
+	switch {
+	case ctx == nil:
+		return nil, fmt.Errorf("post: %w", invalid(errNoContext))
+	case !flow.flow:
+		return nil, invalid(fmt.Errorf("post %s: the job of kind %q is not a flow, so it has no mailbox; create it with FlowKind.Job", s.name, flow.kind))
+	case flow.opts.Unique == "":
+		return nil, invalid(fmt.Errorf("post %s: the flow %q has no unique key, by which the message finds its run; set JobOptions.Unique", s.name, flow.kind))
+	}
+	start, err := newSubmission(ctx, c, flow)
+	if err != nil {
+		return nil, err
+	}
+	res, err := s.post(ctx, c, &heddlev1.PostRequest{Start: start}, value, opts)
+	if res == nil {
+		return nil, err
+	}
+	run := &Run{c: c, id: res.GetWorkflowId(), submitted: "joined"}
+	if res.GetStarted() {
+		run.submitted = "created"
+	}
+	return run, err
+}
+
+// post sends a message, and sends it again for as long as it waits for the reply. The answer is not nil once the engine has it.
+func (s Signal[T]) post(ctx context.Context, c *Client, req *heddlev1.PostRequest, value T, opts []PostOptions) (res *heddlev1.PostResponse, err error) {
+	var o PostOptions
+	if len(opts) > 0 {
+		o = opts[len(opts)-1]
+	}
+	op := "post " + s.name
+	if req.Value, err = encode(value); err != nil {
+		return nil, invalid(fmt.Errorf("%s: %w", op, err))
+	}
+	if req.Signal, req.Id, req.Path = s.name, o.ID, o.Path; o.ID == "" {
+		req.Id = uuid.NewString()
+	}
+	if o.Reply != nil {
+		if err := checkPointer("PostOptions.Reply", o.Reply); err != nil {
+			return nil, err
+		}
+		req.Wait = durationpb.New(waitFor)
+	}
+	for {
+		next, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.PostResponse, error) {
+			ctx, cancel := context.WithTimeout(ctx, req.GetWait().AsDuration()+answerWithin)
+			defer cancel()
+			return message(rpc.API(e).Workflows.Post(ctx, connect.NewRequest(req)))
+		})
+		if err != nil {
+			return res, err
+		}
+		next.Started = next.GetStarted() || res.GetStarted()
+		if res = next; o.Reply == nil {
+			return res, nil
+		}
+		if done, err := readReply(res, o.Reply); done {
+			if err != nil {
+				err = fmt.Errorf("%s: %w", op, err)
+			}
+			return res, err
+		}
+	}
+}
+
+// readReply reports whether no other answer is to be expected, and decodes the reply if there is one.
+func readReply(res *heddlev1.PostResponse, into any) (done bool, err error) {
+	switch res.GetState() {
+	case heddlev1.MessageState_MESSAGE_STATE_REPLIED:
+		if why, lost := attempt.WhyLost(res.GetReply()); lost {
+			return true, fmt.Errorf("%w: %s", ErrNoResult, why)
+		}
+		if len(res.GetReply()) > 0 {
+			err = json.Unmarshal(res.GetReply(), into)
+		}
+		return true, err
+	case heddlev1.MessageState_MESSAGE_STATE_REJECTED:
+		return true, fmt.Errorf("%w: %s", ErrRejected, res.GetError())
+	case heddlev1.MessageState_MESSAGE_STATE_NO_REPLY:
+		return true, fmt.Errorf("%w: the flow has received the message, and has gone on without a reply", ErrNoResult)
+	case heddlev1.MessageState_MESSAGE_STATE_UNREAD:
+		return true, fmt.Errorf("%w: the flow has ended without receiving the message", ErrNoResult)
+	}
+	return false, nil
+}
+
+func checkPointer(what string, v any) error {
+	if p := reflect.ValueOf(v); p.Kind() != reflect.Pointer || p.IsNil() {
+		return invalid(fmt.Errorf("%s is a %T; pass a pointer to a variable", what, v))
+	}
+	return nil
+}
+
+// Published decodes what the flow at the path has published with [Flow.Publish]. The empty path is a flow that
+// was submitted alone. It needs no worker, and returns ErrNoResult if there is nothing yet.
+func (r *Run) Published(ctx context.Context, path string, into any) error {
+	c, err := r.client()
+	if err = errors.Join(err, checkPointer("into", into)); err != nil {
+		return err
+	}
+	res, err := call(ctx, c, "published", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.PublishedResponse, error) {
+		return message(rpc.API(e).Workflows.Published(ctx, connect.NewRequest(&heddlev1.PublishedRequest{WorkflowId: r.id, Path: path})))
+	})
+	switch {
+	case err != nil:
+		return err
+	case !res.GetPublished():
+		return fmt.Errorf("published: %w: the flow has not published anything yet", ErrNoResult)
+	}
+	if err := json.Unmarshal(res.GetState(), into); err != nil {
+		return fmt.Errorf("published: %w", err)
+	}
+	return nil
+}
+
+// last returns the last of the runs that Again has started from a flow, or else its own.
+func (r *Run) last(ctx context.Context) (*Run, error) {
+	first, err := result[json.RawMessage](ctx, r, "")
+	if _, continued := flow.ContinuedBy(first); err != nil || !continued {
+		return r, nil //nolint:nilerr // the caller reads the result again, and gets the error then
+	}
+	res, err := call(ctx, r.c, "result", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.WaitResponse, error) {
+		return message(rpc.API(e).Workflows.Wait(ctx, connect.NewRequest(&heddlev1.WaitRequest{WorkflowId: r.id, Timeout: durationpb.New(1)})))
+	})
+	if err != nil || res.GetContinuedBy() == "" {
+		return r, err
+	}
+	return r.c.Run(res.GetContinuedBy()), nil
+}

@@ -1,0 +1,79 @@
+package attempt
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// Flows is what a round of a flow may ask of the engine. A Backend that runs flows is one.
+type Flows interface {
+	// ReadCalls returns all calls of the flow, and its mail. The caller must not change them.
+	ReadCalls(ctx context.Context) (*heddlev1.FlowState, error)
+	// StoreCalls stores what the round has gathered. Its answer is never one to send it again.
+	StoreCalls(ctx context.Context, round *heddlev1.Round) (*heddlev1.StoredRound, error)
+	// CancelCalls cancels the calls with these nodes.
+	CancelCalls(ctx context.Context, nodes []int32) error
+	// Path returns that of the flow, or nil if it has none.
+	Path(ctx context.Context) (*string, error)
+	// Now is the engine's clock in microseconds, once ReadCalls has been called.
+	Now() int64
+}
+
+// ErrInFlow refuses what would act for a whole flow.
+var ErrInFlow = errors.New("the job is a flow, and this would act for all of it; use RunStep, or start a job that does it")
+
+// Left is how a round has ended.
+type Left struct {
+	Round  *heddlev1.Round // nil: it stores nothing
+	Parked bool
+	Err    error // what the handler of the flow has returned
+}
+
+// End turns what a handler returned into an end, as Classify does, and returns what the round
+// of a flow stores with it. Middleware can fail a round, and change the text of its error. It cannot
+// end a flow or make a failure a success: that would skip work, or its undoing.
+func (a *Attempt) End(answer *Answer, cause error) (End, *heddlev1.Round) {
+	end := Classify(answer.Err, cause)
+	if !a.Lease.GetFlow() || end.Drop {
+		return end, nil
+	}
+	switch left := a.Left; {
+	case left == nil || left.Err == nil && answer.Err != nil:
+		if end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY {
+			end.Ending = heddlev1.Ending_ENDING_FAILED
+		}
+		end.Throttled = ""
+		return end, nil
+	case left.Parked:
+		answer.Result = nil
+		return End{Ending: heddlev1.Ending_ENDING_PARKED}, left.Round
+	case left.Err == nil:
+		return end, left.Round
+	default:
+		own := Classify(left.Err, cause)
+		if answer.Result = nil; answer.Err == nil {
+			answer.Err = left.Err
+		} else {
+			own.Error = end.Error
+		}
+		return own, left.Round
+	}
+}
+
+// WithStep returns the context of a step of a flow. era keeps its key apart from that of a step
+// which the flow has forgotten.
+func (a *Attempt) WithStep(ctx context.Context, era int32, name string) context.Context {
+	return context.WithValue(ctx, stepKey{}, a.stepKey(strconv.Itoa(int(era))+"/"+name))
+}
+
+// Recovered is the error of a panic, with its stack. Call it from the deferred function that has recovered.
+func Recovered(p any) error { return panicked(p) }
+
+// ControlOf finds the Control in an error; nil: there is none.
+func ControlOf(err error) *Control { return controlOf(err) }
+
+// TextOf is the text of an error, even if its methods panic.
+func TextOf(err error) string { return textOf(err) }

@@ -1,0 +1,167 @@
+package round
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+const (
+	// errorBytes is how much of an error's text a call keeps.
+	errorBytes = 4 << 10
+	// overrun is how long a step may go on after its time limit, before its attempt fails without it.
+	overrun = 10 * time.Second
+)
+
+// errorText returns a text of an error that can be stored, or otherwise if that would be empty.
+func errorText(err error, otherwise string) string {
+	text := attempt.TextOf(err)
+	return cmp.Or(strings.ReplaceAll(strings.ToValidUTF8(text[:min(len(text), errorBytes)], ""), "\x00", "\uFFFD"), otherwise)
+}
+
+// Step returns the call of a step once it has ended. If it has not, do runs, and its result is stored first.
+func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Call {
+	n := Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_STEP}
+	name, c := r.find(n)
+	if c != nil && (c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED || c.failed() && !c.forgiven()) {
+		r.answer(c)
+		return c
+	}
+	if c == nil {
+		r.room()
+	}
+	r.beginWork()
+	result, err := r.limited(r.a.WithStep(r.ctx, r.state.GetEra(), name), do)
+	if err == nil && len(result) > r.MaxBody() {
+		result = attempt.LostResult(fmt.Sprintf("it has %d bytes, but at most %d are allowed", len(result), r.MaxBody()))
+	}
+	if c == nil {
+		c = r.add(name, n.Type)
+	}
+	r.clock = max(r.clock, r.engine.Now())
+	if err != nil {
+		r.failedWork(c, err)
+	} else {
+		m := c.edit()
+		m.Outcome, m.EndedUs, m.Result, m.Error = heddlev1.Outcome_OUTCOME_SUCCEEDED, r.clock, result, ""
+	}
+	r.leaveIf(r.write())
+	r.answer(c)
+	return c
+}
+
+// beginWork comes before work that the worker does itself. What the work may rest on is stored first.
+func (r *Round) beginWork() {
+	if r.halted() {
+		r.leave(&exit{how: stopped})
+	}
+	r.mayAct()
+	r.goOn()
+	r.leaveIf(r.flush())
+	switch {
+	case r.ctx.Err() != nil:
+		r.leave(&exit{how: failed, err: context.Cause(r.ctx)})
+	case r.paused:
+		r.leave(&exit{how: parked})
+	}
+}
+
+// failedWork counts the error of such work. It returns only if that is final, and has then ended the call.
+func (r *Round) failedWork(c *Call, err error) {
+	var panicked *attempt.Panicked
+	if r.ctx.Err() != nil || errors.As(err, &panicked) {
+		r.leave(&exit{how: failed, err: err})
+	}
+	m, policy := c.edit(), r.a.Lease.GetOptions().GetRetry()
+	if m.Life != r.state.GetLife() {
+		m.Life, m.Tries = r.state.GetLife(), 0
+	}
+	m.Outcome, m.EndedUs, m.Error = 0, 0, errorText(err, "it has failed")
+	next := attempt.Control{Ending: heddlev1.Ending_ENDING_FAILED}
+	if own := attempt.ControlOf(err); own != nil {
+		next.Ending, next.After = own.Ending, own.After
+	}
+	if next.Ending != heddlev1.Ending_ENDING_SNOOZED {
+		m.Tries++
+	}
+	switch {
+	case next.Ending == heddlev1.Ending_ENDING_CANCELLED:
+		m.Outcome, m.EndedUs = heddlev1.Outcome_OUTCOME_CANCELLED, r.clock
+		return
+	case next.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY, next.Ending == heddlev1.Ending_ENDING_FAILED && int(m.Tries) >= retry.Attempts(policy):
+		m.Outcome, m.EndedUs = heddlev1.Outcome_OUTCOME_FAILED, r.clock
+		return
+	case next.Ending == heddlev1.Ending_ENDING_FAILED && next.After == 0:
+		next.After = retry.DelayOfAll(policy, int(m.Tries), retry.Attempts(policy), r.jitter())
+	}
+	next.After, next.Err = max(next.After, time.Microsecond), &workError{m.GetName(), err}
+	r.leave(r.report(&exit{how: failed, err: &next}))
+}
+
+// jitter places a delay within its range. Engines in simulated time ask for the middle.
+func (r *Round) jitter() float64 {
+	if steady, ok := r.engine.(interface{ Jitter() float64 }); ok {
+		return steady.Jitter()
+	}
+	return rand.Float64()
+}
+
+// workError says which call has failed an attempt.
+type workError struct {
+	call string
+	err  error
+}
+
+func (e *workError) Error() string { return fmt.Sprintf("%q: %s", e.call, attempt.TextOf(e.err)) }
+func (e *workError) Unwrap() error { return e.err }
+
+// limited runs a step within the time limits of the flow's options.
+func (r *Round) limited(ctx context.Context, do func(context.Context) ([]byte, error)) ([]byte, error) {
+	r.inStep.Store(true)
+	defer r.inStep.Store(false)
+	limit, over := attempt.Limit(r.a.Lease)
+	silence := r.a.Lease.GetOptions().GetHeartbeatTimeout().AsDuration()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if limit == 0 && silence == 0 {
+		return do(ctx)
+	}
+	if silence > 0 {
+		pulse := attempt.NewPulse(silence, cancel)
+		defer pulse.Stop()
+		r.pulse.Store(pulse)
+	}
+	if limit > 0 {
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeoutCause(ctx, limit, over)
+		defer stop()
+	}
+	done := make(chan attempt.Answer, 1)
+	go (&attempt.Attempt{}).Run(ctx, func(ctx context.Context, _ []byte) ([]byte, error) { return do(ctx) }, func(a attempt.Answer) { done <- a })
+	var a attempt.Answer
+	select {
+	case a = <-done:
+	case <-ctx.Done():
+		var givenUp <-chan time.Time
+		if r.ctx.Err() == nil {
+			givenUp = time.After(overrun)
+		}
+		select {
+		case a = <-done:
+		case <-givenUp:
+			return nil, fmt.Errorf("%w, and the step has not returned %v later", context.Cause(ctx), overrun)
+		}
+	}
+	if cause := context.Cause(ctx); a.Err != nil && errors.Is(cause, attempt.ErrTimeout) && !errors.Is(a.Err, attempt.ErrTimeout) {
+		return nil, fmt.Errorf("%w: %w", cause, a.Err)
+	}
+	return a.Result, a.Err
+}

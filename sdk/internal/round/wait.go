@@ -1,0 +1,196 @@
+package round
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// A round ends its waits itself, by the times that the engine has recorded. The engine only wakes the flow.
+
+// mailbox has the unread messages of one signal that the round knows.
+type mailbox struct {
+	mail []*heddlev1.Mail
+	more bool
+}
+
+func (r *Round) sortMail() {
+	for _, m := range r.state.GetMail() {
+		if r.mail == nil {
+			r.mail = map[string]*mailbox{}
+		}
+		box := r.mail[m.GetSignal()]
+		if box == nil {
+			box = &mailbox{}
+			r.mail[m.GetSignal()] = box
+		}
+		box.mail, box.more = append(box.mail, m), m.GetMore()
+	}
+}
+
+// Event is what a wait waits for: the end of Call, a message of Signal, or else a time.
+type Event struct {
+	Call   *Call
+	Signal string
+	// IsSignal is set with Signal, which a mistake may leave empty.
+	IsSignal bool
+	// At is the time if IsAt is set. Otherwise it comes when the wait has lasted for After.
+	At    time.Time
+	IsAt  bool
+	After time.Duration
+}
+
+// lastTime is the latest that the engine takes.
+var lastTime = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
+
+func (e *Event) due(from int64) int64 {
+	switch {
+	case !e.IsAt:
+		return from + max(e.After, 0).Microseconds()
+	case e.At.After(lastTime):
+		return lastTime.UnixMicro()
+	case e.At.Unix() <= 0:
+		return 1
+	}
+	return e.At.Add(time.Microsecond - 1).UnixMicro()
+}
+
+// keys name events, so that a stored winner is found again whatever their order. Of several times, only the
+// first one to come can win: timer is its index, or -1.
+func (r *Round) keys(events []Event, from int64) (keys []string, timer int) {
+	timer, times := -1, 0
+	for i := range events {
+		switch e := &events[i]; {
+		case e.Call != nil:
+			r.mine(e.Call)
+			keys = append(keys, "call:"+e.Call.GetName())
+		case e.IsSignal:
+			if e.Signal == "" || len(e.Signal) > bounds.Text {
+				r.Misfit("the name of the signal %.220q must have 1 to %d bytes; give NewSignal one", e.Signal, bounds.Text)
+			}
+			keys = append(keys, "signal:"+e.Signal)
+		default:
+			times++
+			keys = append(keys, "time:"+strconv.Itoa(times))
+			if timer < 0 || max(e.due(from), from) < max(events[timer].due(from), from) {
+				timer = i
+			}
+		}
+	}
+	return keys, timer
+}
+
+// Wait waits for the first of some events and returns its index. A Receive takes the message, and
+// returns it with the call; fits says first whether the function can read it.
+func (r *Round) Wait(n Named, events []Event, fits func(value []byte) error) (winner int, c *Call) {
+	name, c := r.find(n)
+	if len(events) == 0 || len(events) > flow.Events {
+		r.Misfit("the call %q waits for %d events, but 1 to %d are allowed; for more, make each job and what follows it a flow, and Map that", name, len(events), flow.Events)
+	}
+	if c == nil {
+		c = r.make(name, n)
+	}
+	keys, timer := r.keys(events, c.GetAtUs())
+	if c.GetOutcome() == 0 {
+		if r.halted() {
+			r.leave(&exit{how: stopped})
+		}
+		// The time stays as it was stored, unless a release has added or removed the limit.
+		if has := timer >= 0; has != (c.GetDueUs() != 0) {
+			if c.edit().DueUs = 0; has {
+				c.DueUs = events[timer].due(c.GetAtUs())
+			}
+		}
+		if n.Type == heddlev1.CallType_CALL_TYPE_FIRST && !slices.Equal(keys, c.GetEvents()) {
+			c.edit().Events = keys
+		}
+		r.decide(c, events, keys, timer, fits)
+	}
+	if winner = slices.Index(keys, c.GetWinner()); winner < 0 {
+		r.Misfit("the call %q has ended by %s, which it no longer waits for; keep that event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
+	}
+	if r.answer(c); c.GetMessage() != 0 {
+		r.received = c
+	}
+	return winner, c
+}
+
+// decide ends an open wait by the event that came first, or parks. What had happened before the wait
+// began counts as happening at its start, and of events at one time the first in the list wins.
+func (r *Round) decide(c *Call, events []Event, keys []string, timer int, fits func([]byte) error) {
+	var calls []*Call
+	var signals []string
+	winner, at, unknown := -1, int64(0), false
+	happened := func(i int, t int64) {
+		if t = max(t, c.GetAtUs()); winner < 0 || t < at || t == at && i < winner {
+			winner, at = i, t
+		}
+	}
+	for i, e := range events {
+		switch box := r.mail[e.Signal]; {
+		case e.Call != nil && e.Call.unmade:
+			happened(i, 0)
+		case e.Call != nil && e.Call.GetOutcome() != 0:
+			happened(i, e.Call.GetEndedUs())
+		case e.Call != nil:
+			calls = append(calls, e.Call)
+		case e.Signal == "":
+		case box != nil && len(box.mail) > 0:
+			happened(i, box.mail[0].GetSentUs())
+		default:
+			signals, unknown = append(signals, e.Signal), unknown || box != nil && box.more
+		}
+	}
+	// A time has come only if the state was read after it: else a message may have come before.
+	if timer >= 0 && (winner >= 0 || c.GetDueUs() <= r.state.GetNowUs()) {
+		happened(timer, c.GetDueUs())
+	}
+	if winner < 0 || unknown {
+		r.leave(r.park(calls, signals, c.GetDueUs()))
+	}
+	r.goOn()
+	m := c.edit()
+	m.Outcome, m.EndedUs, m.Winner = heddlev1.Outcome_OUTCOME_SUCCEEDED, at, keys[winner]
+	if signal := events[winner].Signal; signal != "" && fits != nil {
+		box := r.mail[signal]
+		mail := box.mail[0]
+		if err := fits(mail.GetValue()); err != nil {
+			r.Misfit("the message %.200s of the signal %q does not fit its Go type: %v; change the type so that it can read the message, or cancel the flow", mail.GetValue(), signal, err)
+		}
+		m.Message, m.Result, box.mail = mail.GetNumber(), mail.GetValue(), box.mail[1:]
+		if r.out.bytes += len(m.Result); r.out.bytes >= writeBytes {
+			r.leaveIf(r.write())
+		}
+	}
+}
+
+// Reply answers the message that was received last, once.
+func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
+	r.enter()
+	c := r.received
+	if c == nil {
+		r.Misfit("Reply was called before the flow had received a message")
+	}
+	if c.GetReplied() {
+		return
+	}
+	reply := &heddlev1.Reply{Message: c.GetMessage()}
+	var err error
+	if rejection != nil {
+		reply.Error = errorText(rejection, "rejected")
+	} else if reply.Value, err = encode(); err != nil {
+		r.Misfit("the reply to %q cannot be encoded: %v", c.GetName(), err)
+	} else if len(reply.Value) > r.MaxBody() {
+		reply.Value = attempt.LostResult("the reply has " + strconv.Itoa(len(reply.Value)) + " bytes, which is more than the engine allows")
+	}
+	r.mayAct()
+	r.goOn()
+	c.edit().Replied = true
+	r.out.replies, r.out.bytes = append(r.out.replies, reply), r.out.bytes+len(reply.Value)
+}
