@@ -23,6 +23,18 @@
 // mistakes and returns them together, before it sends anything. A handler adds
 // to its own graph with [Then] and [AddNow]; other code uses [Run.Append].
 //
+// A [Batch] ends with its last member, and succeeds if its [Tolerance] covers the
+// failures. An open batch ([BatchOptions]) accepts members until [Run.Seal].
+// [Node.Cleanup] lets a node run even after a cancel, and [Node.HoldOnFailure] keeps
+// what follows a failure waiting for a repair. [Group.AddAll] and [Group.AddSeq] add
+// jobs from a sequence, and [Client.SubmitAll] submits many workflows at once.
+//
+// # Options of jobs
+//
+// [JobOptions] set a job's queue, priority, tags and headers, a later start, four time
+// limits and the [Retry] policy. A unique key makes a job or workflow exist only once
+// ([WorkflowOptions], [Conflict]), and [Client.Find] looks it up.
+//
 // # Handlers
 //
 // A handler that returns nil has completed its job, whatever happened in the
@@ -31,18 +43,64 @@
 // [Kind.Handle]. To read what other jobs returned, use [Kind.Result] and
 // [Kind.Results].
 //
+// [Step] stores the result of a part of a handler, so that the next attempt does not
+// repeat that part. [Progress] and [Logger] show how far a job has come, and [JobInfo]
+// describes the running job.
+//
+// # Workers
+//
+// [WorkerConfig] sets a worker's queues and slots, how it stops, and a hook for
+// failures. Middleware wraps handlers ([HandlerFunc]) and submissions ([SubmitFunc]).
+// A [Propagator] carries values such as a trace from the submitter to the handler.
+//
+// # Schedules
+//
+// A [Schedule] starts a job or a workflow by a cron expression, in any time zone.
+// [Client.PutSchedule] stores one, and [Client.ApplySchedules] all those of a program.
+// [Overlap] and [Missed] decide about runs that overlap and times that were missed.
+// [Client.TriggerSchedule] and [Client.Backfill] start runs on demand, and [FireTime]
+// tells a handler which time its run stands for.
+//
+// # Limits and fairness
+//
+// A [Limit] says how many jobs that use something may run at once, or how fast they may
+// start, over all workers. [Client.PutLimit] sets it. Within a queue, keys and tenants
+// share the workers by weight. [Throttled] and [Client.CloseResource] hold back the jobs
+// of a provider that turns requests away, and [Client.PauseQueue] those of a queue.
+//
+// # Waiting
+//
+// A node can wait without a worker: for a time ([Group.Sleep], [Group.SleepUntil]), for
+// a [Signal] from another program, or for a person's [Approval]. People decide on the
+// admin page or through a [Run.ApprovalLink]; programs call [Run.Approve] or
+// [Run.Reject].
+//
+// # Following and repairing runs
+//
+// Submit returns a [Run], and [Client.Run] and [Client.List] find earlier ones.
+// [Run.Wait], [Run.Watch] and [Run.Get] follow a run; [Kind.ResultOf] and
+// [Kind.ResultsOf] read its results. [Kind.Call] submits one job and waits for its
+// result. [Run.Progress] and [Run.Logs] return what handlers have reported, and
+// [Run.ReadToken] lets a web page show the progress.
+//
+// [Run.Failures] lists what has failed, and [Run.Explain] says why a job is waiting.
+// [Run.Retry], [Run.Dismiss] and [Run.GiveUp] deal with failures. [Run.Pause],
+// [Run.Resume], [Run.Cancel] and [Run.Delete] control the run.
+//
 // # Several engines
 //
 // Every engine in a cluster accepts every call. When one does not answer, a
 // client moves on to the next address and retries what is safe to retry. A
 // worker learns about the other engines from the one it was given, connects to
 // the leader, and follows the leadership when it moves. Its jobs keep running
-// meanwhile, and no attempt is counted.
+// meanwhile, and no attempt is counted. [ClientConfig] has the addresses, the token
+// and the TLS settings.
 //
 // # Elsewhere
 //
 // Package sdktest runs graphs and handlers in unit tests, without an engine.
-// Package sdkpgx submits work inside your own database transaction.
+// Package sdkpgx submits work, and finishes jobs, inside your own database
+// transaction. Package table reads CSV files, JSON Lines and Excel workbooks.
 //
 // # Concurrency
 //
