@@ -68,8 +68,8 @@ type Deps struct {
 }
 
 // Reader reads facts and shows leased jobs as running, but for NodeState and
-// Explain, which know nothing of leases, and the counts of Queues. *store.Store
-// is one.
+// Explain, which know nothing of leases, and the counts of Queues. Package engine
+// implements it with *views.Views, in reads.go.
 type Reader interface {
 	// Workflow reads a graph, or a lone job as the workflow of one node.
 	Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error)

@@ -1,5 +1,6 @@
 // Package header names the headers that the engine and the SDK share: those of calls, which say
-// where the leader is or that a request comes in parts, and those of jobs.
+// where the leader is or that a request comes in parts, and those of jobs, which give the
+// time of a schedule's run or say which run has sent a submission.
 package header
 
 const (
