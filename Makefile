@@ -37,11 +37,12 @@ test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from 
 race: ## run all tests under the race detector
 	$(GO) test -race -timeout 60m ./...
 
-lint: ## golangci-lint, with the rules of .golangci.yml
+lint: ## golangci-lint, with the rules of .golangci.yml, and oxlint on the admin page (needs Node 20.19 and npm)
 	cd tools && $(GO) build -o $(BIN)/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	$(BIN)/golangci-lint run ./...
 	cd bench && $(BIN)/golangci-lint run -c ../.golangci.yml ./...
 	cd tools && $(BIN)/golangci-lint run -c ../.golangci.yml ./...
+	cd engine/admin/ui && npm ci --silent && npm run --silent lint
 
 # The generators run for seconds, so optimizing them would take longer than it saves.
 tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
