@@ -1,0 +1,203 @@
+// Package docs holds the manual, and the tests that keep its code and its links working.
+package docs
+
+import (
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/importer"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// imports are the packages that a block can use without importing them.
+var imports = map[string]string{
+	"context": "context", "errors": "errors", "fmt": "fmt", "http": "net/http", "iter": "iter", "os": "os",
+	"runtime": "runtime", "signal": "os/signal", "synctest": "testing/synctest", "syscall": "syscall",
+	"testing": "testing", "time": "time", "log": "log",
+	"pgx": "github.com/jackc/pgx/v5", "pgxpool": "github.com/jackc/pgx/v5/pgxpool",
+	"engine":  "github.com/heddle-io/heddle/engine",
+	"heddle":  "github.com/heddle-io/heddle/sdk",
+	"sdkpgx":  "github.com/heddle-io/heddle/sdk/sdkpgx",
+	"sdktest": "github.com/heddle-io/heddle/sdk/sdktest",
+	"table":   "github.com/heddle-io/heddle/sdk/table",
+}
+
+var (
+	goBlock   = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
+	anyBlock  = regexp.MustCompile("(?ms)^```.*?^```$")
+	link      = regexp.MustCompile(`\]\(([^):]+)\)`)
+	heading   = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	notInName = regexp.MustCompile(`[^\pL\pN _-]`)
+)
+
+// The Go blocks of a page are checked as one package. A block is a whole program, declarations, or statements of a
+// function that returns an error. testdata/common.txt and testdata/PAGE.txt declare what the page takes for granted.
+func TestCodeCompiles(t *testing.T) {
+	fset := token.NewFileSet()
+	compiled := exports(t)
+	packages := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(compiled[path]) })
+	for _, page := range pages(t) {
+		t.Run(filepath.Base(page), func(t *testing.T) {
+			config := types.Config{Importer: packages, Error: func(err error) {
+				// A block may end before it uses what it has declared.
+				if !strings.Contains(err.Error(), "declared and not used") {
+					t.Error(err)
+				}
+			}}
+			byPackage := map[string][]*ast.File{}
+			for _, source := range append(granted(t, page), blocks(t, page)...) {
+				file, err := parser.ParseFile(fset, "", source, 0)
+				if err != nil {
+					t.Fatal(err)
+				}
+				byPackage[file.Name.Name] = append(byPackage[file.Name.Name], file)
+			}
+			for name, files := range byPackage {
+				_, _ = config.Check(name, fset, files, nil) // config.Error has seen the errors
+			}
+		})
+	}
+}
+
+func TestTestsOfTheTestingPagePass(t *testing.T) {
+	args, dir := []string{"test", "-vet=off", "-ldflags=-s", "-v"}, t.TempDir()
+	exports(t)
+	for i, source := range blocks(t, "testing.md") {
+		file := filepath.Join(dir, fmt.Sprintf("block%d_test.go", i))
+		if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		args = append(args, file)
+	}
+	out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "--- PASS") {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+func TestLinksLeadSomewhere(t *testing.T) {
+	prose := func(page string) string { return anyBlock.ReplaceAllString(read(t, page), "") }
+	for _, page := range pages(t) {
+		for _, m := range link.FindAllStringSubmatch(prose(page), -1) {
+			name, anchor, _ := strings.Cut(m[1], "#")
+			target := page
+			if name != "" {
+				target = filepath.Join(filepath.Dir(page), name)
+			}
+			if _, err := os.Stat(target); err != nil {
+				t.Errorf("%s: %v", page, err)
+				continue
+			}
+			named := func(h []string) bool {
+				return strings.ReplaceAll(notInName.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == anchor
+			}
+			if anchor != "" && !slices.ContainsFunc(heading.FindAllStringSubmatch(prose(target), -1), named) {
+				t.Errorf("%s: %s has no heading for #%s", page, target, anchor)
+			}
+		}
+	}
+}
+
+// pages returns the files that are written for users.
+func pages(t *testing.T) []string {
+	t.Helper()
+	manual, err := filepath.Glob("*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return append(manual, "../README.md", "../OPERATIONS.md", "../CHANGELOG.md")
+}
+
+func read(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// blocks returns each Go block of a page as a source file.
+func blocks(t *testing.T, page string) (sources []string) {
+	t.Helper()
+	text := read(t, page)
+	for _, at := range goBlock.FindAllStringSubmatchIndex(text, -1) {
+		sources = append(sources, complete(t, page, 1+strings.Count(text[:at[2]], "\n"), text[at[2]:at[3]]))
+	}
+	return sources
+}
+
+// granted returns the declarations that a page takes for granted, as source files.
+func granted(t *testing.T, page string) (sources []string) {
+	t.Helper()
+	for _, name := range []string{"common", strings.TrimSuffix(filepath.Base(page), ".md")} {
+		file := filepath.Join("testdata", name+".txt")
+		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
+			sources = append(sources, complete(t, file, 1, read(t, file)))
+		}
+	}
+	return sources
+}
+
+// complete makes a source file of code that begins at this line of a page. Errors in it name the page and the line.
+func complete(t *testing.T, page string, line int, code string) string {
+	t.Helper()
+	isProgram := strings.HasPrefix(code, "package ")
+	code = fmt.Sprintf("//line %s:%d\n%s", page, line, code)
+	if isProgram {
+		return code
+	}
+	head := "package page\n"
+	file, err := parser.ParseFile(token.NewFileSet(), "", head+code, 0)
+	if err != nil {
+		code = "func _() error {\n" + code + "return nil\n}\n"
+		if file, err = parser.ParseFile(token.NewFileSet(), "", head+code, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	used := map[string]bool{}
+	for node := range ast.Preorder(file) {
+		if selector, ok := node.(*ast.SelectorExpr); ok {
+			if name, ok := selector.X.(*ast.Ident); ok && imports[name.Name] != "" && !used[name.Name] {
+				used[name.Name] = true
+				head += fmt.Sprintf("import %s %q\n", name.Name, imports[name.Name])
+			}
+		}
+	}
+	return head + code
+}
+
+// exports compiles the imports, and returns the file with the export data of each package. It also looks at their
+// sources, because "go test" takes a result from its cache unless a file has changed that the test has looked at.
+func exports(t *testing.T) map[string]string {
+	t.Helper()
+	const format = `{{.ImportPath}}{{"\t"}}{{.Export}}{{if and .Module .Module.Main}}{{range .GoFiles}}{{"\t"}}{{$.Dir}}/{{.}}{{end}}{{end}}`
+	list := exec.CommandContext(t.Context(), "go", slices.AppendSeq([]string{"list", "-export", "-deps", "-f", format}, maps.Values(imports))...)
+	list.Stderr = t.Output()
+	out, err := list.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		fields := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		files[fields[0]] = fields[1]
+		for _, source := range fields[2:] {
+			if _, err := os.Stat(source); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	return files
+}
