@@ -44,6 +44,8 @@ type options struct {
 	n         int
 	runs      int
 	seconds   int
+	callers   int
+	away      time.Duration
 	json      bool
 	together  bool
 	profile   string
@@ -62,6 +64,7 @@ type Result struct {
 	P99ms    float64 `json:"p99_ms,omitempty"`
 	Seconds  float64 `json:"seconds"` // of the measured part
 	Jobs     int     `json:"jobs"`
+	Callers  int     `json:"callers,omitempty"` // of short workflows
 	WALBytes float64 `json:"wal_bytes_per_job,omitempty"`
 	CPU      CPU     `json:"cpu_us_per_job"`
 	Error    string  `json:"error,omitempty"`
@@ -69,10 +72,10 @@ type Result struct {
 
 // figure is the number that a workload is judged by, and whether less is better.
 func (r Result) figure() (value float64, lessIsBetter bool) {
-	switch r.Workload {
-	case "latency":
+	switch {
+	case r.Workload == "latency", r.Callers == 1:
 		return r.P50ms, true
-	case "fan":
+	case r.Workload == "fan":
 		return r.Seconds, true
 	}
 	return r.Rate, false
@@ -80,12 +83,14 @@ func (r Result) figure() (value float64, lessIsBetter bool) {
 
 func run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river")
-	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs")
+	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for short workflows: heddle, heddle-discover, heddle-embedded, dbos")
+	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow10, graph4, children4, messages")
 	var o options
 	fs.IntVar(&o.n, "n", 50_000, "jobs of the workloads noop and submit")
 	fs.IntVar(&o.runs, "runs", 3, "runs of each workload on each peer")
-	fs.IntVar(&o.seconds, "seconds", 10, "length of steady, single, latency and logs")
+	fs.IntVar(&o.seconds, "seconds", 10, "length of steady, single, latency, logs and the short workflows")
+	fs.IntVar(&o.callers, "callers", 200, "callers of short workflows; with 1, the median time counts instead of the rate")
+	fs.DurationVar(&o.away, "away", 0, "add so much to each round trip to Postgres, such as `20ms`")
 	fs.BoolVar(&o.json, "json", false, "print JSON lines only")
 	fs.StringVar(&o.profile, "profile", "", "folder for CPU profiles of heddle's engine and worker")
 	fs.BoolVar(&o.together, "together", false, "run two peers at the same time, on half of the cores each")
@@ -95,14 +100,18 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	o.peers, o.workloads = strings.Split(*peers, ","), strings.Split(*work, ",")
-	for _, p := range o.peers {
-		if systems[p] == nil {
-			return fmt.Errorf("-peer: unknown peer %q", p)
-		}
-	}
 	for _, w := range o.workloads {
-		if workloads[w] == nil {
+		_, isShort := shapes[w]
+		if workloads[w] == nil && !isShort {
 			return fmt.Errorf("-w: unknown workload %q", w)
+		}
+		for _, p := range o.peers {
+			switch {
+			case systems[p] == nil && callers[p] == nil:
+				return fmt.Errorf("-peer: unknown peer %q", p)
+			case isShort && callers[p] == nil, !isShort && systems[p] == nil:
+				return fmt.Errorf("-peer: %s does not run the workload %s; see -h", p, w)
+			}
 		}
 	}
 	var err error
@@ -112,8 +121,8 @@ func run(ctx context.Context, args []string) error {
 	if ages := o.past != (past{}); ages != slices.Contains(o.peers, aged) {
 		return fmt.Errorf("-history and -waiting belong to the peer %s: use both or neither", aged)
 	}
-	if o.n < 1 || o.runs < 1 || o.seconds < 1 {
-		return fmt.Errorf("-n, -runs and -seconds must be at least 1")
+	if o.n < 1 || o.runs < 1 || o.seconds < 1 || o.callers < 1 || o.away < 0 {
+		return fmt.Errorf("-n, -runs, -seconds and -callers must be at least 1, and -away must not be negative")
 	}
 	if !o.together {
 		return inTurns(ctx, o)
@@ -131,7 +140,7 @@ func run(ctx context.Context, args []string) error {
 
 // inTurns runs one peer after the other, on one Postgres.
 func inTurns(ctx context.Context, o options) error {
-	if slices.ContainsFunc(o.peers, func(p string) bool { return strings.HasPrefix(p, "heddle") }) {
+	if slices.ContainsFunc(o.peers, func(p string) bool { return strings.HasPrefix(p, "heddle") && p != "heddle-embedded" }) {
 		dir, err := os.MkdirTemp("", "heddle-bench-")
 		if err != nil {
 			return err
@@ -202,6 +211,24 @@ func once(ctx context.Context, pg *postgres, peer, workload string, o options) R
 		return fail(err)
 	}
 	defer drop()
+	if o.away > 0 {
+		var stop func()
+		if dsn, stop, err = farAway(dsn, o.away); err != nil {
+			return fail(err)
+		}
+		defer stop()
+	}
+	if s, isShort := shapes[workload]; isShort {
+		c := callers[peer]()
+		defer c.close()
+		if err = c.open(ctx, dsn, o); err == nil {
+			err = short(ctx, pg, c, s, o, &r)
+		}
+		if err != nil {
+			return fail(err)
+		}
+		return r
+	}
 	sys := systems[peer]()
 	if err := sys.open(ctx, dsn, o); err != nil {
 		sys.close()
@@ -231,6 +258,6 @@ func print(r Result, asJSON bool) {
 		fmt.Println(string(line))
 		return
 	}
-	fmt.Printf("%-8s %-8s run %d  %10.0f/s  p50 %8.3f ms  p99 %8.3f ms  %7.3f s  %6.0f B WAL/job  %v  %s\n",
+	fmt.Printf("%-9s %-15s run %d  %10.0f/s  p50 %8.3f ms  p99 %8.3f ms  %7.3f s  %6.0f B WAL/job  %v  %s\n",
 		r.Workload, r.Peer, r.Run, r.Rate, r.P50ms, r.P99ms, r.Seconds, r.WALBytes, r.CPU, r.Error)
 }

@@ -3,24 +3,37 @@ package main
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // Ratio compares Heddle with a peer on one workload; more is better for Heddle.
 type Ratio struct {
 	Workload string  `json:"workload"`
+	Of       string  `json:"of"` // which Heddle
 	Peer     string  `json:"peer"`
 	Ratio    float64 `json:"ratio"` // of medians
 	Min      float64 `json:"min"`   // worst run of Heddle against the best of the peer, or against the one beside it
 	Max      float64 `json:"max"`
 }
 
+// ratios compares heddle with each other peer, and each of its variants with dbos.
 func ratios(results []Result, o options) []Ratio {
+	all := ratiosOf("heddle", o.peers, results, o)
+	for _, p := range o.peers {
+		if strings.HasPrefix(p, "heddle-") {
+			all = append(all, ratiosOf(p, []string{"dbos"}, results, o)...)
+		}
+	}
+	return all
+}
+
+func ratiosOf(heddle string, peers []string, results []Result, o options) []Ratio {
 	all := []Ratio{}
 	for _, w := range o.workloads {
-		own, less := figures(results, "heddle", w)
-		for _, p := range o.peers {
+		own, less := figures(results, heddle, w)
+		for _, p := range peers {
 			theirs, _ := figures(results, p, w)
-			if p == "heddle" || len(own) == 0 || len(theirs) == 0 {
+			if p == heddle || len(own) == 0 || len(theirs) == 0 {
 				continue
 			}
 			rate := func(h, o float64) float64 {
@@ -38,7 +51,7 @@ func ratios(results []Result, o options) []Ratio {
 					}
 				}
 			}
-			all = append(all, Ratio{Workload: w, Peer: p, Ratio: rate(median(own), median(theirs)), Min: slices.Min(rates), Max: slices.Max(rates)})
+			all = append(all, Ratio{Workload: w, Of: heddle, Peer: p, Ratio: rate(median(own), median(theirs)), Min: slices.Min(rates), Max: slices.Max(rates)})
 		}
 	}
 	return all
