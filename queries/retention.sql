@@ -35,6 +35,22 @@ SELECT f.workflow_id FROM finished_jobs f
  WHERE f.workflow_id >= @first::uuid AND f.workflow_id < @last::uuid AND f.batch IS NULL AND f.finished_at < @cutoff
  ORDER BY f.workflow_id LIMIT @max_rows FOR UPDATE SKIP LOCKED;
 
+-- name: FindLeftovers :many
+-- Ids that have rows in partitions but no workflow and no lone job, such as those of log lines that came after their
+-- workflow was removed.
+SELECT r.workflow_id::uuid AS id FROM (
+    SELECT f.workflow_id FROM finished_jobs f WHERE f.workflow_id >= @first::uuid AND f.workflow_id < @last::uuid
+    UNION SELECT p.workflow_id FROM payloads p WHERE p.workflow_id >= @first::uuid AND p.workflow_id < @last::uuid
+    UNION SELECT a.workflow_id FROM attempts a WHERE a.workflow_id >= @first::uuid AND a.workflow_id < @last::uuid
+    UNION SELECT e.workflow_id FROM edges e WHERE e.workflow_id >= @first::uuid AND e.workflow_id < @last::uuid
+    UNION SELECT l.workflow_id FROM job_logs l WHERE l.workflow_id >= @first::uuid AND l.workflow_id < @last::uuid
+    UNION SELECT g.workflow_id FROM job_progress g WHERE g.workflow_id >= @first::uuid AND g.workflow_id < @last::uuid) r
+ WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = r.workflow_id)
+   AND NOT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.workflow_id)
+   AND NOT EXISTS (SELECT FROM finished_jobs o WHERE o.workflow_id = r.workflow_id AND o.node = 1 AND o.batch IS NULL
+                      AND o.workflow_id >= @first::uuid AND o.workflow_id < @last::uuid)
+ ORDER BY 1;
+
 -- name: RemoveBatches :exec
 DELETE FROM batches WHERE workflow_id = ANY(@ids::uuid[]);
 

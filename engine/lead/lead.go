@@ -9,6 +9,7 @@
 package lead
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -28,6 +29,7 @@ import (
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
+	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // The paces of the leader's work. What is woken by events is also looked for
@@ -220,8 +222,22 @@ func (w *Work) retain(ctx context.Context) {
 		if removed > 0 {
 			w.log.Info("retention removed old rows", "rows", removed)
 		}
-		return err
+		if !oneVersion(w.node.Status().Members) { // the views of an earlier release could miss rows that move
+			return err
+		}
+		return errors.Join(err, w.store.MergeOldDays(ctx, w.cfg.Retention))
 	})
+}
+
+// oneVersion reports whether all members that have told their version run the same one.
+func oneVersion(members []fsm.Member) bool {
+	version := ""
+	for _, m := range members {
+		if version = cmp.Or(version, m.Version); m.Version != "" && m.Version != version {
+			return false
+		}
+	}
+	return true
 }
 
 // every does a work at once and then at its pace.

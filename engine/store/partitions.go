@@ -74,9 +74,10 @@ func (s *Store) ensureDay(ctx context.Context, d tables.Day) error {
 	return s.ensureDays(ctx, d, d)
 }
 
+func dateOf(d tables.Day) pgtype.Date { return pgtype.Date{Time: d.Time(), Valid: true} }
+
 func (s *Store) ensureDays(ctx context.Context, from, to tables.Day) error {
-	date := func(d tables.Day) pgtype.Date { return pgtype.Date{Time: d.Time(), Valid: true} }
-	made, err := s.fdb.EnsurePartitions(ctx, db.EnsurePartitionsParams{First: date(from), Last: date(to)})
+	made, err := s.fdb.EnsurePartitions(ctx, db.EnsurePartitionsParams{First: dateOf(from), Last: dateOf(to)})
 	if err != nil {
 		return fmt.Errorf("partitions of %s to %s: %w", from.Time().Format(time.DateOnly), to.Time().Format(time.DateOnly), err)
 	}

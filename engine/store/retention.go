@@ -31,8 +31,9 @@ const (
 // Retain removes workflows and lone jobs that have ended for longer than keep,
 // and answers with the number of jobs removed. A day of which nothing must
 // stay goes as a whole: its partitions are detached without blocking anyone,
-// and dropped. From other days the rows are deleted in chunks. One caller at a
-// time; what an interrupted one has left, the next one finishes.
+// and dropped. From other days, and from merged partitions, the rows are deleted
+// in chunks. One caller at a time; what an interrupted one has left, the next
+// one finishes.
 func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, err error) {
 	if keep < MinRetention {
 		return 0, tables.Invalid("retention is %s, must be at least %s", keep, MinRetention)
@@ -55,6 +56,10 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 		if err != nil {
 			return removed, fmt.Errorf("retention of %s: %w", d.Time().Format(time.DateOnly), err)
 		}
+	}
+	n, err := s.retainMerged(ctx, cutoff)
+	if removed += n; err != nil {
+		return removed, err
 	}
 	err = errors.Join(s.db.RemoveOperations(ctx, tables.Timestamp(cutoff)), s.db.RemoveOldAudit(ctx, tables.Timestamp(cutoff)), s.Keys.Retain(ctx, tables.DayOf(cutoff).First()))
 	if err != nil {
@@ -225,6 +230,48 @@ func (s *Store) retainRows(ctx context.Context, span db.DayPinnedParams) (int64,
 			return removed, err
 		}
 	}
+}
+
+// retainMerged removes what has ended before the cutoff from the merged
+// partitions. They are never dropped, so rows without an owner are deleted, too.
+func (s *Store) retainMerged(ctx context.Context, cutoff time.Time) (removed int64, err error) {
+	// After an interrupted merge, the first table has merged the most days.
+	all, err := s.periodsUntil(ctx, mergeOrder[0], tables.DayOf(cutoff))
+	if err != nil {
+		return 0, fmt.Errorf("retention: %w", err)
+	}
+	for _, p := range all {
+		if !p.merged {
+			continue
+		}
+		first, last := p.first.First(), (p.last + 1).First()
+		n, err := s.retainRows(ctx, db.DayPinnedParams{First: first, Last: last, Cutoff: tables.Timestamp(cutoff)})
+		removed += n
+		if err == nil {
+			err = s.removeLeftovers(ctx, first, last)
+		}
+		if err != nil {
+			return removed, fmt.Errorf("retention of %s: %w", p, err)
+		}
+	}
+	return removed, nil
+}
+
+func (s *Store) removeLeftovers(ctx context.Context, first, last uid.Workflow) error {
+	all, err := s.db.FindLeftovers(ctx, db.FindLeftoversParams{First: first, Last: last})
+	if err != nil {
+		return err
+	}
+	for ids := range slices.Chunk(all, retainWorkflows) {
+		err := pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+			_, err := removeHistory(ctx, tx, ids)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func removeStructureOnly(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (int64, error) {

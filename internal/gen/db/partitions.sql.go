@@ -8,6 +8,7 @@ package db
 import (
 	"context"
 
+	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
@@ -35,4 +36,112 @@ func (q *Queries) EnsurePartitions(ctx context.Context, arg EnsurePartitionsPara
 	var heddle_ensure_partitions int32
 	err := row.Scan(&heddle_ensure_partitions)
 	return heddle_ensure_partitions, err
+}
+
+const limitMerge = `-- name: LimitMerge :exec
+SELECT set_config('lock_timeout', $1::text, true), set_config('statement_timeout', $2::text, true)
+`
+
+type LimitMergeParams struct {
+	Wait string
+	Hold string
+}
+
+// For the rest of the transaction.
+func (q *Queries) LimitMerge(ctx context.Context, arg LimitMergeParams) error {
+	_, err := q.db.Exec(ctx, limitMerge, arg.Wait, arg.Hold)
+	return err
+}
+
+const listPartitions = `-- name: ListPartitions :many
+SELECT p.first_day::date AS first_day, p.last_day::date AS last_day, p.merged::bool AS merged
+  FROM heddle_partitions($1::text, '1970-01-01', $2::date) AS p (child, first_day, last_day, merged) ORDER BY 1
+`
+
+type ListPartitionsParams struct {
+	Parent string
+	Day    pgtype.Date
+}
+
+type ListPartitionsRow struct {
+	FirstDay pgtype.Date
+	LastDay  pgtype.Date
+	Merged   bool
+}
+
+// The partitions of a table that begin on a day or before it, in order.
+func (q *Queries) ListPartitions(ctx context.Context, arg ListPartitionsParams) ([]ListPartitionsRow, error) {
+	rows, err := q.db.Query(ctx, listPartitions, arg.Parent, arg.Day)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []ListPartitionsRow
+	for rows.Next() {
+		var i ListPartitionsRow
+		if err := rows.Scan(&i.FirstDay, &i.LastDay, &i.Merged); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const merge = `-- name: Merge :exec
+SELECT heddle_merge($1::text, $2::date, $3::date)
+`
+
+type MergeParams struct {
+	Parent string
+	First  pgtype.Date
+	Last   pgtype.Date
+}
+
+func (q *Queries) Merge(ctx context.Context, arg MergeParams) error {
+	_, err := q.db.Exec(ctx, merge, arg.Parent, arg.First, arg.Last)
+	return err
+}
+
+const prepareMerge = `-- name: PrepareMerge :exec
+SELECT heddle_prepare_merge($1::text, $2::date, $3::date)
+`
+
+type PrepareMergeParams struct {
+	Parent string
+	First  pgtype.Date
+	Last   pgtype.Date
+}
+
+func (q *Queries) PrepareMerge(ctx context.Context, arg PrepareMergeParams) error {
+	_, err := q.db.Exec(ctx, prepareMerge, arg.Parent, arg.First, arg.Last)
+	return err
+}
+
+const weighRows = `-- name: WeighRows :one
+SELECT greatest(
+    (SELECT sum(1 + r.bytes / 512) FROM (SELECT coalesce(pg_column_size(f.args), 0) + coalesce(pg_column_size(f.opts), 0) + coalesce(pg_column_size(f.result), 0) + coalesce(pg_column_size(f.error), 0) AS bytes
+        FROM finished_jobs f WHERE f.workflow_id >= $1::uuid AND f.workflow_id < $2::uuid LIMIT $3::int8) r),
+    (SELECT sum(1 + r.bytes / 512) FROM (SELECT pg_column_size(p.body) AS bytes FROM payloads p WHERE p.workflow_id >= $1::uuid AND p.workflow_id < $2::uuid LIMIT $3::int8) r),
+    (SELECT sum(1 + r.bytes / 512) FROM (SELECT coalesce(pg_column_size(a.error), 0) AS bytes FROM attempts a WHERE a.workflow_id >= $1::uuid AND a.workflow_id < $2::uuid LIMIT $3::int8) r),
+    (SELECT sum(1 + r.bytes / 512) FROM (SELECT pg_column_size(l.body) AS bytes FROM job_logs l WHERE l.workflow_id >= $1::uuid AND l.workflow_id < $2::uuid LIMIT $3::int8) r),
+    (SELECT count(*) FROM (SELECT 1 FROM edges e WHERE e.workflow_id >= $1::uuid AND e.workflow_id < $2::uuid LIMIT $3::int8) r),
+    (SELECT count(*) FROM (SELECT 1 FROM job_progress g WHERE g.workflow_id >= $1::uuid AND g.workflow_id < $2::uuid LIMIT $3::int8) r))::int8
+`
+
+type WeighRowsParams struct {
+	First   uid.Workflow
+	Last    uid.Workflow
+	MaxRows int64
+}
+
+// How much work it is to move the rows of some ids, for the table that has the most. A row counts as one, and so do
+// each 512 bytes of its values. No table is read beyond max_rows rows.
+func (q *Queries) WeighRows(ctx context.Context, arg WeighRowsParams) (int64, error) {
+	row := q.db.QueryRow(ctx, weighRows, arg.First, arg.Last, arg.MaxRows)
+	var column_1 int64
+	err := row.Scan(&column_1)
+	return column_1, err
 }

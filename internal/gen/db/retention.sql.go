@@ -65,6 +65,48 @@ func (q *Queries) DayPinned(ctx context.Context, arg DayPinnedParams) (bool, err
 	return pinned, err
 }
 
+const findLeftovers = `-- name: FindLeftovers :many
+SELECT r.workflow_id::uuid AS id FROM (
+    SELECT f.workflow_id FROM finished_jobs f WHERE f.workflow_id >= $1::uuid AND f.workflow_id < $2::uuid
+    UNION SELECT p.workflow_id FROM payloads p WHERE p.workflow_id >= $1::uuid AND p.workflow_id < $2::uuid
+    UNION SELECT a.workflow_id FROM attempts a WHERE a.workflow_id >= $1::uuid AND a.workflow_id < $2::uuid
+    UNION SELECT e.workflow_id FROM edges e WHERE e.workflow_id >= $1::uuid AND e.workflow_id < $2::uuid
+    UNION SELECT l.workflow_id FROM job_logs l WHERE l.workflow_id >= $1::uuid AND l.workflow_id < $2::uuid
+    UNION SELECT g.workflow_id FROM job_progress g WHERE g.workflow_id >= $1::uuid AND g.workflow_id < $2::uuid) r
+ WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = r.workflow_id)
+   AND NOT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.workflow_id)
+   AND NOT EXISTS (SELECT FROM finished_jobs o WHERE o.workflow_id = r.workflow_id AND o.node = 1 AND o.batch IS NULL
+                      AND o.workflow_id >= $1::uuid AND o.workflow_id < $2::uuid)
+ ORDER BY 1
+`
+
+type FindLeftoversParams struct {
+	First uid.Workflow
+	Last  uid.Workflow
+}
+
+// Ids that have rows in partitions but no workflow and no lone job, such as those of log lines that came after their
+// workflow was removed.
+func (q *Queries) FindLeftovers(ctx context.Context, arg FindLeftoversParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, findLeftovers, arg.First, arg.Last)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var id uid.Workflow
+		if err := rows.Scan(&id); err != nil {
+			return nil, err
+		}
+		items = append(items, id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const lockWorkflow = `-- name: LockWorkflow :many
 SELECT id, state FROM workflows WHERE id = $1 FOR UPDATE
 `
