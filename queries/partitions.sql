@@ -31,3 +31,7 @@ SELECT set_config('lock_timeout', @wait::text, true), set_config('statement_time
 
 -- name: Merge :exec
 SELECT heddle_merge(@parent::text, @first::date, @last::date);
+
+-- name: PlanForValues :exec
+-- For the rest of the transaction.
+SELECT set_config('plan_cache_mode', 'force_custom_plan', true);

@@ -29,7 +29,6 @@ import (
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
-	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // The paces of the leader's work. What is woken by events is also looked for
@@ -230,7 +229,7 @@ func (w *Work) retain(ctx context.Context) {
 }
 
 // oneVersion reports whether all members that have told their version run the same one.
-func oneVersion(members []fsm.Member) bool {
+func oneVersion(members []raftsched.MemberStatus) bool {
 	version := ""
 	for _, m := range members {
 		if version = cmp.Or(version, m.Version); m.Version != "" && m.Version != version {

@@ -110,12 +110,28 @@ func (s *Store) mergeable(ctx context.Context, all []period) (int, error) {
 		if i == 0 && p.merged {
 			continue // its rows do not move
 		}
-		weight, err := s.db.WeighRows(ctx, db.WeighRowsParams{First: p.first.First(), Last: (p.last + 1).First(), MaxRows: room + 1})
+		var weight int64
+		err := s.pruned(ctx, func(q *db.Queries) (err error) {
+			weight, err = q.WeighRows(ctx, db.WeighRowsParams{First: p.first.First(), Last: (p.last + 1).First(), MaxRows: room + 1})
+			return err
+		})
 		if room -= weight; err != nil || room < 0 {
 			return i, err
 		}
 	}
 	return len(all), nil
+}
+
+// pruned runs reads that lock only the partitions of their ids. A generic plan would lock
+// every partition, and those of six tables may not fit into the lock table of Postgres.
+func (s *Store) pruned(ctx context.Context, read func(*db.Queries) error) error {
+	return pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+		q := db.New(tx)
+		if err := q.PlanForValues(ctx); err != nil {
+			return err
+		}
+		return read(q)
+	})
 }
 
 // merge merges the partitions of a period. Each table has its own transaction: one that

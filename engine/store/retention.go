@@ -258,7 +258,11 @@ func (s *Store) retainMerged(ctx context.Context, cutoff time.Time) (removed int
 }
 
 func (s *Store) removeLeftovers(ctx context.Context, first, last uid.Workflow) error {
-	all, err := s.db.FindLeftovers(ctx, db.FindLeftoversParams{First: first, Last: last})
+	var all []uid.Workflow
+	err := s.pruned(ctx, func(q *db.Queries) (err error) {
+		all, err = q.FindLeftovers(ctx, db.FindLeftoversParams{First: first, Last: last})
+		return err
+	})
 	if err != nil {
 		return err
 	}

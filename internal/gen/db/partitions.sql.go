@@ -105,6 +105,16 @@ func (q *Queries) Merge(ctx context.Context, arg MergeParams) error {
 	return err
 }
 
+const planForValues = `-- name: PlanForValues :exec
+SELECT set_config('plan_cache_mode', 'force_custom_plan', true)
+`
+
+// For the rest of the transaction.
+func (q *Queries) PlanForValues(ctx context.Context) error {
+	_, err := q.db.Exec(ctx, planForValues)
+	return err
+}
+
 const prepareMerge = `-- name: PrepareMerge :exec
 SELECT heddle_prepare_merge($1::text, $2::date, $3::date)
 `

@@ -1,0 +1,18 @@
+package lead
+
+import (
+	"testing"
+
+	"github.com/heddle-io/heddle/raftsched"
+)
+
+func TestOneVersion(t *testing.T) {
+	members := make([]raftsched.MemberStatus, 4)
+	members[1].Version, members[3].Version = "2", "2"
+	if !oneVersion(members) {
+		t.Error("members that have not told their version count as another one")
+	}
+	if members[2].Version = "1"; oneVersion(members) {
+		t.Error("an upgrade is not noticed")
+	}
+}
