@@ -224,7 +224,7 @@ func (e *Engine) start(ctx context.Context) error {
 	e.node = node
 	e.steps = steps.New(steps.Config{
 		Handlers: e.pg.Main, Ends: e.pg.Flush, Pipeline: e.store.Pipeline, Reign: e.cluster.Reign, Admit: node.Admit, Wait: e.cfg.ReportWait, Logger: e.log,
-		May: func(ctx context.Context) error { return e.work.MaySteps(ctx) }, Renewed: e.completer.Renewed,
+		May: func(ctx context.Context) error { return e.work.MaySteps(ctx) }, Renewed: e.completer.Renewed, IsNew: e.completer.IsNew,
 	})
 	e.news = live.NewWatchers(e.log, e.leads, nil) // nothing else touches them: Run is not needed
 	e.logs = logs.New(logs.Config{

@@ -67,6 +67,23 @@ SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body
                unnest(@bodies::bytea[]) AS body) r
 ON CONFLICT (workflow_id, node, place) DO UPDATE SET child = coalesce(excluded.child, c.child), body = excluded.body;
 
+-- name: StoreStepCalls :many
+-- SetFlows and PutCalls in one, for rounds that store a step and nothing else. It leaves out a flow whose being alone or in
+-- a graph is not as the caller saw it.
+WITH u AS (
+    UPDATE jobs j
+       SET entered = coalesce(j.entered, j.xmin), flags = j.flags | 524288, writes = r.writes + 1, attempt = 0, expires_at = j.deadline_at
+      FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn,
+                   unnest(@writes::int4[]) AS writes, unnest(@lone::bool[]) AS lone, unnest(@places::int4[]) AS place, unnest(@bodies::bytea[]) AS body) r
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0
+       AND coalesce(j.writes, 0) = r.writes AND (j.batch IS NULL) = r.lone
+    RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags, (r.place)::int4 AS place, (r.body)::bytea AS body
+), c AS (
+    INSERT INTO calls (workflow_id, node, place, body) SELECT u.workflow_id, u.node, u.place, u.body FROM u
+    ON CONFLICT (workflow_id, node, place) DO UPDATE SET body = excluded.body
+)
+SELECT u.ord, u.flags FROM u;
+
 -- name: Publish :exec
 INSERT INTO flows (workflow_id, node, published)
 SELECT unnest(@ids::uuid[]), unnest(@nodes::int4[]), unnest(@bodies::bytea[])

@@ -70,3 +70,10 @@ SELECT j.workflow_id, j.node, j.run_at, COALESCE(j.flags, 0)::int4 AS flags, j.a
    AND (j.run_at, j.workflow_id, j.node >> 6) >= (@run_at::timestamptz, @id::uuid, @node::int4 >> 6)
    AND (j.run_at, j.workflow_id, j.node) > (@run_at, @id, @node)
  ORDER BY j.run_at, j.workflow_id, j.node >> 6, j.node LIMIT @max_rows;
+
+-- Those of some nodes that wait for a signal, or will, and have none kept for them. The route is model.RouteSignal.
+-- name: UnsignalledNodes :many
+SELECT (r.ord)::int4 AS ord, j.state, j.args
+  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r,
+       LATERAL (SELECT j.route, j.state, j.args FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node OFFSET 0) j
+ WHERE j.route = -1 AND NOT EXISTS (SELECT 1 FROM signals s WHERE s.workflow_id = r.id AND s.node = r.node OFFSET 0);

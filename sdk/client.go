@@ -60,6 +60,7 @@ type Client struct {
 	cfg       ClientConfig
 	engines   *rpc.Engines
 	submitter *submitter
+	waiter    waiter
 	submit    SubmitFunc
 	own       *rpc.Network // nil with a transport of the user's
 	outage    rpc.Outage

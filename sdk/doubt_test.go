@@ -88,7 +88,7 @@ func TestSlowReasonDoesNotDelayTheEnd(t *testing.T) {
 		c, _, stop := serveAll(t, ClientConfig{}, p)
 		defer stop()
 		begun := time.Now()
-		_, err := c.Run("x").wait(t.Context(), "")
+		_, err := c.Run("x").wait(t.Context(), "", true)
 		if took := time.Since(begun); err != nil || took != lasts || p.gets.Load() != 1 {
 			t.Errorf("%v, after %v and %d questions; want the end after %v", err, took, p.gets.Load(), lasts)
 		}

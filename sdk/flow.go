@@ -2,6 +2,7 @@ package heddle
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -123,15 +124,24 @@ func (k FlowKind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Memb
 
 // ResultOf is [Kind.ResultOf] for a flow. After Again, it returns the result of the last run.
 func (k FlowKind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, error) {
-	if path == "" {
-		last, err := run.last(ctx)
-		if err != nil {
-			var zero R
-			return zero, err
-		}
-		run = last
+	if path != "" {
+		return k.kind.ResultOf(ctx, run, path)
 	}
-	return k.kind.ResultOf(ctx, run, path)
+	var zero R
+	body, err := result[json.RawMessage](ctx, run, "")
+	if _, continued := flow.ContinuedBy(body); continued {
+		if run, err = run.last(ctx); err == nil {
+			return k.kind.ResultOf(ctx, run, "")
+		}
+	}
+	if err != nil {
+		return zero, err
+	}
+	value, err := decode[R](body)
+	if err != nil { // read again, for the error that explains it
+		return k.kind.ResultOf(ctx, run, "")
+	}
+	return value, nil
 }
 
 // ResultsOf is [Kind.ResultsOf] for a batch of flows.

@@ -187,6 +187,15 @@ func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error
 	}))
 }
 
+// DoStep is [RunStep] for work without a result.
+func DoStep(f *Flow, name string, do func(ctx context.Context) error) error {
+	if do == nil {
+		f.r.Misfit("step %q: the function is nil", name)
+	}
+	_, err := RunStep(f, name, func(ctx context.Context) (None, error) { return None{}, do(ctx) })
+	return err
+}
+
 // Event is what [Flow.First] waits for: the end of a [*Future], a message of a [Signal], or a
 // time from [For] or [Until].
 type Event interface{ event() round.Event }

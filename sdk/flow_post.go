@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
@@ -40,6 +39,15 @@ func (s Signal[T]) Post(ctx context.Context, run *Run, value T, opts ...PostOpti
 		return err
 	}
 	_, err = s.post(ctx, c, &heddlev1.PostRequest{WorkflowId: run.id}, value, opts)
+	return err
+}
+
+// PostTo is Post for the run that holds a unique key. It returns ErrNotFound if no run does.
+func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, opts ...PostOptions) error {
+	if key == "" {
+		return invalid(fmt.Errorf("post %s: the key is empty; pass the JobOptions.Unique of the flow", s.name))
+	}
+	_, err := s.post(ctx, c, &heddlev1.PostRequest{Unique: key}, value, opts)
 	return err
 }
 
@@ -163,10 +171,6 @@ func (r *Run) Published(ctx context.Context, path string, into any) error {
 
 // last returns the last of the runs that Again has started from a flow, or else its own.
 func (r *Run) last(ctx context.Context) (*Run, error) {
-	first, err := result[json.RawMessage](ctx, r, "")
-	if _, continued := flow.ContinuedBy(first); err != nil || !continued {
-		return r, nil //nolint:nilerr // the caller reads the result again, and gets the error then
-	}
 	res, err := call(ctx, r.c, "result", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.WaitResponse, error) {
 		return message(rpc.API(e).Workflows.Wait(ctx, connect.NewRequest(&heddlev1.WaitRequest{WorkflowId: r.id, Timeout: durationpb.New(1)})))
 	})

@@ -153,7 +153,7 @@ func (k Kind[A, R]) call(ctx context.Context, c *Client, job Job) (R, error) {
 	if err != nil {
 		return zero, err
 	}
-	end, err := run.wait(ctx, "")
+	end, err := run.wait(ctx, "", true)
 	if err != nil {
 		return zero, err
 	}

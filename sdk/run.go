@@ -28,6 +28,8 @@ type Run struct {
 	c         *Client
 	id        string
 	submitted string
+	// opened is when the Submit began that has left the run open; zero: not known.
+	opened time.Time
 }
 
 // ID is the id of the workflow: a UUIDv7 in text.
@@ -173,7 +175,7 @@ func (r *Run) Wait(ctx context.Context, paths ...string) (Outcome, error) {
 	}
 	var o Outcome
 	for _, path := range paths {
-		end, err := r.wait(ctx, path)
+		end, err := r.wait(ctx, path, false)
 		if err != nil {
 			return 0, err
 		}
@@ -193,7 +195,8 @@ const (
 	answerWithin = 10 * time.Second
 )
 
-func (r *Run) wait(ctx context.Context, path string) (*heddlev1.WaitResponse, error) {
+// wait returns the end of a node. Unless withResult is set, that may lack the result.
+func (r *Run) wait(ctx context.Context, path string, withResult bool) (*heddlev1.WaitResponse, error) {
 	c, err := r.client()
 	if err != nil {
 		return nil, err
@@ -204,6 +207,17 @@ func (r *Run) wait(ctx context.Context, path string) (*heddlev1.WaitResponse, er
 	}
 	why := doubt{run: r, path: path}
 	defer why.stop()
+	if ctx != nil && path == "" && req.Lease == nil && time.Since(r.opened) < firstLook {
+		last := why.last
+		switch end, over := c.waiter.wait(ctx, r, why.patience(ctx)); {
+		case end != nil && (end.GetHasResult() || !withResult):
+			return &heddlev1.WaitResponse{Ended: true, State: heddlev1.State_STATE_SUCCEEDED, Result: end.GetResult()}, nil
+		case over:
+			why.start(ctx)
+		default:
+			why.last = last
+		}
+	}
 	for {
 		req.Timeout = durationpb.New(why.patience(ctx))
 		end, err := call(ctx, c, "wait", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.WaitResponse, error) {

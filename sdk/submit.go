@@ -126,6 +126,8 @@ type submission struct {
 	how  string // it got its run
 	msg  *heddlev1.Submission
 	size int
+	// opened is when it was first sent; zero if the answer does not say that the run is open.
+	opened time.Time
 	// taken by a flight, or back by its caller; guarded by the submitter.
 	taken bool
 	sent  bool // at least once; the flight's
@@ -135,7 +137,7 @@ type submission struct {
 }
 
 func (s *submission) run(c *Client) *Run {
-	return &Run{c: c, id: s.id, submitted: cmp.Or(s.how, "created")}
+	return &Run{c: c, id: s.id, submitted: cmp.Or(s.how, "created"), opened: s.opened}
 }
 
 // prepare encodes a work. What does not fit in one message is streamed at once.
@@ -339,7 +341,7 @@ func (q *submitter) take() []*submission {
 // send submits a group and answers its callers. It is not bound to the context
 // of any of them, but to the time for which calls are repeated.
 func (q *submitter) send(group []*submission) {
-	left := group
+	left, began := group, time.Now()
 	_, err := call(context.Background(), q.c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (none struct{}, err error) {
 		defer func() {
 			if err != nil {
@@ -354,7 +356,9 @@ func (q *submitter) send(group []*submission) {
 		req := &heddlev1.SubmitRequest{Submissions: make([]*heddlev1.Submission, len(left))}
 		for i, s := range left {
 			s.msg.Repeat = s.sent
-			s.sent = true
+			if !s.sent {
+				s.sent, s.opened = true, began
+			}
 			req.Submissions[i] = s.msg
 		}
 		res, err := rpc.API(e).Workflows.Submit(ctx, connect.NewRequest(req))
@@ -418,6 +422,9 @@ func (s *submission) answer(r *heddlev1.SubmitResult) {
 		s.err = callerr.FromCode("submit", code, r.GetMessage())
 	} else if s.how = r.GetSubmitted(); s.how != "" {
 		s.id = r.GetId()
+	}
+	if !r.GetOpen() {
+		s.opened = time.Time{}
 	}
 	s.msg = nil
 	close(s.done)

@@ -109,7 +109,7 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	mux := http.NewServeMux()
 	workflows := &workflows{
 		limits: config.Limits, scheduler: deps.Scheduler, reader: deps.Reader, ids: deps.IDs, pages: deps.Pages, submitter: deps.Submitter,
-		commander: deps.Commander, flows: deps.Flows, watcher: deps.Watcher, own: ownWork{deps.Owners}, errors: coded{config.Logger},
+		commander: deps.Commander, flows: deps.Flows, ends: deps.Ends, watcher: deps.Watcher, own: ownWork{deps.Owners}, errors: coded{config.Logger},
 	}
 	mux.Handle(heddlev1connect.NewWorkflowServiceHandler(workflows, people...))
 	mux.Handle(heddlev1connect.NewApprovalServiceHandler(&approvals{workflows, deps.Pages, config.PublicURL}, people...))

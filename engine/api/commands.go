@@ -129,7 +129,10 @@ func (s *workflows) Signal(ctx context.Context, req *connect.Request[heddlev1.Si
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.one(ctx, m)
+	id, node, err := s.target(ctx, m)
+	if err == nil && node == dag.Root {
+		err = wire.Invalid("path", "is empty, and node is 0; set one of them, or use Post to send a message to a flow")
+	}
 	if err != nil {
 		return nil, err
 	}

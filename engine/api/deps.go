@@ -43,6 +43,8 @@ type Deps struct {
 	Logs      Logs
 	Commander Commander
 	Watcher   Watcher
+	// Ends answers WaitMany. Nil: its callers are sent to Wait.
+	Ends Ends
 	// News wakes those who follow what jobs tell.
 	News     Watcher
 	Pages    Pages

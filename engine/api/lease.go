@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
-	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -51,7 +51,8 @@ func leasesOf(grants []raftsched.Grant, now int64) ([]*heddlev1.Lease, error) {
 			l.Uses = resource.Unpack(row.Lane.Key).Uses
 		}
 		l.CreatedUs, l.RunAtUs = created(row.Job.Workflow), row.RunAt
-		if l.Flow = row.Flags&tables.FlagFlow != 0; row.DeadlineAt != 0 && !l.Flow {
+		l.First = row.Flags&model.FlagNew != 0
+		if l.Flow = row.Flags&model.FlagFlow != 0; row.DeadlineAt != 0 && !l.Flow {
 			l.DeadlineIn = durationpb.New(time.Duration(max(row.DeadlineAt-now, 0)) * time.Microsecond)
 		}
 		out[i] = l

@@ -16,6 +16,7 @@ var payloadFields = map[protoreflect.Name]bool{"args": true, "args_json": true, 
 var told = map[protoreflect.FullName]bool{
 	"heddle.v1.JobProgress.note": true, "heddle.v1.ProgressServiceLogsResponse.lines": true,
 	"heddle.v1.JobOptions.headers": true, "heddle.v1.Submission.headers": true,
+	"heddle.v1.RunEnd.has_result":  true,
 	"heddle.v1.PostResponse.reply": true, "heddle.v1.PostResponse.reply_json": true,
 	"heddle.v1.PublishedResponse.state": true, "heddle.v1.PublishedResponse.state_json": true,
 	"heddle.v1.StatsServiceDatabaseResponse.oldest_transaction_what": true,

@@ -25,6 +25,7 @@ var methods = map[string]row{
 	rpc.WorkflowServiceNodesProcedure:        {forViewers, showsJobs, brief},
 	rpc.WorkflowServiceWatchProcedure:        {forViewers, preferLeader, long},
 	rpc.WorkflowServiceWaitProcedure:         {forViewers, preferLeader, long},
+	rpc.WorkflowServiceWaitManyProcedure:     {forViewers, preferLeader, long},
 	rpc.WorkflowServiceResultsProcedure:      {forViewersAndHandlers, anyNode, brief}, // only of jobs that have ended
 	rpc.WorkflowServiceCancelProcedure:       {forOperators, toLeader, brief},
 	rpc.WorkflowServiceRetryProcedure:        {forOperators, toLeader, brief},

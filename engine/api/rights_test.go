@@ -124,7 +124,7 @@ var (
 		ProgressService/CreateToken`)
 	admins  = words(`ClusterService/Remove ClusterService/Transfer ClusterService/Adopt`)
 	viewers = words(`WorkflowService/Get WorkflowService/FindIds WorkflowService/List WorkflowService/Graph WorkflowService/Nodes WorkflowService/Watch
-		WorkflowService/Wait WorkflowService/Results WorkflowService/Mosaic WorkflowService/Members WorkflowService/Lineage
+		WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Published WorkflowService/Results WorkflowService/Mosaic WorkflowService/Members WorkflowService/Lineage
 		WorkflowService/CriticalPath WorkflowService/Timeline WorkflowService/Events WorkflowService/Find QueueService/List JobService/Get
 		JobService/List JobService/Explain JobService/Groups JobService/Relatives SessionService/List OperationService/Count
 		OperationService/Get OperationService/List ClusterService/Status BatchService/List BatchService/Get

@@ -50,9 +50,9 @@ func (s *workflows) Submit(ctx context.Context, req *connect.Request[heddlev1.Su
 	for j, done := range s.submitter.Submit(ctx, subs) {
 		id := subs[j].ID.String()
 		if done.Err == nil {
-			results[places[j]] = &heddlev1.SubmitResult{Id: id, Created: done.Created}
+			results[places[j]] = &heddlev1.SubmitResult{Id: id, Created: done.Created, Open: done.Open}
 			if u := subs[j].Unique; u != nil {
-				results[places[j]] = &heddlev1.SubmitResult{Id: done.Run.String(), Created: done.Created, Submitted: done.How, Unique: u.Key}
+				results[places[j]] = &heddlev1.SubmitResult{Id: done.Run.String(), Created: done.Created, Open: done.Open, Submitted: done.How, Unique: u.Key}
 			}
 			continue
 		}

@@ -25,6 +25,7 @@ type workflows struct {
 	submitter Submitter
 	commander Commander
 	flows     Flows
+	ends      Ends
 	watcher   Watcher
 }
 

@@ -12,6 +12,10 @@ import (
 // no answer shows more than 2,000.
 const cardsKept = 4000
 
+// lazyNodes is the size up to which a graph is laid out only when somebody looks at it. The cards of a small
+// graph are most of what it writes, and for most such graphs nobody ever does.
+const lazyNodes = 50
+
 // cards is the structure of the graph view, as it is stored.
 type cards struct {
 	picture   *layout.Picture
@@ -42,6 +46,9 @@ func QueueCards(ctx context.Context, q *db.Queries, graphs []*Plan) error {
 	var groups db.InsertGroupsParams
 	var edges db.InsertGroupEdgesParams
 	for _, p := range graphs {
+		if p.Cards == nil {
+			continue
+		}
 		pic := p.Cards.picture
 		err := q.InsertGroupRanges(ctx, db.InsertGroupRangesParams{
 			WorkflowID: p.ID, Los: p.Cards.los, Grps: p.Cards.grps, Groups: int32(pic.Groups), Merged: string(pic.Merged),

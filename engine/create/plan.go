@@ -240,7 +240,7 @@ func (p *Plan) Release(row *JobRow) {
 
 // Created fills in the answer of a plan that was written.
 func (p *Plan) Created() {
-	p.Out = model.Submitted{ID: p.ID, Created: true, Nodes: p.Nodes, Ready: p.Ready, Lanes: p.Lanes.List()}
+	p.Out = model.Submitted{ID: p.ID, Created: true, Open: len(p.Settle) == 0, Nodes: p.Nodes, Ready: p.Ready, Lanes: p.Lanes.List()}
 	if p.Unique != nil {
 		p.Out.How, p.Out.Run = model.HowCreated, p.ID
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched"
@@ -220,7 +221,7 @@ func (f *flusher) done(group []*item, finishes []model.Finish, flushed []model.F
 			gone = append(gone, dispatch.JobTurn{Job: group[i].lease.Job, Turn: group[i].lease.Turn})
 		}
 	}
-	c.sched.Done(raftsched.Done{Ended: ended, Ready: effects.Ready, Mark: mark, Gone: gone})
+	c.sched.Done(raftsched.Done{Ended: ended, Ready: tables.MarkNew(effects.Ready), Mark: mark, Gone: gone})
 	c.held.ended(ended)
 	c.finished.Add(int64(len(ended) + len(gone)))
 	c.cfg.Written(finishes, flushed)

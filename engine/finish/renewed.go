@@ -1,6 +1,9 @@
 package finish
 
-import "github.com/heddle-io/heddle/raftsched/fsm"
+import (
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/raftsched/fsm"
+)
 
 // Renewed notes that the row of a leased job now allows so many attempts, because it has stored a step.
 func (c *Completer) Renewed(lease fsm.Lease, maxAttempts int16) {
@@ -9,4 +12,12 @@ func (c *Completer) Renewed(lease fsm.Lease, maxAttempts int16) {
 	if j := c.held.jobs.Find(lease.Job); j != nil && j.lease == lease.ID {
 		j.maxAttempts = max(j.maxAttempts, maxAttempts)
 	}
+}
+
+// IsNew reports whether the job of a lease had stored nothing when it was granted.
+func (c *Completer) IsNew(lease fsm.Lease) bool {
+	c.held.mu.RLock()
+	defer c.held.mu.RUnlock()
+	j := c.held.jobs.Find(lease.Job)
+	return j != nil && j.lease == lease.ID && j.flags&tables.FlagNew != 0
 }

@@ -119,6 +119,11 @@ func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, for
 
 // Retry implements api.Commander.
 func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, downstream, fresh bool) (jobs int, err error) {
+	if node == dag.Root { // a run that Again has ended has nothing to retry
+		if id, err = c.w.store.LastRun(ctx, id); err != nil {
+			return 0, err
+		}
+	}
 	err = c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased []int32) (eff model.Effects, err error) {
 		jobs, eff, err = c.w.store.Retry(ctx, reign, id, node, downstream, fresh, leased)
 		return eff, err
@@ -212,7 +217,7 @@ func (c commander) Delete(ctx context.Context, id uid.Workflow) error {
 	defer cancel()
 	_, err := Find(ctx, c.w, id, func() (none struct{}, err error) { return none, c.w.store.Delete(ctx, id) })
 	if err == nil {
-		c.w.cfg.Watchers.Tell([]uid.Workflow{id}, nil)
+		c.w.Effects(&model.Effects{Touched: []uid.Workflow{id}})
 	}
 	return err
 }
@@ -252,6 +257,7 @@ func (w *Work) Effects(eff *model.Effects) {
 	if len(eff.Touched)+len(eff.Ended) > 0 {
 		w.cfg.Watchers.Tell(eff.Touched, eff.Ended)
 	}
+	w.ends.Note(eff)
 	w.awaited.end(eff.Ended)
 	if eff.Cascades {
 		pace.Wake(w.wakes.cascades)

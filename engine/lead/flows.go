@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -13,7 +11,6 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -101,27 +98,8 @@ func (w *Work) onLastRun(ctx context.Context, id uid.Workflow, do func(uid.Workf
 	}
 }
 
-const (
-	// One transaction takes so many messages, with about so many bytes.
-	groupPosts = 1000
-	groupBytes = 8 << 20
-	// postTries is how often a message follows a flow that changes, with pauses that grow to a fifth of a second.
-	postTries = 20
-)
-
-// posts gathers messages while a group of them commits. Whoever finds nobody writing starts a goroutine
-// that writes group after group, and ends when none is left. Senders wait for their answers.
-type posts struct {
-	mu      sync.Mutex
-	pending []*post
-	writing bool
-}
-
-type post struct {
-	model.Post
-	answer model.Posted
-	done   chan struct{}
-}
+// postTries is how often a message follows a flow that changes, with pauses that grow to a fifth of a second.
+const postTries = 20
 
 // Post implements api.Commander.
 func (c commander) Post(ctx context.Context, p model.Post) model.Posted {
@@ -169,62 +147,20 @@ func (w *Work) post(p model.Post) model.Posted {
 		start := *p.Start
 		start.ID, p.Start = uid.Workflow(id), &start
 	}
-	mine := &post{Post: p, done: make(chan struct{})}
-	q := &w.posts
-	q.mu.Lock()
-	q.pending = append(q.pending, mine)
-	if !q.writing {
-		q.writing = true
-		go func() {
-			for group := q.take(); len(group) > 0; group = q.take() {
-				w.writePosts(group)
-			}
-		}()
+	a, err := w.posts.do(p, len(p.Value), w.writePosts)
+	if err != nil {
+		a.Err = err
 	}
-	q.mu.Unlock()
-	<-mine.done
-	return mine.answer
+	return a
 }
 
-func (q *posts) take() []*post {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	n, bytes := 0, 0
-	for ; n < min(len(q.pending), groupPosts) && bytes < groupBytes; n++ {
-		bytes += len(q.pending[n].Value)
-	}
-	group := q.pending[:n:n]
-	q.pending, q.writing = slices.Clone(q.pending[n:]), n > 0
-	return group
-}
-
-// writePosts writes a group and answers it. If one of them is at fault, halves find it.
-func (w *Work) writePosts(group []*post) {
-	out, err := w.tryPosts(group)
-	if len(group) > 1 && store.OfData(err) {
-		w.writePosts(group[:len(group)/2])
-		w.writePosts(group[len(group)/2:])
-		return
-	}
-	for i, p := range group {
-		if p.answer.Err = err; err == nil {
-			p.answer = out[i]
-		}
-		close(p.done)
-	}
-}
-
-func (w *Work) tryPosts(group []*post) ([]model.Posted, error) {
+func (w *Work) writePosts(list []model.Post) ([]model.Posted, error) {
 	reign, leading := w.cfg.Reign()
 	if !leading {
 		return nil, api.ErrNotLeader
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), commandTime)
 	defer cancel()
-	list := make([]model.Post, len(group))
-	for i, p := range group {
-		list[i] = p.Post
-	}
 	mark := w.node.Begin()
 	out, eff, err := w.store.Post(ctx, reign, list)
 	if w.settle(mark, &eff, err); err != nil {

@@ -26,6 +26,7 @@ import (
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/views"
 	"github.com/heddle-io/heddle/engine/waits"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
@@ -101,7 +102,9 @@ type Work struct {
 	awaited   *awaited
 	waiting   waiting
 
-	posts     posts
+	posts     gathering[model.Post, model.Posted]
+	signals   gathering[store.FirstSignal, heddlev1.State]
+	ends      live.Ends
 	loops     loops
 	features  features
 	unkept    unkept
@@ -131,6 +134,9 @@ func (w *Work) Submitter() api.Submitter { return submitter{w} }
 // Commander carries out what people ask for.
 func (w *Work) Commander() api.Commander { return commander{w} }
 
+// Ends knows how runs have ended lately.
+func (w *Work) Ends() api.Ends { return &w.ends }
+
 // Operations do one thing to many jobs.
 func (w *Work) Operations() api.Operations { return operations{w} }
 
@@ -145,6 +151,8 @@ func (w *Work) Limits() api.Limits { return limitRules{w} }
 func (w *Work) Lead(ctx context.Context, epoch uint64) {
 	w.log.Info("leading", "epoch", epoch)
 	w.cfg.Watchers.TellAll() // an earlier reign may have committed without telling
+	w.ends.Forget()
+	defer w.ends.Forget()
 	w.limiting.Lock()
 	clear(w.closed) // others may have led meanwhile
 	w.limiting.Unlock()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -87,7 +88,7 @@ func (w *Work) submitted(mark raftsched.Mark, done []model.Submitted) {
 		w.hints.add(api.Hint{Lanes: append(lanes, streamsOf(ready)...), Cascades: cascades, Expires: firstExpiry(ready)})
 		return
 	}
-	w.node.Done(raftsched.Done{Ready: ready, Mark: mark})
+	w.node.Done(raftsched.Done{Ready: tables.MarkNew(ready), Mark: mark})
 	w.wakes.expect(ready)
 	if len(lanes) > 0 {
 		w.node.Hint(lanes)

@@ -7,7 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/store"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -17,11 +21,30 @@ const signalPoll = time.Minute
 
 // Signal implements api.Commander.
 func (c commander) Signal(ctx context.Context, job uid.Job, s model.Signal) (a model.Signalled, err error) {
+	if s.Reject == "" && !s.Decided && s.Link == nil {
+		first := store.FirstSignal{Job: job, Name: s.Name, By: access.From(ctx).Name, Value: s.Value}
+		if a.State, err = c.w.signals.do(first, len(s.Value), c.w.writeSignals); err != nil || a.State != heddlev1.State_STATE_UNSPECIFIED {
+			return a, err
+		}
+	}
 	err = c.w.command(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, _ []int32) (eff model.Effects, err error) {
 		a, eff, err = c.w.cfg.Waits.Send(ctx, reign, job, s)
 		return eff, err
 	})
 	return a, err
+}
+
+func (w *Work) writeSignals(signals []store.FirstSignal) ([]heddlev1.State, error) {
+	reign, leading := w.cfg.Reign()
+	if !leading {
+		return nil, api.ErrNotLeader
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), commandTime)
+	defer cancel()
+	mark := w.node.Begin()
+	states, eff, err := w.store.FirstSignals(ctx, reign, signals)
+	w.settle(mark, &eff, err)
+	return states, w.commandError(reign, err)
 }
 
 // Link implements api.Commander.

@@ -83,3 +83,9 @@ var (
 	// ErrNotStarted: no run holds the key of a Post, and the one that it brings has to be started.
 	ErrNotStarted = errors.New("no run holds the unique key")
 )
+
+// The flags of a job that its lease shows. Package tables describes them with the others.
+const (
+	FlagFlow int32 = 1 << 12
+	FlagNew  int32 = 1 << 29
+)

@@ -27,7 +27,7 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Config of Steps. All fields but Renewed must be set.
+// Config of Steps. All fields but Renewed and IsNew must be set.
 type Config struct {
 	// Handlers reads for them, and Ends for the ends of attempts, which must not wait for
 	// handlers.
@@ -42,6 +42,8 @@ type Config struct {
 	Admit func(session uint64, leases []raftsched.HeldLease) ([]raftsched.Admission, []fsm.Lease)
 	// Renewed is told that the job of a lease now has so many attempts, if it had fewer.
 	Renewed func(lease fsm.Lease, maxAttempts int16)
+	// IsNew reports whether the job of a lease had stored nothing when it was granted.
+	IsNew func(lease fsm.Lease) bool
 	// Wait is how long a step waits for its answer.
 	Wait   time.Duration
 	Logger *slog.Logger

@@ -83,7 +83,13 @@ func (s *Steps) may(ctx context.Context, session uint64, step *model.Step) (leas
 		return lease, 0, err
 	}
 	t, known := s.used.of(step.Job, step.Lease)
-	if !known {
+	if !known && s.cfg.IsNew != nil && s.cfg.IsNew(lease) {
+		if err := s.cfg.May(ctx); err != nil {
+			return lease, 0, err
+		}
+		t = total{lease: step.Lease}
+		s.used.put(step.Job, t)
+	} else if !known {
 		if t, err = s.total(ctx, step.Job, step.Lease); err != nil {
 			return lease, 0, err
 		}

@@ -51,15 +51,8 @@ func (s *Store) Dismiss(ctx context.Context, reign model.Reign, id uid.Workflow,
 	}
 	c := command{
 		name: "dismiss", id: id, node: node,
-		plan: func(h *held) error { return h.dismiss(leased) },
-		after: func(w *work, node dag.ID) {
-			body, flags := result, int32(0)
-			if len(result) > tables.PayloadThreshold {
-				body, flags = nil, tables.FlagResultInPayloads
-				w.queue(db.PutResultSQL, id, int32(node), result)
-			}
-			w.queue(db.SetResultSQL, body, flags, id, int32(node))
-		},
+		plan:  func(h *held) error { return h.dismiss(leased) },
+		after: func(w *work, node dag.ID) { w.setResult(uid.Job{Workflow: id, Node: int32(node)}, result) },
 	}
 	eff, _, err = s.run(ctx, reign, &c)
 	return eff, err

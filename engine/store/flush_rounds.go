@@ -323,8 +323,13 @@ func (t *turn) end(n *dag.Node, in *model.Round) error {
 	g.ended[t.id] = outcomeOf(item.Ending)
 	if t.row.lone {
 		t.wr.keys.Ended(g.id, row.flags)
-		t.wr.eff.Ended = append(t.wr.eff.Ended, g.id)
+		if t.wr.eff.Ended = append(t.wr.eff.Ended, g.id); item.Ending == model.EndSucceeded {
+			t.wr.eff.Succeeded = append(t.wr.eff.Succeeded, model.Success{Run: g.id, HasResult: true, Result: item.Result})
+		}
 		return err
+	}
+	if g.single(t.id) {
+		g.result = append([]byte{}, item.Result...)
 	}
 	// As the move will leave the flags; a change beyond them is written after.
 	row.flags |= tables.FlagReleased | to.Flags[len(to.Flags)-1]

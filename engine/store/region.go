@@ -67,6 +67,8 @@ type graph struct {
 	added    *addition // what an append writes
 	// flows are the open ones that readFlows has read.
 	flows map[dag.ID]*flowRow
+	// result is that of a flow which was submitted alone, and succeeds in this transaction.
+	result []byte
 
 	// Read only for the events that need them.
 	headers                      []byte // JobOptions that have those of the workflow

@@ -97,6 +97,9 @@ func (wr *writer) batch(g *graph, c *dag.Change, row *nodeRow) {
 	flags := flagsOf(n, row.flags)
 	if n.ID == dag.Root && c.Ended {
 		wr.eff.Ended = append(wr.eff.Ended, g.id)
+		if n.Outcome == dag.Succeeded && (g.result != nil || row.flags&tables.FlagFlow == 0) {
+			wr.eff.Succeeded = append(wr.eff.Succeeded, model.Success{Run: g.id, HasResult: g.result != nil, Result: g.result})
+		}
 	}
 	if n.ID == dag.Root {
 		switch ended := n.State == dag.Ended; {

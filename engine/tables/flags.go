@@ -3,6 +3,9 @@ package tables
 import (
 	"math"
 	"math/bits"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
 // Bits of jobs.flags, finished_jobs.flags, batches.flags and workflows.flags.
@@ -36,7 +39,7 @@ const (
 	// lack it.
 	FlagTimed int32 = 2048
 	// FlagFlow: the job is a flow. On workflows: node 1 is a flow that was submitted alone.
-	FlagFlow int32 = 1 << 12
+	FlagFlow = model.FlagFlow // 1 << 12
 	// FlagParked: the flow waits for a call, a message or a time. Its row has StateBlocked.
 	FlagParked int32 = 1 << 13
 	// FlagStopping: the flow was cancelled, and has to undo its work.
@@ -51,6 +54,9 @@ const (
 	FlagOverdue int32 = 1 << 27
 	// FlagCall: the node is a call of a flow. Its batch, or parent, is the job of that flow.
 	FlagCall int32 = 1 << 28
+	// FlagNew is in no row. The leader adds it to a job that it has just created or released for the first time,
+	// and that therefore has stored nothing. A job that is given back is read again, without it.
+	FlagNew = model.FlagNew // 1 << 29
 	// FlagWithdrawn: the wait was skipped, because what follows it went on without it.
 	FlagWithdrawn int32 = 1 << 15
 )
@@ -103,3 +109,13 @@ const (
 // one. batches.priority and workflows.priority hold what a member without one
 // of its own inherits; 0 means DefaultPriority.
 const DefaultPriority int16 = 2
+
+// MarkNew adds FlagNew to the jobs that have never run, among those that a transaction has just made ready.
+func MarkNew(ready []dispatch.Row) []dispatch.Row {
+	for i := range ready {
+		if ready[i].Turn == 0 {
+			ready[i].Flags |= FlagNew
+		}
+	}
+	return ready
+}

@@ -144,7 +144,7 @@ func waiting(ctx context.Context, q *db.Queries, job uid.Job) (db.WaitingNodeRow
 	case len(rows) == 0:
 		return db.WaitingNodeRow{}, model.ErrNotFound
 	case !model.AwaitsSignal(rows[0].Route):
-		return db.WaitingNodeRow{}, fmt.Errorf("%w: the node does not wait for a signal", model.ErrRefused)
+		return db.WaitingNodeRow{}, fmt.Errorf("%w: the node does not wait for a signal; if it is a flow, use Post", model.ErrRefused)
 	}
 	return rows[0], nil
 }

@@ -955,6 +955,69 @@ func (q *Queries) StartNextRuns(ctx context.Context, arg StartNextRunsParams) ([
 	return items, nil
 }
 
+const storeStepCalls = `-- name: StoreStepCalls :many
+WITH u AS (
+    UPDATE jobs j
+       SET entered = coalesce(j.entered, j.xmin), flags = j.flags | 524288, writes = r.writes + 1, attempt = 0, expires_at = j.deadline_at
+      FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int4[]) AS turn,
+                   unnest($5::int4[]) AS writes, unnest($6::bool[]) AS lone, unnest($7::int4[]) AS place, unnest($8::bytea[]) AS body) r
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0
+       AND coalesce(j.writes, 0) = r.writes AND (j.batch IS NULL) = r.lone
+    RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags, (r.place)::int4 AS place, (r.body)::bytea AS body
+), c AS (
+    INSERT INTO calls (workflow_id, node, place, body) SELECT u.workflow_id, u.node, u.place, u.body FROM u
+    ON CONFLICT (workflow_id, node, place) DO UPDATE SET body = excluded.body
+)
+SELECT u.ord, u.flags FROM u
+`
+
+type StoreStepCallsParams struct {
+	Ords   []int32
+	Ids    []uid.Workflow
+	Nodes  []int32
+	Turns  []int32
+	Writes []int32
+	Lone   []bool
+	Places []int32
+	Bodies [][]byte
+}
+
+type StoreStepCallsRow struct {
+	Ord   int32
+	Flags *int32
+}
+
+// SetFlows and PutCalls in one, for rounds that store a step and nothing else. It leaves out a flow whose being alone or in
+// a graph is not as the caller saw it.
+func (q *Queries) StoreStepCalls(ctx context.Context, arg StoreStepCallsParams) ([]StoreStepCallsRow, error) {
+	rows, err := q.db.Query(ctx, storeStepCalls,
+		arg.Ords,
+		arg.Ids,
+		arg.Nodes,
+		arg.Turns,
+		arg.Writes,
+		arg.Lone,
+		arg.Places,
+		arg.Bodies,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []StoreStepCallsRow
+	for rows.Next() {
+		var i StoreStepCallsRow
+		if err := rows.Scan(&i.Ord, &i.Flags); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const surroundings = `-- name: Surroundings :many
 WITH RECURSIVE up AS (
     SELECT 0 AS depth, 0::int4 AS node, 0::int4 AS flags, ''::text AS name, $1::int4 AS holder

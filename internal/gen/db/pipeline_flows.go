@@ -6,6 +6,7 @@ const (
 	CallNodesSQL         = callNodes
 	SetFlowsSQL          = setFlows
 	PutCallsSQL          = putCalls
+	StoreStepCallsSQL    = storeStepCalls
 	PublishSQL           = publish
 	SetUnreachedSQL      = setUnreached
 	AbandonBatchSQL      = abandonBatch

@@ -381,6 +381,46 @@ func (q *Queries) TakenSignal(ctx context.Context, arg TakenSignalParams) ([]byt
 	return column_1, err
 }
 
+const unsignalledNodes = `-- name: UnsignalledNodes :many
+SELECT (r.ord)::int4 AS ord, j.state, j.args
+  FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r,
+       LATERAL (SELECT j.route, j.state, j.args FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node OFFSET 0) j
+ WHERE j.route = -1 AND NOT EXISTS (SELECT 1 FROM signals s WHERE s.workflow_id = r.id AND s.node = r.node OFFSET 0)
+`
+
+type UnsignalledNodesParams struct {
+	Ords  []int32
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+type UnsignalledNodesRow struct {
+	Ord   int32
+	State int16
+	Args  []byte
+}
+
+// Those of some nodes that wait for a signal, or will, and have none kept for them. The route is model.RouteSignal.
+func (q *Queries) UnsignalledNodes(ctx context.Context, arg UnsignalledNodesParams) ([]UnsignalledNodesRow, error) {
+	rows, err := q.db.Query(ctx, unsignalledNodes, arg.Ords, arg.Ids, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []UnsignalledNodesRow
+	for rows.Next() {
+		var i UnsignalledNodesRow
+		if err := rows.Scan(&i.Ord, &i.State, &i.Args); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const useLink = `-- name: UseLink :execrows
 UPDATE links SET used = true WHERE workflow_id = $1 AND node = $2 AND hash = $3 AND NOT used
 `

@@ -49,6 +49,7 @@ type Round struct {
 
 	stopping bool
 	paused   bool
+	unread   bool // the flow has never run, so the round has not read its state, and knows no mail
 	undone   bool // the call that marks the undoing exists
 	undoing  bool // the function is over, and undo functions make the calls
 	undos    []func() error
@@ -97,11 +98,19 @@ func Run(ctx context.Context, fn func(*Round) ([]byte, error)) ([]byte, error) {
 	if !ok {
 		return nil, errors.New("flows cannot run here")
 	}
-	state, err := engine.ReadCalls(ctx)
-	if err != nil {
-		return nil, err
+	var state *heddlev1.FlowState
+	if first, ok := engine.(interface{ Unread() *heddlev1.FlowState }); ok {
+		state = first.Unread()
+	}
+	unread := state != nil
+	if !unread {
+		var err error
+		if state, err = engine.ReadCalls(ctx); err != nil {
+			return nil, err
+		}
 	}
 	r := begin(ctx, a, engine, state)
+	r.unread = unread
 	x := r.finish(r.run(func() ([]byte, error) { return fn(r) }))
 	a.Left = &attempt.Left{Round: x.round, Parked: x.how == parked, Err: x.err}
 	return x.result, x.err

@@ -34,6 +34,19 @@ func (r *Round) sortMail() {
 	}
 }
 
+// readMail reads the mail of a round that has begun without it. That saves the round which would follow a park.
+func (r *Round) readMail() {
+	state, err := r.engine.ReadCalls(r.ctx)
+	switch {
+	case err != nil:
+		r.leave(&exit{how: failed, err: err})
+	case state.GetWrites() != r.out.writes || state.GetStopping():
+		r.leave(&exit{how: parked})
+	}
+	r.state.Mail, r.unread = state.GetMail(), false
+	r.sortMail()
+}
+
 // Event is what a wait waits for: the end of Call, a message of Signal, or else a time.
 type Event struct {
 	Call   *Call
@@ -124,6 +137,9 @@ func (r *Round) Wait(n Named, events []Event, fits func(value []byte) error) (wi
 // decide ends an open wait by the event that came first, or parks. What had happened before the wait
 // began counts as happening at its start, and of events at one time the first in the list wins.
 func (r *Round) decide(c *Call, events []Event, keys []string, timer int, fits func([]byte) error) {
+	if r.unread && slices.ContainsFunc(events, func(e Event) bool { return e.IsSignal }) {
+		r.readMail()
+	}
 	var calls []*Call
 	var signals []string
 	winner, at, unknown := -1, int64(0), false

@@ -88,16 +88,10 @@ func (j *job) StoreCalls(ctx context.Context, round *heddlev1.Round) (*heddlev1.
 	defer cancel()
 	req := &heddlev1.StoreCallsRequest{Session: j.s.id, Rounds: []*heddlev1.LeasedRound{{Lease: j.held(), Round: round}}}
 	for pause := rpc.NewBackoff(); ; {
-		res, err := aboutSteps(ctx, j.s.w, "store", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.StoreCallsResponse], error) {
-			return rpc.API(e).Workers.StoreCalls(ctx, connect.NewRequest(req))
-		})
+		stored, err := j.storeRound(ctx, req)
 		if err != nil {
 			return nil, err
 		}
-		if len(res.GetRounds()) != 1 {
-			return nil, fmt.Errorf("%d answers to one round", len(res.GetRounds()))
-		}
-		stored := res.GetRounds()[0]
 		why := errors.New(callerr.Own(stored.GetReason()))
 		switch stored.GetStatus() {
 		case heddlev1.ReportStatus_REPORT_STATUS_DONE:
@@ -112,6 +106,30 @@ func (j *job) StoreCalls(ctx context.Context, round *heddlev1.Round) (*heddlev1.
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), why)
 		}
 	}
+}
+
+func (j *job) storeRound(ctx context.Context, req *heddlev1.StoreCallsRequest) (*heddlev1.StoredRound, error) {
+	if stored, ok := j.s.w.rounds.do(ctx, j.s, req.Rounds[0], proto.Size(req)); ok {
+		return stored, nil
+	}
+	res, err := aboutSteps(ctx, j.s.w, "store", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.StoreCallsResponse], error) {
+		return rpc.API(e).Workers.StoreCalls(ctx, connect.NewRequest(req))
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(res.GetRounds()) != 1 {
+		return nil, fmt.Errorf("%d answers to one round", len(res.GetRounds()))
+	}
+	return res.GetRounds()[0], nil
+}
+
+// Unread returns the state of a flow that has never run, without its mail; nil: it has to be read.
+func (j *job) Unread() *heddlev1.FlowState {
+	if !j.Lease.GetFirst() || j.read == 0 {
+		return nil
+	}
+	return &heddlev1.FlowState{NowUs: j.read, MaxBody: j.maxBody}
 }
 
 // CancelCalls cancels calls of the flow.

@@ -36,8 +36,9 @@ type job struct {
 	pulse   *attempt.Pulse     // of the heartbeat timeout; nil: none
 
 	// Of a flow: the engine's clock when the round read its calls, and the worker's.
-	read   int64
-	readAt time.Time
+	read    int64
+	readAt  time.Time
+	maxBody int32
 
 	// guarded by the worker's mutex
 	running bool // its handler has not returned and is not given up

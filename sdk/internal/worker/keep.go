@@ -26,6 +26,9 @@ const (
 // ReadSteps reads what earlier attempts have stored.
 func (j *job) ReadSteps(ctx context.Context) (attempt.Stored, error) {
 	stored := attempt.Stored{Steps: make(map[string][]byte)}
+	if j.Lease.GetFirst() {
+		return stored, nil
+	}
 	req := &heddlev1.ReadStepsRequest{Session: j.s.id, Lease: j.held()}
 	for more := true; more; {
 		res, err := aboutSteps(ctx, j.s.w, "read the steps of earlier attempts", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ReadStepsResponse], error) {
@@ -51,11 +54,15 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 		Lease: j.held(), Step: &heddlev1.StoredStep{Name: name, Result: result}, RanUs: ran.Microseconds(),
 	}}}
 	for pause := rpc.NewBackoff(); ; {
-		res, err := aboutSteps(ctx, j.s.w, "store", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.StoreStepsResponse], error) {
-			return rpc.API(e).Workers.StoreSteps(ctx, connect.NewRequest(req))
-		})
-		if err != nil {
-			return nil, err
+		res, ok := j.s.w.steps.do(ctx, j.s, req.Steps[0], 100+len(name)+len(result))
+		if !ok {
+			var err error
+			res, err = aboutSteps(ctx, j.s.w, "store", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.StoreStepsResponse], error) {
+				return rpc.API(e).Workers.StoreSteps(ctx, connect.NewRequest(req))
+			})
+			if err != nil {
+				return nil, err
+			}
 		}
 		why := errors.New("the engine did not say why")
 		for _, r := range res.GetReasons() {

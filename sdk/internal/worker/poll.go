@@ -150,6 +150,7 @@ func (s *session) take(p *poll, res *heddlev1.PollResponse, from *rpc.Engine) {
 		jobs := make([]*job, 0, len(res.GetLeases()))
 		for _, l := range res.GetLeases() {
 			j := newJob(s, l, now)
+			j.read, j.readAt, j.maxBody = res.GetNowUs(), now, res.GetMaxBody()
 			if _, twice := s.held[j.key]; twice {
 				continue
 			}

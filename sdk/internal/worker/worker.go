@@ -63,6 +63,9 @@ type worker struct {
 	runners runners
 	reports reports
 	calls   callCache
+	steps   together[*heddlev1.StepResult, *heddlev1.StoreStepsResponse]
+	rounds  together[*heddlev1.LeasedRound, *heddlev1.StoredRound]
+	life    context.Context // of the worker's own calls
 	outbox  *outbox.Outbox
 	outage  rpc.Outage
 	told    logthrottle.Few // failed attempts
@@ -80,6 +83,7 @@ func Run(ctx context.Context, cfg Config) error {
 	// The worker's own calls go on until it has stopped.
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
+	w.life, w.steps.send, w.rounds.send = life, sendSteps, sendRounds
 	var loops sync.WaitGroup
 	loops.Go(func() { w.reportLoop(life) })
 	loops.Go(func() { w.retryLoop(life) })

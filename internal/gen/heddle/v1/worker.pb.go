@@ -439,9 +439,12 @@ func (x *PollRequest) GetWait() *durationpb.Duration {
 }
 
 type PollResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Leases        []*Lease               `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Epoch  uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Leases []*Lease               `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
+	// For flows that need not call ReadCalls: as in FlowState.
+	NowUs         int64 `protobuf:"varint,3,opt,name=now_us,json=nowUs,proto3" json:"now_us,omitempty"`
+	MaxBody       int32 `protobuf:"varint,4,opt,name=max_body,json=maxBody,proto3" json:"max_body,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -490,6 +493,20 @@ func (x *PollResponse) GetLeases() []*Lease {
 	return nil
 }
 
+func (x *PollResponse) GetNowUs() int64 {
+	if x != nil {
+		return x.NowUs
+	}
+	return 0
+}
+
+func (x *PollResponse) GetMaxBody() int32 {
+	if x != nil {
+		return x.MaxBody
+	}
+	return 0
+}
+
 // Lease is a granted job.
 type Lease struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -517,7 +534,10 @@ type Lease struct {
 	// What the job names that it uses.
 	Uses []string `protobuf:"bytes,19,rep,name=uses,proto3" json:"uses,omitempty"`
 	// The job is a flow. Its timeouts apply to each step, and the engine watches its deadline.
-	Flow          bool `protobuf:"varint,20,opt,name=flow,proto3" json:"flow,omitempty"`
+	Flow bool `protobuf:"varint,20,opt,name=flow,proto3" json:"flow,omitempty"`
+	// The job has never run, so ReadSteps and ReadCalls would find no steps and no calls. A flow may have mail.
+	// If unset, nothing is known.
+	First         bool `protobuf:"varint,21,opt,name=first,proto3" json:"first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -674,6 +694,13 @@ func (x *Lease) GetUses() []string {
 func (x *Lease) GetFlow() bool {
 	if x != nil {
 		return x.Flow
+	}
+	return false
+}
+
+func (x *Lease) GetFirst() bool {
+	if x != nil {
+		return x.First
 	}
 	return false
 }
@@ -2644,10 +2671,12 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\bmax_jobs\x18\x03 \x01(\x05R\amaxJobs\x12.\n" +
 	"\x06queues\x18\x04 \x03(\v2\x16.heddle.v1.QueueWeightR\x06queues\x12\x14\n" +
 	"\x05kinds\x18\x05 \x03(\tR\x05kinds\x12-\n" +
-	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"N\n" +
+	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\x80\x01\n" +
 	"\fPollResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12(\n" +
-	"\x06leases\x18\x02 \x03(\v2\x10.heddle.v1.LeaseR\x06leases\"\x83\x04\n" +
+	"\x06leases\x18\x02 \x03(\v2\x10.heddle.v1.LeaseR\x06leases\x12\x15\n" +
+	"\x06now_us\x18\x03 \x01(\x03R\x05nowUs\x12\x19\n" +
+	"\bmax_body\x18\x04 \x01(\x05R\amaxBody\"\x99\x04\n" +
 	"\x05Lease\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -2670,7 +2699,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"deadlineIn\x12\x1a\n" +
 	"\trun_at_us\x18\x12 \x01(\x03R\arunAtUs\x12\x12\n" +
 	"\x04uses\x18\x13 \x03(\tR\x04uses\x12\x12\n" +
-	"\x04flow\x18\x14 \x01(\bR\x04flowJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xb3\x03\n" +
+	"\x04flow\x18\x14 \x01(\bR\x04flow\x12\x14\n" +
+	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xb3\x03\n" +
 	"\rAttemptReport\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +

@@ -400,8 +400,10 @@ type SubmitResult struct {
 	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	// With a unique key: "created", "joined", "replaced" or "waits" (for the end of
 	// the run that holds the key), and the key.
-	Submitted     string `protobuf:"bytes,5,opt,name=submitted,proto3" json:"submitted,omitempty"`
-	Unique        string `protobuf:"bytes,6,opt,name=unique,proto3" json:"unique,omitempty"`
+	Submitted string `protobuf:"bytes,5,opt,name=submitted,proto3" json:"submitted,omitempty"`
+	Unique    string `protobuf:"bytes,6,opt,name=unique,proto3" json:"unique,omitempty"`
+	// This call has created the run, and it has not ended at once: WaitMany can wait for it.
+	Open          bool `protobuf:"varint,7,opt,name=open,proto3" json:"open,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -476,6 +478,13 @@ func (x *SubmitResult) GetUnique() string {
 		return x.Unique
 	}
 	return ""
+}
+
+func (x *SubmitResult) GetOpen() bool {
+	if x != nil {
+		return x.Open
+	}
+	return false
 }
 
 type SubmitResponse struct {
@@ -2026,6 +2035,230 @@ func (x *WaitResponse) GetContinuedBy() string {
 	return ""
 }
 
+type WaitManyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 10,000.
+	Runs []*AwaitedRun `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
+	// 0: 30 s; at most 60 s.
+	Timeout       *durationpb.Duration `protobuf:"bytes,2,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitManyRequest) Reset() {
+	*x = WaitManyRequest{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitManyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitManyRequest) ProtoMessage() {}
+
+func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitManyRequest.ProtoReflect.Descriptor instead.
+func (*WaitManyRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *WaitManyRequest) GetRuns() []*AwaitedRun {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *WaitManyRequest) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+type AwaitedRun struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The 16 bytes of the id of a run whose SubmitResult says open.
+	WorkflowId []byte `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// Microseconds since the caller began to submit it.
+	AgeUs         int64 `protobuf:"varint,2,opt,name=age_us,json=ageUs,proto3" json:"age_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitedRun) Reset() {
+	*x = AwaitedRun{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitedRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitedRun) ProtoMessage() {}
+
+func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitedRun.ProtoReflect.Descriptor instead.
+func (*AwaitedRun) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *AwaitedRun) GetWorkflowId() []byte {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return nil
+}
+
+func (x *AwaitedRun) GetAgeUs() int64 {
+	if x != nil {
+		return x.AgeUs
+	}
+	return 0
+}
+
+type WaitManyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty after the timeout. Runs that are not listed have not ended.
+	Ends          []*RunEnd `protobuf:"bytes,1,rep,name=ends,proto3" json:"ends,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitManyResponse) Reset() {
+	*x = WaitManyResponse{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitManyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitManyResponse) ProtoMessage() {}
+
+func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitManyResponse.ProtoReflect.Descriptor instead.
+func (*WaitManyResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *WaitManyResponse) GetEnds() []*RunEnd {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
+type RunEnd struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The place of the run in the request, from 0.
+	Place int32 `protobuf:"varint,1,opt,name=place,proto3" json:"place,omitempty"`
+	// If unset, the run has ended in another way, or the engine does not know: call Wait.
+	Succeeded bool `protobuf:"varint,2,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	// The run is a single job or flow, and this is its result. If unset, Wait has the result.
+	HasResult     bool   `protobuf:"varint,3,opt,name=has_result,json=hasResult,proto3" json:"has_result,omitempty"`
+	Result        []byte `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunEnd) Reset() {
+	*x = RunEnd{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunEnd) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunEnd) ProtoMessage() {}
+
+func (x *RunEnd) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunEnd.ProtoReflect.Descriptor instead.
+func (*RunEnd) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *RunEnd) GetPlace() int32 {
+	if x != nil {
+		return x.Place
+	}
+	return 0
+}
+
+func (x *RunEnd) GetSucceeded() bool {
+	if x != nil {
+		return x.Succeeded
+	}
+	return false
+}
+
+func (x *RunEnd) GetHasResult() bool {
+	if x != nil {
+		return x.HasResult
+	}
+	return false
+}
+
+func (x *RunEnd) GetResult() []byte {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
 type ResultsRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -2040,7 +2273,7 @@ type ResultsRequest struct {
 
 func (x *ResultsRequest) Reset() {
 	*x = ResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2052,7 +2285,7 @@ func (x *ResultsRequest) String() string {
 func (*ResultsRequest) ProtoMessage() {}
 
 func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2065,7 +2298,7 @@ func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsRequest.ProtoReflect.Descriptor instead.
 func (*ResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResultsRequest) GetWorkflowId() string {
@@ -2103,7 +2336,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2348,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2361,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Result) GetNode() int32 {
@@ -2184,7 +2417,7 @@ type ResultsResponse struct {
 
 func (x *ResultsResponse) Reset() {
 	*x = ResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2429,7 @@ func (x *ResultsResponse) String() string {
 func (*ResultsResponse) ProtoMessage() {}
 
 func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2442,7 @@ func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsResponse.ProtoReflect.Descriptor instead.
 func (*ResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ResultsResponse) GetResults() []*Result {
@@ -2243,7 +2476,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2255,7 +2488,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2268,7 +2501,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CancelRequest) GetWorkflowId() string {
@@ -2314,7 +2547,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2326,7 +2559,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2339,7 +2572,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
 }
 
 type RetryRequest struct {
@@ -2365,7 +2598,7 @@ type RetryRequest struct {
 
 func (x *RetryRequest) Reset() {
 	*x = RetryRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2610,7 @@ func (x *RetryRequest) String() string {
 func (*RetryRequest) ProtoMessage() {}
 
 func (x *RetryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2623,7 @@ func (x *RetryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRequest.ProtoReflect.Descriptor instead.
 func (*RetryRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RetryRequest) GetWorkflowId() string {
@@ -2452,7 +2685,7 @@ type RetryResponse struct {
 
 func (x *RetryResponse) Reset() {
 	*x = RetryResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2464,7 +2697,7 @@ func (x *RetryResponse) String() string {
 func (*RetryResponse) ProtoMessage() {}
 
 func (x *RetryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2477,7 +2710,7 @@ func (x *RetryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResponse.ProtoReflect.Descriptor instead.
 func (*RetryResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RetryResponse) GetJobs() int32 {
@@ -2502,7 +2735,7 @@ type DismissRequest struct {
 
 func (x *DismissRequest) Reset() {
 	*x = DismissRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2514,7 +2747,7 @@ func (x *DismissRequest) String() string {
 func (*DismissRequest) ProtoMessage() {}
 
 func (x *DismissRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2527,7 +2760,7 @@ func (x *DismissRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissRequest.ProtoReflect.Descriptor instead.
 func (*DismissRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DismissRequest) GetWorkflowId() string {
@@ -2580,7 +2813,7 @@ type DismissResponse struct {
 
 func (x *DismissResponse) Reset() {
 	*x = DismissResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2825,7 @@ func (x *DismissResponse) String() string {
 func (*DismissResponse) ProtoMessage() {}
 
 func (x *DismissResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2838,7 @@ func (x *DismissResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissResponse.ProtoReflect.Descriptor instead.
 func (*DismissResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
 }
 
 type SignalRequest struct {
@@ -2628,7 +2861,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2640,7 +2873,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2886,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -2723,7 +2956,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2968,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2981,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -2800,7 +3033,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +3045,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +3058,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PostRequest) GetWorkflowId() string {
@@ -2919,7 +3152,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2931,7 +3164,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2944,7 +3177,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PostResponse) GetWorkflowId() string {
@@ -3010,7 +3243,7 @@ type PublishedRequest struct {
 
 func (x *PublishedRequest) Reset() {
 	*x = PublishedRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3022,7 +3255,7 @@ func (x *PublishedRequest) String() string {
 func (*PublishedRequest) ProtoMessage() {}
 
 func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3035,7 +3268,7 @@ func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
 func (*PublishedRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PublishedRequest) GetWorkflowId() string {
@@ -3074,7 +3307,7 @@ type PublishedResponse struct {
 
 func (x *PublishedResponse) Reset() {
 	*x = PublishedResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3319,7 @@ func (x *PublishedResponse) String() string {
 func (*PublishedResponse) ProtoMessage() {}
 
 func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3332,7 @@ func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
 func (*PublishedResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PublishedResponse) GetWorkflowId() string {
@@ -3143,7 +3376,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3155,7 +3388,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3168,7 +3401,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -3207,7 +3440,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3219,7 +3452,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3232,7 +3465,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 type SealRequest struct {
@@ -3246,7 +3479,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3491,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3504,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -3303,7 +3536,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3548,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3561,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 type PauseRequest struct {
@@ -3340,7 +3573,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3352,7 +3585,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3365,7 +3598,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -3383,7 +3616,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3628,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3641,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
 }
 
 type ResumeRequest struct {
@@ -3420,7 +3653,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3432,7 +3665,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3445,7 +3678,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -3463,7 +3696,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3475,7 +3708,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3488,7 +3721,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 type DeleteRequest struct {
@@ -3500,7 +3733,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3512,7 +3745,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3525,7 +3758,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -3543,7 +3776,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3555,7 +3788,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3568,7 +3801,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 type MembersRequest struct {
@@ -3586,7 +3819,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3598,7 +3831,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3611,7 +3844,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -3668,7 +3901,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3680,7 +3913,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3693,7 +3926,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -3745,14 +3978,15 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x06\n" +
 	"\x04work\"H\n" +
 	"\rSubmitRequest\x127\n" +
-	"\vsubmissions\x18\x01 \x03(\v2\x15.heddle.v1.SubmissionR\vsubmissions\"\x9c\x01\n" +
+	"\vsubmissions\x18\x01 \x03(\v2\x15.heddle.v1.SubmissionR\vsubmissions\"\xb0\x01\n" +
 	"\fSubmitResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\x12\x12\n" +
 	"\x04code\x18\x03 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x1c\n" +
 	"\tsubmitted\x18\x05 \x01(\tR\tsubmitted\x12\x16\n" +
-	"\x06unique\x18\x06 \x01(\tR\x06unique\"C\n" +
+	"\x06unique\x18\x06 \x01(\tR\x06unique\x12\x12\n" +
+	"\x04open\x18\a \x01(\bR\x04open\"C\n" +
 	"\x0eSubmitResponse\x121\n" +
 	"\aresults\x18\x01 \x03(\v2\x17.heddle.v1.SubmitResultR\aresults\"\x8c\x01\n" +
 	"\x13SubmitStreamRequest\x12/\n" +
@@ -3878,7 +4112,23 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\vresult_json\x18\x05 \x01(\tR\n" +
 	"resultJson\x12\x18\n" +
 	"\arefused\x18\x06 \x01(\bR\arefused\x12!\n" +
-	"\fcontinued_by\x18\a \x01(\tR\vcontinuedBy\"b\n" +
+	"\fcontinued_by\x18\a \x01(\tR\vcontinuedBy\"q\n" +
+	"\x0fWaitManyRequest\x12)\n" +
+	"\x04runs\x18\x01 \x03(\v2\x15.heddle.v1.AwaitedRunR\x04runs\x123\n" +
+	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"D\n" +
+	"\n" +
+	"AwaitedRun\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\fR\n" +
+	"workflowId\x12\x15\n" +
+	"\x06age_us\x18\x02 \x01(\x03R\x05ageUs\"9\n" +
+	"\x10WaitManyResponse\x12%\n" +
+	"\x04ends\x18\x01 \x03(\v2\x11.heddle.v1.RunEndR\x04ends\"s\n" +
+	"\x06RunEnd\x12\x14\n" +
+	"\x05place\x18\x01 \x01(\x05R\x05place\x12\x1c\n" +
+	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1d\n" +
+	"\n" +
+	"has_result\x18\x03 \x01(\bR\thasResult\x12\x16\n" +
+	"\x06result\x18\x04 \x01(\fR\x06result\"b\n" +
 	"\x0eResultsRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
@@ -4027,7 +4277,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x15MESSAGE_STATE_REPLIED\x10\x03\x12\x1a\n" +
 	"\x16MESSAGE_STATE_REJECTED\x10\x04\x12\x1a\n" +
 	"\x16MESSAGE_STATE_NO_REPLY\x10\x05\x12\x18\n" +
-	"\x14MESSAGE_STATE_UNREAD\x10\x062\x87\x0f\n" +
+	"\x14MESSAGE_STATE_UNREAD\x10\x062\xcc\x0f\n" +
 	"\x0fWorkflowService\x12=\n" +
 	"\x06Submit\x12\x18.heddle.v1.SubmitRequest\x1a\x19.heddle.v1.SubmitResponse\x12Q\n" +
 	"\fSubmitStream\x12\x1e.heddle.v1.SubmitStreamRequest\x1a\x1f.heddle.v1.SubmitStreamResponse(\x01\x12=\n" +
@@ -4039,7 +4289,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05Graph\x12\x17.heddle.v1.GraphRequest\x1a\x18.heddle.v1.GraphResponse\"\x03\x90\x02\x01\x12?\n" +
 	"\x05Nodes\x12\x17.heddle.v1.NodesRequest\x1a\x18.heddle.v1.NodesResponse\"\x03\x90\x02\x01\x12<\n" +
 	"\x05Watch\x12\x17.heddle.v1.WatchRequest\x1a\x18.heddle.v1.WatchResponse0\x01\x127\n" +
-	"\x04Wait\x12\x16.heddle.v1.WaitRequest\x1a\x17.heddle.v1.WaitResponse\x12B\n" +
+	"\x04Wait\x12\x16.heddle.v1.WaitRequest\x1a\x17.heddle.v1.WaitResponse\x12C\n" +
+	"\bWaitMany\x12\x1a.heddle.v1.WaitManyRequest\x1a\x1b.heddle.v1.WaitManyResponse\x12B\n" +
 	"\aResults\x12\x19.heddle.v1.ResultsRequest\x1a\x1a.heddle.v1.ResultsResponse0\x01\x12=\n" +
 	"\x06Cancel\x12\x18.heddle.v1.CancelRequest\x1a\x19.heddle.v1.CancelResponse\x12:\n" +
 	"\x05Retry\x12\x17.heddle.v1.RetryRequest\x1a\x18.heddle.v1.RetryResponse\x12@\n" +
@@ -4072,7 +4323,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -4101,168 +4352,177 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*WatchResponse)(nil),         // 24: heddle.v1.WatchResponse
 	(*WaitRequest)(nil),           // 25: heddle.v1.WaitRequest
 	(*WaitResponse)(nil),          // 26: heddle.v1.WaitResponse
-	(*ResultsRequest)(nil),        // 27: heddle.v1.ResultsRequest
-	(*Result)(nil),                // 28: heddle.v1.Result
-	(*ResultsResponse)(nil),       // 29: heddle.v1.ResultsResponse
-	(*CancelRequest)(nil),         // 30: heddle.v1.CancelRequest
-	(*CancelResponse)(nil),        // 31: heddle.v1.CancelResponse
-	(*RetryRequest)(nil),          // 32: heddle.v1.RetryRequest
-	(*RetryResponse)(nil),         // 33: heddle.v1.RetryResponse
-	(*DismissRequest)(nil),        // 34: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 35: heddle.v1.DismissResponse
-	(*SignalRequest)(nil),         // 36: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 37: heddle.v1.SignalResponse
-	(*PostRequest)(nil),           // 38: heddle.v1.PostRequest
-	(*PostResponse)(nil),          // 39: heddle.v1.PostResponse
-	(*PublishedRequest)(nil),      // 40: heddle.v1.PublishedRequest
-	(*PublishedResponse)(nil),     // 41: heddle.v1.PublishedResponse
-	(*GiveUpRequest)(nil),         // 42: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 43: heddle.v1.GiveUpResponse
-	(*SealRequest)(nil),           // 44: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 45: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 46: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 47: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 48: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 49: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 50: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 51: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 52: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 53: heddle.v1.MembersResponse
-	nil,                           // 54: heddle.v1.Submission.HeadersEntry
-	(*JobSpec)(nil),               // 55: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 56: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 57: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 58: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 59: google.protobuf.Duration
-	(State)(0),                    // 60: heddle.v1.State
-	(*Counts)(nil),                // 61: heddle.v1.Counts
-	(*Job)(nil),                   // 62: heddle.v1.Job
-	(*Edge)(nil),                  // 63: heddle.v1.Edge
-	(Outcome)(0),                  // 64: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 65: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 66: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 67: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 68: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 69: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 70: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 71: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 72: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 73: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 74: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 75: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 76: heddle.v1.EventsResponse
+	(*WaitManyRequest)(nil),       // 27: heddle.v1.WaitManyRequest
+	(*AwaitedRun)(nil),            // 28: heddle.v1.AwaitedRun
+	(*WaitManyResponse)(nil),      // 29: heddle.v1.WaitManyResponse
+	(*RunEnd)(nil),                // 30: heddle.v1.RunEnd
+	(*ResultsRequest)(nil),        // 31: heddle.v1.ResultsRequest
+	(*Result)(nil),                // 32: heddle.v1.Result
+	(*ResultsResponse)(nil),       // 33: heddle.v1.ResultsResponse
+	(*CancelRequest)(nil),         // 34: heddle.v1.CancelRequest
+	(*CancelResponse)(nil),        // 35: heddle.v1.CancelResponse
+	(*RetryRequest)(nil),          // 36: heddle.v1.RetryRequest
+	(*RetryResponse)(nil),         // 37: heddle.v1.RetryResponse
+	(*DismissRequest)(nil),        // 38: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 39: heddle.v1.DismissResponse
+	(*SignalRequest)(nil),         // 40: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 41: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 42: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 43: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 44: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 45: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 46: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 47: heddle.v1.GiveUpResponse
+	(*SealRequest)(nil),           // 48: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 49: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 50: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 51: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 52: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 53: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 54: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 55: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 56: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 57: heddle.v1.MembersResponse
+	nil,                           // 58: heddle.v1.Submission.HeadersEntry
+	(*JobSpec)(nil),               // 59: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 60: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 61: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 62: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 63: google.protobuf.Duration
+	(State)(0),                    // 64: heddle.v1.State
+	(*Counts)(nil),                // 65: heddle.v1.Counts
+	(*Job)(nil),                   // 66: heddle.v1.Job
+	(*Edge)(nil),                  // 67: heddle.v1.Edge
+	(Outcome)(0),                  // 68: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 69: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 70: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 71: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 72: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 73: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 74: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 75: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 76: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 77: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 78: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 79: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 80: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	55, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	56, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	55, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	57, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	54, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	58, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	59, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	59, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	60, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	59, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	61, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	58, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	62, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	63, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,  // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,  // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,  // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,  // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	56, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	56, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	60, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	60, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	9,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	60, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	58, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	58, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	61, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	61, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	64, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	62, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	62, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	65, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	65, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
 	12, // 19: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	60, // 20: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	61, // 21: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	58, // 22: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	58, // 23: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	64, // 20: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	65, // 21: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	62, // 22: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	62, // 23: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
 	11, // 24: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	60, // 25: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	58, // 26: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	58, // 27: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	64, // 25: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	62, // 26: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	62, // 27: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
 	11, // 28: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	58, // 29: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	60, // 30: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	62, // 31: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	62, // 29: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	64, // 30: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	66, // 31: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
 	12, // 32: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	63, // 33: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	67, // 33: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
 	11, // 34: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	59, // 35: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	63, // 35: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
 	9,  // 36: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	60, // 37: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	64, // 38: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	28, // 39: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	60, // 40: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,  // 41: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	59, // 42: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,  // 43: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	60, // 44: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	62, // 45: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	12, // 46: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,  // 47: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,  // 48: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,  // 49: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	13, // 50: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	15, // 51: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	17, // 52: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	19, // 53: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	65, // 54: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	21, // 55: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	23, // 56: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	25, // 57: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	27, // 58: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	30, // 59: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	32, // 60: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	34, // 61: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	36, // 62: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	38, // 63: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	40, // 64: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	42, // 65: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	44, // 66: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	46, // 67: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	48, // 68: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	50, // 69: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	66, // 70: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	52, // 71: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	67, // 72: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	68, // 73: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	69, // 74: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	70, // 75: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,  // 76: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,  // 77: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	10, // 78: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	14, // 79: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	16, // 80: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	18, // 81: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	20, // 82: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	71, // 83: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	22, // 84: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	24, // 85: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	26, // 86: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	29, // 87: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	31, // 88: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	33, // 89: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	35, // 90: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	37, // 91: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	39, // 92: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	41, // 93: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	43, // 94: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	45, // 95: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	47, // 96: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	49, // 97: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	51, // 98: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	72, // 99: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	53, // 100: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	73, // 101: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	74, // 102: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	75, // 103: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	76, // 104: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	76, // [76:105] is the sub-list for method output_type
-	47, // [47:76] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	64, // 37: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	28, // 38: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	63, // 39: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	30, // 40: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	68, // 41: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	32, // 42: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	64, // 43: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,  // 44: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	63, // 45: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,  // 46: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	64, // 47: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	66, // 48: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	12, // 49: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,  // 50: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,  // 51: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,  // 52: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	13, // 53: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	15, // 54: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	17, // 55: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	19, // 56: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	69, // 57: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	21, // 58: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	23, // 59: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	25, // 60: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	27, // 61: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	31, // 62: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	34, // 63: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	36, // 64: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	38, // 65: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	40, // 66: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	42, // 67: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	44, // 68: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	46, // 69: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	48, // 70: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	50, // 71: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	52, // 72: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	54, // 73: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	70, // 74: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	56, // 75: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	71, // 76: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	72, // 77: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	73, // 78: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	74, // 79: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,  // 80: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,  // 81: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	10, // 82: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	14, // 83: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	16, // 84: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	18, // 85: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	20, // 86: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	75, // 87: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	22, // 88: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	24, // 89: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	26, // 90: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	29, // 91: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	33, // 92: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	35, // 93: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	37, // 94: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	39, // 95: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	41, // 96: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	43, // 97: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	45, // 98: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	47, // 99: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	49, // 100: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	51, // 101: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	53, // 102: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	55, // 103: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	76, // 104: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	57, // 105: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	77, // 106: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	78, // 107: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	79, // 108: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	80, // 109: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	80, // [80:110] is the sub-list for method output_type
+	50, // [50:80] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -4287,7 +4547,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   53,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

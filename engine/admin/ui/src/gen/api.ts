@@ -959,6 +959,8 @@ export interface SubmitResult {
    */
   submitted?: string;
   unique?: string;
+  /** This call has created the run, and it has not ended at once: WaitMany can wait for it. */
+  open?: boolean;
 }
 
 export interface SubmitResponse {
@@ -1174,6 +1176,35 @@ export interface WaitResponse {
   refused?: boolean;
   /** The run is a flow that has begun anew with Again, and the answer is that of this later run. */
   continuedBy?: string;
+}
+
+export interface WaitManyRequest {
+  /** 1 to 10,000. */
+  runs?: AwaitedRun[];
+  /** 0: 30 s; at most 60 s. */
+  timeout?: Duration;
+}
+
+export interface AwaitedRun {
+  /** The 16 bytes of the id of a run whose SubmitResult says open. */
+  workflowId?: Bytes;
+  /** Microseconds since the caller began to submit it. */
+  ageUs?: Int64;
+}
+
+export interface WaitManyResponse {
+  /** Empty after the timeout. Runs that are not listed have not ended. */
+  ends?: RunEnd[];
+}
+
+export interface RunEnd {
+  /** The place of the run in the request, from 0. */
+  place?: number;
+  /** If unset, the run has ended in another way, or the engine does not know: call Wait. */
+  succeeded?: boolean;
+  /** The run is a single job or flow, and this is its result. If unset, Wait has the result. */
+  hasResult?: boolean;
+  result?: Bytes;
 }
 
 export interface ResultsRequest {
@@ -2296,6 +2327,9 @@ export interface PollRequest {
 export interface PollResponse {
   epoch?: Int64;
   leases?: Lease[];
+  /** For flows that need not call ReadCalls: as in FlowState. */
+  nowUs?: Int64;
+  maxBody?: number;
 }
 
 /** Lease is a granted job. */
@@ -2325,6 +2359,11 @@ export interface Lease {
   uses?: string[];
   /** The job is a flow. Its timeouts apply to each step, and the engine watches its deadline. */
   flow?: boolean;
+  /**
+   * The job has never run, so ReadSteps and ReadCalls would find no steps and no calls. A flow may have mail.
+   * If unset, nothing is known.
+   */
+  first?: boolean;
 }
 
 export interface AttemptReport {
@@ -3096,6 +3135,7 @@ export interface Methods {
   "WorkflowService/Nodes": { request: NodesRequest; response: NodesResponse; stream: false };
   "WorkflowService/Watch": { request: WatchRequest; response: WatchResponse; stream: true };
   "WorkflowService/Wait": { request: WaitRequest; response: WaitResponse; stream: false };
+  "WorkflowService/WaitMany": { request: WaitManyRequest; response: WaitManyResponse; stream: false };
   "WorkflowService/Results": { request: ResultsRequest; response: ResultsResponse; stream: true };
   "WorkflowService/Cancel": { request: CancelRequest; response: CancelResponse; stream: false };
   "WorkflowService/Retry": { request: RetryRequest; response: RetryResponse; stream: false };

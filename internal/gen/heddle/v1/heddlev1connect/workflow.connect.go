@@ -56,6 +56,9 @@ const (
 	WorkflowServiceWatchProcedure = "/heddle.v1.WorkflowService/Watch"
 	// WorkflowServiceWaitProcedure is the fully-qualified name of the WorkflowService's Wait RPC.
 	WorkflowServiceWaitProcedure = "/heddle.v1.WorkflowService/Wait"
+	// WorkflowServiceWaitManyProcedure is the fully-qualified name of the WorkflowService's WaitMany
+	// RPC.
+	WorkflowServiceWaitManyProcedure = "/heddle.v1.WorkflowService/WaitMany"
 	// WorkflowServiceResultsProcedure is the fully-qualified name of the WorkflowService's Results RPC.
 	WorkflowServiceResultsProcedure = "/heddle.v1.WorkflowService/Results"
 	// WorkflowServiceCancelProcedure is the fully-qualified name of the WorkflowService's Cancel RPC.
@@ -124,6 +127,10 @@ type WorkflowServiceClient interface {
 	// Wait answers when the node has ended, or after the timeout with its current
 	// state.
 	Wait(context.Context, *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error)
+	// WaitMany waits for several runs that the caller has just submitted, and answers when one of them has ended.
+	// It is much cheaper than Wait, because the leader answers from memory. Where that does not
+	// know enough, the answer says so, and the caller continues with Wait.
+	WaitMany(context.Context, *connect.Request[v1.WaitManyRequest]) (*connect.Response[v1.WaitManyResponse], error)
 	// Results streams the results of a job or of the jobs directly in a batch,
 	// in node order, as of its start.
 	Results(context.Context, *connect.Request[v1.ResultsRequest]) (*connect.ServerStreamForClient[v1.ResultsResponse], error)
@@ -243,6 +250,12 @@ func NewWorkflowServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			httpClient,
 			baseURL+WorkflowServiceWaitProcedure,
 			connect.WithSchema(workflowServiceMethods.ByName("Wait")),
+			connect.WithClientOptions(opts...),
+		),
+		waitMany: connect.NewClient[v1.WaitManyRequest, v1.WaitManyResponse](
+			httpClient,
+			baseURL+WorkflowServiceWaitManyProcedure,
+			connect.WithSchema(workflowServiceMethods.ByName("WaitMany")),
 			connect.WithClientOptions(opts...),
 		),
 		results: connect.NewClient[v1.ResultsRequest, v1.ResultsResponse](
@@ -376,6 +389,7 @@ type workflowServiceClient struct {
 	nodes        *connect.Client[v1.NodesRequest, v1.NodesResponse]
 	watch        *connect.Client[v1.WatchRequest, v1.WatchResponse]
 	wait         *connect.Client[v1.WaitRequest, v1.WaitResponse]
+	waitMany     *connect.Client[v1.WaitManyRequest, v1.WaitManyResponse]
 	results      *connect.Client[v1.ResultsRequest, v1.ResultsResponse]
 	cancel       *connect.Client[v1.CancelRequest, v1.CancelResponse]
 	retry        *connect.Client[v1.RetryRequest, v1.RetryResponse]
@@ -449,6 +463,11 @@ func (c *workflowServiceClient) Watch(ctx context.Context, req *connect.Request[
 // Wait calls heddle.v1.WorkflowService.Wait.
 func (c *workflowServiceClient) Wait(ctx context.Context, req *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error) {
 	return c.wait.CallUnary(ctx, req)
+}
+
+// WaitMany calls heddle.v1.WorkflowService.WaitMany.
+func (c *workflowServiceClient) WaitMany(ctx context.Context, req *connect.Request[v1.WaitManyRequest]) (*connect.Response[v1.WaitManyResponse], error) {
+	return c.waitMany.CallUnary(ctx, req)
 }
 
 // Results calls heddle.v1.WorkflowService.Results.
@@ -568,6 +587,10 @@ type WorkflowServiceHandler interface {
 	// Wait answers when the node has ended, or after the timeout with its current
 	// state.
 	Wait(context.Context, *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error)
+	// WaitMany waits for several runs that the caller has just submitted, and answers when one of them has ended.
+	// It is much cheaper than Wait, because the leader answers from memory. Where that does not
+	// know enough, the answer says so, and the caller continues with Wait.
+	WaitMany(context.Context, *connect.Request[v1.WaitManyRequest]) (*connect.Response[v1.WaitManyResponse], error)
 	// Results streams the results of a job or of the jobs directly in a batch,
 	// in node order, as of its start.
 	Results(context.Context, *connect.Request[v1.ResultsRequest], *connect.ServerStream[v1.ResultsResponse]) error
@@ -683,6 +706,12 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 		WorkflowServiceWaitProcedure,
 		svc.Wait,
 		connect.WithSchema(workflowServiceMethods.ByName("Wait")),
+		connect.WithHandlerOptions(opts...),
+	)
+	workflowServiceWaitManyHandler := connect.NewUnaryHandler(
+		WorkflowServiceWaitManyProcedure,
+		svc.WaitMany,
+		connect.WithSchema(workflowServiceMethods.ByName("WaitMany")),
 		connect.WithHandlerOptions(opts...),
 	)
 	workflowServiceResultsHandler := connect.NewServerStreamHandler(
@@ -824,6 +853,8 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 			workflowServiceWatchHandler.ServeHTTP(w, r)
 		case WorkflowServiceWaitProcedure:
 			workflowServiceWaitHandler.ServeHTTP(w, r)
+		case WorkflowServiceWaitManyProcedure:
+			workflowServiceWaitManyHandler.ServeHTTP(w, r)
 		case WorkflowServiceResultsProcedure:
 			workflowServiceResultsHandler.ServeHTTP(w, r)
 		case WorkflowServiceCancelProcedure:
@@ -911,6 +942,10 @@ func (UnimplementedWorkflowServiceHandler) Watch(context.Context, *connect.Reque
 
 func (UnimplementedWorkflowServiceHandler) Wait(context.Context, *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.Wait is not implemented"))
+}
+
+func (UnimplementedWorkflowServiceHandler) WaitMany(context.Context, *connect.Request[v1.WaitManyRequest]) (*connect.Response[v1.WaitManyResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.WaitMany is not implemented"))
 }
 
 func (UnimplementedWorkflowServiceHandler) Results(context.Context, *connect.Request[v1.ResultsRequest], *connect.ServerStream[v1.ResultsResponse]) error {
