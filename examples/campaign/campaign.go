@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/heddle-io/heddle/examples/internal/mail"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -74,7 +75,7 @@ func build(c campaign, to []recipient, tolerance float64) *heddle.Workflow {
 
 // office is what the handlers need.
 type office struct {
-	post    *postOffice
+	post    *mail.Sender
 	ledger  *ledger
 	letters sync.Map // by campaign: read once per worker, not once per mail
 }
@@ -110,8 +111,8 @@ func (o *office) send(ctx context.Context, e email) (receipt, error) {
 	if err != nil {
 		return r, err
 	}
-	if err := o.post.deliver(ctx, e.Address, r.MessageID, text.Subject, text.textFor(e.Name)); err != nil {
-		if refusedForGood(err) {
+	if err := o.post.Deliver(ctx, e.Address, r.MessageID, text.Subject, text.textFor(e.Name)); err != nil {
+		if mail.RefusedForGood(err) {
 			return r, heddle.NoRetry(err)
 		}
 		return r, err // put off: the policy says when to come back
@@ -136,7 +137,7 @@ func (o *office) finish(ctx context.Context, c campaign) error {
 	if err := o.ledger.finish(ctx, c.ID); err != nil {
 		return err
 	}
-	return o.post.deliver(ctx, administrator, "<"+c.ID+".finished>", "campaign finished", "All mails are out.\n")
+	return o.post.Deliver(ctx, mail.Administrator, "<"+c.ID+".finished>", "campaign finished", "All mails are out.\n")
 }
 
 // complain lists the addresses that were refused.

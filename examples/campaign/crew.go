@@ -9,6 +9,7 @@ import (
 	"os/exec"
 
 	"github.com/heddle-io/heddle/examples/internal/local"
+	"github.com/heddle-io/heddle/examples/internal/mail"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -28,11 +29,11 @@ type process struct {
 	dead  bool
 }
 
-func startCrew(ctx context.Context, o options, l *local.Local, box *inbox, book *ledger) (*crew, error) {
+func startCrew(ctx context.Context, o options, l *local.Local, box *mail.Inbox, book *ledger) (*crew, error) {
 	if !o.killWorker {
 		ctx, end := context.WithCancel(ctx)
 		c := &crew{end: end, done: make(chan error, 1)}
-		office := &office{post: newPostOffice(box.addr, slots), ledger: book}
+		office := &office{post: mail.NewSender(box.Addr(), slots), ledger: book}
 		go func() { c.done <- work(ctx, l.URL, office, o.verbose) }()
 		return c, nil
 	}
@@ -42,7 +43,7 @@ func startCrew(ctx context.Context, o options, l *local.Local, box *inbox, book 
 	}
 	c := &crew{}
 	for range 2 {
-		cmd := exec.Command(self, "worker", l.URL, box.addr)
+		cmd := exec.Command(self, "worker", l.URL, box.Addr())
 		cmd.Env = append(os.Environ(), "CAMPAIGN_DSN="+l.DSN, fmt.Sprint("CAMPAIGN_VERBOSE=", o.verbose))
 		cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 		input, err := cmd.StdinPipe()
@@ -106,12 +107,12 @@ func workerMain(ctx context.Context, args []string) error {
 		return err
 	}
 	defer book.pool.Close()
-	return work(ctx, args[0], &office{post: newPostOffice(args[1], slots), ledger: book}, os.Getenv("CAMPAIGN_VERBOSE") == "true")
+	return work(ctx, args[0], &office{post: mail.NewSender(args[1], slots), ledger: book}, os.Getenv("CAMPAIGN_VERBOSE") == "true")
 }
 
 // work serves the campaign's jobs until ctx ends.
 func work(ctx context.Context, engine string, o *office, verbose bool) error {
-	defer o.post.close()
+	defer o.post.Close()
 	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{engine}, Logger: workerLog(verbose)})
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/heddle-io/heddle/examples/internal/local"
+	"github.com/heddle-io/heddle/examples/internal/mail"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/table"
 )
@@ -123,11 +124,11 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Stop()) }()
-	box, err := serveInbox(o.refuse, o.busy)
+	box, err := mail.Serve(o.refuse, o.busy, nil)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, box.close()) }()
+	defer func() { err = errors.Join(err, box.Close()) }()
 	book, err := openLedger(ctx, l.DSN)
 	if err != nil {
 		return err
@@ -136,7 +137,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	if err := book.create(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "engine: %[1]s  admin page: %[1]s/  mail server: %[2]s\n", l.URL, box.addr)
+	fmt.Fprintf(out, "engine: %[1]s  admin page: %[1]s/  mail server: %[2]s\n", l.URL, box.Addr())
 
 	crew, err := startCrew(ctx, o, l, box, book)
 	if err != nil {
@@ -202,7 +203,7 @@ func follow(ctx context.Context, out io.Writer, run *heddle.Run, crew *crew) (at
 }
 
 // conclude prints the last line and checks that the inbox agrees with it.
-func conclude(ctx context.Context, out io.Writer, run *heddle.Run, box *inbox, start time.Time, atRisk int) error {
+func conclude(ctx context.Context, out io.Writer, run *heddle.Run, box *mail.Inbox, start time.Time, atRisk int) error {
 	outcome, err := run.Wait(ctx)
 	if err != nil {
 		return err
@@ -221,8 +222,8 @@ func conclude(ctx context.Context, out io.Writer, run *heddle.Run, box *inbox, s
 			said.Refused++
 		}
 	}
-	seen := box.tally()
-	duplicates := seen.mails - seen.distinct
+	seen := box.Tally()
+	duplicates := seen.Mails - seen.Distinct
 	summary, err := summaryKind.ResultOf(ctx, run, "summary")
 	if err != nil {
 		return fmt.Errorf("the summary: %w", err)
@@ -237,14 +238,14 @@ func conclude(ctx context.Context, out io.Writer, run *heddle.Run, box *inbox, s
 	fmt.Fprintf(out, "campaign finished: sent=%d refused=%d retried=%d duplicates=%d elapsed=%.1fs\n",
 		said.Sent, said.Refused, said.Retried, duplicates, time.Since(start).Seconds())
 	switch {
-	case said.Sent != seen.distinct || said.Refused != seen.refused:
-		return fmt.Errorf("the inbox disagrees: %d mails, %d refused addresses", seen.distinct, seen.refused)
+	case said.Sent != seen.Distinct || said.Refused != seen.Refused:
+		return fmt.Errorf("the inbox disagrees: %d mails, %d refused addresses", seen.Distinct, seen.Refused)
 	case summary != said:
 		return fmt.Errorf("the summary says %+v", summary)
 	case duplicates > atRisk:
 		return fmt.Errorf("%d mails were delivered twice, at most %d were being sent when the worker was killed", duplicates, atRisk)
-	case (outcome == heddle.Succeeded) != (seen.notices > 0):
-		return fmt.Errorf("the workflow %s, and the administrator got %d mails", outcome, seen.notices)
+	case (outcome == heddle.Succeeded) != (seen.Notices > 0):
+		return fmt.Errorf("the workflow %s, and the administrator got %d mails", outcome, seen.Notices)
 	}
 	return nil
 }

@@ -3,11 +3,8 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"mime"
 	"strings"
 
-	"github.com/emersion/go-smtp"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 )
@@ -17,64 +14,6 @@ func (l letter) textFor(name string) string {
 		name = "reader"
 	}
 	return strings.ReplaceAll(l.Text, "{name}", name)
-}
-
-// postOffice keeps connections to the mail server.
-type postOffice struct {
-	addr string
-	idle chan *smtp.Client
-}
-
-func newPostOffice(addr string, connections int) *postOffice {
-	return &postOffice{addr: addr, idle: make(chan *smtp.Client, connections)}
-}
-
-func (p *postOffice) close() {
-	for {
-		select {
-		case c := <-p.idle:
-			c.Close()
-		default:
-			return
-		}
-	}
-}
-
-// deliver sends one mail on a connection that is free, or a new one.
-func (p *postOffice) deliver(ctx context.Context, to, id, subject, text string) error {
-	var c *smtp.Client
-	var err error
-	select {
-	case c = <-p.idle:
-	default:
-		if c, err = smtp.Dial(p.addr); err != nil {
-			return err
-		}
-	}
-	stop := context.AfterFunc(ctx, func() { c.Close() })
-	body := fmt.Sprintf("From: <news@example.com>\r\nTo: <%s>\r\nMessage-Id: %s\r\nSubject: %s\r\nContent-Type: text/plain; charset=utf-8\r\n\r\n%s",
-		to, id, mime.QEncoding.Encode("utf-8", subject), strings.ReplaceAll(text, "\n", "\r\n"))
-	err = c.SendMail("news@example.com", []string{to}, strings.NewReader(body))
-	if !stop() {
-		return errors.Join(context.Cause(ctx), err)
-	}
-	var refused *smtp.SMTPError
-	if err != nil && (!errors.As(err, &refused) || c.Reset() != nil) {
-		c.Close() // the connection is of no more use
-		return err
-	}
-	select {
-	case p.idle <- c:
-	default:
-		c.Close()
-	}
-	return err
-}
-
-// refusedForGood tells a 5xx answer from one that may change.
-func refusedForGood(err error) bool {
-	var refused *smtp.SMTPError
-	return errors.As(err, &refused) && refused.Code >= 500
 }
 
 // ledger is the example's own table of mails that are out.

@@ -1,4 +1,6 @@
-package main
+// Package mail has the mail server of the examples, which listens on loopback and passes nothing
+// on, and a sender for it. The server runs goroutines until it is closed.
+package mail
 
 import (
 	"bufio"
@@ -12,14 +14,14 @@ import (
 	"github.com/emersion/go-smtp"
 )
 
-// inbox is a mail server on loopback that keeps count of what it is sent. Some
+// Inbox is a mail server on loopback that keeps count of what it is sent. Some
 // addresses it refuses for good, some it puts off the first time or two; which
 // ones is decided by a hash of the address, so that a run can be repeated.
-type inbox struct {
+type Inbox struct {
 	refuse, busy float64 // shares of all addresses, 0 to 1
 	server       *smtp.Server
 	listener     net.Listener
-	addr         string
+	arrived      func(to, subject string)
 	served       chan error
 
 	mu        sync.Mutex
@@ -29,16 +31,19 @@ type inbox struct {
 	notices   int             // mails to the administrator
 }
 
-const administrator = "admin@example.com"
+// Administrator is the address whose mails are always accepted, and counted apart.
+const Administrator = "admin@example.com"
 
-func serveInbox(refuse, busy float64) (*inbox, error) {
-	b := &inbox{refuse: refuse, busy: busy, served: make(chan error, 1),
+// Serve starts an inbox that refuses and puts off these shares of all addresses. If arrived is
+// not nil, it is called with each mail, before the sender gets its answer.
+func Serve(refuse, busy float64, arrived func(to, subject string)) (*Inbox, error) {
+	b := &Inbox{refuse: refuse, busy: busy, arrived: arrived, served: make(chan error, 1),
 		delivered: map[string]int{}, refused: map[string]bool{}, putOff: map[string]int{}}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	b.listener, b.addr = l, l.Addr().String()
+	b.listener = l
 	b.server = smtp.NewServer(b)
 	b.server.Domain = "localhost"
 	b.server.ErrorLog = discard{}
@@ -46,7 +51,11 @@ func serveInbox(refuse, busy float64) (*inbox, error) {
 	return b, nil
 }
 
-func (b *inbox) close() error {
+// Addr returns the host and the port of the server.
+func (b *Inbox) Addr() string { return b.listener.Addr().String() }
+
+// Close stops the server.
+func (b *Inbox) Close() error {
 	if err := b.server.Close(); err != nil {
 		return err
 	}
@@ -57,15 +66,16 @@ func (b *inbox) close() error {
 	return nil
 }
 
-// tally is what the inbox has seen.
-type tally struct{ mails, distinct, refused, putOff, notices int }
+// Tally is what the inbox has seen.
+type Tally struct{ Mails, Distinct, Refused, PutOff, Notices int }
 
-func (b *inbox) tally() tally {
+// Tally returns the counts so far.
+func (b *Inbox) Tally() Tally {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	t := tally{distinct: len(b.delivered), refused: len(b.refused), putOff: len(b.putOff), notices: b.notices}
+	t := Tally{Distinct: len(b.delivered), Refused: len(b.refused), PutOff: len(b.putOff), Notices: b.notices}
 	for _, n := range b.delivered {
-		t.mails += n
+		t.Mails += n
 	}
 	return t
 }
@@ -78,10 +88,10 @@ func fate(address string) float64 {
 }
 
 // NewSession starts one connection (smtp.Backend).
-func (b *inbox) NewSession(*smtp.Conn) (smtp.Session, error) { return &delivery{box: b}, nil }
+func (b *Inbox) NewSession(*smtp.Conn) (smtp.Session, error) { return &delivery{box: b}, nil }
 
 type delivery struct {
-	box *inbox
+	box *Inbox
 	to  string
 }
 
@@ -89,7 +99,7 @@ func (d *delivery) Mail(string, *smtp.MailOptions) error { return nil }
 
 func (d *delivery) Rcpt(to string, _ *smtp.RcptOptions) error {
 	d.to = to
-	if to == administrator {
+	if to == Administrator {
 		return nil
 	}
 	b := d.box
@@ -115,9 +125,12 @@ func (d *delivery) Data(r io.Reader) error {
 	if _, err := io.Copy(io.Discard, body); err != nil {
 		return err
 	}
+	if d.box.arrived != nil {
+		d.box.arrived(d.to, header.Get("Subject"))
+	}
 	d.box.mu.Lock()
 	defer d.box.mu.Unlock()
-	if d.to == administrator {
+	if d.to == Administrator {
 		d.box.notices++
 		return nil
 	}
