@@ -71,9 +71,21 @@ func TestCodeCompiles(t *testing.T) {
 }
 
 func TestTestsOfTheTestingPagePass(t *testing.T) {
+	runTests(t, blocks(t, "testing.md"))
+}
+
+func TestRecipesWork(t *testing.T) {
+	runTests(t, slices.Concat(granted(t, "recipes.md"), blocks(t, "recipes.md"), []string{
+		"//line testdata/recipes_test.go:1\n" + read(t, "testdata/recipes_test.go"),
+	}))
+}
+
+// runTests runs the tests in the source files of one package.
+func runTests(t *testing.T, sources []string) {
+	t.Helper()
 	args, dir := []string{"test", "-vet=off", "-ldflags=-s", "-v"}, t.TempDir()
 	exports(t)
-	for i, source := range blocks(t, "testing.md") {
+	for i, source := range sources {
 		file := filepath.Join(dir, fmt.Sprintf("block%d_test.go", i))
 		if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
 			t.Fatal(err)

@@ -75,6 +75,18 @@
 // admin page or through a [Run.ApprovalLink]; programs call [Run.Approve] or
 // [Run.Reject].
 //
+// # Flows
+//
+// A [FlowKind] is a workflow that is written as one function, which can loop, decide and
+// wait without holding a worker. The function runs again from its first line each time it
+// wakes, so everything that changes the world or reads it belongs in a call: [Kind.Run],
+// [Kind.Start], [Kind.Map] and [Flow.Batch] for jobs, [RunStep] for work in the same worker,
+// and [Flow.Sleep], [Flow.First], [Signal.Receive] and [Approval.Ask] to wait. [Flow.Undo]
+// takes work back after a failure or a cancel, and [FlowKind.Again] begins anew.
+//
+// Other code talks to a flow with [Signal.Post] and [Signal.PostOrStart], and reads its
+// state with [Run.Published].
+//
 // # Following and repairing runs
 //
 // Submit returns a [Run], and [Client.Run] and [Client.List] find earlier ones.
@@ -98,7 +110,7 @@
 //
 // # Elsewhere
 //
-// Package sdktest runs graphs and handlers in unit tests, without an engine.
+// Package sdktest runs graphs, flows and handlers in unit tests, without an engine.
 // Package sdkpgx submits work, and finishes jobs, inside your own database
 // transaction. Package table reads CSV files, JSON Lines and Excel workbooks.
 //

@@ -80,7 +80,6 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 
 // follow starts a series for each reader, waits for all of them, and checks the inbox.
 func follow(ctx context.Context, out io.Writer, c *heddle.Client, a *audience, box *mail.Inbox) error {
-	start := time.Now()
 	var all []heddle.Work
 	for _, r := range a.readers {
 		all = append(all, seriesFor(r.address))
@@ -108,7 +107,7 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client, a *audience, b
 		}
 		ended[last]++
 	}
-	fmt.Fprintf(out, "drip finished: mails=%d tips=%d reminders=%d unsubscribed=%d elapsed=%.1fs\n",
-		box.Tally().Mails, ended[tips], ended[reminder], ended[welcome], time.Since(start).Seconds())
+	fmt.Fprintf(out, "drip finished: mails=%d tips=%d reminders=%d unsubscribed=%d\n",
+		box.Tally().Mails, ended[tips], ended[reminder], ended[welcome])
 	return nil
 }

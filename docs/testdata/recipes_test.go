@@ -1,0 +1,211 @@
+// These tests are compiled together with the Go blocks of ../recipes.md, by "go test ./docs".
+package page
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdktest"
+)
+
+const day = 24 * time.Hour
+
+var none heddle.None
+
+func want(t *testing.T, what string, got, want any) {
+	t.Helper()
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("%s: %v, want %v", what, got, want)
+	}
+}
+
+// post posts to the flow that holds the job's key, or starts it.
+func post[T any](t *testing.T, e *sdktest.Engine, s heddle.Signal[T], flow heddle.Job, value T, opts ...heddle.PostOptions) *sdktest.Run {
+	t.Helper()
+	run, err := sdktest.PostOrStart(e, s, flow, value, opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return run
+}
+
+func TestSaga(t *testing.T) {
+	later := heddle.Snooze(30 * day)
+	for _, c := range []struct {
+		name    string
+		ship    error
+		then    func(*sdktest.Engine, *sdktest.Run)
+		outcome heddle.Outcome
+		refunds []string
+	}{
+		{"shipped", nil, nil, heddle.Succeeded, nil},
+		{"out of stock", errors.New("out of stock"), nil, heddle.Failed, []string{"receipt"}},
+		{"too slow", later, func(e *sdktest.Engine, _ *sdktest.Run) { e.Advance(3 * day) }, heddle.Failed, []string{"receipt"}},
+		{"withdrawn", later, func(_ *sdktest.Engine, r *sdktest.Run) { sdktest.Post(r, Withdraw, none) }, heddle.Failed, []string{"receipt"}},
+		{"cancelled", later, func(_ *sdktest.Engine, r *sdktest.Run) { r.Cancel() }, heddle.Cancelled, []string{"receipt"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			e := sdktest.New(t)
+			Sell.Handle(e, sell)
+			sdktest.Stub(e, Pay, "receipt")
+			sdktest.Stub(e, Refund, none)
+			Ship.Handle(e, func(context.Context, Order) (string, error) { return "parcel", c.ship })
+			run := e.Submit(Sell.Job(Order{ID: "7"}))
+			if e.Drain(); c.then != nil {
+				c.then(e, run)
+				e.Drain()
+			}
+			want(t, "outcome", run.Outcome(""), c.outcome)
+			want(t, "refunds", sdktest.Calls(e, Refund), c.refunds)
+		})
+	}
+}
+
+func TestSagaDoesNotRefundAParcelThatLeftDuringTheCancel(t *testing.T) {
+	e := sdktest.New(t)
+	Sell.Handle(e, sell)
+	sdktest.Stub(e, Pay, "receipt")
+	sdktest.Stub(e, Refund, none)
+	run := e.Submit(Sell.Job(Order{ID: "7"}))
+	Ship.Handle(e, func(context.Context, Order) (string, error) {
+		run.Cancel()
+		return "parcel", nil
+	})
+	e.Drain()
+	run.Want(map[string]heddle.Outcome{"ship": heddle.Succeeded, "": heddle.Cancelled})
+	want(t, "refunds", len(sdktest.Calls(e, Refund)), 0)
+}
+
+func TestSubscription(t *testing.T) {
+	e := sdktest.New(t)
+	Subscribe.Handle(e, subscribe)
+	sdktest.Stub(e, Charge, none)
+	run := e.Submit(Subscribe.Job(Plan{Customer: "ada", Due: e.Now()}, heddle.JobOptions{Unique: "plan-ada"}))
+	e.Advance(365 * day)
+	sdktest.Post(e.Find("plan-ada"), Quit, none)
+	e.Advance(365 * day)
+	want(t, "result", sdktest.Result(run, Subscribe, ""), 13)
+	want(t, "payments", len(sdktest.Calls(e, Charge)), 13)
+}
+
+func TestCart(t *testing.T) {
+	e := sdktest.New(t)
+	Shop.Do(e, shop)
+	sdktest.Stub(e, Remind, none)
+	sdktest.Stub(e, Checkout, none)
+	cart := Shop.Job(Cart{Customer: "ada"}, heddle.JobOptions{Unique: "cart-ada"})
+	var count int
+	for i := range 210 { // past Again
+		for range 2 {
+			post(t, e, Changed, cart, Change{Add: "yarn"}, heddle.PostOptions{ID: fmt.Sprint(i), Reply: &count})
+			want(t, "reply", count, i+1)
+		}
+	}
+	run := e.Find("cart-ada")
+	if err := sdktest.Post(run, Changed, Change{}, heddle.PostOptions{Reply: &count}); !errors.Is(err, heddle.ErrRejected) {
+		t.Errorf("an item without a name: %v", err)
+	}
+	want(t, "published items", len(sdktest.Published[Cart](run, "").Items), 210)
+	e.Advance(59 * time.Minute)
+	want(t, "early reminders", len(sdktest.Calls(e, Remind)), 0)
+	e.Advance(day)
+	want(t, "reminders", len(sdktest.Calls(e, Remind)), 1)
+	post(t, e, Changed, cart, Change{Checkout: true}, heddle.PostOptions{Reply: &count})
+	want(t, "outcome", run.Outcome(""), heddle.Succeeded)
+
+	run = post(t, e, Changed, cart, Change{Add: "shuttle"}, heddle.PostOptions{Reply: &count})
+	want(t, "items in the next cart", count, 1)
+	e.Advance(8 * day)
+	want(t, "outcome of an abandoned cart", run.Outcome(""), heddle.Succeeded)
+	want(t, "checkouts", len(sdktest.Calls(e, Checkout)), 1)
+}
+
+func TestLedger(t *testing.T) {
+	e := sdktest.New(t)
+	Ledger.Do(e, ledger)
+	booked, posted := map[string][]int{}, map[string][]int{}
+	Book.Do(e, func(ctx context.Context, entry Entry) error {
+		if entry.Cents%7 == 0 && heddle.JobInfo(ctx).Attempt == 1 {
+			return errors.New("try again")
+		}
+		booked[entry.Account] = append(booked[entry.Account], entry.Cents)
+		return nil
+	})
+	for cents := range 500 {
+		account := []string{"a", "b"}[cents%2]
+		post(t, e, Entered, Ledger.Job(account, heddle.JobOptions{Unique: account}), Entry{account, cents})
+		if posted[account] = append(posted[account], cents); cents == 10 {
+			e.Drain() // later entries start new runs
+		}
+	}
+	e.Drain()
+	want(t, "booked", booked, posted)
+	want(t, "outcome", e.Find("a").Outcome(""), heddle.Succeeded)
+}
+
+func TestDebounce(t *testing.T) {
+	e := sdktest.New(t)
+	Debounce.Do(e, debounce)
+	start := e.Now()
+	var indexed []time.Duration
+	Index.Do(e, func(context.Context, string) error {
+		indexed = append(indexed, e.Now().Sub(start).Round(time.Second))
+		return nil
+	})
+	for range 16 { // the last edit is at 5m15s
+		post(t, e, Edited, Debounce.Job("doc", heddle.JobOptions{Unique: "doc"}), none)
+		e.Advance(21 * time.Second)
+	}
+	e.Advance(time.Hour)
+	want(t, "indexed after", indexed, "[5m0s 5m45s]")
+}
+
+func TestCollect(t *testing.T) {
+	e := sdktest.New(t)
+	Collect.Do(e, collect)
+	sdktest.Stub(e, Upload, none)
+	var rows []string
+	for i := range 250 {
+		rows = append(rows, fmt.Sprint(i))
+		post(t, e, Row, Collect.Job(none, heddle.JobOptions{Unique: "rows"}), rows[i])
+	}
+	e.Advance(9 * time.Second)
+	want(t, "full uploads", len(sdktest.Calls(e, Upload)), 2)
+	e.Advance(time.Second)
+	want(t, "uploads", sdktest.Calls(e, Upload), slices.Collect(slices.Chunk(rows, 100)))
+}
+
+func TestAgent(t *testing.T) {
+	e := sdktest.New(t)
+	Agent.Handle(e, agent)
+	sdktest.Stub(e, Tool, "done")
+	turns := []Turn{
+		{Text: "look", Tools: []string{"ls", "du"}},
+		{Text: "delete all", Tools: []string{"delete all"}, Risky: true},
+		{Text: "delete most", Tools: []string{"delete most"}, Risky: true},
+		{Text: "delete logs", Tools: []string{"delete logs"}, Risky: true},
+		{Text: "there is room now"},
+	}
+	askModel = func(context.Context, []string) (turn Turn, _ error) {
+		turn, turns = turns[0], turns[1:]
+		return turn, nil
+	}
+	run := e.Submit(Agent.Job([]string{"make room"}))
+	e.Drain()
+	run.Reject("allowed", "too much")
+	e.Advance(day) // nobody answers the second question
+	run.Approve("allowed#3", heddle.Decision{By: "grace"})
+	e.Drain()
+	want(t, "answer", sdktest.Result(run, Agent, ""), "there is room now")
+	want(t, "tools", sdktest.Calls(e, Tool), []string{"ls", "du", "delete logs"})
+	chat := strings.Join(sdktest.Published[[]string](run, ""), "\n")
+	if strings.Count(chat, "Not allowed") != 2 || !strings.Contains(chat, "too much") {
+		t.Errorf("the model was told:\n%s", chat)
+	}
+}
