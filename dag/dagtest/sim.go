@@ -102,9 +102,9 @@ func (s *Sim) Starts(id dag.ID) int { return s.starts[id] }
 // Rounds is how often regions had to be loaded further, over all events.
 func (s *Sim) Rounds() int { return s.rounds }
 
-// Ready lists the released jobs that nobody runs.
+// Ready lists the released jobs that nobody runs, apart from parked flows.
 func (s *Sim) Ready() []dag.ID {
-	return s.jobs(func(n *dag.Node) bool { return n.State == dag.Released && !n.Running })
+	return s.jobs(func(n *dag.Node) bool { return n.State == dag.Released && !n.Running && !n.Parked })
 }
 
 // Running lists the jobs under way.
@@ -125,7 +125,7 @@ func (s *Sim) jobs(want func(*dag.Node) bool) []dag.ID {
 // Start leases a released job.
 func (s *Sim) Start(id dag.ID) error {
 	n := &s.nodes[id]
-	if n.IsBatch || n.State != dag.Released || n.Running {
+	if n.IsBatch || n.State != dag.Released || n.Running || n.Parked {
 		return fmt.Errorf("node %d is not available", id)
 	}
 	n.Running = true
@@ -135,6 +135,9 @@ func (s *Sim) Start(id dag.ID) error {
 // Stop takes the lease of a running job back, uncounted.
 func (s *Sim) Stop(id dag.ID) { s.nodes[id].Running = false }
 
+// Begin notes that a round of a flow has stored something. From then on, a cancel lets the flow undo its work.
+func (s *Sim) Begin(flow dag.ID) { s.nodes[flow].Begun = true }
+
 // Apply decides events and carries the changes out.
 func (s *Sim) Apply(events ...dag.Event) (dag.Decision, error) {
 	decision, err := s.Decide(events...)
@@ -142,7 +145,7 @@ func (s *Sim) Apply(events ...dag.Event) (dag.Decision, error) {
 		return dag.Decision{}, err
 	}
 	for i, e := range events {
-		if e.Kind == dag.Append && !slices.Contains(decision.Dropped, i) {
+		if (e.Kind == dag.Append || e.Kind == dag.Call) && !slices.Contains(decision.Dropped, i) {
 			s.connect(e.Edges)
 		}
 	}
@@ -248,6 +251,8 @@ func (s *Sim) change(c dag.Change) error {
 			return fmt.Errorf("node %d is released without saying so", n.ID)
 		case was.State == dag.Ended && n.State == dag.Ended && was.Outcome != n.Outcome && !c.Reset:
 			return fmt.Errorf("node %d has another outcome without a reset", n.ID)
+		case was.Parked && n.State == dag.Released && !n.Parked && !c.Woken:
+			return fmt.Errorf("flow %d is woken without saying so", n.ID)
 		case n.Life < was.Life:
 			return fmt.Errorf("node %d goes back to life %d", n.ID, n.Life)
 		case was.Cascade != n.Cascade && n.Cascade != dag.NoCascade && !c.Cascade:

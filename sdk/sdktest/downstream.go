@@ -24,10 +24,8 @@ func (r *Run) forgetInputs(was []dag.Node, d dag.Decision) error {
 		id := dag.ID(i)
 		if j.addedBy != 0 && !j.outdated && (again[j.addedBy] || r.jobs[j.addedBy].outdated) {
 			j.outdated = true
-			if batch := was[id].Batch; j.name != "" && batch == was[j.addedBy].Batch {
-				delete(r.names[batch], j.name)
-				j.name = fmt.Sprint(j.name, "~", i)
-				r.names[batch][j.name] = id
+			if j.name != "" && was[id].Batch == was[j.addedBy].Batch {
+				r.freeName(id)
 			}
 		}
 		if j.outdated {
@@ -36,4 +34,12 @@ func (r *Run) forgetInputs(was []dag.Node, d dag.Decision) error {
 	}
 	_, err := r.apply(drop)
 	return err
+}
+
+// freeName renames a node, so that a new one can have its name.
+func (r *Run) freeName(id dag.ID) {
+	j, names := r.jobs[id], r.names[r.sim.Node(id).Batch]
+	delete(names, j.name)
+	j.name = fmt.Sprint(j.name, "~", int(id))
+	names[j.name] = id
 }

@@ -55,7 +55,7 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 func (r *Run) await(q *queue, id dag.ID, due time.Time) {
 	j := r.jobs[id]
 	j.expires = j.deadline
-	if wait := j.spec.GetOptions().GetWaitTimeout().AsDuration(); wait > 0 && (j.expires.IsZero() || due.Add(wait).Before(j.expires)) {
+	if wait := j.spec.GetOptions().GetWaitTimeout().AsDuration(); wait > 0 && !r.sim.Node(id).Begun && (j.expires.IsZero() || due.Add(wait).Before(j.expires)) {
 		j.expires = due.Add(wait)
 	}
 	r.queue(q, id, due)

@@ -2,34 +2,22 @@ package sdktest
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/retry"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
-
-// handle sets a handler with a fixed end.
-func (e *Engine) handle(kind string, result any, err error) {
-	e.Register(kind, func(context.Context, []byte) ([]byte, error) {
-		if err != nil {
-			return nil, err
-		}
-		if _, none := result.(heddle.None); none {
-			return nil, nil
-		}
-		return json.Marshal(result)
-	})
-}
 
 // execute runs a job whose time has come.
 func (r *Run) execute(id dag.ID) {
@@ -39,20 +27,27 @@ func (r *Run) execute(id dag.ID) {
 		r.wake(id)
 		return
 	}
-	if r.expired(id) || r.heldBack(id) {
+	if j.flow != nil && r.alarm(id) || r.expired(id) || r.heldBack(id) {
 		return
 	}
 	h := e.handlers[j.spec.GetKind()]
-	if h == nil {
+	if name, is := strings.CutPrefix(j.spec.GetKind(), flow.Prefix); h == nil && is {
+		e.t.Fatalf("sdktest: no function for the flow %q; register one with FlowKind.Handle or sdktest.Stub", name)
+	} else if h == nil {
 		e.t.Fatalf("sdktest: no handler for kind %q; register one with Kind.Handle or sdktest.Stub", j.spec.GetKind())
 	}
 	if err := r.sim.Start(id); err != nil {
 		e.t.Fatalf("sdktest: %v", err)
 	}
 	r.count(id, 1)
-	e.calls[j.spec.GetKind()] = append(e.calls[j.spec.GetKind()], slices.Clone(j.spec.GetArgs()))
+	if args, first := j.called(); first {
+		e.calls[j.spec.GetKind()] = append(e.calls[j.spec.GetKind()], slices.Clone(args))
+	}
 	a := &attempt.Attempt{Lease: r.lease(id), Backend: backend{r, id}, Log: e.log}
 	limit, over := attempt.Limit(a.Lease)
+	if j.flow != nil { // the round applies the limit to each step
+		limit = 0
+	}
 	run := begin(attempt.With(e.t.Context(), a), limit, over, e.now)
 	defer run.stop()
 	j.running = run
@@ -62,6 +57,10 @@ func (r *Run) execute(id dag.ID) {
 		e.mu.Lock()
 		j.running = nil
 		r.count(id, -1)
+		if j.flow != nil {
+			r.roundEnded(id, a, answer, cause)
+			return
+		}
 		if over := run.start.Add(run.limit); errors.Is(cause, heddle.ErrTimeout) && over.After(e.now) {
 			e.now = over
 		}
@@ -93,11 +92,11 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 		queue = "default"
 	}
 	var left *durationpb.Duration
-	if !j.deadline.IsZero() {
+	if !j.deadline.IsZero() && j.flow == nil {
 		left = durationpb.New(j.deadline.Sub(r.e.now))
 	}
 	return &heddlev1.Lease{
-		DeadlineIn: left,
+		DeadlineIn: left, Flow: j.flow != nil,
 		WorkflowId: r.id[:], Node: int32(id), Lease: uint64(j.turn), Kind: j.spec.GetKind(), Queue: queue, Name: j.name,
 		Attempt: int32(j.attempt + 1), MaxAttempts: int32(j.attempt - j.tries + retry.Attempts(j.spec.GetOptions().GetRetry())),
 		Args: j.spec.GetArgs(), Options: opts, Batch: int32(n.Batch), Lone: r.alone(), Priority: r.priority(id),
@@ -140,6 +139,9 @@ func (r *Run) succeeded(id dag.ID, then *heddlev1.Graph) error {
 		_, err := r.apply(report)
 		return err
 	}
+	if r.sim.Node(id).Call {
+		return fmt.Errorf("%w: a job that a flow has started cannot add nodes with Then; start it inside Flow.Batch", heddle.ErrRefused)
+	}
 	return r.grow(id, then, report)
 }
 
@@ -167,21 +169,29 @@ func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, end ...dag.Event) error {
 		j.addedBy = job.ID
 	}
 	if _, err = r.apply(events...); err != nil {
-		for i, spec := range wire.GetNodes() {
-			delete(r.names, first+dag.ID(i))
-			if graph.Nodes[i].Batch == batch {
-				delete(r.names[batch], spec.GetName())
-			}
-		}
-		r.jobs = r.jobs[:before]
+		r.unrecord(graph, batch, first)
 	}
 	return err
+}
+
+// unrecord forgets new nodes that the rules have not taken.
+func (r *Run) unrecord(g *dag.Graph, batch, first dag.ID) {
+	for i, def := range g.Nodes {
+		delete(r.names, first+dag.ID(i))
+		if def.Batch == batch {
+			delete(r.names[batch], def.Name)
+		}
+	}
+	r.jobs = r.jobs[:first]
 }
 
 // end writes an outcome to which no handler came.
 func (r *Run) end(id dag.ID, o dag.Outcome) {
 	r.e.t.Helper()
 	r.jobs[id].turn++
+	if r.isSingle(id) {
+		r.startNext()
+	}
 	if _, err := r.apply(dag.Event{Kind: dag.Report, Node: id, Outcome: o}); err != nil {
 		r.e.t.Fatalf("sdktest: end of node %d: %v", id, err)
 	}
@@ -205,7 +215,11 @@ func (b backend) Results(_ context.Context, path string, each func(*heddlev1.Res
 func (b backend) results(path string) (*heddlev1.ResultsResponse, error) {
 	r := b.r
 	defer r.e.lock()()
-	id, err := r.resolve(r.sim.Node(b.id).Batch, path)
+	scope := b.id // a flow sees its own calls first
+	if r.jobs[b.id].flow == nil {
+		scope = r.sim.Node(b.id).Batch
+	}
+	id, err := r.resolve(scope, path)
 	if err != nil {
 		return nil, err
 	}

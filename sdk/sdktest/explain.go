@@ -12,11 +12,15 @@ import (
 
 // Explain says why the job at the path is not running, with the codes of
 // heddle.Run.Explain. For a batch or a workflow it explains the jobs in it that
-// have not ended or, if there are none, which batches are open.
+// have not ended or, if there are none, which batches are open. For a flow it
+// says what that is waiting for.
 func (r *Run) Explain(path string) []heddle.Reason {
 	r.e.t.Helper()
 	defer r.e.lock()()
-	id := r.find(path)
+	return r.explainAll(r.find(path))
+}
+
+func (r *Run) explainAll(id dag.ID) []heddle.Reason {
 	if n := r.sim.Node(id); !n.IsBatch || n.State == dag.Ended {
 		return r.explain(id)
 	}
@@ -37,6 +41,53 @@ func (r *Run) Explain(path string) []heddle.Reason {
 		}
 	}
 	return all
+}
+
+// explainParked says what a flow is waiting for, and why those of its calls have not ended.
+func (r *Run) explainParked(id dag.ID) []heddle.Reason {
+	f := r.jobs[id].flow
+	var events []string
+	var nodes []int
+	for _, call := range f.awaits {
+		events, nodes = append(events, r.called(call)), append(nodes, int(call))
+	}
+	for _, signal := range f.listens {
+		events = append(events, fmt.Sprintf("a message of the signal %q", signal))
+	}
+	if !f.until.IsZero() {
+		events = append(events, fmt.Sprintf("the time %s, in %s", f.until.Format(time.RFC3339), f.until.Sub(r.e.now).Round(time.Millisecond)))
+	}
+	code := "call"
+	switch {
+	case len(events) == 0:
+		events = []string{"its calls to end"}
+	case len(f.listens) > 0:
+		code = "signal"
+	case len(nodes) == 0:
+		code = "time"
+	}
+	all := []heddle.Reason{{Code: code, Text: r.called(id) + " is waiting for " + strings.Join(events, " or "), Nodes: nodes}}
+	for _, call := range f.awaits {
+		all = append(all, r.explainAll(call)...)
+	}
+	return all
+}
+
+// parkedIn says in one line what the first flows in a node are waiting for.
+func (r *Run) parkedIn(id dag.ID) string {
+	const most = 5
+	var texts []string
+	for _, n := range r.sim.Nodes() {
+		if !n.Parked || len(texts) >= most || !r.inside(n.ID, id) {
+			continue
+		}
+		for _, reason := range r.explainParked(n.ID) {
+			if len(texts) < most && !slices.Contains(texts, reason.Text) {
+				texts = append(texts, reason.Text)
+			}
+		}
+	}
+	return strings.Join(texts, "; ")
 }
 
 // inside tells whether a node lies in a batch, at any depth.
@@ -62,6 +113,8 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 		return one("ended", "%s has ended: %s", r.called(id), n.Outcome)
 	case n.Running:
 		return one("running", "%s is running", r.called(id))
+	case n.Parked:
+		return r.explainParked(id)
 	case n.State == dag.Released && j.wait.GetSignal() != "":
 		return one("signal", "%s is waiting for the signal %q", r.called(id), j.wait.GetSignal())
 	case n.State == dag.Released && j.wait.GetQuestion() != nil:
@@ -100,6 +153,10 @@ func (r *Run) called(id dag.ID) string {
 		return "the workflow"
 	case n.IsBatch:
 		what = "batch"
+	case r.isSingle(id):
+		return "the flow"
+	case n.Flow:
+		what = "flow"
 	}
 	if path := r.path(id); path != "" {
 		return fmt.Sprintf("%s %q", what, path)
@@ -110,7 +167,7 @@ func (r *Run) called(id dag.ID) string {
 // path is where a node is found; empty if it, or a batch around it, has no name.
 func (r *Run) path(id dag.ID) string {
 	var names []string
-	for at := id; at != dag.Root; at = r.sim.Node(at).Batch {
+	for at := id; at != dag.Root && !r.isSingle(at); at = r.sim.Node(at).Batch {
 		if r.jobs[at].name == "" {
 			return ""
 		}

@@ -173,7 +173,7 @@ func (e *Engine) lookAgain() {
 	e.limits.full = false
 	for i := range e.waiting {
 		en := &e.waiting[i]
-		if j := en.run.jobs[en.node]; j.full != "" && j.turn == en.turn {
+		if j := en.job; j.full != "" && j.turn == en.turn {
 			en.due, j.due = e.now, e.now
 		}
 	}

@@ -11,6 +11,7 @@ import (
 type entry struct {
 	run      *Run
 	node     dag.ID
+	job      *job
 	due      time.Time
 	priority int32
 	order    int // of its being queued
@@ -50,8 +51,10 @@ func (q *queue) Pop() any {
 func (q *queue) prune() {
 	for len(*q) > 0 {
 		en := (*q)[0]
-		if n := en.run.sim.Node(en.node); n.State == dag.Released && !n.Running && en.run.jobs[en.node].turn == en.turn {
-			return
+		if en.job.turn == en.turn {
+			if n := en.run.sim.Node(en.node); n.State == dag.Released && !n.Running {
+				return
+			}
 		}
 		heap.Pop(q)
 	}

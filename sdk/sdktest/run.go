@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/dag/dagtest"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -22,7 +24,11 @@ import (
 
 // Run is a submitted workflow. Nodes are addressed by their path from the root,
 // such as "emails/render". The empty path is the workflow itself or, if a
-// single job was submitted, that job.
+// single job or flow was submitted, that one.
+//
+// The calls of a flow lie below it, under their names: "orders/sell/charge", or
+// just "charge" if the flow was submitted alone. If such a flow returns Again, the
+// Run becomes the new run, and has its ID and its calls.
 type Run struct {
 	*state
 	submitted string
@@ -32,6 +38,7 @@ type Run struct {
 type state struct {
 	e       *Engine
 	id      uuid.UUID
+	origin  uuid.UUID // of the first of the runs that Again has led to this one
 	lone    bool
 	headers map[string]string
 	sim     *dagtest.Sim
@@ -50,6 +57,7 @@ type job struct {
 	priority int32              // own one; 0: inherits
 	spec     *heddlev1.JobSpec  // nil: it waits
 	wait     *heddlev1.WaitSpec // nil: it runs
+	flow     *flowState         // nil: it is not a flow
 	sent     *sent              // before it began to wait
 	turn     int                // outcomes written and lives begun
 	attempt  int                // counted, over all lives
@@ -58,6 +66,7 @@ type job struct {
 	expires  time.Time // when it fails unless it has started: the deadline, or the end of its WaitTimeout
 	due      time.Time // when it runs next
 	again    bool      // because an attempt failed
+	endedAt  time.Time
 	result   []byte
 	err      string
 	steps    map[string][]byte // results of its handler's steps
@@ -82,13 +91,16 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 	}
 	r := &Run{submitted: "created", state: &state{
 		e: e, id: id, headers: s.GetHeaders(), created: e.now, names: make(map[dag.ID]map[string]dag.ID), keys: make(map[string]bool),
-		jobs:   []*job{{priority: s.GetRoot().GetPriority()}},
+		origin: id, jobs: []*job{{priority: s.GetRoot().GetPriority()}},
 		unique: &heddlev1.Submission{Unique: s.GetUnique(), UniqueFor: s.GetUniqueFor(), FreeOnFailure: s.GetFreeOnFailure()},
 	}}
 	wire := s.GetGraph()
 	if j := s.GetJob(); j != nil {
 		r.lone = true
 		wire = &heddlev1.Graph{Nodes: []*heddlev1.NodeSpec{{Node: &heddlev1.NodeSpec_Job{Job: j}}}}
+	} else if f := s.GetFlow(); f != nil {
+		r.lone = true
+		wire = &heddlev1.Graph{Nodes: []*heddlev1.NodeSpec{{Node: &heddlev1.NodeSpec_Flow{Flow: f}}}}
 	}
 	graph, err := r.graph(wire, dag.Root)
 	if err != nil {
@@ -117,11 +129,11 @@ func (r *Run) start() {
 func (r *Run) graph(wire *heddlev1.Graph, batch dag.ID) (*dag.Graph, error) {
 	g := &dag.Graph{}
 	for i, spec := range wire.GetNodes() {
-		if n := len(spec.GetJob().GetArgs()); n > attempt.MaxResult {
+		if n := len(flow.Spec(spec).GetArgs()); n > attempt.MaxResult {
 			return nil, fmt.Errorf("%w: args: %d bytes are over the limit of %d", heddle.ErrInvalid, n, attempt.MaxResult)
 		}
 		def := dag.Def{
-			Name: spec.GetName(), Kind: spec.GetJob().GetKind(), Batch: dag.ID(spec.GetContainer()), IsBatch: spec.GetBatch() != nil,
+			Name: spec.GetName(), Kind: flow.Spec(spec).GetKind(), Flow: spec.GetFlow() != nil, Batch: dag.ID(spec.GetContainer()), IsBatch: spec.GetBatch() != nil,
 			Join: spec.GetJoin(), Hold: spec.GetHold(), Cleanup: spec.GetCleanup(), Wait: spec.GetWait() != nil, Open: spec.GetBatch().GetOpen(),
 			Tolerance: dag.Tolerance{Count: spec.GetBatch().GetToleranceCount(), Percent: spec.GetBatch().GetTolerancePercent()},
 		}
@@ -152,7 +164,11 @@ func (r *Run) graph(wire *heddlev1.Graph, batch dag.ID) (*dag.Graph, error) {
 func (r *Run) record(wire *heddlev1.Graph, g *dag.Graph, first dag.ID) {
 	for i, spec := range wire.GetNodes() {
 		id := first + dag.ID(i)
-		j := &job{name: spec.GetName(), spec: spec.GetJob(), wait: spec.GetWait(), priority: spec.GetJob().GetPriority()}
+		j := &job{name: spec.GetName(), spec: spec.GetJob(), wait: spec.GetWait(), priority: flow.Spec(spec).GetPriority()}
+		if spec.GetFlow() != nil {
+			j.spec, j.flow = proto.CloneOf(spec.GetFlow()), &flowState{}
+			j.spec.Kind = flow.Prefix + j.spec.GetKind()
+		}
 		if spec.GetBatch() != nil {
 			j.priority = spec.GetBatch().GetPriority()
 		}
@@ -174,7 +190,7 @@ func (r *Run) record(wire *heddlev1.Graph, g *dag.Graph, first dag.ID) {
 // resolve finds a node by its path, from a batch outwards.
 func (r *Run) resolve(scope dag.ID, path string) (dag.ID, error) {
 	if path == "" {
-		if r.alone() {
+		if r.alone() || r.isSingle(1) {
 			return 1, nil
 		}
 		return dag.Root, nil
@@ -196,6 +212,9 @@ func (r *Run) resolve(scope dag.ID, path string) (dag.ID, error) {
 }
 
 func (r *Run) below(batch dag.ID, path string) (dag.ID, bool) {
+	if batch == dag.Root && r.isSingle(1) {
+		batch = 1
+	}
 	for part := range strings.SplitSeq(path, "/") {
 		id, ok := r.names[batch][part]
 		if !ok {
@@ -237,7 +256,7 @@ func (r *Run) queue(q *queue, id dag.ID, due time.Time) {
 	}
 	j.due, j.again, j.full = due, q == &r.e.retries, ""
 	r.e.order++
-	heap.Push(q, entry{run: r, node: id, due: due, priority: r.priority(id), order: r.e.order, turn: j.turn})
+	heap.Push(q, entry{run: r, node: id, job: j, due: due, priority: r.priority(id), order: r.e.order, turn: j.turn})
 }
 
 // priority is the job's own, else that of the nearest batch that has one, else 2.
@@ -257,6 +276,12 @@ func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
 		return d, err
 	}
 	for _, c := range d.Changes {
+		if j := r.jobs[c.Node.ID]; c.Node.State != dag.Ended {
+			j.endedAt = time.Time{}
+		} else if c.Reset || j.endedAt.IsZero() {
+			j.endedAt = r.e.now
+			r.callEnded(c.Node)
+		}
 		if c.Node.IsBatch {
 			continue
 		}
@@ -275,6 +300,9 @@ func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
 		if c.Node.State == dag.Released && (c.Released || c.Reset) {
 			r.release(c.Node.ID)
 		}
+		if c.Node.Flow {
+			r.flowChanged(&c)
+		}
 	}
 	r.free()
 	return d, nil
@@ -284,7 +312,7 @@ func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
 func (r *Run) ID() string { return r.id.String() }
 
 // Outcome returns the outcome of the node at the path, or zero if it has not
-// ended.
+// ended. The path may also name a step or a wait that a flow has stored.
 func (r *Run) Outcome(path string) heddle.Outcome {
 	r.e.t.Helper()
 	defer r.e.lock()()
@@ -293,6 +321,9 @@ func (r *Run) Outcome(path string) heddle.Outcome {
 
 func (r *Run) outcome(path string) heddle.Outcome {
 	r.e.t.Helper()
+	if c := r.nodeless(path); c != nil {
+		return heddle.Outcome(c.GetOutcome())
+	}
 	n := r.sim.Node(r.find(path))
 	if n.State != dag.Ended {
 		return 0
@@ -300,10 +331,13 @@ func (r *Run) outcome(path string) heddle.Outcome {
 	return n.Outcome
 }
 
-// Error returns the last error of the job at the path.
+// Error returns the last error of the job, flow or step at the path.
 func (r *Run) Error(path string) string {
 	r.e.t.Helper()
 	defer r.e.lock()()
+	if c := r.nodeless(path); c != nil {
+		return c.GetError()
+	}
 	return r.jobs[r.findJob(path)].err
 }
 
@@ -311,8 +345,10 @@ func (r *Run) Error(path string) string {
 func (r *Run) find(path string) dag.ID {
 	r.e.t.Helper()
 	id, err := r.resolve(dag.Root, path)
-	if err != nil {
-		r.e.t.Fatalf("sdktest: %v", err)
+	if err != nil && r.nodeless(path) != nil {
+		r.e.t.Fatalf("sdktest: %q is a step or a wait of a flow, and has no node; name the flow instead", path)
+	} else if err != nil {
+		r.e.t.Fatalf("sdktest: %v%s", err, r.callsNear(path))
 	}
 	return id
 }
@@ -335,12 +371,22 @@ func (r *Run) Want(outcomes map[string]heddle.Outcome) {
 		want := outcomes[path]
 		if got := r.outcome(path); got != want {
 			text := fmt.Sprintf("%q: %s, want %s", path, word(got), word(want))
-			if err := r.jobs[r.find(path)].err; err != "" {
-				text += ": " + err
+			if why := r.why(path); why != "" {
+				text += ": " + why
 			}
 			r.e.t.Error(text)
 		}
 	}
+}
+
+// why returns the last error at a path, or else what the flows there are waiting for.
+func (r *Run) why(path string) string {
+	r.e.t.Helper()
+	if c := r.nodeless(path); c != nil {
+		return c.GetError()
+	}
+	id := r.find(path)
+	return cmp.Or(r.jobs[id].err, r.parkedIn(id))
 }
 
 func word(o heddle.Outcome) string {
@@ -356,10 +402,14 @@ func word(o heddle.Outcome) string {
 func (r *Run) Retry(paths ...string) { r.each(dag.Event{Kind: dag.Retry}, paths) }
 
 // RetryDownstream is Retry with [heddle.RetryOptions.Downstream]: what has run after the nodes
-// runs again, too. A wait that has succeeded waits again.
+// runs again, too. A wait that has succeeded waits again. If the path names a call of a flow that
+// has ended, the flow forgets that call and all later ones, and runs again from there.
 func (r *Run) RetryDownstream(paths ...string) {
 	r.each(dag.Event{Kind: dag.Retry, Downstream: true}, paths)
 }
+
+// RetryFresh is Retry with [heddle.RetryOptions.Fresh]: jobs forget their steps, and flows all their calls.
+func (r *Run) RetryFresh(paths ...string) { r.each(dag.Event{Kind: dag.Retry, Fresh: true}, paths) }
 
 // Cancel cancels the nodes at the paths or, without paths, the workflow. The
 // context of a running handler ends with ErrCancelled.
@@ -368,6 +418,14 @@ func (r *Run) Cancel(paths ...string) {
 		paths = []string{""}
 	}
 	r.each(dag.Event{Kind: dag.Cancel}, paths)
+}
+
+// ForceCancel is Cancel, but also cancels the nodes that clean up. Flows end without their Undo functions.
+func (r *Run) ForceCancel(paths ...string) {
+	if len(paths) == 0 {
+		paths = []string{""}
+	}
+	r.each(dag.Event{Kind: dag.Cancel, Force: true}, paths)
 }
 
 // Seal seals the open batches at the paths or, without paths, the workflow, so
@@ -386,11 +444,12 @@ func (r *Run) each(event dag.Event, paths []string) {
 	r.e.t.Helper()
 	defer r.e.lock()()
 	for _, path := range paths {
-		event.Node = r.find(path)
-		was := slices.Clone(r.sim.Nodes())
-		d, err := r.apply(event)
-		if err == nil && event.Downstream {
-			err = r.forgetInputs(was, d)
+		var err error
+		if id, c := r.callAt(path); c != nil && event.Downstream {
+			err = r.rewind(id, c)
+		} else {
+			event.Node = r.find(path)
+			err = r.command(event)
 		}
 		if err != nil {
 			r.e.t.Fatalf("sdktest: %q: %v", path, err)
@@ -400,13 +459,42 @@ func (r *Run) each(event dag.Event, paths []string) {
 	r.stayAlone()
 }
 
-// Result returns the result of the job at the path. The test ends if the job
+// command carries out what somebody asks for. After a retry, jobs and flows forget what no longer holds.
+func (r *Run) command(event dag.Event) error {
+	was := slices.Clone(r.sim.Nodes())
+	d, err := r.apply(event)
+	if err != nil || event.Kind != dag.Retry {
+		return err
+	}
+	for _, c := range d.Changes {
+		n, j := c.Node, r.jobs[c.Node.ID]
+		if !c.Reset || was[n.ID].Outcome == dag.Skipped {
+			continue
+		}
+		if event.Fresh {
+			clear(j.steps)
+		}
+		rewound := event.Force && event.Node == n.ID
+		if n.Begun && n.Total == 0 && (event.Fresh || c.OtherInputs(&was[n.ID]) && !rewound) {
+			j.flow.again = nil
+			if err := r.forget(n.ID, 0, false); err != nil {
+				return err
+			}
+		}
+	}
+	if event.Downstream {
+		return r.forgetInputs(was, d)
+	}
+	return nil
+}
+
+// Result returns the result of the job or flow at the path. The test ends if that
 // did not succeed.
-func Result[A, R any](r *Run, k heddle.Kind[A, R], path string) R {
+func Result[A, R any](r *Run, k AnyKind[A, R], path string) R {
 	r.e.t.Helper()
 	defer r.e.lock()()
 	if o := r.outcome(cmp.Or(path, attempt.SingleJob)); o != heddle.Succeeded {
-		r.e.t.Fatalf("sdktest: result of %q: it %s %s", path, word(o), r.jobs[r.findJob(path)].err)
+		r.e.t.Fatalf("sdktest: result of %q: it %s", path, strings.TrimSuffix(word(o)+": "+r.why(cmp.Or(path, attempt.SingleJob)), ": "))
 	}
 	var v R
 	if raw := r.jobs[r.findJob(path)].result; len(raw) > 0 {

@@ -48,7 +48,6 @@ package sdktest
 import (
 	"bytes"
 	"container/heap"
-	"encoding/json"
 	"log/slog"
 	"sync"
 	"testing"
@@ -79,6 +78,9 @@ type Engine struct {
 	holders  map[string]*holder // by unique key
 	latest   map[string]*Run    // that had the key
 
+	messages  map[messageKey]*message
+	unreached map[string]bool // names of calls that rounds may leave out
+
 	schedules []*Schedule
 	limits    limits
 }
@@ -90,15 +92,17 @@ var _ heddle.Registry = (*Engine)(nil)
 func New(t testing.TB) *Engine {
 	t.Helper()
 	return &Engine{
-		t: t, log: slog.New(slog.NewTextHandler(t.Output(), nil)), now: time.Now(),
+		t: t, log: slog.New(slog.NewTextHandler(t.Output(), nil)), now: time.Now().Truncate(time.Microsecond), // flows count in those
 		handlers: make(map[string]heddle.HandlerFunc), calls: make(map[string][][]byte),
 		holders: make(map[string]*holder), latest: make(map[string]*Run),
+		messages: make(map[messageKey]*message), unreached: make(map[string]bool),
 		limits: limits{rules: make(map[string]heddle.Limit), put: make(map[string]heddle.Limit), used: make(map[string]*used)},
 	}
 }
 
 // Register sets the handler of a kind; Kind.Handle and Kind.Do call it. Unlike
-// on a worker, a later handler replaces an earlier one.
+// on a worker, a later handler replaces an earlier one. Flows that are under way
+// continue with the new function, as after a deploy.
 func (e *Engine) Register(kind string, h heddle.HandlerFunc) {
 	e.t.Helper()
 	if h == nil {
@@ -175,7 +179,8 @@ func (e *Engine) encode(w heddle.Work) (*heddlev1.Submission, []byte) {
 // Drain runs every job that is due, and everything that becomes due because of
 // it. Failed attempts are retried as their policies say: the clock jumps over
 // the delays between attempts, and jobs that become due in that time run too.
-// Jobs that wait for a set time (RunAt, Delay or Snooze) or for room stay for Advance.
+// Jobs that wait for a set time (RunAt, Delay or Snooze) or for room stay for Advance,
+// and so do flows that sleep.
 func (e *Engine) Drain() {
 	e.t.Helper()
 	defer e.lock()()
@@ -242,35 +247,4 @@ func (e *Engine) step(q *queue, n int) {
 		e.now = en.due
 	}
 	en.run.execute(en.node)
-}
-
-// Stub gives a kind a handler that does nothing but return the result.
-func Stub[A, R any](e *Engine, k heddle.Kind[A, R], result R) {
-	e.handle(k.Name(), result, nil)
-}
-
-// Fail gives a kind a handler that returns the error.
-func Fail[A, R any](e *Engine, k heddle.Kind[A, R], err error) {
-	e.t.Helper()
-	if err == nil {
-		e.t.Fatalf("sdktest: Fail of kind %q with a nil error; use Stub for a handler that succeeds", k.Name())
-	}
-	e.handle(k.Name(), nil, err)
-}
-
-// Calls returns the arguments of every call to the handler of a kind, in order
-// and including retries.
-func Calls[A, R any](e *Engine, k heddle.Kind[A, R]) []A {
-	e.t.Helper()
-	defer e.lock()()
-	all := make([]A, len(e.calls[k.Name()]))
-	for i, raw := range e.calls[k.Name()] {
-		if len(raw) == 0 {
-			continue
-		}
-		if err := json.Unmarshal(raw, &all[i]); err != nil {
-			e.t.Fatalf("sdktest: arguments of kind %q: %v", k.Name(), err)
-		}
-	}
-	return all
 }

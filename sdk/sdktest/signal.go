@@ -23,15 +23,22 @@ type sent struct {
 // another value.
 func Send[T any](r *Run, s heddle.Signal[T], path string, value T) {
 	r.e.t.Helper()
-	body, err := json.Marshal(value)
-	if err != nil {
-		r.e.t.Fatalf("sdktest: signal %q: %v", s.Name(), err)
-	}
-	if _, none := any(value).(heddle.None); none {
-		body = nil
-	}
+	body := r.e.value(s.Name(), value)
 	defer r.e.lock()()
 	r.signal(path, s.Name(), sent{value: body}, dag.Succeeded)
+}
+
+// value encodes what is sent with a signal.
+func (e *Engine) value(signal string, v any) []byte {
+	e.t.Helper()
+	if _, none := v.(heddle.None); none {
+		return nil
+	}
+	body, err := json.Marshal(v)
+	if err != nil {
+		e.t.Fatalf("sdktest: signal %q: %v", signal, err)
+	}
+	return body
 }
 
 // Reject makes the node at the path, which waits for a signal or a decision, fail with this reason.
@@ -73,6 +80,8 @@ func (r *Run) signal(path, name string, s sent, want dag.Outcome) {
 	id := r.find(path)
 	j, n := r.jobs[id], r.sim.Node(id)
 	switch waits := j.wait.GetSignal(); {
+	case j.flow != nil:
+		r.e.t.Fatalf("sdktest: %s has a mailbox, and is not a node that waits; use sdktest.Post", r.called(id))
 	case !forSomebody(j.wait):
 		r.e.t.Fatalf("sdktest: %s does not wait for a signal", r.called(id))
 	case name != "" && waits == "":

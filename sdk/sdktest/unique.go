@@ -23,19 +23,13 @@ type holder struct {
 func (e *Engine) once(s *heddlev1.Submission) (*Run, error) {
 	e.t.Helper()
 	key, how, from := s.GetUnique(), s.GetOnConflict(), header.TakeOrigin(s)
-	work := "workflow " + s.GetName()
-	if job := s.GetJob(); job != nil {
-		work = "job " + job.GetKind()
-	}
+	work := workOf(s)
 	r, err := e.begin(s)
 	if err != nil {
 		return nil, err
 	}
 	r.work = work
-	h := e.holders[key]
-	if h != nil && h.run.over() && !e.now.Before(h.until) {
-		h = nil
-	}
+	h := e.holder(key)
 	switch {
 	case h == nil:
 		e.holders[key] = &holder{run: r, until: r.since()}
@@ -68,6 +62,25 @@ func (e *Engine) once(s *heddlev1.Submission) (*Run, error) {
 	return h.run.as("joined"), nil
 }
 
+// workOf names what may join the run of a submission.
+func workOf(s *heddlev1.Submission) string {
+	switch {
+	case s.GetJob() != nil:
+		return "job " + s.GetJob().GetKind()
+	case s.GetFlow() != nil:
+		return "flow " + s.GetFlow().GetKind()
+	}
+	return "workflow " + s.GetName()
+}
+
+// holder returns nil if the key is free.
+func (e *Engine) holder(key string) *holder {
+	if h := e.holders[key]; h != nil && (!h.run.over() || e.now.Before(h.until)) {
+		return h
+	}
+	return nil
+}
+
 // SubmitFrom is Submit for a handler, with its context. As with [heddle.Client.Submit], work
 // under the unique key of the handler's own run starts after that run.
 func (e *Engine) SubmitFrom(ctx context.Context, w heddle.Work) *Run {
@@ -87,7 +100,7 @@ func (e *Engine) SubmitFrom(ctx context.Context, w heddle.Work) *Run {
 // leaving reports whether the holder is being cancelled, and loses the key at its end.
 func (h *holder) leaving() bool {
 	r := h.run
-	cancelled := r.sim.Node(dag.Root).Cancelled || r.lone && r.sim.Node(1).Cancelled
+	cancelled := r.sim.Node(dag.Root).Cancelled || r.lone && (r.sim.Node(1).Cancelled || r.sim.Node(1).Stopping)
 	return cancelled && !r.over() && (h.next != nil || !r.e.now.Before(h.until) || r.unique.GetFreeOnFailure())
 }
 
@@ -99,7 +112,7 @@ func (h *holder) wait(r *Run) *Run {
 	} else {
 		id := h.next.id
 		*h.next.state = *r.state
-		h.next.id = id
+		h.next.id, h.next.origin = id, id
 	}
 	return h.next
 }
@@ -152,8 +165,8 @@ func (r *Run) over() bool { return r.sim.Node(dag.Root).State == dag.Ended }
 
 // begun reports whether a job has started.
 func (r *Run) begun() bool {
-	for _, j := range r.jobs {
-		if j.attempt > 0 || j.running != nil {
+	for id, j := range r.jobs {
+		if j.attempt > 0 || r.sim.Node(dag.ID(id)).Begun || j.running != nil {
 			return true
 		}
 	}

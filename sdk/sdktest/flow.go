@@ -1,0 +1,301 @@
+package sdktest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/heddle-io/heddle/dag"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// flowState is what the engine keeps of a flow between its rounds.
+type flowState struct {
+	calls     []*heddlev1.Call // by place
+	mail      []*message       // oldest first, also those that it has received
+	published []byte
+	again     []byte // the arguments with which it has begun anew in its place; nil: it has not
+	era       int32
+	called    bool // a round has run with its present arguments
+	stopping  bool
+	overdue   bool
+	unreached []int32
+
+	// What it has parked for, and the event that has come first, as in Call.Events.
+	awaits  []dag.ID
+	listens []string
+	until   time.Time
+	wokenBy string
+
+	// How often it has begun anew at one instant, without a message in between.
+	laps   int
+	lapsAt time.Time
+}
+
+// AllowUnreached lets the rounds of flows leave out stored calls with these names, such as a call
+// that a deploy has removed. The name "charge" also stands for "charge#2".
+//
+// Any other stored call that a round does not make again fails the test. That mostly means that the
+// function depends on something outside its calls, or that a deploy has renamed a call or has put a wait before it.
+func (e *Engine) AllowUnreached(names ...string) {
+	defer e.lock()()
+	for _, name := range names {
+		e.unreached[name] = true
+	}
+}
+
+// isSingle reports whether a node is a flow that was submitted alone.
+func (r *Run) isSingle(id dag.ID) bool { return id == 1 && r.lone && r.jobs[1].flow != nil }
+
+// alarm stops a flow whose deadline is over, or wakes one whose timer is. It reports whether it has done either.
+func (r *Run) alarm(id dag.ID) bool {
+	r.e.t.Helper()
+	switch j, n := r.jobs[id], r.sim.Node(id); {
+	case n.Begun && !j.deadline.IsZero() && !r.e.now.Before(j.deadline):
+		j.flow.overdue = true
+		r.must(dag.Event{Kind: dag.Cancel, Node: id})
+	case n.Parked:
+		r.must(dag.Event{Kind: dag.Wake, Node: id})
+	default:
+		return false
+	}
+	return true
+}
+
+// must applies an event that the rules have no reason to refuse.
+func (r *Run) must(event dag.Event) {
+	r.e.t.Helper()
+	if _, err := r.apply(event); err != nil {
+		r.e.t.Fatalf("sdktest: %s: %v", r.called(event.Node), err)
+	}
+}
+
+// flowChanged follows what the rules have done to a flow.
+func (r *Run) flowChanged(c *dag.Change) {
+	n, j := &c.Node, r.jobs[c.Node.ID]
+	f := j.flow
+	if c.Reset {
+		f.overdue, f.wokenBy = false, ""
+	}
+	if n.Stopping && !f.stopping {
+		for _, m := range f.mail {
+			m.start = nil
+		}
+	}
+	if f.stopping = n.Stopping; n.Stopping || n.Cancelled {
+		j.deadline, j.expires = time.Time{}, time.Time{}
+	}
+	if n.Cancelled && n.Parked {
+		j.turn++ // its timer no longer counts
+	}
+	if !n.Parked || n.Cancelled {
+		f.awaits, f.listens, f.until = nil, nil, time.Time{}
+	}
+	if c.Woken {
+		r.await(&r.e.waiting, n.ID, r.e.now)
+	}
+}
+
+// callEnded notes the end of a node that a flow is waiting for. A flow comes before its calls in the changes
+// of a decision, so this cannot look at what it has parked for.
+func (r *Run) callEnded(n dag.Node) {
+	if n.Call {
+		r.jobs[n.Batch].flow.happened("call:"+r.jobs[n.ID].name, r.e.now)
+	}
+}
+
+// openFirst returns the First in which the flow is waiting, or nil.
+func (f *flowState) openFirst() *heddlev1.Call {
+	if n := len(f.calls); n > 0 && f.calls[n-1].GetType() == heddlev1.CallType_CALL_TYPE_FIRST && f.calls[n-1].GetOutcome() == 0 {
+		return f.calls[n-1]
+	}
+	return nil
+}
+
+// happened notes which event of an open First has come first.
+func (f *flowState) happened(event string, now time.Time) {
+	if c := f.openFirst(); f.wokenBy == "" && slices.Contains(c.GetEvents(), event) && (c.GetDueUs() == 0 || now.UnixMicro() < c.GetDueUs()) {
+		f.wokenBy = event
+	}
+}
+
+// roundEnded decides what becomes of a flow after a round, as engine/store/flush_rounds.go does.
+func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Answer, cause error) {
+	e, j := r.e, r.jobs[id]
+	e.t.Helper()
+	end, round := a.End(&answer, cause)
+	var nodes map[int32]int32
+	var err error
+	if round != nil {
+		nodes, err = r.write(id, round)
+	}
+	n := r.sim.Node(id)
+	outcome := dag.Failed
+	switch {
+	case err != nil:
+		r.stuck(id, err.Error())
+	case n.Cancelled && (end.Ending != heddlev1.Ending_ENDING_SUCCEEDED || round.Again != nil):
+		outcome, round, answer.Result = dag.Cancelled, &heddlev1.Round{}, nil
+	case end.Ending == heddlev1.Ending_ENDING_PARKED:
+		r.parkFor(id, round, nodes)
+		return
+	case round == nil:
+		r.stuck(id, end.Error)
+	case end.Ending == heddlev1.Ending_ENDING_SUCCEEDED:
+		outcome = dag.Succeeded
+	case end.Ending == heddlev1.Ending_ENDING_FAILED, end.Ending == heddlev1.Ending_ENDING_SNOOZED:
+		if n.Stopping && !round.GetStopping() {
+			end.After = 0
+		}
+		r.repeatStep(id, end)
+		return
+	case end.Ending == heddlev1.Ending_ENDING_CANCELLED, n.Stopping && !j.flow.overdue:
+		outcome = dag.Cancelled
+	}
+	switch {
+	case n.Total > 0:
+		r.park(id, false, dag.AnyCall)
+	case round.Again != nil && n.Stopping: // the next round sees the cancel
+		r.park(id, true)
+	case round.Again != nil:
+		r.beginAgain(id, round.Again)
+	default:
+		j.attempt++
+		j.result, j.err = answer.Result, end.Error
+		r.end(id, outcome)
+	}
+}
+
+// stuck ends the test because of a round that has stored nothing, and would fail in the same way for ever.
+func (r *Run) stuck(id dag.ID, why string) {
+	r.e.t.Helper()
+	r.sim.Stop(id)
+	r.jobs[id].err = why
+	r.e.t.Fatalf("sdktest: %s cannot continue, and an engine would try it again until its code is changed: %s", r.calledFlow(id), why)
+}
+
+// calledFlow names a flow in a sentence, with its kind.
+func (r *Run) calledFlow(id dag.ID) string {
+	return fmt.Sprintf("%s (%s)", r.called(id), r.jobs[id].spec.GetKind())
+}
+
+// repeatStep lets a flow wait for the next attempt of a step.
+func (r *Run) repeatStep(id dag.ID, end attempt.End) {
+	j, q := r.jobs[id], &r.e.waiting
+	if end.Ending == heddlev1.Ending_ENDING_FAILED {
+		j.attempt, q = j.attempt+1, &r.e.retries
+	}
+	j.err = end.Error
+	r.sim.Stop(id)
+	r.await(q, id, r.e.now.Add(end.After))
+}
+
+// parkFor parks a flow for what its round has named. nodes are those that the round has just added, by place.
+func (r *Run) parkFor(id dag.ID, round *heddlev1.Round, nodes map[int32]int32) {
+	r.e.t.Helper()
+	f, a := r.jobs[id].flow, round.GetAwaited()
+	hasMail := slices.ContainsFunc(f.mail, func(m *message) bool { return !m.taken && slices.Contains(a.GetSignals(), m.signal) })
+	if a == nil || hasMail || r.sim.Node(id).Stopping && !round.GetStopping() {
+		r.park(id, true)
+		return
+	}
+	for _, node := range a.GetNodes() {
+		f.awaits = append(f.awaits, dag.ID(node))
+	}
+	for _, place := range a.GetPlaces() {
+		f.awaits = append(f.awaits, dag.ID(nodes[place]))
+	}
+	if f.listens = a.GetSignals(); a.GetUntilUs() != 0 {
+		f.until = time.UnixMicro(a.GetUntilUs())
+	}
+	r.park(id, false, f.awaits...)
+}
+
+// park ends a round. With due, the next one follows at once.
+func (r *Run) park(id dag.ID, due bool, calls ...dag.ID) {
+	r.e.t.Helper()
+	j := r.jobs[id]
+	j.turn++
+	j.attempt, j.tries, j.err, j.expires = 0, 0, "", j.deadline
+	r.must(dag.Event{Kind: dag.Park, Node: id, Force: due, Members: calls})
+	switch {
+	case !r.sim.Node(id).Parked:
+	case !j.flow.until.IsZero():
+		r.queue(&r.e.waiting, id, j.flow.until)
+	case !j.deadline.IsZero():
+		r.queue(&r.e.waiting, id, j.deadline)
+	}
+}
+
+// checkReached fails the test if a round has left out stored calls that it may not.
+func (r *Run) checkReached(id dag.ID) {
+	f := r.jobs[id].flow
+	var names []string
+	for _, place := range f.unreached {
+		name := f.calls[place].GetName()
+		if plain := strings.TrimSuffix(strings.TrimRight(name, "0123456789"), "#"); !r.e.unreached[name] && !(r.e.unreached[plain] && strings.HasPrefix(name, plain+"#")) {
+			names = append(names, name)
+		}
+	}
+	if len(names) > 0 {
+		r.e.t.Errorf("sdktest: a round of %s has not made its stored calls %q again; keep their names, and take clocks and random numbers from a step; if a deploy is meant to leave them out, call AllowUnreached",
+			r.calledFlow(id), names)
+	}
+}
+
+// callAt finds a stored call by its path, and returns it with its flow. The call is nil if there is none.
+func (r *Run) callAt(path string) (dag.ID, *heddlev1.Call) {
+	id, name := r.flowAround(path)
+	if id != dag.Root {
+		for _, c := range r.jobs[id].flow.calls {
+			if c.GetName() == name {
+				return id, c
+			}
+		}
+	}
+	return id, nil
+}
+
+// flowAround returns the innermost flow on a path, or else the root, and the rest of the path. The name of a step may contain "/".
+func (r *Run) flowAround(path string) (id dag.ID, rest string) {
+	if r.isSingle(1) {
+		id, rest = 1, path
+	}
+	for i := range path {
+		if path[i] != '/' {
+			continue
+		}
+		if at, ok := r.below(dag.Root, path[:i]); ok && r.jobs[at].flow != nil {
+			id, rest = at, path[i+1:]
+		}
+	}
+	return id, rest
+}
+
+// nodeless returns the call at a path if it has an answer of its own, as a step does, and else nil.
+func (r *Run) nodeless(path string) *heddlev1.Call {
+	if _, c := r.callAt(path); c.GetNode() == 0 || c.GetUnfilled() {
+		return c
+	}
+	return nil
+}
+
+// callsNear continues the error about a path with the last calls of the flow in which it was expected.
+func (r *Run) callsNear(path string) string {
+	const most = 20
+	id, _ := r.flowAround(path)
+	if id == dag.Root {
+		return ""
+	}
+	calls := r.jobs[id].flow.calls
+	if len(calls) == 0 {
+		return fmt.Sprintf("; %s has made no calls yet", r.called(id))
+	}
+	var names []string
+	for _, c := range calls[max(0, len(calls)-most):] {
+		names = append(names, c.GetName())
+	}
+	return fmt.Sprintf("; the last calls of %s are %q", r.called(id), names)
+}

@@ -1,0 +1,135 @@
+package sdktest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// maxLaps is how often a flow may begin anew while the clock stands still and it receives no message.
+const maxLaps = 10_000
+
+// beginAgain lets a flow that has returned Again begin anew: as a new run, or in its place in a graph.
+func (r *Run) beginAgain(id dag.ID, args []byte) {
+	e, old := r.e, r.jobs[id]
+	e.t.Helper()
+	f := old.flow
+	if !f.lapsAt.Equal(e.now) || slices.ContainsFunc(f.calls, func(c *heddlev1.Call) bool { return c.GetMessage() != 0 }) {
+		f.laps, f.lapsAt = 0, e.now
+	}
+	if f.laps++; f.laps >= maxLaps {
+		e.t.Fatalf("sdktest: %s has returned Again %d times without waiting for a time or a message; let it sleep, or give its loop an end", r.calledFlow(id), f.laps)
+	}
+	if !r.isSingle(id) {
+		f.again = args
+		if err := r.forget(id, 0, true); err != nil {
+			e.t.Fatalf("sdktest: %s: %v", r.called(id), err)
+		}
+		r.park(id, true)
+		return
+	}
+	for _, j := range r.jobs {
+		j.turn++
+	}
+	next := r.successor(args, func(*message) bool { return true })
+	next.origin = r.origin
+	*r.state = *next.state // so the key, the schedule and every Run have the new run
+	j := r.jobs[1]
+	j.flow.published, j.flow.laps, j.flow.lapsAt = f.published, f.laps, f.lapsAt
+	for _, m := range j.flow.mail {
+		m.run = r
+	}
+	j.deadline, j.expires = old.deadline, old.deadline
+	r.queue(&e.waiting, 1, e.now)
+}
+
+// startNext starts another run of a flow that was submitted alone and is about to end, if it has left
+// messages from PostOrStart unread. The first of them has then had its start.
+func (r *Run) startNext() {
+	e, f := r.e, r.jobs[1].flow
+	e.t.Helper()
+	i := slices.IndexFunc(f.mail, func(m *message) bool { return m.start != nil })
+	h := e.holders[r.unique.GetUnique()]
+	if i < 0 || h == nil || r.sim.Node(1).Cancelled {
+		return
+	}
+	first := f.mail[i]
+	next := r.successor(first.start, func(m *message) bool { return m.start != nil })
+	first.start = nil
+	h.run, e.latest[r.unique.GetUnique()] = next, next
+	for _, s := range e.schedules {
+		if i := slices.IndexFunc(s.runs, func(own *Run) bool { return own.state == r.state }); i >= 0 {
+			s.runs[i] = next
+		}
+	}
+	next.start()
+}
+
+// successor returns a copy of a flow that was submitted alone, with other arguments and with the unread messages that moves picks.
+func (r *Run) successor(args []byte, moves func(*message) bool) *Run {
+	r.e.t.Helper()
+	old := r.jobs[1]
+	spec, s := proto.CloneOf(old.spec), proto.CloneOf(r.unique)
+	spec.Kind, spec.Args, spec.RunAt = strings.TrimPrefix(spec.GetKind(), flow.Prefix), args, nil
+	s.Id, s.Headers, s.Work = uuid.Must(uuid.NewV7()).String(), r.headers, &heddlev1.Submission_Flow{Flow: spec}
+	next, err := r.e.begin(s)
+	if err != nil {
+		r.e.t.Fatalf("sdktest: the next run of %s: %v", r.calledFlow(1), err)
+	}
+	next.work = r.work
+	old.flow.mail = slices.DeleteFunc(old.flow.mail, func(m *message) bool {
+		if m.taken || !moves(m) {
+			return false
+		}
+		next.deliver(1, m)
+		return true
+	})
+	return next
+}
+
+// rewind lets a flow that has ended run again from one of its calls.
+func (r *Run) rewind(id dag.ID, from *heddlev1.Call) error {
+	undone := slices.ContainsFunc(r.jobs[id].flow.calls, func(c *heddlev1.Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO })
+	switch {
+	case r.sim.Node(id).State != dag.Ended:
+		return errors.New("the flow has not ended; to run it again from this call, cancel it with force first, which undoes nothing")
+	case from.GetPlace() > 0 && undone:
+		return fmt.Errorf("the flow has begun to undo its work, so what came before %q may no longer hold; use RetryFresh to run all of it again", from.GetName())
+	}
+	if err := r.forget(id, from.GetPlace(), false); err != nil {
+		return err
+	}
+	return r.command(dag.Event{Kind: dag.Retry, Node: id, Force: true, Downstream: true})
+}
+
+// forget lets a flow forget its calls from a place on. Their messages return to the mailbox, unless keep is set.
+func (r *Run) forget(id dag.ID, from int32, keep bool) error {
+	f := r.jobs[id].flow
+	use := dag.Event{Kind: dag.Use, Node: id}
+	for _, c := range f.calls[from:] {
+		if node := dag.ID(c.GetNode()); node != 0 {
+			r.freeName(node)
+			use.Members = append(use.Members, node)
+		}
+	}
+	for _, m := range f.mail {
+		switch {
+		case !m.taken || m.takenBy < from:
+		case keep:
+			m.takenBy = -1
+		default:
+			m.taken, m.reply = false, nil
+		}
+	}
+	f.calls, f.era, f.unreached, f.called = f.calls[:from], f.era+1, nil, f.called && from > 0
+	_, err := r.apply(use)
+	return err
+}

@@ -1,0 +1,250 @@
+package sdktest
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+var _ attempt.Flows = backend{}
+
+// Now is the engine's clock.
+func (b backend) Now() int64 { return b.r.e.Now().UnixMicro() }
+
+// Jitter puts the delay between the attempts of a step in the middle of its range.
+func (backend) Jitter() float64 { return 0.5 }
+
+// Path returns that of the flow, or nil if it has none.
+func (b backend) Path(context.Context) (*string, error) {
+	defer b.r.e.lock()()
+	if path := b.r.path(b.id); path != "" || b.r.isSingle(b.id) {
+		return &path, nil
+	}
+	return nil, nil
+}
+
+// ReadCalls returns what the flow has stored, and its unread messages.
+func (b backend) ReadCalls(context.Context) (*heddlev1.FlowState, error) {
+	r := b.r
+	defer r.e.lock()()
+	f, n := r.jobs[b.id].flow, r.sim.Node(b.id)
+	state := &heddlev1.FlowState{
+		NowUs: r.e.now.UnixMicro(), Life: n.Life, Era: f.era, Stopping: n.Stopping || n.Cancelled, Overdue: f.overdue,
+		Unreached: f.unreached, MaxBody: attempt.MaxResult, Again: f.again, Calls: make([]*heddlev1.Call, len(f.calls)),
+	}
+	if f.published != nil {
+		sum := sha256.Sum256(f.published)
+		state.PublishedSum = sum[:]
+	}
+	for _, m := range f.mail {
+		if !m.taken {
+			state.Mail = append(state.Mail, &heddlev1.Mail{Number: m.number, Signal: m.signal, Value: m.value, SentUs: m.sent.UnixMicro()})
+		}
+	}
+	for i, c := range f.calls {
+		state.Calls[i] = r.answered(c, n.Life)
+	}
+	f.breakTie(state)
+	return state, nil
+}
+
+// breakTie ends a First by the event that has come first, if one that is earlier in its list has come at the
+// same time. The round would choose that one, but on an engine's clock it would be later.
+func (f *flowState) breakTie(state *heddlev1.FlowState) {
+	first, winner := f.openFirst(), f.wokenBy
+	if f.wokenBy = ""; first == nil || winner == "" || state.GetStopping() {
+		return
+	}
+	at := map[string]int64{}
+	for _, m := range slices.Backward(state.GetMail()) {
+		at["signal:"+m.GetSignal()] = m.GetSentUs()
+	}
+	for _, c := range state.GetCalls() {
+		at["call:"+c.GetName()] = c.GetEndedUs()
+	}
+	before := first.GetEvents()[:max(slices.Index(first.GetEvents(), winner), 0)]
+	if at[winner] != 0 && slices.ContainsFunc(before, func(event string) bool { return at[event] == at[winner] }) {
+		first.Outcome, first.Winner, first.EndedUs = heddlev1.Outcome_OUTCOME_SUCCEEDED, winner, at[winner]
+	}
+}
+
+// answered returns a call with what its node says. life is that of the flow.
+func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
+	if stored.GetNode() == 0 || stored.GetUnfilled() {
+		return stored
+	}
+	c, id := proto.CloneOf(stored), dag.ID(stored.GetNode())
+	j, n := r.jobs[id], r.sim.Node(id)
+	c.Args, c.CancelRequested = j.spec.GetArgs(), n.Cancelled || n.Stopping
+	// A batch that was cancelled before it was complete is filled anew after a retry.
+	c.Filling = c.GetFilling() || n.Filling && c.GetLife() < life && !c.GetUsed()
+	c.Outcome, c.EndedUs, c.Result, c.Error = 0, 0, nil, ""
+	if n.State != dag.Ended {
+		return c
+	}
+	c.Outcome, c.EndedUs, c.Result, c.Error = heddlev1.Outcome(n.Outcome), j.endedAt.UnixMicro(), j.result, j.err
+	if n.IsBatch {
+		c.Counts = &heddlev1.Counts{
+			Total: int64(n.Total), Succeeded: int64(n.NumSucceeded), Failed: int64(n.NumFailed), Cancelled: int64(n.NumCancelled), Skipped: int64(n.NumSkipped),
+		}
+	}
+	if c.GetType() != heddlev1.CallType_CALL_TYPE_MAP || c.GetFilling() {
+		return c
+	}
+	bytes := 0
+	for _, member := range r.sim.Members(id) {
+		m := r.result(member)
+		if bytes += len(m.GetArgs()) + len(m.GetResult()) + len(m.GetError()); bytes > flow.Bytes {
+			break
+		}
+		c.Members = append(c.Members, &heddlev1.CallMember{Outcome: m.GetOutcome(), Args: m.GetArgs(), Result: m.GetResult(), Error: m.GetError()})
+	}
+	return c
+}
+
+// StoreCalls stores what a round has gathered. Only one round of a flow runs at a time, so none is ever outdated.
+func (b backend) StoreCalls(_ context.Context, round *heddlev1.Round) (*heddlev1.StoredRound, error) {
+	r := b.r
+	defer r.e.lock()()
+	nodes, err := r.write(b.id, round)
+	if err != nil {
+		return nil, err
+	}
+	j, n := r.jobs[b.id], r.sim.Node(b.id)
+	j.attempt, j.tries = 0, 0
+	return &heddlev1.StoredRound{Nodes: nodes, Stopping: n.Stopping || n.Cancelled}, nil
+}
+
+// CancelCalls cancels calls of the flow.
+func (b backend) CancelCalls(_ context.Context, nodes []int32) error {
+	defer b.r.e.lock()()
+	events := make([]dag.Event, len(nodes))
+	for i, node := range nodes {
+		events[i] = dag.Event{Kind: dag.Cancel, Node: dag.ID(node)}
+	}
+	_, err := b.r.apply(events...)
+	return err
+}
+
+// write stores a round. It returns the nodes that calls have got, by their places.
+func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
+	f := r.jobs[id].flow
+	if len(round.GetCalls()) > 0 || round.Published != nil {
+		r.sim.Begin(id)
+	}
+	use := dag.Event{Kind: dag.Use, Node: id}
+	for _, node := range round.GetAbandoned() {
+		r.freeName(dag.ID(node))
+		use.Members = append(use.Members, dag.ID(node))
+	}
+	for _, c := range round.GetCalls() {
+		if missing := int(c.GetPlace()) + 1 - len(f.calls); missing > 0 {
+			f.calls = append(f.calls, make([]*heddlev1.Call, missing)...)
+		}
+		f.calls[c.GetPlace()] = c
+	}
+	nodes, filled, err := r.addCalls(id, round.GetNodes())
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range round.GetCalls() {
+		if c.GetUsed() && c.GetNode() != 0 {
+			use.Members = append(use.Members, dag.ID(c.GetNode()))
+		}
+		if c.GetMessage() != 0 {
+			m := f.message(c.GetMessage())
+			m.taken, m.takenBy, m.start = true, c.GetPlace(), nil
+		}
+	}
+	for _, reply := range round.GetReplies() {
+		f.message(reply.GetMessage()).reply = reply
+	}
+	if round.Published != nil {
+		f.published = round.Published
+	}
+	if round.Unreached != nil {
+		f.unreached = round.GetUnreached().GetPlaces()
+		r.checkReached(id)
+	}
+	_, err = r.apply(append([]dag.Event{use}, filled...)...)
+	return nodes, err
+}
+
+// addCalls adds the nodes of stored calls. It also returns the events for the batches that are complete with them.
+func (r *Run) addCalls(id dag.ID, adds []*heddlev1.CallNodes) (nodes map[int32]int32, filled []dag.Event, err error) {
+	calls := r.jobs[id].flow.calls
+	nodes, growing := map[int32]int32{}, map[int32]bool{}
+	for _, add := range adds {
+		if add.Into != nil {
+			growing[add.GetPlace()] = true
+		}
+	}
+	for _, add := range adds {
+		c, into := calls[add.GetPlace()], id
+		if add.Into != nil {
+			into = dag.ID(c.GetNode() + add.GetInto())
+		} else {
+			c.Node = int32(len(r.jobs))
+			nodes[c.GetPlace()] = c.GetNode()
+		}
+		if err := r.addNodes(id, into, add.GetGraph(), add.Into == nil && (c.GetFilling() || growing[c.GetPlace()])); err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, place := range slices.Sorted(maps.Keys(growing)) {
+		if c := calls[place]; !c.GetFilling() {
+			filled = append(filled, dag.Event{Kind: dag.Filled, Node: dag.ID(c.GetNode())})
+		}
+	}
+	return nodes, filled, nil
+}
+
+// addNodes puts a graph into a flow, or into a batch that it is filling. With filling, the first node is such a batch.
+func (r *Run) addNodes(id, into dag.ID, wire *heddlev1.Graph, filling bool) error {
+	if len(wire.GetNodes()) == 0 {
+		return nil
+	}
+	graph, err := r.graph(wire, into)
+	if err != nil {
+		return err
+	}
+	first := dag.ID(len(r.jobs))
+	taken := func(name string) bool { _, ok := r.names[into][name]; return ok }
+	nodes, edges, err := graph.Grow(dag.Into{Batch: into, First: first, Taken: taken}, dag.Limits{Nodes: flow.Growth * dag.DefaultLimits.Nodes})
+	if err != nil {
+		return err
+	}
+	nodes[0].Filling = filling
+	r.record(wire, graph, first)
+	for _, j := range r.jobs[first:] {
+		j.inherit(r.jobs[id].spec)
+	}
+	d, err := r.apply(dag.Event{Kind: dag.Call, Flow: id, Node: into, New: nodes, Edges: edges})
+	if err != nil || len(d.Dropped) > 0 {
+		r.unrecord(graph, into, first)
+	}
+	return err
+}
+
+// inherit gives a job the headers, key and tenant of its flow, under its own.
+func (j *job) inherit(from *heddlev1.JobSpec) {
+	if j.spec == nil {
+		return
+	}
+	j.spec = proto.CloneOf(j.spec)
+	j.spec.Key, j.spec.Tenant = cmp.Or(j.spec.GetKey(), from.GetKey()), cmp.Or(j.spec.GetTenant(), from.GetTenant())
+	if headers := maps.Clone(from.GetOptions().GetHeaders()); len(headers) > 0 {
+		maps.Copy(headers, j.spec.GetOptions().GetHeaders())
+		j.spec.Options = cmp.Or(j.spec.GetOptions(), &heddlev1.JobOptions{})
+		j.spec.Options.Headers = headers
+	}
+}

@@ -1,0 +1,218 @@
+package sdktest
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// message is one that was posted to a flow.
+type message struct {
+	number int64
+	signal string
+	value  []byte
+	sent   time.Time
+	start  []byte // the arguments of the run that it starts if it is left unread; nil: it starts none
+
+	// Where it is now. After Again, the run may have another flow.
+	run  *Run
+	node dag.ID
+	flow *flowState
+
+	taken   bool
+	takenBy int32 // the place of the call; -1: the flow has begun anew since
+	reply   *heddlev1.Reply
+}
+
+// messageKey is what makes a message count once: in all runs of a unique key, or else in a run and those that continue it.
+type messageKey struct {
+	unique     string
+	origin     uuid.UUID
+	node       dag.ID
+	signal, id string
+}
+
+// Post puts a message into the mailbox of a flow, as [heddle.Signal.Post] does. The flow receives
+// it in the next Drain. The test ends if the flow has ended, or if its mailbox is full.
+//
+// With [heddle.PostOptions.Reply], Post calls Drain itself and decodes the reply. Only then can it return an
+// error: ErrRejected or ErrNoResult. If the flow needs time for its reply, post the message with an ID,
+// call Advance, and post it again with Reply.
+func Post[T any](r *Run, s heddle.Signal[T], value T, opts ...heddle.PostOptions) error {
+	e := r.e
+	e.t.Helper()
+	m, o := e.compose(s.Name(), value, opts)
+	defer e.lock()()
+	id := r.findFlow(o.Path)
+	key := messageKey{unique: r.unique.GetUnique(), node: id, signal: m.signal, id: o.ID}
+	if key.unique == "" {
+		key.origin = r.origin
+	}
+	if e.messages[key] == nil {
+		r.post(id, key, m)
+	}
+	return e.reply(e.messages[key], o.Reply)
+}
+
+// PostOrStart posts to the run that holds the unique key of a flow, and starts the flow if no run does,
+// as [heddle.Signal.PostOrStart] does. The error is that of [Post]. If the flow ends without having
+// received the message, [Engine.Find] returns the run that the message starts then.
+func PostOrStart[T any](e *Engine, s heddle.Signal[T], flow heddle.Job, value T, opts ...heddle.PostOptions) (*Run, error) {
+	e.t.Helper()
+	m, o := e.compose(s.Name(), value, opts)
+	start, _ := e.encode(flow)
+	switch {
+	case start.GetFlow() == nil:
+		e.t.Fatalf("sdktest: post %s: the job is not a flow, so it has no mailbox; create it with FlowKind.Job", m.signal)
+	case start.GetUnique() == "":
+		e.t.Fatalf("sdktest: post %s: the flow has no unique key, by which the message finds its run; set JobOptions.Unique", m.signal)
+	case start.GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_JOIN || o.Path != "":
+		e.t.Fatalf("sdktest: post %s: OnConflict or Path is set, but the message goes to the run that holds the key; leave both out", m.signal)
+	}
+	defer e.lock()()
+	key, submitted := messageKey{unique: start.GetUnique(), node: 1, signal: m.signal, id: o.ID}, "joined"
+	switch h := e.holder(key.unique); {
+	case e.messages[key] != nil:
+		m = e.messages[key]
+	case h == nil:
+		r, err := e.submit(start)
+		if err != nil {
+			e.t.Fatalf("sdktest: %v", err)
+		}
+		r.post(1, key, m)
+		submitted = "created"
+	case h.run.work != workOf(start):
+		e.t.Fatalf("sdktest: %s (%s) holds the unique key %q", h.run.ID(), h.run.work, key.unique)
+	default:
+		m.start = append([]byte{}, start.GetFlow().GetArgs()...)
+		h.run.post(1, key, m)
+	}
+	err := e.reply(m, o.Reply)
+	return m.run.as(submitted), err
+}
+
+// Published returns what the flow at the path has published with [heddle.Flow.Publish]. The
+// test ends if there is nothing yet.
+func Published[T any](r *Run, path string) T {
+	r.e.t.Helper()
+	defer r.e.lock()()
+	id := r.findFlow(path)
+	var state T
+	if raw := r.jobs[id].flow.published; raw == nil {
+		r.e.t.Fatalf("sdktest: %s has not published anything yet; call Drain first, and Flow.Publish in its function", r.called(id))
+	} else if err := json.Unmarshal(raw, &state); err != nil {
+		r.e.t.Fatalf("sdktest: decode what %s has published: %v", r.called(id), err)
+	}
+	return state
+}
+
+// findFlow is find for what only flows have.
+func (r *Run) findFlow(path string) dag.ID {
+	r.e.t.Helper()
+	id := r.find(path)
+	if r.jobs[id].flow == nil {
+		r.e.t.Fatalf("sdktest: %s is not a flow; name the path of one, or use sdktest.Send for a node that waits", r.called(id))
+	}
+	return id
+}
+
+// compose checks and encodes a message. The options that it returns have an ID.
+func (e *Engine) compose(signal string, value any, opts []heddle.PostOptions) (*message, heddle.PostOptions) {
+	e.t.Helper()
+	var o heddle.PostOptions
+	if len(opts) > 0 {
+		o = opts[len(opts)-1]
+	}
+	m := &message{signal: signal, value: e.value(signal, value)}
+	switch p := reflect.ValueOf(o.Reply); {
+	case o.Reply != nil && (p.Kind() != reflect.Pointer || p.IsNil()):
+		e.t.Fatalf("sdktest: post %s: PostOptions.Reply is a %T; pass a pointer to a variable", signal, o.Reply)
+	case len(m.value) > attempt.MaxResult:
+		e.t.Fatalf("sdktest: post %s: value: %d bytes are over the limit of %d", signal, len(m.value), attempt.MaxResult)
+	case len(o.ID) > bounds.Text:
+		e.t.Fatalf("sdktest: post %s: id: %d bytes are over the limit of %d", signal, len(o.ID), bounds.Text)
+	case o.ID == "":
+		o.ID = uuid.NewString()
+	}
+	return m, o
+}
+
+// post stores a new message, and wakes the flow if that is waiting for it.
+func (r *Run) post(id dag.ID, key messageKey, m *message) {
+	e, f := r.e, r.jobs[id].flow
+	e.t.Helper()
+	if n := r.sim.Node(id); n.State == dag.Ended {
+		e.t.Fatalf("sdktest: post %s: %s has ended (%s), and receives no more messages", m.signal, r.called(id), n.Outcome)
+	}
+	unread, bytes := 0, 0
+	for _, other := range f.mail {
+		if !other.taken {
+			unread, bytes = unread+1, bytes+len(other.value)
+		}
+	}
+	if unread >= flow.Messages || bytes+len(m.value) > flow.MailBytes {
+		e.t.Fatalf("sdktest: post %s: %s has %d unread messages with %d bytes; let it receive some first", m.signal, r.called(id), unread, bytes)
+	}
+	e.messages[key] = m
+	m.number, m.sent = int64(len(e.messages)), e.now
+	r.deliver(id, m)
+	f.happened("signal:"+m.signal, e.now)
+	if slices.Contains(f.listens, m.signal) {
+		r.must(dag.Event{Kind: dag.Wake, Node: id})
+	}
+}
+
+// deliver puts a message at the end of a mailbox.
+func (r *Run) deliver(id dag.ID, m *message) {
+	f := r.jobs[id].flow
+	m.run, m.node, m.flow, f.mail = r, id, f, append(f.mail, m)
+}
+
+// message returns the one with this number, which must be in the mailbox.
+func (f *flowState) message(number int64) *message {
+	i, _ := slices.BinarySearchFunc(f.mail, number, func(m *message, number int64) int { return cmp.Compare(m.number, number) })
+	return f.mail[i]
+}
+
+// reply drains, and decodes the reply to a message. It does nothing if into is nil.
+func (e *Engine) reply(m *message, into any) error {
+	e.t.Helper()
+	if into == nil {
+		return nil
+	}
+	e.drain()
+	r := m.run
+	open := r.jobs[m.node].flow == m.flow && r.sim.Node(m.node).State != dag.Ended
+	passed := m.takenBy < 0 || slices.ContainsFunc(m.flow.mail, func(other *message) bool { return other.taken && other.takenBy > m.takenBy })
+	switch why, lost := attempt.WhyLost(m.reply.GetValue()); {
+	case lost:
+		return fmt.Errorf("post %s: %w: %s", m.signal, heddle.ErrNoResult, why)
+	case m.reply.GetError() != "":
+		return fmt.Errorf("post %s: %w: %s", m.signal, heddle.ErrRejected, m.reply.GetError())
+	case len(m.reply.GetValue()) > 0:
+		if err := json.Unmarshal(m.reply.GetValue(), into); err != nil {
+			e.t.Fatalf("sdktest: post %s: decode the reply: %v", m.signal, err)
+		}
+	case m.reply != nil:
+	case m.taken && (passed || !open):
+		return fmt.Errorf("post %s: %w: the flow has received the message, and has gone on without a reply", m.signal, heddle.ErrNoResult)
+	case !open:
+		return fmt.Errorf("post %s: %w: the flow has ended without receiving the message", m.signal, heddle.ErrNoResult)
+	default:
+		e.t.Fatalf("sdktest: post %s: there is no reply yet, because %s; to let time pass, post the message with an ID, call Advance, and post it again with Reply",
+			m.signal, r.explain(m.node)[0].Text)
+	}
+	return nil
+}

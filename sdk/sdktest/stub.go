@@ -1,0 +1,86 @@
+package sdktest
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// AnyKind is a [heddle.Kind] or a [heddle.FlowKind].
+type AnyKind[A, R any] interface {
+	Name() string
+	ArgsOf(heddle.Member[R]) (A, error)
+}
+
+// Stub gives a kind a handler that does nothing but return the result. A flow then makes no calls.
+func Stub[A, R any](e *Engine, k AnyKind[A, R], result R) {
+	handle(e, k, result, nil)
+}
+
+// Fail gives a kind a handler that returns the error.
+func Fail[A, R any](e *Engine, k AnyKind[A, R], err error) {
+	e.t.Helper()
+	if err == nil {
+		e.t.Fatalf("sdktest: Fail of kind %q with a nil error; use Stub for a handler that succeeds", k.Name())
+	}
+	var none R
+	handle(e, k, none, err)
+}
+
+// flowKind is what only a FlowKind has.
+type flowKind[A, R any] interface {
+	Handle(heddle.Registry, func(*heddle.Flow, A) (R, error))
+}
+
+// handle sets a handler with a fixed end.
+func handle[A, R any](e *Engine, k AnyKind[A, R], result R, err error) {
+	if f, is := k.(flowKind[A, R]); is {
+		f.Handle(e, func(*heddle.Flow, A) (R, error) { return result, err })
+		return
+	}
+	e.Register(k.Name(), func(context.Context, []byte) ([]byte, error) {
+		if err != nil {
+			return nil, err
+		}
+		if _, none := any(result).(heddle.None); none {
+			return nil, nil
+		}
+		return json.Marshal(result)
+	})
+}
+
+// Calls returns the arguments of every call to the handler of a kind, in order
+// and including retries. A flow counts each time it begins, as after Again, and not for each round.
+func Calls[A, R any](e *Engine, k AnyKind[A, R]) []A {
+	e.t.Helper()
+	defer e.lock()()
+	kind := k.Name()
+	if _, is := k.(flowKind[A, R]); is {
+		kind = flow.Prefix + kind
+	}
+	all := make([]A, len(e.calls[kind]))
+	for i, raw := range e.calls[kind] {
+		if len(raw) == 0 {
+			continue
+		}
+		if err := json.Unmarshal(raw, &all[i]); err != nil {
+			e.t.Fatalf("sdktest: arguments of kind %q: %v", k.Name(), err)
+		}
+	}
+	return all
+}
+
+// called notes an attempt, and returns its arguments. first is false for the later rounds of a flow.
+func (j *job) called() (args []byte, first bool) {
+	f := j.flow
+	if f == nil {
+		return j.spec.GetArgs(), true
+	}
+	first, f.called = !f.called, true
+	if f.again != nil {
+		return f.again, first
+	}
+	return j.spec.GetArgs(), first
+}
