@@ -148,12 +148,16 @@ var contents = map[string]string{
 	"signals":             "signals that no node has taken",
 	"links":               "approval links",
 	"steps":               "stored steps",
+	"calls":               "calls of flows",
+	"messages":            "messages to flows",
+	"flows":               "published states and other records of flows",
 	"done_jobs":           "records of jobs that handlers finished in their own transactions",
 	"job_logs":            "pieces of logs",
 	"job_progress":        "reports of progress",
 	"read_tokens":         "read tokens",
 
 	"append_keys.by_node": "", "append_keys.replaced": "", "job_progress.attempt": "", "job_progress.lease": "",
+	"jobs.writes": "", "jobs.members": "", "jobs.listens": "",
 
 	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",
 	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",
