@@ -364,7 +364,8 @@ func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
 // Dismiss marks a failed or cancelled job as succeeded. The result is encoded
 // as JSON and becomes the job's result; nil or None means no result. The note,
 // at most 8 KiB, is kept. Dismiss returns ErrRefused if the job did not fail
-// and was not cancelled.
+// and was not cancelled. As an exception, it replaces the result of a child that has
+// succeeded, if its flow has not ended and has made no call that depends on that result.
 func (r *Run) Dismiss(ctx context.Context, path string, result any, note string) error {
 	var body []byte
 	if result != nil {

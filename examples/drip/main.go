@@ -15,6 +15,8 @@ import (
 	"os/signal"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/heddle-io/heddle/examples/internal/local"
 	"github.com/heddle-io/heddle/examples/internal/mail"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -91,13 +93,18 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client, a *audience, b
 	fmt.Fprintf(out, "%d readers have signed up, and a day lasts %s\n", len(runs), a.day)
 
 	results := make([]string, len(runs))
+	var waiting errgroup.Group
+	waiting.SetLimit(slots)
 	for i, run := range runs {
-		if _, err := run.Wait(ctx); err != nil {
+		waiting.Go(func() (err error) {
+			if _, err = run.Wait(ctx); err == nil {
+				results[i], err = seriesKind.ResultOf(ctx, run, "")
+			}
 			return err
-		}
-		if results[i], err = seriesKind.ResultOf(ctx, run, ""); err != nil {
-			return err
-		}
+		})
+	}
+	if err := waiting.Wait(); err != nil {
+		return err
 	}
 	a.reacting.Wait()
 	ended := map[string]int{}
