@@ -48,6 +48,8 @@ var rules = []rule{
 	{model.ErrDoubt, connect.CodeUnavailable, time.Second},
 	{model.ErrOutdated, connect.CodeUnavailable, 200 * time.Millisecond},
 	{model.ErrKeyBusy, connect.CodeUnavailable, 200 * time.Millisecond},
+	{model.ErrNotStarted, connect.CodeUnavailable, 200 * time.Millisecond},
+	{model.ErrMailboxFull, connect.CodeResourceExhausted, time.Second},
 	{ErrNotLeader, connect.CodeUnavailable, 200 * time.Millisecond},
 	{ErrUnavailable, connect.CodeUnavailable, time.Second},
 	{ErrOverloaded, connect.CodeResourceExhausted, time.Second},

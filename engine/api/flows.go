@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"connectrpc.com/connect"
@@ -131,9 +130,7 @@ func (s *workflows) Post(ctx context.Context, req *connect.Request[heddlev1.Post
 		return nil, err
 	}
 	posted := s.commander.Post(ctx, p)
-	if errors.Is(posted.Err, model.ErrMailboxFull) {
-		return nil, fmt.Errorf("%w: %w", ErrOverloaded, posted.Err)
-	} else if posted.Err != nil {
+	if posted.Err != nil {
 		return nil, posted.Err
 	}
 	res := &heddlev1.PostResponse{WorkflowId: posted.Run.String()}

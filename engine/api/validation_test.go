@@ -58,7 +58,7 @@ func TestRequestsAreChecked(t *testing.T) {
 		{failure(w.Wait, &heddlev1.WaitRequest{WorkflowId: textID, Timeout: durationpb.New(time.Hour)}), `timeout: 1h0m0s is longer than 10m0s`},
 		{failure(w.Cancel, &heddlev1.CancelRequest{WorkflowId: textID, Path: "all", Node: 1}), `node: 1 is set, but so is path, "all"; set only one of them`},
 		{failure(w.Cancel, &heddlev1.CancelRequest{WorkflowId: textID, Node: -1}), `node: -1 is negative`},
-		{failure(w.Signal, &heddlev1.SignalRequest{WorkflowId: textID}), `path: is empty, and node is 0; set one of them`},
+		{failure(w.Signal, &heddlev1.SignalRequest{WorkflowId: textID}), `path: is empty, and node is 0; set one of them, or use Post to send a message to a flow`},
 		{failure(w.Signal, &heddlev1.SignalRequest{WorkflowId: textID, Node: 1, ValueJson: "{"}), `value_json: "{" is not JSON`},
 		{failure(w.Signal, &heddlev1.SignalRequest{WorkflowId: textID, Node: 1, ValueJson: "1", Reject: "no"}), `reject: is set, but so is the value; set only one of them`},
 		{failure(w.Dismiss, &heddlev1.DismissRequest{WorkflowId: textID}), `path: is empty, and node is 0; set one of them`},

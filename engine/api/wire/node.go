@@ -36,7 +36,7 @@ func (l Limits) node(spec *heddlev1.NodeSpec, d *defaults, job *model.Job, out *
 		out.Job = job
 		return Within("wait", wait(work.Wait, d, job))
 	}
-	return invalid("", "has neither a job nor a batch nor a wait nor a flow; set one of them")
+	return invalid("", "has no job, flow, batch or wait; set one of them")
 }
 
 // batch converts the options of a batch.

@@ -26,7 +26,7 @@ func (l Limits) Submission(s *heddlev1.Submission) (model.Submission, error) {
 	case *heddlev1.Submission_Graph:
 		err = Within("graph", l.graph(work.Graph, &d, &sub))
 	default:
-		err = invalid("", "has neither a job nor a graph nor a flow; set one of them")
+		err = invalid("", "has no job, flow or graph; set one of them")
 	}
 	return sub, err
 }

@@ -27,7 +27,7 @@ func parse(t testing.TB, text string) *heddlev1.Submission {
 func TestSubmissionRefuses(t *testing.T) {
 	long := strings.Repeat("x", 201)
 	for _, c := range []struct{ name, in, want string }{
-		{"empty", `{}`, `has neither a job nor a graph; set one of them`},
+		{"empty", `{}`, `has no job, flow or graph; set one of them`},
 		{"id", `{"id":"7","job":{"kind":"k"}}`, `id: "7" is not a workflow id, which is a UUID`},
 		{"id version", `{"id":"9b2b1f36-3f0e-4a3e-8f2f-6f1d8a1c2b3d","job":{"kind":"k"}}`, `id: 9b2b1f36-3f0e-4a3e-8f2f-6f1d8a1c2b3d is not a UUIDv7`},
 		{"kind", `{"job":{}}`, `job.kind: is empty`},
@@ -60,7 +60,7 @@ func TestSubmissionRefuses(t *testing.T) {
 		{"graph name", `{"name":"a/b","graph":{}}`, `name: "a/b" contains a slash, which separates the names of a path`},
 		{"root tolerance", `{"root":{"toleranceCount":1,"tolerancePercent":2},"graph":{}}`, `root.tolerance_percent: 2 is set, but so is tolerance_count, 1; set only one of them`},
 		{"percent", `{"root":{"tolerancePercent":101},"graph":{}}`, `root.tolerance_percent: 101 is not in 0..100`},
-		{"node", `{"graph":{"nodes":[{"name":"a"}]}}`, `graph.nodes[0]: has neither a job nor a batch nor a wait; set one of them (node "a")`},
+		{"node", `{"graph":{"nodes":[{"name":"a"}]}}`, `graph.nodes[0]: has no job, flow, batch or wait; set one of them (node "a")`},
 		{"node job", `{"graph":{"nodes":[{"job":{"kind":"a"}},{"job":{"kind":"k","priority":7}}]}}`, `graph.nodes[1].job.priority: 7 is not in 0..4`},
 		{"named node", `{"graph":{"nodes":[{"name":"x","job":{"kind":"k","args":"` + strings.Repeat("QUJD", 34) + `"}}]}}`, `graph.nodes[0].job.args: 102 bytes are over the limit of 100 (node "x")`},
 		{"join", `{"graph":{"nodes":[{"job":{"kind":"a"},"join":-1}]}}`, `graph.nodes[0].join: -1 is negative`},
