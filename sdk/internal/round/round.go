@@ -317,8 +317,11 @@ func (r *Round) finish(x *exit) *exit {
 	}
 	r.undoing = true
 	why := r.reason(x)
-	if wait := r.settle(func(c *Call) bool { return !c.GetUndo() }); wait != nil {
-		return wait
+	// Once the undoing has begun, only its own calls are open, and the undo functions say what to wait for.
+	if !r.undone || len(r.undos) == 0 {
+		if wait := r.settle(func(c *Call) bool { return !c.GetUndo() }); wait != nil {
+			return wait
+		}
 	}
 	if len(r.undos) > 0 {
 		switch u := r.undo(); {
