@@ -117,7 +117,8 @@ func (d *decider) park(e *Event) error {
 	}
 	n := d.touch(s)
 	n.Running, n.Parked, n.Awaits = false, true, awaits
-	if n.Cancelled {
+	if n.Cancelled { // it only waits for all of its calls to end
+		n.Awaits = 0
 		d.push(s)
 	} else if happened {
 		d.wake(s)
@@ -191,7 +192,7 @@ func (d *decider) settled(s int32) error {
 		switch {
 		case flow.State != Ended:
 			return refused("%s is a call of %s, which is still running and may have acted on its outcome; cancel the flow, or wait until it ends", noun(call), noun(flow))
-		case call.Used || flow.Outcome == Succeeded || call.Outcome == Succeeded:
+		case call.Used || flow.Outcome&(Failed|Cancelled) == 0 || !flow.Released || call.Outcome == Succeeded:
 			return refused("%s is a call of %s, which has gone on after it; to run the flow again from there, retry the call with downstream", noun(call), noun(flow))
 		}
 	}

@@ -201,6 +201,8 @@ func Letter(n dag.Node) string {
 	switch {
 	case n.State == dag.Blocked:
 		return "B"
+	case n.Parked:
+		return "P"
 	case n.State == dag.Released && !n.IsBatch && !n.Running:
 		return "R"
 	case n.State == dag.Released:

@@ -20,6 +20,9 @@ func (s *Sim) Check() error {
 		if n.IsBatch {
 			faults = append(faults, s.checkMembers(n))
 		}
+		if n.Flow {
+			faults = append(faults, s.checkFlow(n))
+		}
 		if len(s.cascades) == 0 {
 			faults = append(faults, s.checkWaiting(n), s.checkRace(n))
 		}
@@ -57,6 +60,25 @@ func (s *Sim) checkMembers(n *dag.Node) error {
 	return nil
 }
 
+// checkFlow compares a flow with its calls.
+func (s *Sim) checkFlow(n *dag.Node) error {
+	switch open := s.unended(n.ID); {
+	case int(n.Total) != open:
+		return fmt.Errorf("flow %d counts %d open calls, but has %d", n.ID, n.Total, open)
+	case n.State != dag.Released && (open > 0 || n.Parked):
+		return fmt.Errorf("flow %d is %s, but is parked or has open calls (%d)", n.ID, n.State, open)
+	case n.Parked && n.Running:
+		return fmt.Errorf("flow %d is parked and running", n.ID)
+	case !n.Parked && n.Awaits != 0:
+		return fmt.Errorf("flow %d awaits %d, but is not parked", n.ID, n.Awaits)
+	case n.Awaits > 0 && s.nodes[n.Awaits].State == dag.Ended:
+		return fmt.Errorf("flow %d awaits call %d, which has ended", n.ID, n.Awaits)
+	case n.Parked && open == 0 && (n.Cancelled || n.Awaits == dag.AnyCall):
+		return fmt.Errorf("flow %d waits for its calls, but all have ended", n.ID)
+	}
+	return nil
+}
+
 func (s *Sim) checkWaiting(n *dag.Node) error {
 	switch n.State {
 	case dag.Released:
@@ -80,7 +102,7 @@ func (s *Sim) checkWaiting(n *dag.Node) error {
 			return fmt.Errorf("node %d is hopeless and waits", n.ID)
 		case batch.State == dag.Ended:
 			return fmt.Errorf("node %d waits in batch %d, which has ended", n.ID, batch.ID)
-		case batch.Released && fired >= k:
+		case batch.Released && fired >= k && !n.Filling:
 			return fmt.Errorf("node %d is ready and waits", n.ID)
 		}
 	}

@@ -11,10 +11,10 @@ import (
 // Parse reads a graph in the notation of the table of cases: nodes separated by
 // spaces, each
 //
-//	name [%n ~ ^ !] [(members)] [<[k/]parent[:conditions],...]
+//	name [%n ~ ^ ! *] [(members)] [<[k/]parent[:conditions],...]
 //
 // with %n for a tolerated number of failures, ~ for open, ^ for hold, ! for
-// cleanup; conditions are letters of "sfck", x for finished, a for always, and
+// cleanup, * for a flow; conditions are letters of "sfck", x for finished, a for always, and
 // success when left out. Parents may be named before they come. The names' ids
 // are given beside the graph; "wf" is the root.
 func Parse(text string) (dag.Graph, map[string]dag.ID, error) {
@@ -134,6 +134,9 @@ func (p *parser) node(batch dag.ID) {
 			continue
 		case '?':
 			def.Wait = true
+			continue
+		case '*':
+			def.Flow = true
 			continue
 		case '!':
 			def.Cleanup = true
