@@ -57,16 +57,10 @@ func (r *Run) explainParked(id dag.ID) []heddle.Reason {
 	if !f.until.IsZero() {
 		events = append(events, fmt.Sprintf("the time %s, in %s", f.until.Format(time.RFC3339), f.until.Sub(r.e.now).Round(time.Millisecond)))
 	}
-	code := "call"
-	switch {
-	case len(events) == 0:
+	if len(events) == 0 {
 		events = []string{"its calls to end"}
-	case len(f.listens) > 0:
-		code = "signal"
-	case len(nodes) == 0:
-		code = "time"
 	}
-	all := []heddle.Reason{{Code: code, Text: r.called(id) + " is waiting for " + strings.Join(events, " or "), Nodes: nodes}}
+	all := []heddle.Reason{{Code: "flow", Text: r.called(id) + " is waiting for " + strings.Join(events, " or "), Nodes: nodes}}
 	for _, call := range f.awaits {
 		all = append(all, r.explainAll(call)...)
 	}

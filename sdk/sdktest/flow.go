@@ -98,8 +98,7 @@ func (r *Run) flowChanged(c *dag.Change) {
 	}
 }
 
-// callEnded notes the end of a node that a flow is waiting for. A flow comes before its calls in the changes
-// of a decision, so this cannot look at what it has parked for.
+// callEnded notes the end of a node, if that is a call of a flow.
 func (r *Run) callEnded(n dag.Node) {
 	if n.Call {
 		r.jobs[n.Batch].flow.happened("call:"+r.jobs[n.ID].name, r.e.now)
@@ -235,7 +234,8 @@ func (r *Run) checkReached(id dag.ID) {
 	var names []string
 	for _, place := range f.unreached {
 		name := f.calls[place].GetName()
-		if plain := strings.TrimSuffix(strings.TrimRight(name, "0123456789"), "#"); !r.e.unreached[name] && !(r.e.unreached[plain] && strings.HasPrefix(name, plain+"#")) {
+		plain, numbered := strings.CutSuffix(strings.TrimRight(name, "0123456789"), "#")
+		if allowed := r.e.unreached[name] || numbered && r.e.unreached[plain]; !allowed {
 			names = append(names, name)
 		}
 	}

@@ -111,7 +111,7 @@ func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
 	return c
 }
 
-// StoreCalls stores what a round has gathered. Only one round of a flow runs at a time, so none is ever outdated.
+// StoreCalls stores what a round has gathered. After a cancel with force, the round must not go on.
 func (b backend) StoreCalls(_ context.Context, round *heddlev1.Round) (*heddlev1.StoredRound, error) {
 	r := b.r
 	defer r.e.lock()()
@@ -121,7 +121,7 @@ func (b backend) StoreCalls(_ context.Context, round *heddlev1.Round) (*heddlev1
 	}
 	j, n := r.jobs[b.id], r.sim.Node(b.id)
 	j.attempt, j.tries = 0, 0
-	return &heddlev1.StoredRound{Nodes: nodes, Stopping: n.Stopping || n.Cancelled}, nil
+	return &heddlev1.StoredRound{Nodes: nodes, Outdated: n.Cancelled, Stopping: n.Stopping || n.Cancelled}, nil
 }
 
 // CancelCalls cancels calls of the flow.
@@ -138,7 +138,7 @@ func (b backend) CancelCalls(_ context.Context, nodes []int32) error {
 // write stores a round. It returns the nodes that calls have got, by their places.
 func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	f := r.jobs[id].flow
-	if len(round.GetCalls()) > 0 || round.Published != nil {
+	if len(round.GetCalls()) > 0 || round.Published != nil || round.Again != nil && !r.isSingle(id) {
 		r.sim.Begin(id)
 	}
 	use := dag.Event{Kind: dag.Use, Node: id}

@@ -3,8 +3,10 @@ package sdktest_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -145,4 +147,128 @@ func TestStepIsRetriedWithSteadyDelays(t *testing.T) {
 	if got := run.Error("bank/call"); got != "the bank is down" {
 		t.Errorf("the error of the step is %q", got)
 	}
+}
+
+func TestStubsOfFlows(t *testing.T) {
+	e := sdktest.New(t)
+	sale.Handle(e, func(f *heddle.Flow, cents int) (string, error) {
+		total, err := cart.Run(f, cents)
+		return fmt.Sprint(total), err
+	})
+	sdktest.Stub(e, cart, 7)
+	first := e.Submit(sale.Job(1))
+	e.Drain()
+	sdktest.Fail(e, cart, errors.New("closed"))
+	second := e.Submit(sale.Job(2))
+	e.Drain()
+	same(t, "ends", []string{sdktest.Result(first, sale, ""), second.Error("")}, "7", "cart failed: closed")
+	same(t, "carts", sdktest.Calls(e, cart), 1, 2)
+}
+
+func TestCancelDuringAStep(t *testing.T) {
+	for name, c := range map[string]struct {
+		cancel func(*sdktest.Run, ...string)
+		done   []string
+	}{
+		"without force": {(*sdktest.Run).Cancel, []string{"charge: <nil>", "refund: <nil>"}},
+		"with force":    {(*sdktest.Run).ForceCancel, []string{"charge: context canceled"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := sdktest.New(t)
+			run := e.Submit(sale.Job(0))
+			var done []string
+			step := func(f *heddle.Flow, name string) error {
+				_, err := heddle.RunStep(f, name, func(ctx context.Context) (int, error) {
+					c.cancel(run)
+					done = append(done, fmt.Sprint(name, ": ", ctx.Err()))
+					return 0, nil
+				})
+				return err
+			}
+			sale.Do(e, func(f *heddle.Flow, _ int) error {
+				_ = step(f, "charge")
+				f.Undo(func() error { return step(f, "refund") })
+				return step(f, "ship")
+			})
+			e.Drain()
+			run.Want(map[string]heddle.Outcome{"charge": heddle.Succeeded, "": heddle.Cancelled})
+			same(t, "steps", done, c.done...)
+		})
+	}
+}
+
+func TestChildrenCountForTheTenantOfTheirFlow(t *testing.T) {
+	e := seller(t)
+	e.PutLimit(heddle.Limit{Match: "tenant/ann", Rate: 2, Per: time.Hour})
+	sale.Do(e, func(f *heddle.Flow, _ int) error {
+		_, err := pay.Map(f, []int{1, 2, 3})
+		return err
+	})
+	e.Submit(sale.Job(0, heddle.JobOptions{Tenant: "ann"}))
+	e.Drain()
+	same(t, "payments beside the first round", sdktest.Calls(e, pay), 1)
+}
+
+func TestDeadlineLastsOverAgain(t *testing.T) {
+	e := sdktest.New(t)
+	cart.Do(e, func(f *heddle.Flow, day int) error {
+		f.Sleep("day", 24*time.Hour)
+		return cart.Again(day + 1)
+	})
+	run := e.Submit(cart.Job(0, heddle.JobOptions{Deadline: 60 * time.Hour}))
+	e.Advance(60 * time.Hour)
+	run.Want(map[string]heddle.Outcome{"": heddle.Failed})
+	same(t, "days", sdktest.Calls(e, cart), 0, 1, 2)
+}
+
+func TestReplyThatTakesTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // no goroutine is left
+		e := sdktest.New(t)
+		run := selling(e, func(f *heddle.Flow) {
+			n := addItem.Receive(f)
+			f.Sleep("think", time.Hour)
+			f.Reply(2*n, nil)
+		})
+		must(t, sdktest.Post(run, addItem, 4, heddle.PostOptions{ID: "x"}))
+		e.Advance(time.Hour)
+		var reply int
+		must(t, sdktest.Post(run, addItem, 4, heddle.PostOptions{ID: "x", Reply: &reply}))
+		same(t, "the reply", []int{reply}, 8)
+	})
+}
+
+// The clock stands still, but events keep their order.
+func TestFirstIsWonByWhatCameFirst(t *testing.T) {
+	e := seller(t)
+	var winners []int
+	race := func(f *heddle.Flow, events ...heddle.Event) {
+		winner := slices.Index(events, f.First("race", events...))
+		_, _ = heddle.RunStep(f, "note", func(context.Context) (int, error) { winners = append(winners, winner); return 0, nil })
+	}
+	run := selling(e, func(f *heddle.Flow) {
+		a, b := pay.Start(f, 1), pay.Start(f, 2)
+		race(f, b, a)
+		race(f, addItem, withdraw)
+		race(f, addItem, withdraw) // both were there before
+	})
+	must(t, sdktest.Post(run, withdraw, heddle.None{}))
+	must(t, sdktest.Post(run, addItem, 1))
+	e.Drain()
+	same(t, "winners", winners, 1, 1, 0)
+}
+
+func TestUndoFunctionWaitsWithALimit(t *testing.T) {
+	e := seller(t)
+	sale.Do(e, func(f *heddle.Flow, cents int) error {
+		f.Undo(func() error {
+			back := courier.Start(f, cents)
+			f.First("back?", back, heddle.For(time.Hour))
+			back.Cancel()
+			return nil
+		})
+		return errors.New("no")
+	})
+	run := e.Submit(sale.Job(0))
+	e.Advance(time.Hour)
+	run.Want(map[string]heddle.Outcome{"deliver": heddle.Cancelled, "": heddle.Failed})
 }

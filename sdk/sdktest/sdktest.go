@@ -10,20 +10,32 @@
 //
 // Handlers run one after another on the goroutine that calls Drain or Advance.
 // The simulated clock stands still while a handler runs, however long it takes.
-// The package starts no goroutine. While a handler runs, the handler itself and
+// Only flows start goroutines. While a handler runs, the handler itself and
 // other goroutines may use the engine and its runs, for example to call
 // Run.Cancel.
 //
 // The results of [heddle.Step] are kept over the attempts of a job and after Run.Retry, as an
 // engine keeps them.
 //
+// # Flows
+//
+// Register a flow with FlowKind.Handle, or [Stub] it. Its sleeps and time limits use the simulated
+// clock. [Post], [PostOrStart] and [Published] stand for the calls of a client. To play a deploy, register
+// another function while the flow is waiting.
+//
+// An engine keeps trying a flow that panics, or whose calls do not fit those that it has stored. Here that
+// ends the test. A round that leaves stored calls out fails it too: see [Engine.AllowUnreached].
+//
+// The function of a flow has a goroutine of its own, so use t.Error there, and not t.Fatal.
+//
 // # Timeouts and cancelling
 //
 // When an attempt reaches its Timeout, or the job its Deadline, the context of
 // the handler ends with ErrTimeout, and the retry policy applies as usual. On
-// the engine's clock the attempt took exactly that long. Timeouts use the clock
-// of package time, so run such a test in a [testing/synctest] bubble, where
-// hours pass in an instant; anywhere else the test really waits.
+// the engine's clock the attempt took exactly that long, unless it was a step of
+// a flow. Timeouts use the clock of package time, so run such a test in a
+// [testing/synctest] bubble, where hours pass in an instant; anywhere else the
+// test really waits.
 //
 // Run.Cancel of a running job ends the context of its handler with ErrCancelled.
 //
@@ -92,7 +104,8 @@ var _ heddle.Registry = (*Engine)(nil)
 func New(t testing.TB) *Engine {
 	t.Helper()
 	return &Engine{
-		t: t, log: slog.New(slog.NewTextHandler(t.Output(), nil)), now: time.Now().Truncate(time.Microsecond), // flows count in those
+		t: t, log: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		now:      time.Now().Truncate(time.Microsecond), // the times of flows are not finer
 		handlers: make(map[string]heddle.HandlerFunc), calls: make(map[string][][]byte),
 		holders: make(map[string]*holder), latest: make(map[string]*Run),
 		messages: make(map[messageKey]*message), unreached: make(map[string]bool),

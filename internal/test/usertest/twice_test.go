@@ -21,6 +21,7 @@ type stage interface {
 	limit(heddle.Limit)
 	// put returns nil if the work is refused.
 	put(heddle.Work) staged
+	flowStage
 }
 
 type staged interface {
@@ -31,6 +32,7 @@ type staged interface {
 	decide(path string, yes bool)
 	cancel()
 	retry(path string)
+	stagedFlow
 }
 
 // script is a job's arguments: what its attempts do, one word each. The last word also stands for all later attempts.
@@ -46,11 +48,20 @@ type actor struct {
 	mu    sync.Mutex
 	calls []string
 	seen  map[string]int
+	noted chan struct{} // closed by the next note; nil: nobody is waiting for one
+
+	flow     heddle.FlowKind[int, int]
+	function flowFunc // of the flow; a deploy replaces it
 }
 
 func (a *actor) job(name string, o heddle.JobOptions, does ...string) heddle.Job {
 	o.Name = name
 	return a.kind.Job(script{Name: name, Does: does}, o)
+}
+
+func (a *actor) register(w heddle.Registry) {
+	a.kind.Handle(w, a.act)
+	a.flow.Handle(w, a.round)
 }
 
 // resource is one that only this case uses.
@@ -60,11 +71,21 @@ func (a *actor) note(format string, args ...any) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.calls = append(a.calls, fmt.Sprintf(format, args...))
+	if a.noted != nil {
+		close(a.noted)
+		a.noted = nil
+	}
 }
 
 func (a *actor) act(ctx context.Context, s script) (string, error) {
 	info := heddle.JobInfo(ctx)
 	a.note("%s#%d/%d", s.Name, info.Attempt, info.MaxAttempts)
+	return a.do(ctx, s)
+}
+
+// do does what the script says for this time.
+func (a *actor) do(ctx context.Context, s script) (string, error) {
+	info := heddle.JobInfo(ctx)
 	a.mu.Lock()
 	does := "ok"
 	if len(s.Does) > 0 {
@@ -149,12 +170,13 @@ func (r engineRun) end(path string) string {
 	r.begin()
 	outcome, err := r.run.Wait(r.ctx, path)
 	r.must(err)
+	text := ""
 	for f, err := range r.run.Failures(r.ctx) {
-		if r.must(err); outcome == heddle.Failed && (f.Path == path || path == "") {
-			return ending(outcome, f.Error)
+		if r.must(err); f.Path == path || path == "" && text == "" {
+			text = f.Error
 		}
 	}
-	return ending(outcome, "")
+	return ending(outcome, text)
 }
 
 func (r engineRun) send(path string, value int) { r.must(bell.Send(r.ctx, r.run, path, value)) }
@@ -184,7 +206,7 @@ func ending(outcome heddle.Outcome, text string) string {
 	} else if before, _, limited := strings.Cut(text, "running; "); limited {
 		text = before + "running; a limit"
 	}
-	for _, part := range []string{"too dear", "bytes are over the limit of 1048576"} {
+	for _, part := range []string{"too dear", "bytes are over the limit of 1048576", "cannot add nodes with Then"} {
 		if strings.Contains(text, part) {
 			text = part
 		}
@@ -195,12 +217,12 @@ func ending(outcome heddle.Outcome, text string) string {
 // inMemory is a stage with sdktest, which ends the test when it refuses work.
 type inMemory struct {
 	testing.TB
-	e       *sdktest.Engine
-	putting bool
+	e      *sdktest.Engine
+	trying bool
 }
 
 func (s *inMemory) Fatalf(format string, args ...any) {
-	if s.putting {
+	if s.trying {
 		runtime.Goexit()
 	}
 	s.TB.Fatalf(format, args...)
@@ -209,16 +231,22 @@ func (s *inMemory) Fatalf(format string, args ...any) {
 func (s *inMemory) limit(l heddle.Limit) { s.e.PutLimit(l) }
 
 func (s *inMemory) put(w heddle.Work) (run staged) {
-	s.putting = true
-	var wg sync.WaitGroup
-	wg.Go(func() { run = memoryRun{s.e, s.e.Submit(w)} })
-	wg.Wait()
-	s.putting = false
+	s.refuses(func() { run = memoryRun{s, s.e.Submit(w)} })
 	return run
 }
 
+// refuses reports whether do would end the test.
+func (s *inMemory) refuses(do func()) (refused bool) {
+	s.trying, refused = true, true
+	var wg sync.WaitGroup
+	wg.Go(func() { do(); refused = false })
+	wg.Wait()
+	s.trying = false
+	return refused
+}
+
 type memoryRun struct {
-	e   *sdktest.Engine
+	*inMemory
 	run *sdktest.Run
 }
 
@@ -244,7 +272,7 @@ func (r memoryRun) decide(path string, yes bool) {
 // The same cases give the same outcomes, errors and calls of handlers on an engine and in sdktest.
 func TestSdktestAgreesWithTheEngine(t *testing.T) {
 	shared := open(t)
-	for i, c := range twiceCases {
+	for i, c := range slices.Concat(twiceCases, twiceFlowCases) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			play := func(where string, s stage, a *actor) {
@@ -256,17 +284,18 @@ func TestSdktestAgreesWithTheEngine(t *testing.T) {
 				}
 			}
 			cast := func() *actor {
-				return &actor{kind: heddle.NewKind[script, string](fmt.Sprint("twice.", i)), seen: map[string]int{}}
+				name := fmt.Sprint("twice.", i)
+				return &actor{kind: heddle.NewKind[script, string](name), flow: heddle.NewFlowKind[int, int](name, thrice), seen: map[string]int{}}
 			}
 			a, memory := cast(), &inMemory{TB: t}
 			memory.e = sdktest.New(memory)
-			a.kind.Handle(memory.e, a.act)
+			a.register(memory.e)
 			play("sdktest", memory, a)
 
 			a = cast()
 			p := &place{t: t, ctx: shared.ctx, c: shared.c}
 			play("the engine", onEngine{p, sync.OnceFunc(func() {
-				p.work(heddle.WorkerConfig{Slots: 1, Queues: []string{"default", "other"}, Logger: p.log.logger()}, func(w *heddle.Worker) { a.kind.Handle(w, a.act) })
+				p.work(heddle.WorkerConfig{Slots: 1, Queues: []string{"default", "other"}, Logger: p.log.logger()}, func(w *heddle.Worker) { a.register(w) })
 			})}, a)
 		})
 	}
