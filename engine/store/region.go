@@ -216,10 +216,11 @@ func flowFlags(n *dag.Node, flags int32) int32 {
 	return flags
 }
 
-// markRunning says which of the loaded jobs are leased.
+// markRunning says which of the loaded jobs are leased. A flow that has just parked may still have
+// its lease, but no report will come that could see what happens to it now.
 func (g *graph) markRunning(leased []int32) {
 	for _, node := range leased {
-		if n, ok := g.region.Node(dag.ID(node)); ok && n.State == dag.Released && !n.Running {
+		if n, ok := g.region.Node(dag.ID(node)); ok && n.State == dag.Released && !n.Running && !n.Parked {
 			n.Running = true
 			g.region.Put(n)
 		}
