@@ -141,7 +141,8 @@ func (t *turn) plan() error {
 		}
 	}
 	g.region.Put(n)
-	unaware := n.Stopping && (in == nil || !in.Stopping)
+	// A round that stores nothing knows of the cancel if its lease came after it.
+	unaware := n.Stopping && (in == nil && item.Flags&tables.FlagStopping == 0 || in != nil && !in.Stopping)
 	open := n.Total > 0 || len(t.stored.Nodes) > 0
 	if n.Cancelled && item.Ending != model.EndStored && (item.Ending != model.EndSucceeded || t.stored.Outdated || in != nil && in.Again != nil) {
 		item.Ending, item.Again, item.Result, in = model.EndCancelled, false, nil, nil
