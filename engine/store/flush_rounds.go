@@ -99,7 +99,7 @@ func (f *flush) planRounds(gs *graphs, wr *writer, p *roundsPlan) (left []int, e
 			left = append(left, r.item)
 		case !row.was.Flow:
 			f.answers[r.item].Err = tables.Invalid("job %s is not a flow, so it has no rounds", item.Job)
-		case item.Worker == "" && row.was.Begun: // its wait in the queue was over, but it has begun after all
+		case item.Worker == "" && !item.Again && item.Round == nil && row.was.Begun: // its wait in the queue was over, but it has begun after all
 			f.answers[r.item].Stale = true
 		default:
 			t := turn{f: f, p: p, wr: wr, g: g, id: id, row: fr, round: r, item: *item, answer: &f.answers[r.item]}
