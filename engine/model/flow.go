@@ -45,7 +45,8 @@ type CallNodes struct {
 
 // StoredRound is what has become of a Round.
 type StoredRound struct {
-	// Outdated: nothing was stored, because the round does not know all writes of its flow.
+	// Outdated: the round must not go on. Either it does not know all writes of its flow, and nothing
+	// was stored, or the flow was cancelled with force.
 	Outdated bool
 	// Nodes are those that calls have got, by their places.
 	Nodes            map[int32]int32

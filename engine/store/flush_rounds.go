@@ -153,6 +153,8 @@ func (t *turn) plan() error {
 		if t.stored.Outdated {
 			t.row.round = nil
 		}
+		// After a cancel with force, the round must not go on to its undo functions.
+		t.stored.Outdated = t.stored.Outdated || n.Cancelled
 	case t.stored.Outdated && !n.Cancelled:
 		t.park(true)
 	case item.Ending == model.EndParked:
