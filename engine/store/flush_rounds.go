@@ -135,7 +135,7 @@ func (t *turn) plan() error {
 	}
 	*t.answer = model.Flushed{Round: &t.stored}
 	if in != nil && !t.stored.Outdated {
-		n.Begun = n.Begun || len(in.Calls) > 0 || in.Published != nil
+		n.Begun = n.Begun || len(in.Calls) > 0 || in.Published != nil || in.Again != nil && !g.single(t.id)
 		if err := t.write(in); err != nil {
 			return err
 		}
