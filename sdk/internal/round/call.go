@@ -146,7 +146,9 @@ func (r *Round) add(name string, t heddlev1.CallType) *Call {
 	if len(r.calls) == 0 {
 		c.FlowBeganUs = r.began
 	}
-	r.calls, r.byName[name], r.read = append(r.calls, c), c, nil
+	if r.calls, r.read = append(r.calls, c), nil; t != heddlev1.CallType_CALL_TYPE_UNDO {
+		r.byName[name] = c
+	}
 	c.edit()
 	r.goOn()
 	return c

@@ -119,11 +119,12 @@ func begin(ctx context.Context, a *attempt.Attempt, engine attempt.Flows, state 
 	all := make([]Call, len(stored))
 	for i, c := range stored {
 		all[i] = Call{Call: c, r: r}
-		r.calls[i], r.byName[c.GetName()] = &all[i], &all[i]
+		r.calls[i] = &all[i]
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
 			r.undone, all[i].reached = true, true
-			continue
+			continue // no call of the function finds it, whatever its name
 		}
+		r.byName[c.GetName()] = &all[i]
 		if r.old++; c.GetAwaited() {
 			r.old++
 		}
