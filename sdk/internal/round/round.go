@@ -328,7 +328,7 @@ func (r *Round) finish(x *exit) *exit {
 		case u.err != nil:
 			why = &attempt.Control{Ending: why.Ending, Err: fmt.Errorf("%w; undoing the work has failed too: %s", why.Err, attempt.TextOf(u.err))}
 		}
-		if wait := r.settle(isApproval); wait != nil {
+		if wait := r.settle(isEndless); wait != nil {
 			return wait
 		}
 	}
@@ -345,11 +345,14 @@ func (a *Again) fault(kind string, most int) error {
 	return fmt.Errorf("%s has returned Again of the kind %q; a flow can only begin anew as its own kind", kind, a.Kind)
 }
 
-func isApproval(c *Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_APPROVAL }
+// isEndless reports whether a call may never end once the function has: a question, or a batch that nobody fills any more.
+func isEndless(c *Call) bool {
+	return c.GetType() == heddlev1.CallType_CALL_TYPE_APPROVAL || c.GetFilling()
+}
 
 // succeed ends the flow once its children have.
 func (r *Round) succeed(result []byte, again *Again) *exit {
-	if wait := r.settle(isApproval); wait != nil {
+	if wait := r.settle(isEndless); wait != nil {
 		return wait
 	}
 	if len(result) > r.MaxBody() {
