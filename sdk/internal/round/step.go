@@ -127,7 +127,8 @@ func (e *workError) Unwrap() error { return e.err }
 func (r *Round) limited(ctx context.Context, do func(context.Context) ([]byte, error)) ([]byte, error) {
 	r.inStep.Store(true)
 	defer r.inStep.Store(false)
-	limit, over := attempt.Limit(r.a.Lease)
+	// Not the deadline: that cancels the flow, which lets a step finish and runs those of Undo.
+	limit, over := attempt.Limit(&heddlev1.Lease{Options: r.a.Lease.GetOptions()})
 	silence := r.a.Lease.GetOptions().GetHeartbeatTimeout().AsDuration()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
