@@ -181,7 +181,11 @@ func (c *callCache) put(key flowKey, known knownCalls, state *heddlev1.FlowState
 	for ; n < end && !calls[n].GetFilling() && (calls[n].GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED || calls[n].GetOutcome() != 0 && calls[n].GetUsed()); n++ {
 		known.bytes += 300 + proto.Size(calls[n])
 	}
-	known.calls, known.life, known.era = calls[:n:n], state.GetLife(), state.GetEra()
+	if n < 2 { // the last one is read again anyway, and is only compared if there are others
+		return
+	}
+	// A copy, which does not keep the other calls alive.
+	known.calls, known.life, known.era = slices.Clone(calls[:n]), state.GetLife(), state.GetEra()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.flows == nil {
