@@ -140,14 +140,16 @@ RETURNING 0::int4 AS ord, workflow_id, node, route, key, priority, run_at, expir
           losses, max_attempts, batch, flags, name, args, opts;
 
 -- name: MoveScheduledRuns :exec
--- Schedules count the next runs in place of these.
-WITH fired AS (
-    UPDATE schedule_fires f SET run = r.next
-      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nexts::uuid[]) AS next) r WHERE f.fate = 1 AND f.run = r.id
-    RETURNING f.schedule
+-- Schedules count the next runs in place of these. Like everybody else, it locks schedules in their order, and before their times.
+WITH locked AS (
+    SELECT s.id FROM schedules s WHERE s.id = ANY(ARRAY(SELECT f.schedule FROM schedule_fires f WHERE f.fate = 1 AND f.run = ANY(@ids::uuid[])))
+     ORDER BY s.id FOR UPDATE
+), fired AS (
+    UPDATE schedule_fires f SET run = (@nexts::uuid[])[array_position(@ids::uuid[], f.run)]
+     WHERE f.fate = 1 AND f.run = ANY(@ids::uuid[]) AND (SELECT count(*) FROM locked) > 0
 )
 UPDATE schedules s SET runs = ARRAY(SELECT coalesce((@nexts::uuid[])[array_position(@ids::uuid[], x)], x) FROM unnest(s.runs) x)
- WHERE s.id IN (SELECT schedule FROM fired);
+ WHERE s.id = ANY(ARRAY(SELECT id FROM locked));
 
 -- name: MoveKeys :exec
 -- The next runs get the unique keys of these.

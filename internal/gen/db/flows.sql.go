@@ -455,13 +455,15 @@ func (q *Queries) MoveKeys(ctx context.Context, arg MoveKeysParams) error {
 }
 
 const moveScheduledRuns = `-- name: MoveScheduledRuns :exec
-WITH fired AS (
-    UPDATE schedule_fires f SET run = r.next
-      FROM (SELECT unnest($2::uuid[]) AS id, unnest($1::uuid[]) AS next) r WHERE f.fate = 1 AND f.run = r.id
-    RETURNING f.schedule
+WITH locked AS (
+    SELECT s.id FROM schedules s WHERE s.id = ANY(ARRAY(SELECT f.schedule FROM schedule_fires f WHERE f.fate = 1 AND f.run = ANY($2::uuid[])))
+     ORDER BY s.id FOR UPDATE
+), fired AS (
+    UPDATE schedule_fires f SET run = ($1::uuid[])[array_position($2::uuid[], f.run)]
+     WHERE f.fate = 1 AND f.run = ANY($2::uuid[]) AND (SELECT count(*) FROM locked) > 0
 )
 UPDATE schedules s SET runs = ARRAY(SELECT coalesce(($1::uuid[])[array_position($2::uuid[], x)], x) FROM unnest(s.runs) x)
- WHERE s.id IN (SELECT schedule FROM fired)
+ WHERE s.id = ANY(ARRAY(SELECT id FROM locked))
 `
 
 type MoveScheduledRunsParams struct {
@@ -469,7 +471,7 @@ type MoveScheduledRunsParams struct {
 	Ids   []uid.Workflow
 }
 
-// Schedules count the next runs in place of these.
+// Schedules count the next runs in place of these. Like everybody else, it locks schedules in their order, and before their times.
 func (q *Queries) MoveScheduledRuns(ctx context.Context, arg MoveScheduledRunsParams) error {
 	_, err := q.db.Exec(ctx, moveScheduledRuns, arg.Nexts, arg.Ids)
 	return err
