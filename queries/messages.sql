@@ -34,7 +34,7 @@ SELECT r.workflow_id, r.node, octet_length(r.body), r.signal, r.scope, r.id, r.s
 -- name: TakeMessages :exec
 UPDATE messages m SET taken_by = r.place, start = NULL
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@places::int4[]) AS place) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND m.taken_by IS NULL;
+ WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL;
 
 -- name: PutReplies :exec
 UPDATE messages m SET reply = r.reply, rejected = r.rejected
@@ -46,7 +46,7 @@ UPDATE messages m SET reply = r.reply, rejected = r.rejected
 -- Of flows that are cancelled: what they leave unread starts no other run.
 UPDATE messages m SET start = NULL
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by IS NULL AND m.start IS NOT NULL;
+ WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by + 0 IS NULL AND m.start IS NOT NULL;
 
 -- name: HaveMail :many
 -- Which of these flows have an unread message of the signal, apart from those that are being taken.

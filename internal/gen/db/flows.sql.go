@@ -44,7 +44,7 @@ SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.f
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
   FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
- WHERE r.troubled AND f.outcome <> 1
+ WHERE r.troubled AND f.outcome + 0 <> 1
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
        0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, NULL::bytea, 0::int2
@@ -267,7 +267,7 @@ type FlowRowsRow struct {
 }
 
 // What the rounds of flows write. Whoever writes has locked the flow's workflow, or the flow itself if it is a lone
-// job. See flush.sql for "ANY(ARRAY[...])", and engine/tables/flags.go for the bits.
+// job. See flush.sql for "ANY(ARRAY[...])" and "+ 0", and engine/tables/flags.go for the bits.
 // Open jobs in the shape of region.sql, with what else a flow has. The batch of a lone one is NULL.
 func (q *Queries) FlowRows(ctx context.Context, arg FlowRowsParams) ([]FlowRowsRow, error) {
 	rows, err := q.db.Query(ctx, flowRows, arg.Ids, arg.Nodes)
@@ -626,10 +626,10 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
                   FROM calls c
-                  LEFT JOIN jobs j ON j.workflow_id = $1 AND j.node = c.child
+                  LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) j ON true
                   LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error FROM finished_jobs i
                                       WHERE c.child IS NOT NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) f ON true
-                  LEFT JOIN LATERAL (SELECT i.workflow_id, i.started_at, i.finished_at, i.node, i.parent, i.lo, i.hi, i.need, i.slack, i.join_k, i.released_by, i.flags, i.total, i.succeeded, i.failed, i.cancelled, i.skipped, i.tolerance_count, i.tolerance_percent, i.life, i.state, i.outcome, i.priority, i.name FROM batches i WHERE j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) b ON true
+                  LEFT JOIN LATERAL (SELECT i.workflow_id, i.started_at, i.finished_at, i.node, i.parent, i.lo, i.hi, i.need, i.slack, i.join_k, i.released_by, i.flags, i.total, i.succeeded, i.failed, i.cancelled, i.skipped, i.tolerance_count, i.tolerance_percent, i.life, i.state, i.outcome, i.priority, i.name FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) b ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i
                                       WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND i.workflow_id = $1 AND i.node = c.child AND i.slot = 0 LIMIT 1) a ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = $1 AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true
@@ -856,17 +856,17 @@ WITH r AS (
            unnest($5::bytea[]) AS args, unnest($6::int8[]) AS first, unnest($7::int8[]) AS delay, unnest($8::int8[]) AS deadline
 ), mail AS (
     UPDATE messages m SET workflow_id = r.next, start = CASE WHEN m.number <> r.first THEN m.start END
-      FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = 1 AND m.taken_by IS NULL AND (r.again OR m.start IS NOT NULL)
+      FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node + 0 = 1 AND m.taken_by + 0 IS NULL AND (r.again OR m.start IS NOT NULL)
 ), linked AS (
     INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published)
     SELECT r.id, 1, r.next, NULL, NULL FROM r WHERE r.again
     UNION ALL
-    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node = 1 WHERE r.again
+    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
     ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by
 ), n AS (
     SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, j.opts, now() + r.delay * interval '1 microsecond' AS run_at,
            CASE WHEN r.again THEN j.deadline_at WHEN r.deadline > 0 THEN now() + (r.delay + r.deadline) * interval '1 microsecond' END AS deadline_at
-      FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1
+      FROM r CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.expires_at, i.deadline_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.need, i.slack, i.join_k, i.life, i.state, i.priority, i.attempt, i.losses, i.max_attempts, i.key, i.name, i.args, i.opts, i.entered, i.writes, i.members, i.listens FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
 )
 INSERT INTO jobs (workflow_id, run_at, expires_at, deadline_at, node, route, flags, state, priority, max_attempts, key, args, opts)
 SELECT n.next, n.run_at, n.deadline_at, n.deadline_at, 1, n.route, n.flags, 1, n.priority, n.max_attempts, n.key, n.args, n.opts FROM n

@@ -15,7 +15,7 @@ import (
 const dropStarts = `-- name: DropStarts :exec
 UPDATE messages m SET start = NULL
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by IS NULL AND m.start IS NOT NULL
+ WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by + 0 IS NULL AND m.start IS NOT NULL
 `
 
 type DropStartsParams struct {
@@ -412,7 +412,7 @@ func (q *Queries) ReadMail(ctx context.Context, arg ReadMailParams) ([]ReadMailR
 const takeMessages = `-- name: TakeMessages :exec
 UPDATE messages m SET taken_by = r.place, start = NULL
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::int4[]) AS place) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND m.taken_by IS NULL
+ WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL
 `
 
 type TakeMessagesParams struct {

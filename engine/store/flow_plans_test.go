@@ -1,0 +1,33 @@
+package store
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/test/rounds"
+)
+
+// The statements of a round find their rows by whole keys, even if they were planned for empty tables. One that
+// read all rows of a workflow would make a batch of flows take the square of its size.
+func TestPlansOfFlows(t *testing.T) {
+	rounds.Long(t)
+	s := openStore(t)
+	emptied(t, s)
+	exec(t, s, `VACUUM ANALYZE calls, flows, messages`)
+	scan := regexp.MustCompile(`(?m)Scan (?:Backward )?(?:using \S+ )?on (jobs|finished_jobs|batches|payloads|calls|flows|messages)(?:_\d+)? .*\n?(.*)`)
+	byKey := regexp.MustCompile(`Cond: .*(workflow_id = .*node [=>]|scope = .*signal = .*id = )`)
+	for _, sql := range []string{
+		db.FlowRowsSQL, db.CallNodesSQL, db.SetFlowsSQL, db.AbandonBatchSQL, db.ForgetCallsSQL, db.StartNextRunsSQL, db.MarkOverdueSQL,
+		db.FlowHeadSQL, db.ReadCallsSQL, db.FindAddresseesSQL, db.MailboxSizesSQL,
+		db.TakeMessagesSQL, db.PutRepliesSQL, db.DropStartsSQL, db.HaveMailSQL, db.FirstStartsSQL, db.ReadMailSQL,
+	} {
+		for _, found := range scan.FindAllStringSubmatch(genericPlan(t, s.flush, sql), -1) {
+			// Only a flow that was submitted alone has a next run, so there the workflow is the flow.
+			if !byKey.MatchString(found[2]) && (sql != db.StartNextRunsSQL || !strings.Contains(found[2], "Cond: (workflow_id = ")) {
+				t.Errorf("%s: %s", sql[:strings.IndexByte(sql, '\n')], found[0])
+			}
+		}
+	}
+}
