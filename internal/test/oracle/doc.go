@@ -4,6 +4,8 @@
 // written. What it finds are violations of the invariants of ARCHITECTURE.md:
 //
 //   - I1, I2, I3, I12 by SQL, in one snapshot ([Check]).
+//   - What holds for flows, in the same snapshot: a name has one node, a parked flow
+//     waits for something that has not happened, and messages are received in order.
 //   - I4, I5, I7, I8, I9 by both together ([Judge]). A job's row counts the
 //     outcomes that were ever written for it (its turn), and every run is under
 //     a lease of its own: more leases that were started than outcomes means that

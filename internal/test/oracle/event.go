@@ -33,6 +33,8 @@ const (
 	// Start and End of a handler's run, under a lease, with a nonce of the run.
 	Start What = "start"
 	End   What = "end"
+	// Stepped: the step of a flow with the number Attempt begins, under a lease.
+	Stepped What = "stepped"
 	// Ack: the answer to a report came in.
 	Ack What = "ack"
 	// Fault: something is done to a process or a link; Healed: it is over.

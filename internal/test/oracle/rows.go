@@ -28,6 +28,8 @@ const (
 	             WHERE get_byte(uuid_send(workflow_id), 15) % $2::int4 = $1::int4`
 	readAttempts = `SELECT workflow_id, node, how, coalesce(worker, '') FROM attempts
 	                 WHERE get_byte(uuid_send(workflow_id), 15) % $2::int4 = $1::int4`
+	readFlows = `SELECT DISTINCT workflow_id FROM (SELECT workflow_id, flags FROM jobs UNION ALL SELECT workflow_id, flags FROM finished_jobs) j
+	                WHERE flags & 4096 <> 0 AND get_byte(uuid_send(workflow_id), 15) % $2::int4 = $1::int4`
 	readRoots   = `SELECT id, outcome FROM workflows WHERE get_byte(uuid_send(id), 15) % $2::int4 = $1::int4`
 	readBatches = `SELECT workflow_id, node, parent FROM batches WHERE get_byte(uuid_send(workflow_id), 15) % $2::int4 = $1::int4`
 	readEdges   = `SELECT workflow_id, parent, child FROM edges WHERE get_byte(uuid_send(workflow_id), 15) % $2::int4 = $1::int4`
@@ -72,6 +74,10 @@ func (s *share) read(ctx context.Context, db Queryer) error {
 		}
 	})
 	if err != nil {
+		return err
+	}
+	// A flow cancels its calls and counts its attempts anew, as commands do.
+	if err = s.each(ctx, db, readFlows, []any{&id}, func() { s.flow(id).commanded = true }); err != nil {
 		return err
 	}
 	err = s.each(ctx, db, readRoots, []any{&id, &outcome}, func() {

@@ -3,6 +3,7 @@ package oracle
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -33,7 +34,7 @@ type Queryer interface {
 // wrong.
 func Check(ctx context.Context, db Queryer, scope Scope) ([]Violation, error) {
 	var found []Violation
-	for _, r := range tableRules {
+	for _, r := range slices.Concat(tableRules, flowRules) {
 		if r.ended && scope != Ended {
 			continue
 		}
@@ -82,7 +83,7 @@ all_batches AS (
 )`
 
 // edgesIn counts the edges into each node: all, fired, dead. An edge whose
-// parent holds on failure (flag 4) stays open.
+// parent holds on failure (flag 4) stays open. A parked flow (flag 8192) does not wait for edges.
 const edgesIn = settledFlows + `,
 ends AS (
     SELECT j.workflow_id, j.node, j.outcome, coalesce(j.flags, 0) AS flags FROM finished_jobs j JOIN flows f ON f.id = j.workflow_id
@@ -98,7 +99,7 @@ edges_in AS (
 ),
 blocked AS (
     SELECT j.workflow_id, j.node, coalesce(j.batch, 0) AS batch, coalesce(j.need, 0) AS need, coalesce(j.slack, 0) AS slack, j.join_k
-      FROM jobs j JOIN flows f ON f.id = j.workflow_id WHERE j.state = 0
+      FROM jobs j JOIN flows f ON f.id = j.workflow_id WHERE j.state = 0 AND coalesce(j.flags, 0) & 8192 = 0
     UNION ALL
     SELECT b.workflow_id, b.node, b.parent, b.need, b.slack, b.join_k
       FROM batches b JOIN flows f ON f.id = b.workflow_id WHERE b.state = 0

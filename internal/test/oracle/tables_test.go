@@ -75,10 +75,17 @@ func TestCheckBites(t *testing.T) {
 		"ended too early":   {"I3", "/5", `UPDATE batches SET state = 2, outcome = 1 WHERE node = 5`, Running},
 		"not ended":         {"I3", "/7", `UPDATE batches SET state = 1, outcome = 0 WHERE node = 7`, Running},
 		"in ended ones too": {"I3", "/0", `UPDATE workflows SET state = 2, outcome = 1`, Everything},
-		"a job left":        {"I12", "/4", `SELECT`, Ended},
-		"a batch left":      {"I12", "/5", `SELECT`, Ended},
-		"a workflow left":   {"I12", "/0", `SELECT`, Ended},
-		"a cascade left":    {"I12", "/7", `INSERT INTO cascades (workflow_id, node, kind, cursor) SELECT workflow_id, 7, 1, 8 FROM edges LIMIT 1`, Ended},
+		"a call too many":   {"flows", "/4", `UPDATE jobs SET flags = 4096, members = 1 WHERE node = 4`, Running},
+		"parked for ever":   {"flows", "/4", `UPDATE jobs SET flags = 4096 | 8192, state = 0 WHERE node = 4`, Running},
+		"one name twice":    {"flows", "/0", `UPDATE finished_jobs SET flags = 268435456, name = 'n' WHERE batch = 0`, Running},
+		"mail not heard": {"flows", "/4", `UPDATE jobs SET flags = 4096 | 8192, state = 0, listens = '\x7300' WHERE node = 4;
+			INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body) SELECT workflow_id, 4, 0, 's', '', '', '', '' FROM edges LIMIT 1`, Running},
+		"mail passed over": {"flows", "/4", `INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, taken_by)
+			SELECT workflow_id, 4, 0, 's', '', parent, '', '', nullif(parent, 1) FROM edges WHERE parent < 3 ORDER BY parent`, Running},
+		"a job left":      {"I12", "/4", `SELECT`, Ended},
+		"a batch left":    {"I12", "/5", `SELECT`, Ended},
+		"a workflow left": {"I12", "/0", `SELECT`, Ended},
+		"a cascade left":  {"I12", "/7", `INSERT INTO cascades (workflow_id, node, kind, cursor) SELECT workflow_id, 7, 1, 8 FROM edges LIMIT 1`, Ended},
 	} {
 		tx, err := conn.Begin(ctx)
 		if err != nil {

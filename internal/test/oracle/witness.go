@@ -42,12 +42,21 @@ func (w *Witness) Handler(next heddle.HandlerFunc) heddle.HandlerFunc {
 		w.journal.Write(e)
 		e.What, e.How = End, HowError // of a panic too
 		defer func() { w.journal.Write(e) }()
-		result, err := next(ctx, args)
+		result, err := next(context.WithValue(ctx, leaseKey{}, g.lease), args)
 		if err == nil {
 			e.How = HowOK
 		}
 		return result, err
 	}
+}
+
+type leaseKey struct{}
+
+// Step writes down that the step of a flow with this number begins.
+func (w *Witness) Step(ctx context.Context, number int) {
+	info := heddle.JobInfo(ctx)
+	lease, _ := ctx.Value(leaseKey{}).(uint64)
+	w.journal.Write(Event{What: Stepped, Workflow: info.WorkflowID, Node: int32(info.Node), Attempt: number, Lease: lease})
 }
 
 // taken gives the lease under which a job starts.

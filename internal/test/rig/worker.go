@@ -101,6 +101,7 @@ func playWorker(config func(any) error) error {
 		}
 		return k.run(ctx, journal, released)
 	})
+	handleSale(w, witness)
 	OddKind.Do(w, func(context.Context, heddle.None) error { return nil })
 	return w.Run(ctx)
 }
