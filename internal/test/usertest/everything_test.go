@@ -23,7 +23,7 @@ var (
 	everythingSeed  = flag.Uint64("everything.seed", 1, "of the moves of TestEverythingAtOnce")
 )
 
-// TestEverythingAtOnce uses keys, limits, schedules, waits, steps and growing graphs together, on two replicas, while it
+// TestEverythingAtOnce uses keys, limits, schedules, waits, steps, flows and growing graphs together, on two replicas, while it
 // cancels, retries, pauses and restarts as a seed says. The seed does not decide what happens first.
 func TestEverythingAtOnce(t *testing.T) {
 	t.Parallel()
@@ -36,7 +36,7 @@ func TestEverythingAtOnce(t *testing.T) {
 		weight int
 		do     func()
 	}{
-		{6, f.submitKeyed}, {2, f.cancelAndSubmitAgain}, {3, f.submitRace}, {3, f.submitGrowing}, {3, f.submitSteps}, {3, f.submitLimited},
+		{6, f.submitKeyed}, {2, f.cancelAndSubmitAgain}, {3, f.submitRace}, {3, f.submitGrowing}, {3, f.submitSteps}, {3, f.submitLimited}, {4, f.submitFlow},
 		{2, f.cancel}, {5, f.retry}, {2, f.pauseRun}, {1, f.pauseQueue}, {2, f.followSchedule}, {6, f.look},
 	}
 	var drawn []func()
@@ -72,7 +72,7 @@ type booking struct {
 	parts []string
 	// mayFail and mayBeCancelled: something was done that lets it end so.
 	mayFail, mayBeCancelled bool
-	race                    bool
+	race, flow              bool
 }
 
 func openFair(t *testing.T) *fair {
@@ -219,6 +219,18 @@ func (f *fair) submitLimited() {
 	f.book(f.submit(wf), booking{parts: []string{"stall"}})
 }
 
+// submitFlow submits a flow alone or in a graph, and posts what it waits for.
+func (f *fair) submitFlow() {
+	work, path := heddle.Work(sale.Job(false)), ""
+	if f.rand.IntN(2) == 0 {
+		wf := heddle.NewWorkflow("sales")
+		wf.Batch("all").Add(sale.Job(false, heddle.JobOptions{Name: "sale"}))
+		work, path = wf, "all/sale"
+	}
+	b := f.book(f.submit(work), booking{flow: true})
+	f.must(bell.Post(f.ctx, b.Run, 1, heddle.PostOptions{Path: path}))
+}
+
 func (f *fair) cancel() {
 	f.recent(func(b *booking) {
 		b.mayBeCancelled = true
@@ -311,10 +323,16 @@ func (f *fair) settle() {
 			outcome = s.Outcome()
 		}
 		ended[outcome]++
+		if f.tally.has(b.ID(), "refunded") && (outcome == heddle.Succeeded || f.tally.has(b.ID(), "sold")) {
+			f.tally.broken("a flow has gone on after its Undo", b.ID())
+		}
 		switch {
 		case outcome == heddle.Failed && !b.mayFail && !b.mayBeCancelled, outcome == heddle.Cancelled && !b.mayBeCancelled:
 			f.tally.broken("a run has not succeeded, although nothing was done to it", b.ID(), outcome)
 		case outcome == heddle.Succeeded && !b.mayBeCancelled:
+			if b.flow && !f.tally.has(b.ID(), "sold") {
+				f.tally.broken("a flow has succeeded without its last step", b.ID())
+			}
 			for _, part := range b.parts {
 				if !f.tally.has(b.ID(), part) {
 					f.tally.broken("a run has succeeded without doing all of its work", b.ID(), part)
@@ -345,6 +363,8 @@ var (
 	leaf    = heddle.NewKind[string, heddle.None]("fair.leaf")
 	quote   = heddle.NewKind[heddle.None, int]("fair.quote")
 	invoice = heddle.NewKind[heddle.None, heddle.None]("fair.invoice")
+	// The argument of a sale says whether it is the flow inside another.
+	sale = heddle.NewFlowKind[bool, heddle.None]("fair.sale")
 )
 
 // tally is what the handlers count themselves.
@@ -428,6 +448,26 @@ func (y *tally) handle(w *heddle.Worker) {
 		}
 		y.did(ctx, part)
 		return nil
+	})
+	sale.Do(w, func(f *heddle.Flow, inner bool) error {
+		if inner {
+			return errorOf(stall.Map(f, []turn{{Till: true, Busy: 10}, {Till: true}}, heddle.JobOptions{Uses: []string{"till"}}))
+		}
+		f.Undo(func() error {
+			return try(f, "refund", func(ctx context.Context) error {
+				if !y.has(f.ID(), "sold") {
+					y.did(ctx, "refunded")
+				}
+				return nil
+			})
+		})
+		packed := sale.Start(f, true)
+		bell.Receive(f)
+		f.First("packed?", packed, heddle.For(20*time.Millisecond))
+		if _, err := packed.Get(); err != nil {
+			return err
+		}
+		return try(f, "sell", func(ctx context.Context) error { y.did(ctx, "sold"); return nil })
 	})
 	quote.Handle(w, func(context.Context, heddle.None) (int, error) {
 		y.mu.Lock()
