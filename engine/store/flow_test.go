@@ -229,6 +229,16 @@ func TestRoundsMeetOtherEvents(t *testing.T) {
 			f.flush(f.item(model.EndSucceeded, second))
 			f.has(endOfFlow, int64(dag.Succeeded))
 		},
+		"a cancel of many jobs lets the flow undo its work": func(t *testing.T, f *playedFlow) {
+			f.park(oneChild(), &heddlev1.Awaited{Places: []int32{0}})
+			op := &model.Operation{ID: newID(), Request: &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_CANCEL}}
+			if _, err := s.Store.Operate(t.Context(), reign, op, &OperationStep{Jobs: []uid.Job{f.lease.Job, f.due(2).Job}}); err != nil {
+				t.Fatal(err)
+			}
+			if f.due(1).Flags&tables.FlagStopping == 0 {
+				t.Error("the flow is not stopping")
+			}
+		},
 		"a cancel comes before Again": func(_ *testing.T, f *playedFlow) {
 			f.cancel(dag.Root, false, 1)
 			f.flush(f.item(model.EndSucceeded, model.Round{Again: []byte(`1`)}))

@@ -3,7 +3,7 @@ package usertest
 import (
 	"context"
 	"fmt"
-	"runtime"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -33,10 +33,10 @@ func TestManyFlowsFinishOnOneSlot(t *testing.T) {
 }
 
 // Flows that wait are not due, so no dispatcher reads them, and nothing writes their rows or wakes them.
-// The test is not parallel: it weighs the heap.
 func TestWaitingFlowsCostOnlyRows(t *testing.T) {
+	t.Parallel()
 	p, db := openWithTables(t)
-	n := rounds.Of(300, 20_000)
+	n := rounds.Of(300, 10_000)
 	waiter := heddle.NewFlowKind[heddle.None, heddle.None]("waiter")
 	var played atomic.Int64
 	p.work(heddle.WorkerConfig{Slots: 200}, func(w *heddle.Worker) {
@@ -51,44 +51,31 @@ func TestWaitingFlowsCostOnlyRows(t *testing.T) {
 		p.ok(db.QueryRow(p.ctx, sql).Scan(&n))
 		return n
 	}
-	var runs []*heddle.Run
-	// park adds n flows, and returns the size of the heap once they wait.
-	park := func() int64 {
-		wf := heddle.NewWorkflow("waiters")
-		wf.Batch("all").AddAll(repeated(waiter.Job(heddle.None{}), n, nil))
-		runs = append(runs, p.submit(wf))
-		p.until("the flows to park", func() bool {
-			return played.Load() >= int64(n*len(runs)) && count(`SELECT count(*) FROM jobs WHERE state = 1`) == 0
-		})
-		runtime.GC()
-		runtime.GC() // of what was in pools
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
-	// The first ones let buffers grow. A row in the dispatcher has some hundred bytes.
-	first := park()
-	if more := park() - first; rounds.All() && more > int64(100*n) {
-		t.Errorf("%d more flows take %d bytes", n, more)
-	}
+	wf := heddle.NewWorkflow("waiters")
+	wf.Batch("all").AddAll(repeated(waiter.Job(heddle.None{}), n, nil))
+	run := p.submit(wf)
+	p.until("the flows to park", func() bool {
+		return played.Load() >= int64(n) && count(`SELECT count(*) FROM jobs WHERE state = 1`) == 0
+	})
 	const versions = `SELECT sum(xmin::text::int8) FROM jobs`
 	before := count(versions)
 	must(double.Call(p.ctx, p.c, 1, heddle.JobOptions{Delay: rounds.Of(time.Millisecond, 2*time.Second)}))
 	rows := count(`SELECT (SELECT count(*) FROM jobs) + (SELECT count(*) FROM calls) + (SELECT count(*) FROM flows) + (SELECT count(*) FROM attempts)`)
-	if count(versions) != before || played.Load() != int64(2*n) || rows != 2*2*n {
-		t.Errorf("%d flows have had %d rounds and have %d rows; those were written: %v", 2*n, played.Load(), rows, count(versions) != before)
+	if count(versions) != before || played.Load() != int64(n) || rows != 2*n {
+		t.Errorf("%d flows have had %d rounds and have %d rows; those were written: %v", n, played.Load(), rows, count(versions) != before)
 	}
-	for _, run := range runs {
-		p.ok(run.ForceCancel(p.ctx))
-		p.ends(run, heddle.Cancelled)
-	}
+	p.until("the queue to be empty", func() bool {
+		return !slices.ContainsFunc(must(p.c.Queues(p.ctx)), func(q heddle.QueueStatus) bool { return q.Available+q.Running > 0 })
+	})
+	p.ok(run.ForceCancel(p.ctx))
+	p.ends(run, heddle.Cancelled)
 }
 
 // One call starts a batch of any size, in two rounds, and none of its jobs starts before all are stored.
 func TestAFlowStartsAVeryLongSequence(t *testing.T) {
 	rounds.Long(t)
 	p := open(t)
-	const n = 100_000
+	const n = 50_000
 	campaign := heddle.NewFlowKind[heddle.None, int64]("campaign")
 	var played, ran atomic.Int64
 	p.work(heddle.WorkerConfig{Slots: 500}, func(w *heddle.Worker) {

@@ -344,7 +344,7 @@ func TestCancelsOfFlows(t *testing.T) {
 				return try(f, "poll", func(context.Context) error { return heddle.Snooze(time.Hour) })
 			})
 			s.until("the delay", func() bool {
-				return s.count(`SELECT count(*) FROM jobs WHERE workflow_id = $1 AND run_at > now() + '1 minute'`, run.ID()) == 1
+				return s.count(`SELECT count(*) FROM jobs WHERE workflow_id = $1 AND run_at > now() + '1 minute'`, run.ID()) == 1 && must(run.Get(s.ctx)).Jobs.Running == 0
 			})
 			s.ok(run.Pause(s.ctx))
 			s.ok(run.Cancel(s.ctx))
