@@ -9,6 +9,7 @@
 package lead
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -25,6 +26,7 @@ import (
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/views"
 	"github.com/heddle-io/heddle/engine/waits"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
@@ -100,7 +102,9 @@ type Work struct {
 	awaited   *awaited
 	waiting   waiting
 
-	posts     posts
+	posts     gathering[model.Post, model.Posted]
+	signals   gathering[store.FirstSignal, heddlev1.State]
+	ends      live.Ends
 	loops     loops
 	features  features
 	unkept    unkept
@@ -130,6 +134,9 @@ func (w *Work) Submitter() api.Submitter { return submitter{w} }
 // Commander carries out what people ask for.
 func (w *Work) Commander() api.Commander { return commander{w} }
 
+// Ends knows how runs have ended lately.
+func (w *Work) Ends() api.Ends { return &w.ends }
+
 // Operations do one thing to many jobs.
 func (w *Work) Operations() api.Operations { return operations{w} }
 
@@ -144,6 +151,8 @@ func (w *Work) Limits() api.Limits { return limitRules{w} }
 func (w *Work) Lead(ctx context.Context, epoch uint64) {
 	w.log.Info("leading", "epoch", epoch)
 	w.cfg.Watchers.TellAll() // an earlier reign may have committed without telling
+	w.ends.Forget()
+	defer w.ends.Forget()
 	w.limiting.Lock()
 	clear(w.closed) // others may have led meanwhile
 	w.limiting.Unlock()
@@ -221,8 +230,22 @@ func (w *Work) retain(ctx context.Context) {
 		if removed > 0 {
 			w.log.Info("retention removed old rows", "rows", removed)
 		}
-		return err
+		if !oneVersion(w.node.Status().Members) { // the views of an earlier release could miss rows that move
+			return err
+		}
+		return errors.Join(err, w.store.MergeOldDays(ctx, w.cfg.Retention))
 	})
+}
+
+// oneVersion reports whether all members that have told their version run the same one.
+func oneVersion(members []raftsched.MemberStatus) bool {
+	version := ""
+	for _, m := range members {
+		if version = cmp.Or(version, m.Version); m.Version != "" && m.Version != version {
+			return false
+		}
+	}
+	return true
 }
 
 // every does a work at once and then at its pace.
