@@ -99,7 +99,7 @@ func (f *flush) planRounds(gs *graphs, wr *writer, p *roundsPlan) (left []int, e
 			left = append(left, r.item)
 		case !row.was.Flow:
 			f.answers[r.item].Err = tables.Invalid("job %s is not a flow, so it has no rounds", item.Job)
-		case item.Worker == "" && row.was.Begun: // its wait in the queue was over, but it has begun after all
+		case item.Worker == "" && !item.Again && item.Round == nil && row.was.Begun: // its wait in the queue was over, but it has begun after all
 			f.answers[r.item].Stale = true
 		default:
 			t := turn{f: f, p: p, wr: wr, g: g, id: id, row: fr, round: r, item: *item, answer: &f.answers[r.item]}
@@ -135,13 +135,14 @@ func (t *turn) plan() error {
 	}
 	*t.answer = model.Flushed{Round: &t.stored}
 	if in != nil && !t.stored.Outdated {
-		n.Begun = n.Begun || len(in.Calls) > 0 || in.Published != nil
+		n.Begun = n.Begun || len(in.Calls) > 0 || in.Published != nil || in.Again != nil && !g.single(t.id)
 		if err := t.write(in); err != nil {
 			return err
 		}
 	}
 	g.region.Put(n)
-	unaware := n.Stopping && (in == nil || !in.Stopping)
+	// A round that stores nothing knows of the cancel if its lease came after it.
+	unaware := n.Stopping && (in == nil && item.Flags&tables.FlagStopping == 0 || in != nil && !in.Stopping)
 	open := n.Total > 0 || len(t.stored.Nodes) > 0
 	if n.Cancelled && item.Ending != model.EndStored && (item.Ending != model.EndSucceeded || t.stored.Outdated || in != nil && in.Again != nil) {
 		item.Ending, item.Again, item.Result, in = model.EndCancelled, false, nil, nil
@@ -152,6 +153,8 @@ func (t *turn) plan() error {
 		if t.stored.Outdated {
 			t.row.round = nil
 		}
+		// After a cancel with force, the round must not go on to its undo functions.
+		t.stored.Outdated = t.stored.Outdated || n.Cancelled
 	case t.stored.Outdated && !n.Cancelled:
 		t.park(true)
 	case item.Ending == model.EndParked:

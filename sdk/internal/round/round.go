@@ -128,11 +128,12 @@ func begin(ctx context.Context, a *attempt.Attempt, engine attempt.Flows, state 
 	all := make([]Call, len(stored))
 	for i, c := range stored {
 		all[i] = Call{Call: c, r: r}
-		r.calls[i], r.byName[c.GetName()] = &all[i], &all[i]
+		r.calls[i] = &all[i]
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
 			r.undone, all[i].reached = true, true
-			continue
+			continue // no call of the function finds it, whatever its name
 		}
+		r.byName[c.GetName()] = &all[i]
 		if r.old++; c.GetAwaited() {
 			r.old++
 		}
@@ -339,7 +340,7 @@ func (r *Round) finish(x *exit) *exit {
 		case u.err != nil:
 			why = &attempt.Control{Ending: why.Ending, Err: fmt.Errorf("%w; undoing the work has failed too: %s", why.Err, attempt.TextOf(u.err))}
 		}
-		if wait := r.settle(isApproval); wait != nil {
+		if wait := r.settle(isEndless); wait != nil {
 			return wait
 		}
 	}
@@ -356,11 +357,14 @@ func (a *Again) fault(kind string, most int) error {
 	return fmt.Errorf("%s has returned Again of the kind %q; a flow can only begin anew as its own kind", kind, a.Kind)
 }
 
-func isApproval(c *Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_APPROVAL }
+// isEndless reports whether a call may never end once the function has: a question, or a batch that nobody fills any more.
+func isEndless(c *Call) bool {
+	return c.GetType() == heddlev1.CallType_CALL_TYPE_APPROVAL || c.GetFilling()
+}
 
 // succeed ends the flow once its children have.
 func (r *Round) succeed(result []byte, again *Again) *exit {
-	if wait := r.settle(isApproval); wait != nil {
+	if wait := r.settle(isEndless); wait != nil {
 		return wait
 	}
 	if len(result) > r.MaxBody() {
