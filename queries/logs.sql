@@ -61,7 +61,7 @@ WITH RECURSIVE inside AS (
       FROM known t
       LEFT JOIN LATERAL (SELECT o.node, o.route, o.attempt, o.life FROM jobs o WHERE o.workflow_id = @workflow_id::uuid AND o.node = t.node OFFSET 0) j ON true
       LEFT JOIN LATERAL (SELECT e.route, e.attempt FROM finished_jobs e WHERE e.workflow_id = @workflow_id::uuid AND e.node = t.node AND j.node IS NULL OFFSET 0) f ON true
-     WHERE (@whole::bool OR t.node = @node::int4 OR t.batch IN (SELECT i.node FROM inside i))
+     WHERE (@whole::bool OR t.node = @node::int4 OR t.batch IN (SELECT i.node FROM inside i) OR t.batch IN (SELECT unnest(@callers::int4[])))
        AND (t.attempt = 0 OR t.attempt >= coalesce(j.attempt + 1, f.attempt, 0))
        -- A cancelled attempt has the number of the next one, and its last news may have come after the retry.
        AND (j.life > 0 AND t.node IN (SELECT unnest(@running::int4[]))
@@ -72,7 +72,7 @@ WITH RECURSIVE inside AS (
     SELECT coalesce(sum((o.jobs - coalesce(k.open, 0)) * k.average), 0) AS expected, coalesce(sum(o.jobs - coalesce(k.open, 0)), 0) AS jobs
       FROM (SELECT j.route, count(*) AS jobs FROM jobs j
              WHERE j.workflow_id = @workflow_id::uuid AND j.node BETWEEN @lo::int4 AND @hi::int4 AND EXISTS (SELECT FROM kinds)
-               AND (@whole::bool OR j.batch IN (SELECT i.node FROM inside i)) GROUP BY j.route) o
+               AND (@whole::bool OR j.batch IN (SELECT i.node FROM inside i) OR j.batch IN (SELECT unnest(@callers::int4[]))) GROUP BY j.route) o
       LEFT JOIN kinds k ON k.route = o.route
 )
 SELECT count(*)::int8 AS jobs, LEAST(COALESCE(sum(t.done), 0), 9e18)::int8 AS done,
@@ -105,7 +105,8 @@ WITH RECURSIVE inside AS (
     SELECT b.node FROM inside i JOIN batches b ON b.workflow_id = @workflow_id::uuid AND b.parent = i.node AND b.node > 0
 )
 SELECT l.ord, l.body FROM job_logs l
- WHERE l.workflow_id = @workflow_id::uuid AND l.ord > @after AND l.batch IN (SELECT i.node FROM inside i) ORDER BY l.ord LIMIT @max_rows;
+ WHERE l.workflow_id = @workflow_id::uuid AND l.ord > @after
+   AND (l.batch IN (SELECT i.node FROM inside i) OR l.batch IN (SELECT unnest(@callers::int4[]))) ORDER BY l.ord LIMIT @max_rows;
 
 -- name: RemoveLogs :exec
 DELETE FROM job_logs WHERE workflow_id = ANY(@ids::uuid[]) AND workflow_id BETWEEN @first::uuid AND @last::uuid;

@@ -58,9 +58,9 @@ SELECT x.node FROM (
 
 -- name: LastReleased :many
 -- The open job that became due last; one whose time has not come, if there is no
--- other.
-SELECT j.node FROM jobs j WHERE j.workflow_id = @workflow_id AND j.state = 1
- ORDER BY (j.run_at <= @now::timestamptz) DESC, j.run_at DESC, j.node DESC LIMIT 1;
+-- other; a parked flow, if there is none of those.
+SELECT j.node FROM jobs j WHERE j.workflow_id = @workflow_id AND (j.state = 1 OR j.flags & 8192 <> 0)
+ ORDER BY j.state DESC, (j.run_at <= @now::timestamptz) DESC, j.run_at DESC, j.node DESC LIMIT 1;
 
 -- name: EdgesUp :many
 SELECT e.parent, e.child, e.on_set FROM edges e WHERE e.workflow_id = @workflow_id AND e.child = ANY(@nodes::int4[])
@@ -84,7 +84,7 @@ SELECT (s.card)::int4 AS card, (grouping(s.began) = 1)::bool AS ending, COALESCE
                least(greatest(floor(date_part('epoch', f.started_at - @from_at::timestamptz) / @width::float8), -1), @buckets::int4)::int4 AS began,
                least(greatest(floor(date_part('epoch', f.finished_at - @from_at::timestamptz) / @width::float8), -1), @buckets::int4)::int4 AS ended
           FROM (SELECT i.node, i.outcome, i.started_at, i.finished_at FROM finished_jobs i
-                 WHERE i.workflow_id = @workflow_id ORDER BY i.node LIMIT @max_rows::int4) f
+                 WHERE i.workflow_id = @workflow_id AND i.node <= @last_node::int4 ORDER BY i.node LIMIT @max_rows::int4) f
          WHERE f.started_at IS NOT NULL) s
  WHERE s.card IS NOT NULL
  GROUP BY GROUPING SETS ((s.card, s.began), (s.card, s.ended));
@@ -97,7 +97,7 @@ SELECT (s.card)::int4 AS card, (grouping(s.began) = 1)::bool AS ending, COALESCE
                least(greatest(floor(date_part('epoch', a.started_at - @from_at::timestamptz) / @width::float8), -1), @buckets::int4)::int4 AS began,
                least(greatest(floor(date_part('epoch', a.finished_at - @from_at::timestamptz) / @width::float8), -1), @buckets::int4)::int4 AS ended
           FROM (SELECT i.node, i.how, i.started_at, i.finished_at FROM attempts i
-                 WHERE i.workflow_id = @workflow_id ORDER BY i.node, i.turn LIMIT @max_rows::int4) a
+                 WHERE i.workflow_id = @workflow_id AND i.node <= @last_node::int4 ORDER BY i.node, i.turn LIMIT @max_rows::int4) a
          WHERE a.started_at IS NOT NULL) s
  WHERE s.card IS NOT NULL
  GROUP BY GROUPING SETS ((s.card, s.began), (s.card, s.ended));
@@ -177,15 +177,22 @@ SELECT b.* FROM (SELECT w.id FROM workflows w WHERE w.state = 1 AND w.id <= @wor
 SELECT id, COALESCE(name, '')::text AS name, flags FROM workflows WHERE id = ANY(@ids::uuid[]);
 
 -- name: BatchesAround :many
--- Names of batches and of all around them but the root.
+-- Names of batches or flows, and of all around them but the root. single: as in BatchAncestry.
 WITH RECURSIVE up AS (
-    SELECT b.workflow_id, b.node, b.parent, b.name
-      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-      JOIN batches b ON b.workflow_id = r.id AND b.node = r.node
+    SELECT unnest(@ids::uuid[]) AS workflow_id, 0::int4 AS node, unnest(@nodes::int4[]) AS parent, ''::text AS name
     UNION
-    SELECT b.workflow_id, b.node, b.parent, b.name FROM up JOIN batches b ON b.workflow_id = up.workflow_id AND b.node = up.parent
+    SELECT up.workflow_id, up.parent, n.parent, COALESCE(n.name, '') FROM up CROSS JOIN LATERAL (
+        SELECT b.parent, b.name FROM batches b WHERE b.workflow_id = up.workflow_id AND b.node = up.parent
+        UNION ALL
+        SELECT COALESCE(j.batch, 0), j.name FROM jobs j WHERE j.workflow_id = up.workflow_id AND j.node = up.parent
+        UNION ALL
+        SELECT COALESCE(f.batch, 0), f.name FROM finished_jobs f WHERE f.workflow_id = up.workflow_id AND f.node = up.parent
+        LIMIT 1) n
+     WHERE up.parent <> 0
 )
-SELECT up.workflow_id, up.node, up.parent, COALESCE(up.name, '')::text AS name FROM up;
+SELECT up.workflow_id::uuid AS workflow_id, up.node::int4 AS node, up.parent::int4 AS parent, up.name::text AS name,
+       (up.node = 1 AND (SELECT w.flags & 4096 <> 0 FROM workflows w WHERE w.id = up.workflow_id) IS TRUE)::bool AS single
+  FROM up WHERE up.node <> 0;
 
 -- name: MemberCounts :many
 -- Open jobs directly in batches that have few of them, by state.
@@ -221,11 +228,27 @@ SELECT (SELECT count(*) FROM finished_jobs f WHERE f.workflow_id = @workflow_id 
            AND b.parent = @batch::int4 AND b.finished_at >= @since::timestamptz) AS ended;
 
 -- name: FailedWithin :many
--- Failed jobs between two numbers, by number.
+-- Failed jobs in a batch and in those inside it, by number. Its range may also span other nodes, such as calls.
+WITH RECURSIVE inside AS (
+    SELECT @batch::int4 AS node, @lo::int4 AS lo, @hi::int4 AS hi
+    UNION ALL
+    SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
+        SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
+)
 SELECT f.node FROM finished_jobs f
- WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND f.outcome = 2 ORDER BY f.node LIMIT @max_rows;
+ WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND f.outcome = 2
+   AND (f.batch = @batch::int4 OR f.batch IN (SELECT inside.node FROM inside))
+ ORDER BY f.node LIMIT @max_rows;
 
 -- name: WaitingWithin :many
--- Released open jobs between two numbers, those that have been due longest first.
+-- The same of released open jobs, those that have been due longest first, and then of parked flows.
+WITH RECURSIVE inside AS (
+    SELECT @batch::int4 AS node, @lo::int4 AS lo, @hi::int4 AS hi
+    UNION ALL
+    SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
+        SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
+)
 SELECT j.node FROM jobs j
- WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4 AND j.state = 1 ORDER BY j.run_at, j.node LIMIT @max_rows;
+ WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4 AND (j.state = 1 OR j.flags & 8192 <> 0)
+   AND (j.batch = @batch::int4 OR j.batch IN (SELECT inside.node FROM inside))
+ ORDER BY j.state DESC, j.run_at, j.node LIMIT @max_rows;

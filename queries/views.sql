@@ -194,12 +194,13 @@ SELECT * FROM workflows WHERE state = 1 AND id < @id ORDER BY id DESC LIMIT @max
 SELECT id FROM workflows WHERE state = 1 AND id <= @id ORDER BY id DESC OFFSET @rows LIMIT 1;
 
 -- name: SomeOpenJobCounts :many
--- Open jobs by state, of workflows that have few of them.
+-- Open jobs by state and batch, of workflows that have few of them, without calls.
 SELECT (w.id)::uuid AS workflow_id, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at <= @now::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
-       count(*) AS jobs
+       COALESCE(j.batch, 0)::int4 AS batch, count(*) AS jobs
   FROM (SELECT unnest(@ids::uuid[]) AS id) w
- CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.attempt FROM jobs i WHERE i.workflow_id = w.id LIMIT @max_rows) j
- GROUP BY 1, 2;
+ CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.attempt, i.batch, i.flags FROM jobs i WHERE i.workflow_id = w.id ORDER BY i.node LIMIT @max_rows) j
+ WHERE COALESCE(j.flags, 0) & 268435456 = 0
+ GROUP BY 1, 2, 3;
 
 -- name: BatchSums :many
 -- Counters of all batches of workflows, and how the batches themselves ended:
@@ -211,16 +212,16 @@ SELECT workflow_id, count(*) AS batches, sum(total)::int8 AS total, sum(succeede
 
 -- name: OpenJobCounts :many
 -- Open jobs of one workflow by batch (-1: any below the root, unless @each) and
--- state; those in @leased run.
+-- state; those in @leased run. Calls are not members of a batch.
 SELECT (CASE WHEN @each::bool OR batch = 0 THEN COALESCE(batch, 0) ELSE -1 END)::int4 AS in_batch,
        (CASE WHEN state = 0 THEN 1 WHEN node = ANY(@leased::int4[]) THEN 4 WHEN run_at <= @now::timestamptz THEN 3 WHEN attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
        count(*) AS jobs
-  FROM jobs WHERE workflow_id = @workflow_id GROUP BY 1, 2;
+  FROM jobs WHERE workflow_id = @workflow_id AND COALESCE(flags, 0) & 268435456 = 0 GROUP BY 1, 2;
 
 -- name: OpenBatchCounts :many
 SELECT (CASE WHEN @each::bool OR parent = 0 THEN parent ELSE -1 END)::int4 AS in_batch,
        (CASE WHEN state = 0 THEN 1 ELSE 4 END)::int4 AS state, count(*) AS batches
-  FROM batches WHERE workflow_id = @workflow_id AND state <> 2 GROUP BY 1, 2;
+  FROM batches WHERE workflow_id = @workflow_id AND state <> 2 AND flags & 268435456 = 0 GROUP BY 1, 2;
 
 -- name: ListBatches :many
 SELECT * FROM batches WHERE workflow_id = @workflow_id ORDER BY node LIMIT @max_rows;
@@ -232,13 +233,22 @@ SELECT * FROM batches WHERE workflow_id = @workflow_id AND node = @node;
 SELECT * FROM batches WHERE workflow_id = @workflow_id AND node = ANY(@nodes::int4[]) ORDER BY node;
 
 -- name: BatchAncestry :many
--- A batch and those around it, the innermost first.
+-- A batch or flow and those around it, the innermost first. single: it is a flow that was submitted alone.
 WITH RECURSIVE up AS (
-    SELECT b.workflow_id, b.node, b.parent, b.name, b.state, b.outcome, b.flags, b.need, 0 AS depth FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = @node
+    SELECT 0::int4 AS node, @node::int4 AS parent, ''::text AS name, 0::int2 AS state, 0::int2 AS outcome, 0::int4 AS flags, 0 AS depth
     UNION ALL
-    SELECT p.workflow_id, p.node, p.parent, p.name, p.state, p.outcome, p.flags, p.need, up.depth + 1 FROM up JOIN batches p ON p.workflow_id = up.workflow_id AND p.node = up.parent
+    SELECT up.parent, n.parent, COALESCE(n.name, ''), n.state, n.outcome, n.flags, up.depth + 1 FROM up CROSS JOIN LATERAL (
+        SELECT b.parent, b.name, b.state, b.outcome, b.flags FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = up.parent
+        UNION ALL
+        SELECT COALESCE(j.batch, 0), j.name, 1::int2, 0::int2, COALESCE(j.flags, 0) FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = up.parent
+        UNION ALL
+        SELECT COALESCE(f.batch, 0), f.name, 2::int2, f.outcome, COALESCE(f.flags, 0) FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = up.parent
+        LIMIT 1) n
+     WHERE up.parent <> 0
 )
-SELECT up.node, up.parent, up.name, up.state, up.outcome, up.flags, up.need FROM up ORDER BY up.depth;
+SELECT up.node::int4 AS node, up.name::text AS name, up.state::int2 AS state, up.outcome::int2 AS outcome, up.flags::int4 AS flags,
+       (up.node = 1 AND EXISTS (SELECT FROM workflows w WHERE w.id = @workflow_id AND w.flags & 4096 <> 0))::bool AS single
+  FROM up WHERE up.depth > 0 ORDER BY up.depth;
 
 -- name: FindBatch :many
 SELECT node FROM batches WHERE workflow_id = @workflow_id AND parent = @parent AND name = @name::text;

@@ -18,7 +18,8 @@ type Reason struct {
 	// worker for this kind", "limit", "no free slot", "no leader", "dispatching", "ahead" (other
 	// jobs of the same kind, key and resources come first), "overdue" (a handler has overrun
 	// its time limit and keeps its place), "deadlock" (the jobs that fill a limit are waiting,
-	// one of them for this job) or, of a batch or workflow that waits for [Run.Seal], "open".
+	// one of them for this job), "flow" (a flow waits for calls, messages or a time; the reasons
+	// of those calls follow, each after its name) or, of a batch or workflow that waits for [Run.Seal], "open".
 	Code string
 	// Text is the same in a sentence, with names.
 	Text string
@@ -40,6 +41,14 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 	w, err := c.workflow(ctx, "explain", r.id)
 	if err != nil {
 		return nil, err
+	}
+	if w.GetFlow() && stateOf(w.GetState()).Outcome() == Succeeded { // it may have begun anew
+		last, err := r.last(ctx)
+		if err != nil {
+			return nil, err
+		} else if last.id != r.id {
+			return last.Explain(ctx, path)
+		}
 	}
 	jobs, err := c.explained(ctx, w, path)
 	if err != nil {
@@ -117,7 +126,7 @@ const explainedMost = 5
 
 // explained gives the ids of the jobs that answer for a path.
 func (c *Client) explained(ctx context.Context, w *heddlev1.Workflow, path string) ([]string, error) {
-	if path == "" && w.GetNodes() == 1 && len(w.GetBatches()) == 0 {
+	if path == "" && (w.GetFlow() || w.GetNodes() == 1 && len(w.GetBatches()) == 0) {
 		return []string{w.GetId()}, nil
 	}
 	inside := []*heddlev1.Batch{{Members: w.GetJobs()}} // the root stands for all jobs of the workflow
@@ -175,28 +184,43 @@ func within(batches []*heddlev1.Batch, path string) []*heddlev1.Batch {
 
 // named finds the id of the job at a path.
 func (c *Client) named(ctx context.Context, op string, w *heddlev1.Workflow, path string) (string, error) {
+	job, err := c.namedJob(ctx, op, w, path)
+	if job == nil && err == nil {
+		err = fmt.Errorf("%s: no node has the path %q: %w", op, path, ErrNotFound)
+	}
+	return job.GetId(), err
+}
+
+// namedJob finds the job at a path, which may lead through flows. It returns nil if there is none.
+func (c *Client) namedJob(ctx context.Context, op string, w *heddlev1.Workflow, path string) (*heddlev1.Job, error) {
 	around, name := "", path
 	if i := strings.LastIndexByte(path, '/'); i >= 0 {
 		around, name = path[:i], path[i+1:]
 	}
 	filter := &heddlev1.JobFilter{WorkflowId: new(w.GetId()), Name: &name, Batch: new(int32)}
-	if around != "" {
-		inside := within(w.GetBatches(), around)
-		if len(inside) == 0 {
-			return "", fmt.Errorf("%s: no node has the path %q: %w", op, path, ErrNotFound)
+	if around == "" {
+		if w.GetFlow() { // the paths of its calls begin at the root
+			*filter.Batch = 1
 		}
+	} else if inside := within(w.GetBatches(), around); len(inside) > 0 {
 		filter.Batch = &inside[0].Node
+	} else {
+		flow, err := c.namedJob(ctx, op, w, around)
+		if flow == nil {
+			return nil, err
+		}
+		filter.Batch = &flow.Node
 	}
 	for token := ""; ; {
 		res, err := c.jobs(ctx, op, &heddlev1.JobServiceListRequest{Filter: filter, PageToken: token})
 		switch {
 		case err != nil:
-			return "", err
+			return nil, err
 		case len(res.GetJobs()) > 0:
-			return res.GetJobs()[0].GetId(), nil
+			return res.GetJobs()[0], nil
 		}
 		if token = res.GetNextPageToken(); token == "" {
-			return "", fmt.Errorf("%s: no node has the path %q: %w", op, path, ErrNotFound)
+			return nil, nil
 		}
 	}
 }

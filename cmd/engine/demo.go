@@ -18,6 +18,7 @@ const (
 	demoImage   = "demo.image"
 	demoMail    = "demo.mail"
 	demoReport  = "demo.report"
+	demoFollow  = "demo.follow-up" // a flow
 )
 
 // demoArgs are the arguments of every job of the demo.
@@ -39,6 +40,8 @@ type demoArgs struct {
 //	                              │    americas
 //	                              │    asia
 //	                              └─▶ reminder (45 s later)
+//
+// Beside them runs a flow, which follows up on the letter.
 func demo() ([]byte, error) {
 	b := &demoGraph{}
 	b.job("", "audience", demoPrepare, demoArgs{What: "choose who gets the mail", Millis: 900})
@@ -66,6 +69,9 @@ func demo() ([]byte, error) {
 	}
 	reminder := b.job("", "reminder", demoMail, demoArgs{What: "remind who has not answered", Millis: 500}, after("images"))
 	reminder.GetJob().Options.Delay = durationpb.New(45 * time.Second)
+	b.add("", "follow-up", []*heddlev1.ParentRef{after("letter")}).Node = &heddlev1.NodeSpec_Flow{Flow: &heddlev1.JobSpec{
+		Kind: demoFollow, Queue: demoQueue, ArgsJson: `"Ada"`,
+	}}
 	b.job("", "thanks", demoReport, demoArgs{What: "thank the team", Millis: 600}, after("mails"))
 	b.job("", "refused", demoReport, demoArgs{What: "list the addresses that refused", Millis: 1200}, after("mails", heddlev1.Outcome_OUTCOME_FAILED))
 	b.job("", "clean", demoReport, demoArgs{What: "take them off the list", Millis: 800}, after("refused"))

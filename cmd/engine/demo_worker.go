@@ -24,7 +24,34 @@ func workDemo(ctx context.Context, url string, log *slog.Logger) error {
 	for _, kind := range []string{demoPrepare, demoImage, demoMail, demoReport} {
 		heddle.NewKind[demoArgs, demoResult](kind).Handle(w, runDemo)
 	}
+	heddle.NewFlowKind[string, string](demoFollow).Handle(w, followUp)
 	return w.Run(ctx)
+}
+
+// followUp is the flow of the demo. It sends an offer, and waits for an answer that somebody may post from the page.
+func followUp(f *heddle.Flow, reader string) (string, error) {
+	job := func(kind, name string, millis int) *heddle.Future[demoResult] {
+		return heddle.NewKind[demoArgs, demoResult](kind).Start(f, demoArgs{What: name + " for " + reader, Millis: millis}, heddle.JobOptions{Name: name, Queue: demoQueue})
+	}
+	state := "preparing the offer"
+	f.Publish(&state)
+	for _, part := range []*heddle.Future[demoResult]{job(demoPrepare, "text", 2000), job(demoImage, "picture", 3000)} {
+		if _, err := part.Get(); err != nil {
+			return "", err
+		}
+	}
+	if _, err := job(demoMail, "offer", 1500).Get(); err != nil {
+		return "", err
+	}
+	state = "waiting for an answer"
+	name := "last call"
+	if _, ok := heddle.NewSignal[any]("answer").ReceiveWithin(f, 30*time.Second); ok {
+		f.Reply("thank you", nil)
+		name = "confirmation"
+	}
+	state = "done"
+	res, err := job(demoMail, name, 1000).Get()
+	return res.Done, err
 }
 
 // demoResult is the result of every job of the demo.

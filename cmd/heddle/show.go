@@ -21,7 +21,7 @@ func (p *program) show() *cobra.Command {
 		Use:   "show ID",
 		Short: "all about a workflow, batch or job",
 		Long: `Shows a workflow, batch or job. The beginning of an id is enough, as long as only one begins so. A job or
-batch in a workflow is named by its path or its number.`,
+batch in a workflow is named by its path or its number. A flow is shown with its calls, its state and its mailbox.`,
 		Example: `heddle show 01a28863-1f0e
 heddle show 01a28863-1f0e/emails/letter
 heddle show 01a28863-1f0e/412 -o json`,
@@ -62,7 +62,7 @@ func (p *program) showWorkflow(cmd *cobra.Command, e *dial.Engine, id string) er
 	}
 	w := res.Msg.GetWorkflow()
 	switch {
-	case w.GetNodes() == 1 && len(w.GetBatches()) == 0 && w.GetName() == "":
+	case w.GetFlow(), w.GetNodes() == 1 && len(w.GetBatches()) == 0 && w.GetName() == "":
 		return p.showJob(cmd, e, id)
 	case p.format == output.JSON:
 		return p.out.Message(res.Msg)
@@ -105,10 +105,16 @@ func (p *program) showJob(cmd *cobra.Command, e *dial.Engine, id string) error {
 	if err != nil {
 		return err
 	}
-	if p.format == output.JSON {
+	j := res.Msg.GetJob()
+	f, err := p.flowOf(cmd.Context(), e, j)
+	switch {
+	case err != nil:
+		return err
+	case p.format == output.JSON && f != nil:
+		return p.out.Message(f)
+	case p.format == output.JSON:
 		return p.out.Message(res.Msg)
 	}
-	j := res.Msg.GetJob()
 	queue := "" // a node that waits is in none
 	if j.GetQueue() != "" {
 		queue = fmt.Sprintf("%s, priority %d", j.GetQueue(), j.GetPriority())
@@ -135,6 +141,7 @@ func (p *program) showJob(cmd *cobra.Command, e *dial.Engine, id string) error {
 		{"uses", strings.Join(j.GetUses(), ", ")},
 		{"unique", j.GetUnique()},
 		{"state", state},
+		{"why", f.GetWaiting()},
 		{"attempts", attempts},
 		{"progress", p.progress(cmd.Context(), e, j.GetWorkflowId(), j.GetNode())},
 		{"created", p.time(j.GetCreatedAt())},
@@ -146,7 +153,18 @@ func (p *program) showJob(cmd *cobra.Command, e *dial.Engine, id string) error {
 		{"arguments", payload(j.GetArgsJson(), j.GetArgs())},
 		{"result", payload(j.GetResultJson(), j.GetResult())},
 		{"error", j.GetError()},
+		{"began anew with", payload(f.GetArgsJson(), f.GetArgs())},
+		{"published", payload(f.GetStateJson(), f.GetState())},
+		{"mailbox", some(f.GetUnread(), "not received")},
+		{"calls", some(f.GetUnreached(), "not reached by the last round")},
+		{"first run", f.GetFirstRun()},
+		{"previous run", f.GetPreviousRun()},
+		{"next run", f.GetNextRun()},
+		{"latest run", f.GetLastRun()},
 	}); err != nil {
+		return err
+	}
+	if err := p.callsAndMessages(f); err != nil {
 		return err
 	}
 	g := output.Grid{Columns: []output.Column{{Title: "attempt"}, {Title: "how"}, {Title: "ended"}, {Title: "worker", Cut: true}, {Title: "error", Cut: true}}}

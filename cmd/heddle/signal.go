@@ -85,6 +85,9 @@ func (p *program) send(cmd *cobra.Command, id string, req *heddlev1.SignalReques
 func findWait(ctx context.Context, e *dial.Engine, id string) (node, error) {
 	n, err := find(ctx, e, id)
 	if err == nil && n.number < 0 {
+		if w, unread := e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: n.workflow})); unread == nil && w.Msg.GetWorkflow().GetFlow() {
+			return n, usage(`%s is a flow; send it a message with "heddle post", or add the path of one of its approvals`, id)
+		}
 		err = usage("%s is a workflow; add the path of the node that waits, as in %s/paid", id, id)
 	}
 	return n, err

@@ -124,6 +124,7 @@ func New(config Config, deps Deps) (http.Handler, error) {
 		reader: deps.Reader, pages: deps.Pages, scheduler: deps.Scheduler, commander: deps.Commander, waiters: &workflows.waiters,
 	}, people...))
 	mux.Handle(heddlev1connect.NewBatchServiceHandler(&batches{deps.Pages}, people...))
+	mux.Handle(heddlev1connect.NewFlowServiceHandler(&flowService{deps.Pages}, people...))
 	mux.Handle(heddlev1connect.NewStatsServiceHandler(&stats{deps.Pages}, people...))
 	mux.Handle(heddlev1connect.NewLiveServiceHandler(&live{deps.Live}, people...))
 	mux.Handle(heddlev1connect.NewSessionServiceHandler(&sessions{sessions: deps.Sessions, commander: deps.Commander}, people...))
@@ -139,7 +140,7 @@ func New(config Config, deps Deps) (http.Handler, error) {
 		heddlev1connect.QueueServiceName, heddlev1connect.JobServiceName, heddlev1connect.ClusterServiceName,
 		heddlev1connect.BatchServiceName, heddlev1connect.StatsServiceName, heddlev1connect.LiveServiceName, heddlev1connect.SessionServiceName,
 		heddlev1connect.OperationServiceName, heddlev1connect.ScheduleServiceName, heddlev1connect.LimitServiceName, heddlev1connect.ApprovalServiceName,
-		heddlev1connect.ProgressServiceName, heddlev1connect.AccessServiceName)
+		heddlev1connect.ProgressServiceName, heddlev1connect.AccessServiceName, heddlev1connect.FlowServiceName)
 	mux.Handle(grpcreflect.NewHandlerV1(reflector, connect.WithInterceptors(around...)))
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, connect.WithInterceptors(around...)))
 	if deps.Cluster != nil {

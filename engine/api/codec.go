@@ -40,6 +40,14 @@ func readable(answer proto.Message) {
 		m.ReplyJson = jsonText(m.GetReply())
 	case *heddlev1.PublishedResponse:
 		m.StateJson = jsonText(m.GetState())
+	case *heddlev1.FlowServiceGetResponse:
+		m.StateJson, m.ArgsJson = jsonText(m.GetState()), jsonText(m.GetArgs())
+		for _, c := range m.GetCalls() {
+			c.ResultJson = jsonText(c.GetResult())
+		}
+		for _, mail := range m.GetMessages() {
+			mail.ValueJson, mail.ReplyJson = jsonText(mail.GetValue()), jsonText(mail.GetReply())
+		}
 	case *heddlev1.JobServiceGetResponse:
 		readableJobs(m.GetJob())
 	case *heddlev1.JobServiceListResponse:

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"connectrpc.com/connect"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -131,9 +133,14 @@ func (s *workflows) Signal(ctx context.Context, req *connect.Request[heddlev1.Si
 	}
 	id, node, err := s.one(ctx, m)
 	if err != nil {
-		return nil, err
+		return nil, s.noSignal(ctx, m, err)
 	}
 	a, err := s.commander.Signal(ctx, uid.Job{Workflow: id, Node: int32(node)}, model.Signal{Name: m.GetSignal(), Value: value, Reject: m.GetReject()})
+	if errors.Is(err, model.ErrRefused) {
+		if j, unread := s.reader.Job(ctx, uid.Job{Workflow: id, Node: int32(node)}); unread == nil && strings.HasPrefix(j.GetKind(), flow.Prefix) {
+			return nil, errSignalToFlow
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

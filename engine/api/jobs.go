@@ -88,12 +88,21 @@ func (s *jobs) Explain(ctx context.Context, req *connect.Request[heddlev1.JobSer
 	if err != nil {
 		return nil, err
 	}
+	res, err := s.explain(ctx, id, new(callsExplained))
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(res), nil
+}
+
+// explain explains a job and, if that is a flow, as many of the calls that it waits for as the budget allows.
+func (s *jobs) explain(ctx context.Context, id uid.Job, budget *int) (*heddlev1.JobServiceExplainResponse, error) {
 	res, err := s.reader.Explain(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	if !waits(res.GetState()) {
-		return connect.NewResponse(res), nil
+		return res, s.explainCalls(ctx, id, res, budget)
 	}
 	if _, worker, leased := s.scheduler.LeaseOf(id); leased {
 		res.State = heddlev1.State_STATE_RUNNING
@@ -102,14 +111,14 @@ func (s *jobs) Explain(ctx context.Context, req *connect.Request[heddlev1.JobSer
 			res.Reasons = append(res.Reasons, &heddlev1.Reason{Code: "overdue", Text: fmt.Sprintf(
 				"it has overrun its time limit, but its handler has not returned, so it keeps its place; restart worker %q to end it", worker)})
 		}
-		return connect.NewResponse(res), nil
+		return res, nil
 	}
 	if res.GetState() == heddlev1.State_STATE_AVAILABLE {
 		if err := s.explainWaiting(ctx, id, res); err != nil {
 			return nil, err
 		}
 	}
-	return connect.NewResponse(res), nil
+	return res, nil
 }
 
 // explainWaiting adds what keeps a due job from being dispatched. Where nothing

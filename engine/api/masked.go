@@ -18,6 +18,9 @@ var told = map[protoreflect.FullName]bool{
 	"heddle.v1.JobOptions.headers": true, "heddle.v1.Submission.headers": true,
 	"heddle.v1.PostResponse.reply": true, "heddle.v1.PostResponse.reply_json": true,
 	"heddle.v1.PublishedResponse.state": true, "heddle.v1.PublishedResponse.state_json": true,
+	"heddle.v1.FlowServiceGetResponse.state": true, "heddle.v1.FlowServiceGetResponse.state_json": true,
+	"heddle.v1.FlowMessage.value": true, "heddle.v1.FlowMessage.value_json": true,
+	"heddle.v1.FlowMessage.reply": true, "heddle.v1.FlowMessage.reply_json": true,
 	"heddle.v1.StatsServiceDatabaseResponse.oldest_transaction_what": true,
 }
 

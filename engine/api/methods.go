@@ -74,6 +74,8 @@ var methods = map[string]row{
 	rpc.ClusterServiceTransferProcedure: {forAdmins, toLeader, brief},
 	rpc.ClusterServiceAdoptProcedure:    {forAdmins, anyNode, brief},
 
+	rpc.FlowServiceGetProcedure: {forViewers, showsJobs, brief},
+
 	rpc.JobServiceGetProcedure:       {forViewers, showsJobs, brief},
 	rpc.JobServiceListProcedure:      {forViewers, showsJobs, brief},
 	rpc.JobServiceExplainProcedure:   {forViewers, preferLeader, brief},

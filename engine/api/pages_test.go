@@ -63,6 +63,10 @@ func (p fakePages) Relatives(_ context.Context, id uid.Job) (*heddlev1.JobServic
 	return &heddlev1.JobServiceRelativesResponse{}, p.f.ask(id)
 }
 
+func (p fakePages) Flow(_ context.Context, _ uid.Job, req *heddlev1.FlowServiceGetRequest) (*heddlev1.FlowServiceGetResponse, error) {
+	return &heddlev1.FlowServiceGetResponse{}, p.f.ask(req)
+}
+
 func (p fakePages) Batches(_ context.Context, req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
 	return &heddlev1.BatchServiceListResponse{}, p.f.ask(req)
 }

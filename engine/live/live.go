@@ -332,6 +332,7 @@ type sight struct {
 // which cursor each card last did.
 type sightState struct {
 	workflow *heddlev1.Workflow
+	version  int32 // of the graph; the calls of flows do not change it
 	cards    []*heddlev1.CardCounts
 	changed  []uint64
 	first    uint64 // the lowest cursor of this sight
@@ -368,7 +369,7 @@ func (p *Pages) sightOf(id uid.Workflow, maxCards int) *sight {
 
 // nextState compares what was read with the state before; nil: there is none.
 func nextState(before *sightState, w *heddlev1.Workflow, g *heddlev1.GraphResponse, first uint64) *sightState {
-	next := &sightState{workflow: w, first: first, cursor: first, changed: make([]uint64, len(g.GetCards()))}
+	next := &sightState{workflow: w, version: cmp.Or(g.GetLastNode(), w.GetNodes()), first: first, cursor: first, changed: make([]uint64, len(g.GetCards()))}
 	changed := before == nil
 	if before != nil {
 		next.cursor = before.cursor + 1
@@ -379,7 +380,7 @@ func nextState(before *sightState, w *heddlev1.Workflow, g *heddlev1.GraphRespon
 		next.cards = append(next.cards, card)
 		next.changed[i] = next.cursor
 		// Another number of nodes may be another graph: all is sent.
-		if before != nil && before.workflow.GetNodes() == w.GetNodes() && i < len(before.cards) && proto.Equal(before.cards[i], card) {
+		if before != nil && before.version == next.version && i < len(before.cards) && proto.Equal(before.cards[i], card) {
 			next.changed[i] = before.changed[i]
 		} else {
 			changed = true
@@ -401,7 +402,7 @@ func (s *sight) look(ctx context.Context, cursor uint64, since time.Time) (*hedd
 	if cursor < state.first || cursor > state.cursor {
 		cursor = 0 // of another sight
 	}
-	out := &heddlev1.WorkflowSight{Workflow: state.workflow, GraphVersion: state.workflow.GetNodes()}
+	out := &heddlev1.WorkflowSight{Workflow: state.workflow, GraphVersion: state.version}
 	for i, c := range state.cards {
 		if state.changed[i] > cursor {
 			out.Cards = append(out.Cards, c)

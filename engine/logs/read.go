@@ -69,7 +69,14 @@ func (l *Logs) sum(ctx context.Context, p db.SumProgressParams, news []row) (*he
 			p.Running, p.RunningLeases = append(p.Running, lease.Job.Node), append(p.RunningLeases, int64(lease.ID))
 		}
 	}
-	r, err := db.New(l.cfg.Read).SumProgress(ctx, p)
+	q := db.New(l.cfg.Read)
+	if !p.Whole && p.Hi > p.Lo {
+		var err error
+		if p.Callers, err = q.CallersInside(ctx, db.CallersInsideParams{WorkflowID: p.WorkflowID, Node: p.Node, Batches: p.Batches}); err != nil {
+			return nil, fmt.Errorf("progress of workflow %s: %w", p.WorkflowID, err)
+		}
+	}
+	r, err := q.SumProgress(ctx, p)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("progress of workflow %s: %w", p.WorkflowID, err)
@@ -122,8 +129,12 @@ func (l *Logs) rows(ctx context.Context, id uid.Workflow, node int32, batch bool
 	case node == 0:
 		rows, err = q.ReadLogs(ctx, db.ReadLogsParams{WorkflowID: id, After: after, MaxRows: answerRows})
 	default:
+		p := db.ReadBatchLogsParams{WorkflowID: id, Node: node, After: after, MaxRows: answerRows}
+		if p.Callers, err = q.CallersInside(ctx, db.CallersInsideParams{WorkflowID: id, Node: node, Logs: true, After: after}); err != nil {
+			return nil, err
+		}
 		var found []db.ReadBatchLogsRow
-		found, err = q.ReadBatchLogs(ctx, db.ReadBatchLogsParams{WorkflowID: id, Node: node, After: after, MaxRows: answerRows})
+		found, err = q.ReadBatchLogs(ctx, p)
 		for _, r := range found {
 			rows = append(rows, db.ReadLogsRow(r))
 		}

@@ -135,43 +135,54 @@ func (v *Views) viewBatches(ctx context.Context, rows []db.Batch) ([]*heddlev1.B
 			WorkflowPaused: named[id].Flags&tables.FlagPaused != 0,
 		}
 	}
-	if err := v.addPaths(ctx, rows, out); err != nil {
+	paths, err := v.pathsOf(ctx, rows)
+	if err != nil {
 		return nil, err
+	}
+	for i, path := range paths {
+		out[i].Batch.Path = path
 	}
 	return out, v.countMembers(ctx, rows, ids, out)
 }
 
-// addPaths gives batches their paths, where all around them have names.
-func (v *Views) addPaths(ctx context.Context, rows []db.Batch, out []*heddlev1.BatchOf) error {
+// pathsOf returns the paths of batches. A path is empty unless all batches and flows around have names.
+func (v *Views) pathsOf(ctx context.Context, rows []db.Batch) ([]string, error) {
+	around := make(map[paging.Key]db.BatchesAroundRow, len(rows))
+	for i := range rows {
+		around[batchKey(&rows[i])] = db.BatchesAroundRow{Parent: rows[i].Parent, Name: text(rows[i].Name)}
+	}
 	var nested db.BatchesAroundParams
 	for i := range rows {
-		if rows[i].Parent != 0 {
+		if _, known := around[paging.Key{ID: rows[i].WorkflowID, Node: rows[i].Parent}]; !known && rows[i].Parent != 0 {
 			nested.Ids, nested.Nodes = append(nested.Ids, rows[i].WorkflowID), append(nested.Nodes, rows[i].Parent)
 		}
 	}
-	around := map[paging.Key]db.BatchesAroundRow{}
 	if len(nested.Ids) > 0 {
 		found, err := v.rdb.BatchesAround(ctx, nested)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, b := range found {
 			around[paging.Key{ID: b.WorkflowID, Node: b.Node}] = b
 		}
 	}
+	paths := make([]string, len(rows))
 	for i := range rows {
 		path, parent := text(rows[i].Name), rows[i].Parent
 		for path != "" && parent != 0 {
 			b := around[paging.Key{ID: rows[i].WorkflowID, Node: parent}]
+			if b.Single {
+				break
+			}
 			if b.Name == "" {
 				path = ""
 				break
 			}
 			path, parent = b.Name+"/"+path, b.Parent
 		}
-		out[i].Batch.Path = path
+		paths[i] = path
 	}
-	return nil
+	return paths, nil
 }
 
 // countMembers adds open members: all of them of batches that have not started,
@@ -271,8 +282,12 @@ func (v *Views) batch(ctx context.Context, id uid.Workflow, node int32) (*heddle
 		row = &rows[0]
 	}
 	b := viewBatch(row)
-	if err := v.pathOf(ctx, row, b); err != nil {
-		return nil, err
+	if node != 0 {
+		paths, err := v.pathsOf(ctx, []db.Batch{*row})
+		if err != nil {
+			return nil, err
+		}
+		b.Path = paths[0]
 	}
 	resp := &heddlev1.BatchServiceGetResponse{Batch: &heddlev1.BatchOf{
 		WorkflowId: id.String(), Workflow: text(w[0].Name), CreatedAt: tables.Stamp(w[0].CreatedAt), Batch: b,
@@ -313,29 +328,6 @@ func rootBatch(w *db.Workflow) *db.Batch {
 		Failed: w.Failed, Cancelled: w.Cancelled, Skipped: w.Skipped, ToleranceCount: w.ToleranceCount, TolerancePercent: w.TolerancePercent,
 		Name: w.Name, StartedAt: w.CreatedAt, FinishedAt: w.FinishedAt,
 	}
-}
-
-// pathOf gives a batch its path, if all around it have names.
-func (v *Views) pathOf(ctx context.Context, row *db.Batch, b *heddlev1.Batch) error {
-	if row.Node == 0 || text(row.Name) == "" {
-		return nil
-	}
-	around, err := v.rdb.BatchAncestry(ctx, db.BatchAncestryParams{WorkflowID: row.WorkflowID, Node: row.Node})
-	if err != nil {
-		return err
-	}
-	path := ""
-	for _, a := range around {
-		if text(a.Name) == "" {
-			return nil
-		}
-		if path != "" {
-			path = "/" + path
-		}
-		path = text(a.Name) + path
-	}
-	b.Path = path
-	return nil
 }
 
 // openBatch counts the open members of a batch, and tells how fast they end.
@@ -381,13 +373,13 @@ func (v *Views) blockers(ctx context.Context, row *db.Batch, now time.Time) ([]*
 	if row.State == tables.StateEnded && row.Outcome == int16(1) {
 		return nil, nil
 	}
-	nodes, err := v.rdb.FailedWithin(ctx, db.FailedWithinParams{WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, MaxRows: blockersShown})
+	nodes, err := v.rdb.FailedWithin(ctx, db.FailedWithinParams{WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, MaxRows: blockersShown})
 	if err != nil {
 		return nil, err
 	}
 	if row.State == tables.StateReleased && len(nodes) < blockersShown {
 		waiting, err := v.rdb.WaitingWithin(ctx, db.WaitingWithinParams{
-			WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, MaxRows: int32(blockersShown - len(nodes)),
+			WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, MaxRows: int32(blockersShown - len(nodes)),
 		})
 		if err != nil {
 			return nil, err

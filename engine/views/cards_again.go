@@ -59,9 +59,7 @@ func (v *Views) layOutAgain(ctx context.Context, id uid.Workflow, n int32) error
 // readStructure reads the first n nodes of a graph, all there are; nil if it has
 // too many edges, or not all of its nodes are there.
 func (v *Views) readStructure(ctx context.Context, id uid.Workflow, n int32) (*structure, error) {
-	g := &structure{
-		batches: make([]dag.ID, n+1), kind: make([]int32, n+1), names: make([]string, n+1), isBatch: make([]bool, n+1), kinds: []string{""},
-	}
+	var edges []db.EdgesOfGraphRow
 	var nodes []db.NodesOfGraphRow
 	var additions []db.AdditionsRow
 	err := v.snapshot(ctx, func(q *db.Queries) (err error) {
@@ -71,11 +69,24 @@ func (v *Views) readStructure(ctx context.Context, id uid.Workflow, n int32) (*s
 		if additions, err = q.Additions(ctx, db.AdditionsParams{ID: id}); err != nil {
 			return err
 		}
-		g.edges, err = q.EdgesOfGraph(ctx, db.EdgesOfGraphParams{WorkflowID: id, MaxRows: layoutEdges + 1})
+		edges, err = q.EdgesOfGraph(ctx, db.EdgesOfGraphParams{WorkflowID: id, MaxRows: layoutEdges + 1})
 		return err
 	})
-	if err != nil || len(nodes) != int(n) || len(g.edges) > layoutEdges {
+	if err != nil || len(nodes) != int(n) || len(edges) > layoutEdges {
 		return nil, err // more nodes than n: appended just now, for the next one who looks
+	}
+	g, err := v.newStructure(ctx, nodes, edges)
+	if g != nil {
+		g.drawAdditions(additions)
+	}
+	return g, err
+}
+
+// newStructure makes the structure of nodes that are numbered from 1 without gaps; nil if they are not.
+func (v *Views) newStructure(ctx context.Context, nodes []db.NodesOfGraphRow, edges []db.EdgesOfGraphRow) (*structure, error) {
+	n := int32(len(nodes))
+	g := &structure{
+		batches: make([]dag.ID, n+1), kind: make([]int32, n+1), names: make([]string, n+1), isBatch: make([]bool, n+1), kinds: []string{""}, edges: edges,
 	}
 	kindOf := map[int32]int32{0: 0}
 	number := map[string]int32{"": 0}
@@ -104,7 +115,6 @@ func (v *Views) readStructure(ctx context.Context, id uid.Workflow, n int32) (*s
 			return nil, nil
 		}
 	}
-	g.drawAdditions(additions)
 	return g, nil
 }
 

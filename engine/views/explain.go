@@ -45,6 +45,11 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 		}
 		resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "ended", Text: text})
 		return resp, nil
+	case row.Flags&tables.FlagParked != 0:
+		var wait *flowWait
+		if wait, err = v.flowWait(ctx, row, now); err == nil {
+			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "flow", Text: wait.text, Nodes: wait.nodes})
+		}
 	case row.State == tables.StateBlocked:
 		resp.Reasons, err = v.explainBlocked(ctx, row)
 	case row.Route < 0:
@@ -116,7 +121,7 @@ func (v *Views) explainBlocked(ctx context.Context, row *viewRow) ([]*heddlev1.R
 		name := ""
 		for _, b := range around {
 			if b.State == tables.StateBlocked && len(closed) < nodesExplained {
-				closed, name = append(closed, b.Node), nodeName(text(b.Name), b.Node)
+				closed, name = append(closed, b.Node), nodeName(b.Name, b.Node)
 			}
 		}
 		if len(closed) > 0 {

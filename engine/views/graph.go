@@ -112,7 +112,7 @@ func viewCard(group int32, c *layout.Card) *heddlev1.Card {
 // countCards counts the jobs of every card by state, which is that of a card
 // for a single job.
 func (v *Views) countCards(ctx context.Context, id uid.Workflow, resp *heddlev1.GraphResponse, p *picture, now time.Time) error {
-	counts, err := v.rdb.GroupCounts(ctx, db.GroupCountsParams{WorkflowID: id, Los: p.los, Now: tables.Timestamp(now), Leased: v.leasedNodes(id)})
+	counts, err := v.rdb.GroupCounts(ctx, db.GroupCountsParams{WorkflowID: id, Los: p.los, LastNode: p.nodes, Now: tables.Timestamp(now), Leased: v.leasedNodes(id)})
 	if err != nil {
 		return err
 	}

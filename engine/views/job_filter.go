@@ -195,8 +195,13 @@ func (f *jobFilter) readBatch(ctx context.Context, v *Views) error {
 	if err != nil {
 		return fmt.Errorf("list jobs: %w", err)
 	}
-	if len(batches) == 0 {
-		f.nothing = true
+	if len(batches) == 0 { // it may be a flow, whose calls lie anywhere behind it
+		jobs, err := v.rdb.ViewJob(ctx, db.ViewJobParams{WorkflowID: *f.within, Node: f.batch})
+		if err != nil {
+			return fmt.Errorf("list jobs: %w", err)
+		}
+		f.nothing = f.nothing || len(jobs) == 0 || jobs[0].Flags&tables.FlagFlow == 0
+		f.floor.Node = max(f.floor.Node, f.batch)
 		return nil
 	}
 	f.floor.Node, f.top.Node = max(f.floor.Node, batches[0].Lo), min(f.top.Node, batches[0].Hi+1)

@@ -145,9 +145,23 @@ func (p *pathWalk) last(ctx context.Context) (int32, error) {
 		return 0, err
 	}
 	if len(open) > 0 {
-		return open[0], nil
+		return p.outside(ctx, open[0])
 	}
 	return p.member(ctx, 0, 1, p.w.nodes)
+}
+
+// outside returns the outermost flow around a node, or else the node: calls are not steps of the path.
+func (p *pathWalk) outside(ctx context.Context, node int32) (int32, error) {
+	if !p.w.picture.called {
+		return node, nil
+	}
+	around, err := p.v.rdb.BatchAncestry(ctx, db.BatchAncestryParams{WorkflowID: p.w.id, Node: node})
+	for _, a := range around {
+		if a.Flags&tables.FlagFlow != 0 {
+			node = a.Node
+		}
+	}
+	return node, err
 }
 
 // lastMember is the direct member of a batch that ended last, 0 if there is none.
@@ -169,7 +183,7 @@ func (p *pathWalk) member(ctx context.Context, batch, lo, hi int32) (int32, erro
 
 // released is when the last thing that a node waited for was over.
 func (p *pathWalk) released(f *fact) *timestamppb.Timestamp {
-	if f.state == heddlev1.State_STATE_BLOCKED {
+	if f.state == heddlev1.State_STATE_BLOCKED && f.Flags&tables.FlagParked == 0 {
 		return nil
 	}
 	var at pgtype.Timestamptz

@@ -17,7 +17,8 @@ import (
 // they stand, and which node is on which. It never changes; a workflow that
 // grows gets another one.
 type picture struct {
-	nodes  int32 // of the workflow
+	all    int32 // nodes of the workflow
+	nodes  int32 // the last one that is on a card
 	known  int32 // up to which nodes were laid out
 	cards  []layout.Card
 	edges  []layout.Edge
@@ -28,6 +29,8 @@ type picture struct {
 	los  []int32
 	grps []int32
 	lone bool
+	// called: flows have made calls. Those are on no card, which is -1 in grps.
+	called bool
 }
 
 // pictures keeps the pictures that were looked at last.
@@ -45,15 +48,13 @@ type keptPicture struct {
 // picturesKept bounds the memory: a picture has up to some megabytes.
 const picturesKept = 16
 
-func (p *pictures) get(id uid.Workflow, maxCards int, nodes int32) *picture {
+// get returns the last picture of a workflow, which may have grown since.
+func (p *pictures) get(id uid.Workflow, maxCards int) *picture {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, k := range p.kept {
 		if k.id == id && k.maxCards == maxCards {
 			p.kept = slices.Insert(slices.Delete(p.kept, i, i+1), 0, k)
-			if k.picture.nodes != nodes {
-				return nil
-			}
 			return k.picture
 		}
 	}
@@ -72,8 +73,12 @@ func (p *pictures) put(id uid.Workflow, maxCards int, pic *picture) {
 // an append has them made anew, unless the graph is large: then what was
 // appended stands on one card of its own, the last one.
 func (v *Views) picture(ctx context.Context, id uid.Workflow, maxCards int, nodes int32) (*picture, error) {
-	if p := v.pictures.get(id, maxCards, nodes); p != nil {
-		return p, nil
+	last := v.pictures.get(id, maxCards)
+	if last != nil && last.all == nodes {
+		return last, nil
+	}
+	if p, err := v.pictureWithCalls(ctx, id, maxCards, nodes, last); p != nil || err != nil {
+		return p, err
 	}
 	ranges, stored, err := v.readCards(ctx, id)
 	if err != nil {
@@ -103,7 +108,7 @@ func (v *Views) picture(ctx context.Context, id uid.Workflow, maxCards int, node
 
 func newPicture(nodes int32, ranges *db.GroupRange, stored *layout.Picture, maxCards int) *picture {
 	shown, to := stored.Merge(maxCards)
-	p := &picture{nodes: nodes, known: tables.LaidOut(ranges.Los), groups: ranges.Groups, merged: ranges.Merged}
+	p := &picture{all: nodes, nodes: nodes, known: tables.LaidOut(ranges.Los), groups: ranges.Groups, merged: ranges.Merged}
 	if shown != stored {
 		shown.Place()
 		p.merged = string(shown.Merged)
@@ -151,7 +156,7 @@ func (v *Views) lonePicture(ctx context.Context, id uid.Workflow) (*picture, err
 	if label == "" {
 		label = route.Kind
 	}
-	return &picture{nodes: 1, known: 1, groups: 1, lone: true, los: []int32{1, 2}, grps: []int32{0, 1}, cards: []layout.Card{{
+	return &picture{all: 1, nodes: 1, known: 1, groups: 1, lone: true, los: []int32{1, 2}, grps: []int32{0, 1}, cards: []layout.Card{{
 		Label: label, Kind: route.Kind, Size: 1, Node: 1, First: 1, Last: 1, Width: 1, Height: 1, Box: -1,
 	}}}, nil
 }
@@ -208,6 +213,9 @@ func (p *picture) spans(group, from int32) []cardSpan {
 // view is the picture as it is sent, without counts.
 func (p *picture) view() *heddlev1.GraphResponse {
 	resp := &heddlev1.GraphResponse{Groups: p.groups, Merged: p.merged}
+	if p.called {
+		resp.LastNode = p.nodes
+	}
 	for i := range p.cards {
 		resp.Cards = append(resp.Cards, viewCard(int32(i), &p.cards[i]))
 	}

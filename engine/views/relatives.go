@@ -92,7 +92,11 @@ func (v *Views) relatives(ctx context.Context, id uid.Job) (*heddlev1.JobService
 	}
 	slices.Reverse(around)
 	for _, b := range around {
-		resp.Around = append(resp.Around, &heddlev1.BatchName{Node: b.Node, Name: text(b.Name), State: tables.BatchState(b.State, b.Outcome)})
+		if !b.Single { // the workflow stands for it
+			resp.Around = append(resp.Around, &heddlev1.BatchName{
+				Node: b.Node, Name: b.Name, State: tables.BatchState(b.State, b.Outcome), Flow: b.Flags&tables.FlagFlow != 0,
+			})
+		}
 	}
 	return resp, nil
 }

@@ -3,7 +3,6 @@ package views
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -65,7 +64,7 @@ func (v *Views) viewJob(ctx context.Context, r *viewRow, now time.Time) (*heddle
 		Batch:       max(r.Batch, 0),
 		ReleasedBy:  r.ReleasedBy,
 
-		CancelRequested: r.State != tables.StateEnded && r.Flags&tables.FlagCancelled != 0,
+		CancelRequested: r.State != tables.StateEnded && r.Flags&(tables.FlagCancelled|tables.FlagStopping) != 0,
 		Dismissed:       r.State == tables.StateEnded && dag.Outcome(r.Outcome) == dag.Succeeded && !r.StartedAt.Valid,
 	}
 	if r.State != tables.StateBlocked {
@@ -107,25 +106,6 @@ func ended(total, succeeded, failed, cancelled, skipped int32) *heddlev1.Counts 
 	return &heddlev1.Counts{
 		Total: int64(total), Succeeded: int64(succeeded), Failed: int64(failed), Cancelled: int64(cancelled), Skipped: int64(skipped),
 	}
-}
-
-// batchPaths gives the path of each batch, batches in ascending order; empty
-// where a batch on the way has no name.
-func batchPaths(batches []db.Batch) map[int32]string {
-	paths := make(map[int32]string, len(batches))
-	for i := range batches {
-		b := &batches[i]
-		name := text(b.Name)
-		if name == "" {
-			continue
-		}
-		if b.Parent == 0 {
-			paths[b.Node] = name
-		} else if around := paths[b.Parent]; around != "" {
-			paths[b.Node] = strings.Join([]string{around, name}, "/")
-		}
-	}
-	return paths
 }
 
 func notFoundWorkflow(id uid.Workflow) error {

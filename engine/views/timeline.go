@@ -200,6 +200,7 @@ func (t *strips) done() []*heddlev1.TimelineRow {
 func (v *Views) fillStrips(ctx context.Context, id uid.Workflow, t *strips) error {
 	finished, err := v.rdb.FinishedStrips(ctx, db.FinishedStripsParams{
 		WorkflowID: id, Cards: t.picture.grps, Los: t.picture.los, FromAt: tables.Timestamp(t.from), Width: t.width, Buckets: int32(t.buckets), MaxRows: stripRows,
+		LastNode: t.picture.nodes,
 	})
 	if err != nil {
 		return err
@@ -209,6 +210,7 @@ func (v *Views) fillStrips(ctx context.Context, id uid.Workflow, t *strips) erro
 	}
 	attempts, err := v.rdb.AttemptStrips(ctx, db.AttemptStripsParams{
 		WorkflowID: id, Cards: t.picture.grps, Los: t.picture.los, FromAt: tables.Timestamp(t.from), Width: t.width, Buckets: int32(t.buckets), MaxRows: stripRows,
+		LastNode: t.picture.nodes,
 	})
 	if err != nil {
 		return err

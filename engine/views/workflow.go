@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -11,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -39,7 +41,7 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 	if err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
-	sums, err := v.rdb.BatchSums(ctx, []uid.Workflow{id})
+	sums, own, err := v.batchSums(ctx, []uid.Workflow{id})
 	if err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
@@ -48,32 +50,37 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 	if err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
-	paths := batchPaths(batches)
+	paths, err := v.pathsOf(ctx, batches)
+	if err != nil {
+		return nil, fmt.Errorf("workflow %s: %w", id, err)
+	}
 	members := map[int32]*heddlev1.Counts{0: w.Members}
 	for i := range batches {
 		b := viewBatch(&batches[i])
-		b.Path = paths[b.Node]
+		b.Path = paths[i]
 		members[b.Node] = b.Members
 		w.Batches = append(w.Batches, b)
 	}
 	keys := keyed{}
 	keys.add(id, row.Flags, &w.Unique)
-	if err := errors.Join(v.countOpen(ctx, id, now, len(batches) < batchesShown, w.Jobs, members), keys.show(ctx, v.rdb)); err != nil {
+	if err := errors.Join(v.countOpen(ctx, id, now, len(batches) < batchesShown, own[id], w.Jobs, members), keys.show(ctx, v.rdb)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	return w, nil
 }
 
-// countOpen adds what has not ended: to jobs all jobs, to members the direct
+// countOpen adds what has not ended: to jobs all jobs outside flows, to members the direct
 // members of each batch, or only of the root when there are too many.
-func (v *Views) countOpen(ctx context.Context, id uid.Workflow, now time.Time, each bool, jobs *heddlev1.Counts, members map[int32]*heddlev1.Counts) error {
-	open, err := v.rdb.OpenJobCounts(ctx, db.OpenJobCountsParams{WorkflowID: id, Now: tables.Timestamp(now), Each: each, Leased: v.leasedNodes(id)})
+func (v *Views) countOpen(ctx context.Context, id uid.Workflow, now time.Time, each bool, own ownBatches, jobs *heddlev1.Counts, members map[int32]*heddlev1.Counts) error {
+	open, err := v.rdb.OpenJobCounts(ctx, db.OpenJobCountsParams{WorkflowID: id, Now: tables.Timestamp(now), Each: each || own != nil, Leased: v.leasedNodes(id)})
 	if err != nil {
 		return err
 	}
 	for _, c := range open {
-		tables.Count(jobs, heddlev1.State(c.State), c.Jobs)
-		if m := members[c.InBatch]; m != nil {
+		if own.has(c.InBatch) {
+			tables.Count(jobs, heddlev1.State(c.State), c.Jobs)
+		}
+		if m := members[c.InBatch]; m != nil && (each || c.InBatch == 0) {
 			tables.Count(m, heddlev1.State(c.State), c.Jobs)
 		}
 	}
@@ -104,7 +111,7 @@ func sumOf(sums []db.BatchSumsRow, id uid.Workflow) db.BatchSumsRow {
 func viewWorkflow(r *db.Workflow, sum db.BatchSumsRow) *heddlev1.Workflow {
 	return &heddlev1.Workflow{
 		Id: r.ID.String(), Name: text(r.Name), State: tables.BatchState(r.State, r.Outcome), Paused: r.Flags&tables.FlagPaused != 0, Open: r.Flags&tables.FlagOpen != 0,
-		CreatedAt: tables.Stamp(r.CreatedAt), FinishedAt: tables.Stamp(r.FinishedAt), Nodes: r.NextNode - 1,
+		CreatedAt: tables.Stamp(r.CreatedAt), FinishedAt: tables.Stamp(r.FinishedAt), Nodes: r.NextNode - 1, Flow: r.Flags&tables.FlagFlow != 0,
 		Members: ended(r.Total, r.Succeeded, r.Failed, r.Cancelled, r.Skipped),
 		Jobs: &heddlev1.Counts{
 			Total:     int64(r.Total) + sum.Total - sum.Batches,
@@ -131,6 +138,13 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 	w := &heddlev1.Workflow{
 		Id: id.String(), Name: rows[0].Name, State: heddlev1.State_STATE_RUNNING, CreatedAt: tables.At(uid.Time(id)),
 		FinishedAt: tables.Stamp(rows[0].FinishedAt), Nodes: 1, Jobs: &heddlev1.Counts{Total: 1}, Members: &heddlev1.Counts{Total: 1},
+	}
+	if w.Flow = rows[0].Flags&tables.FlagFlow != 0; w.Flow {
+		route, err := v.writer.Route(ctx, rows[0].Route)
+		if err != nil {
+			return nil, err
+		}
+		w.Name = strings.TrimPrefix(route.Kind, flow.Prefix) // as after its first child
 	}
 	tables.Count(w.Jobs, state, 1)
 	tables.Count(w.Members, state, 1)
@@ -175,7 +189,7 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 	for i := range found {
 		ids[i] = found[i].ID
 	}
-	sums, err := v.rdb.BatchSums(ctx, ids)
+	sums, own, err := v.batchSums(ctx, ids)
 	if err != nil {
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}
@@ -185,7 +199,7 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 		keys.add(found[i].ID, found[i].Flags, &w.Unique)
 		resp.Workflows = append(resp.Workflows, w)
 	}
-	if err := errors.Join(v.countSome(ctx, found, resp.Workflows), keys.show(ctx, v.rdb)); err != nil {
+	if err := errors.Join(v.countSome(ctx, found, own, resp.Workflows), keys.show(ctx, v.rdb)); err != nil {
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}
 	if next != nil {
@@ -316,7 +330,7 @@ const openCounted = 1000
 
 // countSome adds the jobs that run to running workflows of a list, and the other
 // open ones where they are few.
-func (v *Views) countSome(ctx context.Context, rows []db.Workflow, shown []*heddlev1.Workflow) error {
+func (v *Views) countSome(ctx context.Context, rows []db.Workflow, own map[uid.Workflow]ownBatches, shown []*heddlev1.Workflow) error {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return err
@@ -342,7 +356,9 @@ func (v *Views) countSome(ctx context.Context, rows []db.Workflow, shown []*hedd
 		return err
 	}
 	for _, n := range counts {
-		tables.Count(byID[n.WorkflowID], heddlev1.State(n.State), n.Jobs)
+		if own[n.WorkflowID].has(n.Batch) {
+			tables.Count(byID[n.WorkflowID], heddlev1.State(n.State), n.Jobs)
+		}
 	}
 	for _, c := range byID {
 		c.Running = min(c.Running, c.Available)

@@ -38,6 +38,7 @@ type Engine struct {
 	Access    heddlev1connect.AccessServiceClient
 	Batches   heddlev1connect.BatchServiceClient
 	Cluster   heddlev1connect.ClusterServiceClient
+	Flows     heddlev1connect.FlowServiceClient
 	Jobs      heddlev1connect.JobServiceClient
 	Progress  heddlev1connect.ProgressServiceClient
 	Schedules heddlev1connect.ScheduleServiceClient
@@ -87,6 +88,7 @@ func (t Target) Open() (*Engine, error) {
 		Access:    heddlev1connect.NewAccessServiceClient(caller, at, options...),
 		Batches:   heddlev1connect.NewBatchServiceClient(caller, at, options...),
 		Cluster:   heddlev1connect.NewClusterServiceClient(caller, at, options...),
+		Flows:     heddlev1connect.NewFlowServiceClient(caller, at, options...),
 		Jobs:      heddlev1connect.NewJobServiceClient(caller, at, options...),
 		Progress:  heddlev1connect.NewProgressServiceClient(caller, at, options...),
 		Schedules: heddlev1connect.NewScheduleServiceClient(caller, at, options...),

@@ -124,10 +124,10 @@ const groupCounts = `-- name: GroupCounts :many
 SELECT width_bucket(j.node, $1::int4[]) AS range,
        (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY($2::int4[]) THEN 4 WHEN j.run_at <= $3::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
        count(*) AS jobs
-  FROM jobs j WHERE j.workflow_id = $4 GROUP BY 1, 2
+  FROM jobs j WHERE j.workflow_id = $4 AND j.node <= $5::int4 GROUP BY 1, 2
 UNION ALL
 SELECT width_bucket(f.node, $1::int4[]), (10 + f.outcome)::int4, count(*)
-  FROM finished_jobs f WHERE f.workflow_id = $4 GROUP BY 1, 2
+  FROM finished_jobs f WHERE f.workflow_id = $4 AND f.node <= $5::int4 GROUP BY 1, 2
 `
 
 type GroupCountsParams struct {
@@ -135,6 +135,7 @@ type GroupCountsParams struct {
 	Leased     []int32
 	Now        pgtype.Timestamptz
 	WorkflowID uid.Workflow
+	LastNode   int32
 }
 
 type GroupCountsRow struct {
@@ -143,7 +144,7 @@ type GroupCountsRow struct {
 	Jobs  int64
 }
 
-// Jobs of a workflow by range of numbers (1: from los[1] on) and by state: 1 to
+// Jobs of a workflow up to a number, by range of numbers (1: from los[1] on) and by state: 1 to
 // 5 as in heddle.v1.State for open ones, of which those in @leased run;
 // 10 + outcome for ended ones.
 func (q *Queries) GroupCounts(ctx context.Context, arg GroupCountsParams) ([]GroupCountsRow, error) {
@@ -152,6 +153,7 @@ func (q *Queries) GroupCounts(ctx context.Context, arg GroupCountsParams) ([]Gro
 		arg.Leased,
 		arg.Now,
 		arg.WorkflowID,
+		arg.LastNode,
 	)
 	if err != nil {
 		return nil, err

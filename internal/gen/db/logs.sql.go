@@ -120,17 +120,19 @@ func (q *Queries) OrderLogs(ctx context.Context) error {
 
 const readBatchLogs = `-- name: ReadBatchLogs :many
 WITH RECURSIVE inside AS (
-    SELECT $4::int4 AS node
+    SELECT $5::int4 AS node
     UNION
     SELECT b.node FROM inside i JOIN batches b ON b.workflow_id = $1::uuid AND b.parent = i.node AND b.node > 0
 )
 SELECT l.ord, l.body FROM job_logs l
- WHERE l.workflow_id = $1::uuid AND l.ord > $2 AND l.batch IN (SELECT i.node FROM inside i) ORDER BY l.ord LIMIT $3
+ WHERE l.workflow_id = $1::uuid AND l.ord > $2
+   AND (l.batch IN (SELECT i.node FROM inside i) OR l.batch IN (SELECT unnest($3::int4[]))) ORDER BY l.ord LIMIT $4
 `
 
 type ReadBatchLogsParams struct {
 	WorkflowID uid.Workflow
 	After      int64
+	Callers    []int32
 	MaxRows    int32
 	Node       int32
 }
@@ -144,6 +146,7 @@ func (q *Queries) ReadBatchLogs(ctx context.Context, arg ReadBatchLogsParams) ([
 	rows, err := q.db.Query(ctx, readBatchLogs,
 		arg.WorkflowID,
 		arg.After,
+		arg.Callers,
 		arg.MaxRows,
 		arg.Node,
 	)
@@ -403,18 +406,18 @@ WITH RECURSIVE inside AS (
       FROM known t
       LEFT JOIN LATERAL (SELECT o.node, o.route, o.attempt, o.life FROM jobs o WHERE o.workflow_id = $2::uuid AND o.node = t.node OFFSET 0) j ON true
       LEFT JOIN LATERAL (SELECT e.route, e.attempt FROM finished_jobs e WHERE e.workflow_id = $2::uuid AND e.node = t.node AND j.node IS NULL OFFSET 0) f ON true
-     WHERE ($12::bool OR t.node = $1::int4 OR t.batch IN (SELECT i.node FROM inside i))
+     WHERE ($12::bool OR t.node = $1::int4 OR t.batch IN (SELECT i.node FROM inside i) OR t.batch IN (SELECT unnest($13::int4[])))
        AND (t.attempt = 0 OR t.attempt >= coalesce(j.attempt + 1, f.attempt, 0))
        -- A cancelled attempt has the number of the next one, and its last news may have come after the retry.
-       AND (j.life > 0 AND t.node IN (SELECT unnest($13::int4[]))
-            AND (t.node, t.lease) NOT IN (SELECT unnest($13::int4[]), unnest($14::int8[]))) IS NOT TRUE
+       AND (j.life > 0 AND t.node IN (SELECT unnest($14::int4[]))
+            AND (t.node, t.lease) NOT IN (SELECT unnest($14::int4[]), unnest($15::int8[]))) IS NOT TRUE
 ), kinds AS (
     SELECT t.route, avg(t.total) AS average, count(*) FILTER (WHERE t.open) AS open FROM told t WHERE t.total > 0 GROUP BY t.route
 ), rest AS (
     SELECT coalesce(sum((o.jobs - coalesce(k.open, 0)) * k.average), 0) AS expected, coalesce(sum(o.jobs - coalesce(k.open, 0)), 0) AS jobs
       FROM (SELECT j.route, count(*) AS jobs FROM jobs j
              WHERE j.workflow_id = $2::uuid AND j.node BETWEEN $10::int4 AND $11::int4 AND EXISTS (SELECT FROM kinds)
-               AND ($12::bool OR j.batch IN (SELECT i.node FROM inside i)) GROUP BY j.route) o
+               AND ($12::bool OR j.batch IN (SELECT i.node FROM inside i) OR j.batch IN (SELECT unnest($13::int4[]))) GROUP BY j.route) o
       LEFT JOIN kinds k ON k.route = o.route
 )
 SELECT count(*)::int8 AS jobs, LEAST(COALESCE(sum(t.done), 0), 9e18)::int8 AS done,
@@ -436,6 +439,7 @@ type SumProgressParams struct {
 	Lo            int32
 	Hi            int32
 	Whole         bool
+	Callers       []int32
 	Running       []int32
 	RunningLeases []int64
 }
@@ -464,6 +468,7 @@ func (q *Queries) SumProgress(ctx context.Context, arg SumProgressParams) (SumPr
 		arg.Lo,
 		arg.Hi,
 		arg.Whole,
+		arg.Callers,
 		arg.Running,
 		arg.RunningLeases,
 	)

@@ -80,7 +80,7 @@ SELECT (s.card)::int4 AS card, (grouping(s.began) = 1)::bool AS ending, COALESCE
                least(greatest(floor(date_part('epoch', a.started_at - $3::timestamptz) / $4::float8), -1), $5::int4)::int4 AS began,
                least(greatest(floor(date_part('epoch', a.finished_at - $3::timestamptz) / $4::float8), -1), $5::int4)::int4 AS ended
           FROM (SELECT i.node, i.how, i.started_at, i.finished_at FROM attempts i
-                 WHERE i.workflow_id = $6 ORDER BY i.node, i.turn LIMIT $7::int4) a
+                 WHERE i.workflow_id = $6 AND i.node <= $7::int4 ORDER BY i.node, i.turn LIMIT $8::int4) a
          WHERE a.started_at IS NOT NULL) s
  WHERE s.card IS NOT NULL
  GROUP BY GROUPING SETS ((s.card, s.began), (s.card, s.ended))
@@ -93,6 +93,7 @@ type AttemptStripsParams struct {
 	Width      float64
 	Buckets    int32
 	WorkflowID uid.Workflow
+	LastNode   int32
 	MaxRows    int32
 }
 
@@ -115,6 +116,7 @@ func (q *Queries) AttemptStrips(ctx context.Context, arg AttemptStripsParams) ([
 		arg.Width,
 		arg.Buckets,
 		arg.WorkflowID,
+		arg.LastNode,
 		arg.MaxRows,
 	)
 	if err != nil {
@@ -355,13 +357,20 @@ func (q *Queries) BatchJobCounts(ctx context.Context, arg BatchJobCountsParams) 
 
 const batchesAround = `-- name: BatchesAround :many
 WITH RECURSIVE up AS (
-    SELECT b.workflow_id, b.node, b.parent, b.name
-      FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
-      JOIN batches b ON b.workflow_id = r.id AND b.node = r.node
+    SELECT unnest($1::uuid[]) AS workflow_id, 0::int4 AS node, unnest($2::int4[]) AS parent, ''::text AS name
     UNION
-    SELECT b.workflow_id, b.node, b.parent, b.name FROM up JOIN batches b ON b.workflow_id = up.workflow_id AND b.node = up.parent
+    SELECT up.workflow_id, up.parent, n.parent, COALESCE(n.name, '') FROM up CROSS JOIN LATERAL (
+        SELECT b.parent, b.name FROM batches b WHERE b.workflow_id = up.workflow_id AND b.node = up.parent
+        UNION ALL
+        SELECT COALESCE(j.batch, 0), j.name FROM jobs j WHERE j.workflow_id = up.workflow_id AND j.node = up.parent
+        UNION ALL
+        SELECT COALESCE(f.batch, 0), f.name FROM finished_jobs f WHERE f.workflow_id = up.workflow_id AND f.node = up.parent
+        LIMIT 1) n
+     WHERE up.parent <> 0
 )
-SELECT up.workflow_id, up.node, up.parent, COALESCE(up.name, '')::text AS name FROM up
+SELECT up.workflow_id::uuid AS workflow_id, up.node::int4 AS node, up.parent::int4 AS parent, up.name::text AS name,
+       (up.node = 1 AND (SELECT w.flags & 4096 <> 0 FROM workflows w WHERE w.id = up.workflow_id) IS TRUE)::bool AS single
+  FROM up WHERE up.node <> 0
 `
 
 type BatchesAroundParams struct {
@@ -374,9 +383,10 @@ type BatchesAroundRow struct {
 	Node       int32
 	Parent     int32
 	Name       string
+	Single     bool
 }
 
-// Names of batches and of all around them but the root.
+// Names of batches or flows, and of all around them but the root. single: as in BatchAncestry.
 func (q *Queries) BatchesAround(ctx context.Context, arg BatchesAroundParams) ([]BatchesAroundRow, error) {
 	rows, err := q.db.Query(ctx, batchesAround, arg.Ids, arg.Nodes)
 	if err != nil {
@@ -391,6 +401,7 @@ func (q *Queries) BatchesAround(ctx context.Context, arg BatchesAroundParams) ([
 			&i.Node,
 			&i.Parent,
 			&i.Name,
+			&i.Single,
 		); err != nil {
 			return nil, err
 		}
@@ -703,23 +714,33 @@ func (q *Queries) EndedSince(ctx context.Context, arg EndedSinceParams) (int32, 
 }
 
 const failedWithin = `-- name: FailedWithin :many
+WITH RECURSIVE inside AS (
+    SELECT $4::int4 AS node, $2::int4 AS lo, $3::int4 AS hi
+    UNION ALL
+    SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
+        SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = $1 AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
+)
 SELECT f.node FROM finished_jobs f
- WHERE f.workflow_id = $1 AND f.node BETWEEN $2::int4 AND $3::int4 AND f.outcome = 2 ORDER BY f.node LIMIT $4
+ WHERE f.workflow_id = $1 AND f.node BETWEEN $2::int4 AND $3::int4 AND f.outcome = 2
+   AND (f.batch = $4::int4 OR f.batch IN (SELECT inside.node FROM inside))
+ ORDER BY f.node LIMIT $5
 `
 
 type FailedWithinParams struct {
 	WorkflowID uid.Workflow
 	Lo         int32
 	Hi         int32
+	Batch      int32
 	MaxRows    int32
 }
 
-// Failed jobs between two numbers, by number.
+// Failed jobs in a batch and in those inside it, by number. Its range may also span other nodes, such as calls.
 func (q *Queries) FailedWithin(ctx context.Context, arg FailedWithinParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, failedWithin,
 		arg.WorkflowID,
 		arg.Lo,
 		arg.Hi,
+		arg.Batch,
 		arg.MaxRows,
 	)
 	if err != nil {
@@ -747,7 +768,7 @@ SELECT (s.card)::int4 AS card, (grouping(s.began) = 1)::bool AS ending, COALESCE
                least(greatest(floor(date_part('epoch', f.started_at - $3::timestamptz) / $4::float8), -1), $5::int4)::int4 AS began,
                least(greatest(floor(date_part('epoch', f.finished_at - $3::timestamptz) / $4::float8), -1), $5::int4)::int4 AS ended
           FROM (SELECT i.node, i.outcome, i.started_at, i.finished_at FROM finished_jobs i
-                 WHERE i.workflow_id = $6 ORDER BY i.node LIMIT $7::int4) f
+                 WHERE i.workflow_id = $6 AND i.node <= $7::int4 ORDER BY i.node LIMIT $8::int4) f
          WHERE f.started_at IS NOT NULL) s
  WHERE s.card IS NOT NULL
  GROUP BY GROUPING SETS ((s.card, s.began), (s.card, s.ended))
@@ -760,6 +781,7 @@ type FinishedStripsParams struct {
 	Width      float64
 	Buckets    int32
 	WorkflowID uid.Workflow
+	LastNode   int32
 	MaxRows    int32
 }
 
@@ -784,6 +806,7 @@ func (q *Queries) FinishedStrips(ctx context.Context, arg FinishedStripsParams) 
 		arg.Width,
 		arg.Buckets,
 		arg.WorkflowID,
+		arg.LastNode,
 		arg.MaxRows,
 	)
 	if err != nil {
@@ -925,8 +948,8 @@ func (q *Queries) LastEndedMember(ctx context.Context, arg LastEndedMemberParams
 }
 
 const lastReleased = `-- name: LastReleased :many
-SELECT j.node FROM jobs j WHERE j.workflow_id = $1 AND j.state = 1
- ORDER BY (j.run_at <= $2::timestamptz) DESC, j.run_at DESC, j.node DESC LIMIT 1
+SELECT j.node FROM jobs j WHERE j.workflow_id = $1 AND (j.state = 1 OR j.flags & 8192 <> 0)
+ ORDER BY j.state DESC, (j.run_at <= $2::timestamptz) DESC, j.run_at DESC, j.node DESC LIMIT 1
 `
 
 type LastReleasedParams struct {
@@ -935,7 +958,7 @@ type LastReleasedParams struct {
 }
 
 // The open job that became due last; one whose time has not come, if there is no
-// other.
+// other; a parked flow, if there is none of those.
 func (q *Queries) LastReleased(ctx context.Context, arg LastReleasedParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, lastReleased, arg.WorkflowID, arg.Now)
 	if err != nil {
@@ -1437,23 +1460,33 @@ func (q *Queries) RunningBatches(ctx context.Context, arg RunningBatchesParams) 
 }
 
 const waitingWithin = `-- name: WaitingWithin :many
+WITH RECURSIVE inside AS (
+    SELECT $4::int4 AS node, $2::int4 AS lo, $3::int4 AS hi
+    UNION ALL
+    SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
+        SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = $1 AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
+)
 SELECT j.node FROM jobs j
- WHERE j.workflow_id = $1 AND j.node BETWEEN $2::int4 AND $3::int4 AND j.state = 1 ORDER BY j.run_at, j.node LIMIT $4
+ WHERE j.workflow_id = $1 AND j.node BETWEEN $2::int4 AND $3::int4 AND (j.state = 1 OR j.flags & 8192 <> 0)
+   AND (j.batch = $4::int4 OR j.batch IN (SELECT inside.node FROM inside))
+ ORDER BY j.state DESC, j.run_at, j.node LIMIT $5
 `
 
 type WaitingWithinParams struct {
 	WorkflowID uid.Workflow
 	Lo         int32
 	Hi         int32
+	Batch      int32
 	MaxRows    int32
 }
 
-// Released open jobs between two numbers, those that have been due longest first.
+// The same of released open jobs, those that have been due longest first, and then of parked flows.
 func (q *Queries) WaitingWithin(ctx context.Context, arg WaitingWithinParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, waitingWithin,
 		arg.WorkflowID,
 		arg.Lo,
 		arg.Hi,
+		arg.Batch,
 		arg.MaxRows,
 	)
 	if err != nil {

@@ -14,11 +14,20 @@ import (
 
 const batchAncestry = `-- name: BatchAncestry :many
 WITH RECURSIVE up AS (
-    SELECT b.workflow_id, b.node, b.parent, b.name, b.state, b.outcome, b.flags, b.need, 0 AS depth FROM batches b WHERE b.workflow_id = $1 AND b.node = $2
+    SELECT 0::int4 AS node, $2::int4 AS parent, ''::text AS name, 0::int2 AS state, 0::int2 AS outcome, 0::int4 AS flags, 0 AS depth
     UNION ALL
-    SELECT p.workflow_id, p.node, p.parent, p.name, p.state, p.outcome, p.flags, p.need, up.depth + 1 FROM up JOIN batches p ON p.workflow_id = up.workflow_id AND p.node = up.parent
+    SELECT up.parent, n.parent, COALESCE(n.name, ''), n.state, n.outcome, n.flags, up.depth + 1 FROM up CROSS JOIN LATERAL (
+        SELECT b.parent, b.name, b.state, b.outcome, b.flags FROM batches b WHERE b.workflow_id = $1 AND b.node = up.parent
+        UNION ALL
+        SELECT COALESCE(j.batch, 0), j.name, 1::int2, 0::int2, COALESCE(j.flags, 0) FROM jobs j WHERE j.workflow_id = $1 AND j.node = up.parent
+        UNION ALL
+        SELECT COALESCE(f.batch, 0), f.name, 2::int2, f.outcome, COALESCE(f.flags, 0) FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = up.parent
+        LIMIT 1) n
+     WHERE up.parent <> 0
 )
-SELECT up.node, up.parent, up.name, up.state, up.outcome, up.flags, up.need FROM up ORDER BY up.depth
+SELECT up.node::int4 AS node, up.name::text AS name, up.state::int2 AS state, up.outcome::int2 AS outcome, up.flags::int4 AS flags,
+       (up.node = 1 AND EXISTS (SELECT FROM workflows w WHERE w.id = $1 AND w.flags & 4096 <> 0))::bool AS single
+  FROM up WHERE up.depth > 0 ORDER BY up.depth
 `
 
 type BatchAncestryParams struct {
@@ -28,15 +37,14 @@ type BatchAncestryParams struct {
 
 type BatchAncestryRow struct {
 	Node    int32
-	Parent  int32
-	Name    *string
+	Name    string
 	State   int16
 	Outcome int16
 	Flags   int32
-	Need    int32
+	Single  bool
 }
 
-// A batch and those around it, the innermost first.
+// A batch or flow and those around it, the innermost first. single: it is a flow that was submitted alone.
 func (q *Queries) BatchAncestry(ctx context.Context, arg BatchAncestryParams) ([]BatchAncestryRow, error) {
 	rows, err := q.db.Query(ctx, batchAncestry, arg.WorkflowID, arg.Node)
 	if err != nil {
@@ -48,12 +56,11 @@ func (q *Queries) BatchAncestry(ctx context.Context, arg BatchAncestryParams) ([
 		var i BatchAncestryRow
 		if err := rows.Scan(
 			&i.Node,
-			&i.Parent,
 			&i.Name,
 			&i.State,
 			&i.Outcome,
 			&i.Flags,
-			&i.Need,
+			&i.Single,
 		); err != nil {
 			return nil, err
 		}
@@ -1543,7 +1550,7 @@ func (q *Queries) OneResult(ctx context.Context, arg OneResultParams) ([]OneResu
 const openBatchCounts = `-- name: OpenBatchCounts :many
 SELECT (CASE WHEN $1::bool OR parent = 0 THEN parent ELSE -1 END)::int4 AS in_batch,
        (CASE WHEN state = 0 THEN 1 ELSE 4 END)::int4 AS state, count(*) AS batches
-  FROM batches WHERE workflow_id = $2 AND state <> 2 GROUP BY 1, 2
+  FROM batches WHERE workflow_id = $2 AND state <> 2 AND flags & 268435456 = 0 GROUP BY 1, 2
 `
 
 type OpenBatchCountsParams struct {
@@ -1581,7 +1588,7 @@ const openJobCounts = `-- name: OpenJobCounts :many
 SELECT (CASE WHEN $1::bool OR batch = 0 THEN COALESCE(batch, 0) ELSE -1 END)::int4 AS in_batch,
        (CASE WHEN state = 0 THEN 1 WHEN node = ANY($2::int4[]) THEN 4 WHEN run_at <= $3::timestamptz THEN 3 WHEN attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
        count(*) AS jobs
-  FROM jobs WHERE workflow_id = $4 GROUP BY 1, 2
+  FROM jobs WHERE workflow_id = $4 AND COALESCE(flags, 0) & 268435456 = 0 GROUP BY 1, 2
 `
 
 type OpenJobCountsParams struct {
@@ -1598,7 +1605,7 @@ type OpenJobCountsRow struct {
 }
 
 // Open jobs of one workflow by batch (-1: any below the root, unless @each) and
-// state; those in @leased run.
+// state; those in @leased run. Calls are not members of a batch.
 func (q *Queries) OpenJobCounts(ctx context.Context, arg OpenJobCountsParams) ([]OpenJobCountsRow, error) {
 	rows, err := q.db.Query(ctx, openJobCounts,
 		arg.Each,
@@ -2078,10 +2085,11 @@ func (q *Queries) RunningWorkflowsBound(ctx context.Context, arg RunningWorkflow
 
 const someOpenJobCounts = `-- name: SomeOpenJobCounts :many
 SELECT (w.id)::uuid AS workflow_id, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at <= $1::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
-       count(*) AS jobs
+       COALESCE(j.batch, 0)::int4 AS batch, count(*) AS jobs
   FROM (SELECT unnest($2::uuid[]) AS id) w
- CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.attempt FROM jobs i WHERE i.workflow_id = w.id LIMIT $3) j
- GROUP BY 1, 2
+ CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.attempt, i.batch, i.flags FROM jobs i WHERE i.workflow_id = w.id ORDER BY i.node LIMIT $3) j
+ WHERE COALESCE(j.flags, 0) & 268435456 = 0
+ GROUP BY 1, 2, 3
 `
 
 type SomeOpenJobCountsParams struct {
@@ -2093,10 +2101,11 @@ type SomeOpenJobCountsParams struct {
 type SomeOpenJobCountsRow struct {
 	WorkflowID uid.Workflow
 	State      int32
+	Batch      int32
 	Jobs       int64
 }
 
-// Open jobs by state, of workflows that have few of them.
+// Open jobs by state and batch, of workflows that have few of them, without calls.
 func (q *Queries) SomeOpenJobCounts(ctx context.Context, arg SomeOpenJobCountsParams) ([]SomeOpenJobCountsRow, error) {
 	rows, err := q.db.Query(ctx, someOpenJobCounts, arg.Now, arg.Ids, arg.MaxRows)
 	if err != nil {
@@ -2106,7 +2115,12 @@ func (q *Queries) SomeOpenJobCounts(ctx context.Context, arg SomeOpenJobCountsPa
 	var items []SomeOpenJobCountsRow
 	for rows.Next() {
 		var i SomeOpenJobCountsRow
-		if err := rows.Scan(&i.WorkflowID, &i.State, &i.Jobs); err != nil {
+		if err := rows.Scan(
+			&i.WorkflowID,
+			&i.State,
+			&i.Batch,
+			&i.Jobs,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

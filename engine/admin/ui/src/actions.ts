@@ -5,6 +5,7 @@ import { isOperator } from "./access.ts";
 import { confirm, type Answer, type Question } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import { plural } from "./format.ts";
+import { isFlow } from "./jobrow.tsx";
 import { extentOf } from "./operations.ts";
 import { refresh } from "./live.ts";
 import { explain } from "./rpc.ts";
@@ -51,13 +52,13 @@ export interface Target {
 export function jobActions(t: Target): Action[] {
   if (!isOperator.value) return [];
   const list: Action[] = [];
-  if (t.state === "failed" || t.state === "cancelled") list.push(retry(t, "job"), dismiss(t));
+  if (t.state === "failed" || t.state === "cancelled") list.push(isFlow(t.kind) ? retryFlow(t) : retry(t, "job"), dismiss(t));
   if (t.state === "succeeded" && (t.kind === "heddle.signal" || t.kind === "heddle.approval")) list.push(waitAgain(t));
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
   else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
   else if (t.state === "scheduled" || t.state === "retryable") list.push(runNow(t));
   if (t.held) list.push(giveUp(t));
-  if (!ended(t.state)) list.push(cancel(t, "job"));
+  if (!ended(t.state)) list.push(isFlow(t.kind) ? cancelFlow(t) : cancel(t, "job"));
   return list;
 }
 
@@ -73,15 +74,15 @@ export function batchActions(t: Target & { open?: boolean; failed: number }): Ac
 }
 
 /** Actions on a workflow. */
-export function workflowActions(t: Omit<Target, "node"> & { paused: boolean; failed: number; open?: boolean }): Action[] {
+export function workflowActions(t: Omit<Target, "node"> & { paused: boolean; failed: number; open?: boolean; flow?: boolean }): Action[] {
   if (!isOperator.value) return [];
   const root = { ...t, node: 0 };
   const list: Action[] = [];
-  if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(retry(root, "workflow"));
+  if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(t.flow ? retryFlow(root) : retry(root, "workflow"));
   if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
-    list.push(cancel(root, "workflow"));
+    list.push(t.flow ? cancelFlow(root) : cancel(root, "workflow"));
   } else {
     list.push(remove(root, "workflow"));
   }
@@ -138,6 +139,36 @@ function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
     await call("WorkflowService/Cancel", { ...address(t), ...noteIn(a), force: a.options.force ?? false });
     return `Cancelled ${t.label}`;
   }, true);
+}
+
+function retryFlow(t: Target): Action {
+  return asking("Retry", {
+    title: `Retry ${t.label}?`,
+    text: "The flow continues, and repeats the failed and cancelled calls that it has not handled. If it has begun to undo its work, it only continues with that.",
+    action: "Retry",
+    note: true,
+    options: [
+      { name: "fresh", label: "Forget all calls and start from the beginning" },
+      ...(t.node === 0 ? [] : [{ name: "downstream", label: "Also rerun everything that already ran after it, including failure branches" }]),
+    ],
+  }, async (a) => {
+    await call("WorkflowService/Retry", { ...address(t), ...noteIn(a), fresh: a.options.fresh ?? false, downstream: a.options.downstream ?? false });
+    return `${t.label} will run again`;
+  });
+}
+
+function cancelFlow(t: Target): Action {
+  return asking("Cancel", {
+    title: `Cancel the flow ${t.label}?`,
+    text: "Its open calls are cancelled, and a running step finishes. Then the flow undoes its work.",
+    action: "Cancel flow",
+    note: true,
+    danger: true,
+    options: [{ name: "force", label: "End it without undoing anything" }],
+  }, async (a) => {
+    await call("WorkflowService/Cancel", { ...address(t), ...noteIn(a), force: a.options.force ?? false });
+    return `Cancelled ${t.label}`;
+  });
 }
 
 function dismiss(t: Target): Action {

@@ -20,6 +20,11 @@ export function jobLabel(j: Job): string {
   return j.name || j.kind || j.id || "job";
 }
 
+/** Whether jobs of a kind are flows. */
+export function isFlow(kind: string | undefined): boolean {
+  return kind?.startsWith("flow:") ?? false;
+}
+
 /** Kind and name of a job. */
 export function JobName({ job }: { job: Job }): JSX.Element {
   return <><b>{job.kind}</b>{job.name ? <span class="muted"> {job.name}</span> : null}</>;

@@ -1,6 +1,7 @@
 import "./theme.css";
 import "./components/components.css";
 import "./frame.css";
+import "./flow/flow.css";
 import "./recurring/recurring.css";
 import { render } from "preact";
 import { watchAccess, whoAmI } from "./access.ts";

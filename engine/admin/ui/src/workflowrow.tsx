@@ -27,7 +27,7 @@ export function progress(w: Workflow): string {
 export function WorkflowState({ of }: { of: Workflow }): JSX.Element {
   const paused = of.paused ?? false;
   const t = tally(of.jobs);
-  const waits = stateName(of.state) === "running" && !paused && t.total > 0 && t.running === 0;
+  const waits = stateName(of.state) === "running" && !paused && !of.flow && t.total > 0 && t.running === 0;
   return <StateBadge state={of.state} paused={paused}>{waits ? <>running <span class="tag" title="None of its jobs is running right now">waiting</span></> : undefined}</StateBadge>;
 }
 

@@ -329,7 +329,9 @@ type GraphResponse struct {
 	// How far groups were merged to fit: "", "rank and kind" or "rank".
 	Merged string `protobuf:"bytes,3,opt,name=merged,proto3" json:"merged,omitempty"`
 	// Groups before merging.
-	Groups        int32 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
+	Groups int32 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
+	// The calls of flows are on no card. If there are any, this is the last node that is on one.
+	LastNode      int32 `protobuf:"varint,5,opt,name=last_node,json=lastNode,proto3" json:"last_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -388,6 +390,13 @@ func (x *GraphResponse) GetMerged() string {
 func (x *GraphResponse) GetGroups() int32 {
 	if x != nil {
 		return x.Groups
+	}
+	return 0
+}
+
+func (x *GraphResponse) GetLastNode() int32 {
+	if x != nil {
+		return x.LastNode
 	}
 	return 0
 }
@@ -1554,12 +1563,13 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\x04from\x18\x01 \x01(\x05R\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x05R\x02to\x12\x0e\n" +
 	"\x02on\x18\x03 \x01(\rR\x02on\x12\x12\n" +
-	"\x04size\x18\x04 \x01(\x05R\x04size\"\x91\x01\n" +
+	"\x04size\x18\x04 \x01(\x05R\x04size\"\xae\x01\n" +
 	"\rGraphResponse\x12%\n" +
 	"\x05cards\x18\x01 \x03(\v2\x0f.heddle.v1.CardR\x05cards\x12)\n" +
 	"\x05edges\x18\x02 \x03(\v2\x13.heddle.v1.CardEdgeR\x05edges\x12\x16\n" +
 	"\x06merged\x18\x03 \x01(\tR\x06merged\x12\x16\n" +
-	"\x06groups\x18\x04 \x01(\x05R\x06groups\"c\n" +
+	"\x06groups\x18\x04 \x01(\x05R\x06groups\x12\x1b\n" +
+	"\tlast_node\x18\x05 \x01(\x05R\blastNode\"c\n" +
 	"\rMosaicRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +

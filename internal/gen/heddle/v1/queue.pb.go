@@ -1021,10 +1021,12 @@ func (x *JobServiceRelativesResponse) GetAround() []*BatchName {
 }
 
 type BatchName struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	State         State                  `protobuf:"varint,3,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	State State                  `protobuf:"varint,3,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
+	// It is not a batch, but the flow that has called the node.
+	Flow          bool `protobuf:"varint,4,opt,name=flow,proto3" json:"flow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1078,6 +1080,13 @@ func (x *BatchName) GetState() State {
 		return x.State
 	}
 	return State_STATE_UNSPECIFIED
+}
+
+func (x *BatchName) GetFlow() bool {
+	if x != nil {
+		return x.Flow
+	}
+	return false
 }
 
 // Relative is a node at the other end of an edge.
@@ -1366,11 +1375,11 @@ type Reason struct {
 	// "ended", "running", "parents", "batch", "time", "workflow paused",
 	// "queue paused", "no worker for this queue", "no worker for this kind",
 	// "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-	// "deadlock".
+	// "deadlock", "flow".
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// The same in a sentence.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// Nodes it waits for ("parents", "batch"), at most 100.
+	// Nodes it waits for ("parents", "batch", "flow"), at most 100.
 	Nodes         []int32 `protobuf:"varint,3,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1568,11 +1577,12 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\fbefore_total\x18\x03 \x01(\x05R\vbeforeTotal\x12\x1f\n" +
 	"\vafter_total\x18\x04 \x01(\x05R\n" +
 	"afterTotal\x12,\n" +
-	"\x06around\x18\x05 \x03(\v2\x14.heddle.v1.BatchNameR\x06around\"[\n" +
+	"\x06around\x18\x05 \x03(\v2\x14.heddle.v1.BatchNameR\x06around\"o\n" +
 	"\tBatchName\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
-	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state\"\xa8\x01\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x12\n" +
+	"\x04flow\x18\x04 \x01(\bR\x04flow\"\xa8\x01\n" +
 	"\bRelative\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +

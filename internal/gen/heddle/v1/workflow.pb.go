@@ -918,7 +918,7 @@ type Workflow struct {
 	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	// Jobs and batches in all.
 	Nodes int32 `protobuf:"varint,7,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	// Jobs of the workflow by state.
+	// Jobs of the workflow by state. A flow is one job, whatever it has called.
 	Jobs *Counts `protobuf:"bytes,8,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	// Direct members of the root by state.
 	Members *Counts `protobuf:"bytes,9,opt,name=members,proto3" json:"members,omitempty"`
@@ -927,7 +927,9 @@ type Workflow struct {
 	// Does not end until it is sealed.
 	Open bool `protobuf:"varint,11,opt,name=open,proto3" json:"open,omitempty"`
 	// The unique key with which it was submitted.
-	Unique        string `protobuf:"bytes,12,opt,name=unique,proto3" json:"unique,omitempty"`
+	Unique string `protobuf:"bytes,12,opt,name=unique,proto3" json:"unique,omitempty"`
+	// It is a flow that was submitted alone. Node 1 is its job.
+	Flow          bool `protobuf:"varint,13,opt,name=flow,proto3" json:"flow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1044,6 +1046,13 @@ func (x *Workflow) GetUnique() string {
 		return x.Unique
 	}
 	return ""
+}
+
+func (x *Workflow) GetFlow() bool {
+	if x != nil {
+		return x.Flow
+	}
+	return false
 }
 
 type Batch struct {
@@ -3783,7 +3792,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\xa8\x03\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xbc\x03\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -3799,7 +3808,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\abatches\x18\n" +
 	" \x03(\v2\x10.heddle.v1.BatchR\abatches\x12\x12\n" +
 	"\x04open\x18\v \x01(\bR\x04open\x12\x16\n" +
-	"\x06unique\x18\f \x01(\tR\x06unique\"\xa6\x03\n" +
+	"\x06unique\x18\f \x01(\tR\x06unique\x12\x12\n" +
+	"\x04flow\x18\r \x01(\bR\x04flow\"\xa6\x03\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\x05R\x06parent\x12\x12\n" +

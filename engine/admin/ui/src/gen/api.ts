@@ -636,6 +636,8 @@ export interface BatchName {
   node?: number;
   name?: string;
   state?: State;
+  /** It is not a batch, but the flow that has called the node. */
+  flow?: boolean;
 }
 
 /** Relative is a node at the other end of an edge. */
@@ -675,12 +677,12 @@ export interface Reason {
    * "ended", "running", "parents", "batch", "time", "workflow paused",
    * "queue paused", "no worker for this queue", "no worker for this kind",
    * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-   * "deadlock".
+   * "deadlock", "flow".
    */
   code?: string;
   /** The same in a sentence. */
   text?: string;
-  /** Nodes it waits for ("parents", "batch"), at most 100. */
+  /** Nodes it waits for ("parents", "batch", "flow"), at most 100. */
   nodes?: number[];
 }
 
@@ -733,6 +735,8 @@ export interface GraphResponse {
   merged?: string;
   /** Groups before merging. */
   groups?: number;
+  /** The calls of flows are on no card. If there are any, this is the last node that is on one. */
+  lastNode?: number;
 }
 
 export interface MosaicRequest {
@@ -1033,7 +1037,7 @@ export interface Workflow {
   finishedAt?: Timestamp;
   /** Jobs and batches in all. */
   nodes?: number;
-  /** Jobs of the workflow by state. */
+  /** Jobs of the workflow by state. A flow is one job, whatever it has called. */
   jobs?: Counts;
   /** Direct members of the root by state. */
   members?: Counts;
@@ -1043,6 +1047,8 @@ export interface Workflow {
   open?: boolean;
   /** The unique key with which it was submitted. */
   unique?: string;
+  /** It is a flow that was submitted alone. Node 1 is its job. */
+  flow?: boolean;
 }
 
 export interface Batch {
@@ -1840,6 +1846,110 @@ export interface Awaited {
   signals?: string[];
   /** 0: no time. */
   untilUs?: Int64;
+}
+
+export interface FlowServiceGetRequest {
+  /** The id of the flow's job, as in JobService.Get. For a flow that was submitted alone, that of its run is enough. */
+  id?: string;
+  /** How many calls to return, 1 to 1000. 0: 100. */
+  maxCalls?: number;
+  /** Only calls before this place. 0: the latest. */
+  callsBefore?: number;
+  /** How many messages to return, 1 to 1000. 0: 100. */
+  maxMessages?: number;
+  /** Only messages before this number. 0: the latest. */
+  messagesBefore?: Int64;
+}
+
+export interface FlowServiceGetResponse {
+  /** Without args, result and attempts. A flow that waits between two rounds is blocked. */
+  job?: Job;
+  /** What it waits for between two rounds, as a sentence. Empty: it is not waiting. */
+  waiting?: string;
+  /** The signals that would wake it. */
+  signals?: string[];
+  /** It was cancelled, or its deadline is over, and it has not ended yet. */
+  stopping?: boolean;
+  /** In their order. */
+  calls?: FlowCall[];
+  totalCalls?: number;
+  /** How many of all its calls the last round did not reach. */
+  unreached?: number;
+  /** Newest first. */
+  messages?: FlowMessage[];
+  moreMessages?: boolean;
+  /** How many of all its messages it has not received. */
+  unread?: number;
+  /** False: the flow has not published anything yet. */
+  published?: boolean;
+  state?: Bytes;
+  /** The state as text, where it is JSON; only in answers that are JSON themselves. */
+  stateJson?: string;
+  /**
+   * The runs that Again has started one from the other: the first, the one before this, the one
+   * after it, and the last. Empty: that is this run, or there is none, or it is not known.
+   */
+  firstRun?: string;
+  previousRun?: string;
+  nextRun?: string;
+  lastRun?: string;
+  /** If the flow has begun anew inside a graph, the arguments that it has now. */
+  args?: Bytes;
+  argsJson?: string;
+}
+
+/** FlowCall is a call as people see it. */
+export interface FlowCall {
+  /** As in Call. */
+  place?: number;
+  name?: string;
+  type?: CallType;
+  kind?: string;
+  node?: number;
+  after?: number[];
+  events?: string[];
+  winner?: string;
+  undo?: boolean;
+  /**
+   * A sleep that is not over is scheduled; a receive or first is blocked. If the flow has been
+   * cancelled or has ended, they are cancelled.
+   */
+  state?: State;
+  madeAt?: Timestamp;
+  /** When the time of a sleep, receive or first is over. */
+  dueAt?: Timestamp;
+  finishedAt?: Timestamp;
+  /** Left out if it has more than 1,000 bytes, unless max_calls is 1. */
+  result?: Bytes;
+  resultJson?: string;
+  resultSize?: number;
+  /** The first 2,000 bytes. */
+  error?: string;
+  /** Failed attempts of a step. */
+  tries?: number;
+  /** The last round did not make this call: the code has changed, or the flow was stopped before it. */
+  unreached?: boolean;
+  /** The direct members of a map or batch: the total, and those that have ended. */
+  members?: Counts;
+}
+
+/** FlowMessage is a message in the mailbox of a flow. */
+export interface FlowMessage {
+  number?: Int64;
+  signal?: string;
+  id?: string;
+  sentBy?: string;
+  sentAt?: Timestamp;
+  state?: MessageState;
+  /** Value and reply are left out if they have more than 1,000 bytes, unless max_messages is 1. */
+  value?: Bytes;
+  valueJson?: string;
+  valueSize?: number;
+  reply?: Bytes;
+  replyJson?: string;
+  replySize?: number;
+  /** Why the flow has rejected it. */
+  error?: string;
 }
 
 /**
@@ -3126,6 +3236,7 @@ export interface Methods {
   "PeerService/Describe": { request: PeerServiceDescribeRequest; response: PeerServiceDescribeResponse; stream: false };
   "PeerService/Reach": { request: PeerServiceReachRequest; response: PeerServiceReachResponse; stream: false };
   "PeerService/Replace": { request: PeerServiceReplaceRequest; response: PeerServiceReplaceResponse; stream: false };
+  "FlowService/Get": { request: FlowServiceGetRequest; response: FlowServiceGetResponse; stream: false };
   "LimitService/List": { request: LimitServiceListRequest; response: LimitServiceListResponse; stream: false };
   "LimitService/Put": { request: LimitServicePutRequest; response: LimitServicePutResponse; stream: false };
   "LimitService/Delete": { request: LimitServiceDeleteRequest; response: LimitServiceDeleteResponse; stream: false };

@@ -12,10 +12,11 @@ import { At } from "../components/time.tsx";
 import { ErrorText, firstLine } from "../components/failure.tsx";
 import { Icon } from "../components/icon.tsx";
 import { token } from "../filter.ts";
+import { Flow } from "../flow.tsx";
 import { capital, duration, lengthOf, millis } from "../format.ts";
 import { useCopy, useSubject } from "../frame.tsx";
 import type { Job, JobServiceExplainResponse, JobServiceRelativesResponse } from "../gen/api.ts";
-import { jobLabel, tries } from "../jobrow.tsx";
+import { isFlow, jobLabel, tries } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { href } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -31,6 +32,22 @@ export function JobPage({ id }: { id: string }): JSX.Element {
   const why = useLoad(state && !ended(state) && state !== "running" ? `explain ${id} ${state}` : "", (signal) => call("JobService/Explain", { id }, signal), 5000);
   const copy = useCopy(job?.id ?? id);
   useSubject(job && jobLabel(job));
+  const side = (j: Job): JSX.Element => (
+    <>
+      <section class="panel" aria-labelledby="facts">
+        <header><h2 id="facts">Job</h2><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></header>
+        <div class="body"><Facts j={j} /></div>
+      </section>
+      <section class="panel" aria-labelledby="before">
+        <header><h2 id="before">Comes after</h2></header>
+        {around.error ? <p class="body muted">{around.error.message}</p> : <Relatives workflowId={j.workflowId ?? ""} list={around.data?.before} total={around.data?.beforeTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: it starts with its batch." : "Nothing comes before it."} />}
+      </section>
+      <section class="panel" aria-labelledby="after">
+        <header><h2 id="after">Continues with</h2></header>
+        <Relatives workflowId={j.workflowId ?? ""} list={around.data?.after} total={around.data?.afterTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: whatever comes after its batch waits for all members of the batch." : "Nothing waits for it."} />
+      </section>
+    </>
+  );
   return (
     <Loading of={read}>
       {(j) => (
@@ -42,40 +59,48 @@ export function JobPage({ id }: { id: string }): JSX.Element {
             {j.cancelRequested && !ended(stateName(j.state)) ? <span class="tag warn">cancel requested</span> : null}
             {j.unique ? <span class="muted clip" title={j.unique}>unique key {j.unique}</span> : null}
             <div class="aside row">
-              {around.data && !isLone(around.data) ? <a class="button" href={href(`/workflows/${j.workflowId}`, { sel: j.node })}>Show in the graph</a> : null}
+              {around.data && !isLone(around.data) ? <a class="button" href={href(`/workflows/${j.workflowId}`, { sel: around.data.around?.find((b) => b.flow)?.node ?? j.node })}>Show in the graph</a> : null}
               {around.data || around.error ? <ActionBar actions={actions(j, around.data)} /> : null /* one that came later would move the others */}
             </div>
           </div>
           <Dismissal job={j} />
-          <Why of={why.data} workflowId={j.workflowId ?? ""} shown={why.data !== undefined && !ended(stateName(j.state)) && stateName(j.state) !== "running"} />
-          <div class="columns side">
-            <div class="stack">
-              <section class="panel" aria-labelledby="history"><header><h2 id="history">History</h2></header><div class="body"><JobHistory job={j} /></div></section>
-              <Told workflowId={j.workflowId!} node={j.node!} running={stateName(j.state) === "running"} job={j} />
-              {j.error && !stretches(j).some((s) => firstLine(s.error) === firstLine(j.error))
-                ? <section class="panel" aria-labelledby="error"><header><h2 id="error">Error</h2></header><div class="body"><ErrorText text={j.error} /></div></section> : null}
-              <Payload title="Arguments" text={j.argsJson} raw={j.args} />
-              {ended(stateName(j.state)) ? <Payload title="Result" text={j.resultJson} raw={j.result} /> : null}
-            </div>
-            <div class="stack">
-              <section class="panel" aria-labelledby="facts">
-                <header><h2 id="facts">Job</h2><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></header>
-                <div class="body"><Facts j={j} /></div>
-              </section>
-              <section class="panel" aria-labelledby="before">
-                <header><h2 id="before">Comes after</h2></header>
-                {around.error ? <p class="body muted">{around.error.message}</p> : <Relatives workflowId={j.workflowId ?? ""} list={around.data?.before} total={around.data?.beforeTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: it starts with its batch." : "Nothing comes before it."} />}
-              </section>
-              <section class="panel" aria-labelledby="after">
-                <header><h2 id="after">Continues with</h2></header>
-                <Relatives workflowId={j.workflowId ?? ""} list={around.data?.after} total={around.data?.afterTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: whatever comes after its batch waits for all members of the batch." : "Nothing waits for it."} />
-              </section>
-            </div>
-          </div>
+          {isFlow(j.kind) ? <Flow workflowId={j.workflowId ?? ""} node={j.node ?? 1} main={<Record j={j} />} side={side(j)} /> : (
+            <>
+              <Why of={why.data} workflowId={j.workflowId ?? ""} shown={why.data !== undefined && !ended(stateName(j.state)) && stateName(j.state) !== "running"} />
+              <div class="columns side">
+                <div class="stack"><Record j={j} /></div>
+                <div class="stack">{side(j)}</div>
+              </div>
+            </>
+          )}
         </>
       )}
     </Loading>
   );
+}
+
+/** What a job was given, and what has become of it. */
+function Record({ j }: { j: Job }): JSX.Element {
+  const history = <section class="panel" aria-labelledby="history"><header><h2 id="history">History</h2></header><div class="body"><JobHistory job={j} /></div></section>;
+  const flow = isFlow(j.kind);
+  return (
+    <>
+      {flow ? null : history}
+      <Told workflowId={j.workflowId!} node={j.node!} running={flow ? !ended(stateName(j.state)) : stateName(j.state) === "running"} job={j} />
+      {j.error && !stretches(j).some((s) => firstLine(s.error) === firstLine(j.error))
+        ? <section class="panel" aria-labelledby="error"><header><h2 id="error">Error</h2></header><div class="body"><ErrorText text={j.error} /></div></section> : null}
+      <Payload title="Arguments" text={j.argsJson} raw={j.args} />
+      {ended(stateName(j.state)) ? <Payload title="Result" text={j.resultJson} raw={j.result} /> : null}
+      {flow ? history : null}
+    </>
+  );
+}
+
+/** A flow that was submitted alone, on the page of its workflow. */
+export function LoneFlow({ id }: { id: string }): JSX.Element {
+  const job = useLoad(`job ${id}`, async (signal) => (await call("JobService/Get", { id }, signal)).job ?? {}, 2000).data;
+  const facts = job && <section class="panel" aria-labelledby="facts"><header><h2 id="facts">Job</h2></header><div class="body"><Facts j={job} /></div></section>;
+  return <Flow workflowId={id} node={1} main={job && <Record j={job} />} side={facts} />;
 }
 
 function actions(j: Job, around: JobServiceRelativesResponse | undefined): Action[] {
@@ -106,7 +131,7 @@ function Crumbs({ j, around }: { j: Job; around: JobServiceRelativesResponse | u
         <li><a href={href("/jobs")}>Jobs</a></li>
         {(around?.around ?? []).map((b) => (
           <li key={b.node ?? 0}>
-            <a href={b.node ? nodeHref(j.workflowId ?? "", b.node, false) : href(`/workflows/${j.workflowId}`)}>{b.name || (b.node ? `batch ${b.node}` : "workflow")}</a>
+            <a href={b.node ? nodeHref(j.workflowId ?? "", b.node, b.flow ?? false) : href(`/workflows/${j.workflowId}`)}>{b.name || (b.node ? `${b.flow ? "flow" : "batch"} ${b.node}` : "workflow")}</a>
           </li>
         ))}
         <li>{jobLabel(j)}</li>

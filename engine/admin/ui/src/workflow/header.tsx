@@ -33,7 +33,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   // The workflow is its root batch, which alone knows whether it is open.
   const root = useLoad(model.running && isOperator.value && w?.name ? `root ${id}` : "", (s) => call("BatchService/Get", { workflowId: id, node: 0 }, s));
   const open = model.running && (root.data?.batch?.batch?.open ?? false);
-  const actions = w ? workflowActions({ workflowId: id, label: name, state: model.state, paused: w.paused ?? false, failed: t.failed + t.cancelled, open }) : [];
+  const actions = w ? workflowActions({ workflowId: id, label: name, state: model.state, paused: w.paused ?? false, failed: t.failed + t.cancelled, open, flow: w.flow ?? false }) : [];
   return (
     <header class="wf-head">
       <div class="wf-title">
@@ -41,6 +41,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
         <div class="row">
           <h1 class="clip">{name}</h1>
           {w ? <WorkflowState of={w} /> : null}
+          {w?.flow ? <span class="tag">flow</span> : null}
           {open ? <span class="tag">open</span> : null}
         </div>
         <p class="wf-facts muted">
@@ -52,14 +53,14 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
         </p>
       </div>
       <div class="wf-do"><ActionBar actions={actions} label={`Actions on ${name}`} /></div>
-      <div class="wf-counts">
+      {w?.flow ? null : <div class="wf-counts">
         <StackedBar counts={w?.jobs} class="thick" />
         <div class="row wf-legend">
           <span class="num"><b>{number(endedOf(t))}</b> <span class="muted">of {plural(t.total, "job")}</span></span>
           <Legend counts={w?.jobs} link={(s) => withQuery({ view: "table", state: s, page: null, ticks: null })} />
         </div>
-      </div>
-      {model.running && !w?.paused && t.running === 0 && t.available > 0 ? <Stalled id={id} /> : null}
+      </div>}
+      {model.running && !w?.flow && !w?.paused && t.running === 0 && t.available > 0 ? <Stalled id={id} /> : null}
     </header>
   );
 }

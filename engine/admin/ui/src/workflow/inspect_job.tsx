@@ -12,7 +12,7 @@ import { StateBadge } from "../components/state.tsx";
 import { token } from "../filter.ts";
 import { capital, duration, millis, nodeLabel } from "../format.ts";
 import type { Job } from "../gen/api.ts";
-import { jobHref, jobLabel, tries } from "../jobrow.tsx";
+import { isFlow, jobHref, jobLabel, tries } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
 import { href } from "../router.ts";
@@ -50,7 +50,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
           <>
             <ActionBar small label={`Actions on ${label}`} actions={jobActions({ workflowId: id, node, label, state, held, kind: job.kind })} />
             <Isolate node={node} />
-            <a class="button small" href={jobHref(job)}>Job page<Icon name="out" /></a>
+            <a class="button small" href={jobHref(job)}>{isFlow(job.kind) ? "Open flow" : "Job page"}<Icon name="out" /></a>
           </>
         ) : null}
       </div>

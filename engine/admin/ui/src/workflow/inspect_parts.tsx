@@ -45,7 +45,7 @@ export function Inside({ around }: { around: BatchName[] | undefined }): JSX.Ele
   const batches = (around ?? []).filter((b) => (b.node ?? 0) !== 0);
   if (batches.length === 0) return null;
   return (
-    <p class="wf-inside muted">in {batches.map((b, i) => <>{i > 0 ? " / " : ""}<NodeLink node={b.node ?? 0}>{b.name || `batch ${b.node}`}</NodeLink></>)}</p>
+    <p class="wf-inside muted">in {batches.map((b, i) => <>{i > 0 ? " / " : ""}<NodeLink node={b.node ?? 0}>{b.name || `${b.flow ? "flow" : "batch"} ${b.node}`}</NodeLink></>)}</p>
   );
 }
 

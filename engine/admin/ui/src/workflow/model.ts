@@ -54,7 +54,7 @@ export function useModel(id: string): Model {
     }
   }, [scene, live?.cards]);
 
-  // The graph has grown: its version is the number of its nodes.
+  // The graph has grown: its version is the last node that is on a card.
   const asked = useRef(0);
   const version = live?.graphVersion ?? 0;
   useEffect(() => {

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/google/uuid"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/cli/output"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// replyPoll is how long one call waits for a reply.
+const replyPoll = 10 * time.Second
+
+func (p *program) post() *cobra.Command {
+	var req heddlev1.PostRequest
+	var unique bool
+	var wait time.Duration
+	cmd := &cobra.Command{
+		Use:   "post ID SIGNAL [VALUE]",
+		Short: "put a message into the mailbox of a flow",
+		Long: `Posts a message to a flow, which is named by its id or, with --unique, by its unique key. The value is JSON, or
+pairs such as count:=2 and sku=A-1. With --wait, it prints the flow's reply, and fails if there is none.`,
+		Example: `heddle post 01a28863-1f0e item sku=A-1 count:=2
+heddle post --unique cart-7 checkout --wait 30s
+heddle post 01a28863-1f0e/orders/ada withdraw '"too late"' --id ticket-412`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			return takes("ID", "SIGNAL")(cmd, args[:min(len(args), 2)])
+		},
+		ValidArgsFunction: p.completeIDs(),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if wait < 0 {
+				return usage("--wait is %s; give a length of time, such as 30s", wait)
+			}
+			if req.ValueJson, err = signalValue(args[2:]); err != nil {
+				return err
+			}
+			e, err := p.open()
+			if err != nil {
+				return err
+			}
+			if req.Signal = args[1]; unique {
+				req.Unique = args[0]
+			} else {
+				n, err := find(cmd.Context(), e, args[0])
+				if err != nil {
+					return err
+				}
+				if req.WorkflowId, req.Node = n.workflow, max(n.number, 0); req.Node != 0 && req.Path != "" {
+					return usage("name the flow behind the id or with --path, not both")
+				}
+			}
+			res, err := postMessage(cmd.Context(), e, &req, wait)
+			if err != nil {
+				return err
+			}
+			return p.posted(res, &req, wait)
+		},
+	}
+	flags := cmd.Flags()
+	flags.BoolVar(&unique, "unique", false, "the first argument is the unique key of a run, not its id")
+	flags.StringVar(&req.Path, "path", "", "`path` of the flow, if it is part of a larger run")
+	flags.StringVar(&req.Id, "id", "", "`id` of the message; if you post it again, it counts once")
+	flags.DurationVar(&wait, "wait", 0, "how long to wait for the reply, such as 30s")
+	return cmd
+}
+
+// postMessage posts a message, and asks again under the same id until it has the reply or the time is over.
+func postMessage(ctx context.Context, e *dial.Engine, req *heddlev1.PostRequest, wait time.Duration) (*heddlev1.PostResponse, error) {
+	if req.Id == "" {
+		req.Id = uuid.NewString()
+	}
+	for posted := false; ; {
+		if wait > 0 {
+			req.Wait = durationpb.New(min(wait, replyPoll))
+		}
+		res, err := e.Workflows.Post(ctx, connect.NewRequest(req))
+		if err != nil {
+			return nil, err
+		}
+		posted = posted || res.Msg.GetPosted()
+		if wait -= replyPoll; wait <= 0 || res.Msg.GetState() > heddlev1.MessageState_MESSAGE_STATE_RECEIVED {
+			res.Msg.Posted = posted
+			return res.Msg, nil
+		}
+	}
+}
+
+// posted says what has become of a message.
+func (p *program) posted(res *heddlev1.PostResponse, req *heddlev1.PostRequest, wait time.Duration) error {
+	run, signal := res.GetWorkflowId(), req.GetSignal()
+	switch res.GetState() {
+	case heddlev1.MessageState_MESSAGE_STATE_UNSPECIFIED:
+		if !res.GetPosted() {
+			return p.done(res, run, "%s already has the message %s with the id %s", p.short(run), signal, req.GetId())
+		}
+		return p.done(res, run, "posted %s to %s", signal, p.short(run))
+	case heddlev1.MessageState_MESSAGE_STATE_REPLIED:
+		if p.quiet || p.format == output.JSON || len(res.GetReply()) == 0 {
+			return p.done(res, run, "%s has replied to %s", p.short(run), signal)
+		}
+		return p.out.Line("%s", payload(res.GetReplyJson(), res.GetReply()))
+	case heddlev1.MessageState_MESSAGE_STATE_REJECTED:
+		return fmt.Errorf("the flow has rejected %s: %s", signal, res.GetError())
+	case heddlev1.MessageState_MESSAGE_STATE_NO_REPLY:
+		return fmt.Errorf("the flow has received %s, and has gone on without a reply", signal)
+	case heddlev1.MessageState_MESSAGE_STATE_UNREAD:
+		return fmt.Errorf("the flow has ended without receiving %s", signal)
+	}
+	return fmt.Errorf("%s is posted, but has no reply after %s; to keep waiting, repeat the command with --id %s", signal, wait, req.GetId())
+}

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/cli/output"
+	"github.com/heddle-io/heddle/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// How many of a flow's calls and messages a table has, and JSON.
+const (
+	callsShown    = 50
+	messagesShown = 20
+	flowJSON      = 1000
+)
+
+// flowOf reads what a flow has beyond its job. It returns nil for any other job.
+func (p *program) flowOf(ctx context.Context, e *dial.Engine, j *heddlev1.Job) (*heddlev1.FlowServiceGetResponse, error) {
+	if !strings.HasPrefix(j.GetKind(), flow.Prefix) {
+		return nil, nil
+	}
+	req := &heddlev1.FlowServiceGetRequest{Id: j.GetId(), MaxCalls: callsShown, MaxMessages: messagesShown}
+	if p.format == output.JSON {
+		req.MaxCalls, req.MaxMessages = flowJSON, flowJSON
+	}
+	res, err := e.Flows.Get(ctx, connect.NewRequest(req))
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		return nil, nil // a plain job may have such a kind
+	} else if err != nil {
+		return nil, err
+	}
+	res.Msg.Job = j
+	return res.Msg, nil
+}
+
+// callsAndMessages prints the latest of them below other results.
+func (p *program) callsAndMessages(f *heddlev1.FlowServiceGetResponse) error {
+	calls := output.Grid{Columns: []output.Column{{Title: "call", Cut: true}, {Title: "type"}, {Title: "state"}, {Title: "started"}, {Title: "took"}, {Title: "answer", Cut: true}}}
+	for _, c := range f.GetCalls() {
+		took := ""
+		if c.GetFinishedAt() != nil {
+			took = when.Span(max(0, c.GetFinishedAt().AsTime().Sub(c.GetMadeAt().AsTime())))
+		}
+		calls.Rows = append(calls.Rows, []string{c.GetName(), callType(c), callState(c), when.Show(c.GetMadeAt().AsTime(), p.now), took, p.answer(c)})
+	}
+	if err := p.below(calls); err != nil {
+		return err
+	}
+	if len(f.GetCalls()) < int(f.GetTotalCalls()) {
+		fmt.Fprintf(p.err, "these are the last %d of %s calls; -o json has up to 1,000\n", len(f.GetCalls()), when.Number(int64(f.GetTotalCalls())))
+	}
+	mail := output.Grid{Columns: []output.Column{{Title: "message", Cut: true}, {Title: "state"}, {Title: "sent"}, {Title: "by", Cut: true}, {Title: "value", Cut: true}, {Title: "reply", Cut: true}}}
+	for _, m := range f.GetMessages() {
+		state := strings.ToLower(strings.TrimPrefix(m.GetState().String(), "MESSAGE_STATE_"))
+		if m.GetState() == heddlev1.MessageState_MESSAGE_STATE_NO_REPLY {
+			state = "received"
+		}
+		mail.Rows = append(mail.Rows, []string{
+			m.GetSignal(), state, when.Show(m.GetSentAt().AsTime(), p.now), m.GetSentBy(),
+			sized(m.GetValueJson(), m.GetValueSize()), cmp.Or(m.GetError(), sized(m.GetReplyJson(), m.GetReplySize())),
+		})
+	}
+	if f.GetMoreMessages() {
+		defer fmt.Fprintf(p.err, "these are the last %d messages; -o json has up to 1,000\n", len(f.GetMessages()))
+	}
+	return p.below(mail)
+}
+
+func callType(c *heddlev1.FlowCall) string {
+	switch t := c.GetType(); {
+	case t == heddlev1.CallType_CALL_TYPE_CHILD && strings.HasPrefix(c.GetKind(), flow.Prefix):
+		return "flow"
+	case t == heddlev1.CallType_CALL_TYPE_CHILD:
+		return "job"
+	case t == heddlev1.CallType_CALL_TYPE_RECEIVE:
+		return "message"
+	}
+	return strings.ToLower(strings.TrimPrefix(c.GetType().String(), "CALL_TYPE_"))
+}
+
+func callState(c *heddlev1.FlowCall) string {
+	state := stateOf(c.GetState())
+	switch {
+	case c.GetState() == heddlev1.State_STATE_BLOCKED:
+		state = "waiting"
+	case c.GetState() == heddlev1.State_STATE_SCHEDULED && c.GetNode() == 0:
+		state = "sleeping"
+	}
+	if c.GetUnreached() {
+		state += ", not reached"
+	}
+	return state
+}
+
+// answer says how a call has ended, or how far it is.
+func (p *program) answer(c *heddlev1.FlowCall) string {
+	event, name, _ := strings.Cut(c.GetWinner(), ":")
+	switch {
+	case c.GetError() != "":
+		return c.GetError()
+	case c.GetMembers() != nil:
+		return counts(c.GetMembers())
+	case c.GetResultSize() > 0:
+		return sized(c.GetResultJson(), c.GetResultSize())
+	case c.GetFinishedAt() == nil && c.GetDueAt() != nil:
+		return "until " + p.time(c.GetDueAt())
+	case event == "signal":
+		return "message " + name
+	case event == "call":
+		return name
+	case event == "time" && c.GetType() != heddlev1.CallType_CALL_TYPE_SLEEP:
+		return "its time limit"
+	}
+	return ""
+}
+
+// sized shows JSON or, if that is left out, its size.
+func sized(json string, size int32) string {
+	if json == "" && size > 0 {
+		return fmt.Sprintf("%d bytes", size)
+	}
+	return json
+}
+
+// some shows a count that is not zero.
+func some(n int32, what string) string {
+	if n == 0 {
+		return ""
+	}
+	return when.Number(int64(n)) + " " + what
+}

@@ -1,0 +1,91 @@
+// The selected call, and the calls of a fold.
+import type { JSX } from "preact";
+import { isOperator, me } from "../access.ts";
+import { perform } from "../actions.ts";
+import { confirm } from "../components/dialog.tsx";
+import { Icon } from "../components/icon.tsx";
+import { JsonView } from "../components/json.tsx";
+import { StackedBar, StateBadge, StateIcon } from "../components/state.tsx";
+import { At } from "../components/time.tsx";
+import { capital, number } from "../format.ts";
+import type { FlowCall, FlowServiceGetResponse, Job } from "../gen/api.ts";
+import { useLoad } from "../load.ts";
+import { href, param, setQuery, withQuery } from "../router.ts";
+import { call } from "../rpc.ts";
+import { eventWord, stateWord, typeWord } from "./words.ts";
+
+export function Chosen({ c, flow }: { c: FlowCall; flow: FlowServiceGetResponse }): JSX.Element {
+  const job = flow.job ?? {};
+  const [from = 0, to = -1] = param("calls").split("-").map(Number);
+  const others = (flow.calls ?? []).filter((o) => (o.place ?? 0) >= from && (o.place ?? 0) <= to);
+  const undone = flow.calls?.some((o) => o.type === "CALL_TYPE_UNDO");
+  const again = isOperator.value && job.finishedAt && !flow.nextRun && (!undone || !c.place);
+  return (
+    <section class="panel flow-call" aria-label="Selected call">
+      <header>
+        <h2>{c.name}</h2>
+        <button type="button" class="quiet small" aria-label="Close" onClick={() => setQuery({ call: null, calls: null })}><Icon name="close" /></button>
+      </header>
+      {others.length > 1 ? (
+        <ul class="flow-folded" aria-label="Folded calls">
+          {others.map((o) => (
+            <li key={o.place ?? 0}><a href={withQuery({ call: o.place ?? 0 })} aria-current={o === c ? "true" : undefined}><StateIcon state={o.state} /><span class="clip">{o.name}</span></a></li>
+          ))}
+        </ul>
+      ) : null}
+      <div class="body stack tight">
+        <div class="row">
+          <span class="grow"><StateBadge state={c.state}>{stateWord(c)}</StateBadge></span>
+          {c.type === "CALL_TYPE_APPROVAL" && !c.finishedAt && isOperator.value ? <a class="button small" href={href("/approvals", { ask: `${job.workflowId}/${c.node}` })}>Decide</a> : null}
+          {c.node ? <a class="button small" href={href(`/${c.members ? "batches" : "jobs"}/${job.workflowId}/${c.node}`)}>Open {c.members ? "batch" : typeWord(c)}</a> : null}
+          {again ? <button type="button" class="small" onClick={() => void runAgain(job, c)}>Run again from here</button> : null}
+        </div>
+        {c.unreached ? <p class="warn-text">The last round did not reach this call.</p> : null}
+        {c.members ? <StackedBar counts={c.members} /> : null}
+        <Facts c={c} />
+        {c.error ? <pre class="code wrap error-text">{c.error}</pre> : null}
+        {c.resultSize && c.resultJson !== "{}" ? <Result key={c.place ?? 0} id={job.id ?? ""} c={c} /> : null}
+      </div>
+    </section>
+  );
+}
+
+function Facts({ c }: { c: FlowCall }): JSX.Element {
+  return (
+    <dl class="facts">
+      <dt>Call</dt><dd>{capital(typeWord(c))}{c.members ? ` of ${number(c.members.total ?? 0)}` : ""}</dd>
+      {c.kind ? <><dt>{c.type === "CALL_TYPE_RECEIVE" ? "Signal" : "Kind"}</dt><dd>{c.kind}</dd></> : null}
+      {c.events?.length ? <><dt>Waits for</dt><dd>{c.events.map(eventWord).join(", ")}</dd></> : null}
+      {c.winner && c.type !== "CALL_TYPE_SLEEP" ? <><dt>Ended by</dt><dd>{eventWord(c.winner)}</dd></> : null}
+      {c.tries ? <><dt>Failed attempts</dt><dd class="num">{c.tries}</dd></> : null}
+      <dt>Started</dt><dd><At at={c.madeAt} /></dd>
+      {c.dueAt && !c.finishedAt ? <><dt>Until</dt><dd><At at={c.dueAt} /></dd></> : null}
+      {c.finishedAt ? <><dt>Ended</dt><dd><At at={c.finishedAt} /></dd></> : null}
+    </dl>
+  );
+}
+
+/** A large result is read by itself. */
+function Result({ id, c }: { id: string; c: FlowCall }): JSX.Element {
+  const hidden = me.value?.payloadsHidden;
+  const whole = useLoad(c.result || hidden ? "" : `call ${id} ${c.place} ${c.finishedAt}`, (s) => call("FlowService/Get", { id, maxCalls: 1, callsBefore: (c.place ?? 0) + 1 }, s));
+  const shown = c.result ? c : whole.data?.calls?.[0];
+  if (hidden) return <p class="muted">You are not allowed to see arguments and results.</p>;
+  return shown ? <><h3>Result</h3><JsonView text={shown.resultJson} raw={shown.result} label="Result of the call" /></> : <p class="muted">{whole.error?.message ?? "Loading…"}</p>;
+}
+
+async function runAgain(job: Job, c: FlowCall): Promise<void> {
+  const answer = await confirm({
+    title: `Run again from ${c.name}?`,
+    text: "The flow forgets this call and all later ones, and makes them again. Their messages return to the mailbox. What they did is not undone.",
+    action: "Run again",
+    danger: true,
+    note: true,
+    options: [{ name: "downstream", label: "Also rerun everything that already ran after the flow" }],
+  });
+  if (!answer) return;
+  await perform(
+    () => call("WorkflowService/Retry", { workflowId: job.workflowId ?? "", node: job.node ?? 1, fromCall: c.name ?? "", note: answer.note, downstream: answer.options.downstream ?? false }),
+    () => `The flow runs again from ${c.name}`,
+  );
+}

@@ -1,0 +1,98 @@
+// The calls as a graph: the boxes are links, over a drawing of the edges.
+import type { JSX } from "preact";
+import { useEffect, useMemo, useRef } from "preact/hooks";
+import { StackedBar, StateIcon } from "../components/state.tsx";
+import { Ago, Took } from "../components/time.tsx";
+import { number, plural } from "../format.ts";
+import type { Counts, FlowCall } from "../gen/api.ts";
+import { withQuery } from "../router.ts";
+import { stateName, type StateName } from "../state.ts";
+import { arrange, stem, tallyOf, type Box } from "./layout.ts";
+import { eventWord, stateWord, typeWord } from "./words.ts";
+
+const [WIDTH, HEIGHT, ACROSS, DOWN, EDGE] = [224, 54, 20, 26, 16];
+const left = (b: Box): number => EDGE + b.lane * (WIDTH + ACROSS);
+const top = (b: Box): number => EDGE + b.row * (HEIGHT + DOWN);
+
+/** The state of a fold is the first of these that one of its calls has. */
+const telling: StateName[] = ["running", "retryable", "available", "scheduled", "blocked", "failed", "cancelled", "skipped", "succeeded"];
+
+export function Graph({ calls, chosen, follow }: { calls: FlowCall[]; chosen: FlowCall | undefined; follow: boolean }): JSX.Element {
+  const boxes = useMemo(() => arrange(calls), [calls]);
+  const width = Math.max(...boxes.map(left)) + WIDTH + EDGE;
+  const height = Math.max(...boxes.map(top)) + HEIGHT + EDGE;
+  const stage = useRef<HTMLDivElement>(null);
+  const atEnd = useRef(follow && !chosen);
+  useEffect(() => {
+    if (stage.current && atEnd.current) stage.current.scrollTop = height;
+  }, [height]);
+  useEffect(() => {
+    const card = stage.current?.querySelector<HTMLElement>("[aria-current]")?.parentElement;
+    if (card) stage.current!.scrollTo(card.offsetLeft - WIDTH, card.offsetTop - 2 * HEIGHT);
+  }, []);
+  const scrolled = ({ currentTarget: s }: { currentTarget: HTMLElement }): void => {
+    atEnd.current = s.scrollHeight - s.scrollTop - s.clientHeight < HEIGHT;
+  };
+  return (
+    <div class="flow-stage" ref={stage} onScroll={scrolled}>
+      <div class="flow-plane" style={{ width: `${width}px`, height: `${height}px` }}>
+        <svg width={width} height={height} aria-hidden="true">
+          <path class="way" d={boxes.flatMap((b) => b.after.map((k) => way(boxes[k]!, b))).join("")} />
+          <path class="head" d={boxes.filter((b) => b.after.length > 0).map((b) => `M${left(b) + WIDTH / 2} ${top(b)}l-4 -6h8Z`).join("")} />
+        </svg>
+        <ol>
+          {boxes.map((b) => (
+            <li key={b.calls[0]!.place ?? 0} style={{ left: `${left(b)}px`, top: `${top(b)}px`, width: `${WIDTH}px`, height: `${HEIGHT}px` }}>
+              <Card calls={b.calls} on={chosen !== undefined && b.calls.includes(chosen)} />
+            </li>
+          ))}
+        </ol>
+      </div>
+    </div>
+  );
+}
+
+/** Down the lane of the earlier box, and across in the gap above the later one. */
+function way(from: Box, to: Box): string {
+  const [x, end, y] = [left(from) + WIDTH / 2, left(to) + WIDTH / 2, top(to) - DOWN / 2 - 3];
+  const r = Math.sign(end - x) * 6;
+  return `M${x} ${top(from) + HEIGHT}V${y - 6}q0 6 ${r} 6H${end - r}q${r} 0 ${r} 6`;
+}
+
+function Card({ calls, on }: { calls: FlowCall[]; on: boolean }): JSX.Element {
+  const first = calls[0]!;
+  const folded = calls.length > 1;
+  const states = tallyOf(calls.map((c) => stateName(c.state)));
+  const state = telling.find((s) => states.has(s));
+  const name = folded ? foldName(calls) : first.name ?? "";
+  const counts: Counts | undefined = folded ? Object.fromEntries([...states].map(([s, n]) => [s, String(n)])) : first.members;
+  return (
+    <a
+      class={`flow-card${folded ? " folded" : ""}${first.unreached ? " unreached" : ""}`} data-state={state} title={name} aria-current={on ? "true" : undefined}
+      href={withQuery({ call: on && !folded ? null : first.place ?? 0, calls: folded ? `${first.place ?? 0}-${calls.at(-1)!.place}` : null })}
+    >
+      <span class="line">
+        <StateIcon state={state} />
+        <b class="clip">{name}</b>
+        {first.unreached ? <span class="tag warn">not reached</span> : first.undo && first.type !== "CALL_TYPE_UNDO" ? <span class="tag">undo</span> : null}
+      </span>
+      <span class="sub muted clip">{folded ? plural(calls.length, "call") : <About c={first} />}</span>
+      {counts ? <StackedBar counts={counts} class="thin" /> : null}
+    </a>
+  );
+}
+
+function foldName(calls: FlowCall[]): string {
+  const stems = tallyOf(calls.map(stem));
+  return [...tallyOf(calls.map((c) => (stems.get(stem(c))! > 1 ? stem(c) : c.kind ?? ""))).keys()].join(", ");
+}
+
+/** The second line of a call. */
+function About({ c }: { c: FlowCall }): JSX.Element {
+  const type = c.members ? `${typeWord(c)} of ${number(c.members.total ?? 0)}` : typeWord(c);
+  if (c.type === "CALL_TYPE_UNDO") return <>{type}</>;
+  if (c.type === "CALL_TYPE_FIRST" && c.winner) return <>{type}: {eventWord(c.winner)}</>;
+  if (c.type === "CALL_TYPE_RECEIVE" && c.winner?.startsWith("time:")) return <>no message in time</>;
+  if (c.state === "STATE_SUCCEEDED") return <>{type} · <Took from={c.madeAt} to={c.finishedAt} /></>;
+  return <>{type} · {stateWord(c)}{c.dueAt && c.state !== "STATE_CANCELLED" ? <> · ends <Ago at={c.dueAt} /></> : null}</>;
+}

@@ -1,0 +1,97 @@
+// A flow: what it waits for, its calls as a graph, its state and its mailbox.
+import type { JSX } from "preact";
+import { me } from "../access.ts";
+import { JsonView } from "../components/json.tsx";
+import { Loading, Notice } from "../components/notice.tsx";
+import type { FlowOf } from "../flow.tsx";
+import { capital, number, plural } from "../format.ts";
+import type { FlowServiceGetResponse } from "../gen/api.ts";
+import { useLoad } from "../load.ts";
+import { href, param, withQuery } from "../router.ts";
+import { call } from "../rpc.ts";
+import { ended, stateName } from "../state.ts";
+import { Chosen } from "./call.tsx";
+import { Graph } from "./graph.tsx";
+import { Mailbox } from "./mailbox.tsx";
+
+/** Calls and messages on one page. */
+const [CALLS, MESSAGES] = [500, 20];
+
+export function Panels({ workflowId, node, main, side }: FlowOf): JSX.Element {
+  const id = `${workflowId}/${node}`;
+  const [before, mail] = [Number(param("before")) || 0, param("mail") || "0"];
+  const read = useLoad(`flow ${id} ${before} ${mail}`, (s) => call("FlowService/Get", { id, maxCalls: CALLS, callsBefore: before, maxMessages: MESSAGES, messagesBefore: mail }, s), 1000);
+  return (
+    <Loading of={read}>
+      {(flow) => {
+        const chosen = flow.calls?.find((c) => String(c.place ?? 0) === param("call"));
+        return (
+          <>
+            <Status id={id} flow={flow} />
+            <div class="columns side">
+              <div class="stack">
+                <section class="panel" aria-labelledby="calls">
+                  <header><h2 id="calls">Calls</h2><Pages flow={flow} before={before} /></header>
+                  {flow.calls?.length
+                    ? <Graph key={before} calls={flow.calls} chosen={chosen} follow={!flow.job?.finishedAt} />
+                    : <p class="body muted">{flow.job?.finishedAt ? "The flow has made no calls." : "The flow has made no calls yet."}</p>}
+                </section>
+                {main}
+              </div>
+              <div class="stack">
+                {chosen ? <Chosen c={chosen} flow={flow} /> : null}
+                {flow.published ? <Value id="published" title="Published state" text={flow.stateJson} raw={flow.state} /> : null}
+                {flow.args ? <Value id="again" title="Arguments since it began anew" text={flow.argsJson} raw={flow.args} /> : null}
+                <Mailbox flow={flow} />
+                {side}
+              </div>
+            </div>
+          </>
+        );
+      }}
+    </Loading>
+  );
+}
+
+/** What the flow is doing or waiting for, and the runs before and after it. */
+function Status({ id, flow }: { id: string; flow: FlowServiceGetResponse }): JSX.Element {
+  const open = !ended(stateName(flow.job?.state));
+  const why = useLoad(open ? `explain ${id} ${flow.job?.state} ${flow.totalCalls}` : "", (s) => call("JobService/Explain", { id }, s), 3000);
+  const [first, ...rest] = (why.data?.reasons ?? []).map((r) => r.text ?? "");
+  const runs = ([["First run", flow.firstRun === flow.previousRun ? "" : flow.firstRun], ["Previous run", flow.previousRun], ["Next run", flow.nextRun], ["Latest run", flow.lastRun === flow.nextRun ? "" : flow.lastRun]] as const)
+    .filter(([, run]) => run);
+  return (
+    <>
+      {open ? <Notice><p>{capital(flow.waiting || first || "the flow has not ended")}.</p>{rest.map((text) => <p key={text} class="muted">{capital(text)}</p>)}</Notice> : null}
+      {flow.unreached ? <Notice kind="warn">The last round did not reach {plural(flow.unreached, "stored call")}. Either the code has changed, or the flow was stopped earlier.</Notice> : null}
+      {runs.length > 0 ? (
+        <Notice>
+          <p class="row">
+            {flow.nextRun ? "The flow has begun anew in another run." : "This run continues an earlier one."}
+            {runs.map(([label, run]) => <a key={label} href={href(`/workflows/${run}`)}>{label}</a>)}
+          </p>
+        </Notice>
+      ) : null}
+    </>
+  );
+}
+
+function Pages({ flow, before }: { flow: FlowServiceGetResponse; before: number }): JSX.Element {
+  const [first, shown, total] = [flow.calls?.[0]?.place ?? 0, flow.calls?.length ?? 0, flow.totalCalls ?? 0];
+  return (
+    <>
+      <span class="muted num">{shown < total ? `${number(first + 1)} to ${number(first + shown)} of ${number(total)}` : number(total)}</span>
+      {first > 0 ? <a href={withQuery({ before: first })}>Earlier calls</a> : null}
+      {before > 0 ? <a href={withQuery({ before: before + CALLS < total ? before + CALLS : null })}>Later calls</a> : null}
+    </>
+  );
+}
+
+function Value({ id, title, text, raw }: { id: string; title: string; text: string | undefined; raw: string | undefined }): JSX.Element {
+  return (
+    <section class="panel" aria-labelledby={id}>
+      <header><h2 id={id}>{title}</h2></header>
+      <div class="body">{me.value?.payloadsHidden ? <p class="muted">You are not allowed to see the state.</p> : <JsonView text={text} raw={raw} label={title} />}</div>
+    </section>
+  );
+}
