@@ -94,7 +94,7 @@ func TestFlow(t *testing.T) {
 	p.sees("This is not JSON")
 	p.accessible()
 	p.picture("flow-post")
-	p.click("Cancel")
+	p.press(`dialog[open] .actions button[type=button]`)
 	p.click("Post a message")
 	p.press(`dialog[open] textarea`)
 	p.types(`"yes"`)

@@ -56,7 +56,7 @@ function Facts({ c }: { c: FlowCall }): JSX.Element {
       <dt>Call</dt><dd>{capital(typeWord(c))}{c.members ? ` of ${number(c.members.total ?? 0)}` : ""}</dd>
       {c.kind ? <><dt>{c.type === "CALL_TYPE_RECEIVE" ? "Signal" : "Kind"}</dt><dd>{c.kind}</dd></> : null}
       {c.events?.length ? <><dt>Waits for</dt><dd>{c.events.map(eventWord).join(", ")}</dd></> : null}
-      {c.winner && c.type !== "CALL_TYPE_SLEEP" ? <><dt>Ended by</dt><dd>{eventWord(c.winner)}</dd></> : null}
+      {c.winner && c.type !== "CALL_TYPE_SLEEP" && c.winner !== `signal:${c.kind}` ? <><dt>Ended by</dt><dd>{eventWord(c.winner)}</dd></> : null}
       {c.tries ? <><dt>Failed attempts</dt><dd class="num">{c.tries}</dd></> : null}
       <dt>Started</dt><dd><At at={c.madeAt} /></dd>
       {c.dueAt && !c.finishedAt ? <><dt>Until</dt><dd><At at={c.dueAt} /></dd></> : null}

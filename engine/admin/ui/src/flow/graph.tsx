@@ -10,7 +10,7 @@ import { stateName, type StateName } from "../state.ts";
 import { arrange, stem, tallyOf, type Box } from "./layout.ts";
 import { eventWord, stateWord, typeWord } from "./words.ts";
 
-const [WIDTH, HEIGHT, ACROSS, DOWN, EDGE] = [224, 54, 20, 26, 16];
+const [WIDTH, HEIGHT, ACROSS, DOWN, EDGE] = [236, 58, 20, 26, 16];
 const left = (b: Box): number => EDGE + b.lane * (WIDTH + ACROSS);
 const top = (b: Box): number => EDGE + b.row * (HEIGHT + DOWN);
 
@@ -56,7 +56,7 @@ export function Graph({ calls, chosen, follow }: { calls: FlowCall[]; chosen: Fl
 function way(from: Box, to: Box): string {
   const [x, end, y] = [left(from) + WIDTH / 2, left(to) + WIDTH / 2, top(to) - DOWN / 2 - 3];
   const r = Math.sign(end - x) * 6;
-  return `M${x} ${top(from) + HEIGHT}V${y - 6}q0 6 ${r} 6H${end - r}q${r} 0 ${r} 6`;
+  return `M${x} ${top(from) + HEIGHT}V${y - 6}q0 6 ${r} 6H${end - r}q${r} 0 ${r} 6V${top(to) - 5}`;
 }
 
 function Card({ calls, on }: { calls: FlowCall[]; on: boolean }): JSX.Element {
@@ -94,5 +94,6 @@ function About({ c }: { c: FlowCall }): JSX.Element {
   if (c.type === "CALL_TYPE_FIRST" && c.winner) return <>{type}: {eventWord(c.winner)}</>;
   if (c.type === "CALL_TYPE_RECEIVE" && c.winner?.startsWith("time:")) return <>no message in time</>;
   if (c.state === "STATE_SUCCEEDED") return <>{type} · <Took from={c.madeAt} to={c.finishedAt} /></>;
-  return <>{type} · {stateWord(c)}{c.dueAt && c.state !== "STATE_CANCELLED" ? <> · ends <Ago at={c.dueAt} /></> : null}</>;
+  if (c.dueAt && c.state !== "STATE_CANCELLED") return <>{type} · ends <Ago at={c.dueAt} /></>;
+  return <>{type} · {stateWord(c)}</>;
 }

@@ -3,8 +3,9 @@ import type { JSX } from "preact";
 import { me } from "../access.ts";
 import { JsonView } from "../components/json.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
+import { Ago } from "../components/time.tsx";
 import type { FlowOf } from "../flow.tsx";
-import { capital, number, plural } from "../format.ts";
+import { capital, dateTime, number, plural } from "../format.ts";
 import type { FlowServiceGetResponse } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { href, param, withQuery } from "../router.ts";
@@ -62,7 +63,7 @@ function Status({ id, flow }: { id: string; flow: FlowServiceGetResponse }): JSX
     .filter(([, run]) => run);
   return (
     <>
-      {open ? <Notice><p>{capital(flow.waiting || first || "the flow has not ended")}.</p>{rest.map((text) => <p key={text} class="muted">{capital(text)}</p>)}</Notice> : null}
+      {open ? <Notice><p><Sentence text={flow.waiting || first || "the flow has not ended"} />.</p>{rest.map((text) => <p key={text} class="muted"><Sentence text={text} /></p>)}</Notice> : null}
       {flow.unreached ? <Notice kind="warn">The last round did not reach {plural(flow.unreached, "stored call")}. Either the code has changed, or the flow was stopped earlier.</Notice> : null}
       {runs.length > 0 ? (
         <Notice>
@@ -74,6 +75,12 @@ function Status({ id, flow }: { id: string; flow: FlowServiceGetResponse }): JSX
       ) : null}
     </>
   );
+}
+
+/** A sentence of the engine. If it ends with a time, that is shown by the user's clock. */
+function Sentence({ text }: { text: string }): JSX.Element {
+  const [, start, at] = /^(.* until )(\S+Z), in \w+$/s.exec(text) ?? [];
+  return start && at ? <>{capital(start)}{dateTime(Date.parse(at))} (<Ago at={at} />)</> : <>{capital(text)}</>;
 }
 
 function Pages({ flow, before }: { flow: FlowServiceGetResponse; before: number }): JSX.Element {
