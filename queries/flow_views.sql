@@ -130,3 +130,12 @@ SELECT m.number, m.signal, m.id, m.sent_by, m.sent_at, m.taken_by, m.rejected, m
        (CASE WHEN m.size <= @bytes::int4 THEN m.body END)::bytea AS body,
        (CASE WHEN m.rejected THEN substr(m.reply, 1, 2000) WHEN octet_length(m.reply) <= @bytes::int4 THEN m.reply END)::bytea AS reply
   FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.number < @before::int8 ORDER BY m.number DESC LIMIT @max_rows;
+
+-- name: FlowStarts :many
+-- The flows between two numbers that have made calls: the beginning of their first call, which has its time,
+-- and, if they have ended, the times of their last round.
+SELECT c.node, substr(c.body, 1, 512)::bytea AS head, f.started_at, f.finished_at
+  FROM calls c
+  LEFT JOIN LATERAL (SELECT i.started_at, i.finished_at FROM finished_jobs i WHERE i.workflow_id = @workflow_id AND i.node = c.node LIMIT 1) f ON true
+ WHERE c.workflow_id = @workflow_id AND c.node BETWEEN @lo::int4 AND @hi::int4 AND c.place = 0
+ ORDER BY c.node LIMIT @max_rows;

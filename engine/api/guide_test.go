@@ -21,7 +21,7 @@ func TestGuide(t *testing.T) {
 			{"POST", "/heddle.v1.WorkflowService/Watch", "application/json", "{}", 415, `send \"application/connect+json\"`},
 			{"POST", "/heddle.v1.WorkflowService/Get", "Application/JSON; charset=utf-8", `{"workflowId": "` + textID + `"}`, 200, textID},
 			{"POST", "/heddle.v1.WorkflowService/Got", "application/json", "{}", 501, "there is no method /heddle.v1.WorkflowService/Got"},
-			{"POST", "/heddle.v1.FlowService/Get", "text/plain", "", 404, `{"code":"unimplemented","message":"there is no method`},
+			{"POST", "/heddle.v1.LoomService/Get", "text/plain", "", 404, `{"code":"unimplemented","message":"there is no method`},
 			{"GET", "/", "", "", 200, "WorkflowService"},
 			{"GET", "/elsewhere", "", "", 404, "404"},
 		} {

@@ -12,6 +12,13 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 )
 
+// ofFlows are the payloads of flows that have names of their own.
+var ofFlows = []protoreflect.FullName{
+	"heddle.v1.PostResponse.reply", "heddle.v1.PostResponse.reply_json", "heddle.v1.PublishedResponse.state", "heddle.v1.PublishedResponse.state_json",
+	"heddle.v1.FlowMessage.value", "heddle.v1.FlowMessage.value_json", "heddle.v1.FlowMessage.reply", "heddle.v1.FlowMessage.reply_json",
+	"heddle.v1.FlowServiceGetResponse.state", "heddle.v1.FlowServiceGetResponse.state_json",
+}
+
 // Every field of every answer that holds bytes is either hidden from viewers or
 // known not to be a payload.
 func TestEveryPayloadIsKnown(t *testing.T) {
@@ -19,6 +26,8 @@ func TestEveryPayloadIsKnown(t *testing.T) {
 		"heddle.v1.MosaicResponse.states": true,
 		"heddle.v1.Lease.workflow_id":     true, "heddle.v1.LeaseRef.workflow_id": true, "heddle.v1.HeldLease.workflow_id": true,
 		"heddle.v1.TellResponse.followed": true, // ids
+		// Only workers get these.
+		"heddle.v1.Mail.value": true, "heddle.v1.FlowState.published_sum": true, "heddle.v1.FlowState.again": true,
 	}
 	seen := map[protoreflect.FullName]bool{}
 	var walk func(d protoreflect.MessageDescriptor)
@@ -32,7 +41,7 @@ func TestEveryPayloadIsKnown(t *testing.T) {
 			if f.Message() != nil {
 				walk(f.Message())
 			}
-			payload := slices.Contains([]string{"args", "result", "args_json", "result_json"}, string(f.Name()))
+			payload := slices.Contains([]string{"args", "result", "args_json", "result_json"}, string(f.Name())) || slices.Contains(ofFlows, f.FullName())
 			if f.Kind() == protoreflect.BytesKind && !payload && !harmless[string(f.FullName())] {
 				t.Errorf("%s holds bytes: are they a payload?", f.FullName())
 			}
@@ -87,7 +96,7 @@ func payloadsIn(m protoreflect.Message, at string) (found []string) {
 		path := at + "." + string(f.Name())
 		switch {
 		case slices.Contains([]string{"args", "result", "args_json", "result_json", "headers", "oldest_transaction_what"}, string(f.Name())),
-			f.FullName() == "heddle.v1.JobProgress.note", f.FullName() == "heddle.v1.ProgressServiceLogsResponse.lines":
+			slices.Contains(ofFlows, f.FullName()), f.FullName() == "heddle.v1.JobProgress.note", f.FullName() == "heddle.v1.ProgressServiceLogsResponse.lines":
 			found = append(found, path)
 		case f.Message() == nil || f.IsMap():
 		case f.IsList():

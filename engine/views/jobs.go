@@ -43,6 +43,9 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, err := v.showStart(ctx, row, job); err != nil {
+		return nil, fmt.Errorf("job %s: %w", id, err)
+	}
 	keys := keyed{}
 	if row.Batch < 0 {
 		keys.add(id.Workflow, row.Flags, &job.Unique)

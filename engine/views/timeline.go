@@ -219,10 +219,12 @@ func (v *Views) fillStrips(ctx context.Context, id uid.Workflow, t *strips) erro
 		r := db.FinishedStripsRow(attempts[i])
 		t.add(&r)
 	}
+	granted := map[int32]int64{}
 	for _, lease := range v.leases().Leased(id) {
 		t.runs(lease)
+		granted[lease.Job.Node] = lease.GrantedAt
 	}
-	return nil
+	return v.fillFlows(ctx, id, t, granted)
 }
 
 // fillBatches gives the rows of single batches their spans.
@@ -286,9 +288,13 @@ func (v *Views) spans(ctx context.Context, w *shown, nodes []oneNode) ([]*heddle
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, &heddlev1.TimelineJob{
-			Node: n.number, Name: job.Name, Kind: job.Kind, State: job.State, Spans: jobSpans(n.job, job, attempts[n.number], w.now),
-		})
+		spans := jobSpans(n.job, job, attempts[n.number], w.now)
+		if started, err := v.showStart(ctx, n.job, job); err != nil {
+			return nil, err
+		} else if started {
+			spans = flowSpans(job)
+		}
+		out = append(out, &heddlev1.TimelineJob{Node: n.number, Name: job.Name, Kind: job.Kind, State: job.State, Spans: spans})
 	}
 	return out, nil
 }

@@ -115,6 +115,60 @@ func (q *Queries) EdgesOfSpans(ctx context.Context, arg EdgesOfSpansParams) ([]E
 	return items, nil
 }
 
+const flowStarts = `-- name: FlowStarts :many
+SELECT c.node, substr(c.body, 1, 512)::bytea AS head, f.started_at, f.finished_at
+  FROM calls c
+  LEFT JOIN LATERAL (SELECT i.started_at, i.finished_at FROM finished_jobs i WHERE i.workflow_id = $1 AND i.node = c.node LIMIT 1) f ON true
+ WHERE c.workflow_id = $1 AND c.node BETWEEN $2::int4 AND $3::int4 AND c.place = 0
+ ORDER BY c.node LIMIT $4
+`
+
+type FlowStartsParams struct {
+	WorkflowID uid.Workflow
+	Lo         int32
+	Hi         int32
+	MaxRows    int32
+}
+
+type FlowStartsRow struct {
+	Node       int32
+	Head       []byte
+	StartedAt  pgtype.Timestamptz
+	FinishedAt pgtype.Timestamptz
+}
+
+// The flows between two numbers that have made calls: the beginning of their first call, which has its time,
+// and, if they have ended, the times of their last round.
+func (q *Queries) FlowStarts(ctx context.Context, arg FlowStartsParams) ([]FlowStartsRow, error) {
+	rows, err := q.db.Query(ctx, flowStarts,
+		arg.WorkflowID,
+		arg.Lo,
+		arg.Hi,
+		arg.MaxRows,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []FlowStartsRow
+	for rows.Next() {
+		var i FlowStartsRow
+		if err := rows.Scan(
+			&i.Node,
+			&i.Head,
+			&i.StartedAt,
+			&i.FinishedAt,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const memberSpans = `-- name: MemberSpans :many
 SELECT min(s.node)::int4 AS lo, max(s.node)::int4 AS hi
   FROM (SELECT n.node, n.node - row_number() OVER (ORDER BY n.node) AS span

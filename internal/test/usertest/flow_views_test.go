@@ -58,9 +58,10 @@ func TestViewsTakeAFlowAsOneJob(t *testing.T) {
 		order.Do(w, func(f *heddle.Flow, n int) error {
 			_, _ = decline.Run(f, "handled")
 			must(inner.Run(f, n))
+			never := f.Batch("never", func(_ context.Context, g *heddle.Group) { g.Batch("deep").Add(unserved.Job(heddle.None{})) })
+			heddle.NewApproval[heddle.None]("Ship it?").Ask(f, "ship?", time.Hour)
 			item.Receive(f)
 			f.Reply(nil, nil)
-			never := f.Batch("never", func(_ context.Context, g *heddle.Group) { g.Batch("deep").Add(unserved.Job(heddle.None{})) })
 			f.First("end", never, leave)
 			never.Cancel()
 			return nil
@@ -126,7 +127,13 @@ func TestViewsTakeAFlowAsOneJob(t *testing.T) {
 			t.Errorf("a step of the critical path is on no card: %v", step)
 		}
 	}
-	viewed(p, c.Timeline, &heddlev1.TimelineRequest{WorkflowId: id})
+	most := int32(0)
+	for _, row := range viewed(p, c.Timeline, &heddlev1.TimelineRequest{WorkflowId: id}).GetRows() {
+		most = max(most, row.GetRunning()[len(row.GetRunning())-1])
+	}
+	shownAs(t, "flows at the end of the timeline", most, "3")
+	shownAs(t, "approvals", len(viewed(p, c.Approvals.List, &heddlev1.ApprovalServiceListRequest{}).GetApprovals()), "3")
+	shownAs(t, "an approval", must(run.Explain(p.ctx, "orders/o1/ship?"))[0].Code, "approval")
 	viewed(p, c.Events, &heddlev1.EventsRequest{WorkflowId: id})
 	shownAs(t, "a call", must(run.Explain(p.ctx, "orders/o1/decline")), "[the job has ended: failed: handled]")
 
@@ -149,6 +156,17 @@ func TestViewsTakeAFlowAsOneJob(t *testing.T) {
 	}
 	shownAs(t, "log lines of the batch", lines, "6")
 	shownAs(t, "progress of the batch", must(run.Progress(p.ctx, "orders")).Done, "6")
+
+	// Forgotten calls stay in the workflow under other names.
+	before = fmt.Sprint(cards())
+	must(run.Retry(p.ctx, heddle.RetryOptions{Path: "orders/o1/inner", Downstream: true}))
+	p.ends(run, heddle.Succeeded)
+	shownAs(t, "cards after running again", cards(), before)
+	w = viewed(p, c.Get, &heddlev1.GetRequest{WorkflowId: id}).GetWorkflow()
+	shownAs(t, "total and succeeded jobs", []int64{w.GetJobs().GetTotal(), w.GetJobs().GetSucceeded()}, "[5 5]")
+	if !slices.ContainsFunc(w.GetBatches(), func(b *heddlev1.Batch) bool { return strings.HasPrefix(b.GetPath(), "orders/o1/inner~") }) {
+		t.Errorf("no batch of a forgotten call in %v", w.GetBatches())
+	}
 }
 
 func TestAFlowShowsItsCallsAndWhatItWaitsFor(t *testing.T) {

@@ -24,6 +24,7 @@ export interface Stretch {
 
 /** The stretches of a job's life, oldest first. */
 export function stretches(j: Job): Stretch[] {
+  if (j.kind?.startsWith("flow:") && j.startedAt) return ofFlow(j);
   const out: Stretch[] = [];
   const state = stateName(j.state);
   const finished = millis(j.finishedAt);
@@ -60,6 +61,17 @@ export function stretches(j: Job): Stretch[] {
     if (state === "failed") out.push({ ...tried({ how: "failed", worker: j.worker ?? "", error: j.error ?? "", attempt: j.attempt ?? 0 }), from: finished, to: finished });
   }
   return out;
+}
+
+/** A flow that has started is one stretch, with the attempts that have failed meanwhile. Its calls say when it waited. */
+function ofFlow(j: Job): Stretch[] {
+  const state = j.finishedAt ? stateName(j.state) : "running";
+  const tries = (j.attempts ?? []).map((a): Stretch => ({ ...tried(a), from: millis(a.startedAt ?? a.finishedAt) ?? 0, to: millis(a.finishedAt) })).reverse();
+  const whole: Stretch = {
+    state, what: j.finishedAt ? `The flow ${state === "cancelled" ? "was cancelled" : state}` : "The flow has started",
+    from: millis(j.startedAt) ?? 0, to: millis(j.finishedAt), waits: false, ...(j.error ? { error: j.error } : {}),
+  };
+  return j.finishedAt ? [...tries, whole] : [whole, ...tries];
 }
 
 const waitsFor: Partial<Record<StateName, string>> = {

@@ -42,9 +42,9 @@ export function JobTime({ job }: { job: Job }): JSX.Element {
   }
 }
 
-/** Whether a job has ended after an attempt, whose length is then known. */
+/** Whether a job has ended after an attempt, whose length is then known. Of a flow, a list knows only the last round. */
 export function ranFor(j: Job): boolean {
-  return ended(stateName(j.state)) && !!j.startedAt && !!j.finishedAt;
+  return ended(stateName(j.state)) && !isFlow(j.kind) && !!j.startedAt && !!j.finishedAt;
 }
 
 /** Attempts of a job, the one that runs included. */

@@ -1,5 +1,6 @@
 // The selected call, and the calls of a fold.
 import type { JSX } from "preact";
+import { useEffect, useRef } from "preact/hooks";
 import { isOperator, me } from "../access.ts";
 import { perform } from "../actions.ts";
 import { confirm } from "../components/dialog.tsx";
@@ -20,8 +21,12 @@ export function Chosen({ c, flow }: { c: FlowCall; flow: FlowServiceGetResponse 
   const others = (flow.calls ?? []).filter((o) => (o.place ?? 0) >= from && (o.place ?? 0) <= to);
   const undone = flow.calls?.some((o) => o.type === "CALL_TYPE_UNDO");
   const again = isOperator.value && job.finishedAt && !flow.nextRun && (!undone || !c.place);
+  const panel = useRef<HTMLElement>(null);
+  useEffect(() => {
+    panel.current?.scrollIntoView({ block: "nearest" });
+  }, [c.place]);
   return (
-    <section class="panel flow-call" aria-label="Selected call">
+    <section class="panel flow-call" aria-label="Selected call" ref={panel}>
       <header>
         <h2>{c.name}</h2>
         <button type="button" class="quiet small" aria-label="Close" onClick={() => setQuery({ call: null, calls: null })}><Icon name="close" /></button>

@@ -28,7 +28,7 @@ export function Graph({ calls, chosen, follow }: { calls: FlowCall[]; chosen: Fl
   }, [height]);
   useEffect(() => {
     const card = stage.current?.querySelector<HTMLElement>("[aria-current]")?.parentElement;
-    if (card) stage.current!.scrollTo(card.offsetLeft - WIDTH, card.offsetTop - 2 * HEIGHT);
+    if (card) stage.current!.scrollTo(card.offsetLeft - (stage.current!.clientWidth - WIDTH) / 2, card.offsetTop - 2 * HEIGHT);
   }, []);
   const scrolled = ({ currentTarget: s }: { currentTarget: HTMLElement }): void => {
     atEnd.current = s.scrollHeight - s.scrollTop - s.clientHeight < HEIGHT;

@@ -55,7 +55,7 @@ export function JobPage({ id }: { id: string }): JSX.Element {
           <Crumbs j={j} around={around.data} />
           <div class="heading">
             <h1>{jobLabel(j)}</h1>
-            <StateBadge state={j.state} />
+            <StateBadge state={j.state}>{isFlow(j.kind) && j.startedAt && j.state === "STATE_BLOCKED" ? "waiting" : undefined}</StateBadge>
             {j.cancelRequested && !ended(stateName(j.state)) ? <span class="tag warn">cancel requested</span> : null}
             {j.unique ? <span class="muted clip" title={j.unique}>unique key {j.unique}</span> : null}
             <div class="aside row">
@@ -183,7 +183,7 @@ function Facts({ j }: { j: Job }): JSX.Element {
       {j.queue ? <><dt>Attempts</dt><dd class="num">{tries(j)} of {j.maxAttempts ?? 0}</dd></> : null}
       {j.worker ? <><dt>Worker</dt><dd>{j.worker}</dd></> : null}
       <dt>Created</dt><dd><At at={j.createdAt} /></dd>
-      {(millis(j.runAt) ?? 0) > (millis(j.createdAt) ?? 0) + 1000 ? <><dt>Due</dt><dd><At at={j.runAt} /></dd></> : null}
+      {!(isFlow(j.kind) && j.startedAt) && (millis(j.runAt) ?? 0) > (millis(j.createdAt) ?? 0) + 1000 ? <><dt>Due</dt><dd><At at={j.runAt} /></dd></> : null}
       {j.startedAt ? <><dt>Started</dt><dd><At at={j.startedAt} /></dd></> : null}
       {j.finishedAt ? <><dt>{j.dismissed ? "Dismissed" : "Ended"}</dt><dd><At at={j.finishedAt} /></dd></> : null}
       {j.releasedBy ? <><dt>Released by</dt><dd><a href={href(`/workflows/${j.workflowId}`, { sel: j.releasedBy })}>node {j.releasedBy}</a></dd></> : null}

@@ -47,7 +47,7 @@ function amount(p: JobProgress): string {
   return Number(p.total ?? 0) > 0 ? `${number(p.done ?? 0)} of ${number(p.total)}` : number(p.done ?? 0);
 }
 
-function Log({ workflowId, node, running }: Of): JSX.Element | null {
+function Log({ workflowId, node, running, job }: Of): JSX.Element | null {
   const lines = useLines(workflowId, node, running);
   const box = useRef<HTMLDivElement>(null);
   const atEnd = useRef(true);
@@ -56,6 +56,7 @@ function Log({ workflowId, node, running }: Of): JSX.Element | null {
   }, [lines]);
   if (lines.length === 0) return null;
   const parts = join(lines);
+  const flow = job?.kind?.startsWith("flow:") ?? false; // each of its rounds is a part
   return (
     <section class="panel" aria-labelledby="log">
       <header><h2 id="log">Log</h2></header>
@@ -64,7 +65,7 @@ function Log({ workflowId, node, running }: Of): JSX.Element | null {
           class="code wrap" ref={box} tabindex={0} role="log" aria-labelledby="log" style={{ maxHeight: "420px", overflowY: "auto" }}
           onScroll={(e) => { const b = e.currentTarget; atEnd.current = b.scrollHeight - b.scrollTop - b.clientHeight < 30; }}
         >
-          {parts.map((p) => <Attempt key={p.lease} of={p} alone={parts.length === 1} />)}
+          {parts.map((p) => <Attempt key={p.lease} of={p} alone={parts.length === 1 || (flow && p.attempt <= 1)} />)}
         </div>
       </div>
     </section>

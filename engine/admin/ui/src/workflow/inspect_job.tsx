@@ -58,7 +58,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
         <Part title="Why it is not running">
           <ul class="wf-why">
             {why.data.reasons.map((r) => (
-              <li key={r.code}>{capital(r.text ?? r.code ?? "")}{r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 8).map((n, i) => <>{i > 0 ? ", " : ""}<NodeLink node={n}>node {n}</NodeLink></>)}{r.nodes.length > 8 ? ` and ${r.nodes.length - 8} more` : ""}</span> : null}</li>
+              <li key={r.text}>{capital(r.text ?? r.code ?? "")}{r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 8).map((n, i) => <>{i > 0 ? ", " : ""}<NodeLink node={n}>node {n}</NodeLink></>)}{r.nodes.length > 8 ? ` and ${r.nodes.length - 8} more` : ""}</span> : null}</li>
             ))}
           </ul>
         </Part>
@@ -67,7 +67,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
       <dl class="facts">
         <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{job.kind}</a></dd>
         {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd><dt>Attempts</dt><dd class="num">{tries(job)} of {job.maxAttempts ?? 0}</dd></> : null}
-        {took !== undefined ? <><dt>{state === "running" ? "Running for" : "Ran"}</dt><dd class="num">{duration(took)}</dd></> : null}
+        {took !== undefined ? <><dt>{!ended(state) ? "Running for" : "Ran"}</dt><dd class="num">{duration(took)}</dd></> : null}
         {job.worker ? <><dt>Worker</dt><dd>{job.worker}</dd></> : null}
         {job.releasedBy ? <><dt>Released by</dt><dd><NodeLink node={job.releasedBy}>node {job.releasedBy}</NodeLink></dd></> : null}
         <dt>Node</dt><dd class="num">{node}</dd>
