@@ -59,7 +59,7 @@ func TestViewsTakeAFlowAsOneJob(t *testing.T) {
 			_, _ = decline.Run(f, "handled")
 			must(inner.Run(f, n))
 			never := f.Batch("never", func(_ context.Context, g *heddle.Group) { g.Batch("deep").Add(unserved.Job(heddle.None{})) })
-			heddle.NewApproval[heddle.None]("Ship it?").Ask(f, "ship?", time.Hour)
+			heddle.Approval{Title: "Ship it?"}.Ask(f, "ship?", time.Hour)
 			item.Receive(f)
 			f.Reply(nil, nil)
 			f.First("end", never, leave)
