@@ -200,6 +200,7 @@ func (t *strips) done() []*heddlev1.TimelineRow {
 func (v *Views) fillStrips(ctx context.Context, id uid.Workflow, t *strips) error {
 	finished, err := v.rdb.FinishedStrips(ctx, db.FinishedStripsParams{
 		WorkflowID: id, Cards: t.picture.grps, Los: t.picture.los, FromAt: tables.Timestamp(t.from), Width: t.width, Buckets: int32(t.buckets), MaxRows: stripRows,
+		LastNode: t.picture.nodes,
 	})
 	if err != nil {
 		return err
@@ -209,6 +210,7 @@ func (v *Views) fillStrips(ctx context.Context, id uid.Workflow, t *strips) erro
 	}
 	attempts, err := v.rdb.AttemptStrips(ctx, db.AttemptStripsParams{
 		WorkflowID: id, Cards: t.picture.grps, Los: t.picture.los, FromAt: tables.Timestamp(t.from), Width: t.width, Buckets: int32(t.buckets), MaxRows: stripRows,
+		LastNode: t.picture.nodes,
 	})
 	if err != nil {
 		return err
@@ -217,10 +219,12 @@ func (v *Views) fillStrips(ctx context.Context, id uid.Workflow, t *strips) erro
 		r := db.FinishedStripsRow(attempts[i])
 		t.add(&r)
 	}
+	granted := map[int32]int64{}
 	for _, lease := range v.leases().Leased(id) {
 		t.runs(lease)
+		granted[lease.Job.Node] = lease.GrantedAt
 	}
-	return nil
+	return v.fillFlows(ctx, id, t, granted)
 }
 
 // fillBatches gives the rows of single batches their spans.
@@ -284,9 +288,13 @@ func (v *Views) spans(ctx context.Context, w *shown, nodes []oneNode) ([]*heddle
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, &heddlev1.TimelineJob{
-			Node: n.number, Name: job.Name, Kind: job.Kind, State: job.State, Spans: jobSpans(n.job, job, attempts[n.number], w.now),
-		})
+		spans := jobSpans(n.job, job, attempts[n.number], w.now)
+		if started, err := v.showStart(ctx, n.job, job); err != nil {
+			return nil, err
+		} else if started {
+			spans = flowSpans(job)
+		}
+		out = append(out, &heddlev1.TimelineJob{Node: n.number, Name: job.Name, Kind: job.Kind, State: job.State, Spans: spans})
 	}
 	return out, nil
 }

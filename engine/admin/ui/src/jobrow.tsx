@@ -20,6 +20,11 @@ export function jobLabel(j: Job): string {
   return j.name || j.kind || j.id || "job";
 }
 
+/** Whether jobs of a kind are flows. */
+export function isFlow(kind: string | undefined): boolean {
+  return kind?.startsWith("flow:") ?? false;
+}
+
 /** Kind and name of a job. */
 export function JobName({ job }: { job: Job }): JSX.Element {
   return <><b>{job.kind}</b>{job.name ? <span class="muted"> {job.name}</span> : null}</>;
@@ -37,9 +42,9 @@ export function JobTime({ job }: { job: Job }): JSX.Element {
   }
 }
 
-/** Whether a job has ended after an attempt, whose length is then known. */
+/** Whether a job has ended after an attempt, whose length is then known. Of a flow, a list knows only the last round. */
 export function ranFor(j: Job): boolean {
-  return ended(stateName(j.state)) && !!j.startedAt && !!j.finishedAt;
+  return ended(stateName(j.state)) && !isFlow(j.kind) && !!j.startedAt && !!j.finishedAt;
 }
 
 /** Attempts of a job, the one that runs included. */

@@ -12,7 +12,7 @@ import { StateBadge } from "../components/state.tsx";
 import { token } from "../filter.ts";
 import { capital, duration, millis, nodeLabel } from "../format.ts";
 import type { Job } from "../gen/api.ts";
-import { jobHref, jobLabel, tries } from "../jobrow.tsx";
+import { isFlow, jobHref, jobLabel, tries } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
 import { href } from "../router.ts";
@@ -50,7 +50,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
           <>
             <ActionBar small label={`Actions on ${label}`} actions={jobActions({ workflowId: id, node, label, state, held, kind: job.kind })} />
             <Isolate node={node} />
-            <a class="button small" href={jobHref(job)}>Job page<Icon name="out" /></a>
+            <a class="button small" href={jobHref(job)}>{isFlow(job.kind) ? "Open flow" : "Job page"}<Icon name="out" /></a>
           </>
         ) : null}
       </div>
@@ -58,7 +58,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
         <Part title="Why it is not running">
           <ul class="wf-why">
             {why.data.reasons.map((r) => (
-              <li key={r.code}>{capital(r.text ?? r.code ?? "")}{r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 8).map((n, i) => <>{i > 0 ? ", " : ""}<NodeLink node={n}>node {n}</NodeLink></>)}{r.nodes.length > 8 ? ` and ${r.nodes.length - 8} more` : ""}</span> : null}</li>
+              <li key={r.text}>{capital(r.text ?? r.code ?? "")}{r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 8).map((n, i) => <>{i > 0 ? ", " : ""}<NodeLink node={n}>node {n}</NodeLink></>)}{r.nodes.length > 8 ? ` and ${r.nodes.length - 8} more` : ""}</span> : null}</li>
             ))}
           </ul>
         </Part>
@@ -67,7 +67,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
       <dl class="facts">
         <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{job.kind}</a></dd>
         {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd><dt>Attempts</dt><dd class="num">{tries(job)} of {job.maxAttempts ?? 0}</dd></> : null}
-        {took !== undefined ? <><dt>{state === "running" ? "Running for" : "Ran"}</dt><dd class="num">{duration(took)}</dd></> : null}
+        {took !== undefined ? <><dt>{!ended(state) ? "Running for" : "Ran"}</dt><dd class="num">{duration(took)}</dd></> : null}
         {job.worker ? <><dt>Worker</dt><dd>{job.worker}</dd></> : null}
         {job.releasedBy ? <><dt>Released by</dt><dd><NodeLink node={job.releasedBy}>node {job.releasedBy}</NodeLink></dd></> : null}
         <dt>Node</dt><dd class="num">{node}</dd>
