@@ -12,10 +12,6 @@ import (
 // no answer shows more than 2,000.
 const cardsKept = 4000
 
-// lazyNodes is the size up to which a graph is laid out only when somebody looks at it. The cards of a small
-// graph are most of what it writes, and for most such graphs nobody ever does.
-const lazyNodes = 50
-
 // cards is the structure of the graph view, as it is stored.
 type cards struct {
 	picture   *layout.Picture

@@ -143,7 +143,7 @@ func (g *GraphPlanner) Finish(p *Plan) error {
 	p.Batches = g.Batches
 	p.Nodes = g.Number
 	p.Digest = g.digest.Finish()
-	if p.Nodes > lazyNodes || p.Nodes < 2 { // views take a run of one node without cards for a lone job
+	if p.Nodes > tables.LazyNodes || p.Nodes < 2 { // views take a run of one node without cards for a lone job
 		p.Cards = LayOut(g.structure)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/dag/layout"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -45,15 +46,29 @@ var _ layout.Structure = (*structure)(nil)
 // layOutAgain has the cards of a graph of n nodes made anew and stored, unless that
 // is not to be done. What a graph consists of is only ever added to: it is read
 // without a lock.
-func (v *Views) layOutAgain(ctx context.Context, id uid.Workflow, n int32) error {
-	if n > layoutNodes {
-		return nil
+func (v *Views) layOutAgain(ctx context.Context, id uid.Workflow, n int32, hasCards bool) (err error) {
+	var g *structure
+	if n <= layoutNodes {
+		g, err = v.readStructure(ctx, id, n)
 	}
-	g, err := v.readStructure(ctx, id, n)
-	if err != nil || g == nil {
-		return err
+	switch {
+	case g != nil:
+		err = v.writer.LayOut(ctx, id, g)
+	case err == nil && !hasCards:
+		_, err = v.layOutFirst(ctx, id, n)
 	}
-	return v.writer.LayOut(ctx, id, g)
+	return err
+}
+
+// layOutFirst stores the cards that a graph would have had if somebody had looked at it while it was small.
+// Its first n nodes are no calls of flows.
+func (v *Views) layOutFirst(ctx context.Context, id uid.Workflow, n int32) (stored bool, err error) {
+	n = min(n, tables.LazyNodes)
+	g, _, err := v.readSpans(ctx, id, []db.MemberSpansRow{{Lo: 1, Hi: n}})
+	if g == nil {
+		return false, err
+	}
+	return true, v.writer.LayOut(ctx, id, g)
 }
 
 // readStructure reads the first n nodes of a graph, all there are; nil if it has

@@ -120,6 +120,13 @@ func (v *Views) ownPicture(ctx context.Context, id uid.Workflow, maxCards int, b
 			return p, err
 		}
 	}
+	if len(ranges) == 0 && size > 0 && added[0].Lo == 2 {
+		if stored, err := v.layOutFirst(ctx, id, added[0].Hi); err != nil {
+			return nil, err
+		} else if stored {
+			return v.ownPicture(ctx, id, maxCards, behind)
+		}
+	}
 	if len(ranges) == 0 {
 		return v.lonePicture(ctx, id)
 	}
@@ -149,9 +156,9 @@ func (p *picture) extend(lo, group int32) {
 	}
 }
 
-// layOutSpans lays out some ranges of nodes, or returns nil if they have too many edges. The layout needs
-// numbers without gaps, so the nodes get others for it. Such cards are not stored.
-func (v *Views) layOutSpans(ctx context.Context, id uid.Workflow, maxCards int, spans []db.MemberSpansRow) (*picture, error) {
+// readSpans reads some ranges of nodes; nil if they have too many edges. The layout needs numbers without
+// gaps, so the nodes get others for it: numbers has the real ones.
+func (v *Views) readSpans(ctx context.Context, id uid.Workflow, spans []db.MemberSpansRow) (_ *structure, numbers []int32, _ error) {
 	var los, his []int32
 	for _, s := range spans {
 		los, his = append(los, s.Lo), append(his, s.Hi)
@@ -170,7 +177,7 @@ func (v *Views) layOutSpans(ctx context.Context, id uid.Workflow, maxCards int, 
 		return err
 	})
 	if err != nil || len(rows) == 0 || len(links) > layoutEdges {
-		return nil, err
+		return nil, nil, err
 	}
 	numbers, place := []int32{0}, map[int32]int32{}
 	nodes := make([]db.NodesOfGraphRow, len(rows))
@@ -186,18 +193,26 @@ func (v *Views) layOutSpans(ctx context.Context, id uid.Workflow, maxCards int, 
 	}
 	g, err := v.newStructure(ctx, nodes, edges)
 	if g == nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for i := range additions {
 		a := &additions[i]
 		a.ByNode, a.FirstNode = place[a.ByNode], place[a.FirstNode]
 	}
 	g.drawAdditions(slices.DeleteFunc(additions, func(a db.AdditionsRow) bool { return a.ByNode == 0 || a.FirstNode == 0 }))
+	return g, numbers, nil
+}
 
+// layOutSpans lays out some ranges of nodes, or returns nil if they have too many edges. Such cards are not stored.
+func (v *Views) layOutSpans(ctx context.Context, id uid.Workflow, maxCards int, spans []db.MemberSpansRow) (*picture, error) {
+	g, numbers, err := v.readSpans(ctx, id, spans)
+	if g == nil {
+		return nil, err
+	}
 	all := layout.Group(g)
 	shown, to := all.Merge(maxCards)
 	shown.Place()
-	last := numbers[len(rows)]
+	last := numbers[g.Len()]
 	p := &picture{nodes: last, known: last, cards: shown.Cards, edges: shown.Edges, groups: int32(shown.Groups), merged: string(shown.Merged)}
 	for i := range p.cards {
 		c := &p.cards[i]

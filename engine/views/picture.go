@@ -89,7 +89,7 @@ func (v *Views) picture(ctx context.Context, id uid.Workflow, maxCards int, node
 		known = tables.LaidOut(ranges[0].Los)
 	}
 	if nodes > known {
-		if err := v.layOutAgain(ctx, id, nodes); err != nil {
+		if err := v.layOutAgain(ctx, id, nodes, len(ranges) > 0); err != nil {
 			return nil, err
 		}
 		if ranges, stored, err = v.readCards(ctx, id); err != nil {
