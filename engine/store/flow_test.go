@@ -161,6 +161,10 @@ func TestRoundsMeetOtherEvents(t *testing.T) {
 			if !f.store(r).Outdated {
 				t.Error("the round may run its undo functions")
 			}
+			r.Writes, r.Published = 1, []byte(`1`) // more than a step
+			if !f.store(r).Outdated {
+				t.Error("the round may go on after a larger write")
+			}
 			f.has(storedCalls, 1)
 			f.flush(again(f.lease, model.EndParked))
 			f.has(endOfFlow, int64(dag.Cancelled))

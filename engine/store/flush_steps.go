@@ -45,7 +45,8 @@ func (f *flush) writeSteps(ctx context.Context, todo []int) (left []int, err err
 	stored := make(map[int]*model.StoredRound, len(todo))
 	w.each(func(r tables.Raw) {
 		i := int(r.Int4(0))
-		stored[i] = &model.StoredRound{Stopping: r.Int4(1)&(tables.FlagStopping|tables.FlagCancelled) != 0, Paused: paused[f.items[i].Job.Workflow]}
+		forced := r.Int4(1)&tables.FlagCancelled != 0
+		stored[i] = &model.StoredRound{Outdated: forced, Stopping: forced || r.Int4(1)&tables.FlagStopping != 0, Paused: paused[f.items[i].Job.Workflow]}
 	}, db.StoreStepCallsSQL, p.Ords, p.Ids, p.Nodes, p.Turns, p.Writes, p.Lone, p.Places, p.Bodies)
 	if err := w.commit(ctx); err != nil {
 		return nil, err
