@@ -26,19 +26,17 @@ func TestMessagesAndAgain(t *testing.T) {
 	// arrives is a message that comes while the function returns.
 	arrives := func(child bool) func(*scene) {
 		return func(s *scene) {
-			posted := false
 			s.afterRound = func(ctx context.Context, round int) {
-				if last := map[bool]int{false: 1, true: 2}[child]; round == last && !posted {
-					posted = true
+				if last := map[bool]int{false: 1, true: 2}[child]; round == last {
 					must(item.PostOrStart(ctx, s.c, keyed(s, 2), "b"))
 				}
 			}
 			s.serve(func(f *heddle.Flow, n int) (int, error) {
-				if what := fmt.Sprint(item.Receive(f), n); !child {
-					return 0, s.step(f, what)
-				} else {
+				what := fmt.Sprint(item.Receive(f), n)
+				if child {
 					return 0, s.do(f, what)
 				}
+				return 0, s.step(f, what)
 			})
 			must(item.PostOrStart(s.ctx, s.c, keyed(s, 1), "a"))
 			rests(s)
@@ -117,7 +115,8 @@ func TestMessagesAndAgain(t *testing.T) {
 			}
 			s.ok(run.Cancel(s.ctx))
 			s.endsWith(run, heddle.Cancelled, "0 1 2 undo2")
-			s.refuses(heddle.ErrRefused, errorOf(run.Retry(s.ctx, heddle.RetryOptions{Fresh: true})))
+			s.retry(run, heddle.RetryOptions{})
+			s.endsWith(run, heddle.Failed, "0 1 2 undo2")
 		},
 		"a pause holds across Again": func(s *scene) {
 			s.afterRound = func(ctx context.Context, round int) {
@@ -232,28 +231,26 @@ func TestFlowsInEveryPlace(t *testing.T) {
 			s.endsWith(run, heddle.Succeeded, "begin1 undo1 begin2")
 		},
 		"a schedule does not overlap a flow that has begun anew": func(s *scene) {
+			last := make(chan string, 1)
 			s.serve(func(f *heddle.Flow, n int) (int, error) {
 				if must(0, s.do(f, fmt.Sprint(n))); n < 2 {
 					return 0, s.flow.Again(n + 1)
+				}
+				select {
+				case last <- f.ID():
+				default:
 				}
 				item.Receive(f)
 				return 0, nil
 			})
 			s.ok(s.c.PutSchedule(s.ctx, heddle.Schedule{Name: s.name, Cron: "@every 1s", Work: s.flow.Job(0)}))
-			var run *heddle.Run
-			skipped := func() (n int) {
-				for _, fire := range s.statusOf(s.name).Fires {
-					if fire.Fate == heddle.FateStarted {
-						run = s.c.Run(fire.Run)
-					} else if fire.Fate == heddle.FateSkipped {
-						n++
-					}
-				}
-				return n
-			}
-			s.until("the last run", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.done) >= 3 })
-			before := skipped()
-			s.until("a time to be skipped", func() bool { return skipped() > before })
+			s.until("the last run", func() bool { return len(last) > 0 })
+			run := s.c.Run(<-last)
+			var since time.Time
+			s.ok(s.db.QueryRow(s.ctx, `SELECT now()`).Scan(&since))
+			s.until("a time to be skipped", func() bool {
+				return s.count(`SELECT count(*) FROM schedule_fires WHERE fire_at > $1 AND run IS NULL`, since) > 0
+			})
 			s.is(s.t, "0 1 2")
 			s.ok(item.Post(s.ctx, run, ""))
 			s.until("the next time", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.done) > 3 })
@@ -296,16 +293,14 @@ func TestFlowsInEveryPlace(t *testing.T) {
 			}
 		},
 		"Delete removes all that a flow has stored": func(s *scene) {
-			for _, child := range []bool{false, true} {
-				if !child {
-					s.serve(func(f *heddle.Flow, n int) (int, error) {
-						if f.Publish(item.Receive(f)); n == 1 {
-							return 0, s.do(f, "child")
-						}
-						return 0, nil
-					})
+			s.serve(func(f *heddle.Flow, children int) (int, error) {
+				if f.Publish(item.Receive(f)); children == 1 {
+					return 0, s.do(f, "child")
 				}
-				run := s.submit(s.flow.Job(map[bool]int{true: 1}[child]))
+				return 0, nil
+			})
+			for children := range 2 {
+				run := s.submit(s.flow.Job(children))
 				s.listens(run)
 				s.refuses(heddle.ErrRefused, run.Delete(s.ctx))
 				s.ok(item.Post(s.ctx, run, ""))
