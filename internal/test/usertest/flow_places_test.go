@@ -248,10 +248,12 @@ func TestFlowsInEveryPlace(t *testing.T) {
 			run := s.c.Run(<-last)
 			var since time.Time
 			s.ok(s.db.QueryRow(s.ctx, `SELECT now()`).Scan(&since))
-			s.until("a time to be skipped", func() bool {
-				return s.count(`SELECT count(*) FROM schedule_fires WHERE fire_at > $1 AND run IS NULL`, since) > 0
+			s.until("another time to be decided", func() bool {
+				return s.count(`SELECT count(*) FROM schedule_fires WHERE fire_at > $1`, since) > 0
 			})
-			s.is(s.t, "0 1 2")
+			if n := s.count(`SELECT count(*) FROM schedule_fires WHERE fate = 1`); n != 1 {
+				s.t.Errorf("%d times have started", n)
+			}
 			s.ok(item.Post(s.ctx, run, ""))
 			s.until("the next time", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.done) > 3 })
 			s.ok(s.c.DeleteSchedule(s.ctx, s.name))
