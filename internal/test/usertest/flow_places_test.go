@@ -278,7 +278,8 @@ func TestFlowsInEveryPlace(t *testing.T) {
 				req := must(http.NewRequestWithContext(s.ctx, http.MethodPost, s.addr+"/heddle.v1.WorkflowService/"+method, strings.NewReader(body)))
 				req.Header.Set("Content-Type", "application/json")
 				req.Close = true
-				res := must(http.DefaultClient.Do(req))
+				res, err := http.DefaultClient.Do(req)
+				s.ok(err)
 				defer res.Body.Close()
 				if got := string(must(io.ReadAll(res.Body))); !strings.Contains(got, want) {
 					s.t.Fatalf("%s: %s, want %s in it", method, got, want)
