@@ -190,7 +190,8 @@ func TestExamples(t *testing.T) {
 		q := &heddlev1.Question{Title: "Send it?", Fields: []*heddlev1.Field{{Name: "cents", Type: heddlev1.FieldType_FIELD_TYPE_NUMBER}}}
 		waits = append(waits, &heddlev1.NodeSpec{Name: name, Node: &heddlev1.NodeSpec_Wait{Wait: &heddlev1.WaitSpec{Question: q}}})
 	}
-	id := letters(c, 420, waits...)
+	waits = append(waits, &heddlev1.NodeSpec{Name: "order", Node: &heddlev1.NodeSpec_Flow{Flow: &heddlev1.JobSpec{Kind: "order"}}})
+	id, cart := letters(c, 420, waits...), exampleCart(t, address)
 	manual, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
 		t.Fatal(err)
@@ -219,7 +220,7 @@ func TestExamples(t *testing.T) {
 	try := func(example string) {
 		example = strings.Replace(example, "logs -f", "logs", 1) // the workflow does not end: see TestLogs
 		var args []string
-		for _, m := range word.FindAllStringSubmatch(strings.ReplaceAll(example, "01a28863-1f0e", id[:30]), -1) {
+		for _, m := range word.FindAllStringSubmatch(strings.NewReplacer("01a28863-1f0e", id[:30], "01a28870-55c1", cart[:30]).Replace(example), -1) {
 			args = append(args, m[1]+m[2])
 		}
 		got := callWith(env, func(p *program) { p.in, p.asks = strings.NewReader("y\n"), true }, args[1:]...)

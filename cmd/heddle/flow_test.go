@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"regexp"
 	"strings"
@@ -11,13 +10,49 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-func TestPostToAFlowAndShowIt(t *testing.T) {
-	url, _ := startEngine(t, func(*engine.Config) {})
+func sdkClient(t *testing.T, url string) *heddle.Client {
+	t.Helper()
 	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{url}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close()
+	t.Cleanup(c.Close)
+	return c
+}
+
+// works runs a worker until the test ends.
+func works(t *testing.T, w *heddle.Worker) {
+	done := make(chan error, 1)
+	go func() { done <- w.Run(t.Context()) }()
+	t.Cleanup(func() {
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// exampleCart starts the flow that the examples post to, and returns its id.
+func exampleCart(t *testing.T, url string) string {
+	t.Helper()
+	c, cart := sdkClient(t, url), heddle.NewFlowKind[heddle.None, heddle.None]("cart")
+	w := heddle.NewWorker(c, heddle.WorkerConfig{})
+	cart.Do(w, func(f *heddle.Flow, _ heddle.None) error {
+		for {
+			heddle.NewSignal[heddle.None]("checkout").Receive(f)
+			f.Reply("paid", nil)
+		}
+	})
+	works(t, w)
+	run, err := c.Submit(t.Context(), cart.Job(heddle.None{}, heddle.JobOptions{Unique: "cart-7"}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return run.ID()
+}
+
+func TestPostToAFlowAndShowIt(t *testing.T) {
+	url, _ := startEngine(t, func(*engine.Config) {})
+	c := sdkClient(t, url)
 	cart, item := heddle.NewFlowKind[heddle.None, heddle.None]("cart"), heddle.NewSignal[map[string]string]("item")
 	w := heddle.NewWorker(c, heddle.WorkerConfig{})
 	cart.Do(w, func(f *heddle.Flow, _ heddle.None) error {
@@ -37,20 +72,12 @@ func TestPostToAFlowAndShowIt(t *testing.T) {
 			}
 		}
 	})
-	ctx, stop := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- w.Run(ctx) }()
-	defer func() {
-		stop()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	}()
+	works(t, w)
 	wf := heddle.NewWorkflow("shop")
 	wf.Batch("carts").Add(cart.Job(heddle.None{}, heddle.JobOptions{Name: "ada"}))
 	var ids []string
 	for _, work := range []heddle.Work{cart.Job(heddle.None{}, heddle.JobOptions{Unique: "cart-7"}), wf} {
-		run, err := c.Submit(ctx, work)
+		run, err := c.Submit(t.Context(), work)
 		if err != nil {
 			t.Fatal(err)
 		}

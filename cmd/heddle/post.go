@@ -27,9 +27,9 @@ func (p *program) post() *cobra.Command {
 		Short: "put a message into the mailbox of a flow",
 		Long: `Posts a message to a flow, which is named by its id or, with --unique, by its unique key. The value is JSON, or
 pairs such as count:=2 and sku=A-1. With --wait, it prints the flow's reply, and fails if there is none.`,
-		Example: `heddle post 01a28863-1f0e item sku=A-1 count:=2
+		Example: `heddle post 01a28870-55c1 item sku=A-1 count:=2
 heddle post --unique cart-7 checkout --wait 30s
-heddle post 01a28863-1f0e/orders/ada withdraw '"too late"' --id ticket-412`,
+heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			return takes("ID", "SIGNAL")(cmd, args[:min(len(args), 2)])
 		},
