@@ -61,8 +61,12 @@ verify: tools ## check the API against main, that generated code and the page ar
 	cd proto && $(BIN)/buf lint
 	sh tools/verify.sh $(BIN)
 
-bench: ## Heddle beside River on one Postgres
-	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain,fan -runs 3 -json
+SHORT = job0,job4,job10,flow0,flow4,flow10,graph4
+
+bench: ## Heddle beside River and DBOS on one Postgres
+	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain,fan -seconds 3 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle-embedded,heddle,dbos -w $(SHORT),children4,messages -seconds 2 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle-embedded,dbos -w $(SHORT) -callers 1 -seconds 1 -runs 3 -json
 
 soak: ## kill leaders for SOAK=10 minutes while 200 schedules are due every second
 	HEDDLE_TEST=all $(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run TestSchedulesWhileLeadersDie -chaos.minutes=$(SOAK) -chaos.seed=$(SEED)

@@ -37,10 +37,11 @@ UPDATE messages m SET taken_by = r.place, start = NULL
  WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL;
 
 -- name: PutReplies :exec
-UPDATE messages m SET reply = r.reply, rejected = r.rejected
+-- A message that is rejected without having been received leaves the mailbox.
+UPDATE messages m SET reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), start = NULL
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@replies::bytea[]) AS reply,
                unnest(@rejected::bool[]) AS rejected) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND m.taken_by IS NOT NULL AND m.reply IS NULL;
+ WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL;
 
 -- name: DropStarts :exec
 -- Of flows that are cancelled: what they leave unread starts no other run.
@@ -57,7 +58,10 @@ SELECT (r.ord)::int4 AS ord
 
 -- name: FirstStarts :many
 -- For flows that were submitted alone: the first unread message that asks for a start, apart from those that are being taken.
-SELECT (r.ord)::int4 AS ord, m.number, m.start
+-- held: the run keeps its key after its end. frees: unless it fails.
+SELECT (r.ord)::int4 AS ord, m.number, m.start,
+       EXISTS (SELECT FROM unique_keys k WHERE k.workflow_id = r.id AND k.expires_at > now() OFFSET 0) AS held,
+       EXISTS (SELECT FROM keyed d WHERE d.workflow_id = r.id AND d.held_until IS NOT NULL OFFSET 0) AS frees
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id) r
  CROSS JOIN LATERAL (SELECT i.number, i.start FROM messages i
                       WHERE i.workflow_id = r.id AND i.node = 1 AND i.taken_by IS NULL AND i.start IS NOT NULL AND i.number <> ALL(@taken::int8[])

@@ -212,8 +212,15 @@ func (x *Future[R]) event() round.Event {
 	}
 	return round.Event{Call: x.c}
 }
-func (s Signal[T]) event() round.Event { return round.Event{Signal: s.name, IsSignal: true} }
-func (m moment) event() round.Event    { return round.Event{After: m.after, At: m.at, IsAt: m.isAt} }
+
+func (s Signal[T]) event() round.Event {
+	return round.Event{Signal: s.name, IsSignal: true, Fits: func(value []byte) error {
+		_, err := decode[T](value)
+		return err
+	}}
+}
+
+func (m moment) event() round.Event { return round.Event{After: m.after, At: m.at, IsAt: m.isAt} }
 
 // For happens when the wait has lasted for d. With zero or less, that is at once.
 func For(d time.Duration) Event { return moment{after: d} }
@@ -232,7 +239,7 @@ func (f *Flow) First(name string, of ...Event) Event {
 		}
 		events[i] = e.event()
 	}
-	winner, _ := f.r.Wait(round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_FIRST}, events, nil)
+	winner, _ := f.r.Wait(round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_FIRST}, events)
 	return of[winner]
 }
 
@@ -243,11 +250,11 @@ func (f *Flow) Sleep(name string, d time.Duration) { f.sleep(name, For(d)) }
 func (f *Flow) SleepUntil(name string, t time.Time) { f.sleep(name, Until(t)) }
 
 func (f *Flow) sleep(name string, e Event) {
-	f.r.Wait(round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_SLEEP}, []round.Event{e.event()}, nil)
+	f.r.Wait(round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_SLEEP}, []round.Event{e.event()})
 }
 
 // Receive takes the oldest message of this signal from the flow's mailbox, and waits for as long as there
-// is none. [Signal.Post] puts messages there.
+// is none. [Signal.Post] puts messages there. A message that does not fit the type T is rejected.
 func (s Signal[T]) Receive(f *Flow) T {
 	v, _ := s.receive(f, s.event())
 	return v
@@ -260,10 +267,7 @@ func (s Signal[T]) ReceiveWithin(f *Flow, d time.Duration) (T, bool) {
 }
 
 func (s Signal[T]) receive(f *Flow, events ...round.Event) (v T, ok bool) {
-	winner, c := f.r.Wait(round.Named{Name: s.name, Type: heddlev1.CallType_CALL_TYPE_RECEIVE, Kind: s.name}, events, func(value []byte) error {
-		_, err := decode[T](value)
-		return err
-	})
+	winner, c := f.r.Wait(round.Named{Name: s.name, Type: heddlev1.CallType_CALL_TYPE_RECEIVE, Kind: s.name}, events)
 	if winner != 0 {
 		return v, false
 	}

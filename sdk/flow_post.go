@@ -52,7 +52,8 @@ func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, o
 }
 
 // PostOrStart posts to the run that holds the unique key of a flow, and starts the flow if no run does. If the
-// flow ends without having received the message, and was not cancelled, the message starts another run, once.
+// flow ends without having received the message, and was not cancelled, the message starts another run, unless it
+// has started one before, or UniqueFor still holds the key.
 // The run is also returned with an error about the reply.
 func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T, opts ...PostOptions) (*Run, error) {
 	switch {

@@ -52,7 +52,7 @@ var byPosition = map[string]string{
 	"StoreStepCallsSQL":   `0:ord 1:flags`,
 	"UnsignalledNodesSQL": `0:ord 1:state 2:args`,
 	"HaveMailSQL":         `0:ord`,
-	"FirstStartsSQL":      `0:ord 1:number 2:start`,
+	"FirstStartsSQL":      `0:ord 1:number 2:start 3:held 4:frees`,
 	"MailboxSizesSQL":     `0:id 1:node 2:messages 3:bytes`,
 	"FindAddresseesSQL":   `0:ord 1:run 2:scope 3:work 4:holds 5:flags 6:open 7:ended 8:graph 9:graph_flags 10:posted_to`,
 	"FlowHeadSQL":         `0:writes 1:life 2:flags 3:now 4:era 5:published_sum 6:unreached 7:args`,

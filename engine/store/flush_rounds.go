@@ -21,6 +21,8 @@ type round struct {
 	mail  bool   // a message is there for which it would wait
 	first int64  // an unread message that asks for a start; 0: none
 	start []byte // the arguments for that
+	// held: the run keeps its unique key after its end, so no other can start. frees: unless it fails.
+	held, frees bool
 }
 
 // roundsPlan is what the rounds of a transaction write beyond the rules.
@@ -66,6 +68,9 @@ func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
 				taken = append(taken, c.Message)
 			}
 		}
+		for _, reply := range item.Round.Replies {
+			taken = append(taken, reply.GetMessage())
+		}
 		for _, signal := range item.Round.Awaited.GetSignals() {
 			mail.Ords, mail.Ids = append(mail.Ords, int32(k)), append(mail.Ids, id)
 			mail.Nodes, mail.Signals = append(mail.Nodes, item.Job.Node), append(mail.Signals, signal)
@@ -81,7 +86,7 @@ func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
 	if len(starts.Ords) > 0 {
 		w.each(func(r tables.Raw) {
 			round := &p.list[r.Int4(0)]
-			round.first, round.start = r.Int8(1), r.Bytes(2)
+			round.first, round.start, round.held, round.frees = r.Int8(1), r.Bytes(2), r.Bool(3), r.Bool(4)
 		}, db.FirstStartsSQL, starts.Ords, starts.Ids, taken)
 	}
 }
@@ -312,7 +317,7 @@ func (t *turn) end(n *dag.Node, in *model.Round) error {
 		var next uid.Workflow
 		next, err = t.p.next.add(t.f.now, g, in.Again, 0)
 		item.Result = flow.Continued(next.String())
-	case t.round.first != 0:
+	case t.round.first != 0 && (!t.round.held || t.round.frees && item.Ending != model.EndSucceeded):
 		_, err = t.p.next.add(t.f.now, g, t.round.start, t.round.first)
 	}
 	to := &t.p.nodes

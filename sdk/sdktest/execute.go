@@ -190,7 +190,7 @@ func (r *Run) end(id dag.ID, o dag.Outcome) {
 	r.e.t.Helper()
 	r.jobs[id].turn++
 	if r.isSingle(id) {
-		r.startNext()
+		r.startNext(o)
 	}
 	if _, err := r.apply(dag.Event{Kind: dag.Report, Node: id, Outcome: o}); err != nil {
 		r.e.t.Fatalf("sdktest: end of node %d: %v", id, err)

@@ -53,13 +53,16 @@ func (r *Run) beginAgain(id dag.ID, args []byte) {
 
 // startNext starts another run of a flow that was submitted alone and is about to end, if it has left
 // messages from PostOrStart unread. The first of them has then had its start.
-func (r *Run) startNext() {
+func (r *Run) startNext(o dag.Outcome) {
 	e, f := r.e, r.jobs[1].flow
 	e.t.Helper()
 	i := slices.IndexFunc(f.mail, func(m *message) bool { return m.start != nil })
 	h := e.holders[r.unique.GetUnique()]
 	if i < 0 || h == nil || r.sim.Node(1).Cancelled {
 		return
+	}
+	if e.now.Before(h.until) && (o == dag.Succeeded || !r.unique.GetFreeOnFailure()) {
+		return // it keeps its key
 	}
 	first := f.mail[i]
 	next := r.successor(first.start, func(m *message) bool { return m.start != nil })

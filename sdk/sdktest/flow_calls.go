@@ -166,7 +166,10 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 		}
 	}
 	for _, reply := range round.GetReplies() {
-		f.message(reply.GetMessage()).reply = reply
+		m := f.message(reply.GetMessage())
+		if m.reply = reply; !m.taken { // it does not fit its type
+			m.taken, m.takenBy, m.start = true, -1, nil
+		}
 	}
 	if round.Published != nil {
 		f.published = round.Published

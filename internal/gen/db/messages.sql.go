@@ -114,7 +114,9 @@ func (q *Queries) FindAddressees(ctx context.Context, arg FindAddresseesParams) 
 }
 
 const firstStarts = `-- name: FirstStarts :many
-SELECT (r.ord)::int4 AS ord, m.number, m.start
+SELECT (r.ord)::int4 AS ord, m.number, m.start,
+       EXISTS (SELECT FROM unique_keys k WHERE k.workflow_id = r.id AND k.expires_at > now() OFFSET 0) AS held,
+       EXISTS (SELECT FROM keyed d WHERE d.workflow_id = r.id AND d.held_until IS NOT NULL OFFSET 0) AS frees
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id) r
  CROSS JOIN LATERAL (SELECT i.number, i.start FROM messages i
                       WHERE i.workflow_id = r.id AND i.node = 1 AND i.taken_by IS NULL AND i.start IS NOT NULL AND i.number <> ALL($3::int8[])
@@ -131,9 +133,12 @@ type FirstStartsRow struct {
 	Ord    int32
 	Number int64
 	Start  []byte
+	Held   bool
+	Frees  bool
 }
 
 // For flows that were submitted alone: the first unread message that asks for a start, apart from those that are being taken.
+// held: the run keeps its key after its end. frees: unless it fails.
 func (q *Queries) FirstStarts(ctx context.Context, arg FirstStartsParams) ([]FirstStartsRow, error) {
 	rows, err := q.db.Query(ctx, firstStarts, arg.Ords, arg.Ids, arg.Taken)
 	if err != nil {
@@ -143,7 +148,13 @@ func (q *Queries) FirstStarts(ctx context.Context, arg FirstStartsParams) ([]Fir
 	var items []FirstStartsRow
 	for rows.Next() {
 		var i FirstStartsRow
-		if err := rows.Scan(&i.Ord, &i.Number, &i.Start); err != nil {
+		if err := rows.Scan(
+			&i.Ord,
+			&i.Number,
+			&i.Start,
+			&i.Held,
+			&i.Frees,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -324,10 +335,10 @@ func (q *Queries) PutMessages(ctx context.Context, arg PutMessagesParams) error 
 }
 
 const putReplies = `-- name: PutReplies :exec
-UPDATE messages m SET reply = r.reply, rejected = r.rejected
+UPDATE messages m SET reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), start = NULL
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::bytea[]) AS reply,
                unnest($5::bool[]) AS rejected) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND m.taken_by IS NOT NULL AND m.reply IS NULL
+ WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL
 `
 
 type PutRepliesParams struct {
@@ -338,6 +349,7 @@ type PutRepliesParams struct {
 	Rejected []bool
 }
 
+// A message that is rejected without having been received leaves the mailbox.
 func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) error {
 	_, err := q.db.Exec(ctx, putReplies,
 		arg.Ids,

@@ -17,7 +17,6 @@ import (
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
@@ -382,7 +381,7 @@ func (r *Round) reason(x *exit) *attempt.Control {
 	ending, text := heddlev1.Ending_ENDING_FAILED_NO_RETRY, x.err
 	switch c := attempt.ControlOf(x.err); {
 	case r.state.GetOverdue():
-		text = errors.New(retry.PastDeadline)
+		text = errors.New("deadline exceeded")
 	case r.stopping:
 		if ending = heddlev1.Ending_ENDING_CANCELLED; text == nil {
 			text = errors.New("the flow was cancelled")

@@ -1,6 +1,7 @@
 package round
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,6 +54,8 @@ type Event struct {
 	Signal string
 	// IsSignal is set with Signal, which a mistake may leave empty.
 	IsSignal bool
+	// Fits says whether the function can read a message of Signal.
+	Fits func(value []byte) error
 	// At is the time if IsAt is set. Otherwise it comes when the wait has lasted for After.
 	At    time.Time
 	IsAt  bool
@@ -100,8 +103,8 @@ func (r *Round) keys(events []Event, from int64) (keys []string, timer int) {
 }
 
 // Wait waits for the first of some events and returns its index. A Receive takes the message, and
-// returns it with the call; fits says first whether the function can read it.
-func (r *Round) Wait(n Named, events []Event, fits func(value []byte) error) (winner int, c *Call) {
+// returns it with the call.
+func (r *Round) Wait(n Named, events []Event) (winner int, c *Call) {
 	name, c := r.find(n)
 	if len(events) == 0 || len(events) > flow.Events {
 		r.Misfit("the call %q waits for %d events, but 1 to %d are allowed; for more, make each job and what follows it a flow, and Map that", name, len(events), flow.Events)
@@ -123,7 +126,7 @@ func (r *Round) Wait(n Named, events []Event, fits func(value []byte) error) (wi
 		if n.Type == heddlev1.CallType_CALL_TYPE_FIRST && !slices.Equal(keys, c.GetEvents()) {
 			c.edit().Events = keys
 		}
-		r.decide(c, events, keys, timer, fits)
+		r.decide(c, events, keys, timer)
 	}
 	if winner = slices.Index(keys, c.GetWinner()); winner < 0 {
 		r.Misfit("the call %q has ended by %s, which it no longer waits for; keep that event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
@@ -136,7 +139,7 @@ func (r *Round) Wait(n Named, events []Event, fits func(value []byte) error) (wi
 
 // decide ends an open wait by the event that came first, or parks. What had happened before the wait
 // began counts as happening at its start, and of events at one time the first in the list wins.
-func (r *Round) decide(c *Call, events []Event, keys []string, timer int, fits func([]byte) error) {
+func (r *Round) decide(c *Call, events []Event, keys []string, timer int) {
 	if r.unread && slices.ContainsFunc(events, func(e Event) bool { return e.IsSignal }) {
 		r.readMail()
 	}
@@ -149,7 +152,7 @@ func (r *Round) decide(c *Call, events []Event, keys []string, timer int, fits f
 		}
 	}
 	for i, e := range events {
-		switch box := r.mail[e.Signal]; {
+		switch box := r.readable(&e); {
 		case e.Call != nil && e.Call.unmade:
 			happened(i, 0)
 		case e.Call != nil && e.Call.GetOutcome() != 0:
@@ -173,17 +176,32 @@ func (r *Round) decide(c *Call, events []Event, keys []string, timer int, fits f
 	r.goOn()
 	m := c.edit()
 	m.Outcome, m.EndedUs, m.Winner = heddlev1.Outcome_OUTCOME_SUCCEEDED, at, keys[winner]
-	if signal := events[winner].Signal; signal != "" && fits != nil {
+	if signal := events[winner].Signal; signal != "" && c.GetType() == heddlev1.CallType_CALL_TYPE_RECEIVE {
 		box := r.mail[signal]
 		mail := box.mail[0]
-		if err := fits(mail.GetValue()); err != nil {
-			r.Misfit("the message %.200s of the signal %q does not fit its Go type: %v; change the type so that it can read the message, or cancel the flow", mail.GetValue(), signal, err)
-		}
 		m.Message, m.Result, box.mail = mail.GetNumber(), mail.GetValue(), box.mail[1:]
 		if r.out.bytes += len(m.Result); r.out.bytes >= writeBytes {
 			r.leaveIf(r.write())
 		}
 	}
+}
+
+// readable returns the mailbox of an event, after it has rejected the messages at its head that the
+// function cannot read. Otherwise one mistake of a sender would hold up the flow for ever.
+func (r *Round) readable(e *Event) *mailbox {
+	box := r.mail[e.Signal]
+	for box != nil && len(box.mail) > 0 {
+		err := e.Fits(box.mail[0].GetValue())
+		if err == nil {
+			break
+		}
+		why := errorText(fmt.Errorf("the message does not fit the Go type of the signal %q: %w", e.Signal, err), "rejected")
+		if r.a.Log != nil {
+			r.a.Logger().Warn("the flow has rejected a message", "error", why)
+		}
+		r.out.replies, box.mail = append(r.out.replies, &heddlev1.Reply{Message: box.mail[0].GetNumber(), Error: why}), box.mail[1:]
+	}
+	return box
 }
 
 // Reply answers the message that was received last, once.

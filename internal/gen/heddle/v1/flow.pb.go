@@ -876,7 +876,7 @@ type Reply struct {
 	// The number of the message.
 	Message int64  `protobuf:"varint,1,opt,name=message,proto3" json:"message,omitempty"`
 	Value   []byte `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	// If set, the flow rejects the message with this reason.
+	// If set, the flow rejects the message with this reason. If no call has received it, it leaves the mailbox.
 	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1180,7 +1180,7 @@ type HeartbeatResponse struct {
 	Lost []*HeldLease `protobuf:"bytes,3,rep,name=lost,proto3" json:"lost,omitempty"`
 	// Take no more jobs; stop when the running ones have ended.
 	Drain bool `protobuf:"varint,4,opt,name=drain,proto3" json:"drain,omitempty"`
-	// The session is gone: open a new one.
+	// The session is gone: open a new one. A heartbeat that waits during CloseSession gets this too.
 	Reopen bool `protobuf:"varint,5,opt,name=reopen,proto3" json:"reopen,omitempty"`
 	// Number of this answer's commands, for commands_seen.
 	Commands      uint64               `protobuf:"varint,6,opt,name=commands,proto3" json:"commands,omitempty"`

@@ -1859,7 +1859,7 @@ export interface Reply {
   /** The number of the message. */
   message?: Int64;
   value?: Bytes;
-  /** If set, the flow rejects the message with this reason. */
+  /** If set, the flow rejects the message with this reason. If no call has received it, it leaves the mailbox. */
   error?: string;
 }
 
@@ -2557,7 +2557,7 @@ export interface HeartbeatResponse {
   lost?: HeldLease[];
   /** Take no more jobs; stop when the running ones have ended. */
   drain?: boolean;
-  /** The session is gone: open a new one. */
+  /** The session is gone: open a new one. A heartbeat that waits during CloseSession gets this too. */
   reopen?: boolean;
   /** Number of this answer's commands, for commands_seen. */
   commands?: Int64;
