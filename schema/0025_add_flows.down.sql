@@ -1,3 +1,4 @@
+-- Removes flows. Takes ACCESS EXCLUSIVE on jobs for a moment.
 DO $$
 BEGIN
     IF EXISTS (SELECT FROM jobs WHERE flags & 4096 <> 0) THEN
