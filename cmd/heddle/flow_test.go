@@ -85,7 +85,7 @@ func TestPostToAFlowAndShowIt(t *testing.T) {
 	}
 	id, shop := ids[0], ids[1]
 
-	// A reply is stored when the flow parks, so after one it stands still.
+	// A reply is stored when the flow parks, so nothing changes after a reply.
 	for _, s := range []struct {
 		args string
 		code int
