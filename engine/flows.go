@@ -28,6 +28,9 @@ func (r flowReader) Read(ctx context.Context, lease api.LeaseRef, from int32) (*
 	return r.Reader.Read(ctx, lease.Job, from)
 }
 
+// KeepsNotes implements api.Flows.
+func (r flowReader) KeepsNotes() bool { return r.work.KeepsFlowNotes() }
+
 // Path implements api.Flows.
 func (r flowReader) Path(ctx context.Context, lease api.LeaseRef) (*string, error) {
 	if _, err := r.work.Admit(lease); err != nil {

@@ -160,6 +160,12 @@ var contents = map[string]string{
 	"problems": "", "closings.since": "", "stats_minutely.times": "",
 	"tags": "", "tag_index": "", "jobs.writes": "", "jobs.members": "", "jobs.listens": "",
 
+	"flows.undo_positions": "records of the undo functions that flows owe",
+	"flows.mark_reason":    "marks of flows that may have left work behind",
+
+	"jobs.stuck_at": "", "jobs.call_bytes": "", "calls.name": "", "calls.notes": "", "messages.reply_calls": "",
+	"flows.undos": "", "flows.undos_at_failure": "", "flows.undos_seen": "", "flows.waived": "", "flows.mark": "", "flows.mark_open": "",
+
 	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",
 	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",
 	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "", "timely_runs": "", "limits.overwritten": "",

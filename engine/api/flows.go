@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -20,6 +22,8 @@ import (
 type Flows interface {
 	// Read returns the state of a flow from a call on, to a round that goes on.
 	Read(ctx context.Context, lease LeaseRef, from int32) (*heddlev1.FlowState, error)
+	// KeepsNotes reports whether every engine that may lead stores the notes of flows.
+	KeepsNotes() bool
 	// Path returns that of a flow, to a round that goes on; nil: it has none.
 	Path(ctx context.Context, lease LeaseRef) (*string, error)
 	// Published returns the state of a flow, or nil. Node 0 is one that was submitted alone.
@@ -54,14 +58,34 @@ func (s *worker) ReadCalls(ctx context.Context, req *connect.Request[heddlev1.Re
 	case m.GetPath():
 		res.Path, err = s.flows.Path(ctx, lease)
 	default:
-		if res.State, err = s.flows.Read(ctx, lease, m.GetFrom()); err == nil {
-			res.State.MaxBody = int32(min(s.limits.MaxBody, 1<<30))
-		}
+		res.State, err = s.flowState(ctx, lease, m)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(res), nil
+}
+
+// flowState reads a page of a flow's state. A worker that does not know Since must not get a flow that has
+// passed one: it would take the old branch after the new one.
+func (s *worker) flowState(ctx context.Context, lease LeaseRef, m *heddlev1.ReadCallsRequest) (*heddlev1.FlowState, error) {
+	state, err := s.flows.Read(ctx, lease, m.GetFrom())
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range state.GetCalls() {
+		if c.GetType() == heddlev1.CallType_CALL_TYPE_SINCE && !m.GetKnowsSince() {
+			return nil, fmt.Errorf("%w: the flow has passed %q, which this worker's SDK does not know; upgrade the worker", model.ErrRefused, c.GetName())
+		}
+	}
+	state.MaxBody = int32(min(s.limits.MaxBody, 1<<30))
+	state.KeepsNotes = s.flows.KeepsNotes()
+	return state, nil
+}
+
+// keepsNotes reports whether the answer to a poll has to announce the notes of flows.
+func (s *worker) keepsNotes(leases []*heddlev1.Lease) bool {
+	return slices.ContainsFunc(leases, (*heddlev1.Lease).GetFlow) && s.flows.KeepsNotes()
 }
 
 // StoreCalls stores what rounds have gathered. One at fault does not keep the others from it.

@@ -101,7 +101,9 @@ func (s *worker) Poll(ctx context.Context, req *connect.Request[heddlev1.PollReq
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.PollResponse{Epoch: epoch, Leases: leases, NowUs: s.scheduler.Now(), MaxBody: int32(min(s.limits.MaxBody, 1<<30))}), nil
+	return connect.NewResponse(&heddlev1.PollResponse{
+		Epoch: epoch, Leases: leases, NowUs: s.scheduler.Now(), MaxBody: int32(min(s.limits.MaxBody, 1<<30)), KeepsNotes: s.keepsNotes(leases),
+	}), nil
 }
 
 // pollRequest checks and converts a poll.

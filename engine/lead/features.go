@@ -126,6 +126,11 @@ func (w *Work) mayFlows(ctx context.Context) error {
 	return nil
 }
 
+// KeepsFlowNotes reports whether workers may send the notes of flows, which an earlier release refuses.
+func (w *Work) KeepsFlowNotes() bool {
+	return w.allHave(fsm.AbilitiesFlowNotes, "the notes of flows") == nil
+}
+
 // uses answers nil if the cluster uses a feature.
 func (w *Work) uses(ctx context.Context, f *feature) error {
 	for until := time.Now().Add(raiseTime); !f.used.Load(); {

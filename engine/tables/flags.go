@@ -59,6 +59,9 @@ const (
 	FlagNew = model.FlagNew // 1 << 29
 	// FlagWithdrawn: the wait was skipped, because what follows it went on without it.
 	FlagWithdrawn int32 = 1 << 15
+	// FlagCutOff: the job's last attempt was lost or timed out, so nobody knows whether it has done its work.
+	// A flow keeps the flag until it has got further. It is the sign bit, so SQL tests it with "flags < 0".
+	FlagCutOff int32 = math.MinInt32
 )
 
 // The size of args that lie in payloads is in five bits of a job's flags: of how

@@ -27,14 +27,16 @@ const (
 	// it. It is never set in the log, so it keeps no earlier release from reading the log.
 	Abilities = "abilities"
 	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap; unique
-	// keys that a failure frees. 2: flows. 3: tags of workflows, and the index of tags.
-	AbilitiesNow   = AbilitiesTags
+	// keys that a failure frees. 2: flows. 3: tags of workflows, and the index of tags. 4: the notes of flows.
+	AbilitiesNow   = AbilitiesFlowNotes
 	AbilitiesFlows = 2
 	AbilitiesTags  = 3
 	// AbilitiesJSON reads what the function heddle_submit of the schema has written.
 	AbilitiesJSON = 3
 	// AbilitiesRunOnCreate starts a run when a schedule with that option is created.
 	AbilitiesRunOnCreate = 3
+	// AbilitiesFlowNotes stores the undo functions that a flow owes and the notes of its calls, and marks its end.
+	AbilitiesFlowNotes = 4
 )
 
 // Features this build understands, each up to a level. What changes the meaning

@@ -866,7 +866,7 @@ WITH r AS (
 ), n AS (
     SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, j.opts, now() + r.delay * interval '1 microsecond' AS run_at,
            CASE WHEN r.again THEN j.deadline_at WHEN r.deadline > 0 THEN now() + (r.delay + r.deadline) * interval '1 microsecond' END AS deadline_at
-      FROM r CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.expires_at, i.deadline_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.need, i.slack, i.join_k, i.life, i.state, i.priority, i.attempt, i.losses, i.max_attempts, i.key, i.name, i.args, i.opts, i.entered, i.writes, i.members, i.listens FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
+      FROM r CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.expires_at, i.deadline_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.need, i.slack, i.join_k, i.life, i.state, i.priority, i.attempt, i.losses, i.max_attempts, i.key, i.name, i.args, i.opts, i.entered, i.writes, i.members, i.listens, i.stuck_at, i.call_bytes FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
 )
 INSERT INTO jobs (workflow_id, run_at, expires_at, deadline_at, node, route, flags, state, priority, max_attempts, key, args, opts)
 SELECT n.next, n.run_at, n.deadline_at, n.deadline_at, 1, n.route, n.flags, 1, n.priority, n.max_attempts, n.key, n.args, n.opts FROM n

@@ -87,6 +87,8 @@ type Call struct {
 	Place      int32
 	Child      *int32
 	Body       []byte
+	Name       *string
+	Notes      []byte
 }
 
 type Cascade struct {
@@ -154,14 +156,22 @@ type FinishedJob struct {
 }
 
 type Flow struct {
-	WorkflowID  uid.Workflow
-	Origin      *uid.Workflow
-	ContinuedBy *uid.Workflow
-	Node        int32
-	Era         int32
-	Unreached   []int32
-	Published   []byte
-	Args        []byte
+	WorkflowID     uid.Workflow
+	Origin         *uid.Workflow
+	ContinuedBy    *uid.Workflow
+	Node           int32
+	Era            int32
+	Unreached      []int32
+	Published      []byte
+	Args           []byte
+	Undos          int32
+	UndoPositions  []int32
+	UndosAtFailure *int32
+	UndosSeen      int32
+	Waived         bool
+	Mark           int16
+	MarkReason     string
+	MarkOpen       bool
 }
 
 type Group struct {
@@ -255,6 +265,8 @@ type Job struct {
 	Writes      *int32
 	Members     *int32
 	Listens     []byte
+	StuckAt     pgtype.Timestamptz
+	CallBytes   *int32
 }
 
 type JobLog struct {
@@ -322,6 +334,7 @@ type Message struct {
 	Body       []byte
 	Start      []byte
 	Reply      []byte
+	ReplyCalls *int32
 }
 
 type Operation struct {

@@ -38,21 +38,24 @@ const (
 	CallType_CALL_TYPE_FIRST   CallType = 8
 	// From here on, the flow undoes its work.
 	CallType_CALL_TYPE_UNDO CallType = 9
+	// The flow has taken the new branch of a change. Needs FlowState.keeps_notes.
+	CallType_CALL_TYPE_SINCE CallType = 10
 )
 
 // Enum value maps for CallType.
 var (
 	CallType_name = map[int32]string{
-		0: "CALL_TYPE_UNSPECIFIED",
-		1: "CALL_TYPE_CHILD",
-		2: "CALL_TYPE_MAP",
-		3: "CALL_TYPE_BATCH",
-		4: "CALL_TYPE_APPROVAL",
-		5: "CALL_TYPE_STEP",
-		6: "CALL_TYPE_SLEEP",
-		7: "CALL_TYPE_RECEIVE",
-		8: "CALL_TYPE_FIRST",
-		9: "CALL_TYPE_UNDO",
+		0:  "CALL_TYPE_UNSPECIFIED",
+		1:  "CALL_TYPE_CHILD",
+		2:  "CALL_TYPE_MAP",
+		3:  "CALL_TYPE_BATCH",
+		4:  "CALL_TYPE_APPROVAL",
+		5:  "CALL_TYPE_STEP",
+		6:  "CALL_TYPE_SLEEP",
+		7:  "CALL_TYPE_RECEIVE",
+		8:  "CALL_TYPE_FIRST",
+		9:  "CALL_TYPE_UNDO",
+		10: "CALL_TYPE_SINCE",
 	}
 	CallType_value = map[string]int32{
 		"CALL_TYPE_UNSPECIFIED": 0,
@@ -65,6 +68,7 @@ var (
 		"CALL_TYPE_RECEIVE":     7,
 		"CALL_TYPE_FIRST":       8,
 		"CALL_TYPE_UNDO":        9,
+		"CALL_TYPE_SINCE":       10,
 	}
 )
 
@@ -93,6 +97,67 @@ func (x CallType) Number() protoreflect.EnumNumber {
 // Deprecated: Use CallType.Descriptor instead.
 func (CallType) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{0}
+}
+
+// Mark says what became of the work of a flow that has ended without success.
+type Mark int32
+
+const (
+	// It had nothing to undo.
+	Mark_MARK_UNSPECIFIED Mark = 0
+	// Every undo function has returned nil.
+	Mark_MARK_UNDONE Mark = 1
+	// An undo function has returned an error.
+	Mark_MARK_UNDO_FAILED Mark = 2
+	// It was forced while it had undo functions, or some were waived.
+	Mark_MARK_UNDO_SKIPPED Mark = 3
+	// It has run the undo functions that it has, but they may not cover its work.
+	Mark_MARK_UNSURE Mark = 4
+)
+
+// Enum value maps for Mark.
+var (
+	Mark_name = map[int32]string{
+		0: "MARK_UNSPECIFIED",
+		1: "MARK_UNDONE",
+		2: "MARK_UNDO_FAILED",
+		3: "MARK_UNDO_SKIPPED",
+		4: "MARK_UNSURE",
+	}
+	Mark_value = map[string]int32{
+		"MARK_UNSPECIFIED":  0,
+		"MARK_UNDONE":       1,
+		"MARK_UNDO_FAILED":  2,
+		"MARK_UNDO_SKIPPED": 3,
+		"MARK_UNSURE":       4,
+	}
+)
+
+func (x Mark) Enum() *Mark {
+	p := new(Mark)
+	*p = x
+	return p
+}
+
+func (x Mark) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Mark) Descriptor() protoreflect.EnumDescriptor {
+	return file_heddle_v1_flow_proto_enumTypes[1].Descriptor()
+}
+
+func (Mark) Type() protoreflect.EnumType {
+	return &file_heddle_v1_flow_proto_enumTypes[1]
+}
+
+func (x Mark) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Mark.Descriptor instead.
+func (Mark) EnumDescriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{1}
 }
 
 // Call is one thing that a flow has asked for.
@@ -143,13 +208,18 @@ type Call struct {
 	Awaited bool `protobuf:"varint,27,opt,name=awaited,proto3" json:"awaited,omitempty"`
 	// The jobs of the batch could not be made. The call has its own answer, not that of its node.
 	Unfilled bool `protobuf:"varint,28,opt,name=unfilled,proto3" json:"unfilled,omitempty"`
+	// Unset in a Round: as before. Needs FlowState.keeps_notes.
+	Notes *CallNotes `protobuf:"bytes,29,opt,name=notes,proto3" json:"notes,omitempty"`
 	// The engine fills in the rest when it reads a call with a node.
 	Args            []byte `protobuf:"bytes,23,opt,name=args,proto3" json:"args,omitempty"`
 	CancelRequested bool   `protobuf:"varint,24,opt,name=cancel_requested,json=cancelRequested,proto3" json:"cancel_requested,omitempty"`
 	// The members of a batch that has ended.
 	Counts *Counts `protobuf:"bytes,25,opt,name=counts,proto3" json:"counts,omitempty"`
 	// The jobs of a map that has ended.
-	Members       []*CallMember `protobuf:"bytes,26,rep,name=members,proto3" json:"members,omitempty"`
+	Members []*CallMember `protobuf:"bytes,26,rep,name=members,proto3" json:"members,omitempty"`
+	// The call has not succeeded, but its work may have been done: the last attempt was lost or timed out,
+	// or the child is a flow that may have left work behind.
+	MayHaveRun    bool `protobuf:"varint,30,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -352,6 +422,13 @@ func (x *Call) GetUnfilled() bool {
 	return false
 }
 
+func (x *Call) GetNotes() *CallNotes {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
 func (x *Call) GetArgs() []byte {
 	if x != nil {
 		return x.Args
@@ -380,19 +457,322 @@ func (x *Call) GetMembers() []*CallMember {
 	return nil
 }
 
+func (x *Call) GetMayHaveRun() bool {
+	if x != nil {
+		return x.MayHaveRun
+	}
+	return false
+}
+
+// CallNotes is what a call says about the round that made it. The engine stores it apart from the
+// call, because workers that do not know these fields erase them when they write the call.
+type CallNotes struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The call was made while stored calls lay ahead, so a release has added it behind the flow's place.
+	Late bool `protobuf:"varint,1,opt,name=late,proto3" json:"late,omitempty"`
+	// The last attempt of the step has timed out.
+	TimedOut bool `protobuf:"varint,2,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
+	// Only in the first call: how the flow's arguments differed from their type when they were first read.
+	Args *FieldGaps `protobuf:"bytes,3,opt,name=args,proto3" json:"args,omitempty"`
+	// The same for the message of a receive.
+	Message *FieldGaps `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	// Only in the call that begins the undoing.
+	Undoing *Undoing `protobuf:"bytes,5,opt,name=undoing,proto3" json:"undoing,omitempty"`
+	// Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated.
+	AfterLostAttempt bool `protobuf:"varint,6,opt,name=after_lost_attempt,json=afterLostAttempt,proto3" json:"after_lost_attempt,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *CallNotes) Reset() {
+	*x = CallNotes{}
+	mi := &file_heddle_v1_flow_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CallNotes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CallNotes) ProtoMessage() {}
+
+func (x *CallNotes) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CallNotes.ProtoReflect.Descriptor instead.
+func (*CallNotes) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CallNotes) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
+func (x *CallNotes) GetTimedOut() bool {
+	if x != nil {
+		return x.TimedOut
+	}
+	return false
+}
+
+func (x *CallNotes) GetArgs() *FieldGaps {
+	if x != nil {
+		return x.Args
+	}
+	return nil
+}
+
+func (x *CallNotes) GetMessage() *FieldGaps {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
+func (x *CallNotes) GetUndoing() *Undoing {
+	if x != nil {
+		return x.Undoing
+	}
+	return nil
+}
+
+func (x *CallNotes) GetAfterLostAttempt() bool {
+	if x != nil {
+		return x.AfterLostAttempt
+	}
+	return false
+}
+
+// FieldGaps lists the fields in which a JSON value and the type that reads it differ, by their paths.
+type FieldGaps struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Values that the type has no field for.
+	Extra []string `protobuf:"bytes,1,rep,name=extra,proto3" json:"extra,omitempty"`
+	// Fields that get no value.
+	Missing []string `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
+	// There are too many to list, so later reads are not checked.
+	TooMany       bool `protobuf:"varint,3,opt,name=too_many,json=tooMany,proto3" json:"too_many,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FieldGaps) Reset() {
+	*x = FieldGaps{}
+	mi := &file_heddle_v1_flow_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FieldGaps) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FieldGaps) ProtoMessage() {}
+
+func (x *FieldGaps) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FieldGaps.ProtoReflect.Descriptor instead.
+func (*FieldGaps) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *FieldGaps) GetExtra() []string {
+	if x != nil {
+		return x.Extra
+	}
+	return nil
+}
+
+func (x *FieldGaps) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *FieldGaps) GetTooMany() bool {
+	if x != nil {
+		return x.TooMany
+	}
+	return false
+}
+
+// Undos describes the undo functions that the rounds of a flow have registered.
+type Undos struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The most that any round has registered.
+	Count int32 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// Where rounds have registered them: for each, 1 plus the place of the last call before it that is not
+	// late, or 0 if there is none. In rising order.
+	Positions     []int32 `protobuf:"varint,2,rep,packed,name=positions,proto3" json:"positions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Undos) Reset() {
+	*x = Undos{}
+	mi := &file_heddle_v1_flow_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Undos) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Undos) ProtoMessage() {}
+
+func (x *Undos) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Undos.ProtoReflect.Descriptor instead.
+func (*Undos) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Undos) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Undos) GetPositions() []int32 {
+	if x != nil {
+		return x.Positions
+	}
+	return nil
+}
+
+// Undoing is what a round knows about the undo functions of a flow that does not succeed.
+type Undoing struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many there are to run.
+	Functions int32 `protobuf:"varint,1,opt,name=functions,proto3" json:"functions,omitempty"`
+	// The function was stopped where its code fails.
+	CodeFailed bool `protobuf:"varint,2,opt,name=code_failed,json=codeFailed,proto3" json:"code_failed,omitempty"`
+	// An earlier round has registered an undo function where this one has not.
+	Moved bool `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`
+	// Some that the flow owes do not run, because somebody has waived them.
+	Waived bool `protobuf:"varint,4,opt,name=waived,proto3" json:"waived,omitempty"`
+	// One has returned an error.
+	Failed        bool `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Undoing) Reset() {
+	*x = Undoing{}
+	mi := &file_heddle_v1_flow_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Undoing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Undoing) ProtoMessage() {}
+
+func (x *Undoing) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Undoing.ProtoReflect.Descriptor instead.
+func (*Undoing) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Undoing) GetFunctions() int32 {
+	if x != nil {
+		return x.Functions
+	}
+	return 0
+}
+
+func (x *Undoing) GetCodeFailed() bool {
+	if x != nil {
+		return x.CodeFailed
+	}
+	return false
+}
+
+func (x *Undoing) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
+func (x *Undoing) GetWaived() bool {
+	if x != nil {
+		return x.Waived
+	}
+	return false
+}
+
+func (x *Undoing) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
 type CallMember struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Outcome       Outcome                `protobuf:"varint,1,opt,name=outcome,proto3,enum=heddle.v1.Outcome" json:"outcome,omitempty"`
-	Args          []byte                 `protobuf:"bytes,2,opt,name=args,proto3" json:"args,omitempty"`
-	Result        []byte                 `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
-	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Outcome Outcome                `protobuf:"varint,1,opt,name=outcome,proto3,enum=heddle.v1.Outcome" json:"outcome,omitempty"`
+	Args    []byte                 `protobuf:"bytes,2,opt,name=args,proto3" json:"args,omitempty"`
+	Result  []byte                 `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
+	Error   string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// As in Call.
+	MayHaveRun    bool `protobuf:"varint,5,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CallMember) Reset() {
 	*x = CallMember{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[1]
+	mi := &file_heddle_v1_flow_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -404,7 +784,7 @@ func (x *CallMember) String() string {
 func (*CallMember) ProtoMessage() {}
 
 func (x *CallMember) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[1]
+	mi := &file_heddle_v1_flow_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -417,7 +797,7 @@ func (x *CallMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallMember.ProtoReflect.Descriptor instead.
 func (*CallMember) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{1}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CallMember) GetOutcome() Outcome {
@@ -448,6 +828,13 @@ func (x *CallMember) GetError() string {
 	return ""
 }
 
+func (x *CallMember) GetMayHaveRun() bool {
+	if x != nil {
+		return x.MayHaveRun
+	}
+	return false
+}
+
 // Mail is a message in the mailbox of a flow that the flow has not received.
 type Mail struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -464,7 +851,7 @@ type Mail struct {
 
 func (x *Mail) Reset() {
 	*x = Mail{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[2]
+	mi := &file_heddle_v1_flow_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -476,7 +863,7 @@ func (x *Mail) String() string {
 func (*Mail) ProtoMessage() {}
 
 func (x *Mail) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[2]
+	mi := &file_heddle_v1_flow_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -489,7 +876,7 @@ func (x *Mail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mail.ProtoReflect.Descriptor instead.
 func (*Mail) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{2}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Mail) GetNumber() int64 {
@@ -553,14 +940,25 @@ type FlowState struct {
 	// The most bytes of arguments, a result, a reply or the published state.
 	MaxBody int32 `protobuf:"varint,12,opt,name=max_body,json=maxBody,proto3" json:"max_body,omitempty"`
 	// If set, these count in place of the job's arguments: the flow has begun anew in its place.
-	Again         []byte `protobuf:"bytes,13,opt,name=again,proto3,oneof" json:"again,omitempty"`
+	Again []byte `protobuf:"bytes,13,opt,name=again,proto3,oneof" json:"again,omitempty"`
+	// All engines that may lead know the fields that say so. Until then, an engine refuses a round that has one.
+	KeepsNotes bool   `protobuf:"varint,14,opt,name=keeps_notes,json=keepsNotes,proto3" json:"keeps_notes,omitempty"`
+	Undos      *Undos `protobuf:"bytes,15,opt,name=undos,proto3" json:"undos,omitempty"`
+	// Somebody has allowed the flow to end without the undo functions that its code no longer registers.
+	Waived bool `protobuf:"varint,16,opt,name=waived,proto3" json:"waived,omitempty"`
+	// The places of the receives whose messages the flow has rejected. It has to reject them again.
+	Rejected []int32 `protobuf:"varint,17,rep,packed,name=rejected,proto3" json:"rejected,omitempty"`
+	// The places of the receives whose replies no longer bind the flow, because it was retried from a call before the reply.
+	Unbound []int32 `protobuf:"varint,18,rep,packed,name=unbound,proto3" json:"unbound,omitempty"`
+	// The flow's arguments come from Again.
+	Continued     bool `protobuf:"varint,19,opt,name=continued,proto3" json:"continued,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FlowState) Reset() {
 	*x = FlowState{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[3]
+	mi := &file_heddle_v1_flow_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -572,7 +970,7 @@ func (x *FlowState) String() string {
 func (*FlowState) ProtoMessage() {}
 
 func (x *FlowState) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[3]
+	mi := &file_heddle_v1_flow_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -585,7 +983,7 @@ func (x *FlowState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowState.ProtoReflect.Descriptor instead.
 func (*FlowState) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{3}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FlowState) GetWrites() int32 {
@@ -679,6 +1077,48 @@ func (x *FlowState) GetAgain() []byte {
 	return nil
 }
 
+func (x *FlowState) GetKeepsNotes() bool {
+	if x != nil {
+		return x.KeepsNotes
+	}
+	return false
+}
+
+func (x *FlowState) GetUndos() *Undos {
+	if x != nil {
+		return x.Undos
+	}
+	return nil
+}
+
+func (x *FlowState) GetWaived() bool {
+	if x != nil {
+		return x.Waived
+	}
+	return false
+}
+
+func (x *FlowState) GetRejected() []int32 {
+	if x != nil {
+		return x.Rejected
+	}
+	return nil
+}
+
+func (x *FlowState) GetUnbound() []int32 {
+	if x != nil {
+		return x.Unbound
+	}
+	return nil
+}
+
+func (x *FlowState) GetContinued() bool {
+	if x != nil {
+		return x.Continued
+	}
+	return false
+}
+
 // Round is what a round stores: before or after a step, or with its report. It is stored
 // completely or not at all.
 type Round struct {
@@ -701,14 +1141,18 @@ type Round struct {
 	// With ENDING_PARKED: what wakes the flow. If unset, the next round starts at once.
 	Awaited *Awaited `protobuf:"bytes,9,opt,name=awaited,proto3" json:"awaited,omitempty"`
 	// With ENDING_SUCCEEDED: the flow begins anew, with these arguments.
-	Again         []byte `protobuf:"bytes,10,opt,name=again,proto3,oneof" json:"again,omitempty"`
+	Again []byte `protobuf:"bytes,10,opt,name=again,proto3,oneof" json:"again,omitempty"`
+	// Unset: as before. Needs FlowState.keeps_notes.
+	Undos *Undos `protobuf:"bytes,11,opt,name=undos,proto3" json:"undos,omitempty"`
+	// With a report that ends the flow without success. Needs FlowState.keeps_notes.
+	Undoing       *Undoing `protobuf:"bytes,12,opt,name=undoing,proto3" json:"undoing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Round) Reset() {
 	*x = Round{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[4]
+	mi := &file_heddle_v1_flow_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -720,7 +1164,7 @@ func (x *Round) String() string {
 func (*Round) ProtoMessage() {}
 
 func (x *Round) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[4]
+	mi := &file_heddle_v1_flow_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -733,7 +1177,7 @@ func (x *Round) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Round.ProtoReflect.Descriptor instead.
 func (*Round) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{4}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Round) GetWrites() int32 {
@@ -806,6 +1250,20 @@ func (x *Round) GetAgain() []byte {
 	return nil
 }
 
+func (x *Round) GetUndos() *Undos {
+	if x != nil {
+		return x.Undos
+	}
+	return nil
+}
+
+func (x *Round) GetUndoing() *Undoing {
+	if x != nil {
+		return x.Undoing
+	}
+	return nil
+}
+
 // CallNodes adds the node of a call, or more jobs to its batch.
 type CallNodes struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -822,7 +1280,7 @@ type CallNodes struct {
 
 func (x *CallNodes) Reset() {
 	*x = CallNodes{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[5]
+	mi := &file_heddle_v1_flow_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -834,7 +1292,7 @@ func (x *CallNodes) String() string {
 func (*CallNodes) ProtoMessage() {}
 
 func (x *CallNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[5]
+	mi := &file_heddle_v1_flow_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -847,7 +1305,7 @@ func (x *CallNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallNodes.ProtoReflect.Descriptor instead.
 func (*CallNodes) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{5}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CallNodes) GetPlace() int32 {
@@ -877,14 +1335,16 @@ type Reply struct {
 	Message int64  `protobuf:"varint,1,opt,name=message,proto3" json:"message,omitempty"`
 	Value   []byte `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	// If set, the flow rejects the message with this reason. If no call has received it, it leaves the mailbox.
-	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	// How many calls the flow had when it replied. 0: not known. Needs FlowState.keeps_notes.
+	Calls         int32 `protobuf:"varint,4,opt,name=calls,proto3" json:"calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[6]
+	mi := &file_heddle_v1_flow_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -896,7 +1356,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[6]
+	mi := &file_heddle_v1_flow_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -909,7 +1369,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{6}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Reply) GetMessage() int64 {
@@ -933,6 +1393,13 @@ func (x *Reply) GetError() string {
 	return ""
 }
 
+func (x *Reply) GetCalls() int32 {
+	if x != nil {
+		return x.Calls
+	}
+	return 0
+}
+
 type Places struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Places        []int32                `protobuf:"varint,1,rep,packed,name=places,proto3" json:"places,omitempty"`
@@ -942,7 +1409,7 @@ type Places struct {
 
 func (x *Places) Reset() {
 	*x = Places{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[7]
+	mi := &file_heddle_v1_flow_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1421,7 @@ func (x *Places) String() string {
 func (*Places) ProtoMessage() {}
 
 func (x *Places) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[7]
+	mi := &file_heddle_v1_flow_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1434,7 @@ func (x *Places) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Places.ProtoReflect.Descriptor instead.
 func (*Places) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{7}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Places) GetPlaces() []int32 {
@@ -994,7 +1461,7 @@ type Awaited struct {
 
 func (x *Awaited) Reset() {
 	*x = Awaited{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[8]
+	mi := &file_heddle_v1_flow_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1006,7 +1473,7 @@ func (x *Awaited) String() string {
 func (*Awaited) ProtoMessage() {}
 
 func (x *Awaited) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[8]
+	mi := &file_heddle_v1_flow_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1019,7 +1486,7 @@ func (x *Awaited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Awaited.ProtoReflect.Descriptor instead.
 func (*Awaited) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{8}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Awaited) GetNodes() []int32 {
@@ -1054,7 +1521,7 @@ var File_heddle_v1_flow_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\n" +
-	"\x14heddle/v1/flow.proto\x12\theddle.v1\x1a\x16heddle/v1/common.proto\"\xff\x05\n" +
+	"\x14heddle/v1/flow.proto\x12\theddle.v1\x1a\x16heddle/v1/common.proto\"\xcd\x06\n" +
 	"\x04Call\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12'\n" +
@@ -1080,23 +1547,49 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06winner\x18\x15 \x01(\tR\x06winner\x12\x14\n" +
 	"\x05after\x18\x16 \x03(\x05R\x05after\x12\x18\n" +
 	"\aawaited\x18\x1b \x01(\bR\aawaited\x12\x1a\n" +
-	"\bunfilled\x18\x1c \x01(\bR\bunfilled\x12\x12\n" +
+	"\bunfilled\x18\x1c \x01(\bR\bunfilled\x12*\n" +
+	"\x05notes\x18\x1d \x01(\v2\x14.heddle.v1.CallNotesR\x05notes\x12\x12\n" +
 	"\x04args\x18\x17 \x01(\fR\x04args\x12)\n" +
 	"\x10cancel_requested\x18\x18 \x01(\bR\x0fcancelRequested\x12)\n" +
 	"\x06counts\x18\x19 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12/\n" +
-	"\amembers\x18\x1a \x03(\v2\x15.heddle.v1.CallMemberR\amembers\"|\n" +
+	"\amembers\x18\x1a \x03(\v2\x15.heddle.v1.CallMemberR\amembers\x12 \n" +
+	"\fmay_have_run\x18\x1e \x01(\bR\n" +
+	"mayHaveRun\"\xf2\x01\n" +
+	"\tCallNotes\x12\x12\n" +
+	"\x04late\x18\x01 \x01(\bR\x04late\x12\x1b\n" +
+	"\ttimed_out\x18\x02 \x01(\bR\btimedOut\x12(\n" +
+	"\x04args\x18\x03 \x01(\v2\x14.heddle.v1.FieldGapsR\x04args\x12.\n" +
+	"\amessage\x18\x04 \x01(\v2\x14.heddle.v1.FieldGapsR\amessage\x12,\n" +
+	"\aundoing\x18\x05 \x01(\v2\x12.heddle.v1.UndoingR\aundoing\x12,\n" +
+	"\x12after_lost_attempt\x18\x06 \x01(\bR\x10afterLostAttempt\"V\n" +
+	"\tFieldGaps\x12\x14\n" +
+	"\x05extra\x18\x01 \x03(\tR\x05extra\x12\x18\n" +
+	"\amissing\x18\x02 \x03(\tR\amissing\x12\x19\n" +
+	"\btoo_many\x18\x03 \x01(\bR\atooMany\";\n" +
+	"\x05Undos\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x05R\x05count\x12\x1c\n" +
+	"\tpositions\x18\x02 \x03(\x05R\tpositions\"\x8e\x01\n" +
+	"\aUndoing\x12\x1c\n" +
+	"\tfunctions\x18\x01 \x01(\x05R\tfunctions\x12\x1f\n" +
+	"\vcode_failed\x18\x02 \x01(\bR\n" +
+	"codeFailed\x12\x14\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\x12\x16\n" +
+	"\x06waived\x18\x04 \x01(\bR\x06waived\x12\x16\n" +
+	"\x06failed\x18\x05 \x01(\bR\x06failed\"\x9e\x01\n" +
 	"\n" +
 	"CallMember\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x12.heddle.v1.OutcomeR\aoutcome\x12\x12\n" +
 	"\x04args\x18\x02 \x01(\fR\x04args\x12\x16\n" +
 	"\x06result\x18\x03 \x01(\fR\x06result\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"y\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12 \n" +
+	"\fmay_have_run\x18\x05 \x01(\bR\n" +
+	"mayHaveRun\"y\n" +
 	"\x04Mail\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x17\n" +
 	"\asent_us\x18\x04 \x01(\x03R\x06sentUs\x12\x12\n" +
-	"\x04more\x18\x05 \x01(\bR\x04more\"\xf9\x02\n" +
+	"\x04more\x18\x05 \x01(\bR\x04more\"\xae\x04\n" +
 	"\tFlowState\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12\x15\n" +
 	"\x06now_us\x18\x02 \x01(\x03R\x05nowUs\x12\x12\n" +
@@ -1111,8 +1604,15 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	" \x01(\fR\fpublishedSum\x12\x1c\n" +
 	"\tunreached\x18\v \x03(\x05R\tunreached\x12\x19\n" +
 	"\bmax_body\x18\f \x01(\x05R\amaxBody\x12\x19\n" +
-	"\x05again\x18\r \x01(\fH\x00R\x05again\x88\x01\x01B\b\n" +
-	"\x06_again\"\x8d\x03\n" +
+	"\x05again\x18\r \x01(\fH\x00R\x05again\x88\x01\x01\x12\x1f\n" +
+	"\vkeeps_notes\x18\x0e \x01(\bR\n" +
+	"keepsNotes\x12&\n" +
+	"\x05undos\x18\x0f \x01(\v2\x10.heddle.v1.UndosR\x05undos\x12\x16\n" +
+	"\x06waived\x18\x10 \x01(\bR\x06waived\x12\x1a\n" +
+	"\brejected\x18\x11 \x03(\x05R\brejected\x12\x18\n" +
+	"\aunbound\x18\x12 \x03(\x05R\aunbound\x12\x1c\n" +
+	"\tcontinued\x18\x13 \x01(\bR\tcontinuedB\b\n" +
+	"\x06_again\"\xe3\x03\n" +
 	"\x05Round\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12%\n" +
 	"\x05calls\x18\x02 \x03(\v2\x0f.heddle.v1.CallR\x05calls\x12*\n" +
@@ -1124,7 +1624,9 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\bstopping\x18\b \x01(\bR\bstopping\x12,\n" +
 	"\aawaited\x18\t \x01(\v2\x12.heddle.v1.AwaitedR\aawaited\x12\x19\n" +
 	"\x05again\x18\n" +
-	" \x01(\fH\x01R\x05again\x88\x01\x01B\f\n" +
+	" \x01(\fH\x01R\x05again\x88\x01\x01\x12&\n" +
+	"\x05undos\x18\v \x01(\v2\x10.heddle.v1.UndosR\x05undos\x12,\n" +
+	"\aundoing\x18\f \x01(\v2\x12.heddle.v1.UndoingR\aundoingB\f\n" +
 	"\n" +
 	"_publishedB\b\n" +
 	"\x06_again\"k\n" +
@@ -1132,18 +1634,19 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12&\n" +
 	"\x05graph\x18\x02 \x01(\v2\x10.heddle.v1.GraphR\x05graph\x12\x17\n" +
 	"\x04into\x18\x03 \x01(\x05H\x00R\x04into\x88\x01\x01B\a\n" +
-	"\x05_into\"M\n" +
+	"\x05_into\"c\n" +
 	"\x05Reply\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\x03R\amessage\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\" \n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x12\x14\n" +
+	"\x05calls\x18\x04 \x01(\x05R\x05calls\" \n" +
 	"\x06Places\x12\x16\n" +
 	"\x06places\x18\x01 \x03(\x05R\x06places\"l\n" +
 	"\aAwaited\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\x12\x16\n" +
 	"\x06places\x18\x02 \x03(\x05R\x06places\x12\x18\n" +
 	"\asignals\x18\x03 \x03(\tR\asignals\x12\x19\n" +
-	"\buntil_us\x18\x04 \x01(\x03R\auntilUs*\xe3\x01\n" +
+	"\buntil_us\x18\x04 \x01(\x03R\auntilUs*\xf8\x01\n" +
 	"\bCallType\x12\x19\n" +
 	"\x15CALL_TYPE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fCALL_TYPE_CHILD\x10\x01\x12\x11\n" +
@@ -1154,7 +1657,15 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x0fCALL_TYPE_SLEEP\x10\x06\x12\x15\n" +
 	"\x11CALL_TYPE_RECEIVE\x10\a\x12\x13\n" +
 	"\x0fCALL_TYPE_FIRST\x10\b\x12\x12\n" +
-	"\x0eCALL_TYPE_UNDO\x10\tB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"\x0eCALL_TYPE_UNDO\x10\t\x12\x13\n" +
+	"\x0fCALL_TYPE_SINCE\x10\n" +
+	"*k\n" +
+	"\x04Mark\x12\x14\n" +
+	"\x10MARK_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vMARK_UNDONE\x10\x01\x12\x14\n" +
+	"\x10MARK_UNDO_FAILED\x10\x02\x12\x15\n" +
+	"\x11MARK_UNDO_SKIPPED\x10\x03\x12\x0f\n" +
+	"\vMARK_UNSURE\x10\x04B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_flow_proto_rawDescOnce sync.Once
@@ -1168,42 +1679,54 @@ func file_heddle_v1_flow_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_flow_proto_rawDescData
 }
 
-var file_heddle_v1_flow_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_heddle_v1_flow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_heddle_v1_flow_proto_goTypes = []any{
 	(CallType)(0),      // 0: heddle.v1.CallType
-	(*Call)(nil),       // 1: heddle.v1.Call
-	(*CallMember)(nil), // 2: heddle.v1.CallMember
-	(*Mail)(nil),       // 3: heddle.v1.Mail
-	(*FlowState)(nil),  // 4: heddle.v1.FlowState
-	(*Round)(nil),      // 5: heddle.v1.Round
-	(*CallNodes)(nil),  // 6: heddle.v1.CallNodes
-	(*Reply)(nil),      // 7: heddle.v1.Reply
-	(*Places)(nil),     // 8: heddle.v1.Places
-	(*Awaited)(nil),    // 9: heddle.v1.Awaited
-	(Outcome)(0),       // 10: heddle.v1.Outcome
-	(*Counts)(nil),     // 11: heddle.v1.Counts
-	(*Graph)(nil),      // 12: heddle.v1.Graph
+	(Mark)(0),          // 1: heddle.v1.Mark
+	(*Call)(nil),       // 2: heddle.v1.Call
+	(*CallNotes)(nil),  // 3: heddle.v1.CallNotes
+	(*FieldGaps)(nil),  // 4: heddle.v1.FieldGaps
+	(*Undos)(nil),      // 5: heddle.v1.Undos
+	(*Undoing)(nil),    // 6: heddle.v1.Undoing
+	(*CallMember)(nil), // 7: heddle.v1.CallMember
+	(*Mail)(nil),       // 8: heddle.v1.Mail
+	(*FlowState)(nil),  // 9: heddle.v1.FlowState
+	(*Round)(nil),      // 10: heddle.v1.Round
+	(*CallNodes)(nil),  // 11: heddle.v1.CallNodes
+	(*Reply)(nil),      // 12: heddle.v1.Reply
+	(*Places)(nil),     // 13: heddle.v1.Places
+	(*Awaited)(nil),    // 14: heddle.v1.Awaited
+	(Outcome)(0),       // 15: heddle.v1.Outcome
+	(*Counts)(nil),     // 16: heddle.v1.Counts
+	(*Graph)(nil),      // 17: heddle.v1.Graph
 }
 var file_heddle_v1_flow_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Call.type:type_name -> heddle.v1.CallType
-	10, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
-	11, // 2: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
-	2,  // 3: heddle.v1.Call.members:type_name -> heddle.v1.CallMember
-	10, // 4: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
-	1,  // 5: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
-	3,  // 6: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
-	1,  // 7: heddle.v1.Round.calls:type_name -> heddle.v1.Call
-	6,  // 8: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
-	7,  // 9: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
-	8,  // 10: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
-	9,  // 11: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
-	12, // 12: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	15, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
+	3,  // 2: heddle.v1.Call.notes:type_name -> heddle.v1.CallNotes
+	16, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
+	7,  // 4: heddle.v1.Call.members:type_name -> heddle.v1.CallMember
+	4,  // 5: heddle.v1.CallNotes.args:type_name -> heddle.v1.FieldGaps
+	4,  // 6: heddle.v1.CallNotes.message:type_name -> heddle.v1.FieldGaps
+	6,  // 7: heddle.v1.CallNotes.undoing:type_name -> heddle.v1.Undoing
+	15, // 8: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
+	2,  // 9: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
+	8,  // 10: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
+	5,  // 11: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
+	2,  // 12: heddle.v1.Round.calls:type_name -> heddle.v1.Call
+	11, // 13: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
+	12, // 14: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
+	13, // 15: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
+	14, // 16: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
+	5,  // 17: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
+	6,  // 18: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
+	17, // 19: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_proto_init() }
@@ -1212,16 +1735,16 @@ func file_heddle_v1_flow_proto_init() {
 		return
 	}
 	file_heddle_v1_common_proto_init()
-	file_heddle_v1_flow_proto_msgTypes[3].OneofWrappers = []any{}
-	file_heddle_v1_flow_proto_msgTypes[4].OneofWrappers = []any{}
-	file_heddle_v1_flow_proto_msgTypes[5].OneofWrappers = []any{}
+	file_heddle_v1_flow_proto_msgTypes[7].OneofWrappers = []any{}
+	file_heddle_v1_flow_proto_msgTypes[8].OneofWrappers = []any{}
+	file_heddle_v1_flow_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_flow_proto_rawDesc), len(file_heddle_v1_flow_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   9,
+			NumEnums:      2,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -445,6 +445,7 @@ type PollResponse struct {
 	// For flows that need not call ReadCalls: as in FlowState.
 	NowUs         int64 `protobuf:"varint,3,opt,name=now_us,json=nowUs,proto3" json:"now_us,omitempty"`
 	MaxBody       int32 `protobuf:"varint,4,opt,name=max_body,json=maxBody,proto3" json:"max_body,omitempty"`
+	KeepsNotes    bool  `protobuf:"varint,5,opt,name=keeps_notes,json=keepsNotes,proto3" json:"keeps_notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -505,6 +506,13 @@ func (x *PollResponse) GetMaxBody() int32 {
 		return x.MaxBody
 	}
 	return 0
+}
+
+func (x *PollResponse) GetKeepsNotes() bool {
+	if x != nil {
+		return x.KeepsNotes
+	}
+	return false
 }
 
 // Lease is a granted job.
@@ -731,7 +739,12 @@ type AttemptReport struct {
 	// committed, the job ends with the result from there, whatever this report says.
 	Done bool `protobuf:"varint,13,opt,name=done,proto3" json:"done,omitempty"`
 	// What the round of a flow stores with its end. Without it, a failure never ends a flow.
-	Round         *Round `protobuf:"bytes,14,opt,name=round,proto3" json:"round,omitempty"`
+	Round *Round `protobuf:"bytes,14,opt,name=round,proto3" json:"round,omitempty"`
+	// Work was under way, and nobody knows how it ended: the handler had not returned when its worker
+	// stopped, or the answer of a flow's step was not stored.
+	CutOff bool `protobuf:"varint,15,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	// With a failure of a flow that has no round: how many undo functions the function had registered.
+	Undos         *int32 `protobuf:"varint,16,opt,name=undos,proto3,oneof" json:"undos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -862,6 +875,20 @@ func (x *AttemptReport) GetRound() *Round {
 		return x.Round
 	}
 	return nil
+}
+
+func (x *AttemptReport) GetCutOff() bool {
+	if x != nil {
+		return x.CutOff
+	}
+	return false
+}
+
+func (x *AttemptReport) GetUndos() int32 {
+	if x != nil && x.Undos != nil {
+		return *x.Undos
+	}
+	return 0
 }
 
 type ReportRequest struct {
@@ -1773,7 +1800,9 @@ type ReadCallsRequest struct {
 	// The place of the first call to return.
 	From int32 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
 	// Return only the path of the flow.
-	Path          bool `protobuf:"varint,4,opt,name=path,proto3" json:"path,omitempty"`
+	Path bool `protobuf:"varint,4,opt,name=path,proto3" json:"path,omitempty"`
+	// The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one.
+	KnowsSince    bool `protobuf:"varint,5,opt,name=knows_since,json=knowsSince,proto3" json:"knows_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1832,6 +1861,13 @@ func (x *ReadCallsRequest) GetFrom() int32 {
 func (x *ReadCallsRequest) GetPath() bool {
 	if x != nil {
 		return x.Path
+	}
+	return false
+}
+
+func (x *ReadCallsRequest) GetKnowsSince() bool {
+	if x != nil {
+		return x.KnowsSince
 	}
 	return false
 }
@@ -2671,12 +2707,14 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\bmax_jobs\x18\x03 \x01(\x05R\amaxJobs\x12.\n" +
 	"\x06queues\x18\x04 \x03(\v2\x16.heddle.v1.QueueWeightR\x06queues\x12\x14\n" +
 	"\x05kinds\x18\x05 \x03(\tR\x05kinds\x12-\n" +
-	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\x80\x01\n" +
+	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xa1\x01\n" +
 	"\fPollResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12(\n" +
 	"\x06leases\x18\x02 \x03(\v2\x10.heddle.v1.LeaseR\x06leases\x12\x15\n" +
 	"\x06now_us\x18\x03 \x01(\x03R\x05nowUs\x12\x19\n" +
-	"\bmax_body\x18\x04 \x01(\x05R\amaxBody\"\x99\x04\n" +
+	"\bmax_body\x18\x04 \x01(\x05R\amaxBody\x12\x1f\n" +
+	"\vkeeps_notes\x18\x05 \x01(\bR\n" +
+	"keepsNotes\"\x99\x04\n" +
 	"\x05Lease\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -2700,7 +2738,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\trun_at_us\x18\x12 \x01(\x03R\arunAtUs\x12\x12\n" +
 	"\x04uses\x18\x13 \x03(\tR\x04uses\x12\x12\n" +
 	"\x04flow\x18\x14 \x01(\bR\x04flow\x12\x14\n" +
-	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xb3\x03\n" +
+	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xf1\x03\n" +
 	"\rAttemptReport\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -2718,7 +2756,10 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\tthrottled\x18\v \x01(\tR\tthrottled\x12\x14\n" +
 	"\x05steps\x18\f \x01(\bR\x05steps\x12\x12\n" +
 	"\x04done\x18\r \x01(\bR\x04done\x12&\n" +
-	"\x05round\x18\x0e \x01(\v2\x10.heddle.v1.RoundR\x05round\"]\n" +
+	"\x05round\x18\x0e \x01(\v2\x10.heddle.v1.RoundR\x05round\x12\x17\n" +
+	"\acut_off\x18\x0f \x01(\bR\x06cutOff\x12\x19\n" +
+	"\x05undos\x18\x10 \x01(\x05H\x00R\x05undos\x88\x01\x01B\b\n" +
+	"\x06_undos\"]\n" +
 	"\rReportRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x122\n" +
 	"\areports\x18\x02 \x03(\v2\x18.heddle.v1.AttemptReportR\areports\"\x94\x01\n" +
@@ -2778,12 +2819,14 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\aearlier\x18\x03 \x03(\v2\x16.heddle.v1.EarlierStepR\aearlier\"9\n" +
 	"\vEarlierStep\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x05R\x04step\x12\x16\n" +
-	"\x06result\x18\x02 \x01(\fR\x06result\"\x80\x01\n" +
+	"\x06result\x18\x02 \x01(\fR\x06result\"\xa1\x01\n" +
 	"\x10ReadCallsRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
 	"\x05lease\x18\x02 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x05R\x04from\x12\x12\n" +
-	"\x04path\x18\x04 \x01(\bR\x04path\"a\n" +
+	"\x04path\x18\x04 \x01(\bR\x04path\x12\x1f\n" +
+	"\vknows_since\x18\x05 \x01(\bR\n" +
+	"knowsSince\"a\n" +
 	"\x11ReadCallsResponse\x12*\n" +
 	"\x05state\x18\x01 \x01(\v2\x14.heddle.v1.FlowStateR\x05state\x12\x17\n" +
 	"\x04path\x18\x02 \x01(\tH\x00R\x04path\x88\x01\x01B\a\n" +
@@ -3009,6 +3052,7 @@ func file_heddle_v1_worker_proto_init() {
 	}
 	file_heddle_v1_common_proto_init()
 	file_heddle_v1_flow_proto_init()
+	file_heddle_v1_worker_proto_msgTypes[6].OneofWrappers = []any{}
 	file_heddle_v1_worker_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1845,7 +1845,10 @@ export interface PeerServiceDescribeResponse {
   status?: ClusterServiceStatusResponse;
 }
 
-export type CallType = "CALL_TYPE_UNSPECIFIED" | "CALL_TYPE_CHILD" | "CALL_TYPE_MAP" | "CALL_TYPE_BATCH" | "CALL_TYPE_APPROVAL" | "CALL_TYPE_STEP" | "CALL_TYPE_SLEEP" | "CALL_TYPE_RECEIVE" | "CALL_TYPE_FIRST" | "CALL_TYPE_UNDO";
+export type CallType = "CALL_TYPE_UNSPECIFIED" | "CALL_TYPE_CHILD" | "CALL_TYPE_MAP" | "CALL_TYPE_BATCH" | "CALL_TYPE_APPROVAL" | "CALL_TYPE_STEP" | "CALL_TYPE_SLEEP" | "CALL_TYPE_RECEIVE" | "CALL_TYPE_FIRST" | "CALL_TYPE_UNDO" | "CALL_TYPE_SINCE";
+
+/** Mark says what became of the work of a flow that has ended without success. */
+export type Mark = "MARK_UNSPECIFIED" | "MARK_UNDONE" | "MARK_UNDO_FAILED" | "MARK_UNDO_SKIPPED" | "MARK_UNSURE";
 
 /** Call is one thing that a flow has asked for. */
 export interface Call {
@@ -1898,6 +1901,8 @@ export interface Call {
   awaited?: boolean;
   /** The jobs of the batch could not be made. The call has its own answer, not that of its node. */
   unfilled?: boolean;
+  /** Unset in a Round: as before. Needs FlowState.keeps_notes. */
+  notes?: CallNotes;
   /** The engine fills in the rest when it reads a call with a node. */
   args?: Bytes;
   cancelRequested?: boolean;
@@ -1905,6 +1910,65 @@ export interface Call {
   counts?: Counts;
   /** The jobs of a map that has ended. */
   members?: CallMember[];
+  /**
+   * The call has not succeeded, but its work may have been done: the last attempt was lost or timed out,
+   * or the child is a flow that may have left work behind.
+   */
+  mayHaveRun?: boolean;
+}
+
+/**
+ * CallNotes is what a call says about the round that made it. The engine stores it apart from the
+ * call, because workers that do not know these fields erase them when they write the call.
+ */
+export interface CallNotes {
+  /** The call was made while stored calls lay ahead, so a release has added it behind the flow's place. */
+  late?: boolean;
+  /** The last attempt of the step has timed out. */
+  timedOut?: boolean;
+  /** Only in the first call: how the flow's arguments differed from their type when they were first read. */
+  args?: FieldGaps;
+  /** The same for the message of a receive. */
+  message?: FieldGaps;
+  /** Only in the call that begins the undoing. */
+  undoing?: Undoing;
+  /** Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated. */
+  afterLostAttempt?: boolean;
+}
+
+/** FieldGaps lists the fields in which a JSON value and the type that reads it differ, by their paths. */
+export interface FieldGaps {
+  /** Values that the type has no field for. */
+  extra?: string[];
+  /** Fields that get no value. */
+  missing?: string[];
+  /** There are too many to list, so later reads are not checked. */
+  tooMany?: boolean;
+}
+
+/** Undos describes the undo functions that the rounds of a flow have registered. */
+export interface Undos {
+  /** The most that any round has registered. */
+  count?: number;
+  /**
+   * Where rounds have registered them: for each, 1 plus the place of the last call before it that is not
+   * late, or 0 if there is none. In rising order.
+   */
+  positions?: number[];
+}
+
+/** Undoing is what a round knows about the undo functions of a flow that does not succeed. */
+export interface Undoing {
+  /** How many there are to run. */
+  functions?: number;
+  /** The function was stopped where its code fails. */
+  codeFailed?: boolean;
+  /** An earlier round has registered an undo function where this one has not. */
+  moved?: boolean;
+  /** Some that the flow owes do not run, because somebody has waived them. */
+  waived?: boolean;
+  /** One has returned an error. */
+  failed?: boolean;
 }
 
 export interface CallMember {
@@ -1912,6 +1976,8 @@ export interface CallMember {
   args?: Bytes;
   result?: Bytes;
   error?: string;
+  /** As in Call. */
+  mayHaveRun?: boolean;
 }
 
 /** Mail is a message in the mailbox of a flow that the flow has not received. */
@@ -1951,6 +2017,17 @@ export interface FlowState {
   maxBody?: number;
   /** If set, these count in place of the job's arguments: the flow has begun anew in its place. */
   again?: Bytes;
+  /** All engines that may lead know the fields that say so. Until then, an engine refuses a round that has one. */
+  keepsNotes?: boolean;
+  undos?: Undos;
+  /** Somebody has allowed the flow to end without the undo functions that its code no longer registers. */
+  waived?: boolean;
+  /** The places of the receives whose messages the flow has rejected. It has to reject them again. */
+  rejected?: number[];
+  /** The places of the receives whose replies no longer bind the flow, because it was retried from a call before the reply. */
+  unbound?: number[];
+  /** The flow's arguments come from Again. */
+  continued?: boolean;
 }
 
 /**
@@ -1979,6 +2056,10 @@ export interface Round {
   awaited?: Awaited;
   /** With ENDING_SUCCEEDED: the flow begins anew, with these arguments. */
   again?: Bytes;
+  /** Unset: as before. Needs FlowState.keeps_notes. */
+  undos?: Undos;
+  /** With a report that ends the flow without success. Needs FlowState.keeps_notes. */
+  undoing?: Undoing;
 }
 
 /** CallNodes adds the node of a call, or more jobs to its batch. */
@@ -2000,6 +2081,8 @@ export interface Reply {
   value?: Bytes;
   /** If set, the flow rejects the message with this reason. If no call has received it, it leaves the mailbox. */
   error?: string;
+  /** How many calls the flow had when it replied. 0: not known. Needs FlowState.keeps_notes. */
+  calls?: number;
 }
 
 export interface Places {
@@ -2641,6 +2724,7 @@ export interface PollResponse {
   /** For flows that need not call ReadCalls: as in FlowState. */
   nowUs?: Int64;
   maxBody?: number;
+  keepsNotes?: boolean;
 }
 
 /** Lease is a granted job. */
@@ -2711,6 +2795,13 @@ export interface AttemptReport {
   done?: boolean;
   /** What the round of a flow stores with its end. Without it, a failure never ends a flow. */
   round?: Round;
+  /**
+   * Work was under way, and nobody knows how it ended: the handler had not returned when its worker
+   * stopped, or the answer of a flow's step was not stored.
+   */
+  cutOff?: boolean;
+  /** With a failure of a flow that has no round: how many undo functions the function had registered. */
+  undos?: number;
 }
 
 export interface ReportRequest {
@@ -2839,6 +2930,8 @@ export interface ReadCallsRequest {
   from?: number;
   /** Return only the path of the flow. */
   path?: boolean;
+  /** The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one. */
+  knowsSince?: boolean;
 }
 
 export interface ReadCallsResponse {

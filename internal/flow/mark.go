@@ -1,0 +1,160 @@
+package flow
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// UndoFailedText joins the error of a flow and that of its undo function. It is all that workers without
+// notes say about such a failure.
+const UndoFailedText = "; undoing the work has failed too: "
+
+// Remains is what is known of a flow that has ended without success.
+type Remains struct {
+	// Calls are its stored calls, with their notes. Of a call with a node, only MayHaveRun comes from the node.
+	Calls []*heddlev1.Call
+	// Unreached are the places of the calls that its last round did not make.
+	Unreached []int32
+	// Undos is the most undo functions that its rounds have stored, and UndosSeen the most that a round had
+	// registered when it failed.
+	Undos, UndosSeen int32
+	// CutOff is true if its last attempt was lost, and it has not got further since.
+	CutOff bool
+
+	// ByFunction is true if a round has ended the flow. Otherwise it was forced, or it ended before it had begun.
+	ByFunction bool
+	// Undoing is what that round said. It is nil if the worker takes no notes.
+	Undoing *heddlev1.Undoing
+	// Error is the text with which the flow has ended.
+	Error string
+}
+
+// Verdict is the mark of a flow's end.
+type Verdict struct {
+	Mark heddlev1.Mark
+	// Reason says why, in words for people. It quotes no arguments or results.
+	Reason string
+	// Problem is true if somebody has to look at the flow.
+	Problem bool
+}
+
+// Verdict returns what has become of the flow's work. The first case that applies wins.
+func (r *Remains) Verdict() Verdict {
+	start := r.startOfUndoing()
+	hasUndos := start != nil || r.Undos > 0 || r.UndosSeen > 0
+	switch {
+	case r.Undoing.GetFailed(), r.Undoing == nil && start != nil && strings.Contains(r.Error, UndoFailedText):
+		return Verdict{heddlev1.Mark_MARK_UNDO_FAILED, "an undo function has returned an error", true}
+	case !r.ByFunction && hasUndos:
+		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "it was ended by force before its undo functions had finished", true}
+	case r.Undoing.GetWaived(), start.GetNotes().GetUndoing().GetWaived():
+		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "somebody has waived undo functions that its code no longer registers", true}
+	case start == nil && r.Undos > 0:
+		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "a worker with an older SDK has ended it without its undo functions", true}
+	}
+	doubts := r.doubts(start)
+	if i := slices.IndexFunc(doubts, func(d doubt) bool { return hasUndos || d.aboutLastWork }); i >= 0 {
+		return Verdict{heddlev1.Mark_MARK_UNSURE, doubts[i].reason, true}
+	}
+	switch {
+	case len(doubts) > 0:
+		return Verdict{heddlev1.Mark_MARK_UNSURE, doubts[0].reason, false}
+	case start != nil:
+		return Verdict{Mark: heddlev1.Mark_MARK_UNDONE}
+	}
+	return Verdict{}
+}
+
+// doubt is a reason why the undo functions of a flow may not cover its work.
+type doubt struct {
+	reason string
+	// aboutLastWork is true if the function has not gone on after that work, so it may have been about to register an undo function.
+	aboutLastWork bool
+}
+
+// doubts lists all of them. start is the call that begins the undoing, or nil.
+func (r *Remains) doubts(start *heddlev1.Call) []doubt {
+	var all []doubt
+	if start == nil && r.CutOff || start.GetNotes().GetAfterLostAttempt() {
+		all = append(all, doubt{"an attempt was lost, so a step may have run whose answer is not stored", true})
+	}
+	lastWork := r.lastWork()
+	unreached := make(map[int32]bool, len(r.Unreached))
+	for _, place := range r.Unreached {
+		unreached[place] = true
+	}
+	for _, c := range r.Calls {
+		switch {
+		case !IsWork(c.GetType()):
+		case c.GetMayHaveRun(), c.GetNotes().GetTimedOut():
+			all = append(all, doubt{fmt.Sprintf("the last attempt of %q was lost or timed out, so it may have run", c.GetName()), lastWork[c.GetPlace()]})
+		case r.ByFunction && unreached[c.GetPlace()]:
+			all = append(all, doubt{fmt.Sprintf("its last round did not reach %q", c.GetName()), lastWork[c.GetPlace()]})
+		}
+	}
+	atStart := start.GetNotes().GetUndoing()
+	if r.Undoing.GetCodeFailed() || atStart.GetCodeFailed() {
+		all = append(all, doubt{"it was stopped where its code fails", len(lastWork) > 0})
+	}
+	if r.Undoing.GetMoved() || atStart.GetMoved() || r.UndosSeen > r.Undos {
+		all = append(all, doubt{"an earlier round registered an undo function that the last one did not register in that place", true})
+	}
+	if r.ByFunction && r.Undos > 0 && (r.Undoing == nil || atStart == nil) {
+		all = append(all, doubt{"a worker with an older SDK has run its undo functions, and has not counted them", true})
+	}
+	if !r.ByFunction && r.lastCallLacksNotes() && slices.ContainsFunc(r.Calls, func(c *heddlev1.Call) bool { return IsWork(c.GetType()) }) {
+		all = append(all, doubt{"it was ended by force, and its worker's SDK does not say whether it had undo functions", true})
+	}
+	return all
+}
+
+// startOfUndoing returns the call that begins the undoing, or nil.
+func (r *Remains) startOfUndoing() *heddlev1.Call {
+	for _, c := range r.Calls {
+		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
+			return c
+		}
+	}
+	return nil
+}
+
+func (r *Remains) lastCallLacksNotes() bool {
+	return len(r.Calls) > 0 && r.Calls[len(r.Calls)-1].GetNotes() == nil
+}
+
+// lastWork returns the places of the steps and children after which the function has not gone on. It goes on
+// with a step, with a wait, or with a call that follows from their answer.
+func (r *Remains) lastWork() map[int32]bool {
+	last := map[int32]bool{}
+	for _, c := range r.Calls {
+		if c.GetNotes().GetLate() || c.GetType() == heddlev1.CallType_CALL_TYPE_SINCE {
+			continue
+		}
+		if !HasNode(c.GetType()) {
+			clear(last)
+		}
+		for _, place := range c.GetAfter() {
+			delete(last, place)
+		}
+		if IsWork(c.GetType()) {
+			last[c.GetPlace()] = true
+		}
+	}
+	return last
+}
+
+// IsWork reports whether calls of a type can change the world: steps, children and batches, but not waits.
+func IsWork(t heddlev1.CallType) bool {
+	return t == heddlev1.CallType_CALL_TYPE_STEP || HasNode(t) && t != heddlev1.CallType_CALL_TYPE_APPROVAL
+}
+
+// MarkText returns a mark as people read it, such as "undo failed". It is empty for no mark.
+func MarkText(m heddlev1.Mark) string {
+	if m == heddlev1.Mark_MARK_UNSPECIFIED {
+		return ""
+	}
+	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(m.String(), "MARK_")), "_", " ")
+}
