@@ -44,6 +44,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
+	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // ErrStopped is returned by calls that fail because the engine is stopping.
@@ -215,6 +216,9 @@ func (e *Engine) start(ctx context.Context) error {
 		},
 		Refusals: e.rules.Refusals,
 	})
+	if e.cfg.features != nil {
+		e.store.Abilities = e.cfg.features[fsm.Abilities]
+	}
 	facts := e.cluster.Open(e.pg, e.store, e.rules)
 	e.newNode = func(c raftsched.Config) (*raftsched.Node, error) { return raftsched.New(c, facts, e.completer) }
 	first, err := e.newNode(e.nodeConfig())
@@ -244,7 +248,7 @@ func (e *Engine) start(ctx context.Context) error {
 	e.work = lead.New(lead.Config{
 		Store: e.store, Views: e.views, Schedules: schedule.New(e.store, e.cfg.limits(), e.pg), Fired: e.meters.fired, Rules: e.rules, Waits: waits.New(e.store, e.pg), Node: node, Completer: e.completer, Watchers: e.watchers, Workers: e.scheduler(),
 		Reign: e.cluster.Reign, Now: e.clock.now, Limits: e.cfg.limits(), Retention: e.cfg.Retention, Problems: teller,
-		Leadership: e.cluster.Leadership(), Tell: e.cluster.Peers().Hint, Replace: e.cluster.Peers().Replace, Logger: e.log,
+		Leadership: e.cluster.Leadership(), Tell: e.cluster.Peers().Hint, Replace: e.cluster.Peers().Replace, Abilities: e.cluster.Abilities(), Logger: e.log,
 	})
 	e.cluster.Enter(node)
 	e.views.ShowLeases(node)
@@ -304,7 +308,7 @@ func (e *Engine) nodeConfig() raftsched.Config {
 	} else {
 		c.Timings.Heartbeat, c.Timings.LeaderLease = voteTime, voteTime
 	}
-	c.Features = e.cfg.features
+	c.Features, c.MayLead = e.cfg.features, e.cluster.Abilities().MayLead
 	c.TimeoutOf = func(opts []byte) time.Duration { return retry.Decode(opts).Timeout }
 	c.Untimed = tables.FlagFlow // their timeouts apply to each step
 	c.CancelTold = func(flags int32) bool { return flags&tables.FlagCancelled != 0 }

@@ -38,3 +38,17 @@ SELECT set_config('lock_timeout', @timeout::text, true);
 
 -- name: SetIdleTimeout :exec
 SELECT set_config('idle_in_transaction_session_timeout', @timeout::text, true);
+
+-- The trigger of the fence reads it.
+-- name: TellAbilities :exec
+SELECT set_config('heddle.abilities', @level::text, true);
+
+-- name: AbilitiesInUse :one
+SELECT coalesce((features ->> 'abilities')::int8, 0)::int8 FROM seat WHERE one;
+
+-- The lock on the fence keeps a takeover from passing between the check and the commit. The new beat does the same for
+-- a replica that has looked at the seat before.
+-- name: RaiseAbilities :exec
+UPDATE seat SET features = features || jsonb_build_object('abilities', @level::int8), beat = beat + 1
+ WHERE one AND coalesce((features ->> 'abilities')::int8, 0) < @level::int8
+   AND EXISTS (SELECT FROM fence f WHERE f.cluster_id = @cluster::uuid AND @epoch::int8 IN (0, f.epoch) FOR SHARE);

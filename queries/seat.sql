@@ -9,10 +9,11 @@ RETURNING cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers,
 -- name: TakeSeat :one
 SELECT heddle_take_seat(@name, @term, @beat);
 
--- The youngest replica is the last one that a deploy stops.
+-- The youngest replica is the last one that a deploy stops. One below the level of abilities in use cannot lead.
 -- name: GiveSeat :one
 UPDATE seat SET beat = beat + 1, holder = (
     SELECT r.name FROM replicas r WHERE r.name <> @name::text AND (@heir::text = '' OR r.name = @heir::text) AND r.seen_at > now() - interval '15 s'
+       AND coalesce((r.features ->> 'abilities')::int8, 0) >= coalesce((seat.features ->> 'abilities')::int8, 0)
      ORDER BY r.misses <> '', r.started_at DESC LIMIT 1)
  WHERE one AND term = @term AND holder = @name::text RETURNING coalesce(holder, '')::text AS holder;
 
@@ -43,9 +44,10 @@ VALUES (@name, now() - make_interval(0,0,0,0,0,0,@age::float8), @version, @api, 
 ON CONFLICT (name) DO UPDATE SET seen_at = now(), misses = excluded.misses;
 
 -- name: Replicas :many
-SELECT name, started_at, version, api, addresses, key, features, misses, seen_at > now() - interval '15 s' AS here,
-       extract(epoch FROM now() - seen_at)::float8 AS silent_seconds
-  FROM replicas WHERE seen_at > now() - interval '1 min' ORDER BY started_at, name;
+SELECT name, started_at, version, api, addresses, key, r.features, misses, seen_at > now() - interval '15 s' AS here,
+       extract(epoch FROM now() - seen_at)::float8 AS silent_seconds,
+       (coalesce((r.features ->> 'abilities')::int8, 0) < (SELECT coalesce((s.features ->> 'abilities')::int8, 0) FROM seat s WHERE s.one))::bool AS too_old
+  FROM replicas r WHERE seen_at > now() - interval '1 min' ORDER BY started_at, name;
 
 -- name: ForgetReplicas :exec
 DELETE FROM replicas WHERE name = @name OR seen_at < now() - interval '1 min';

@@ -79,6 +79,9 @@ type Config struct {
 	// Agree is asked before levels of features are raised, if others than the
 	// members may have to read the log. It returns those that may be. Nil: all.
 	Agree func(ctx context.Context, levels map[string]uint64) (map[string]uint64, error)
+	// MayLead returns why the leadership must not be handed to a member. If it is nil,
+	// every voter may get it.
+	MayLead func(fsm.Member) error
 
 	// TimeoutOf reads the timeout of one attempt from a row's options; 0: none.
 	// Nil: no attempt has one. Called from one goroutine at a time.

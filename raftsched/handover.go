@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/heddle-io/heddle/raftsched/fsm"
 	"github.com/heddle-io/heddle/raftsched/internal/transport"
 )
 
@@ -91,7 +92,11 @@ func (n *Node) candidates(to string) (others []raft.Server, err error) {
 		if to != "" && !n.perhaps(s.ID) {
 			return nil, fmt.Errorf("node %q does not answer", to)
 		}
-		if s.Suffrage == raft.Voter && n.perhaps(s.ID) {
+		refusal := n.mayLead(s.ID)
+		if to != "" && refusal != nil {
+			return nil, refusal
+		}
+		if s.Suffrage == raft.Voter && n.perhaps(s.ID) && refusal == nil {
 			others = append(others, s)
 		}
 	}
@@ -102,6 +107,16 @@ func (n *Node) candidates(to string) (others []raft.Server, err error) {
 		return nil, errNoSuccessor
 	}
 	return others, nil
+}
+
+// mayLead returns why the leadership must not be handed to a member, or nil.
+func (n *Node) mayLead(id raft.ServerID) error {
+	if n.cfg.MayLead == nil {
+		return nil
+	}
+	var member fsm.Member
+	n.replica.read(func(s *fsm.State) { member, _ = s.Member(string(id)) })
+	return n.cfg.MayLead(member)
 }
 
 // furthest of servers that answer: the one that has stored most.

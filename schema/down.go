@@ -98,6 +98,9 @@ func down(ctx context.Context, at target, n int, mayLose bool) ([]Migration, err
 				return cmp.Or(err, ErrLoss)
 			}
 		}
+		if err := forgetAbilities(ctx, tx); err != nil {
+			return err
+		}
 		for _, m := range back {
 			if err := run(ctx, tx, m.Down); err != nil {
 				if refused := (*pgconn.PgError)(nil); errors.As(err, &refused) && refused.Hint != "" {
@@ -115,6 +118,13 @@ func down(ctx context.Context, at target, n int, mayLose bool) ([]Migration, err
 		return nil, err
 	}
 	return back, nil
+}
+
+// forgetAbilities lets engines of an earlier release lead again. Whoever leads next stores the level of its cluster.
+func forgetAbilities(ctx context.Context, tx pgx.Tx) error {
+	return run(ctx, tx, `DO $$ BEGIN
+		IF to_regclass('seat') IS NOT NULL THEN UPDATE seat SET features = features - 'abilities'; END IF;
+	END $$`)
 }
 
 // newest returns the last n steps, the last one first.

@@ -81,6 +81,7 @@ type Cluster struct {
 	foreign    foreign
 	stray      stray
 	bearings   bearings
+	abilities  Abilities
 	health     health
 	refused    logthrottle.Log // nodes that were refused: each tries on and on
 }
@@ -102,6 +103,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c.leadership.init(c)
 	c.stray.c = c
+	c.abilities.c = c
 	c.bearings.init(c)
 	c.health.init(c)
 	return c, nil
@@ -118,7 +120,7 @@ func (c *Cluster) Listens(address string) {
 func (c *Cluster) Open(server *pg.Server, s *store.Store, limits *rules.Rules) raftsched.Store {
 	c.pg, c.store = server, s
 	c.foreign.init(c)
-	c.sched = &schedStore{Store: s, Server: server, rules: limits, observe: c.cfg.Observe, foreign: &c.foreign, stray: &c.stray, bearings: &c.bearings}
+	c.sched = &schedStore{Store: s, Server: server, rules: limits, observe: c.cfg.Observe, foreign: &c.foreign, stray: &c.stray, bearings: &c.bearings, abilities: &c.abilities}
 	if c.cfg.Link != nil {
 		c.sched.owner = func() uid.Workflow { return c.node.Cluster() }
 	}
@@ -136,12 +138,13 @@ func (c *Cluster) Enter(node *raftsched.Current) {
 	})
 }
 
-// Run follows who leads, whether this node has the leader's database, and that
-// database's clock, until ctx ends.
+// Run follows who leads, whether this node has the leader's database, that
+// database's clock and the members' abilities, until ctx ends.
 func (c *Cluster) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { c.leadership.run(ctx) })
 	wg.Go(func() { c.bearings.run(ctx) })
+	wg.Go(func() { c.abilities.run(ctx) })
 	if c.cfg.Link == nil { // else the database is where they have found each other
 		wg.Go(func() { c.stray.run(ctx) })
 	}

@@ -23,13 +23,14 @@ import (
 type schedStore struct {
 	*store.Store
 	*pg.Server
-	rules    *rules.Rules
-	observe  func(micros int64)
-	owner    func() uid.Workflow // nil: the cluster that the log names
-	reign    atomic.Pointer[model.Reign]
-	foreign  *foreign
-	stray    *stray
-	bearings *bearings
+	rules     *rules.Rules
+	observe   func(micros int64)
+	owner     func() uid.Workflow // nil: the cluster that the log names
+	reign     atomic.Pointer[model.Reign]
+	foreign   *foreign
+	stray     *stray
+	bearings  *bearings
+	abilities *Abilities
 }
 
 var (
@@ -72,6 +73,9 @@ func (s *schedStore) takeover(ctx context.Context, cluster uid.Workflow, epoch u
 		reign := model.Reign{Epoch: epoch, Timeline: timeline}
 		s.reign.Store(&reign)
 		err = s.bearings.take(ctx, reign)
+		if err == nil {
+			err = s.abilities.Refresh(ctx) // before the first poll
+		}
 	}
 	return floor, err
 }

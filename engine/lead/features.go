@@ -32,13 +32,8 @@ const freeOnFailure = "unique keys that a failure frees"
 // features of this release.
 type features struct {
 	unique, schedules, limits, steps, waits feature
-	// flows is when all members were last seen to run flows. One of an earlier release may join later.
-	flows atomic.Pointer[time.Time]
-}
-
-func (f *features) flowsChecked() bool {
-	at := f.flows.Load()
-	return at != nil && time.Since(*at) < time.Second
+	// flows says that flows are in use, with whatever they may call.
+	flows atomic.Bool
 }
 
 func (f *features) init() {
@@ -63,12 +58,12 @@ func (w *Work) may(ctx context.Context, sub *model.Submission) error {
 		}
 	}
 	if sub.Unique != nil && sub.Unique.FreeOnFailure {
-		if err := w.allCan(freeOnFailure); err != nil {
+		if err := w.allCan(ctx, freeOnFailure); err != nil {
 			return err
 		}
 	}
 	if sub.Tagged {
-		if err := w.mayTag(); err != nil {
+		if err := w.mayTag(ctx); err != nil {
 			return err
 		}
 	}
@@ -101,7 +96,7 @@ func (w *Work) MaySteps(ctx context.Context) error { return w.uses(ctx, &w.featu
 
 func (f *features) newerNodes(nodes []model.NewNode) bool {
 	return !f.limits.used.Load() && slices.ContainsFunc(nodes, limited) || !f.waits.used.Load() && slices.ContainsFunc(nodes, isWait) ||
-		!f.flowsChecked() && slices.ContainsFunc(nodes, isFlow)
+		!f.flows.Load() && slices.ContainsFunc(nodes, isFlow)
 }
 
 // limited: the job has a tenant or names resources.
@@ -111,9 +106,9 @@ func isWait(n model.NewNode) bool { return n.Job != nil && n.Job.Queue == model.
 
 func isFlow(n model.NewNode) bool { return n.Job != nil && n.Job.Flow }
 
-// mayFlows answers nil if all members can run flows, with whatever those may call.
+// mayFlows answers nil if every leader will run flows, with whatever those may call.
 func (w *Work) mayFlows(ctx context.Context) error {
-	if err := w.allHave(fsm.AbilitiesFlows, "flows"); err != nil {
+	if err := w.mayUse(ctx, fsm.AbilitiesFlows, "flows"); err != nil {
 		return err
 	}
 	if err := w.uses(ctx, &w.features.limits); err != nil {
@@ -122,14 +117,13 @@ func (w *Work) mayFlows(ctx context.Context) error {
 	if err := w.uses(ctx, &w.features.waits); err != nil {
 		return err
 	}
-	w.features.flows.Store(new(time.Now()))
+	w.features.flows.Store(true)
 	return nil
 }
 
-// KeepsFlowNotes reports whether workers may send the notes of flows, which an earlier release refuses.
-func (w *Work) KeepsFlowNotes() bool {
-	return w.allHave(fsm.AbilitiesFlowNotes, "the notes of flows") == nil
-}
+// KeepsFlowNotes reports whether workers may send the notes of flows, which an earlier release refuses. It is true once
+// no such release can lead, and does no I/O.
+func (w *Work) KeepsFlowNotes() bool { return w.cfg.Abilities.InUse() >= fsm.AbilitiesFlowNotes }
 
 // uses answers nil if the cluster uses a feature.
 func (w *Work) uses(ctx context.Context, f *feature) error {
@@ -151,13 +145,34 @@ func (w *Work) uses(ctx context.Context, f *feature) error {
 	return nil
 }
 
-// allCan answers nil if no member is of a release that cannot do what, which is stored for whoever leads later.
-func (w *Work) allCan(what string) error { return w.allHave(1, what) }
+// allCan answers nil if no engine that cannot do what will lead. It is for what is stored for whoever leads later.
+func (w *Work) allCan(ctx context.Context, what string) error { return w.mayUse(ctx, 1, what) }
 
-// allHave is allCan for what needs a level of fsm.Abilities.
+// mayUse answers nil once the database refuses leaders below a level of fsm.Abilities.
+func (w *Work) mayUse(ctx context.Context, level uint64, what string) error {
+	abilities := w.cfg.Abilities
+	for until := time.Now().Add(raiseTime); abilities.InUse() < level; {
+		if err := abilities.Refresh(ctx); err != nil {
+			return fmt.Errorf("%w: %w", api.ErrUnavailable, err)
+		}
+		if abilities.InUse() >= level {
+			break
+		}
+		if err := w.allHave(level, what); err != nil {
+			return err
+		}
+		if time.Now().After(until) || !pace.Wait(ctx, nil, 50*time.Millisecond) {
+			return fmt.Errorf("%w: the engines do not use %s yet; try again in a moment", api.ErrUnavailable, what)
+		}
+	}
+	return nil
+}
+
+// allHave answers nil if no member is known to be below a level of fsm.Abilities. One may come later, so work that
+// needs the level asks mayUse.
 func (w *Work) allHave(level uint64, what string) error {
 	for _, m := range w.node.Status().Members {
-		if m.Version != "" && m.Features[fsm.Abilities] < level {
+		if m.Below(level) {
 			return fmt.Errorf("%w: engine %s (version %s) does not support %s; upgrade it", model.ErrRefused, m.ID, m.Version, what)
 		}
 	}

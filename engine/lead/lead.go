@@ -60,6 +60,14 @@ type Workers interface {
 	Serving(queue, kind string) api.Serving
 }
 
+// Abilities is the level of fsm.Abilities below which the database lets no engine lead.
+type Abilities interface {
+	// InUse returns the level as last read. It does no I/O.
+	InUse() uint64
+	// Refresh raises the level if it can, and reads it.
+	Refresh(ctx context.Context) error
+}
+
 // Config of a Work. All fields must be set, but Retention and Problems.
 type Config struct {
 	Store     *store.Store
@@ -75,6 +83,7 @@ type Config struct {
 	Completer *finish.Completer
 	Watchers  *live.Watchers
 	Workers   Workers
+	Abilities Abilities
 	// Reign is the one under which this node may write, if it leads.
 	Reign func() (reign model.Reign, leading bool)
 	// Now is the database's clock, in microseconds since the Unix epoch.

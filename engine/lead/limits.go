@@ -157,22 +157,22 @@ func (w *Work) mayRecur(ctx context.Context, all ...*heddlev1.Schedule) error {
 	limited := func(j *heddlev1.JobSpec) bool { return j.GetTenant() != "" || len(j.GetUses()) > 0 }
 	for _, s := range all {
 		if cron.Newer(s.GetCron()) {
-			if err := w.allCan(fmt.Sprintf("the cron expression %q", s.GetCron())); err != nil {
+			if err := w.allCan(ctx, fmt.Sprintf("the cron expression %q", s.GetCron())); err != nil {
 				return err
 			}
 		}
 		if s.GetRunOnCreate() {
-			if err := w.allHave(fsm.AbilitiesRunOnCreate, "run_on_create"); err != nil {
+			if err := w.mayUse(ctx, fsm.AbilitiesRunOnCreate, "run_on_create"); err != nil {
 				return err
 			}
 		}
 		if s.GetWork().GetFreeOnFailure() {
-			if err := w.allCan(freeOnFailure); err != nil {
+			if err := w.allCan(ctx, freeOnFailure); err != nil {
 				return err
 			}
 		}
 		if len(s.GetWork().GetTags()) > 0 {
-			if err := w.mayTag(); err != nil {
+			if err := w.mayTag(ctx); err != nil {
 				return err
 			}
 		}

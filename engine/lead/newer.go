@@ -33,8 +33,9 @@ func (w *Work) allowNewer(ctx context.Context) {
 		said *bool
 	}{
 		{used(&w.features.unique), &said.Unique}, {used(&w.features.limits), &said.Limits}, {used(&w.features.waits), &said.Waits},
-		{func() error { return w.allCan(freeOnFailure) }, &said.Frees}, {func() error { return w.mayFlows(ctx) }, &said.Flows}, {w.mayTag, &said.Tags},
-		{func() error { return w.allHave(fsm.AbilitiesJSON, "submissions from SQL") }, &said.JSON},
+		{func() error { return w.allCan(ctx, freeOnFailure) }, &said.Frees}, {func() error { return w.mayFlows(ctx) }, &said.Flows},
+		{func() error { return w.mayTag(ctx) }, &said.Tags},
+		{func() error { return w.mayUse(ctx, fsm.AbilitiesJSON, "submissions from SQL") }, &said.JSON},
 	} {
 		for f.may() != nil {
 			if !pace.Wait(ctx, nil, raiseTime) {

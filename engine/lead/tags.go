@@ -15,8 +15,10 @@ const (
 	tagsPause = 50 * time.Millisecond
 )
 
-// mayTag answers nil if all members know the tags of workflows, and index those of jobs.
-func (w *Work) mayTag() error { return w.allHave(fsm.AbilitiesTags, "tags of workflows") }
+// mayTag answers nil if every leader will know the tags of workflows.
+func (w *Work) mayTag(ctx context.Context) error {
+	return w.mayUse(ctx, fsm.AbilitiesTags, "tags of workflows")
+}
 
 // indexTags adds the jobs that engines of earlier releases have stored to the index of tags. It begins again whenever such
 // an engine has been a member.
@@ -25,7 +27,7 @@ func (w *Work) indexTags(ctx context.Context) {
 	for complete, distrusted := false, false; ; {
 		pause := tagsCheck
 		again, stop := loop.try(ctx, func() (err error) {
-			switch mixed := w.mayTag() != nil; {
+			switch mixed := w.allHave(fsm.AbilitiesTags, "the index of tags") != nil; {
 			case mixed && !distrusted:
 				err = w.store.DistrustTags(ctx)
 				complete, distrusted = false, err == nil

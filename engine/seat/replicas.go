@@ -43,6 +43,7 @@ type Replica struct {
 	StartedAt time.Time
 	Misses    string    // the leader that it does not reach; "": it does
 	Here      bool      // it has shown signs of life
+	TooOld    bool      // it is below the level of abilities in use, and cannot lead
 	SeenAt    time.Time // its last one, by this process's clock
 }
 
@@ -107,7 +108,7 @@ func (s *Seat) readRows(ctx context.Context) error {
 	for i, f := range found {
 		all[i] = Replica{
 			Name: f.Name, Version: f.Version, API: f.Api, Addresses: f.Addresses, Key: f.Key,
-			StartedAt: f.StartedAt.Time, Misses: f.Misses, Here: f.Here,
+			StartedAt: f.StartedAt.Time, Misses: f.Misses, Here: f.Here, TooOld: f.TooOld,
 			SeenAt: begun.Add(-time.Duration(f.SilentSeconds * float64(time.Second))),
 		}
 		if err := json.Unmarshal(f.Features, &all[i].Features); err != nil {
@@ -154,12 +155,12 @@ func (s *Seat) replica(name string) (Replica, bool) {
 	return Replica{}, false
 }
 
-// others that have shown signs of life.
+// others that have shown signs of life, and may lead.
 func (s *Seat) others() (names []string) {
 	s.rows.mu.Lock()
 	defer s.rows.mu.Unlock()
 	for _, r := range s.rows.all {
-		if r.Here && r.Name != s.cfg.Self.Name {
+		if r.Here && r.Name != s.cfg.Self.Name && !r.TooOld {
 			names = append(names, r.Name)
 		}
 	}
@@ -300,11 +301,14 @@ func (s *Seat) Transfer(ctx context.Context, to string) (string, error) {
 		return "", err
 	}
 	others := s.others()
+	heir, _ := s.replica(to)
 	switch {
 	case to == s.cfg.Self.Name:
 		return "", fmt.Errorf("replica %q is already the leader", to)
+	case heir.TooOld:
+		return "", fmt.Errorf("replica %q (version %s) is too old to lead; upgrade it", to, heir.Version)
 	case len(others) == 0:
-		return "", errors.New("there is no other replica")
+		return "", errors.New("there is no other replica that can lead")
 	}
 	for _, name := range others {
 		if to == "" || name == to {

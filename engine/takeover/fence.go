@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -93,7 +94,8 @@ func (s *Reader) Disown(ctx context.Context, owner uid.Workflow) (done bool, err
 // that no cluster owns yet is adopted. If the stored epoch is not below, it is
 // answered as the floor of the next try, and nothing has changed. Transactions
 // that hold the lock for too long are ended. A commit in doubt is
-// model.ErrDoubt: the caller takes a higher epoch.
+// model.ErrDoubt: the caller takes a higher epoch. An engine below the level of
+// abilities in use gets CodeTooOld.
 func (s *Reader) Takeover(ctx context.Context, cluster uid.Workflow, epoch uint64) (floor uint64, err error) {
 	for try := 1; ; try++ {
 		floor, err = s.takeover(ctx, cluster, epoch, s.FirstWait<<(try-1))
@@ -148,6 +150,9 @@ func (s *Reader) takeover(ctx context.Context, cluster uid.Workflow, epoch uint6
 	}
 	if uint64(state.Epoch) >= epoch {
 		return uint64(state.Epoch), nil
+	}
+	if err := q.TellAbilities(ctx, strconv.FormatUint(s.Abilities, 10)); err != nil {
+		return 0, err
 	}
 	if err := q.SetFence(ctx, db.SetFenceParams{Cluster: &cluster, Epoch: int64(epoch)}); err != nil {
 		return 0, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // Reader reads from the tables of one server.
@@ -17,6 +18,8 @@ type Reader struct {
 	// FirstWait is how long Takeover waits for the transactions of older reigns before it
 	// ends them. Only tests change it.
 	FirstWait time.Duration
+	// Abilities is this engine's level of fsm.Abilities. Only tests change it.
+	Abilities uint64
 
 	flush *pgxpool.Pool
 	fdb   *db.Queries // over flush
@@ -26,5 +29,5 @@ type Reader struct {
 
 // NewReader reads over the connections that never wait for those of people.
 func NewReader(server *pg.Server, log *slog.Logger) *Reader {
-	return &Reader{FirstWait: firstWait, flush: server.Flush, fdb: db.New(server.Flush), clock: server.Clock, log: log}
+	return &Reader{FirstWait: firstWait, Abilities: fsm.AbilitiesNow, flush: server.Flush, fdb: db.New(server.Flush), clock: server.Clock, log: log}
 }

@@ -24,7 +24,8 @@ const (
 	FeatureWaits = "waits"
 
 	// Abilities is what a member can do with stored work, as one level that rises with releases. Members only tell
-	// it. It is never set in the log, so it keeps no earlier release from reading the log.
+	// it. It is never set in the log, so it keeps no earlier release from reading the log. The database stores the level
+	// that all members have had, and lets no engine below it lead.
 	Abilities = "abilities"
 	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap; unique
 	// keys that a failure frees. 2: flows. 3: tags of workflows, and the index of tags. 4: the notes of flows.
@@ -44,6 +45,13 @@ const (
 // once every member understands it and a SetFeature says so.
 func Features() map[string]uint64 {
 	return map[string]uint64{FeatureCheck: 1, FeatureUnique: 1, FeatureSchedules: 1, FeatureLimits: 1, FeatureSteps: 1, FeatureWaits: 1, Abilities: AbilitiesNow}
+}
+
+// Below reports whether a member is known to be below a level of Abilities. One that has not introduced itself yet is not.
+// An engine within a program may have no version.
+func (m Member) Below(level uint64) bool {
+	introduced := m.Version != "" || len(m.Features) > 0
+	return introduced && m.Features[Abilities] < level
 }
 
 // understands tells by an error which feature is beyond this state's.

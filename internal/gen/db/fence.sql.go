@@ -11,6 +11,17 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+const abilitiesInUse = `-- name: AbilitiesInUse :one
+SELECT coalesce((features ->> 'abilities')::int8, 0)::int8 FROM seat WHERE one
+`
+
+func (q *Queries) AbilitiesInUse(ctx context.Context) (int64, error) {
+	row := q.db.QueryRow(ctx, abilitiesInUse)
+	var column_1 int64
+	err := row.Scan(&column_1)
+	return column_1, err
+}
+
 const disownFence = `-- name: DisownFence :execrows
 UPDATE fence SET cluster_id = NULL, adopted_at = clock_timestamp() WHERE cluster_id = $1
 `
@@ -84,6 +95,25 @@ func (q *Queries) FenceState(ctx context.Context) (FenceStateRow, error) {
 	return i, err
 }
 
+const raiseAbilities = `-- name: RaiseAbilities :exec
+UPDATE seat SET features = features || jsonb_build_object('abilities', $1::int8), beat = beat + 1
+ WHERE one AND coalesce((features ->> 'abilities')::int8, 0) < $1::int8
+   AND EXISTS (SELECT FROM fence f WHERE f.cluster_id = $2::uuid AND $3::int8 IN (0, f.epoch) FOR SHARE)
+`
+
+type RaiseAbilitiesParams struct {
+	Level   int64
+	Cluster uid.Workflow
+	Epoch   int64
+}
+
+// The lock on the fence keeps a takeover from passing between the check and the commit. The new beat does the same for
+// a replica that has looked at the seat before.
+func (q *Queries) RaiseAbilities(ctx context.Context, arg RaiseAbilitiesParams) error {
+	_, err := q.db.Exec(ctx, raiseAbilities, arg.Level, arg.Cluster, arg.Epoch)
+	return err
+}
+
 const retireLeases = `-- name: RetireLeases :exec
 UPDATE job_logs l SET lease = l.lease - ((f.epoch % 4194304 + 1) << 40) FROM fence f, jobs j
  WHERE f.cluster_id = $1 AND l.workflow_id = j.workflow_id AND l.node = j.node AND l.lease BETWEEN 0 AND 1099511627775
@@ -130,6 +160,16 @@ SELECT set_config('lock_timeout', $1::text, true)
 
 func (q *Queries) SetLockTimeout(ctx context.Context, timeout string) error {
 	_, err := q.db.Exec(ctx, setLockTimeout, timeout)
+	return err
+}
+
+const tellAbilities = `-- name: TellAbilities :exec
+SELECT set_config('heddle.abilities', $1::text, true)
+`
+
+// The trigger of the fence reads it.
+func (q *Queries) TellAbilities(ctx context.Context, level string) error {
+	_, err := q.db.Exec(ctx, tellAbilities, level)
 	return err
 }
 

@@ -79,6 +79,7 @@ func (q *Queries) ForgetReplicas(ctx context.Context, name string) error {
 const giveSeat = `-- name: GiveSeat :one
 UPDATE seat SET beat = beat + 1, holder = (
     SELECT r.name FROM replicas r WHERE r.name <> $1::text AND ($2::text = '' OR r.name = $2::text) AND r.seen_at > now() - interval '15 s'
+       AND coalesce((r.features ->> 'abilities')::int8, 0) >= coalesce((seat.features ->> 'abilities')::int8, 0)
      ORDER BY r.misses <> '', r.started_at DESC LIMIT 1)
  WHERE one AND term = $3 AND holder = $1::text RETURNING coalesce(holder, '')::text AS holder
 `
@@ -89,7 +90,7 @@ type GiveSeatParams struct {
 	Term int64
 }
 
-// The youngest replica is the last one that a deploy stops.
+// The youngest replica is the last one that a deploy stops. One below the level of abilities in use cannot lead.
 func (q *Queries) GiveSeat(ctx context.Context, arg GiveSeatParams) (string, error) {
 	row := q.db.QueryRow(ctx, giveSeat, arg.Name, arg.Heir, arg.Term)
 	var holder string
@@ -170,9 +171,10 @@ func (q *Queries) RaiseSeatFeatures(ctx context.Context, arg RaiseSeatFeaturesPa
 }
 
 const replicas = `-- name: Replicas :many
-SELECT name, started_at, version, api, addresses, key, features, misses, seen_at > now() - interval '15 s' AS here,
-       extract(epoch FROM now() - seen_at)::float8 AS silent_seconds
-  FROM replicas WHERE seen_at > now() - interval '1 min' ORDER BY started_at, name
+SELECT name, started_at, version, api, addresses, key, r.features, misses, seen_at > now() - interval '15 s' AS here,
+       extract(epoch FROM now() - seen_at)::float8 AS silent_seconds,
+       (coalesce((r.features ->> 'abilities')::int8, 0) < (SELECT coalesce((s.features ->> 'abilities')::int8, 0) FROM seat s WHERE s.one))::bool AS too_old
+  FROM replicas r WHERE seen_at > now() - interval '1 min' ORDER BY started_at, name
 `
 
 type ReplicasRow struct {
@@ -186,6 +188,7 @@ type ReplicasRow struct {
 	Misses        string
 	Here          bool
 	SilentSeconds float64
+	TooOld        bool
 }
 
 func (q *Queries) Replicas(ctx context.Context) ([]ReplicasRow, error) {
@@ -208,6 +211,7 @@ func (q *Queries) Replicas(ctx context.Context) ([]ReplicasRow, error) {
 			&i.Misses,
 			&i.Here,
 			&i.SilentSeconds,
+			&i.TooOld,
 		); err != nil {
 			return nil, err
 		}

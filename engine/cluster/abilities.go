@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/raftsched"
+	"github.com/heddle-io/heddle/raftsched/fsm"
+)
+
+// abilitiesCheck is how often the members' levels are looked at. That needs a statement only if they have risen.
+const abilitiesCheck = 250 * time.Millisecond
+
+// refreshTime bounds how long a Refresh waits for Postgres, and so how long it holds up the next one.
+const refreshTime = 10 * time.Second
+
+// raisingLevel is the first level whose leaders raise the level in use. Under an earlier one, the followers do.
+const raisingLevel = 4
+
+// Abilities is the level of fsm.Abilities in use: the database lets no engine below it lead. It rises to what all members
+// have, and falls only when migrations are taken back. It is safe for concurrent use.
+type Abilities struct {
+	c          *Cluster
+	inUse      atomic.Uint64
+	refreshing sync.Mutex // keeps an earlier reading from replacing a later one
+}
+
+// Abilities returns the level in use.
+func (c *Cluster) Abilities() *Abilities { return &c.abilities }
+
+// InUse returns the level as this node last read it. It does no I/O.
+func (a *Abilities) InUse() uint64 { return a.inUse.Load() }
+
+// Refresh raises the level if all members have a higher one and that is up to this node, and then reads it.
+func (a *Abilities) Refresh(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, refreshTime)
+	defer cancel()
+	a.refreshing.Lock()
+	defer a.refreshing.Unlock()
+	if err := a.read(ctx); err != nil {
+		return err
+	}
+	status := a.c.node.Status()
+	common := a.common(status)
+	leads := status.State == "leader"
+	leaderCannot := status.Leader.Below(raisingLevel)
+	if common <= a.InUse() || !leads && !leaderCannot {
+		return nil
+	}
+	if err := a.c.store.RaiseAbilities(ctx, status.Cluster, status.Epoch, common); err != nil {
+		return err
+	}
+	if err := a.read(ctx); err != nil {
+		return err
+	}
+	if a.InUse() == common {
+		a.c.log.Info("feature in use", "feature", fsm.Abilities, "level", common)
+	}
+	return nil
+}
+
+func (a *Abilities) read(ctx context.Context) error {
+	level, err := a.c.store.AbilitiesInUse(ctx)
+	if err != nil {
+		return err
+	}
+	a.inUse.Store(level)
+	return nil
+}
+
+// common returns the level that all members have. Those that cannot lead anyway do not count.
+func (a *Abilities) common(status raftsched.Status) uint64 {
+	isSelf := func(m raftsched.MemberStatus) bool { return m.ID == status.Node }
+	if !slices.ContainsFunc(status.Members, isSelf) {
+		return 0
+	}
+	level := a.c.store.Abilities
+	for _, m := range status.Members {
+		if a.MayLead(m.Member) == nil {
+			level = min(level, m.Features[fsm.Abilities])
+		}
+	}
+	return level
+}
+
+// MayLead returns nil unless a member is known to be below the level in use.
+func (a *Abilities) MayLead(m fsm.Member) error {
+	if !m.Below(a.InUse()) {
+		return nil
+	}
+	return fmt.Errorf("engine %s (version %s) is too old to lead: the cluster uses %q at level %d; upgrade it", m.ID, m.Version, fsm.Abilities, a.InUse())
+}
+
+// run follows the members' levels until ctx ends. The leader names each member that cannot lead once, since replicas of
+// earlier releases do not log that.
+func (a *Abilities) run(ctx context.Context) {
+	var named []string
+	for pace.Wait(ctx, nil, abilitiesCheck) {
+		status := a.c.node.Status()
+		if a.common(status) > a.InUse() {
+			_ = a.Refresh(ctx) // it is tried again, and others log that Postgres fails
+		}
+		if !status.Dispatching {
+			continue
+		}
+		var tooOld []string
+		for _, m := range status.Members {
+			err := a.MayLead(m.Member)
+			if err == nil {
+				continue
+			}
+			tooOld = append(tooOld, m.ID)
+			if !slices.Contains(named, m.ID) {
+				a.c.log.Warn("member cannot lead", "member", m.ID, "reason", err)
+			}
+		}
+		named = tooOld
+	}
+}

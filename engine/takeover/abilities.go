@@ -1,0 +1,31 @@
+package takeover
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// CodeTooOld is raised by a takeover of an engine below the level of abilities in use.
+const CodeTooOld = "HD003"
+
+// AbilitiesInUse returns the level of abilities below which the database lets no engine lead.
+func (s *Reader) AbilitiesInUse(ctx context.Context) (uint64, error) {
+	level, err := s.fdb.AbilitiesInUse(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("read the level of abilities in use: %w", err)
+	}
+	return uint64(level), nil
+}
+
+// RaiseAbilities has the database refuse leaders below level. It changes nothing if another cluster owns the database,
+// or if a leader has taken over since epoch. An epoch of 0 stands for any.
+func (s *Reader) RaiseAbilities(ctx context.Context, cluster uid.Workflow, epoch, level uint64) error {
+	err := s.fdb.RaiseAbilities(ctx, db.RaiseAbilitiesParams{Cluster: cluster, Epoch: int64(epoch), Level: int64(level)})
+	if err != nil {
+		return fmt.Errorf("raise the level of abilities to %d: %w", level, err)
+	}
+	return nil
+}
