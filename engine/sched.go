@@ -146,6 +146,15 @@ func (s scheduler) KeptBackBy(j *heddlev1.Job) ([]dispatch.Resource, error) {
 	return s.Current.KeptBackBy(dispatch.LanePriority{Lane: dispatch.Lane{Route: route, Key: lane.Pack()}, Priority: int16(j.GetPriority())})
 }
 
+// Isolation implements api.Scheduler.
+func (s scheduler) Isolation(id uid.Job, j *heddlev1.Job) (dispatch.Isolation, error) {
+	route, ok := s.e.store.RouteID(j.GetQueue(), j.GetKind())
+	if !ok {
+		return dispatch.Isolation{}, nil
+	}
+	return s.Current.Isolation(id, route)
+}
+
 // hasPlace reports whether a running job keeps others from starting. So it does if this node no longer leads and
 // cannot know: the next leader decides.
 func (s scheduler) hasPlace(ctx context.Context, job uid.Job) (bool, error) {

@@ -136,6 +136,9 @@ func (c *Current) Holding(job uid.Job) (h Holder, places []string, err error) {
 }
 func (c *Current) Unkept() ([]dispatch.Kept, error)      { return c.now().Unkept() }
 func (c *Current) Limited() ([]dispatch.LimitUse, error) { return c.now().Limited() }
+func (c *Current) Isolation(job uid.Job, route int32) (dispatch.Isolation, error) {
+	return c.now().Isolation(job, route)
+}
 func (c *Current) KeptBackBy(lane dispatch.LanePriority) ([]dispatch.Resource, error) {
 	return c.now().KeptBackBy(lane)
 }

@@ -105,6 +105,15 @@ func (n *Node) Limited() ([]dispatch.LimitUse, error) {
 	return ask(r.ctx, r, func(l *loop) []dispatch.LimitUse { return l.d.Limited() })
 }
 
+// Isolation returns how jobs that run alone affect a waiting job of a route.
+func (n *Node) Isolation(job uid.Job, route int32) (dispatch.Isolation, error) {
+	r, err := n.current()
+	if err != nil {
+		return dispatch.Isolation{}, err
+	}
+	return ask(r.ctx, r, func(l *loop) dispatch.Isolation { return l.d.Isolation(job, route) })
+}
+
 // KeptBackBy gives the full resources that keep a stream's first job from starting.
 func (n *Node) KeptBackBy(lane dispatch.LanePriority) ([]dispatch.Resource, error) {
 	r, err := n.current()

@@ -19,7 +19,8 @@ type Reason struct {
 	// worker for this kind", "limit", "no free slot", "no leader", "dispatching", "ahead" (other
 	// jobs of the same kind, key and resources come first), "overdue" (a handler has overrun
 	// its time limit and keeps its place), "deadlock" (the jobs that fill a limit are waiting,
-	// one of them for this job), "flow" (a flow waits for calls, messages or a time; the reasons
+	// one of them for this job), "runs alone" (the job has lost its worker twice or more), "worker held back"
+	// (a worker is kept free for such a job), "flow" (a flow waits for calls, messages or a time; the reasons
 	// of those calls follow, each after its name) or, of a batch or workflow that waits for [Run.Seal], "open".
 	Code string
 	// Text is the same in a sentence, with names.

@@ -140,6 +140,9 @@ type Scheduler interface {
 	Serving(queue, kind string) Serving
 	// KeptBackBy gives the resources without room for a job that is due.
 	KeptBackBy(j *heddlev1.Job) ([]dispatch.Resource, error)
+	// Isolation says how jobs that run alone affect a job that is due. Name returns the worker of a session.
+	Isolation(id uid.Job, j *heddlev1.Job) (dispatch.Isolation, error)
+	Name(session uint64) string
 	// Holders lists running jobs that have a place at a resource; Holding describes one running job.
 	Holders(resource string, most int) ([]raftsched.Holder, error)
 	Holding(job uid.Job) (h raftsched.Holder, places []string, err error)

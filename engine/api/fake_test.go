@@ -67,6 +67,7 @@ type fake struct {
 	notReady  bool
 	serving   Serving
 	full      []dispatch.Resource
+	isolation dispatch.Isolation
 	ahead     int
 	reads     atomic.Int32
 }
@@ -256,7 +257,9 @@ func (f *fake) LeaseOf(job uid.Job) (fsm.Lease, string, bool) {
 func (f *fake) Running() map[string]int        { return map[string]int{"bulk": 2} }
 func (f *fake) Serving(string, string) Serving { return f.serving }
 
-func (f *fake) KeptBackBy(*heddlev1.Job) ([]dispatch.Resource, error) { return f.full, nil }
+func (f *fake) Isolation(uid.Job, *heddlev1.Job) (dispatch.Isolation, error) { return f.isolation, nil }
+func (f *fake) Name(uint64) string                                           { return "w" }
+func (f *fake) KeptBackBy(*heddlev1.Job) ([]dispatch.Resource, error)        { return f.full, nil }
 
 func (f *fake) Report(_ context.Context, session uint64, reports []model.Report) []model.Reported {
 	_ = f.ask(session)

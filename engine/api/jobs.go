@@ -15,6 +15,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
 // jobs is the JobService.
@@ -171,6 +172,9 @@ func (s *jobs) explainWaiting(ctx context.Context, id uid.Job, res *heddlev1.Job
 			return err
 		}
 	}
+	if err := s.explainIsolation(id, j, add); err != nil {
+		return err
+	}
 	switch served := s.scheduler.Serving(j.GetQueue(), j.GetKind()); {
 	case !served.Queue:
 		add("no worker for this queue", "no connected worker serves queue %q; start one that does", j.GetQueue())
@@ -185,6 +189,27 @@ func (s *jobs) explainWaiting(ctx context.Context, id uid.Job, res *heddlev1.Job
 		add("dispatching", "it is due, and starts when its turn comes")
 	}
 	return s.explainAhead(ctx, id, add)
+}
+
+// explainIsolation says if a job waits to run alone, or if a worker is kept free for another one that does.
+func (s *jobs) explainIsolation(id uid.Job, j *heddlev1.Job, add func(code, format string, args ...any)) error {
+	isolation, err := s.scheduler.Isolation(id, j)
+	if err != nil && !errors.Is(err, ErrNotLeader) {
+		return err
+	}
+	const lost = "it has lost its worker %d times and may be the cause, so it runs alone"
+	switch {
+	case isolation.BesideLongIn > 0:
+		add("runs alone", lost+"; it waits up to %v more for a worker that has no other job; start another worker to run it now",
+			isolation.Losses, isolation.BesideLongIn.Round(time.Second))
+	case isolation.Losses > 0:
+		add("runs alone", lost+"; it starts when a worker has finished its other jobs, or has been given %v for that", isolation.Losses, dispatch.HoldBackTime)
+	}
+	for _, session := range isolation.HeldBack {
+		add("worker held back", "worker %q is kept free for a job that has lost its worker twice or more and runs alone; that lasts at most %v for each such job",
+			s.scheduler.Name(session), 2*dispatch.HoldBackTime)
+	}
+	return nil
 }
 
 // wayToHandle says what to do about a job whose kind no worker handles. JSON makes it easy to mix up jobs and flows.

@@ -105,6 +105,8 @@ func TestExplain(t *testing.T) {
 		{"paused and unserved", facts(available, "queue paused"), func(f *fake) { f.serving = Serving{} }, "STATE_AVAILABLE [queue paused no worker for this queue]"},
 		{"full", facts(available), func(f *fake) { f.full = make([]dispatch.Resource, 1) }, "STATE_AVAILABLE [limit]"},
 		{"full and unserved", facts(available), func(f *fake) { f.full, f.serving = make([]dispatch.Resource, 1), Serving{} }, "STATE_AVAILABLE [limit no worker for this queue]"},
+		{"lost twice", facts(available), func(f *fake) { f.isolation.Losses = 2 }, "STATE_AVAILABLE [runs alone]"},
+		{"beside a lost job", facts(available), func(f *fake) { f.isolation.HeldBack = []uint64{1} }, "STATE_AVAILABLE [worker held back]"},
 		{"next", facts(available), func(*fake) {}, "STATE_AVAILABLE [dispatching]"},
 		{"full, behind one", facts(available), func(f *fake) { f.full, f.ahead = make([]dispatch.Resource, 1), 1 }, "STATE_AVAILABLE [limit ahead: 1 job]"},
 		{"busy, behind many", facts(available), func(f *fake) { f.serving.Free, f.ahead = false, 1000 }, "STATE_AVAILABLE [no free slot ahead: 1000 jobs]"},

@@ -270,11 +270,14 @@ func (d *Dispatcher) unlease(j *job) {
 		d.granting--
 	}
 	s.held--
-	if s.held == 0 {
+	if j.era == s.era {
+		s.recent--
+	}
+	if s.recent == 0 {
 		s.alone = false
-		if s.gone {
-			delete(d.sessions, s.id)
-		}
+	}
+	if s.held == 0 && s.gone {
+		delete(d.sessions, s.id)
 	}
 }
 
@@ -354,8 +357,8 @@ func (d *Dispatcher) Leased(l fsm.Lease, row *Row) {
 		}
 	}
 	j.row.Job, j.row.Turn = l.Job, l.Turn
-	j.state, j.session = leased, s
-	s.held++
+	j.state = leased
+	s.hold(j)
 	s.alone = s.alone || j.row.Losses >= aloneFrom
 	d.leased++
 	e.job = j

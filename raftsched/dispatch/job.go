@@ -24,6 +24,7 @@ type job struct {
 	session *session // while granting or leased
 	lane    *lane    // while granting or leased
 	started int64    // the time of Tick at which it was matched, at the latest
+	era     uint32   // of its session when it got the job
 	never   bool     // its grant did not reach a worker
 	state   jobState
 	gone    bool // granting: the row is no longer available, do not take it back

@@ -124,9 +124,9 @@ func leaseSize(row *Row, r *route) int {
 // give moves a job that waits no longer to a poll.
 func (d *Dispatcher) give(j *job, p *poll, size int) Match {
 	s := p.session
-	j.state, j.session, j.stream = granting, s, nil
+	j.state, j.stream = granting, nil
 	d.granting++
-	s.held++
+	s.hold(j)
 	p.got++
 	p.bytes += size
 	d.matched += size

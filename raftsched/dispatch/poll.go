@@ -33,8 +33,18 @@ type session struct {
 	held   int  // leases and grants on their way
 	gone   bool // dropped: only its leases are left
 	// A job that was lost repeatedly runs alone.
-	alone    bool // holds such a job
-	hadAlone bool // got one last: ordinary rows come first now
+	alone    bool   // holds such a job
+	hadAlone bool   // got one last: ordinary rows come first now
+	heldBack int64  // since when it is alone or reserved; 0: not noted yet
+	era      uint32 // rises when a hold-back ends by time; jobs of earlier eras are long ones
+	recent   int    // of held, the jobs of this era
+}
+
+// hold counts a job that the session gets.
+func (s *session) hold(j *job) {
+	j.session, j.era = s, s.era
+	s.held++
+	s.recent++
 }
 
 func newSession(id uint64) *session { return &session{id: id} }

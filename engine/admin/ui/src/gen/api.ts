@@ -766,7 +766,7 @@ export interface Reason {
    * "ended", "running", "parents", "batch", "time", "workflow paused",
    * "queue paused", "no worker for this queue", "no worker for this kind",
    * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-   * "deadlock", "flow".
+   * "deadlock", "flow", "runs alone", "worker held back".
    */
   code?: string;
   /** The same in a sentence. */
