@@ -136,7 +136,8 @@ ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
 -- of them has had its start.
 WITH r AS (
     SELECT unnest(@ids::uuid[]) AS id, unnest(@nexts::uuid[]) AS next, unnest(@agains::bool[]) AS again, unnest(@flags::int4[]) AS flags,
-           unnest(@args::bytea[]) AS args, unnest(@firsts::int8[]) AS first, unnest(@delays::int8[]) AS delay, unnest(@deadlines::int8[]) AS deadline
+           unnest(@args::bytea[]) AS args, unnest(@firsts::int8[]) AS first, unnest(@delays::int8[]) AS delay, unnest(@deadlines::int8[]) AS deadline,
+           unnest(@opts::bytea[]) AS opts
 ), mail AS (
     UPDATE messages m SET workflow_id = r.next, start = CASE WHEN m.number <> r.first THEN m.start END
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node + 0 = 1 AND m.taken_by + 0 IS NULL AND (r.again OR m.start IS NOT NULL)
@@ -147,7 +148,7 @@ WITH r AS (
     SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
     ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by
 ), n AS (
-    SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, j.opts, now() + r.delay * interval '1 microsecond' AS run_at,
+    SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, r.opts, now() + r.delay * interval '1 microsecond' AS run_at,
            CASE WHEN r.again THEN j.deadline_at WHEN r.deadline > 0 THEN now() + (r.delay + r.deadline) * interval '1 microsecond' END AS deadline_at
       FROM r CROSS JOIN LATERAL (SELECT i.* FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
 )
@@ -187,7 +188,8 @@ UPDATE jobs SET entered = coalesce(entered, xmin), flags = flags | 134217728 WHE
 -- What rounds read.
 
 -- name: FlowHead :many
-SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args
+SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args,
+       f.counted_eras, f.forgotten
   FROM jobs j LEFT JOIN flows f ON f.workflow_id = j.workflow_id AND f.node = j.node
  WHERE j.workflow_id = @id AND j.node = @node;
 

@@ -77,7 +77,7 @@ func ExampleStep() {
 	e := sdktest.New(t) // in a program: a heddle.Worker
 	order.Handle(e, func(ctx context.Context, card string) (string, error) {
 		paid, err := heddle.Step(ctx, "charge", func(ctx context.Context) (receipt, error) {
-			fmt.Println("charging", card) // with heddle.StepKey(ctx) as the idempotency key
+			fmt.Println("charging", card) // with heddle.IdempotencyKey(ctx) as the idempotency key
 			return receipt{"R-7"}, nil
 		})
 		if err != nil {

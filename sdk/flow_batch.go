@@ -10,7 +10,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// callChunk is how many jobs of a sequence a flow sends at once.
+// callChunk is how many jobs of a sequence a flow sends at once. The idempotency keys of those jobs depend on it.
 const callChunk = 2000
 
 // Batch starts a graph of up to 10,000 nodes, and sequences ([Group.AddSeq]) of any length. Nothing in it

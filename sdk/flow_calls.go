@@ -165,10 +165,10 @@ func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decisio
 }
 
 // RunStep runs do in this worker, and stores its result before it returns. If do fails, the flow's retry policy
-// repeats it, and RunStep returns only the last error, as an [*OutcomeError]. In do, [StepKey], [NoRetry],
+// repeats it, and RunStep returns only the last error, as an [*OutcomeError]. In do, [IdempotencyKey], [NoRetry],
 // [RetryAfter], [Snooze] and [Progress] work as in a handler. [Step], [Then], [AddNow] and sdkpgx.Done are refused.
 //
-// If the worker dies before the result is stored, the step runs again, so pass StepKey on. The next step may run
+// If the worker dies before the result is stored, the step runs again, so pass that key on. The next step may run
 // on another machine. A cancel of the flow lets a running step finish.
 func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error)) (T, error) {
 	if do == nil {

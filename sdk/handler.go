@@ -48,6 +48,7 @@ type Info struct {
 
 // ID is the id of the job: the workflow's and the number of the node, as in
 // "01890a5d-ac96-774b-bcce-b302099a8057/1". It is the same for every attempt.
+// After the restore of a backup, it may belong to another job; give other systems [IdempotencyKey].
 func (i Info) ID() string { return fmt.Sprintf("%s/%d", i.WorkflowID, i.Node) }
 
 // JobInfo returns the job that a handler runs. Outside a handler it returns the

@@ -25,7 +25,7 @@ import (
 // attempt that stores a step counts as the first one for the job's retry policy.
 //
 // If the worker dies after
-// the work is done but before its result is stored, the step runs again: pass [StepKey] on
+// the work is done but before its result is stored, the step runs again: pass [IdempotencyKey] on
 // to systems that recognize repeated requests. Do not make steps of questions whose answer
 // changes, such as whether a file is there yet.
 //
@@ -85,7 +85,21 @@ func Step[T any](ctx context.Context, name string, do func(ctx context.Context) 
 	return value, nil
 }
 
-// StepKey returns a key for the running step: the same one in every attempt and after every
-// retry of the job. Pass it to systems that recognize repeated requests, as the idempotency
-// key of a payment for example. It is a UUID. Outside a step it is "".
+// IdempotencyKey returns a key for the running step or, outside a step, for the running job. Pass it to
+// systems that recognize repeated requests, such as a payment provider. It is a UUID. Outside a handler it is "".
+//
+// The key is the same in every attempt, and after a retry. It is made from the id of the run and from names,
+// so it also survives the restore of a backup that has the run. A job that was added without a name is known by its
+// kind and its first arguments.
+//
+// Work that a flow does again on purpose gets a new key: the calls after Again, and those that a retry has made
+// the flow forget. So do the jobs that a job adds anew after a retry with Downstream.
+func IdempotencyKey(ctx context.Context) string { return attempt.IdempotencyKey(ctx) }
+
+// StepKey returns a key for the running step, which is the same in every attempt. In a job it also stays
+// after every retry. In a flow, the keys of all steps change whenever the flow forgets calls. It is a UUID.
+// Outside a step it is "".
+//
+// The key contains the job's number, which may belong to other work after the restore of a backup. Use
+// [IdempotencyKey] in new code, but do not switch while a step may be repeated: it would then have two keys.
 func StepKey(ctx context.Context) string { return attempt.StepKey(ctx) }

@@ -1,6 +1,7 @@
 package create
 
 import (
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -46,6 +47,9 @@ func (j *JobRow) Ready(id uid.Workflow) dispatch.Row {
 		ArgsElsewhere: tables.ArgsElsewhere(j.Flags),
 	}
 }
+
+// AddOptions adds encoded fields to the options of the row. Rows share their options, so it makes a copy.
+func (j *JobRow) AddOptions(fields []byte) { j.opts = slices.Concat(j.opts, fields) }
 
 // Micros maps 0 to NULL.
 func Micros(micros int64) pgtype.Timestamptz {

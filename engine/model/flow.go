@@ -27,6 +27,7 @@ type Round struct {
 // Call is a new or changed call.
 type Call struct {
 	Place         int32
+	Name          string
 	Node          dag.ID // 0: it has none, or gets one with this round
 	Used, Filling bool
 	// Message is the one that it has received; 0: none.

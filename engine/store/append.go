@@ -88,6 +88,7 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	if err != nil {
 		return fail(err)
 	}
+	g.stampKeys(&event, g.appendScope(&req).Nodes(keyNodes(&req.Chunk)))
 	if l := req.Lease; l != nil && g.rows[dag.ID(l.Job.Node)].was.Batch == batch {
 		event = g.addedBy(dag.ID(l.Job.Node), lone != nil, false, event)
 	}
@@ -146,6 +147,7 @@ func (s *Store) lookAppend(w *work, gs *graphs, req *AppendRequest, batch dag.ID
 	case req.Key == "":
 	case req.Lease != nil:
 		w.each(taken, db.AdditionOfJobSQL, req.ID, req.Lease.Job.Node, req.Key)
+		gs.readEarlierGraphs(w, jobList{ids: []uid.Workflow{req.ID}, nodes: []int32{req.Lease.Job.Node}})
 	default:
 		w.each(taken, db.AppendOfKeySQL, req.ID, req.Key)
 	}

@@ -55,9 +55,12 @@ var byPosition = map[string]string{
 	"FirstStartsSQL":      `0:ord 1:number 2:start 3:held 4:frees`,
 	"MailboxSizesSQL":     `0:id 1:node 2:messages 3:bytes`,
 	"FindAddresseesSQL":   `0:ord 1:run 2:scope 3:work 4:holds 5:flags 6:open 7:ended 8:graph 9:graph_flags 10:posted_to`,
-	"FlowHeadSQL":         `0:writes 1:life 2:flags 3:now 4:era 5:published_sum 6:unreached 7:args`,
+	"FlowHeadSQL":         `0:writes 1:life 2:flags 3:now 4:era 5:published_sum 6:unreached 7:args 8:counted_eras 9:forgotten`,
 	"ReadMailSQL":         `0:number 1:signal 2:sent_at 3:body`,
 	"ReadCallsSQL":        `0:child 1:body 2:flags 3:outcome 4:ended_at 5:args 6:result 7:error 8:total 9:succeeded 10:failed 11:cancelled 12:skipped 13:bytes`,
+
+	"EarlierGraphsSQL": `0:id 1:node 2:graphs`,
+	"FlowHistoriesSQL": `0:workflow_id 1:node 2:laps 3:forgotten`,
 
 	"LockLoneSQL":         loneColumns,
 	"LockFinishedLoneSQL": loneColumns,

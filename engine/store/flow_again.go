@@ -40,8 +40,13 @@ func (n *nextRuns) add(now time.Time, g *graph, args []byte, first int64) (uid.W
 	if first != 0 {
 		delay = micros(o.GetDelay())
 	}
+	opts, err := g.nextRunOptions(next, first == 0)
+	if err != nil {
+		return uid.Workflow{}, fmt.Errorf("encode the options of the next run: %w", err)
+	}
 	n.tags.Add(next, 1, row.opts)
 	p := &n.runs
+	p.Opts = append(p.Opts, opts)
 	p.Ids, p.Nexts, p.Agains, p.Flags = append(p.Ids, g.id), append(p.Nexts, next), append(p.Agains, first == 0), append(p.Flags, flags)
 	p.Args, p.Firsts, p.Delays, p.Deadlines = append(p.Args, args), append(p.Firsts, first), append(p.Delays, delay), append(p.Deadlines, micros(o.GetDeadline()))
 	return next, nil
@@ -56,7 +61,7 @@ func (n *nextRuns) queue(w *work, eff *effects) {
 	for _, b := range n.big {
 		w.queue(db.PutArgsSQL, b.ID, b.Node, b.Body)
 	}
-	w.each(func(r tables.Raw) { eff.ready(r.Ready()) }, db.StartNextRunsSQL, p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Firsts, p.Delays, p.Deadlines)
+	w.each(func(r tables.Raw) { eff.ready(r.Ready()) }, db.StartNextRunsSQL, p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Firsts, p.Delays, p.Deadlines, p.Opts)
 	pipe := &create.Pipe{}
 	_ = n.tags.Insert(context.Background(), db.New(pipe)) // a pipe does not fail
 	w.batch.QueuedQueries = append(w.batch.QueuedQueries, pipe.QueuedQueries...)

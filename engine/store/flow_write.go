@@ -159,6 +159,7 @@ func (fw *flowWrites) queue(w *work, eff *effects) {
 	}
 	fw.stopped.queue(w, db.DropStartsSQL)
 	if p := &fw.forget; len(p.Ids) > 0 {
+		w.queue(db.CountForgottenCallsSQL, p.Ids, p.Nodes, p.Places, p.Keeps)
 		w.queue(db.ForgetCallsSQL, p.Ids, p.Nodes, p.Places, p.Keeps)
 	}
 }

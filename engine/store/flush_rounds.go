@@ -77,6 +77,7 @@ func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
 		}
 	}
 	gs.readFlows(w, flows)
+	f.readCallFacts(w, gs, p)
 	if len(holders.ids) > 0 {
 		w.each(gs.put, db.BatchesUpSQL, holders.ids, holders.nodes)
 	}
@@ -252,6 +253,10 @@ func (t *turn) addNodes(in *model.Round) (filled []dag.Event, err error) {
 		growing[add.Place] = growing[add.Place] || add.Into >= 0
 	}
 	heir := &inheritance{headers: jobOptions(own.opts).GetHeaders(), key: t.row.key, priority: own.priority, most: flow.Growth * t.f.s.config.MaxNodes}
+	keys, err := g.newCallKeys(t.id)
+	if err != nil {
+		return nil, err
+	}
 	for i := range in.Nodes {
 		add, into := &in.Nodes[i], t.id
 		c := calls[add.Place]
@@ -262,6 +267,7 @@ func (t *turn) addNodes(in *model.Round) (filled []dag.Event, err error) {
 		if err != nil {
 			return nil, err
 		}
+		keys.stamp(c.Name, add, &event)
 		event.Kind, event.Flow = dag.Call, t.id
 		if add.Into < 0 {
 			event.New[0].Filling = event.New[0].IsBatch && (c.Filling || growing[add.Place])

@@ -81,6 +81,7 @@ func (f *flush) know(ctx context.Context, item *model.Finish) (err error) {
 func (f *flush) queueThens(w *work, gs *graphs, p *flushPlan) {
 	var nodes db.NodesByNumberParams
 	var batches db.BatchesUpParams
+	var repeated jobList // those that have run before
 	for k := range p.thens {
 		t := &p.thens[k]
 		item := &f.items[t.item]
@@ -91,6 +92,9 @@ func (f *flush) queueThens(w *work, gs *graphs, p *flushPlan) {
 			gs.get(id).readHeaders(w)
 			nodes.Ids, nodes.Nodes = append(nodes.Ids, id), append(nodes.Nodes, item.Job.Node)
 		}
+		if item.Turn > 0 {
+			repeated.add(id, dag.ID(item.Job.Node))
+		}
 		if item.Batch > 0 {
 			batches.Ids, batches.Nodes = append(batches.Ids, id), append(batches.Nodes, item.Batch)
 		}
@@ -98,6 +102,7 @@ func (f *flush) queueThens(w *work, gs *graphs, p *flushPlan) {
 			w.each(func(r tables.Raw) { t.taken = append(t.taken, r.Text(0)) }, db.TakenNamesSQL, id, item.Batch, names)
 		}
 	}
+	gs.readEarlierGraphs(w, repeated)
 	if len(nodes.Ids) > 0 {
 		w.each(gs.put, tables.OfOneDay(db.NodesByNumberSQL, nodes.Ids), nodes.Ids, nodes.Nodes)
 	}
@@ -180,6 +185,7 @@ func (f *flush) planThen(gs *graphs, t *then) (planned, stale bool) {
 		f.answers[t.item].Err = err
 		return false, false
 	}
+	g.stampKeys(&event, g.thenScope(id).Nodes(keyNodes(item.Then)))
 	if t.adopt != nil {
 		g.added.adopt = t.adopt
 	}

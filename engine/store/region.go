@@ -68,6 +68,8 @@ type graph struct {
 	added    *addition // what an append writes
 	// flows are the open ones that readFlows has read.
 	flows map[dag.ID]*flowRow
+	// keyFacts is for the idempotency keys of the nodes that are added.
+	keyFacts keyFacts
 	// result is that of a flow which was submitted alone, and succeeds in this transaction.
 	result []byte
 

@@ -78,6 +78,10 @@ func (v *Views) viewJob(ctx context.Context, r *viewRow, now time.Time) (*heddle
 		if err := proto.Unmarshal(r.Opts, job.Options); err != nil {
 			return nil, fmt.Errorf("options of job %s: %w", job.Id, err)
 		}
+		job.Options.KeyStamp = nil // clients submit these options again, also to engines that refuse the field
+		if proto.Size(job.Options) == 0 {
+			job.Options = nil
+		}
 	}
 	v.showLease(uid.Job{Workflow: r.WorkflowID, Node: r.Node}, job)
 	return job, nil

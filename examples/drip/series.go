@@ -60,7 +60,7 @@ func (o *office) series(f *heddle.Flow, address string) (last string, err error)
 
 // send delivers one mail. Its Message-ID is the same in every attempt.
 func (o *office) send(ctx context.Context, l letter) error {
-	id := "<" + heddle.JobInfo(ctx).ID() + "@example.com>"
+	id := "<" + heddle.IdempotencyKey(ctx) + "@example.com>"
 	err := o.post.Deliver(ctx, l.To, id, l.Subject, "Dear reader,\n\nthank you for your interest in our looms.\n")
 	if mail.RefusedForGood(err) {
 		return heddle.NoRetry(err)

@@ -73,7 +73,7 @@ func callURL(ctx context.Context, r request) (response, error) {
 	if err != nil {
 		return response{}, heddle.NoRetry(err)
 	}
-	identify(req, heddle.JobInfo(ctx))
+	identify(req, heddle.JobInfo(ctx), heddle.IdempotencyKey(ctx))
 	if r.Timeout == 0 {
 		r.Timeout = duration(30 * time.Second)
 	}

@@ -21,13 +21,14 @@ import (
 var traceHeaders = []string{"Traceparent", "Tracestate", "Baggage"}
 
 // identify tells the server which job calls. Headers in the job's arguments go first.
-func identify(req *http.Request, job heddle.Info) {
+func identify(req *http.Request, job heddle.Info, key string) {
 	set := func(name, value string) {
 		if _, own := req.Header[name]; !own && httpguts.ValidHeaderFieldValue(value) {
 			req.Header.Set(name, value)
 		}
 	}
 	set("Heddle-Job-Id", job.ID())
+	set("Heddle-Idempotency-Key", key)
 	set("Heddle-Attempt", strconv.Itoa(job.Attempt))
 	if req.Header.Get("Traceparent") != "" { // the call belongs to another trace
 		return

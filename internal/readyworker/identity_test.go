@@ -46,6 +46,9 @@ func TestCallsSayWhoCalls(t *testing.T) {
 	seen := make(chan string, 10)
 	note := func(r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
+		if got := r.Header.Get("Heddle-Idempotency-Key"); len(got) != 36 {
+			t.Errorf("%s has the idempotency key %q", r.URL.Path, got)
+		}
 		mac := hmac.New(sha256.New, key)
 		fmt.Fprintf(mac, "%s.%s.%s", r.Header.Get("Heddle-Job-Id"), r.Header.Get("Webhook-Timestamp"), body)
 		signed := map[string]string{"": "unsigned", "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil)): "signed"}[r.Header.Get("Webhook-Signature")]

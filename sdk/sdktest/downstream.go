@@ -16,7 +16,9 @@ func (r *Run) forgetInputs(was []dag.Node, d dag.Decision) error {
 		if c := &d.Changes[i]; !c.Node.IsBatch && c.OtherInputs(&was[c.Node.ID]) {
 			again[c.Node.ID] = true
 			clear(r.jobs[c.Node.ID].steps)
+			keys := len(r.keys)
 			maps.DeleteFunc(r.keys, func(key string, _ bool) bool { return strings.HasPrefix(key, fmt.Sprint(c.Node.ID, "/")) })
+			r.jobs[c.Node.ID].earlier += int32(keys - len(r.keys))
 		}
 	}
 	drop := dag.Event{Kind: dag.Drop}

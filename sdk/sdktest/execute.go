@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/idempotency"
 	"github.com/heddle-io/heddle/internal/retry"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -86,7 +87,7 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 		maps.Copy(headers, r.jobs[1].spec.GetOptions().GetHeaders())
 	}
 	maps.Copy(headers, opts.GetHeaders())
-	opts.Headers = headers
+	opts.Headers, opts.KeyStamp = headers, j.stamp
 	queue := j.spec.GetQueue()
 	if queue == "" {
 		queue = "default"
@@ -142,11 +143,15 @@ func (r *Run) succeeded(id dag.ID, then *heddlev1.Graph) error {
 	if r.sim.Node(id).Call {
 		return fmt.Errorf("%w: a job that a flow has started cannot add nodes with Then; start it inside Flow.Batch", heddle.ErrRefused)
 	}
-	return r.grow(id, then, report)
+	if err := r.grow(id, then, r.keyOf(id).Then(r.jobs[id].earlier), report); err != nil {
+		return err
+	}
+	r.jobs[id].earlier++
+	return nil
 }
 
 // grow puts a graph into the batch of a job, with the job's end if it has returned the graph.
-func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, end ...dag.Event) error {
+func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, scope idempotency.Scope, end ...dag.Event) error {
 	job := r.sim.Node(by)
 	batch := job.Batch
 	graph, err := r.graph(wire, batch)
@@ -165,6 +170,7 @@ func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, end ...dag.Event) error {
 	}
 	before := len(r.jobs)
 	r.record(wire, graph, first) // apply queues the new jobs
+	r.stampKeys(first, scope.Nodes(keyNodes(wire)))
 	for _, j := range r.jobs[before:] {
 		j.addedBy = job.ID
 	}
@@ -254,7 +260,8 @@ func (b backend) Append(_ context.Context, key string, wire *heddlev1.Graph) err
 	if b.r.keys[own] {
 		return nil
 	}
-	if err := b.r.grow(b.id, wire); err != nil {
+	scope := b.r.keyOf(b.id).AddNow(b.r.jobs[b.id].earlier, key)
+	if err := b.r.grow(b.id, wire, scope); err != nil {
 		return fmt.Errorf("append under key %q: %w", key, err)
 	}
 	b.r.keys[own] = true

@@ -8,6 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/idempotency"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
@@ -18,6 +19,7 @@ type flowState struct {
 	published []byte
 	again     []byte // the arguments with which it has begun anew in its place; nil: it has not
 	era       int32
+	history   idempotency.History
 	called    bool // a round has run with its present arguments
 	stopping  bool
 	overdue   bool

@@ -41,6 +41,7 @@ func (r *Run) beginAgain(id dag.ID, args []byte) {
 	}
 	next := r.successor(args, func(*message) bool { return true })
 	next.origin = r.origin
+	next.jobs[1].stamp = r.keyOf(1).NextRun().Stamp(next.id)
 	*r.state = *next.state // so the key, the schedule and every Run have the new run
 	j := r.jobs[1]
 	j.flow.published, j.flow.laps, j.flow.lapsAt = f.published, f.laps, f.lapsAt
@@ -131,6 +132,11 @@ func (r *Run) forget(id dag.ID, from int32, keep bool) error {
 		default:
 			m.taken, m.reply = false, nil
 		}
+	}
+	if keep {
+		f.beginLap()
+	} else {
+		f.countForgotten(f.calls[from:])
 	}
 	f.calls, f.era, f.unreached, f.called = f.calls[:from], f.era+1, nil, f.called && from > 0
 	_, err := r.apply(use)

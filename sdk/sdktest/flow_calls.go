@@ -41,6 +41,7 @@ func (b backend) ReadCalls(context.Context) (*heddlev1.FlowState, error) {
 		NowUs: r.e.now.UnixMicro(), Life: n.Life, Era: f.era, Stopping: n.Stopping || n.Cancelled, Overdue: f.overdue,
 		Unreached: f.unreached, MaxBody: attempt.MaxResult, Again: f.again, Calls: make([]*heddlev1.Call, len(f.calls)),
 	}
+	state.CountedEras, state.Forgotten = f.era-f.history.Laps, f.history.Forgotten
 	if f.published != nil {
 		sum := sha256.Sum256(f.published)
 		state.PublishedSum = sum[:]
@@ -199,9 +200,11 @@ func (r *Run) addCalls(id dag.ID, adds []*heddlev1.CallNodes) (nodes map[int32]i
 			c.Node = int32(len(r.jobs))
 			nodes[c.GetPlace()] = c.GetNode()
 		}
+		first, keys := dag.ID(len(r.jobs)), r.callKeys(id, c, add)
 		if err := r.addNodes(id, into, add.GetGraph(), add.Into == nil && (c.GetFilling() || growing[c.GetPlace()])); err != nil {
 			return nil, nil, err
 		}
+		r.stampKeys(first, keys)
 	}
 	for _, place := range slices.Sorted(maps.Keys(growing)) {
 		if c := calls[place]; !c.GetFilling() {

@@ -73,6 +73,8 @@ type job struct {
 	failures []string          // of those, the failed ones that no later step rests on
 	addedBy  dag.ID            // the job that has added it; 0: none
 	outdated bool              // that job has got other inputs since
+	stamp    []byte            // for its idempotency key; nil: it was submitted
+	earlier  int32             // graphs that it has returned, or has added and a retry has replaced
 	toldIn   int               // attempt
 	told     heddle.JobProgress
 	lines    []heddle.LogLine
@@ -472,10 +474,13 @@ func (r *Run) command(event dag.Event) error {
 		}
 		rewound := event.Force && event.Node == n.ID
 		if n.Begun && n.Total == 0 && (event.Fresh || c.OtherInputs(&was[n.ID]) && !rewound) {
-			j.flow.again = nil
 			if err := r.forget(n.ID, 0, false); err != nil {
 				return err
 			}
+			if j.flow.again != nil {
+				j.flow.beginLap()
+			}
+			j.flow.again = nil
 		}
 	}
 	if event.Downstream {

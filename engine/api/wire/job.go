@@ -155,6 +155,7 @@ func options(o *heddlev1.JobOptions, d *defaults, out *model.Job) error {
 	if err := known(o); err != nil {
 		return err
 	}
+	o.KeyStamp = nil // a job that is submitted with the options of another one is other work
 	if r := o.GetRetry(); r != nil {
 		if err := checkRetry(r); err != nil {
 			return Within("retry", err)

@@ -77,7 +77,7 @@ func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
 }
 
 func (l Limits) call(c *heddlev1.Call) (model.Call, error) {
-	out := model.Call{Place: c.GetPlace(), Node: dag.ID(c.GetNode()), Used: c.GetUsed(), Filling: c.GetFilling(), Message: c.GetMessage()}
+	out := model.Call{Place: c.GetPlace(), Name: c.GetName(), Node: dag.ID(c.GetNode()), Used: c.GetUsed(), Filling: c.GetFilling(), Message: c.GetMessage()}
 	if err := between("place", c.GetPlace(), 0, 2*flow.Calls); err != nil {
 		return out, err
 	}

@@ -5,6 +5,7 @@ package flows
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,10 +51,13 @@ func (r *Reader) Read(ctx context.Context, job uid.Job, from int32) (*heddlev1.F
 	b.Queue(db.FlowHeadSQL, job.Workflow, job.Node).Query(func(rows pgx.Rows) error {
 		if rows.Next() {
 			var head db.FlowHeadRow
-			if err := rows.Scan(&head.Writes, &head.Life, &head.Flags, &head.Now, &head.Era, &head.PublishedSum, &head.Unreached, &head.Args); err != nil {
+			if err := rows.Scan(&head.Writes, &head.Life, &head.Flags, &head.Now, &head.Era, &head.PublishedSum, &head.Unreached, &head.Args, &head.CountedEras, &head.Forgotten); err != nil {
 				return err
 			}
 			state = stateOf(&head)
+			if head.Forgotten != nil {
+				damaged = json.Unmarshal(head.Forgotten, &state.Forgotten)
+			}
 		}
 		return rows.Err()
 	})
@@ -100,7 +104,7 @@ func stateOf(head *db.FlowHeadRow) *heddlev1.FlowState {
 	return &heddlev1.FlowState{
 		Writes: orZero(head.Writes), NowUs: head.Now.Time.UnixMicro(), Life: orZero(head.Life), Era: orZero(head.Era),
 		Stopping: flags&(tables.FlagStopping|tables.FlagCancelled) != 0, Overdue: flags&tables.FlagOverdue != 0,
-		PublishedSum: head.PublishedSum, Unreached: head.Unreached, Again: head.Args,
+		PublishedSum: head.PublishedSum, Unreached: head.Unreached, Again: head.Args, CountedEras: orZero(head.CountedEras),
 	}
 }
 

@@ -170,7 +170,8 @@ func (q *Queries) CallsOf(ctx context.Context, arg CallsOfParams) ([]CallsOfRow,
 
 const flowHead = `-- name: FlowHead :many
 
-SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args
+SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args,
+       f.counted_eras, f.forgotten
   FROM jobs j LEFT JOIN flows f ON f.workflow_id = j.workflow_id AND f.node = j.node
  WHERE j.workflow_id = $1 AND j.node = $2
 `
@@ -189,6 +190,8 @@ type FlowHeadRow struct {
 	PublishedSum []byte
 	Unreached    []int32
 	Args         []byte
+	CountedEras  *int32
+	Forgotten    []byte
 }
 
 // What rounds read.
@@ -210,6 +213,8 @@ func (q *Queries) FlowHead(ctx context.Context, arg FlowHeadParams) ([]FlowHeadR
 			&i.PublishedSum,
 			&i.Unreached,
 			&i.Args,
+			&i.CountedEras,
+			&i.Forgotten,
 		); err != nil {
 			return nil, err
 		}
@@ -853,7 +858,8 @@ func (q *Queries) SetUnreached(ctx context.Context, arg SetUnreachedParams) erro
 const startNextRuns = `-- name: StartNextRuns :many
 WITH r AS (
     SELECT unnest($1::uuid[]) AS id, unnest($2::uuid[]) AS next, unnest($3::bool[]) AS again, unnest($4::int4[]) AS flags,
-           unnest($5::bytea[]) AS args, unnest($6::int8[]) AS first, unnest($7::int8[]) AS delay, unnest($8::int8[]) AS deadline
+           unnest($5::bytea[]) AS args, unnest($6::int8[]) AS first, unnest($7::int8[]) AS delay, unnest($8::int8[]) AS deadline,
+           unnest($9::bytea[]) AS opts
 ), mail AS (
     UPDATE messages m SET workflow_id = r.next, start = CASE WHEN m.number <> r.first THEN m.start END
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node + 0 = 1 AND m.taken_by + 0 IS NULL AND (r.again OR m.start IS NOT NULL)
@@ -864,7 +870,7 @@ WITH r AS (
     SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
     ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by
 ), n AS (
-    SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, j.opts, now() + r.delay * interval '1 microsecond' AS run_at,
+    SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, r.opts, now() + r.delay * interval '1 microsecond' AS run_at,
            CASE WHEN r.again THEN j.deadline_at WHEN r.deadline > 0 THEN now() + (r.delay + r.deadline) * interval '1 microsecond' END AS deadline_at
       FROM r CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.expires_at, i.deadline_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.need, i.slack, i.join_k, i.life, i.state, i.priority, i.attempt, i.losses, i.max_attempts, i.key, i.name, i.args, i.opts, i.entered, i.writes, i.members, i.listens, i.stuck_at, i.call_bytes FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
 )
@@ -883,6 +889,7 @@ type StartNextRunsParams struct {
 	Firsts    []int64
 	Delays    []int64
 	Deadlines []int64
+	Opts      [][]byte
 }
 
 type StartNextRunsRow struct {
@@ -919,6 +926,7 @@ func (q *Queries) StartNextRuns(ctx context.Context, arg StartNextRunsParams) ([
 		arg.Firsts,
 		arg.Delays,
 		arg.Deadlines,
+		arg.Opts,
 	)
 	if err != nil {
 		return nil, err

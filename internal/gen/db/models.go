@@ -172,6 +172,8 @@ type Flow struct {
 	Mark           int16
 	MarkReason     string
 	MarkOpen       bool
+	CountedEras    int32
+	Forgotten      []byte
 }
 
 type Group struct {

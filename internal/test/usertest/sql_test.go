@@ -332,6 +332,9 @@ func TestSQLKnowsTheFieldsOfTheAPI(t *testing.T) {
 		ask(m.Name(), &known)
 		for i := range m.Fields().Len() {
 			f := m.Fields().Get(i)
+			if f.Name() == "key_stamp" { // only the engine sets it
+				continue
+			}
 			shape, list := strings.CutPrefix(known[f.JSONName()], "[]")
 			delete(known, f.JSONName())
 			want := f.Kind().String()

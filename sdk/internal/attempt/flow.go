@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/idempotency"
 )
 
 // Flows is what a round of a flow may ask of the engine. A Backend that runs flows is one.
@@ -63,10 +64,13 @@ func (a *Attempt) End(answer *Answer, cause error) (End, *heddlev1.Round) {
 	}
 }
 
-// WithStep returns the context of a step of a flow. era keeps its key apart from that of a step
+// WithStep returns the context of a step of a flow. The state keeps its keys apart from those of a step
 // which the flow has forgotten.
-func (a *Attempt) WithStep(ctx context.Context, era int32, name string) context.Context {
-	return context.WithValue(ctx, stepKey{}, a.stepKey(strconv.Itoa(int(era))+"/"+name))
+func (a *Attempt) WithStep(ctx context.Context, state *heddlev1.FlowState, name string) context.Context {
+	return context.WithValue(ctx, stepKey{}, stepKeys{
+		numbered:    a.stepKey(strconv.Itoa(int(state.GetEra())) + "/" + name),
+		idempotency: a.jobKey().Call(idempotency.HistoryOf(state), name),
+	})
 }
 
 // Recovered is the error of a panic, with its stack. Call it from the deferred function that has recovered.

@@ -152,7 +152,7 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 		}
 	}()
 	start := time.Now()
-	result, err = m.run(context.WithValue(ctx, stepKey{}, a.stepKey(name)), a.Wrapped(name, do))
+	result, err = m.run(context.WithValue(ctx, stepKey{}, stepKeys{a.stepKey(name), a.jobKey().Step(name)}), a.Wrapped(name, do))
 	if err != nil {
 		return nil, a.failed(ctx, name, err, time.Since(start))
 	}
@@ -175,8 +175,8 @@ func (a *Attempt) stepKey(name string) string {
 
 // StepKey is the key of the step that runs, or "".
 func StepKey(ctx context.Context) string {
-	key, _ := ctx.Value(stepKey{}).(string)
-	return key
+	keys, _ := ctx.Value(stepKey{}).(stepKeys)
+	return keys.numbered
 }
 
 // Finish lets a handler finish its job in a transaction of its own: write inserts a row

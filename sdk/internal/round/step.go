@@ -39,7 +39,7 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 		r.room()
 	}
 	r.beginWork()
-	result, err := r.limited(r.a.WithStep(r.ctx, r.state.GetEra(), name), r.a.Wrapped(name, do))
+	result, err := r.limited(r.a.WithStep(r.ctx, r.state, name), r.a.Wrapped(name, do))
 	if err == nil && len(result) > r.MaxBody() {
 		result = attempt.LostResult(fmt.Sprintf("it has %d bytes, but at most %d are allowed", len(result), r.MaxBody()))
 	}

@@ -384,7 +384,10 @@ type JobOptions struct {
 	Headers map[string]string `protobuf:"bytes,6,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Tags    []string          `protobuf:"bytes,7,rep,name=tags,proto3" json:"tags,omitempty"`
 	// Delay counted from the release of the job. 0: none.
-	Delay         *durationpb.Duration `protobuf:"bytes,8,opt,name=delay,proto3" json:"delay,omitempty"`
+	Delay *durationpb.Duration `protobuf:"bytes,8,opt,name=delay,proto3" json:"delay,omitempty"`
+	// Only in a lease: what the idempotency key of a job that was not submitted is made from. See
+	// docs/protocol.md. The engine sets it, and ignores what a client sends.
+	KeyStamp      []byte `protobuf:"bytes,9,opt,name=key_stamp,json=keyStamp,proto3" json:"key_stamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -471,6 +474,13 @@ func (x *JobOptions) GetTags() []string {
 func (x *JobOptions) GetDelay() *durationpb.Duration {
 	if x != nil {
 		return x.Delay
+	}
+	return nil
+}
+
+func (x *JobOptions) GetKeyStamp() []byte {
+	if x != nil {
+		return x.KeyStamp
 	}
 	return nil
 }
@@ -2182,7 +2192,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x03max\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x03max\x121\n" +
 	"\x06delays\x18\x06 \x03(\v2\x19.google.protobuf.DurationR\x06delays\x12\x1b\n" +
 	"\x06jitter\x18\a \x01(\x01H\x00R\x06jitter\x88\x01\x01B\t\n" +
-	"\a_jitter\"\xeb\x03\n" +
+	"\a_jitter\"\x88\x04\n" +
 	"\n" +
 	"JobOptions\x12,\n" +
 	"\x05retry\x18\x01 \x01(\v2\x16.heddle.v1.RetryPolicyR\x05retry\x123\n" +
@@ -2192,7 +2202,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\bdeadline\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\bdeadline\x12<\n" +
 	"\aheaders\x18\x06 \x03(\v2\".heddle.v1.JobOptions.HeadersEntryR\aheaders\x12\x12\n" +
 	"\x04tags\x18\a \x03(\tR\x04tags\x12/\n" +
-	"\x05delay\x18\b \x01(\v2\x19.google.protobuf.DurationR\x05delay\x1a:\n" +
+	"\x05delay\x18\b \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12\x1b\n" +
+	"\tkey_stamp\x18\t \x01(\fR\bkeyStamp\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa2\x02\n" +

@@ -951,7 +951,11 @@ type FlowState struct {
 	// The places of the receives whose replies no longer bind the flow, because it was retried from a call before the reply.
 	Unbound []int32 `protobuf:"varint,18,rep,packed,name=unbound,proto3" json:"unbound,omitempty"`
 	// The flow's arguments come from Again.
-	Continued     bool `protobuf:"varint,19,opt,name=continued,proto3" json:"continued,omitempty"`
+	Continued bool `protobuf:"varint,19,opt,name=continued,proto3" json:"continued,omitempty"`
+	// For the idempotency keys of steps: how often retries have made the flow forget each call, by name, and
+	// how many of its eras began with such a retry. See docs/protocol.md.
+	Forgotten     map[string]int32 `protobuf:"bytes,30,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	CountedEras   int32            `protobuf:"varint,31,opt,name=counted_eras,json=countedEras,proto3" json:"counted_eras,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1117,6 +1121,20 @@ func (x *FlowState) GetContinued() bool {
 		return x.Continued
 	}
 	return false
+}
+
+func (x *FlowState) GetForgotten() map[string]int32 {
+	if x != nil {
+		return x.Forgotten
+	}
+	return nil
+}
+
+func (x *FlowState) GetCountedEras() int32 {
+	if x != nil {
+		return x.CountedEras
+	}
+	return 0
 }
 
 // Round is what a round stores: before or after a step, or with its report. It is stored
@@ -1589,7 +1607,7 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x17\n" +
 	"\asent_us\x18\x04 \x01(\x03R\x06sentUs\x12\x12\n" +
-	"\x04more\x18\x05 \x01(\bR\x04more\"\xae\x04\n" +
+	"\x04more\x18\x05 \x01(\bR\x04more\"\xd2\x05\n" +
 	"\tFlowState\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12\x15\n" +
 	"\x06now_us\x18\x02 \x01(\x03R\x05nowUs\x12\x12\n" +
@@ -1611,7 +1629,12 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06waived\x18\x10 \x01(\bR\x06waived\x12\x1a\n" +
 	"\brejected\x18\x11 \x03(\x05R\brejected\x12\x18\n" +
 	"\aunbound\x18\x12 \x03(\x05R\aunbound\x12\x1c\n" +
-	"\tcontinued\x18\x13 \x01(\bR\tcontinuedB\b\n" +
+	"\tcontinued\x18\x13 \x01(\bR\tcontinued\x12A\n" +
+	"\tforgotten\x18\x1e \x03(\v2#.heddle.v1.FlowState.ForgottenEntryR\tforgotten\x12!\n" +
+	"\fcounted_eras\x18\x1f \x01(\x05R\vcountedEras\x1a<\n" +
+	"\x0eForgottenEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01B\b\n" +
 	"\x06_again\"\xe3\x03\n" +
 	"\x05Round\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12%\n" +
@@ -1680,7 +1703,7 @@ func file_heddle_v1_flow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_flow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_heddle_v1_flow_proto_goTypes = []any{
 	(CallType)(0),      // 0: heddle.v1.CallType
 	(Mark)(0),          // 1: heddle.v1.Mark
@@ -1697,36 +1720,38 @@ var file_heddle_v1_flow_proto_goTypes = []any{
 	(*Reply)(nil),      // 12: heddle.v1.Reply
 	(*Places)(nil),     // 13: heddle.v1.Places
 	(*Awaited)(nil),    // 14: heddle.v1.Awaited
-	(Outcome)(0),       // 15: heddle.v1.Outcome
-	(*Counts)(nil),     // 16: heddle.v1.Counts
-	(*Graph)(nil),      // 17: heddle.v1.Graph
+	nil,                // 15: heddle.v1.FlowState.ForgottenEntry
+	(Outcome)(0),       // 16: heddle.v1.Outcome
+	(*Counts)(nil),     // 17: heddle.v1.Counts
+	(*Graph)(nil),      // 18: heddle.v1.Graph
 }
 var file_heddle_v1_flow_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Call.type:type_name -> heddle.v1.CallType
-	15, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
+	16, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
 	3,  // 2: heddle.v1.Call.notes:type_name -> heddle.v1.CallNotes
-	16, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
+	17, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
 	7,  // 4: heddle.v1.Call.members:type_name -> heddle.v1.CallMember
 	4,  // 5: heddle.v1.CallNotes.args:type_name -> heddle.v1.FieldGaps
 	4,  // 6: heddle.v1.CallNotes.message:type_name -> heddle.v1.FieldGaps
 	6,  // 7: heddle.v1.CallNotes.undoing:type_name -> heddle.v1.Undoing
-	15, // 8: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
+	16, // 8: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
 	2,  // 9: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
 	8,  // 10: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
 	5,  // 11: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
-	2,  // 12: heddle.v1.Round.calls:type_name -> heddle.v1.Call
-	11, // 13: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
-	12, // 14: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
-	13, // 15: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
-	14, // 16: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
-	5,  // 17: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
-	6,  // 18: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
-	17, // 19: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	15, // 12: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
+	2,  // 13: heddle.v1.Round.calls:type_name -> heddle.v1.Call
+	11, // 14: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
+	12, // 15: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
+	13, // 16: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
+	14, // 17: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
+	5,  // 18: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
+	6,  // 19: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
+	18, // 20: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_proto_init() }
@@ -1744,7 +1769,7 @@ func file_heddle_v1_flow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_flow_proto_rawDesc), len(file_heddle_v1_flow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -103,6 +103,11 @@ export interface JobOptions {
   tags?: string[];
   /** Delay counted from the release of the job. 0: none. */
   delay?: Duration;
+  /**
+   * Only in a lease: what the idempotency key of a job that was not submitted is made from. See
+   * docs/protocol.md. The engine sets it, and ignores what a client sends.
+   */
+  keyStamp?: Bytes;
 }
 
 /** JobSpec describes a job to submit. */
@@ -2028,6 +2033,12 @@ export interface FlowState {
   unbound?: number[];
   /** The flow's arguments come from Again. */
   continued?: boolean;
+  /**
+   * For the idempotency keys of steps: how often retries have made the flow forget each call, by name, and
+   * how many of its eras began with such a retry. See docs/protocol.md.
+   */
+  forgotten?: Record<string, number>;
+  countedEras?: number;
 }
 
 /**

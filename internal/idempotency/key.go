@@ -1,0 +1,74 @@
+// Package idempotency derives the idempotency keys of jobs, calls and steps. A key is made from the key of
+// whatever asked for the work and from the work's name, never from a number that is drawn on the way. So the
+// same work has the same key after a restore. The package does no I/O.
+//
+// Other systems have seen these keys, so no release may change how they are made. docs/protocol.md describes it.
+package idempotency
+
+import (
+	"crypto/subtle"
+	"strconv"
+	"strings"
+
+	"github.com/google/uuid"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// Key identifies one piece of work.
+type Key [16]byte
+
+// String returns the key as a UUID.
+func (k Key) String() string { return uuid.UUID(k).String() }
+
+// derive returns the UUID of version 5 that has k as its namespace and the parts as its name.
+// Only the last part may contain a zero byte.
+func (k Key) derive(parts ...string) Key {
+	return Key(uuid.NewSHA1(uuid.UUID(k), []byte(strings.Join(parts, "\x00"))))
+}
+
+func decimal(n int32) string { return strconv.Itoa(int(n)) }
+
+// OfJob returns the key of a job or flow. stamp is JobOptions.key_stamp. A job without one is known by its
+// number, which its submission has fixed.
+func OfJob(run [16]byte, node int32, stamp []byte) Key {
+	var key Key
+	if len(stamp) != len(key) {
+		return Key(run).derive("node", decimal(node))
+	}
+	subtle.XORBytes(key[:], stamp, run[:])
+	return key
+}
+
+// Stamp returns what the row of a job stores, so that OfJob returns k. It is tied to the run, because an engine
+// that does not know stamps copies all options into the run that Again starts. That run must get other keys.
+func (k Key) Stamp(run [16]byte) []byte {
+	stamp := make([]byte, len(k))
+	subtle.XORBytes(stamp, k[:], run[:])
+	return stamp
+}
+
+// Step returns the key of a step in the handler of the job k.
+func (k Key) Step(name string) Key { return k.derive("step", name) }
+
+// NextRun returns the key of the run that Again starts from the flow k.
+func (k Key) NextRun() Key { return k.derive("again") }
+
+// History is what a flow has forgotten.
+type History struct {
+	// Laps counts how often the flow has begun anew in its place, so that all its calls got new keys.
+	Laps int32
+	// Forgotten counts by name how often retries have made it forget a call since then.
+	Forgotten map[string]int32
+}
+
+// HistoryOf returns the history in the state of a flow. An engine that does not count calls by name leaves both
+// of those fields empty, so each time that it has made the flow forget calls counts as a lap.
+func HistoryOf(state *heddlev1.FlowState) History {
+	return History{Laps: state.GetEra() - state.GetCountedEras(), Forgotten: state.GetForgotten()}
+}
+
+// Call returns the key of a step, child or batch of the flow k.
+func (k Key) Call(history History, name string) Key {
+	return k.derive("call", decimal(history.Laps), decimal(history.Forgotten[name]), name)
+}
