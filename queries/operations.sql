@@ -100,6 +100,22 @@ INSERT INTO audit (workflow_id, node, action, note, author)
 SELECT r.id, r.node, @action, nullif(@note::text, ''), nullif(@author::text, '')
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r;
 
+-- name: CleanupContainers :many
+-- Which of these batches and open flows are marked as cleanup (flag 8), or lie in one that is. The walk ends before the node top.
+WITH RECURSIVE up AS (
+    SELECT r.id, r.node AS asked, r.node AS next, false AS cleanup
+      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+    UNION ALL
+    SELECT up.id, up.asked, c.parent, c.flags & 8 <> 0
+      FROM up CROSS JOIN LATERAL (
+        SELECT b.parent, b.flags FROM batches b WHERE b.workflow_id = up.id AND b.node = up.next
+        UNION ALL
+        SELECT j.batch, coalesce(j.flags, 0) FROM jobs j WHERE j.workflow_id = ANY(ARRAY[up.id]) AND j.node = up.next
+        LIMIT 1) c
+     WHERE NOT up.cleanup AND up.next > 0 AND up.next <> @top::int4
+)
+SELECT (up.id)::uuid AS id, (up.asked)::int4 AS node FROM up WHERE up.cleanup;
+
 -- name: EndedWorkflowSizes :many
 -- Of these workflows those that have ended, with the number of their jobs: the
 -- members of all batches less the batches among them.

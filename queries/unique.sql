@@ -61,9 +61,15 @@ WITH dropped AS (UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_bod
 UPDATE keyed SET run = @holder WHERE run = @next_id;
 
 -- name: HasStarted :one
--- Whether a job of a run has ended, or begun in vain, or a flow has made a call.
+-- Whether a job of a run has ended, or begun in vain, or a flow has made a call. A flow has also begun (flag 524288) if it has
+-- stored anything else, or if Again has started its run; earlier releases do not set the flag then.
 SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = @id)
-        OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = @id))::bool;
+        OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = @id)
+        OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[@id::uuid]) AND j.flags & 524288 <> 0)
+        OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.origin IS NOT NULL))::bool;
+
+-- name: HasMessages :one
+SELECT EXISTS (SELECT FROM messages m WHERE m.workflow_id = @id);
 
 -- name: LockKeys :exec
 -- The first of three at the end of runs: see PassKeys and FreeKeys. All of it comes

@@ -28,7 +28,8 @@ type RetryJobsOptions struct {
 
 // CancelJobsOptions are the settings of [Client.CancelJobs]. If there are several, the last one counts.
 type CancelJobsOptions struct {
-	// Force also cancels nodes marked Cleanup, as [Run.ForceCancel] does.
+	// Force also cancels nodes marked Cleanup, the calls of undo functions, and what is inside them, as
+	// [Run.ForceCancel] does. Without it, such jobs count as passed over.
 	Force bool
 	// Note says why, for the record; at most 8 KiB.
 	Note string

@@ -48,9 +48,10 @@ type change struct {
 
 // plan is what a change is about to do.
 type plan struct {
-	named      []sight               // what the ids name; nil for search words
-	selections []*heddlev1.Selection // the jobs
-	many       bool                  // operations change the selections; otherwise, each id is changed directly
+	named      []sight                       // what the ids name; nil for search words
+	selections []*heddlev1.Selection         // the jobs
+	owners     map[*heddlev1.Selection]int32 // the node that the id of each names
+	many       bool                          // operations change the selections; otherwise, each id is changed directly
 	asks       bool
 	warnings   []string
 }
@@ -84,11 +85,15 @@ func (c *change) run(ctx context.Context, args []string) error {
 	c.p.say(pl.warnings...)
 	if c.dryRun || pl.asks && !c.yes {
 		n, err := c.count(ctx, pl)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
+		}
+		if n.GetSpared() > 0 {
+			c.p.say("spared as cleanup or undo work: " + howMany(n.GetSpared(), "job") + "; to cancel that too, add --force")
+		}
+		switch {
 		case c.dryRun:
-			if n.GetJobs() == 0 {
+			if n.GetJobs() == 0 && n.GetSpared() == 0 {
 				defer c.p.takenForKind(c.words)
 			}
 			return c.p.done(n, decimal(n.GetJobs()), "would %s %s", c.verb, c.amount(n))
@@ -143,7 +148,7 @@ func (c *change) plan(ctx context.Context, args []string) (*plan, error) {
 
 // planIDs finds all ids before any of them is changed.
 func (c *change) planIDs(ctx context.Context, ids []string) (*plan, error) {
-	pl, seen := &plan{many: len(c.states) > 0 || len(ids) == 0}, map[node]bool{}
+	pl, seen := &plan{many: len(c.states) > 0 || len(ids) == 0, owners: map[*heddlev1.Selection]int32{}}, map[node]bool{}
 	for _, id := range ids {
 		s, err := findAndLook(ctx, c.e, id)
 		if err != nil {
@@ -157,7 +162,11 @@ func (c *change) planIDs(ctx context.Context, ids []string) (*plan, error) {
 			return nil, err
 		}
 		seen[s.node], pl.many = true, pl.many || c.onlyJobs && s.counts != nil
-		pl.named, pl.selections = append(pl.named, s), append(pl.selections, mapped(filters, c.selection)...)
+		pl.named = append(pl.named, s)
+		for _, sel := range mapped(filters, c.selection) {
+			pl.selections = append(pl.selections, sel)
+			pl.owners[sel] = max(s.node.number, 0)
+		}
 	}
 	pl.asks = pl.many
 	return pl, nil
@@ -183,11 +192,16 @@ func (c *change) selection(f *heddlev1.JobFilter) *heddlev1.Selection {
 func (c *change) count(ctx context.Context, pl *plan) (*heddlev1.OperationServiceCountResponse, error) {
 	sum := &heddlev1.OperationServiceCountResponse{}
 	for _, sel := range pl.selections {
-		res, err := c.e.Operations.Count(ctx, connect.NewRequest(&heddlev1.OperationServiceCountRequest{Action: c.action, Selection: sel}))
+		req := &heddlev1.OperationServiceCountRequest{Action: c.action, Selection: sel, Force: c.force}
+		if !pl.many && c.action == heddlev1.Action_ACTION_CANCEL {
+			req.CancelledNode = pl.owners[sel]
+		}
+		res, err := c.e.Operations.Count(ctx, connect.NewRequest(req))
 		if err != nil {
 			return nil, err
 		}
 		sum.Jobs, sum.Workflows, sum.More = sum.GetJobs()+res.Msg.GetJobs(), sum.GetWorkflows()+res.Msg.GetWorkflows(), sum.GetMore() || res.Msg.GetMore()
+		sum.Spared += res.Msg.GetSpared()
 	}
 	if len(pl.selections) > 1 && c.action != heddlev1.Action_ACTION_DELETE {
 		sum.Workflows = 0 // one workflow may have been counted for each of its batches
@@ -301,6 +315,9 @@ func (c *change) report(all []*heddlev1.Operation) error {
 	text := c.past + " " + howMany(changed, "job")
 	if passed > 0 {
 		text += "; it did not apply to " + when.Number(passed)
+		if c.action == heddlev1.Action_ACTION_CANCEL && !c.force {
+			text += " (jobs that clean up or undo need --force)"
+		}
 	} else if changed == 0 && len(faults) == 0 {
 		text = fmt.Sprintf("no job matches that can be %s; nothing was changed", c.past)
 		defer c.p.takenForKind(c.words)

@@ -51,7 +51,7 @@ func (p *program) cancel() *cobra.Command {
 heddle cancel queue:bulk --state available --dry-run`,
 		SuggestFor: []string{"stop", "kill", "abort", "terminate"},
 	})
-	cmd.Flags().BoolVar(&c.force, "force", false, "also cancel the jobs that clean up")
+	cmd.Flags().BoolVar(&c.force, "force", false, "also cancel the jobs that clean up or undo; flows end without undoing their work")
 	return cmd
 }
 

@@ -14,7 +14,7 @@ import (
 // Operations does one thing to many jobs. The caller in a context is their
 // author.
 type Operations interface {
-	Count(ctx context.Context, action heddlev1.Action, sel *heddlev1.Selection) (*heddlev1.OperationServiceCountResponse, error)
+	Count(ctx context.Context, req *heddlev1.OperationServiceCountRequest) (*heddlev1.OperationServiceCountResponse, error)
 	Start(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error)
 	Get(ctx context.Context, id uid.Workflow) (*heddlev1.Operation, error)
 	List(ctx context.Context, req *heddlev1.OperationServiceListRequest) (*heddlev1.OperationServiceListResponse, error)
@@ -31,7 +31,10 @@ func (s *operations) Count(ctx context.Context, req *connect.Request[heddlev1.Op
 	if err := filter(req.Msg.GetSelection().GetFilter().GetStates()); err != nil {
 		return nil, err
 	}
-	res, err := s.operations.Count(ctx, req.Msg.GetAction(), req.Msg.GetSelection())
+	if _, err := wire.Node("cancelled_node", req.Msg.GetCancelledNode()); err != nil {
+		return nil, err
+	}
+	res, err := s.operations.Count(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}

@@ -38,8 +38,8 @@ type operations struct{ w *Work }
 var _ api.Operations = operations{}
 
 // Count implements api.Operations.
-func (o operations) Count(ctx context.Context, action heddlev1.Action, sel *heddlev1.Selection) (*heddlev1.OperationServiceCountResponse, error) {
-	return o.w.views.CountOperation(ctx, action, sel)
+func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCountRequest) (*heddlev1.OperationServiceCountResponse, error) {
+	return o.w.views.CountOperation(ctx, req)
 }
 
 // Start implements api.Operations.

@@ -108,6 +108,9 @@ func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workf
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
 		before: func(w *work) error {
 			started, err := db.New(w.conn).HasStarted(ctx, holder)
+			if err == nil && !started { // their senders were told that the flow has them
+				started, err = db.New(w.conn).HasMessages(ctx, holder)
+			}
 			if err == nil && started {
 				err = errStarted
 			}

@@ -75,7 +75,7 @@ func TestSearchByLaneAndArguments(t *testing.T) {
 		}
 	}
 	failed := &heddlev1.JobFilter{Args: new("anna"), States: []heddlev1.State{heddlev1.State_STATE_FAILED}}
-	if n, err := s.CountOperation(t.Context(), heddlev1.Action_ACTION_RETRY, filterOf(failed)); err != nil || n.GetJobs() != 2 || len(allPages(t, s, failed, 1)) != 2 {
+	if n, err := s.count(t.Context(), heddlev1.Action_ACTION_RETRY, filterOf(failed)); err != nil || n.GetJobs() != 2 || len(allPages(t, s, failed, 1)) != 2 {
 		t.Errorf("a retry would change %v: %v", n, err)
 	}
 	res, err := s.Jobs(t.Context(), &heddlev1.JobServiceListRequest{WithArgs: true})

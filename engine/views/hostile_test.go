@@ -89,7 +89,7 @@ func TestReadsRefuseNonsense(t *testing.T) {
 		},
 			"page_token"},
 		"operation's filter": {func() error {
-			_, err := s.CountOperation(ctx, actRetry, filterOf(&heddlev1.JobFilter{Name: new(zero)}))
+			_, err := s.count(ctx, actRetry, filterOf(&heddlev1.JobFilter{Name: new(zero)}))
 			return err
 		}, "filter.name"},
 	} {

@@ -25,44 +25,56 @@ const (
 type selected struct {
 	jobs       int64 // that it would change
 	passedOver int64 // that it would leave as they are
+	spared     int64 // of those, the ones that clean up
 	workflows  int64 // that the changed jobs are in; lone jobs are in none
 	more       bool  // there are at least so many
 }
 
 // CountOperation counts the jobs that an operation would change, and their
 // workflows; more: there are at least so many.
-func (v *Views) CountOperation(ctx context.Context, action heddlev1.Action, sel *heddlev1.Selection) (*heddlev1.OperationServiceCountResponse, error) {
-	frozen, none, err := v.Freeze(action, sel)
+func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServiceCountRequest) (*heddlev1.OperationServiceCountResponse, error) {
+	frozen, none, err := v.Freeze(req.GetAction(), req.GetSelection())
 	if err != nil {
 		return nil, err
 	}
 	var n selected
 	if !none {
-		if n, err = v.countSelected(ctx, action, frozen); err != nil {
+		if n, err = v.countSelected(ctx, req, frozen); err != nil {
 			return nil, fmt.Errorf("count jobs: %w", err)
 		}
 	}
-	return &heddlev1.OperationServiceCountResponse{Jobs: n.jobs, Workflows: n.workflows, More: n.more}, nil
+	return &heddlev1.OperationServiceCountResponse{Jobs: n.jobs, Workflows: n.workflows, More: n.more, Spared: n.spared}, nil
 }
 
 // CountSelected counts the jobs that an operation comes across; more: there are at
 // least so many.
 func (v *Views) CountSelected(ctx context.Context, action heddlev1.Action, frozen *heddlev1.Selection) (jobs int64, more bool, err error) {
-	n, err := v.countSelected(ctx, action, frozen)
+	// The sum is the same with force, which needs fewer reads.
+	n, err := v.countSelected(ctx, &heddlev1.OperationServiceCountRequest{Action: action, Force: true}, frozen)
 	return n.jobs + n.passedOver, n.more, err
 }
 
-func (v *Views) countSelected(ctx context.Context, action heddlev1.Action, sel *heddlev1.Selection) (selected, error) {
+func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServiceCountRequest, sel *heddlev1.Selection) (selected, error) {
+	action := req.GetAction()
 	until := time.Now().Add(countBudget)
 	var n selected
 	graphs := map[uid.Workflow]int64{} // jobs selected of each
-	add := func(rows []viewRow) {
+	add := func(rows []viewRow) error {
+		if action == heddlev1.Action_ACTION_CANCEL && !req.GetForce() {
+			rest, err := withoutCleanup(ctx, v.rdb, rows, req.GetCancelledNode())
+			if err != nil {
+				return err
+			}
+			n.spared += int64(len(rows) - len(rest))
+			rows = rest
+		}
 		n.jobs += int64(len(rows))
 		for i := range rows {
 			if rows[i].Batch >= 0 {
 				graphs[rows[i].WorkflowID]++
 			}
 		}
+		return nil
 	}
 	var err error
 	if sel.GetFilter() == nil {
@@ -70,6 +82,7 @@ func (v *Views) countSelected(ctx context.Context, action heddlev1.Action, sel *
 		n.passedOver = int64(len(sel.GetIds())) - n.jobs
 	} else {
 		n.more, err = v.eachMatching(ctx, sel.GetFilter(), until, add)
+		n.passedOver = n.spared
 	}
 	n.workflows = int64(len(graphs))
 	if err == nil && action == heddlev1.Action_ACTION_DELETE {
@@ -79,7 +92,7 @@ func (v *Views) countSelected(ctx context.Context, action heddlev1.Action, sel *
 }
 
 // eachNamed reads the jobs with these ids to which an action applies, each once.
-func (v *Views) eachNamed(ctx context.Context, action heddlev1.Action, ids []string, add func([]viewRow)) error {
+func (v *Views) eachNamed(ctx context.Context, action heddlev1.Action, ids []string, add func([]viewRow) error) error {
 	keys := make([]paging.Key, len(ids))
 	for i, id := range ids {
 		job, err := tables.ParseJobID(id)
@@ -94,14 +107,16 @@ func (v *Views) eachNamed(ctx context.Context, action heddlev1.Action, ids []str
 		if err != nil {
 			return err
 		}
-		add(rows)
+		if err := add(rows); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
 // eachMatching reads the jobs that a filter finds, within a budget; more: there
 // may be others.
-func (v *Views) eachMatching(ctx context.Context, filter *heddlev1.JobFilter, until time.Time, add func([]viewRow)) (more bool, err error) {
+func (v *Views) eachMatching(ctx context.Context, filter *heddlev1.JobFilter, until time.Time, add func([]viewRow) error) (more bool, err error) {
 	f, err := v.jobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: filter})
 	if err != nil {
 		return false, err
@@ -113,7 +128,9 @@ func (v *Views) eachMatching(ctx context.Context, filter *heddlev1.JobFilter, un
 		if err != nil {
 			return false, err
 		}
-		add(found.rows)
+		if err := add(found.rows); err != nil {
+			return false, err
+		}
 		read += len(found.rows)
 		if token = found.token; token == "" {
 			return false, nil

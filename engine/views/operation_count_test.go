@@ -17,9 +17,13 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
+func (s *opened) count(ctx context.Context, action heddlev1.Action, sel *heddlev1.Selection) (*heddlev1.OperationServiceCountResponse, error) {
+	return s.CountOperation(ctx, &heddlev1.OperationServiceCountRequest{Action: action, Selection: sel})
+}
+
 func wantCount(t testing.TB, s *opened, action heddlev1.Action, sel *heddlev1.Selection, jobs, workflows int64) {
 	t.Helper()
-	n, err := s.CountOperation(context.Background(), action, sel)
+	n, err := s.count(context.Background(), action, sel)
 	if err != nil || n.GetJobs() != jobs || n.GetWorkflows() != workflows || n.GetMore() {
 		t.Errorf("%v of %v counts %v, %v; want %d jobs in %d workflows", action, sel, n, err, jobs, workflows)
 	}
@@ -84,7 +88,7 @@ func TestEmptyConditionsAreRefused(t *testing.T) {
 	} {
 		_, listed := s.Jobs(ctx, &heddlev1.JobServiceListRequest{Filter: f})
 		_, grouped := s.JobGroups(ctx, &heddlev1.JobServiceGroupsRequest{Filter: f, By: "kind"})
-		_, counted := s.CountOperation(ctx, actCancel, filterOf(f))
+		_, counted := s.count(ctx, actCancel, filterOf(f))
 		_, started := s.StartOperation(ctx, &heddlev1.OperationServiceStartRequest{Id: newID().String(), Action: actCancel, Selection: filterOf(f)}, "")
 		for _, err := range []error{listed, grouped, counted, started} {
 			if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), want) {
@@ -103,7 +107,7 @@ func TestEmptyConditionsAreRefused(t *testing.T) {
 		nil, {}, filterOf(&heddlev1.JobFilter{}), filterOf(&heddlev1.JobFilter{Batch: proto.Int32(-1)}),
 		{All: true, Filter: &heddlev1.JobFilter{Kind: new("k")}}, {All: true, Ids: []string{newID().String()}},
 	} {
-		if _, err := s.CountOperation(ctx, actDelete, sel); !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), "set") {
+		if _, err := s.count(ctx, actDelete, sel); !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), "set") {
 			t.Errorf("%v: %v", sel, err)
 		}
 	}

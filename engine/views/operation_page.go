@@ -75,10 +75,26 @@ func (v *Views) operationPage(ctx context.Context, op *RunningOperation) (*model
 	}
 	page := &model.OperationPage{Cursor: found.token, Last: found.token == ""}
 	rows, err := v.matchedThen(ctx, op, found.rows)
+	if err != nil {
+		return nil, err
+	}
+	return page, v.fillPage(ctx, op, page, rows)
+}
+
+// fillPage puts jobs on a page. Those that a cancel spares count as passed over.
+func (v *Views) fillPage(ctx context.Context, op *RunningOperation, page *model.OperationPage, rows []viewRow) error {
+	if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && !op.Request.GetForce() {
+		rest, err := withoutCleanup(ctx, v.db, rows, 0)
+		if err != nil {
+			return err
+		}
+		page.PassedOver += int64(len(rows) - len(rest))
+		rows = rest
+	}
 	for i := range rows {
 		page.Jobs = append(page.Jobs, operationJob(&rows[i]))
 	}
-	return page, err
+	return nil
 }
 
 func operationJob(r *viewRow) model.OperationJob {
@@ -112,14 +128,11 @@ func (v *Views) namedPage(ctx context.Context, op *RunningOperation) (*model.Ope
 	if err != nil {
 		return nil, err
 	}
-	for i := range rows {
-		page.Jobs = append(page.Jobs, operationJob(&rows[i]))
-	}
 	page.PassedOver = int64(to - from - len(rows))
 	if op.Request.GetAction() == heddlev1.Action_ACTION_DELETE {
 		page.PassedOver -= goneBefore(ids[:from], keys, rows)
 	}
-	return page, nil
+	return page, v.fillPage(ctx, op, page, rows)
 }
 
 // goneBefore counts the jobs that are gone because the operation has deleted

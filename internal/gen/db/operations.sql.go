@@ -104,6 +104,54 @@ func (q *Queries) AdvanceOperation(ctx context.Context, arg AdvanceOperationPara
 	return err
 }
 
+const cleanupContainers = `-- name: CleanupContainers :many
+WITH RECURSIVE up AS (
+    SELECT r.id, r.node AS asked, r.node AS next, false AS cleanup
+      FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+    UNION ALL
+    SELECT up.id, up.asked, c.parent, c.flags & 8 <> 0
+      FROM up CROSS JOIN LATERAL (
+        SELECT b.parent, b.flags FROM batches b WHERE b.workflow_id = up.id AND b.node = up.next
+        UNION ALL
+        SELECT j.batch, coalesce(j.flags, 0) FROM jobs j WHERE j.workflow_id = ANY(ARRAY[up.id]) AND j.node = up.next
+        LIMIT 1) c
+     WHERE NOT up.cleanup AND up.next > 0 AND up.next <> $3::int4
+)
+SELECT (up.id)::uuid AS id, (up.asked)::int4 AS node FROM up WHERE up.cleanup
+`
+
+type CleanupContainersParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+	Top   int32
+}
+
+type CleanupContainersRow struct {
+	ID   uid.Workflow
+	Node int32
+}
+
+// Which of these batches and open flows are marked as cleanup (flag 8), or lie in one that is. The walk ends before the node top.
+func (q *Queries) CleanupContainers(ctx context.Context, arg CleanupContainersParams) ([]CleanupContainersRow, error) {
+	rows, err := q.db.Query(ctx, cleanupContainers, arg.Ids, arg.Nodes, arg.Top)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []CleanupContainersRow
+	for rows.Next() {
+		var i CleanupContainersRow
+		if err := rows.Scan(&i.ID, &i.Node); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const endedThen = `-- name: EndedThen :many
 SELECT (r.ord)::int4 AS ord
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r

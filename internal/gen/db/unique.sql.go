@@ -91,12 +91,26 @@ func (q *Queries) FreeOnFailure(ctx context.Context, ids []uid.Workflow) error {
 	return err
 }
 
-const hasStarted = `-- name: HasStarted :one
-SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $1) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = $1)
-        OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = $1))::bool
+const hasMessages = `-- name: HasMessages :one
+SELECT EXISTS (SELECT FROM messages m WHERE m.workflow_id = $1)
 `
 
-// Whether a job of a run has ended, or begun in vain, or a flow has made a call.
+func (q *Queries) HasMessages(ctx context.Context, id uid.Workflow) (bool, error) {
+	row := q.db.QueryRow(ctx, hasMessages, id)
+	var exists bool
+	err := row.Scan(&exists)
+	return exists, err
+}
+
+const hasStarted = `-- name: HasStarted :one
+SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $1) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = $1)
+        OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = $1)
+        OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[$1::uuid]) AND j.flags & 524288 <> 0)
+        OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND x.origin IS NOT NULL))::bool
+`
+
+// Whether a job of a run has ended, or begun in vain, or a flow has made a call. A flow has also begun (flag 524288) if it has
+// stored anything else, or if Again has started its run; earlier releases do not set the flag then.
 func (q *Queries) HasStarted(ctx context.Context, id uid.Workflow) (bool, error) {
 	row := q.db.QueryRow(ctx, hasStarted, id)
 	var column_1 bool

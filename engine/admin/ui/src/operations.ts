@@ -45,6 +45,8 @@ const FIRST = 10;
 /** What an action would change, as the engine counts it. */
 export interface Extent {
   jobs: number;
+  /** Jobs that a cancel leaves alone without force. */
+  spared: number;
   /** "211 jobs"; of a deletion "211 jobs and 1 workflow", since it removes workflows as a whole. */
   text: string;
   /** What has to be typed before so much is deleted. */
@@ -59,6 +61,7 @@ export async function extentOf(action: Bulk, selection: Selection): Promise<Exte
   const deletes = action === "ACTION_DELETE";
   return {
     jobs,
+    spared: Number(counted.spared ?? 0),
     text: some(jobs, "job") + (deletes && workflows > 0 ? ` and ${some(workflows, "workflow")}` : ""),
     ...(deletes && jobs > MANY ? { typed: String(jobs) } : {}),
   };
@@ -68,8 +71,8 @@ export async function extentOf(action: Bulk, selection: Selection): Promise<Exte
 export async function startBulk(action: Bulk, selection: Selection): Promise<boolean> {
   const w = words[action];
   try {
-    const { jobs, text, typed } = await extentOf(action, selection);
-    if (jobs === 0) {
+    const { jobs, spared, text, typed } = await extentOf(action, selection);
+    if (jobs + spared === 0) {
       toast(`There is nothing to ${w.verb.toLowerCase()} among these jobs${w.nothing ? `: ${w.nothing}` : ""}`, "error");
       return false;
     }
@@ -84,7 +87,7 @@ export async function startBulk(action: Bulk, selection: Selection): Promise<boo
         ...(jobs > FIRST ? [{ name: "first", label: "Ten first, and the rest only if those succeed", or: "downstream" }] : []),
         { name: "downstream", label: "Also rerun everything that already ran after them", or: "first" },
       ]
-        : action === "ACTION_CANCEL" ? [{ name: "force", label: "Also cancel nodes marked as cleanup" }] : [],
+        : action === "ACTION_CANCEL" ? [{ name: "force", label: spared > 0 ? `Also cancel the cleanup and undo work: ${plural(spared, "job")} more` : "Also cancel nodes marked as cleanup" }] : [],
     });
     if (!answer) return false;
     const id = uuidv7(thisInstant());
@@ -92,7 +95,7 @@ export async function startBulk(action: Bulk, selection: Selection): Promise<boo
       id, action, selection, note: answer.note, downstream: answer.options["downstream"] ?? false, force: answer.options["force"] ?? false,
       ...(answer.options["first"] ? { tryFirst: FIRST } : {}),
     });
-    toast(`${w.verb}: ${text}`, "done", { href: href(`/operations/${id}`), text: "Show progress" });
+    toast(`${w.verb}: ${text}${spared > 0 && answer.options["force"] ? ` and ${spared} more` : ""}`, "done", { href: href(`/operations/${id}`), text: "Show progress" });
     refresh();
     return true;
   } catch (e) {

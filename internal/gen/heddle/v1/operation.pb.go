@@ -336,9 +336,14 @@ func (x *Operation) GetTrying() bool {
 }
 
 type OperationServiceCountRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Action        Action                 `protobuf:"varint,1,opt,name=action,proto3,enum=heddle.v1.Action" json:"action,omitempty"`
-	Selection     *Selection             `protobuf:"bytes,2,opt,name=selection,proto3" json:"selection,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Action    Action                 `protobuf:"varint,1,opt,name=action,proto3,enum=heddle.v1.Action" json:"action,omitempty"`
+	Selection *Selection             `protobuf:"bytes,2,opt,name=selection,proto3" json:"selection,omitempty"`
+	// For cancel: as in OperationServiceStartRequest.
+	Force bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
+	// For cancel: count as for WorkflowService/Cancel of this node, which spares only the cleanup nodes inside it.
+	// 0: count as for an operation.
+	CancelledNode int32 `protobuf:"varint,4,opt,name=cancelled_node,json=cancelledNode,proto3" json:"cancelled_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -387,6 +392,20 @@ func (x *OperationServiceCountRequest) GetSelection() *Selection {
 	return nil
 }
 
+func (x *OperationServiceCountRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+func (x *OperationServiceCountRequest) GetCancelledNode() int32 {
+	if x != nil {
+		return x.CancelledNode
+	}
+	return 0
+}
+
 type OperationServiceCountResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Jobs that would change. Delete removes workflows as a whole, so it counts
@@ -394,7 +413,9 @@ type OperationServiceCountResponse struct {
 	Jobs int64 `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	More bool  `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	// Workflows that these jobs are in; lone jobs are in none.
-	Workflows     int64 `protobuf:"varint,3,opt,name=workflows,proto3" json:"workflows,omitempty"`
+	Workflows int64 `protobuf:"varint,3,opt,name=workflows,proto3" json:"workflows,omitempty"`
+	// Jobs that a cancel leaves alone, because they clean up and force is not set.
+	Spared        int64 `protobuf:"varint,4,opt,name=spared,proto3" json:"spared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -450,6 +471,13 @@ func (x *OperationServiceCountResponse) GetWorkflows() int64 {
 	return 0
 }
 
+func (x *OperationServiceCountResponse) GetSpared() int64 {
+	if x != nil {
+		return x.Spared
+	}
+	return 0
+}
+
 type OperationServiceStartRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// UUIDv7 chosen by the caller. A second call with the same id starts nothing.
@@ -459,7 +487,8 @@ type OperationServiceStartRequest struct {
 	Note      string     `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
 	// For retry: also rerun what already ran after the jobs.
 	Downstream bool `protobuf:"varint,5,opt,name=downstream,proto3" json:"downstream,omitempty"`
-	// For cancel: also cancel nodes marked as cleanup.
+	// For cancel: also cancel nodes marked as cleanup, the calls of undo functions, and what is inside them. Flows then end
+	// without their undo functions. Without force, such jobs count as passed over.
 	Force bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
 	// For retry, without downstream: retry so many jobs first, at most 100, and wait for their ends. The
 	// others follow only if none of them fails or is cancelled. 0: retry all at once.
@@ -904,14 +933,17 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"stopped_by\x18\x10 \x01(\tR\tstoppedBy\x12\x14\n" +
 	"\x05tried\x18\x11 \x03(\tR\x05tried\x12\x16\n" +
-	"\x06trying\x18\x12 \x01(\bR\x06trying\"}\n" +
+	"\x06trying\x18\x12 \x01(\bR\x06trying\"\xba\x01\n" +
 	"\x1cOperationServiceCountRequest\x12)\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
-	"\tselection\x18\x02 \x01(\v2\x14.heddle.v1.SelectionR\tselection\"e\n" +
+	"\tselection\x18\x02 \x01(\v2\x14.heddle.v1.SelectionR\tselection\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\x12%\n" +
+	"\x0ecancelled_node\x18\x04 \x01(\x05R\rcancelledNode\"}\n" +
 	"\x1dOperationServiceCountResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1c\n" +
-	"\tworkflows\x18\x03 \x01(\x03R\tworkflows\"\xf4\x01\n" +
+	"\tworkflows\x18\x03 \x01(\x03R\tworkflows\x12\x16\n" +
+	"\x06spared\x18\x04 \x01(\x03R\x06spared\"\xf4\x01\n" +
 	"\x1cOperationServiceStartRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +

@@ -2624,6 +2624,13 @@ export interface Operation {
 export interface OperationServiceCountRequest {
   action?: Action;
   selection?: Selection;
+  /** For cancel: as in OperationServiceStartRequest. */
+  force?: boolean;
+  /**
+   * For cancel: count as for WorkflowService/Cancel of this node, which spares only the cleanup nodes inside it.
+   * 0: count as for an operation.
+   */
+  cancelledNode?: number;
 }
 
 export interface OperationServiceCountResponse {
@@ -2635,6 +2642,8 @@ export interface OperationServiceCountResponse {
   more?: boolean;
   /** Workflows that these jobs are in; lone jobs are in none. */
   workflows?: Int64;
+  /** Jobs that a cancel leaves alone, because they clean up and force is not set. */
+  spared?: Int64;
 }
 
 export interface OperationServiceStartRequest {
@@ -2645,7 +2654,10 @@ export interface OperationServiceStartRequest {
   note?: string;
   /** For retry: also rerun what already ran after the jobs. */
   downstream?: boolean;
-  /** For cancel: also cancel nodes marked as cleanup. */
+  /**
+   * For cancel: also cancel nodes marked as cleanup, the calls of undo functions, and what is inside them. Flows then end
+   * without their undo functions. Without force, such jobs count as passed over.
+   */
   force?: boolean;
   /**
    * For retry, without downstream: retry so many jobs first, at most 100, and wait for their ends. The

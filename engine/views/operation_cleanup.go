@@ -1,0 +1,39 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/gen/db"
+)
+
+// withoutCleanup removes the jobs that a cancel without force spares: cleanup nodes, which include the calls of undo
+// functions, and whatever lies inside them. A cancel of one node spares only those inside it; top is that node, or 0.
+// The marks never change, so this needs no lock.
+func withoutCleanup(ctx context.Context, q *db.Queries, rows []viewRow, top int32) ([]viewRow, error) {
+	ask := db.CleanupContainersParams{Top: top}
+	cleansUp := map[paging.Key]bool{}
+	for i := range rows {
+		container := paging.Key{ID: rows[i].WorkflowID, Node: rows[i].Batch}
+		if _, asked := cleansUp[container]; asked || container.Node <= 0 {
+			continue
+		}
+		cleansUp[container] = false
+		ask.Ids, ask.Nodes = append(ask.Ids, container.ID), append(ask.Nodes, container.Node)
+	}
+	if len(ask.Ids) > 0 {
+		found, err := q.CleanupContainers(ctx, ask)
+		if err != nil {
+			return nil, fmt.Errorf("find the jobs that clean up: %w", err)
+		}
+		for _, container := range found {
+			cleansUp[paging.Key{ID: container.ID, Node: container.Node}] = true
+		}
+	}
+	return slices.DeleteFunc(rows, func(r viewRow) bool {
+		return r.Node != top && (r.Flags&tables.FlagCleanup != 0 || cleansUp[paging.Key{ID: r.WorkflowID, Node: r.Batch}])
+	}), nil
+}
