@@ -44,7 +44,7 @@ type ClientConfig struct {
 	Interceptors []connect.Interceptor
 	// Propagators carry context values from Submit to the handlers.
 	Propagators []Propagator
-	// Middleware wraps every submission, the first one outermost.
+	// Middleware wraps every submission, the first one outermost. That includes the flow of [Signal.PostOrStart].
 	Middleware []func(next SubmitFunc) SubmitFunc
 	// RetryFor is how long a call is retried while no engine answers. Default
 	// 30 s; a negative value turns retries off. The context of the call may end

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"sync/atomic"
 
 	"connectrpc.com/connect"
 	"github.com/google/uuid"
@@ -32,6 +33,7 @@ type PostOptions struct {
 
 // Post puts a message into the mailbox of a flow, where it waits until the flow receives it. Post returns
 // ErrRefused if the flow has ended, and ErrOverloaded if it has 10,000 unread messages, or 16 MiB of them.
+// A child flow has a mailbox only once its parent has started it. Until then, Post returns ErrNotFound.
 // For a node of a graph that waits for the signal, use [Signal.Send].
 func (s Signal[T]) Post(ctx context.Context, run *Run, value T, opts ...PostOptions) error {
 	c, err := run.client()
@@ -52,9 +54,11 @@ func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, o
 }
 
 // PostOrStart posts to the run that holds the unique key of a flow, and starts the flow if no run does. If the
-// flow ends without having received the message, and was not cancelled, the message starts another run, unless it
-// has started one before, or UniqueFor still holds the key.
-// The run is also returned with an error about the reply.
+// flow ends without having received the message, the message starts another run. It stays unread instead if a cancel or
+// the flow's Deadline has come after it, if it has started a run before, or if UniqueFor still holds the key. Posting
+// its ID again then changes nothing; set PostOptions.Reply to learn whether a flow has received it.
+//
+// ClientConfig.Middleware sees the flow as a submission, also if a run holds the key. The run is also returned with an error about the reply.
 func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T, opts ...PostOptions) (*Run, error) {
 	switch {
 	case ctx == nil:
@@ -64,6 +68,56 @@ func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T
 	case flow.opts.Unique == "" && !flow.opts.UniqueByArgs:
 		return nil, invalid(fmt.Errorf("post %s: the flow %q has no unique key, by which the message finds its run; set JobOptions.Unique or UniqueByArgs", s.name, flow.kind))
 	}
+	if c == nil || len(c.cfg.Middleware) == 0 {
+		return s.postWithStart(ctx, c, flow, value, opts)
+	}
+	return s.postThroughMiddleware(ctx, c, flow, value, opts)
+}
+
+// postThroughMiddleware lets the client's middleware see the flow as a submission. It waits for a reply only after that,
+// since neither the wait nor a rejection belongs to the submission.
+func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Job, value T, opts []PostOptions) (*Run, error) {
+	var o PostOptions
+	if len(opts) > 0 {
+		o = opts[len(opts)-1]
+	}
+	if o.Reply != nil {
+		if err := checkPointer("PostOptions.Reply", o.Reply); err != nil {
+			return nil, err
+		}
+	}
+	if o.ID == "" { // middleware may try again
+		o.ID = uuid.NewString()
+	}
+	var posted atomic.Bool
+	carrier := flow
+	carrier.post = func(ctx context.Context) (*Run, error) {
+		run, err := s.postWithStart(ctx, c, flow, value, []PostOptions{{ID: o.ID, Path: o.Path}})
+		if err == nil {
+			posted.Store(true)
+		}
+		return run, err
+	}
+	run, err := c.submit(ctx, carrier)
+	switch {
+	case err != nil:
+		return run, err
+	case !posted.Load():
+		return run, fmt.Errorf("post %s: %w: the client's middleware has returned no error, but the message was not posted; let it pass the flow %q on, and return the error that it gets",
+			s.name, ErrRefused, flow.kind)
+	case o.Reply == nil:
+		return run, nil
+	}
+	// The same ID finds the message, also if it has gone on to another run.
+	answering, err := s.postWithStart(ctx, c, flow, value, []PostOptions{o})
+	if answering != nil && (run == nil || answering.id != run.id) {
+		return answering, err
+	}
+	return run, err
+}
+
+// postWithStart is PostOrStart without middleware.
+func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, value T, opts []PostOptions) (*Run, error) {
 	start, err := newSubmission(ctx, c, flow)
 	if err != nil {
 		return nil, err

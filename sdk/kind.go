@@ -52,6 +52,8 @@ type Job struct {
 	named bool
 	wait  *heddlev1.WaitSpec // it waits, and no worker runs it
 	flow  bool
+	// post is set while PostOrStart passes the job through the client's middleware. It takes the place of the submission.
+	post func(ctx context.Context) (*Run, error)
 }
 
 var noOptions JobOptions

@@ -11,6 +11,13 @@ import (
 // which job it is.
 type HandlerFunc func(ctx context.Context, args []byte) (result []byte, err error)
 
+// Parked reports whether a round of a flow has ended because the flow has to wait. Such a round returns no error, as a
+// flow that has succeeded does. Call it in the middleware of a worker, after the handler has returned.
+func Parked(ctx context.Context) bool {
+	a := attempt.From(ctx)
+	return a != nil && a.Left != nil && a.Left.Parked
+}
+
 // Registry is where [Kind.Handle] and [Kind.Do] register handlers: a [Worker]
 // or, in unit tests, the engine of package sdktest.
 type Registry interface {

@@ -109,6 +109,9 @@ func joinNumbered(errs []error) error {
 
 // submitOne is Submit without middleware.
 func (c *Client) submitOne(ctx context.Context, w Work) (*Run, error) {
+	if job, isJob := w.(Job); isJob && job.post != nil {
+		return job.post(ctx)
+	}
 	s, err := c.prepare(ctx, w)
 	if err != nil {
 		return nil, err

@@ -205,6 +205,9 @@ func (s *workflows) post(ctx context.Context, m *heddlev1.PostRequest) (p model.
 		return p, wire.Invalid("workflow_id", "is empty, and so are unique and start; set one of them")
 	}
 	id, node, err := s.target(ctx, m)
+	if errors.Is(err, model.ErrNotFound) {
+		err = fmt.Errorf("%w; a child flow has a mailbox only once its parent has started it, so check the path, post again later, or post to the parent", err)
+	}
 	p.To = uid.Job{Workflow: id, Node: int32(node)}
 	return p, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -54,6 +56,11 @@ func (s *Store) StopOverdue(ctx context.Context, reign model.Reign, job uid.Job,
 	}
 	eff, _, err := s.run(ctx, reign, &c)
 	return eff, err
+}
+
+// overdueUnbegun reports whether a deadline ends a flow that has not begun. As after a cancel, its messages start no other run.
+func overdueUnbegun(item *model.Finish) bool {
+	return item.Worker == "" && strings.HasPrefix(item.Error, retry.PastDeadline)
 }
 
 // RetryFrom lets a flow that has ended forget a call and all later ones, and run again. With

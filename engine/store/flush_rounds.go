@@ -57,7 +57,7 @@ func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
 		if item.Batch > 0 {
 			holders.add(id, dag.ID(item.Batch))
 		}
-		if !item.Again && item.Flags&tables.FlagUnique != 0 {
+		if !item.Again && item.Flags&tables.FlagUnique != 0 && !overdueUnbegun(item) {
 			starts.Ords, starts.Ids = append(starts.Ords, int32(k)), append(starts.Ids, id)
 		}
 		if item.Round == nil {

@@ -70,6 +70,11 @@ func (r *Run) expired(id dag.ID) bool {
 	if j.err = retry.PastWait; j.expires.Equal(j.deadline) {
 		j.err = retry.PastDeadline
 	}
+	if j.flow != nil && j.expires.Equal(j.deadline) { // as after a cancel, its messages start no other run
+		for _, m := range j.flow.mail {
+			m.start = nil
+		}
+	}
 	if j.full != "" {
 		j.err += "; " + j.full
 	}

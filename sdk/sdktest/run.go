@@ -394,8 +394,8 @@ func word(o heddle.Outcome) string {
 	return o.String()
 }
 
-// Retry resets the jobs or batches at the paths, and everything that ended
-// because of them. Drain then runs them again. If the retry is refused, the
+// Retry resets the jobs or batches at the paths or, without paths, the run, and
+// everything that ended because of them. Drain then runs them again. If the retry is refused, the
 // test ends.
 func (r *Run) Retry(paths ...string) { r.each(dag.Event{Kind: dag.Retry}, paths) }
 
@@ -411,36 +411,27 @@ func (r *Run) RetryFresh(paths ...string) { r.each(dag.Event{Kind: dag.Retry, Fr
 
 // Cancel cancels the nodes at the paths or, without paths, the workflow. The
 // context of a running handler ends with ErrCancelled.
-func (r *Run) Cancel(paths ...string) {
-	if len(paths) == 0 {
-		paths = []string{""}
-	}
-	r.each(dag.Event{Kind: dag.Cancel}, paths)
-}
+func (r *Run) Cancel(paths ...string) { r.each(dag.Event{Kind: dag.Cancel}, paths) }
 
 // ForceCancel is Cancel, but also cancels the nodes that clean up. Flows end without their Undo functions.
 func (r *Run) ForceCancel(paths ...string) {
-	if len(paths) == 0 {
-		paths = []string{""}
-	}
 	r.each(dag.Event{Kind: dag.Cancel, Force: true}, paths)
 }
 
 // Seal seals the open batches at the paths or, without paths, the workflow, so
 // that they can end.
-func (r *Run) Seal(paths ...string) {
-	if len(paths) == 0 {
-		paths = []string{""}
-	}
-	r.each(dag.Event{Kind: dag.Seal}, paths)
-}
+func (r *Run) Seal(paths ...string) { r.each(dag.Event{Kind: dag.Seal}, paths) }
 
-// GiveUp ends the hold of the failed nodes at the paths.
+// GiveUp ends the hold of the failed nodes at the paths or, without paths, of the run.
 func (r *Run) GiveUp(paths ...string) { r.each(dag.Event{Kind: dag.GiveUp}, paths) }
 
+// each applies an event to the nodes at the paths or, without paths, to the run.
 func (r *Run) each(event dag.Event, paths []string) {
 	r.e.t.Helper()
 	defer r.e.lock()()
+	if len(paths) == 0 {
+		paths = []string{""}
+	}
 	for _, path := range paths {
 		var err error
 		if id, c := r.callAt(path); c != nil && event.Downstream {

@@ -412,9 +412,10 @@ func TestTracing(t *testing.T) {
 			t.Fatal(err)
 		}
 		x.ends(run, heddle.Succeeded)
-		const at = "request > process flow:story"
+		const at = "request > submit flow:story > process flow:story"
 		x.has(1, map[string]int{
-			at + ", snoozed": 1, at + ", parked": 3, at: 1, at + " > step charge, snoozed": 1, at + " > step charge": 2, at + " > process leaf": 5,
+			"request > submit flow:story": 1,
+			at + ", snoozed":              1, at + ", parked": 3, at: 1, at + " > step charge, snoozed": 1, at + " > step charge": 2, at + " > process leaf": 5,
 		})
 	})
 
