@@ -5,7 +5,7 @@
 -- Open jobs in the shape of region.sql, with what else a flow has. The batch of a lone one is NULL.
 SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, j.flags, j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, j.members AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
-       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens
+       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens, j.call_bytes
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node;
 
@@ -37,11 +37,14 @@ SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.
 -- name: SetFlows :many
 -- Released flows, as a round and the rules leave them. how: 1 the flow parks until a time, which may be NULL; 2 it is
 -- due now; 0 neither. A flow that is stopping has no deadline, and one that has begun has no wait timeout.
+-- One that has advanced forgets its attempts and its lost workers.
 WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & 8192 = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
            need = nullif(r.awaits, 0), members = nullif(r.members, 0), writes = coalesce(j.writes, 0) + r.writes, turn = j.turn + r.turns,
-           attempt = CASE WHEN r.advanced THEN 0 ELSE j.attempt END,
+           attempt = CASE WHEN r.advanced THEN 0 ELSE j.attempt END, losses = CASE WHEN r.advanced THEN 0 ELSE j.losses END,
+           stuck_at = CASE WHEN r.stuck THEN coalesce(j.stuck_at, now()) WHEN NOT r.advanced AND r.writes = 0 THEN j.stuck_at END,
+           call_bytes = greatest(coalesce(j.call_bytes, 0) + r.grown, 0),
            run_at = CASE r.how WHEN 1 THEN coalesce(r.until, now()) WHEN 2 THEN now() ELSE j.run_at END,
            deadline_at = CASE WHEN r.flags & (32 | 16384) = 0 THEN j.deadline_at END,
            expires_at = CASE WHEN r.flags & (32 | 16384 | 524288) = 0 THEN j.expires_at
@@ -51,7 +54,8 @@ WITH u AS (
            listens = CASE WHEN r.how = 1 THEN r.listens WHEN r.flags & 8192 <> 0 THEN j.listens END
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@flags::int4[]) AS flags, unnest(@lives::int4[]) AS life,
                    unnest(@awaits::int4[]) AS awaits, unnest(@members::int4[]) AS members, unnest(@writes::int4[]) AS writes, unnest(@turns::int4[]) AS turns,
-                   unnest(@advanced::bool[]) AS advanced, unnest(@hows::int2[]) AS how, unnest(@untils::timestamptz[]) AS until, unnest(@listens::bytea[]) AS listens) r
+                   unnest(@advanced::bool[]) AS advanced, unnest(@hows::int2[]) AS how, unnest(@untils::timestamptz[]) AS until, unnest(@listens::bytea[]) AS listens,
+                   unnest(@stuck::bool[]) AS stuck, unnest(@grown::int4[]) AS grown) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
               j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.how)::int2 AS how
@@ -60,29 +64,55 @@ SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_
        u.losses, u.max_attempts, u.batch, u.flags, u.name, u.args, u.opts
   FROM u WHERE u.how = 2 OR u.how = 1 AND u.expires_at IS NOT NULL;
 
+-- name: CallsInTheWay :many
+-- For each call that a round writes: what is stored at its place, which place has its name, and how many calls its flow has.
+SELECT (r.ord)::int4 AS ord, (r.place)::int4 AS place, (r.name)::text AS name, old.child, old.body,
+       coalesce((SELECT c.place FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name = r.name COLLATE "C" LIMIT 1), -1)::int4 AS place_of_name,
+       coalesce((SELECT c.place + 1 FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node ORDER BY c.place DESC LIMIT 1), 0)::int4 AS calls
+  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place,
+               unnest(@names::text[]) AS name) r
+  LEFT JOIN LATERAL (SELECT c.child, c.body FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.place = r.place LIMIT 1) old ON true;
+
 -- name: PutCalls :exec
-INSERT INTO calls AS c (workflow_id, node, place, child, body)
-SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body
+INSERT INTO calls AS c (workflow_id, node, place, child, body, name, notes)
+SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body, nullif(r.name, ''), r.notes
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place, unnest(@children::int4[]) AS child,
-               unnest(@bodies::bytea[]) AS body) r
-ON CONFLICT (workflow_id, node, place) DO UPDATE SET child = coalesce(excluded.child, c.child), body = excluded.body;
+               unnest(@bodies::bytea[]) AS body, unnest(@names::text[]) AS name, unnest(@notes::bytea[]) AS notes) r
+ON CONFLICT (workflow_id, node, place) DO UPDATE SET child = coalesce(excluded.child, c.child), body = excluded.body, notes = coalesce(excluded.notes, c.notes);
 
 -- name: StoreStepCalls :many
--- SetFlows and PutCalls in one, for rounds that store a step and nothing else. It leaves out a flow whose being alone or in
--- a graph is not as the caller saw it.
+-- SetFlows and PutCalls in one, for rounds that store a new step and nothing else. It leaves out a flow whose being alone or in
+-- a graph is not as the caller saw it, one that was cut off, and a step that CallsInTheWay would have something to say about.
 WITH u AS (
     UPDATE jobs j
-       SET entered = coalesce(j.entered, j.xmin), flags = j.flags | 524288, writes = r.writes + 1, attempt = 0, expires_at = j.deadline_at
+       SET entered = coalesce(j.entered, j.xmin), flags = j.flags | 524288, writes = r.writes + 1, attempt = 0, losses = 0, stuck_at = NULL,
+           call_bytes = coalesce(j.call_bytes, 0) + octet_length(r.body), expires_at = j.deadline_at
       FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn,
-                   unnest(@writes::int4[]) AS writes, unnest(@lone::bool[]) AS lone, unnest(@places::int4[]) AS place, unnest(@bodies::bytea[]) AS body) r
-     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0
+                   unnest(@writes::int4[]) AS writes, unnest(@lone::bool[]) AS lone, unnest(@places::int4[]) AS place, unnest(@bodies::bytea[]) AS body,
+                   unnest(@names::text[]) AS name, unnest(@notes::bytea[]) AS notes) r
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0 AND j.flags >= 0
        AND coalesce(j.writes, 0) = r.writes AND (j.batch IS NULL) = r.lone
-    RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags, (r.place)::int4 AS place, (r.body)::bytea AS body
+       AND coalesce(j.call_bytes, 0) + octet_length(r.body) <= @max_bytes::int4
+       AND r.place = coalesce((SELECT c.place + 1 FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node ORDER BY c.place DESC LIMIT 1), 0)
+       AND NOT EXISTS (SELECT FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name = r.name COLLATE "C" OFFSET 0)
+    RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags, (r.place)::int4 AS place, (r.body)::bytea AS body, (r.name)::text AS name, (r.notes)::bytea AS notes
 ), c AS (
-    INSERT INTO calls (workflow_id, node, place, body) SELECT u.workflow_id, u.node, u.place, u.body FROM u
-    ON CONFLICT (workflow_id, node, place) DO UPDATE SET body = excluded.body
+    INSERT INTO calls (workflow_id, node, place, body, name, notes) SELECT u.workflow_id, u.node, u.place, u.body, u.name, u.notes FROM u
 )
 SELECT u.ord, u.flags FROM u;
+
+-- name: SetUndos :exec
+-- The number that a flow owes never falls, until it forgets calls.
+INSERT INTO flows AS x (workflow_id, node, undos, undo_positions) VALUES (@id, @node, @undos, @positions::int4[])
+ON CONFLICT (workflow_id, node) DO UPDATE SET undos = greatest(x.undos, excluded.undos), undo_positions = excluded.undo_positions;
+
+-- name: SetUndosAtFailure :exec
+-- Of rounds that have failed through their code. A number of -1 is not known.
+INSERT INTO flows AS x (workflow_id, node, undos_at_failure, undos_seen)
+SELECT r.id, r.node, nullif(r.undos, -1), greatest(r.undos, 0)
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@undos::int4[]) AS undos) r
+ON CONFLICT (workflow_id, node) DO UPDATE SET undos_at_failure = excluded.undos_at_failure, undos_seen = greatest(x.undos_seen, excluded.undos_seen)
+ WHERE x.undos_at_failure IS DISTINCT FROM excluded.undos_at_failure;
 
 -- name: Publish :exec
 INSERT INTO flows (workflow_id, node, published)
@@ -100,6 +130,8 @@ UPDATE batches SET name = left(name, 45) || '~' || node WHERE workflow_id = @id 
 -- name: ForgetCalls :exec
 -- Flows forget their calls from a place on, whose nodes have all ended. The names of those become free, and no retry
 -- brings them back. Their messages return to the mailbox, unless keep is set. Place -1 also takes back every Again.
+-- A reply that came after one of those calls no longer binds the flow. If it is not known when it came, that is the reply
+-- to the last message before them.
 WITH r AS (
     SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place, unnest(@keeps::bool[]) AS keep
 ), gone AS (
@@ -111,11 +143,19 @@ WITH r AS (
     UPDATE batches b SET name = left(b.name, 45) || '~' || b.node, flags = b.flags | 33554432
       FROM gone g WHERE b.workflow_id = ANY(ARRAY[g.id]) AND b.node = g.child
 ), mail AS (
-    UPDATE messages m SET taken_by = CASE WHEN r.keep THEN -1 END, reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected
+    UPDATE messages m SET taken_by = CASE WHEN r.keep THEN -1 END, reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected, reply_calls = NULL
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by >= r.place
+), unbound AS (
+    UPDATE messages m SET reply_calls = -1
+      FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.reply IS NOT NULL AND m.taken_by >= 0 AND m.taken_by < r.place
+               AND coalesce(m.reply_calls > r.place,
+                            NOT EXISTS (SELECT FROM messages l WHERE l.workflow_id = r.id AND l.node = r.node AND l.taken_by > m.taken_by AND l.taken_by <= r.place))
+), shrunk AS (
+    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), call_bytes = NULL FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 )
 INSERT INTO flows AS x (workflow_id, node, era) SELECT r.id, r.node, 1 FROM r
 ON CONFLICT (workflow_id, node) DO UPDATE SET era = x.era + 1, unreached = NULL,
+   undos = 0, undo_positions = NULL, undos_at_failure = NULL, undos_seen = 0, waived = false, mark = 0, mark_reason = '', mark_open = false,
    args = CASE WHEN NOT EXISTS (SELECT FROM r WHERE r.id = x.workflow_id AND r.node = x.node AND r.place < 0) THEN x.args END;
 
 -- name: CallsOf :many
@@ -185,21 +225,63 @@ SELECT heddle_last_run(@id::uuid)::uuid;
 -- name: MarkOverdue :exec
 UPDATE jobs SET entered = coalesce(entered, xmin), flags = flags | 134217728 WHERE workflow_id = @id AND node = @node AND flags & 16384 <> 0;
 
+-- The marks of ends.
+
+-- name: EndedFlows :many
+SELECT (r.ord)::int4 AS ord, x.undos, x.undos_seen, x.unreached
+  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+  JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node;
+
+-- name: CallsOfEndedFlows :many
+-- cut_off: the child, or a job in the batch, has ended without success after an attempt that was cut off.
+-- A flow among them has a mark of its own.
+SELECT (r.ord)::int4 AS ord, c.body, c.notes,
+       (c.child IS NOT NULL AND EXISTS (
+            SELECT FROM finished_jobs f
+             WHERE f.workflow_id = r.id AND f.node BETWEEN coalesce(b.lo, c.child) AND coalesce(b.hi, c.child)
+               AND f.outcome + 0 <> 1 AND f.flags < 0 AND f.flags & 4096 = 0 AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS cut_off
+  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place OFFSET 0) c
+  LEFT JOIN LATERAL (SELECT i.lo, i.hi FROM batches i WHERE c.child IS NOT NULL AND i.workflow_id = r.id AND i.node = c.child AND i.outcome + 0 <> 1 LIMIT 1) b ON true;
+
+-- name: SetMarks :exec
+-- Each mark also goes into the audit.
+WITH r AS (
+    SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@marks::int2[]) AS mark, unnest(@reasons::text[]) AS reason,
+           unnest(@problems::bool[]) AS problem, unnest(@notes::text[]) AS note
+), noted AS (
+    INSERT INTO audit (workflow_id, node, action, note) SELECT r.id, r.node, 'marked', r.note FROM r
+)
+INSERT INTO flows (workflow_id, node, mark, mark_reason, mark_open) SELECT r.id, r.node, r.mark, r.reason, r.problem FROM r
+ON CONFLICT (workflow_id, node) DO UPDATE SET mark = excluded.mark, mark_reason = excluded.mark_reason, mark_open = excluded.mark_open;
+
+-- name: ClearMarks :exec
+-- Of flows that run again. A failed undo function stays a problem until the flow has ended anew.
+UPDATE flows x SET mark = 0, mark_reason = '', mark_open = false
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark NOT IN (0, 2);
+
 -- What rounds read.
 
 -- name: FlowHead :many
 SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args,
-       f.counted_eras, f.forgotten
+       f.counted_eras, f.forgotten,
+       f.undos, f.undo_positions, f.waived, (f.origin IS NOT NULL OR f.args IS NOT NULL)::bool AS continued,
+       ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.taken_by >= 0 AND m.rejected AND coalesce(m.reply_calls, 0) >= 0 ORDER BY m.taken_by)::int4[] AS rejected,
+       ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.taken_by >= 0 AND m.reply_calls < 0 ORDER BY m.taken_by)::int4[] AS unbound
   FROM jobs j LEFT JOIN flows f ON f.workflow_id = j.workflow_id AND f.node = j.node
  WHERE j.workflow_id = @id AND j.node = @node;
 
 -- name: ReadCalls :many
 -- Calls from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
-SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes
+SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes,
+       r.notes, r.may_have_run
   FROM (SELECT s.*, sum(s.size) OVER (ORDER BY s.place) - s.size AS before
           FROM (SELECT c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
-                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped,
+                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes,
+                       (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0 THEN f.flags < 0
+                             ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
                   FROM calls c
@@ -215,9 +297,11 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
 
 -- name: MapMembers :many
 -- The jobs of a batch that has ended, as many as end within so many bytes.
-SELECT r.outcome, r.args, r.result, r.error
+SELECT r.outcome, r.args, r.result, r.error, r.may_have_run
   FROM (SELECT s.*, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
-          FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error
+          FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error,
+                       (CASE WHEN f.outcome = 1 THEN false WHEN coalesce(f.flags, 0) & 4096 = 0 THEN coalesce(f.flags, 0) < 0
+                             ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.node = f.node AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run
                   FROM batches b
                   JOIN finished_jobs f ON f.workflow_id = @id AND f.node BETWEEN b.lo AND b.hi AND f.batch = b.node
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 64 <> 0 AND i.workflow_id = @id AND i.node = f.node AND i.slot = 0 LIMIT 1) a ON true

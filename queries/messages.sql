@@ -38,9 +38,9 @@ UPDATE messages m SET taken_by = r.place, start = NULL
 
 -- name: PutReplies :exec
 -- A message that is rejected without having been received leaves the mailbox.
-UPDATE messages m SET reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), start = NULL
+UPDATE messages m SET reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), start = NULL, reply_calls = nullif(r.calls, 0)
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@replies::bytea[]) AS reply,
-               unnest(@rejected::bool[]) AS rejected) r
+               unnest(@rejected::bool[]) AS rejected, unnest(@calls::int4[]) AS calls) r
  WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL;
 
 -- name: DropStarts :exec

@@ -16,6 +16,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
 // chunkBytes and chunkNodes bound one message of a graph.
@@ -54,6 +55,7 @@ func Encode(ctx context.Context, c *Client, w Work) (id string, body []byte, err
 
 // newSubmission checks a work and gives everything of it but the graph.
 func newSubmission(ctx context.Context, c *Client, w Work) (*heddlev1.Submission, error) {
+	round.NoticeClientCall()
 	s := &heddlev1.Submission{}
 	switch w := w.(type) {
 	case Job:

@@ -30,15 +30,28 @@ var (
 // so everything that changes the world or reads it belongs in a call: [Kind.Start], [RunStep],
 // [Flow.Sleep], [Signal.Receive] and the like. A call finds its stored answer by its name.
 // Repeated names are numbered, as in "charge#2". So a release may add, remove and move calls,
-// but calls of the same name must keep their order.
-type FlowKind[A, R any] struct{ kind Kind[A, R] }
+// but calls of the same name must keep their order. [Flow.Since] keeps a change from the flows that
+// are past it, and [Worker.Preview] shows what a release would do to them.
+type FlowKind[A, R any] struct {
+	kind   Kind[A, R]
+	strict bool
+}
 
 // NewFlowKind returns a kind of flow. The name has 1 to 195 bytes. Of the options, Retry,
 // Timeout and HeartbeatTimeout apply to each step, and Deadline to the whole flow. Uses is
 // refused: give it to the jobs that the flow starts. Those inherit its priority, key, tenant
 // and headers, but not its queue.
 func NewFlowKind[A, R any](name string, defaults ...JobOptions) FlowKind[A, R] {
-	return FlowKind[A, R]{NewKind[A, R](name, defaults...)}
+	return FlowKind[A, R]{kind: NewKind[A, R](name, defaults...)}
+}
+
+// Strict returns the kind with a stricter rule for releases, which suits flows that move money. A flow that is
+// past a line makes no new call there, and does not return: it is stuck until the code is restored, or the change
+// is wrapped in [Flow.Since]. So a renamed step does not run twice. Each step costs one more commit, because it is
+// stored before it begins. The rule holds where the function is registered with the kind that Strict returns.
+func (k FlowKind[A, R]) Strict() FlowKind[A, R] {
+	k.strict = true
+	return k
 }
 
 // Name returns the name of the kind. The flow's job has the kind "flow:" and this name.
@@ -58,8 +71,9 @@ func (k FlowKind[A, R]) Job(args A, opts ...JobOptions) Job {
 // is final: steps and children have had their attempts by then. The flow then cancels its
 // children and runs its [Flow.Undo] functions. After a success, it waits for its children.
 //
-// A panic or a lost worker never ends a flow. It is tried again, with the delays of its retry
-// policy, until the code is mended or somebody cancels it.
+// A panic or a lost worker never ends a flow. Its round is tried again, with the delays of its retry
+// policy. A flow whose code fails is stuck until the code is corrected. A cancel ends it too, if the
+// function has registered all the undo functions that the flow owes by the time it fails.
 func (k FlowKind[A, R]) Handle(w Registry, fn func(f *Flow, args A) (R, error)) {
 	if fn == nil {
 		w.Register(flow.Prefix+k.kind.name, nil)
@@ -85,11 +99,12 @@ func (k FlowKind[A, R]) Do(w Registry, fn func(f *Flow, args A) error) {
 
 func (k FlowKind[A, R]) register(w Registry, fn func(f *Flow, args A) ([]byte, error)) {
 	w.Register(flow.Prefix+k.kind.name, func(ctx context.Context, raw []byte) ([]byte, error) {
-		return round.Run(ctx, func(r *round.Round) ([]byte, error) {
+		return round.Run(ctx, k.strict, func(r *round.Round) ([]byte, error) {
 			args, err := decode[A](r.Args(raw))
 			if err != nil {
-				r.Misfit("%v", k.kind.misfit(err))
+				r.Misfit("%v", k.kind.misfit(withoutValues(err)))
 			}
+			r.CheckArgs(gapsOf[A](r.Args(raw)))
 			return fn(&Flow{r: r}, args)
 		})
 	})
@@ -183,7 +198,16 @@ type Flow struct {
 // one returns an error. All children have ended by then, so Get tells it what they have done.
 // Register it before the next call that waits, because a cancel stops the function there.
 // Undo functions make calls as the flow's function does, and no cancel without force stops those.
+//
+// A flow owes the undo functions that it has registered. If a release makes it stop or fail before it has
+// registered as many again, it is stuck instead of ending without them.
 func (f *Flow) Undo(fn func() error) { f.r.Undo(fn) }
+
+// Since reports whether the flow takes the new branch of a change that has this name. It is false in flows
+// that an earlier release has brought past this line, and true in all others, and it stays so in later
+// rounds. In a loop, it is false for past turns and true for new ones. A flow in which it has been true
+// is strict from then on: see [FlowKind.Strict].
+func (f *Flow) Since(name string) bool { return f.r.Since(name) }
 
 // Publish sets what [Run.Published] reads. The value is encoded whenever the flow stores
 // something, so pass a pointer once.
@@ -191,12 +215,14 @@ func (f *Flow) Publish(state any) { f.r.Publish(state) }
 
 // Reply answers the message that was received last: with v, or with err if that is not nil. Only the
 // first reply counts. It is sent before the next step, or when the flow waits or ends.
+// A flow whose code later accepts a message that it has rejected, or rejects one that it has accepted, is stuck.
 func (f *Flow) Reply(v any, err error) {
 	f.r.Reply(func() ([]byte, error) { return encode(v) }, err)
 }
 
 // Now returns the time of the newest answer that the function has read or, before the first
 // one, the start of the flow. It is the same in every round, so it may lag behind the clock.
+// A step or child that a release has added above the flow's place does not move it.
 func (f *Flow) Now() time.Time { return time.UnixMicro(f.r.Now()).UTC() }
 
 // ID returns that of the flow's run.

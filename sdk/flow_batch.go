@@ -105,6 +105,7 @@ func sendBatch(top *Group, add func(*heddlev1.Graph, *int32) error) error {
 
 // Map runs a job for each argument from a flow, as one batch, and waits for all of them. It returns the
 // results in order, or the error of the first that did not succeed. The call is named as in [Kind.Start].
+// With a Name, the same arguments may come in another order in a later round, and the results follow them.
 // If each job needs an Undo, use Start in a loop. For more than 10,000, use [Flow.Batch].
 func (k Kind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) {
 	return mapAll[A, R](f, k.Job, args, opts)
@@ -132,6 +133,9 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 		})
 	}, nil))
 	c.Get()
+	if c.Guessed() {
+		return make([]R, len(args)), nil
+	}
 	members := c.GetMembers()
 	switch total := int(c.GetCounts().GetTotal()); {
 	case c.GetCounts() == nil || total < len(args) && c.GetOutcome() == heddlev1.Outcome_OUTCOME_CANCELLED:
@@ -141,12 +145,19 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 	case len(members) < total:
 		f.r.TooLarge("the arguments and results of the call %q have more than %d MiB; use Flow.Batch, and read the results inside a step", c.GetName(), flow.Bytes>>20)
 	}
-	results := make([]R, len(args))
-	for i, m := range members {
-		if now := job(args[i]).args; string(now) != string(m.GetArgs()) && !named.Exact && !sameArgs[A](now)(m.GetArgs()) {
-			f.r.Misfit("job %d of the call %q was started with the arguments %.200s, but now has %.200s; sort what comes from a map, and take clocks and random numbers from a step", i+1, c.GetName(), m.GetArgs(), now)
-		}
+	encoded := make([][]byte, len(args))
+	for i, a := range args {
+		encoded[i] = job(a).args
 	}
+	i, difference := firstOtherArgs[A](members, encoded)
+	if difference != "" && !named.Exact {
+		f.r.Misfit("job %d of the call %q was started with other arguments than it has now: %s; restore the old code, take clocks and random numbers from a step, and sort the keys of a map",
+			i+1, c.GetName(), difference)
+	}
+	if difference != "" {
+		members = inOrderOf[A](encoded, members)
+	}
+	results := make([]R, len(args))
 	for i, m := range members {
 		if m.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
 			return nil, errorOf(c, fmt.Sprintf("job %d of %s", i+1, c.GetName()), m.GetOutcome(), m.GetError())

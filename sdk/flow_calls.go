@@ -51,7 +51,20 @@ type callError struct {
 
 func errorOf(c *round.Call, name string, outcome heddlev1.Outcome, message string) *callError {
 	id := attempt.From(c.Round().Context()).WorkflowID()
-	return &callError{name: name, end: &OutcomeError{WorkflowID: id, Outcome: Outcome(outcome), Message: message}}
+	return &callError{name: name, end: &OutcomeError{WorkflowID: id, Outcome: Outcome(outcome), Message: message, MayHaveRun: mayHaveRun(c)}}
+}
+
+// mayHaveRun reports whether a call that has not succeeded may have done work.
+func mayHaveRun(c *round.Call) bool {
+	if c.GetType() == heddlev1.CallType_CALL_TYPE_BATCH {
+		return c.GetCounts().GetTotal() > 0 // a round does not read how each job of a batch has ended
+	}
+	for _, m := range c.GetMembers() {
+		if m.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED || m.GetMayHaveRun() {
+			return true
+		}
+	}
+	return c.GetMayHaveRun() || c.GetNotes().GetTimedOut()
 }
 
 func (e *callError) Error() string {
@@ -82,29 +95,14 @@ func fitting[R any](c *round.Call, stored []byte) R {
 		err = renamed(stored, reflect.TypeFor[R]())
 	}
 	if err != nil {
-		way := "change the type, or give the call another name to make it again"
-		if c.GetType() == heddlev1.CallType_CALL_TYPE_CHILD {
-			way = "change the type, or dismiss the job with a result that fits"
+		what := "job"
+		if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP {
+			what = "step"
 		}
-		c.Round().Misfit("the answer of the call %q does not fit the type %v: %v; %s", c.GetName(), reflect.TypeFor[R](), err, way)
+		c.Round().Misfit("the answer of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a result that fits",
+			c.GetName(), reflect.TypeFor[R](), withoutValues(err), what)
 	}
 	return v
-}
-
-// sameArgs returns a test of whether stored arguments are these, as today's type reads them.
-func sameArgs[A any](args []byte) func([]byte) bool {
-	normal := func(raw []byte) ([]byte, error) {
-		v, err := decode[A](raw)
-		if err != nil {
-			return nil, err
-		}
-		return encode(v)
-	}
-	return func(stored []byte) bool {
-		a, errA := normal(stored)
-		b, errB := normal(args)
-		return errA == nil && errB == nil && bytes.Equal(a, b)
-	}
 }
 
 // namedAs returns how the call of a job is found.
@@ -133,14 +131,15 @@ func nodeOf(f *Flow, job Job) func(string, bool) (*heddlev1.Graph, error) {
 // Start starts a job from a flow, and does not wait. The call has the name of the kind, numbered
 // if it is repeated, or the Name in the options, which may be used once. The flow ends only after the job has.
 //
-// If a numbered call has other arguments than in an earlier round, the attempt fails. So in a loop over a
-// map, give each job a Name.
+// If a numbered call has other arguments than in an earlier round, the flow is stuck. So in a loop over a
+// map, sort the keys.
 func (k Kind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
 	return start[A, R](f, k.Job(args, opts...))
 }
 
 func start[A, R any](f *Flow, job Job) *Future[R] {
-	c := f.r.Start(round.Child{Named: namedAs(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), Args: job.args, Same: sameArgs[A](job.args), Node: nodeOf(f, job)})
+	difference := func(stored []byte) string { return argsDifference[A](stored, job.args) }
+	c := f.r.Start(round.Child{Named: namedAs(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), Args: job.args, Difference: difference, Node: nodeOf(f, job)})
 	return &Future[R]{c: c, read: answerOf[R]}
 }
 
@@ -273,7 +272,8 @@ func (s Signal[T]) receive(f *Flow, events ...round.Event) (v T, ok bool) {
 	}
 	v, err := decode[T](c.GetResult())
 	if err != nil {
-		f.r.Misfit("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), err)
+		f.r.Misfit("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), withoutValues(err))
 	}
+	f.r.CheckMessage(c, gapsOf[T](c.GetResult()))
 	return v, true
 }

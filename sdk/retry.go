@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
+	"github.com/heddle-io/heddle/sdk/internal/round"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -29,6 +30,7 @@ func call[T any](ctx context.Context, c *Client, op string, s rpc.Safety, do fun
 	if ctx == nil {
 		return zero, fmt.Errorf("%s: %w", op, invalid(errNoContext))
 	}
+	round.NoticeClientCall()
 	for try := 0; ; try++ {
 		e := c.engines.Current.Load()
 		v, err := do(ctx, e, try)

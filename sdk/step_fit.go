@@ -9,25 +9,66 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // renamed returns an error if a stored value has no place in a type, while a field of the type gets nothing. Each
 // alone is a field that was removed or added, and does no harm.
-func renamed(stored []byte, t reflect.Type) error {
+func renamed(stored []byte, t reflect.Type) error { return fitOf(stored, t).Renamed(nil) }
+
+// fit has the paths of the values without a field, and of the fields without a value, each once.
+type fit struct{ lost, unfilled []string }
+
+func fitOf(stored []byte, t reflect.Type) *fit {
 	var value any
 	d := json.NewDecoder(bytes.NewReader(stored))
 	d.UseNumber()
 	_ = d.Decode(&value) // no bytes are no value
-	var f fit
+	f := &fit{}
 	f.compare(value, t, "")
-	if f.lost == "" || f.unfilled == "" {
-		return nil
-	}
-	return fmt.Errorf("the value of %q has no field, and the field %q has no value", f.lost[1:], f.unfilled[1:])
+	return f
 }
 
-// fit has the paths of the first value without a field, and of the first field without a value.
-type fit struct{ lost, unfilled string }
+// Renamed is renamed for the differences that a first read of the value did not have. first may be nil.
+func (f *fit) Renamed(first *heddlev1.FieldGaps) error {
+	lost := slices.IndexFunc(f.lost, func(path string) bool { return !slices.Contains(first.GetExtra(), path) })
+	unfilled := slices.IndexFunc(f.unfilled, func(path string) bool { return !slices.Contains(first.GetMissing(), path) })
+	if lost < 0 || unfilled < 0 || first.GetTooMany() {
+		return nil
+	}
+	return &renamedError{from: f.lost[lost], to: f.unfilled[unfilled]}
+}
+
+// renamedError names a field that seems to have been renamed.
+type renamedError struct{ from, to string }
+
+func (e *renamedError) Error() string {
+	return fmt.Sprintf("the value of %q has no field, and the field %q has no value", e.from, e.to)
+}
+
+// All returns the differences as a flow stores them. The names of a sender's fields may be many and long.
+func (f *fit) All() *heddlev1.FieldGaps {
+	gaps := &heddlev1.FieldGaps{Extra: f.lost, Missing: f.unfilled}
+	if len(f.lost) == maxPaths || len(f.unfilled) == maxPaths || proto.Size(gaps) > flow.NotesBytes/4 {
+		return &heddlev1.FieldGaps{TooMany: true}
+	}
+	return gaps
+}
+
+// maxPaths bounds each list of a fit.
+const maxPaths = 200
+
+// withPath adds a path, which begins with a dot, to such a list.
+func withPath(paths []string, path string) []string {
+	if len(paths) == maxPaths || slices.Contains(paths, path[1:]) {
+		return paths
+	}
+	return append(paths, path[1:])
+}
 
 func (f *fit) compare(value any, t reflect.Type, path string) {
 	if t = pointedAt(t); reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
@@ -63,11 +104,13 @@ func (f *fit) compareFields(object map[string]any, t reflect.Type, path string) 
 			filled[i] = true
 			f.compare(object[key], fields[i].Type, path+"."+key)
 		} else if !isBlank(object[key]) {
-			f.lost = cmp.Or(f.lost, path+"."+key)
+			f.lost = withPath(f.lost, path+"."+key)
 		}
 	}
-	if i := slices.Index(filled, false); i >= 0 {
-		f.unfilled = cmp.Or(f.unfilled, path+"."+fields[i].Name)
+	for i, field := range fields {
+		if !filled[i] {
+			f.unfilled = withPath(f.unfilled, path+"."+field.Name)
+		}
 	}
 }
 

@@ -51,7 +51,7 @@ func leasesOf(grants []raftsched.Grant, now int64) ([]*heddlev1.Lease, error) {
 			l.Uses = resource.Unpack(row.Lane.Key).Uses
 		}
 		l.CreatedUs, l.RunAtUs = created(row.Job.Workflow), row.RunAt
-		l.First = row.Flags&model.FlagNew != 0
+		l.First = row.Flags&(model.FlagNew|model.FlagBegun) == model.FlagNew // the run that Again starts has a state to read
 		if l.Flow = row.Flags&model.FlagFlow != 0; row.DeadlineAt != 0 && !l.Flow {
 			l.DeadlineIn = durationpb.New(time.Duration(max(row.DeadlineAt-now, 0)) * time.Microsecond)
 		}

@@ -50,6 +50,7 @@ func decide(f *model.Finish, e attemptEnd, j heldJob, now int64, rnd float64) {
 	f.Batch, f.Flags = j.batch, j.flags
 	f.Ending, f.Error, f.Ran, f.Ago = e.Ending, e.Error, e.Ran, e.Ago
 	f.Again, f.Delay, f.Wait = false, 0, 0 // an earlier try may have decided otherwise
+	f.CutOff = e.CutOff || e.Ending == model.EndLost || e.Ending == model.EndTimeout
 	if e.found != 0 {
 		f.Ago = time.Duration(max(now-e.found, 0)) * time.Microsecond
 	}

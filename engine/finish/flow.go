@@ -35,7 +35,15 @@ func decideFlow(f *model.Finish, e *attemptEnd, j *heldJob, rnd float64) {
 		}
 		f.Delay = flowDelay(j, rnd)
 	}
+	f.Stuck = f.Ending == model.EndFailed && e.Round == nil
+	if f.Stuck {
+		f.Undos = e.Undos
+		f.Delay = min(f.Delay, longestStuckDelay-time.Duration(rnd*float64(time.Minute)))
+	}
 }
+
+// longestStuckDelay bounds the delay of a stuck flow, so that a corrected release is noticed within minutes.
+const longestStuckDelay = 3 * time.Minute
 
 // flowDelay is that of the policy. It stops growing where the attempts of a job would be used up.
 func flowDelay(j *heldJob, rnd float64) time.Duration {

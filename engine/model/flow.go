@@ -4,6 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -21,18 +23,47 @@ type Round struct {
 	Stopping  bool
 	Awaited   *heddlev1.Awaited // nil: nothing
 	Again     []byte            // nil: the flow does not begin anew
+	Undos     *heddlev1.Undos   // nil: as before
+	Undoing   *heddlev1.Undoing // nil: the round does not end the flow, or its worker takes no notes
 	Size      int               // about how many bytes it keeps
 }
 
 // Call is a new or changed call.
 type Call struct {
-	Place         int32
-	Name          string
-	Node          dag.ID // 0: it has none, or gets one with this round
-	Used, Filling bool
-	// Message is the one that it has received; 0: none.
-	Message int64
-	Body    []byte // encoded heddle.v1.Call
+	// Call has no node if it gets one with this round.
+	*heddlev1.Call
+	// Body is the encoded call without its notes, and EncodedNotes are those. If nil, the stored notes stay.
+	Body, EncodedNotes []byte
+}
+
+// NewCall encodes a call for the table calls.
+func NewCall(c *heddlev1.Call) (Call, error) {
+	notes := c.Notes
+	c.Notes = nil
+	body, err := proto.Marshal(c)
+	c.Notes = notes
+	if err != nil || notes == nil {
+		return Call{Call: c, Body: body}, err
+	}
+	encodedNotes, err := proto.Marshal(notes)
+	return Call{Call: c, Body: body, EncodedNotes: encodedNotes}, err
+}
+
+// UniqueName returns the column calls.name. It is empty for the call that begins the undoing, which no round finds by name.
+func (c *Call) UniqueName() string {
+	if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
+		return ""
+	}
+	return c.GetName()
+}
+
+// CallMessages returns the calls of the round as they came from the worker.
+func (r *Round) CallMessages() []*heddlev1.Call {
+	calls := make([]*heddlev1.Call, len(r.Calls))
+	for i, c := range r.Calls {
+		calls[i] = c.Call
+	}
+	return calls
 }
 
 // CallNodes are the node of a call with what is in it, or more jobs for its batch.
@@ -88,6 +119,7 @@ var (
 
 // The flags of a job that its lease shows. Package tables describes them with the others.
 const (
-	FlagFlow int32 = 1 << 12
-	FlagNew  int32 = 1 << 29
+	FlagFlow  int32 = 1 << 12
+	FlagBegun int32 = 1 << 19
+	FlagNew   int32 = 1 << 29
 )

@@ -64,7 +64,7 @@ func (f *flush) readCallFacts(w *work, gs *graphs, p *roundsPlan) {
 			}
 			i := slices.IndexFunc(item.Round.Calls, func(c model.Call) bool { return c.Place == add.Place })
 			if i >= 0 && item.Round.Calls[i].Node != 0 {
-				batches.add(item.Job.Workflow, item.Round.Calls[i].Node+dag.ID(add.Into))
+				batches.add(item.Job.Workflow, dag.ID(item.Round.Calls[i].Node+add.Into))
 			}
 		}
 	}

@@ -32,6 +32,9 @@ func (n *nextRuns) add(now time.Time, g *graph, args []byte, first int64) (uid.W
 	copy(next[:6], at[:6])
 	row := g.rows[1]
 	flags := tables.FlagFlow | row.flags&tables.FlagUnique
+	if first == 0 { // it is the same flow to its user, so a cancel has to run its undo functions
+		flags |= tables.FlagBegun
+	}
 	if len(args) > tables.PayloadThreshold {
 		n.big = append(n.big, db.PutArgsParams{ID: next, Node: 1, Body: args})
 		flags, args = flags|tables.ArgsFlags(len(args)), nil

@@ -98,7 +98,10 @@ func (f *playedFlow) post(signal, id string) {
 }
 
 // oneCall is a round with a first call that has no node, and oneChild one that starts node 2.
-func oneCall() model.Round { return model.Round{Calls: []model.Call{{Body: []byte{}}}} }
+func oneCall() model.Round {
+	step, _ := model.NewCall(&heddlev1.Call{Name: "step", Type: heddlev1.CallType_CALL_TYPE_STEP})
+	return model.Round{Calls: []model.Call{step}}
+}
 
 func oneChild() model.Round {
 	r := oneCall()

@@ -17,6 +17,8 @@ type flowRow struct {
 	key     string
 	listens []byte
 	lone    bool
+	// callBytes is the size of the bodies of its calls.
+	callBytes int32
 	// round is what this transaction takes from a round of the flow; nil: nothing.
 	round *roundMark
 }
@@ -28,6 +30,8 @@ type roundMark struct {
 	parks    bool
 	until    int64
 	listens  []byte
+	stuck    bool  // the round has failed through its code
+	grown    int32 // by how many bytes the bodies of its calls grow
 }
 
 // The values of "how" in SetFlows.
@@ -70,7 +74,7 @@ func (gs *graphs) readFlows(w *work, jobs jobList) {
 		if g.flows == nil {
 			g.flows = map[dag.ID]*flowRow{}
 		}
-		g.flows[id] = &flowRow{writes: r.Int4(25), key: r.Text(26), listens: r.Bytes(27), lone: lone}
+		g.flows[id] = &flowRow{writes: r.Int4(25), key: r.Text(26), listens: r.Bytes(27), lone: lone, callBytes: r.Int4(28)}
 		if lone && !locked {
 			g.alone = true
 			g.implyRoot(&lonely{kind: rowOpen}, g.rows[id].flags)
@@ -88,6 +92,7 @@ type flowWrites struct {
 	set     db.SetFlowsParams
 	stopped jobList
 	forget  db.ForgetCallsParams
+	marks   flowMarks
 }
 
 // add takes a flow that is released, and was so before.
@@ -126,6 +131,7 @@ func (fw *flowWrites) put(id uid.Workflow, n *dag.Node, flags int32, mark roundM
 	p.Awaits, p.Members = append(p.Awaits, int32(n.Awaits)), append(p.Members, n.Total)
 	p.Writes, p.Turns, p.Advanced = append(p.Writes, writes), append(p.Turns, turns), append(p.Advanced, mark.advanced)
 	p.Hows, p.Untils, p.Listens = append(p.Hows, how), append(p.Untils, create.Micros(mark.until)), append(p.Listens, mark.listens)
+	p.Stuck, p.Grown = append(p.Stuck, mark.stuck), append(p.Grown, mark.grown)
 }
 
 // unchanged takes the flows of a graph that a round has written to, and the rules have left as they were.
@@ -155,11 +161,12 @@ func (fw *flowWrites) queue(w *work, eff *effects) {
 			} else {
 				eff.Expect(row.ExpiresAt)
 			}
-		}, db.SetFlowsSQL, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils, p.Listens)
+		}, db.SetFlowsSQL, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils, p.Listens, p.Stuck, p.Grown)
 	}
 	fw.stopped.queue(w, db.DropStartsSQL)
 	if p := &fw.forget; len(p.Ids) > 0 {
 		w.queue(db.CountForgottenCallsSQL, p.Ids, p.Nodes, p.Places, p.Keeps)
 		w.queue(db.ForgetCallsSQL, p.Ids, p.Nodes, p.Places, p.Keeps)
 	}
+	fw.marks.queue(w)
 }

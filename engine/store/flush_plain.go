@@ -6,7 +6,9 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -15,7 +17,8 @@ import (
 // onlyStep reports whether an item is a round that stores one step, and goes on.
 func onlyStep(item *model.Finish) bool {
 	in := item.Round
-	return item.Ending == model.EndStored && onlyCalls(in) && len(in.Calls) == 1 && in.Calls[0].Node == 0 && in.Calls[0].Message == 0
+	return item.Ending == model.EndStored && onlyCalls(in) && len(in.Calls) == 1 &&
+		in.Calls[0].GetType() == heddlev1.CallType_CALL_TYPE_STEP && in.Calls[0].Node == 0 && in.Calls[0].Message == 0
 }
 
 // onlyEnd reports whether an item is the success of a flow that has no other node and no unique key, and nothing more to store.
@@ -26,7 +29,7 @@ func onlyEnd(item *model.Finish) bool {
 }
 
 func onlyCalls(in *model.Round) bool {
-	return len(in.Nodes)+len(in.Abandoned)+len(in.Replies) == 0 && in.Published == nil && in.Unreached == nil
+	return len(in.Nodes)+len(in.Abandoned)+len(in.Replies) == 0 && in.Published == nil && in.Unreached == nil && in.Undos == nil
 }
 
 // writePlain is write for such items, in one round trip instead of two. It answers with those whose
@@ -51,7 +54,9 @@ func (f *flush) writePlain(ctx context.Context, todo []int) (left []int, err err
 		}
 		stepping = append(stepping, i)
 		p.Ords, p.Ids, p.Nodes, p.Turns = append(p.Ords, int32(i)), append(p.Ids, item.Job.Workflow), append(p.Nodes, item.Job.Node), append(p.Turns, item.Turn)
-		p.Writes, p.Places, p.Bodies = append(p.Writes, item.Round.Writes), append(p.Places, item.Round.Calls[0].Place), append(p.Bodies, item.Round.Calls[0].Body)
+		step := &item.Round.Calls[0]
+		p.Writes, p.Places, p.Bodies = append(p.Writes, item.Round.Writes), append(p.Places, step.Place), append(p.Bodies, step.Body)
+		p.Names, p.Notes = append(p.Names, step.Name), append(p.Notes, step.EncodedNotes)
 		p.Lone = append(p.Lone, item.Batch < 0)
 	}
 	w, err := f.s.begin(ctx, &f.reign)
@@ -72,7 +77,7 @@ func (f *flush) writePlain(ctx context.Context, todo []int) (left []int, err err
 			i := int(r.Int4(0))
 			forced := r.Int4(1)&tables.FlagCancelled != 0
 			stored[i] = &model.StoredRound{Outdated: forced, Stopping: forced || r.Int4(1)&tables.FlagStopping != 0, Paused: paused[f.items[i].Job.Workflow]}
-		}, db.StoreStepCallsSQL, p.Ords, p.Ids, p.Nodes, p.Turns, p.Writes, p.Lone, p.Places, p.Bodies)
+		}, db.StoreStepCallsSQL, flow.StoredBytes, p.Ords, p.Ids, p.Nodes, p.Turns, p.Writes, p.Lone, p.Places, p.Bodies, p.Names, p.Notes)
 	}
 	var moved int64
 	if len(ending) > 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -23,6 +24,10 @@ type round struct {
 	start []byte // the arguments for that
 	// held: the run keeps its unique key after its end, so no other can start. frees: unless it fails.
 	held, frees bool
+	history     flow.History
+	// replacedBytes is the size of the stored calls that the round writes anew.
+	replacedBytes int
+	damaged       error // one of them cannot be decoded
 }
 
 // roundsPlan is what the rounds of a transaction write beyond the rules.
@@ -32,6 +37,7 @@ type roundsPlan struct {
 	taken       db.TakeMessagesParams
 	replies     db.PutRepliesParams
 	published   db.PublishParams
+	failed      db.SetUndosAtFailureParams
 	lone, nodes ends
 	big         db.PutResultsParams
 	requeue     requeued
@@ -78,6 +84,7 @@ func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
 	}
 	gs.readFlows(w, flows)
 	f.readCallFacts(w, gs, p)
+	f.queueHistories(w, p)
 	if len(holders.ids) > 0 {
 		w.each(gs.put, db.BatchesUpSQL, holders.ids, holders.nodes)
 	}
@@ -108,6 +115,10 @@ func (f *flush) planRounds(gs *graphs, wr *writer, p *roundsPlan) (left []int, e
 		case item.Worker == "" && !item.Again && item.Round == nil && row.was.Begun: // its wait in the queue was over, but it has begun after all
 			f.answers[r.item].Stale = true
 		default:
+			f.answers[r.item].Err = r.checkWrite(item.Round, fr, row.was.Life)
+			if f.answers[r.item].Err != nil {
+				continue
+			}
 			t := turn{f: f, p: p, wr: wr, g: g, id: id, row: fr, round: r, item: *item, answer: &f.answers[r.item]}
 			if err := t.plan(); err != nil {
 				return nil, fmt.Errorf("flow %s: %w", item.Job, err)
@@ -141,48 +152,94 @@ func (t *turn) plan() error {
 	}
 	*t.answer = model.Flushed{Round: &t.stored}
 	if in != nil && !t.stored.Outdated {
-		n.Begun = n.Begun || len(in.Calls) > 0 || in.Published != nil || in.Again != nil && !g.single(t.id)
+		n.Begun = n.Begun || len(in.Calls) > 0 || in.Published != nil || in.Undos != nil || in.Again != nil && !g.single(t.id)
 		if err := t.write(in); err != nil {
 			return err
 		}
 	}
+	t.noteCutOff(&n)
 	g.region.Put(n)
-	// A round that stores nothing knows of the cancel if its lease came after it.
-	unaware := n.Stopping && (in == nil && item.Flags&tables.FlagStopping == 0 || in != nil && !in.Stopping)
-	open := n.Total > 0 || len(t.stored.Nodes) > 0
-	if n.Cancelled && item.Ending != model.EndStored && (item.Ending != model.EndSucceeded || t.stored.Outdated || in != nil && in.Again != nil) {
-		item.Ending, item.Again, item.Result, in = model.EndCancelled, false, nil, nil
-	}
-	switch {
-	case item.Ending == model.EndStored:
-		t.row.round.advanced = true
-		if t.stored.Outdated {
-			t.row.round = nil
-		}
-		// After a cancel with force, the round must not go on to its undo functions.
-		t.stored.Outdated = t.stored.Outdated || n.Cancelled
-	case t.stored.Outdated && !n.Cancelled:
+
+	switch action := t.roundEnd(&n).Next(); action {
+	case flow.KeepRunning:
+		t.keepRunning(&n)
+	case flow.RerunNow:
 		t.park(true)
-	case item.Ending == model.EndParked:
-		t.await(in, unaware)
-	case item.Again:
-		if unaware {
-			item.Delay = 0
-		}
-		if item.Batch = -1; !t.row.lone || len(t.stored.Nodes) > 0 {
-			item.Batch = int32(n.Batch)
-		}
-		t.p.requeue.add(item)
-	case open:
+	case flow.AwaitEvents:
+		t.await(in.Awaited)
+	case flow.AwaitChildren:
 		t.park(false, dag.AnyCall)
-	case in != nil && in.Again != nil && (n.Stopping || t.stored.Paused):
-		t.park(true) // the next round sees the cancel, or runs after the pause
-	case in != nil && in.Again != nil && !g.single(t.id):
+	case flow.RequeueNow:
+		item.Delay = 0
+		t.requeue(&n)
+	case flow.Requeue:
+		t.requeue(&n)
+	case flow.ContinueInPlace:
 		t.againInPlace(in.Again)
 	default:
-		return t.end(&n, in)
+		return t.end(&n, action)
 	}
 	return nil
+}
+
+// roundEnd gathers what decides the future of the flow.
+func (t *turn) roundEnd(n *dag.Node) flow.RoundEnd {
+	end := flow.RoundEnd{
+		Ending: roundEnding(&t.item), Outdated: t.stored.Outdated, HasAwaitedMail: t.round.mail,
+		KnowsOfStop:  t.item.Flags&tables.FlagStopping != 0, // by its lease, if the round stores nothing
+		HasOpenCalls: n.Total > 0 || len(t.stored.Nodes) > 0, TopLevel: t.g.single(t.id),
+		Paused: t.stored.Paused, Stopping: n.Stopping, Overdue: t.g.rows[t.id].flags&tables.FlagOverdue != 0, ForceCancelled: n.Cancelled,
+	}
+	if in := t.item.Round; in != nil {
+		end.Continues, end.NamesEvents, end.KnowsOfStop = in.Again != nil, in.Awaited != nil, in.Stopping
+	}
+	return end
+}
+
+func roundEnding(item *model.Finish) flow.Ending {
+	switch {
+	case item.Ending == model.EndStored:
+		return flow.Stored
+	case item.Ending == model.EndParked:
+		return flow.Parked
+	case item.Again:
+		return flow.Interrupted
+	case item.Ending == model.EndSucceeded:
+		return flow.Succeeded
+	case item.Ending == model.EndCancelled:
+		return flow.Cancelled
+	}
+	return flow.Failed
+}
+
+// keepRunning answers a write in the middle of a round.
+func (t *turn) keepRunning(n *dag.Node) {
+	t.row.round.advanced = true
+	if t.stored.Outdated {
+		t.row.round = nil
+	}
+	// After a cancel with force, the round must not go on to its undo functions.
+	t.stored.Outdated = t.stored.Outdated || n.Cancelled
+}
+
+// requeue lets the flow wait for its next attempt.
+func (t *turn) requeue(n *dag.Node) {
+	item := &t.item
+	item.Batch = -1
+	if !t.row.lone || len(t.stored.Nodes) > 0 {
+		item.Batch = int32(n.Batch)
+	}
+	t.p.requeue.add(item)
+	if !item.Stuck {
+		return
+	}
+	t.row.round.stuck = true
+	undos := int32(-1)
+	if item.Undos != nil {
+		undos = *item.Undos
+	}
+	q := &t.p.failed
+	q.Ids, q.Nodes, q.Undos = append(q.Ids, t.g.id), append(q.Nodes, int32(t.id)), append(q.Undos, undos)
 }
 
 // write plans what the round has gathered.
@@ -197,8 +254,14 @@ func (t *turn) write(in *model.Round) error {
 	if err != nil {
 		return err
 	}
+	t.row.round.grown = int32(bodyBytes(in) - t.round.replacedBytes)
 	for _, c := range in.Calls {
+		notes, err := t.notesOf(&c)
+		if err != nil {
+			return err
+		}
 		child := t.stored.Nodes[c.Place]
+		p.calls.Names, p.calls.Notes = append(p.calls.Names, c.UniqueName()), append(p.calls.Notes, notes)
 		p.calls.Ids, p.calls.Nodes, p.calls.Places = append(p.calls.Ids, id), append(p.calls.Nodes, node), append(p.calls.Places, c.Place)
 		p.calls.Children, p.calls.Bodies = append(p.calls.Children, child), append(p.calls.Bodies, c.Body)
 		if child := t.nodeOf(&c); c.Used && child != 0 {
@@ -218,12 +281,16 @@ func (t *turn) write(in *model.Round) error {
 		q := &p.replies
 		q.Ids, q.Nodes, q.Numbers = append(q.Ids, id), append(q.Nodes, node), append(q.Numbers, r.GetMessage())
 		q.Replies, q.Rejected = append(q.Replies, body), append(q.Rejected, r.GetError() != "")
+		q.Calls = append(q.Calls, max(r.GetCalls(), 0))
 	}
 	if q := &p.published; in.Published != nil {
 		q.Ids, q.Nodes, q.Bodies = append(q.Ids, id), append(q.Nodes, node), append(q.Bodies, in.Published)
 	}
 	if in.Unreached != nil {
 		p.more = append(p.more, func(w *work) { w.queue(db.SetUnreachedSQL, id, node, in.Unreached.GetPlaces()) })
+	}
+	if in.Undos != nil {
+		p.more = append(p.more, func(w *work) { w.queue(db.SetUndosSQL, id, node, in.Undos.GetCount(), in.Undos.GetPositions()) })
 	}
 	t.wr.eff.Touched = append(t.wr.eff.Touched, id)
 	return nil
@@ -234,7 +301,7 @@ func (t *turn) nodeOf(c *model.Call) dag.ID {
 	if node, ok := t.stored.Nodes[c.Place]; ok {
 		return dag.ID(node)
 	}
-	return c.Node
+	return dag.ID(c.Node)
 }
 
 // addNodes plans the nodes of calls. It returns the events for the batches that are complete with them.
@@ -252,7 +319,7 @@ func (t *turn) addNodes(in *model.Round) (filled []dag.Event, err error) {
 	for _, add := range in.Nodes {
 		growing[add.Place] = growing[add.Place] || add.Into >= 0
 	}
-	heir := &inheritance{headers: jobOptions(own.opts).GetHeaders(), key: t.row.key, priority: own.priority, most: flow.Growth * t.f.s.config.MaxNodes}
+	heir := &inheritance{headers: jobOptions(own.opts).GetHeaders(), key: t.row.key, priority: own.priority}
 	keys, err := g.newCallKeys(t.id)
 	if err != nil {
 		return nil, err
@@ -260,6 +327,10 @@ func (t *turn) addNodes(in *model.Round) (filled []dag.Event, err error) {
 	for i := range in.Nodes {
 		add, into := &in.Nodes[i], t.id
 		c := calls[add.Place]
+		heir.most = flow.Growth * t.f.s.config.MaxNodes
+		if c.Undo { // a flow that has reached the limit can still undo its work
+			heir.most *= 2
+		}
 		if add.Into >= 0 {
 			into = t.nodeOf(c) + dag.ID(add.Into)
 		}
@@ -289,19 +360,15 @@ func (t *turn) addNodes(in *model.Round) (filled []dag.Event, err error) {
 }
 
 // await parks the flow for what its round has named.
-func (t *turn) await(in *model.Round, unaware bool) {
-	if in == nil || in.Awaited == nil || unaware || t.round.mail {
-		t.park(true)
-		return
-	}
+func (t *turn) await(events *heddlev1.Awaited) {
 	var calls []dag.ID
-	for _, node := range in.Awaited.GetNodes() {
+	for _, node := range events.GetNodes() {
 		calls = append(calls, dag.ID(node))
 	}
-	for _, place := range in.Awaited.GetPlaces() {
+	for _, place := range events.GetPlaces() {
 		calls = append(calls, dag.ID(t.stored.Nodes[place]))
 	}
-	t.row.round.until, t.row.round.listens = in.Awaited.GetUntilUs(), listening(in.Awaited.GetSignals())
+	t.row.round.until, t.row.round.listens = events.GetUntilUs(), listening(events.GetSignals())
 	t.park(false, calls...)
 }
 
@@ -311,17 +378,23 @@ func (t *turn) park(due bool, calls ...dag.ID) {
 }
 
 // end moves the flow to the history.
-func (t *turn) end(n *dag.Node, in *model.Round) error {
+func (t *turn) end(n *dag.Node, action flow.Action) error {
 	g, item, row := t.g, &t.item, t.g.rows[t.id]
-	if n.Stopping && item.Ending != model.EndSucceeded && row.flags&tables.FlagOverdue == 0 {
-		item.Ending = model.EndCancelled
+	if action == flow.EndCancelled {
+		item.Ending, item.Again, item.Result = model.EndCancelled, false, nil
+	}
+	item.CutOff = row.flags&tables.FlagCutOff != 0
+	if item.Ending == model.EndSucceeded {
+		row.flags &^= tables.FlagCutOff
+	} else if n.Begun {
+		t.wr.flows.marks.add(g.id, t.id, t.remains(n))
 	}
 	var err error
 	switch {
 	case !g.single(t.id) || n.Cancelled:
-	case in != nil && in.Again != nil:
+	case action == flow.ContinueAsNewRun:
 		var next uid.Workflow
-		next, err = t.p.next.add(t.f.now, g, in.Again, 0)
+		next, err = t.p.next.add(t.f.now, g, item.Round.Again, 0)
 		item.Result = flow.Continued(next.String())
 	case t.round.first != 0 && (!t.round.held || t.round.frees && item.Ending != model.EndSucceeded):
 		_, err = t.p.next.add(t.f.now, g, t.round.start, t.round.first)
@@ -355,16 +428,19 @@ func (t *turn) end(n *dag.Node, in *model.Round) error {
 // queue queues what the rounds have gathered, and the ends of their flows. The rules' changes follow.
 func (p *roundsPlan) queue(w *work, eff *effects) {
 	if q := &p.calls; len(q.Ids) > 0 {
-		w.queue(db.PutCallsSQL, q.Ids, q.Nodes, q.Places, q.Children, q.Bodies)
+		w.queue(db.PutCallsSQL, q.Ids, q.Nodes, q.Places, q.Children, q.Bodies, q.Names, q.Notes)
 	}
 	if q := &p.taken; len(q.Ids) > 0 {
 		w.queue(db.TakeMessagesSQL, q.Ids, q.Nodes, q.Numbers, q.Places)
 	}
 	if q := &p.replies; len(q.Ids) > 0 {
-		w.queue(db.PutRepliesSQL, q.Ids, q.Nodes, q.Numbers, q.Replies, q.Rejected)
+		w.queue(db.PutRepliesSQL, q.Ids, q.Nodes, q.Numbers, q.Replies, q.Rejected, q.Calls)
 	}
 	if q := &p.published; len(q.Ids) > 0 {
 		w.queue(db.PublishSQL, q.Ids, q.Nodes, q.Bodies)
+	}
+	if q := &p.failed; len(q.Ids) > 0 {
+		w.queue(db.SetUndosAtFailureSQL, q.Ids, q.Nodes, q.Undos)
 	}
 	for _, queue := range p.more {
 		queue(w)

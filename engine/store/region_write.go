@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/unique"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/retry"
@@ -183,6 +184,9 @@ func (wr *writer) openJob(g *graph, c *dag.Change, row *nodeRow) {
 	was := row.was.State
 	switch {
 	case n.State == dag.Ended:
+		if n.Flow && n.Begun {
+			wr.flows.marks.add(g.id, n.ID, flow.Remains{CutOff: flags&tables.FlagCutOff != 0})
+		}
 		p := &wr.end
 		p.Ids = append(p.Ids, g.id)
 		p.Nodes = append(p.Nodes, int32(n.ID))
@@ -267,6 +271,9 @@ func (wr *writer) finishedJob(g *graph, c *dag.Change, row *nodeRow) {
 	p.Delays = append(p.Delays, micros(o.GetDelay()))
 	p.Waits = append(p.Waits, waitOf(n, o))
 	p.Deadlines = append(p.Deadlines, micros(o.GetDeadline()))
+	if n.Flow && n.Begun {
+		wr.flows.marks.revived.add(g.id, n.ID)
+	}
 	if n.Total > 0 { // a flow whose calls run again
 		wr.flows.put(g.id, n, flags&^tables.FlagResultInPayloads, roundMark{}, flowStays, 0)
 	}
@@ -362,6 +369,9 @@ func (s *Store) Decide(ctx context.Context, tx pgx.Tx, id uid.Workflow, events .
 	wr := &writer{}
 	wr.add(g)
 	wr.queue(w)
+	if err := w.runLastSteps(ctx); err != nil {
+		return model.Effects{}, err
+	}
 	if err := w.send(ctx); err != nil {
 		return model.Effects{}, err
 	}

@@ -34,7 +34,9 @@ type work struct {
 	read  int // rows, so far
 	// checks are why the transaction may not commit, once all of it has been sent.
 	checks []func() error
-	back   func() // ends the signs of life between two pipelines; nil: there are none
+	// lastSteps read what the transaction has written, and queue more. They run before the checks.
+	lastSteps []func(context.Context) error
+	back      func() // ends the signs of life between two pipelines; nil: there are none
 }
 
 // From muchRead rows on, a transaction gives signs of life while it is decided
@@ -122,6 +124,9 @@ func (w *work) roundTrip(ctx context.Context) error {
 // listen to ctx's end. model.ErrDoubt leaves open whether the transaction is
 // durable; after any other error nothing has happened.
 func (w *work) commit(ctx context.Context) error {
+	if err := w.runLastSteps(ctx); err != nil {
+		return err
+	}
 	if len(w.checks) > 0 {
 		if err := w.roundTrip(ctx); err != nil {
 			return err
@@ -145,6 +150,15 @@ func (w *work) commit(ctx context.Context) error {
 		return fmt.Errorf("commit answered %q", tag)
 	}
 	return pg.CommitOutcome(conn, err)
+}
+
+func (w *work) runLastSteps(ctx context.Context) error {
+	for _, step := range w.lastSteps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // end gives the connection back; a transaction that is still open is undone.

@@ -44,8 +44,8 @@ const (
 	FlagParked int32 = 1 << 13
 	// FlagStopping: the flow was cancelled, and has to undo its work.
 	FlagStopping int32 = 1 << 14
-	// FlagBegun: a round of the flow has stored something.
-	FlagBegun int32 = 1 << 19
+	// FlagBegun: the flow may have work to undo. A round has stored something or was cut off, or Again has started it.
+	FlagBegun = model.FlagBegun // 1 << 19
 	// FlagUsed: the flow has acted on the outcome of this call, or has forgotten it.
 	FlagUsed int32 = 1 << 25
 	// FlagFilling: the batch does not start until its flow has added all of it.

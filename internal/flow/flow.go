@@ -1,5 +1,6 @@
 // Package flow has what the engine, the SDK and sdktest agree on about flows: their kinds, their
-// bounds, and the result of a run that Again has continued. It starts no goroutine.
+// bounds, what a round may store, what follows its end, the mark of a flow's end, and the result of a run
+// that Again has continued. It starts no goroutine.
 package flow
 
 import (
@@ -25,6 +26,10 @@ const (
 	MailBytes = 16 << 20
 	// Growth is how many times the engine's limit of nodes a workflow may reach through calls.
 	Growth = 10
+	// UndoPositions is for how many undo functions a flow stores where they were registered.
+	UndoPositions = 2 * Calls
+	// NotesBytes is how large the notes of one call may be.
+	NotesBytes = 16 << 10
 )
 
 // HasNode reports whether calls of a type have a node in the workflow.

@@ -45,18 +45,19 @@ type Verdict struct {
 func (r *Remains) Verdict() Verdict {
 	start := r.startOfUndoing()
 	hasUndos := start != nil || r.Undos > 0 || r.UndosSeen > 0
+	undoFailed := r.Undoing.GetFailed() || r.Undoing == nil && start != nil && strings.Contains(r.Error, UndoFailedText)
 	switch {
-	case r.Undoing.GetFailed(), r.Undoing == nil && start != nil && strings.Contains(r.Error, UndoFailedText):
+	case undoFailed && FailedUndoIsMarked.Applies():
 		return Verdict{heddlev1.Mark_MARK_UNDO_FAILED, "an undo function has returned an error", true}
-	case !r.ByFunction && hasUndos:
+	case !r.ByFunction && hasUndos && ForceIsMarked.Applies():
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "it was ended by force before its undo functions had finished", true}
 	case r.Undoing.GetWaived(), start.GetNotes().GetUndoing().GetWaived():
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "somebody has waived undo functions that its code no longer registers", true}
-	case start == nil && r.Undos > 0:
+	case r.ByFunction && r.Undoing == nil && start == nil && r.Undos > 0:
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "a worker with an older SDK has ended it without its undo functions", true}
 	}
 	doubts := r.doubts(start)
-	if i := slices.IndexFunc(doubts, func(d doubt) bool { return hasUndos || d.aboutLastWork }); i >= 0 {
+	if i := slices.IndexFunc(doubts, func(d doubt) bool { return hasUndos || d.mayHideUndo }); i >= 0 {
 		return Verdict{heddlev1.Mark_MARK_UNSURE, doubts[i].reason, true}
 	}
 	switch {
@@ -71,14 +72,15 @@ func (r *Remains) Verdict() Verdict {
 // doubt is a reason why the undo functions of a flow may not cover its work.
 type doubt struct {
 	reason string
-	// aboutLastWork is true if the function has not gone on after that work, so it may have been about to register an undo function.
-	aboutLastWork bool
+	// mayHideUndo is true if the doubt matters even for a flow that is not known to have undo functions. That is so
+	// for its last work, since the function may have been about to register one.
+	mayHideUndo bool
 }
 
 // doubts lists all of them. start is the call that begins the undoing, or nil.
 func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 	var all []doubt
-	if start == nil && r.CutOff || start.GetNotes().GetAfterLostAttempt() {
+	if wasCutOff := start == nil && r.CutOff || start.GetNotes().GetAfterLostAttempt(); wasCutOff && LostWorkIsUnsure.Applies() {
 		all = append(all, doubt{"an attempt was lost, so a step may have run whose answer is not stored", true})
 	}
 	lastWork := r.lastWork()
@@ -88,10 +90,13 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 	}
 	for _, c := range r.Calls {
 		switch {
+		case r.ByFunction && unreached[c.GetPlace()] && c.GetNotes() == nil:
+			// Nobody has counted the undo functions that were registered on the way to this call.
+			all = append(all, doubt{fmt.Sprintf("its last round did not reach %q, which a worker with an older SDK has made", c.GetName()), true})
 		case !IsWork(c.GetType()):
-		case c.GetMayHaveRun(), c.GetNotes().GetTimedOut():
+		case (c.GetMayHaveRun() || c.GetNotes().GetTimedOut()) && LostWorkIsUnsure.Applies():
 			all = append(all, doubt{fmt.Sprintf("the last attempt of %q was lost or timed out, so it may have run", c.GetName()), lastWork[c.GetPlace()]})
-		case r.ByFunction && unreached[c.GetPlace()]:
+		case r.ByFunction && unreached[c.GetPlace()] && UnreachedWorkIsUnsure.Applies():
 			all = append(all, doubt{fmt.Sprintf("its last round did not reach %q", c.GetName()), lastWork[c.GetPlace()]})
 		}
 	}
@@ -99,10 +104,11 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 	if r.Undoing.GetCodeFailed() || atStart.GetCodeFailed() {
 		all = append(all, doubt{"it was stopped where its code fails", len(lastWork) > 0})
 	}
-	if r.Undoing.GetMoved() || atStart.GetMoved() || r.UndosSeen > r.Undos {
+	moved := (r.Undoing.GetMoved() || atStart.GetMoved()) && MovedUndosAreUnsure.Applies()
+	if moved || r.UndosSeen > r.Undos && UndosOfFailedRoundsCount.Applies() {
 		all = append(all, doubt{"an earlier round registered an undo function that the last one did not register in that place", true})
 	}
-	if r.ByFunction && r.Undos > 0 && (r.Undoing == nil || atStart == nil) {
+	if r.ByFunction && r.Undos > 0 && start != nil && atStart == nil {
 		all = append(all, doubt{"a worker with an older SDK has run its undo functions, and has not counted them", true})
 	}
 	if !r.ByFunction && r.lastCallLacksNotes() && slices.ContainsFunc(r.Calls, func(c *heddlev1.Call) bool { return IsWork(c.GetType()) }) {

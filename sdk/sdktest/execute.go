@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -41,6 +42,9 @@ func (r *Run) execute(id dag.ID) {
 		e.t.Fatalf("sdktest: %v", err)
 	}
 	r.count(id, 1)
+	if j.flow != nil {
+		j.flow.leasedStopping = j.flow.stopping
+	}
 	if args, first := j.called(); first {
 		e.calls[j.spec.GetKind()] = append(e.calls[j.spec.GetKind()], slices.Clone(args))
 	}
@@ -109,6 +113,15 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Answer, cause error) {
 	j := r.jobs[id]
 	end := attempt.Classify(answer.Err, cause)
+	switch {
+	case attempt.Is(answer.Err, ErrWorkerLost):
+		j.cutOff = true
+		end = attempt.End{Ending: heddlev1.Ending_ENDING_FAILED, Error: end.Error, After: time.Microsecond} // the job is not to blame
+	case end.Ending == heddlev1.Ending_ENDING_TIMEOUT:
+		j.cutOff = true
+	case end.Failed():
+		j.cutOff = false
+	}
 	if end.Ending == heddlev1.Ending_ENDING_SUCCEEDED {
 		j.attempt++
 		j.tries++

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/idempotency"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -14,16 +15,24 @@ import (
 
 // flowState is what the engine keeps of a flow between its rounds.
 type flowState struct {
-	calls     []*heddlev1.Call // by place
-	mail      []*message       // oldest first, also those that it has received
-	published []byte
-	again     []byte // the arguments with which it has begun anew in its place; nil: it has not
-	era       int32
-	history   idempotency.History
-	called    bool // a round has run with its present arguments
-	stopping  bool
-	overdue   bool
-	unreached []int32
+	calls          []*heddlev1.Call // by place
+	mail           []*message       // oldest first, also those that it has received
+	published      []byte
+	again          []byte // the arguments with which it has begun anew in its place; nil: it has not
+	era            int32
+	history        idempotency.History
+	called         bool // a round has run with its present arguments
+	stopping       bool
+	leasedStopping bool // it was stopping when its last round began
+	overdue        bool
+	unreached      []int32
+
+	owed owed
+	// stuck is the error of its last round, if that has failed through its code.
+	stuck string
+	// lastRound is what the round that ends the flow has said, until the end is marked.
+	lastRound *flow.Remains
+	mark      flow.Verdict
 
 	// What it has parked for, and the event that has come first, as in Call.Events.
 	awaits  []dag.ID
@@ -81,6 +90,7 @@ func (r *Run) flowChanged(c *dag.Change) {
 	if c.Reset {
 		f.overdue, f.wokenBy = false, ""
 	}
+	r.keepMark(c)
 	if n.Stopping && !f.stopping {
 		for _, m := range f.mail {
 			m.start = nil
@@ -122,59 +132,79 @@ func (f *flowState) happened(event string, now time.Time) {
 	}
 }
 
-// roundEnded decides what becomes of a flow after a round, as engine/store/flush_rounds.go does.
+// roundEnded stores the end of a round, and does with the flow what follows from it.
 func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Answer, cause error) {
-	e, j := r.e, r.jobs[id]
-	e.t.Helper()
+	r.e.t.Helper()
+	j := r.jobs[id]
 	end, round := a.End(&answer, cause)
+	lost := round == nil && attempt.Is(answer.Err, ErrWorkerLost)
 	var nodes map[int32]int32
-	var err error
 	if round != nil {
+		var err error
 		nodes, err = r.write(id, round)
+		if err != nil {
+			end, round = attempt.End{Ending: heddlev1.Ending_ENDING_FAILED, Error: err.Error()}, nil
+		}
 	}
-	n := r.sim.Node(id)
-	outcome := dag.Failed
-	switch {
-	case err != nil:
-		r.stuck(id, err.Error())
-	case n.Cancelled && (end.Ending != heddlev1.Ending_ENDING_SUCCEEDED || round.Again != nil):
-		outcome, round, answer.Result = dag.Cancelled, &heddlev1.Round{}, nil
-	case end.Ending == heddlev1.Ending_ENDING_PARKED:
-		r.parkFor(id, round, nodes)
-		return
-	case round == nil:
-		r.stuck(id, end.Error)
-	case end.Ending == heddlev1.Ending_ENDING_SUCCEEDED:
-		outcome = dag.Succeeded
-	case end.Ending == heddlev1.Ending_ENDING_FAILED, end.Ending == heddlev1.Ending_ENDING_SNOOZED:
-		if n.Stopping && !round.GetStopping() {
+	if round == nil && a.Left != nil && a.Left.CutOff && !j.flow.leasedStopping {
+		j.cutOff = true
+		r.sim.Begin(id)
+	}
+	switch action := r.roundEnd(id, end, round).Next(); action {
+	case flow.RerunNow:
+		r.park(id, true)
+	case flow.AwaitEvents:
+		r.parkFor(id, round.GetAwaited(), nodes)
+	case flow.AwaitChildren:
+		r.park(id, false, dag.AnyCall)
+	case flow.Requeue, flow.RequeueNow:
+		if round == nil && !lost {
+			r.stuck(id, end.Error, a.Left, action == flow.RequeueNow)
+			return
+		}
+		if action == flow.RequeueNow {
 			end.After = 0
 		}
 		r.repeatStep(id, end)
-		return
-	case end.Ending == heddlev1.Ending_ENDING_CANCELLED, n.Stopping && !j.flow.overdue:
-		outcome = dag.Cancelled
-	}
-	switch {
-	case n.Total > 0:
-		r.park(id, false, dag.AnyCall)
-	case round.Again != nil && n.Stopping: // the next round sees the cancel
-		r.park(id, true)
-	case round.Again != nil:
+	case flow.ContinueInPlace, flow.ContinueAsNewRun:
 		r.beginAgain(id, round.Again)
 	default:
 		j.attempt++
-		j.result, j.err = answer.Result, end.Error
-		r.end(id, outcome)
+		j.err = end.Error
+		if action == flow.EndSucceeded {
+			j.result = answer.Result
+		}
+		if round != nil && (round.Undoing != nil || !r.sim.Node(id).Cancelled) {
+			j.flow.lastRound = &flow.Remains{ByFunction: true, Undoing: round.GetUndoing()}
+		}
+		r.end(id, outcomes[action])
 	}
 }
 
-// stuck ends the test because of a round that has stored nothing, and would fail in the same way for ever.
-func (r *Run) stuck(id dag.ID, why string) {
-	r.e.t.Helper()
-	r.sim.Stop(id)
-	r.jobs[id].err = why
-	r.e.t.Fatalf("sdktest: %s cannot continue, and an engine would try it again until its code is changed: %s", r.calledFlow(id), why)
+var outcomes = map[flow.Action]dag.Outcome{flow.EndSucceeded: dag.Succeeded, flow.EndFailed: dag.Failed, flow.EndCancelled: dag.Cancelled}
+
+// roundEnd gathers what decides the future of a flow. round is nil if it has stored nothing.
+func (r *Run) roundEnd(id dag.ID, end attempt.End, round *heddlev1.Round) flow.RoundEnd {
+	f, n := r.jobs[id].flow, r.sim.Node(id)
+	ending := flow.Interrupted
+	switch {
+	case end.Ending == heddlev1.Ending_ENDING_PARKED:
+		ending = flow.Parked
+	case round == nil:
+	case end.Ending == heddlev1.Ending_ENDING_SUCCEEDED:
+		ending = flow.Succeeded
+	case end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY:
+		ending = flow.Failed
+	case end.Ending == heddlev1.Ending_ENDING_CANCELLED:
+		ending = flow.Cancelled
+	}
+	signals := round.GetAwaited().GetSignals()
+	return flow.RoundEnd{
+		Ending: ending, Continues: round != nil && round.Again != nil, NamesEvents: round.GetAwaited() != nil,
+		HasAwaitedMail: slices.ContainsFunc(f.mail, func(m *message) bool { return !m.taken && slices.Contains(signals, m.signal) }),
+		KnowsOfStop:    f.leasedStopping, HasOpenCalls: n.Total > 0, TopLevel: r.isSingle(id),
+		Stopping: n.Stopping, Overdue: f.overdue, ForceCancelled: n.Cancelled,
+	}
 }
 
 // calledFlow names a flow in a sentence, with its kind.
@@ -194,14 +224,9 @@ func (r *Run) repeatStep(id dag.ID, end attempt.End) {
 }
 
 // parkFor parks a flow for what its round has named. nodes are those that the round has just added, by place.
-func (r *Run) parkFor(id dag.ID, round *heddlev1.Round, nodes map[int32]int32) {
+func (r *Run) parkFor(id dag.ID, a *heddlev1.Awaited, nodes map[int32]int32) {
 	r.e.t.Helper()
-	f, a := r.jobs[id].flow, round.GetAwaited()
-	hasMail := slices.ContainsFunc(f.mail, func(m *message) bool { return !m.taken && slices.Contains(a.GetSignals(), m.signal) })
-	if a == nil || hasMail || r.sim.Node(id).Stopping && !round.GetStopping() {
-		r.park(id, true)
-		return
-	}
+	f := r.jobs[id].flow
 	for _, node := range a.GetNodes() {
 		f.awaits = append(f.awaits, dag.ID(node))
 	}
@@ -220,6 +245,7 @@ func (r *Run) park(id dag.ID, due bool, calls ...dag.ID) {
 	j := r.jobs[id]
 	j.turn++
 	j.attempt, j.tries, j.err, j.expires = 0, 0, "", j.deadline
+	j.flow.stuck = ""
 	r.must(dag.Event{Kind: dag.Park, Node: id, Force: due, Members: calls})
 	switch {
 	case !r.sim.Node(id).Parked:

@@ -42,6 +42,9 @@ func (r *Run) beginAgain(id dag.ID, args []byte) {
 	next := r.successor(args, func(*message) bool { return true })
 	next.origin = r.origin
 	next.jobs[1].stamp = r.keyOf(1).NextRun().Stamp(next.id)
+	if flow.AgainHasBegun.Applies() {
+		next.sim.Begin(1)
+	}
 	*r.state = *next.state // so the key, the schedule and every Run have the new run
 	j := r.jobs[1]
 	j.flow.published, j.flow.laps, j.flow.lapsAt = f.published, f.laps, f.lapsAt
@@ -126,11 +129,13 @@ func (r *Run) forget(id dag.ID, from int32, keep bool) error {
 	}
 	for _, m := range f.mail {
 		switch {
-		case !m.taken || m.takenBy < from:
+		case !m.taken:
+		case m.takenBy < from:
+			m.unbound = m.unbound || m.reply.GetCalls() > from && flow.RetryUnbindsReplies.Applies()
 		case keep:
 			m.takenBy = -1
 		default:
-			m.taken, m.reply = false, nil
+			m.taken, m.reply, m.unbound = false, nil, false
 		}
 	}
 	if keep {
@@ -139,6 +144,7 @@ func (r *Run) forget(id dag.ID, from int32, keep bool) error {
 		f.countForgotten(f.calls[from:])
 	}
 	f.calls, f.era, f.unreached, f.called = f.calls[:from], f.era+1, nil, f.called && from > 0
+	f.owed, f.mark = owed{}, flow.Verdict{}
 	_, err := r.apply(use)
 	return err
 }

@@ -40,6 +40,7 @@ func (b backend) ReadCalls(context.Context) (*heddlev1.FlowState, error) {
 	state := &heddlev1.FlowState{
 		NowUs: r.e.now.UnixMicro(), Life: n.Life, Era: f.era, Stopping: n.Stopping || n.Cancelled, Overdue: f.overdue,
 		Unreached: f.unreached, MaxBody: attempt.MaxResult, Again: f.again, Calls: make([]*heddlev1.Call, len(f.calls)),
+		KeepsNotes: true, Undos: f.owed.undos, Waived: f.owed.waived, Continued: f.again != nil || r.isSingle(b.id) && r.origin != r.id,
 	}
 	state.CountedEras, state.Forgotten = f.era-f.history.Laps, f.history.Forgotten
 	if f.published != nil {
@@ -47,10 +48,18 @@ func (b backend) ReadCalls(context.Context) (*heddlev1.FlowState, error) {
 		state.PublishedSum = sum[:]
 	}
 	for _, m := range f.mail {
-		if !m.taken {
+		switch {
+		case !m.taken:
 			state.Mail = append(state.Mail, &heddlev1.Mail{Number: m.number, Signal: m.signal, Value: m.value, SentUs: m.sent.UnixMicro()})
+		case m.takenBy < 0:
+		case m.unbound:
+			state.Unbound = append(state.Unbound, m.takenBy)
+		case m.reply.GetError() != "":
+			state.Rejected = append(state.Rejected, m.takenBy)
 		}
 	}
+	slices.Sort(state.Unbound)
+	slices.Sort(state.Rejected)
 	for i, c := range f.calls {
 		state.Calls[i] = r.answered(c, n.Life)
 	}
@@ -93,6 +102,7 @@ func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
 		return c
 	}
 	c.Outcome, c.EndedUs, c.Result, c.Error = heddlev1.Outcome(n.Outcome), j.endedAt.UnixMicro(), j.result, j.err
+	c.MayHaveRun = r.mayHaveRun(id)
 	if n.IsBatch {
 		c.Counts = &heddlev1.Counts{
 			Total: int64(n.Total), Succeeded: int64(n.NumSucceeded), Failed: int64(n.NumFailed), Cancelled: int64(n.NumCancelled), Skipped: int64(n.NumSkipped),
@@ -107,7 +117,7 @@ func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
 		if bytes += len(m.GetArgs()) + len(m.GetResult()) + len(m.GetError()); bytes > flow.Bytes {
 			break
 		}
-		c.Members = append(c.Members, &heddlev1.CallMember{Outcome: m.GetOutcome(), Args: m.GetArgs(), Result: m.GetResult(), Error: m.GetError()})
+		c.Members = append(c.Members, &heddlev1.CallMember{Outcome: m.GetOutcome(), Args: m.GetArgs(), Result: m.GetResult(), Error: m.GetError(), MayHaveRun: r.mayHaveRun(member)})
 	}
 	return c
 }
@@ -139,8 +149,15 @@ func (b backend) CancelCalls(_ context.Context, nodes []int32) error {
 // write stores a round. It returns the nodes that calls have got, by their places.
 func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	f := r.jobs[id].flow
-	if len(round.GetCalls()) > 0 || round.Published != nil || round.Again != nil && !r.isSingle(id) {
+	if err := r.checkWrite(id, round); err != nil {
+		return nil, err
+	}
+	if len(round.GetCalls()) > 0 || round.Published != nil || round.Undos != nil || round.Again != nil && !r.isSingle(id) {
 		r.sim.Begin(id)
+	}
+	f.stuck, f.owed.undos = "", cmp.Or(round.Undos, f.owed.undos)
+	if !round.GetStopping() && flow.GetsPastLostWork(round.GetCalls(), round.Awaited != nil) {
+		r.jobs[id].cutOff = false
 	}
 	use := dag.Event{Kind: dag.Use, Node: id}
 	for _, node := range round.GetAbandoned() {
@@ -150,6 +167,12 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	for _, c := range round.GetCalls() {
 		if missing := int(c.GetPlace()) + 1 - len(f.calls); missing > 0 {
 			f.calls = append(f.calls, make([]*heddlev1.Call, missing)...)
+		}
+		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
+			c.Notes.AfterLostAttempt = r.jobs[id].cutOff
+		}
+		if c.Notes == nil {
+			c.Notes = f.calls[c.GetPlace()].GetNotes()
 		}
 		f.calls[c.GetPlace()] = c
 	}
@@ -181,6 +204,22 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	}
 	_, err = r.apply(append([]dag.Event{use}, filled...)...)
 	return nodes, err
+}
+
+// checkWrite refuses a round that an engine would refuse because of what the flow has stored.
+func (r *Run) checkWrite(id dag.ID, round *heddlev1.Round) error {
+	stored := r.jobs[id].flow.calls
+	history := flow.History{Count: int32(len(stored)), Life: r.sim.Node(id).Life, AtPlace: map[int32]*heddlev1.Call{}}
+	for _, c := range round.GetCalls() {
+		if c.GetPlace() < history.Count {
+			history.AtPlace[c.GetPlace()] = stored[c.GetPlace()]
+		}
+	}
+	withNewNode := map[int32]bool{}
+	for _, add := range round.GetNodes() {
+		withNewNode[add.GetPlace()] = withNewNode[add.GetPlace()] || add.Into == nil
+	}
+	return history.Check(round.GetCalls(), withNewNode, round.GetAbandoned())
 }
 
 // addCalls adds the nodes of stored calls. It also returns the events for the batches that are complete with them.

@@ -41,7 +41,7 @@ func TestMistakesOfFlowsAreReported(t *testing.T) {
 				_, _ = heddle.RunStep(f, "step", func(context.Context) (int, error) { panic("in a step") })
 			})
 		},
-		`the call "pay" was started with the arguments 1, but now has 2`: func(e *sdktest.Engine) {
+		`the call "pay" was started with other arguments than it has now`: func(e *sdktest.Engine) {
 			rounds := 0
 			selling(e, func(f *heddle.Flow) { rounds++; _, _ = pay.Run(f, rounds) })
 		},

@@ -34,6 +34,7 @@ type message struct {
 	taken   bool
 	takenBy int32 // the place of the call; -1: the flow has begun anew since
 	reply   *heddlev1.Reply
+	unbound bool // the flow was retried from a call before the reply
 }
 
 // messageKey is what makes a message count once: in all runs of a unique key, or else in a run and those that continue it.

@@ -28,8 +28,9 @@
 // clock. [Post], [PostOrStart] and [Published] stand for the calls of a client. To play a deploy, register
 // another function while the flow is waiting.
 //
-// An engine keeps trying a flow that panics, or whose calls do not fit those that it has stored. Here that
-// ends the test. A round that leaves stored calls out fails it too: see [Engine.AllowUnreached].
+// A flow that panics, or whose code does not fit what it has stored, is stuck. Here that ends the test, unless it
+// has called [Engine.AllowStuck]. A round that leaves stored calls out fails it too: see [Engine.AllowUnreached].
+// [Engine.CheckFlows] finds more mistakes, and [ErrWorkerLost] plays a crash.
 //
 // The function of a flow has a goroutine of its own, so use t.Error there, and not t.Fatal.
 //
@@ -52,7 +53,7 @@
 //
 // # What is not simulated
 //
-//   - Workers: there are no slots, and none is ever lost or stopped. Every queue is served, and
+//   - Workers: there are no slots, and none is ever stopped. Every queue is served, and
 //     none can be paused. Neither can a workflow.
 //   - HeartbeatTimeout, and a handler that does not return after its Timeout.
 //   - Jobs side by side. So Weight has no effect, and Running has one only while a handler calls
@@ -98,8 +99,10 @@ type Engine struct {
 	accepted  map[string]*Run // by the id of the submission
 	submitted []submittedJob
 
-	messages  map[messageKey]*message
-	unreached map[string]bool // names of calls that rounds may leave out
+	messages                 map[messageKey]*message
+	unreached                map[string]bool // names of calls that rounds may leave out
+	checksFlows, allowsStuck bool
+	stuckFlows               []stuckFlow
 
 	schedules []*Schedule
 	limits    limits
@@ -131,6 +134,7 @@ func (e *Engine) Register(kind string, h heddle.HandlerFunc) {
 	}
 	defer e.lock()()
 	e.handlers[kind] = h
+	e.repeatStuck(kind)
 }
 
 // lock takes the engine and gives the way to leave it.

@@ -72,7 +72,10 @@ func (l Limits) ReportIn(r *heddlev1.AttemptReport, existing func(id uid.Workflo
 	out := model.Report{
 		Job: job, Lease: r.GetLease(), Steps: r.GetSteps(), Done: r.GetDone(), Ending: ending, Final: r.GetEnding() == heddlev1.Ending_ENDING_FAILED_NO_RETRY,
 		Result: r.GetResult(), Ran: time.Duration(r.GetRanUs()) * time.Microsecond, Ago: time.Duration(r.GetEndedUsAgo()) * time.Microsecond,
-		Throttled: r.GetThrottled(),
+		Throttled: r.GetThrottled(), CutOff: r.GetCutOff(), Undos: r.Undos,
+	}
+	if r.GetUndos() < 0 {
+		return model.Report{}, invalid("undos", "%d is negative", r.GetUndos())
 	}
 	if r.GetAfter() != nil {
 		d := after // on its own: most reports have none

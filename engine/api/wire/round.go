@@ -38,7 +38,10 @@ func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
 	}
 	out := &model.Round{
 		Writes: r.GetWrites(), Replies: r.GetReplies(), Published: r.Published, Unreached: r.GetUnreached(),
-		Stopping: r.GetStopping(), Awaited: r.GetAwaited(), Again: r.Again, Size: proto.Size(r),
+		Stopping: r.GetStopping(), Awaited: r.GetAwaited(), Again: r.Again, Undos: r.GetUndos(), Undoing: r.GetUndoing(), Size: proto.Size(r),
+	}
+	if err := listsOfRound(r); err != nil {
+		return nil, err
 	}
 	calls := make(map[int32]*heddlev1.Call, len(r.GetCalls()))
 	for i, c := range r.GetCalls() {
@@ -76,25 +79,72 @@ func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
 	return out, l.body("again", len(r.Again))
 }
 
+// listsOfRound bounds the lists that the engine stores or walks as they are.
+func listsOfRound(r *heddlev1.Round) error {
+	for _, list := range []struct {
+		field        string
+		length, most int
+	}{
+		{"abandoned", len(r.GetAbandoned()), maxCalls},
+		{"replies", len(r.GetReplies()), maxCalls + flow.Messages},
+		{"unreached.places", len(r.GetUnreached().GetPlaces()), maxCalls},
+		{"undos.positions", len(r.GetUndos().GetPositions()), flow.UndoPositions},
+	} {
+		if list.length > list.most {
+			return invalid(list.field, "%d entries are over the limit of %d", list.length, list.most)
+		}
+	}
+	if count := r.GetUndos().GetCount(); count < 0 {
+		return invalid("undos.count", "%d is negative", count)
+	}
+	return nil
+}
+
+// maxCalls is how many calls a flow may have, with those of its undo functions and the one that begins the undoing.
+const maxCalls = 2*flow.Calls + 1
+
 func (l Limits) call(c *heddlev1.Call) (model.Call, error) {
-	out := model.Call{Place: c.GetPlace(), Name: c.GetName(), Node: dag.ID(c.GetNode()), Used: c.GetUsed(), Filling: c.GetFilling(), Message: c.GetMessage()}
-	if err := between("place", c.GetPlace(), 0, 2*flow.Calls); err != nil {
-		return out, err
+	if err := l.checkCall(c); err != nil {
+		return model.Call{}, err
 	}
-	if err := needed("name", c.GetName(), maxText); err != nil {
-		return out, err
-	}
-	if _, known := heddlev1.CallType_name[int32(c.GetType())]; !known || c.GetType() == 0 {
-		return out, invalid("type", "%d is unknown", c.GetType())
-	}
-	if err := l.body("result", len(c.GetResult())); err != nil {
-		return out, err
-	}
-	var err error
-	if out.Body, err = proto.Marshal(c); err != nil {
+	out, err := model.NewCall(c)
+	switch {
+	case err != nil:
 		return out, invalid("", "cannot be encoded: %v", err)
+	case len(out.EncodedNotes) > flow.NotesBytes:
+		return out, invalid("notes", "%d bytes are over the limit of %d", len(out.EncodedNotes), flow.NotesBytes)
 	}
 	return out, nil
+}
+
+func (l Limits) checkCall(c *heddlev1.Call) error {
+	if err := between("place", c.GetPlace(), 0, maxCalls-1); err != nil {
+		return err
+	}
+	if err := needed("name", c.GetName(), maxText); err != nil {
+		return err
+	}
+	if _, known := heddlev1.CallType_name[int32(c.GetType())]; !known || c.GetType() == 0 {
+		return invalid("type", "%d is unknown", c.GetType())
+	}
+	if err := text("kind", c.GetKind(), maxText); err != nil {
+		return err
+	}
+	if err := text("error", c.GetError(), maxError); err != nil {
+		return err
+	}
+	if n := len(c.GetEvents()); n > flow.Events {
+		return invalid("events", "%d events are over the limit of %d", n, flow.Events)
+	}
+	for _, place := range c.GetAfter() {
+		if place < 0 || place >= c.GetPlace() {
+			return invalid("after", "%d is not the place of a call before this one, which has the place %d", place, c.GetPlace())
+		}
+	}
+	if len(c.GetArgs())+len(c.GetMembers()) > 0 || c.GetCounts() != nil || c.GetMayHaveRun() {
+		return invalid("", "has args, members, counts or may_have_run, which the engine takes from the call's node; leave them out")
+	}
+	return l.body("result", len(c.GetResult()))
 }
 
 // callNodes converts nodes for a call. opened: this round has brought the call's own node before.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -51,7 +50,9 @@ func (r *Reader) Read(ctx context.Context, job uid.Job, from int32) (*heddlev1.F
 	b.Queue(db.FlowHeadSQL, job.Workflow, job.Node).Query(func(rows pgx.Rows) error {
 		if rows.Next() {
 			var head db.FlowHeadRow
-			if err := rows.Scan(&head.Writes, &head.Life, &head.Flags, &head.Now, &head.Era, &head.PublishedSum, &head.Unreached, &head.Args, &head.CountedEras, &head.Forgotten); err != nil {
+			err := rows.Scan(&head.Writes, &head.Life, &head.Flags, &head.Now, &head.Era, &head.PublishedSum, &head.Unreached, &head.Args, &head.CountedEras, &head.Forgotten,
+				&head.Undos, &head.UndoPositions, &head.Waived, &head.Continued, &head.Rejected, &head.Unbound)
+			if err != nil {
 				return err
 			}
 			state = stateOf(&head)
@@ -104,7 +105,9 @@ func stateOf(head *db.FlowHeadRow) *heddlev1.FlowState {
 	return &heddlev1.FlowState{
 		Writes: orZero(head.Writes), NowUs: head.Now.Time.UnixMicro(), Life: orZero(head.Life), Era: orZero(head.Era),
 		Stopping: flags&(tables.FlagStopping|tables.FlagCancelled) != 0, Overdue: flags&tables.FlagOverdue != 0,
-		PublishedSum: head.PublishedSum, Unreached: head.Unreached, Again: head.Args, CountedEras: orZero(head.CountedEras),
+		PublishedSum: head.PublishedSum, Unreached: head.Unreached, Again: head.Args, Continued: head.Continued,
+		Undos: &heddlev1.Undos{Count: orZero(head.Undos), Positions: head.UndoPositions}, Waived: head.Waived != nil && *head.Waived,
+		Rejected: head.Rejected, Unbound: head.Unbound, CountedEras: orZero(head.CountedEras),
 	}
 }
 
@@ -117,8 +120,8 @@ func orZero(n *int32) int32 {
 
 // callOf reads a row of ReadCalls. life is that of the flow.
 func callOf(row tables.Raw, life int32) (*heddlev1.Call, error) {
-	c := &heddlev1.Call{}
-	if err := proto.Unmarshal(row[1], c); err != nil {
+	c, err := tables.DecodeCall(row[1], row[14])
+	if err != nil {
 		return c, err
 	}
 	if c.Node = row.Int4(0); c.Node == 0 || c.Unfilled {
@@ -126,6 +129,7 @@ func callOf(row tables.Raw, life int32) (*heddlev1.Call, error) {
 	}
 	flags := row.Int4(2)
 	c.Outcome, c.EndedUs, c.Args, c.Result, c.Error = heddlev1.Outcome(row.Int2(3)), row.Micros(4), row.Bytes(5), row.Bytes(6), row.Text(7)
+	c.MayHaveRun = row.Bool(15)
 	c.CancelRequested = flags&(tables.FlagCancelled|tables.FlagStopping) != 0
 	// A batch that was cancelled before it was complete is filled anew after a retry.
 	c.Filling = c.Filling || flags&tables.FlagFilling != 0 && c.Life < life && !c.Used
@@ -149,7 +153,7 @@ func (r *Reader) readMaps(ctx context.Context, id uid.Workflow, state *heddlev1.
 			return err
 		}
 		for _, m := range rows {
-			c.Members = append(c.Members, &heddlev1.CallMember{Outcome: heddlev1.Outcome(m.Outcome), Args: m.Args, Result: m.Result, Error: m.Error})
+			c.Members = append(c.Members, &heddlev1.CallMember{Outcome: heddlev1.Outcome(m.Outcome), Args: m.Args, Result: m.Result, Error: m.Error, MayHaveRun: m.MayHaveRun})
 			bytes += len(m.Args) + len(m.Result) + len(m.Error)
 		}
 		if bytes >= pageBytes {

@@ -133,6 +133,68 @@ func (q *Queries) CallNodes(ctx context.Context, arg CallNodesParams) ([]CallNod
 	return items, nil
 }
 
+const callsInTheWay = `-- name: CallsInTheWay :many
+SELECT (r.ord)::int4 AS ord, (r.place)::int4 AS place, (r.name)::text AS name, old.child, old.body,
+       coalesce((SELECT c.place FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name = r.name COLLATE "C" LIMIT 1), -1)::int4 AS place_of_name,
+       coalesce((SELECT c.place + 1 FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node ORDER BY c.place DESC LIMIT 1), 0)::int4 AS calls
+  FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int4[]) AS place,
+               unnest($5::text[]) AS name) r
+  LEFT JOIN LATERAL (SELECT c.child, c.body FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.place = r.place LIMIT 1) old ON true
+`
+
+type CallsInTheWayParams struct {
+	Ords   []int32
+	Ids    []uid.Workflow
+	Nodes  []int32
+	Places []int32
+	Names  []string
+}
+
+type CallsInTheWayRow struct {
+	Ord         int32
+	Place       int32
+	Name        string
+	Child       *int32
+	Body        []byte
+	PlaceOfName int32
+	Calls       int32
+}
+
+// For each call that a round writes: what is stored at its place, which place has its name, and how many calls its flow has.
+func (q *Queries) CallsInTheWay(ctx context.Context, arg CallsInTheWayParams) ([]CallsInTheWayRow, error) {
+	rows, err := q.db.Query(ctx, callsInTheWay,
+		arg.Ords,
+		arg.Ids,
+		arg.Nodes,
+		arg.Places,
+		arg.Names,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []CallsInTheWayRow
+	for rows.Next() {
+		var i CallsInTheWayRow
+		if err := rows.Scan(
+			&i.Ord,
+			&i.Place,
+			&i.Name,
+			&i.Child,
+			&i.Body,
+			&i.PlaceOfName,
+			&i.Calls,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const callsOf = `-- name: CallsOf :many
 SELECT place, coalesce(child, 0)::int4 AS child, body FROM calls WHERE workflow_id = $1 AND node = $2 ORDER BY place
 `
@@ -168,10 +230,127 @@ func (q *Queries) CallsOf(ctx context.Context, arg CallsOfParams) ([]CallsOfRow,
 	return items, nil
 }
 
+const callsOfEndedFlows = `-- name: CallsOfEndedFlows :many
+SELECT (r.ord)::int4 AS ord, c.body, c.notes,
+       (c.child IS NOT NULL AND EXISTS (
+            SELECT FROM finished_jobs f
+             WHERE f.workflow_id = r.id AND f.node BETWEEN coalesce(b.lo, c.child) AND coalesce(b.hi, c.child)
+               AND f.outcome + 0 <> 1 AND f.flags < 0 AND f.flags & 4096 = 0 AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS cut_off
+  FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place OFFSET 0) c
+  LEFT JOIN LATERAL (SELECT i.lo, i.hi FROM batches i WHERE c.child IS NOT NULL AND i.workflow_id = r.id AND i.node = c.child AND i.outcome + 0 <> 1 LIMIT 1) b ON true
+`
+
+type CallsOfEndedFlowsParams struct {
+	Ords  []int32
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+type CallsOfEndedFlowsRow struct {
+	Ord    int32
+	Body   []byte
+	Notes  []byte
+	CutOff bool
+}
+
+// cut_off: the child, or a job in the batch, has ended without success after an attempt that was cut off.
+// A flow among them has a mark of its own.
+func (q *Queries) CallsOfEndedFlows(ctx context.Context, arg CallsOfEndedFlowsParams) ([]CallsOfEndedFlowsRow, error) {
+	rows, err := q.db.Query(ctx, callsOfEndedFlows, arg.Ords, arg.Ids, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []CallsOfEndedFlowsRow
+	for rows.Next() {
+		var i CallsOfEndedFlowsRow
+		if err := rows.Scan(
+			&i.Ord,
+			&i.Body,
+			&i.Notes,
+			&i.CutOff,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const clearMarks = `-- name: ClearMarks :exec
+UPDATE flows x SET mark = 0, mark_reason = '', mark_open = false
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+ WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark NOT IN (0, 2)
+`
+
+type ClearMarksParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+// Of flows that run again. A failed undo function stays a problem until the flow has ended anew.
+func (q *Queries) ClearMarks(ctx context.Context, arg ClearMarksParams) error {
+	_, err := q.db.Exec(ctx, clearMarks, arg.Ids, arg.Nodes)
+	return err
+}
+
+const endedFlows = `-- name: EndedFlows :many
+
+SELECT (r.ord)::int4 AS ord, x.undos, x.undos_seen, x.unreached
+  FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
+  JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
+`
+
+type EndedFlowsParams struct {
+	Ords  []int32
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+type EndedFlowsRow struct {
+	Ord       int32
+	Undos     int32
+	UndosSeen int32
+	Unreached []int32
+}
+
+// The marks of ends.
+func (q *Queries) EndedFlows(ctx context.Context, arg EndedFlowsParams) ([]EndedFlowsRow, error) {
+	rows, err := q.db.Query(ctx, endedFlows, arg.Ords, arg.Ids, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []EndedFlowsRow
+	for rows.Next() {
+		var i EndedFlowsRow
+		if err := rows.Scan(
+			&i.Ord,
+			&i.Undos,
+			&i.UndosSeen,
+			&i.Unreached,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const flowHead = `-- name: FlowHead :many
 
 SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args,
-       f.counted_eras, f.forgotten
+       f.counted_eras, f.forgotten,
+       f.undos, f.undo_positions, f.waived, (f.origin IS NOT NULL OR f.args IS NOT NULL)::bool AS continued,
+       ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = $1 AND m.node = $2 AND m.taken_by >= 0 AND m.rejected AND coalesce(m.reply_calls, 0) >= 0 ORDER BY m.taken_by)::int4[] AS rejected,
+       ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = $1 AND m.node = $2 AND m.taken_by >= 0 AND m.reply_calls < 0 ORDER BY m.taken_by)::int4[] AS unbound
   FROM jobs j LEFT JOIN flows f ON f.workflow_id = j.workflow_id AND f.node = j.node
  WHERE j.workflow_id = $1 AND j.node = $2
 `
@@ -182,16 +361,22 @@ type FlowHeadParams struct {
 }
 
 type FlowHeadRow struct {
-	Writes       *int32
-	Life         *int32
-	Flags        *int32
-	Now          pgtype.Timestamptz
-	Era          *int32
-	PublishedSum []byte
-	Unreached    []int32
-	Args         []byte
-	CountedEras  *int32
-	Forgotten    []byte
+	Writes        *int32
+	Life          *int32
+	Flags         *int32
+	Now           pgtype.Timestamptz
+	Era           *int32
+	PublishedSum  []byte
+	Unreached     []int32
+	Args          []byte
+	CountedEras   *int32
+	Forgotten     []byte
+	Undos         *int32
+	UndoPositions []int32
+	Waived        *bool
+	Continued     bool
+	Rejected      []int32
+	Unbound       []int32
 }
 
 // What rounds read.
@@ -215,6 +400,12 @@ func (q *Queries) FlowHead(ctx context.Context, arg FlowHeadParams) ([]FlowHeadR
 			&i.Args,
 			&i.CountedEras,
 			&i.Forgotten,
+			&i.Undos,
+			&i.UndoPositions,
+			&i.Waived,
+			&i.Continued,
+			&i.Rejected,
+			&i.Unbound,
 		); err != nil {
 			return nil, err
 		}
@@ -230,7 +421,7 @@ const flowRows = `-- name: FlowRows :many
 
 SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, j.flags, j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, j.members AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
-       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens
+       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens, j.call_bytes
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 `
@@ -269,6 +460,7 @@ type FlowRowsRow struct {
 	Writes           *int32
 	Key              string
 	Listens          []byte
+	CallBytes        *int32
 }
 
 // What the rounds of flows write. Whoever writes has locked the flow's workflow, or the flow itself if it is a lone
@@ -312,6 +504,7 @@ func (q *Queries) FlowRows(ctx context.Context, arg FlowRowsParams) ([]FlowRowsR
 			&i.Writes,
 			&i.Key,
 			&i.Listens,
+			&i.CallBytes,
 		); err != nil {
 			return nil, err
 		}
@@ -335,11 +528,19 @@ WITH r AS (
     UPDATE batches b SET name = left(b.name, 45) || '~' || b.node, flags = b.flags | 33554432
       FROM gone g WHERE b.workflow_id = ANY(ARRAY[g.id]) AND b.node = g.child
 ), mail AS (
-    UPDATE messages m SET taken_by = CASE WHEN r.keep THEN -1 END, reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected
+    UPDATE messages m SET taken_by = CASE WHEN r.keep THEN -1 END, reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected, reply_calls = NULL
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by >= r.place
+), unbound AS (
+    UPDATE messages m SET reply_calls = -1
+      FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.reply IS NOT NULL AND m.taken_by >= 0 AND m.taken_by < r.place
+               AND coalesce(m.reply_calls > r.place,
+                            NOT EXISTS (SELECT FROM messages l WHERE l.workflow_id = r.id AND l.node = r.node AND l.taken_by > m.taken_by AND l.taken_by <= r.place))
+), shrunk AS (
+    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), call_bytes = NULL FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 )
 INSERT INTO flows AS x (workflow_id, node, era) SELECT r.id, r.node, 1 FROM r
 ON CONFLICT (workflow_id, node) DO UPDATE SET era = x.era + 1, unreached = NULL,
+   undos = 0, undo_positions = NULL, undos_at_failure = NULL, undos_seen = 0, waived = false, mark = 0, mark_reason = '', mark_open = false,
    args = CASE WHEN NOT EXISTS (SELECT FROM r WHERE r.id = x.workflow_id AND r.node = x.node AND r.place < 0) THEN x.args END
 `
 
@@ -352,6 +553,8 @@ type ForgetCallsParams struct {
 
 // Flows forget their calls from a place on, whose nodes have all ended. The names of those become free, and no retry
 // brings them back. Their messages return to the mailbox, unless keep is set. Place -1 also takes back every Again.
+// A reply that came after one of those calls no longer binds the flow. If it is not known when it came, that is the reply
+// to the last message before them.
 func (q *Queries) ForgetCalls(ctx context.Context, arg ForgetCallsParams) error {
 	_, err := q.db.Exec(ctx, forgetCalls,
 		arg.Ids,
@@ -374,9 +577,11 @@ func (q *Queries) LastRun(ctx context.Context, id uid.Workflow) (uid.Workflow, e
 }
 
 const mapMembers = `-- name: MapMembers :many
-SELECT r.outcome, r.args, r.result, r.error
-  FROM (SELECT s.node, s.outcome, s.args, s.result, s.error, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
-          FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error
+SELECT r.outcome, r.args, r.result, r.error, r.may_have_run
+  FROM (SELECT s.node, s.outcome, s.args, s.result, s.error, s.may_have_run, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
+          FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error,
+                       (CASE WHEN f.outcome = 1 THEN false WHEN coalesce(f.flags, 0) & 4096 = 0 THEN coalesce(f.flags, 0) < 0
+                             ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND x.node = f.node AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run
                   FROM batches b
                   JOIN finished_jobs f ON f.workflow_id = $1 AND f.node BETWEEN b.lo AND b.hi AND f.batch = b.node
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 64 <> 0 AND i.workflow_id = $1 AND i.node = f.node AND i.slot = 0 LIMIT 1) a ON true
@@ -392,10 +597,11 @@ type MapMembersParams struct {
 }
 
 type MapMembersRow struct {
-	Outcome int16
-	Args    []byte
-	Result  []byte
-	Error   string
+	Outcome    int16
+	Args       []byte
+	Result     []byte
+	Error      string
+	MayHaveRun bool
 }
 
 // The jobs of a batch that has ended, as many as end within so many bytes.
@@ -413,6 +619,7 @@ func (q *Queries) MapMembers(ctx context.Context, arg MapMembersParams) ([]MapMe
 			&i.Args,
 			&i.Result,
 			&i.Error,
+			&i.MayHaveRun,
 		); err != nil {
 			return nil, err
 		}
@@ -596,11 +803,11 @@ func (q *Queries) PutArgs(ctx context.Context, arg PutArgsParams) error {
 }
 
 const putCalls = `-- name: PutCalls :exec
-INSERT INTO calls AS c (workflow_id, node, place, child, body)
-SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body
+INSERT INTO calls AS c (workflow_id, node, place, child, body, name, notes)
+SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body, nullif(r.name, ''), r.notes
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS place, unnest($4::int4[]) AS child,
-               unnest($5::bytea[]) AS body) r
-ON CONFLICT (workflow_id, node, place) DO UPDATE SET child = coalesce(excluded.child, c.child), body = excluded.body
+               unnest($5::bytea[]) AS body, unnest($6::text[]) AS name, unnest($7::bytea[]) AS notes) r
+ON CONFLICT (workflow_id, node, place) DO UPDATE SET child = coalesce(excluded.child, c.child), body = excluded.body, notes = coalesce(excluded.notes, c.notes)
 `
 
 type PutCallsParams struct {
@@ -609,6 +816,8 @@ type PutCallsParams struct {
 	Places   []int32
 	Children []int32
 	Bodies   [][]byte
+	Names    []string
+	Notes    [][]byte
 }
 
 func (q *Queries) PutCalls(ctx context.Context, arg PutCallsParams) error {
@@ -618,16 +827,21 @@ func (q *Queries) PutCalls(ctx context.Context, arg PutCallsParams) error {
 		arg.Places,
 		arg.Children,
 		arg.Bodies,
+		arg.Names,
+		arg.Notes,
 	)
 	return err
 }
 
 const readCalls = `-- name: ReadCalls :many
-SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes
-  FROM (SELECT s.place, s.child, s.body, s.flags, s.outcome, s.ended_at, s.args, s.result, s.error, s.total, s.succeeded, s.failed, s.cancelled, s.skipped, s.size, sum(s.size) OVER (ORDER BY s.place) - s.size AS before
+SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes,
+       r.notes, r.may_have_run
+  FROM (SELECT s.place, s.child, s.body, s.flags, s.outcome, s.ended_at, s.args, s.result, s.error, s.total, s.succeeded, s.failed, s.cancelled, s.skipped, s.notes, s.may_have_run, s.size, sum(s.size) OVER (ORDER BY s.place) - s.size AS before
           FROM (SELECT c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
-                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped,
+                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes,
+                       (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0 THEN f.flags < 0
+                             ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
                   FROM calls c
@@ -650,20 +864,22 @@ type ReadCallsParams struct {
 }
 
 type ReadCallsRow struct {
-	Child     *int32
-	Body      []byte
-	Flags     int32
-	Outcome   int16
-	EndedAt   pgtype.Timestamptz
-	Args      []byte
-	Result    []byte
-	Error     *string
-	Total     int32
-	Succeeded int32
-	Failed    int32
-	Cancelled int32
-	Skipped   int32
-	Bytes     int64
+	Child      *int32
+	Body       []byte
+	Flags      int32
+	Outcome    int16
+	EndedAt    pgtype.Timestamptz
+	Args       []byte
+	Result     []byte
+	Error      *string
+	Total      int32
+	Succeeded  int32
+	Failed     int32
+	Cancelled  int32
+	Skipped    int32
+	Bytes      int64
+	Notes      []byte
+	MayHaveRun bool
 }
 
 // Calls from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
@@ -696,6 +912,8 @@ func (q *Queries) ReadCalls(ctx context.Context, arg ReadCallsParams) ([]ReadCal
 			&i.Cancelled,
 			&i.Skipped,
 			&i.Bytes,
+			&i.Notes,
+			&i.MayHaveRun,
 		); err != nil {
 			return nil, err
 		}
@@ -729,7 +947,9 @@ WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & 8192 = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
            need = nullif(r.awaits, 0), members = nullif(r.members, 0), writes = coalesce(j.writes, 0) + r.writes, turn = j.turn + r.turns,
-           attempt = CASE WHEN r.advanced THEN 0 ELSE j.attempt END,
+           attempt = CASE WHEN r.advanced THEN 0 ELSE j.attempt END, losses = CASE WHEN r.advanced THEN 0 ELSE j.losses END,
+           stuck_at = CASE WHEN r.stuck THEN coalesce(j.stuck_at, now()) WHEN NOT r.advanced AND r.writes = 0 THEN j.stuck_at END,
+           call_bytes = greatest(coalesce(j.call_bytes, 0) + r.grown, 0),
            run_at = CASE r.how WHEN 1 THEN coalesce(r.until, now()) WHEN 2 THEN now() ELSE j.run_at END,
            deadline_at = CASE WHEN r.flags & (32 | 16384) = 0 THEN j.deadline_at END,
            expires_at = CASE WHEN r.flags & (32 | 16384 | 524288) = 0 THEN j.expires_at
@@ -739,7 +959,8 @@ WITH u AS (
            listens = CASE WHEN r.how = 1 THEN r.listens WHEN r.flags & 8192 <> 0 THEN j.listens END
       FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS flags, unnest($4::int4[]) AS life,
                    unnest($5::int4[]) AS awaits, unnest($6::int4[]) AS members, unnest($7::int4[]) AS writes, unnest($8::int4[]) AS turns,
-                   unnest($9::bool[]) AS advanced, unnest($10::int2[]) AS how, unnest($11::timestamptz[]) AS until, unnest($12::bytea[]) AS listens) r
+                   unnest($9::bool[]) AS advanced, unnest($10::int2[]) AS how, unnest($11::timestamptz[]) AS until, unnest($12::bytea[]) AS listens,
+                   unnest($13::bool[]) AS stuck, unnest($14::int4[]) AS grown) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
               j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.how)::int2 AS how
@@ -762,6 +983,8 @@ type SetFlowsParams struct {
 	Hows     []int16
 	Untils   []pgtype.Timestamptz
 	Listens  [][]byte
+	Stuck    []bool
+	Grown    []int32
 }
 
 type SetFlowsRow struct {
@@ -787,6 +1010,7 @@ type SetFlowsRow struct {
 
 // Released flows, as a round and the rules leave them. how: 1 the flow parks until a time, which may be NULL; 2 it is
 // due now; 0 neither. A flow that is stopping has no deadline, and one that has begun has no wait timeout.
+// One that has advanced forgets its attempts and its lost workers.
 func (q *Queries) SetFlows(ctx context.Context, arg SetFlowsParams) ([]SetFlowsRow, error) {
 	rows, err := q.db.Query(ctx, setFlows,
 		arg.Ids,
@@ -801,6 +1025,8 @@ func (q *Queries) SetFlows(ctx context.Context, arg SetFlowsParams) ([]SetFlowsR
 		arg.Hows,
 		arg.Untils,
 		arg.Listens,
+		arg.Stuck,
+		arg.Grown,
 	)
 	if err != nil {
 		return nil, err
@@ -837,6 +1063,82 @@ func (q *Queries) SetFlows(ctx context.Context, arg SetFlowsParams) ([]SetFlowsR
 		return nil, err
 	}
 	return items, nil
+}
+
+const setMarks = `-- name: SetMarks :exec
+WITH r AS (
+    SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int2[]) AS mark, unnest($4::text[]) AS reason,
+           unnest($5::bool[]) AS problem, unnest($6::text[]) AS note
+), noted AS (
+    INSERT INTO audit (workflow_id, node, action, note) SELECT r.id, r.node, 'marked', r.note FROM r
+)
+INSERT INTO flows (workflow_id, node, mark, mark_reason, mark_open) SELECT r.id, r.node, r.mark, r.reason, r.problem FROM r
+ON CONFLICT (workflow_id, node) DO UPDATE SET mark = excluded.mark, mark_reason = excluded.mark_reason, mark_open = excluded.mark_open
+`
+
+type SetMarksParams struct {
+	Ids      []uid.Workflow
+	Nodes    []int32
+	Marks    []int16
+	Reasons  []string
+	Problems []bool
+	Notes    []string
+}
+
+// Each mark also goes into the audit.
+func (q *Queries) SetMarks(ctx context.Context, arg SetMarksParams) error {
+	_, err := q.db.Exec(ctx, setMarks,
+		arg.Ids,
+		arg.Nodes,
+		arg.Marks,
+		arg.Reasons,
+		arg.Problems,
+		arg.Notes,
+	)
+	return err
+}
+
+const setUndos = `-- name: SetUndos :exec
+INSERT INTO flows AS x (workflow_id, node, undos, undo_positions) VALUES ($1, $2, $3, $4::int4[])
+ON CONFLICT (workflow_id, node) DO UPDATE SET undos = greatest(x.undos, excluded.undos), undo_positions = excluded.undo_positions
+`
+
+type SetUndosParams struct {
+	ID        uid.Workflow
+	Node      int32
+	Undos     int32
+	Positions []int32
+}
+
+// The number that a flow owes never falls, until it forgets calls.
+func (q *Queries) SetUndos(ctx context.Context, arg SetUndosParams) error {
+	_, err := q.db.Exec(ctx, setUndos,
+		arg.ID,
+		arg.Node,
+		arg.Undos,
+		arg.Positions,
+	)
+	return err
+}
+
+const setUndosAtFailure = `-- name: SetUndosAtFailure :exec
+INSERT INTO flows AS x (workflow_id, node, undos_at_failure, undos_seen)
+SELECT r.id, r.node, nullif(r.undos, -1), greatest(r.undos, 0)
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS undos) r
+ON CONFLICT (workflow_id, node) DO UPDATE SET undos_at_failure = excluded.undos_at_failure, undos_seen = greatest(x.undos_seen, excluded.undos_seen)
+ WHERE x.undos_at_failure IS DISTINCT FROM excluded.undos_at_failure
+`
+
+type SetUndosAtFailureParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+	Undos []int32
+}
+
+// Of rounds that have failed through their code. A number of -1 is not known.
+func (q *Queries) SetUndosAtFailure(ctx context.Context, arg SetUndosAtFailureParams) error {
+	_, err := q.db.Exec(ctx, setUndosAtFailure, arg.Ids, arg.Nodes, arg.Undos)
+	return err
 }
 
 const setUnreached = `-- name: SetUnreached :exec
@@ -968,28 +1270,35 @@ func (q *Queries) StartNextRuns(ctx context.Context, arg StartNextRunsParams) ([
 const storeStepCalls = `-- name: StoreStepCalls :many
 WITH u AS (
     UPDATE jobs j
-       SET entered = coalesce(j.entered, j.xmin), flags = j.flags | 524288, writes = r.writes + 1, attempt = 0, expires_at = j.deadline_at
-      FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int4[]) AS turn,
-                   unnest($5::int4[]) AS writes, unnest($6::bool[]) AS lone, unnest($7::int4[]) AS place, unnest($8::bytea[]) AS body) r
-     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0
+       SET entered = coalesce(j.entered, j.xmin), flags = j.flags | 524288, writes = r.writes + 1, attempt = 0, losses = 0, stuck_at = NULL,
+           call_bytes = coalesce(j.call_bytes, 0) + octet_length(r.body), expires_at = j.deadline_at
+      FROM (SELECT unnest($2::int4[]) AS ord, unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node, unnest($5::int4[]) AS turn,
+                   unnest($6::int4[]) AS writes, unnest($7::bool[]) AS lone, unnest($8::int4[]) AS place, unnest($9::bytea[]) AS body,
+                   unnest($10::text[]) AS name, unnest($11::bytea[]) AS notes) r
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0 AND j.flags >= 0
        AND coalesce(j.writes, 0) = r.writes AND (j.batch IS NULL) = r.lone
-    RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags, (r.place)::int4 AS place, (r.body)::bytea AS body
+       AND coalesce(j.call_bytes, 0) + octet_length(r.body) <= $1::int4
+       AND r.place = coalesce((SELECT c.place + 1 FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node ORDER BY c.place DESC LIMIT 1), 0)
+       AND NOT EXISTS (SELECT FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name = r.name COLLATE "C" OFFSET 0)
+    RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags, (r.place)::int4 AS place, (r.body)::bytea AS body, (r.name)::text AS name, (r.notes)::bytea AS notes
 ), c AS (
-    INSERT INTO calls (workflow_id, node, place, body) SELECT u.workflow_id, u.node, u.place, u.body FROM u
-    ON CONFLICT (workflow_id, node, place) DO UPDATE SET body = excluded.body
+    INSERT INTO calls (workflow_id, node, place, body, name, notes) SELECT u.workflow_id, u.node, u.place, u.body, u.name, u.notes FROM u
 )
 SELECT u.ord, u.flags FROM u
 `
 
 type StoreStepCallsParams struct {
-	Ords   []int32
-	Ids    []uid.Workflow
-	Nodes  []int32
-	Turns  []int32
-	Writes []int32
-	Lone   []bool
-	Places []int32
-	Bodies [][]byte
+	MaxBytes int32
+	Ords     []int32
+	Ids      []uid.Workflow
+	Nodes    []int32
+	Turns    []int32
+	Writes   []int32
+	Lone     []bool
+	Places   []int32
+	Bodies   [][]byte
+	Names    []string
+	Notes    [][]byte
 }
 
 type StoreStepCallsRow struct {
@@ -997,10 +1306,11 @@ type StoreStepCallsRow struct {
 	Flags *int32
 }
 
-// SetFlows and PutCalls in one, for rounds that store a step and nothing else. It leaves out a flow whose being alone or in
-// a graph is not as the caller saw it.
+// SetFlows and PutCalls in one, for rounds that store a new step and nothing else. It leaves out a flow whose being alone or in
+// a graph is not as the caller saw it, one that was cut off, and a step that CallsInTheWay would have something to say about.
 func (q *Queries) StoreStepCalls(ctx context.Context, arg StoreStepCallsParams) ([]StoreStepCallsRow, error) {
 	rows, err := q.db.Query(ctx, storeStepCalls,
+		arg.MaxBytes,
 		arg.Ords,
 		arg.Ids,
 		arg.Nodes,
@@ -1009,6 +1319,8 @@ func (q *Queries) StoreStepCalls(ctx context.Context, arg StoreStepCallsParams) 
 		arg.Lone,
 		arg.Places,
 		arg.Bodies,
+		arg.Names,
+		arg.Notes,
 	)
 	if err != nil {
 		return nil, err

@@ -335,9 +335,9 @@ func (q *Queries) PutMessages(ctx context.Context, arg PutMessagesParams) error 
 }
 
 const putReplies = `-- name: PutReplies :exec
-UPDATE messages m SET reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), start = NULL
+UPDATE messages m SET reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), start = NULL, reply_calls = nullif(r.calls, 0)
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::bytea[]) AS reply,
-               unnest($5::bool[]) AS rejected) r
+               unnest($5::bool[]) AS rejected, unnest($6::int4[]) AS calls) r
  WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL
 `
 
@@ -347,6 +347,7 @@ type PutRepliesParams struct {
 	Numbers  []int64
 	Replies  [][]byte
 	Rejected []bool
+	Calls    []int32
 }
 
 // A message that is rejected without having been received leaves the mailbox.
@@ -357,6 +358,7 @@ func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) error {
 		arg.Numbers,
 		arg.Replies,
 		arg.Rejected,
+		arg.Calls,
 	)
 	return err
 }

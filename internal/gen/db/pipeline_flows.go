@@ -5,6 +5,13 @@ const (
 	FlowRowsSQL          = flowRows
 	CallNodesSQL         = callNodes
 	SetFlowsSQL          = setFlows
+	CallsInTheWaySQL     = callsInTheWay
+	SetUndosSQL          = setUndos
+	SetUndosAtFailureSQL = setUndosAtFailure
+	EndedFlowsSQL        = endedFlows
+	CallsOfEndedFlowsSQL = callsOfEndedFlows
+	SetMarksSQL          = setMarks
+	ClearMarksSQL        = clearMarks
 	PutCallsSQL          = putCalls
 	StoreStepCallsSQL    = storeStepCalls
 	PublishSQL           = publish

@@ -49,7 +49,7 @@ func TestDeploysInTheMiddleOfFlows(t *testing.T) {
 			})
 		},
 		"numbered children change their order": func(s *scene) {
-			mended(s, "was started with the arguments", "a b", func(f *heddle.Flow, wrong bool) {
+			mended(s, "was started with other arguments", "a b", func(f *heddle.Flow, wrong bool) {
 				for _, what := range map[bool][]string{false: {"a", "b"}, true: {"b", "a"}}[wrong] {
 					must(s.job.Run(f, what))
 				}

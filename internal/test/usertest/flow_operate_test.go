@@ -75,7 +75,7 @@ func TestOperatorsAndOptionsMeetFlows(t *testing.T) {
 				heddle.JobOptions{Retry: &heddle.Retry{Delays: []time.Duration{time.Millisecond, time.Hour}}})
 			for _, attempts := range []int{2, 4} {
 				s.until("the long delay", func() bool {
-					return s.count(`SELECT count(*) FROM jobs WHERE workflow_id = $1 AND run_at > now() + interval '10 minutes'`, run.ID()) == 1
+					return s.count(`SELECT count(*) FROM jobs WHERE workflow_id = $1 AND run_at > now() + interval '1 minute'`, run.ID()) == 1
 				})
 				shownAs(s.t, "rounds", s.rounds.Load(), strconv.Itoa(attempts))
 				s.ok(run.ForceCancel(s.ctx))

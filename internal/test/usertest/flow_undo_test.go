@@ -320,9 +320,9 @@ func TestCancelsOfFlows(t *testing.T) {
 			s.retry(run, heddle.RetryOptions{})
 			s.endsWith(run, heddle.Succeeded, "first mail")
 		},
-		"a new first call stops the function above its Undo, and the log names the payment": func(s *scene) {
+		"a new first call stops the function above its Undo, so the cancel waits for Since": func(s *scene) {
 			run := s.start(func(f *heddle.Flow) error {
-				if s.release.Load() > 0 {
+				if release := s.release.Load(); release == 1 || release == 2 && f.Since("check") {
 					must(0, s.step(f, "check"))
 				}
 				must(0, s.do(f, "pay"))
@@ -333,9 +333,9 @@ func TestCancelsOfFlows(t *testing.T) {
 			s.listens(run)
 			s.release.Add(1)
 			s.ok(run.Cancel(s.ctx))
-			if s.endsWith(run, heddle.Cancelled, "pay"); len(s.logged.with("level=WARN", "has not made", "pay")) != 1 {
-				s.t.Errorf("the log: %s", s.logged.String())
-			}
+			s.sticks(`stops at the new call \"check\"; wrap that call in f.Since`)
+			s.release.Add(1)
+			s.endsWith(run, heddle.Cancelled, "pay refund")
 		},
 		"a cancel ends the delay of a step and a pause, and spares the calls of Undo": func(s *scene) {
 			s.inJob = func(ctx context.Context, _ string) error { return errors.Join(s.own(ctx).Cancel(ctx), ctx.Err()) }

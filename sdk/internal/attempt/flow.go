@@ -26,11 +26,18 @@ type Flows interface {
 // ErrInFlow refuses what would act for a whole flow.
 var ErrInFlow = errors.New("the job is a flow, and this would act for all of it; use RunStep, or start a job that does it")
 
+// ErrWorkerLost is returned by a handler or a step in sdktest, to play a worker that dies at that point.
+var ErrWorkerLost = errors.New("the worker was lost")
+
 // Left is how a round has ended.
 type Left struct {
 	Round  *heddlev1.Round // nil: it stores nothing
 	Parked bool
 	Err    error // what the handler of the flow has returned
+	// CutOff is true if a step may have had its effect, but its answer is not stored.
+	CutOff bool
+	// Undos is how many undo functions the function has registered. It is nil if a cancel would not end the flow where it fails.
+	Undos *int32
 }
 
 // End turns what a handler returned into an end, as Classify does, and returns what the round
@@ -81,3 +88,6 @@ func ControlOf(err error) *Control { return controlOf(err) }
 
 // TextOf is the text of an error, even if its methods panic.
 func TextOf(err error) string { return textOf(err) }
+
+// Is is errors.Is, even if the methods of the error panic.
+func Is(err, target error) bool { return is(err, target) }

@@ -34,6 +34,10 @@ func (r *Round) Batch(n Named, fill Fill) *Call {
 	case c.Running():
 		r.leaveIf(r.cancel(c))
 	}
+	if r.preview != nil {
+		r.guess(c)
+		return c
+	}
 	r.goOn()
 	old := c.GetNode()
 	m := c.edit()

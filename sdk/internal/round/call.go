@@ -23,7 +23,8 @@ type Call struct {
 	answered   bool // and has read its answer
 	adding     bool // its node goes with the next write
 	// unmade: the flow was halted before the call could be stored. Whoever asks for its answer stops.
-	unmade bool
+	unmade  bool
+	guessed bool // a preview has made up its answer
 }
 
 // edit returns the message, to change it. The change is stored with the next write.
@@ -52,9 +53,7 @@ const longestName = bounds.Text - len("#20000")
 
 // number returns the name of the next call that the function makes under a name.
 func (r *Round) number(name string) string {
-	if len(name) > longestName {
-		name = strings.ToValidUTF8(name[:longestName], "")
-	}
+	name = shortened(name)
 	r.counts[name]++
 	if n := r.counts[name]; n > 1 {
 		return name + "#" + strconv.Itoa(n)
@@ -62,11 +61,29 @@ func (r *Round) number(name string) string {
 	return name
 }
 
+// shortened cuts a name that would leave no room for its number.
+func shortened(name string) string {
+	if len(name) > longestName {
+		return strings.ToValidUTF8(name[:longestName], "")
+	}
+	return name
+}
+
+// withoutNumber returns "pay" for "pay#2", and reports whether the name had a number.
+func withoutNumber(name string) (plain string, numbered bool) {
+	plain, numbered = strings.CutSuffix(strings.TrimRight(name, "0123456789"), "#")
+	if !numbered || len(plain)+1 == len(name) {
+		return name, false
+	}
+	return plain, true
+}
+
 // words name the types of calls for people.
 var words = map[heddlev1.CallType]string{
 	heddlev1.CallType_CALL_TYPE_CHILD: "a job", heddlev1.CallType_CALL_TYPE_MAP: "a Map", heddlev1.CallType_CALL_TYPE_BATCH: "a Batch",
 	heddlev1.CallType_CALL_TYPE_APPROVAL: "an approval", heddlev1.CallType_CALL_TYPE_STEP: "a step", heddlev1.CallType_CALL_TYPE_SLEEP: "a sleep",
 	heddlev1.CallType_CALL_TYPE_RECEIVE: "a Receive", heddlev1.CallType_CALL_TYPE_FIRST: "a First", heddlev1.CallType_CALL_TYPE_UNDO: "the start of the undoing",
+	heddlev1.CallType_CALL_TYPE_SINCE: "a Since",
 }
 
 func describe(t heddlev1.CallType, kind string) string {
@@ -95,19 +112,31 @@ func (r *Round) find(n Named) (name string, stored *Call) {
 		r.Misfit("the name %.220q of %s must be UTF-8 without zero bytes, and have at most %d bytes", name, words[n.Type], bounds.Text)
 	case flow.HasNode(n.Type) && strings.Contains(name, "/"):
 		r.Misfit(`the name %q of %s must not contain "/", because it is part of a path`, name, words[n.Type])
-	case !n.Exact:
+	case n.Exact:
+	case r.undoing && flow.UndosHaveOwnAnswers.Applies():
+		name = r.numberInUndo(name)
+	default:
 		name = r.number(name)
 	}
 	c := r.byName[name]
 	switch {
 	case c == nil:
 		return name, nil
+	case c.GetUndo() && !r.undoing && flow.UndosHaveOwnAnswers.Applies():
+		return name, nil // the function is halted, so it makes no call of that name
+	case !c.GetUndo() && r.undoing && flow.UndosHaveOwnAnswers.Applies():
+		r.Misfit("an undo function has used the name %q, which a call of the flow's function has; give each call a name of its own, or none", name)
 	case c.GetType() != n.Type || c.GetKind() != n.Kind:
 		r.Misfit("the call %q is stored as %s, but is now %s; give one of them another name", name, describe(c.GetType(), c.GetKind()), describe(n.Type, n.Kind))
 	case c.reached:
 		r.Misfit("the flow has used the name %q twice; give each call a name of its own, or none", name)
 	}
 	c.reached, r.read = true, r.read[:0]
+	if c.GetUndo() {
+		r.unreachedUndoCalls--
+	}
+	r.at.reach(c)
+	r.noteArgs(c)
 	r.caughtUp()
 	return name, c
 }
@@ -150,34 +179,46 @@ func (r *Round) add(name string, t heddlev1.CallType) *Call {
 		r.byName[name] = c
 	}
 	c.edit()
+	r.note(c, func(n *heddlev1.CallNotes) { n.Late = !r.undoing && r.at.isBehind() })
+	if c.isLate() && r.preview != nil {
+		r.preview.foundLate(c)
+	}
+	r.at.reach(c)
+	r.noteArgs(c)
 	r.goOn()
 	return c
 }
 
 // make is add for the function: it stops there if the flow may make no new calls.
 func (r *Round) make(name string, n Named) *Call {
-	if r.room(); r.halted() {
-		r.leave(&exit{how: stopped})
-	}
-	r.mayAct()
+	r.room()
+	r.admit(name)
 	c := r.add(name, n.Type)
 	c.Kind = n.Kind
 	return c
 }
 
-// goOn is called before the flow does anything new. That may rest on the failures that it has
-// read, so no retry may take them back.
+// goOn is called before the flow does anything new.
 func (r *Round) goOn() {
+	r.useFailures()
+	r.live.Store(true)
+}
+
+// useFailures marks the failures that the function has read. What follows may rest on them, so no retry may take them back.
+func (r *Round) useFailures() {
 	for _, c := range r.failures {
 		c.edit().Used = true
 	}
 	r.failures = r.failures[:0]
-	r.live.Store(true)
 }
 
 // answer notes that the function reads the answer of a call that has ended.
 func (r *Round) answer(c *Call) {
-	r.now = max(r.now, c.GetEndedUs())
+	// Work that a release has added ran today, but the lines below it ran long ago. A wait always moves the
+	// clock, or a loop could spin on one that stands still.
+	if !c.isLate() || !flow.IsWork(c.GetType()) || !flow.LateWorkKeepsTheClock.Applies() {
+		r.now = max(r.now, c.GetEndedUs())
+	}
 	if c.answered {
 		return
 	}
@@ -198,14 +239,18 @@ func (r *Round) answer(c *Call) {
 type Child struct {
 	Named
 	Args []byte
-	// Same reports whether stored arguments mean the same as Args, although their bytes differ. It may be nil.
-	Same func(stored []byte) bool
+	// Difference says how stored arguments differ from Args, or returns "" if they mean the same. It may be nil.
+	Difference func(stored []byte) string
 	// Node makes the graph of the one node. cleanup: an undo function makes the call.
 	Node func(name string, cleanup bool) (*heddlev1.Graph, error)
 }
 
-func (ch *Child) fits(c *Call) bool {
-	return ch.Same == nil || string(c.GetArgs()) == string(ch.Args) || ch.Same(c.GetArgs())
+// differenceFrom says how the arguments of a stored call differ, or returns "".
+func (ch *Child) differenceFrom(c *Call) string {
+	if ch.Difference == nil || string(c.GetArgs()) == string(ch.Args) {
+		return ""
+	}
+	return ch.Difference(c.GetArgs())
 }
 
 // Start makes a call with a node, and never waits: a cancel must not stop the function above the
@@ -213,10 +258,12 @@ func (ch *Child) fits(c *Call) bool {
 func (r *Round) Start(ch Child) *Call {
 	name, c := r.find(ch.Named)
 	r.bytes += len(ch.Args)
+	if c != nil && ch.Exact {
+		return c
+	}
 	if c != nil {
-		if !ch.Exact && !ch.fits(c) {
-			r.Misfit("the call %q was started with the arguments %.200s, but now has %.200s; take clocks and random numbers from a step, and in a loop over a map, give each job a Name",
-				name, c.GetArgs(), ch.Args)
+		if difference := ch.differenceFrom(c); difference != "" {
+			r.Misfit("the call %q was started with other arguments than it has now: %s; restore the old code, take clocks and random numbers from a step, and sort the keys of a map", name, difference)
 		}
 		return c
 	}
@@ -245,11 +292,11 @@ func (r *Round) unmade(name string) *Call {
 
 // checkRenamed fails the attempt if a new child looks like a stored one that has got another name.
 func (r *Round) checkRenamed(name string, ch *Child) {
-	if r.old <= 0 || ch.Same == nil {
+	if r.old <= 0 || ch.Difference == nil {
 		return
 	}
 	for _, c := range r.calls {
-		if !c.reached && c.GetType() == ch.Type && c.GetKind() == ch.Kind && ch.fits(c) {
+		if !c.reached && c.GetUndo() == r.undoing && c.GetType() == ch.Type && c.GetKind() == ch.Kind && ch.differenceFrom(c) == "" {
 			r.Misfit("the new call %q has the kind and the arguments of the stored call %q, which the function has not made in this round; if it was renamed, keep the old name until its flows have ended",
 				name, c.GetName())
 		}
@@ -272,7 +319,9 @@ func (c *Call) Get() {
 		c.Outcome, c.Error = heddlev1.Outcome_OUTCOME_CANCELLED, "the flow was stopped before this call"
 		return
 	case c.unmade:
-		r.leave(&exit{how: stopped})
+		r.stopAt(c.GetName())
+	case c.GetOutcome() == 0 && r.preview != nil:
+		r.guess(c)
 	case c.GetOutcome() == 0:
 		r.mayAct()
 		if !c.GetAwaited() {

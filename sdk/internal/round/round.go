@@ -1,6 +1,7 @@
 // Package round runs one round of a flow: the function from its first line, until it has to wait or
 // returns. It gives each call the answer that is stored under its name, gathers the new ones, and sees
-// to the end of the flow: its open calls, and its undo functions.
+// to the end of the flow: its open calls, and its undo functions. It also notices code that no longer
+// fits what the flow has stored: see "Releases" in engine/DESIGN.md.
 //
 // The function and each undo function run on a goroutine of their own, which a call that has to wait
 // ends with runtime.Goexit. Only one of them runs at a time, and Run waits for it.
@@ -14,8 +15,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -44,16 +45,40 @@ type Round struct {
 
 	read     []int32 // places of the answers that were read since the last call
 	failures []*Call // those among all that were read which count as used once the flow goes on
-	received *Call
+
+	at         position
+	strictKind bool
+	hasSince   bool // the flow has taken the new branch of a Since
+	// argsGaps is how the flow's arguments differed from their type at the first read.
+	argsGaps *heddlev1.FieldGaps
+
+	// received is the call of the last message, and hasReplied is true once the function has replied to that.
+	received   *Call
+	hasReplied bool
+	// owedRejection is that call if the flow has rejected its message, and the function has yet to do so again.
+	owedRejection *Call
 
 	stopping bool
 	paused   bool
 	unread   bool // the flow has never run, so the round has not read its state, and knows no mail
 	undone   bool // the call that marks the undoing exists
 	undoing  bool // the function is over, and undo functions make the calls
-	undos    []func() error
 
-	entry  uintptr     // where the goroutine of the function has called it
+	undos          []undoFunction
+	owed           *heddlev1.Undos // as stored
+	startOfUndoing *heddlev1.Call  // nil unless undone is set
+	// undoCalls are the stored calls of undo functions, by their names with and without the number.
+	undoCalls          map[string][]*Call
+	unreachedUndoCalls int
+
+	// stepNotStored is true while a step has had its effect, or has panicked, and its call does not say so.
+	stepNotStored bool
+	// abandoned is true if the round has ended without waiting for its function.
+	abandoned bool
+	// checks is true in a test that looks for the mistakes which a single round hides.
+	checks  bool
+	preview *preview // nil: the round is real
+
 	inStep atomic.Bool // or in the function that fills a batch
 	left   atomic.Pointer[exit]
 	stray  chan error // a call from another goroutine
@@ -67,6 +92,8 @@ type exit struct {
 	err    error
 	result []byte
 	round  *heddlev1.Round
+	// newCall is the call at which the function was stopped, if no round has made it before.
+	newCall string
 }
 
 type how int
@@ -76,22 +103,17 @@ const (
 	stopped             // by a cancel, or where the undoing has begun before
 	parked              // round says for what; without one, the next round starts at once
 	failed              // the attempt, with err; round may be nil
+	stuck               // the attempt, with err, through a fault of the code; nothing is stored
 )
 
-// Again is the error by which a function begins anew.
-type Again struct {
-	Kind string
-	Args []byte
-	Err  error // the arguments cannot be encoded
-}
+// earlierEngineDelay is how long a round waits that an engine without flows has handed out as a job.
+const earlierEngineDelay = 5 * time.Second
 
-func (a *Again) Error() string { return fmt.Sprintf("the flow %q is to begin anew", a.Kind) }
-
-// Run is the handler of a flow.
-func Run(ctx context.Context, fn func(*Round) ([]byte, error)) ([]byte, error) {
+// Run is the handler of a flow. With strict, the flow does nothing new while stored calls lie ahead.
+func Run(ctx context.Context, strict bool, fn func(*Round) ([]byte, error)) ([]byte, error) {
 	a := attempt.From(ctx)
 	if a == nil || !a.Lease.GetFlow() {
-		return nil, attempt.Final(errors.New("the kind is that of a flow, but the job was not submitted as one; submit it with FlowKind.Job, or as flow instead of job"))
+		return nil, notLeasedAsFlow(a)
 	}
 	engine, ok := a.Backend.(attempt.Flows)
 	if !ok {
@@ -109,10 +131,30 @@ func Run(ctx context.Context, fn func(*Round) ([]byte, error)) ([]byte, error) {
 		}
 	}
 	r := begin(ctx, a, engine, state)
-	r.unread = unread
+	r.unread, r.strictKind = unread, strict
 	x := r.finish(r.run(func() ([]byte, error) { return fn(r) }))
+	if r.preview != nil {
+		r.foundExit(x)
+	}
 	a.Left = &attempt.Left{Round: x.round, Parked: x.how == parked, Err: x.err}
+	if !r.abandoned { // else the function may still be running
+		a.Left.CutOff = r.stepNotStored
+		if state.GetKeepsNotes() {
+			a.Left.Undos = new(int32(len(r.undos)))
+		}
+	}
 	return x.result, x.err
+}
+
+// notLeasedAsFlow returns the end of an attempt whose lease does not say that the job is a flow. An engine that
+// does not know flows never says so. The round is then given back, because a final error would skip the undoing.
+func notLeasedAsFlow(a *attempt.Attempt) error {
+	if a != nil {
+		if engine, ok := a.Backend.(interface{ KnowsFlows() bool }); ok && !engine.KnowsFlows() {
+			return &attempt.Control{Ending: heddlev1.Ending_ENDING_SNOOZED, After: earlierEngineDelay, Err: errors.New("the leader does not know flows; upgrade all engines")}
+		}
+	}
+	return attempt.Final(errors.New("the kind is that of a flow, but the job was not submitted as one; submit it with FlowKind.Job, or as flow instead of job"))
 }
 
 func begin(ctx context.Context, a *attempt.Attempt, engine attempt.Flows, state *heddlev1.FlowState) *Round {
@@ -120,7 +162,11 @@ func begin(ctx context.Context, a *attempt.Attempt, engine attempt.Flows, state 
 	r := &Round{
 		ctx: ctx, a: a, engine: engine, state: state, stopping: state.GetStopping(), stray: make(chan error, 1),
 		calls: make([]*Call, len(stored)), byName: make(map[string]*Call, len(stored)), counts: map[string]int{},
-		clock: state.GetNowUs(), began: min(a.Lease.GetRunAtUs(), state.GetNowUs()),
+		clock: state.GetNowUs(), began: min(a.Lease.GetRunAtUs(), state.GetNowUs()), owed: state.GetUndos(),
+	}
+	r.preview, _ = engine.(*preview)
+	if test, ok := engine.(interface{ ChecksFlows() bool }); ok {
+		r.checks = test.ChecksFlows()
 	}
 	r.out.writes, r.out.publishedSum = state.GetWrites(), state.GetPublishedSum()
 	r.path = sync.OnceValues(func() (*string, error) { return engine.Path(ctx) })
@@ -129,14 +175,19 @@ func begin(ctx context.Context, a *attempt.Attempt, engine attempt.Flows, state 
 		all[i] = Call{Call: c, r: r}
 		r.calls[i] = &all[i]
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
-			r.undone, all[i].reached = true, true
+			r.undone, r.startOfUndoing, all[i].reached = true, c, true
 			continue // no call of the function finds it, whatever its name
 		}
 		r.byName[c.GetName()] = &all[i]
+		r.hasSince = r.hasSince || c.GetType() == heddlev1.CallType_CALL_TYPE_SINCE
+		if c.GetUndo() {
+			r.indexUndoCall(&all[i])
+		}
 		if r.old++; c.GetAwaited() {
 			r.old++
 		}
 	}
+	r.at = newPosition(r.calls)
 	if len(stored) > 0 {
 		r.began = stored[0].GetFlowBeganUs()
 	}
@@ -159,12 +210,13 @@ func (r *Round) run(fn func() ([]byte, error)) *exit {
 	done := make(chan *exit, 1)
 	go func() {
 		var x *exit
+		defer r.register()()
 		defer func() {
 			p := recover()
 			if left := r.left.Load(); left != nil { // whatever deferred functions have done since
 				x = left
 			} else if x == nil {
-				x = &exit{how: failed, err: attempt.Recovered(p)}
+				x = &exit{how: stuck, err: attempt.Recovered(p)}
 			}
 			r.left.Store(x)
 			done <- x
@@ -183,6 +235,7 @@ func (r *Round) run(fn func() ([]byte, error)) *exit {
 	case err = <-r.stray: // the function may be waiting for that goroutine, for ever
 	}
 	x := &exit{how: failed, err: err}
+	r.abandoned = true
 	r.left.Store(x)
 	return x
 }
@@ -193,7 +246,7 @@ func (r *Round) run(fn func() ([]byte, error)) *exit {
 func (r *Round) call(fn func() ([]byte, error)) ([]byte, error) {
 	var pc [1]uintptr
 	runtime.Callers(2, pc[:])
-	atomic.StoreUintptr(&r.entry, pc[0])
+	entry.Store(pc[0])
 	return fn()
 }
 
@@ -205,7 +258,7 @@ func (r *Round) enter() {
 	var misuse error
 	if r.inStep.Load() {
 		misuse = errors.New("the flow has made a call inside a step or while it was filling a batch; later rounds skip those, so make the call before or after")
-	} else if !slices.Contains(callers(make([]uintptr, 32)), atomic.LoadUintptr(&r.entry)) {
+	} else if !slices.Contains(callers(make([]uintptr, 32)), entry.Load()) {
 		misuse = errors.New("the flow has made a call from another goroutine; to do things side by side, Start several jobs and then Get their results")
 	}
 	if misuse != nil {
@@ -232,7 +285,7 @@ func callers(pcs []uintptr) []uintptr {
 func (r *Round) mayAct() {
 	for _, pc := range callers(make([]uintptr, 32)) {
 		if f := runtime.FuncForPC(pc - 1); f != nil && f.Name() == "runtime.gopanic" {
-			r.leave(&exit{how: failed, err: attempt.Recovered("the function of the flow has panicked, and a deferred function has then made a call")})
+			r.leave(&exit{how: stuck, err: attempt.Recovered("the function of the flow has panicked, and a deferred function has then made a call")})
 		}
 	}
 }
@@ -250,25 +303,17 @@ func (r *Round) leaveIf(x *exit) {
 	}
 }
 
-// Misfit fails the attempt, and stores nothing: the code has to be changed. It does not return.
+// Misfit makes the flow stuck: the attempt fails and stores nothing, and the code has to be changed. The text
+// must not quote arguments or results. Misfit does not return.
 func (r *Round) Misfit(format string, args ...any) {
-	r.leave(&exit{how: failed, err: errors.New(fmt.Sprintf(format, args...))}) //nolint:staticcheck // what the arguments wrap must not steer the attempt
+	r.leave(&exit{how: stuck, err: errors.New(fmt.Sprintf(format, args...))}) //nolint:staticcheck // what the arguments wrap must not steer the attempt
 }
+
+// stopAt ends a halted function at a call that no round has made before. It does not return.
+func (r *Round) stopAt(newCall string) { r.leave(&exit{how: stopped, newCall: newCall}) }
 
 // halted reports whether the function may only read what is stored.
 func (r *Round) halted() bool { return (r.stopping || r.undone) && !r.undoing }
-
-// Undo registers a function that undoes work.
-func (r *Round) Undo(fn func() error) {
-	r.enter()
-	switch {
-	case fn == nil:
-		r.Misfit("Undo: the function is nil")
-	case r.undoing:
-		r.Misfit("Undo was called by an undo function; register all of them in the function of the flow")
-	}
-	r.undos = append(r.undos, fn)
-}
 
 // Now is the time of the newest answer that the function has read, in microseconds.
 func (r *Round) Now() int64 { return r.now }
@@ -296,147 +341,13 @@ func (r *Round) Path() string {
 	if err == nil && path != nil {
 		return *path
 	}
+	way := failed
 	if err == nil {
-		err = errors.New("the flow has no path, because it or a batch around it has no name; give each of them a Name")
+		way, err = stuck, errors.New("the flow has no path, because it or a batch around it has no name; give each of them a Name")
 	}
 	if r.inStep.Load() {
 		panic(err)
 	}
-	r.leave(&exit{how: failed, err: err})
+	r.leave(&exit{how: way, err: err})
 	return ""
-}
-
-// finish turns the end of the function into that of the round.
-func (r *Round) finish(x *exit) *exit {
-	if x.how == parked || x.how == failed {
-		return x
-	}
-	var again *Again
-	if errors.As(x.err, &again) {
-		if kind := r.a.Lease.GetKind(); again.Err != nil || flow.Prefix+again.Kind != kind || len(again.Args) > r.MaxBody() {
-			return &exit{how: failed, err: again.fault(kind, r.MaxBody())}
-		}
-		x = &exit{}
-		if r.stopping {
-			x.how = stopped
-		}
-	}
-	if x.how == returned && x.err == nil && !r.undone {
-		return r.succeed(x.result, again)
-	}
-	r.undoing = true
-	why := r.reason(x)
-	// Once the undoing has begun, only its own calls are open, and the undo functions say what to wait for.
-	if !r.undone || len(r.undos) == 0 {
-		if wait := r.settle(func(c *Call) bool { return !c.GetUndo() }); wait != nil {
-			return wait
-		}
-	}
-	if len(r.undos) > 0 {
-		switch u := r.undo(); {
-		case u.how == parked || u.how == failed:
-			return u
-		case u.err != nil:
-			why = &attempt.Control{Ending: why.Ending, Err: fmt.Errorf("%w; undoing the work has failed too: %s", why.Err, attempt.TextOf(u.err))}
-		}
-		if wait := r.settle(isEndless); wait != nil {
-			return wait
-		}
-	}
-	return r.report(&exit{err: why})
-}
-
-func (a *Again) fault(kind string, most int) error {
-	switch {
-	case a.Err != nil:
-		return fmt.Errorf("the arguments for Again cannot be encoded: %v", a.Err)
-	case len(a.Args) > most:
-		return fmt.Errorf("the arguments for Again have %d bytes, but at most %d are allowed; keep the state elsewhere, and pass a key", len(a.Args), most)
-	}
-	return fmt.Errorf("%s has returned Again of the kind %q; a flow can only begin anew as its own kind", kind, a.Kind)
-}
-
-// isEndless reports whether a call may never end once the function has: a question, or a batch that nobody fills any more.
-func isEndless(c *Call) bool {
-	return c.GetType() == heddlev1.CallType_CALL_TYPE_APPROVAL || c.GetFilling()
-}
-
-// succeed ends the flow once its children have.
-func (r *Round) succeed(result []byte, again *Again) *exit {
-	if wait := r.settle(isEndless); wait != nil {
-		return wait
-	}
-	if len(result) > r.MaxBody() {
-		result = attempt.LostResult(fmt.Sprintf("the result has %d bytes, but at most %d are allowed", len(result), r.MaxBody()))
-	}
-	x := r.report(&exit{result: result})
-	if again != nil && x.how == returned {
-		x.round.Again = append([]byte{}, again.Args...)
-	}
-	return x
-}
-
-// reason is the error with which a flow ends that has not succeeded.
-func (r *Round) reason(x *exit) *attempt.Control {
-	ending, text := heddlev1.Ending_ENDING_FAILED_NO_RETRY, x.err
-	switch c := attempt.ControlOf(x.err); {
-	case r.state.GetOverdue():
-		text = errors.New("deadline exceeded")
-	case r.stopping:
-		if ending = heddlev1.Ending_ENDING_CANCELLED; text == nil {
-			text = errors.New("the flow was cancelled")
-		}
-	case x.err == nil:
-		text = errors.New("the flow has undone its work; to run all of it again, retry it with fresh")
-	case c != nil && c.Ending == heddlev1.Ending_ENDING_CANCELLED:
-		ending = c.Ending
-	}
-	return &attempt.Control{Ending: ending, Err: text}
-}
-
-// settle cancels the open nodes that cancels picks. It returns nil if none is open, and else the exit that waits for one.
-func (r *Round) settle(cancels func(*Call) bool) *exit {
-	var last *Call
-	var doomed []*Call
-	for _, c := range r.calls {
-		if !c.Running() || r.undone && !c.GetUndo() {
-			continue
-		}
-		if cancels(c) {
-			doomed = append(doomed, c)
-		}
-		if last == nil || len(doomed) == 0 || doomed[len(doomed)-1] == c {
-			last = c
-		}
-	}
-	if last == nil {
-		return nil
-	}
-	if x := r.cancel(doomed...); x != nil {
-		return x
-	}
-	return r.park([]*Call{last}, nil, 0)
-}
-
-// undo runs the undo functions, the last one first, until one does not return nil.
-func (r *Round) undo() *exit {
-	if !r.undone {
-		for _, c := range r.calls {
-			if c.failed() && !c.GetUsed() {
-				c.edit().Used = true
-			}
-		}
-		mark := r.add(r.number("undo"), heddlev1.CallType_CALL_TYPE_UNDO)
-		mark.Outcome, mark.EndedUs, r.undone = heddlev1.Outcome_OUTCOME_SUCCEEDED, r.clock, true
-		r.read = append(r.read, mark.GetPlace())
-	} else if i := slices.IndexFunc(r.calls, func(c *Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO }); i >= 0 {
-		r.number("undo")
-		r.read = append(r.read[:0], int32(i))
-	}
-	for _, fn := range slices.Backward(r.undos) {
-		if x := r.run(func() ([]byte, error) { return nil, fn() }); x.how != returned || x.err != nil {
-			return x
-		}
-	}
-	return &exit{}
 }

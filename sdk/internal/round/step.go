@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -37,8 +38,18 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 	}
 	if c == nil {
 		r.room()
+		r.admit(name)
+		if r.storesStepsFirst() {
+			c = r.add(name, n.Type)
+		}
 	}
 	r.beginWork()
+	if r.preview != nil {
+		r.guess(c)
+		r.answer(c)
+		return c
+	}
+	r.stepNotStored = true
 	result, err := r.limited(r.a.WithStep(r.ctx, r.state, name), r.a.Wrapped(name, do))
 	if err == nil && len(result) > r.MaxBody() {
 		result = attempt.LostResult(fmt.Sprintf("it has %d bytes, but at most %d are allowed", len(result), r.MaxBody()))
@@ -47,6 +58,9 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 		c = r.add(name, n.Type)
 	}
 	r.clock = max(r.clock, r.engine.Now())
+	if timedOut := attempt.Is(err, attempt.ErrTimeout); timedOut != c.GetNotes().GetTimedOut() {
+		r.note(c, func(n *heddlev1.CallNotes) { n.TimedOut = timedOut })
+	}
 	if err != nil {
 		r.failedWork(c, err)
 	} else {
@@ -54,13 +68,22 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 		m.Outcome, m.EndedUs, m.Result, m.Error = heddlev1.Outcome_OUTCOME_SUCCEEDED, r.clock, result, ""
 	}
 	r.leaveIf(r.write())
+	if r.checks { // the next round shows what the step has left in variables of the function
+		r.leave(&exit{how: parked})
+	}
 	r.answer(c)
 	return c
 }
 
+// storesStepsFirst reports whether a new step is stored before it begins, at the cost of one more commit. Otherwise
+// a step that was running when its worker died leaves no trace, and code that has renamed it runs it under another key.
+func (r *Round) storesStepsFirst() bool {
+	return r.preview != nil || r.isStrict() && !r.undoing && flow.StrictStoresStepsFirst.Applies()
+}
+
 // beginWork comes before work that the worker does itself. What the work may rest on is stored first.
 func (r *Round) beginWork() {
-	if r.halted() {
+	if r.halted() && flow.StoppingMakesNoCalls.Applies() {
 		r.leave(&exit{how: stopped})
 	}
 	r.mayAct()
@@ -77,7 +100,11 @@ func (r *Round) beginWork() {
 // failedWork counts the error of such work. It returns only if that is final, and has then ended the call.
 func (r *Round) failedWork(c *Call, err error) {
 	var panicked *attempt.Panicked
-	if r.ctx.Err() != nil || errors.As(err, &panicked) {
+	if errors.As(err, &panicked) || attempt.Is(err, attempt.ErrWorkerLost) {
+		r.leave(&exit{how: failed, err: err})
+	}
+	r.stepNotStored = false // it has said that it has failed
+	if r.ctx.Err() != nil {
 		r.leave(&exit{how: failed, err: err})
 	}
 	m, policy := c.edit(), r.a.Lease.GetOptions().GetRetry()

@@ -10,7 +10,6 @@ import (
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
 // A round ends its waits itself, by the times that the engine has recorded. The engine only wakes the flow.
@@ -32,6 +31,8 @@ func (r *Round) sortMail() {
 			r.mail[m.GetSignal()] = box
 		}
 		box.mail, box.more = append(box.mail, m), m.GetMore()
+		// The clock may be an estimate. A wait that began before this message would let its limit win against it.
+		r.clock = max(r.clock, m.GetSentUs())
 	}
 }
 
@@ -44,7 +45,8 @@ func (r *Round) readMail() {
 	case state.GetWrites() != r.out.writes || state.GetStopping():
 		r.leave(&exit{how: parked})
 	}
-	r.state.Mail, r.unread = state.GetMail(), false
+	r.state.Mail, r.state.NowUs, r.unread = state.GetMail(), state.GetNowUs(), false
+	r.clock = max(r.clock, state.GetNowUs())
 	r.sortMail()
 }
 
@@ -109,6 +111,12 @@ func (r *Round) Wait(n Named, events []Event) (winner int, c *Call) {
 	if len(events) == 0 || len(events) > flow.Events {
 		r.Misfit("the call %q waits for %d events, but 1 to %d are allowed; for more, make each job and what follows it a flow, and Map that", name, len(events), flow.Events)
 	}
+	if n.Type == heddlev1.CallType_CALL_TYPE_RECEIVE && r.owedRejection != nil && !r.undoing {
+		r.leave(&exit{how: stuck, err: r.refusal("receives the next one")})
+	}
+	if r.unread && slices.ContainsFunc(events, func(e Event) bool { return e.IsSignal }) {
+		r.readMail()
+	}
 	if c == nil {
 		c = r.make(name, n)
 	}
@@ -131,8 +139,9 @@ func (r *Round) Wait(n Named, events []Event) (winner int, c *Call) {
 	if winner = slices.Index(keys, c.GetWinner()); winner < 0 {
 		r.Misfit("the call %q has ended by %s, which it no longer waits for; keep that event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
 	}
-	if r.answer(c); c.GetMessage() != 0 {
-		r.received = c
+	r.answer(c)
+	if c.GetMessage() != 0 || c.guessed && n.Type == heddlev1.CallType_CALL_TYPE_RECEIVE {
+		r.receive(c)
 	}
 	return winner, c
 }
@@ -140,9 +149,6 @@ func (r *Round) Wait(n Named, events []Event) (winner int, c *Call) {
 // decide ends an open wait by the event that came first, or parks. What had happened before the wait
 // began counts as happening at its start, and of events at one time the first in the list wins.
 func (r *Round) decide(c *Call, events []Event, keys []string, timer int) {
-	if r.unread && slices.ContainsFunc(events, func(e Event) bool { return e.IsSignal }) {
-		r.readMail()
-	}
 	var calls []*Call
 	var signals []string
 	winner, at, unknown := -1, int64(0), false
@@ -169,6 +175,11 @@ func (r *Round) decide(c *Call, events []Event, keys []string, timer int) {
 	// A time has come only if the state was read after it: else a message may have come before.
 	if timer >= 0 && (winner >= 0 || c.GetDueUs() <= r.state.GetNowUs()) {
 		happened(timer, c.GetDueUs())
+	}
+	if (winner < 0 || unknown) && r.preview != nil {
+		r.guess(c)
+		c.Winner = keys[0]
+		return
 	}
 	if winner < 0 || unknown {
 		r.leave(r.park(calls, signals, c.GetDueUs()))
@@ -202,29 +213,4 @@ func (r *Round) readable(e *Event) *mailbox {
 		r.out.replies, box.mail = append(r.out.replies, &heddlev1.Reply{Message: box.mail[0].GetNumber(), Error: why}), box.mail[1:]
 	}
 	return box
-}
-
-// Reply answers the message that was received last, once.
-func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
-	r.enter()
-	c := r.received
-	if c == nil {
-		r.Misfit("Reply was called before the flow had received a message")
-	}
-	if c.GetReplied() {
-		return
-	}
-	reply := &heddlev1.Reply{Message: c.GetMessage()}
-	var err error
-	if rejection != nil {
-		reply.Error = errorText(rejection, "rejected")
-	} else if reply.Value, err = encode(); err != nil {
-		r.Misfit("the reply to %q cannot be encoded: %v", c.GetName(), err)
-	} else if len(reply.Value) > r.MaxBody() {
-		reply.Value = attempt.LostResult("the reply has " + strconv.Itoa(len(reply.Value)) + " bytes, which is more than the engine allows")
-	}
-	r.mayAct()
-	r.goOn()
-	c.edit().Replied = true
-	r.out.replies, r.out.bytes = append(r.out.replies, reply), r.out.bytes+len(reply.Value)
 }

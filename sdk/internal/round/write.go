@@ -2,6 +2,7 @@ package round
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -28,6 +29,8 @@ type gathered struct {
 	abandoned []int32
 	replies   []*heddlev1.Reply
 	bytes     int
+	// undosWritten is how many undo functions the function had registered at the last write.
+	undosWritten int
 
 	published    any
 	publishedSum []byte
@@ -52,23 +55,42 @@ func (r *Round) take() (*heddlev1.Round, error) {
 	out := &heddlev1.Round{Writes: g.writes, Nodes: g.nodes, Abandoned: g.abandoned, Replies: g.replies, Stopping: r.stopping}
 	for _, c := range g.calls {
 		c.dirty = false
-		out.Calls = append(out.Calls, stored(c.Call))
+		call := stored(c.Call)
+		if r.state.GetKeepsNotes() {
+			call.Notes = proto.CloneOf(c.Notes)
+		}
+		out.Calls = append(out.Calls, call)
 	}
+	out.Undos = r.risenUndos()
+	r.owed, g.undosWritten = cmp.Or(out.Undos, r.owed), len(r.undos)
 	g.calls, g.nodes, g.abandoned, g.replies, g.bytes = nil, nil, nil, nil, 0
 	if g.published == nil {
 		return out, nil
 	}
-	state, err := encodeState(g.published)
+	state, err := r.publishedState()
+	if err != nil && (r.stopping || r.undone) { // the flow keeps its last state, which must not hold up its undoing
+		g.published = nil
+		return out, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if sum := sha256.Sum256(state); !bytes.Equal(sum[:], g.publishedSum) {
+		out.Published, g.publishedSum = state, sum[:]
+	}
+	return out, nil
+}
+
+// publishedState encodes the state, or returns why the engine cannot store it.
+func (r *Round) publishedState() ([]byte, error) {
+	state, err := encodeState(r.out.published)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the published state cannot be encoded: %v", err)
 	case len(state) > r.MaxBody():
 		return nil, fmt.Errorf("the published state has %d bytes, but at most %d are allowed; publish a summary", len(state), r.MaxBody())
 	}
-	if sum := sha256.Sum256(state); !bytes.Equal(sum[:], g.publishedSum) {
-		out.Published, g.publishedSum = state, sum[:]
-	}
-	return out, nil
+	return state, nil
 }
 
 // encodeState runs methods of the user's types, also outside the function's goroutine.
@@ -98,7 +120,7 @@ func stored(c *heddlev1.Call) *heddlev1.Call {
 func (r *Round) write() *exit {
 	out, err := r.take()
 	if err != nil {
-		return &exit{how: failed, err: err}
+		return &exit{how: stuck, err: err}
 	}
 	res, err := r.engine.StoreCalls(r.ctx, out)
 	switch {
@@ -108,6 +130,7 @@ func (r *Round) write() *exit {
 		return &exit{how: parked}
 	}
 	r.out.writes++
+	r.stepNotStored = false
 	for place, node := range res.GetNodes() {
 		r.calls[place].Node, r.calls[place].adding = node, false
 	}
@@ -120,7 +143,8 @@ func (r *Round) write() *exit {
 
 // flush is write, if anything has gathered that later work may rest on.
 func (r *Round) flush() *exit {
-	if len(r.out.calls)+len(r.out.replies) == 0 && !r.stateChanged() {
+	undosHaveRisen := r.risenUndos() != nil && flow.UndosAreStoredBeforeSteps.Applies()
+	if len(r.out.calls)+len(r.out.replies) == 0 && !undosHaveRisen && !r.stateChanged() {
 		return nil
 	}
 	return r.write()
@@ -182,7 +206,7 @@ func (r *Round) park(calls []*Call, signals []string, until int64) *exit {
 func (r *Round) report(x *exit) *exit {
 	var err error
 	if x.round, err = r.take(); err != nil {
-		return &exit{how: failed, err: err}
+		return &exit{how: stuck, err: err}
 	}
 	var places []int32
 	var names []string

@@ -64,7 +64,7 @@ func (j *job) readFrom(ctx context.Context, from int) (*heddlev1.FlowState, erro
 }
 
 func (j *job) readCalls(ctx context.Context, req *heddlev1.ReadCallsRequest) (*heddlev1.ReadCallsResponse, error) {
-	req.Session, req.Lease = j.s.id, j.held()
+	req.Session, req.Lease, req.KnowsSince = j.s.id, j.held(), true
 	return aboutSteps(ctx, j.s.w, "read the calls of the flow", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ReadCallsResponse], error) {
 		return rpc.API(e).Workers.ReadCalls(ctx, connect.NewRequest(req))
 	})
@@ -129,8 +129,11 @@ func (j *job) Unread() *heddlev1.FlowState {
 	if !j.Lease.GetFirst() || j.read == 0 {
 		return nil
 	}
-	return &heddlev1.FlowState{NowUs: j.read, MaxBody: j.maxBody}
+	return &heddlev1.FlowState{NowUs: j.read, MaxBody: j.maxBody, KeepsNotes: j.keepsNotes}
 }
+
+// KnowsFlows reports whether the job comes from an engine that runs flows. Only those tell their time with a poll.
+func (j *job) KnowsFlows() bool { return j.read != 0 }
 
 // CancelCalls cancels calls of the flow.
 func (j *job) CancelCalls(ctx context.Context, nodes []int32) error {
@@ -180,6 +183,15 @@ func (c *callCache) take(key flowKey) knownCalls {
 	return k
 }
 
+// isFinal reports whether no round will change a call. One that another SDK has stored may still get its notes.
+func isFinal(c *heddlev1.Call, keepsNotes bool) bool {
+	lacksNotes := c.GetPlace() == 0 && c.GetNotes().GetArgsGaps() == nil || c.GetMessage() != 0 && c.GetNotes().GetMessageGaps() == nil
+	if c.GetFilling() || keepsNotes && lacksNotes {
+		return false
+	}
+	return c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED || c.GetOutcome() != 0 && c.GetUsed()
+}
+
 // put keeps the calls of a state that are final. known are those from before.
 func (c *callCache) put(key flowKey, known knownCalls, state *heddlev1.FlowState) {
 	calls := state.GetCalls()
@@ -196,7 +208,7 @@ func (c *callCache) put(key flowKey, known knownCalls, state *heddlev1.FlowState
 		}
 	}
 	n := len(known.calls)
-	for ; n < end && !calls[n].GetFilling() && (calls[n].GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED || calls[n].GetOutcome() != 0 && calls[n].GetUsed()); n++ {
+	for ; n < end && isFinal(calls[n], state.GetKeepsNotes()); n++ {
 		known.bytes += 300 + proto.Size(calls[n])
 	}
 	if n < 2 { // the last one is read again anyway, and is only compared if there are others

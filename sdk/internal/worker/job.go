@@ -36,9 +36,10 @@ type job struct {
 	pulse   *attempt.Pulse     // of the heartbeat timeout; nil: none
 
 	// Of a flow: the engine's clock when the round read its calls, and the worker's.
-	read    int64
-	readAt  time.Time
-	maxBody int32
+	read       int64
+	readAt     time.Time
+	maxBody    int32
+	keepsNotes bool // as the poll has announced it
 
 	// guarded by the worker's mutex
 	running bool // its handler has not returned and is not given up
@@ -121,6 +122,9 @@ func (j *job) done(answer attempt.Answer) {
 		r.WorkflowId, r.Node, r.Lease = j.Lease.GetWorkflowId(), j.Lease.GetNode(), j.Lease.GetLease()
 		r.Ending, r.Result, r.Error, r.Then = end.Ending, answer.Result, errorText(end.Error), answer.Then
 		r.Steps, r.Done, r.Round = j.Stepped(), j.Finished(), round
+		if left := j.Left; left != nil && round == nil {
+			r.CutOff, r.Undos = left.CutOff, left.Undos
+		}
 		if end.After > 0 {
 			r.After = durationpb.New(end.After)
 			r.Throttled = end.Throttled

@@ -151,6 +151,7 @@ func (s *session) take(p *poll, res *heddlev1.PollResponse, from *rpc.Engine) {
 		for _, l := range res.GetLeases() {
 			j := newJob(s, l, now)
 			j.read, j.readAt, j.maxBody = res.GetNowUs(), now, res.GetMaxBody()
+			j.keepsNotes = res.GetKeepsNotes()
 			if _, twice := s.held[j.key]; twice {
 				continue
 			}

@@ -295,6 +295,9 @@ func (w *worker) refuse(j *job, why error) []*job {
 		w.log.Error("the engine refused the round of a flow", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
 		j.faulty = true
 		r.Ending, r.Error = heddlev1.Ending_ENDING_FAILED, errorText(text)
+		if j.Left != nil {
+			r.Undos = j.Left.Undos
+		}
 	case old.GetEnding() == heddlev1.Ending_ENDING_SUCCEEDED && len(old.GetResult()) > 0 && !lost:
 		w.log.Warn("job succeeded, but the engine refused its result", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
 		r.Ending, r.Result, r.Then = old.GetEnding(), attempt.LostResult(text), old.GetThen()

@@ -473,9 +473,9 @@ type CallNotes struct {
 	// The last attempt of the step has timed out.
 	TimedOut bool `protobuf:"varint,2,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
 	// Only in the first call: how the flow's arguments differed from their type when they were first read.
-	Args *FieldGaps `protobuf:"bytes,3,opt,name=args,proto3" json:"args,omitempty"`
+	ArgsGaps *FieldGaps `protobuf:"bytes,3,opt,name=args_gaps,json=argsGaps,proto3" json:"args_gaps,omitempty"`
 	// The same for the message of a receive.
-	Message *FieldGaps `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	MessageGaps *FieldGaps `protobuf:"bytes,4,opt,name=message_gaps,json=messageGaps,proto3" json:"message_gaps,omitempty"`
 	// Only in the call that begins the undoing.
 	Undoing *Undoing `protobuf:"bytes,5,opt,name=undoing,proto3" json:"undoing,omitempty"`
 	// Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated.
@@ -528,16 +528,16 @@ func (x *CallNotes) GetTimedOut() bool {
 	return false
 }
 
-func (x *CallNotes) GetArgs() *FieldGaps {
+func (x *CallNotes) GetArgsGaps() *FieldGaps {
 	if x != nil {
-		return x.Args
+		return x.ArgsGaps
 	}
 	return nil
 }
 
-func (x *CallNotes) GetMessage() *FieldGaps {
+func (x *CallNotes) GetMessageGaps() *FieldGaps {
 	if x != nil {
-		return x.Message
+		return x.MessageGaps
 	}
 	return nil
 }
@@ -946,9 +946,9 @@ type FlowState struct {
 	Undos      *Undos `protobuf:"bytes,15,opt,name=undos,proto3" json:"undos,omitempty"`
 	// Somebody has allowed the flow to end without the undo functions that its code no longer registers.
 	Waived bool `protobuf:"varint,16,opt,name=waived,proto3" json:"waived,omitempty"`
-	// The places of the receives whose messages the flow has rejected. It has to reject them again.
+	// The places of the receives whose messages the flow has rejected, in rising order. It has to reject them again.
 	Rejected []int32 `protobuf:"varint,17,rep,packed,name=rejected,proto3" json:"rejected,omitempty"`
-	// The places of the receives whose replies no longer bind the flow, because it was retried from a call before the reply.
+	// The same for the receives whose replies no longer bind the flow, because it was retried from a call before the reply.
 	Unbound []int32 `protobuf:"varint,18,rep,packed,name=unbound,proto3" json:"unbound,omitempty"`
 	// The flow's arguments come from Again.
 	Continued bool `protobuf:"varint,19,opt,name=continued,proto3" json:"continued,omitempty"`
@@ -1572,12 +1572,12 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06counts\x18\x19 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12/\n" +
 	"\amembers\x18\x1a \x03(\v2\x15.heddle.v1.CallMemberR\amembers\x12 \n" +
 	"\fmay_have_run\x18\x1e \x01(\bR\n" +
-	"mayHaveRun\"\xf2\x01\n" +
+	"mayHaveRun\"\x84\x02\n" +
 	"\tCallNotes\x12\x12\n" +
 	"\x04late\x18\x01 \x01(\bR\x04late\x12\x1b\n" +
-	"\ttimed_out\x18\x02 \x01(\bR\btimedOut\x12(\n" +
-	"\x04args\x18\x03 \x01(\v2\x14.heddle.v1.FieldGapsR\x04args\x12.\n" +
-	"\amessage\x18\x04 \x01(\v2\x14.heddle.v1.FieldGapsR\amessage\x12,\n" +
+	"\ttimed_out\x18\x02 \x01(\bR\btimedOut\x121\n" +
+	"\targs_gaps\x18\x03 \x01(\v2\x14.heddle.v1.FieldGapsR\bargsGaps\x127\n" +
+	"\fmessage_gaps\x18\x04 \x01(\v2\x14.heddle.v1.FieldGapsR\vmessageGaps\x12,\n" +
 	"\aundoing\x18\x05 \x01(\v2\x12.heddle.v1.UndoingR\aundoing\x12,\n" +
 	"\x12after_lost_attempt\x18\x06 \x01(\bR\x10afterLostAttempt\"V\n" +
 	"\tFieldGaps\x12\x14\n" +
@@ -1731,8 +1731,8 @@ var file_heddle_v1_flow_proto_depIdxs = []int32{
 	3,  // 2: heddle.v1.Call.notes:type_name -> heddle.v1.CallNotes
 	17, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
 	7,  // 4: heddle.v1.Call.members:type_name -> heddle.v1.CallMember
-	4,  // 5: heddle.v1.CallNotes.args:type_name -> heddle.v1.FieldGaps
-	4,  // 6: heddle.v1.CallNotes.message:type_name -> heddle.v1.FieldGaps
+	4,  // 5: heddle.v1.CallNotes.args_gaps:type_name -> heddle.v1.FieldGaps
+	4,  // 6: heddle.v1.CallNotes.message_gaps:type_name -> heddle.v1.FieldGaps
 	6,  // 7: heddle.v1.CallNotes.undoing:type_name -> heddle.v1.Undoing
 	16, // 8: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
 	2,  // 9: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call

@@ -1932,9 +1932,9 @@ export interface CallNotes {
   /** The last attempt of the step has timed out. */
   timedOut?: boolean;
   /** Only in the first call: how the flow's arguments differed from their type when they were first read. */
-  args?: FieldGaps;
+  argsGaps?: FieldGaps;
   /** The same for the message of a receive. */
-  message?: FieldGaps;
+  messageGaps?: FieldGaps;
   /** Only in the call that begins the undoing. */
   undoing?: Undoing;
   /** Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated. */
@@ -2027,9 +2027,9 @@ export interface FlowState {
   undos?: Undos;
   /** Somebody has allowed the flow to end without the undo functions that its code no longer registers. */
   waived?: boolean;
-  /** The places of the receives whose messages the flow has rejected. It has to reject them again. */
+  /** The places of the receives whose messages the flow has rejected, in rising order. It has to reject them again. */
   rejected?: number[];
-  /** The places of the receives whose replies no longer bind the flow, because it was retried from a call before the reply. */
+  /** The same for the receives whose replies no longer bind the flow, because it was retried from a call before the reply. */
   unbound?: number[];
   /** The flow's arguments come from Again. */
   continued?: boolean;

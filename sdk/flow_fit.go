@@ -1,0 +1,128 @@
+package heddle
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// gapsOf compares the stored arguments of a flow, or a message, with the type that reads them.
+func gapsOf[T any](stored []byte) *fit {
+	if bytes.IndexByte(stored, '{') < 0 || reflect.TypeFor[T]() == reflect.TypeFor[None]() {
+		return &fit{}
+	}
+	return fitOf(stored, reflect.TypeFor[T]())
+}
+
+// withoutValues returns an error of decoding without the values that it may quote. The error of a stuck flow is
+// shown to people who may not read payloads.
+func withoutValues(err error) error {
+	var mismatch *json.UnmarshalTypeError
+	var renaming *renamedError
+	switch {
+	case errors.Is(err, ErrNoResult), errors.As(err, &renaming):
+		return err
+	case errors.As(err, &mismatch):
+		sort, _, _ := strings.Cut(mismatch.Value, " ") // as in "number 1.5"
+		if mismatch.Field != "" {
+			return fmt.Errorf("the field %q has a JSON %s, which %v cannot hold", mismatch.Field, sort, mismatch.Type)
+		}
+		return fmt.Errorf("it is a JSON %s, which %v cannot hold", sort, mismatch.Type)
+	}
+	return fmt.Errorf("decoding it fails with a %T", err)
+}
+
+// argsDifference says how the stored arguments of a child differ from those that it has now, without quoting a
+// value. It returns "" if today's type reads both as the same.
+func argsDifference[A any](stored, now []byte) string {
+	if bytes.Equal(stored, now) {
+		return ""
+	}
+	before, err := decode[A](stored)
+	if err == nil {
+		err = gapsOf[A](stored).Renamed(nil)
+	}
+	if err != nil {
+		return withoutValues(err).Error()
+	}
+	after, err := decode[A](now)
+	if err != nil {
+		return withoutValues(err).Error()
+	}
+	if reflect.DeepEqual(before, after) { // the bytes of encrypted arguments differ each time
+		return ""
+	}
+	a, errA := encode(before)
+	b, errB := encode(after)
+	if errA == nil && errB == nil && bytes.Equal(a, b) {
+		return ""
+	}
+	return firstOtherField(a, b)
+}
+
+// firstOtherField names the first field in which two JSON objects differ.
+func firstOtherField(a, b []byte) string {
+	var before, after map[string]json.RawMessage
+	if json.Unmarshal(a, &before) == nil && json.Unmarshal(b, &after) == nil {
+		for _, field := range slices.Sorted(maps.Keys(after)) {
+			if !bytes.Equal(before[field], after[field]) {
+				return fmt.Sprintf("the field %q has another value", field)
+			}
+		}
+	}
+	return "they have another value"
+}
+
+// firstOtherArgs returns the index of the first job of a Map that was started with other arguments than it has
+// now, and how they differ. The text is empty if there is none.
+func firstOtherArgs[A any](members []*heddlev1.CallMember, args [][]byte) (index int, difference string) {
+	for i, m := range members {
+		if difference := argsDifference[A](m.GetArgs(), args[i]); difference != "" {
+			return i, difference
+		}
+	}
+	return 0, ""
+}
+
+// inOrderOf returns the jobs of a Map in the order of today's arguments, if those are the stored ones in another
+// order. Otherwise it returns them as they are.
+func inOrderOf[A any](args [][]byte, members []*heddlev1.CallMember) []*heddlev1.CallMember {
+	byArgs := make(map[string][]int, len(members))
+	for i, m := range members {
+		byArgs[string(m.GetArgs())] = append(byArgs[string(m.GetArgs())], i)
+	}
+	ordered, taken := make([]*heddlev1.CallMember, len(members)), make([]bool, len(members))
+	for i, a := range args {
+		if same := byArgs[string(a)]; len(same) > 0 {
+			ordered[i], taken[same[0]], byArgs[string(a)] = members[same[0]], true, same[1:]
+		}
+	}
+	// What is left has other bytes, but may have the same value.
+	values := map[int]A{}
+	for i, m := range members {
+		if !taken[i] {
+			values[i], _ = decode[A](m.GetArgs())
+		}
+	}
+	left := slices.Sorted(maps.Keys(values))
+	for i, a := range args {
+		if ordered[i] != nil {
+			continue
+		}
+		value, err := decode[A](a)
+		k := slices.IndexFunc(left, func(member int) bool { return reflect.DeepEqual(values[member], value) })
+		if k < 0 || err != nil {
+			return members
+		}
+		ordered[i] = members[left[k]]
+		left = slices.Delete(left, k, k+1)
+	}
+	return ordered
+}

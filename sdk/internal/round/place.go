@@ -1,0 +1,152 @@
+package round
+
+import (
+	"fmt"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// position is how far the function has come among the calls that earlier rounds have stored. While some of
+// them lie ahead, the flow is past the line that the function is at, and a new call there is late.
+type position struct {
+	// frontier is the highest place of a reached call that is not late, and previous the place of the one that
+	// was reached last. Both are -1 at first.
+	frontier, previous int32
+	// lastStored is the highest place of a stored call that can lie ahead, and lastSettled is that of one which
+	// is not an open wait. Both are -1 if there is none.
+	lastStored, lastSettled int32
+	// awaited is the call at previous, if an earlier round has waited for it and this one has not read its answer.
+	awaited *Call
+	// waitedElsewhere is true once the function has reached a late wait. The wait in which the flow was before is
+	// then behind it. Otherwise a wait that a release has removed would lie ahead for ever.
+	waitedElsewhere bool
+}
+
+func newPosition(calls []*Call) position {
+	p := position{frontier: -1, previous: -1, lastStored: -1, lastSettled: -1}
+	for i, c := range calls {
+		isLast := i == len(calls)-1
+		if !c.canLieAhead() || c.GetType() == heddlev1.CallType_CALL_TYPE_SINCE && !isLast {
+			continue
+		}
+		p.lastStored = c.GetPlace()
+		if !c.isWait() || c.GetOutcome() != 0 {
+			p.lastSettled = c.GetPlace()
+		}
+	}
+	return p
+}
+
+// canLieAhead reports whether the call shows how far the function had come when it was made.
+func (c *Call) canLieAhead() bool {
+	late := c.isLate() && flow.LateCallsAreNotAhead.Applies()
+	return !late && !c.GetUndo()
+}
+
+func (c *Call) isLate() bool { return c.GetNotes().GetLate() }
+
+func (c *Call) isWait() bool {
+	t := c.GetType()
+	return t == heddlev1.CallType_CALL_TYPE_SLEEP || t == heddlev1.CallType_CALL_TYPE_RECEIVE || t == heddlev1.CallType_CALL_TYPE_FIRST
+}
+
+// reach notes that the function has made a call, stored or new.
+func (p *position) reach(c *Call) {
+	if !c.canLieAhead() {
+		p.waitedElsewhere = p.waitedElsewhere || c.isLate() && c.isWait()
+		return
+	}
+	p.frontier, p.previous, p.awaited = max(p.frontier, c.GetPlace()), c.GetPlace(), nil
+	if c.GetAwaited() {
+		p.awaited = c
+	}
+}
+
+// isBehind reports whether calls lie ahead.
+func (p *position) isBehind() bool {
+	if p.waitedElsewhere {
+		return p.hasWorkAhead()
+	}
+	return p.lastStored > p.frontier || p.awaited != nil && !p.awaited.answered
+}
+
+// hasWorkAhead reports whether more lies ahead than the wait in which the flow is.
+func (p *position) hasWorkAhead() bool { return p.lastSettled > p.frontier }
+
+// nextAhead returns the name of the first call that lies ahead. There must be one.
+func (r *Round) nextAhead() string {
+	for _, c := range r.calls[r.at.frontier+1:] {
+		if c.canLieAhead() && !c.reached {
+			return c.GetName()
+		}
+	}
+	return r.at.awaited.GetName()
+}
+
+// isStrict reports whether the flow refuses to do anything new while calls lie ahead. One that has taken the new
+// branch of Since does, or older code in a rolling deploy would take the old branch after it.
+func (r *Round) isStrict() bool {
+	return r.strictKind || r.hasSince && flow.SinceMakesStrict.Applies()
+}
+
+// refusal returns why the function may not go on to something new, or nil. what is that, as in "returns".
+func (r *Round) refusal(what string) error {
+	switch {
+	case r.undoing:
+		return nil
+	case r.owedRejection != nil:
+		return fmt.Errorf("the flow has rejected the message of the call %q, but its code now %s without rejecting it again; keep the old check for such messages, with f.Since after the Receive",
+			r.owedRejection.GetName(), what)
+	case r.isStrict() && r.at.isBehind() && flow.StrictRefusesLateCalls.Applies():
+		return fmt.Errorf("the flow is strict and has stored the call %q, but its code now %s before it gets there; restore the old code, or keep it for such flows with f.Since",
+			r.nextAhead(), what)
+	}
+	return nil
+}
+
+// admit ends the function unless it may make a new call.
+func (r *Round) admit(name string) {
+	if r.halted() && flow.StoppingMakesNoCalls.Applies() {
+		r.stopAt(name)
+	}
+	r.mayAct()
+	if r.owedRejection == nil && !r.at.isBehind() {
+		return
+	}
+	if err := r.refusal(fmt.Sprintf("makes the new call %q", name)); err != nil {
+		r.leave(&exit{how: stuck, err: err})
+	}
+}
+
+// Since reports whether the flow takes the new branch of a change. It never stops the function.
+func (r *Round) Since(name string) bool {
+	n := Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_SINCE}
+	if name != "" {
+		n.Name = "since " + name
+	}
+	name, marker := r.find(n)
+	switch {
+	case marker != nil:
+		return true
+	case r.isPastThisLine():
+		return false
+	case !r.state.GetKeepsNotes():
+		r.Misfit("the call %q needs engines that know f.Since; upgrade all engines of the cluster", name)
+	}
+	r.room()
+	r.mayAct()
+	marker = r.add(name, n.Type)
+	marker.Outcome, marker.EndedUs = heddlev1.Outcome_OUTCOME_SUCCEEDED, r.clock
+	r.hasSince = true
+	return true
+}
+
+// isPastThisLine reports whether an earlier round has got further than the function is now. Calls show that,
+// and so do a reply and an undo function that the flow has stored and the function has not come to yet.
+func (r *Round) isPastThisLine() bool {
+	if r.undoing {
+		return r.unreachedUndoCalls > 0
+	}
+	return r.undone || r.at.isBehind() || r.awaitsStoredReply() || r.owesUndoHere() && flow.SinceSeesOwedUndos.Applies()
+}

@@ -1,0 +1,208 @@
+package round
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// FindingKind is a way in which a release would affect an open flow.
+type FindingKind int
+
+const (
+	// Stuck means that the next round would fail through the code.
+	Stuck FindingKind = iota + 1
+	// StuckIfCancelled means that a cancel would have to wait for other code.
+	StuckIfCancelled
+	// LateCall means that the flow would make a new call, although it is past that line.
+	LateCall
+	// EndsEarly means that the function would return while stored calls lie ahead.
+	EndsEarly
+	// ReadsZero means that a value which no round has checked yet seems to have a renamed field.
+	ReadsZero
+	// Unreached means that the function would leave out a stored call.
+	Unreached
+	// UnsureIfCancelled means that an undo function is no longer where it was.
+	UnsureIfCancelled
+	// NotPlayed means that the preview could not play the function to its end.
+	NotPlayed
+)
+
+// Finding is one thing that a release would do to a flow. The text is the same for all flows that it would do that to.
+type Finding struct {
+	Kind FindingKind
+	Text string
+	// Guess is true if the finding rests on an answer that the preview has made up. The text then says so.
+	Guess bool
+}
+
+// maxGuesses bounds the answers that a preview makes up, since a loop may never end on empty ones.
+const maxGuesses = 100
+
+// Preview plays the next round of a flow, and then the round that a cancel would bring. It runs no step and
+// stores nothing. handler is what was registered for the flow's kind, and path is the flow's, or nil if it has none.
+// It does not change state.
+func Preview(ctx context.Context, handler func(context.Context, []byte) ([]byte, error), lease *heddlev1.Lease, state *heddlev1.FlowState, path *string) []Finding {
+	next := &preview{state: proto.CloneOf(state), path: path}
+	next.play(ctx, handler, lease)
+	hopeless := func(f Finding) bool { return !f.Guess && (f.Kind == Stuck || f.Kind == NotPlayed) }
+	if state.GetStopping() || slices.ContainsFunc(next.findings, hopeless) {
+		return next.findings
+	}
+	cancel := &preview{state: cancelled(state), path: path, ofCancel: true}
+	cancel.play(ctx, handler, lease)
+	return append(next.findings, cancel.findings...)
+}
+
+// cancelled returns a state as a cancel would leave it.
+func cancelled(state *heddlev1.FlowState) *heddlev1.FlowState {
+	state = proto.CloneOf(state)
+	state.Stopping = true
+	for _, c := range state.GetCalls() {
+		if c.GetNode() != 0 && c.GetOutcome() == 0 && !c.GetUndo() {
+			c.Outcome, c.EndedUs = heddlev1.Outcome_OUTCOME_CANCELLED, state.GetNowUs()
+		}
+	}
+	return state
+}
+
+// preview stands in for the engine in one round, and gathers the findings.
+type preview struct {
+	// Backend is nil. Only steps and handlers of jobs would use it, and neither runs.
+	attempt.Backend
+	state    *heddlev1.FlowState
+	path     *string
+	ofCancel bool
+
+	findings []Finding
+	// firstGuess is the first call whose answer was made up, and guesses counts them all.
+	firstGuess string
+	guesses    int
+}
+
+var _ attempt.Flows = (*preview)(nil)
+
+func (p *preview) play(ctx context.Context, handler func(context.Context, []byte) ([]byte, error), lease *heddlev1.Lease) {
+	p.state.KeepsNotes = true // it will be so when the release runs
+	if p.state.GetMaxBody() == 0 {
+		p.state.MaxBody = attempt.MaxResult
+	}
+	a := &attempt.Attempt{Lease: proto.CloneOf(lease), Backend: p, Log: slog.New(slog.DiscardHandler), Silent: true}
+	a.Lease.Flow = true
+	a.Run(attempt.With(ctx, a), handler, func(attempt.Answer) {})
+}
+
+func (p *preview) ReadCalls(context.Context) (*heddlev1.FlowState, error) { return p.state, nil }
+func (p *preview) CancelCalls(context.Context, []int32) error             { return nil }
+func (p *preview) Path(context.Context) (*string, error)                  { return p.path, nil }
+func (p *preview) Now() int64                                             { return p.state.GetNowUs() }
+
+// StoreCalls stores nothing. The new calls stay without nodes, and so they stay open.
+func (p *preview) StoreCalls(context.Context, *heddlev1.Round) (*heddlev1.StoredRound, error) {
+	return &heddlev1.StoredRound{Stopping: p.state.GetStopping()}, nil
+}
+
+// find adds a finding. The round of a cancel repeats much of the other one, so only what is about the cancel counts there.
+func (p *preview) find(kind FindingKind, text string) {
+	if p.ofCancel && kind != StuckIfCancelled && kind != UnsureIfCancelled {
+		return
+	}
+	finding := Finding{Kind: kind, Text: text, Guess: p.guesses > 0}
+	if finding.Guess {
+		finding.Text += fmt.Sprintf(" (a guess, from an empty answer of %q)", p.firstGuess)
+	}
+	if !slices.Contains(p.findings, finding) {
+		p.findings = append(p.findings, finding)
+	}
+}
+
+// foundLate adds the finding about a late call. It leaves out the number of a repeated name, so that all turns of a loop are one finding.
+func (p *preview) foundLate(c *Call) {
+	verb := "make"
+	if flow.IsWork(c.GetType()) {
+		verb = "run"
+	}
+	name, _ := withoutNumber(c.GetName())
+	_, sort, _ := strings.Cut(words[c.GetType()], " ")
+	text := fmt.Sprintf("would %s the new %s %q, although they are past it", verb, sort, name)
+	if !slices.ContainsFunc(p.findings, func(f Finding) bool { return strings.HasPrefix(f.Text, text) }) {
+		p.find(LateCall, text)
+	}
+}
+
+// guess ends an open call with an empty answer, so that the preview sees what lies behind it. If nothing does,
+// the flow has caught up, and the function ends.
+func (r *Round) guess(c *Call) {
+	p := r.preview
+	if !r.at.hasStoredAhead() && r.owedRejection == nil {
+		r.leave(&exit{how: parked})
+	}
+	if p.guesses == maxGuesses {
+		p.find(NotPlayed, "cannot be previewed: the function does not get back to its stored calls")
+		r.leave(&exit{how: parked})
+	}
+	if p.guesses == 0 {
+		p.firstGuess, _ = withoutNumber(c.GetName())
+	}
+	p.guesses++
+	m := c.edit()
+	m.Outcome, m.EndedUs, m.Result, m.Error, m.Filling = heddlev1.Outcome_OUTCOME_SUCCEEDED, r.clock, nil, "", false
+	c.guessed = true
+}
+
+// hasStoredAhead is isBehind without the answer that the flow has waited for, which is the one to be guessed.
+func (p *position) hasStoredAhead() bool {
+	return p.lastStored > p.frontier || p.awaited != nil && !p.awaited.answered && p.awaited.GetOutcome() != 0
+}
+
+// Guessed reports whether a preview has made up the answer of the call.
+func (c *Call) Guessed() bool { return c.guessed }
+
+// foundReturn adds the finding about a function that returns while calls lie ahead.
+func (r *Round) foundReturn(x *exit) {
+	if r.preview == nil || x.how != returned || r.halted() || !r.at.isBehind() {
+		return
+	}
+	verb := "fail"
+	if x.err == nil || errors.As(x.err, new(*Again)) {
+		verb = "return"
+	}
+	name, _ := withoutNumber(r.nextAhead())
+	r.preview.find(EndsEarly, fmt.Sprintf("would %s before they get to %q", verb, name))
+}
+
+// foundExit adds the findings about the way in which the round has ended.
+func (r *Round) foundExit(x *exit) {
+	p := r.preview
+	if x.how == stuck {
+		why, _, _ := strings.Cut(attempt.TextOf(x.err), "\n") // without the stack of a panic
+		if p.ofCancel {
+			p.find(StuckIfCancelled, "would be stuck if cancelled first: "+why)
+		} else {
+			p.find(Stuck, "would be stuck: "+why)
+		}
+		return
+	}
+	if _, moved := r.compareUndos(); moved && p.ofCancel {
+		p.find(UnsureIfCancelled, `would be marked "unsure" if cancelled: an undo function is no longer registered where it was`)
+	}
+	known := make(map[int32]bool, len(r.state.GetUnreached()))
+	for _, place := range r.state.GetUnreached() {
+		known[place] = true
+	}
+	for _, c := range r.calls {
+		if !c.reached && !c.GetUndo() && !known[c.GetPlace()] && c.GetType() != heddlev1.CallType_CALL_TYPE_SINCE {
+			name, _ := withoutNumber(c.GetName())
+			p.find(Unreached, fmt.Sprintf("would no longer reach %q", name))
+		}
+	}
+}

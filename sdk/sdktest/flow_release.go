@@ -1,0 +1,155 @@
+package sdktest
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// ErrWorkerLost plays a worker that dies. If a handler or a step of a flow returns it, the attempt is lost at that
+// point: nothing of it is stored, and the work is repeated if attempts are left. To cancel the run before that,
+// call [Run.Cancel] in the handler first.
+var ErrWorkerLost = attempt.ErrWorkerLost
+
+// CheckFlows makes the engine look for two mistakes that work in a single round, and fail in production:
+//
+//   - A step sets a variable of the flow's function. The engine ends the round after every step, so the variable
+//     loses its value as it would after a crash.
+//   - The function uses a client outside a step, and so submits, posts or cancels again in every round. That ends the test.
+func (e *Engine) CheckFlows() {
+	defer e.lock()()
+	e.checksFlows = true
+}
+
+// ChecksFlows reports whether the test has called CheckFlows.
+func (b backend) ChecksFlows() bool {
+	defer b.r.e.lock()()
+	return b.r.e.checksFlows
+}
+
+// AllowStuck lets flows be stuck without ending the test. [Run.Stuck] returns why one is. Its round is
+// repeated when a function is registered for its kind, and when it is cancelled or dismissed.
+func (e *Engine) AllowStuck() {
+	defer e.lock()()
+	e.allowsStuck = true
+}
+
+// Stuck returns why the flow at the path is stuck, or "" if it is not. See [Engine.AllowStuck].
+func (r *Run) Stuck(path string) string {
+	r.e.t.Helper()
+	defer r.e.lock()()
+	return r.jobs[r.findFlow(path)].flow.stuck
+}
+
+// Mark returns what became of the work of the flow at the path, if that has ended without success.
+func (r *Run) Mark(path string) heddle.Mark {
+	r.e.t.Helper()
+	defer r.e.lock()()
+	return heddle.Mark(flow.MarkText(r.jobs[r.findFlow(path)].flow.mark.Mark))
+}
+
+// owed is what a flow has stored about its undo functions.
+type owed struct {
+	undos *heddlev1.Undos
+	// atFailure is how many the last round that failed had registered, and seen is the most that any such round had.
+	atFailure, seen int32
+	waived          bool
+}
+
+// stuckFlow is a flow that was stuck when it was listed. After Again, the run may have another flow at that node.
+type stuckFlow struct {
+	run  *Run
+	node dag.ID
+	job  *job
+}
+
+// stuck lets a flow wait for other code, or ends the test. With now, a cancel has come during the round, so another one follows.
+func (r *Run) stuck(id dag.ID, why string, left *attempt.Left, now bool) {
+	e, j := r.e, r.jobs[id]
+	e.t.Helper()
+	r.sim.Stop(id)
+	j.err, j.flow.stuck = why, why
+	if left != nil && left.Undos != nil {
+		j.flow.owed.atFailure = *left.Undos
+		j.flow.owed.seen = max(j.flow.owed.seen, *left.Undos)
+	}
+	if !e.allowsStuck {
+		e.t.Fatalf("sdktest: %s cannot continue, and an engine would try it again until its code is changed: %s", r.calledFlow(id), why)
+	}
+	e.stuckFlows = append(e.stuckFlows, stuckFlow{r, id, j})
+	switch {
+	case now:
+		r.await(&e.waiting, id, e.now)
+	case !j.deadline.IsZero():
+		r.await(&e.waiting, id, j.deadline)
+	}
+}
+
+// repeatStuck makes the stuck flows of a kind due.
+func (e *Engine) repeatStuck(kind string) {
+	e.stuckFlows = slices.DeleteFunc(e.stuckFlows, func(s stuckFlow) bool {
+		if s.job.flow.stuck == "" {
+			return true
+		}
+		if s.job.spec.GetKind() != kind || s.job.running != nil {
+			return false
+		}
+		s.run.await(&e.waiting, s.node, e.now)
+		return true
+	})
+}
+
+// keepMark marks the end of a flow, and clears the mark of one that runs again.
+func (r *Run) keepMark(c *dag.Change) {
+	j := r.jobs[c.Node.ID]
+	f := j.flow
+	if c.Reset && f.mark.Mark != heddlev1.Mark_MARK_UNDO_FAILED {
+		f.mark = flow.Verdict{}
+	}
+	if c.Node.State != dag.Ended {
+		return
+	}
+	remains := f.lastRound
+	f.lastRound, f.stuck = nil, ""
+	endsNow := c.Ended || remains != nil
+	if !endsNow || !c.Node.Begun || c.Node.Outcome == dag.Succeeded {
+		return
+	}
+	if remains == nil {
+		remains = &flow.Remains{}
+	}
+	remains.Unreached, remains.CutOff, remains.Error = f.unreached, j.cutOff, j.err
+	remains.Undos, remains.UndosSeen = f.owed.undos.GetCount(), f.owed.seen
+	for _, stored := range f.calls {
+		call := proto.CloneOf(stored)
+		call.MayHaveRun = call.GetNode() != 0 && r.hasJobCutOff(dag.ID(call.GetNode()))
+		remains.Calls = append(remains.Calls, call)
+	}
+	f.mark = remains.Verdict()
+}
+
+// hasJobCutOff reports whether a job, or one in a batch that has not succeeded, has ended after an attempt that was cut off.
+// A flow has a mark of its own.
+func (r *Run) hasJobCutOff(id dag.ID) bool {
+	switch n := r.sim.Node(id); {
+	case n.Outcome == dag.Succeeded || n.Flow:
+		return false
+	case n.IsBatch:
+		return slices.ContainsFunc(r.sim.Members(id), r.hasJobCutOff)
+	}
+	return r.jobs[id].cutOff
+}
+
+// mayHaveRun reports whether a child that has ended without success may have done work all the same.
+func (r *Run) mayHaveRun(id dag.ID) bool {
+	if f := r.jobs[id].flow; f != nil {
+		return f.mark.Mark > heddlev1.Mark_MARK_UNDONE
+	}
+	return !r.sim.Node(id).IsBatch && r.hasJobCutOff(id)
+}
