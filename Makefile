@@ -38,6 +38,7 @@ test: ## test every part, with small rounds of the long ones; Postgres is found 
 test-all: ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
 	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)
 	cd internal/test/drivers && $(GO) test -vet=off -ldflags=-w ./...
+	cd tools && $(GO) test -vet=off ./apicheck
 
 test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from conda-forge (needs micromamba)
 	tools/test-postgres.sh
@@ -57,7 +58,7 @@ lint: ## golangci-lint, with the rules of .golangci.yml, and oxlint on the admin
 tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
 	cd tools && GOGC=400 CGO_CFLAGS=-O0 $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o $(BIN)/ \
 		github.com/sqlc-dev/sqlc/cmd/sqlc github.com/bufbuild/buf/cmd/buf \
-		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen
+		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen ./apicheck
 
 generate: tools ## regenerate internal/gen from proto/, schema/ and queries/
 	cd proto && PATH=$(BIN):$$PATH $(BIN)/buf generate
@@ -67,7 +68,7 @@ ui: ## build the admin page into engine/admin/dist (needs Node 20 and npm)
 	cd engine/admin/ui && npm ci && npm run build && npm test
 	tools/licenses.sh page >tools/page-licenses.txt
 
-verify: tools ## check the API against main, that generated code and the page are fresh, that go.mod is tidy
+verify: tools ## check the API against the releases, that generated code and the page are fresh, that go.mod is tidy
 	cd proto && $(BIN)/buf lint
 	sh tools/verify.sh $(BIN)
 

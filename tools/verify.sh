@@ -1,8 +1,9 @@
 #!/bin/sh
 # Checks that what is committed is what the generators make of it, without
 # touching the work tree: it generates into a copy and compares. And that the API
-# breaks no one who speaks that of the last release (proto/released.binpb), and
-# that other systems than this one can build it.
+# breaks no one who speaks that of the last release (proto/released.binpb) or
+# imports its packages (tools/apicheck), and that other systems than this one can
+# build it.
 set -eu
 bin=$1
 copy=$(mktemp -d)
@@ -17,6 +18,7 @@ rm -f "$copy/engine/admin/ui/src/gen/api.ts"
 (cd "$copy/proto" && PATH=$bin:$PATH "$bin/buf" generate)
 (cd "$copy" && "$bin/sqlc" generate)
 (cd proto && "$bin/buf" breaking --against released.binpb) || fail=1
+"$bin/apicheck" tools/apicheck/released || fail=1
 diff -r internal/gen "$copy/internal/gen" || { echo "internal/gen is stale: run make generate"; fail=1; }
 diff engine/admin/ui/src/gen/api.ts "$copy/engine/admin/ui/src/gen/api.ts" || { echo "engine/admin/ui/src/gen is stale: run make generate"; fail=1; }
 (cd "$copy/engine/admin/ui" && npm ci --silent && npm run --silent build -- "$copy/dist") || fail=1

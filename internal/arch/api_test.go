@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// api are the packages that other programs may rely on. CONTRIBUTING.md has the same list.
+// api are the packages that other programs may rely on. CONTRIBUTING.md and tools/apicheck have the same list.
 var api = []string{"./sdk/...", "./engine", "./engine/access", "./engine/admin", "./dag/...", "./schema", "./raftsched"}
 
 // insides are the packages that can be imported but are not API. Do not add to them.
