@@ -139,3 +139,6 @@ SELECT c.node, substr(c.body, 1, 512)::bytea AS head, f.started_at, f.finished_a
   LEFT JOIN LATERAL (SELECT i.started_at, i.finished_at FROM finished_jobs i WHERE i.workflow_id = @workflow_id AND i.node = c.node LIMIT 1) f ON true
  WHERE c.workflow_id = @workflow_id AND c.node BETWEEN @lo::int4 AND @hi::int4 AND c.place = 0
  ORDER BY c.node LIMIT @max_rows;
+
+-- name: FlowRoutes :many
+SELECT id FROM routes WHERE starts_with(kind, @prefix::text);

@@ -19,21 +19,43 @@ import (
 )
 
 func (p *program) export() *cobra.Command {
-	var bom bool
+	var bom, flows bool
+	var limit int
 	cmd := &cobra.Command{
-		Use:   "export ID",
-		Short: "a table with the status of each row or job",
+		Use:   "export ID | --flows [WORD...]",
+		Short: "a table with the status of each row or job, or open flows for tests",
 		Long: `Prints each row of a run's lists with its columns, and then heddle_status, heddle_attempts, heddle_error,
 heddle_doubt and heddle_job. Rows that were left out are there too. If the workflow has no lists, it prints a row
 for each job. The table is CSV or, with --output json, JSON Lines. In CSV, a cell that a spreadsheet would take
-for a formula begins with '.`,
+for a formula begins with '.
+
+With --flows, it prints the open flows that match the search words as JSON Lines, for sdktest's PreviewFile. They
+contain arguments, results and messages.
+
+` + wordsHelp,
 		Example: `heddle export 01a28863-1f0e
-heddle export 01a28863-1f0e/emails -o json`,
-		SuggestFor:        []string{"report", "dump", "account"},
-		Annotations:       withRows,
-		Args:              takes("ID"),
+heddle export 01a28863-1f0e/emails -o json
+heddle export --flows kind:cart --limit 100`,
+		SuggestFor:  []string{"report", "dump", "account"},
+		Annotations: withRows,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if flows {
+				return nil
+			}
+			return takes("ID")(cmd, args)
+		},
 		ValidArgsFunction: p.completeIDs(),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case cmd.Flags().Changed("limit") && !flows:
+				return usage("--limit needs --flows")
+			case cmd.Flags().Changed("limit") && limit < 1:
+				return usage("--limit is %d; give at least 1, or leave it out to get all flows", limit)
+			case flows && (bom || p.format == output.CSV):
+				return usage("--flows prints JSON Lines; leave out --bom and --output")
+			case flows:
+				return p.exportFlows(cmd.Context(), args, limit)
+			}
 			if bom && p.format == output.JSON {
 				return usage("use --bom or --output json, not both")
 			}
@@ -61,6 +83,8 @@ heddle export 01a28863-1f0e/emails -o json`,
 		},
 	}
 	cmd.Flags().BoolVar(&bom, "bom", false, "begin with a byte order mark, which Excel needs to show letters such as é")
+	cmd.Flags().BoolVar(&flows, "flows", false, "print open flows with their calls and messages, to test new code against them")
+	cmd.Flags().IntVar(&limit, "limit", 0, "with --flows, print only so many, from the newest run on")
 	return cmd
 }
 

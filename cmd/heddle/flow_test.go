@@ -121,3 +121,34 @@ func TestPostToAFlowAndShowIt(t *testing.T) {
 		}
 	}
 }
+
+func TestExportFlows(t *testing.T) {
+	url, _ := startEngine(t, func(*engine.Config) {})
+	id := exampleCart(t, url)
+	if _, err := sdkClient(t, url).Submit(t.Context(), heddle.NewFlowKind[int, int]("other").Job(1)); err != nil {
+		t.Fatal(err)
+	}
+	cart := `\{"id":"` + id + `/1","unique":"cart-7",.*"name":"checkout".*\}\n`
+	for _, s := range []struct {
+		args string
+		code int
+		says string
+	}{
+		{"post " + id + " checkout --wait 1m", 0, `paid`},
+		{"export --flows cart", 0, `^` + cart + `$`},
+		{"export --flows " + id + " -o json", 0, `^` + cart + `$`},
+		{"export --flows", 0, `^\{.*"flow:other".*\}\n` + cart + `$`},
+		{"export --flows --limit 1", 0, `^\{.*\}\n.*more than these 1; raise --limit`},
+		{"export --flows kind:card", 1, `no open flow matches`},
+		{"export --flows ended:1h", 1, `only open flows`},
+		{"export --flows --limit 0", 2, `at least 1`},
+		{"export --flows -o csv", 2, `JSON Lines`},
+		{"export " + id + " --limit 5", 2, `needs --flows`},
+		{"export", 2, `needs ID`},
+	} {
+		got := call([]string{"HEDDLE_ENGINE=" + url}, strings.Fields(s.args)...)
+		if got.code != s.code || !regexp.MustCompile(s.says).MatchString(got.out+got.err) {
+			t.Errorf("heddle %s: code %d, want %d and %s:\n%s%s", s.args, got.code, s.code, s.says, got.out, got.err)
+		}
+	}
+}

@@ -135,6 +135,9 @@ func (i rights) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		if i.gate.Masks(access.From(ctx)) && searchesArgs(req.Any()) {
 			return nil, connect.NewError(connect.CodePermissionDenied, errors.New("this engine hides arguments from viewers, so they cannot search them; search for a tag or a unique key"))
 		}
+		if i.gate.Masks(access.From(ctx)) && exportsFlows(req.Any()) {
+			return nil, connect.NewError(connect.CodePermissionDenied, errors.New("this engine hides arguments and results from viewers, and a flow cannot be previewed or exported without them; use a token with the role operator"))
+		}
 		res, err := next(ctx, req)
 		if err == nil && i.gate.Masks(access.From(ctx)) {
 			mask(res.Any()) // an answer belongs to its call

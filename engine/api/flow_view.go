@@ -16,7 +16,11 @@ import (
 )
 
 // flowService is the FlowService.
-type flowService struct{ pages Pages }
+type flowService struct {
+	pages  Pages
+	flows  Flows
+	limits wire.Limits
+}
 
 var _ heddlev1connect.FlowServiceHandler = (*flowService)(nil)
 
@@ -29,6 +33,19 @@ func (s *flowService) Get(ctx context.Context, req *connect.Request[heddlev1.Flo
 	res, err := s.pages.Flow(ctx, id, req.Msg)
 	if err != nil {
 		return nil, err
+	}
+	return connect.NewResponse(res), nil
+}
+
+// Export returns a page of open flows, as their next rounds would find them.
+func (s *flowService) Export(ctx context.Context, req *connect.Request[heddlev1.FlowServiceExportRequest]) (*connect.Response[heddlev1.FlowServiceExportResponse], error) {
+	res, err := s.pages.OpenFlows(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	for _, open := range res.GetFlows() {
+		open.State.MaxBody = int32(min(s.limits.MaxBody, 1<<30))
+		open.State.KeepsNotes = s.flows.KeepsNotes()
 	}
 	return connect.NewResponse(res), nil
 }

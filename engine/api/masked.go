@@ -87,6 +87,12 @@ func searchesArgs(request any) bool {
 	return ok && r.GetFilter().GetArgs() != ""
 }
 
+// exportsFlows reports whether a request asks for what rounds read. Without its payloads, that would mislead.
+func exportsFlows(request any) bool {
+	_, exports := request.(*heddlev1.FlowServiceExportRequest)
+	return exports
+}
+
 // carriers remembers what carries answered.
 var carriers sync.Map // protoreflect.FullName to bool
 

@@ -78,7 +78,8 @@ var methods = map[string]row{
 	rpc.ClusterServiceTransferProcedure: {forAdmins, toLeader, brief},
 	rpc.ClusterServiceAdoptProcedure:    {forAdmins, anyNode, brief},
 
-	rpc.FlowServiceGetProcedure: {forViewers, showsJobs, brief},
+	rpc.FlowServiceGetProcedure:    {forViewers, showsJobs, brief},
+	rpc.FlowServiceExportProcedure: {forViewers, showsJobs, brief}, // not if payloads are hidden: see rights
 
 	rpc.JobServiceGetProcedure:       {forViewers, showsJobs, brief},
 	rpc.JobServiceListProcedure:      {forViewers, showsJobs, brief},

@@ -78,6 +78,10 @@ func (p fakePages) Flow(_ context.Context, _ uid.Job, req *heddlev1.FlowServiceG
 	return &heddlev1.FlowServiceGetResponse{}, p.f.ask(req)
 }
 
+func (p fakePages) OpenFlows(_ context.Context, req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error) {
+	return &heddlev1.FlowServiceExportResponse{}, p.f.ask(req)
+}
+
 func (p fakePages) Batches(_ context.Context, req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
 	return &heddlev1.BatchServiceListResponse{}, p.f.ask(req)
 }

@@ -99,6 +99,9 @@ var byPosition = map[string]string{
 // neverRead are the queries that return a column only because they begin with SELECT.
 var neverRead = []string{"FenceSQL", "WriteCommitRecordSQL", "SetIdleTimeoutSQL", "LockLoneJobsSQL", "LockKeysSQL", "PassKeysSQL"}
 
+// byStruct are the queries whose rows are read into the structs of sqlc, which follow their columns.
+var byStruct = []string{"MapMembersSQL", "NodeNameSQL"}
+
 func TestColumnsAreWhereTheyAreRead(t *testing.T) {
 	conn, err := openStore(t).Pool().Acquire(t.Context())
 	if err != nil {
@@ -122,7 +125,7 @@ func TestColumnsAreWhereTheyAreRead(t *testing.T) {
 			got = append(got, fmt.Sprintf("%d:%s", i, f.Name))
 		}
 		want := strings.Fields(byPosition[name])
-		if !slices.Equal(got, want) && !slices.Contains(neverRead, name) {
+		if !slices.Equal(got, want) && !slices.Contains(neverRead, name) && !slices.Contains(byStruct, name) {
 			t.Errorf("db.%s returns\n\t%s\nbut byPosition expects\n\t%s", name, got, want)
 		}
 	}

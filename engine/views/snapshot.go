@@ -26,6 +26,7 @@ func (v *Views) still(ctx context.Context) (_ *Views, done func(), err error) {
 	}
 	one := *v
 	one.read, one.db, one.rdb = nil, db.New(tx), db.New(tx)
+	one.moment = tx
 	return &one, func() { _ = tx.Rollback(ctx) }, nil // it has written nothing
 }
 

@@ -11,6 +11,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/dag/layout"
@@ -35,6 +36,7 @@ type Views struct {
 	writer   Writer
 	clock    *pg.Clock
 	read     *pgxpool.Pool // nil: see still
+	moment   pgx.Tx        // nil, unless still has made these views
 	db       *db.Queries   // for programs and the leader, who do not wait for people
 	rdb      *db.Queries   // over read
 	held     *atomic.Pointer[Leases]

@@ -1,9 +1,8 @@
-// Package flows reads what flows have stored: for their rounds, and for those who post messages to them.
+// Package flows reads what flows have stored: for their rounds, for previews, and for those who post messages to them.
 // What they write goes through the store. The package starts no goroutine.
 package flows
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -41,12 +40,31 @@ func New(pool *pgxpool.Pool) *Reader { return &Reader{pool: pool, db: db.New(poo
 // the time first, and the mail last: a round that has missed a write then fails its own next one, and no
 // timer wins against an event that came before it.
 func (r *Reader) Read(ctx context.Context, job uid.Job, from int32) (*heddlev1.FlowState, error) {
+	b := &pgx.Batch{}
+	read := queueRead(b, job, from)
+	if err := r.pool.SendBatch(ctx, b).Close(); err != nil {
+		return nil, fmt.Errorf("read the calls of flow %s: %w", job, err)
+	}
+	state, err := read()
+	if err != nil {
+		return nil, err
+	}
+	if err := r.readMaps(ctx, job.Workflow, state); err != nil {
+		return nil, fmt.Errorf("read the calls of flow %s: %w", job, err)
+	}
+	if state.More {
+		state.Mail = nil
+	}
+	return state, nil
+}
+
+// queueRead queues the statements of Read. Once they are sent, the function returns the state, without the jobs of its maps.
+func queueRead(b *pgx.Batch, job uid.Job, from int32) func() (*heddlev1.FlowState, error) {
 	var state *heddlev1.FlowState
 	var calls []*heddlev1.Call
 	var mail []*heddlev1.Mail
 	var bytes int64
 	var damaged error
-	b := &pgx.Batch{}
 	b.Queue(db.FlowHeadSQL, job.Workflow, job.Node).Query(func(rows pgx.Rows) error {
 		if rows.Next() {
 			var head db.FlowHeadRow
@@ -83,21 +101,16 @@ func (r *Reader) Read(ctx context.Context, job uid.Job, from int32) (*heddlev1.F
 			mail = append(mail, last[signal])
 		})
 	})
-	err := r.pool.SendBatch(ctx, b).Close()
-	switch {
-	case err != nil || damaged != nil:
-		return nil, fmt.Errorf("read the calls of flow %s: %w", job, cmp.Or(err, damaged))
-	case state == nil:
-		return nil, fmt.Errorf("%w: flow %s has ended", model.ErrStale, job)
+	return func() (*heddlev1.FlowState, error) {
+		switch {
+		case damaged != nil:
+			return nil, fmt.Errorf("read the calls of flow %s: %w", job, damaged)
+		case state == nil:
+			return nil, fmt.Errorf("%w: flow %s has ended", model.ErrStale, job)
+		}
+		state.Calls, state.Mail, state.More = calls, mail, bytes >= pageBytes
+		return state, nil
 	}
-	state.Calls, state.More = calls, bytes >= pageBytes
-	if err := r.readMaps(ctx, job.Workflow, state); err != nil {
-		return nil, fmt.Errorf("read the calls of flow %s: %w", job, err)
-	}
-	if !state.More {
-		state.Mail = mail
-	}
-	return state, nil
 }
 
 func stateOf(head *db.FlowHeadRow) *heddlev1.FlowState {
@@ -145,17 +158,14 @@ func callOf(row tables.Raw, life int32) (*heddlev1.Call, error) {
 func (r *Reader) readMaps(ctx context.Context, id uid.Workflow, state *heddlev1.FlowState) error {
 	bytes := 0
 	for i, c := range state.GetCalls() {
-		if c.GetType() != heddlev1.CallType_CALL_TYPE_MAP || c.GetCounts() == nil || c.GetFilling() {
+		if !needsMembers(c) {
 			continue
 		}
 		rows, err := r.db.MapMembers(ctx, db.MapMembersParams{ID: id, Node: c.GetNode(), Bytes: flow.Bytes})
 		if err != nil {
 			return err
 		}
-		for _, m := range rows {
-			c.Members = append(c.Members, &heddlev1.CallMember{Outcome: heddlev1.Outcome(m.Outcome), Args: m.Args, Result: m.Result, Error: m.Error, MayHaveRun: m.MayHaveRun})
-			bytes += len(m.Args) + len(m.Result) + len(m.Error)
-		}
+		bytes += addMembers(c, rows)
 		if bytes >= pageBytes {
 			state.Calls, state.More = state.Calls[:i+1], true
 			break
@@ -164,11 +174,32 @@ func (r *Reader) readMaps(ctx context.Context, id uid.Workflow, state *heddlev1.
 	return nil
 }
 
+// needsMembers reports whether a round reads the jobs of a call with it.
+func needsMembers(c *heddlev1.Call) bool {
+	return c.GetType() == heddlev1.CallType_CALL_TYPE_MAP && c.GetCounts() != nil && !c.GetFilling()
+}
+
+// addMembers adds its jobs to a map, and returns their size.
+func addMembers(c *heddlev1.Call, rows []db.MapMembersRow) (bytes int) {
+	for _, m := range rows {
+		c.Members = append(c.Members, &heddlev1.CallMember{Outcome: heddlev1.Outcome(m.Outcome), Args: m.Args, Result: m.Result, Error: m.Error, MayHaveRun: m.MayHaveRun})
+		bytes += len(m.Args) + len(m.Result) + len(m.Error)
+	}
+	return bytes
+}
+
 // Path returns the path of an open flow, or nil if it or something around it has no name.
 func (r *Reader) Path(ctx context.Context, job uid.Job) (*string, error) {
+	return pathOf(job, func(node int32) ([]db.NodeNameRow, error) {
+		return r.db.NodeName(ctx, db.NodeNameParams{ID: job.Workflow, Node: node})
+	})
+}
+
+// pathOf is Path, given the way to read the name of a node.
+func pathOf(job uid.Job, nameOf func(node int32) ([]db.NodeNameRow, error)) (*string, error) {
 	var names []string
 	for node := job.Node; node != 0; {
-		rows, err := r.db.NodeName(ctx, db.NodeNameParams{ID: job.Workflow, Node: node})
+		rows, err := nameOf(node)
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("path of flow %s: %w", job, err)

@@ -115,6 +115,30 @@ func (q *Queries) EdgesOfSpans(ctx context.Context, arg EdgesOfSpansParams) ([]E
 	return items, nil
 }
 
+const flowRoutes = `-- name: FlowRoutes :many
+SELECT id FROM routes WHERE starts_with(kind, $1::text)
+`
+
+func (q *Queries) FlowRoutes(ctx context.Context, prefix string) ([]int32, error) {
+	rows, err := q.db.Query(ctx, flowRoutes, prefix)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var id int32
+		if err := rows.Scan(&id); err != nil {
+			return nil, err
+		}
+		items = append(items, id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const flowStarts = `-- name: FlowStarts :many
 SELECT c.node, substr(c.body, 1, 512)::bytea AS head, f.started_at, f.finished_at
   FROM calls c

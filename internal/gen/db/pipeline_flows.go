@@ -26,6 +26,8 @@ const (
 	MarkOverdueSQL       = markOverdue
 	FlowHeadSQL          = flowHead
 	ReadCallsSQL         = readCalls
+	MapMembersSQL        = mapMembers
+	NodeNameSQL          = nodeName
 	FindAddresseesSQL    = findAddressees
 	MailboxSizesSQL      = mailboxSizes
 	PutMessagesSQL       = putMessages

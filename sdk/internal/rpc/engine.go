@@ -37,6 +37,7 @@ type Services struct {
 	Approvals  heddlev1connect.ApprovalServiceClient
 	Cluster    heddlev1connect.ClusterServiceClient
 	Operations heddlev1connect.OperationServiceClient
+	Flows      heddlev1connect.FlowServiceClient
 }
 
 // NewEngine returns the engine at an address. It does not connect.
@@ -52,6 +53,7 @@ func NewEngine(client connect.HTTPClient, addr string, opts ...connect.ClientOpt
 		Limits:     heddlev1connect.NewLimitServiceClient(client, addr, opts...),
 		Approvals:  heddlev1connect.NewApprovalServiceClient(client, addr, opts...),
 		Cluster:    heddlev1connect.NewClusterServiceClient(client, addr, opts...),
+		Flows:      heddlev1connect.NewFlowServiceClient(client, addr, opts...),
 		Operations: heddlev1connect.NewOperationServiceClient(client, addr, opts...),
 	}}
 }

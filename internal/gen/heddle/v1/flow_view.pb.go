@@ -653,11 +653,220 @@ func (x *FlowMessage) GetError() string {
 	return ""
 }
 
+type FlowServiceExportRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only flows that have not ended match, also those in graphs and in other flows. The kind may lack its
+	// "flow:". A unique key selects all flows in the latest run of that key.
+	Filter *JobFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	// 1 to 500. 0: 50.
+	PageSize      int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowServiceExportRequest) Reset() {
+	*x = FlowServiceExportRequest{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowServiceExportRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowServiceExportRequest) ProtoMessage() {}
+
+func (x *FlowServiceExportRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowServiceExportRequest.ProtoReflect.Descriptor instead.
+func (*FlowServiceExportRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *FlowServiceExportRequest) GetFilter() *JobFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *FlowServiceExportRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *FlowServiceExportRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+type FlowServiceExportResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those of the newest run come first. A page may be short or empty and still have a next one.
+	Flows []*OpenFlow `protobuf:"bytes,1,rep,name=flows,proto3" json:"flows,omitempty"`
+	// Empty: this is the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The database's clock before the page was read.
+	Now           *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=now,proto3" json:"now,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowServiceExportResponse) Reset() {
+	*x = FlowServiceExportResponse{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowServiceExportResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowServiceExportResponse) ProtoMessage() {}
+
+func (x *FlowServiceExportResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowServiceExportResponse.ProtoReflect.Descriptor instead.
+func (*FlowServiceExportResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *FlowServiceExportResponse) GetFlows() []*OpenFlow {
+	if x != nil {
+		return x.Flows
+	}
+	return nil
+}
+
+func (x *FlowServiceExportResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *FlowServiceExportResponse) GetNow() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Now
+	}
+	return nil
+}
+
+// OpenFlow is a flow as its next round would find it. As JSON, it is also a line of the files that
+// "heddle export --flows" writes. People keep those as tests, so no field in it may ever be renamed.
+type OpenFlow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of the flow's job.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The unique key of its run, if that has one.
+	Unique string `protobuf:"bytes,2,opt,name=unique,proto3" json:"unique,omitempty"`
+	// Unset: the flow or a batch around it has no name.
+	Path *string `protobuf:"bytes,3,opt,name=path,proto3,oneof" json:"path,omitempty"`
+	// What a worker would be handed, without the number of a lease.
+	Job *Lease `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`
+	// With all calls.
+	State         *FlowState `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenFlow) Reset() {
+	*x = OpenFlow{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenFlow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenFlow) ProtoMessage() {}
+
+func (x *OpenFlow) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenFlow.ProtoReflect.Descriptor instead.
+func (*OpenFlow) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *OpenFlow) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *OpenFlow) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *OpenFlow) GetPath() string {
+	if x != nil && x.Path != nil {
+		return *x.Path
+	}
+	return ""
+}
+
+func (x *OpenFlow) GetJob() *Lease {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+func (x *OpenFlow) GetState() *FlowState {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
 var File_heddle_v1_flow_view_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\n" +
-	"\x19heddle/v1/flow_view.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x14heddle/v1/flow.proto\x1a\x18heddle/v1/workflow.proto\"\xb3\x01\n" +
+	"\x19heddle/v1/flow_view.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x14heddle/v1/flow.proto\x1a\x15heddle/v1/queue.proto\x1a\x16heddle/v1/worker.proto\x1a\x18heddle/v1/workflow.proto\"\xb3\x01\n" +
 	"\x15FlowServiceGetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\tmax_calls\x18\x02 \x01(\x05R\bmaxCalls\x12!\n" +
@@ -730,9 +939,26 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"reply_json\x18\v \x01(\tR\treplyJson\x12\x1d\n" +
 	"\n" +
 	"reply_size\x18\f \x01(\x05R\treplySize\x12\x14\n" +
-	"\x05error\x18\r \x01(\tR\x05error2^\n" +
+	"\x05error\x18\r \x01(\tR\x05error\"\x84\x01\n" +
+	"\x18FlowServiceExportRequest\x12,\n" +
+	"\x06filter\x18\x01 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\x9c\x01\n" +
+	"\x19FlowServiceExportResponse\x12)\n" +
+	"\x05flows\x18\x01 \x03(\v2\x13.heddle.v1.OpenFlowR\x05flows\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12,\n" +
+	"\x03now\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\"\xa4\x01\n" +
+	"\bOpenFlow\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06unique\x18\x02 \x01(\tR\x06unique\x12\x17\n" +
+	"\x04path\x18\x03 \x01(\tH\x00R\x04path\x88\x01\x01\x12\"\n" +
+	"\x03job\x18\x04 \x01(\v2\x10.heddle.v1.LeaseR\x03job\x12*\n" +
+	"\x05state\x18\x05 \x01(\v2\x14.heddle.v1.FlowStateR\x05stateB\a\n" +
+	"\x05_path2\xb8\x01\n" +
 	"\vFlowService\x12O\n" +
-	"\x03Get\x12 .heddle.v1.FlowServiceGetRequest\x1a!.heddle.v1.FlowServiceGetResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"\x03Get\x12 .heddle.v1.FlowServiceGetRequest\x1a!.heddle.v1.FlowServiceGetResponse\"\x03\x90\x02\x01\x12X\n" +
+	"\x06Export\x12#.heddle.v1.FlowServiceExportRequest\x1a$.heddle.v1.FlowServiceExportResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_flow_view_proto_rawDescOnce sync.Once
@@ -746,38 +972,51 @@ func file_heddle_v1_flow_view_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_flow_view_proto_rawDescData
 }
 
-var file_heddle_v1_flow_view_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_heddle_v1_flow_view_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_heddle_v1_flow_view_proto_goTypes = []any{
-	(*FlowServiceGetRequest)(nil),  // 0: heddle.v1.FlowServiceGetRequest
-	(*FlowServiceGetResponse)(nil), // 1: heddle.v1.FlowServiceGetResponse
-	(*FlowCall)(nil),               // 2: heddle.v1.FlowCall
-	(*FlowMessage)(nil),            // 3: heddle.v1.FlowMessage
-	(*Job)(nil),                    // 4: heddle.v1.Job
-	(CallType)(0),                  // 5: heddle.v1.CallType
-	(State)(0),                     // 6: heddle.v1.State
-	(*timestamppb.Timestamp)(nil),  // 7: google.protobuf.Timestamp
-	(*Counts)(nil),                 // 8: heddle.v1.Counts
-	(MessageState)(0),              // 9: heddle.v1.MessageState
+	(*FlowServiceGetRequest)(nil),     // 0: heddle.v1.FlowServiceGetRequest
+	(*FlowServiceGetResponse)(nil),    // 1: heddle.v1.FlowServiceGetResponse
+	(*FlowCall)(nil),                  // 2: heddle.v1.FlowCall
+	(*FlowMessage)(nil),               // 3: heddle.v1.FlowMessage
+	(*FlowServiceExportRequest)(nil),  // 4: heddle.v1.FlowServiceExportRequest
+	(*FlowServiceExportResponse)(nil), // 5: heddle.v1.FlowServiceExportResponse
+	(*OpenFlow)(nil),                  // 6: heddle.v1.OpenFlow
+	(*Job)(nil),                       // 7: heddle.v1.Job
+	(CallType)(0),                     // 8: heddle.v1.CallType
+	(State)(0),                        // 9: heddle.v1.State
+	(*timestamppb.Timestamp)(nil),     // 10: google.protobuf.Timestamp
+	(*Counts)(nil),                    // 11: heddle.v1.Counts
+	(MessageState)(0),                 // 12: heddle.v1.MessageState
+	(*JobFilter)(nil),                 // 13: heddle.v1.JobFilter
+	(*Lease)(nil),                     // 14: heddle.v1.Lease
+	(*FlowState)(nil),                 // 15: heddle.v1.FlowState
 }
 var file_heddle_v1_flow_view_proto_depIdxs = []int32{
-	4,  // 0: heddle.v1.FlowServiceGetResponse.job:type_name -> heddle.v1.Job
+	7,  // 0: heddle.v1.FlowServiceGetResponse.job:type_name -> heddle.v1.Job
 	2,  // 1: heddle.v1.FlowServiceGetResponse.calls:type_name -> heddle.v1.FlowCall
 	3,  // 2: heddle.v1.FlowServiceGetResponse.messages:type_name -> heddle.v1.FlowMessage
-	5,  // 3: heddle.v1.FlowCall.type:type_name -> heddle.v1.CallType
-	6,  // 4: heddle.v1.FlowCall.state:type_name -> heddle.v1.State
-	7,  // 5: heddle.v1.FlowCall.made_at:type_name -> google.protobuf.Timestamp
-	7,  // 6: heddle.v1.FlowCall.due_at:type_name -> google.protobuf.Timestamp
-	7,  // 7: heddle.v1.FlowCall.finished_at:type_name -> google.protobuf.Timestamp
-	8,  // 8: heddle.v1.FlowCall.members:type_name -> heddle.v1.Counts
-	7,  // 9: heddle.v1.FlowMessage.sent_at:type_name -> google.protobuf.Timestamp
-	9,  // 10: heddle.v1.FlowMessage.state:type_name -> heddle.v1.MessageState
-	0,  // 11: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
-	1,  // 12: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
-	12, // [12:13] is the sub-list for method output_type
-	11, // [11:12] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	8,  // 3: heddle.v1.FlowCall.type:type_name -> heddle.v1.CallType
+	9,  // 4: heddle.v1.FlowCall.state:type_name -> heddle.v1.State
+	10, // 5: heddle.v1.FlowCall.made_at:type_name -> google.protobuf.Timestamp
+	10, // 6: heddle.v1.FlowCall.due_at:type_name -> google.protobuf.Timestamp
+	10, // 7: heddle.v1.FlowCall.finished_at:type_name -> google.protobuf.Timestamp
+	11, // 8: heddle.v1.FlowCall.members:type_name -> heddle.v1.Counts
+	10, // 9: heddle.v1.FlowMessage.sent_at:type_name -> google.protobuf.Timestamp
+	12, // 10: heddle.v1.FlowMessage.state:type_name -> heddle.v1.MessageState
+	13, // 11: heddle.v1.FlowServiceExportRequest.filter:type_name -> heddle.v1.JobFilter
+	6,  // 12: heddle.v1.FlowServiceExportResponse.flows:type_name -> heddle.v1.OpenFlow
+	10, // 13: heddle.v1.FlowServiceExportResponse.now:type_name -> google.protobuf.Timestamp
+	14, // 14: heddle.v1.OpenFlow.job:type_name -> heddle.v1.Lease
+	15, // 15: heddle.v1.OpenFlow.state:type_name -> heddle.v1.FlowState
+	0,  // 16: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
+	4,  // 17: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
+	1,  // 18: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
+	5,  // 19: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
+	18, // [18:20] is the sub-list for method output_type
+	16, // [16:18] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_view_proto_init() }
@@ -787,14 +1026,17 @@ func file_heddle_v1_flow_view_proto_init() {
 	}
 	file_heddle_v1_common_proto_init()
 	file_heddle_v1_flow_proto_init()
+	file_heddle_v1_queue_proto_init()
+	file_heddle_v1_worker_proto_init()
 	file_heddle_v1_workflow_proto_init()
+	file_heddle_v1_flow_view_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_flow_view_proto_rawDesc), len(file_heddle_v1_flow_view_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2112,6 +2112,367 @@ export interface Awaited {
   untilUs?: Int64;
 }
 
+export type Ending = "ENDING_UNSPECIFIED" | "ENDING_SUCCEEDED" | "ENDING_FAILED" | "ENDING_FAILED_NO_RETRY" | "ENDING_SNOOZED" | "ENDING_CANCELLED" | "ENDING_RELEASED" | "ENDING_TIMEOUT" | "ENDING_PARKED";
+
+export type ReportStatus = "REPORT_STATUS_UNSPECIFIED" | "REPORT_STATUS_DONE" | "REPORT_STATUS_STALE" | "REPORT_STATUS_RETRY" | "REPORT_STATUS_INVALID";
+
+export interface OpenSessionRequest {
+  /** Name of the worker, 1 to 200 bytes; need not be unique. */
+  worker?: string;
+  version?: string;
+  /** Jobs it takes at once, at least 1. */
+  slots?: number;
+  /**
+   * Random id of the worker process, by which the engine recognizes a process
+   * that opens another session.
+   */
+  process?: string;
+}
+
+export interface OpenSessionResponse {
+  session?: Int64;
+  /** A session whose last answered heartbeat is older is closed. */
+  ttl?: Duration;
+  epoch?: Int64;
+  /** API address of the leader; empty: this one. */
+  leader?: string;
+}
+
+export interface QueueWeight {
+  queue?: string;
+  /** 0 on all: strictly in order. Else at least 1. */
+  weight?: number;
+}
+
+export interface PollRequest {
+  session?: Int64;
+  poll?: Int64;
+  /** Largest number of jobs to return, 1 to 10,000. */
+  maxJobs?: number;
+  queues?: QueueWeight[];
+  /** Kinds this worker has handlers for. */
+  kinds?: string[];
+  /** How long to wait for the first job. 0: 30 s; at most 60 s. */
+  wait?: Duration;
+}
+
+export interface PollResponse {
+  epoch?: Int64;
+  leases?: Lease[];
+  /** For flows that need not call ReadCalls: as in FlowState. */
+  nowUs?: Int64;
+  maxBody?: number;
+  keepsNotes?: boolean;
+}
+
+/** Lease is a granted job. */
+export interface Lease {
+  workflowId?: Bytes;
+  node?: number;
+  lease?: Int64;
+  kind?: string;
+  queue?: string;
+  name?: string;
+  /** The number of this attempt, from 1. */
+  attempt?: number;
+  maxAttempts?: number;
+  args?: Bytes;
+  options?: JobOptions;
+  batch?: number;
+  /** Microseconds since the Unix epoch. */
+  createdUs?: Int64;
+  /** Whether the job is alone in its workflow. */
+  lone?: boolean;
+  priority?: number;
+  /** Time left until the deadline over all attempts. Unset: none. */
+  deadlineIn?: Duration;
+  /** Microseconds since the Unix epoch. */
+  runAtUs?: Int64;
+  /** What the job names that it uses. */
+  uses?: string[];
+  /** The job is a flow. Its timeouts apply to each step, and the engine watches its deadline. */
+  flow?: boolean;
+  /**
+   * The job has never run, so ReadSteps and ReadCalls would find no steps and no calls. A flow may have mail.
+   * If unset, nothing is known.
+   */
+  first?: boolean;
+}
+
+export interface AttemptReport {
+  workflowId?: Bytes;
+  node?: number;
+  lease?: Int64;
+  ending?: Ending;
+  result?: Bytes;
+  error?: string;
+  /** Delay before the next attempt (failed: overrides the policy; snoozed). */
+  after?: Duration;
+  /**
+   * How long the handler ran, and how long ago it ended, by the worker's
+   * monotonic clock.
+   */
+  ranUs?: Int64;
+  endedUsAgo?: Int64;
+  /**
+   * Graph that continues the workflow, committed with the success. Its nodes may wait
+   * for nodes of the workflow, by their path from the root.
+   */
+  then?: Graph;
+  /**
+   * With ENDING_SNOOZED: a resource that turned the job away. If the job uses it, it is
+   * closed to all jobs for as long as `after` says, and this job goes behind the others.
+   */
+  throttled?: string;
+  /** The attempt has read or stored steps. */
+  steps?: boolean;
+  /**
+   * The attempt has tried to finish the job in a transaction of its own. If that has
+   * committed, the job ends with the result from there, whatever this report says.
+   */
+  done?: boolean;
+  /** What the round of a flow stores with its end. Without it, a failure never ends a flow. */
+  round?: Round;
+  /**
+   * Work was under way, and nobody knows how it ended: the handler had not returned when its worker
+   * stopped, or the answer of a flow's step was not stored.
+   */
+  cutOff?: boolean;
+  /** With a failure of a flow that has no round: how many undo functions the function had registered. */
+  undos?: number;
+}
+
+export interface ReportRequest {
+  session?: Int64;
+  reports?: AttemptReport[];
+}
+
+export interface ReportResponse {
+  /** One for each report, in their order. */
+  statuses?: ReportStatus[];
+  epoch?: Int64;
+  /** Why, for reports that are not done. */
+  reasons?: ReportReason[];
+}
+
+export interface ReportReason {
+  /** The place of the report in the request, from 0. */
+  report?: number;
+  text?: string;
+}
+
+export interface HeldLease {
+  workflowId?: Bytes;
+  node?: number;
+  lease?: Int64;
+}
+
+export interface HeartbeatRequest {
+  session?: Int64;
+  /** All polls up to this number are closed on the worker's side. */
+  pollsClosed?: Int64;
+  /** Leases held: running, or with a report not yet acknowledged. */
+  held?: HeldLease[];
+  /** How long to wait for commands. 0: answer at once. */
+  wait?: Duration;
+  /** Number of the newest command batch the worker has carried out. */
+  commandsSeen?: Int64;
+}
+
+export interface HeartbeatResponse {
+  epoch?: Int64;
+  /** Running jobs to cancel. */
+  cancel?: HeldLease[];
+  /** Leases that the engine no longer knows: cancel with ErrLeaseLost. */
+  lost?: HeldLease[];
+  /** Take no more jobs; stop when the running ones have ended. */
+  drain?: boolean;
+  /** The session is gone: open a new one. A heartbeat that waits during CloseSession gets this too. */
+  reopen?: boolean;
+  /** Number of this answer's commands, for commands_seen. */
+  commands?: Int64;
+  ttl?: Duration;
+}
+
+export interface CloseSessionRequest {
+  session?: Int64;
+  pollsClosed?: Int64;
+}
+
+export interface CloseSessionResponse {
+}
+
+export interface ReadStepsRequest {
+  session?: Int64;
+  lease?: HeldLease;
+  /** Continue behind the step of this name. */
+  after?: string;
+}
+
+export interface ReadStepsResponse {
+  /** In the order of their names. */
+  steps?: StoredStep[];
+  /** There are more: ask again, after the last name. */
+  more?: boolean;
+  /**
+   * How often the job has begun anew. It is part of the key under which a handler
+   * finishes the job in its own transaction.
+   */
+  life?: number;
+}
+
+export interface StoredStep {
+  /**
+   * 1 to 200 bytes, unique in the job. U+0015 before the name marks a step that has
+   * failed for good. A retry by hand forgets it, unless a later step has succeeded.
+   */
+  name?: string;
+  result?: Bytes;
+}
+
+export interface StoreStepsRequest {
+  session?: Int64;
+  /** At most 10,000 in one job, with 16 MiB in all. */
+  steps?: StepResult[];
+}
+
+export interface StepResult {
+  lease?: HeldLease;
+  step?: StoredStep;
+  /** How long the step ran. */
+  ranUs?: Int64;
+}
+
+export interface StoreStepsResponse {
+  /** One for each step, in their order. */
+  statuses?: ReportStatus[];
+  /** Why, for steps that are not done. The place in "report" is that of the step. */
+  reasons?: ReportReason[];
+  /**
+   * Steps that another attempt has stored with another result, which counts. It was
+   * given up before it learned that.
+   */
+  earlier?: EarlierStep[];
+}
+
+export interface EarlierStep {
+  /** The place of the step in the request, from 0. */
+  step?: number;
+  result?: Bytes;
+}
+
+export interface ReadCallsRequest {
+  session?: Int64;
+  lease?: HeldLease;
+  /** The place of the first call to return. */
+  from?: number;
+  /** Return only the path of the flow. */
+  path?: boolean;
+  /** The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one. */
+  knowsSince?: boolean;
+}
+
+export interface ReadCallsResponse {
+  state?: FlowState;
+  /** Unset: the flow or a batch around it has no name. */
+  path?: string;
+}
+
+export interface StoreCallsRequest {
+  session?: Int64;
+  rounds?: LeasedRound[];
+}
+
+export interface LeasedRound {
+  lease?: HeldLease;
+  round?: Round;
+}
+
+export interface StoreCallsResponse {
+  /** One for each round, in their order. */
+  rounds?: StoredRound[];
+}
+
+export interface StoredRound {
+  status?: ReportStatus;
+  /** Why, if it is not done. */
+  reason?: string;
+  /**
+   * Nothing was stored, because the flow has had other writes than the round knows of.
+   * The round has to start again.
+   */
+  outdated?: boolean;
+  /** The numbers of the nodes that the calls have got, by their places. */
+  nodes?: Record<string, number>;
+  stopping?: boolean;
+  paused?: boolean;
+}
+
+export interface CancelCallsRequest {
+  session?: Int64;
+  lease?: HeldLease;
+  nodes?: number[];
+}
+
+export interface CancelCallsResponse {
+}
+
+export interface TellRequest {
+  news?: JobNews[];
+}
+
+export interface TellResponse {
+  /** All workflows that somebody follows: send what is new of them soon. */
+  followed?: Bytes[];
+}
+
+/** JobNews is what one attempt has told since the last time. */
+export interface JobNews {
+  lease?: HeldLease;
+  /** The batch that holds the job. */
+  batch?: number;
+  attempt?: number;
+  /** Unset: as before. */
+  progress?: JobProgress;
+  /** The handler has returned: there is no more progress. */
+  ended?: boolean;
+  chunks?: LogChunk[];
+  /** The job may have had attempts before this one. */
+  again?: boolean;
+}
+
+/** JobProgress is how far a handler is: done out of total, which is 0 if unknown. */
+export interface JobProgress {
+  done?: Int64;
+  total?: Int64;
+  note?: string;
+}
+
+/**
+ * LogChunk is lines that an attempt has logged one after the other. An engine keeps the
+ * first 100 and the last 900 lines of an attempt.
+ */
+export interface LogChunk {
+  /** Numbers of the first and the last line, counted from 1 in each attempt. */
+  first?: Int64;
+  last?: Int64;
+  /** A LogLines message. Engines store it as it is. */
+  lines?: Bytes;
+}
+
+export interface LogLines {
+  lines?: StoredLine[];
+}
+
+export interface StoredLine {
+  number?: Int64;
+  /** When, in microseconds since the Unix epoch, by the worker's clock. */
+  atUs?: Int64;
+  /** As in log/slog: -4 debug, 0 info, 4 warning, 8 error. */
+  level?: number;
+  text?: Bytes;
+}
+
 export interface FlowServiceGetRequest {
   /** The id of the flow's job, as in JobService.Get. For a flow that was submitted alone, that of its run is enough. */
   id?: string;
@@ -2214,6 +2575,43 @@ export interface FlowMessage {
   replySize?: number;
   /** Why the flow has rejected it. */
   error?: string;
+}
+
+export interface FlowServiceExportRequest {
+  /**
+   * Only flows that have not ended match, also those in graphs and in other flows. The kind may lack its
+   * "flow:". A unique key selects all flows in the latest run of that key.
+   */
+  filter?: JobFilter;
+  /** 1 to 500. 0: 50. */
+  pageSize?: number;
+  pageToken?: string;
+}
+
+export interface FlowServiceExportResponse {
+  /** Those of the newest run come first. A page may be short or empty and still have a next one. */
+  flows?: OpenFlow[];
+  /** Empty: this is the last page. */
+  nextPageToken?: string;
+  /** The database's clock before the page was read. */
+  now?: Timestamp;
+}
+
+/**
+ * OpenFlow is a flow as its next round would find it. As JSON, it is also a line of the files that
+ * "heddle export --flows" writes. People keep those as tests, so no field in it may ever be renamed.
+ */
+export interface OpenFlow {
+  /** The id of the flow's job. */
+  id?: string;
+  /** The unique key of its run, if that has one. */
+  unique?: string;
+  /** Unset: the flow or a batch around it has no name. */
+  path?: string;
+  /** What a worker would be handed, without the number of a lease. */
+  job?: Lease;
+  /** With all calls. */
+  state?: FlowState;
 }
 
 /**
@@ -2695,367 +3093,6 @@ export interface OperationServiceStopRequest {
 }
 
 export interface OperationServiceStopResponse {
-}
-
-export type Ending = "ENDING_UNSPECIFIED" | "ENDING_SUCCEEDED" | "ENDING_FAILED" | "ENDING_FAILED_NO_RETRY" | "ENDING_SNOOZED" | "ENDING_CANCELLED" | "ENDING_RELEASED" | "ENDING_TIMEOUT" | "ENDING_PARKED";
-
-export type ReportStatus = "REPORT_STATUS_UNSPECIFIED" | "REPORT_STATUS_DONE" | "REPORT_STATUS_STALE" | "REPORT_STATUS_RETRY" | "REPORT_STATUS_INVALID";
-
-export interface OpenSessionRequest {
-  /** Name of the worker, 1 to 200 bytes; need not be unique. */
-  worker?: string;
-  version?: string;
-  /** Jobs it takes at once, at least 1. */
-  slots?: number;
-  /**
-   * Random id of the worker process, by which the engine recognizes a process
-   * that opens another session.
-   */
-  process?: string;
-}
-
-export interface OpenSessionResponse {
-  session?: Int64;
-  /** A session whose last answered heartbeat is older is closed. */
-  ttl?: Duration;
-  epoch?: Int64;
-  /** API address of the leader; empty: this one. */
-  leader?: string;
-}
-
-export interface QueueWeight {
-  queue?: string;
-  /** 0 on all: strictly in order. Else at least 1. */
-  weight?: number;
-}
-
-export interface PollRequest {
-  session?: Int64;
-  poll?: Int64;
-  /** Largest number of jobs to return, 1 to 10,000. */
-  maxJobs?: number;
-  queues?: QueueWeight[];
-  /** Kinds this worker has handlers for. */
-  kinds?: string[];
-  /** How long to wait for the first job. 0: 30 s; at most 60 s. */
-  wait?: Duration;
-}
-
-export interface PollResponse {
-  epoch?: Int64;
-  leases?: Lease[];
-  /** For flows that need not call ReadCalls: as in FlowState. */
-  nowUs?: Int64;
-  maxBody?: number;
-  keepsNotes?: boolean;
-}
-
-/** Lease is a granted job. */
-export interface Lease {
-  workflowId?: Bytes;
-  node?: number;
-  lease?: Int64;
-  kind?: string;
-  queue?: string;
-  name?: string;
-  /** The number of this attempt, from 1. */
-  attempt?: number;
-  maxAttempts?: number;
-  args?: Bytes;
-  options?: JobOptions;
-  batch?: number;
-  /** Microseconds since the Unix epoch. */
-  createdUs?: Int64;
-  /** Whether the job is alone in its workflow. */
-  lone?: boolean;
-  priority?: number;
-  /** Time left until the deadline over all attempts. Unset: none. */
-  deadlineIn?: Duration;
-  /** Microseconds since the Unix epoch. */
-  runAtUs?: Int64;
-  /** What the job names that it uses. */
-  uses?: string[];
-  /** The job is a flow. Its timeouts apply to each step, and the engine watches its deadline. */
-  flow?: boolean;
-  /**
-   * The job has never run, so ReadSteps and ReadCalls would find no steps and no calls. A flow may have mail.
-   * If unset, nothing is known.
-   */
-  first?: boolean;
-}
-
-export interface AttemptReport {
-  workflowId?: Bytes;
-  node?: number;
-  lease?: Int64;
-  ending?: Ending;
-  result?: Bytes;
-  error?: string;
-  /** Delay before the next attempt (failed: overrides the policy; snoozed). */
-  after?: Duration;
-  /**
-   * How long the handler ran, and how long ago it ended, by the worker's
-   * monotonic clock.
-   */
-  ranUs?: Int64;
-  endedUsAgo?: Int64;
-  /**
-   * Graph that continues the workflow, committed with the success. Its nodes may wait
-   * for nodes of the workflow, by their path from the root.
-   */
-  then?: Graph;
-  /**
-   * With ENDING_SNOOZED: a resource that turned the job away. If the job uses it, it is
-   * closed to all jobs for as long as `after` says, and this job goes behind the others.
-   */
-  throttled?: string;
-  /** The attempt has read or stored steps. */
-  steps?: boolean;
-  /**
-   * The attempt has tried to finish the job in a transaction of its own. If that has
-   * committed, the job ends with the result from there, whatever this report says.
-   */
-  done?: boolean;
-  /** What the round of a flow stores with its end. Without it, a failure never ends a flow. */
-  round?: Round;
-  /**
-   * Work was under way, and nobody knows how it ended: the handler had not returned when its worker
-   * stopped, or the answer of a flow's step was not stored.
-   */
-  cutOff?: boolean;
-  /** With a failure of a flow that has no round: how many undo functions the function had registered. */
-  undos?: number;
-}
-
-export interface ReportRequest {
-  session?: Int64;
-  reports?: AttemptReport[];
-}
-
-export interface ReportResponse {
-  /** One for each report, in their order. */
-  statuses?: ReportStatus[];
-  epoch?: Int64;
-  /** Why, for reports that are not done. */
-  reasons?: ReportReason[];
-}
-
-export interface ReportReason {
-  /** The place of the report in the request, from 0. */
-  report?: number;
-  text?: string;
-}
-
-export interface HeldLease {
-  workflowId?: Bytes;
-  node?: number;
-  lease?: Int64;
-}
-
-export interface HeartbeatRequest {
-  session?: Int64;
-  /** All polls up to this number are closed on the worker's side. */
-  pollsClosed?: Int64;
-  /** Leases held: running, or with a report not yet acknowledged. */
-  held?: HeldLease[];
-  /** How long to wait for commands. 0: answer at once. */
-  wait?: Duration;
-  /** Number of the newest command batch the worker has carried out. */
-  commandsSeen?: Int64;
-}
-
-export interface HeartbeatResponse {
-  epoch?: Int64;
-  /** Running jobs to cancel. */
-  cancel?: HeldLease[];
-  /** Leases that the engine no longer knows: cancel with ErrLeaseLost. */
-  lost?: HeldLease[];
-  /** Take no more jobs; stop when the running ones have ended. */
-  drain?: boolean;
-  /** The session is gone: open a new one. A heartbeat that waits during CloseSession gets this too. */
-  reopen?: boolean;
-  /** Number of this answer's commands, for commands_seen. */
-  commands?: Int64;
-  ttl?: Duration;
-}
-
-export interface CloseSessionRequest {
-  session?: Int64;
-  pollsClosed?: Int64;
-}
-
-export interface CloseSessionResponse {
-}
-
-export interface ReadStepsRequest {
-  session?: Int64;
-  lease?: HeldLease;
-  /** Continue behind the step of this name. */
-  after?: string;
-}
-
-export interface ReadStepsResponse {
-  /** In the order of their names. */
-  steps?: StoredStep[];
-  /** There are more: ask again, after the last name. */
-  more?: boolean;
-  /**
-   * How often the job has begun anew. It is part of the key under which a handler
-   * finishes the job in its own transaction.
-   */
-  life?: number;
-}
-
-export interface StoredStep {
-  /**
-   * 1 to 200 bytes, unique in the job. U+0015 before the name marks a step that has
-   * failed for good. A retry by hand forgets it, unless a later step has succeeded.
-   */
-  name?: string;
-  result?: Bytes;
-}
-
-export interface StoreStepsRequest {
-  session?: Int64;
-  /** At most 10,000 in one job, with 16 MiB in all. */
-  steps?: StepResult[];
-}
-
-export interface StepResult {
-  lease?: HeldLease;
-  step?: StoredStep;
-  /** How long the step ran. */
-  ranUs?: Int64;
-}
-
-export interface StoreStepsResponse {
-  /** One for each step, in their order. */
-  statuses?: ReportStatus[];
-  /** Why, for steps that are not done. The place in "report" is that of the step. */
-  reasons?: ReportReason[];
-  /**
-   * Steps that another attempt has stored with another result, which counts. It was
-   * given up before it learned that.
-   */
-  earlier?: EarlierStep[];
-}
-
-export interface EarlierStep {
-  /** The place of the step in the request, from 0. */
-  step?: number;
-  result?: Bytes;
-}
-
-export interface ReadCallsRequest {
-  session?: Int64;
-  lease?: HeldLease;
-  /** The place of the first call to return. */
-  from?: number;
-  /** Return only the path of the flow. */
-  path?: boolean;
-  /** The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one. */
-  knowsSince?: boolean;
-}
-
-export interface ReadCallsResponse {
-  state?: FlowState;
-  /** Unset: the flow or a batch around it has no name. */
-  path?: string;
-}
-
-export interface StoreCallsRequest {
-  session?: Int64;
-  rounds?: LeasedRound[];
-}
-
-export interface LeasedRound {
-  lease?: HeldLease;
-  round?: Round;
-}
-
-export interface StoreCallsResponse {
-  /** One for each round, in their order. */
-  rounds?: StoredRound[];
-}
-
-export interface StoredRound {
-  status?: ReportStatus;
-  /** Why, if it is not done. */
-  reason?: string;
-  /**
-   * Nothing was stored, because the flow has had other writes than the round knows of.
-   * The round has to start again.
-   */
-  outdated?: boolean;
-  /** The numbers of the nodes that the calls have got, by their places. */
-  nodes?: Record<string, number>;
-  stopping?: boolean;
-  paused?: boolean;
-}
-
-export interface CancelCallsRequest {
-  session?: Int64;
-  lease?: HeldLease;
-  nodes?: number[];
-}
-
-export interface CancelCallsResponse {
-}
-
-export interface TellRequest {
-  news?: JobNews[];
-}
-
-export interface TellResponse {
-  /** All workflows that somebody follows: send what is new of them soon. */
-  followed?: Bytes[];
-}
-
-/** JobNews is what one attempt has told since the last time. */
-export interface JobNews {
-  lease?: HeldLease;
-  /** The batch that holds the job. */
-  batch?: number;
-  attempt?: number;
-  /** Unset: as before. */
-  progress?: JobProgress;
-  /** The handler has returned: there is no more progress. */
-  ended?: boolean;
-  chunks?: LogChunk[];
-  /** The job may have had attempts before this one. */
-  again?: boolean;
-}
-
-/** JobProgress is how far a handler is: done out of total, which is 0 if unknown. */
-export interface JobProgress {
-  done?: Int64;
-  total?: Int64;
-  note?: string;
-}
-
-/**
- * LogChunk is lines that an attempt has logged one after the other. An engine keeps the
- * first 100 and the last 900 lines of an attempt.
- */
-export interface LogChunk {
-  /** Numbers of the first and the last line, counted from 1 in each attempt. */
-  first?: Int64;
-  last?: Int64;
-  /** A LogLines message. Engines store it as it is. */
-  lines?: Bytes;
-}
-
-export interface LogLines {
-  lines?: StoredLine[];
-}
-
-export interface StoredLine {
-  number?: Int64;
-  /** When, in microseconds since the Unix epoch, by the worker's clock. */
-  atUs?: Int64;
-  /** As in log/slog: -4 debug, 0 info, 4 warning, 8 error. */
-  level?: number;
-  text?: Bytes;
 }
 
 export interface ProgressServiceGetRequest {
@@ -3656,7 +3693,19 @@ export interface Methods {
   "PeerService/Describe": { request: PeerServiceDescribeRequest; response: PeerServiceDescribeResponse; stream: false };
   "PeerService/Reach": { request: PeerServiceReachRequest; response: PeerServiceReachResponse; stream: false };
   "PeerService/Replace": { request: PeerServiceReplaceRequest; response: PeerServiceReplaceResponse; stream: false };
+  "WorkerService/OpenSession": { request: OpenSessionRequest; response: OpenSessionResponse; stream: false };
+  "WorkerService/Poll": { request: PollRequest; response: PollResponse; stream: false };
+  "WorkerService/Report": { request: ReportRequest; response: ReportResponse; stream: false };
+  "WorkerService/Heartbeat": { request: HeartbeatRequest; response: HeartbeatResponse; stream: false };
+  "WorkerService/CloseSession": { request: CloseSessionRequest; response: CloseSessionResponse; stream: false };
+  "WorkerService/ReadSteps": { request: ReadStepsRequest; response: ReadStepsResponse; stream: false };
+  "WorkerService/StoreSteps": { request: StoreStepsRequest; response: StoreStepsResponse; stream: false };
+  "WorkerService/ReadCalls": { request: ReadCallsRequest; response: ReadCallsResponse; stream: false };
+  "WorkerService/StoreCalls": { request: StoreCallsRequest; response: StoreCallsResponse; stream: false };
+  "WorkerService/CancelCalls": { request: CancelCallsRequest; response: CancelCallsResponse; stream: false };
+  "WorkerService/Tell": { request: TellRequest; response: TellResponse; stream: false };
   "FlowService/Get": { request: FlowServiceGetRequest; response: FlowServiceGetResponse; stream: false };
+  "FlowService/Export": { request: FlowServiceExportRequest; response: FlowServiceExportResponse; stream: false };
   "LimitService/List": { request: LimitServiceListRequest; response: LimitServiceListResponse; stream: false };
   "LimitService/Put": { request: LimitServicePutRequest; response: LimitServicePutResponse; stream: false };
   "LimitService/Delete": { request: LimitServiceDeleteRequest; response: LimitServiceDeleteResponse; stream: false };
@@ -3670,17 +3719,6 @@ export interface Methods {
   "OperationService/Get": { request: OperationServiceGetRequest; response: OperationServiceGetResponse; stream: false };
   "OperationService/List": { request: OperationServiceListRequest; response: OperationServiceListResponse; stream: false };
   "OperationService/Stop": { request: OperationServiceStopRequest; response: OperationServiceStopResponse; stream: false };
-  "WorkerService/OpenSession": { request: OpenSessionRequest; response: OpenSessionResponse; stream: false };
-  "WorkerService/Poll": { request: PollRequest; response: PollResponse; stream: false };
-  "WorkerService/Report": { request: ReportRequest; response: ReportResponse; stream: false };
-  "WorkerService/Heartbeat": { request: HeartbeatRequest; response: HeartbeatResponse; stream: false };
-  "WorkerService/CloseSession": { request: CloseSessionRequest; response: CloseSessionResponse; stream: false };
-  "WorkerService/ReadSteps": { request: ReadStepsRequest; response: ReadStepsResponse; stream: false };
-  "WorkerService/StoreSteps": { request: StoreStepsRequest; response: StoreStepsResponse; stream: false };
-  "WorkerService/ReadCalls": { request: ReadCallsRequest; response: ReadCallsResponse; stream: false };
-  "WorkerService/StoreCalls": { request: StoreCallsRequest; response: StoreCallsResponse; stream: false };
-  "WorkerService/CancelCalls": { request: CancelCallsRequest; response: CancelCallsResponse; stream: false };
-  "WorkerService/Tell": { request: TellRequest; response: TellResponse; stream: false };
   "ProgressService/Get": { request: ProgressServiceGetRequest; response: ProgressServiceGetResponse; stream: false };
   "ProgressService/Logs": { request: ProgressServiceLogsRequest; response: ProgressServiceLogsResponse; stream: false };
   "ProgressService/CreateToken": { request: ProgressServiceCreateTokenRequest; response: ProgressServiceCreateTokenResponse; stream: false };

@@ -35,12 +35,18 @@ const (
 const (
 	// FlowServiceGetProcedure is the fully-qualified name of the FlowService's Get RPC.
 	FlowServiceGetProcedure = "/heddle.v1.FlowService/Get"
+	// FlowServiceExportProcedure is the fully-qualified name of the FlowService's Export RPC.
+	FlowServiceExportProcedure = "/heddle.v1.FlowService/Export"
 )
 
 // FlowServiceClient is a client for the heddle.v1.FlowService service.
 type FlowServiceClient interface {
 	// Get returns a flow with its latest calls and messages.
 	Get(context.Context, *connect.Request[v1.FlowServiceGetRequest]) (*connect.Response[v1.FlowServiceGetResponse], error)
+	// Export returns open flows with all that their next round would read, so that other code can be tried on them.
+	// It refuses callers from whom payloads are hidden. A page has about 2 MiB of calls and messages and 8 MiB of
+	// arguments at most. Its last flow may exceed that, since each flow comes whole.
+	Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error)
 }
 
 // NewFlowServiceClient constructs a client for the heddle.v1.FlowService service. By default, it
@@ -61,12 +67,20 @@ func NewFlowServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		export: connect.NewClient[v1.FlowServiceExportRequest, v1.FlowServiceExportResponse](
+			httpClient,
+			baseURL+FlowServiceExportProcedure,
+			connect.WithSchema(flowServiceMethods.ByName("Export")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // flowServiceClient implements FlowServiceClient.
 type flowServiceClient struct {
-	get *connect.Client[v1.FlowServiceGetRequest, v1.FlowServiceGetResponse]
+	get    *connect.Client[v1.FlowServiceGetRequest, v1.FlowServiceGetResponse]
+	export *connect.Client[v1.FlowServiceExportRequest, v1.FlowServiceExportResponse]
 }
 
 // Get calls heddle.v1.FlowService.Get.
@@ -74,10 +88,19 @@ func (c *flowServiceClient) Get(ctx context.Context, req *connect.Request[v1.Flo
 	return c.get.CallUnary(ctx, req)
 }
 
+// Export calls heddle.v1.FlowService.Export.
+func (c *flowServiceClient) Export(ctx context.Context, req *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error) {
+	return c.export.CallUnary(ctx, req)
+}
+
 // FlowServiceHandler is an implementation of the heddle.v1.FlowService service.
 type FlowServiceHandler interface {
 	// Get returns a flow with its latest calls and messages.
 	Get(context.Context, *connect.Request[v1.FlowServiceGetRequest]) (*connect.Response[v1.FlowServiceGetResponse], error)
+	// Export returns open flows with all that their next round would read, so that other code can be tried on them.
+	// It refuses callers from whom payloads are hidden. A page has about 2 MiB of calls and messages and 8 MiB of
+	// arguments at most. Its last flow may exceed that, since each flow comes whole.
+	Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error)
 }
 
 // NewFlowServiceHandler builds an HTTP handler from the service implementation. It returns the path
@@ -94,10 +117,19 @@ func NewFlowServiceHandler(svc FlowServiceHandler, opts ...connect.HandlerOption
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	flowServiceExportHandler := connect.NewUnaryHandler(
+		FlowServiceExportProcedure,
+		svc.Export,
+		connect.WithSchema(flowServiceMethods.ByName("Export")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/heddle.v1.FlowService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case FlowServiceGetProcedure:
 			flowServiceGetHandler.ServeHTTP(w, r)
+		case FlowServiceExportProcedure:
+			flowServiceExportHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -109,4 +141,8 @@ type UnimplementedFlowServiceHandler struct{}
 
 func (UnimplementedFlowServiceHandler) Get(context.Context, *connect.Request[v1.FlowServiceGetRequest]) (*connect.Response[v1.FlowServiceGetResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.FlowService.Get is not implemented"))
+}
+
+func (UnimplementedFlowServiceHandler) Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.FlowService.Export is not implemented"))
 }

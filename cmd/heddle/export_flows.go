@@ -1,0 +1,56 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+
+	"connectrpc.com/connect"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/openflows"
+)
+
+// errEnough ends an export at its limit.
+var errEnough = errors.New("the limit is reached")
+
+// exportFlows prints the open flows that match search words. A limit of 0 is none.
+func (p *program) exportFlows(ctx context.Context, words []string, limit int) error {
+	e, err := p.open()
+	if err != nil {
+		return err
+	}
+	filter, err := p.filter(ctx, e, words, nil)
+	if err != nil {
+		return err
+	}
+	export := func(req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error) {
+		res, err := e.Flows.Export(ctx, connect.NewRequest(req))
+		if err != nil {
+			return nil, err
+		}
+		return res.Msg, nil
+	}
+	out, count := bufio.NewWriterSize(p.out, 64<<10), 0
+	err = openflows.Each(export, filter, func(open *heddlev1.OpenFlow) error {
+		if count == limit && limit > 0 {
+			return errEnough
+		}
+		line, err := openflows.Line(open)
+		if err != nil {
+			return err
+		}
+		count++
+		_, err = out.Write(line)
+		return err
+	})
+	if errors.Is(err, errEnough) {
+		p.say(fmt.Sprintf("there are more than these %s; raise --limit to get them", number(count)))
+		err = nil
+	}
+	if err == nil && count == 0 {
+		return errors.New(`no open flow matches; "heddle list --by kind" shows which kinds there are`)
+	}
+	return errors.Join(err, out.Flush())
+}
