@@ -34,8 +34,12 @@ func (b backend) Path(context.Context) (*string, error) {
 
 // ReadCalls returns what the flow has stored, and its unread messages.
 func (b backend) ReadCalls(context.Context) (*heddlev1.FlowState, error) {
+	defer b.r.e.lock()()
+	return b.readState(), nil
+}
+
+func (b backend) readState() *heddlev1.FlowState {
 	r := b.r
-	defer r.e.lock()()
 	f, n := r.jobs[b.id].flow, r.sim.Node(b.id)
 	state := &heddlev1.FlowState{
 		NowUs: r.e.now.UnixMicro(), Life: n.Life, Era: f.era, Stopping: n.Stopping || n.Cancelled, Overdue: f.overdue,
@@ -64,7 +68,7 @@ func (b backend) ReadCalls(context.Context) (*heddlev1.FlowState, error) {
 		state.Calls[i] = r.answered(c, n.Life)
 	}
 	f.breakTie(state)
-	return state, nil
+	return state
 }
 
 // breakTie ends a First by the event that has come first, if one that is earlier in its list has come at the

@@ -117,6 +117,7 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 
 // start queues the jobs that wait for nothing.
 func (r *Run) start() {
+	r.e.started = append(r.e.started, r)
 	for _, n := range r.sim.Nodes() {
 		if !n.IsBatch && n.State == dag.Released {
 			r.release(n.ID)

@@ -26,7 +26,8 @@
 //
 // Register a flow with FlowKind.Handle, or [Stub] it. Its sleeps and time limits use the simulated
 // clock. [Post], [PostOrStart] and [Published] stand for the calls of a client. To play a deploy, register
-// another function while the flow is waiting.
+// another function while the flow is waiting. [Engine.Preview] then tells what it would do to the open flows, and
+// [Engine.PreviewFile] does that for flows from a real engine.
 //
 // A flow that panics, or whose code does not fit what it has stored, is stuck. Here that ends the test, unless it
 // has called [Engine.AllowStuck]. A round that leaves stored calls out fails it too: see [Engine.AllowUnreached].
@@ -98,6 +99,7 @@ type Engine struct {
 
 	accepted  map[string]*Run // by the id of the submission
 	submitted []submittedJob
+	started   []*Run // the oldest first
 
 	messages                 map[messageKey]*message
 	unreached                map[string]bool // names of calls that rounds may leave out

@@ -1,0 +1,117 @@
+package heddle
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/openflows"
+	"github.com/heddle-io/heddle/sdk/internal/round"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
+)
+
+// previewLogEvery is how often a preview logs how far it is.
+const previewLogEvery = 2 * time.Second
+
+// PreviewOptions are the settings of [Worker.Preview].
+type PreviewOptions struct {
+	// Progress is called after each flow, with the number of flows so far. If nil, the worker's logger
+	// gets that number every two seconds.
+	Progress func(flows int)
+}
+
+// Preview tells what the functions of this worker would do to the flows that are open right now. Call it before you
+// deploy them, and stop if [PreviewReport.Err] is not nil. The worker need not run.
+//
+// For each open flow that matches the filter, Preview plays the next round over the stored calls, and then the round
+// that a cancel would bring. Flows inside graphs and other flows match by their own kind, which may lack its "flow:".
+// It runs the functions of the flows and their undo functions, but no step, no middleware and no function that fills a
+// batch. It stores nothing. It cannot see what a function will do after the wait that a flow is in.
+//
+// The client needs the role viewer, or operator if the engine hides payloads.
+func (w *Worker) Preview(ctx context.Context, filter JobFilter, opts ...PreviewOptions) (*PreviewReport, error) {
+	const op = "preview"
+	if w.c == nil {
+		return nil, fmt.Errorf("%s: %w", op, invalid(errors.New("client: nil; create one with NewClient")))
+	}
+	match, err := filter.proto()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", op, invalid(err))
+	}
+	w.mu.Lock()
+	handlers := maps.Clone(w.handlers)
+	w.mu.Unlock()
+	progress := logProgress(ctx, cmp.Or(w.cfg.Logger, w.c.cfg.Logger, slog.Default()))
+	for _, o := range opts {
+		if o.Progress != nil {
+			progress = o.Progress
+		}
+	}
+	export := func(req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error) {
+		return w.c.exportFlows(ctx, op, req)
+	}
+	tally := newPreviewTally(filter.Kind)
+	err = openflows.Each(export, match, func(open *heddlev1.OpenFlow) error {
+		findings := w.previewFlow(ctx, handlers[open.GetJob().GetKind()], open)
+		if ctx.Err() != nil {
+			return fmt.Errorf("%s: %w", op, context.Cause(ctx))
+		}
+		progress(tally.add(open, findings))
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return tally.sorted(), nil
+}
+
+// exportFlows returns a page of open flows.
+func (c *Client) exportFlows(ctx context.Context, op string, req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error) {
+	return call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.FlowServiceExportResponse, error) {
+		page, err := message(rpc.API(e).Flows.Export(ctx, connect.NewRequest(req)))
+		if rpc.TooOld(err) {
+			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support previews; upgrade it"))
+		}
+		return page, err
+	})
+}
+
+// logProgress returns the default of PreviewOptions.Progress.
+func logProgress(ctx context.Context, log *slog.Logger) func(flows int) {
+	last := time.Now()
+	return func(flows int) {
+		if time.Since(last) >= previewLogEvery {
+			last = time.Now()
+			log.InfoContext(ctx, "previewing flows", "done", flows)
+		}
+	}
+}
+
+// findingTypes has the type of each finding that a round can have.
+var findingTypes = map[round.FindingKind]FindingType{
+	round.Stuck: FindingStuck, round.StuckIfCancelled: FindingStuckIfCancelled, round.LateCall: FindingLateCall, round.EndsEarly: FindingEndsEarly,
+	round.ReadsZero: FindingReadsZero, round.Unreached: FindingUnreached, round.UnsureIfCancelled: FindingUnsureIfCancelled, round.NotPlayed: FindingNotPlayed,
+}
+
+// previewFlow returns the findings about one flow, without their flows. handler is nil if the worker has none.
+func (w *Worker) previewFlow(ctx context.Context, handler HandlerFunc, open *heddlev1.OpenFlow) []Finding {
+	kind := strings.TrimPrefix(open.GetJob().GetKind(), flow.Prefix)
+	if handler == nil {
+		return []Finding{{Kind: kind, Type: FindingNoFunction, Text: "would not run here: no function is registered for this kind"}}
+	}
+	withHeaders := func(ctx context.Context, args []byte) ([]byte, error) { return handler(w.c.extract(ctx), args) }
+	var findings []Finding
+	for _, found := range round.Preview(ctx, withHeaders, open.GetJob(), open.GetState(), open.Path) {
+		findings = append(findings, Finding{Kind: kind, Type: findingTypes[found.Kind], Text: found.Text, Guess: found.Guess})
+	}
+	return findings
+}
