@@ -181,6 +181,8 @@ func TestDeposedLeaderDeniesNobody(t *testing.T) {
 	if _, err := e.scheduler().Heartbeat(t.Context(), raftsched.Heartbeat{Session: strange}); !errors.Is(err, raftsched.ErrUnknownSession) {
 		t.Errorf("the leader says %v", err)
 	}
+	pgtest.Exec(t, dsn, `INSERT INTO heddle.replicas (name, version, api, addresses, key, features)
+		SELECT 'another', version, '', '{}', '', features FROM heddle.replicas`) // the seat is only for those that may lead
 	for term := int64(0); term == 0; { // 0: the leader has just moved the beat
 		if err := e.pg.Main.QueryRow(t.Context(), `SELECT heddle_take_seat('another', term, beat) FROM seat`).Scan(&term); err != nil {
 			t.Fatal(err)
