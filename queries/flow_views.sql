@@ -142,3 +142,7 @@ SELECT c.node, substr(c.body, 1, 512)::bytea AS head, f.started_at, f.finished_a
 
 -- name: FlowRoutes :many
 SELECT id FROM routes WHERE starts_with(kind, @prefix::text);
+
+-- name: SetPlanCacheMode :exec
+-- Until the end of the transaction.
+SELECT set_config('plan_cache_mode', @mode::text, true);

@@ -103,15 +103,11 @@ func (v *Views) readOpenFlows(ctx context.Context, f *jobFilter, found *foundJob
 	for i, row := range found.rows {
 		ids[i] = uid.Job{Workflow: row.WorkflowID, Node: row.Node}
 	}
-	states, err := flows.ReadMany(ctx, v.moment, ids, exportBytes)
+	states, paths, err := v.readAsRounds(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
 	found.cut(f, len(states))
-	paths, err := flows.Paths(ctx, v.moment, ids[:len(states)])
-	if err != nil {
-		return nil, err
-	}
 	jobs := make([]*heddlev1.Job, len(states))
 	for i := range jobs {
 		if jobs[i], err = v.viewJob(ctx, &found.rows[i], f.now); err != nil {
@@ -133,6 +129,23 @@ func (v *Views) readOpenFlows(ctx context.Context, f *jobFilter, found *foundJob
 		open[i] = &heddlev1.OpenFlow{Id: job.GetId(), Unique: cmp.Or(job.GetUnique(), job.GetWorkflowUnique()), Path: paths[i], Job: lease, State: states[i]}
 	}
 	return open, nil
+}
+
+// readAsRounds returns the states and paths of as many of these flows as fit into a page.
+func (v *Views) readAsRounds(ctx context.Context, ids []uid.Job) ([]*heddlev1.FlowState, []*string, error) {
+	// The views plan every statement anew. These run once for each flow, and planning them takes far longer than running them.
+	if err := v.rdb.SetPlanCacheMode(ctx, "force_generic_plan"); err != nil {
+		return nil, nil, err
+	}
+	states, err := flows.ReadMany(ctx, v.moment, ids, exportBytes)
+	if err != nil {
+		return nil, nil, err
+	}
+	paths, err := flows.Paths(ctx, v.moment, ids[:len(states)])
+	if err != nil {
+		return nil, nil, err
+	}
+	return states, paths, v.rdb.SetPlanCacheMode(ctx, "force_custom_plan")
 }
 
 // leaseFor returns what a worker would be handed for the next round of a flow.

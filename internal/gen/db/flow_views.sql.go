@@ -490,6 +490,16 @@ func (q *Queries) PreviousRun(ctx context.Context, arg PreviousRunParams) ([]uid
 	return items, nil
 }
 
+const setPlanCacheMode = `-- name: SetPlanCacheMode :exec
+SELECT set_config('plan_cache_mode', $1::text, true)
+`
+
+// Until the end of the transaction.
+func (q *Queries) SetPlanCacheMode(ctx context.Context, mode string) error {
+	_, err := q.db.Exec(ctx, setPlanCacheMode, mode)
+	return err
+}
+
 const viewCalls = `-- name: ViewCalls :many
 SELECT c.body, coalesce(c.child, 0)::int4 AS child, left(coalesce(f.error, ''), 2000)::text AS error, coalesce(octet_length(coalesce(p.body, f.result)), 0)::int4 AS size,
        (CASE WHEN octet_length(coalesce(p.body, f.result)) <= $1::int4 THEN coalesce(p.body, f.result) END)::bytea AS result
