@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdktest"
@@ -375,4 +378,45 @@ func TestARunThatAMessageStartsHasItsOwnKeys(t *testing.T) {
 	if l.distinct(t); len(l.keys) != 3 {
 		t.Errorf("keys: %v", l.keys)
 	}
+}
+
+// An append from outside is known by its key.
+func TestAppendedJobsKeepTheirKeys(t *testing.T) {
+	first, id := open(t), enginetest.NewID()
+	play := func(p *place, l *keyLedger) *keyLedger {
+		graph := heddle.NewWorkflow("uploads")
+		graph.Add(keyedJob.Job("submitted"))
+		run := fixedRun{id, graph}.onEngine(p)
+		workflows := heddlev1connect.NewWorkflowServiceClient(http.DefaultClient, p.addr)
+		for _, who := range l.ordered("ann", "bob") {
+			job := &heddlev1.JobSpec{Kind: "keyed", ArgsJson: strconv.Quote(who)}
+			nodes := []*heddlev1.NodeSpec{{Node: &heddlev1.NodeSpec_Job{Job: job}}}
+			if _, err := workflows.Append(p.ctx, connect.NewRequest(&heddlev1.AppendRequest{WorkflowId: id, Key: who, Graph: &heddlev1.Graph{Nodes: nodes}})); err != nil {
+				t.Fatal(err)
+			}
+		}
+		p.work(heddle.WorkerConfig{Logger: p.log.logger()}, func(w *heddle.Worker) { l.register(w) })
+		p.ends(run, heddle.Succeeded)
+		return l
+	}
+	before := play(first, &keyLedger{})
+	before.distinct(t)
+	before.sameAs(t, "in another order", play(openWith(t, func(*engine.Config) {}), &keyLedger{reversed: true}))
+}
+
+func TestASubmittedStampDoesNotChooseTheKeys(t *testing.T) {
+	p, l := open(t), &keyLedger{}
+	var nodes []*heddlev1.NodeSpec
+	for _, who := range []string{"ann", "bob"} {
+		job := &heddlev1.JobSpec{Kind: "keyed", ArgsJson: strconv.Quote(who), Options: &heddlev1.JobOptions{KeyStamp: make([]byte, 16)}}
+		nodes = append(nodes, &heddlev1.NodeSpec{Node: &heddlev1.NodeSpec_Job{Job: job}})
+	}
+	copied := &heddlev1.Submission{Id: enginetest.NewID(), Name: "copied", Work: &heddlev1.Submission_Graph{Graph: &heddlev1.Graph{Nodes: nodes}}}
+	workflows := heddlev1connect.NewWorkflowServiceClient(http.DefaultClient, p.addr)
+	if _, err := workflows.Submit(p.ctx, connect.NewRequest(&heddlev1.SubmitRequest{Submissions: []*heddlev1.Submission{copied}})); err != nil {
+		t.Fatal(err)
+	}
+	p.work(heddle.WorkerConfig{Logger: p.log.logger()}, func(w *heddle.Worker) { l.register(w) })
+	p.ends(p.c.Run(copied.GetId()), heddle.Succeeded)
+	l.distinct(t)
 }
