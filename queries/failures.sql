@@ -19,7 +19,7 @@ SELECT u.ord::int4 AS ord, f.since::timestamptz AS since
 -- name: RetryingErrors :many
 -- Their errors between two positions, the newest job first. since is when the job first failed with
 -- that text, numbers aside, among its last 30 attempts.
-SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS due, a.finished_at, left(COALESCE(a.error, ''), 1000)::text AS error,
+SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS due, (j.stuck_at IS NOT NULL)::bool AS stuck, a.finished_at, left(COALESCE(a.error, ''), 1000)::text AS error,
        COALESCE((SELECT min(e.finished_at)
                    FROM (SELECT i.finished_at, i.error FROM attempts i WHERE j.attempt > 1 AND i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 30) e
                   WHERE translate(left(e.error, 200), '0123456789abcdef', '') = translate(left(a.error, 200), '0123456789abcdef', '')), a.finished_at)::timestamptz AS since

@@ -26,5 +26,6 @@ ALTER TABLE messages ADD COLUMN reply_calls int4;
 
 CREATE INDEX jobs_stuck ON jobs (workflow_id, node) WHERE stuck_at IS NOT NULL;
 CREATE UNIQUE INDEX calls_by_name ON calls (workflow_id, node, name) WHERE name IS NOT NULL;
+CREATE INDEX flows_by_mark ON flows (mark, workflow_id, node) WHERE mark <> 0;
 CREATE INDEX flows_open_marks ON flows (workflow_id, node) WHERE mark_open;
 CREATE INDEX messages_verdicts ON messages (workflow_id, node, taken_by) WHERE taken_by >= 0 AND (rejected OR reply_calls < 0);

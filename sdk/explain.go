@@ -21,7 +21,8 @@ type Reason struct {
 	// its time limit and keeps its place), "deadlock" (the jobs that fill a limit are waiting,
 	// one of them for this job), "runs alone" (the job has lost its worker twice or more), "worker held back"
 	// (a worker is kept free for such a job), "flow" (a flow waits for calls, messages or a time; the reasons
-	// of those calls follow, each after its name) or, of a batch or workflow that waits for [Run.Seal], "open".
+	// of those calls follow, each after its name), "stuck" (the rounds of a flow fail through its code; the ways out follow),
+	// "cancel waits" (for a stuck flow), "mark" (what became of the work of a flow) or, of a batch or workflow that waits for [Run.Seal], "open".
 	Code string
 	// Text is the same in a sentence, with names.
 	Text string

@@ -22,10 +22,15 @@ type JobFailure struct {
 	Error string
 	// NextAt is when the job runs again, or zero if it has failed for good.
 	NextAt time.Time
+	// Mark and MarkReason are those of a flow, as in [JobStatus]. Stuck is true if the flow is stuck.
+	Mark       Mark
+	MarkReason string
+	Stuck      bool
 }
 
 // Failures iterates over the jobs of the run that have failed and those that
-// failed an attempt and will run again. An error ends the iteration.
+// failed an attempt and will run again. It also yields the cancelled flows whose mark is a
+// problem, such as a refund that has failed. An error ends the iteration.
 func (r *Run) Failures(ctx context.Context) iter.Seq2[JobFailure, error] {
 	return func(yield func(JobFailure, error) bool) {
 		c, err := r.client()
@@ -44,30 +49,40 @@ func (r *Run) Failures(ctx context.Context) iter.Seq2[JobFailure, error] {
 				batches[b.GetNode()] = around + b.GetName() + "/"
 			}
 		}
-		req := &heddlev1.JobServiceListRequest{Filter: &heddlev1.JobFilter{
-			WorkflowId: &r.id, States: []heddlev1.State{heddlev1.State_STATE_FAILED, heddlev1.State_STATE_RETRYABLE},
-		}}
-		for {
+		filters := []*heddlev1.JobFilter{{WorkflowId: &r.id, States: []heddlev1.State{heddlev1.State_STATE_FAILED, heddlev1.State_STATE_RETRYABLE}}}
+		if w.GetOpenMarks() > 0 { // an engine of an earlier release counts none, and would refuse the filter
+			filters = append(filters, &heddlev1.JobFilter{WorkflowId: &r.id, States: []heddlev1.State{heddlev1.State_STATE_CANCELLED}, MarkOpen: true})
+		}
+		for req := (&heddlev1.JobServiceListRequest{}); len(filters) > 0; {
+			req.Filter = filters[0]
 			res, err := c.jobs(ctx, "failures", req)
 			if err != nil {
 				yield(JobFailure{}, err)
 				return
 			}
 			for _, j := range res.GetJobs() {
-				f := JobFailure{Node: int(j.GetNode()), Kind: j.GetKind(), Attempt: int(j.GetAttempt()), Error: j.GetError()}
-				if around, ok := batches[j.GetBatch()]; ok && j.GetName() != "" {
-					f.Path = around + j.GetName()
-				}
-				if j.GetState() == heddlev1.State_STATE_RETRYABLE {
-					f.NextAt = timeOf(j.GetRunAt())
-				}
-				if !yield(f, nil) {
+				if !yield(failureOf(j, batches), nil) {
 					return
 				}
 			}
 			if req.PageToken = res.GetNextPageToken(); req.PageToken == "" {
-				return
+				filters = filters[1:]
 			}
 		}
 	}
+}
+
+// failureOf maps a job. batches has the paths of the batches that have one.
+func failureOf(j *heddlev1.Job, batches map[int32]string) JobFailure {
+	f := JobFailure{
+		Node: int(j.GetNode()), Kind: j.GetKind(), Attempt: int(j.GetAttempt()), Error: j.GetError(),
+		Mark: markOfStatus(j), MarkReason: j.GetMarkReason(), Stuck: j.GetStuck() != nil,
+	}
+	if around, ok := batches[j.GetBatch()]; ok && j.GetName() != "" {
+		f.Path = around + j.GetName()
+	}
+	if j.GetState() == heddlev1.State_STATE_RETRYABLE {
+		f.NextAt = timeOf(j.GetRunAt())
+	}
+	return f
 }

@@ -48,7 +48,10 @@ type JobFilter struct {
 	From, To time.Time
 	// EndedFrom and EndedTo bound the time at which the job ended. Jobs that have not ended do not match.
 	EndedFrom, EndedTo time.Time
-	// All lets [Client.RetryJobs] and [Client.CancelJobs] take a filter in which no other field is
+	// Mark selects the flows with this mark, MarkOpen those whose mark is a problem, and Stuck those that are stuck.
+	Mark            Mark
+	MarkOpen, Stuck bool
+	// All lets [Client.RetryJobs], [Client.CancelJobs] and [Client.DismissMarks] take a filter in which no other field is
 	// set, and which therefore selects every job.
 	All bool
 }
@@ -71,13 +74,20 @@ type JobStatus struct {
 	// Args are the encoded arguments. They are nil if the job has none, if the engine hides payloads from the
 	// caller, or if it is of a release that lists no arguments.
 	Args json.RawMessage
-	// Attempt is the number of attempts that have counted so far.
+	// Attempt is the number of attempts that have counted so far. MaxAttempts does not limit the rounds of a flow.
 	Attempt, MaxAttempts int
 	// Error is that of the last attempt, if the job is retryable or has ended without succeeding. That of a job
 	// that is held back may say why.
 	Error string
 	// RunAt is when the job is due, or its next attempt. StartedAt and FinishedAt are zero until then.
 	CreatedAt, RunAt, StartedAt, FinishedAt time.Time
+	// Mark says what became of the work of a flow that has ended without success, and MarkReason says why.
+	// MarkOpen is true while the mark is a problem that nobody has dismissed.
+	Mark       Mark
+	MarkReason string
+	MarkOpen   bool
+	// Stuck is nil unless the job is a flow that is stuck.
+	Stuck *Stuck
 }
 
 // jobsPage is how many jobs are asked for at once. The engine sends fewer if their arguments are large.
@@ -123,6 +133,7 @@ func jobStatusOf(j *heddlev1.Job) *JobStatus {
 		Key: j.GetKey(), Tenant: j.GetTenant(), Tags: j.GetOptions().GetTags(), Uses: j.GetUses(), Unique: j.GetUnique(),
 		Attempt: int(j.GetAttempt()), MaxAttempts: int(j.GetMaxAttempts()), Error: j.GetError(),
 		CreatedAt: timeOf(j.GetCreatedAt()), RunAt: timeOf(j.GetRunAt()), StartedAt: timeOf(j.GetStartedAt()), FinishedAt: timeOf(j.GetFinishedAt()),
+		Mark: markOfStatus(j), MarkReason: j.GetMarkReason(), MarkOpen: j.GetMarkOpen(), Stuck: stuckOf(j.GetStuck()),
 	}
 	if len(j.GetArgs()) > 0 {
 		s.Args = j.GetArgs()
@@ -152,8 +163,10 @@ func (f *JobFilter) proto() (*heddlev1.JobFilter, error) {
 		Kind: text("Kind", f.Kind), Queue: text("Queue", f.Queue), Name: text("Name", f.Name), Key: text("Key", f.Key), Tenant: text("Tenant", f.Tenant),
 		Tag: text("Tag", f.Tag), Uses: text("Uses", f.Uses), Unique: text("Unique", f.Unique), Id: text("ID", f.ID), WorkflowId: text("WorkflowID", f.WorkflowID),
 		Error: text("Error", f.Error), ErrorGroup: text("ErrorLike", f.ErrorLike), Args: text("Args", f.Args),
-		From: moment(f.From), To: moment(f.To), EndedFrom: moment(f.EndedFrom), EndedTo: moment(f.EndedTo),
+		From: moment(f.From), To: moment(f.To), EndedFrom: moment(f.EndedFrom), EndedTo: moment(f.EndedTo), MarkOpen: f.MarkOpen, Stuck: f.Stuck,
 	}
+	mark, err := markToFind(f.Mark)
+	m.Mark, errs = mark, append(errs, err)
 	for _, s := range f.States {
 		state := heddlev1.State(heddlev1.State_value["STATE_"+strings.ToUpper(string(s))])
 		if s == "" || stateOf(state) != s {

@@ -72,6 +72,13 @@ type Status struct {
 	Jobs, Members Counts
 	// Batches, depth first, at most 1,000.
 	Batches []BatchStatus
+	// Mark, MarkReason, MarkOpen and Stuck are those of a flow that was submitted on its own, as in [JobStatus].
+	Mark       Mark
+	MarkReason string
+	MarkOpen   bool
+	Stuck      *Stuck
+	// StuckFlows and OpenMarks count all flows of the run that are stuck, and all whose mark is a problem, up to 1,000 each.
+	StuckFlows, OpenMarks int
 }
 
 // Outcome is zero until the workflow has ended.
@@ -128,6 +135,8 @@ func statusOf(w *heddlev1.Workflow) *Status {
 		ID: w.GetId(), Name: w.GetName(), State: stateOf(w.GetState()), Paused: w.GetPaused(),
 		CreatedAt: timeOf(w.GetCreatedAt()), FinishedAt: timeOf(w.GetFinishedAt()),
 		Nodes: int(w.GetNodes()), Jobs: countsOf(w.GetJobs()), Members: countsOf(w.GetMembers()),
+		Mark: markOfStatus(w), MarkReason: w.GetMarkReason(), MarkOpen: w.GetMarkOpen(), Stuck: stuckOf(w.GetStuck()),
+		StuckFlows: int(w.GetStuckFlows()), OpenMarks: int(w.GetOpenMarks()),
 	}
 	for _, b := range w.GetBatches() {
 		s.Batches = append(s.Batches, BatchStatus{
@@ -323,6 +332,9 @@ func (r *Run) each(ctx context.Context, op string, s rpc.Safety, paths []string,
 // Jobs that are waiting end as cancelled; running jobs are told through their
 // context. Nodes marked Cleanup still run when their edges fire. Nodes that
 // have already ended stay as they are, and that is not an error.
+//
+// A flow ends only after it has undone its work. If it is stuck, the cancel may have to wait until its code is
+// corrected; [Run.Get] and [Run.Explain] then say so.
 func (r *Run) Cancel(ctx context.Context, paths ...string) error {
 	return r.cancel(ctx, false, paths)
 }
@@ -378,8 +390,14 @@ func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
 // Dismiss marks a failed or cancelled job as succeeded. The result is encoded
 // as JSON and becomes the job's result; nil or None means no result. The note,
 // at most 8 KiB, is kept. Dismiss returns ErrRefused if the job did not fail
-// and was not cancelled. As an exception, it replaces the result of a child that has
-// succeeded, if its flow has not ended and has made no call that depends on that result.
+// and was not cancelled. For a flow, it also dismisses the mark.
+//
+// Dismiss also helps a flow that is stuck:
+//   - It replaces the result of a child, a step or a job of a Map that has succeeded, if the flow has not ended and has
+//     made no call that depends on that result. The path ends with the name of the call, as in "invoice", or with the
+//     number of the job from 1, as in "resize/3".
+//   - With the path of the flow itself and no result, it lets a flow that is stuck on its undo functions go on
+//     with those that it has. The flow then ends with [MarkUndoSkipped].
 func (r *Run) Dismiss(ctx context.Context, path string, result any, note string) error {
 	var body []byte
 	if result != nil {

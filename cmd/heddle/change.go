@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,10 @@ type change struct {
 	direct func(ctx context.Context, s sight) (proto.Message, string, error)
 	// onlyJobs is set if direct cannot change a batch or a workflow. Their ids then stand for their jobs.
 	onlyJobs bool
+	// instead may do all of the work for arguments that plan does not understand. It reports whether it has.
+	instead func(ctx context.Context, args []string) (bool, error)
+	// name is that of the command, and noun is what it changes. If empty, they are the verb and "job".
+	name, noun string
 	// review may change the plan before anybody is asked.
 	review func(ctx context.Context, pl *plan) error
 	// after is called when everything has been changed.
@@ -58,7 +63,8 @@ type plan struct {
 
 // command adds the flags and the help that all changes have.
 func (c *change) command(cmd *cobra.Command) *cobra.Command {
-	cmd.Use, cmd.ValidArgsFunction = c.verb+" ID|WORDS", c.p.completeWords()
+	c.name = cmp.Or(c.name, c.verb)
+	cmd.Use, cmd.ValidArgsFunction = c.name+" ID|WORDS", c.p.completeWords()
 	cmd.Long += "\n\nWith search words, it counts the jobs and asks first. \"-\" reads ids from standard input, one per line.\n" + wordsHelp
 	stateFlag(cmd, &c.states)
 	flags := cmd.Flags()
@@ -75,6 +81,11 @@ func (c *change) command(cmd *cobra.Command) *cobra.Command {
 }
 
 func (c *change) run(ctx context.Context, args []string) error {
+	if c.instead != nil {
+		if done, err := c.instead(ctx, args); done || err != nil {
+			return err
+		}
+	}
 	pl, err := c.plan(ctx, args)
 	if err == nil && c.review != nil {
 		err = c.review(ctx, pl)
@@ -129,7 +140,7 @@ func (c *change) plan(ctx context.Context, args []string) (*plan, error) {
 	case c.all && len(args) > 0:
 		return nil, usage("give --all or %q, not both", args[0])
 	case !c.all && len(args) == 0:
-		return nil, usage("heddle %s needs an id or search words such as kind:smtp; to %[1]s every job, add --all", c.verb)
+		return nil, usage("heddle %s needs an id or search words such as kind:smtp; to %s every %s, add --all", c.name, c.verb, cmp.Or(c.noun, "job"))
 	case len(args) == 1 && args[0] == "-":
 		text, err := c.p.read("-")
 		if err != nil {
@@ -202,6 +213,7 @@ func (c *change) count(ctx context.Context, pl *plan) (*heddlev1.OperationServic
 		}
 		sum.Jobs, sum.Workflows, sum.More = sum.GetJobs()+res.Msg.GetJobs(), sum.GetWorkflows()+res.Msg.GetWorkflows(), sum.GetMore() || res.Msg.GetMore()
 		sum.Spared += res.Msg.GetSpared()
+		sum.OpenMarks += res.Msg.GetOpenMarks()
 	}
 	if len(pl.selections) > 1 && c.action != heddlev1.Action_ACTION_DELETE {
 		sum.Workflows = 0 // one workflow may have been counted for each of its batches
@@ -210,7 +222,7 @@ func (c *change) count(ctx context.Context, pl *plan) (*heddlev1.OperationServic
 }
 
 func (c *change) amount(n *heddlev1.OperationServiceCountResponse) string {
-	text := howMany(n.GetJobs(), "job")
+	text := howMany(n.GetJobs(), cmp.Or(c.noun, "job"))
 	if n.GetMore() {
 		text = "at least " + text
 	}
@@ -312,14 +324,14 @@ func (c *change) report(all []*heddlev1.Operation) error {
 	if changed == 0 && passed > 0 && c.action == heddlev1.Action_ACTION_RETRY {
 		faults = append(faults, errors.New("nothing was retried; if the jobs are in a workflow or batch that was cancelled, retry that by its id"))
 	}
-	text := c.past + " " + howMany(changed, "job")
+	text := c.past + " " + howMany(changed, cmp.Or(c.noun, "job"))
 	if passed > 0 {
 		text += "; it did not apply to " + when.Number(passed)
 		if c.action == heddlev1.Action_ACTION_CANCEL && !c.force {
 			text += " (jobs that clean up or undo need --force)"
 		}
 	} else if changed == 0 && len(faults) == 0 {
-		text = fmt.Sprintf("no job matches that can be %s; nothing was changed", c.past)
+		text = fmt.Sprintf("no %s matches that can be %s; nothing was changed", cmp.Or(c.noun, "job"), c.past)
 		defer c.p.takenForKind(c.words)
 	}
 	if c.p.quiet {

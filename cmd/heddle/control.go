@@ -28,48 +28,40 @@ func answered[T any](res *connect.Response[T], err error) func(text string) (pro
 // job returns the job that a sight shows. That of a job that was submitted alone has the number 1.
 func (s sight) job() node { return node{s.node.workflow, max(s.node.number, 1)} }
 
+var notEnded = []heddlev1.State{
+	heddlev1.State_STATE_BLOCKED, heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_AVAILABLE, heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_RETRYABLE,
+}
+
 func (p *program) cancel() *cobra.Command {
-	c := &change{p: p, action: heddlev1.Action_ACTION_CANCEL, verb: "cancel", past: "cancelled", applies: []heddlev1.State{
-		heddlev1.State_STATE_BLOCKED, heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_AVAILABLE, heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_RETRYABLE,
-	}}
+	c := &change{p: p, action: heddlev1.Action_ACTION_CANCEL, verb: "cancel", past: "cancelled", applies: notEnded}
 	c.direct = func(ctx context.Context, s sight) (proto.Message, string, error) {
 		if s.ended {
 			return nil, "", fmt.Errorf("it has already ended: %s; nothing was changed", stateOf(s.state))
 		}
-		text := "cancelled"
-		if s.counts.GetRunning() > 0 || s.counts == nil && s.state == heddlev1.State_STATE_RUNNING {
-			text += "; what is running is asked to stop, and may still succeed"
-		}
-		return answered(c.e.Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{
+		res, err := c.e.Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{
 			WorkflowId: s.node.workflow, Node: max(s.node.number, 0), Force: c.force, Note: c.note,
-		})))(text)
+		}))
+		if err != nil {
+			return nil, "", err
+		}
+		return res.Msg, p.cancelText(ctx, c.e, s, res.Msg), nil
+	}
+	c.after = func(ctx context.Context, pl *plan) error {
+		if pl.many && !c.force {
+			p.sayStopping(ctx, c.e, pl)
+		}
+		return nil
 	}
 	cmd := c.command(&cobra.Command{
 		Short: "stop jobs that have not ended",
-		Long:  `Cancels a workflow, a batch or jobs. Running jobs are asked to stop. "heddle retry" runs cancelled jobs after all.`,
+		Long: `Cancels a workflow, a batch or jobs. Running jobs are asked to stop. "heddle retry" runs cancelled jobs after all.
+A flow ends only after it has undone its work. If it is stuck, the cancel may have to wait, and says so.`,
 		Example: `heddle cancel 01a28975-0b31 --note 'wrong list'
 heddle cancel queue:bulk --state available --dry-run`,
 		SuggestFor: []string{"stop", "kill", "abort", "terminate"},
 	})
 	cmd.Flags().BoolVar(&c.force, "force", false, "also cancel the jobs that clean up or undo; flows end without undoing their work")
 	return cmd
-}
-
-func (p *program) dismiss() *cobra.Command {
-	c := &change{p: p, action: heddlev1.Action_ACTION_DISMISS, verb: "dismiss", past: "dismissed", applies: endedBadly, usual: endedBadly[:1], onlyJobs: true}
-	c.direct = func(ctx context.Context, s sight) (proto.Message, string, error) {
-		return answered(c.e.Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{
-			WorkflowId: s.node.workflow, Node: s.job().number, Note: c.note,
-		})))("dismissed; it now counts as succeeded")
-	}
-	return c.command(&cobra.Command{
-		Short: "count failed jobs as succeeded",
-		Long: `Counts failed jobs as succeeded without running them, so that what waits for them continues. The id of a batch or
-workflow selects its failed jobs. To include cancelled jobs, add --state failed,cancelled.`,
-		Example: `heddle dismiss 01a28975-77c2/letter --note 'sent by hand'
-heddle dismiss kind:smtp 'error:no such user'`,
-		SuggestFor: []string{"skip", "ignore", "resolve"},
-	})
 }
 
 func (p *program) trigger() *cobra.Command {
@@ -114,7 +106,12 @@ func (p *program) delete() *cobra.Command {
 				pl.warnings = append(pl.warnings, fmt.Sprintf("without %s, nothing holds its unique key %q, so the same work can run again", cmp.Or(w.GetName(), id), w.GetUnique()))
 			}
 		}
-		return nil
+		n, err := c.count(ctx, pl)
+		if marks := n.GetOpenMarks(); marks > 0 {
+			pl.warnings = append(pl.warnings, fmt.Sprintf("this removes %s whose mark nobody has dismissed, and which may have left work behind; to see such flows: %s",
+				howMany(marks, "flow"), p.command("list", "problem:mark")))
+		}
+		return err
 	}
 	c.direct = func(ctx context.Context, s sight) (proto.Message, string, error) {
 		return answered(c.e.Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: s.node.workflow})))("deleted")

@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/internal/cli/dial"
 	"github.com/heddle-io/heddle/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -38,6 +39,8 @@ type sight struct {
 	answer proto.Message    // what "heddle show -o json" prints
 
 	workflow *heddlev1.Workflow // nil for a batch or a job in it
+	standing standing           // the workflow or job; nil for a batch
+	flow     bool
 }
 
 // following says how to follow work.
@@ -182,6 +185,7 @@ func look(ctx context.Context, e *dial.Engine, n node, wait time.Duration) (sigh
 		return sight{
 			node: n, name: j.GetName(), state: j.GetState(), ended: hasEnded(j.GetState()), answer: job,
 			took: between(cmp.Or(j.GetStartedAt(), j.GetCreatedAt()), j.GetFinishedAt()), result: j.GetResultJson(), error: j.GetError(),
+			standing: j, flow: strings.HasPrefix(j.GetKind(), flow.Prefix),
 		}, nil
 	}
 	b := batch.GetBatch().GetBatch()
@@ -206,7 +210,7 @@ func lookAtWorkflow(ctx context.Context, e *dial.Engine, id string, wait time.Du
 	}
 	w := res.Msg.GetWorkflow()
 	s := sight{
-		node: node{id, -1}, name: w.GetName(), state: w.GetState(), answer: res.Msg, workflow: w,
+		node: node{id, -1}, name: w.GetName(), state: w.GetState(), answer: res.Msg, workflow: w, standing: w, flow: w.GetFlow(),
 		ended: end.Msg.GetEnded() && hasEnded(w.GetState()), // somebody may have retried it between the two calls
 		took:  between(w.GetCreatedAt(), w.GetFinishedAt()), result: end.Msg.GetResultJson(), error: end.Msg.GetError(),
 	}
@@ -273,6 +277,12 @@ func (p *program) endText(s sight) string {
 		text += " failed after " + when.Span(s.took)
 	default:
 		text += " was " + stateOf(s.state)
+	}
+	if s.standing != nil && s.standing.GetMark() != 0 {
+		text += " (" + flow.MarkText(s.standing.GetMark()) + ")"
+	}
+	if inside := troublesInside(s.workflow); inside != "" {
+		text += ", with " + inside
 	}
 	if s.counts != nil {
 		return text + "; jobs " + counts(s.counts)

@@ -89,7 +89,7 @@ func (p *program) listJobs(ctx context.Context, e *dial.Engine, f *heddlev1.JobF
 		id: (*heddlev1.Job).GetId, none: "no job matches",
 		columns: []output.Column{{Title: "id"}, {Title: "kind", Cut: true}, {Title: "name", Cut: true}, {Title: "state"}, {Title: "ended"}, {Title: "error", Cut: true}, {Title: "arguments", Cut: true}},
 		row: func(j *heddlev1.Job) []string {
-			return []string{short(j.GetId()), j.GetKind(), j.GetName(), stateOf(j.GetState()), p.ago(j.GetFinishedAt()), j.GetError(), jobAbout(j)}
+			return []string{short(j.GetId()), j.GetKind(), j.GetName(), stateText(j), p.ago(j.GetFinishedAt()), cmp.Or(j.GetStuck().GetError(), j.GetError()), jobAbout(j)}
 		},
 		fields: "id,workflow,name,kind,queue,state,attempts,created,ended,error,unique,key,tenant,uses,tags", more: args.names,
 		record: func(j *heddlev1.Job) []string {
@@ -134,9 +134,12 @@ func (p *program) workflowListing(all []*heddlev1.Workflow) listing[*heddlev1.Wo
 		id: (*heddlev1.Workflow).GetId, none: "no workflow matches",
 		columns: []output.Column{{Title: "id"}, {Title: "workflow", Cut: true}, {Title: "state"}, {Title: "created"}, {Title: "jobs", Spare: true}},
 		row: func(w *heddlev1.Workflow) []string {
-			state := stateOf(w.GetState())
+			state := stateText(w)
 			if w.GetPaused() && !hasEnded(w.GetState()) {
 				state = "paused"
+			}
+			if inside := troublesInside(w); inside != "" {
+				state += ", " + inside
 			}
 			return []string{short(w.GetId()), w.GetName(), state, p.ago(w.GetCreatedAt()), counts(w.GetJobs())}
 		},

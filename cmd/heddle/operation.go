@@ -37,6 +37,7 @@ func aboutOperation(op *heddlev1.Operation) (verb, state string) {
 	if op.GetAction() == heddlev1.Action_ACTION_RUN_NOW {
 		verb = "trigger"
 	}
+	verb = strings.ReplaceAll(verb, "_", "-")
 	if op.GetFinishedAt() == nil {
 		state = "running"
 	} else if op.GetStopRequested() {

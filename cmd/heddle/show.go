@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -76,6 +77,7 @@ func (p *program) showWorkflow(cmd *cobra.Command, e *dial.Engine, id string) er
 		{"workflow", w.GetId()},
 		{"name", w.GetName()},
 		{"state", stateOf(w.GetState())},
+		{"problems", troublesInside(w)},
 		{"cancelled by", byWhom(w.GetCancelledBy(), w.GetCancelNote())},
 		{"paused", yes(w.GetPaused())},
 		{"open", yes(w.GetOpen())},
@@ -92,8 +94,9 @@ func (p *program) showWorkflow(cmd *cobra.Command, e *dial.Engine, id string) er
 	if err := cmp.Or(p.batches(w.GetBatches()), p.holds(ahead)); err != nil {
 		return err
 	}
-	if w.GetJobs().GetFailed() == 0 {
-		return nil
+	flows, err := troubledFlows(cmd.Context(), e, w)
+	if err != nil || w.GetJobs().GetFailed() == 0 {
+		return cmp.Or(err, p.jobs(flows))
 	}
 	const most = 10
 	failed, err := e.Jobs.List(cmd.Context(), connect.NewRequest(&heddlev1.JobServiceListRequest{
@@ -105,7 +108,8 @@ func (p *program) showWorkflow(cmd *cobra.Command, e *dial.Engine, id string) er
 	if w.GetJobs().GetFailed() > most {
 		defer fmt.Fprintf(p.err, "and more failed jobs; these are %d of %d\n", most, w.GetJobs().GetFailed())
 	}
-	return p.jobs(failed.Msg.GetJobs())
+	flows = slices.DeleteFunc(flows, func(j *heddlev1.Job) bool { return j.GetState() == heddlev1.State_STATE_FAILED })
+	return p.jobs(append(flows, failed.Msg.GetJobs()...))
 }
 
 func (p *program) showJob(ctx context.Context, e *dial.Engine, id string) error {
@@ -134,10 +138,12 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string) error 
 		queue += ", tenant " + j.GetTenant()
 	}
 	attempts := ""
-	if j.GetAttempt() > 0 {
+	if j.GetAttempt() > 0 && f != nil { // a flow has no limit
+		attempts = decimal(j.GetAttempt())
+	} else if j.GetAttempt() > 0 {
 		attempts = fmt.Sprintf("%d of %d", j.GetAttempt(), j.GetMaxAttempts())
 	}
-	state := stateOf(j.GetState())
+	state := stateText(j)
 	if j.GetDismissed() {
 		state += ", dismissed"
 	}
@@ -149,6 +155,11 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string) error 
 		{"uses", strings.Join(j.GetUses(), ", ")},
 		{"unique", j.GetUnique()},
 		{"state", state},
+		{"mark", p.markText(j)},
+		{"stuck since", p.time(j.GetStuck().GetSince())},
+		{"stuck on", j.GetStuck().GetError()},
+		{"stopping", cmp.Or(j.GetStuck().GetCancelWaits(), yes(f.GetStopping()))},
+		{"ways out", j.GetStuck().GetWaysOut()},
 		{"cancelled by", cancelOf(j)},
 		{"why", f.GetWaiting()},
 		{"attempts", attempts},
@@ -251,7 +262,7 @@ func (p *program) batches(all []*heddlev1.Batch) error {
 func (p *program) jobs(all []*heddlev1.Job) error {
 	g := output.Grid{Columns: []output.Column{{Title: "job"}, {Title: "name", Cut: true}, {Title: "kind", Cut: true}, {Title: "state"}, {Title: "error", Cut: true}}}
 	for _, j := range all {
-		g.Rows = append(g.Rows, []string{p.short(j.GetId()), j.GetName(), j.GetKind(), stateOf(j.GetState()), j.GetError()})
+		g.Rows = append(g.Rows, []string{p.short(j.GetId()), j.GetName(), j.GetKind(), stateText(j), cmp.Or(j.GetStuck().GetError(), j.GetError())})
 	}
 	return p.below(g)
 }

@@ -46,7 +46,7 @@ func (p *program) callsAndMessages(f *heddlev1.FlowServiceGetResponse) error {
 	calls := output.Grid{Columns: []output.Column{{Title: "call", Cut: true}, {Title: "type"}, {Title: "state"}, {Title: "started"}, {Title: "took"}, {Title: "answer", Cut: true}}}
 	for _, c := range f.GetCalls() {
 		took := ""
-		if c.GetFinishedAt() != nil {
+		if c.GetFinishedAt() != nil && c.GetType() != heddlev1.CallType_CALL_TYPE_SINCE {
 			took = when.Span(max(0, c.GetFinishedAt().AsTime().Sub(c.GetMadeAt().AsTime())))
 		}
 		calls.Rows = append(calls.Rows, []string{c.GetName(), callType(c), callState(c), when.Show(c.GetMadeAt().AsTime(), p.now), took, p.answer(c)})
@@ -94,8 +94,19 @@ func callState(c *heddlev1.FlowCall) string {
 	case c.GetState() == heddlev1.State_STATE_SCHEDULED && c.GetNode() == 0:
 		state = "sleeping"
 	}
-	if c.GetUnreached() {
-		state += ", not reached"
+	if c.GetType() == heddlev1.CallType_CALL_TYPE_SINCE {
+		state = "passed"
+	}
+	for _, note := range []struct {
+		holds bool
+		text  string
+	}{
+		{c.GetStuck(), "stuck"}, {c.GetMark() != 0, flow.MarkText(c.GetMark())}, {c.GetMayHaveRun(), "may have run"},
+		{c.GetLate(), "late"}, {c.GetUnreached(), "not reached"},
+	} {
+		if note.holds {
+			state += ", " + note.text
+		}
 	}
 	return state
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,13 +12,15 @@ import (
 
 	"github.com/heddle-io/heddle/internal/cli/dial"
 	"github.com/heddle-io/heddle/internal/cli/search"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // wordsHelp is part of the help of each command that takes search words.
 const wordsHelp = `Search words are those of the admin page: kind: queue: name: tag: unique: uses: key: tenant: id: workflow: batch:,
 args: with a text in the arguments, error: with words of the error, like: with the error of a group, and created: or
-ended: with 2h, ..2h or 3d..2d. A job must match all of them.`
+ended: with 2h, ..2h or 3d..2d. For flows, undo: with failed, skipped, unsure or done finds a mark, problem:mark
+finds the marks that nobody has dismissed, and problem:stuck the flows that are stuck. A job must match all of them.`
 
 var stateNames = []string{"blocked", "scheduled", "available", "running", "retryable", "succeeded", "failed", "cancelled", "skipped"}
 
@@ -109,6 +112,10 @@ func (p *program) completeWords() cobra.CompletionFunc {
 			found, _ = p.completeKinds()(cmd, nil, value)
 		case name == "queue":
 			found, _ = p.completeQueues()(cmd, nil, value)
+		case name == "undo":
+			found = slices.Sorted(maps.Values(flow.MarkWords))
+		case name == "problem":
+			found = []cobra.Completion{"mark", "stuck"}
 		case name == "id" || name == "workflow":
 			found, _ = p.completeIDs()(cmd, nil, value)
 		}

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -45,11 +46,13 @@ func (s *workflows) target(ctx context.Context, m targeted) (uid.Workflow, dag.I
 	return id, node, err
 }
 
+var errNoNode = wire.Invalid("path", "is empty, and node is 0; set one of them")
+
 // one is target for commands that need a single node. That of a lone job is 1.
 func (s *workflows) one(ctx context.Context, m targeted) (uid.Workflow, dag.ID, error) {
 	id, node, err := s.target(ctx, m)
 	if err == nil && node == dag.Root {
-		err = wire.Invalid("path", "is empty, and node is 0; set one of them")
+		err = errNoNode
 	}
 	return id, node, err
 }
@@ -72,7 +75,11 @@ func (s *workflows) Cancel(ctx context.Context, req *connect.Request[heddlev1.Ca
 	if err := s.commander.Cancel(ctx, id, node, req.Msg.GetForce()); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.CancelResponse{}), nil
+	res, err := s.reader.Stopping(ctx, id, node)
+	if err != nil { // a cancel is safe to repeat
+		return nil, fmt.Errorf("%w: the cancel is stored, but what it has left to do could not be read: %w", ErrUnavailable, err)
+	}
+	return connect.NewResponse(res), nil
 }
 
 // Retry takes outcomes back.
@@ -120,24 +127,79 @@ func (s *workflows) retryExcept(ctx context.Context, id uid.Workflow, node dag.I
 	return s.commander.RetryExcept(ctx, id, node, except)
 }
 
-// Dismiss declares a job succeeded.
+// Dismiss declares a job succeeded, replaces an answer that a flow cannot read, or waives undo functions.
 func (s *workflows) Dismiss(ctx context.Context, req *connect.Request[heddlev1.DismissRequest]) (*connect.Response[heddlev1.DismissResponse], error) {
 	m := req.Msg
 	result, err := s.limits.Result(m.GetResult(), m.GetResultJson())
 	if err != nil {
 		return nil, err
 	}
+	if err := wire.Key("step", m.GetStep()); err != nil {
+		return nil, err
+	}
 	if ctx, err = noted(ctx, m); err != nil {
 		return nil, err
 	}
-	id, node, err := s.one(ctx, m)
+	id, node, err := s.target(ctx, m)
+	switch {
+	case errors.Is(err, model.ErrNotFound) && m.GetPath() != "" && m.GetStep() == "":
+		if inner := s.dismissInside(ctx, m, result); !errors.Is(inner, model.ErrNotFound) {
+			err = inner
+		}
+	case err != nil:
+	case node == dag.Root && !s.isFlow(ctx, id):
+		err = errNoNode
+	default:
+		err = s.commander.Dismiss(ctx, id, node, m.GetStep(), result)
+	}
+	return reply(&heddlev1.DismissResponse{}, err)
+}
+
+// dismissInside dismisses what has no node with a name: a step, or a job of a Map.
+func (s *workflows) dismissInside(ctx context.Context, m *heddlev1.DismissRequest, result []byte) error {
+	around, name := s.splitPath(ctx, m.GetWorkflowId(), m.GetPath())
+	id, node, err := s.target(ctx, &heddlev1.DismissRequest{WorkflowId: m.GetWorkflowId(), Path: around})
+	if err != nil {
+		return err
+	}
+	if name == "" {
+		return model.ErrNotFound
+	}
+	return s.commander.Dismiss(ctx, id, node, name, result)
+}
+
+// splitPath splits a path after the last node that it leads through. The name of a step may contain slashes.
+func (s *workflows) splitPath(ctx context.Context, workflow, path string) (around, name string) {
+	name = path
+	for i := range path {
+		if path[i] != '/' {
+			continue
+		}
+		if _, _, err := s.target(ctx, &heddlev1.RetryRequest{WorkflowId: workflow, Path: path[:i]}); err != nil {
+			break
+		}
+		around, name = path[:i], path[i+1:]
+	}
+	return around, name
+}
+
+// isFlow reports whether a run is a flow that was submitted alone.
+func (s *workflows) isFlow(ctx context.Context, id uid.Workflow) bool {
+	w, err := s.reader.Workflow(ctx, id)
+	return err == nil && w.GetFlow()
+}
+
+// DismissMark says that somebody has dealt with the mark of a flow.
+func (s *workflows) DismissMark(ctx context.Context, req *connect.Request[heddlev1.DismissMarkRequest]) (*connect.Response[heddlev1.DismissMarkResponse], error) {
+	ctx, err := noted(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.commander.Dismiss(ctx, id, node, result); err != nil {
+	id, node, err := s.target(ctx, req.Msg)
+	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.DismissResponse{}), nil
+	return reply(&heddlev1.DismissMarkResponse{}, s.commander.DismissMark(ctx, id, node))
 }
 
 // Signal ends a node that waits for one.

@@ -94,6 +94,8 @@ type Reader interface {
 	Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path string) (node dag.ID, isBatch bool, err error)
 	NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.WaitResponse, error)
 	Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceExplainResponse, error)
+	// Stopping says which flows in a cancelled node have yet to undo their work.
+	Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.CancelResponse, error)
 	// Ahead counts the waiting jobs of the same kind, key and resources that come before
 	// a due job, up to most.
 	Ahead(ctx context.Context, id uid.Job, most int) (int, error)
@@ -192,7 +194,9 @@ type Commander interface {
 	Signal(ctx context.Context, job uid.Job, s model.Signal) (model.Signalled, error)
 	// Link lets whoever has a secret with this hash decide about an approval, once.
 	Link(ctx context.Context, job uid.Job, hash []byte, madeFor string) error
-	Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, result []byte) error
+	// Dismiss is about a node or, if inside is set, about the step of a flow with that name or the job of a Map with that number.
+	Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, inside string, result []byte) error
+	DismissMark(ctx context.Context, id uid.Workflow, node dag.ID) error
 	GiveUp(ctx context.Context, id uid.Workflow, node dag.ID) error
 	Seal(ctx context.Context, id uid.Workflow, node dag.ID) error
 	SetPaused(ctx context.Context, id uid.Workflow, paused bool) error

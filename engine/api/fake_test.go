@@ -293,7 +293,13 @@ func (f *fake) Retry(ctx context.Context, _ uid.Workflow, node dag.ID, downstrea
 	return 6, f.ask(command{"retry", node, downstream, access.Note(ctx)})
 }
 
-func (f *fake) Dismiss(ctx context.Context, _ uid.Workflow, node dag.ID, result []byte) error {
+func (f *fake) Stopping(context.Context, uid.Workflow, dag.ID) (*heddlev1.CancelResponse, error) {
+	return &heddlev1.CancelResponse{}, nil
+}
+
+func (f *fake) DismissMark(context.Context, uid.Workflow, dag.ID) error { return nil }
+
+func (f *fake) Dismiss(ctx context.Context, _ uid.Workflow, node dag.ID, _ string, result []byte) error {
 	return f.ask(command{"dismiss", node, false, string(result) + " " + access.Note(ctx)})
 }
 

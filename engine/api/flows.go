@@ -296,17 +296,8 @@ func (s *workflows) retryFrom(ctx context.Context, m *heddlev1.RetryRequest) (jo
 		return 0, err
 	}
 	of, call := &heddlev1.RetryRequest{WorkflowId: m.GetWorkflowId(), Path: m.GetPath(), Node: m.GetNode()}, m.GetFromCall()
-	if path := m.GetPath(); call == "" {
-		of.Path, call = "", path
-		for i := range path {
-			if path[i] != '/' {
-				continue
-			}
-			if _, _, err := s.target(ctx, &heddlev1.RetryRequest{WorkflowId: of.GetWorkflowId(), Path: path[:i]}); err != nil {
-				break
-			}
-			of.Path, call = path[:i], path[i+1:]
-		}
+	if call == "" {
+		of.Path, call = s.splitPath(ctx, m.GetWorkflowId(), m.GetPath())
 	}
 	id, node, err := s.target(ctx, of)
 	if err != nil {

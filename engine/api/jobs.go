@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -133,7 +134,8 @@ func (s *jobs) explain(ctx context.Context, id uid.Job, budget *int) (*heddlev1.
 	}
 	if _, worker, leased := s.scheduler.LeaseOf(id); leased {
 		res.State = heddlev1.State_STATE_RUNNING
-		res.Reasons = []*heddlev1.Reason{{Code: "running", Text: fmt.Sprintf("it is running on worker %q", worker)}}
+		res.Reasons = slices.DeleteFunc(res.Reasons, func(r *heddlev1.Reason) bool { return !isTrouble(r) })
+		res.Reasons = append(res.Reasons, &heddlev1.Reason{Code: "running", Text: fmt.Sprintf("it is running on worker %q", worker)})
 		if h, _, _ := s.scheduler.Holding(id); h.Overdue { // only the leader knows
 			res.Reasons = append(res.Reasons, &heddlev1.Reason{Code: "overdue", Text: fmt.Sprintf(
 				"it has overrun its time limit, but its handler has not returned, so it keeps its place; restart worker %q to end it", worker)})
@@ -146,6 +148,11 @@ func (s *jobs) explain(ctx context.Context, id uid.Job, budget *int) (*heddlev1.
 		}
 	}
 	return res, nil
+}
+
+// isTrouble reports whether a reason is about a stuck or marked flow. Those hold whether or not a round is running.
+func isTrouble(r *heddlev1.Reason) bool {
+	return r.GetCode() == "stuck" || r.GetCode() == "cancel waits" || r.GetCode() == "mark"
 }
 
 // explainWaiting adds what keeps a due job from being dispatched. Where nothing
@@ -182,7 +189,7 @@ func (s *jobs) explainWaiting(ctx context.Context, id uid.Job, res *heddlev1.Job
 	case !served.Kind:
 		add("no worker for this kind", "no connected worker handles kind %q in queue %q; %s", j.GetKind(), j.GetQueue(), s.wayToHandle(j))
 		return nil
-	case len(res.GetReasons()) > 0: // paused, or kept back; workers are there
+	case slices.ContainsFunc(res.GetReasons(), func(r *heddlev1.Reason) bool { return !isTrouble(r) }): // paused, or kept back; workers are there
 	case !served.Free:
 		add("no free slot", "all workers that handle kind %q in queue %q are busy", j.GetKind(), j.GetQueue())
 	default:

@@ -30,6 +30,7 @@ var methods = map[string]row{
 	rpc.WorkflowServiceCancelProcedure:       {forOperators, toLeader, brief},
 	rpc.WorkflowServiceRetryProcedure:        {forOperators, toLeader, brief},
 	rpc.WorkflowServiceDismissProcedure:      {forOperators, toLeader, brief},
+	rpc.WorkflowServiceDismissMarkProcedure:  {forOperators, toLeader, brief},
 	rpc.WorkflowServiceSignalProcedure:       {forOperators, toLeader, brief},
 	rpc.WorkflowServicePostProcedure:         {forOperators, toLeader, long},
 	rpc.WorkflowServicePublishedProcedure:    {forViewers, anyNode, brief},

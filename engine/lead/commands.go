@@ -147,10 +147,33 @@ func (c commander) RetryWith(ctx context.Context, job uid.Job, args []byte, fres
 }
 
 // Dismiss implements api.Commander.
-func (c commander) Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, result []byte) error {
+func (c commander) Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, inside string, result []byte) error {
+	id, err := c.w.runOf(ctx, id, node)
+	if err != nil {
+		return err
+	}
 	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
-		return c.w.store.Dismiss(ctx, reign, id, node, result, leased...)
+		return c.w.store.DismissInside(ctx, reign, id, node, inside, result, leased)
 	})
+}
+
+// DismissMark implements api.Commander.
+func (c commander) DismissMark(ctx context.Context, id uid.Workflow, node dag.ID) error {
+	id, err := c.w.runOf(ctx, id, node)
+	if err != nil {
+		return err
+	}
+	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, _ store.Leases) (model.Effects, error) {
+		return c.w.store.DismissMark(ctx, reign, id, node)
+	})
+}
+
+// runOf returns the run that has a node. A flow that was submitted alone goes on in the last run that Again has started.
+func (w *Work) runOf(ctx context.Context, id uid.Workflow, node dag.ID) (uid.Workflow, error) {
+	if node > 1 {
+		return id, nil
+	}
+	return w.store.LastRun(ctx, id)
 }
 
 // GiveUp implements api.Commander.

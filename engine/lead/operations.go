@@ -44,6 +44,11 @@ func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCou
 
 // Start implements api.Operations.
 func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error) {
+	if req.GetAction() == heddlev1.Action_ACTION_DISMISS_MARK { // an earlier release would take it for a retry
+		if err := o.w.allHave(fsm.AbilitiesFlowNotes, "the marks of flows"); err != nil {
+			return nil, err
+		}
+	}
 	o.w.catchUp(ctx)
 	if _, err := o.w.FollowFilter(ctx, req.GetSelection().GetFilter()); err != nil {
 		return nil, err

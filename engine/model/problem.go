@@ -21,6 +21,6 @@ type Problems struct {
 	All []*heddlev1.Problem
 	// Failures are all groups of failures, the most frequent first.
 	Failures []*heddlev1.FailureGroup
-	// Partial means that there were too many recent failures to read them all.
+	// Partial means that there were too many recent failures, stuck flows or open marks to read them all.
 	Partial bool
 }

@@ -3,8 +3,10 @@ package schedule
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -30,7 +32,11 @@ func backoffs(ctx context.Context, q *db.Queries, runs []uid.Workflow) (map[uid.
 }
 
 func (b backoff) String() string {
-	return fmt.Sprintf("attempt %d of %d of its job %s is due at %s", b.Attempt+1, b.MaxAttempts, b.Kind, b.RunAt.Time.UTC().Format(time.DateTime+" UTC"))
+	due := b.RunAt.Time.UTC().Format(time.DateTime + " UTC")
+	if name, isFlow := strings.CutPrefix(b.Kind, flow.Prefix); isFlow { // a flow has no limit of attempts
+		return fmt.Sprintf("the next round of its flow %s is due at %s", name, due)
+	}
+	return fmt.Sprintf("attempt %d of %d of its job %s is due at %s", b.Attempt+1, b.MaxAttempts, b.Kind, due)
 }
 
 // blocks says what the backoff means for the schedule, and what to do.

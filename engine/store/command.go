@@ -11,7 +11,6 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
-	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // Cancel ends or marks a node and what is inside it; node 0 is the workflow.
@@ -62,21 +61,6 @@ func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workf
 	}
 	eff, jobs, err = s.run(ctx, reign, &c)
 	return jobs, eff, err
-}
-
-// Dismiss declares a failed or cancelled job succeeded, with a result that may
-// be nil.
-func (s *Store) Dismiss(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, result []byte, leased ...fsm.Lease) (eff model.Effects, err error) {
-	if len(result) > s.config.MaxBody {
-		return eff, tables.Invalid("the result has %d bytes, the limit is %d", len(result), s.config.MaxBody)
-	}
-	c := command{
-		name: "dismiss", id: id, node: node,
-		plan:  func(h *held) error { return h.dismiss(leased) },
-		after: func(w *work, node dag.ID) { w.setResult(uid.Job{Workflow: id, Node: int32(node)}, result) },
-	}
-	eff, _, err = s.run(ctx, reign, &c)
-	return eff, err
 }
 
 // GiveUp ends the hold of a node: the edges that its failure left open die.

@@ -7,11 +7,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/unique"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -19,7 +22,7 @@ import (
 // model.ErrNotFound if there is none, model.ErrRefused if it has not ended.
 func (s *Store) Delete(ctx context.Context, id uid.Workflow) error {
 	err := pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
-		if _, err := forget(ctx, tx, id); err != nil {
+		if _, err := forget(ctx, tx, id, access.From(ctx).Name); err != nil {
 			return err
 		}
 		return audit(ctx, db.New(tx), "delete", id.String()) // its own audit is gone
@@ -60,11 +63,21 @@ func removeEndedOne(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, err
 }
 
 // forget removes one that has ended, and frees its unique key. That may be all that
-// retention has left of it.
-func forget(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, error) {
+// retention has left of it. The audit keeps the marks that nobody had dismissed.
+func forget(ctx context.Context, tx pgx.Tx, id uid.Workflow, author string) (int64, error) {
+	marks, err := db.New(tx).OpenMarksOf(ctx, id)
+	if err != nil {
+		return 0, err
+	}
 	removed, err := removeEndedOne(ctx, tx, id)
 	if err != nil && !errors.Is(err, model.ErrNotFound) {
 		return removed, err
+	}
+	for _, m := range marks {
+		note := fmt.Sprintf("%s/%d, %s: %s", id, m.Node, flow.MarkText(heddlev1.Mark(m.Mark)), m.MarkReason)
+		if err := db.New(tx).AddAudit(ctx, db.AddAuditParams{Action: "delete marked flow", Note: note, Author: author}); err != nil {
+			return removed, err
+		}
 	}
 	held, failed := unique.Forget(ctx, tx, []uid.Workflow{id})
 	if failed != nil || held {

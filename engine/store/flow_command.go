@@ -165,41 +165,6 @@ func (h *held) retry(downstream, fresh bool) error {
 	return nil
 }
 
-// dismiss plans a dismissal. That of a child that has succeeded replaces an answer which its flow cannot read.
-func (h *held) dismiss(leased Leases) error {
-	if err := h.load(h.node); err != nil {
-		return err
-	}
-	child := h.g.rows[h.node].was
-	if !child.Call || child.IsBatch || child.Outcome != dag.Succeeded {
-		h.g.events = []dag.Event{{Kind: dag.Dismiss, Node: h.node}}
-		return nil
-	}
-	if err := h.load(child.Batch); err != nil {
-		return err
-	}
-	flow := h.g.rows[child.Batch].was
-	switch {
-	case flow.State != dag.Released:
-		return fmt.Errorf("%w: the job has succeeded, and its flow has ended", model.ErrRefused)
-	case h.g.runs(leased, int32(flow.ID)):
-		return fmt.Errorf("%w: the flow is running right now; try again in a moment", model.ErrRefused)
-	}
-	calls, err := h.calls(flow.ID)
-	if err != nil {
-		return err
-	}
-	for _, c := range calls {
-		if slices.ContainsFunc(c.GetAfter(), func(place int32) bool { return int(place) < len(calls) && dag.ID(calls[place].GetNode()) == child.ID }) {
-			return fmt.Errorf("%w: the flow has read this answer and has made the call %q after it; change the code so that it can read the answer", model.ErrRefused, c.GetName())
-		}
-	}
-	flow.Life++ // workers drop what they have cached
-	h.g.region.Put(flow)
-	h.g.events = []dag.Event{{Kind: dag.Wake, Node: flow.ID, Force: true}}
-	return nil
-}
-
 // resume lifts the pause of a flow that was submitted alone, as a cancel of any other workflow does.
 func (h *held) resume() {
 	root := h.g.rows[dag.Root]

@@ -89,9 +89,12 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 	}
 	var done operated
 	var eff model.Effects
-	if op.Request.GetAction() == heddlev1.Action_ACTION_RUN_NOW {
+	switch op.Request.GetAction() {
+	case heddlev1.Action_ACTION_RUN_NOW:
 		eff, err = s.runNow(ctx, w, gs, step, &done)
-	} else {
+	case heddlev1.Action_ACTION_DISMISS_MARK:
+		eff, err = dismissMarks(ctx, w, step, &done)
+	default:
 		eff, err = s.operateRules(ctx, w, gs, op, step, &done)
 	}
 	if err != nil {
@@ -219,6 +222,7 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 		for i, id := range done.ids {
 			w.queue(db.SetResultSQL, []byte(nil), int32(0), id, done.nodes[i])
 		}
+		w.queue(db.CloseMarksSQL, done.ids, done.nodes)
 	}
 	if err := w.send(ctx); err != nil { // the rows it makes ready come back with it
 		return model.Effects{}, err
@@ -271,7 +275,7 @@ func eventOf(op *model.Operation, node dag.ID) dag.Event {
 // words of the actions, in the audit.
 var auditWords = map[heddlev1.Action]string{
 	heddlev1.Action_ACTION_RETRY: "retry", heddlev1.Action_ACTION_CANCEL: "cancel",
-	heddlev1.Action_ACTION_DISMISS: "dismiss", heddlev1.Action_ACTION_RUN_NOW: "run now",
+	heddlev1.Action_ACTION_DISMISS: "dismiss", heddlev1.Action_ACTION_RUN_NOW: "run now", heddlev1.Action_ACTION_DISMISS_MARK: "dismiss mark",
 }
 
 // record queues what is kept of a step: in the audit of the workflows, and in
@@ -330,7 +334,7 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 			n++
 		}
 		i += n
-		switch removed, err := forget(ctx, tx, id); {
+		switch removed, err := forget(ctx, tx, id, op.Author); {
 		case err == nil:
 			changed += removed
 			eff.Touched = append(eff.Touched, id)

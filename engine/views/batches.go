@@ -413,5 +413,5 @@ func (v *Views) blockers(ctx context.Context, row *db.Batch, now time.Time) ([]*
 		}
 		jobs = append(jobs, job)
 	}
-	return jobs, nil
+	return jobs, v.showTroubles(ctx, jobs...)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,6 +37,10 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 	if err != nil {
 		return nil, err
 	}
+	troubles, err := v.explainTroubles(ctx, row)
+	if err != nil {
+		return nil, fmt.Errorf("explain job %s: %w", id, err)
+	}
 	resp := &heddlev1.JobServiceExplainResponse{State: jobState(row, now)}
 	switch {
 	case row.State == tables.StateEnded:
@@ -44,6 +49,7 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 			text += ": " + row.Error
 		}
 		resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "ended", Text: text})
+		resp.Reasons = append(resp.Reasons, troubles...)
 		return resp, nil
 	case row.Flags&tables.FlagParked != 0:
 		var wait *flowWait
@@ -56,6 +62,12 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 		var reason *heddlev1.Reason
 		if reason, err = v.explainWait(ctx, row, now); err == nil {
 			resp.Reasons = append(resp.Reasons, reason)
+		}
+	case len(troubles) > 0 && troubles[0].GetCode() == "stuck": // it says what the last round ended with
+		resp.Reasons, troubles = troubles, nil
+		if wait := row.RunAt.Time.Sub(now); wait > 0 {
+			text := fmt.Sprintf("its next round is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), wait.Round(time.Second))
+			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "time", Text: text})
 		}
 	default:
 		if wait := row.RunAt.Time.Sub(now); wait > 0 {
@@ -76,7 +88,7 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 	if err != nil {
 		return nil, fmt.Errorf("explain job %s: %w", id, err)
 	}
-	resp.Reasons = append(resp.Reasons, paused...)
+	resp.Reasons = slices.Concat(resp.Reasons, troubles, paused)
 	return resp, nil
 }
 

@@ -85,6 +85,7 @@ type failure struct {
 	first, last time.Time
 	attempts    int16 // so far; 0: it has failed for good
 	due         bool  // its next attempt
+	stuck       bool  // it is a stuck flow
 }
 
 // failures is what one look has read.
@@ -121,7 +122,7 @@ func (read *failures) addFailed(ctx context.Context, q *db.Queries, f *jobFilter
 	}
 	rows, next, err := search.Back(ctx, paging.LastEnd, groupedRows, time.Now().Add(paging.Budget))
 	for _, r := range rows {
-		read.all = append(read.all, failure{uid.Job{Workflow: r.WorkflowID, Node: r.Node}, r.Route, r.Key, r.Error, r.FinishedAt.Time, r.FinishedAt.Time, 0, false})
+		read.all = append(read.all, failure{uid.Job{Workflow: r.WorkflowID, Node: r.Node}, r.Route, r.Key, r.Error, r.FinishedAt.Time, r.FinishedAt.Time, 0, false, false})
 	}
 	if next != nil {
 		read.failedBack = next.At
@@ -141,7 +142,7 @@ func (read *failures) addRetrying(ctx context.Context, q *db.Queries, f *jobFilt
 	}
 	rows, next, err := search.Back(ctx, paging.LastKey, groupedRows, time.Now().Add(paging.Budget))
 	for _, r := range rows {
-		read.all = append(read.all, failure{uid.Job{Workflow: r.WorkflowID, Node: r.Node}, r.Route, r.Key, r.Error, r.Since.Time, r.FinishedAt.Time, r.Attempt, r.Due})
+		read.all = append(read.all, failure{uid.Job{Workflow: r.WorkflowID, Node: r.Node}, r.Route, r.Key, r.Error, r.Since.Time, r.FinishedAt.Time, r.Attempt, r.Due, r.Stuck})
 	}
 	if next != nil {
 		read.retryingBack = uid.Time(next.ID)

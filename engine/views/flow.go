@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -71,6 +72,9 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 	if resp.Job, err = v.viewJob(ctx, row, now); err != nil {
 		return nil, err
 	}
+	if err := v.showTroubles(ctx, resp.Job); err != nil {
+		return nil, fmt.Errorf("flow %s: %w", id, err)
+	}
 	if row.State == tables.StateBlocked && row.Flags&tables.FlagParked != 0 {
 		wait, err := v.flowWait(ctx, row, now)
 		if err != nil {
@@ -122,13 +126,14 @@ func (v *Views) flowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowSer
 	byPlace, byNode := map[int32]*heddlev1.FlowCall{}, map[int32]*heddlev1.FlowCall{}
 	var nodes []int32
 	for _, r := range rows {
-		stored := &heddlev1.Call{}
-		if err := proto.Unmarshal(r.Body, stored); err != nil {
+		stored, err := tables.DecodeCall(r.Body, r.Notes)
+		if err != nil {
 			return fmt.Errorf("calls of flow %s: %w", id, err)
 		}
 		c := viewCall(stored, resp, bytes)
 		if c.Node = r.Child; c.Node != 0 && !stored.GetUnfilled() {
 			c.Result, c.ResultSize, c.Error = r.Result, r.Size, strings.ToValidUTF8(r.Error, "")
+			c.MayHaveRun = r.Flags&(tables.FlagCutOff|tables.FlagFlow) == tables.FlagCutOff
 			nodes, byNode[c.Node] = append(nodes, c.Node), c
 		}
 		resp.Calls, byPlace[c.Place] = append(resp.Calls, c), c
@@ -155,6 +160,24 @@ func (v *Views) flowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowSer
 	for i := range batches {
 		byNode[batches[i].Node].Members = viewBatch(&batches[i]).Members
 	}
+	return v.childTroubles(ctx, id.Workflow, byNode)
+}
+
+// childTroubles adds the marks of the children that are flows, and says which are stuck. It also leaves MayHaveRun
+// only to those that have ended without success.
+func (v *Views) childTroubles(ctx context.Context, id uid.Workflow, byNode map[int32]*heddlev1.FlowCall) error {
+	var jobs []*heddlev1.Job
+	for node, c := range byNode {
+		jobs = append(jobs, &heddlev1.Job{WorkflowId: id.String(), Node: node, Kind: c.GetKind()})
+	}
+	if err := v.showTroubles(ctx, jobs...); err != nil {
+		return err
+	}
+	for _, j := range jobs {
+		c := byNode[j.GetNode()]
+		c.Mark, c.Stuck = j.GetMark(), j.GetStuck() != nil
+		c.MayHaveRun = c.MayHaveRun && c.State != heddlev1.State_STATE_SUCCEEDED
+	}
 	return nil
 }
 
@@ -163,12 +186,20 @@ func viewCall(c *heddlev1.Call, of *heddlev1.FlowServiceGetResponse, bytes int32
 	view := &heddlev1.FlowCall{
 		Place: c.GetPlace(), Name: c.GetName(), Type: c.GetType(), Kind: c.GetKind(), After: c.GetAfter(), Events: c.GetEvents(), Winner: c.GetWinner(),
 		Undo: c.GetUndo(), MadeAt: atMicros(c.GetAtUs()), DueAt: atMicros(c.GetDueUs()), FinishedAt: atMicros(c.GetEndedUs()),
-		ResultSize: int32(len(c.GetResult())), Error: shortError(c.GetError()), Tries: c.GetTries(),
+		ResultSize: int32(len(c.GetResult())), Error: shortError(c.GetError()), Tries: c.GetTries(), Late: c.GetNotes().GetLate(),
 	}
 	if view.ResultSize <= bytes {
 		view.Result = c.GetResult()
 	}
+	if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP && c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
+		// A strict flow stores a step before it begins. If that has neither an answer nor an error, its attempt was lost.
+		unanswered := c.GetOutcome() == 0 && c.GetError() == "" && of.Job.State != heddlev1.State_STATE_RUNNING
+		view.MayHaveRun = unanswered || c.GetNotes().GetTimedOut()
+	}
 	switch {
+	case c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO:
+		view.State, view.Error = undoingState(of.Job)
+		view.FinishedAt = of.Job.FinishedAt
 	case c.GetOutcome() != 0:
 		view.State = tables.OutcomeState(int16(c.GetOutcome()))
 	case of.Job.FinishedAt != nil, of.Stopping && !c.GetUndo():
@@ -183,6 +214,22 @@ func viewCall(c *heddlev1.Call, of *heddlev1.FlowServiceGetResponse, bytes int32
 		view.State = heddlev1.State_STATE_RETRYABLE
 	}
 	return view
+}
+
+// undoingState says how far the undoing of a flow is, and why it has not succeeded.
+func undoingState(j *heddlev1.Job) (state heddlev1.State, why string) {
+	_, undoError, failed := strings.Cut(j.GetError(), flow.UndoFailedText) // an earlier release has set no mark
+	switch {
+	case j.GetStuck() != nil:
+		return heddlev1.State_STATE_RETRYABLE, j.GetStuck().GetError()
+	case j.GetFinishedAt() == nil:
+		return heddlev1.State_STATE_RUNNING, ""
+	case failed, j.GetMark() == heddlev1.Mark_MARK_UNDO_FAILED:
+		return heddlev1.State_STATE_FAILED, shortError(cmp.Or(undoError, j.GetMarkReason()))
+	case j.GetMark() == heddlev1.Mark_MARK_UNDO_SKIPPED:
+		return heddlev1.State_STATE_CANCELLED, j.GetMarkReason()
+	}
+	return heddlev1.State_STATE_SUCCEEDED, ""
 }
 
 func shortError(text string) string {

@@ -30,9 +30,12 @@ func (f *jobFilter) keepsError(text string) bool {
 	return !slices.ContainsFunc(f.errors, func(word string) bool { return !strings.Contains(text, word) })
 }
 
-// readRows reads jobs by their keys, with all that keeps needs.
+// readRows reads jobs by their keys, with all that keeps needs. It leaves out those that the conditions on flows exclude.
 func (f *jobFilter) readRows(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging.Key]*viewRow, error) {
 	rows, err := readRows(ctx, q, keys)
+	if err == nil {
+		err = f.dropOthers(ctx, q, rows)
+	}
 	if err != nil || !f.ofErrors() {
 		return rows, err
 	}

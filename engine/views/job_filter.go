@@ -34,6 +34,7 @@ type jobFilter struct {
 	errorGroup string
 	laneFilter
 	argsFilter
+	flowFilter
 	unique   string   // key, of lone jobs
 	patterns []string // what an error that is looked for is like
 	// All that is looked for lies below top and from floor on.
@@ -62,7 +63,7 @@ func (v *Views) jobFilter(ctx context.Context, req *heddlev1.JobServiceListReque
 	if f.errorGroup != "" {
 		f.patterns = append(f.patterns, tables.ErrorGroupPattern(f.errorGroup))
 	}
-	f.laneFilter, f.argsFilter = newLaneFilter(m), newArgsFilter(m.GetArgs())
+	f.laneFilter, f.argsFilter, f.flowFilter = newLaneFilter(m), newArgsFilter(m.GetArgs()), newFlowFilter(m)
 	if err := f.readRange(req); err != nil {
 		return nil, err
 	}
@@ -110,7 +111,7 @@ func checkFilter(m *heddlev1.JobFilter) error {
 	if m.GetBatch() < -1 {
 		return tables.Invalid("filter.batch is %d, which is not the number of a batch", m.GetBatch())
 	}
-	return errors.Join(tables.CheckTime("filter.from", m.GetFrom()), tables.CheckTime("filter.to", m.GetTo()),
+	return errors.Join(checkMark(m), tables.CheckTime("filter.from", m.GetFrom()), tables.CheckTime("filter.to", m.GetTo()),
 		tables.CheckTime("filter.ended_from", m.GetEndedFrom()), tables.CheckTime("filter.ended_to", m.GetEndedTo()))
 }
 
@@ -237,7 +238,7 @@ func (f *jobFilter) readRoutes(ctx context.Context, v *Views, pairs ...[2]string
 // byEnd: only what did not succeed is asked for, of any workflow: the list goes
 // by the time of the ends.
 func (f *jobFilter) byEnd() bool {
-	return !f.states.Open() && f.states.Outcomes != 0 && f.states.Outcomes&int32(dag.Succeeded) == 0 && f.within == nil && f.unique == ""
+	return !f.states.Open() && f.states.Outcomes != 0 && f.states.Outcomes&int32(dag.Succeeded) == 0 && f.within == nil && f.unique == "" && !f.ofFlows()
 }
 
 // onlyRetryable: the jobs that wait for another attempt have an index.

@@ -46,6 +46,9 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 	if _, err := v.showStart(ctx, row, job); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
+	if err := v.showTroubles(ctx, job); err != nil {
+		return nil, fmt.Errorf("job %s: %w", id, err)
+	}
 	keys := keyed{}
 	if row.Batch < 0 {
 		keys.add(id.Workflow, row.Flags, &job.Unique)

@@ -75,6 +75,9 @@ func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (
 	if err := v.lastErrors(ctx, found.rows, resp.Jobs); err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
+	if err := v.showTroubles(ctx, resp.Jobs...); err != nil {
+		return nil, fmt.Errorf("list jobs: %w", err)
+	}
 	if err := v.showArgs(ctx, resp.Jobs, req.GetWithArgs()); err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
@@ -123,6 +126,9 @@ func (v *Views) findRows(ctx context.Context, f *jobFilter, token string, size i
 			return nil, err
 		}
 		return among(keys)
+	}
+	if f.ofFlows() {
+		return v.findFlows(ctx, f, at, size)
 	}
 	if f.states.Outcomes == 0 && !f.states.Blocked && f.within == nil && !f.onlyRetryable() {
 		if !f.states.Scheduled && !f.states.Available && !f.states.Retryable {

@@ -191,7 +191,7 @@ func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.Memb
 		}
 		resp.Jobs = append(resp.Jobs, job)
 	}
-	return resp, nil
+	return resp, v.showTroubles(ctx, resp.Jobs...)
 }
 
 // members reads the members of a card behind a number, up to size. next is where

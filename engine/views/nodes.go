@@ -81,6 +81,9 @@ func (v *Views) nodes(ctx context.Context, id uid.Workflow, batch dag.ID, f tabl
 		}
 		resp.Jobs = append(resp.Jobs, view)
 	}
+	if err := v.showTroubles(ctx, resp.Jobs...); err != nil {
+		return nil, err
+	}
 	edges, err := v.rdb.EdgesAmong(ctx, db.EdgesAmongParams{WorkflowID: id, Children: numbers, MaxRows: edgesShown})
 	if err != nil {
 		return nil, err

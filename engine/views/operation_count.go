@@ -2,6 +2,7 @@ package views
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,6 +28,7 @@ type selected struct {
 	passedOver int64 // that it would leave as they are
 	spared     int64 // of those, the ones that clean up
 	workflows  int64 // that the changed jobs are in; lone jobs are in none
+	openMarks  int64 // that a delete would remove
 	more       bool  // there are at least so many
 }
 
@@ -43,7 +45,7 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 			return nil, fmt.Errorf("count jobs: %w", err)
 		}
 	}
-	return &heddlev1.OperationServiceCountResponse{Jobs: n.jobs, Workflows: n.workflows, More: n.more, Spared: n.spared}, nil
+	return &heddlev1.OperationServiceCountResponse{Jobs: n.jobs, Workflows: n.workflows, More: n.more, Spared: n.spared, OpenMarks: n.openMarks}, nil
 }
 
 // CountSelected counts the jobs that an operation comes across; more: there are at
@@ -59,6 +61,7 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	until := time.Now().Add(countBudget)
 	var n selected
 	graphs := map[uid.Workflow]int64{} // jobs selected of each
+	var loneFlows []uid.Workflow
 	add := func(rows []viewRow) error {
 		if action == heddlev1.Action_ACTION_CANCEL && !req.GetForce() {
 			rest, err := withoutCleanup(ctx, v.rdb, rows, req.GetCancelledNode())
@@ -72,6 +75,8 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 		for i := range rows {
 			if rows[i].Batch >= 0 {
 				graphs[rows[i].WorkflowID]++
+			} else if rows[i].Flags&tables.FlagFlow != 0 {
+				loneFlows = append(loneFlows, rows[i].WorkflowID)
 			}
 		}
 		return nil
@@ -86,7 +91,7 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	}
 	n.workflows = int64(len(graphs))
 	if err == nil && action == heddlev1.Action_ACTION_DELETE {
-		err = v.countWhole(ctx, graphs, until, &n)
+		err = errors.Join(v.countOpenMarks(ctx, loneFlows, &n), v.countWhole(ctx, graphs, until, &n))
 	}
 	return n, err
 }
@@ -161,11 +166,28 @@ func (v *Views) countWhole(ctx context.Context, graphs map[uid.Workflow]int64, u
 			n.jobs -= graphs[id]
 			n.passedOver += graphs[id]
 		}
+		var removed []uid.Workflow
 		for _, w := range sizes {
+			removed = append(removed, w.ID)
 			n.passedOver -= graphs[w.ID]
 			n.jobs += w.Jobs
 			n.workflows++
 		}
+		if err := v.countOpenMarks(ctx, removed, n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// countOpenMarks adds the open marks of workflows that a delete would remove.
+func (v *Views) countOpenMarks(ctx context.Context, ids []uid.Workflow, n *selected) error {
+	for chunk := range slices.Chunk(ids, countPage) {
+		marks, err := v.rdb.CountOpenMarks(ctx, chunk)
+		if err != nil {
+			return err
+		}
+		n.openMarks += marks
 	}
 	return nil
 }

@@ -162,6 +162,10 @@ func (v *Views) applicable(ctx context.Context, action heddlev1.Action, keys []p
 	if err != nil {
 		return nil, err
 	}
+	marked := flowFilter{markOpen: action == heddlev1.Action_ACTION_DISMISS_MARK}
+	if err := marked.dropOthers(ctx, v.rdb, found); err != nil {
+		return nil, err
+	}
 	applies := tables.NewStateSet(statesOf[action])
 	var rows []viewRow
 	for _, k := range keys {

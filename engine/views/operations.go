@@ -36,6 +36,8 @@ var statesOf = map[heddlev1.Action][]heddlev1.State{
 	heddlev1.Action_ACTION_CANCEL:  notEnded,
 	heddlev1.Action_ACTION_DELETE:  endedAny,
 	heddlev1.Action_ACTION_RUN_NOW: planned,
+	// A flow keeps the mark "undo failed" while it is retried.
+	heddlev1.Action_ACTION_DISMISS_MARK: slices.Concat(notEnded, endedAny),
 }
 
 // Freeze gives the selection of an operation as it is kept: of the states only
@@ -79,7 +81,8 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	} else {
 		f.States = slices.DeleteFunc(f.States, func(s heddlev1.State) bool { return !slices.Contains(applies, s) })
 	}
-	if f.Id != nil || f.EndedFrom != nil || f.EndedTo != nil || f.Uses != nil || f.Key != nil || f.Tenant != nil || f.Args != nil {
+	f.MarkOpen = f.MarkOpen || action == heddlev1.Action_ACTION_DISMISS_MARK
+	if f.Mark != nil || f.MarkOpen || f.Stuck || f.Id != nil || f.EndedFrom != nil || f.EndedTo != nil || f.Uses != nil || f.Key != nil || f.Tenant != nil || f.Args != nil {
 		frozen.Ids = []string{noJob}
 	}
 	return frozen, len(f.States) == 0, nil

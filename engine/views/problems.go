@@ -34,7 +34,9 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 		return nil, err
 	}
 	found := &model.Problems{At: now}
-	for _, add := range []func(context.Context, model.ProblemSearch, *model.Problems) error{v.failing, v.turnedAway, v.withoutWorker, v.troubledSchedules} {
+	for _, add := range []func(context.Context, model.ProblemSearch, *model.Problems) error{
+		v.failing, v.stuckFlows, v.markedFlows, v.turnedAway, v.withoutWorker, v.troubledSchedules,
+	} {
 		if err := add(ctx, search, found); err != nil {
 			return nil, fmt.Errorf("look for problems: %w", err)
 		}
@@ -53,13 +55,13 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 	return found, nil
 }
 
-// failing adds a problem for each cause of failures.
+// failing adds a problem for each cause of failures. Stuck flows are a problem of their own.
 func (v *Views) failing(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
 	read, err := v.readFailures(ctx, &jobFilter{anyRoute: true, top: paging.LastKey})
 	if err != nil {
 		return err
 	}
-	read.all = slices.DeleteFunc(read.all, func(f failure) bool { return search.WithoutKey != "" && f.key == search.WithoutKey })
+	read.all = slices.DeleteFunc(read.all, func(f failure) bool { return f.stuck || search.WithoutKey != "" && f.key == search.WithoutKey })
 	found.Partial = !read.retryingBack.IsZero() || found.At.Sub(read.failedBack) < stillFailing
 	causes, err := v.causes(ctx, read)
 	if err != nil {

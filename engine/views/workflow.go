@@ -34,6 +34,9 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 	if err != nil {
 		return nil, err
 	}
+	if err := v.showWorkflowTroubles(ctx, []uid.Workflow{id}, []*heddlev1.Workflow{w}); err != nil {
+		return nil, fmt.Errorf("workflow %s: %w", id, err)
+	}
 	return w, v.whoCancelled(ctx, id, w)
 }
 
@@ -211,7 +214,7 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 		keys.add(found[i].ID, found[i].Flags, &w.Unique)
 		resp.Workflows = append(resp.Workflows, w)
 	}
-	if err := errors.Join(v.countSome(ctx, found, own, resp.Workflows), keys.show(ctx, v.rdb)); err != nil {
+	if err := errors.Join(v.countSome(ctx, found, own, resp.Workflows), keys.show(ctx, v.rdb), v.showWorkflowTroubles(ctx, ids, resp.Workflows)); err != nil {
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}
 	if next != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
 )
@@ -78,7 +79,7 @@ func keyOf(p *heddlev1.Problem) string {
 	if t == heddlev1.ProblemType_PROBLEM_TYPE_SCHEDULE_SKIPS {
 		t = heddlev1.ProblemType_PROBLEM_TYPE_SCHEDULE_FAILS
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %s", t, p.GetSubject(), p.GetFailures().GetError()))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %s%s", t, p.GetSubject(), p.GetFailures().GetError(), flow.MarkText(p.GetMark())))
 	return hex.EncodeToString(sum[:12])
 }
 
@@ -121,7 +122,7 @@ func (w *Watch) decide(known []*told, due []*heddlev1.Problem, found *model.Prob
 			continue
 		}
 		wait := calm[min(int(row.returns), len(calm)-1)]
-		if found.Partial && row.problem.GetType() <= heddlev1.ProblemType_PROBLEM_TYPE_FAILURES {
+		if found.Partial && readInPart(row.problem.GetType()) {
 			wait = remembered // it may be among those that were not read
 		}
 		// A new leader first looks for itself: no job may have run before it.
@@ -131,6 +132,11 @@ func (w *Watch) decide(known []*told, due []*heddlev1.Problem, found *model.Prob
 		}
 	}
 	return l.changed, l.say
+}
+
+// readInPart reports whether a look finds the problems of a type among a limited number of jobs.
+func readInPart(t heddlev1.ProblemType) bool {
+	return t <= heddlev1.ProblemType_PROBLEM_TYPE_FAILURES || t == heddlev1.ProblemType_PROBLEM_TYPE_STUCK || t == heddlev1.ProblemType_PROBLEM_TYPE_MARKED
 }
 
 func (l *ledger) add(row told) *told {

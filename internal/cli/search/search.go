@@ -14,21 +14,25 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // Names are what may stand before the colon of a word.
-var Names = []string{"kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like"}
+var Names = []string{"kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem"}
 
 var examples = map[string]string{
 	"kind": "kind:mail.send", "queue": "queue:bulk", "name": "name:letter", "id": "id: and the id of a job", "workflow": "workflow: and the id of a workflow",
 	"batch": "batch:3", "error": "error:timeout", "tag": "tag:urgent", "unique": "unique:order-7", "created": "created:2h", "ended": "ended:2h", "like": `like:"timeout after …"`,
 	"uses": "uses:smtp/example.com", "key": "key:customer-7", "tenant": "tenant:acme", "args": "args:anna@example.com",
+	"undo": "undo:failed, undo:skipped, undo:unsure or undo:done", "problem": "problem:stuck or problem:mark",
 }
 
 // instead says what to write in the place of words that people try.
 var instead = map[string]string{
 	"state": "write --state failed",
+	"mark":  "write undo:failed, undo:skipped, undo:unsure or undo:done, or problem:mark for every mark that is a problem",
+	"stuck": "write problem:stuck",
 	"from":  "write ended:2h for jobs that ended since then, or created:2h",
 	"to":    "write ended:..2h for jobs that ended before then, or created:..2h",
 }
@@ -100,6 +104,19 @@ func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
 		n, _ := strconv.ParseInt(value, 10, 32)
 		if f.Batch = new(int32(n)); !number.MatchString(value) {
 			return errors.New("is not the number of a batch")
+		}
+	case "undo":
+		for mark, word := range flow.MarkWords {
+			if word == value {
+				f.Mark = &mark
+				return nil
+			}
+		}
+		return errors.New("is not a mark; write " + examples[name])
+	case "problem":
+		f.Stuck, f.MarkOpen = value == "stuck", value == "mark"
+		if !f.Stuck && !f.MarkOpen {
+			return errors.New("is not a problem of a flow; write " + examples[name])
 		}
 	case "created":
 		f.From, f.To, err = span(name, value, now)

@@ -95,7 +95,7 @@ func (q *Queries) LastFailures(ctx context.Context, arg LastFailuresParams) ([]L
 }
 
 const retryingErrors = `-- name: RetryingErrors :many
-SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS due, a.finished_at, left(COALESCE(a.error, ''), 1000)::text AS error,
+SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS due, (j.stuck_at IS NOT NULL)::bool AS stuck, a.finished_at, left(COALESCE(a.error, ''), 1000)::text AS error,
        COALESCE((SELECT min(e.finished_at)
                    FROM (SELECT i.finished_at, i.error FROM attempts i WHERE j.attempt > 1 AND i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 30) e
                   WHERE translate(left(e.error, 200), '0123456789abcdef', '') = translate(left(a.error, 200), '0123456789abcdef', '')), a.finished_at)::timestamptz AS since
@@ -123,6 +123,7 @@ type RetryingErrorsRow struct {
 	Key        string
 	Attempt    int16
 	Due        bool
+	Stuck      bool
 	FinishedAt pgtype.Timestamptz
 	Error      string
 	Since      pgtype.Timestamptz
@@ -154,6 +155,7 @@ func (q *Queries) RetryingErrors(ctx context.Context, arg RetryingErrorsParams) 
 			&i.Key,
 			&i.Attempt,
 			&i.Due,
+			&i.Stuck,
 			&i.FinishedAt,
 			&i.Error,
 			&i.Since,

@@ -46,6 +46,7 @@ func (q *Queries) DayOpen(ctx context.Context, arg DayOpenParams) (bool, error) 
 
 const dayPinned = `-- name: DayPinned :one
 SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id >= $1::uuid AND j.workflow_id < $2::uuid)
+     OR EXISTS (SELECT FROM flows x WHERE x.workflow_id >= $1::uuid AND x.workflow_id < $2::uuid AND x.mark_open)
      OR EXISTS (SELECT FROM workflows w WHERE w.id >= $1::uuid AND w.id < $2::uuid AND (w.state <> 2 OR w.finished_at >= $3))
      OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id >= $1::uuid AND f.workflow_id < $2::uuid AND f.batch IS NULL AND f.finished_at >= $3))::bool AS pinned
 `
@@ -56,8 +57,8 @@ type DayPinnedParams struct {
 	Cutoff pgtype.Timestamptz
 }
 
-// Whether something of these ids must stay: an open job, or a workflow or lone
-// job that has not ended before the cutoff.
+// Whether something of these ids must stay: an open job, a workflow or lone
+// job that has not ended before the cutoff, or a flow whose mark nobody has dismissed.
 func (q *Queries) DayPinned(ctx context.Context, arg DayPinnedParams) (bool, error) {
 	row := q.db.QueryRow(ctx, dayPinned, arg.First, arg.Last, arg.Cutoff)
 	var pinned bool
@@ -347,6 +348,7 @@ func (q *Queries) RemoveSignals(ctx context.Context, ids []uid.Workflow) error {
 const takeEndedLoneJobs = `-- name: TakeEndedLoneJobs :many
 SELECT f.workflow_id FROM finished_jobs f
  WHERE f.workflow_id >= $1::uuid AND f.workflow_id < $2::uuid AND f.batch IS NULL AND f.finished_at < $3
+   AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = f.workflow_id AND x.mark_open)
  ORDER BY f.workflow_id LIMIT $4 FOR UPDATE SKIP LOCKED
 `
 
@@ -384,6 +386,7 @@ func (q *Queries) TakeEndedLoneJobs(ctx context.Context, arg TakeEndedLoneJobsPa
 
 const takeEndedWorkflows = `-- name: TakeEndedWorkflows :many
 SELECT w.id, w.next_node FROM workflows w WHERE w.id >= $1::uuid AND w.id < $2::uuid AND w.state = 2 AND w.finished_at < $3
+   AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.mark_open)
  ORDER BY w.id LIMIT $4 FOR UPDATE SKIP LOCKED
 `
 

@@ -4,7 +4,8 @@
 import { isOperator } from "./access.ts";
 import { confirm, type Answer, type Question } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
-import { plural } from "./format.ts";
+import { capital, plural } from "./format.ts";
+import type { CancelResponse } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
 import { extentOf } from "./operations.ts";
 import { refresh } from "./live.ts";
@@ -12,6 +13,7 @@ import { explain } from "./rpc.ts";
 import { call } from "./rpc.ts";
 import { go } from "./router.ts";
 import { ended, type StateName } from "./state.ts";
+import { markText, type Troubled } from "./trouble.tsx";
 
 export interface Action {
   label: string;
@@ -21,11 +23,18 @@ export interface Action {
   run: () => void;
 }
 
+/** Says that something was accepted, but cannot take effect yet. It stays until it is closed. */
+interface Warning {
+  warning: string;
+}
+
 /** Does something and says how it went; done gives the text for success, link where more is to be seen. */
-export async function perform<T>(what: () => Promise<T>, done: (t: T) => string, link?: (t: T) => { href: string; text: string }): Promise<boolean> {
+export async function perform<T>(what: () => Promise<T>, done: (t: T) => string | Warning, link?: (t: T) => { href: string; text: string }): Promise<boolean> {
   try {
     const t = await what();
-    toast(done(t), "done", link?.(t));
+    const said = done(t);
+    if (typeof said === "string") toast(said, "done", link?.(t));
+    else toast(said.warning, "error");
     refresh();
     return true;
   } catch (e) {
@@ -46,6 +55,8 @@ export interface Target {
   kind?: string | undefined;
   /** Failed with edges that wait for a decision. */
   held?: boolean;
+  /** Of a flow: whether it is stuck, and its mark. */
+  trouble?: Troubled | undefined;
 }
 
 /** Actions on a job. */
@@ -58,8 +69,14 @@ export function jobActions(t: Target): Action[] {
   else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
   else if (t.state === "scheduled" || t.state === "retryable") list.push(runNow(t));
   if (t.held) list.push(giveUp(t));
+  list.push(...troubleActions(t));
   if (!ended(t.state)) list.push(isFlow(t.kind) ? cancelFlow(t) : cancel(t, "job"));
   return list;
+}
+
+/** Actions on a flow that is stuck on its undo functions, or whose mark is a problem. */
+function troubleActions(t: Target): Action[] {
+  return [...(t.trouble?.stuck?.waivable ? [waive(t)] : []), ...(t.trouble?.markOpen ? [dismissMark(t)] : [])];
 }
 
 /** Actions on a batch; open: it does not end until sealed. */
@@ -79,6 +96,7 @@ export function workflowActions(t: Omit<Target, "node"> & { paused: boolean; fai
   const root = { ...t, node: 0 };
   const list: Action[] = [];
   if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(t.flow ? retryFlow(root) : retry(root, "workflow"));
+  list.push(...troubleActions(root));
   if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
@@ -92,10 +110,10 @@ export function workflowActions(t: Omit<Target, "node"> & { paused: boolean; fai
 /** Removes an ended workflow or lone job. */
 export function remove(t: Target, word: "workflow" | "job"): Action {
   const ask = async (): Promise<void> => {
-    const { text, typed } = await extentOf("ACTION_DELETE", { filter: { workflowId: t.workflowId } });
+    const { text, typed, warning } = await extentOf("ACTION_DELETE", { filter: { workflowId: t.workflowId } });
     const answer = await confirm({
       title: `Delete the ${word} ${t.label}?`,
-      text: word === "job" ? "The job and its history, results and errors are removed for good." : `The workflow and all its jobs, with their history, results and errors, are removed for good: ${text}.`,
+      text: warning + (word === "job" ? "The job and its history, results and errors are removed for good." : `The workflow and all its jobs, with their history, results and errors, are removed for good: ${text}.`),
       action: `Delete ${text}`,
       danger: true,
       ...(typed ? { typed } : {}),
@@ -136,9 +154,15 @@ function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
     danger: true,
     options: word === "job" ? [] : [{ name: "force", label: "Also cancel nodes marked as cleanup" }],
   }, async (a) => {
-    await call("WorkflowService/Cancel", { ...address(t), ...noteIn(a), force: a.options.force ?? false });
-    return `Cancelled ${t.label}`;
+    return cancelled(t, await call("WorkflowService/Cancel", { ...address(t), ...noteIn(a), force: a.options.force ?? false }), false);
   }, true);
+}
+
+/** What a cancel has done, and what is left to do. */
+function cancelled(t: Target, answer: CancelResponse, flow: boolean): string | Warning {
+  if (answer.waiting) return { warning: `${t.label} has not ended: ${answer.waiting}` };
+  if (!answer.stoppingFlows) return `Cancelled ${t.label}`;
+  return flow ? `${t.label} is stopping, and ends when it has undone its work` : `${t.label} is stopping, and ends after the undoing of ${plural(answer.stoppingFlows, "flow")}`;
 }
 
 function retryFlow(t: Target): Action {
@@ -166,8 +190,33 @@ function cancelFlow(t: Target): Action {
     danger: true,
     options: [{ name: "force", label: "End it without undoing anything" }],
   }, async (a) => {
-    await call("WorkflowService/Cancel", { ...address(t), ...noteIn(a), force: a.options.force ?? false });
-    return `Cancelled ${t.label}`;
+    return cancelled(t, await call("WorkflowService/Cancel", { ...address(t), ...noteIn(a), force: a.options.force ?? false }), true);
+  });
+}
+
+function waive(t: Target): Action {
+  const { undosOwed = 0, undosRegistered = 0 } = t.trouble?.stuck ?? {};
+  return asking("Dismiss", {
+    title: `Let ${t.label} go on with the undo functions that it has?`,
+    text: `It owes ${plural(undosOwed, "undo function")}, and its code now registers ${undosRegistered}. What the missing ones would undo stays done, and the flow gets the mark "undo skipped".`,
+    action: "Dismiss",
+    note: true,
+    danger: true,
+  }, async (a) => {
+    await call("WorkflowService/Dismiss", { ...address(t), ...noteIn(a) });
+    return `${t.label} goes on with the undo functions that it has`;
+  });
+}
+
+function dismissMark(t: Target): Action {
+  return asking("Dismiss mark", {
+    title: `Dismiss the mark "${markText(t.trouble?.mark)}" of ${t.label}?`,
+    text: `${capital(t.trouble?.markReason ?? "")}. Dismiss the mark when you have dealt with that. It is then no longer a problem, and retention may remove the run.`,
+    action: "Dismiss mark",
+    note: true,
+  }, async (a) => {
+    await call("WorkflowService/DismissMark", { ...address(t), ...noteIn(a) });
+    return `Dismissed the mark of ${t.label}`;
   });
 }
 
@@ -275,7 +324,7 @@ function resume(t: Target): Action {
   };
 }
 
-function asking(label: string, q: Question, does: (a: Answer) => Promise<string>, danger?: boolean): Action {
+function asking(label: string, q: Question, does: (a: Answer) => Promise<string | Warning>, danger?: boolean): Action {
   return {
     label,
     ...(q.danger || danger ? { danger: true } : {}),

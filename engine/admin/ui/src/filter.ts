@@ -1,10 +1,10 @@
 // The search line of the jobs: words such as kind:mail.send, with a value or "a
 // value in quotes" after the colon. A word that cannot be understood is an error:
 // left out, it would silently show, and change, every job.
-import type { JobFilter, State } from "./gen/api.ts";
+import type { JobFilter, Mark, State } from "./gen/api.ts";
 import { stateName, stateOf, states, type StateName } from "./state.ts";
 
-export const tokenNames = ["kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like"] as const;
+export const tokenNames = ["kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem"] as const;
 export type TokenName = (typeof tokenNames)[number];
 
 export interface Token {
@@ -31,17 +31,25 @@ export const tokenHelp: Record<TokenName, string> = {
   created: "since 2h, 3d or 2026-11-20, or between: 3d..2d",
   ended: "since or between, as for created:",
   like: "error of a group of failures, with … for the parts that differ",
+  undo: "mark of a flow: failed, skipped, unsure or done",
+  problem: "flows that need somebody: stuck or mark",
 };
 
 const examples: Record<TokenName, string> = {
   kind: "kind:mail.send", queue: "queue:bulk", name: "name:letter", id: "id: and the id of a job", workflow: "workflow: and the id of a workflow", batch: "batch:3",
   error: "error:timeout", tag: "tag:urgent", unique: "unique:order-7", created: "created:2h", ended: "ended:2h", like: 'like:"timeout after …"',
   uses: "uses:smtp/example.com", key: "key:customer-7", tenant: "tenant:acme", args: "args:anna@example.com",
+  undo: "undo:failed, undo:skipped, undo:unsure or undo:done", problem: "problem:stuck or problem:mark",
 };
+
+/** What follows undo: for each mark. */
+const marks: [string, Mark][] = [["failed", "MARK_UNDO_FAILED"], ["skipped", "MARK_UNDO_SKIPPED"], ["unsure", "MARK_UNSURE"], ["done", "MARK_UNDONE"]];
 
 /** What to write instead of words that people try. */
 const instead: Record<string, string> = {
   state: "choose the state in the tabs above",
+  mark: "write undo:failed, undo:skipped, undo:unsure or undo:done, or problem:mark for every mark that is a problem",
+  stuck: "write problem:stuck",
   from: "write ended:2h for jobs that ended since then, or created:2h",
   to: "write ended:..2h for jobs that ended before then, or created:..2h",
 };
@@ -124,6 +132,16 @@ function put(f: JobFilter, { name, value }: Token, now: number): string | undefi
     case "unique": f.unique = value; break;
     case "uses": case "key": case "tenant": case "args": f[name] = value; break;
     case "like": f.errorGroup = value; break;
+    case "undo": {
+      const mark = marks.find(([word]) => word === value)?.[1];
+      if (!mark) return `undo: ${value} is not a mark; write ${examples.undo}`;
+      f.mark = mark;
+      break;
+    }
+    case "problem":
+      if (value !== "stuck" && value !== "mark") return `problem: ${value} is not a problem of a flow; write ${examples.problem}`;
+      f[value === "stuck" ? "stuck" : "markOpen"] = true;
+      break;
     case "id":
       if (!jobId.test(value)) return `id: ${value} is not the id of a job; write the id of its workflow, a slash and a number`;
       f.id = value;
@@ -156,6 +174,7 @@ export function tokensOf(f: JobFilter): Token[] {
     ["id", f.id], ["kind", f.kind], ["queue", f.queue], ["name", f.name], ["workflow", f.workflowId], ["batch", f.batch === undefined || f.batch < 0 ? undefined : String(f.batch)],
     ["error", f.error], ["tag", f.tag], ["unique", f.unique], ["uses", f.uses], ["key", f.key], ["tenant", f.tenant], ["args", f.args],
     ["like", f.errorGroup], ["created", span(f.from, f.to)], ["ended", span(f.endedFrom, f.endedTo)],
+    ["undo", marks.find(([, mark]) => mark === f.mark)?.[0]], ["problem", f.stuck ? "stuck" : f.markOpen ? "mark" : undefined],
   ];
   return pairs.filter((p): p is [TokenName, string] => !!p[1]).map(([name, value]) => ({ name, value }));
 }

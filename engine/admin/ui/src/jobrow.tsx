@@ -9,6 +9,7 @@ import type { Job } from "./gen/api.ts";
 import { href, withQuery } from "./router.ts";
 import { capital, shortId } from "./format.ts";
 import { ended, stateName } from "./state.ts";
+import { Troubles } from "./trouble.tsx";
 
 /** The page of a job. */
 export function jobHref(j: Job): string {
@@ -58,9 +59,20 @@ export function tries(j: Job): number {
   return (j.attempt ?? 0) + (stateName(j.state) === "running" ? 1 : 0);
 }
 
+/** "2 of 10". A flow is tried again without a limit. */
+export function triesText(j: Job): string {
+  return isFlow(j.kind) ? String(tries(j)) : `${tries(j)} of ${j.maxAttempts ?? 0}`;
+}
+
+/** The state of a job, with the mark of a flow. */
+export function JobState({ job }: { job: Job }): JSX.Element {
+  return <StateBadge state={job.state}>{job.stuck || job.mark ? <>{stateName(job.state)} <Troubles of={job} /></> : undefined}</StateBadge>;
+}
+
 /** What went wrong with a job, who has it, or why nobody takes it. */
 export function ErrorOrWorker({ job, waits }: { job: Job; waits: (j: Job) => string }): JSX.Element | null {
-  if (job.error) return <span class="error-line mono">{firstLine(job.error)}</span>;
+  const error = job.stuck?.error || job.error;
+  if (error) return <span class="error-line mono">{firstLine(error)}</span>;
   if (job.worker) return <span class="muted lines" title={job.worker}>{job.worker}</span>;
   const why = waits(job);
   return why ? <span class="warn-text">{capital(why)}</span> : null;
@@ -70,12 +82,12 @@ export function ErrorOrWorker({ job, waits }: { job: Job; waits: (j: Job) => str
 export function jobColumns(inWorkflow: boolean, waits: (j: Job) => string): Column<Job>[] {
   return [
     { head: "Job", class: "bare whole", cell: (j) => <><JobName job={j} /><About job={j} /></> },
-    { head: "State", class: "bare", cell: (j) => <StateBadge state={j.state} /> },
+    { head: "State", class: "bare", cell: (j) => <JobState job={j} /> },
     { head: "Queue", class: "long", cell: (j) => (inWorkflow || !j.queue ? j.queue : <a href={withQuery({ q: token("queue", j.queue), page: null, ticks: null })}>{j.queue}</a>) },
     ...(inWorkflow ? [] : [{
       head: "Workflow", class: "long", cell: (j: Job) => <><a class={j.workflow ? "lines name" : "mono"} href={href(`/workflows/${j.workflowId}`)} title={`${j.workflow ?? ""} ${j.workflowId}`.trim()}>{j.workflow || shortId(j.workflowId ?? "")}</a>{j.workflowUnique ? <span class="lines name muted" title={j.workflowUnique}>{j.workflowUnique}</span> : null}</>,
     }]),
-    { head: "Attempt", class: "num", cell: (j) => `${tries(j)} of ${j.maxAttempts ?? 0}` },
+    { head: "Attempt", class: "num", cell: triesText },
     { head: "Took", class: "num roomy", cell: (j) => (ranFor(j) ? <Took from={j.startedAt} to={j.finishedAt} /> : null) },
     { head: "Time", class: "bare nowrap", cell: (j) => <JobTime job={j} /> },
     { head: "Error or worker", class: "bare whole wide", cell: (j) => <ErrorOrWorker job={j} waits={waits} /> },

@@ -18,7 +18,8 @@ const words: Record<Bulk, { verb: string; text: string; danger?: boolean; on: re
   ACTION_RETRY: { verb: "Retry", text: "They run again, and each gets all its attempts back.", on: ["failed", "cancelled"] },
   ACTION_RUN_NOW: { verb: "Run now", text: "Jobs that wait for a set time become due at once.", on: ["scheduled", "retryable"] },
   ACTION_DISMISS: { verb: "Dismiss", text: "They count as succeeded from now on, and their workflows continue.", on: ["failed", "cancelled"] },
-  ACTION_CANCEL: { verb: "Cancel", text: "Waiting jobs are cancelled at once; running ones are asked to stop.", danger: true, on: ["blocked", "scheduled", "available", "running", "retryable"] },
+  ACTION_DISMISS_MARK: { verb: "Dismiss marks", text: "Their marks are no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled"] },
+  ACTION_CANCEL: { verb: "Cancel", text: "Waiting jobs are cancelled at once; running ones are asked to stop. Flows first undo their work.", danger: true, on: ["blocked", "scheduled", "available", "running", "retryable"] },
   ACTION_DELETE: { verb: "Delete", text: "A workflow is removed as a whole, with all its jobs and their history, even if only one of them is selected.", nothing: "their workflows have not ended", danger: true, on: ["succeeded", "failed", "cancelled", "skipped"] },
 };
 
@@ -27,9 +28,9 @@ export function verb(a: Bulk | undefined): string {
   return words[a ?? "ACTION_UNSPECIFIED"].verb;
 }
 
-/** Actions that can apply to jobs in these states; to all states, if none is given. */
-export function bulkFor(shown: readonly StateName[]): Bulk[] {
-  return (Object.keys(words) as Bulk[]).filter((a) => words[a].on.some((s) => shown.length === 0 || shown.includes(s)));
+/** Actions that can apply to jobs in these states; to all states, if none is given. marks: the list may have flows with marks. */
+export function bulkFor(shown: readonly StateName[], marks = false): Bulk[] {
+  return (Object.keys(words) as Bulk[]).filter((a) => (marks || a !== "ACTION_DISMISS_MARK") && words[a].on.some((s) => shown.length === 0 || shown.includes(s)));
 }
 
 export function isDangerous(a: Bulk): boolean {
@@ -51,6 +52,8 @@ export interface Extent {
   text: string;
   /** What has to be typed before so much is deleted. */
   typed?: string;
+  /** A sentence and a space if a deletion removes marks that are a problem; otherwise empty. */
+  warning: string;
 }
 
 /** Counts what an action would change. */
@@ -62,7 +65,8 @@ export async function extentOf(action: Bulk, selection: Selection): Promise<Exte
   return {
     jobs,
     spared: Number(counted.spared ?? 0),
-    text: some(jobs, "job") + (deletes && workflows > 0 ? ` and ${some(workflows, "workflow")}` : ""),
+    warning: Number(counted.openMarks ?? 0) > 0 ? `This removes ${plural(Number(counted.openMarks), "flow")} whose mark nobody has dismissed, and which may have left work behind. ` : "",
+    text: some(jobs, action === "ACTION_DISMISS_MARK" ? "flow" : "job") + (deletes && workflows > 0 ? ` and ${some(workflows, "workflow")}` : ""),
     ...(deletes && jobs > MANY ? { typed: String(jobs) } : {}),
   };
 }
@@ -70,16 +74,17 @@ export async function extentOf(action: Bulk, selection: Selection): Promise<Exte
 /** Counts what an action would take on, asks, and starts it. True if it was started. */
 export async function startBulk(action: Bulk, selection: Selection): Promise<boolean> {
   const w = words[action];
+  const does = action === "ACTION_DISMISS_MARK" ? "Dismiss the marks of" : w.verb;
   try {
-    const { jobs, spared, text, typed } = await extentOf(action, selection);
+    const { jobs, spared, text, typed, warning } = await extentOf(action, selection);
     if (jobs + spared === 0) {
-      toast(`There is nothing to ${w.verb.toLowerCase()} among these jobs${w.nothing ? `: ${w.nothing}` : ""}`, "error");
+      toast(`There is nothing to ${action === "ACTION_DISMISS_MARK" ? "dismiss" : w.verb.toLowerCase()} among these jobs${w.nothing ? `: ${w.nothing}` : ""}`, "error");
       return false;
     }
     const answer = await confirm({
-      title: `${w.verb} ${text}?`,
-      text: `${selection.all ? "No filter is set: these are all jobs. " : ""}${w.text} Jobs that start to match later are not affected. Jobs that are gone, or to which this no longer applies, are passed over.`,
-      action: `${w.verb} ${text}`,
+      title: `${does} ${text}?`,
+      text: `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${w.text} Jobs that start to match later are not affected. Jobs that are gone, or to which this no longer applies, are passed over.`,
+      action: `${does} ${text}`,
       note: true,
       ...(typed ? { typed } : {}),
       ...(w.danger ? { danger: true } : {}),

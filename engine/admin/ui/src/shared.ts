@@ -37,6 +37,7 @@ export { go, href, param, setQuery, withQuery } from "./router.ts";
 export { call, explain, RpcError } from "./rpc.ts";
 export { saveFile } from "./save.ts";
 export { ended, stateIcons, stateName } from "./state.ts";
+export { markText } from "./trouble.tsx";
 export { uuidv7 } from "./uuid.ts";
 export { useWaits } from "./waits.ts";
 export { workflowColumns, workflowHref } from "./workflowrow.tsx";

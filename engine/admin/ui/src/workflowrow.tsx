@@ -3,10 +3,11 @@ import type { JSX } from "preact";
 import { StackedBar, StateBadge } from "./components/state.tsx";
 import type { Column } from "./components/table.tsx";
 import { Ago, Took } from "./components/time.tsx";
-import { number, shortId } from "./format.ts";
+import { number, plural, shortId } from "./format.ts";
 import type { Workflow } from "./gen/api.ts";
 import { href } from "./router.ts";
 import { stateName, tally } from "./state.ts";
+import { Troubles } from "./trouble.tsx";
 
 export function workflowHref(w: Workflow): string {
   return href(`/workflows/${w.id}`);
@@ -28,6 +29,13 @@ export function WorkflowState({ of }: { of: Workflow }): JSX.Element {
   const paused = of.paused ?? false;
   const t = tally(of.jobs);
   const waits = stateName(of.state) === "running" && !paused && !of.flow && t.total > 0 && t.running === 0;
+  // Its own flow is among those that are counted.
+  const [stuck, marked] = [(of.stuckFlows ?? 0) - (of.stuck ? 1 : 0), (of.openMarks ?? 0) - (of.markOpen ? 1 : 0)];
+  const inside = (n: number, word: string, problem: string): JSX.Element | null => (n > 0
+    ? <> <a class="tag warn" href={href("/jobs", { q: `workflow:${of.id} problem:${problem}` })}>{plural(n, word)}</a></> : null);
+  if (of.stuck || of.mark || stuck > 0 || marked > 0) {
+    return <StateBadge state={of.state} paused={paused}>{stateName(of.state)} <Troubles of={of} />{inside(stuck, "stuck flow", "stuck")}{inside(marked, "marked flow", "mark")}</StateBadge>;
+  }
   return <StateBadge state={of.state} paused={paused}>{waits ? <>running <span class="tag" title="None of its jobs is running right now">waiting</span></> : undefined}</StateBadge>;
 }
 

@@ -265,6 +265,67 @@ func (FieldType) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_common_proto_rawDescGZIP(), []int{3}
 }
 
+// Mark says what became of the work of a flow that has ended without success.
+type Mark int32
+
+const (
+	// It had nothing to undo.
+	Mark_MARK_UNSPECIFIED Mark = 0
+	// Every undo function has returned nil.
+	Mark_MARK_UNDONE Mark = 1
+	// An undo function has returned an error.
+	Mark_MARK_UNDO_FAILED Mark = 2
+	// It was forced while it had undo functions, or some were waived.
+	Mark_MARK_UNDO_SKIPPED Mark = 3
+	// It has run the undo functions that it has, but they may not cover its work.
+	Mark_MARK_UNSURE Mark = 4
+)
+
+// Enum value maps for Mark.
+var (
+	Mark_name = map[int32]string{
+		0: "MARK_UNSPECIFIED",
+		1: "MARK_UNDONE",
+		2: "MARK_UNDO_FAILED",
+		3: "MARK_UNDO_SKIPPED",
+		4: "MARK_UNSURE",
+	}
+	Mark_value = map[string]int32{
+		"MARK_UNSPECIFIED":  0,
+		"MARK_UNDONE":       1,
+		"MARK_UNDO_FAILED":  2,
+		"MARK_UNDO_SKIPPED": 3,
+		"MARK_UNSURE":       4,
+	}
+)
+
+func (x Mark) Enum() *Mark {
+	p := new(Mark)
+	*p = x
+	return p
+}
+
+func (x Mark) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Mark) Descriptor() protoreflect.EnumDescriptor {
+	return file_heddle_v1_common_proto_enumTypes[4].Descriptor()
+}
+
+func (Mark) Type() protoreflect.EnumType {
+	return &file_heddle_v1_common_proto_enumTypes[4]
+}
+
+func (x Mark) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Mark.Descriptor instead.
+func (Mark) EnumDescriptor() ([]byte, []int) {
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{4}
+}
+
 // RetryPolicy says how often and when a failed job runs again. Unset fields
 // inherit: job, then kind, then the default (10 attempts, attempt^4 + 15 s).
 type RetryPolicy struct {
@@ -1472,7 +1533,14 @@ type Job struct {
 	FormerArgs []*FormerArgs `protobuf:"bytes,42,rep,name=former_args,json=formerArgs,proto3" json:"former_args,omitempty"`
 	// In a list of jobs: a retry or a dismissal by hand has undone one of its ends. That may have been an
 	// attempt which did not count, so attempt does not tell.
-	Undone        bool `protobuf:"varint,43,opt,name=undone,proto3" json:"undone,omitempty"`
+	Undone bool `protobuf:"varint,43,opt,name=undone,proto3" json:"undone,omitempty"`
+	// Of a flow: what became of its work when it ended without success, and why. "Undo failed" stays during a retry.
+	Mark       Mark   `protobuf:"varint,44,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
+	MarkReason string `protobuf:"bytes,45,opt,name=mark_reason,json=markReason,proto3" json:"mark_reason,omitempty"`
+	// The mark is a problem, and nobody has dismissed it.
+	MarkOpen bool `protobuf:"varint,46,opt,name=mark_open,json=markOpen,proto3" json:"mark_open,omitempty"`
+	// Set while the rounds of a flow fail through its code.
+	Stuck         *Stuck `protobuf:"bytes,47,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1766,6 +1834,132 @@ func (x *Job) GetUndone() bool {
 	return false
 }
 
+func (x *Job) GetMark() Mark {
+	if x != nil {
+		return x.Mark
+	}
+	return Mark_MARK_UNSPECIFIED
+}
+
+func (x *Job) GetMarkReason() string {
+	if x != nil {
+		return x.MarkReason
+	}
+	return ""
+}
+
+func (x *Job) GetMarkOpen() bool {
+	if x != nil {
+		return x.MarkOpen
+	}
+	return false
+}
+
+func (x *Job) GetStuck() *Stuck {
+	if x != nil {
+		return x.Stuck
+	}
+	return nil
+}
+
+// Stuck describes a flow whose rounds fail through its code. It is tried again without a limit.
+type Stuck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
+	// The first line of the error of its last failed round.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// How many undo functions it owes, and how many that round had registered. Unset: its worker did not say.
+	UndosOwed       int32  `protobuf:"varint,3,opt,name=undos_owed,json=undosOwed,proto3" json:"undos_owed,omitempty"`
+	UndosRegistered *int32 `protobuf:"varint,4,opt,name=undos_registered,json=undosRegistered,proto3,oneof" json:"undos_registered,omitempty"`
+	// WorkflowService.Dismiss lets it go on with the undo functions that it has.
+	Waivable bool `protobuf:"varint,5,opt,name=waivable,proto3" json:"waivable,omitempty"`
+	// If a cancel or a deadline is waiting for the flow: why, and what force would skip, in a sentence.
+	CancelWaits string `protobuf:"bytes,6,opt,name=cancel_waits,json=cancelWaits,proto3" json:"cancel_waits,omitempty"`
+	// What somebody can do about it, in a sentence.
+	WaysOut       string `protobuf:"bytes,7,opt,name=ways_out,json=waysOut,proto3" json:"ways_out,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stuck) Reset() {
+	*x = Stuck{}
+	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stuck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stuck) ProtoMessage() {}
+
+func (x *Stuck) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stuck.ProtoReflect.Descriptor instead.
+func (*Stuck) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Stuck) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Stuck) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *Stuck) GetUndosOwed() int32 {
+	if x != nil {
+		return x.UndosOwed
+	}
+	return 0
+}
+
+func (x *Stuck) GetUndosRegistered() int32 {
+	if x != nil && x.UndosRegistered != nil {
+		return *x.UndosRegistered
+	}
+	return 0
+}
+
+func (x *Stuck) GetWaivable() bool {
+	if x != nil {
+		return x.Waivable
+	}
+	return false
+}
+
+func (x *Stuck) GetCancelWaits() string {
+	if x != nil {
+		return x.CancelWaits
+	}
+	return ""
+}
+
+func (x *Stuck) GetWaysOut() string {
+	if x != nil {
+		return x.WaysOut
+	}
+	return ""
+}
+
 // Step is a part of a handler's work that later attempts do not repeat.
 type Step struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -1787,7 +1981,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	mi := &file_heddle_v1_common_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1993,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	mi := &file_heddle_v1_common_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +2006,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Step) GetName() string {
@@ -1887,7 +2081,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_heddle_v1_common_proto_msgTypes[14]
+	mi := &file_heddle_v1_common_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1899,7 +2093,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[14]
+	mi := &file_heddle_v1_common_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1912,7 +2106,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -1970,7 +2164,8 @@ type Event struct {
 	// "submitted", "attempt", "ended", "batch ended", "workflow ended", or what
 	// an operator did: "retry", "cancel", "dismiss", "give up", "pause",
 	// "resume", "run now", "append", "seal". Of waits: "signal", "reject", "signal not
-	// taken" (another came first), "signal dropped" (it was kept, and a retry came).
+	// taken" (another came first), "signal dropped" (it was kept, and a retry came). Of flows: "marked" (by
+	// the engine), "dismiss mark", "waive undo", "replace answer".
 	What    string `protobuf:"bytes,2,opt,name=what,proto3" json:"what,omitempty"`
 	Node    int32  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
 	Name    string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
@@ -1989,7 +2184,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +2196,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2209,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -2116,7 +2311,7 @@ type FormerArgs struct {
 
 func (x *FormerArgs) Reset() {
 	*x = FormerArgs{}
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2128,7 +2323,7 @@ func (x *FormerArgs) String() string {
 func (*FormerArgs) ProtoMessage() {}
 
 func (x *FormerArgs) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2141,7 +2336,7 @@ func (x *FormerArgs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerArgs.ProtoReflect.Descriptor instead.
 func (*FormerArgs) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FormerArgs) GetChangedAt() *timestamppb.Timestamp {
@@ -2277,7 +2472,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xc5\t\n" +
+	" \x01(\x03R\askipped\"\xd0\n" +
+	"\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -2324,7 +2520,22 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x0fworkflow_unique\x18) \x01(\tR\x0eworkflowUnique\x126\n" +
 	"\vformer_args\x18* \x03(\v2\x15.heddle.v1.FormerArgsR\n" +
 	"formerArgs\x12\x16\n" +
-	"\x06undone\x18+ \x01(\bR\x06undone\"\xe5\x01\n" +
+	"\x06undone\x18+ \x01(\bR\x06undone\x12#\n" +
+	"\x04mark\x18, \x01(\x0e2\x0f.heddle.v1.MarkR\x04mark\x12\x1f\n" +
+	"\vmark_reason\x18- \x01(\tR\n" +
+	"markReason\x12\x1b\n" +
+	"\tmark_open\x18. \x01(\bR\bmarkOpen\x12&\n" +
+	"\x05stuck\x18/ \x01(\v2\x10.heddle.v1.StuckR\x05stuck\"\x8d\x02\n" +
+	"\x05Stuck\x120\n" +
+	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"undos_owed\x18\x03 \x01(\x05R\tundosOwed\x12.\n" +
+	"\x10undos_registered\x18\x04 \x01(\x05H\x00R\x0fundosRegistered\x88\x01\x01\x12\x1a\n" +
+	"\bwaivable\x18\x05 \x01(\bR\bwaivable\x12!\n" +
+	"\fcancel_waits\x18\x06 \x01(\tR\vcancelWaits\x12\x19\n" +
+	"\bways_out\x18\a \x01(\tR\awaysOutB\x13\n" +
+	"\x11_undos_registered\"\xe5\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\tstored_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bstoredAt\x12+\n" +
@@ -2394,7 +2605,13 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x16FIELD_TYPE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10FIELD_TYPE_LINES\x10\x01\x12\x15\n" +
 	"\x11FIELD_TYPE_NUMBER\x10\x02\x12\x15\n" +
-	"\x11FIELD_TYPE_YES_NO\x10\x03B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"\x11FIELD_TYPE_YES_NO\x10\x03*k\n" +
+	"\x04Mark\x12\x14\n" +
+	"\x10MARK_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vMARK_UNDONE\x10\x01\x12\x14\n" +
+	"\x10MARK_UNDO_FAILED\x10\x02\x12\x15\n" +
+	"\x11MARK_UNDO_SKIPPED\x10\x03\x12\x0f\n" +
+	"\vMARK_UNSURE\x10\x04B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_common_proto_rawDescOnce sync.Once
@@ -2408,84 +2625,89 @@ func file_heddle_v1_common_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_common_proto_rawDescData
 }
 
-var file_heddle_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_heddle_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_heddle_v1_common_proto_goTypes = []any{
 	(Outcome)(0),                  // 0: heddle.v1.Outcome
 	(State)(0),                    // 1: heddle.v1.State
 	(Backoff)(0),                  // 2: heddle.v1.Backoff
 	(FieldType)(0),                // 3: heddle.v1.FieldType
-	(*RetryPolicy)(nil),           // 4: heddle.v1.RetryPolicy
-	(*JobOptions)(nil),            // 5: heddle.v1.JobOptions
-	(*JobSpec)(nil),               // 6: heddle.v1.JobSpec
-	(*BatchSpec)(nil),             // 7: heddle.v1.BatchSpec
-	(*WaitSpec)(nil),              // 8: heddle.v1.WaitSpec
-	(*Question)(nil),              // 9: heddle.v1.Question
-	(*Field)(nil),                 // 10: heddle.v1.Field
-	(*ParentRef)(nil),             // 11: heddle.v1.ParentRef
-	(*NodeSpec)(nil),              // 12: heddle.v1.NodeSpec
-	(*Edge)(nil),                  // 13: heddle.v1.Edge
-	(*Graph)(nil),                 // 14: heddle.v1.Graph
-	(*Counts)(nil),                // 15: heddle.v1.Counts
-	(*Job)(nil),                   // 16: heddle.v1.Job
-	(*Step)(nil),                  // 17: heddle.v1.Step
-	(*Attempt)(nil),               // 18: heddle.v1.Attempt
-	(*Event)(nil),                 // 19: heddle.v1.Event
-	(*FormerArgs)(nil),            // 20: heddle.v1.FormerArgs
-	nil,                           // 21: heddle.v1.JobOptions.HeadersEntry
-	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(Mark)(0),                     // 4: heddle.v1.Mark
+	(*RetryPolicy)(nil),           // 5: heddle.v1.RetryPolicy
+	(*JobOptions)(nil),            // 6: heddle.v1.JobOptions
+	(*JobSpec)(nil),               // 7: heddle.v1.JobSpec
+	(*BatchSpec)(nil),             // 8: heddle.v1.BatchSpec
+	(*WaitSpec)(nil),              // 9: heddle.v1.WaitSpec
+	(*Question)(nil),              // 10: heddle.v1.Question
+	(*Field)(nil),                 // 11: heddle.v1.Field
+	(*ParentRef)(nil),             // 12: heddle.v1.ParentRef
+	(*NodeSpec)(nil),              // 13: heddle.v1.NodeSpec
+	(*Edge)(nil),                  // 14: heddle.v1.Edge
+	(*Graph)(nil),                 // 15: heddle.v1.Graph
+	(*Counts)(nil),                // 16: heddle.v1.Counts
+	(*Job)(nil),                   // 17: heddle.v1.Job
+	(*Stuck)(nil),                 // 18: heddle.v1.Stuck
+	(*Step)(nil),                  // 19: heddle.v1.Step
+	(*Attempt)(nil),               // 20: heddle.v1.Attempt
+	(*Event)(nil),                 // 21: heddle.v1.Event
+	(*FormerArgs)(nil),            // 22: heddle.v1.FormerArgs
+	nil,                           // 23: heddle.v1.JobOptions.HeadersEntry
+	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
 }
 var file_heddle_v1_common_proto_depIdxs = []int32{
 	2,  // 0: heddle.v1.RetryPolicy.backoff:type_name -> heddle.v1.Backoff
-	22, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
-	22, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
-	22, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
-	4,  // 4: heddle.v1.JobOptions.retry:type_name -> heddle.v1.RetryPolicy
-	22, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
-	22, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
-	22, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
-	22, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
-	21, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
-	22, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
-	23, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
-	5,  // 12: heddle.v1.JobSpec.options:type_name -> heddle.v1.JobOptions
-	22, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
-	23, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
-	9,  // 15: heddle.v1.WaitSpec.question:type_name -> heddle.v1.Question
-	10, // 16: heddle.v1.Question.fields:type_name -> heddle.v1.Field
+	24, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
+	24, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
+	24, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
+	5,  // 4: heddle.v1.JobOptions.retry:type_name -> heddle.v1.RetryPolicy
+	24, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
+	24, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
+	24, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
+	24, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
+	23, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
+	24, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
+	25, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
+	6,  // 12: heddle.v1.JobSpec.options:type_name -> heddle.v1.JobOptions
+	24, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
+	25, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
+	10, // 15: heddle.v1.WaitSpec.question:type_name -> heddle.v1.Question
+	11, // 16: heddle.v1.Question.fields:type_name -> heddle.v1.Field
 	3,  // 17: heddle.v1.Field.type:type_name -> heddle.v1.FieldType
 	0,  // 18: heddle.v1.ParentRef.on:type_name -> heddle.v1.Outcome
-	6,  // 19: heddle.v1.NodeSpec.job:type_name -> heddle.v1.JobSpec
-	7,  // 20: heddle.v1.NodeSpec.batch:type_name -> heddle.v1.BatchSpec
-	8,  // 21: heddle.v1.NodeSpec.wait:type_name -> heddle.v1.WaitSpec
-	6,  // 22: heddle.v1.NodeSpec.flow:type_name -> heddle.v1.JobSpec
-	11, // 23: heddle.v1.NodeSpec.after:type_name -> heddle.v1.ParentRef
-	12, // 24: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
-	13, // 25: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
+	7,  // 19: heddle.v1.NodeSpec.job:type_name -> heddle.v1.JobSpec
+	8,  // 20: heddle.v1.NodeSpec.batch:type_name -> heddle.v1.BatchSpec
+	9,  // 21: heddle.v1.NodeSpec.wait:type_name -> heddle.v1.WaitSpec
+	7,  // 22: heddle.v1.NodeSpec.flow:type_name -> heddle.v1.JobSpec
+	12, // 23: heddle.v1.NodeSpec.after:type_name -> heddle.v1.ParentRef
+	13, // 24: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
+	14, // 25: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
 	1,  // 26: heddle.v1.Job.state:type_name -> heddle.v1.State
-	23, // 27: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
-	23, // 28: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
-	23, // 29: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	23, // 30: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
-	5,  // 31: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
-	18, // 32: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
-	19, // 33: heddle.v1.Job.actions:type_name -> heddle.v1.Event
-	17, // 34: heddle.v1.Job.steps:type_name -> heddle.v1.Step
-	20, // 35: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
-	23, // 36: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
-	22, // 37: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
-	23, // 38: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	23, // 39: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	23, // 40: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
-	23, // 41: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
-	1,  // 42: heddle.v1.Event.state:type_name -> heddle.v1.State
-	23, // 43: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
-	44, // [44:44] is the sub-list for method output_type
-	44, // [44:44] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	25, // 27: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
+	25, // 28: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
+	25, // 29: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	25, // 30: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
+	6,  // 31: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
+	20, // 32: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
+	21, // 33: heddle.v1.Job.actions:type_name -> heddle.v1.Event
+	19, // 34: heddle.v1.Job.steps:type_name -> heddle.v1.Step
+	22, // 35: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
+	4,  // 36: heddle.v1.Job.mark:type_name -> heddle.v1.Mark
+	18, // 37: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
+	25, // 38: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
+	25, // 39: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
+	24, // 40: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
+	25, // 41: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	25, // 42: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	25, // 43: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
+	25, // 44: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
+	1,  // 45: heddle.v1.Event.state:type_name -> heddle.v1.State
+	25, // 46: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
+	47, // [47:47] is the sub-list for method output_type
+	47, // [47:47] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_common_proto_init() }
@@ -2500,13 +2722,14 @@ func file_heddle_v1_common_proto_init() {
 		(*NodeSpec_Wait)(nil),
 		(*NodeSpec_Flow)(nil),
 	}
+	file_heddle_v1_common_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_common_proto_rawDesc), len(file_heddle_v1_common_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   18,
+			NumEnums:      5,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

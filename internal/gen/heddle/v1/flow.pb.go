@@ -99,67 +99,6 @@ func (CallType) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{0}
 }
 
-// Mark says what became of the work of a flow that has ended without success.
-type Mark int32
-
-const (
-	// It had nothing to undo.
-	Mark_MARK_UNSPECIFIED Mark = 0
-	// Every undo function has returned nil.
-	Mark_MARK_UNDONE Mark = 1
-	// An undo function has returned an error.
-	Mark_MARK_UNDO_FAILED Mark = 2
-	// It was forced while it had undo functions, or some were waived.
-	Mark_MARK_UNDO_SKIPPED Mark = 3
-	// It has run the undo functions that it has, but they may not cover its work.
-	Mark_MARK_UNSURE Mark = 4
-)
-
-// Enum value maps for Mark.
-var (
-	Mark_name = map[int32]string{
-		0: "MARK_UNSPECIFIED",
-		1: "MARK_UNDONE",
-		2: "MARK_UNDO_FAILED",
-		3: "MARK_UNDO_SKIPPED",
-		4: "MARK_UNSURE",
-	}
-	Mark_value = map[string]int32{
-		"MARK_UNSPECIFIED":  0,
-		"MARK_UNDONE":       1,
-		"MARK_UNDO_FAILED":  2,
-		"MARK_UNDO_SKIPPED": 3,
-		"MARK_UNSURE":       4,
-	}
-)
-
-func (x Mark) Enum() *Mark {
-	p := new(Mark)
-	*p = x
-	return p
-}
-
-func (x Mark) String() string {
-	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
-}
-
-func (Mark) Descriptor() protoreflect.EnumDescriptor {
-	return file_heddle_v1_flow_proto_enumTypes[1].Descriptor()
-}
-
-func (Mark) Type() protoreflect.EnumType {
-	return &file_heddle_v1_flow_proto_enumTypes[1]
-}
-
-func (x Mark) Number() protoreflect.EnumNumber {
-	return protoreflect.EnumNumber(x)
-}
-
-// Deprecated: Use Mark.Descriptor instead.
-func (Mark) EnumDescriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{1}
-}
-
 // Call is one thing that a flow has asked for.
 type Call struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1682,13 +1621,7 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x0fCALL_TYPE_FIRST\x10\b\x12\x12\n" +
 	"\x0eCALL_TYPE_UNDO\x10\t\x12\x13\n" +
 	"\x0fCALL_TYPE_SINCE\x10\n" +
-	"*k\n" +
-	"\x04Mark\x12\x14\n" +
-	"\x10MARK_UNSPECIFIED\x10\x00\x12\x0f\n" +
-	"\vMARK_UNDONE\x10\x01\x12\x14\n" +
-	"\x10MARK_UNDO_FAILED\x10\x02\x12\x15\n" +
-	"\x11MARK_UNDO_SKIPPED\x10\x03\x12\x0f\n" +
-	"\vMARK_UNSURE\x10\x04B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_flow_proto_rawDescOnce sync.Once
@@ -1702,51 +1635,50 @@ func file_heddle_v1_flow_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_flow_proto_rawDescData
 }
 
-var file_heddle_v1_flow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_heddle_v1_flow_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_heddle_v1_flow_proto_goTypes = []any{
 	(CallType)(0),      // 0: heddle.v1.CallType
-	(Mark)(0),          // 1: heddle.v1.Mark
-	(*Call)(nil),       // 2: heddle.v1.Call
-	(*CallNotes)(nil),  // 3: heddle.v1.CallNotes
-	(*FieldGaps)(nil),  // 4: heddle.v1.FieldGaps
-	(*Undos)(nil),      // 5: heddle.v1.Undos
-	(*Undoing)(nil),    // 6: heddle.v1.Undoing
-	(*CallMember)(nil), // 7: heddle.v1.CallMember
-	(*Mail)(nil),       // 8: heddle.v1.Mail
-	(*FlowState)(nil),  // 9: heddle.v1.FlowState
-	(*Round)(nil),      // 10: heddle.v1.Round
-	(*CallNodes)(nil),  // 11: heddle.v1.CallNodes
-	(*Reply)(nil),      // 12: heddle.v1.Reply
-	(*Places)(nil),     // 13: heddle.v1.Places
-	(*Awaited)(nil),    // 14: heddle.v1.Awaited
-	nil,                // 15: heddle.v1.FlowState.ForgottenEntry
-	(Outcome)(0),       // 16: heddle.v1.Outcome
-	(*Counts)(nil),     // 17: heddle.v1.Counts
-	(*Graph)(nil),      // 18: heddle.v1.Graph
+	(*Call)(nil),       // 1: heddle.v1.Call
+	(*CallNotes)(nil),  // 2: heddle.v1.CallNotes
+	(*FieldGaps)(nil),  // 3: heddle.v1.FieldGaps
+	(*Undos)(nil),      // 4: heddle.v1.Undos
+	(*Undoing)(nil),    // 5: heddle.v1.Undoing
+	(*CallMember)(nil), // 6: heddle.v1.CallMember
+	(*Mail)(nil),       // 7: heddle.v1.Mail
+	(*FlowState)(nil),  // 8: heddle.v1.FlowState
+	(*Round)(nil),      // 9: heddle.v1.Round
+	(*CallNodes)(nil),  // 10: heddle.v1.CallNodes
+	(*Reply)(nil),      // 11: heddle.v1.Reply
+	(*Places)(nil),     // 12: heddle.v1.Places
+	(*Awaited)(nil),    // 13: heddle.v1.Awaited
+	nil,                // 14: heddle.v1.FlowState.ForgottenEntry
+	(Outcome)(0),       // 15: heddle.v1.Outcome
+	(*Counts)(nil),     // 16: heddle.v1.Counts
+	(*Graph)(nil),      // 17: heddle.v1.Graph
 }
 var file_heddle_v1_flow_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Call.type:type_name -> heddle.v1.CallType
-	16, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
-	3,  // 2: heddle.v1.Call.notes:type_name -> heddle.v1.CallNotes
-	17, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
-	7,  // 4: heddle.v1.Call.members:type_name -> heddle.v1.CallMember
-	4,  // 5: heddle.v1.CallNotes.args_gaps:type_name -> heddle.v1.FieldGaps
-	4,  // 6: heddle.v1.CallNotes.message_gaps:type_name -> heddle.v1.FieldGaps
-	6,  // 7: heddle.v1.CallNotes.undoing:type_name -> heddle.v1.Undoing
-	16, // 8: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
-	2,  // 9: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
-	8,  // 10: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
-	5,  // 11: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
-	15, // 12: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
-	2,  // 13: heddle.v1.Round.calls:type_name -> heddle.v1.Call
-	11, // 14: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
-	12, // 15: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
-	13, // 16: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
-	14, // 17: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
-	5,  // 18: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
-	6,  // 19: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
-	18, // 20: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
+	15, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
+	2,  // 2: heddle.v1.Call.notes:type_name -> heddle.v1.CallNotes
+	16, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
+	6,  // 4: heddle.v1.Call.members:type_name -> heddle.v1.CallMember
+	3,  // 5: heddle.v1.CallNotes.args_gaps:type_name -> heddle.v1.FieldGaps
+	3,  // 6: heddle.v1.CallNotes.message_gaps:type_name -> heddle.v1.FieldGaps
+	5,  // 7: heddle.v1.CallNotes.undoing:type_name -> heddle.v1.Undoing
+	15, // 8: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
+	1,  // 9: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
+	7,  // 10: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
+	4,  // 11: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
+	14, // 12: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
+	1,  // 13: heddle.v1.Round.calls:type_name -> heddle.v1.Call
+	10, // 14: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
+	11, // 15: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
+	12, // 16: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
+	13, // 17: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
+	4,  // 18: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
+	5,  // 19: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
+	17, // 20: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
 	21, // [21:21] is the sub-list for method output_type
 	21, // [21:21] is the sub-list for method input_type
 	21, // [21:21] is the sub-list for extension type_name
@@ -1768,7 +1700,7 @@ func file_heddle_v1_flow_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_flow_proto_rawDesc), len(file_heddle_v1_flow_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      1,
 			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,

@@ -318,7 +318,7 @@ type FlowCall struct {
 	Winner string   `protobuf:"bytes,8,opt,name=winner,proto3" json:"winner,omitempty"`
 	Undo   bool     `protobuf:"varint,9,opt,name=undo,proto3" json:"undo,omitempty"`
 	// A sleep that is not over is scheduled; a receive or first is blocked. If the flow has been
-	// cancelled or has ended, they are cancelled.
+	// cancelled or has ended, they are cancelled. The call that begins the undoing has the state of the undoing as a whole.
 	State  State                  `protobuf:"varint,10,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	MadeAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=made_at,json=madeAt,proto3" json:"made_at,omitempty"`
 	// When the time of a sleep, receive or first is over.
@@ -335,7 +335,14 @@ type FlowCall struct {
 	// The last round did not make this call: the code has changed, or the flow was stopped before it.
 	Unreached bool `protobuf:"varint,19,opt,name=unreached,proto3" json:"unreached,omitempty"`
 	// The direct members of a map or batch: the total, and those that have ended.
-	Members       *Counts `protobuf:"bytes,20,opt,name=members,proto3" json:"members,omitempty"`
+	Members *Counts `protobuf:"bytes,20,opt,name=members,proto3" json:"members,omitempty"`
+	// A release has added the call behind the place that the flow had reached.
+	Late bool `protobuf:"varint,21,opt,name=late,proto3" json:"late,omitempty"`
+	// The call has not succeeded, but its work may have been done.
+	MayHaveRun bool `protobuf:"varint,22,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
+	// Of a child that is a flow: as in Job.
+	Mark          Mark `protobuf:"varint,23,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
+	Stuck         bool `protobuf:"varint,24,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -508,6 +515,34 @@ func (x *FlowCall) GetMembers() *Counts {
 		return x.Members
 	}
 	return nil
+}
+
+func (x *FlowCall) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
+func (x *FlowCall) GetMayHaveRun() bool {
+	if x != nil {
+		return x.MayHaveRun
+	}
+	return false
+}
+
+func (x *FlowCall) GetMark() Mark {
+	if x != nil {
+		return x.Mark
+	}
+	return Mark_MARK_UNSPECIFIED
+}
+
+func (x *FlowCall) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
 }
 
 // FlowMessage is a message in the mailbox of a flow.
@@ -895,7 +930,7 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\bnext_run\x18\x10 \x01(\tR\anextRun\x12\x19\n" +
 	"\blast_run\x18\x11 \x01(\tR\alastRun\x12\x12\n" +
 	"\x04args\x18\x12 \x01(\fR\x04args\x12\x1b\n" +
-	"\targs_json\x18\x13 \x01(\tR\bargsJson\"\xfd\x04\n" +
+	"\targs_json\x18\x13 \x01(\tR\bargsJson\"\xee\x05\n" +
 	"\bFlowCall\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12'\n" +
@@ -920,7 +955,12 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\x05error\x18\x11 \x01(\tR\x05error\x12\x14\n" +
 	"\x05tries\x18\x12 \x01(\x05R\x05tries\x12\x1c\n" +
 	"\tunreached\x18\x13 \x01(\bR\tunreached\x12+\n" +
-	"\amembers\x18\x14 \x01(\v2\x11.heddle.v1.CountsR\amembers\"\x88\x03\n" +
+	"\amembers\x18\x14 \x01(\v2\x11.heddle.v1.CountsR\amembers\x12\x12\n" +
+	"\x04late\x18\x15 \x01(\bR\x04late\x12 \n" +
+	"\fmay_have_run\x18\x16 \x01(\bR\n" +
+	"mayHaveRun\x12#\n" +
+	"\x04mark\x18\x17 \x01(\x0e2\x0f.heddle.v1.MarkR\x04mark\x12\x14\n" +
+	"\x05stuck\x18\x18 \x01(\bR\x05stuck\"\x88\x03\n" +
 	"\vFlowMessage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x0e\n" +
@@ -986,10 +1026,11 @@ var file_heddle_v1_flow_view_proto_goTypes = []any{
 	(State)(0),                        // 9: heddle.v1.State
 	(*timestamppb.Timestamp)(nil),     // 10: google.protobuf.Timestamp
 	(*Counts)(nil),                    // 11: heddle.v1.Counts
-	(MessageState)(0),                 // 12: heddle.v1.MessageState
-	(*JobFilter)(nil),                 // 13: heddle.v1.JobFilter
-	(*Lease)(nil),                     // 14: heddle.v1.Lease
-	(*FlowState)(nil),                 // 15: heddle.v1.FlowState
+	(Mark)(0),                         // 12: heddle.v1.Mark
+	(MessageState)(0),                 // 13: heddle.v1.MessageState
+	(*JobFilter)(nil),                 // 14: heddle.v1.JobFilter
+	(*Lease)(nil),                     // 15: heddle.v1.Lease
+	(*FlowState)(nil),                 // 16: heddle.v1.FlowState
 }
 var file_heddle_v1_flow_view_proto_depIdxs = []int32{
 	7,  // 0: heddle.v1.FlowServiceGetResponse.job:type_name -> heddle.v1.Job
@@ -1001,22 +1042,23 @@ var file_heddle_v1_flow_view_proto_depIdxs = []int32{
 	10, // 6: heddle.v1.FlowCall.due_at:type_name -> google.protobuf.Timestamp
 	10, // 7: heddle.v1.FlowCall.finished_at:type_name -> google.protobuf.Timestamp
 	11, // 8: heddle.v1.FlowCall.members:type_name -> heddle.v1.Counts
-	10, // 9: heddle.v1.FlowMessage.sent_at:type_name -> google.protobuf.Timestamp
-	12, // 10: heddle.v1.FlowMessage.state:type_name -> heddle.v1.MessageState
-	13, // 11: heddle.v1.FlowServiceExportRequest.filter:type_name -> heddle.v1.JobFilter
-	6,  // 12: heddle.v1.FlowServiceExportResponse.flows:type_name -> heddle.v1.OpenFlow
-	10, // 13: heddle.v1.FlowServiceExportResponse.now:type_name -> google.protobuf.Timestamp
-	14, // 14: heddle.v1.OpenFlow.job:type_name -> heddle.v1.Lease
-	15, // 15: heddle.v1.OpenFlow.state:type_name -> heddle.v1.FlowState
-	0,  // 16: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
-	4,  // 17: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
-	1,  // 18: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
-	5,  // 19: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
-	18, // [18:20] is the sub-list for method output_type
-	16, // [16:18] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	12, // 9: heddle.v1.FlowCall.mark:type_name -> heddle.v1.Mark
+	10, // 10: heddle.v1.FlowMessage.sent_at:type_name -> google.protobuf.Timestamp
+	13, // 11: heddle.v1.FlowMessage.state:type_name -> heddle.v1.MessageState
+	14, // 12: heddle.v1.FlowServiceExportRequest.filter:type_name -> heddle.v1.JobFilter
+	6,  // 13: heddle.v1.FlowServiceExportResponse.flows:type_name -> heddle.v1.OpenFlow
+	10, // 14: heddle.v1.FlowServiceExportResponse.now:type_name -> google.protobuf.Timestamp
+	15, // 15: heddle.v1.OpenFlow.job:type_name -> heddle.v1.Lease
+	16, // 16: heddle.v1.OpenFlow.state:type_name -> heddle.v1.FlowState
+	0,  // 17: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
+	4,  // 18: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
+	1,  // 19: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
+	5,  // 20: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
+	19, // [19:21] is the sub-list for method output_type
+	17, // [17:19] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_view_proto_init() }

@@ -38,6 +38,10 @@ const (
 	ProblemType_PROBLEM_TYPE_SCHEDULE_SKIPS ProblemType = 5
 	// A provider has turned away jobs of a kind, and they use no resource that could be closed.
 	ProblemType_PROBLEM_TYPE_HELD_BACK ProblemType = 6
+	// Flows of a kind are stuck with one error.
+	ProblemType_PROBLEM_TYPE_STUCK ProblemType = 7
+	// Flows of a kind have ended with one mark, and nobody has dismissed it.
+	ProblemType_PROBLEM_TYPE_MARKED ProblemType = 8
 )
 
 // Enum value maps for ProblemType.
@@ -50,6 +54,8 @@ var (
 		4: "PROBLEM_TYPE_SCHEDULE_FAILS",
 		5: "PROBLEM_TYPE_SCHEDULE_SKIPS",
 		6: "PROBLEM_TYPE_HELD_BACK",
+		7: "PROBLEM_TYPE_STUCK",
+		8: "PROBLEM_TYPE_MARKED",
 	}
 	ProblemType_value = map[string]int32{
 		"PROBLEM_TYPE_UNSPECIFIED":    0,
@@ -59,6 +65,8 @@ var (
 		"PROBLEM_TYPE_SCHEDULE_FAILS": 4,
 		"PROBLEM_TYPE_SCHEDULE_SKIPS": 5,
 		"PROBLEM_TYPE_HELD_BACK":      6,
+		"PROBLEM_TYPE_STUCK":          7,
+		"PROBLEM_TYPE_MARKED":         8,
 	}
 )
 
@@ -890,10 +898,12 @@ type Problem struct {
 	Ongoing bool `protobuf:"varint,8,opt,name=ongoing,proto3" json:"ongoing,omitempty"`
 	// Where the admin page shows it, such as "/limits?prefix=smtp".
 	Path string `protobuf:"bytes,9,opt,name=path,proto3" json:"path,omitempty"`
-	// Only for failures.
+	// Only for failures and stuck flows.
 	Failures *FailureGroup `protobuf:"bytes,10,opt,name=failures,proto3" json:"failures,omitempty"`
 	// When a resource opens again.
-	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`
+	// Only for marked flows.
+	Mark          Mark `protobuf:"varint,12,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1003,6 +1013,13 @@ func (x *Problem) GetUntil() *timestamppb.Timestamp {
 		return x.Until
 	}
 	return nil
+}
+
+func (x *Problem) GetMark() Mark {
+	if x != nil {
+		return x.Mark
+	}
+	return Mark_MARK_UNSPECIFIED
 }
 
 type Rate struct {
@@ -1571,7 +1588,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x03(\v2\x13.heddle.v1.WorkflowR\arunning\x12)\n" +
 	"\x04open\x18\x06 \x03(\v2\x15.heddle.v1.OpenSampleR\x04open\x12.\n" +
 	"\bproblems\x18\a \x03(\v2\x12.heddle.v1.ProblemR\bproblems\x12#\n" +
-	"\rmore_problems\x18\b \x01(\x05R\fmoreProblems\"\x9a\x03\n" +
+	"\rmore_problems\x18\b \x01(\x05R\fmoreProblems\"\xbf\x03\n" +
 	"\aProblem\x12*\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x16.heddle.v1.ProblemTypeR\x04type\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
@@ -1584,7 +1601,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\x04path\x18\t \x01(\tR\x04path\x123\n" +
 	"\bfailures\x18\n" +
 	" \x01(\v2\x17.heddle.v1.FailureGroupR\bfailures\x120\n" +
-	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xa6\x01\n" +
+	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12#\n" +
+	"\x04mark\x18\f \x01(\x0e2\x0f.heddle.v1.MarkR\x04mark\"\xa6\x01\n" +
 	"\x04Rate\x12\x16\n" +
 	"\x06second\x18\x01 \x01(\x03R\x06second\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\x05R\tsucceeded\x12\x16\n" +
@@ -1626,7 +1644,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"CardCounts\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12)\n" +
 	"\x06counts\x18\x02 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12&\n" +
-	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state*\xd9\x01\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state*\x8a\x02\n" +
 	"\vProblemType\x12\x1c\n" +
 	"\x18PROBLEM_TYPE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15PROBLEM_TYPE_FAILURES\x10\x01\x12\x17\n" +
@@ -1634,7 +1652,9 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\x16PROBLEM_TYPE_NO_WORKER\x10\x03\x12\x1f\n" +
 	"\x1bPROBLEM_TYPE_SCHEDULE_FAILS\x10\x04\x12\x1f\n" +
 	"\x1bPROBLEM_TYPE_SCHEDULE_SKIPS\x10\x05\x12\x1a\n" +
-	"\x16PROBLEM_TYPE_HELD_BACK\x10\x062\xb5\x01\n" +
+	"\x16PROBLEM_TYPE_HELD_BACK\x10\x06\x12\x16\n" +
+	"\x12PROBLEM_TYPE_STUCK\x10\a\x12\x17\n" +
+	"\x13PROBLEM_TYPE_MARKED\x10\b2\xb5\x01\n" +
 	"\vLiveService\x12R\n" +
 	"\x05Watch\x12\".heddle.v1.LiveServiceWatchRequest\x1a#.heddle.v1.LiveServiceWatchResponse0\x01\x12R\n" +
 	"\x04Look\x12!.heddle.v1.LiveServiceLookRequest\x1a\".heddle.v1.LiveServiceLookResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
@@ -1675,8 +1695,9 @@ var file_heddle_v1_live_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),    // 18: google.protobuf.Timestamp
 	(*Queue)(nil),                    // 19: heddle.v1.Queue
 	(*Workflow)(nil),                 // 20: heddle.v1.Workflow
-	(*Counts)(nil),                   // 21: heddle.v1.Counts
-	(State)(0),                       // 22: heddle.v1.State
+	(Mark)(0),                        // 21: heddle.v1.Mark
+	(*Counts)(nil),                   // 22: heddle.v1.Counts
+	(State)(0),                       // 23: heddle.v1.State
 }
 var file_heddle_v1_live_proto_depIdxs = []int32{
 	1,  // 0: heddle.v1.LiveServiceWatchRequest.view:type_name -> heddle.v1.View
@@ -1714,24 +1735,25 @@ var file_heddle_v1_live_proto_depIdxs = []int32{
 	18, // 32: heddle.v1.Problem.last:type_name -> google.protobuf.Timestamp
 	15, // 33: heddle.v1.Problem.failures:type_name -> heddle.v1.FailureGroup
 	18, // 34: heddle.v1.Problem.until:type_name -> google.protobuf.Timestamp
-	18, // 35: heddle.v1.Minute.at:type_name -> google.protobuf.Timestamp
-	18, // 36: heddle.v1.OpenSample.at:type_name -> google.protobuf.Timestamp
-	7,  // 37: heddle.v1.FailureGroup.jobs:type_name -> heddle.v1.Count
-	18, // 38: heddle.v1.FailureGroup.first:type_name -> google.protobuf.Timestamp
-	18, // 39: heddle.v1.FailureGroup.last:type_name -> google.protobuf.Timestamp
-	20, // 40: heddle.v1.WorkflowSight.workflow:type_name -> heddle.v1.Workflow
-	17, // 41: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
-	21, // 42: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
-	22, // 43: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
-	2,  // 44: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
-	4,  // 45: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
-	3,  // 46: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
-	5,  // 47: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
-	46, // [46:48] is the sub-list for method output_type
-	44, // [44:46] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	21, // 35: heddle.v1.Problem.mark:type_name -> heddle.v1.Mark
+	18, // 36: heddle.v1.Minute.at:type_name -> google.protobuf.Timestamp
+	18, // 37: heddle.v1.OpenSample.at:type_name -> google.protobuf.Timestamp
+	7,  // 38: heddle.v1.FailureGroup.jobs:type_name -> heddle.v1.Count
+	18, // 39: heddle.v1.FailureGroup.first:type_name -> google.protobuf.Timestamp
+	18, // 40: heddle.v1.FailureGroup.last:type_name -> google.protobuf.Timestamp
+	20, // 41: heddle.v1.WorkflowSight.workflow:type_name -> heddle.v1.Workflow
+	17, // 42: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
+	22, // 43: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
+	23, // 44: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
+	2,  // 45: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
+	4,  // 46: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
+	3,  // 47: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
+	5,  // 48: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
+	47, // [47:49] is the sub-list for method output_type
+	45, // [45:47] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_live_proto_init() }

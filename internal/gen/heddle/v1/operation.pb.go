@@ -33,6 +33,8 @@ const (
 	Action_ACTION_DELETE Action = 4
 	// Makes scheduled and retryable jobs due.
 	Action_ACTION_RUN_NOW Action = 5
+	// Dismisses the marks of flows, as WorkflowService.DismissMark does.
+	Action_ACTION_DISMISS_MARK Action = 6
 )
 
 // Enum value maps for Action.
@@ -44,14 +46,16 @@ var (
 		3: "ACTION_DISMISS",
 		4: "ACTION_DELETE",
 		5: "ACTION_RUN_NOW",
+		6: "ACTION_DISMISS_MARK",
 	}
 	Action_value = map[string]int32{
-		"ACTION_UNSPECIFIED": 0,
-		"ACTION_RETRY":       1,
-		"ACTION_CANCEL":      2,
-		"ACTION_DISMISS":     3,
-		"ACTION_DELETE":      4,
-		"ACTION_RUN_NOW":     5,
+		"ACTION_UNSPECIFIED":  0,
+		"ACTION_RETRY":        1,
+		"ACTION_CANCEL":       2,
+		"ACTION_DISMISS":      3,
+		"ACTION_DELETE":       4,
+		"ACTION_RUN_NOW":      5,
+		"ACTION_DISMISS_MARK": 6,
 	}
 )
 
@@ -415,7 +419,9 @@ type OperationServiceCountResponse struct {
 	// Workflows that these jobs are in; lone jobs are in none.
 	Workflows int64 `protobuf:"varint,3,opt,name=workflows,proto3" json:"workflows,omitempty"`
 	// Jobs that a cancel leaves alone, because they clean up and force is not set.
-	Spared        int64 `protobuf:"varint,4,opt,name=spared,proto3" json:"spared,omitempty"`
+	Spared int64 `protobuf:"varint,4,opt,name=spared,proto3" json:"spared,omitempty"`
+	// For delete: how many flows with a mark that is a problem it would remove.
+	OpenMarks     int64 `protobuf:"varint,5,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -474,6 +480,13 @@ func (x *OperationServiceCountResponse) GetWorkflows() int64 {
 func (x *OperationServiceCountResponse) GetSpared() int64 {
 	if x != nil {
 		return x.Spared
+	}
+	return 0
+}
+
+func (x *OperationServiceCountResponse) GetOpenMarks() int64 {
+	if x != nil {
+		return x.OpenMarks
 	}
 	return 0
 }
@@ -938,12 +951,14 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x06action\x18\x01 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
 	"\tselection\x18\x02 \x01(\v2\x14.heddle.v1.SelectionR\tselection\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12%\n" +
-	"\x0ecancelled_node\x18\x04 \x01(\x05R\rcancelledNode\"}\n" +
+	"\x0ecancelled_node\x18\x04 \x01(\x05R\rcancelledNode\"\x9c\x01\n" +
 	"\x1dOperationServiceCountResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1c\n" +
 	"\tworkflows\x18\x03 \x01(\x03R\tworkflows\x12\x16\n" +
-	"\x06spared\x18\x04 \x01(\x03R\x06spared\"\xf4\x01\n" +
+	"\x06spared\x18\x04 \x01(\x03R\x06spared\x12\x1d\n" +
+	"\n" +
+	"open_marks\x18\x05 \x01(\x03R\topenMarks\"\xf4\x01\n" +
 	"\x1cOperationServiceStartRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -972,14 +987,15 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"-\n" +
 	"\x1bOperationServiceStopRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1e\n" +
-	"\x1cOperationServiceStopResponse*\x80\x01\n" +
+	"\x1cOperationServiceStopResponse*\x99\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +
 	"\rACTION_CANCEL\x10\x02\x12\x12\n" +
 	"\x0eACTION_DISMISS\x10\x03\x12\x11\n" +
 	"\rACTION_DELETE\x10\x04\x12\x12\n" +
-	"\x0eACTION_RUN_NOW\x10\x052\xe1\x03\n" +
+	"\x0eACTION_RUN_NOW\x10\x05\x12\x17\n" +
+	"\x13ACTION_DISMISS_MARK\x10\x062\xe1\x03\n" +
 	"\x10OperationService\x12_\n" +
 	"\x05Count\x12'.heddle.v1.OperationServiceCountRequest\x1a(.heddle.v1.OperationServiceCountResponse\"\x03\x90\x02\x01\x12Z\n" +
 	"\x05Start\x12'.heddle.v1.OperationServiceStartRequest\x1a(.heddle.v1.OperationServiceStartResponse\x12Y\n" +

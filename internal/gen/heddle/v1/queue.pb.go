@@ -716,7 +716,13 @@ type JobFilter struct {
 	Tenant *string `protobuf:"bytes,18,opt,name=tenant,proto3,oneof" json:"tenant,omitempty"`
 	// A text in the first 64 KiB of the arguments, in upper or lower case. Callers
 	// from whom payloads are hidden may not use it.
-	Args          *string `protobuf:"bytes,19,opt,name=args,proto3,oneof" json:"args,omitempty"`
+	Args *string `protobuf:"bytes,19,opt,name=args,proto3,oneof" json:"args,omitempty"`
+	// Only flows with this mark.
+	Mark *Mark `protobuf:"varint,20,opt,name=mark,proto3,enum=heddle.v1.Mark,oneof" json:"mark,omitempty"`
+	// Only flows whose mark is a problem that nobody has dismissed.
+	MarkOpen bool `protobuf:"varint,21,opt,name=mark_open,json=markOpen,proto3" json:"mark_open,omitempty"`
+	// Only flows that are stuck.
+	Stuck         bool `protobuf:"varint,22,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -882,6 +888,27 @@ func (x *JobFilter) GetArgs() string {
 		return *x.Args
 	}
 	return ""
+}
+
+func (x *JobFilter) GetMark() Mark {
+	if x != nil && x.Mark != nil {
+		return *x.Mark
+	}
+	return Mark_MARK_UNSPECIFIED
+}
+
+func (x *JobFilter) GetMarkOpen() bool {
+	if x != nil {
+		return x.MarkOpen
+	}
+	return false
+}
+
+func (x *JobFilter) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
 }
 
 type JobServiceGroupsRequest struct {
@@ -1555,7 +1582,7 @@ type Reason struct {
 	// "ended", "running", "parents", "batch", "time", "workflow paused",
 	// "queue paused", "no worker for this queue", "no worker for this kind",
 	// "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-	// "deadlock", "flow", "runs alone", "worker held back".
+	// "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark".
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// The same in a sentence.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
@@ -1715,7 +1742,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x06by_due\x18\t \x01(\bR\x05byDueB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
-	"\f_workflow_id\"\x90\x06\n" +
+	"\f_workflow_id\"\xf6\x06\n" +
 	"\tJobFilter\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x17\n" +
 	"\x04kind\x18\x02 \x01(\tH\x00R\x04kind\x88\x01\x01\x12\x19\n" +
@@ -1740,7 +1767,10 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"R\x04uses\x88\x01\x01\x12\x15\n" +
 	"\x03key\x18\x11 \x01(\tH\vR\x03key\x88\x01\x01\x12\x1b\n" +
 	"\x06tenant\x18\x12 \x01(\tH\fR\x06tenant\x88\x01\x01\x12\x17\n" +
-	"\x04args\x18\x13 \x01(\tH\rR\x04args\x88\x01\x01B\a\n" +
+	"\x04args\x18\x13 \x01(\tH\rR\x04args\x88\x01\x01\x12(\n" +
+	"\x04mark\x18\x14 \x01(\x0e2\x0f.heddle.v1.MarkH\x0eR\x04mark\x88\x01\x01\x12\x1b\n" +
+	"\tmark_open\x18\x15 \x01(\bR\bmarkOpen\x12\x14\n" +
+	"\x05stuck\x18\x16 \x01(\bR\x05stuckB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
 	"\f_workflow_idB\b\n" +
@@ -1754,7 +1784,8 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x05_usesB\x06\n" +
 	"\x04_keyB\t\n" +
 	"\a_tenantB\a\n" +
-	"\x05_args\"m\n" +
+	"\x05_argsB\a\n" +
+	"\x05_mark\"m\n" +
 	"\x17JobServiceGroupsRequest\x12,\n" +
 	"\x06filter\x18\x01 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x14\n" +
@@ -1863,6 +1894,7 @@ var file_heddle_v1_queue_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),       // 26: google.protobuf.Timestamp
 	(*Job)(nil),                         // 27: heddle.v1.Job
 	(State)(0),                          // 28: heddle.v1.State
+	(Mark)(0),                           // 29: heddle.v1.Mark
 }
 var file_heddle_v1_queue_proto_depIdxs = []int32{
 	26, // 0: heddle.v1.Queue.oldest:type_name -> google.protobuf.Timestamp
@@ -1875,43 +1907,44 @@ var file_heddle_v1_queue_proto_depIdxs = []int32{
 	26, // 7: heddle.v1.JobFilter.to:type_name -> google.protobuf.Timestamp
 	26, // 8: heddle.v1.JobFilter.ended_from:type_name -> google.protobuf.Timestamp
 	26, // 9: heddle.v1.JobFilter.ended_to:type_name -> google.protobuf.Timestamp
-	12, // 10: heddle.v1.JobServiceGroupsRequest.filter:type_name -> heddle.v1.JobFilter
-	14, // 11: heddle.v1.JobServiceGroupsResponse.groups:type_name -> heddle.v1.JobGroup
-	26, // 12: heddle.v1.JobServiceGroupsResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	19, // 13: heddle.v1.JobServiceRelativesResponse.before:type_name -> heddle.v1.Relative
-	19, // 14: heddle.v1.JobServiceRelativesResponse.after:type_name -> heddle.v1.Relative
-	18, // 15: heddle.v1.JobServiceRelativesResponse.around:type_name -> heddle.v1.BatchName
-	28, // 16: heddle.v1.BatchName.state:type_name -> heddle.v1.State
-	28, // 17: heddle.v1.Relative.state:type_name -> heddle.v1.State
-	27, // 18: heddle.v1.JobServiceListResponse.jobs:type_name -> heddle.v1.Job
-	26, // 19: heddle.v1.JobServiceListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	28, // 20: heddle.v1.JobServiceExplainResponse.state:type_name -> heddle.v1.State
-	24, // 21: heddle.v1.JobServiceExplainResponse.reasons:type_name -> heddle.v1.Reason
-	1,  // 22: heddle.v1.QueueService.List:input_type -> heddle.v1.QueueServiceListRequest
-	3,  // 23: heddle.v1.QueueService.Pause:input_type -> heddle.v1.QueueServicePauseRequest
-	5,  // 24: heddle.v1.QueueService.Resume:input_type -> heddle.v1.QueueServiceResumeRequest
-	9,  // 25: heddle.v1.JobService.Get:input_type -> heddle.v1.JobServiceGetRequest
-	11, // 26: heddle.v1.JobService.List:input_type -> heddle.v1.JobServiceListRequest
-	23, // 27: heddle.v1.JobService.Explain:input_type -> heddle.v1.JobServiceExplainRequest
-	13, // 28: heddle.v1.JobService.Groups:input_type -> heddle.v1.JobServiceGroupsRequest
-	16, // 29: heddle.v1.JobService.Relatives:input_type -> heddle.v1.JobServiceRelativesRequest
-	20, // 30: heddle.v1.JobService.RunNow:input_type -> heddle.v1.JobServiceRunNowRequest
-	7,  // 31: heddle.v1.JobService.RetryWith:input_type -> heddle.v1.JobServiceRetryWithRequest
-	2,  // 32: heddle.v1.QueueService.List:output_type -> heddle.v1.QueueServiceListResponse
-	4,  // 33: heddle.v1.QueueService.Pause:output_type -> heddle.v1.QueueServicePauseResponse
-	6,  // 34: heddle.v1.QueueService.Resume:output_type -> heddle.v1.QueueServiceResumeResponse
-	10, // 35: heddle.v1.JobService.Get:output_type -> heddle.v1.JobServiceGetResponse
-	22, // 36: heddle.v1.JobService.List:output_type -> heddle.v1.JobServiceListResponse
-	25, // 37: heddle.v1.JobService.Explain:output_type -> heddle.v1.JobServiceExplainResponse
-	15, // 38: heddle.v1.JobService.Groups:output_type -> heddle.v1.JobServiceGroupsResponse
-	17, // 39: heddle.v1.JobService.Relatives:output_type -> heddle.v1.JobServiceRelativesResponse
-	21, // 40: heddle.v1.JobService.RunNow:output_type -> heddle.v1.JobServiceRunNowResponse
-	8,  // 41: heddle.v1.JobService.RetryWith:output_type -> heddle.v1.JobServiceRetryWithResponse
-	32, // [32:42] is the sub-list for method output_type
-	22, // [22:32] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	29, // 10: heddle.v1.JobFilter.mark:type_name -> heddle.v1.Mark
+	12, // 11: heddle.v1.JobServiceGroupsRequest.filter:type_name -> heddle.v1.JobFilter
+	14, // 12: heddle.v1.JobServiceGroupsResponse.groups:type_name -> heddle.v1.JobGroup
+	26, // 13: heddle.v1.JobServiceGroupsResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	19, // 14: heddle.v1.JobServiceRelativesResponse.before:type_name -> heddle.v1.Relative
+	19, // 15: heddle.v1.JobServiceRelativesResponse.after:type_name -> heddle.v1.Relative
+	18, // 16: heddle.v1.JobServiceRelativesResponse.around:type_name -> heddle.v1.BatchName
+	28, // 17: heddle.v1.BatchName.state:type_name -> heddle.v1.State
+	28, // 18: heddle.v1.Relative.state:type_name -> heddle.v1.State
+	27, // 19: heddle.v1.JobServiceListResponse.jobs:type_name -> heddle.v1.Job
+	26, // 20: heddle.v1.JobServiceListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	28, // 21: heddle.v1.JobServiceExplainResponse.state:type_name -> heddle.v1.State
+	24, // 22: heddle.v1.JobServiceExplainResponse.reasons:type_name -> heddle.v1.Reason
+	1,  // 23: heddle.v1.QueueService.List:input_type -> heddle.v1.QueueServiceListRequest
+	3,  // 24: heddle.v1.QueueService.Pause:input_type -> heddle.v1.QueueServicePauseRequest
+	5,  // 25: heddle.v1.QueueService.Resume:input_type -> heddle.v1.QueueServiceResumeRequest
+	9,  // 26: heddle.v1.JobService.Get:input_type -> heddle.v1.JobServiceGetRequest
+	11, // 27: heddle.v1.JobService.List:input_type -> heddle.v1.JobServiceListRequest
+	23, // 28: heddle.v1.JobService.Explain:input_type -> heddle.v1.JobServiceExplainRequest
+	13, // 29: heddle.v1.JobService.Groups:input_type -> heddle.v1.JobServiceGroupsRequest
+	16, // 30: heddle.v1.JobService.Relatives:input_type -> heddle.v1.JobServiceRelativesRequest
+	20, // 31: heddle.v1.JobService.RunNow:input_type -> heddle.v1.JobServiceRunNowRequest
+	7,  // 32: heddle.v1.JobService.RetryWith:input_type -> heddle.v1.JobServiceRetryWithRequest
+	2,  // 33: heddle.v1.QueueService.List:output_type -> heddle.v1.QueueServiceListResponse
+	4,  // 34: heddle.v1.QueueService.Pause:output_type -> heddle.v1.QueueServicePauseResponse
+	6,  // 35: heddle.v1.QueueService.Resume:output_type -> heddle.v1.QueueServiceResumeResponse
+	10, // 36: heddle.v1.JobService.Get:output_type -> heddle.v1.JobServiceGetResponse
+	22, // 37: heddle.v1.JobService.List:output_type -> heddle.v1.JobServiceListResponse
+	25, // 38: heddle.v1.JobService.Explain:output_type -> heddle.v1.JobServiceExplainResponse
+	15, // 39: heddle.v1.JobService.Groups:output_type -> heddle.v1.JobServiceGroupsResponse
+	17, // 40: heddle.v1.JobService.Relatives:output_type -> heddle.v1.JobServiceRelativesResponse
+	21, // 41: heddle.v1.JobService.RunNow:output_type -> heddle.v1.JobServiceRunNowResponse
+	8,  // 42: heddle.v1.JobService.RetryWith:output_type -> heddle.v1.JobServiceRetryWithResponse
+	33, // [33:43] is the sub-list for method output_type
+	23, // [23:33] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_queue_proto_init() }

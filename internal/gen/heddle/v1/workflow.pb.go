@@ -950,9 +950,17 @@ type Workflow struct {
 	// It is a flow that was submitted alone. Node 1 is its job.
 	Flow bool `protobuf:"varint,13,opt,name=flow,proto3" json:"flow,omitempty"`
 	// Of a workflow that somebody has cancelled: who, and their note. Lists leave these out.
-	CancelledBy   string   `protobuf:"bytes,20,opt,name=cancelled_by,json=cancelledBy,proto3" json:"cancelled_by,omitempty"`
-	CancelNote    string   `protobuf:"bytes,21,opt,name=cancel_note,json=cancelNote,proto3" json:"cancel_note,omitempty"`
-	Tags          []string `protobuf:"bytes,14,rep,name=tags,proto3" json:"tags,omitempty"`
+	CancelledBy string   `protobuf:"bytes,20,opt,name=cancelled_by,json=cancelledBy,proto3" json:"cancelled_by,omitempty"`
+	CancelNote  string   `protobuf:"bytes,21,opt,name=cancel_note,json=cancelNote,proto3" json:"cancel_note,omitempty"`
+	Tags        []string `protobuf:"bytes,14,rep,name=tags,proto3" json:"tags,omitempty"`
+	// Of a flow that was submitted alone: as in Job.
+	Mark       Mark   `protobuf:"varint,22,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
+	MarkReason string `protobuf:"bytes,23,opt,name=mark_reason,json=markReason,proto3" json:"mark_reason,omitempty"`
+	MarkOpen   bool   `protobuf:"varint,24,opt,name=mark_open,json=markOpen,proto3" json:"mark_open,omitempty"`
+	Stuck      *Stuck `protobuf:"bytes,25,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	// How many of its flows are stuck, and how many have a mark that is a problem. Each is counted up to 1,000.
+	StuckFlows    int32 `protobuf:"varint,26,opt,name=stuck_flows,json=stuckFlows,proto3" json:"stuck_flows,omitempty"`
+	OpenMarks     int32 `protobuf:"varint,27,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1097,6 +1105,48 @@ func (x *Workflow) GetTags() []string {
 		return x.Tags
 	}
 	return nil
+}
+
+func (x *Workflow) GetMark() Mark {
+	if x != nil {
+		return x.Mark
+	}
+	return Mark_MARK_UNSPECIFIED
+}
+
+func (x *Workflow) GetMarkReason() string {
+	if x != nil {
+		return x.MarkReason
+	}
+	return ""
+}
+
+func (x *Workflow) GetMarkOpen() bool {
+	if x != nil {
+		return x.MarkOpen
+	}
+	return false
+}
+
+func (x *Workflow) GetStuck() *Stuck {
+	if x != nil {
+		return x.Stuck
+	}
+	return nil
+}
+
+func (x *Workflow) GetStuckFlows() int32 {
+	if x != nil {
+		return x.StuckFlows
+	}
+	return 0
+}
+
+func (x *Workflow) GetOpenMarks() int32 {
+	if x != nil {
+		return x.OpenMarks
+	}
+	return 0
 }
 
 type Batch struct {
@@ -2602,7 +2652,12 @@ func (x *CancelRequest) GetNote() string {
 }
 
 type CancelResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many of the cancelled flows have not ended, because they have yet to undo their work. It is counted up to 100.
+	StoppingFlows int32 `protobuf:"varint,1,opt,name=stopping_flows,json=stoppingFlows,proto3" json:"stopping_flows,omitempty"`
+	// If the cancel is waiting for a stuck flow: why, and what force would skip. A flow can also become stuck after the
+	// cancel; JobService.Explain then says so.
+	Waiting       string `protobuf:"bytes,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2635,6 +2690,20 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *CancelResponse) GetStoppingFlows() int32 {
+	if x != nil {
+		return x.StoppingFlows
+	}
+	return 0
+}
+
+func (x *CancelResponse) GetWaiting() string {
+	if x != nil {
+		return x.Waiting
+	}
+	return ""
 }
 
 type RetryRequest struct {
@@ -2795,12 +2864,16 @@ func (x *RetryResponse) GetJobs() int32 {
 type DismissRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	Path       string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	Result     []byte                 `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
-	Note       string                 `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
-	Node       int32                  `protobuf:"varint,5,opt,name=node,proto3" json:"node,omitempty"`
+	// It may also lead to a step of a flow, as in "order/invoice", or to a job of a Map by its number from 1, as in
+	// "order/resize/3". Empty, with node 0: a flow that was submitted alone.
+	Path   string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Result []byte `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
+	Note   string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
+	Node   int32  `protobuf:"varint,5,opt,name=node,proto3" json:"node,omitempty"`
 	// The result as JSON text. Exclusive with result.
-	ResultJson    string `protobuf:"bytes,6,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
+	ResultJson string `protobuf:"bytes,6,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
+	// The name of a step of the flow at path or node. It reaches the steps of a flow that has no path.
+	Step          string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2877,6 +2950,13 @@ func (x *DismissRequest) GetResultJson() string {
 	return ""
 }
 
+func (x *DismissRequest) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
 type DismissResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2913,6 +2993,113 @@ func (*DismissResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
 }
 
+type DismissMarkRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// Path of the flow. Empty: a flow that was submitted alone.
+	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// Number of the flow's node, instead of the path.
+	Node int32 `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
+	// Why, for the record.
+	Note          string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DismissMarkRequest) Reset() {
+	*x = DismissMarkRequest{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DismissMarkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DismissMarkRequest) ProtoMessage() {}
+
+func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DismissMarkRequest.ProtoReflect.Descriptor instead.
+func (*DismissMarkRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *DismissMarkRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *DismissMarkRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *DismissMarkRequest) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *DismissMarkRequest) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+type DismissMarkResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DismissMarkResponse) Reset() {
+	*x = DismissMarkResponse{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DismissMarkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DismissMarkResponse) ProtoMessage() {}
+
+func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DismissMarkResponse.ProtoReflect.Descriptor instead.
+func (*DismissMarkResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+}
+
 type SignalRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -2933,7 +3120,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2945,7 +3132,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2958,7 +3145,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -3028,7 +3215,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3040,7 +3227,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3053,7 +3240,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -3105,7 +3292,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3304,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3317,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PostRequest) GetWorkflowId() string {
@@ -3224,7 +3411,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3236,7 +3423,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3249,7 +3436,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PostResponse) GetWorkflowId() string {
@@ -3315,7 +3502,7 @@ type PublishedRequest struct {
 
 func (x *PublishedRequest) Reset() {
 	*x = PublishedRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3514,7 @@ func (x *PublishedRequest) String() string {
 func (*PublishedRequest) ProtoMessage() {}
 
 func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3527,7 @@ func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
 func (*PublishedRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PublishedRequest) GetWorkflowId() string {
@@ -3379,7 +3566,7 @@ type PublishedResponse struct {
 
 func (x *PublishedResponse) Reset() {
 	*x = PublishedResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3391,7 +3578,7 @@ func (x *PublishedResponse) String() string {
 func (*PublishedResponse) ProtoMessage() {}
 
 func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3404,7 +3591,7 @@ func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
 func (*PublishedResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PublishedResponse) GetWorkflowId() string {
@@ -3448,7 +3635,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3460,7 +3647,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3473,7 +3660,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -3512,7 +3699,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3524,7 +3711,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3537,7 +3724,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 type SealRequest struct {
@@ -3551,7 +3738,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3563,7 +3750,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3576,7 +3763,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -3608,7 +3795,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3620,7 +3807,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3633,7 +3820,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
 }
 
 type PauseRequest struct {
@@ -3645,7 +3832,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3657,7 +3844,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3670,7 +3857,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -3688,7 +3875,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3700,7 +3887,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3713,7 +3900,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 type ResumeRequest struct {
@@ -3725,7 +3912,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3737,7 +3924,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3750,7 +3937,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -3768,7 +3955,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +3967,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +3980,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 type DeleteRequest struct {
@@ -3805,7 +3992,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3817,7 +4004,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3830,7 +4017,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -3848,7 +4035,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3860,7 +4047,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3873,7 +4060,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 type MembersRequest struct {
@@ -3891,7 +4078,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3903,7 +4090,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3916,7 +4103,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -3973,7 +4160,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3985,7 +4172,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3998,7 +4185,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -4090,7 +4277,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\x94\x04\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xdf\x05\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -4111,7 +4298,16 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\fcancelled_by\x18\x14 \x01(\tR\vcancelledBy\x12\x1f\n" +
 	"\vcancel_note\x18\x15 \x01(\tR\n" +
 	"cancelNote\x12\x12\n" +
-	"\x04tags\x18\x0e \x03(\tR\x04tags\"\xa6\x03\n" +
+	"\x04tags\x18\x0e \x03(\tR\x04tags\x12#\n" +
+	"\x04mark\x18\x16 \x01(\x0e2\x0f.heddle.v1.MarkR\x04mark\x12\x1f\n" +
+	"\vmark_reason\x18\x17 \x01(\tR\n" +
+	"markReason\x12\x1b\n" +
+	"\tmark_open\x18\x18 \x01(\bR\bmarkOpen\x12&\n" +
+	"\x05stuck\x18\x19 \x01(\v2\x10.heddle.v1.StuckR\x05stuck\x12\x1f\n" +
+	"\vstuck_flows\x18\x1a \x01(\x05R\n" +
+	"stuckFlows\x12\x1d\n" +
+	"\n" +
+	"open_marks\x18\x1b \x01(\x05R\topenMarks\"\xa6\x03\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\x05R\x06parent\x12\x12\n" +
@@ -4231,8 +4427,10 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\x05R\x04node\x12\x12\n" +
-	"\x04note\x18\x05 \x01(\tR\x04note\"\x10\n" +
-	"\x0eCancelResponse\"\xd6\x01\n" +
+	"\x04note\x18\x05 \x01(\tR\x04note\"Q\n" +
+	"\x0eCancelResponse\x12%\n" +
+	"\x0estopping_flows\x18\x01 \x01(\x05R\rstoppingFlows\x12\x18\n" +
+	"\awaiting\x18\x02 \x01(\tR\awaiting\"\xd6\x01\n" +
 	"\fRetryRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -4246,7 +4444,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\tfrom_call\x18\a \x01(\tR\bfromCall\x12\x16\n" +
 	"\x06except\x18\b \x03(\x05R\x06except\"#\n" +
 	"\rRetryResponse\x12\x12\n" +
-	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\"\xa6\x01\n" +
+	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\"\xba\x01\n" +
 	"\x0eDismissRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -4255,8 +4453,16 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04note\x18\x04 \x01(\tR\x04note\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\x05R\x04node\x12\x1f\n" +
 	"\vresult_json\x18\x06 \x01(\tR\n" +
-	"resultJson\"\x11\n" +
-	"\x0fDismissResponse\"\xbd\x01\n" +
+	"resultJson\x12\x12\n" +
+	"\x04step\x18\a \x01(\tR\x04step\"\x11\n" +
+	"\x0fDismissResponse\"q\n" +
+	"\x12DismissMarkRequest\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\x05R\x04node\x12\x12\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\"\x15\n" +
+	"\x13DismissMarkResponse\"\xbd\x01\n" +
 	"\rSignalRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -4359,7 +4565,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x15MESSAGE_STATE_REPLIED\x10\x03\x12\x1a\n" +
 	"\x16MESSAGE_STATE_REJECTED\x10\x04\x12\x1a\n" +
 	"\x16MESSAGE_STATE_NO_REPLY\x10\x05\x12\x18\n" +
-	"\x14MESSAGE_STATE_UNREAD\x10\x062\xcc\x0f\n" +
+	"\x14MESSAGE_STATE_UNREAD\x10\x062\x9a\x10\n" +
 	"\x0fWorkflowService\x12=\n" +
 	"\x06Submit\x12\x18.heddle.v1.SubmitRequest\x1a\x19.heddle.v1.SubmitResponse\x12Q\n" +
 	"\fSubmitStream\x12\x1e.heddle.v1.SubmitStreamRequest\x1a\x1f.heddle.v1.SubmitStreamResponse(\x01\x12=\n" +
@@ -4376,7 +4582,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\aResults\x12\x19.heddle.v1.ResultsRequest\x1a\x1a.heddle.v1.ResultsResponse0\x01\x12=\n" +
 	"\x06Cancel\x12\x18.heddle.v1.CancelRequest\x1a\x19.heddle.v1.CancelResponse\x12:\n" +
 	"\x05Retry\x12\x17.heddle.v1.RetryRequest\x1a\x18.heddle.v1.RetryResponse\x12@\n" +
-	"\aDismiss\x12\x19.heddle.v1.DismissRequest\x1a\x1a.heddle.v1.DismissResponse\x12=\n" +
+	"\aDismiss\x12\x19.heddle.v1.DismissRequest\x1a\x1a.heddle.v1.DismissResponse\x12L\n" +
+	"\vDismissMark\x12\x1d.heddle.v1.DismissMarkRequest\x1a\x1e.heddle.v1.DismissMarkResponse\x12=\n" +
 	"\x06Signal\x12\x18.heddle.v1.SignalRequest\x1a\x19.heddle.v1.SignalResponse\x127\n" +
 	"\x04Post\x12\x16.heddle.v1.PostRequest\x1a\x17.heddle.v1.PostResponse\x12K\n" +
 	"\tPublished\x12\x1b.heddle.v1.PublishedRequest\x1a\x1c.heddle.v1.PublishedResponse\"\x03\x90\x02\x01\x12=\n" +
@@ -4405,7 +4612,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -4447,164 +4654,172 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*RetryResponse)(nil),         // 37: heddle.v1.RetryResponse
 	(*DismissRequest)(nil),        // 38: heddle.v1.DismissRequest
 	(*DismissResponse)(nil),       // 39: heddle.v1.DismissResponse
-	(*SignalRequest)(nil),         // 40: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 41: heddle.v1.SignalResponse
-	(*PostRequest)(nil),           // 42: heddle.v1.PostRequest
-	(*PostResponse)(nil),          // 43: heddle.v1.PostResponse
-	(*PublishedRequest)(nil),      // 44: heddle.v1.PublishedRequest
-	(*PublishedResponse)(nil),     // 45: heddle.v1.PublishedResponse
-	(*GiveUpRequest)(nil),         // 46: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 47: heddle.v1.GiveUpResponse
-	(*SealRequest)(nil),           // 48: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 49: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 50: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 51: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 52: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 53: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 54: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 55: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 56: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 57: heddle.v1.MembersResponse
-	nil,                           // 58: heddle.v1.Submission.HeadersEntry
-	(*JobSpec)(nil),               // 59: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 60: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 61: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 62: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 63: google.protobuf.Duration
-	(State)(0),                    // 64: heddle.v1.State
-	(*Counts)(nil),                // 65: heddle.v1.Counts
-	(*Job)(nil),                   // 66: heddle.v1.Job
-	(*Edge)(nil),                  // 67: heddle.v1.Edge
-	(Outcome)(0),                  // 68: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 69: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 70: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 71: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 72: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 73: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 74: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 75: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 76: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 77: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 78: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 79: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 80: heddle.v1.EventsResponse
+	(*DismissMarkRequest)(nil),    // 40: heddle.v1.DismissMarkRequest
+	(*DismissMarkResponse)(nil),   // 41: heddle.v1.DismissMarkResponse
+	(*SignalRequest)(nil),         // 42: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 43: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 44: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 45: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 46: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 47: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 48: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 49: heddle.v1.GiveUpResponse
+	(*SealRequest)(nil),           // 50: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 51: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 52: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 53: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 54: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 55: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 56: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 57: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 58: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 59: heddle.v1.MembersResponse
+	nil,                           // 60: heddle.v1.Submission.HeadersEntry
+	(*JobSpec)(nil),               // 61: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 62: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 63: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 64: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 65: google.protobuf.Duration
+	(State)(0),                    // 66: heddle.v1.State
+	(*Counts)(nil),                // 67: heddle.v1.Counts
+	(Mark)(0),                     // 68: heddle.v1.Mark
+	(*Stuck)(nil),                 // 69: heddle.v1.Stuck
+	(*Job)(nil),                   // 70: heddle.v1.Job
+	(*Edge)(nil),                  // 71: heddle.v1.Edge
+	(Outcome)(0),                  // 72: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 73: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 74: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 75: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 76: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 77: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 78: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 79: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 80: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 81: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 82: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 83: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 84: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	59, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	60, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	59, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	61, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	58, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	62, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	63, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	61, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	62, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	61, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	63, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	60, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	64, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	65, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,  // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,  // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,  // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,  // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	60, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	60, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	62, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	62, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	9,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	64, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	62, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	62, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	65, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	65, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	66, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	64, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	64, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	67, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	67, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
 	12, // 19: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	64, // 20: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	65, // 21: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	62, // 22: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	62, // 23: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
-	11, // 24: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	64, // 25: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	62, // 26: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	62, // 27: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
-	11, // 28: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	62, // 29: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	64, // 30: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	66, // 31: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	12, // 32: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	67, // 33: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	11, // 34: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	63, // 35: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	9,  // 36: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	64, // 37: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	28, // 38: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	63, // 39: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
-	30, // 40: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	68, // 41: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	32, // 42: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	64, // 43: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,  // 44: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	63, // 45: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,  // 46: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	64, // 47: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	66, // 48: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	12, // 49: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,  // 50: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,  // 51: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,  // 52: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	13, // 53: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	15, // 54: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	17, // 55: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	19, // 56: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	69, // 57: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	21, // 58: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	23, // 59: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	25, // 60: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	27, // 61: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	31, // 62: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	34, // 63: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	36, // 64: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	38, // 65: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	40, // 66: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	42, // 67: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	44, // 68: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	46, // 69: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	48, // 70: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	50, // 71: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	52, // 72: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	54, // 73: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	70, // 74: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	56, // 75: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	71, // 76: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	72, // 77: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	73, // 78: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	74, // 79: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,  // 80: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,  // 81: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	10, // 82: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	14, // 83: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	16, // 84: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	18, // 85: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	20, // 86: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	75, // 87: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	22, // 88: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	24, // 89: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	26, // 90: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	29, // 91: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	33, // 92: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	35, // 93: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	37, // 94: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	39, // 95: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	41, // 96: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	43, // 97: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	45, // 98: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	47, // 99: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	49, // 100: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	51, // 101: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	53, // 102: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	55, // 103: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	76, // 104: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	57, // 105: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	77, // 106: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	78, // 107: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	79, // 108: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	80, // 109: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	80, // [80:110] is the sub-list for method output_type
-	50, // [50:80] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	68, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	69, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	66, // 22: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	67, // 23: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	64, // 24: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	64, // 25: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	11, // 26: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
+	66, // 27: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	64, // 28: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	64, // 29: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	11, // 30: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
+	64, // 31: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	66, // 32: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	70, // 33: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	12, // 34: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	71, // 35: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	11, // 36: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	65, // 37: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	9,  // 38: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	66, // 39: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	28, // 40: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	65, // 41: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	30, // 42: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	72, // 43: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	32, // 44: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	66, // 45: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,  // 46: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	65, // 47: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,  // 48: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	66, // 49: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	70, // 50: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	12, // 51: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,  // 52: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,  // 53: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,  // 54: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	13, // 55: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	15, // 56: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	17, // 57: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	19, // 58: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	73, // 59: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	21, // 60: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	23, // 61: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	25, // 62: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	27, // 63: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	31, // 64: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	34, // 65: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	36, // 66: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	38, // 67: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	40, // 68: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	42, // 69: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	44, // 70: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	46, // 71: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	48, // 72: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	50, // 73: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	52, // 74: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	54, // 75: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	56, // 76: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	74, // 77: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	58, // 78: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	75, // 79: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	76, // 80: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	77, // 81: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	78, // 82: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,  // 83: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,  // 84: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	10, // 85: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	14, // 86: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	16, // 87: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	18, // 88: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	20, // 89: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	79, // 90: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	22, // 91: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	24, // 92: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	26, // 93: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	29, // 94: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	33, // 95: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	35, // 96: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	37, // 97: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	39, // 98: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	41, // 99: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	43, // 100: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	45, // 101: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	47, // 102: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	49, // 103: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	51, // 104: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	53, // 105: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	55, // 106: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	57, // 107: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	80, // 108: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	59, // 109: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	81, // 110: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	82, // 111: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	83, // 112: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	84, // 113: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	83, // [83:114] is the sub-list for method output_type
+	52, // [52:83] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -4629,7 +4844,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   57,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

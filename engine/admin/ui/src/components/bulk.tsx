@@ -60,7 +60,7 @@ export function BulkBar({ ticks, list, filter, states }: Props): JSX.Element | n
       <span class="grow" />
       <kbd title="This key goes to the actions">a</kbd>
       <div class="row">
-        {bulkFor(states).map((a) => (
+        {bulkFor(states, !!(filter?.mark || filter?.markOpen || filter?.kind?.startsWith("flow:"))).map((a) => (
           <button
             key={a} type="button" class={isDangerous(a) ? "small danger" : "small"}
             onClick={() => void startBulk(a, selection).then((started) => started && clear())}

@@ -13,7 +13,7 @@ import type { FlowCall, FlowServiceGetResponse, Job } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { href, param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
-import { eventWord, stateWord, typeWord } from "./words.ts";
+import { eventWord, notesOf, stateWord, typeWord } from "./words.ts";
 
 export function Chosen({ c, flow }: { c: FlowCall; flow: FlowServiceGetResponse }): JSX.Element {
   const job = flow.job ?? {};
@@ -21,6 +21,8 @@ export function Chosen({ c, flow }: { c: FlowCall; flow: FlowServiceGetResponse 
   const others = (flow.calls ?? []).filter((o) => (o.place ?? 0) >= from && (o.place ?? 0) <= to);
   const undone = flow.calls?.some((o) => o.type === "CALL_TYPE_UNDO");
   const again = isOperator.value && job.finishedAt && !flow.nextRun && (!undone || !c.place);
+  const replaceable = isOperator.value && job.stuck && c.state === "STATE_SUCCEEDED" && (c.type === "CALL_TYPE_STEP" || c.type === "CALL_TYPE_CHILD")
+    && !flow.calls?.some((o) => o.after?.includes(c.place ?? 0));
   const panel = useRef<HTMLElement>(null);
   useEffect(() => {
     panel.current?.scrollIntoView({ block: "nearest" });
@@ -43,9 +45,10 @@ export function Chosen({ c, flow }: { c: FlowCall; flow: FlowServiceGetResponse 
           <span class="grow"><StateBadge state={c.state}>{stateWord(c)}</StateBadge></span>
           {c.type === "CALL_TYPE_APPROVAL" && !c.finishedAt && isOperator.value ? <a class="button small" href={href("/approvals", { ask: `${job.workflowId}/${c.node}` })}>Decide</a> : null}
           {c.node ? <a class="button small" href={href(`/${c.members ? "batches" : "jobs"}/${job.workflowId}/${c.node}`)}>Open {c.members ? "batch" : typeWord(c)}</a> : null}
+          {replaceable ? <button type="button" class="small" onClick={() => void replaceAnswer(job, c)}>Replace answer</button> : null}
           {again ? <button type="button" class="small" onClick={() => void runAgain(job, c)}>Run again from here</button> : null}
         </div>
-        {c.unreached ? <p class="warn-text">The last round did not reach this call.</p> : null}
+        {notesOf(c).map((n) => <p key={n.tag} class={n.warn ? "warn-text" : "muted"}>{n.text}</p>)}
         {c.members ? <StackedBar counts={c.members} /> : null}
         <Facts c={c} />
         {c.error ? <pre class="code wrap error-text">{c.error}</pre> : null}
@@ -77,6 +80,23 @@ function Result({ id, c }: { id: string; c: FlowCall }): JSX.Element {
   const shown = c.result ? c : whole.data?.calls?.[0];
   if (hidden) return <p class="muted">You are not allowed to see arguments and results.</p>;
   return shown ? <><h3>Result</h3><JsonView text={shown.resultJson} raw={shown.result} label="Result of the call" /></> : <p class="muted">{whole.error?.message ?? "Loading…"}</p>;
+}
+
+async function replaceAnswer(job: Job, c: FlowCall): Promise<void> {
+  const answer = await confirm({
+    title: `Replace the answer of ${c.name}?`,
+    text: "The call does not run again. The flow reads this result in the place of the stored one.",
+    action: "Replace answer",
+    danger: true,
+    note: true,
+    field: "Result: JSON",
+  });
+  if (!answer) return;
+  const target = c.node ? { node: c.node } : { node: job.node ?? 1, step: c.name ?? "" };
+  await perform(
+    () => call("WorkflowService/Dismiss", { workflowId: job.workflowId ?? "", ...target, note: answer.note, resultJson: answer.field ?? "" }),
+    () => `The flow reads the new answer of ${c.name}`,
+  );
 }
 
 async function runAgain(job: Job, c: FlowCall): Promise<void> {

@@ -8,7 +8,7 @@ import type { Counts, FlowCall } from "../gen/api.ts";
 import { withQuery } from "../router.ts";
 import { stateName, type StateName } from "../state.ts";
 import { arrange, stem, tallyOf, type Box } from "./layout.ts";
-import { eventWord, stateWord, typeWord } from "./words.ts";
+import { eventWord, notesOf, stateWord, typeWord } from "./words.ts";
 
 const [WIDTH, HEIGHT, ACROSS, DOWN, EDGE] = [236, 58, 20, 26, 16];
 const left = (b: Box): number => EDGE + b.lane * (WIDTH + ACROSS);
@@ -65,6 +65,8 @@ function Card({ calls, on }: { calls: FlowCall[]; on: boolean }): JSX.Element {
   const states = tallyOf(calls.map((c) => stateName(c.state)));
   const state = telling.find((s) => states.has(s));
   const name = folded ? foldName(calls) : first.name ?? "";
+  const notes = calls.flatMap(notesOf);
+  const note = notes.find((n) => n.warn) ?? notes[0];
   const counts: Counts | undefined = folded ? Object.fromEntries([...states].map(([s, n]) => [s, String(n)])) : first.members;
   return (
     <a
@@ -74,7 +76,7 @@ function Card({ calls, on }: { calls: FlowCall[]; on: boolean }): JSX.Element {
       <span class="line">
         <StateIcon state={state} />
         <b class="clip">{name}</b>
-        {first.unreached ? <span class="tag warn">not reached</span> : first.undo && first.type !== "CALL_TYPE_UNDO" ? <span class="tag">undo</span> : null}
+        {note ? <span class={note.warn ? "tag warn" : "tag"}>{note.tag}</span> : first.undo && first.type !== "CALL_TYPE_UNDO" ? <span class="tag">undo</span> : null}
       </span>
       <span class="sub muted clip">{folded ? plural(calls.length, "call") : <About c={first} />}</span>
       {counts ? <StackedBar counts={counts} class="thin" /> : null}
@@ -90,7 +92,8 @@ function foldName(calls: FlowCall[]): string {
 /** The second line of a call. */
 function About({ c }: { c: FlowCall }): JSX.Element {
   const type = c.members ? `${typeWord(c)} of ${number(c.members.total ?? 0)}` : typeWord(c);
-  if (c.type === "CALL_TYPE_UNDO") return <>{type}</>;
+  if (c.type === "CALL_TYPE_SINCE") return <>{type}</>;
+  if (c.type === "CALL_TYPE_UNDO") return <>{type} · {stateWord(c)}</>;
   if (c.type === "CALL_TYPE_FIRST" && c.winner) return <>{type}: {eventWord(c.winner)}</>;
   if (c.type === "CALL_TYPE_RECEIVE" && c.winner?.startsWith("time:")) return <>no message in time</>;
   if (c.state === "STATE_SUCCEEDED") return <>{type} · <Took from={c.madeAt} to={c.finishedAt} /></>;

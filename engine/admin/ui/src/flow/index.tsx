@@ -6,11 +6,12 @@ import { Loading, Notice } from "../components/notice.tsx";
 import { Ago } from "../components/time.tsx";
 import type { FlowOf } from "../flow.tsx";
 import { capital, dateTime, number, plural } from "../format.ts";
-import type { FlowServiceGetResponse } from "../gen/api.ts";
+import type { FlowServiceGetResponse, Job } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { href, param, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { ended, stateName } from "../state.ts";
+import { markText } from "../trouble.tsx";
 import { Chosen } from "./call.tsx";
 import { Graph } from "./graph.tsx";
 import { Mailbox } from "./mailbox.tsx";
@@ -58,12 +59,13 @@ export function Panels({ workflowId, node, main, side }: FlowOf): JSX.Element {
 function Status({ id, flow }: { id: string; flow: FlowServiceGetResponse }): JSX.Element {
   const open = !ended(stateName(flow.job?.state));
   const why = useLoad(open ? `explain ${id} ${flow.job?.state} ${flow.totalCalls}` : "", (s) => call("JobService/Explain", { id }, s), 3000);
-  const [first, ...rest] = (why.data?.reasons ?? []).map((r) => r.text ?? "");
+  const [first, ...rest] = (why.data?.reasons ?? []).filter((r) => !toldAbove.includes(r.code ?? "") || r.text?.startsWith('"')).map((r) => r.text ?? "");
   const runs = ([["First run", flow.firstRun === flow.previousRun ? "" : flow.firstRun], ["Previous run", flow.previousRun], ["Next run", flow.nextRun], ["Latest run", flow.lastRun === flow.nextRun ? "" : flow.lastRun]] as const)
     .filter(([, run]) => run);
   return (
     <>
-      {open ? <Notice><p><Sentence text={flow.waiting || first || "the flow has not ended"} />.</p>{rest.map((text) => <p key={text} class="muted"><Sentence text={text} /></p>)}</Notice> : null}
+      <Trouble job={flow.job ?? {}} />
+      {open && (first || !flow.job?.stuck) ? <Notice><p><Sentence text={flow.waiting || first || "the flow has not ended"} />.</p>{rest.map((text) => <p key={text} class="muted"><Sentence text={text} /></p>)}</Notice> : null}
       {flow.unreached ? <Notice kind="warn">The last round did not reach {plural(flow.unreached, "stored call")}. Either the code has changed, or the flow was stopped earlier.</Notice> : null}
       {runs.length > 0 ? (
         <Notice>
@@ -71,6 +73,34 @@ function Status({ id, flow }: { id: string; flow: FlowServiceGetResponse }): JSX
             {flow.nextRun ? "The flow has begun anew in another run." : "This run continues an earlier one."}
             {runs.map(([label, run]) => <a key={label} href={href(`/workflows/${run}`)}>{label}</a>)}
           </p>
+        </Notice>
+      ) : null}
+    </>
+  );
+}
+
+/** The reasons that Trouble shows. Those of a child begin with its name in quotes, and are shown with the others. */
+const toldAbove = ["stuck", "cancel waits", "mark"];
+
+/** Why a flow is stuck and the ways out, or what became of its work. */
+function Trouble({ job }: { job: Job }): JSX.Element {
+  const { stuck, markReason } = job;
+  const mark = markText(job.mark);
+  return (
+    <>
+      {stuck ? (
+        <Notice kind="warn">
+          <div class="stack tight">
+            <p><b>The flow is stuck.</b> Its rounds began to fail <Ago at={stuck.since} />.</p>
+            <pre class="code wrap error-text">{stuck.error}</pre>
+            {stuck.cancelWaits ? <p><b>{capital(stuck.cancelWaits)}.</b></p> : null}
+            <p>There are three ways out: {stuck.waysOut}.</p>
+          </div>
+        </Notice>
+      ) : null}
+      {mark && job.mark !== "MARK_UNDONE" ? (
+        <Notice kind={job.markOpen ? "warn" : "info"}>
+          <p><b>{capital(mark)}:</b> {markReason}.{job.markOpen ? " Check what the flow has left behind, and then retry it or dismiss the mark." : ""}</p>
         </Notice>
       ) : null}
     </>

@@ -1,9 +1,10 @@
 import type { FlowCall } from "../gen/api.ts";
 import { stateName } from "../state.ts";
+import { markText } from "../trouble.tsx";
 
 const types: Record<string, string> = {
   CALL_TYPE_CHILD: "job", CALL_TYPE_MAP: "map", CALL_TYPE_BATCH: "batch", CALL_TYPE_APPROVAL: "approval", CALL_TYPE_STEP: "step",
-  CALL_TYPE_SLEEP: "sleep", CALL_TYPE_RECEIVE: "message", CALL_TYPE_FIRST: "first", CALL_TYPE_UNDO: "undoing begins",
+  CALL_TYPE_SLEEP: "sleep", CALL_TYPE_RECEIVE: "message", CALL_TYPE_FIRST: "first", CALL_TYPE_UNDO: "undoing", CALL_TYPE_SINCE: "new branch of a change",
 };
 
 /** What sort of call it is. */
@@ -13,8 +14,21 @@ export function typeWord(c: FlowCall): string {
 
 /** The state of a call: what the engine calls blocked is waiting here. */
 export function stateWord(c: FlowCall): string {
+  if (c.type === "CALL_TYPE_SINCE") return "passed";
   const state = stateName(c.state);
   return state === "blocked" ? "waiting" : state === "scheduled" && !c.node ? "sleeping" : state;
+}
+
+/** What is unusual about a call, the most important first. A warning is something that somebody should check. */
+export function notesOf(c: FlowCall): { tag: string; text: string; warn: boolean }[] {
+  const mark = markText(c.mark);
+  return [
+    ...(c.stuck ? [{ tag: "stuck", text: "This flow is stuck.", warn: true }] : []),
+    ...(mark ? [{ tag: mark, text: `This flow has the mark "${mark}".`, warn: c.mark !== "MARK_UNDONE" }] : []),
+    ...(c.mayHaveRun ? [{ tag: "may have run", text: "Its last attempt was lost or timed out, so its work may have been done.", warn: true }] : []),
+    ...(c.unreached ? [{ tag: "not reached", text: "The last round did not reach this call.", warn: true }] : []),
+    ...(c.late ? [{ tag: "late", text: "A release added this call behind the place that the flow had reached.", warn: false }] : []),
+  ];
 }
 
 /** An event of a First. */

@@ -58,6 +58,9 @@ export type Backoff = "BACKOFF_UNSPECIFIED" | "BACKOFF_EXPONENTIAL" | "BACKOFF_F
 
 export type FieldType = "FIELD_TYPE_UNSPECIFIED" | "FIELD_TYPE_LINES" | "FIELD_TYPE_NUMBER" | "FIELD_TYPE_YES_NO";
 
+/** Mark says what became of the work of a flow that has ended without success. */
+export type Mark = "MARK_UNSPECIFIED" | "MARK_UNDONE" | "MARK_UNDO_FAILED" | "MARK_UNDO_SKIPPED" | "MARK_UNSURE";
+
 /**
  * RetryPolicy says how often and when a failed job runs again. Unset fields
  * inherit: job, then kind, then the default (10 attempts, attempt^4 + 15 s).
@@ -358,6 +361,29 @@ export interface Job {
    * attempt which did not count, so attempt does not tell.
    */
   undone?: boolean;
+  /** Of a flow: what became of its work when it ended without success, and why. "Undo failed" stays during a retry. */
+  mark?: Mark;
+  markReason?: string;
+  /** The mark is a problem, and nobody has dismissed it. */
+  markOpen?: boolean;
+  /** Set while the rounds of a flow fail through its code. */
+  stuck?: Stuck;
+}
+
+/** Stuck describes a flow whose rounds fail through its code. It is tried again without a limit. */
+export interface Stuck {
+  since?: Timestamp;
+  /** The first line of the error of its last failed round. */
+  error?: string;
+  /** How many undo functions it owes, and how many that round had registered. Unset: its worker did not say. */
+  undosOwed?: number;
+  undosRegistered?: number;
+  /** WorkflowService.Dismiss lets it go on with the undo functions that it has. */
+  waivable?: boolean;
+  /** If a cancel or a deadline is waiting for the flow: why, and what force would skip, in a sentence. */
+  cancelWaits?: string;
+  /** What somebody can do about it, in a sentence. */
+  waysOut?: string;
 }
 
 /** Step is a part of a handler's work that later attempts do not repeat. */
@@ -408,7 +434,8 @@ export interface Event {
    * "submitted", "attempt", "ended", "batch ended", "workflow ended", or what
    * an operator did: "retry", "cancel", "dismiss", "give up", "pause",
    * "resume", "run now", "append", "seal". Of waits: "signal", "reject", "signal not
-   * taken" (another came first), "signal dropped" (it was kept, and a retry came).
+   * taken" (another came first), "signal dropped" (it was kept, and a retry came). Of flows: "marked" (by
+   * the engine), "dismiss mark", "waive undo", "replace answer".
    */
   what?: string;
   node?: number;
@@ -685,6 +712,12 @@ export interface JobFilter {
    * from whom payloads are hidden may not use it.
    */
   args?: string;
+  /** Only flows with this mark. */
+  mark?: Mark;
+  /** Only flows whose mark is a problem that nobody has dismissed. */
+  markOpen?: boolean;
+  /** Only flows that are stuck. */
+  stuck?: boolean;
 }
 
 export interface JobServiceGroupsRequest {
@@ -771,7 +804,7 @@ export interface Reason {
    * "ended", "running", "parents", "batch", "time", "workflow paused",
    * "queue paused", "no worker for this queue", "no worker for this kind",
    * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-   * "deadlock", "flow", "runs alone", "worker held back".
+   * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark".
    */
   code?: string;
   /** The same in a sentence. */
@@ -1154,6 +1187,14 @@ export interface Workflow {
   cancelledBy?: string;
   cancelNote?: string;
   tags?: string[];
+  /** Of a flow that was submitted alone: as in Job. */
+  mark?: Mark;
+  markReason?: string;
+  markOpen?: boolean;
+  stuck?: Stuck;
+  /** How many of its flows are stuck, and how many have a mark that is a problem. Each is counted up to 1,000. */
+  stuckFlows?: number;
+  openMarks?: number;
 }
 
 export interface Batch {
@@ -1359,6 +1400,13 @@ export interface CancelRequest {
 }
 
 export interface CancelResponse {
+  /** How many of the cancelled flows have not ended, because they have yet to undo their work. It is counted up to 100. */
+  stoppingFlows?: number;
+  /**
+   * If the cancel is waiting for a stuck flow: why, and what force would skip. A flow can also become stuck after the
+   * cancel; JobService.Explain then says so.
+   */
+  waiting?: string;
 }
 
 export interface RetryRequest {
@@ -1395,15 +1443,34 @@ export interface RetryResponse {
 
 export interface DismissRequest {
   workflowId?: string;
+  /**
+   * It may also lead to a step of a flow, as in "order/invoice", or to a job of a Map by its number from 1, as in
+   * "order/resize/3". Empty, with node 0: a flow that was submitted alone.
+   */
   path?: string;
   result?: Bytes;
   note?: string;
   node?: number;
   /** The result as JSON text. Exclusive with result. */
   resultJson?: string;
+  /** The name of a step of the flow at path or node. It reaches the steps of a flow that has no path. */
+  step?: string;
 }
 
 export interface DismissResponse {
+}
+
+export interface DismissMarkRequest {
+  workflowId?: string;
+  /** Path of the flow. Empty: a flow that was submitted alone. */
+  path?: string;
+  /** Number of the flow's node, instead of the path. */
+  node?: number;
+  /** Why, for the record. */
+  note?: string;
+}
+
+export interface DismissMarkResponse {
 }
 
 export interface SignalRequest {
@@ -1851,9 +1918,6 @@ export interface PeerServiceDescribeResponse {
 }
 
 export type CallType = "CALL_TYPE_UNSPECIFIED" | "CALL_TYPE_CHILD" | "CALL_TYPE_MAP" | "CALL_TYPE_BATCH" | "CALL_TYPE_APPROVAL" | "CALL_TYPE_STEP" | "CALL_TYPE_SLEEP" | "CALL_TYPE_RECEIVE" | "CALL_TYPE_FIRST" | "CALL_TYPE_UNDO" | "CALL_TYPE_SINCE";
-
-/** Mark says what became of the work of a flow that has ended without success. */
-export type Mark = "MARK_UNSPECIFIED" | "MARK_UNDONE" | "MARK_UNDO_FAILED" | "MARK_UNDO_SKIPPED" | "MARK_UNSURE";
 
 /** Call is one thing that a flow has asked for. */
 export interface Call {
@@ -2537,7 +2601,7 @@ export interface FlowCall {
   undo?: boolean;
   /**
    * A sleep that is not over is scheduled; a receive or first is blocked. If the flow has been
-   * cancelled or has ended, they are cancelled.
+   * cancelled or has ended, they are cancelled. The call that begins the undoing has the state of the undoing as a whole.
    */
   state?: State;
   madeAt?: Timestamp;
@@ -2556,6 +2620,13 @@ export interface FlowCall {
   unreached?: boolean;
   /** The direct members of a map or batch: the total, and those that have ended. */
   members?: Counts;
+  /** A release has added the call behind the place that the flow had reached. */
+  late?: boolean;
+  /** The call has not succeeded, but its work may have been done. */
+  mayHaveRun?: boolean;
+  /** Of a child that is a flow: as in Job. */
+  mark?: Mark;
+  stuck?: boolean;
 }
 
 /** FlowMessage is a message in the mailbox of a flow. */
@@ -2761,7 +2832,7 @@ export interface LimitServiceResourcesResponse {
   resources?: Resource[];
 }
 
-export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK";
+export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED";
 
 /** View says what someone looks at. Totals and health are always sent. */
 export interface View {
@@ -2900,10 +2971,12 @@ export interface Problem {
   ongoing?: boolean;
   /** Where the admin page shows it, such as "/limits?prefix=smtp". */
   path?: string;
-  /** Only for failures. */
+  /** Only for failures and stuck flows. */
   failures?: FailureGroup;
   /** When a resource opens again. */
   until?: Timestamp;
+  /** Only for marked flows. */
+  mark?: Mark;
 }
 
 export interface Rate {
@@ -2971,7 +3044,7 @@ export interface CardCounts {
   state?: State;
 }
 
-export type Action = "ACTION_UNSPECIFIED" | "ACTION_RETRY" | "ACTION_CANCEL" | "ACTION_DISMISS" | "ACTION_DELETE" | "ACTION_RUN_NOW";
+export type Action = "ACTION_UNSPECIFIED" | "ACTION_RETRY" | "ACTION_CANCEL" | "ACTION_DISMISS" | "ACTION_DELETE" | "ACTION_RUN_NOW" | "ACTION_DISMISS_MARK";
 
 /** Selection names jobs: a list of ids, a filter, or all. */
 export interface Selection {
@@ -3042,6 +3115,8 @@ export interface OperationServiceCountResponse {
   workflows?: Int64;
   /** Jobs that a cancel leaves alone, because they clean up and force is not set. */
   spared?: Int64;
+  /** For delete: how many flows with a mark that is a problem it would remove. */
+  openMarks?: Int64;
 }
 
 export interface OperationServiceStartRequest {
@@ -3666,6 +3741,7 @@ export interface Methods {
   "WorkflowService/Cancel": { request: CancelRequest; response: CancelResponse; stream: false };
   "WorkflowService/Retry": { request: RetryRequest; response: RetryResponse; stream: false };
   "WorkflowService/Dismiss": { request: DismissRequest; response: DismissResponse; stream: false };
+  "WorkflowService/DismissMark": { request: DismissMarkRequest; response: DismissMarkResponse; stream: false };
   "WorkflowService/Signal": { request: SignalRequest; response: SignalResponse; stream: false };
   "WorkflowService/Post": { request: PostRequest; response: PostResponse; stream: false };
   "WorkflowService/Published": { request: PublishedRequest; response: PublishedResponse; stream: false };

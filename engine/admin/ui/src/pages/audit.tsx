@@ -30,7 +30,7 @@ export function AuditPage(): JSX.Element {
               label="Audit" rows={list.rows} id={(d) => d.id ?? ""}
               columns={[
                 { head: "When", class: "bare nowrap", cell: (d) => <At at={d.at} /> },
-                { head: "By", class: "", cell: (d) => d.author },
+                { head: "By", class: "", cell: (d) => d.author || (d.action === "marked" ? <span class="muted">the engine</span> : null) },
                 { head: "Action", class: "bare nowrap", cell: (d) => <b>{d.action}</b> },
                 { head: "On", class: "bare whole", cell: (d) => <Subject of={d} /> },
                 { head: "Note", class: "bare whole", cell: (d) => <span class="muted">{d.nodes ? d.note : ""}</span> },

@@ -17,7 +17,7 @@ import { statesOf } from "../filter.ts";
 import { number, pace } from "../format.ts";
 import { firstLine } from "../components/failure.tsx";
 import type { BatchServiceForecastResponse, BatchServiceGetResponse, Job } from "../gen/api.ts";
-import { jobColumns, jobHref, JobName, JobTime } from "../jobrow.tsx";
+import { jobColumns, jobHref, JobName, JobTime, JobState } from "../jobrow.tsx";
 import { useCopy, useSubject } from "../frame.tsx";
 import { useLoad } from "../load.ts";
 import { useList } from "../page.ts";
@@ -134,7 +134,7 @@ function Blockers({ data, workflowId }: { data: BatchServiceGetResponse; workflo
       <ul class="list">
         {list.map((j) => (
           <li key={j.id}>
-            <StateBadge state={j.state} />
+            <JobState job={j} />
             <a href={jobHref(j)}><JobName job={j} /></a>
             <span class="grow clip mono muted" title={j.error}>{firstLine(j.error)}</span>
             <span class="muted nowrap"><JobTime job={j} /></span>

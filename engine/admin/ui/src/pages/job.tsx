@@ -16,12 +16,13 @@ import { Flow } from "../flow.tsx";
 import { capital, duration, lengthOf, millis } from "../format.ts";
 import { useCopy, useSubject } from "../frame.tsx";
 import type { Job, JobServiceExplainResponse, JobServiceRelativesResponse } from "../gen/api.ts";
-import { isFlow, jobLabel, tries } from "../jobrow.tsx";
+import { isFlow, jobLabel, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { go, href } from "../router.ts";
 import { call } from "../rpc.ts";
 import { ended, stateName } from "../state.ts";
 import { Told } from "../told.tsx";
+import { Troubles } from "../trouble.tsx";
 
 export function JobPage({ id }: { id: string }): JSX.Element {
   const read = useLoad(`job ${id}`, async (signal) => (await call("JobService/Get", { id }, signal)).job ?? {}, 2000);
@@ -56,6 +57,7 @@ export function JobPage({ id }: { id: string }): JSX.Element {
           <div class="heading">
             <h1>{jobLabel(j)}</h1>
             <StateBadge state={j.state}>{isFlow(j.kind) && j.startedAt && j.state === "STATE_BLOCKED" ? "waiting" : undefined}</StateBadge>
+            <Troubles of={j} />
             {j.cancelRequested && !ended(stateName(j.state)) ? <span class="tag warn">cancel requested</span> : null}
             {j.unique ? <span class="muted clip" title={j.unique}>unique key {j.unique}</span> : null}
             <div class="aside row">
@@ -117,7 +119,7 @@ export function LoneFlow({ id }: { id: string }): JSX.Element {
 function actions(j: Job, around: JobServiceRelativesResponse | undefined): Action[] {
   const state = stateName(j.state);
   const t = {
-    workflowId: j.workflowId ?? "", node: j.node ?? 1, label: jobLabel(j), state, kind: j.kind,
+    workflowId: j.workflowId ?? "", node: j.node ?? 1, label: jobLabel(j), state, kind: j.kind, trouble: j,
     held: state === "failed" && (around?.after ?? []).some((r) => !r.fired && !r.died),
   };
   const list = jobActions(t);
@@ -196,7 +198,7 @@ function Facts({ j }: { j: Job }): JSX.Element {
       {j.key ? <><dt>Key</dt><dd>{j.key}</dd></> : null}
       {j.tenant ? <><dt>Tenant</dt><dd>{j.tenant}</dd></> : null}
       {j.uses?.length ? <><dt>Uses</dt><dd>{j.uses.join(", ")}</dd></> : null}
-      {j.queue ? <><dt>Attempts</dt><dd class="num">{tries(j)} of {j.maxAttempts ?? 0}</dd></> : null}
+      {j.queue ? <><dt>Attempts</dt><dd class="num">{triesText(j)}</dd></> : null}
       {j.worker ? <><dt>Worker</dt><dd>{j.worker}</dd></> : null}
       <dt>Created</dt><dd><At at={j.createdAt} /></dd>
       {!(isFlow(j.kind) && j.startedAt) && (millis(j.runAt) ?? 0) > (millis(j.createdAt) ?? 0) + 1000 ? <><dt>Due</dt><dd><At at={j.runAt} /></dd></> : null}

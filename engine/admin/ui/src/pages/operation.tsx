@@ -28,7 +28,7 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
           <>
             <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/operations")}>Operations</a></li><li>{verb(o.action)}</li></ol></nav>
             <div class="heading">
-              <h1>{verb(o.action)} {plural(Number(o.total ?? 0), "job")}{o.more ? " or more" : ""}</h1>
+              <h1>{verb(o.action)}{o.action === "ACTION_DISMISS_MARK" ? " of" : ""} {plural(Number(o.total ?? 0), "job")}{o.more ? " or more" : ""}</h1>
               <span class={progress === "running" ? "tag" : progress === "done" ? "tag" : "tag warn"}>{progress}</span>
               {isOperator.value && progress === "running" ? <div class="aside"><button type="button" class="danger" onClick={stop}>Stop</button></div> : null}
             </div>

@@ -22,7 +22,7 @@ export function Problems({ o }: { o: Overview }): JSX.Element {
       {all.length === 0
         ? <p class="body muted">Nothing is failing, closed or waiting for a worker.</p>
         : <Table label="Problems" columns={columns} rows={open ? all : all.slice(0, FEW)} id={idOf} link={(p) => href(p.path ?? "/")} holds />}
-      {isOperator.value ? outages(all).map((out) => (
+      {isOperator.value ? outages(all.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => (
         <div key={out.uses} class="pager">
           <p class="row">
             <span class="grow">{plural(out.jobs, "job")} that use <b>{out.uses}</b> failed, with {out.causes} different errors.</span>
@@ -41,7 +41,7 @@ export function Problems({ o }: { o: Overview }): JSX.Element {
 }
 
 function idOf(p: Problem): string {
-  return `${p.type} ${p.subject} ${p.failures?.error}`;
+  return `${p.type} ${p.subject} ${p.failures?.error} ${p.mark}`;
 }
 
 const columns: Column<Problem>[] = [
@@ -53,12 +53,12 @@ const columns: Column<Problem>[] = [
   { head: "Count", class: "num bare", cell: (p) => <Counted p={p} /> },
   { head: "First", class: "fit", cell: (p) => <Ago at={p.first} /> },
   { head: "Last", class: "fit", cell: (p) => (p.last ? <Ago at={p.last} /> : null) },
-  { head: "-Actions", class: "fit bare", cell: (p) => (p.failures && isOperator.value ? <Again g={p.failures} /> : null) },
+  { head: "-Actions", class: "fit bare", cell: (p) => (isOperator.value ? <Remedy p={p} /> : null) },
 ];
 
 function Counted({ p }: { p: Problem }): JSX.Element | null {
   if (!p.count) return null;
-  const noun = p.type?.includes("SCHEDULE") ? "time" : "job";
+  const noun = p.type?.includes("SCHEDULE") ? "time" : p.type === "PROBLEM_TYPE_STUCK" || p.mark ? "flow" : "job";
   const retrying = Number(p.failures?.retrying ?? 0);
   return (
     <>
@@ -66,6 +66,20 @@ function Counted({ p }: { p: Problem }): JSX.Element | null {
       {retrying > 0 ? <span class="muted">, {failedOf(p.failures!) > 0 ? `${number(retrying)} ` : ""}retrying</span> : null}
     </>
   );
+}
+
+/** What somebody can do about all jobs of a problem. */
+function Remedy({ p }: { p: Problem }): JSX.Element | null {
+  const kind = p.subject ?? "";
+  if (p.mark) {
+    const filter: JobFilter = { kind, mark: p.mark };
+    return <button type="button" class="small" onClick={() => void startBulk("ACTION_DISMISS_MARK", { filter })}>Dismiss marks</button>;
+  }
+  if (p.type === "PROBLEM_TYPE_STUCK") {
+    const filter: JobFilter = { kind, stuck: true, ...(p.failures?.error?.trim() ? { errorGroup: p.failures.error } : {}) };
+    return <button type="button" class="small" onClick={() => void startBulk("ACTION_RUN_NOW", { filter })}>Run now</button>;
+  }
+  return p.failures ? <Again g={p.failures} /> : null;
 }
 
 /** Jobs that have failed for good are retried; those with attempts left need only stop waiting, unless they are due. */

@@ -36,7 +36,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   const root = useLoad(model.running && isOperator.value && w?.name ? `root ${id}` : "", (s) => call("BatchService/Get", { workflowId: id, node: 0 }, s));
   const open = model.running && (root.data?.batch?.batch?.open ?? false);
   const forecast = useForecast(id, 0, model.running && !w?.flow && t.total > 1);
-  const actions = w ? workflowActions({ workflowId: id, label: name, state: model.state, paused: w.paused ?? false, failed: t.failed + t.cancelled, open, flow: w.flow ?? false }) : [];
+  const actions = w ? workflowActions({ workflowId: id, label: name, state: model.state, paused: w.paused ?? false, failed: t.failed + t.cancelled, open, flow: w.flow ?? false, trouble: w }) : [];
   return (
     <header class="wf-head">
       <div class="wf-title">

@@ -12,12 +12,13 @@ import { StateBadge } from "../components/state.tsx";
 import { token } from "../filter.ts";
 import { capital, duration, millis, nodeLabel } from "../format.ts";
 import type { Job } from "../gen/api.ts";
-import { isFlow, jobHref, jobLabel, tries } from "../jobrow.tsx";
+import { isFlow, jobHref, jobLabel, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
 import { href } from "../router.ts";
 import { ended, stateName } from "../state.ts";
 import { Told } from "../told.tsx";
+import { Troubles } from "../trouble.tsx";
 import type { Card } from "./graph.ts";
 import { InspectBatch } from "./inspect_batch.tsx";
 import { Around, Inside, Isolate, NodeLink, Part } from "./inspect_parts.tsx";
@@ -41,14 +42,14 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
     <>
       <div class="wf-what">
         <h2>{label}</h2>
-        <p class="row"><StateBadge state={job.state} />{job.cancelRequested && !ended(state) ? <span class="tag warn">cancel requested</span> : null}{held ? <span class="tag warn">held</span> : null}</p>
+        <p class="row"><StateBadge state={job.state} /><Troubles of={job} />{job.cancelRequested && !ended(state) ? <span class="tag warn">cancel requested</span> : null}{held ? <span class="tag warn">held</span> : null}</p>
         <Inside around={around.data?.around} />
         <Dismissal job={job} />
       </div>
       <div class="row wf-acts">
         {around.data || around.error ? ( // one that came later would move the others
           <>
-            <ActionBar small label={`Actions on ${label}`} actions={jobActions({ workflowId: id, node, label, state, held, kind: job.kind })} />
+            <ActionBar small label={`Actions on ${label}`} actions={jobActions({ workflowId: id, node, label, state, held, kind: job.kind, trouble: job })} />
             <Isolate node={node} />
             <a class="button small" href={jobHref(job)}>{isFlow(job.kind) ? "Open flow" : "Job page"}<Icon name="out" /></a>
           </>
@@ -66,7 +67,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
       {shownError ? <Part title="Error"><ErrorText text={job.error!} /></Part> : null}
       <dl class="facts">
         <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{job.kind}</a></dd>
-        {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd><dt>Attempts</dt><dd class="num">{tries(job)} of {job.maxAttempts ?? 0}</dd></> : null}
+        {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd><dt>Attempts</dt><dd class="num">{triesText(job)}</dd></> : null}
         {took !== undefined ? <><dt>{!ended(state) ? "Running for" : "Ran"}</dt><dd class="num">{duration(took)}</dd></> : null}
         {job.worker ? <><dt>Worker</dt><dd>{job.worker}</dd></> : null}
         {job.releasedBy ? <><dt>Released by</dt><dd><NodeLink node={job.releasedBy}>node {job.releasedBy}</NodeLink></dd></> : null}

@@ -11,7 +11,7 @@ import { Took } from "../components/time.tsx";
 import { Export } from "../export.tsx";
 import { statesOf } from "../filter.ts";
 import type { Batch, Job, JobFilter } from "../gen/api.ts";
-import { About, ErrorOrWorker, JobTime, ranFor, tries } from "../jobrow.tsx";
+import { About, ErrorOrWorker, JobState, JobTime, ranFor, triesText } from "../jobrow.tsx";
 import { useList } from "../page.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -95,8 +95,8 @@ function columnsOf(batches: readonly Batch[], waits: (j: Job) => string): Column
   const paths = new Map(batches.length > 1 ? batches.map((b) => [b.node ?? 0, b.path ?? ""]) : []);
   return [
     { head: "Node", class: "bare whole", cell: (r) => <><span class="muted num wf-number">{r.node}</span> <NodeName r={r} within={paths.get((r.job ? r.job.batch : r.batch?.parent) ?? 0)} /></> },
-    { head: "State", class: "bare", cell: (r) => <StateBadge state={(r.job ?? r.batch)?.state} /> },
-    { head: "Attempt", class: "num wf-apart", cell: (r) => (r.job ? `${tries(r.job)} of ${r.job.maxAttempts ?? 0}` : batchProgress(r.batch)) },
+    { head: "State", class: "bare", cell: (r) => (r.job ? <JobState job={r.job} /> : <StateBadge state={r.batch?.state} />) },
+    { head: "Attempt", class: "num wf-apart", cell: (r) => (r.job ? triesText(r.job) : batchProgress(r.batch)) },
     { head: "Time", class: "bare nowrap", cell: (r) => <RowTime r={r} /> },
     { head: "Error or worker", class: "bare whole wide", cell: (r) => (r.batch ? <><StackedBar counts={r.batch.members} /><BatchTags b={r.batch} /></> : r.job ? <ErrorOrWorker job={r.job} waits={waits} /> : null) },
   ];

@@ -67,6 +67,9 @@ const (
 	WorkflowServiceRetryProcedure = "/heddle.v1.WorkflowService/Retry"
 	// WorkflowServiceDismissProcedure is the fully-qualified name of the WorkflowService's Dismiss RPC.
 	WorkflowServiceDismissProcedure = "/heddle.v1.WorkflowService/Dismiss"
+	// WorkflowServiceDismissMarkProcedure is the fully-qualified name of the WorkflowService's
+	// DismissMark RPC.
+	WorkflowServiceDismissMarkProcedure = "/heddle.v1.WorkflowService/DismissMark"
 	// WorkflowServiceSignalProcedure is the fully-qualified name of the WorkflowService's Signal RPC.
 	WorkflowServiceSignalProcedure = "/heddle.v1.WorkflowService/Signal"
 	// WorkflowServicePostProcedure is the fully-qualified name of the WorkflowService's Post RPC.
@@ -136,8 +139,12 @@ type WorkflowServiceClient interface {
 	Results(context.Context, *connect.Request[v1.ResultsRequest]) (*connect.ServerStreamForClient[v1.ResultsResponse], error)
 	Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error)
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
-	// Dismiss marks a failed or cancelled job as succeeded.
+	// Dismiss marks a failed or cancelled job as succeeded. It also replaces an answer that a flow cannot read, and
+	// lets a flow that is stuck on its undo functions go on with those that it has.
 	Dismiss(context.Context, *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error)
+	// DismissMark says that somebody has dealt with the mark of a flow, so that it is no longer a problem.
+	// The flow keeps its outcome and its mark.
+	DismissMark(context.Context, *connect.Request[v1.DismissMarkRequest]) (*connect.Response[v1.DismissMarkResponse], error)
 	// Signal ends a node that waits for a signal. If the node has not been reached yet,
 	// the signal is kept for it.
 	Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error)
@@ -282,6 +289,12 @@ func NewWorkflowServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			connect.WithSchema(workflowServiceMethods.ByName("Dismiss")),
 			connect.WithClientOptions(opts...),
 		),
+		dismissMark: connect.NewClient[v1.DismissMarkRequest, v1.DismissMarkResponse](
+			httpClient,
+			baseURL+WorkflowServiceDismissMarkProcedure,
+			connect.WithSchema(workflowServiceMethods.ByName("DismissMark")),
+			connect.WithClientOptions(opts...),
+		),
 		signal: connect.NewClient[v1.SignalRequest, v1.SignalResponse](
 			httpClient,
 			baseURL+WorkflowServiceSignalProcedure,
@@ -394,6 +407,7 @@ type workflowServiceClient struct {
 	cancel       *connect.Client[v1.CancelRequest, v1.CancelResponse]
 	retry        *connect.Client[v1.RetryRequest, v1.RetryResponse]
 	dismiss      *connect.Client[v1.DismissRequest, v1.DismissResponse]
+	dismissMark  *connect.Client[v1.DismissMarkRequest, v1.DismissMarkResponse]
 	signal       *connect.Client[v1.SignalRequest, v1.SignalResponse]
 	post         *connect.Client[v1.PostRequest, v1.PostResponse]
 	published    *connect.Client[v1.PublishedRequest, v1.PublishedResponse]
@@ -488,6 +502,11 @@ func (c *workflowServiceClient) Retry(ctx context.Context, req *connect.Request[
 // Dismiss calls heddle.v1.WorkflowService.Dismiss.
 func (c *workflowServiceClient) Dismiss(ctx context.Context, req *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error) {
 	return c.dismiss.CallUnary(ctx, req)
+}
+
+// DismissMark calls heddle.v1.WorkflowService.DismissMark.
+func (c *workflowServiceClient) DismissMark(ctx context.Context, req *connect.Request[v1.DismissMarkRequest]) (*connect.Response[v1.DismissMarkResponse], error) {
+	return c.dismissMark.CallUnary(ctx, req)
 }
 
 // Signal calls heddle.v1.WorkflowService.Signal.
@@ -596,8 +615,12 @@ type WorkflowServiceHandler interface {
 	Results(context.Context, *connect.Request[v1.ResultsRequest], *connect.ServerStream[v1.ResultsResponse]) error
 	Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error)
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
-	// Dismiss marks a failed or cancelled job as succeeded.
+	// Dismiss marks a failed or cancelled job as succeeded. It also replaces an answer that a flow cannot read, and
+	// lets a flow that is stuck on its undo functions go on with those that it has.
 	Dismiss(context.Context, *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error)
+	// DismissMark says that somebody has dealt with the mark of a flow, so that it is no longer a problem.
+	// The flow keeps its outcome and its mark.
+	DismissMark(context.Context, *connect.Request[v1.DismissMarkRequest]) (*connect.Response[v1.DismissMarkResponse], error)
 	// Signal ends a node that waits for a signal. If the node has not been reached yet,
 	// the signal is kept for it.
 	Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error)
@@ -738,6 +761,12 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 		connect.WithSchema(workflowServiceMethods.ByName("Dismiss")),
 		connect.WithHandlerOptions(opts...),
 	)
+	workflowServiceDismissMarkHandler := connect.NewUnaryHandler(
+		WorkflowServiceDismissMarkProcedure,
+		svc.DismissMark,
+		connect.WithSchema(workflowServiceMethods.ByName("DismissMark")),
+		connect.WithHandlerOptions(opts...),
+	)
 	workflowServiceSignalHandler := connect.NewUnaryHandler(
 		WorkflowServiceSignalProcedure,
 		svc.Signal,
@@ -863,6 +892,8 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 			workflowServiceRetryHandler.ServeHTTP(w, r)
 		case WorkflowServiceDismissProcedure:
 			workflowServiceDismissHandler.ServeHTTP(w, r)
+		case WorkflowServiceDismissMarkProcedure:
+			workflowServiceDismissMarkHandler.ServeHTTP(w, r)
 		case WorkflowServiceSignalProcedure:
 			workflowServiceSignalHandler.ServeHTTP(w, r)
 		case WorkflowServicePostProcedure:
@@ -962,6 +993,10 @@ func (UnimplementedWorkflowServiceHandler) Retry(context.Context, *connect.Reque
 
 func (UnimplementedWorkflowServiceHandler) Dismiss(context.Context, *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.Dismiss is not implemented"))
+}
+
+func (UnimplementedWorkflowServiceHandler) DismissMark(context.Context, *connect.Request[v1.DismissMarkRequest]) (*connect.Response[v1.DismissMarkResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.DismissMark is not implemented"))
 }
 
 func (UnimplementedWorkflowServiceHandler) Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error) {

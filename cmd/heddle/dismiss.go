@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/internal/cli/search"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+const answerReplaced = "its answer is replaced, and the flow reads it again"
+
+// dismissal is one run of heddle dismiss.
+type dismissal struct {
+	change
+	result string
+}
+
+func (p *program) dismiss() *cobra.Command {
+	d := &dismissal{change: change{p: p, action: heddlev1.Action_ACTION_DISMISS, verb: "dismiss", past: "dismissed", applies: endedBadly, usual: endedBadly[:1], onlyJobs: true}}
+	d.direct, d.instead = d.node, d.call
+	d.review = func(_ context.Context, pl *plan) error {
+		if d.result != "" && (pl.many || len(pl.named) != 1) {
+			return usage("--result is for one job or step; give its id, as in 01a28975-77c2/invoice")
+		}
+		return nil
+	}
+	cmd := d.command(&cobra.Command{
+		Short: "count failed jobs as succeeded; help a stuck flow",
+		Long: `Counts failed jobs as succeeded without running them, so that what waits for them continues. The id of a batch or
+workflow selects its failed jobs. To include cancelled jobs, add --state failed,cancelled.
+
+It also helps a stuck flow. With the path of a step, a child or a job of a Map, it replaces an answer that the flow cannot
+read by --result. With the id of a flow that is stuck on its undo functions, it lets the flow go on with those that it has.`,
+		Example: `heddle dismiss 01a28975-77c2/letter --note 'sent by hand'
+heddle dismiss kind:smtp 'error:no such user'
+heddle dismiss 01a28975-3a9f/invoice --result '"invoices/17.pdf"'`,
+		SuggestFor: []string{"skip", "ignore", "resolve", "waive"},
+	})
+	cmd.Flags().StringVar(&d.result, "result", "", "the result of the job or step, as `JSON`")
+	return cmd
+}
+
+// node dismisses a job.
+func (d *dismissal) node(ctx context.Context, s sight) (proto.Message, string, error) {
+	text := "dismissed; it now counts as succeeded"
+	if s.state == heddlev1.State_STATE_SUCCEEDED {
+		text = answerReplaced
+	} else if !s.ended {
+		text = `the missing undo functions are waived; it goes on with those that it has, and ends with the mark "undo skipped"`
+	}
+	return answered(d.e.Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{
+		WorkflowId: s.node.workflow, Node: s.job().number, Note: d.note, ResultJson: d.result,
+	})))(text)
+}
+
+// call dismisses a step or a job of a Map, whose path leads to no node. It leaves everything else to the plan.
+func (d *dismissal) call(ctx context.Context, args []string) (bool, error) {
+	if d.result != "" && !json.Valid([]byte(d.result)) {
+		return false, usage(`--result: %.100q is not JSON; put a text in double quotes, as in '"paid"'`, d.result)
+	}
+	if len(args) != 1 || !search.IsID(args[0]) || d.all || len(d.states) > 0 {
+		return false, nil
+	}
+	run, path, _ := strings.Cut(args[0], "/")
+	if _, err := find(ctx, d.e, args[0]); path == "" || connect.CodeOf(err) != connect.CodeNotFound {
+		return false, nil
+	}
+	n, err := find(ctx, d.e, run)
+	if err != nil {
+		return false, err
+	}
+	if d.dryRun {
+		return false, usage("--dry-run counts jobs, but %s is not the path of one; if it is that of a step, leave out --dry-run", path)
+	}
+	res, err := d.e.Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: n.workflow, Path: path, Note: d.note, ResultJson: d.result}))
+	if err != nil {
+		return false, err
+	}
+	return true, d.p.done(res.Msg, n.workflow, "%s/%s: dismissed; the flow reads its answer again", d.p.short(n.workflow), path)
+}
+
+func (p *program) dismissMark() *cobra.Command {
+	c := &change{
+		p: p, action: heddlev1.Action_ACTION_DISMISS_MARK, name: "dismiss-mark", verb: "dismiss", past: "dismissed", noun: "mark", onlyJobs: true,
+		applies: slices.Concat(notEnded, endedBadly),
+	}
+	c.direct = func(ctx context.Context, s sight) (proto.Message, string, error) {
+		return answered(c.e.Workflows.DismissMark(ctx, connect.NewRequest(&heddlev1.DismissMarkRequest{
+			WorkflowId: s.node.workflow, Node: s.job().number, Note: c.note,
+		})))("its mark is no longer a problem")
+	}
+	return c.command(&cobra.Command{
+		Short: "say that the marks of flows are dealt with",
+		Long: `Says that somebody has dealt with what a flow has left behind. Its mark is then no longer a problem, and retention may
+remove the run. The flow keeps its outcome and its mark. The id of a batch or workflow selects its marked flows.`,
+		Example: `heddle dismiss-mark 01a28975-3a9f --note 'refunded by hand'
+heddle dismiss-mark kind:flow:sell undo:unsure`,
+	})
+}

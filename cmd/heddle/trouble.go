@@ -1,0 +1,134 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// standing is a job or a workflow. Only a flow can be stuck or have a mark.
+type standing interface {
+	GetState() heddlev1.State
+	GetStuck() *heddlev1.Stuck
+	GetMark() heddlev1.Mark
+	GetMarkReason() string
+	GetMarkOpen() bool
+}
+
+// stateText returns the state for people, such as "retryable, stuck" or "cancelled, undo failed".
+func stateText(s standing) string {
+	words := []string{stateOf(s.GetState())}
+	if s.GetStuck() != nil {
+		words = append(words, "stuck")
+	}
+	if s.GetMark() != 0 {
+		words = append(words, flow.MarkText(s.GetMark()))
+	}
+	return strings.Join(words, ", ")
+}
+
+// markText returns a mark with its reason, and says whether somebody has dismissed it.
+func (p *program) markText(j *heddlev1.Job) string {
+	text := flow.MarkText(j.GetMark())
+	if j.GetMarkReason() != "" {
+		text += ": " + j.GetMarkReason()
+	}
+	if j.GetMarkOpen() {
+		return text + "; when that is dealt with: " + p.command("dismiss-mark", p.short(j.GetId()))
+	}
+	for _, a := range j.GetActions() { // the newest comes first
+		switch {
+		case text == "" || a.GetWhat() == "marked":
+			return text
+		case a.GetWhat() == "dismiss mark" || a.GetWhat() == "dismiss":
+			return text + "; dismissed by " + byWhom(a.GetAuthor(), a.GetNote())
+		}
+	}
+	return text
+}
+
+// troublesInside counts the flows of a workflow that need somebody, apart from the workflow's own.
+func troublesInside(w *heddlev1.Workflow) string {
+	stuck, marked := w.GetStuckFlows(), w.GetOpenMarks()
+	if w.GetStuck() != nil {
+		stuck--
+	}
+	if w.GetMarkOpen() {
+		marked--
+	}
+	var parts []string
+	if stuck > 0 {
+		parts = append(parts, howMany(int64(stuck), "stuck flow"))
+	}
+	if marked > 0 {
+		parts = append(parts, howMany(int64(marked), "marked flow"))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// troubledFlows returns some stuck and some marked flows of a workflow.
+func troubledFlows(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) (flows []*heddlev1.Job, err error) {
+	const most = 10
+	var filters []*heddlev1.JobFilter
+	if w.GetStuckFlows() > 0 {
+		filters = append(filters, &heddlev1.JobFilter{WorkflowId: &w.Id, Stuck: true})
+	}
+	if w.GetOpenMarks() > 0 {
+		filters = append(filters, &heddlev1.JobFilter{WorkflowId: &w.Id, MarkOpen: true})
+	}
+	for _, f := range filters {
+		res, err := e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: f, PageSize: most}))
+		if err != nil {
+			return nil, err
+		}
+		flows = append(flows, res.Msg.GetJobs()...)
+	}
+	return flows, nil
+}
+
+// cancelText says what a cancel has done, and what is left to do.
+func (p *program) cancelText(ctx context.Context, e *dial.Engine, s sight, answer *heddlev1.CancelResponse) string {
+	id := p.short(s.node.String())
+	switch n := int64(answer.GetStoppingFlows()); {
+	case answer.GetWaiting() != "":
+		return fmt.Sprintf("%s; for the other ways out: %s", answer.GetWaiting(), p.command("explain", id))
+	case n > 0 && s.flow:
+		return "asked to stop; it ends when it has undone its work; to follow it: " + p.command("watch", id)
+	case n > 0:
+		return fmt.Sprintf("asked to stop; it ends after the undoing of %s; to follow it: %s", howMany(n, "flow"), p.command("watch", id))
+	}
+	if s.flow { // it may have undone its work in the meantime, or failed to
+		if now, err := look(ctx, e, s.node, time.Millisecond); err == nil && now.ended {
+			return stateText(now.standing)
+		}
+	}
+	if s.counts.GetRunning() > 0 || s.counts == nil && s.state == heddlev1.State_STATE_RUNNING {
+		return "cancelled; what is running is asked to stop, and may still succeed"
+	}
+	return "cancelled"
+}
+
+// sayStopping says, after a cancel of many jobs, that flows among them have not ended yet.
+func (p *program) sayStopping(ctx context.Context, e *dial.Engine, pl *plan) {
+	for _, sel := range pl.selections {
+		f := sel.GetFilter()
+		f.States = notEnded
+		res, err := e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: f}))
+		if err != nil {
+			return // the cancel itself is done
+		}
+		for _, j := range res.Msg.GetJobs() {
+			if j.GetCancelRequested() && strings.HasPrefix(j.GetKind(), flow.Prefix) {
+				p.say("flows among them have yet to undo their work, and a stuck one may keep the cancel waiting; to find those: " + p.command("list", "problem:stuck"))
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,27 @@
+// What is shown of a flow that is stuck or has a mark, wherever it is listed.
+import type { JSX } from "preact";
+import type { Mark, Stuck } from "./gen/api.ts";
+
+/** A job or a workflow, as far as it can be stuck or have a mark. */
+export interface Troubled {
+  mark?: Mark;
+  markOpen?: boolean;
+  markReason?: string;
+  stuck?: Stuck;
+}
+
+/** A mark as people read it: "undo failed". */
+export function markText(mark: Mark | undefined): string {
+  return mark && mark !== "MARK_UNSPECIFIED" ? mark.slice("MARK_".length).replaceAll("_", " ").toLowerCase() : "";
+}
+
+/** Tags beside the state. A mark that is a problem stands out. */
+export function Troubles({ of }: { of: Troubled }): JSX.Element {
+  const mark = markText(of.mark);
+  return (
+    <>
+      {of.stuck ? <span class="tag warn" title={of.stuck.error}>stuck</span> : null}
+      {mark ? <span class={of.markOpen ? "tag warn" : "tag"} title={of.markReason}>{mark}</span> : null}
+    </>
+  );
+}

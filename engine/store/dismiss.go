@@ -1,0 +1,241 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/fsm"
+)
+
+// Dismiss declares a failed or cancelled job succeeded, with a result that may be nil. For a child of a flow, or a job
+// of its Map, that has succeeded, it replaces the result. For an open flow, it waives the undo functions that are missing.
+func (s *Store) Dismiss(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, result []byte, leased ...fsm.Lease) (model.Effects, error) {
+	return s.DismissInside(ctx, reign, id, node, "", result, leased)
+}
+
+// DismissInside is Dismiss for what has no path of its own: the step of a flow that has this name, or the job of a Map
+// that has this number. An empty name stands for the node itself.
+func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, name string, result []byte, leased Leases) (eff model.Effects, err error) {
+	if len(result) > s.config.MaxBody {
+		return eff, tables.Invalid("the result has %d bytes, the limit is %d", len(result), s.config.MaxBody)
+	}
+	c := command{name: "dismiss", id: id, node: node, leased: leased, unaudited: true}
+	c.plan = func(h *held) error {
+		d := &dismissal{held: h, result: result, leased: leased, action: "dismiss", note: access.Note(ctx)}
+		c.after = d.queue
+		return d.plan(name)
+	}
+	eff, _, err = s.run(ctx, reign, &c)
+	return eff, err
+}
+
+// dismissal is a Dismiss behind its locks.
+type dismissal struct {
+	*held
+	result []byte
+	leased Leases
+	// write queues what changes beyond the rules.
+	write func(w *work)
+	// action and note go into the audit.
+	action, note string
+}
+
+func (d *dismissal) plan(name string) error {
+	if err := d.load(d.node); err != nil {
+		return err
+	}
+	switch n := d.g.rows[d.node].was; {
+	case name != "" && n.Flow:
+		return d.replaceStep(name)
+	case name != "":
+		return d.replaceMember(name)
+	case n.Flow && n.State == dag.Released:
+		return d.waive()
+	}
+	return d.dismissJob()
+}
+
+func (d *dismissal) queue(w *work, _ dag.ID) {
+	d.write(w)
+	w.queue(db.AddAuditSQL, d.g.id, int32(d.node), d.action, d.note, access.From(d.ctx).Name)
+}
+
+// dismissJob declares the job succeeded, or replaces its result if it has succeeded and a flow reads that.
+func (d *dismissal) dismissJob() error {
+	job := d.g.rows[d.node].was
+	d.write = func(w *work) {
+		w.setResult(uid.Job{Workflow: d.g.id, Node: int32(d.node)}, d.result)
+		if job.Flow && job.Outcome != dag.Succeeded {
+			w.queue(db.CloseMarksSQL, []uid.Workflow{d.g.id}, []int32{int32(d.node)})
+		}
+	}
+	d.g.events = []dag.Event{{Kind: dag.Dismiss, Node: d.node}}
+	if job.IsBatch || job.Outcome != dag.Succeeded {
+		return nil
+	}
+	call := job
+	if !job.Call {
+		if err := d.load(job.Batch); err != nil {
+			return err
+		}
+		call = d.g.rows[job.Batch].was
+	}
+	if !call.Call {
+		return nil // the rules refuse it
+	}
+	calls, err := d.calls(call.Batch)
+	if err != nil {
+		return err
+	}
+	place := slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return dag.ID(c.GetNode()) == call.ID })
+	if place < 0 || call.IsBatch && calls[place].GetType() != heddlev1.CallType_CALL_TYPE_MAP {
+		return nil // the flow does not read this result
+	}
+	return d.readAgain(call.Batch, calls, place)
+}
+
+// replaceMember replaces the result of a job of a Map. Its number counts from 1.
+func (d *dismissal) replaceMember(number string) error {
+	missing := fmt.Errorf("%w: nothing in it has the name or the number %q", model.ErrNotFound, number)
+	n, err := strconv.ParseInt(number, 10, 32)
+	if batch := d.g.rows[d.node].was; err != nil || n < 1 || !batch.IsBatch || !batch.Call {
+		return missing
+	}
+	members, err := db.New(d.w.conn).NthMember(d.ctx, db.NthMemberParams{ID: d.g.id, Node: int32(d.node), Others: int32(n - 1)})
+	if err != nil {
+		return err
+	}
+	if len(members) == 0 {
+		return missing
+	}
+	d.node = dag.ID(members[0])
+	return d.plan("")
+}
+
+// replaceStep replaces the result of a step that has succeeded.
+func (d *dismissal) replaceStep(name string) error {
+	calls, err := d.calls(d.node)
+	if err != nil {
+		return err
+	}
+	place := slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return c.GetName() == name })
+	if place < 0 {
+		return fmt.Errorf("%w: the flow has no call %q", model.ErrNotFound, name)
+	}
+	step := calls[place]
+	if err := flow.CheckStepAnswer(step); err != nil {
+		return fmt.Errorf("%w: %w", model.ErrRefused, err)
+	}
+	if err := d.readAgain(d.node, calls, place); err != nil {
+		return err
+	}
+	before := proto.Size(step)
+	step.Result = d.result
+	body, err := proto.Marshal(step)
+	d.write = func(w *work) {
+		w.queue(db.ReplaceCallSQL, body, d.g.id, int32(d.node), step.GetPlace(), int32(len(body)-before))
+	}
+	d.action = "replace answer"
+	if d.note == "" {
+		d.note = strconv.Quote(name)
+	} else {
+		d.note = strconv.Quote(name) + ": " + d.note
+	}
+	return err
+}
+
+// readAgain wakes a flow so that it reads the answer of one of its calls anew. It refuses if that answer may not change.
+func (d *dismissal) readAgain(node dag.ID, calls []*heddlev1.Call, place int) error {
+	if err := d.load(node); err != nil {
+		return err
+	}
+	reader := d.g.rows[node].was
+	switch {
+	case reader.State != dag.Released:
+		return fmt.Errorf("%w: the call has succeeded, and its flow has ended", model.ErrRefused)
+	case d.g.runs(d.leased, int32(node)):
+		return fmt.Errorf("%w: the flow is running right now; try again in a moment", model.ErrRefused)
+	}
+	if err := flow.CheckUnread(calls, int32(place)); err != nil {
+		return fmt.Errorf("%w: %w", model.ErrRefused, err)
+	}
+	reader.Life++ // workers drop what they have cached
+	d.g.region.Put(reader)
+	d.g.events = []dag.Event{{Kind: dag.Wake, Node: node, Force: true}}
+	return nil
+}
+
+// waive lets a flow that is stuck on its undo functions go on with those that it has.
+func (d *dismissal) waive() error {
+	rows, err := db.New(d.w.conn).FlowTroubles(d.ctx, db.FlowTroublesParams{Ids: []uid.Workflow{d.g.id}, Nodes: []int32{int32(d.node)}})
+	if err != nil {
+		return err
+	}
+	var stuck *flow.Stuck
+	if len(rows) > 0 {
+		stuck = tables.StuckOf(&rows[0])
+	}
+	if err := flow.CheckDismissal(stuck, d.result); err != nil {
+		return fmt.Errorf("%w: %w", model.ErrRefused, err)
+	}
+	d.g.events = []dag.Event{{Kind: dag.Wake, Node: d.node, Force: true}}
+	d.write = func(w *work) { w.queue(db.WaiveSQL, d.g.id, int32(d.node)) }
+	d.action = "waive undo"
+	return nil
+}
+
+// DismissMark says that somebody has dealt with the mark of a flow. A repeat changes nothing.
+func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (model.Effects, error) {
+	c := command{name: "dismiss mark", id: id, node: node}
+	c.plan = func(h *held) error {
+		if err := h.load(h.node); err != nil {
+			return err
+		}
+		switch row, known := h.g.rows[h.node]; {
+		case !known:
+			return model.ErrNotFound
+		case !row.was.Flow:
+			return fmt.Errorf("%w: this is not a flow, so it has no mark; name the path of a flow", model.ErrRefused)
+		}
+		ids, nodes := []uid.Workflow{id}, []int32{int32(h.node)}
+		rows, err := db.New(h.w.conn).FlowTroubles(ctx, db.FlowTroublesParams{Ids: ids, Nodes: nodes})
+		switch {
+		case err != nil:
+			return err
+		case len(rows) == 0 || rows[0].Mark == 0:
+			return fmt.Errorf("%w: the flow has no mark", model.ErrRefused)
+		}
+		c.unaudited = !rows[0].MarkOpen
+		h.w.queue(db.CloseMarksSQL, ids, nodes)
+		h.wr.eff.Touched = append(h.wr.eff.Touched, id)
+		return nil
+	}
+	eff, _, err := s.run(ctx, reign, &c)
+	return eff, err
+}
+
+// dismissMarks closes the open marks of the jobs of an operation's step.
+func dismissMarks(ctx context.Context, w *work, step *OperationStep, done *operated) (model.Effects, error) {
+	var jobs jobList
+	for _, j := range step.Jobs {
+		jobs.add(j.Workflow, dag.ID(j.Node))
+	}
+	w.each(func(r tables.Raw) { done.change(r.ID(0), r.Int4(1)) }, db.CloseMarksSQL, jobs.ids, jobs.nodes)
+	if err := w.send(ctx); err != nil {
+		return model.Effects{}, err
+	}
+	done.passedOver += int64(len(step.Jobs) - len(done.ids))
+	return model.Effects{Touched: slices.Compact(slices.SortedFunc(slices.Values(done.ids), uid.Compare))}, nil
+}

@@ -1,0 +1,28 @@
+package tables
+
+import (
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// StuckOf returns what a row says of a stuck flow, or nil if the flow is not stuck.
+func StuckOf(r *db.FlowTroublesRow) *flow.Stuck {
+	if !r.StuckAt.Valid {
+		return nil
+	}
+	line, _, _ := strings.Cut(r.Error, "\n") // without the stack of a panic
+	s := &flow.Stuck{
+		Error: line, Owed: r.Undos, Registered: r.UndosAtFailure, Waived: r.Waived,
+		Stopping: r.Flags&FlagStopping != 0, Overdue: r.Flags&FlagOverdue != 0,
+	}
+	notes := &heddlev1.CallNotes{}
+	if err := proto.Unmarshal(r.Undoing, notes); err == nil && notes.GetUndoing() != nil {
+		s.Undoing, s.Owed = true, notes.GetUndoing().GetFunctions()
+	}
+	return s
+}

@@ -1,0 +1,167 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+const (
+	// troublesCounted bounds the stuck flows, and the open marks, that are counted for one workflow.
+	troublesCounted = 1000
+	// The answer to a cancel counts up to stoppingCounted flows among the first stoppingSearched open jobs.
+	stoppingCounted  = 100
+	stoppingSearched = 10_000
+)
+
+// showTroubles adds to the flows among jobs their marks, and whether they are stuck.
+func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
+	var ask db.FlowTroublesParams
+	var flows []*heddlev1.Job
+	for _, j := range jobs {
+		if !strings.HasPrefix(j.GetKind(), flow.Prefix) {
+			continue
+		}
+		id, err := tables.ParseWorkflowID(j.GetWorkflowId())
+		if err != nil {
+			return err
+		}
+		ask.Ids, ask.Nodes, flows = append(ask.Ids, id), append(ask.Nodes, j.GetNode()), append(flows, j)
+	}
+	if len(flows) == 0 {
+		return nil
+	}
+	rows, err := v.rdb.FlowTroubles(ctx, ask)
+	if err != nil {
+		return fmt.Errorf("marks of flows: %w", err)
+	}
+	for i := range rows {
+		r := &rows[i]
+		j := flows[r.Ord-1]
+		j.Mark, j.MarkReason, j.MarkOpen, j.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, viewStuck(r)
+	}
+	return nil
+}
+
+// viewStuck returns nil if the flow is not stuck.
+func viewStuck(r *db.FlowTroublesRow) *heddlev1.Stuck {
+	s := tables.StuckOf(r)
+	if s == nil {
+		return nil
+	}
+	return &heddlev1.Stuck{
+		Since: tables.Stamp(r.StuckAt), Error: s.Error, UndosOwed: s.Owed, UndosRegistered: s.Registered,
+		Waivable: s.CheckWaiver() == nil, CancelWaits: s.CancelWaits(), WaysOut: s.WaysOut(),
+	}
+}
+
+// showWorkflowTroubles counts the stuck flows and the open marks of workflows. A flow that was submitted alone also gets its own.
+func (v *Views) showWorkflowTroubles(ctx context.Context, ids []uid.Workflow, workflows []*heddlev1.Workflow) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	counts, err := v.rdb.TroublesOfWorkflows(ctx, db.TroublesOfWorkflowsParams{Ids: ids, MaxRows: troublesCounted})
+	if err != nil {
+		return fmt.Errorf("marks of flows: %w", err)
+	}
+	var ask db.FlowTroublesParams
+	var flows []*heddlev1.Workflow
+	for _, n := range counts {
+		w := workflows[n.Ord-1]
+		w.StuckFlows, w.OpenMarks = n.Stuck, n.OpenMarks
+		if w.GetFlow() {
+			ask.Ids, ask.Nodes, flows = append(ask.Ids, ids[n.Ord-1]), append(ask.Nodes, 1), append(flows, w)
+		}
+	}
+	if len(flows) == 0 {
+		return nil
+	}
+	rows, err := v.rdb.FlowTroubles(ctx, ask)
+	if err != nil {
+		return fmt.Errorf("marks of flows: %w", err)
+	}
+	for i := range rows {
+		r := &rows[i]
+		w := flows[r.Ord-1]
+		w.Mark, w.MarkReason, w.MarkOpen, w.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, viewStuck(r)
+	}
+	return nil
+}
+
+// explainTroubles says that a flow is stuck, that a cancel is waiting for it, and what its mark is.
+func (v *Views) explainTroubles(ctx context.Context, row *viewRow) ([]*heddlev1.Reason, error) {
+	if row.Flags&tables.FlagFlow == 0 {
+		return nil, nil
+	}
+	rows, err := v.rdb.FlowTroubles(ctx, db.FlowTroublesParams{Ids: []uid.Workflow{row.WorkflowID}, Nodes: []int32{row.Node}})
+	if err != nil || len(rows) == 0 {
+		return nil, err
+	}
+	r := &rows[0]
+	var reasons []*heddlev1.Reason
+	if s := tables.StuckOf(r); s != nil {
+		reasons = s.Reasons()
+	}
+	if r.Mark != 0 {
+		reasons = append(reasons, flow.MarkReason(heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen))
+	}
+	return reasons, nil
+}
+
+// Stopping says what a cancel of a node has left to do: how many flows in it have yet to undo their work, and
+// whether one of them is stuck. Node 0 is the workflow.
+func (v *Views) Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.CancelResponse, error) {
+	flows, err := v.db.StoppingFlows(ctx, db.StoppingFlowsParams{ID: id, Node: int32(node), MaxRead: stoppingSearched, MaxRows: stoppingCounted})
+	if err == nil && node != dag.Root && len(flows) > 0 {
+		flows, err = v.flowsWithin(ctx, flows, int32(node))
+	}
+	res := &heddlev1.CancelResponse{StoppingFlows: int32(len(flows))}
+	if err != nil || len(flows) == 0 {
+		return res, err
+	}
+	var ask db.FlowTroublesParams
+	for _, f := range flows {
+		ask.Ids, ask.Nodes = append(ask.Ids, f.WorkflowID), append(ask.Nodes, f.Node)
+	}
+	rows, err := v.db.FlowTroubles(ctx, ask)
+	for i := range rows {
+		s := tables.StuckOf(&rows[i])
+		if s == nil || s.CancelWaits() == "" {
+			continue
+		}
+		res.Waiting = s.CancelWaits()
+		if f := flows[rows[i].Ord-1]; f.Node != int32(node) && (f.Node > 1 || f.Name != "") {
+			res.Waiting = nodeName(f.Name, f.Node) + ": " + res.Waiting
+		}
+		break
+	}
+	return res, err
+}
+
+// flowsWithin keeps the flows of one workflow that are a node, or lie inside it.
+func (v *Views) flowsWithin(ctx context.Context, flows []db.StoppingFlowsRow, node int32) ([]db.StoppingFlowsRow, error) {
+	var ask db.BatchesAroundParams
+	for _, f := range flows {
+		ask.Ids, ask.Nodes = append(ask.Ids, f.WorkflowID), append(ask.Nodes, f.Node)
+	}
+	around, err := v.db.BatchesAround(ctx, ask)
+	parents := make(map[int32]int32, len(around))
+	for _, b := range around {
+		parents[b.Node] = b.Parent
+	}
+	return slices.DeleteFunc(flows, func(f db.StoppingFlowsRow) bool {
+		at := f.Node
+		for at > node {
+			at = parents[at]
+		}
+		return at != node
+	}), err
+}

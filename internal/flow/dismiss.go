@@ -1,0 +1,42 @@
+package flow
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// CheckDismissal returns nil if a Dismiss with this result may waive the undo functions that an open flow lacks.
+// stuck is nil if the flow is not stuck.
+func CheckDismissal(stuck *Stuck, result []byte) error {
+	switch {
+	case stuck == nil:
+		return errors.New("the flow has not ended and is not stuck, so there is nothing to dismiss; to stop it, cancel it")
+	case len(result) > 0:
+		return errors.New("the flow has not ended, so it takes no result; leave the result out, or name the call whose answer it replaces")
+	}
+	return stuck.CheckWaiver()
+}
+
+// CheckStepAnswer returns nil if a call is a step with a result that Dismiss can replace.
+func CheckStepAnswer(c *heddlev1.Call) error {
+	switch {
+	case c.GetType() != heddlev1.CallType_CALL_TYPE_STEP:
+		return fmt.Errorf("the call %q is not a step or a job, so it has no result to replace", c.GetName())
+	case c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED:
+		return fmt.Errorf("the step %q has not succeeded, so it has no result to replace; if its flow has failed, retry the flow", c.GetName())
+	}
+	return nil
+}
+
+// CheckUnread returns nil if no call of a flow depends on the answer of the call at a place.
+func CheckUnread(calls []*heddlev1.Call, place int32) error {
+	for _, c := range calls {
+		if slices.Contains(c.GetAfter(), place) {
+			return fmt.Errorf("the flow has read this answer and has made the call %q after it; change the code so that it can read the answer", c.GetName())
+		}
+	}
+	return nil
+}

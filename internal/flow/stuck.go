@@ -1,0 +1,125 @@
+package flow
+
+import (
+	"errors"
+	"fmt"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// Stuck is what is known of a flow whose rounds fail through its code.
+type Stuck struct {
+	// Error is that of its last failed round.
+	Error string
+	// Owed is the number of undo functions that it owes or, once the undoing has begun, with which that began.
+	Owed int32
+	// Registered is how many the failed round had registered. It is nil if its worker did not say.
+	Registered *int32
+	// Undoing is true if the undoing has begun.
+	Undoing bool
+	// Waived is true if somebody has let it go on with the undo functions that it has.
+	Waived bool
+	// Stopping is true if it was cancelled or is past its deadline. Overdue is true in the second case.
+	Stopping, Overdue bool
+}
+
+// wrongUndos reports whether the number of its undo functions keeps the flow from undoing its work.
+func (s *Stuck) wrongUndos() bool {
+	if s.Registered == nil || s.Waived {
+		return false
+	}
+	return *s.Registered < s.Owed || s.Undoing && *s.Registered != s.Owed
+}
+
+// CheckWaiver returns nil if a waiver lets the flow go on. Its error says what would help instead.
+func (s *Stuck) CheckWaiver() error {
+	if s.wrongUndos() {
+		return nil
+	}
+	return errors.New("the flow is not stuck on the number of its undo functions, so there is nothing to waive; " + s.WaysOut())
+}
+
+// CancelWaits says why a cancel or a deadline is waiting for the flow, and what force would skip. It is empty if none is waiting.
+func (s *Stuck) CancelWaits() string {
+	why := s.obstacle()
+	if !s.Stopping || why == "" {
+		return ""
+	}
+	what := "the cancel is waiting"
+	if s.Overdue {
+		what = "its deadline is over, but it cannot end"
+	}
+	return fmt.Sprintf("%s, because the flow is stuck %s; a cancel with force would end it and skip %s", what, why, s.skipped())
+}
+
+// obstacle says why a cancel cannot end the flow. It is empty if a cancel can.
+func (s *Stuck) obstacle() string {
+	switch {
+	case s.Registered == nil:
+		return "on a worker whose SDK cannot undo the work of a stuck flow"
+	case s.wrongUndos() && s.Undoing:
+		return fmt.Sprintf("with %s, although its undoing began with %d", undoFunctions(*s.Registered), s.Owed)
+	case s.wrongUndos():
+		return fmt.Sprintf("where it has registered %d of the %s that it owes", *s.Registered, undoFunctions(s.Owed))
+	case s.Undoing:
+		return "while it undoes its work"
+	}
+	return ""
+}
+
+// skipped names the undo functions that force would skip.
+func (s *Stuck) skipped() string {
+	switch {
+	case s.Undoing:
+		return "the rest of the undoing"
+	case s.Registered == nil || max(s.Owed, *s.Registered) == 0:
+		return "any undo functions that it has"
+	}
+	return "its " + undoFunctions(max(s.Owed, *s.Registered))
+}
+
+// WaysOut says what somebody can do about the flow.
+func (s *Stuck) WaysOut() string {
+	dismiss := "dismiss a call whose answer it cannot read, with another result"
+	if s.wrongUndos() {
+		dismiss = "dismiss the flow, so that it goes on with the undo functions that it has"
+	}
+	cancel := "cancel it with force, which skips " + s.skipped()
+	if !s.Stopping && s.obstacle() == "" {
+		cancel = "cancel it, which runs its undo functions unless you use force"
+	}
+	return fmt.Sprintf("correct its code or roll the release back; or %s; or %s", dismiss, cancel)
+}
+
+// Reasons explains that the flow is stuck, whether a cancel is waiting for it, and the ways out.
+func (s *Stuck) Reasons() []*heddlev1.Reason {
+	reasons := []*heddlev1.Reason{{Code: "stuck", Text: "the flow is stuck: " + s.Error}}
+	if waits := s.CancelWaits(); waits != "" {
+		reasons = append(reasons, &heddlev1.Reason{Code: "cancel waits", Text: waits})
+	}
+	return append(reasons, &heddlev1.Reason{Code: "stuck", Text: "there are three ways out: " + s.WaysOut()})
+}
+
+// MarkReason explains the mark of a flow. open is true if it is a problem that nobody has dismissed.
+func MarkReason(mark heddlev1.Mark, why string, open bool) *heddlev1.Reason {
+	text := fmt.Sprintf("the flow has the mark %q", MarkText(mark))
+	if why != "" {
+		text += ": " + why
+	}
+	if open {
+		text += "; check what it has left behind, and then retry it or dismiss the mark"
+	}
+	return &heddlev1.Reason{Code: "mark", Text: text}
+}
+
+func undoFunctions(n int32) string {
+	if n == 1 {
+		return "1 undo function"
+	}
+	return fmt.Sprintf("%d undo functions", n)
+}
+
+// MarkWords are what follows "undo:" in a search for each mark.
+var MarkWords = map[heddlev1.Mark]string{
+	heddlev1.Mark_MARK_UNDONE: "done", heddlev1.Mark_MARK_UNDO_FAILED: "failed", heddlev1.Mark_MARK_UNDO_SKIPPED: "skipped", heddlev1.Mark_MARK_UNSURE: "unsure",
+}
