@@ -3,9 +3,13 @@ package flow
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
+
+// WaiveText is in the error of a round that could go on if somebody waived the undo functions that it lacks.
+const WaiveText = "; to go on without the difference, dismiss the flow"
 
 // Stuck is what is known of a flow whose rounds fail through its code.
 type Stuck struct {
@@ -31,9 +35,14 @@ func (s *Stuck) wrongUndos() bool {
 	return *s.Registered < s.Owed || s.Undoing && *s.Registered != s.Owed
 }
 
+// waivable reports whether a waiver lets the flow go on. If its code fails above an Undo, that is so only after a cancel.
+func (s *Stuck) waivable() bool {
+	return s.wrongUndos() && (s.Stopping || s.Undoing || strings.Contains(s.Error, WaiveText))
+}
+
 // CheckWaiver returns nil if a waiver lets the flow go on. Its error says what would help instead.
 func (s *Stuck) CheckWaiver() error {
-	if s.wrongUndos() {
+	if s.waivable() {
 		return nil
 	}
 	return errors.New("the flow is not stuck on the number of its undo functions, so there is nothing to waive; " + s.WaysOut())
@@ -81,7 +90,7 @@ func (s *Stuck) skipped() string {
 // WaysOut says what somebody can do about the flow.
 func (s *Stuck) WaysOut() string {
 	dismiss := "dismiss a call whose answer it cannot read, with another result"
-	if s.wrongUndos() {
+	if s.waivable() {
 		dismiss = "dismiss the flow, so that it goes on with the undo functions that it has"
 	}
 	cancel := "cancel it with force, which skips " + s.skipped()

@@ -96,6 +96,7 @@ export function workflowActions(t: Omit<Target, "node"> & { paused: boolean; fai
   const root = { ...t, node: 0 };
   const list: Action[] = [];
   if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(t.flow ? retryFlow(root) : retry(root, "workflow"));
+  if (t.trouble?.stuck) list.push(runNow({ ...t, node: 1 }));
   list.push(...troubleActions(root));
   if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));

@@ -59,9 +59,9 @@ export function tries(j: Job): number {
   return (j.attempt ?? 0) + (stateName(j.state) === "running" ? 1 : 0);
 }
 
-/** "2 of 10". A flow is tried again without a limit. */
+/** "2 of 10". A flow has no limit, and counts only the rounds that have failed since it last got further. */
 export function triesText(j: Job): string {
-  return isFlow(j.kind) ? String(tries(j)) : `${tries(j)} of ${j.maxAttempts ?? 0}`;
+  return isFlow(j.kind) ? (j.attempt ? String(j.attempt) : "") : `${tries(j)} of ${j.maxAttempts ?? 0}`;
 }
 
 /** The state of a job, with the mark of a flow. */

@@ -109,7 +109,7 @@ function Trouble({ job }: { job: Job }): JSX.Element {
 
 /** A sentence of the engine. If it ends with a time, that is shown by the user's clock. */
 function Sentence({ text }: { text: string }): JSX.Element {
-  const [, start, at] = /^(.* until )(\S+Z), in \w+$/s.exec(text) ?? [];
+  const [, start, at] = /^(.* (?:until|due at) )(\S+Z), in \w+$/s.exec(text) ?? [];
   return start && at ? <>{capital(start)}{dateTime(Date.parse(at))} (<Ago at={at} />)</> : <>{capital(text)}</>;
 }
 

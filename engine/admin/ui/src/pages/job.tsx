@@ -198,7 +198,7 @@ function Facts({ j }: { j: Job }): JSX.Element {
       {j.key ? <><dt>Key</dt><dd>{j.key}</dd></> : null}
       {j.tenant ? <><dt>Tenant</dt><dd>{j.tenant}</dd></> : null}
       {j.uses?.length ? <><dt>Uses</dt><dd>{j.uses.join(", ")}</dd></> : null}
-      {j.queue ? <><dt>Attempts</dt><dd class="num">{triesText(j)}</dd></> : null}
+      {j.queue && triesText(j) ? <><dt>Attempts</dt><dd class="num">{triesText(j)}</dd></> : null}
       {j.worker ? <><dt>Worker</dt><dd>{j.worker}</dd></> : null}
       <dt>Created</dt><dd><At at={j.createdAt} /></dd>
       {!(isFlow(j.kind) && j.startedAt) && (millis(j.runAt) ?? 0) > (millis(j.createdAt) ?? 0) + 1000 ? <><dt>Due</dt><dd><At at={j.runAt} /></dd></> : null}

@@ -67,7 +67,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
       {shownError ? <Part title="Error"><ErrorText text={job.error!} /></Part> : null}
       <dl class="facts">
         <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{job.kind}</a></dd>
-        {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd><dt>Attempts</dt><dd class="num">{triesText(job)}</dd></> : null}
+        {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd>{triesText(job) ? <><dt>Attempts</dt><dd class="num">{triesText(job)}</dd></> : null}</> : null}
         {took !== undefined ? <><dt>{!ended(state) ? "Running for" : "Ran"}</dt><dd class="num">{duration(took)}</dd></> : null}
         {job.worker ? <><dt>Worker</dt><dd>{job.worker}</dd></> : null}
         {job.releasedBy ? <><dt>Released by</dt><dd><NodeLink node={job.releasedBy}>node {job.releasedBy}</NodeLink></dd></> : null}
