@@ -27,7 +27,7 @@ func (p *program) dismiss() *cobra.Command {
 	d.direct, d.instead = d.node, d.call
 	d.review = func(_ context.Context, pl *plan) error {
 		if d.result != "" && (pl.many || len(pl.named) != 1) {
-			return usage("--result is for one job or step; give its id, as in 01a28975-77c2/invoice")
+			return usage("--result is for one job or step; give its id, as in 01a28975-6c14/invoice")
 		}
 		return nil
 	}
@@ -40,7 +40,7 @@ It also helps a stuck flow. With the path of a step, a child or a job of a Map, 
 read by --result. With the id of a flow that is stuck on its undo functions, it lets the flow go on with those that it has.`,
 		Example: `heddle dismiss 01a28975-77c2/letter --note 'sent by hand'
 heddle dismiss kind:smtp 'error:no such user'
-heddle dismiss 01a28975-3a9f/invoice --result '"invoices/17.pdf"'`,
+heddle dismiss 01a28975-6c14/invoice --result '"invoices/17.pdf"'`,
 		SuggestFor: []string{"skip", "ignore", "resolve", "waive"},
 	})
 	cmd.Flags().StringVar(&d.result, "result", "", "the result of the job or step, as `JSON`")
@@ -100,7 +100,7 @@ func (p *program) dismissMark() *cobra.Command {
 		Short: "say that the marks of flows are dealt with",
 		Long: `Says that somebody has dealt with what a flow has left behind. Its mark is then no longer a problem, and retention may
 remove the run. The flow keeps its outcome and its mark. The id of a batch or workflow selects its marked flows.`,
-		Example: `heddle dismiss-mark 01a28975-3a9f --note 'refunded by hand'
+		Example: `heddle dismiss-mark 01a28975-f35a --note 'refunded by hand'
 heddle dismiss-mark kind:flow:sell undo:unsure`,
 	})
 }

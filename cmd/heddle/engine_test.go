@@ -219,7 +219,7 @@ func TestExamples(t *testing.T) {
 		}
 	}
 	logged(t, c, id, 2, 412)
-	withWork := exampleWork(t, c)
+	withWork := exampleWork(t, c, address)
 	try := func(example string) {
 		example = strings.Replace(example, "logs -f", "logs", 1) // the workflow does not end: see TestLogs
 		var args []string

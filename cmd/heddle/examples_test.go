@@ -43,10 +43,11 @@ func inAnHour(c *Client) string {
 }
 
 // exampleWork returns a function that submits new work for each id in an example, since examples change it.
-func exampleWork(t *testing.T, c *Client) func(example string) string {
+func exampleWork(t *testing.T, c *Client, address string) func(example string) string {
 	t.Helper()
 	c.Work(1, map[string]Handler{"good": accept, "http": accept, "bad": refuse("550 no such user")})
 	database := Database(t)
+	sales := newSales(t, address)
 	ended := func(sub *heddlev1.Submission) string {
 		id := c.Put(sub)[0]
 		c.Await(id, "")
@@ -58,6 +59,10 @@ func exampleWork(t *testing.T, c *Client) func(example string) string {
 		"01a28975-0b31":             func() string { return c.Put(inQueue("bulk", Graph(Job("letter", "good"))))[0] },
 		"01a28975-5e08":             func() string { return inAnHour(c) },
 		"01a28975-3a9f":             func() string { return held(c) },
+		"01a28975-6c14":             func() string { return sales.stuck("invoice") },
+		"01a28975-8e21":             func() string { return sales.stuck("resize") },
+		"01a28975-b7d0":             func() string { return sales.stuck("check") },
+		"01a28975-f35a":             sales.refundFailed,
 		"postgres://localhost/shop": func() string { return "'" + database + "'" },
 	}
 	return func(example string) string {

@@ -219,3 +219,21 @@ func TestVacuumAndPartitions(t *testing.T) {
 		}
 	}
 }
+
+// Time does not clear a mark that is a problem. Nothing else pins the day here.
+func TestRetainKeepsOpenMarks(t *testing.T) {
+	s := openStore(t)
+	marked, other := []uid.Workflow{endedLone(t, s, 5), endedGraph(t, s, 5)}, endedLone(t, s, 5)
+	exec(t, s, `INSERT INTO flows (workflow_id, node, mark, mark_open) SELECT unnest($1::uuid[]), 1, 2, true`, marked)
+	for _, open := range []bool{true, false} {
+		exec(t, s, `UPDATE flows SET mark_open = $1`, open)
+		if _, err := s.Retain(t.Context(), 3*24*time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		for _, id := range append(marked, other) {
+			if kept := queryInt(t, s, rowsOf, id) > 0; kept != (open && id != other) {
+				t.Errorf("with open marks %v, %s is kept: %v", open, id, kept)
+			}
+		}
+	}
+}

@@ -109,6 +109,12 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 		return one("running", "%s is running", r.called(id))
 	case n.Parked:
 		return r.explainParked(id)
+	case n.Flow && j.flow.stuck != "":
+		var all []heddle.Reason
+		for _, reason := range j.flow.whyStuck().Reasons() {
+			all = append(all, heddle.Reason{Code: reason.GetCode(), Text: reason.GetText()})
+		}
+		return all
 	case n.State == dag.Released && j.wait.GetSignal() != "":
 		return one("signal", "%s is waiting for the signal %q", r.called(id), j.wait.GetSignal())
 	case n.State == dag.Released && j.wait.GetQuestion() != nil:

@@ -284,6 +284,7 @@ func TestWaysOutOfBeingStuck(t *testing.T) {
 			s.refuses(heddle.ErrNotFound, run.Dismiss(s.ctx, path+"0", "small", ""))
 			s.says(run.Dismiss(s.ctx, strings.TrimSuffix(around, "/"), nil, ""), "nothing to waive", "dismiss a call whose answer it cannot read")
 			s.ok(s.dismisses(run, path, "small"))
+			s.ends(run, heddle.Succeeded)
 			if n := must(s.flow.ResultOf(s.ctx, run, "")); n != len("small") {
 				s.t.Errorf("the flow has read %d bytes", n)
 			}

@@ -108,7 +108,7 @@ func (r *Round) planUndoing(x *exit) (*heddlev1.Undoing, error) {
 		difference = fmt.Errorf("the flow owes %s, but its code has registered %d %s", countOfUndos(owed), registered, x.whyNoMoreUndos())
 	}
 	if difference != nil && !r.state.GetWaived() {
-		return nil, fmt.Errorf("%w; to go on without the difference, dismiss the flow%s", difference, x.quote())
+		return nil, fmt.Errorf("%w%s%s", difference, flow.WaiveText, x.quote())
 	}
 	plan.Functions, plan.Waived = int32(registered), difference != nil
 	return plan, nil

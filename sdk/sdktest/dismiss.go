@@ -1,0 +1,154 @@
+package sdktest
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// Dismiss does what [heddle.Run.Dismiss] does. It counts a failed or cancelled job as succeeded, replaces the answer of a
+// child, a step or a job of a Map, or lets a flow that is stuck on its undo functions go on with those that it has. The
+// result may be nil. Drain then runs what follows. If the dismissal is refused, the test ends.
+func (r *Run) Dismiss(path string, result any) {
+	r.e.t.Helper()
+	var body []byte
+	if _, none := result.(heddle.None); result != nil && !none {
+		var err error
+		if body, err = json.Marshal(result); err != nil {
+			r.e.t.Fatalf("sdktest: dismiss %q: the result: %v", path, err)
+		}
+	}
+	defer r.e.lock()()
+	if err := r.dismiss(path, body); err != nil {
+		r.e.t.Fatalf("sdktest: dismiss %q: %v", path, err)
+	}
+	r.keep()
+	r.stayAlone()
+}
+
+func (r *Run) dismiss(path string, result []byte) error {
+	r.e.t.Helper()
+	if id, step := r.callAt(path); step != nil && step.GetNode() == 0 {
+		return r.replaceStep(id, step, result)
+	}
+	id, isMember := r.numberedMember(path)
+	if !isMember {
+		id = r.find(cmp.Or(path, attempt.SingleJob))
+	}
+	switch n := r.sim.Node(id); {
+	case n.Flow && n.State == dag.Released:
+		return r.waive(id, result)
+	case n.Outcome == dag.Succeeded && !n.IsBatch:
+		return r.replaceResult(id, result)
+	}
+	if _, err := r.apply(dag.Event{Kind: dag.Dismiss, Node: id}); err != nil {
+		return err
+	}
+	r.jobs[id].result, r.jobs[id].err = result, ""
+	return nil
+}
+
+// numberedMember finds a job of a Map by a path that ends with its number, such as "resize/3".
+func (r *Run) numberedMember(at string) (dag.ID, bool) {
+	cut := strings.LastIndexByte(at, '/')
+	if cut < 0 {
+		return 0, false
+	}
+	_, call := r.callAt(at[:cut])
+	n, err := strconv.Atoi(at[cut+1:])
+	if err != nil || call.GetType() != heddlev1.CallType_CALL_TYPE_MAP || call.GetNode() == 0 {
+		return 0, false
+	}
+	members := r.sim.Members(dag.ID(call.GetNode()))
+	if n < 1 || n > len(members) {
+		return 0, false
+	}
+	return members[n-1], true
+}
+
+func (r *Run) replaceStep(id dag.ID, step *heddlev1.Call, result []byte) error {
+	if err := flow.CheckStepAnswer(step); err != nil {
+		return err
+	}
+	if err := r.readAgain(id, step.GetPlace()); err != nil {
+		return err
+	}
+	step = proto.CloneOf(step)
+	step.Result = result
+	r.jobs[id].flow.calls[step.GetPlace()] = step
+	return nil
+}
+
+// replaceResult replaces the result of a child, or of a job of a Map, that has succeeded.
+func (r *Run) replaceResult(id dag.ID, result []byte) error {
+	call := r.sim.Node(id)
+	if !call.Call {
+		call = r.sim.Node(call.Batch)
+	}
+	place := -1
+	if call.Call {
+		place = slices.IndexFunc(r.jobs[call.Batch].flow.calls, func(c *heddlev1.Call) bool {
+			return dag.ID(c.GetNode()) == call.ID && c.GetType() != heddlev1.CallType_CALL_TYPE_BATCH
+		})
+	}
+	if place < 0 {
+		return errors.New("the job has succeeded, and no flow reads its result")
+	}
+	if err := r.readAgain(call.Batch, int32(place)); err != nil {
+		return err
+	}
+	r.jobs[id].result = result
+	return nil
+}
+
+// readAgain wakes a flow so that it reads the answer of one of its calls anew. It refuses if that answer may not change.
+func (r *Run) readAgain(id dag.ID, place int32) error {
+	switch n := r.sim.Node(id); {
+	case n.State != dag.Released:
+		return errors.New("the call has succeeded, and its flow has ended")
+	case n.Running:
+		return errors.New("the flow is running right now")
+	}
+	if err := flow.CheckUnread(r.jobs[id].flow.calls, place); err != nil {
+		return err
+	}
+	_, err := r.apply(dag.Event{Kind: dag.Wake, Node: id, Force: true})
+	return err
+}
+
+func (r *Run) waive(id dag.ID, result []byte) error {
+	f := r.jobs[id].flow
+	if err := flow.CheckDismissal(f.whyStuck(), result); err != nil {
+		return err
+	}
+	f.owed.waived = true
+	_, err := r.apply(dag.Event{Kind: dag.Wake, Node: id, Force: true})
+	return err
+}
+
+// whyStuck returns nil if the flow is not stuck.
+func (f *flowState) whyStuck() *flow.Stuck {
+	if f.stuck == "" {
+		return nil
+	}
+	s := &flow.Stuck{
+		Error: f.stuck, Owed: f.owed.undos.GetCount(), Registered: new(f.owed.atFailure), Waived: f.owed.waived, Stopping: f.stopping, Overdue: f.overdue,
+	}
+	for _, c := range f.calls {
+		if begun := c.GetNotes().GetUndoing(); begun != nil {
+			s.Undoing, s.Owed = true, begun.GetFunctions()
+		}
+	}
+	return s
+}
