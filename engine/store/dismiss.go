@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -185,7 +186,7 @@ func (d *dismissal) waive() error {
 	}
 	var stuck *flow.Stuck
 	if len(rows) > 0 {
-		stuck = tables.StuckOf(&rows[0])
+		stuck = flows.StuckOf(&rows[0])
 	}
 	if err := flow.CheckDismissal(stuck, d.result); err != nil {
 		return fmt.Errorf("%w: %w", model.ErrRefused, err)

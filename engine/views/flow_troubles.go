@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -25,7 +26,7 @@ const (
 // showTroubles adds to the flows among jobs their marks, and whether they are stuck.
 func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 	var ask db.FlowTroublesParams
-	var flows []*heddlev1.Job
+	var found []*heddlev1.Job
 	for _, j := range jobs {
 		if !strings.HasPrefix(j.GetKind(), flow.Prefix) {
 			continue
@@ -34,9 +35,9 @@ func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 		if err != nil {
 			return err
 		}
-		ask.Ids, ask.Nodes, flows = append(ask.Ids, id), append(ask.Nodes, j.GetNode()), append(flows, j)
+		ask.Ids, ask.Nodes, found = append(ask.Ids, id), append(ask.Nodes, j.GetNode()), append(found, j)
 	}
-	if len(flows) == 0 {
+	if len(found) == 0 {
 		return nil
 	}
 	rows, err := v.rdb.FlowTroubles(ctx, ask)
@@ -45,7 +46,7 @@ func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 	}
 	for i := range rows {
 		r := &rows[i]
-		j := flows[r.Ord-1]
+		j := found[r.Ord-1]
 		j.Mark, j.MarkReason, j.MarkOpen, j.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, viewStuck(r)
 	}
 	return nil
@@ -53,7 +54,7 @@ func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 
 // viewStuck returns nil if the flow is not stuck.
 func viewStuck(r *db.FlowTroublesRow) *heddlev1.Stuck {
-	s := tables.StuckOf(r)
+	s := flows.StuckOf(r)
 	if s == nil {
 		return nil
 	}
@@ -73,15 +74,15 @@ func (v *Views) showWorkflowTroubles(ctx context.Context, ids []uid.Workflow, wo
 		return fmt.Errorf("marks of flows: %w", err)
 	}
 	var ask db.FlowTroublesParams
-	var flows []*heddlev1.Workflow
+	var found []*heddlev1.Workflow
 	for _, n := range counts {
 		w := workflows[n.Ord-1]
 		w.StuckFlows, w.OpenMarks = n.Stuck, n.OpenMarks
 		if w.GetFlow() {
-			ask.Ids, ask.Nodes, flows = append(ask.Ids, ids[n.Ord-1]), append(ask.Nodes, 1), append(flows, w)
+			ask.Ids, ask.Nodes, found = append(ask.Ids, ids[n.Ord-1]), append(ask.Nodes, 1), append(found, w)
 		}
 	}
-	if len(flows) == 0 {
+	if len(found) == 0 {
 		return nil
 	}
 	rows, err := v.rdb.FlowTroubles(ctx, ask)
@@ -90,7 +91,7 @@ func (v *Views) showWorkflowTroubles(ctx context.Context, ids []uid.Workflow, wo
 	}
 	for i := range rows {
 		r := &rows[i]
-		w := flows[r.Ord-1]
+		w := found[r.Ord-1]
 		w.Mark, w.MarkReason, w.MarkOpen, w.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, viewStuck(r)
 	}
 	return nil
@@ -107,7 +108,7 @@ func (v *Views) explainTroubles(ctx context.Context, row *viewRow) ([]*heddlev1.
 	}
 	r := &rows[0]
 	var reasons []*heddlev1.Reason
-	if s := tables.StuckOf(r); s != nil {
+	if s := flows.StuckOf(r); s != nil {
 		reasons = s.Reasons()
 	}
 	if r.Mark != 0 {
@@ -119,26 +120,26 @@ func (v *Views) explainTroubles(ctx context.Context, row *viewRow) ([]*heddlev1.
 // Stopping says what a cancel of a node has left to do: how many flows in it have yet to undo their work, and
 // whether one of them is stuck. Node 0 is the workflow.
 func (v *Views) Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.CancelResponse, error) {
-	flows, err := v.db.StoppingFlows(ctx, db.StoppingFlowsParams{ID: id, Node: int32(node), MaxRead: stoppingSearched, MaxRows: stoppingCounted})
-	if err == nil && node != dag.Root && len(flows) > 0 {
-		flows, err = v.flowsWithin(ctx, flows, int32(node))
+	found, err := v.db.StoppingFlows(ctx, db.StoppingFlowsParams{ID: id, Node: int32(node), MaxRead: stoppingSearched, MaxRows: stoppingCounted})
+	if err == nil && node != dag.Root && len(found) > 0 {
+		found, err = v.flowsWithin(ctx, found, int32(node))
 	}
-	res := &heddlev1.CancelResponse{StoppingFlows: int32(len(flows))}
-	if err != nil || len(flows) == 0 {
+	res := &heddlev1.CancelResponse{StoppingFlows: int32(len(found))}
+	if err != nil || len(found) == 0 {
 		return res, err
 	}
 	var ask db.FlowTroublesParams
-	for _, f := range flows {
+	for _, f := range found {
 		ask.Ids, ask.Nodes = append(ask.Ids, f.WorkflowID), append(ask.Nodes, f.Node)
 	}
 	rows, err := v.db.FlowTroubles(ctx, ask)
 	for i := range rows {
-		s := tables.StuckOf(&rows[i])
+		s := flows.StuckOf(&rows[i])
 		if s == nil || s.CancelWaits() == "" {
 			continue
 		}
 		res.Waiting = s.CancelWaits()
-		if f := flows[rows[i].Ord-1]; f.Node != int32(node) && (f.Node > 1 || f.Name != "") {
+		if f := found[rows[i].Ord-1]; f.Node != int32(node) && (f.Node > 1 || f.Name != "") {
 			res.Waiting = nodeName(f.Name, f.Node) + ": " + res.Waiting
 		}
 		break
@@ -147,9 +148,9 @@ func (v *Views) Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*he
 }
 
 // flowsWithin keeps the flows of one workflow that are a node, or lie inside it.
-func (v *Views) flowsWithin(ctx context.Context, flows []db.StoppingFlowsRow, node int32) ([]db.StoppingFlowsRow, error) {
+func (v *Views) flowsWithin(ctx context.Context, found []db.StoppingFlowsRow, node int32) ([]db.StoppingFlowsRow, error) {
 	var ask db.BatchesAroundParams
-	for _, f := range flows {
+	for _, f := range found {
 		ask.Ids, ask.Nodes = append(ask.Ids, f.WorkflowID), append(ask.Nodes, f.Node)
 	}
 	around, err := v.db.BatchesAround(ctx, ask)
@@ -157,7 +158,7 @@ func (v *Views) flowsWithin(ctx context.Context, flows []db.StoppingFlowsRow, no
 	for _, b := range around {
 		parents[b.Node] = b.Parent
 	}
-	return slices.DeleteFunc(flows, func(f db.StoppingFlowsRow) bool {
+	return slices.DeleteFunc(found, func(f db.StoppingFlowsRow) bool {
 		at := f.Node
 		for at > node {
 			at = parents[at]

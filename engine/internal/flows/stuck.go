@@ -1,10 +1,11 @@
-package tables
+package flows
 
 import (
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -18,7 +19,7 @@ func StuckOf(r *db.FlowTroublesRow) *flow.Stuck {
 	line, _, _ := strings.Cut(r.Error, "\n") // without the stack of a panic
 	s := &flow.Stuck{
 		Error: line, Owed: r.Undos, Registered: r.UndosAtFailure, Waived: r.Waived,
-		Stopping: r.Flags&FlagStopping != 0, Overdue: r.Flags&FlagOverdue != 0,
+		Stopping: r.Flags&tables.FlagStopping != 0, Overdue: r.Flags&tables.FlagOverdue != 0,
 	}
 	notes := &heddlev1.CallNotes{}
 	if err := proto.Unmarshal(r.Undoing, notes); err == nil && notes.GetUndoing() != nil {
