@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -69,8 +70,12 @@ func (d *dismissal) call(ctx context.Context, args []string) (bool, error) {
 		return false, nil
 	}
 	run, path, _ := strings.Cut(args[0], "/")
-	if _, err := find(ctx, d.e, args[0]); path == "" || connect.CodeOf(err) != connect.CodeNotFound {
+	_, missing := find(ctx, d.e, args[0])
+	if path == "" || connect.CodeOf(missing) != connect.CodeNotFound {
 		return false, nil
+	}
+	if d.result == "" { // without it, a slip would erase an answer
+		return false, fmt.Errorf("%s; if that is a step or a job of a Map, give its new answer with --result", d.p.engine.Explain(missing).Error())
 	}
 	n, err := find(ctx, d.e, run)
 	if err != nil {

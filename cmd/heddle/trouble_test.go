@@ -105,6 +105,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		{"watch " + marked, 3, `was cancelled \(undo failed\)`},
 
 		{"dismiss " + invoice, 1, `nothing to waive`},
+		{"dismiss " + invoice + "/invoice", 1, `give its new answer with --result`},
 		{"dismiss " + invoice + "/invoice --result paid", 2, `is not JSON`},
 		{"dismiss " + invoice + "/invoices --result 1", 1, `invoices`},
 		{"dismiss kind:flow:sell --result 1", 2, `is for one job or step`},

@@ -126,3 +126,15 @@ func TestFloodsShareAMessage(t *testing.T) {
 		t.Errorf("1000 kinds: %q", said)
 	}
 }
+
+func TestStuckFlowsAndEachMarkHaveMessagesOfTheirOwn(t *testing.T) {
+	stuck := failing("flow:sell", "panic", 1)
+	stuck.Type = heddlev1.ProblemType_PROBLEM_TYPE_STUCK
+	all := []*heddlev1.Problem{failing("flow:sell", "panic", 1), stuck}
+	for _, mark := range []heddlev1.Mark{heddlev1.Mark_MARK_UNDO_FAILED, heddlev1.Mark_MARK_UNSURE} {
+		all = append(all, &heddlev1.Problem{Type: heddlev1.ProblemType_PROBLEM_TYPE_MARKED, Subject: "flow:sell", Mark: mark, Ongoing: true})
+	}
+	if said := newScene().pass(time.Hour, all...); len(said) != len(all) {
+		t.Errorf("the messages are %q", said)
+	}
+}

@@ -8,6 +8,7 @@ import { Icon } from "../components/icon.tsx";
 import { JsonView } from "../components/json.tsx";
 import { StackedBar, StateBadge, StateIcon } from "../components/state.tsx";
 import { At } from "../components/time.tsx";
+import { toast } from "../components/toast.tsx";
 import { capital, number } from "../format.ts";
 import type { FlowCall, FlowServiceGetResponse, Job } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
@@ -92,9 +93,10 @@ async function replaceAnswer(job: Job, c: FlowCall): Promise<void> {
     field: "Result: JSON",
   });
   if (!answer) return;
+  if (!answer.field) return toast("The result is empty; enter the new answer as JSON", "error");
   const target = c.node ? { node: c.node } : { node: job.node ?? 1, step: c.name ?? "" };
   await perform(
-    () => call("WorkflowService/Dismiss", { workflowId: job.workflowId ?? "", ...target, note: answer.note, resultJson: answer.field ?? "" }),
+    () => call("WorkflowService/Dismiss", { workflowId: job.workflowId ?? "", ...target, note: answer.note, resultJson: answer.field }),
     () => `The flow reads the new answer of ${c.name}`,
   );
 }
