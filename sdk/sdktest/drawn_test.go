@@ -1,0 +1,186 @@
+package sdktest
+
+import (
+	"context"
+	"flag"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/test/drawn"
+	"github.com/heddle-io/heddle/internal/test/rounds"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/round"
+)
+
+var (
+	drawnCases = flag.Uint64("drawn.cases", 0, "how many cases TestDrawnFlowsKeepTheirWord plays; 0: as the round says")
+	drawnSeed  = flag.Uint64("drawn.seed", 1, "the seed of the first of them")
+	drawnRule  = flag.Int("drawn.rule", 1, "the first rule that TestDrawnFlowsNeedEveryRule switches off")
+)
+
+// Drawn programs keep the five properties of package drawn through drawn releases, cancels and crashes.
+func TestDrawnFlowsKeepTheirWord(t *testing.T) {
+	cases := *drawnCases
+	if cases == 0 {
+		cases = rounds.Of[uint64](2000, 20_000)
+	}
+	failures := 0
+	for seed := *drawnSeed; seed < *drawnSeed+cases && failures < 3; seed++ {
+		if err := playDrawn(t, seed); err != nil {
+			t.Error(err)
+			failures++
+		}
+	}
+}
+
+// The test above would notice the loss of any rule. No other test may run beside this one.
+func TestDrawnFlowsNeedEveryRule(t *testing.T) {
+	rounds.Long(t)
+	defer func() { flow.SwitchedOff = 0 }()
+	for rule := flow.Rule(*drawnRule); rule < flow.Rules; rule++ {
+		flow.SwitchedOff = rule
+		seed := uint64(1)
+		for playDrawn(t, seed) == nil {
+			if seed++; seed > 20_000 {
+				t.Errorf("20,000 cases pass without rule %d", rule)
+				break
+			}
+		}
+		t.Logf("without rule %d, case %d fails", rule, seed)
+	}
+}
+
+func playDrawn(t *testing.T, seed uint64) error {
+	e := New(silent{t})
+	e.AllowStuck()
+	return drawn.Play(&drawnStage{e: e}, seed, "", e.Now())
+}
+
+// silent is a test that hears no warnings, and nothing of calls that a release has left out.
+type silent struct{ testing.TB }
+
+func (silent) Output() io.Writer     { return io.Discard }
+func (silent) Errorf(string, ...any) {}
+func (silent) Helper()               {}
+
+// drawnStage plays a case in sdktest.
+type drawnStage struct {
+	e        *Engine
+	run      *Run
+	handlers map[string]heddle.HandlerFunc
+	// afterRound has what the jobs of the kind between are to do.
+	afterRound []func()
+}
+
+var between = heddle.NewKind[int, heddle.None]("between")
+
+func (s *drawnStage) Start(handlers map[string]heddle.HandlerFunc, run heddle.Job) {
+	s.handlers = handlers
+	between.Do(s.e, func(_ context.Context, i int) error {
+		s.afterRound[i]()
+		return nil
+	})
+	s.run = s.e.Submit(run)
+}
+
+func (s *drawnStage) Sequential() bool            { return true }
+func (s *drawnStage) SleepTime() time.Duration    { return time.Hour }
+func (s *drawnStage) PassTime()                   { s.e.Advance(time.Hour) }
+func (s *drawnStage) Crash(context.Context) error { return ErrWorkerLost }
+
+// Settle registers the handlers again, so that stuck flows get a round with today's code.
+func (s *drawnStage) Settle() {
+	for _, kind := range slices.Sorted(maps.Keys(s.handlers)) {
+		s.e.Register(kind, s.handlers[kind])
+	}
+	s.e.Drain()
+}
+
+func (s *drawnStage) AfterRound(do func()) {
+	s.afterRound = append(s.afterRound, do)
+	s.e.Submit(between.Job(len(s.afterRound) - 1))
+}
+
+func (s *drawnStage) Post(path, signal string, number int, value any) {
+	if f, exists := s.Flows()[path]; exists && f.Outcome == 0 {
+		_ = Post(s.run, heddle.NewSignal[any](signal), value, heddle.PostOptions{ID: strconv.Itoa(number), Path: path}) // only a reply has an error
+	}
+}
+
+func (s *drawnStage) Told(number int) string {
+	for key, m := range s.e.messages {
+		if key.id == strconv.Itoa(number) && m.reply != nil {
+			return map[bool]string{true: "accepted", false: "rejected"}[m.reply.GetError() == ""]
+		}
+	}
+	return ""
+}
+
+func (s *drawnStage) Command(c drawn.Command, call string) bool {
+	switch c {
+	case drawn.Cancel, drawn.CancelMany:
+		s.run.Cancel()
+	case drawn.Force:
+		s.run.ForceCancel()
+	case drawn.Retry:
+		s.run.Retry("")
+	case drawn.RetryFrom:
+		s.run.RetryDownstream(call)
+	}
+	return true
+}
+
+// flowNodes returns the flows of the run by their paths.
+func (s *drawnStage) flowNodes() map[string]dag.ID {
+	nodes := map[string]dag.ID{"": 1}
+	for _, c := range s.run.jobs[1].flow.calls {
+		if c.GetKind() == "flow:inner" {
+			nodes[c.GetName()] = dag.ID(c.GetNode())
+		}
+	}
+	return nodes
+}
+
+func (s *drawnStage) Flows() map[string]drawn.Flow {
+	flows := map[string]drawn.Flow{}
+	for path, id := range s.flowNodes() {
+		state := s.run.jobs[id].flow
+		f := drawn.Flow{Stuck: state.stuck, Problem: state.mark.Problem}
+		if n := s.run.sim.Node(id); n.State == dag.Ended {
+			f.Outcome = n.Outcome
+		}
+		for _, c := range state.calls {
+			f.Calls = append(f.Calls, c.GetName())
+			if c.GetNotes().GetLate() {
+				f.Late++
+			}
+		}
+		flows[path] = f
+	}
+	return flows
+}
+
+type handlerMap map[string]heddle.HandlerFunc
+
+func (m handlerMap) Register(kind string, h heddle.HandlerFunc) { m[kind] = h }
+
+func (s *drawnStage) Preview(register func(heddle.Registry)) map[string]bool {
+	handlers, warned := handlerMap{}, map[string]bool{}
+	register(handlers)
+	for path, id := range s.flowNodes() {
+		if s.run.sim.Node(id).State == dag.Ended {
+			continue
+		}
+		state, _ := backend{s.run, id}.ReadCalls(context.Background())
+		lease := s.run.lease(id)
+		findings := round.Preview(context.Background(), handlers[lease.GetKind()], lease, state, &path)
+		warned[path] = slices.ContainsFunc(findings, func(f round.Finding) bool { return f.Kind <= round.LateCall || f.Kind == round.NotPlayed })
+	}
+	return warned
+}
