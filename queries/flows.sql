@@ -156,6 +156,7 @@ WITH r AS (
 INSERT INTO flows AS x (workflow_id, node, era) SELECT r.id, r.node, 1 FROM r
 ON CONFLICT (workflow_id, node) DO UPDATE SET era = x.era + 1, unreached = NULL,
    undos = 0, undo_positions = NULL, undos_at_failure = NULL, undos_seen = 0, waived = false, mark = 0, mark_reason = '', mark_open = false,
+   began_with_undo = coalesce(0 = ANY(x.undo_positions), false),
    args = CASE WHEN NOT EXISTS (SELECT FROM r WHERE r.id = x.workflow_id AND r.node = x.node AND r.place < 0) THEN x.args END;
 
 -- name: CallsOf :many
@@ -182,10 +183,11 @@ WITH r AS (
     UPDATE messages m SET workflow_id = r.next, start = CASE WHEN m.number <> r.first THEN m.start END
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node + 0 = 1 AND m.taken_by + 0 IS NULL AND (r.again OR m.start IS NOT NULL)
 ), linked AS (
-    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published)
-    SELECT r.id, 1, r.next, NULL, NULL FROM r WHERE r.again
+    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published, began_with_undo)
+    SELECT r.id, 1, r.next, NULL, NULL, false FROM r WHERE r.again
     UNION ALL
-    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
+    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published, coalesce(0 = ANY(o.undo_positions), false)
+      FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
     ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by
 ), n AS (
     SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, r.opts, now() + r.delay * interval '1 microsecond' AS run_at,
@@ -228,7 +230,7 @@ UPDATE jobs SET entered = coalesce(entered, xmin), flags = flags | 134217728 WHE
 -- The marks of ends.
 
 -- name: EndedFlows :many
-SELECT (r.ord)::int4 AS ord, x.undos, x.undos_seen, x.unreached
+SELECT (r.ord)::int4 AS ord, x.undos, x.undos_seen, x.unreached, x.began_with_undo
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node;
 

@@ -12,12 +12,14 @@ ALTER TABLE calls ADD COLUMN name text COLLATE "C", ADD COLUMN notes bytea;
 -- undos, undo_positions: a heddle.v1.Undos.
 -- undos_at_failure: how many undo functions the last round that failed had registered; NULL: its worker did not say.
 -- undos_seen: the most that any such round had registered.
+-- began_with_undo: before Again, or before it forgot calls, the flow registered an undo function ahead of its first call.
 -- waived: the flow may end without the undo functions that its code no longer registers.
 -- mark: a heddle.v1.Mark, set when the flow ends without success; mark_reason says why, to people.
 -- mark_open: the mark is a problem, and nobody has dismissed it.
 ALTER TABLE flows
     ADD COLUMN undos int4 NOT NULL DEFAULT 0, ADD COLUMN undo_positions int4[],
     ADD COLUMN undos_at_failure int4, ADD COLUMN undos_seen int4 NOT NULL DEFAULT 0, ADD COLUMN waived bool NOT NULL DEFAULT false,
+    ADD COLUMN began_with_undo bool NOT NULL DEFAULT false,
     ADD COLUMN mark int2 NOT NULL DEFAULT 0, ADD COLUMN mark_reason text NOT NULL DEFAULT '', ADD COLUMN mark_open bool NOT NULL DEFAULT false;
 
 -- reply_calls: how many calls the flow had when it replied; NULL: not known; -1: the flow was retried from one of

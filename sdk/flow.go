@@ -197,7 +197,7 @@ type Flow struct {
 // Undo registers a function that runs if the flow fails or is cancelled: the last one first, until
 // one returns an error. All children have ended by then, so Get tells it what they have done.
 // Register it before the next call that waits, because a cancel stops the function there.
-// Undo functions make calls as the flow's function does, and no cancel without force stops those.
+// Undo functions make calls as the flow's function does, and a cancel without force spares those unless it names them.
 //
 // A flow owes the undo functions that it has registered. If a release makes it stop or fail before it has
 // registered as many again, it is stuck instead of ending without them.

@@ -64,7 +64,7 @@ func mayHaveRun(c *round.Call) bool {
 			return true
 		}
 	}
-	return c.GetMayHaveRun() || c.GetNotes().GetTimedOut()
+	return c.GetMayHaveRun() || c.GetNotes().GetCutOff()
 }
 
 func (e *callError) Error() string {

@@ -88,7 +88,7 @@ func (m *flowMarks) read(ctx context.Context, w *work) error {
 		heads, err := pgx.CollectRows(rows, pgx.RowToStructByPos[db.EndedFlowsRow])
 		for _, head := range heads {
 			r := &m.remains[head.Ord]
-			r.Undos, r.UndosSeen, r.Unreached = head.Undos, head.UndosSeen, head.Unreached
+			r.Undos, r.UndosSeen, r.Unreached, r.BeganWithUndo = head.Undos, head.UndosSeen, head.Unreached, head.BeganWithUndo
 		}
 		return err
 	})

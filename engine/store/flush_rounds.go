@@ -384,9 +384,7 @@ func (t *turn) end(n *dag.Node, action flow.Action) error {
 		item.Ending, item.Again, item.Result = model.EndCancelled, false, nil
 	}
 	item.CutOff = row.flags&tables.FlagCutOff != 0
-	if item.Ending == model.EndSucceeded {
-		row.flags &^= tables.FlagCutOff
-	} else if n.Begun {
+	if item.Ending != model.EndSucceeded && n.Begun {
 		t.wr.flows.marks.add(g.id, t.id, t.remains(n))
 	}
 	var err error

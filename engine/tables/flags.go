@@ -59,8 +59,8 @@ const (
 	FlagNew = model.FlagNew // 1 << 29
 	// FlagWithdrawn: the wait was skipped, because what follows it went on without it.
 	FlagWithdrawn int32 = 1 << 15
-	// FlagCutOff: the job's last attempt was lost or timed out, so nobody knows whether it has done its work.
-	// A flow keeps the flag until it has got further. It is the sign bit, so SQL tests it with "flags < 0".
+	// FlagCutOff: an attempt of the job was lost or timed out, so it may have done its work even if it does not succeed.
+	// A flow loses the flag when it gets further. It is the sign bit, so SQL tests it with "flags < 0".
 	FlagCutOff int32 = math.MinInt32
 )
 

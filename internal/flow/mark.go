@@ -21,6 +21,8 @@ type Remains struct {
 	// Undos is the most undo functions that its rounds have stored, and UndosSeen the most that a round had
 	// registered when it failed.
 	Undos, UndosSeen int32
+	// BeganWithUndo is true if the flow had registered an undo function ahead of its first call before it began anew.
+	BeganWithUndo bool
 	// CutOff is true if its last attempt was lost, and it has not got further since.
 	CutOff bool
 
@@ -44,7 +46,7 @@ type Verdict struct {
 // Verdict returns what has become of the flow's work. The first case that applies wins.
 func (r *Remains) Verdict() Verdict {
 	start := r.startOfUndoing()
-	hasUndos := start != nil || r.Undos > 0 || r.UndosSeen > 0
+	hasUndos := start != nil || r.Undos > 0 || r.UndosSeen > 0 || r.lacksUndoOfLastLap()
 	undoFailed := r.Undoing.GetFailed() || r.Undoing == nil && start != nil && strings.Contains(r.Error, UndoFailedText)
 	switch {
 	case undoFailed && FailedUndoIsMarked.Applies():
@@ -94,8 +96,8 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 			// Nobody has counted the undo functions that were registered on the way to this call.
 			all = append(all, doubt{fmt.Sprintf("its last round did not reach %q, which a worker with an older SDK has made", c.GetName()), true})
 		case !IsWork(c.GetType()):
-		case (c.GetMayHaveRun() || c.GetNotes().GetTimedOut()) && LostWorkIsUnsure.Applies():
-			all = append(all, doubt{fmt.Sprintf("the last attempt of %q was lost or timed out, so it may have run", c.GetName()), lastWork[c.GetPlace()]})
+		case (c.GetMayHaveRun() || c.GetNotes().GetCutOff()) && LostWorkIsUnsure.Applies():
+			all = append(all, doubt{fmt.Sprintf("an attempt of %q was lost or timed out, so it may have run", c.GetName()), lastWork[c.GetPlace()]})
 		case r.ByFunction && unreached[c.GetPlace()] && UnreachedWorkIsUnsure.Applies():
 			all = append(all, doubt{fmt.Sprintf("its last round did not reach %q", c.GetName()), lastWork[c.GetPlace()]})
 		}
@@ -105,8 +107,8 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 		all = append(all, doubt{"it was stopped where its code fails", len(lastWork) > 0})
 	}
 	moved := (r.Undoing.GetMoved() || atStart.GetMoved()) && MovedUndosAreUnsure.Applies()
-	if moved || r.UndosSeen > r.Undos && UndosOfFailedRoundsCount.Applies() {
-		all = append(all, doubt{"an earlier round registered an undo function that the last one did not register in that place", true})
+	if moved || r.UndosSeen > r.Undos && UndosOfFailedRoundsCount.Applies() || r.lacksUndoOfLastLap() {
+		all = append(all, doubt{"its code has changed, and its last round may have left out an undo function that an earlier one registered", true})
 	}
 	if r.ByFunction && r.Undos > 0 && start != nil && atStart == nil {
 		all = append(all, doubt{"a worker with an older SDK has run its undo functions, and has not counted them", true})
@@ -125,6 +127,12 @@ func (r *Remains) startOfUndoing() *heddlev1.Call {
 		}
 	}
 	return nil
+}
+
+// lacksUndoOfLastLap reports whether the flow has ended right after it began anew, before it had registered
+// the undo function that it used to begin with.
+func (r *Remains) lacksUndoOfLastLap() bool {
+	return r.BeganWithUndo && r.Undos == 0 && len(r.Calls) == 0
 }
 
 func (r *Remains) lastCallLacksNotes() bool {

@@ -72,3 +72,10 @@ func HistoryOf(state *heddlev1.FlowState) History {
 func (k Key) Call(history History, name string) Key {
 	return k.derive("call", decimal(history.Laps), decimal(history.Forgotten[name]), name)
 }
+
+// UndoStep returns the key of a step that an undo function of the flow k runs. start is the name of the call that
+// begins the undoing, and n counts the calls of undo functions with this name, from 1. The stored name would not do:
+// its number continues those of the function, so after a release it may be that of a step which the function has lost.
+func (k Key) UndoStep(history History, start, name string, n int32) Key {
+	return k.Call(history, start).derive("undo", decimal(n), name)
+}

@@ -119,8 +119,6 @@ func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Answer, cause 
 		end = attempt.End{Ending: heddlev1.Ending_ENDING_FAILED, Error: end.Error, After: time.Microsecond} // the job is not to blame
 	case end.Ending == heddlev1.Ending_ENDING_TIMEOUT:
 		j.cutOff = true
-	case end.Failed():
-		j.cutOff = false
 	}
 	if end.Ending == heddlev1.Ending_ENDING_SUCCEEDED {
 		j.attempt++

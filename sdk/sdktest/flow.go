@@ -174,9 +174,7 @@ func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Answer, c
 		if action == flow.EndSucceeded {
 			j.result = answer.Result
 		}
-		if round != nil && (round.Undoing != nil || !r.sim.Node(id).Cancelled) {
-			j.flow.lastRound = &flow.Remains{ByFunction: true, Undoing: round.GetUndoing()}
-		}
+		j.flow.lastRound = &flow.Remains{ByFunction: round.GetUndoing() != nil, Undoing: round.GetUndoing()}
 		r.end(id, outcomes[action])
 	}
 }

@@ -48,6 +48,7 @@ func (r *Run) beginAgain(id dag.ID, args []byte) {
 	*r.state = *next.state // so the key, the schedule and every Run have the new run
 	j := r.jobs[1]
 	j.flow.published, j.flow.laps, j.flow.lapsAt = f.published, f.laps, f.lapsAt
+	j.flow.owed = f.owed.anew()
 	for _, m := range j.flow.mail {
 		m.run = r
 	}
@@ -144,7 +145,7 @@ func (r *Run) forget(id dag.ID, from int32, keep bool) error {
 		f.countForgotten(f.calls[from:])
 	}
 	f.calls, f.era, f.unreached, f.called = f.calls[:from], f.era+1, nil, f.called && from > 0
-	f.owed, f.mark = owed{}, flow.Verdict{}
+	f.owed, f.mark = f.owed.anew(), flow.Verdict{}
 	_, err := r.apply(use)
 	return err
 }

@@ -60,7 +60,12 @@ type owed struct {
 	// atFailure is how many the last round that failed had registered, and seen is the most that any such round had.
 	atFailure, seen int32
 	waived          bool
+	// beganWithUndo is as in flow.Remains.
+	beganWithUndo bool
 }
+
+// anew returns what the flow keeps of that when it begins anew or forgets calls.
+func (o *owed) anew() owed { return owed{beganWithUndo: slices.Contains(o.undos.GetPositions(), 0)} }
 
 // stuckFlow is a flow that was stuck when it was listed. After Again, the run may have another flow at that node.
 type stuckFlow struct {
@@ -125,7 +130,7 @@ func (r *Run) keepMark(c *dag.Change) {
 		remains = &flow.Remains{}
 	}
 	remains.Unreached, remains.CutOff, remains.Error = f.unreached, j.cutOff, j.err
-	remains.Undos, remains.UndosSeen = f.owed.undos.GetCount(), f.owed.seen
+	remains.Undos, remains.UndosSeen, remains.BeganWithUndo = f.owed.undos.GetCount(), f.owed.seen, f.owed.beganWithUndo
 	for _, stored := range f.calls {
 		call := proto.CloneOf(stored)
 		call.MayHaveRun = call.GetNode() != 0 && r.hasJobCutOff(dag.ID(call.GetNode()))

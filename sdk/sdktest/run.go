@@ -83,7 +83,7 @@ type job struct {
 	full     string   // why it has no room
 	refused  int      // times that it was throttled since its last attempt that counted
 	since    time.Time
-	cutOff   bool // its last attempt was lost or has timed out
+	cutOff   bool // an attempt was lost or has timed out; a flow forgets that when it gets further
 }
 
 // begin reads a submission.

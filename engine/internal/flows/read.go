@@ -117,7 +117,7 @@ func stateOf(head *db.FlowHeadRow) *heddlev1.FlowState {
 	flags := orZero(head.Flags)
 	return &heddlev1.FlowState{
 		Writes: orZero(head.Writes), NowUs: head.Now.Time.UnixMicro(), Life: orZero(head.Life), Era: orZero(head.Era),
-		Stopping: flags&(tables.FlagStopping|tables.FlagCancelled) != 0, Overdue: flags&tables.FlagOverdue != 0,
+		Stopping: flags&(tables.FlagStopping|tables.FlagCancelled) != 0, Overdue: flags&tables.FlagOverdue != 0, CutOff: flags&tables.FlagCutOff != 0,
 		PublishedSum: head.PublishedSum, Unreached: head.Unreached, Again: head.Args, Continued: head.Continued,
 		Undos: &heddlev1.Undos{Count: orZero(head.Undos), Positions: head.UndoPositions}, Waived: head.Waived != nil && *head.Waived,
 		Rejected: head.Rejected, Unbound: head.Unbound, CountedEras: orZero(head.CountedEras),

@@ -300,7 +300,7 @@ func (q *Queries) ClearMarks(ctx context.Context, arg ClearMarksParams) error {
 
 const endedFlows = `-- name: EndedFlows :many
 
-SELECT (r.ord)::int4 AS ord, x.undos, x.undos_seen, x.unreached
+SELECT (r.ord)::int4 AS ord, x.undos, x.undos_seen, x.unreached, x.began_with_undo
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
   JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
 `
@@ -312,10 +312,11 @@ type EndedFlowsParams struct {
 }
 
 type EndedFlowsRow struct {
-	Ord       int32
-	Undos     int32
-	UndosSeen int32
-	Unreached []int32
+	Ord           int32
+	Undos         int32
+	UndosSeen     int32
+	Unreached     []int32
+	BeganWithUndo bool
 }
 
 // The marks of ends.
@@ -333,6 +334,7 @@ func (q *Queries) EndedFlows(ctx context.Context, arg EndedFlowsParams) ([]Ended
 			&i.Undos,
 			&i.UndosSeen,
 			&i.Unreached,
+			&i.BeganWithUndo,
 		); err != nil {
 			return nil, err
 		}
@@ -541,6 +543,7 @@ WITH r AS (
 INSERT INTO flows AS x (workflow_id, node, era) SELECT r.id, r.node, 1 FROM r
 ON CONFLICT (workflow_id, node) DO UPDATE SET era = x.era + 1, unreached = NULL,
    undos = 0, undo_positions = NULL, undos_at_failure = NULL, undos_seen = 0, waived = false, mark = 0, mark_reason = '', mark_open = false,
+   began_with_undo = coalesce(0 = ANY(x.undo_positions), false),
    args = CASE WHEN NOT EXISTS (SELECT FROM r WHERE r.id = x.workflow_id AND r.node = x.node AND r.place < 0) THEN x.args END
 `
 
@@ -1166,10 +1169,11 @@ WITH r AS (
     UPDATE messages m SET workflow_id = r.next, start = CASE WHEN m.number <> r.first THEN m.start END
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node + 0 = 1 AND m.taken_by + 0 IS NULL AND (r.again OR m.start IS NOT NULL)
 ), linked AS (
-    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published)
-    SELECT r.id, 1, r.next, NULL, NULL FROM r WHERE r.again
+    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published, began_with_undo)
+    SELECT r.id, 1, r.next, NULL, NULL, false FROM r WHERE r.again
     UNION ALL
-    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
+    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published, coalesce(0 = ANY(o.undo_positions), false)
+      FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
     ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by
 ), n AS (
     SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, r.opts, now() + r.delay * interval '1 microsecond' AS run_at,

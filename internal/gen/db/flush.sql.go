@@ -122,8 +122,7 @@ WITH d AS (
 INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, flags, life, outcome, priority, attempt, max_attempts,
                            key, name, worker, args, opts, result, error)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
-       nullif(coalesce(d.flags, 0) & CASE WHEN d.worker <> '' AND d.o <> 4 THEN 2147483647 ELSE -1 END | d.f, 0),
-       d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END, d.priority, least(d.attempt::int4 + d.c, 32767),
+       nullif(coalesce(d.flags, 0) | d.f, 0), d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END, d.priority, least(d.attempt::int4 + d.c, 32767),
        d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, '')
   FROM d
 `
@@ -178,8 +177,7 @@ WITH d AS (
 INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority,
                            attempt, max_attempts, key, name, worker, args, opts, result, error)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
-       d.batch, d.released_by, coalesce(d.flags, 0) & CASE WHEN d.worker <> '' AND d.o <> 4 THEN 2147483647 ELSE -1 END | d.f | 256,
-       d.join_k, d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END,
+       d.batch, d.released_by, coalesce(d.flags, 0) | d.f | 256, d.join_k, d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END,
        d.priority, least(d.attempt::int4 + d.c, 32767), d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, '')
   FROM d
 RETURNING workflow_id, node, batch, outcome, flags, join_k, life, released_by, turn
@@ -266,8 +264,7 @@ SELECT 1 FROM jobs j WHERE j.workflow_id = ANY($1::uuid[]) AND j.node = 1 AND j.
 // meant. "ANY(ARRAY[...])" keeps it from walking the whole of the primary key, which
 // looks cheap where a vacuum has found no jobs: a comparison with an array is no
 // use to a merge, and the planner offers that walk for merges only. The number
-// of an attempt stops at the largest that its column holds. An attempt that ran
-// to its end clears FlagCutOff, the sign bit, which an earlier one may have set.
+// of an attempt stops at the largest that its column holds.
 // Lone jobs that a flush writes in several statements, each of which would lock
 // its own: some end, some wait again, some have returned graphs.
 func (q *Queries) LockLoneJobs(ctx context.Context, ids []uid.Workflow) error {
@@ -365,13 +362,13 @@ WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), turn = j.turn + 1, attempt = least(j.attempt::int4 + r.counted, 32766),
            losses = least(j.losses::int4 + CASE WHEN r.how = 2 THEN 1 ELSE 0 END, 32767),
-           flags = CASE r.cut_off WHEN 1 THEN coalesce(j.flags, 0) | (1 << 31) WHEN -1 THEN nullif(j.flags & 2147483647, 0) ELSE j.flags END,
+           flags = CASE WHEN r.cut_off THEN coalesce(j.flags, 0) | (1 << 31) ELSE j.flags END,
            run_at = CASE WHEN r.how = 4 THEN j.run_at ELSE now() + r.delay * interval '1 microsecond' END,
            expires_at = least(CASE WHEN r.wait > 0 THEN now() + (r.delay + r.wait) * interval '1 microsecond' END, j.deadline_at)
       FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::bool[]) AS lone,
                    unnest($5::int2[]) AS counted, unnest($6::int2[]) AS how, unnest($7::int8[]) AS delay, unnest($8::int8[]) AS wait,
                    unnest($9::int8[]) AS ago, unnest($10::int8[]) AS ran, unnest($11::text[]) AS worker, unnest($12::text[]) AS error,
-                   unnest($13::int2[]) AS cut_off) r
+                   unnest($13::bool[]) AS cut_off) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND (j.batch IS NULL) = r.lone
        AND coalesce(j.flags, 0) & 32 = 0
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
@@ -401,7 +398,7 @@ type RequeueJobsParams struct {
 	Rans    []int64
 	Workers []string
 	Errors  []string
-	CutOffs []int16
+	CutOffs []bool
 }
 
 type RequeueJobsRow struct {
@@ -428,7 +425,7 @@ type RequeueJobsRow struct {
 // Attempts that did not finish their job: it waits again, and the attempt is
 // kept. A job that was told to cancel is left alone, it does not run again;
 // so is a row whose being alone or in a graph is not as the caller saw it.
-// cut_off: 1 sets FlagCutOff, and -1 clears it.
+// cut_off sets FlagCutOff.
 func (q *Queries) RequeueJobs(ctx context.Context, arg RequeueJobsParams) ([]RequeueJobsRow, error) {
 	rows, err := q.db.Query(ctx, requeueJobs,
 		arg.Ids,

@@ -169,6 +169,7 @@ type Flow struct {
 	UndosAtFailure *int32
 	UndosSeen      int32
 	Waived         bool
+	BeganWithUndo  bool
 	Mark           int16
 	MarkReason     string
 	MarkOpen       bool

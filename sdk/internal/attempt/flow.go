@@ -71,13 +71,10 @@ func (a *Attempt) End(answer *Answer, cause error) (End, *heddlev1.Round) {
 	}
 }
 
-// WithStep returns the context of a step of a flow. The state keeps its keys apart from those of a step
-// which the flow has forgotten.
-func (a *Attempt) WithStep(ctx context.Context, state *heddlev1.FlowState, name string) context.Context {
-	return context.WithValue(ctx, stepKey{}, stepKeys{
-		numbered:    a.stepKey(strconv.Itoa(int(state.GetEra())) + "/" + name),
-		idempotency: a.jobKey().Call(idempotency.HistoryOf(state), name),
-	})
+// WithStep returns the context of a step of a flow. era keeps its StepKey apart from that of a step which the
+// flow has forgotten. key derives its idempotency key from that of the flow.
+func (a *Attempt) WithStep(ctx context.Context, era int32, name string, key func(flow idempotency.Key) idempotency.Key) context.Context {
+	return context.WithValue(ctx, stepKey{}, stepKeys{numbered: a.stepKey(strconv.Itoa(int(era)) + "/" + name), idempotency: key(a.jobKey())})
 }
 
 // Recovered is the error of a panic, with its stack. Call it from the deferred function that has recovered.

@@ -58,7 +58,8 @@ func (p *position) reach(c *Call) {
 		return
 	}
 	p.frontier, p.previous, p.awaited = max(p.frontier, c.GetPlace()), c.GetPlace(), nil
-	if c.GetAwaited() {
+	// After a retry, the wait may have come behind calls that the flow has forgotten.
+	if c.GetAwaited() && c.GetLife() == c.r.state.GetLife() {
 		p.awaited = c
 	}
 }
@@ -69,6 +70,11 @@ func (p *position) isBehind() bool {
 		return p.hasWorkAhead()
 	}
 	return p.lastStored > p.frontier || p.awaited != nil && !p.awaited.answered
+}
+
+// hasStoredAhead reports whether the function has yet to come to a stored call, or to an answer that is there.
+func (p *position) hasStoredAhead() bool {
+	return p.lastStored > p.frontier || p.awaited != nil && !p.awaited.answered && p.awaited.GetOutcome() != 0
 }
 
 // hasWorkAhead reports whether more lies ahead than the wait in which the flow is.

@@ -31,7 +31,7 @@ const (
 	ReadsZero
 	// Unreached means that the function would leave out a stored call.
 	Unreached
-	// UnsureIfCancelled means that an undo function is no longer where it was.
+	// UnsureIfCancelled means that a cancel could not be sure to run the undo functions that the flow owes.
 	UnsureIfCancelled
 	// NotPlayed means that the preview could not play the function to its end.
 	NotPlayed
@@ -87,6 +87,9 @@ type preview struct {
 	// firstGuess is the first call whose answer was made up, and guesses counts them all.
 	firstGuess string
 	guesses    int
+	// caughtUp is true if nothing lay ahead at the last guess. The preview then only looks for calls that a release
+	// has moved down, and a panic says more about the empty answers than about the release.
+	caughtUp bool
 }
 
 var _ attempt.Flows = (*preview)(nil)
@@ -139,15 +142,18 @@ func (p *preview) foundLate(c *Call) {
 	}
 }
 
-// guess ends an open call with an empty answer, so that the preview sees what lies behind it. If nothing does,
-// the flow has caught up, and the function ends.
+// guess ends an open call with an empty answer, so that the preview sees what follows it. Once the function has
+// read all that the flow has stored, there is nothing more to see, and it ends.
 func (r *Round) guess(c *Call) {
 	p := r.preview
-	if !r.at.hasStoredAhead() && r.owedRejection == nil {
+	p.caughtUp = !r.at.hasStoredAhead() && r.owedRejection == nil
+	if p.caughtUp && !slices.ContainsFunc(r.calls[:len(r.state.GetCalls())], (*Call).isUnread) {
 		r.leave(&exit{how: parked})
 	}
 	if p.guesses == maxGuesses {
-		p.find(NotPlayed, "cannot be previewed: the function does not get back to its stored calls")
+		if !p.caughtUp {
+			p.find(NotPlayed, "cannot be previewed: the function does not get back to its stored calls")
+		}
 		r.leave(&exit{how: parked})
 	}
 	if p.guesses == 0 {
@@ -159,9 +165,9 @@ func (r *Round) guess(c *Call) {
 	c.guessed = true
 }
 
-// hasStoredAhead is isBehind without the answer that the flow has waited for, which is the one to be guessed.
-func (p *position) hasStoredAhead() bool {
-	return p.lastStored > p.frontier || p.awaited != nil && !p.awaited.answered && p.awaited.GetOutcome() != 0
+// isUnread reports whether the function may still come to a stored call, or to the answer of its child.
+func (c *Call) isUnread() bool {
+	return !c.GetUndo() && (!c.reached || c.GetNode() != 0 && c.GetOutcome() != 0 && !c.answered)
 }
 
 // Guessed reports whether a preview has made up the answer of the call.
@@ -183,7 +189,7 @@ func (r *Round) foundReturn(x *exit) {
 // foundExit adds the findings about the way in which the round has ended.
 func (r *Round) foundExit(x *exit) {
 	p := r.preview
-	if x.how == stuck {
+	if x.how == stuck && !(p.caughtUp && attempt.Is(x.err, attempt.ErrPanic)) {
 		why, _, _ := strings.Cut(attempt.TextOf(x.err), "\n") // without the stack of a panic
 		if p.ofCancel {
 			p.find(StuckIfCancelled, "would be stuck if cancelled first: "+why)
@@ -192,8 +198,8 @@ func (r *Round) foundExit(x *exit) {
 		}
 		return
 	}
-	if _, moved := r.compareUndos(); moved && p.ofCancel {
-		p.find(UnsureIfCancelled, `would be marked "unsure" if cancelled: an undo function is no longer registered where it was`)
+	if p.ofCancel && r.mayLackUndo() {
+		p.find(UnsureIfCancelled, `would be marked "unsure" if cancelled: the release has changed what surrounds an undo function`)
 	}
 	known := make(map[int32]bool, len(r.state.GetUnreached()))
 	for _, place := range r.state.GetUnreached() {

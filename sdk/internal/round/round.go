@@ -70,9 +70,11 @@ type Round struct {
 	// undoCalls are the stored calls of undo functions, by their names with and without the number.
 	undoCalls          map[string][]*Call
 	unreachedUndoCalls int
+	undoCounts         map[string]int32 // how often undo functions have used each name
 
 	// stepNotStored is true while a step has had its effect, or has panicked, and its call does not say so.
 	stepNotStored bool
+	hasRunStep    bool
 	// abandoned is true if the round has ended without waiting for its function.
 	abandoned bool
 	// checks is true in a test that looks for the mistakes which a single round hides.

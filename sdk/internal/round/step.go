@@ -11,6 +11,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/idempotency"
 	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -50,7 +51,7 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 		return c
 	}
 	r.stepNotStored = true
-	result, err := r.limited(r.a.WithStep(r.ctx, r.state, name), r.a.Wrapped(name, do))
+	result, err := r.limited(r.stepContext(n.Name, name), r.a.Wrapped(name, do))
 	if err == nil && len(result) > r.MaxBody() {
 		result = attempt.LostResult(fmt.Sprintf("it has %d bytes, but at most %d are allowed", len(result), r.MaxBody()))
 	}
@@ -58,9 +59,7 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 		c = r.add(name, n.Type)
 	}
 	r.clock = max(r.clock, r.engine.Now())
-	if timedOut := attempt.Is(err, attempt.ErrTimeout); timedOut != c.GetNotes().GetTimedOut() {
-		r.note(c, func(n *heddlev1.CallNotes) { n.TimedOut = timedOut })
-	}
+	r.noteCutOff(c, err)
 	if err != nil {
 		r.failedWork(c, err)
 	} else {
@@ -73,6 +72,28 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 	}
 	r.answer(c)
 	return c
+}
+
+// noteCutOff notes whether a step may have done its work although it returns an error. That an attempt
+// fails says nothing about an earlier one which was lost or has timed out.
+func (r *Round) noteCutOff(c *Call, err error) {
+	followsLoss := r.state.GetCutOff() && !r.hasRunStep && !c.isLate() && !r.undoing
+	r.hasRunStep = true
+	cutOff := err != nil && (followsLoss || c.GetNotes().GetCutOff() || attempt.Is(err, attempt.ErrTimeout))
+	if cutOff != c.GetNotes().GetCutOff() {
+		r.note(c, func(n *heddlev1.CallNotes) { n.CutOff = cutOff })
+	}
+}
+
+// stepContext returns the context of a step, with its keys. name is plain with its number.
+func (r *Round) stepContext(plain, name string) context.Context {
+	history := idempotency.HistoryOf(r.state)
+	return r.a.WithStep(r.ctx, r.state.GetEra(), name, func(ofFlow idempotency.Key) idempotency.Key {
+		if r.undoing && flow.UndosHaveOwnAnswers.Applies() {
+			return ofFlow.UndoStep(history, r.startOfUndoing.GetName(), plain, r.undoCounts[plain])
+		}
+		return ofFlow.Call(history, name)
+	})
 }
 
 // storesStepsFirst reports whether a new step is stored before it begins, at the cost of one more commit. Otherwise

@@ -76,6 +76,15 @@ func (r *Round) risenUndos() *heddlev1.Undos {
 	return risen
 }
 
+// mayLackUndo reports whether the function, which has ended, may have left out an undo function although it has
+// registered enough. Either one is no longer where it was, or the function has ended on its way from a stored call
+// to the next. A release may have put another undo function there, ahead of the one that the flow owes.
+func (r *Round) mayLackUndo() bool {
+	_, missing := r.compareUndos()
+	_, storedHere := slices.BinarySearch(r.owed.GetPositions(), r.at.previous+1)
+	return missing || storedHere && r.at.hasStoredAhead()
+}
+
 // owesUndoHere reports whether an earlier round has registered an undo function between the last call and the
 // next, which this round has not come to yet.
 func (r *Round) owesUndoHere() bool {
@@ -96,8 +105,7 @@ func (r *Round) owesUndoHere() bool {
 // error if they are not those that the flow owes.
 func (r *Round) planUndoing(x *exit) (*heddlev1.Undoing, error) {
 	registered, owed := len(r.undos), int(r.owed.GetCount())
-	_, moved := r.compareUndos()
-	plan := &heddlev1.Undoing{CodeFailed: x.how == stuck, Moved: moved}
+	plan := &heddlev1.Undoing{CodeFailed: x.how == stuck, Moved: r.mayLackUndo()}
 	var difference error
 	if begun := r.startOfUndoing.GetNotes().GetUndoing(); begun != nil && flow.UndosKeepTheirNumber.Applies() {
 		if functions := int(begun.GetFunctions()); functions != registered {
@@ -156,7 +164,7 @@ func (r *Round) undo(plan *heddlev1.Undoing) *exit {
 		r.note(start, func(n *heddlev1.CallNotes) { n.Undoing = plan })
 		r.startOfUndoing, r.undone = start.Call, true
 	}
-	r.read = []int32{r.startOfUndoing.GetPlace()}
+	r.read, r.undoCounts = []int32{r.startOfUndoing.GetPlace()}, map[string]int32{}
 	for _, u := range slices.Backward(r.undos[:plan.GetFunctions()]) {
 		if x := r.run(func() ([]byte, error) { return nil, u.run() }); x.how != returned || x.err != nil {
 			return x
@@ -181,6 +189,7 @@ func (r *Round) indexUndoCall(c *Call) {
 // numberInUndo is number for an undo function. Its n-th call of a name is the n-th that undo functions have
 // stored, whatever number that got: the numbers continue those of the function, which a release can change.
 func (r *Round) numberInUndo(name string) string {
+	r.undoCounts[name]++
 	numbered := r.number(name)
 	plain := shortened(name)
 	for len(r.undoCalls[plain]) > 0 {

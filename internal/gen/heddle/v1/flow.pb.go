@@ -156,7 +156,7 @@ type Call struct {
 	Counts *Counts `protobuf:"bytes,25,opt,name=counts,proto3" json:"counts,omitempty"`
 	// The jobs of a map that has ended.
 	Members []*CallMember `protobuf:"bytes,26,rep,name=members,proto3" json:"members,omitempty"`
-	// The call has not succeeded, but its work may have been done: the last attempt was lost or timed out,
+	// The call has not succeeded, but its work may have been done: an attempt was lost or timed out,
 	// or the child is a flow that may have left work behind.
 	MayHaveRun    bool `protobuf:"varint,30,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -409,8 +409,8 @@ type CallNotes struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The call was made while stored calls lay ahead, so a release has added it behind the flow's place.
 	Late bool `protobuf:"varint,1,opt,name=late,proto3" json:"late,omitempty"`
-	// The last attempt of the step has timed out.
-	TimedOut bool `protobuf:"varint,2,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
+	// The step has not succeeded, and one of its attempts was lost or has timed out.
+	CutOff bool `protobuf:"varint,2,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	// Only in the first call: how the flow's arguments differed from their type when they were first read.
 	ArgsGaps *FieldGaps `protobuf:"bytes,3,opt,name=args_gaps,json=argsGaps,proto3" json:"args_gaps,omitempty"`
 	// The same for the message of a receive.
@@ -460,9 +460,9 @@ func (x *CallNotes) GetLate() bool {
 	return false
 }
 
-func (x *CallNotes) GetTimedOut() bool {
+func (x *CallNotes) GetCutOff() bool {
 	if x != nil {
-		return x.TimedOut
+		return x.CutOff
 	}
 	return false
 }
@@ -622,7 +622,7 @@ type Undoing struct {
 	Functions int32 `protobuf:"varint,1,opt,name=functions,proto3" json:"functions,omitempty"`
 	// The function was stopped where its code fails.
 	CodeFailed bool `protobuf:"varint,2,opt,name=code_failed,json=codeFailed,proto3" json:"code_failed,omitempty"`
-	// An earlier round has registered an undo function where this one has not.
+	// An earlier round has registered an undo function that this one may have left out, although it has enough.
 	Moved bool `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`
 	// Some that the flow owes do not run, because somebody has waived them.
 	Waived bool `protobuf:"varint,4,opt,name=waived,proto3" json:"waived,omitempty"`
@@ -891,6 +891,8 @@ type FlowState struct {
 	Unbound []int32 `protobuf:"varint,18,rep,packed,name=unbound,proto3" json:"unbound,omitempty"`
 	// The flow's arguments come from Again.
 	Continued bool `protobuf:"varint,19,opt,name=continued,proto3" json:"continued,omitempty"`
+	// An attempt was lost, and the flow has not got further since. The next step may be the one that was running.
+	CutOff bool `protobuf:"varint,22,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	// For the idempotency keys of steps: how often retries have made the flow forget each call, by name, and
 	// how many of its eras began with such a retry. See docs/protocol.md.
 	Forgotten     map[string]int32 `protobuf:"bytes,30,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
@@ -1058,6 +1060,13 @@ func (x *FlowState) GetUnbound() []int32 {
 func (x *FlowState) GetContinued() bool {
 	if x != nil {
 		return x.Continued
+	}
+	return false
+}
+
+func (x *FlowState) GetCutOff() bool {
+	if x != nil {
+		return x.CutOff
 	}
 	return false
 }
@@ -1511,10 +1520,10 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06counts\x18\x19 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12/\n" +
 	"\amembers\x18\x1a \x03(\v2\x15.heddle.v1.CallMemberR\amembers\x12 \n" +
 	"\fmay_have_run\x18\x1e \x01(\bR\n" +
-	"mayHaveRun\"\x84\x02\n" +
+	"mayHaveRun\"\x80\x02\n" +
 	"\tCallNotes\x12\x12\n" +
-	"\x04late\x18\x01 \x01(\bR\x04late\x12\x1b\n" +
-	"\ttimed_out\x18\x02 \x01(\bR\btimedOut\x121\n" +
+	"\x04late\x18\x01 \x01(\bR\x04late\x12\x17\n" +
+	"\acut_off\x18\x02 \x01(\bR\x06cutOff\x121\n" +
 	"\targs_gaps\x18\x03 \x01(\v2\x14.heddle.v1.FieldGapsR\bargsGaps\x127\n" +
 	"\fmessage_gaps\x18\x04 \x01(\v2\x14.heddle.v1.FieldGapsR\vmessageGaps\x12,\n" +
 	"\aundoing\x18\x05 \x01(\v2\x12.heddle.v1.UndoingR\aundoing\x12,\n" +
@@ -1546,7 +1555,7 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x17\n" +
 	"\asent_us\x18\x04 \x01(\x03R\x06sentUs\x12\x12\n" +
-	"\x04more\x18\x05 \x01(\bR\x04more\"\xd2\x05\n" +
+	"\x04more\x18\x05 \x01(\bR\x04more\"\xeb\x05\n" +
 	"\tFlowState\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12\x15\n" +
 	"\x06now_us\x18\x02 \x01(\x03R\x05nowUs\x12\x12\n" +
@@ -1568,7 +1577,8 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06waived\x18\x10 \x01(\bR\x06waived\x12\x1a\n" +
 	"\brejected\x18\x11 \x03(\x05R\brejected\x12\x18\n" +
 	"\aunbound\x18\x12 \x03(\x05R\aunbound\x12\x1c\n" +
-	"\tcontinued\x18\x13 \x01(\bR\tcontinued\x12A\n" +
+	"\tcontinued\x18\x13 \x01(\bR\tcontinued\x12\x17\n" +
+	"\acut_off\x18\x16 \x01(\bR\x06cutOff\x12A\n" +
 	"\tforgotten\x18\x1e \x03(\v2#.heddle.v1.FlowState.ForgottenEntryR\tforgotten\x12!\n" +
 	"\fcounted_eras\x18\x1f \x01(\x05R\vcountedEras\x1a<\n" +
 	"\x0eForgottenEntry\x12\x10\n" +

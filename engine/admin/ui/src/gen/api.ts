@@ -1980,7 +1980,7 @@ export interface Call {
   /** The jobs of a map that has ended. */
   members?: CallMember[];
   /**
-   * The call has not succeeded, but its work may have been done: the last attempt was lost or timed out,
+   * The call has not succeeded, but its work may have been done: an attempt was lost or timed out,
    * or the child is a flow that may have left work behind.
    */
   mayHaveRun?: boolean;
@@ -1993,8 +1993,8 @@ export interface Call {
 export interface CallNotes {
   /** The call was made while stored calls lay ahead, so a release has added it behind the flow's place. */
   late?: boolean;
-  /** The last attempt of the step has timed out. */
-  timedOut?: boolean;
+  /** The step has not succeeded, and one of its attempts was lost or has timed out. */
+  cutOff?: boolean;
   /** Only in the first call: how the flow's arguments differed from their type when they were first read. */
   argsGaps?: FieldGaps;
   /** The same for the message of a receive. */
@@ -2032,7 +2032,7 @@ export interface Undoing {
   functions?: number;
   /** The function was stopped where its code fails. */
   codeFailed?: boolean;
-  /** An earlier round has registered an undo function where this one has not. */
+  /** An earlier round has registered an undo function that this one may have left out, although it has enough. */
   moved?: boolean;
   /** Some that the flow owes do not run, because somebody has waived them. */
   waived?: boolean;
@@ -2097,6 +2097,8 @@ export interface FlowState {
   unbound?: number[];
   /** The flow's arguments come from Again. */
   continued?: boolean;
+  /** An attempt was lost, and the flow has not got further since. The next step may be the one that was running. */
+  cutOff?: boolean;
   /**
    * For the idempotency keys of steps: how often retries have made the flow forget each call, by name, and
    * how many of its eras began with such a retry. See docs/protocol.md.
