@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
+
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
@@ -35,55 +37,87 @@ func post[T any](t *testing.T, e *sdktest.Engine, s heddle.Signal[T], flow heddl
 	return run
 }
 
+// checked returns an engine that looks for the mistakes which a single round hides.
+func checked(t *testing.T) *sdktest.Engine {
+	e := sdktest.New(t)
+	e.CheckFlows()
+	return e
+}
+
 func TestSaga(t *testing.T) {
-	later := heddle.Snooze(30 * day)
+	type stage struct {
+		*sdktest.Engine
+		run *sdktest.Run
+	}
+	returns := func(err error) func(stage) error { return func(stage) error { return err } }
+	cancelsAnd := func(err error) func(stage) error {
+		return func(s stage) error {
+			s.run.Cancel()
+			return err
+		}
+	}
+	works, waits := returns(nil), returns(heddle.Snooze(30*day))
 	for _, c := range []struct {
-		name    string
-		ship    error
-		then    func(*sdktest.Engine, *sdktest.Run)
-		outcome heddle.Outcome
-		refunds []string
+		name      string
+		pay, ship func(stage) error
+		then      func(stage)
+		outcome   heddle.Outcome
+		mark      heddle.Mark
+		refunds   int
 	}{
-		{"shipped", nil, nil, heddle.Succeeded, nil},
-		{"out of stock", errors.New("out of stock"), nil, heddle.Failed, []string{"receipt"}},
-		{"too slow", later, func(e *sdktest.Engine, _ *sdktest.Run) { e.Advance(3 * day) }, heddle.Failed, []string{"receipt"}},
-		{"withdrawn", later, func(_ *sdktest.Engine, r *sdktest.Run) { sdktest.Post(r, Withdraw, none) }, heddle.Failed, []string{"receipt"}},
-		{"cancelled", later, func(_ *sdktest.Engine, r *sdktest.Run) { r.Cancel() }, heddle.Cancelled, []string{"receipt"}},
+		{"shipped", works, works, nil, heddle.Succeeded, "", 0},
+		{"out of stock", works, returns(errors.New("out of stock")), nil, heddle.Failed, heddle.MarkUndone, 1},
+		{"too slow", works, waits, func(s stage) { s.Advance(3 * day) }, heddle.Failed, heddle.MarkUndone, 1},
+		{"withdrawn", works, waits, func(s stage) { sdktest.Post(s.run, Withdraw, none) }, heddle.Failed, heddle.MarkUndone, 1},
+		{"cancelled", works, waits, func(s stage) { s.run.Cancel() }, heddle.Cancelled, heddle.MarkUndone, 1},
+		{"the parcel leaves during the cancel", works, cancelsAnd(nil), nil, heddle.Cancelled, heddle.MarkUndone, 0},
+		{"the worker dies in the payment", cancelsAnd(sdktest.ErrWorkerLost), works, nil, heddle.Cancelled, heddle.MarkUnsure, 1},
+		{"the worker dies while shipping", works, cancelsAnd(sdktest.ErrWorkerLost), nil, heddle.Cancelled, heddle.MarkUndoFailed, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			e := sdktest.New(t)
+			e := checked(t)
+			s := stage{e, e.Submit(Sell.Job(Order{ID: "7"}))}
 			Sell.Handle(e, sell)
-			sdktest.Stub(e, Pay, "receipt")
+			Pay.Do(e, func(context.Context, Order) error { return c.pay(s) })
+			Ship.Handle(e, func(context.Context, Order) (string, error) { return "parcel", c.ship(s) })
 			sdktest.Stub(e, Refund, none)
-			Ship.Handle(e, func(context.Context, Order) (string, error) { return "parcel", c.ship })
-			run := e.Submit(Sell.Job(Order{ID: "7"}))
-			if e.Drain(); c.then != nil {
-				c.then(e, run)
+			e.Drain()
+			if c.then != nil {
+				c.then(s)
 				e.Drain()
 			}
-			want(t, "outcome", run.Outcome(""), c.outcome)
-			want(t, "refunds", sdktest.Calls(e, Refund), c.refunds)
+			want(t, "outcome", s.run.Outcome(""), c.outcome)
+			want(t, "mark", s.run.Mark(""), c.mark)
+			want(t, "refunds", len(sdktest.Calls(e, Refund)), c.refunds)
 		})
 	}
 }
 
-func TestSagaDoesNotRefundAParcelThatLeftDuringTheCancel(t *testing.T) {
-	e := sdktest.New(t)
-	Sell.Handle(e, sell)
-	sdktest.Stub(e, Pay, "receipt")
-	sdktest.Stub(e, Refund, none)
-	run := e.Submit(Sell.Job(Order{ID: "7"}))
-	Ship.Handle(e, func(context.Context, Order) (string, error) {
-		run.Cancel()
-		return "parcel", nil
-	})
+func TestDetachedWork(t *testing.T) {
+	e := checked(t)
+	lost := false
+	// The series ends before the step is repeated, so its unique key would be free without UniqueFor.
+	client = e.Client(heddle.ClientConfig{Interceptors: []connect.Interceptor{connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
+		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+			res, err := next(ctx, req)
+			if lost || !strings.HasSuffix(req.Spec().Procedure, "/Submit") {
+				return res, err
+			}
+			lost = true
+			return nil, connect.NewError(connect.CodeInternal, errors.New("the answer was lost"))
+		}
+	})}})
+	SignUp.Do(e, signUp)
+	sdktest.Stub(e, Series, none)
+	run := e.Submit(SignUp.Job("ada@example.org"))
 	e.Drain()
-	run.Want(map[string]heddle.Outcome{"ship": heddle.Succeeded, "": heddle.Cancelled})
-	want(t, "refunds", len(sdktest.Calls(e, Refund)), 0)
+	want(t, "outcome", run.Outcome(""), heddle.Succeeded)
+	want(t, "the first answer was lost", lost, true)
+	want(t, "series", sdktest.Calls(e, Series), []string{"ada@example.org"})
 }
 
 func TestSubscription(t *testing.T) {
-	e := sdktest.New(t)
+	e := checked(t)
 	Subscribe.Handle(e, subscribe)
 	sdktest.Stub(e, Charge, none)
 	run := e.Submit(Subscribe.Job(Plan{Customer: "ada", Due: e.Now()}, heddle.JobOptions{Unique: "plan-ada"}))
@@ -95,7 +129,7 @@ func TestSubscription(t *testing.T) {
 }
 
 func TestCart(t *testing.T) {
-	e := sdktest.New(t)
+	e := checked(t)
 	Shop.Do(e, shop)
 	sdktest.Stub(e, Remind, none)
 	sdktest.Stub(e, Checkout, none)
@@ -127,7 +161,7 @@ func TestCart(t *testing.T) {
 }
 
 func TestLedger(t *testing.T) {
-	e := sdktest.New(t)
+	e := checked(t)
 	Ledger.Do(e, ledger)
 	booked, posted := map[string][]int{}, map[string][]int{}
 	Book.Do(e, func(ctx context.Context, entry Entry) error {
@@ -139,7 +173,7 @@ func TestLedger(t *testing.T) {
 	})
 	for cents := range 500 {
 		account := []string{"a", "b"}[cents%2]
-		post(t, e, Entered, Ledger.Job(account, heddle.JobOptions{Unique: account}), Entry{account, cents})
+		post(t, e, Entered, Ledger.Job(account, heddle.JobOptions{Unique: account}), Entry{fmt.Sprint(cents), account, cents})
 		if posted[account] = append(posted[account], cents); cents == 10 {
 			e.Drain() // later entries start new runs
 		}
@@ -149,8 +183,29 @@ func TestLedger(t *testing.T) {
 	want(t, "outcome", e.Find("a").Outcome(""), heddle.Succeeded)
 }
 
+func TestLedgerWaitsForAPerson(t *testing.T) {
+	e := checked(t)
+	Ledger.Do(e, ledger)
+	var booked []string
+	Book.Do(e, func(_ context.Context, entry Entry) error {
+		if entry.ID == "2" {
+			return heddle.NoRetry(errors.New("the account is frozen"))
+		}
+		booked = append(booked, entry.ID)
+		return nil
+	})
+	for _, id := range []string{"1", "2", "3"} {
+		post(t, e, Entered, Ledger.Job("a", heddle.JobOptions{Unique: "a"}), Entry{ID: id, Account: "a"})
+	}
+	e.Advance(30 * day)
+	want(t, "booked before the approval", booked, "[1]")
+	e.Find("a").Approve("booked by hand", heddle.Decision{By: "grace"})
+	e.Drain()
+	want(t, "booked", booked, "[1 3]")
+}
+
 func TestDebounce(t *testing.T) {
-	e := sdktest.New(t)
+	e := checked(t)
 	Debounce.Do(e, debounce)
 	start := e.Now()
 	var indexed []time.Duration
@@ -167,7 +222,7 @@ func TestDebounce(t *testing.T) {
 }
 
 func TestCollect(t *testing.T) {
-	e := sdktest.New(t)
+	e := checked(t)
 	Collect.Do(e, collect)
 	sdktest.Stub(e, Upload, none)
 	var rows []string
@@ -182,7 +237,7 @@ func TestCollect(t *testing.T) {
 }
 
 func TestAgent(t *testing.T) {
-	e := sdktest.New(t)
+	e := checked(t)
 	Agent.Handle(e, agent)
 	sdktest.Stub(e, Tool, "done")
 	turns := []Turn{
