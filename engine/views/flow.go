@@ -194,7 +194,7 @@ func viewCall(c *heddlev1.Call, of *heddlev1.FlowServiceGetResponse, bytes int32
 	if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP && c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
 		// A strict flow stores a step before it begins. If that has neither an answer nor an error, its attempt was lost.
 		unanswered := c.GetOutcome() == 0 && c.GetError() == "" && of.Job.State != heddlev1.State_STATE_RUNNING
-		view.MayHaveRun = unanswered || c.GetNotes().GetTimedOut()
+		view.MayHaveRun = unanswered || c.GetNotes().GetCutOff()
 	}
 	switch {
 	case c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO:
