@@ -236,12 +236,13 @@ SELECT (r.ord)::int4 AS ord, x.undos, x.undos_seen, x.unreached, x.began_with_un
 
 -- name: CallsOfEndedFlows :many
 -- cut_off: the child, or a job in the batch, has ended without success after an attempt that was cut off.
--- A flow among them has a mark of its own.
+-- A flow among them has a mark of its own. Release 4255b40 set no flag for a lost attempt, so the engine's error counts too.
 SELECT (r.ord)::int4 AS ord, c.body, c.notes,
        (c.child IS NOT NULL AND EXISTS (
             SELECT FROM finished_jobs f
              WHERE f.workflow_id = r.id AND f.node BETWEEN coalesce(b.lo, c.child) AND coalesce(b.hi, c.child)
-               AND f.outcome + 0 <> 1 AND f.flags < 0 AND f.flags & 4096 = 0 AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS cut_off
+               AND f.outcome + 0 <> 1 AND (f.flags < 0 OR f.error LIKE 'the worker %was lost') AND f.flags & 4096 = 0
+               AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS cut_off
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place OFFSET 0) c
   LEFT JOIN LATERAL (SELECT i.lo, i.hi FROM batches i WHERE c.child IS NOT NULL AND i.workflow_id = r.id AND i.node = c.child AND i.outcome + 0 <> 1 LIMIT 1) b ON true;
@@ -282,7 +283,7 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
           FROM (SELECT c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
                        b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes,
-                       (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0 THEN f.flags < 0
+                       (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0 THEN f.flags < 0 OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
@@ -302,7 +303,7 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
 SELECT r.outcome, r.args, r.result, r.error, r.may_have_run
   FROM (SELECT s.*, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
           FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error,
-                       (CASE WHEN f.outcome = 1 THEN false WHEN coalesce(f.flags, 0) & 4096 = 0 THEN coalesce(f.flags, 0) < 0
+                       (CASE WHEN f.outcome = 1 THEN false WHEN coalesce(f.flags, 0) & 4096 = 0 THEN coalesce(f.flags, 0) < 0 OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.node = f.node AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run
                   FROM batches b
                   JOIN finished_jobs f ON f.workflow_id = @id AND f.node BETWEEN b.lo AND b.hi AND f.batch = b.node

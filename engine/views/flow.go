@@ -133,7 +133,7 @@ func (v *Views) flowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowSer
 		c := viewCall(stored, resp, bytes)
 		if c.Node = r.Child; c.Node != 0 && !stored.GetUnfilled() {
 			c.Result, c.ResultSize, c.Error = r.Result, r.Size, strings.ToValidUTF8(r.Error, "")
-			c.MayHaveRun = r.Flags&(tables.FlagCutOff|tables.FlagFlow) == tables.FlagCutOff
+			c.MayHaveRun = r.Flags&tables.FlagFlow == 0 && (r.Flags&tables.FlagCutOff != 0 || namesLostWorker(r.Error))
 			nodes, byNode[c.Node] = append(nodes, c.Node), c
 		}
 		resp.Calls, byPlace[c.Place] = append(resp.Calls, c), c
@@ -161,6 +161,12 @@ func (v *Views) flowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowSer
 		byNode[batches[i].Node].Members = viewBatch(&batches[i]).Members
 	}
 	return v.childTroubles(ctx, id.Workflow, byNode)
+}
+
+// namesLostWorker reports whether an error is the one with which the engine ends a lost attempt. Release 4255b40
+// has left no other sign of that.
+func namesLostWorker(text string) bool {
+	return strings.HasPrefix(text, "the worker ") && strings.HasSuffix(text, " was lost")
 }
 
 // childTroubles adds the marks of the children that are flows, and says which are stuck. It also leaves MayHaveRun
