@@ -1,0 +1,97 @@
+package docs
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
+)
+
+var recipeRuns = flag.Int("recipes.runs", 30, "how often TestRecipesSurviveCrashesAndARelease runs each recipe")
+
+func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
+
+// auditedLines are the lines of the recipes above which the second release adds a call.
+var auditedLines = []string{
+	"ship = Ship.Start(", "if _, err := Charge.Run(", "change, ok := Changed.ReceiveWithin(", "if _, err := Book.Run(",
+	"_, err := Index.Run(", "_, err := Upload.Run(", "return heddle.DoStep(", "results, err := Tool.Map(",
+}
+
+// The printed recipes run on an engine while their workers are killed, and replaced by those of a second release.
+// testdata/recipes_crash_test.go has the workers, the customers and the checks of the ledger.
+func TestRecipesSurviveCrashesAndARelease(t *testing.T) {
+	rounds.Long(t)
+	sources := slices.Concat(granted(t, "recipes.md"), blocks(t, "recipes.md"), []string{
+		"//line testdata/recipes_crash_test.go:1\n" + read(t, "testdata/recipes_crash_test.go"),
+	})
+	firstRelease := buildTests(t, sources)
+	for _, line := range auditedLines {
+		i := slices.IndexFunc(sources, func(source string) bool { return strings.Contains(source, line) })
+		if i < 0 {
+			t.Fatalf("no recipe has the line %q", line)
+		}
+		sources[i] = strings.Replace(sources[i], line, `if f.Since("audit") { audit(f) }; `+line, 1)
+	}
+	secondRelease := buildTests(t, sources)
+
+	customers := exec.CommandContext(t.Context(), firstRelease, "-test.v", "-engine", startEngine(t), "-second-release", secondRelease,
+		"-ledger", filepath.Join(t.TempDir(), "ledger"), "-runs", strconv.Itoa(*recipeRuns))
+	customers.Stdout, customers.Stderr = t.Output(), t.Output()
+	if err := customers.Run(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// buildTests builds the tests in the source files of one package, and returns the path of the program.
+func buildTests(t *testing.T, sources []string) string {
+	t.Helper()
+	dir := t.TempDir()
+	program := filepath.Join(dir, "recipes")
+	args := []string{"test", "-c", "-vet=off", "-ldflags=-s", "-o", program}
+	for i, source := range sources {
+		file := filepath.Join(dir, fmt.Sprintf("block%d_test.go", i))
+		if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		args = append(args, file)
+	}
+	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return program
+}
+
+// startEngine starts an engine that soon notices a dead worker, and returns its URL.
+func startEngine(t *testing.T) string {
+	t.Helper()
+	config := engine.DefaultConfig()
+	config.Postgres, config.Ephemeral, config.Listen = enginetest.Database(t), true, "127.0.0.1:0"
+	config.SessionTTL = 3 * time.Second
+	config.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
+	e, err := engine.New(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := e.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := e.Stop(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+	return "http://" + e.Addr()
+}
