@@ -33,11 +33,6 @@ var (
 	effectCount atomic.Int64
 )
 
-const (
-	killedWorkers = 10
-	oldWorkers    = 5 // so many workers are of the first release
-)
-
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if ledgerFile, err = os.OpenFile(*ledgerPath, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600); err != nil {
@@ -130,6 +125,8 @@ func work() error {
 
 // keepWorkers keeps two workers running until the test ends, and returns the count of those that it has started.
 func keepWorkers(t *testing.T) *atomic.Int64 {
+	killedWorkers := int64(min(max(*runs/7, 2), 10))
+	oldWorkers := killedWorkers / 2 // so many are of the first release
 	var started atomic.Int64
 	var keepers sync.WaitGroup
 	t.Cleanup(keepers.Wait)
@@ -137,7 +134,7 @@ func keepWorkers(t *testing.T) *atomic.Int64 {
 		keepers.Go(func() {
 			for t.Context().Err() == nil {
 				number := started.Add(1)
-				program, effects := os.Args[0], *runs
+				program, effects := os.Args[0], *runs*10/int(killedWorkers)
 				if number > oldWorkers {
 					program = *secondRelease
 				}
