@@ -70,8 +70,9 @@ type OutcomeError struct {
 	Outcome    Outcome
 	// Message is the last error of the handler, if there was one.
 	Message string
-	// MayHaveRun is true if the work may have been done all the same, because an attempt was lost or
-	// timed out. Of a Map or a Batch, it says that some of its jobs may have run. Only the calls of a flow set it.
+	// MayHaveRun is true if the work may have been done all the same, because an attempt was lost, has timed out, or
+	// was interrupted by a cancel or a worker's stop. Of a Map or a Batch, it says that some of its jobs may have run.
+	// Only the calls of a flow set it.
 	MayHaveRun bool
 }
 

@@ -71,6 +71,7 @@ func TestSaga(t *testing.T) {
 		{"withdrawn", works, waits, func(s stage) { sdktest.Post(s.run, Withdraw, none) }, heddle.Failed, heddle.MarkUndone, 1},
 		{"cancelled", works, waits, func(s stage) { s.run.Cancel() }, heddle.Cancelled, heddle.MarkUndone, 1},
 		{"the parcel leaves during the cancel", works, cancelsAnd(nil), nil, heddle.Cancelled, heddle.MarkUndone, 0},
+		{"the cancel interrupts the shipping", works, cancelsAnd(context.Canceled), nil, heddle.Cancelled, heddle.MarkUndoFailed, 0},
 		{"the worker dies in the payment", cancelsAnd(sdktest.ErrWorkerLost), works, nil, heddle.Cancelled, heddle.MarkUnsure, 1},
 		{"the worker dies while shipping", works, cancelsAnd(sdktest.ErrWorkerLost), nil, heddle.Cancelled, heddle.MarkUndoFailed, 0},
 	} {

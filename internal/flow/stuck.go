@@ -37,7 +37,7 @@ func (s *Stuck) wrongUndos() bool {
 
 // waivable reports whether a waiver lets the flow go on. If its code fails above an Undo, that is so only after a cancel.
 func (s *Stuck) waivable() bool {
-	return s.wrongUndos() && (s.Stopping || s.Undoing || strings.Contains(s.Error, WaiveText))
+	return strings.Contains(s.Error, WaiveText) || s.wrongUndos() && (s.Stopping || s.Undoing)
 }
 
 // CheckWaiver returns nil if a waiver lets the flow go on. Its error says what would help instead.

@@ -3,6 +3,7 @@ package sdktest
 import (
 	"context"
 	"flag"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -15,13 +16,11 @@ import (
 	"github.com/heddle-io/heddle/internal/test/drawn"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
-	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
 var (
 	drawnCases = flag.Uint64("drawn.cases", 0, "how many cases TestDrawnFlowsKeepTheirWord plays; 0: as the round says")
 	drawnSeed  = flag.Uint64("drawn.seed", 1, "the seed of the first of them")
-	drawnRule  = flag.Int("drawn.rule", 1, "the first rule that TestDrawnFlowsNeedEveryRule switches off")
 )
 
 // Drawn programs keep the five properties of package drawn through drawn releases, cancels and crashes.
@@ -42,17 +41,19 @@ func TestDrawnFlowsKeepTheirWord(t *testing.T) {
 // The test above would notice the loss of any rule. No other test may run beside this one.
 func TestDrawnFlowsNeedEveryRule(t *testing.T) {
 	rounds.Long(t)
+	const most = 10_000
 	defer func() { flow.SwitchedOff = 0 }()
-	for rule := flow.Rule(*drawnRule); rule < flow.Rules; rule++ {
+	for rule := flow.Rule(1); rule < flow.Rules; rule++ {
 		flow.SwitchedOff = rule
 		seed := uint64(1)
-		for playDrawn(t, seed) == nil {
-			if seed++; seed > 20_000 {
-				t.Errorf("20,000 cases pass without rule %d", rule)
-				break
-			}
+		for seed <= most && playDrawn(t, seed) == nil {
+			seed++
 		}
-		t.Logf("without rule %d, case %d fails", rule, seed)
+		if seed > most {
+			t.Errorf("%d cases pass without rule %d", most, rule)
+		} else {
+			t.Logf("without rule %d, case %d fails", rule, seed)
+		}
 	}
 }
 
@@ -91,6 +92,7 @@ func (s *drawnStage) Start(handlers map[string]heddle.HandlerFunc, run heddle.Jo
 
 func (s *drawnStage) Sequential() bool            { return true }
 func (s *drawnStage) SleepTime() time.Duration    { return time.Hour }
+func (s *drawnStage) Deadline() time.Duration     { return 90 * time.Minute }
 func (s *drawnStage) PassTime()                   { s.e.Advance(time.Hour) }
 func (s *drawnStage) Crash(context.Context) error { return ErrWorkerLost }
 
@@ -166,21 +168,12 @@ func (s *drawnStage) Flows() map[string]drawn.Flow {
 	return flows
 }
 
-type handlerMap map[string]heddle.HandlerFunc
-
-func (m handlerMap) Register(kind string, h heddle.HandlerFunc) { m[kind] = h }
-
-func (s *drawnStage) Preview(register func(heddle.Registry)) map[string]bool {
-	handlers, warned := handlerMap{}, map[string]bool{}
-	register(handlers)
+// Preview registers the functions for a moment. Settle registers the usual ones again.
+func (s *drawnStage) Preview(register func(heddle.Registry)) map[string][]heddle.Finding {
+	register(s.e)
+	report, findings := s.e.Preview(), map[string][]heddle.Finding{}
 	for path, id := range s.flowNodes() {
-		if s.run.sim.Node(id).State == dag.Ended {
-			continue
-		}
-		state, _ := backend{s.run, id}.ReadCalls(context.Background())
-		lease := s.run.lease(id)
-		findings := round.Preview(context.Background(), handlers[lease.GetKind()], lease, state, &path)
-		warned[path] = slices.ContainsFunc(findings, func(f round.Finding) bool { return f.Kind <= round.LateCall || f.Kind == round.NotPlayed })
+		findings[path] = report.Of(fmt.Sprintf("%s/%d", s.run.ID(), id))
 	}
-	return warned
+	return findings
 }

@@ -12,7 +12,7 @@ import (
 // unfinished decides what becomes of a job whose attempt has not succeeded.
 func (r *Run) unfinished(id dag.ID, end attempt.End) {
 	j, e := r.jobs[id], r.e
-	j.err = end.Error
+	j.err, j.interrupted = end.Error, r.sim.Node(id).Cancelled
 	if r.sim.Node(id).Cancelled || end.Ending == heddlev1.Ending_ENDING_CANCELLED {
 		r.end(id, dag.Cancelled)
 		return

@@ -156,5 +156,6 @@ func (r *Run) mayHaveRun(id dag.ID) bool {
 	if f := r.jobs[id].flow; f != nil {
 		return f.mark.Mark > heddlev1.Mark_MARK_UNDONE
 	}
-	return !r.sim.Node(id).IsBatch && r.hasJobCutOff(id)
+	n := r.sim.Node(id)
+	return !n.IsBatch && n.Outcome != dag.Succeeded && (r.jobs[id].cutOff || r.jobs[id].interrupted)
 }

@@ -53,37 +53,38 @@ type state struct {
 
 // job is what the engine knows of a node beyond the rules.
 type job struct {
-	name     string
-	priority int32              // own one; 0: inherits
-	spec     *heddlev1.JobSpec  // nil: it waits
-	wait     *heddlev1.WaitSpec // nil: it runs
-	flow     *flowState         // nil: it is not a flow
-	sent     *sent              // before it began to wait
-	turn     int                // outcomes written and lives begun
-	attempt  int                // counted, over all lives
-	tries    int                // counted, in this life
-	deadline time.Time
-	expires  time.Time // when it fails unless it has started: the deadline, or the end of its WaitTimeout
-	due      time.Time // when it runs next
-	again    bool      // because an attempt failed
-	endedAt  time.Time
-	result   []byte
-	err      string
-	steps    map[string][]byte // results of its handler's steps
-	failures []string          // of those, the failed ones that no later step rests on
-	addedBy  dag.ID            // the job that has added it; 0: none
-	outdated bool              // that job has got other inputs since
-	stamp    []byte            // for its idempotency key; nil: it was submitted
-	earlier  int32             // graphs that it has returned, or has added and a retry has replaced
-	toldIn   int               // attempt
-	told     heddle.JobProgress
-	lines    []heddle.LogLine
-	done     []byte   // result with which its handler finishes it itself
-	running  *running // nil: no handler is
-	full     string   // why it has no room
-	refused  int      // times that it was throttled since its last attempt that counted
-	since    time.Time
-	cutOff   bool // an attempt was lost or has timed out; a flow forgets that when it gets further
+	name        string
+	priority    int32              // own one; 0: inherits
+	spec        *heddlev1.JobSpec  // nil: it waits
+	wait        *heddlev1.WaitSpec // nil: it runs
+	flow        *flowState         // nil: it is not a flow
+	sent        *sent              // before it began to wait
+	turn        int                // outcomes written and lives begun
+	attempt     int                // counted, over all lives
+	tries       int                // counted, in this life
+	deadline    time.Time
+	expires     time.Time // when it fails unless it has started: the deadline, or the end of its WaitTimeout
+	due         time.Time // when it runs next
+	again       bool      // because an attempt failed
+	endedAt     time.Time
+	result      []byte
+	err         string
+	steps       map[string][]byte // results of its handler's steps
+	failures    []string          // of those, the failed ones that no later step rests on
+	addedBy     dag.ID            // the job that has added it; 0: none
+	outdated    bool              // that job has got other inputs since
+	stamp       []byte            // for its idempotency key; nil: it was submitted
+	earlier     int32             // graphs that it has returned, or has added and a retry has replaced
+	toldIn      int               // attempt
+	told        heddle.JobProgress
+	lines       []heddle.LogLine
+	done        []byte   // result with which its handler finishes it itself
+	running     *running // nil: no handler is
+	full        string   // why it has no room
+	refused     int      // times that it was throttled since its last attempt that counted
+	since       time.Time
+	cutOff      bool // an attempt was lost or has timed out; a flow forgets that when it gets further
+	interrupted bool // a cancel has come during its last attempt
 }
 
 // begin reads a submission.

@@ -584,7 +584,8 @@ const mapMembers = `-- name: MapMembers :many
 SELECT r.outcome, r.args, r.result, r.error, r.may_have_run
   FROM (SELECT s.node, s.outcome, s.args, s.result, s.error, s.may_have_run, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
           FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error,
-                       (CASE WHEN f.outcome = 1 THEN false WHEN coalesce(f.flags, 0) & 4096 = 0 THEN coalesce(f.flags, 0) < 0 OR coalesce(f.error LIKE 'the worker %was lost', false)
+                       (CASE WHEN f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
+                             THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND x.node = f.node AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run
                   FROM batches b
                   JOIN finished_jobs f ON f.workflow_id = $1 AND f.node BETWEEN b.lo AND b.hi AND f.batch = b.node
@@ -844,13 +845,14 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
           FROM (SELECT c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
                        b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes,
-                       (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0 THEN f.flags < 0 OR coalesce(f.error LIKE 'the worker %was lost', false)
+                       (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
+                             THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
                   FROM calls c
                   LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) j ON true
-                  LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error FROM finished_jobs i
+                  LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.worker FROM finished_jobs i
                                       WHERE c.child IS NOT NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) f ON true
                   LEFT JOIN LATERAL (SELECT i.workflow_id, i.started_at, i.finished_at, i.node, i.parent, i.lo, i.hi, i.need, i.slack, i.join_k, i.released_by, i.flags, i.total, i.succeeded, i.failed, i.cancelled, i.skipped, i.tolerance_count, i.tolerance_percent, i.life, i.state, i.outcome, i.priority, i.name FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) b ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i
@@ -887,6 +889,7 @@ type ReadCallsRow struct {
 }
 
 // Calls from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
+// A job may have run if an attempt was cut off, or if a cancel has interrupted its handler.
 func (q *Queries) ReadCalls(ctx context.Context, arg ReadCallsParams) ([]ReadCallsRow, error) {
 	rows, err := q.db.Query(ctx, readCalls,
 		arg.ID,

@@ -17,9 +17,11 @@ import (
 type Stage interface {
 	// Start registers the handlers, and submits the run.
 	Start(handlers map[string]heddle.HandlerFunc, run heddle.Job)
-	// Sequential reports whether nothing runs while the case does something. SleepTime is how long flows sleep.
+	// Sequential reports whether nothing runs while the case does something.
 	Sequential() bool
+	// SleepTime is how long flows sleep, and Deadline is that of the runs which have one.
 	SleepTime() time.Duration
+	Deadline() time.Duration
 	// Settle returns when every flow has ended, is waiting, or is stuck with today's code.
 	Settle()
 	// PassTime lets a sleep end.
@@ -32,13 +34,13 @@ type Stage interface {
 	// Post sends a message to the flow at a path. Told returns the reply to it: "accepted", "rejected" or "".
 	Post(path, signal string, number int, value any)
 	Told(number int) string
-	// Command carries out a Command, and reports whether it was accepted. call is a call of the run, for RetryFrom.
+	// Command carries out a Command, and reports whether it is certain to have reached the run. call is a call of the run, for RetryFrom.
 	Command(c Command, call string) bool
 
 	// Flows returns the flows of the last run by their paths.
 	Flows() map[string]Flow
-	// Preview reports, by path, whether the preview with these functions warns of a flow.
-	Preview(register func(heddle.Registry)) map[string]bool
+	// Preview returns the findings of the preview with these functions, by path.
+	Preview(register func(heddle.Registry)) map[string][]heddle.Finding
 }
 
 // Command is something that an operator does.
@@ -154,7 +156,7 @@ func (c *Case) job() heddle.Kind[task, heddle.None] {
 func (c *Case) submission() heddle.Job {
 	var options heddle.JobOptions
 	if c.author.oneIn(8) {
-		options.Deadline = c.stage.SleepTime() * 3 / 2
+		options.Deadline = c.stage.Deadline()
 		c.tell("with a deadline")
 	}
 	return flowKind[map[string]any](c, "run").Job(c.sent(0, 500, false), options)
@@ -266,7 +268,7 @@ func (c *Case) deploy() {
 	if c.current > 0 && c.author.oneIn(3) {
 		c.rolledBack = c.previous < c.current && !c.inTurns && !c.stored[c.releases[c.current]] && len(c.releases) == 2
 		c.current, c.previous, c.inTurns = c.current-1, c.current, false
-		c.edits[remove] = true // what the release has added
+		c.takenBack = true
 		c.tell("roll back")
 		return
 	}
@@ -278,6 +280,7 @@ func (c *Case) deploy() {
 	}
 	c.releases = append(c.releases, next)
 	c.previous, c.current, c.inTurns = c.current, len(c.releases)-1, c.author.oneIn(5)
+	c.takenBack = c.takenBack || c.inTurns
 	c.tell("release, in turns %v: %v", c.inTurns, next)
 }
 
@@ -296,7 +299,7 @@ func (c *Case) command(command Command, call string) {
 
 // moveAtRest lets something happen to a run that is at rest. It reports false if the case is over.
 func (c *Case) moveAtRest(flows map[string]Flow) bool {
-	run, isStuck := flows[""], slices.ContainsFunc(slices.Collect(maps.Values(flows)), func(f Flow) bool { return f.Stuck != "" })
+	run, isStuck := flows[""], anyStuck(flows)
 	switch {
 	case run.Outcome != 0 && c.eventComes(2):
 		c.retry(run)
@@ -310,6 +313,10 @@ func (c *Case) moveAtRest(flows map[string]Flow) bool {
 		c.stage.PassTime()
 	}
 	return true
+}
+
+func anyStuck(flows map[string]Flow) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(flows)), func(f Flow) bool { return f.Stuck != "" })
 }
 
 func (c *Case) retry(run Flow) {
@@ -328,19 +335,19 @@ func (c *Case) retry(run Flow) {
 	}
 }
 
-// eventAtRest is event. After a release, it asks the preview, which no round can have overtaken.
+// eventAtRest is event. After a release, it asks the preview, unless the rounds of a stuck flow may overtake that.
 func (c *Case) eventAtRest(flows map[string]Flow) {
 	c.mu.Lock()
 	before := c.current
 	c.mu.Unlock()
 	c.event()
 	c.mu.Lock()
-	next, previews := c.releases[c.current], c.current != before && !c.inTurns && c.stage.Sequential()
+	next, previews := c.releases[c.current], c.current != before && !c.inTurns && (c.stage.Sequential() || !anyStuck(flows))
 	c.mu.Unlock()
 	if previews {
-		warned := c.stage.Preview((&round{c: c, code: next, dry: true}).register)
+		findings := c.stage.Preview((&round{c: c, code: next, dry: true}).register)
 		defer c.lock()()
-		c.previewed = &previewed{warned: warned, before: flows, lap: c.lap}
+		c.previewed = &previewed{findings: findings, before: flows, lap: c.lap}
 	}
 }
 

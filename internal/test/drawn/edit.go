@@ -10,6 +10,7 @@ type edit int
 
 const (
 	addWork edit = iota
+	addUndo      // for work that is there
 	addWait
 	addCheck
 	addPanic
@@ -86,11 +87,13 @@ func (a *author) change(b *block, i int, e edit) bool {
 	case e == move:
 		*b = slices.Delete(*b, i, i+1)
 		*b = slices.Insert(*b, a.IntN(len(*b)+1), s)
+	case e == addUndo && (s.op == opStep || s.op == opChild):
+		*b = slices.Insert(*b, i+1, a.undoOf(s))
 	case e == rename && slices.Contains([]op{opStep, opChild, opMap, opSleep}, s.op):
 		s.name += "b"
 	case e == changeLimit && s.op == opReceive:
 		s.n = otherLimit(s.n)
-	case e == limitSince && s.op == opReceive && s.body == nil:
+	case e == limitSince && s.op == opReceive && len(s.body) == 0:
 		since := a.statement(opSince)
 		since.n = otherLimit(s.n)
 		s.body = block{since}

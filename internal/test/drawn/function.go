@@ -146,8 +146,10 @@ func (r *round) runStatement(s *statement, turn string) (err error) {
 	work := task{Effect: r.effectOf(s.id, turn), Fails: s.fails}
 	switch s.op {
 	case opStep:
+		r.promiseUndo(s, turn)
 		return r.step(s.name, work)
 	case opChild:
+		r.promiseUndo(s, turn)
 		_, err = r.c.job().Run(r.f, work, heddle.JobOptions{Name: s.name + turn})
 	case opMap:
 		second := task{Effect: work.Effect + " again"}
@@ -159,7 +161,7 @@ func (r *round) runStatement(s *statement, turn string) (err error) {
 	case opRace:
 		child := r.c.job().Start(r.f, work, heddle.JobOptions{Name: s.name + turn})
 		if r.f.First(s.name+"?", child, heddle.For(time.Duration(s.id%2)*r.c.stage.SleepTime())) != child {
-			r.c.mayHaveStored(r)
+			r.c.mayStore(r)
 			child.Cancel()
 		}
 		_, _ = child.Get() // the function goes on either way
@@ -196,6 +198,13 @@ func (r *round) runStatement(s *statement, turn string) (err error) {
 	return err
 }
 
+// promiseUndo tells the ledger if the work has its undo function on the next line.
+func (r *round) promiseUndo(work *statement, turn string) {
+	if undo := r.code.undoAfter(work.id); undo != 0 && !r.dry {
+		r.c.undoPromised(promise{instance: r.instance, work: work.id, undoID: undo, of: r.effectOf(work.id, turn), undo: "undo " + r.effectOf(undo, turn)})
+	}
+}
+
 func (r *round) stepIf(needed bool, name string, work task) error {
 	if !needed {
 		return nil
@@ -212,7 +221,7 @@ func (r *round) step(name string, work task) error {
 
 func stepWith[V value](r *round, name string, work task) error {
 	v, err := heddle.RunStep(r.f, name, func(ctx context.Context) (V, error) {
-		r.c.mayHaveStored(r)
+		r.c.storesNow(r)
 		return valueOf[V](0, 500), r.c.perform(ctx, work, r)
 	})
 	if err == nil && v.read().Cents == 0 && !r.dry {
@@ -225,6 +234,9 @@ func stepWith[V value](r *round, name string, work task) error {
 func (r *round) undo(s *statement, reg registration) {
 	work := task{Effect: reg.undo, Fails: s.fails, Undoes: true}
 	r.f.Undo(func() error {
+		if r.c.author.slowUndo {
+			r.f.Sleep("before the undo", r.c.stage.SleepTime())
+		}
 		if !s.asChild {
 			return r.step(s.name, work)
 		}

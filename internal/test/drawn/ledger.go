@@ -20,11 +20,18 @@ type registration struct {
 	code  *code
 }
 
+// promise is work whose undo function is on the next line. No round may have got there yet.
+type promise struct {
+	instance     string
+	work, undoID int
+	of, undo     string
+}
+
 // previewed is what the preview has said about the release that is deployed.
 type previewed struct {
-	warned map[string]bool
-	before map[string]Flow
-	lap    string
+	findings map[string][]heddle.Finding
+	before   map[string]Flow
+	lap      string
 }
 
 // ledger is what the world has seen of a case. A provider does the work of one key once.
@@ -32,7 +39,8 @@ type ledger struct {
 	effectOfKey  map[string]string
 	keysOfEffect map[string][]string
 	// owed has the registrations of undo functions by their effects, one for each release.
-	owed map[string][]registration
+	owed     map[string][]registration
+	promised map[string]promise
 	// madeBy has the release that has first got past each call.
 	madeBy map[string]*code
 	// lostSteps has the effects of steps whose workers died.
@@ -51,6 +59,8 @@ type ledger struct {
 	// undoHasFailed is true if an undo function has returned an error, which keeps the others from running.
 	undoHasFailed bool
 
+	// takenBack is true if older code has followed newer, which removes what that has added.
+	takenBack bool
 	// stored has the releases that may have stored something.
 	stored map[*code]bool
 	// rolledBack is true if the code is the first again, and the one in between has stored nothing.
@@ -60,7 +70,7 @@ type ledger struct {
 
 func newLedger() ledger {
 	return ledger{
-		effectOfKey: map[string]string{}, keysOfEffect: map[string][]string{}, owed: map[string][]registration{}, madeBy: map[string]*code{},
+		effectOfKey: map[string]string{}, keysOfEffect: map[string][]string{}, owed: map[string][]registration{}, promised: map[string]promise{}, madeBy: map[string]*code{},
 		lostSteps: map[string]bool{}, beganAsZero: map[string]bool{}, settled: map[string]bool{}, stored: map[*code]bool{}, lap: "lap0",
 	}
 }
@@ -123,11 +133,19 @@ func isStuck(err error) bool {
 		!strings.Contains(err.Error(), "has undone its work") || strings.HasPrefix(err.Error(), "panic")
 }
 
-func (c *Case) mayHaveStored(r *round) {
+// storesNow notes that a round stores what it has gathered, as it does before a step.
+func (c *Case) storesNow(r *round) {
 	defer c.lock()()
-	if !r.dry {
-		c.stored[r.code] = true
+	c.stored[r.code] = true
+	for _, undo := range r.undos {
+		c.settled[undo] = true
 	}
+}
+
+// mayStore notes that a round may store something, as it does if it cancels a child that is open.
+func (c *Case) mayStore(r *round) {
+	defer c.lock()()
+	c.stored[r.code] = c.stored[r.code] || !r.dry
 }
 
 func (c *Case) cancelStored() {
@@ -144,6 +162,7 @@ func (c *Case) retried(command Command) {
 		c.rewound = true
 		clear(c.keysOfEffect)
 		clear(c.owed)
+		clear(c.promised)
 		clear(c.beganAsZero)
 		clear(c.settled)
 	}
@@ -157,6 +176,11 @@ func (c *Case) undoRegistered(r registration) {
 	for _, call := range r.after {
 		c.madeBy[call] = cmp.Or(c.madeBy[call], r.code)
 	}
+}
+
+func (c *Case) undoPromised(p promise) {
+	defer c.lock()()
+	c.promised[p.undo] = p
 }
 
 func (c *Case) valueRead(what string, cents int) {
@@ -193,7 +217,7 @@ func (c *Case) record(work task, key string, r *round) error {
 		c.tell("effect %q", work.Effect)
 		c.effectOfKey[key] = work.Effect
 		c.keysOfEffect[work.Effect] = append(c.keysOfEffect[work.Effect], key)
-	case other != work.Effect && !c.rewound:
+	case other != work.Effect && !c.rewound && !(work.Undoes && c.mayHaveSwappedRefunds()):
 		c.fault("one key stands for %q and for %q", other, work.Effect)
 	}
 	return nil
@@ -207,6 +231,7 @@ func (c *Case) checkAtRest(flows map[string]Flow) {
 	}
 	defer c.lock()()
 	c.checkUndos(flows)
+	c.checkPromises(flows)
 	c.checkKeys()
 	c.checkMessages(told, flows[""])
 	c.checkStuck(flows)
@@ -217,10 +242,8 @@ func (c *Case) checkAtRest(flows map[string]Flow) {
 func (c *Case) checkUndos(flows map[string]Flow) {
 	for _, undo := range slices.Sorted(maps.Keys(c.owed)) {
 		r := c.owed[undo][0]
-		lap, _, _ := strings.Cut(r.instance, "/")
 		flow, exists := flows[pathOf(r.instance)]
-		// After Again, the flow owes only what the next lap registers. A lap that has not run yet has no calls.
-		isOver := lap != c.lap || len(flows[""].Calls) == 0 && len(c.keysOfEffect) > 0 && c.releases[c.current].laps > 0
+		isOver := c.isOver(r.instance, flows)
 		if isOver && r.of != "open the account" || !exists || flow.Outcome == 0 || flow.Outcome == heddle.Succeeded {
 			continue
 		}
@@ -234,16 +257,39 @@ func (c *Case) checkUndos(flows map[string]Flow) {
 	}
 }
 
+// checkPromises is checkUndos for work that has had its undo function on the next line in every release. Only force may come between them.
+func (c *Case) checkPromises(flows map[string]Flow) {
+	for _, undo := range slices.Sorted(maps.Keys(c.promised)) {
+		p := c.promised[undo]
+		flow := flows[pathOf(p.instance)]
+		parted := slices.ContainsFunc(c.releases, func(code *code) bool { return code.undoAfter(p.work) != p.undoID })
+		// Only a strict flow stores a step before it begins. Other code may never come back to one that was lost.
+		parted = parted || c.lostSteps[p.of] && !c.strict && len(c.releases) > 1
+		if c.forced || parted || c.isOver(p.instance, flows) || flow.Outcome == 0 || flow.Outcome == heddle.Succeeded || flow.Problem {
+			continue
+		}
+		if len(c.keysOfEffect[p.of]) > 0 && len(c.keysOfEffect[undo]) == 0 && len(c.owed[undo]) == 0 {
+			c.fault("%q is not undone, since no round has got to its undo function, and the flow has ended without a problem", p.of)
+		}
+	}
+}
+
+// isOver reports whether Again has ended the lap of a flow, which then owes nothing. A lap that has not run yet has no calls.
+func (c *Case) isOver(instance string, flows map[string]Flow) bool {
+	lap, _, _ := strings.Cut(instance, "/")
+	return lap != c.lap || len(flows[""].Calls) == 0 && c.releases[0].laps > 0
+}
+
 // mayGiveUpUndos reports whether a mark may stand for an undo function. Otherwise the flow has to run it, or be stuck.
 func (c *Case) mayGiveUpUndos() bool {
-	addsUndos := c.edits[addWork] || c.edits[addSince] || c.edits[move] || c.edits[changeTurns]
-	return c.forced || c.undoHasFailed || addsUndos || c.edits[remove]
+	addsUndos := c.edits[addWork] || c.edits[addUndo] || c.edits[addSince] || c.edits[move] || c.edits[changeTurns]
+	return c.forced || c.undoHasFailed || addsUndos || c.removes()
 }
 
 // isReplaced reports whether a release has taken an undo function away and put another one in its place, which
 // has run. That is the same as an edit of its body.
 func (c *Case) isReplaced(undo string) bool {
-	if !c.edits[remove] && !c.edits[move] && !c.edits[changeTurns] {
+	if !c.removes() && !c.edits[move] && !c.edits[changeTurns] {
 		return false
 	}
 	for other, registrations := range c.owed {
@@ -269,14 +315,25 @@ func (c *Case) inPlaceOf(r, replacement registration) bool {
 	return r.instance == replacement.instance && r.code != replacement.code && lastShared(r, replacement) == lastShared(replacement, r)
 }
 
+// mayHaveSwappedRefunds reports whether undo functions that call one step may have taken each other's places.
+// Calls of the same name have to keep their order.
+func (c *Case) mayHaveSwappedRefunds() bool {
+	adds := c.edits[addUndo] || c.edits[addWork] || c.edits[addSince] || c.edits[changeTurns]
+	return c.author.oneRefund && (c.edits[move] || c.edits[remove] && adds)
+}
+
+func (c *Case) removes() bool { return c.edits[remove] || c.takenBack }
+
 // checkKeys: nothing is undone twice. No effect has two keys in a strict flow, nor in another one whose edits are safe.
 func (c *Case) checkKeys() {
-	// The manual says of these that they change the name of a call or f.Now.
-	risky := c.edits[rename] || c.edits[remove] || c.edits[move] || c.edits[addWait] || c.edits[changeTurns]
+	// The manual says that these change f.Now.
+	movesClock := c.removes() || c.edits[addWait] || c.edits[changeTurns]
 	for _, effect := range slices.Sorted(maps.Keys(c.keysOfEffect)) {
 		isUndo := strings.HasPrefix(effect, "undo") || effect == "close the account"
-		movedAndRenamed := c.edits[move] && strings.HasSuffix(effect, byClock)
-		if len(c.keysOfEffect[effect]) > 1 && !movedAndRenamed && (isUndo || c.strict || !risky && !c.lostSteps[effect]) {
+		clocked := strings.HasSuffix(effect, byClock)
+		movedAndRenamed := clocked && c.edits[move]
+		risky := c.edits[rename] || clocked && movesClock || c.lostSteps[effect]
+		if len(c.keysOfEffect[effect]) > 1 && !movedAndRenamed && !(isUndo && c.mayHaveSwappedRefunds()) && (isUndo || c.strict || !risky) {
 			c.fault("%q has happened under %d keys", effect, len(c.keysOfEffect[effect]))
 		}
 	}
@@ -284,7 +341,7 @@ func (c *Case) checkKeys() {
 
 // checkMessages: no rejected message has an effect, and each accepted one has its own.
 func (c *Case) checkMessages(told []string, run Flow) {
-	dropsPayments := c.edits[remove] || c.edits[changeTurns] || c.edits[move]
+	dropsPayments := c.removes() || c.edits[changeTurns] || c.edits[move]
 	for number, reply := range told {
 		paid := len(c.keysOfEffect[paymentOf(number)]) > 0
 		switch {
@@ -303,12 +360,13 @@ func (c *Case) checkStuck(flows map[string]Flow) {
 	for _, path := range slices.Sorted(maps.Keys(flows)) {
 		switch why, _, _ := strings.Cut(flows[path].Stuck, "\n"); {
 		case why == "":
+		case c.cancelled && !strings.Contains(why, "undo") && !slices.Contains(flows[path].Calls, "undo"):
+			c.fault("the cancel has not ended the flow %q: %s", path, why)
+		case strings.Contains(why, "the release is broken") && !strings.Contains(why, "undo"):
 		case len(c.releases) == 1:
 			c.fault("the flow %q is stuck, although its code has never changed: %s", path, why)
 		case c.rolledBack:
 			c.fault("the flow %q is stuck after the rollback: %s", path, why)
-		case c.cancelled && !strings.Contains(why, "undo") && !slices.Contains(flows[path].Calls, "undo"):
-			c.fault("the cancel has not ended the flow %q: %s", path, why)
 		}
 	}
 }
@@ -320,10 +378,13 @@ func (c *Case) checkPreview(flows map[string]Flow) {
 	if p == nil || p.lap != c.lap {
 		return
 	}
+	warns := func(f heddle.Finding) bool {
+		return f.Type != heddle.FindingUnreached && f.Type != heddle.FindingUnsureIfCancelled
+	}
 	for _, path := range slices.Sorted(maps.Keys(p.before)) {
 		before, now := p.before[path], flows[path]
 		switch {
-		case before.Outcome != 0 || p.warned[path]:
+		case before.Outcome != 0 || slices.ContainsFunc(p.findings[path], warns):
 		case now.Stuck != "" && !strings.Contains(now.Stuck, "the release is broken"):
 			c.fault("the preview has not warned that the flow %q gets stuck: %s", path, now.Stuck)
 		case now.Late > before.Late:

@@ -6,6 +6,7 @@ package drawn
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 )
 
@@ -72,11 +73,13 @@ type author struct {
 	favourite int
 	sorts     []edit
 	oneRefund bool
+	// With slowUndo, undo functions sleep, so that releases meet them.
+	slowUndo bool
 }
 
 func newAuthor(seed uint64) *author {
 	a := &author{Rand: rand.New(rand.NewPCG(seed, 0))}
-	a.favourite, a.oneRefund = a.IntN(20), a.oneIn(4)
+	a.favourite, a.oneRefund, a.slowUndo = a.IntN(20), a.oneIn(3), a.oneIn(3)
 	for range 1 + a.IntN(3) {
 		a.sorts = append(a.sorts, edit(a.IntN(int(edits))))
 	}
@@ -98,6 +101,9 @@ func (a *author) program() *code {
 	top := a.block(c, 1+a.IntN(4), 0)
 	if !a.oneIn(5) {
 		top = append(top, a.wait())
+	}
+	if a.oneIn(8) {
+		top = slices.Insert(top, a.IntN(len(top)+1), a.statement(opPanic))
 	}
 	c.flows[0] = &top
 	return c
@@ -146,7 +152,7 @@ func (a *author) wait() *statement {
 		return a.statement(opSleep)
 	}
 	s := a.statement(opReceive)
-	s.n, s.repliesLast = 100, a.oneIn(4)
+	s.n, s.repliesLast = []int{100, 500}[a.IntN(2)], a.oneIn(4)
 	s.fails = s.repliesLast && a.oneIn(2)
 	return s
 }
@@ -172,6 +178,18 @@ func (a *author) undoOf(work *statement) *statement {
 		s.name, s.asChild = "refund", false
 	}
 	return s
+}
+
+// undoAfter returns the id of the undo function that directly follows the work with an id, or 0.
+func (c *code) undoAfter(work int) int {
+	for _, b := range c.blocks() {
+		for i, s := range *b {
+			if i > 0 && s.op == opUndo && s.of == work && (*b)[i-1].id == work {
+				return s.id
+			}
+		}
+	}
+	return 0
 }
 
 func (b block) clone() block {

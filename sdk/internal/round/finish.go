@@ -78,7 +78,9 @@ func (r *Round) succeed(result []byte, again *Again) *exit {
 	if len(result) > r.MaxBody() {
 		result = attempt.LostResult(fmt.Sprintf("the result has %d bytes, but at most %d are allowed", len(result), r.MaxBody()))
 	}
-	r.out.undosWritten = len(r.undos) // a flow that has succeeded owes nothing
+	if again == nil {
+		r.out.undosWritten = len(r.undos) // a flow that has succeeded owes nothing
+	}
 	x := r.report(&exit{result: result})
 	if again != nil && x.how == returned {
 		x.round.Again = append([]byte{}, again.Args...)

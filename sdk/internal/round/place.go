@@ -2,6 +2,7 @@ package round
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -134,6 +135,7 @@ func (r *Round) Since(name string) bool {
 	name, marker := r.find(n)
 	switch {
 	case marker != nil:
+		r.read = append(r.read, marker.GetPlace())
 		return true
 	case r.isPastThisLine():
 		return false
@@ -145,6 +147,7 @@ func (r *Round) Since(name string) bool {
 	marker = r.add(name, n.Type)
 	marker.Outcome, marker.EndedUs = heddlev1.Outcome_OUTCOME_SUCCEEDED, r.clock
 	r.hasSince = true
+	r.read = append(r.read, marker.GetPlace())
 	return true
 }
 
@@ -154,5 +157,11 @@ func (r *Round) isPastThisLine() bool {
 	if r.undoing {
 		return r.unreachedUndoCalls > 0
 	}
-	return r.undone || r.at.isBehind() || r.awaitsStoredReply() || r.owesUndoHere() && flow.SinceSeesOwedUndos.Applies()
+	return r.undone || r.at.isBehind() || r.hasLateWorkToCome() || r.awaitsStoredReply() || r.owesUndoHere() && flow.SinceSeesOwedUndos.Applies()
+}
+
+// hasLateWorkToCome reports whether the function has yet to reach a late step or child that was made after its
+// frontier. All calls are late that follow a rollback, and they may be the old branch.
+func (r *Round) hasLateWorkToCome() bool {
+	return slices.ContainsFunc(r.calls[r.at.frontier+1:], func(c *Call) bool { return c.isLate() && !c.reached && flow.IsWork(c.GetType()) })
 }

@@ -53,6 +53,9 @@ const maxGuesses = 100
 // It does not change state.
 func Preview(ctx context.Context, handler func(context.Context, []byte) ([]byte, error), lease *heddlev1.Lease, state *heddlev1.FlowState, path *string) []Finding {
 	next := &preview{state: proto.CloneOf(state), path: path}
+	if state.GetStopping() {
+		next.state = cancelled(state)
+	}
 	next.play(ctx, handler, lease)
 	hopeless := func(f Finding) bool { return !f.Guess && (f.Kind == Stuck || f.Kind == NotPlayed) }
 	if state.GetStopping() || slices.ContainsFunc(next.findings, hopeless) {
@@ -161,7 +164,7 @@ func (r *Round) guess(c *Call) {
 	}
 	p.guesses++
 	m := c.edit()
-	m.Outcome, m.EndedUs, m.Result, m.Error, m.Filling = heddlev1.Outcome_OUTCOME_SUCCEEDED, r.clock, nil, "", false
+	m.Outcome, m.EndedUs, m.Result, m.Error, m.Filling = heddlev1.Outcome_OUTCOME_SUCCEEDED, max(r.clock, c.GetDueUs()), nil, "", false
 	c.guessed = true
 }
 

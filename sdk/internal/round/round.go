@@ -72,7 +72,7 @@ type Round struct {
 	unreachedUndoCalls int
 	undoCounts         map[string]int32 // how often undo functions have used each name
 
-	// stepNotStored is true while a step has had its effect, or has panicked, and its call does not say so.
+	// stepNotStored is true while a step may have had its effect, and its call does not say so.
 	stepNotStored bool
 	hasRunStep    bool
 	// abandoned is true if the round has ended without waiting for its function.

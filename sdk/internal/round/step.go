@@ -121,13 +121,10 @@ func (r *Round) beginWork() {
 // failedWork counts the error of such work. It returns only if that is final, and has then ended the call.
 func (r *Round) failedWork(c *Call, err error) {
 	var panicked *attempt.Panicked
-	if errors.As(err, &panicked) || attempt.Is(err, attempt.ErrWorkerLost) {
+	if r.ctx.Err() != nil || errors.As(err, &panicked) || attempt.Is(err, attempt.ErrWorkerLost) {
 		r.leave(&exit{how: failed, err: err})
 	}
 	r.stepNotStored = false // it has said that it has failed
-	if r.ctx.Err() != nil {
-		r.leave(&exit{how: failed, err: err})
-	}
 	m, policy := c.edit(), r.a.Lease.GetOptions().GetRetry()
 	if m.Life != r.state.GetLife() {
 		m.Life, m.Tries = r.state.GetLife(), 0

@@ -1,6 +1,7 @@
 package round
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -111,6 +112,8 @@ func (r *Round) planUndoing(x *exit) (*heddlev1.Undoing, error) {
 		if functions := int(begun.GetFunctions()); functions != registered {
 			difference = fmt.Errorf("the flow has begun to undo its work with %s, but its code now registers %d; restore the old code until such flows have ended", countOfUndos(functions), registered)
 			registered = min(registered, functions) // later ones would take the answers of those that have run
+		} else if added, _ := r.compareUndos(); len(added) > 0 {
+			difference = errors.New("the flow has begun to undo its work, but its code has moved an undo function since; restore the old code until such flows have ended")
 		}
 	} else if registered < owed && flow.UndosAreOwed.Applies() {
 		difference = fmt.Errorf("the flow owes %s, but its code has registered %d %s", countOfUndos(owed), registered, x.whyNoMoreUndos())

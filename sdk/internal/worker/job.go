@@ -124,6 +124,8 @@ func (j *job) done(answer attempt.Answer) {
 		r.Steps, r.Done, r.Round = j.Stepped(), j.Finished(), round
 		if left := j.Left; left != nil && round == nil {
 			r.CutOff, r.Undos = left.CutOff, left.Undos
+		} else if !j.Lease.GetFlow() {
+			r.CutOff = end.Ending == heddlev1.Ending_ENDING_RELEASED // the stop has interrupted it somewhere
 		}
 		if end.After > 0 {
 			r.After = durationpb.New(end.After)

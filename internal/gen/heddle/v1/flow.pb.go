@@ -156,8 +156,8 @@ type Call struct {
 	Counts *Counts `protobuf:"bytes,25,opt,name=counts,proto3" json:"counts,omitempty"`
 	// The jobs of a map that has ended.
 	Members []*CallMember `protobuf:"bytes,26,rep,name=members,proto3" json:"members,omitempty"`
-	// The call has not succeeded, but its work may have been done: an attempt was lost or timed out,
-	// or the child is a flow that may have left work behind.
+	// The call has not succeeded, but its work may have been done: an attempt was lost, timed out or
+	// was interrupted, or the child is a flow that may have left work behind.
 	MayHaveRun    bool `protobuf:"varint,30,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -740,8 +740,8 @@ type AttemptReport struct {
 	Done bool `protobuf:"varint,13,opt,name=done,proto3" json:"done,omitempty"`
 	// What the round of a flow stores with its end. Without it, a failure never ends a flow.
 	Round *Round `protobuf:"bytes,14,opt,name=round,proto3" json:"round,omitempty"`
-	// Work was under way, and nobody knows how it ended: the handler had not returned when its worker
-	// stopped, or the answer of a flow's step was not stored.
+	// Work was under way, and nobody knows how it ended: the stop of its worker has interrupted
+	// the handler, or the answer of a flow's step was not stored.
 	CutOff bool `protobuf:"varint,15,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	// With a failure of a flow that has no round: how many undo functions the function had registered.
 	Undos         *int32 `protobuf:"varint,16,opt,name=undos,proto3,oneof" json:"undos,omitempty"`

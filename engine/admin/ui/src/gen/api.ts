@@ -1980,8 +1980,8 @@ export interface Call {
   /** The jobs of a map that has ended. */
   members?: CallMember[];
   /**
-   * The call has not succeeded, but its work may have been done: an attempt was lost or timed out,
-   * or the child is a flow that may have left work behind.
+   * The call has not succeeded, but its work may have been done: an attempt was lost, timed out or
+   * was interrupted, or the child is a flow that may have left work behind.
    */
   mayHaveRun?: boolean;
 }
@@ -2300,8 +2300,8 @@ export interface AttemptReport {
   /** What the round of a flow stores with its end. Without it, a failure never ends a flow. */
   round?: Round;
   /**
-   * Work was under way, and nobody knows how it ended: the handler had not returned when its worker
-   * stopped, or the answer of a flow's step was not stored.
+   * Work was under way, and nobody knows how it ended: the stop of its worker has interrupted
+   * the handler, or the answer of a flow's step was not stored.
    */
   cutOff?: boolean;
   /** With a failure of a flow that has no round: how many undo functions the function had registered. */
