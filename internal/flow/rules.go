@@ -30,7 +30,6 @@ const (
 	StrictRefusesLateCalls
 	StrictStoresStepsFirst
 	SinceMakesStrict
-	SinceSeesOwedUndos
 	// Rules is the number after the last rule.
 	Rules
 )

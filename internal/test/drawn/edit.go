@@ -97,7 +97,7 @@ func (a *author) change(b *block, i int, e edit) bool {
 		since := a.statement(opSince)
 		since.n = otherLimit(s.n)
 		s.body = block{since}
-	case e == changeTurns && s.op == opLoop:
+	case e == changeTurns && s.op == opLoop && !s.inner:
 		s.n += 2*a.IntN(2) - 1
 	case e == replaceSince && (s.op == opStep || s.op == opChild):
 		other := *s

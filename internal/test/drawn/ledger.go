@@ -163,7 +163,6 @@ func (c *Case) retried(command Command) {
 		clear(c.keysOfEffect)
 		clear(c.owed)
 		clear(c.promised)
-		clear(c.beganAsZero)
 		clear(c.settled)
 	}
 }
@@ -346,6 +345,7 @@ func (c *Case) checkMessages(told []string, run Flow) {
 		paid := len(c.keysOfEffect[paymentOf(number)]) > 0
 		switch {
 		case c.rewound:
+		case c.lostSteps[paymentOf(number)] && !c.strict && len(c.releases) > 1: // nothing shows that the step has begun
 		case reply == "rejected" && paid:
 			c.fault("message %d was rejected and paid", number)
 		case reply == "accepted" && !paid && run.Outcome == heddle.Succeeded && !dropsPayments:

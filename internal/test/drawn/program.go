@@ -43,6 +43,8 @@ type statement struct {
 	asChild bool
 	// n is the turns of a loop, the length of a map, or the limit of a receive.
 	n int
+	// inner: the loop is inside another block. Other turns of it would renumber the calls of the outer one.
+	inner bool
 	// repliesLast: a receive replies with the outcome of the payment.
 	repliesLast bool
 	// body is that of a loop, or the branch for true. otherwise is the branch for false.
@@ -125,6 +127,7 @@ func (a *author) block(c *code, length, depth int) block {
 			b = append(b, a.statement(opPrice))
 		case n < 17:
 			s := a.statement(opLoop)
+			s.inner = depth > 0
 			s.n, s.body = 2+a.IntN(2), a.block(c, 1+a.IntN(2), depth+1)
 			b = append(b, s)
 		case n < 18:
@@ -223,7 +226,7 @@ func (c *code) text(b block) string {
 		case opUndo:
 			text = fmt.Sprintf("Undo%d(of %d by %s, child %v)", s.id, s.of, s.name, s.asChild)
 		case opReceive:
-			text += fmt.Sprintf("(up to %d, replies last %v)", s.n, s.repliesLast)
+			text += fmt.Sprintf("(up to %d, replies last %v)%s", s.n, s.repliesLast, c.text(s.body))
 		case opLoop:
 			text += fmt.Sprintf("×%d{%s}", s.n, c.text(s.body))
 		case opBranch, opSince:

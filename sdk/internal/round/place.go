@@ -152,12 +152,12 @@ func (r *Round) Since(name string) bool {
 }
 
 // isPastThisLine reports whether an earlier round has got further than the function is now. Calls show that,
-// and so do a reply and an undo function that the flow has stored and the function has not come to yet.
+// and so does a stored reply that the function has not come to yet.
 func (r *Round) isPastThisLine() bool {
 	if r.undoing {
 		return r.unreachedUndoCalls > 0
 	}
-	return r.undone || r.at.isBehind() || r.hasLateWorkToCome() || r.awaitsStoredReply() || r.owesUndoHere() && flow.SinceSeesOwedUndos.Applies()
+	return r.undone || r.at.isBehind() || r.hasLateWorkToCome() || r.awaitsStoredReply()
 }
 
 // hasLateWorkToCome reports whether the function has yet to reach a late step or child that was made after its

@@ -86,22 +86,6 @@ func (r *Round) mayLackUndo() bool {
 	return missing || storedHere && r.at.hasStoredAhead()
 }
 
-// owesUndoHere reports whether an earlier round has registered an undo function between the last call and the
-// next, which this round has not come to yet.
-func (r *Round) owesUndoHere() bool {
-	here := r.at.previous + 1
-	first, _ := slices.BinarySearch(r.owed.GetPositions(), here)
-	end, _ := slices.BinarySearch(r.owed.GetPositions(), here+1)
-	registered := 0
-	for _, u := range slices.Backward(r.undos) {
-		if u.position != here {
-			break
-		}
-		registered++
-	}
-	return end-first > registered
-}
-
 // planUndoing decides which undo functions run, now that the function has ended without success. It returns an
 // error if they are not those that the flow owes.
 func (r *Round) planUndoing(x *exit) (*heddlev1.Undoing, error) {
