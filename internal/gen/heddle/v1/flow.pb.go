@@ -407,7 +407,7 @@ func (x *Call) GetMayHaveRun() bool {
 // call, because workers that do not know these fields erase them when they write the call.
 type CallNotes struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The call was made while stored calls lay ahead, so a release has added it behind the flow's place.
+	// The call was made while stored calls lay ahead, so a release has added it above the flow's place.
 	Late bool `protobuf:"varint,1,opt,name=late,proto3" json:"late,omitempty"`
 	// The step has not succeeded, and one of its attempts was lost or has timed out.
 	CutOff bool `protobuf:"varint,2,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`

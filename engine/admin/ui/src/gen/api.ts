@@ -1991,7 +1991,7 @@ export interface Call {
  * call, because workers that do not know these fields erase them when they write the call.
  */
 export interface CallNotes {
-  /** The call was made while stored calls lay ahead, so a release has added it behind the flow's place. */
+  /** The call was made while stored calls lay ahead, so a release has added it above the flow's place. */
   late?: boolean;
   /** The step has not succeeded, and one of its attempts was lost or has timed out. */
   cutOff?: boolean;
