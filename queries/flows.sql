@@ -114,6 +114,13 @@ SELECT r.id, r.node, nullif(r.undos, -1), greatest(r.undos, 0)
 ON CONFLICT (workflow_id, node) DO UPDATE SET undos_at_failure = excluded.undos_at_failure, undos_seen = greatest(x.undos_seen, excluded.undos_seen)
  WHERE x.undos_at_failure IS DISTINCT FROM excluded.undos_at_failure;
 
+-- name: DropRepeatedFailures :exec
+-- A flow may be stuck for months. Of its attempts since then, it keeps the first and the last twenty.
+DELETE FROM attempts a
+ USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.turn, i.stuck_at FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node AND i.attempt >= 20 LIMIT 1) j
+ WHERE a.workflow_id = ANY(ARRAY[r.id]) AND a.node = r.node AND a.turn <= j.turn - 19 AND a.how = 1 AND a.finished_at > j.stuck_at;
+
 -- name: Publish :exec
 INSERT INTO flows (workflow_id, node, published)
 SELECT unnest(@ids::uuid[]), unnest(@nodes::int4[]), unnest(@bodies::bytea[])

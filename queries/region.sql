@@ -135,7 +135,8 @@ SELECT d.workflow_id, d.run_at, now(), d.node, d.route, d.turn + 1, d.batch, nul
 
 -- Takes ends back: from the history to the open jobs. Budget is how many more
 -- attempts the new life has. One that never ran still waits for its time, and what waits
--- for a signal or a time does so anew. A flow counts its attempts anew, and so its delays.
+-- for a signal or a time does so anew. A flow counts its attempts anew, and so its delays. One that has begun is due
+-- at once: its run_at may be the timer of the wait in which force has ended it.
 -- name: ReviveJobs :many
 WITH d AS (
     DELETE FROM finished_jobs f
@@ -144,7 +145,7 @@ WITH d AS (
                    unnest(@budgets::int4[]) AS budget, unnest(@delays::int8[]) AS delay, unnest(@waits::int8[]) AS wait, unnest(@deadlines::int8[]) AS deadline) r
      WHERE f.workflow_id = r.id AND f.node = r.node
     RETURNING f.workflow_id, (CASE WHEN r.state <> 1 THEN f.run_at WHEN f.route < 0 THEN greatest(f.run_at, now() + r.delay * interval '1 microsecond')
-                                   WHEN f.attempt > 0 THEN now() ELSE greatest(f.run_at, now()) END)::timestamptz AS run_at,
+                                   WHEN f.attempt > 0 OR r.flags & 524288 <> 0 THEN now() ELSE greatest(f.run_at, now()) END)::timestamptz AS run_at,
               f.node, f.route, f.turn, f.batch, f.join_k, f.priority, (CASE WHEN r.flags & 4096 = 0 THEN f.attempt ELSE 0 END)::int2 AS attempt,
               f.key, f.name, f.args, f.opts, (r.state)::int2 AS state, (r.need)::int4 AS need, (r.slack)::int4 AS slack, (r.flags)::int4 AS flags, (r.life)::int4 AS life,
               (r.released_by)::int4 AS released_by, (r.budget)::int4 AS budget, (r.wait)::int8 AS wait, (r.deadline)::int8 AS deadline

@@ -171,9 +171,10 @@ var contents = map[string]string{
 	"tags": "", "tag_index": "", "jobs.writes": "", "jobs.members": "", "jobs.listens": "",
 
 	"flows.undo_positions": "records of the undo functions that flows owe",
+	"flows.forgotten":      "counts of forgotten calls, without which later calls of those flows get other idempotency keys",
 	"flows.mark_reason":    "marks of flows that may have left work behind",
 
-	"jobs.stuck_at": "", "jobs.call_bytes": "", "calls.name": "", "calls.notes": "", "messages.reply_calls": "", "flows.began_with_undo": "",
+	"jobs.stuck_at": "", "jobs.call_bytes": "", "calls.name": "", "calls.notes": "", "messages.reply_calls": "", "flows.began_with_undo": "", "flows.counted_eras": "",
 	"flows.undos": "", "flows.undos_at_failure": "", "flows.undos_seen": "", "flows.waived": "", "flows.mark": "", "flows.mark_open": "",
 
 	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",

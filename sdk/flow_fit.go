@@ -64,16 +64,16 @@ func argsDifference[A any](stored, now []byte) string {
 	if errA == nil && errB == nil && bytes.Equal(a, b) {
 		return ""
 	}
-	return firstOtherField(a, b)
+	return firstOtherField(a, b, pointedAt(reflect.TypeFor[A]()))
 }
 
-// firstOtherField names the first field in which two JSON objects differ.
-func firstOtherField(a, b []byte) string {
+// firstOtherField names the first field of a struct in which two of its encodings differ. The keys of a map are values, so it names none of those.
+func firstOtherField(a, b []byte, t reflect.Type) string {
 	var before, after map[string]json.RawMessage
-	if json.Unmarshal(a, &before) == nil && json.Unmarshal(b, &after) == nil {
-		for _, field := range slices.Sorted(maps.Keys(after)) {
-			if !bytes.Equal(before[field], after[field]) {
-				return fmt.Sprintf("the field %q has another value", field)
+	if t.Kind() == reflect.Struct && json.Unmarshal(a, &before) == nil && json.Unmarshal(b, &after) == nil {
+		for _, field := range fieldsOf(t) {
+			if !bytes.Equal(before[field.Name], after[field.Name]) {
+				return fmt.Sprintf("the field %q has another value", field.Name)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -21,26 +22,47 @@ import (
 func renamed(stored []byte, t reflect.Type) error { return fitOf(stored, t).Renamed(nil) }
 
 // fit has the paths of the values without a field, and of the fields without a value, each once.
-type fit struct{ lost, unfilled []string }
+type fit struct {
+	lost, unfilled []string
+	stored         []byte
+	t              reflect.Type
+}
 
 func fitOf(stored []byte, t reflect.Type) *fit {
 	var value any
 	d := json.NewDecoder(bytes.NewReader(stored))
 	d.UseNumber()
 	_ = d.Decode(&value) // no bytes are no value
-	f := &fit{}
+	f := &fit{stored: stored, t: t}
 	f.compare(value, t, "")
 	return f
 }
 
 // Renamed is renamed for the differences that a first read of the value did not have. first may be nil.
 func (f *fit) Renamed(first *heddlev1.FieldGaps) error {
-	lost := slices.IndexFunc(f.lost, func(path string) bool { return !slices.Contains(first.GetExtra(), path) })
 	unfilled := slices.IndexFunc(f.unfilled, func(path string) bool { return !slices.Contains(first.GetMissing(), path) })
-	if lost < 0 || unfilled < 0 || first.GetTooMany() {
+	if len(f.lost) == 0 || unfilled < 0 || first.GetTooMany() {
+		return nil
+	}
+	harmless := slices.Concat(first.GetExtra(), f.ownExtras())
+	lost := slices.IndexFunc(f.lost, func(path string) bool { return !slices.Contains(harmless, path) })
+	if lost < 0 {
 		return nil
 	}
 	return &renamedError{from: f.lost[lost], to: f.unfilled[unfilled]}
+}
+
+// ownExtras returns the paths of the values that the type writes without having a field for them, by a MarshalJSON of its own.
+func (f *fit) ownExtras() []string {
+	value := reflect.New(f.t).Interface()
+	if json.Unmarshal(f.stored, value) != nil {
+		return nil
+	}
+	written, err := json.Marshal(value)
+	if err != nil {
+		return nil
+	}
+	return fitOf(written, f.t).lost
 }
 
 // renamedError names a field that seems to have been renamed.
@@ -93,7 +115,7 @@ func (f *fit) compare(value any, t reflect.Type, path string) {
 }
 
 func (f *fit) compareFields(object map[string]any, t reflect.Type, path string) {
-	fields := jsonFields(t, nil)
+	fields := fieldsOf(t)
 	filled := make([]bool, len(fields))
 	for _, key := range slices.Sorted(maps.Keys(object)) {
 		i := slices.IndexFunc(fields, func(field reflect.StructField) bool { return field.Name == key })
@@ -112,6 +134,17 @@ func (f *fit) compareFields(object map[string]any, t reflect.Type, path string) 
 			f.unfilled = withPath(f.unfilled, path+"."+field.Name)
 		}
 	}
+}
+
+// knownFields has the result of jsonFields for each struct, since every round of a flow compares all its stored values again.
+var knownFields sync.Map
+
+func fieldsOf(t reflect.Type) []reflect.StructField {
+	fields, known := knownFields.Load(t)
+	if !known {
+		fields, _ = knownFields.LoadOrStore(t, jsonFields(t, nil))
+	}
+	return fields.([]reflect.StructField)
 }
 
 // jsonFields lists the fields of a struct under the names that encoding/json reads, with those of embedded structs.

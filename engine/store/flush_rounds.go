@@ -439,6 +439,7 @@ func (p *roundsPlan) queue(w *work, eff *effects) {
 	}
 	if q := &p.failed; len(q.Ids) > 0 {
 		w.queue(db.SetUndosAtFailureSQL, q.Ids, q.Nodes, q.Undos)
+		w.queue(db.DropRepeatedFailuresSQL, q.Ids, q.Nodes)
 	}
 	for _, queue := range p.more {
 		queue(w)

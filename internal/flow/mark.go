@@ -140,18 +140,17 @@ func (r *Remains) lastCallLacksNotes() bool {
 }
 
 // lastWork returns the places of the steps and children after which the function has not gone on. It goes on
-// with a step, with a wait, or with a call that follows from their answer.
+// with a step, with a wait, or with a call that follows from their answer. A late call may be above them, so it does not count.
 func (r *Remains) lastWork() map[int32]bool {
 	last := map[int32]bool{}
 	for _, c := range r.Calls {
-		if c.GetNotes().GetLate() || c.GetType() == heddlev1.CallType_CALL_TYPE_SINCE {
-			continue
-		}
-		if !HasNode(c.GetType()) {
-			clear(last)
-		}
-		for _, place := range c.GetAfter() {
-			delete(last, place)
+		if goesOn := !c.GetNotes().GetLate() && c.GetType() != heddlev1.CallType_CALL_TYPE_SINCE; goesOn {
+			if !HasNode(c.GetType()) {
+				clear(last)
+			}
+			for _, place := range c.GetAfter() {
+				delete(last, place)
+			}
 		}
 		if IsWork(c.GetType()) {
 			last[c.GetPlace()] = true

@@ -67,9 +67,9 @@ func (s *Stuck) obstacle() string {
 	case s.Registered == nil:
 		return "on a worker whose SDK cannot undo the work of a stuck flow"
 	case s.wrongUndos() && s.Undoing:
-		return fmt.Sprintf("with %s, although its undoing began with %d", undoFunctions(*s.Registered), s.Owed)
+		return fmt.Sprintf("with %s, although its undoing began with %d", CountOfUndos(*s.Registered), s.Owed)
 	case s.wrongUndos():
-		return fmt.Sprintf("where it has registered %d of the %s that it owes", *s.Registered, undoFunctions(s.Owed))
+		return fmt.Sprintf("where it has registered %d of the %s that it owes", *s.Registered, CountOfUndos(s.Owed))
 	case s.Undoing:
 		return "while it undoes its work"
 	}
@@ -84,7 +84,7 @@ func (s *Stuck) skipped() string {
 	case s.Registered == nil || max(s.Owed, *s.Registered) == 0:
 		return "any undo functions that it has"
 	}
-	return "its " + undoFunctions(max(s.Owed, *s.Registered))
+	return "its " + CountOfUndos(max(s.Owed, *s.Registered))
 }
 
 // WaysOut says what somebody can do about the flow.
@@ -121,7 +121,8 @@ func MarkReason(mark heddlev1.Mark, why string, open bool) *heddlev1.Reason {
 	return &heddlev1.Reason{Code: "mark", Text: text}
 }
 
-func undoFunctions(n int32) string {
+// CountOfUndos returns a number of undo functions in words, such as "1 undo function".
+func CountOfUndos(n int32) string {
 	if n == 1 {
 		return "1 undo function"
 	}

@@ -313,6 +313,50 @@ func TestFlowsKeepTheirWordThroughReleases(t *testing.T) {
 			d.Advance(2 * time.Hour)
 			d.hasEnded(heddle.Succeeded, "", "pay notify book true")
 		},
+		"Since is false above the Get in which a flow is waiting": func(d *deployment) {
+			release := func(changed bool) {
+				d.deploy(func(f *heddle.Flow, _ int) error {
+					question := heddle.Approval{Title: "ok?"}.Ask(f, "ok", 0)
+					_ = d.step(f, "pay")
+					if changed && f.Since("change") {
+						_ = d.step(f, "new")
+					}
+					_, err := question.Get()
+					return err
+				})
+			}
+			release(false)
+			release(true)
+			d.run.Approve("ok", heddle.Decision{})
+			d.Drain()
+			d.hasEnded(heddle.Succeeded, "", "pay")
+		},
+		"old code takes over from the new branch of an undo function": func(d *deployment) {
+			d.diesIn("notify", func() { d.lines("pay", "undo old", "wait") })
+			d.deploy(func(f *heddle.Flow, _ int) error {
+				_ = d.step(f, "pay")
+				f.Undo(func() error {
+					return errors.Join(d.step(f, map[bool]string{true: "new", false: "old"}[f.Since("change")]), d.step(f, "notify"))
+				})
+				f.Sleep("wait", time.Hour)
+				return nil
+			})
+			d.cancel()
+			d.isStuck("an undo function has taken the new branch", "pay new notify")
+		},
+		"a release returns above the Undo of a flow that is cancelled": func(d *deployment) {
+			d.lines("pay", "undo refund", "wait")
+			d.lines("pay")
+			d.cancel()
+			d.isStuck("owes 1 undo function", "pay")
+		},
+		"a type that writes a field of its own is not taken for a rename": func(d *deployment) {
+			d.deploy(func(f *heddle.Flow, _ int) error {
+				_, err := heddle.RunStep(f, "price", func(context.Context) (money, error) { return money{Cents: 5}, nil })
+				return err
+			})
+			d.hasEnded(heddle.Succeeded, "", "")
+		},
 		"an added step does not move the clock": func(d *deployment) {
 			start := d.Now()
 			ticket := func(audits bool) {
@@ -419,6 +463,16 @@ func storeValueIn[V comparable](e *sdktest.Engine, where string, value V) {
 		f.Sleep("wait", time.Hour)
 		return err
 	})
+}
+
+// money is written with a field that it does not read, and without one that it does.
+type money struct {
+	Cents    int
+	Currency string
+}
+
+func (m money) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]any{"Cents": m.Cents, "Display": fmt.Sprint(m.Cents, " cents")})
 }
 
 // sealed has other bytes each time that it is encoded, as an encrypted value has.

@@ -299,6 +299,24 @@ func (q *Queries) ClearMarks(ctx context.Context, arg ClearMarksParams) error {
 	return err
 }
 
+const dropRepeatedFailures = `-- name: DropRepeatedFailures :exec
+DELETE FROM attempts a
+ USING (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.turn, i.stuck_at FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node AND i.attempt >= 20 LIMIT 1) j
+ WHERE a.workflow_id = ANY(ARRAY[r.id]) AND a.node = r.node AND a.turn <= j.turn - 19 AND a.how = 1 AND a.finished_at > j.stuck_at
+`
+
+type DropRepeatedFailuresParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+// A flow may be stuck for months. Of its attempts since then, it keeps the first and the last twenty.
+func (q *Queries) DropRepeatedFailures(ctx context.Context, arg DropRepeatedFailuresParams) error {
+	_, err := q.db.Exec(ctx, dropRepeatedFailures, arg.Ids, arg.Nodes)
+	return err
+}
+
 const endedFlows = `-- name: EndedFlows :many
 
 SELECT (r.ord)::int4 AS ord, x.undos, x.undos_seen, x.unreached, x.began_with_undo

@@ -130,8 +130,18 @@ func (r *round) readValue(what string, cents int) {
 
 // run interprets a block. turn names the turns of the loops around it.
 func (r *round) run(b block, turn string) error {
+	var started []*heddle.Future[heddle.None]
 	for _, s := range b {
-		if err := r.runStatement(s, turn); err != nil {
+		if s.op == opStart {
+			work := task{Effect: r.effectOf(s.id, turn), Fails: s.fails}
+			started = append(started, r.c.job().Start(r.f, work, heddle.JobOptions{Name: s.name + turn}))
+			r.calls = append(r.calls, work.Effect)
+		} else if err := r.runStatement(s, turn); err != nil {
+			return err
+		}
+	}
+	for _, child := range started {
+		if _, err := child.Get(); err != nil {
 			return err
 		}
 	}

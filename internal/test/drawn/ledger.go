@@ -318,7 +318,7 @@ func (c *Case) inPlaceOf(r, replacement registration) bool {
 // Calls of the same name have to keep their order.
 func (c *Case) mayHaveSwappedRefunds() bool {
 	adds := c.edits[addUndo] || c.edits[addWork] || c.edits[addSince] || c.edits[changeTurns]
-	return c.author.oneRefund && (c.edits[move] || c.edits[remove] && adds)
+	return c.author.oneRefund && (c.edits[move] || c.removes() && adds)
 }
 
 func (c *Case) removes() bool { return c.edits[remove] || c.takenBack }

@@ -20,6 +20,7 @@ const (
 	opSleep   op = "sleep"
 	opReceive op = "receive" // takes a message, rejects it if it is over the limit, and else pays it
 	opRace    op = "race"    // starts a child, and cancels it unless it ends first
+	opStart   op = "start"   // starts a child, and gets its answer at the end of its block
 	opUndo    op = "undo"
 	opBranch  op = "branch" // on the answer of a step
 	opPrice   op = "price"  // one effect, under a name that depends on f.Now
@@ -145,7 +146,7 @@ func (a *author) block(c *code, length, depth int) block {
 }
 
 func (a *author) work() *statement {
-	s := a.statement([]op{opStep, opStep, opStep, opChild, opChild, opMap, opRace}[a.IntN(7)])
+	s := a.statement([]op{opStep, opStep, opStep, opChild, opChild, opMap, opRace, opStart}[a.IntN(8)])
 	s.fails, s.n = a.oneIn(12), 2
 	return s
 }

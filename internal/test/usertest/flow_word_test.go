@@ -144,6 +144,43 @@ func TestFlowsKeepTheirWord(t *testing.T) {
 			s.endsWith(run, heddle.Cancelled, "maybe")
 			s.isMarked(run, heddle.MarkUndone)
 		},
+		"a retry after force does not wait for the old timer": func(s *scene) {
+			run := s.start(func(f *heddle.Flow) error {
+				what, _ := item.ReceiveWithin(f, 72*time.Hour)
+				return s.step(f, what)
+			})
+			s.listens(run)
+			s.ok(run.ForceCancel(s.ctx))
+			s.retry(run, heddle.RetryOptions{})
+			s.ok(item.Post(s.ctx, run, "mail"))
+			s.endsWith(run, heddle.Succeeded, "mail")
+		},
+		"a stuck flow keeps its first attempt and its last twenty": func(s *scene) {
+			run := s.start(func(*heddle.Flow) error {
+				if s.rounds.Load() < 40 {
+					panic("broken")
+				}
+				return nil
+			}, heddle.JobOptions{Retry: &heddle.Retry{Delays: []time.Duration{time.Millisecond}}})
+			s.ends(run, heddle.Succeeded)
+			shownAs(s.t, "attempts", s.count(`SELECT count(*) FROM attempts WHERE workflow_id = $1`, run.ID()), "21")
+		},
+		"an older worker has received more messages than fit into one request": func(s *scene) {
+			run := s.start(func(f *heddle.Flow) error {
+				for range 7 {
+					item.Receive(f)
+				}
+				return nil
+			})
+			for i := range 6 {
+				s.ok(item.Post(s.ctx, run, strings.Repeat("x", 900<<10)))
+				s.until("the next wait", func() bool { return s.count(`SELECT count(*) FROM calls WHERE workflow_id = $1`, run.ID()) == i+2 })
+			}
+			s.listens(run)
+			must(s.db.Exec(s.ctx, `UPDATE calls SET notes = NULL WHERE workflow_id = $1`, run.ID()))
+			s.ok(item.Post(s.ctx, run, "last"))
+			s.ends(run, heddle.Succeeded)
+		},
 		"the run that Again starts has begun": func(s *scene) {
 			for _, force := range []bool{false, true} {
 				kind, queue := heddle.NewFlowKind[int, int](s.name+".again"), s.name+map[bool]string{true: ".forced"}[force]

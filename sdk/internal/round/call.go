@@ -326,6 +326,9 @@ func (c *Call) Get() {
 		r.mayAct()
 		if !c.GetAwaited() {
 			c.edit().Awaited = true
+			if !r.undoing && r.at.isBehind() {
+				r.note(c, func(n *heddlev1.CallNotes) { n.AwaitedLate = true })
+			}
 		}
 		r.leave(r.park([]*Call{c}, nil, 0))
 	}

@@ -51,7 +51,8 @@ func (r *Round) finish(x *exit) *exit {
 
 // afterSuccess returns what it means for the flow that its function has returned nil, or Again.
 func (r *Round) afterSuccess(x *exit, again *Again) *exit {
-	if r.undone || again != nil && r.stopping {
+	// A flow that is past this line has not finished its work before the cancel, whatever today's code says.
+	if r.undone || r.stopping && (again != nil || r.at.isBehind()) {
 		return &exit{how: stopped}
 	}
 	err := r.refusal("returns")

@@ -3,6 +3,8 @@ package round
 import (
 	"fmt"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -55,7 +57,11 @@ func (r *Round) CheckMessage(c *Call, gaps Gaps) {
 	first := c.GetNotes().GetMessageGaps()
 	if first == nil {
 		first = r.firstRead(gaps, fmt.Sprintf("a message of %q", c.GetKind()))
+		wasDirty := c.dirty
 		r.note(c, func(n *heddlev1.CallNotes) { n.MessageGaps = first })
+		if c.dirty && !wasDirty { // an older worker has stored it, and all its messages may not fit into one request
+			r.gathers(proto.Size(c.Call))
+		}
 	} else if err := renamed(gaps, first); err != nil {
 		r.Misfit("the message of the call %q no longer fits its type: %v; %s", c.GetName(), err, renameCure)
 	}

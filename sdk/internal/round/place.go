@@ -17,8 +17,8 @@ type position struct {
 	// lastStored is the highest place of a stored call that can lie ahead, and lastSettled is that of one which
 	// is not an open wait. Both are -1 if there is none.
 	lastStored, lastSettled int32
-	// awaited is the call at previous, if an earlier round has waited for it and this one has not read its answer.
-	awaited *Call
+	// awaited are the children for which the flow has waited since its last call. Each lies ahead until its answer is read.
+	awaited []*Call
 	// waitedElsewhere is true once the function has reached a late wait. The wait in which the flow was before is
 	// then behind it. Otherwise a wait that a release has removed would lie ahead for ever.
 	waitedElsewhere bool
@@ -36,7 +36,34 @@ func newPosition(calls []*Call) position {
 			p.lastSettled = c.GetPlace()
 		}
 	}
+	p.awaited = lastAwaited(calls)
 	return p
+}
+
+// lastAwaited returns the calls whose answers a round has waited for, and after which it has made no call.
+func lastAwaited(calls []*Call) []*Call {
+	var awaited []*Call
+	for _, c := range calls {
+		if len(awaited) > 0 {
+			awaited = slices.DeleteFunc(awaited, func(a *Call) bool { return slices.Contains(c.GetAfter(), a.GetPlace()) })
+		}
+		// After a retry, the wait may have come behind calls that the flow has forgotten.
+		if c.GetAwaited() && c.canLieAhead() && !c.GetNotes().GetAwaitedLate() && c.GetLife() == c.r.state.GetLife() {
+			awaited = append(awaited, c)
+		}
+	}
+	return awaited
+}
+
+// unreadAwaited returns the first of the awaited calls whose answer the function has not read, or nil.
+func (p *position) unreadAwaited() *Call {
+	for len(p.awaited) > 0 && p.awaited[0].answered {
+		p.awaited = p.awaited[1:]
+	}
+	if len(p.awaited) == 0 {
+		return nil
+	}
+	return p.awaited[0]
 }
 
 // canLieAhead reports whether the call shows how far the function had come when it was made.
@@ -58,11 +85,7 @@ func (p *position) reach(c *Call) {
 		p.waitedElsewhere = p.waitedElsewhere || c.isLate() && c.isWait()
 		return
 	}
-	p.frontier, p.previous, p.awaited = max(p.frontier, c.GetPlace()), c.GetPlace(), nil
-	// After a retry, the wait may have come behind calls that the flow has forgotten.
-	if c.GetAwaited() && c.GetLife() == c.r.state.GetLife() {
-		p.awaited = c
-	}
+	p.frontier, p.previous = max(p.frontier, c.GetPlace()), c.GetPlace()
 }
 
 // isBehind reports whether calls lie ahead.
@@ -70,12 +93,12 @@ func (p *position) isBehind() bool {
 	if p.waitedElsewhere {
 		return p.hasWorkAhead()
 	}
-	return p.lastStored > p.frontier || p.awaited != nil && !p.awaited.answered
+	return p.lastStored > p.frontier || p.unreadAwaited() != nil
 }
 
 // hasStoredAhead reports whether the function has yet to come to a stored call, or to an answer that is there.
 func (p *position) hasStoredAhead() bool {
-	return p.lastStored > p.frontier || p.awaited != nil && !p.awaited.answered && p.awaited.GetOutcome() != 0
+	return p.lastStored > p.frontier || slices.ContainsFunc(p.awaited, func(c *Call) bool { return !c.answered && c.GetOutcome() != 0 })
 }
 
 // hasWorkAhead reports whether more lies ahead than the wait in which the flow is.
@@ -88,7 +111,7 @@ func (r *Round) nextAhead() string {
 			return c.GetName()
 		}
 	}
-	return r.at.awaited.GetName()
+	return r.at.unreadAwaited().GetName()
 }
 
 // isStrict reports whether the flow refuses to do anything new while calls lie ahead. One that has taken the new
@@ -100,6 +123,8 @@ func (r *Round) isStrict() bool {
 // refusal returns why the function may not go on to something new, or nil. what is that, as in "returns".
 func (r *Round) refusal(what string) error {
 	switch {
+	case r.undoing && r.undoHasSince && r.unreachedUndoCalls > 0:
+		return fmt.Errorf("an undo function has taken the new branch of f.Since, but its code now %s before it gets back to its stored calls; restore the code that it began with", what)
 	case r.undoing:
 		return nil
 	case r.owedRejection != nil:
@@ -118,7 +143,7 @@ func (r *Round) admit(name string) {
 		r.stopAt(name)
 	}
 	r.mayAct()
-	if r.owedRejection == nil && !r.at.isBehind() {
+	if r.owedRejection == nil && !r.at.isBehind() && !r.undoHasSince {
 		return
 	}
 	if err := r.refusal(fmt.Sprintf("makes the new call %q", name)); err != nil {

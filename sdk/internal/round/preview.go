@@ -92,7 +92,8 @@ type preview struct {
 	guesses    int
 	// caughtUp is true if nothing lay ahead at the last guess. The preview then only looks for calls that a release
 	// has moved down, and a panic says more about the empty answers than about the release.
-	caughtUp bool
+	caughtUp    bool
+	hasLateCall bool
 }
 
 var _ attempt.Flows = (*preview)(nil)
@@ -122,7 +123,9 @@ func (p *preview) find(kind FindingKind, text string) {
 	if p.ofCancel && kind != StuckIfCancelled && kind != UnsureIfCancelled {
 		return
 	}
-	finding := Finding{Kind: kind, Text: text, Guess: p.guesses > 0}
+	// Behind the wait that the flow is in, only a stored answer or call can make it stuck, whatever was guessed.
+	certain := p.guesses == 0 || kind == Stuck && p.caughtUp && !p.hasLateCall
+	finding := Finding{Kind: kind, Text: text, Guess: !certain}
 	if finding.Guess {
 		finding.Text += fmt.Sprintf(" (a guess, from an empty answer of %q)", p.firstGuess)
 	}
@@ -133,6 +136,7 @@ func (p *preview) find(kind FindingKind, text string) {
 
 // foundLate adds the finding about a late call. It leaves out the number of a repeated name, so that all turns of a loop are one finding.
 func (p *preview) foundLate(c *Call) {
+	p.hasLateCall = true
 	verb := "make"
 	if flow.IsWork(c.GetType()) {
 		verb = "run"

@@ -70,6 +70,7 @@ type Round struct {
 	// undoCalls are the stored calls of undo functions, by their names with and without the number.
 	undoCalls          map[string][]*Call
 	unreachedUndoCalls int
+	undoHasSince       bool             // one of them is the marker of a Since
 	undoCounts         map[string]int32 // how often undo functions have used each name
 
 	// stepNotStored is true while a step may have had its effect, and its call does not say so.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -94,26 +93,19 @@ func (r *Round) planUndoing(x *exit) (*heddlev1.Undoing, error) {
 	var difference error
 	if begun := r.startOfUndoing.GetNotes().GetUndoing(); begun != nil && flow.UndosKeepTheirNumber.Applies() {
 		if functions := int(begun.GetFunctions()); functions != registered {
-			difference = fmt.Errorf("the flow has begun to undo its work with %s, but its code now registers %d; restore the old code until such flows have ended", countOfUndos(functions), registered)
+			difference = fmt.Errorf("the flow has begun to undo its work with %s, but its code now registers %d; restore the old code until such flows have ended", flow.CountOfUndos(begun.GetFunctions()), registered)
 			registered = min(registered, functions) // later ones would take the answers of those that have run
-		} else if added, _ := r.compareUndos(); len(added) > 0 {
-			difference = errors.New("the flow has begun to undo its work, but its code has moved an undo function since; restore the old code until such flows have ended")
+		} else if added, _ := r.compareUndos(); len(added) > 0 || plan.GetMoved() && !begun.GetMoved() {
+			difference = errors.New("the flow has begun to undo its work, but its code no longer registers the undo functions where it did; restore the old code until such flows have ended")
 		}
 	} else if registered < owed && flow.UndosAreOwed.Applies() {
-		difference = fmt.Errorf("the flow owes %s, but its code has registered %d %s", countOfUndos(owed), registered, x.whyNoMoreUndos())
+		difference = fmt.Errorf("the flow owes %s, but its code has registered %d %s", flow.CountOfUndos(r.owed.GetCount()), registered, x.whyNoMoreUndos())
 	}
 	if difference != nil && !r.state.GetWaived() {
 		return nil, fmt.Errorf("%w%s%s", difference, flow.WaiveText, x.quote())
 	}
 	plan.Functions, plan.Waived = int32(registered), difference != nil
 	return plan, nil
-}
-
-func countOfUndos(n int) string {
-	if n == 1 {
-		return "1 undo function"
-	}
-	return strconv.Itoa(n) + " undo functions"
 }
 
 // whyNoMoreUndos continues the sentence about a function that has registered too few, and names the cure.
@@ -166,6 +158,7 @@ func (r *Round) indexUndoCall(c *Call) {
 		r.undoCalls = map[string][]*Call{}
 	}
 	r.unreachedUndoCalls++
+	r.undoHasSince = r.undoHasSince || c.GetType() == heddlev1.CallType_CALL_TYPE_SINCE
 	name := c.GetName()
 	r.undoCalls[name] = append(r.undoCalls[name], c)
 	if plain, numbered := withoutNumber(name); numbered {

@@ -191,9 +191,7 @@ func (r *Round) decide(c *Call, events []Event, keys []string, timer int) {
 		box := r.mail[signal]
 		mail := box.mail[0]
 		m.Message, m.Result, box.mail = mail.GetNumber(), mail.GetValue(), box.mail[1:]
-		if r.out.bytes += len(m.Result); r.out.bytes >= writeBytes {
-			r.leaveIf(r.write())
-		}
+		r.gathers(len(m.Result))
 	}
 }
 

@@ -43,6 +43,14 @@ func (r *Round) addNodes(c *Call, nodes *heddlev1.CallNodes) {
 	r.out.bytes += proto.Size(nodes) + writeBytes/writeNodes*len(nodes.GetGraph().GetNodes())
 }
 
+// gathers counts bytes that go with the next write, and makes that write if they have become many.
+func (r *Round) gathers(bytes int) {
+	r.out.bytes += bytes
+	if r.out.bytes >= writeBytes {
+		r.leaveIf(r.write())
+	}
+}
+
 // Publish sets the value that is encoded with each write.
 func (r *Round) Publish(state any) {
 	r.enter()

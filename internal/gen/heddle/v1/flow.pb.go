@@ -419,8 +419,10 @@ type CallNotes struct {
 	Undoing *Undoing `protobuf:"bytes,5,opt,name=undoing,proto3" json:"undoing,omitempty"`
 	// Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated.
 	AfterLostAttempt bool `protobuf:"varint,6,opt,name=after_lost_attempt,json=afterLostAttempt,proto3" json:"after_lost_attempt,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The flow first waited for the call's node while stored calls lay ahead, so that wait does not show how far it has come.
+	AwaitedLate   bool `protobuf:"varint,7,opt,name=awaited_late,json=awaitedLate,proto3" json:"awaited_late,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CallNotes) Reset() {
@@ -491,6 +493,13 @@ func (x *CallNotes) GetUndoing() *Undoing {
 func (x *CallNotes) GetAfterLostAttempt() bool {
 	if x != nil {
 		return x.AfterLostAttempt
+	}
+	return false
+}
+
+func (x *CallNotes) GetAwaitedLate() bool {
+	if x != nil {
+		return x.AwaitedLate
 	}
 	return false
 }
@@ -1520,14 +1529,15 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06counts\x18\x19 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12/\n" +
 	"\amembers\x18\x1a \x03(\v2\x15.heddle.v1.CallMemberR\amembers\x12 \n" +
 	"\fmay_have_run\x18\x1e \x01(\bR\n" +
-	"mayHaveRun\"\x80\x02\n" +
+	"mayHaveRun\"\xa3\x02\n" +
 	"\tCallNotes\x12\x12\n" +
 	"\x04late\x18\x01 \x01(\bR\x04late\x12\x17\n" +
 	"\acut_off\x18\x02 \x01(\bR\x06cutOff\x121\n" +
 	"\targs_gaps\x18\x03 \x01(\v2\x14.heddle.v1.FieldGapsR\bargsGaps\x127\n" +
 	"\fmessage_gaps\x18\x04 \x01(\v2\x14.heddle.v1.FieldGapsR\vmessageGaps\x12,\n" +
 	"\aundoing\x18\x05 \x01(\v2\x12.heddle.v1.UndoingR\aundoing\x12,\n" +
-	"\x12after_lost_attempt\x18\x06 \x01(\bR\x10afterLostAttempt\"V\n" +
+	"\x12after_lost_attempt\x18\x06 \x01(\bR\x10afterLostAttempt\x12!\n" +
+	"\fawaited_late\x18\a \x01(\bR\vawaitedLate\"V\n" +
 	"\tFieldGaps\x12\x14\n" +
 	"\x05extra\x18\x01 \x03(\tR\x05extra\x12\x18\n" +
 	"\amissing\x18\x02 \x03(\tR\amissing\x12\x19\n" +

@@ -2003,6 +2003,8 @@ export interface CallNotes {
   undoing?: Undoing;
   /** Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated. */
   afterLostAttempt?: boolean;
+  /** The flow first waited for the call's node while stored calls lay ahead, so that wait does not show how far it has come. */
+  awaitedLate?: boolean;
 }
 
 /** FieldGaps lists the fields in which a JSON value and the type that reads it differ, by their paths. */
