@@ -189,11 +189,17 @@ func (d *decider) settled(s int32) error {
 			return nil
 		}
 		call, flow := &d.nodes[c], &d.nodes[at]
+		beforeAdvice := ";"
+		if call.Outcome != Succeeded && (call.Flow || d.nodes[s].Flow) {
+			beforeAdvice = "; if it has a mark, undo its work by hand and then dismiss the mark; otherwise"
+		}
 		switch {
 		case flow.State != Ended:
-			return refused("%s is a call of %s, which is still running and may have acted on its outcome; cancel the flow, or wait until it ends", noun(call), noun(flow))
+			return refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it ends",
+				noun(call), noun(flow), beforeAdvice)
 		case call.Used || flow.Outcome&(Failed|Cancelled) == 0 || !flow.Released || call.Outcome == Succeeded:
-			return refused("%s is a call of %s, which has gone on after it; to run the flow again from there, retry the call with downstream", noun(call), noun(flow))
+			return refused("%s is a call of %s, which has gone on after it%s to run the flow again from there, retry the call with downstream",
+				noun(call), noun(flow), beforeAdvice)
 		}
 	}
 }

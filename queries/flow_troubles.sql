@@ -6,6 +6,7 @@
 -- undoing: the notes of the call that begins the undoing.
 SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_reason, '')::text AS mark_reason, coalesce(x.mark_open, false)::bool AS mark_open,
        j.stuck_at, coalesce(j.flags, 0)::int4 AS flags, coalesce(x.undos, 0)::int4 AS undos, x.undos_at_failure, coalesce(x.waived, false)::bool AS waived,
+       coalesce(x.earlier_mark <> 0 AND x.mark_reason = x.earlier_reason, false)::bool AS mark_is_earlier,
        coalesce((SELECT left(a.error, 2000) FROM attempts a WHERE j.stuck_at IS NOT NULL AND a.workflow_id = r.id AND a.node = r.node AND a.how = 1
                   ORDER BY a.turn DESC LIMIT 1), '')::text AS error,
        (SELECT c.notes FROM calls c WHERE j.stuck_at IS NOT NULL AND c.workflow_id = r.id AND c.node = r.node AND c.name IS NULL AND c.notes <> ''
@@ -58,24 +59,35 @@ SELECT n.route, x.mark, count(*) AS flows, min(n.at)::timestamptz AS first, max(
 
 -- name: StoppingFlows :many
 -- The flows among the first open jobs of a workflow, from a number on, that have yet to undo their work. The run itself
--- stands for the last one that Again has started.
+-- stands for the last one that Again has started. If no flow of the workflow has stored anything, only one job is read.
+WITH run AS (
+    SELECT CASE WHEN @node::int4 > 1 THEN @id::uuid ELSE heddle_last_run(@id::uuid) END AS id
+)
 SELECT j.workflow_id, j.node, coalesce(j.name, '')::text AS name
   FROM (SELECT i.workflow_id, i.node, i.name, i.flags FROM jobs i
-         WHERE i.workflow_id = (SELECT CASE WHEN @node::int4 > 1 THEN @id::uuid ELSE heddle_last_run(@id::uuid) END) AND i.node >= @node::int4
-         ORDER BY i.node LIMIT @max_read) j
+         WHERE i.workflow_id = (SELECT id FROM run) AND i.node >= @node::int4
+         ORDER BY i.node
+         LIMIT CASE WHEN EXISTS (SELECT FROM calls c WHERE c.workflow_id = (SELECT id FROM run))
+                      OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = (SELECT id FROM run)) THEN @max_read::int4 ELSE 1 END) j
  WHERE j.flags & (16384 | 32) = 16384 ORDER BY j.node LIMIT @max_rows;
 
 -- name: CountOpenMarks :one
 SELECT count(*) FROM flows x WHERE x.mark_open AND x.workflow_id = ANY(@ids::uuid[]);
 
 -- name: CloseMarks :many
-UPDATE flows x SET mark_open = false
+UPDATE flows x SET mark_open = false, earlier_mark = 0, earlier_reason = ''
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark_open
 RETURNING x.workflow_id, x.node;
 
 -- name: OpenMarksOf :many
 SELECT x.node, x.mark, x.mark_reason FROM flows x WHERE x.workflow_id = @id AND x.mark_open ORDER BY x.node;
+
+-- name: WaivedFlows :many
+SELECT x.workflow_id, x.node
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+  JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
+ WHERE x.waived;
 
 -- name: Waive :exec
 UPDATE flows SET waived = true WHERE workflow_id = @id AND node = @node;

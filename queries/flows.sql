@@ -138,7 +138,7 @@ UPDATE batches SET name = left(name, 45) || '~' || node WHERE workflow_id = @id 
 -- Flows forget their calls from a place on, whose nodes have all ended. The names of those become free, and no retry
 -- brings them back. Their messages return to the mailbox, unless keep is set. Place -1 also takes back every Again.
 -- A reply that came after one of those calls no longer binds the flow. If it is not known when it came, that is the reply
--- to the last message before them.
+-- to the last message before them. An open mark stays, because no undo function will reach the work that it is about.
 WITH r AS (
     SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place, unnest(@keeps::bool[]) AS keep
 ), gone AS (
@@ -162,7 +162,14 @@ WITH r AS (
 )
 INSERT INTO flows AS x (workflow_id, node, era) SELECT r.id, r.node, 1 FROM r
 ON CONFLICT (workflow_id, node) DO UPDATE SET era = x.era + 1, unreached = NULL,
-   undos = 0, undo_positions = NULL, undos_at_failure = NULL, undos_seen = 0, waived = false, mark = 0, mark_reason = '', mark_open = false,
+   undos = 0, undo_positions = NULL, undos_at_failure = NULL, undos_seen = 0, waived = false,
+   mark = CASE WHEN x.mark_open THEN x.mark ELSE 0 END, earlier_mark = CASE WHEN x.mark_open THEN x.mark ELSE 0 END,
+   (mark_reason, earlier_reason) = (
+       SELECT kept.reason, kept.reason
+         FROM (SELECT CASE WHEN NOT x.mark_open THEN ''
+                           WHEN x.earlier_mark = 0 THEN 'from before a retry, which has not undone that work: ' || x.mark_reason
+                           WHEN x.mark_reason = x.earlier_reason THEN x.earlier_reason
+                           ELSE 'from before several retries, which have not undone that work; the audit has each mark' END AS reason) kept),
    began_with_undo = coalesce(0 = ANY(x.undo_positions), false),
    args = CASE WHEN NOT EXISTS (SELECT FROM r WHERE r.id = x.workflow_id AND r.node = x.node AND r.place < 0) THEN x.args END;
 
@@ -180,8 +187,8 @@ ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
 
 -- name: StartNextRuns :many
 -- Flows that were submitted alone are followed by a copy with other arguments. With again, that continues the old run,
--- and gets its deadline, state and unread messages. Otherwise it gets the messages that ask for a start, and the first
--- of them has had its start.
+-- and gets its deadline, state, unread messages and earlier mark. Otherwise it gets the messages that ask for a start, and the
+-- first of them has had its start.
 WITH r AS (
     SELECT unnest(@ids::uuid[]) AS id, unnest(@nexts::uuid[]) AS next, unnest(@agains::bool[]) AS again, unnest(@flags::int4[]) AS flags,
            unnest(@args::bytea[]) AS args, unnest(@firsts::int8[]) AS first, unnest(@delays::int8[]) AS delay, unnest(@deadlines::int8[]) AS deadline,
@@ -190,12 +197,14 @@ WITH r AS (
     UPDATE messages m SET workflow_id = r.next, start = CASE WHEN m.number <> r.first THEN m.start END
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node + 0 = 1 AND m.taken_by + 0 IS NULL AND (r.again OR m.start IS NOT NULL)
 ), linked AS (
-    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published, began_with_undo)
-    SELECT r.id, 1, r.next, NULL, NULL, false FROM r WHERE r.again
+    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published, began_with_undo, mark, mark_reason, mark_open, earlier_mark, earlier_reason)
+    SELECT r.id, 1, r.next, NULL, NULL, false, 0, '', false, 0, '' FROM r WHERE r.again
     UNION ALL
-    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published, coalesce(0 = ANY(o.undo_positions), false)
+    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published, coalesce(0 = ANY(o.undo_positions), false),
+           coalesce(o.earlier_mark, 0), coalesce(o.earlier_reason, ''), coalesce(o.earlier_mark <> 0, false), coalesce(o.earlier_mark, 0), coalesce(o.earlier_reason, '')
       FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
-    ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by
+    ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by,
+       mark = 0, mark_reason = '', mark_open = false, earlier_mark = 0, earlier_reason = ''
 ), n AS (
     SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, r.opts, now() + r.delay * interval '1 microsecond' AS run_at,
            CASE WHEN r.again THEN j.deadline_at WHEN r.deadline > 0 THEN now() + (r.delay + r.deadline) * interval '1 microsecond' END AS deadline_at
@@ -255,19 +264,24 @@ SELECT (r.ord)::int4 AS ord, c.body, c.notes,
   LEFT JOIN LATERAL (SELECT i.lo, i.hi FROM batches i WHERE c.child IS NOT NULL AND i.workflow_id = r.id AND i.node = c.child AND i.outcome + 0 <> 1 LIMIT 1) b ON true;
 
 -- name: SetMarks :exec
--- Each mark also goes into the audit.
+-- Each mark also goes into the audit. An earlier mark gives way only to another problem, whose reason then names it.
 WITH r AS (
     SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@marks::int2[]) AS mark, unnest(@reasons::text[]) AS reason,
            unnest(@problems::bool[]) AS problem, unnest(@notes::text[]) AS note
 ), noted AS (
     INSERT INTO audit (workflow_id, node, action, note) SELECT r.id, r.node, 'marked', r.note FROM r
 )
-INSERT INTO flows (workflow_id, node, mark, mark_reason, mark_open) SELECT r.id, r.node, r.mark, r.reason, r.problem FROM r
-ON CONFLICT (workflow_id, node) DO UPDATE SET mark = excluded.mark, mark_reason = excluded.mark_reason, mark_open = excluded.mark_open;
+INSERT INTO flows AS x (workflow_id, node, mark, mark_reason, mark_open) SELECT r.id, r.node, r.mark, r.reason, r.problem FROM r
+ON CONFLICT (workflow_id, node) DO UPDATE
+   SET mark = CASE WHEN x.earlier_mark = 0 OR excluded.mark_open THEN excluded.mark ELSE x.earlier_mark END,
+       mark_reason = CASE WHEN x.earlier_mark = 0 THEN excluded.mark_reason
+                          WHEN excluded.mark_open THEN excluded.mark_reason || '; it also has a mark ' || x.earlier_reason
+                          ELSE x.earlier_reason END,
+       mark_open = excluded.mark_open OR x.earlier_mark <> 0;
 
 -- name: ClearMarks :exec
--- Of flows that run again. A failed undo function stays a problem until the flow has ended anew.
-UPDATE flows x SET mark = 0, mark_reason = '', mark_open = false
+-- Of flows that run again. A failed undo function stays a problem until the flow has ended anew, and an earlier mark stays.
+UPDATE flows x SET mark = x.earlier_mark, mark_reason = x.earlier_reason, mark_open = x.earlier_mark <> 0
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark NOT IN (0, 2);
 

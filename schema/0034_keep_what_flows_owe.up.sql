@@ -16,11 +16,14 @@ ALTER TABLE calls ADD COLUMN name text COLLATE "C", ADD COLUMN notes bytea;
 -- waived: the flow may end without the undo functions that its code no longer registers.
 -- mark: a heddle.v1.Mark, set when the flow ends without success; mark_reason says why, to people.
 -- mark_open: the mark is a problem, and nobody has dismissed it.
+-- earlier_mark, earlier_reason: a mark that was open when a retry made the flow forget calls, until somebody dismisses it.
+-- It is also the flow's mark, unless a later end has left another problem.
 ALTER TABLE flows
     ADD COLUMN undos int4 NOT NULL DEFAULT 0, ADD COLUMN undo_positions int4[],
     ADD COLUMN undos_at_failure int4, ADD COLUMN undos_seen int4 NOT NULL DEFAULT 0, ADD COLUMN waived bool NOT NULL DEFAULT false,
     ADD COLUMN began_with_undo bool NOT NULL DEFAULT false,
-    ADD COLUMN mark int2 NOT NULL DEFAULT 0, ADD COLUMN mark_reason text NOT NULL DEFAULT '', ADD COLUMN mark_open bool NOT NULL DEFAULT false;
+    ADD COLUMN mark int2 NOT NULL DEFAULT 0, ADD COLUMN mark_reason text NOT NULL DEFAULT '', ADD COLUMN mark_open bool NOT NULL DEFAULT false,
+    ADD COLUMN earlier_mark int2 NOT NULL DEFAULT 0, ADD COLUMN earlier_reason text NOT NULL DEFAULT '';
 
 -- reply_calls: how many calls the flow had when it replied; NULL: not known; -1: the flow was retried from one of
 -- those calls, so the reply no longer binds it.

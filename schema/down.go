@@ -176,6 +176,7 @@ var contents = map[string]string{
 
 	"jobs.stuck_at": "", "jobs.call_bytes": "", "calls.name": "", "calls.notes": "", "messages.reply_calls": "", "flows.began_with_undo": "", "flows.counted_eras": "",
 	"flows.undos": "", "flows.undos_at_failure": "", "flows.undos_seen": "", "flows.waived": "", "flows.mark": "", "flows.mark_open": "",
+	"flows.earlier_mark": "", "flows.earlier_reason": "",
 
 	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",
 	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",

@@ -99,7 +99,7 @@ func fitting[R any](c *round.Call, stored []byte) R {
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP {
 			what = "step"
 		}
-		c.Round().Misfit("the answer of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a result that fits",
+		c.Round().Misfit("the answer of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a result that fits, if no later call depends on it",
 			c.GetName(), reflect.TypeFor[R](), withoutValues(err), what)
 	}
 	return v

@@ -6,6 +6,7 @@ type Mark string
 
 // The marks. All but MarkUndone are a problem on the admin page, until a retry has finished the undoing or
 // somebody dismisses the mark. Of a flow without undo functions, MarkUnsure is one only if the doubt is about its last work.
+// A retry that makes the flow forget calls leaves them a problem, even if it succeeds.
 const (
 	// MarkUndone: every undo function has returned nil.
 	MarkUndone Mark = "undone"

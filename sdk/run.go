@@ -390,7 +390,8 @@ func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
 // Dismiss marks a failed or cancelled job as succeeded. The result is encoded
 // as JSON and becomes the job's result; nil or None means no result. The note,
 // at most 8 KiB, is kept. Dismiss returns ErrRefused if the job did not fail
-// and was not cancelled. For a flow, it also dismisses the mark.
+// and was not cancelled. A flow keeps its mark; see [Run.DismissMark]. A flow that
+// has ended after its undo functions were waived is refused.
 //
 // Dismiss also helps a flow that is stuck:
 //   - It replaces the result of a child, a step or a job of a Map that has succeeded, if the flow has not ended and has

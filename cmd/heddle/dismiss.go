@@ -30,6 +30,10 @@ func (p *program) dismiss() *cobra.Command {
 		if d.result != "" && (pl.many || len(pl.named) != 1) {
 			return usage("--result is for one job or step; give its id, as in 01a28975-6c14/invoice")
 		}
+		if slices.ContainsFunc(pl.selections, func(sel *heddlev1.Selection) bool { return sel.GetFilter().GetStuck() }) {
+			return usage("stuck flows are dismissed by their ids; to waive the missing undo functions of many: %s | %s",
+				p.command("list", "problem:stuck", "-q"), p.command("dismiss", "-"))
+		}
 		return nil
 	}
 	cmd := d.command(&cobra.Command{
@@ -55,6 +59,8 @@ func (d *dismissal) node(ctx context.Context, s sight) (proto.Message, string, e
 		text = answerReplaced
 	} else if !s.ended {
 		text = `the missing undo functions are waived; it goes on with those that it has, and ends with the mark "undo skipped"`
+	} else if s.standing.GetMarkOpen() {
+		text += "; its mark stays a problem until: " + d.p.command("dismiss-mark", d.p.short(s.node.String()))
 	}
 	return answered(d.e.Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{
 		WorkflowId: s.node.workflow, Node: s.job().number, Note: d.note, ResultJson: d.result,
@@ -94,7 +100,7 @@ func (d *dismissal) call(ctx context.Context, args []string) (bool, error) {
 func (p *program) dismissMark() *cobra.Command {
 	c := &change{
 		p: p, action: heddlev1.Action_ACTION_DISMISS_MARK, name: "dismiss-mark", verb: "dismiss", past: "dismissed", noun: "mark", onlyJobs: true,
-		applies: slices.Concat(notEnded, endedBadly),
+		applies: slices.Concat(notEnded, endedBadly, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED}),
 	}
 	c.direct = func(ctx context.Context, s sight) (proto.Message, string, error) {
 		return answered(c.e.Workflows.DismissMark(ctx, connect.NewRequest(&heddlev1.DismissMarkRequest{

@@ -47,7 +47,7 @@ func (p *program) markText(j *heddlev1.Job) string {
 		switch {
 		case text == "" || a.GetWhat() == "marked":
 			return text
-		case a.GetWhat() == "dismiss mark" || a.GetWhat() == "dismiss":
+		case a.GetWhat() == "dismiss mark":
 			return text + "; dismissed by " + byWhom(a.GetAuthor(), a.GetNote())
 		}
 	}

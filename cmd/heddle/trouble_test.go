@@ -120,8 +120,10 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		{"watch " + slow, 3, `\(undo skipped\)`},
 		{"cancel " + check, 0, `: the cancel is waiting, because the flow is stuck where it has registered 0 of the 1 undo function .*force would`},
 		{"show " + check, 0, `stopping +the cancel is waiting`},
+		{"dismiss problem:stuck -y", 2, `dismissed by their ids.*list problem:stuck -q \| heddle dismiss -`},
 		{"dismiss " + check, 0, `are waived`},
 		{"watch " + check, 3, `\(undo skipped\)`},
+		{"dismiss " + check, 1, `dismiss-mark`},
 
 		{"delete " + deleted + " -y", 0, `removes 1 flow whose mark nobody has dismissed`},
 		{"dismiss-mark " + marked + " --note refunded", 0, `no longer a problem`},

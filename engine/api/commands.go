@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -76,8 +75,9 @@ func (s *workflows) Cancel(ctx context.Context, req *connect.Request[heddlev1.Ca
 		return nil, err
 	}
 	res, err := s.reader.Stopping(ctx, id, node)
-	if err != nil { // a cancel is safe to repeat
-		return nil, fmt.Errorf("%w: the cancel is stored, but what it has left to do could not be read: %w", ErrUnavailable, err)
+	if err != nil { // the cancel is stored all the same
+		s.errors.log.WarnContext(ctx, "cannot read what a cancel has left to do", "workflow", id, "error", err)
+		res = &heddlev1.CancelResponse{}
 	}
 	return connect.NewResponse(res), nil
 }

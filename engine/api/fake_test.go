@@ -293,8 +293,9 @@ func (f *fake) Retry(ctx context.Context, _ uid.Workflow, node dag.ID, downstrea
 	return 6, f.ask(command{"retry", node, downstream, access.Note(ctx)})
 }
 
+// Stopping fails, so every test of Cancel shows that a stored cancel is answered all the same.
 func (f *fake) Stopping(context.Context, uid.Workflow, dag.ID) (*heddlev1.CancelResponse, error) {
-	return &heddlev1.CancelResponse{}, nil
+	return nil, context.DeadlineExceeded
 }
 
 func (f *fake) DismissMark(context.Context, uid.Workflow, dag.ID) error { return nil }

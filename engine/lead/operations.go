@@ -45,7 +45,7 @@ func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCou
 // Start implements api.Operations.
 func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error) {
 	if req.GetAction() == heddlev1.Action_ACTION_DISMISS_MARK { // an earlier release would take it for a retry
-		if err := o.w.allHave(fsm.AbilitiesFlowNotes, "the marks of flows"); err != nil {
+		if err := o.w.mayUse(ctx, fsm.AbilitiesFlowNotes, "the marks of flows"); err != nil {
 			return nil, err
 		}
 	}

@@ -48,6 +48,7 @@ var byPosition = map[string]string{
 	"CallNodesSQL":         nodeColumns,
 	"FlowRowsSQL":          nodeColumns + ` 25:writes 26:key 27:listens 28:call_bytes`,
 	"CallsInTheWaySQL":     `0:ord 1:place 2:name 3:child 4:body 5:place_of_name 6:calls`,
+	"WaivedFlowsSQL":       `0:workflow_id 1:node`,
 	"CloseMarksSQL":        `0:workflow_id 1:node`,
 	"EndedFlowsSQL":        `0:ord 1:undos 2:undos_seen 3:unreached 4:began_with_undo`,
 	"CallsOfEndedFlowsSQL": `0:ord 1:body 2:notes 3:cut_off`,

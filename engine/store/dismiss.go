@@ -74,14 +74,20 @@ func (d *dismissal) queue(w *work, _ dag.ID) {
 }
 
 // dismissJob declares the job succeeded, or replaces its result if it has succeeded and a flow reads that.
+// A flow keeps its mark.
 func (d *dismissal) dismissJob() error {
 	job := d.g.rows[d.node].was
-	d.write = func(w *work) {
-		w.setResult(uid.Job{Workflow: d.g.id, Node: int32(d.node)}, d.result)
-		if job.Flow && job.Outcome != dag.Succeeded {
-			w.queue(db.CloseMarksSQL, []uid.Workflow{d.g.id}, []int32{int32(d.node)})
+	id := uid.Job{Workflow: d.g.id, Node: int32(d.node)}
+	if job.Flow && job.Outcome != dag.Succeeded {
+		waived, err := waivedFlows(d.ctx, d.w, []uid.Job{id})
+		if err != nil {
+			return err
+		}
+		if waived[id] {
+			return fmt.Errorf("%w: %w", model.ErrRefused, flow.ErrWaived)
 		}
 	}
+	d.write = func(w *work) { w.setResult(id, d.result) }
 	d.g.events = []dag.Event{{Kind: dag.Dismiss, Node: d.node}}
 	if job.IsBatch || job.Outcome != dag.Succeeded {
 		return nil
@@ -105,6 +111,17 @@ func (d *dismissal) dismissJob() error {
 		return nil // the flow does not read this result
 	}
 	return d.readAgain(call.Batch, calls, place)
+}
+
+// waivedFlows returns those of the jobs that are flows whose undo functions somebody has waived.
+func waivedFlows(ctx context.Context, w *work, jobs []uid.Job) (map[uid.Job]bool, error) {
+	var ask jobList
+	for _, j := range jobs {
+		ask.add(j.Workflow, dag.ID(j.Node))
+	}
+	waived := map[uid.Job]bool{}
+	w.each(func(r tables.Raw) { waived[uid.Job{Workflow: r.ID(0), Node: r.Int4(1)}] = true }, db.WaivedFlowsSQL, ask.ids, ask.nodes)
+	return waived, w.send(ctx)
 }
 
 // replaceMember replaces the result of a job of a Map. Its number counts from 1.

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/retry"
@@ -135,7 +136,7 @@ func (h *held) rewind(flow dag.ID, downstream bool, name string, is func(*heddle
 	case from < 0:
 		return fmt.Errorf("%w: the flow has no call %q", model.ErrNotFound, name)
 	case from > 0 && slices.ContainsFunc(calls, func(c *heddlev1.Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO }):
-		return fmt.Errorf("%w: the flow has begun to undo its work, so what came before %q may no longer hold; retry it with fresh to run all of it again", model.ErrRefused, name)
+		return h.refuseAfterUndoing(name, calls[from].GetNode())
 	}
 	if last, err := db.New(h.w.conn).LastRun(h.ctx, h.g.id); err != nil {
 		return err
@@ -151,6 +152,20 @@ func (h *held) rewind(flow dag.ID, downstream bool, name string, is func(*heddle
 	h.g.events = []dag.Event{use, {Kind: dag.Retry, Node: flow, Force: true, Downstream: downstream}}
 	h.wr.flows.forgetCalls(h.g.id, flow, calls[from].GetPlace(), false)
 	return h.load(use.Members...)
+}
+
+// refuseAfterUndoing refuses a retry from a call of a flow that has begun to undo its work. child is the node of that call, or 0.
+func (h *held) refuseAfterUndoing(name string, child int32) error {
+	marks, err := db.New(h.w.conn).OpenMarksOf(h.ctx, h.g.id)
+	if err != nil {
+		return err
+	}
+	wayOut := "retry it with fresh to run all of it again"
+	// What lies inside a call has higher numbers than the call.
+	if i := slices.IndexFunc(marks, func(m db.OpenMarksOfRow) bool { return child != 0 && m.Node >= child }); i >= 0 {
+		wayOut = fmt.Sprintf("flow %d has a mark, so %s", marks[i].Node, flow.UndoByHand)
+	}
+	return fmt.Errorf("%w: the flow has begun to undo its work, so what came before %q may no longer hold; %s", model.ErrRefused, name, wayOut)
 }
 
 // retry plans a retry. That of a call with downstream runs its flow again from there.

@@ -157,6 +157,13 @@ func (s *Store) holdAll(ctx context.Context, w *work, jobs []uid.Job) (gs *graph
 
 // operateRules has the rules decide about the jobs, each workflow's together.
 func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
+	var waived map[uid.Job]bool
+	if op.Request.GetAction() == heddlev1.Action_ACTION_DISMISS {
+		var err error
+		if waived, err = waivedFlows(ctx, w, step.Jobs); err != nil {
+			return model.Effects{}, err
+		}
+	}
 	batches, wr := db.BatchesUpParams{}, &writer{}
 	for _, j := range step.Jobs {
 		g := gs.byID[j.Workflow]
@@ -165,7 +172,7 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 			continue
 		}
 		row, known := g.rows[dag.ID(j.Node)]
-		if !known || !applies(op.Request.GetAction(), &row) {
+		if !known || !applies(op.Request.GetAction(), &row) || waived[j] {
 			done.passedOver++
 			continue
 		}
@@ -222,7 +229,6 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 		for i, id := range done.ids {
 			w.queue(db.SetResultSQL, []byte(nil), int32(0), id, done.nodes[i])
 		}
-		w.queue(db.CloseMarksSQL, done.ids, done.nodes)
 	}
 	if err := w.send(ctx); err != nil { // the rows it makes ready come back with it
 		return model.Effects{}, err

@@ -112,9 +112,28 @@ func (v *Views) explainTroubles(ctx context.Context, row *viewRow) ([]*heddlev1.
 		reasons = s.Reasons()
 	}
 	if r.Mark != 0 {
-		reasons = append(reasons, flow.MarkReason(heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen))
+		wayOut, err := v.wayOutOfMark(ctx, row, r)
+		if err != nil {
+			return nil, err
+		}
+		reasons = append(reasons, flow.MarkReason(heddlev1.Mark(r.Mark), r.MarkReason, wayOut))
 	}
 	return reasons, nil
+}
+
+// wayOutOfMark says what to do about the mark of a flow. It is empty if the mark is no problem.
+func (v *Views) wayOutOfMark(ctx context.Context, row *viewRow, r *db.FlowTroublesRow) (string, error) {
+	switch {
+	case !r.MarkOpen:
+		return "", nil
+	case heddlev1.Mark(r.Mark) != heddlev1.Mark_MARK_UNDO_FAILED || r.MarkIsEarlier || dag.Outcome(row.Outcome) == dag.Succeeded:
+		return flow.UndoByHand, nil
+	}
+	around, err := v.rdb.Surroundings(ctx, db.SurroundingsParams{ID: row.WorkflowID, Node: row.Node})
+	if slices.ContainsFunc(around, func(n db.SurroundingsRow) bool { return n.Flags&tables.FlagFlow != 0 }) {
+		return flow.UndoChildByHand, err
+	}
+	return flow.RetryUndoing, err
 }
 
 // Stopping says what a cancel of a node has left to do: how many flows in it have yet to undo their work, and

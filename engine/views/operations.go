@@ -71,6 +71,9 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	if err := checkFilter(sel.GetFilter()); err != nil {
 		return nil, false, err
 	}
+	if action == heddlev1.Action_ACTION_DISMISS && sel.GetFilter().GetStuck() {
+		return nil, false, tables.Invalid("filter.stuck is set, but an operation dismisses only jobs that have ended; dismiss each stuck flow by its id")
+	}
 	frozen = proto.CloneOf(sel)
 	if frozen.GetFilter() == nil {
 		frozen.Filter = &heddlev1.JobFilter{}

@@ -8,6 +8,10 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
+// ErrWaived refuses to declare a flow succeeded whose undo functions were waived. Such a Dismiss may be a repeat of the waiver.
+var ErrWaived = errors.New("the flow has ended after its undo functions were waived, so it cannot count as succeeded; " +
+	"undo its work by hand, and then dismiss its mark with heddle dismiss-mark or DismissMark")
+
 // CheckDismissal returns nil if a Dismiss with this result may waive the undo functions that an open flow lacks.
 // stuck is nil if the flow is not stuck.
 func CheckDismissal(stuck *Stuck, result []byte) error {

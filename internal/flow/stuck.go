@@ -9,7 +9,7 @@ import (
 )
 
 // WaiveText is in the error of a round that could go on if somebody waived the undo functions that it lacks.
-const WaiveText = "; to go on without the difference, dismiss the flow"
+const WaiveText = "; to go on without the difference, dismiss the flow while it is stuck"
 
 // Stuck is what is known of a flow whose rounds fail through its code.
 type Stuck struct {
@@ -89,7 +89,7 @@ func (s *Stuck) skipped() string {
 
 // WaysOut says what somebody can do about the flow.
 func (s *Stuck) WaysOut() string {
-	dismiss := "dismiss a call whose answer it cannot read, with another result"
+	dismiss := "dismiss a call whose answer it cannot read, with another result, if no later call depends on that answer"
 	if s.waivable() {
 		dismiss = "dismiss the flow, so that it goes on with the undo functions that it has"
 	}
@@ -109,14 +109,24 @@ func (s *Stuck) Reasons() []*heddlev1.Reason {
 	return append(reasons, &heddlev1.Reason{Code: "stuck", Text: "there are three ways out: " + s.WaysOut()})
 }
 
-// MarkReason explains the mark of a flow. open is true if it is a problem that nobody has dismissed.
-func MarkReason(mark heddlev1.Mark, why string, open bool) *heddlev1.Reason {
+// The ways out of a mark that is a problem.
+const (
+	// UndoByHand is for every mark.
+	UndoByHand = "undo by hand what it has left behind, and then dismiss the mark"
+	// RetryUndoing is for a flow whose undo function has failed, and which no flow has called.
+	RetryUndoing = "remove the cause and retry it, which continues the undoing; or " + UndoByHand
+	// UndoChildByHand is for such a flow inside another.
+	UndoChildByHand = UndoByHand + "; a retry cannot continue its undoing once the flow around it has gone on or has undone its own work"
+)
+
+// MarkReason explains the mark of a flow. wayOut is empty unless the mark is a problem that nobody has dismissed.
+func MarkReason(mark heddlev1.Mark, why, wayOut string) *heddlev1.Reason {
 	text := fmt.Sprintf("the flow has the mark %q", MarkText(mark))
 	if why != "" {
 		text += ": " + why
 	}
-	if open {
-		text += "; check what it has left behind, and then retry it or dismiss the mark"
+	if wayOut != "" {
+		text += "; " + wayOut
 	}
 	return &heddlev1.Reason{Code: "mark", Text: text}
 }

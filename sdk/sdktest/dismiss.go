@@ -51,6 +51,8 @@ func (r *Run) dismiss(path string, result []byte) error {
 		return r.waive(id, result)
 	case n.Outcome == dag.Succeeded && !n.IsBatch:
 		return r.replaceResult(id, result)
+	case n.Flow && r.jobs[id].flow.owed.waived:
+		return flow.ErrWaived
 	}
 	if _, err := r.apply(dag.Event{Kind: dag.Dismiss, Node: id}); err != nil {
 		return err

@@ -30,6 +30,8 @@ type flowState struct {
 	owed owed
 	// stuck is the error of its last round, if that has failed through its code.
 	stuck string
+	// earlierMark is a mark that was a problem when a retry made the flow forget calls.
+	earlierMark flow.Verdict
 	// lastRound is what the round that ends the flow has said, until the end is marked.
 	lastRound *flow.Remains
 	mark      flow.Verdict

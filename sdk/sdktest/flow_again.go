@@ -49,6 +49,7 @@ func (r *Run) beginAgain(id dag.ID, args []byte) {
 	j := r.jobs[1]
 	j.flow.published, j.flow.laps, j.flow.lapsAt = f.published, f.laps, f.lapsAt
 	j.flow.owed = f.owed.anew()
+	j.flow.mark, j.flow.earlierMark = f.earlierMark, f.earlierMark
 	for _, m := range j.flow.mail {
 		m.run = r
 	}
@@ -110,7 +111,11 @@ func (r *Run) rewind(id dag.ID, from *heddlev1.Call) error {
 	case r.sim.Node(id).State != dag.Ended:
 		return errors.New("the flow has not ended; to run it again from this call, cancel it with force first, which undoes nothing")
 	case from.GetPlace() > 0 && undone:
-		return fmt.Errorf("the flow has begun to undo its work, so what came before %q may no longer hold; use RetryFresh to run all of it again", from.GetName())
+		wayOut := "use RetryFresh to run all of it again"
+		if child := r.jobs[dag.ID(from.GetNode())]; child != nil && child.flow != nil && child.flow.mark.Problem {
+			wayOut = "that call has a mark, so " + flow.UndoByHand
+		}
+		return fmt.Errorf("the flow has begun to undo its work, so what came before %q may no longer hold; %s", from.GetName(), wayOut)
 	}
 	if err := r.forget(id, from.GetPlace(), false); err != nil {
 		return err
@@ -145,7 +150,8 @@ func (r *Run) forget(id dag.ID, from int32, keep bool) error {
 		f.countForgotten(f.calls[from:])
 	}
 	f.calls, f.era, f.unreached, f.called = f.calls[:from], f.era+1, nil, f.called && from > 0
-	f.owed, f.mark = f.owed.anew(), flow.Verdict{}
+	f.owed = f.owed.anew()
+	f.keepOpenMark()
 	_, err := r.apply(use)
 	return err
 }

@@ -47,7 +47,8 @@ func (r *Run) Stuck(path string) string {
 	return r.jobs[r.findFlow(path)].flow.stuck
 }
 
-// Mark returns what became of the work of the flow at the path, if that has ended without success.
+// Mark returns what became of the work of the flow at the path, if that has ended without success. A mark that
+// is a problem outlasts a retry that makes the flow forget calls.
 func (r *Run) Mark(path string) heddle.Mark {
 	r.e.t.Helper()
 	defer r.e.lock()()
@@ -115,7 +116,7 @@ func (r *Run) keepMark(c *dag.Change) {
 	j := r.jobs[c.Node.ID]
 	f := j.flow
 	if c.Reset && f.mark.Mark != heddlev1.Mark_MARK_UNDO_FAILED {
-		f.mark = flow.Verdict{}
+		f.mark = f.earlierMark
 	}
 	if c.Node.State != dag.Ended {
 		return
@@ -137,6 +138,28 @@ func (r *Run) keepMark(c *dag.Change) {
 		remains.Calls = append(remains.Calls, call)
 	}
 	f.mark = remains.Verdict()
+	if f.earlierMark.Problem && !f.mark.Problem {
+		f.mark = f.earlierMark
+	}
+}
+
+// marks returns the marks of the run's flows.
+func (r *Run) marks() map[dag.ID]flow.Verdict {
+	marks := map[dag.ID]flow.Verdict{}
+	for id, j := range r.jobs {
+		if j != nil && j.flow != nil {
+			marks[dag.ID(id)] = j.flow.mark
+		}
+	}
+	return marks
+}
+
+// keepOpenMark is for a flow that forgets calls. A mark that is a problem stays, because no undo function will reach that work.
+func (f *flowState) keepOpenMark() {
+	if !f.mark.Problem {
+		f.mark = flow.Verdict{}
+	}
+	f.earlierMark = f.mark
 }
 
 // hasJobCutOff reports whether a job, or one in a batch that has not succeeded, has ended after an attempt that was cut off.

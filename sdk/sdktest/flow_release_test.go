@@ -164,6 +164,15 @@ func TestFlowsKeepTheirWordThroughReleases(t *testing.T) {
 			d.Drain()
 			d.hasEnded(heddle.Failed, heddle.MarkUndoSkipped, "pay")
 		},
+		"a fresh retry does not undo what a force has skipped": func(d *deployment) {
+			d.lines("pay", "undo refund", "wait")
+			d.run.ForceCancel("")
+			d.Drain()
+			d.run.RetryFresh("")
+			d.Drain()
+			d.cancel()
+			d.hasEnded(heddle.Cancelled, heddle.MarkUndoSkipped, "pay pay refund")
+		},
 		"an Undo and its work are added above": func(d *deployment) {
 			d.lines("undo refund", "pay", "wait")
 			d.lines("undo release", "reserve", "undo refund", "pay", "wait")

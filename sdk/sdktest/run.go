@@ -453,7 +453,7 @@ func (r *Run) each(event dag.Event, paths []string) {
 
 // command carries out what somebody asks for. After a retry, jobs and flows forget what no longer holds.
 func (r *Run) command(event dag.Event) error {
-	was := slices.Clone(r.sim.Nodes())
+	was, marks := slices.Clone(r.sim.Nodes()), r.marks()
 	d, err := r.apply(event)
 	if err != nil || event.Kind != dag.Retry {
 		return err
@@ -468,6 +468,7 @@ func (r *Run) command(event dag.Event) error {
 		}
 		rewound := event.Force && event.Node == n.ID
 		if n.Begun && n.Total == 0 && (event.Fresh || c.OtherInputs(&was[n.ID]) && !rewound) {
+			j.flow.mark = marks[n.ID] // the retry has cleared it
 			if err := r.forget(n.ID, 0, false); err != nil {
 				return err
 			}

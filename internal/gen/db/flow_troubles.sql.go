@@ -13,7 +13,7 @@ import (
 )
 
 const closeMarks = `-- name: CloseMarks :many
-UPDATE flows x SET mark_open = false
+UPDATE flows x SET mark_open = false, earlier_mark = 0, earlier_reason = ''
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
  WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark_open
 RETURNING x.workflow_id, x.node
@@ -64,6 +64,7 @@ const flowTroubles = `-- name: FlowTroubles :many
 
 SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_reason, '')::text AS mark_reason, coalesce(x.mark_open, false)::bool AS mark_open,
        j.stuck_at, coalesce(j.flags, 0)::int4 AS flags, coalesce(x.undos, 0)::int4 AS undos, x.undos_at_failure, coalesce(x.waived, false)::bool AS waived,
+       coalesce(x.earlier_mark <> 0 AND x.mark_reason = x.earlier_reason, false)::bool AS mark_is_earlier,
        coalesce((SELECT left(a.error, 2000) FROM attempts a WHERE j.stuck_at IS NOT NULL AND a.workflow_id = r.id AND a.node = r.node AND a.how = 1
                   ORDER BY a.turn DESC LIMIT 1), '')::text AS error,
        (SELECT c.notes FROM calls c WHERE j.stuck_at IS NOT NULL AND c.workflow_id = r.id AND c.node = r.node AND c.name IS NULL AND c.notes <> ''
@@ -89,6 +90,7 @@ type FlowTroublesRow struct {
 	Undos          int32
 	UndosAtFailure *int32
 	Waived         bool
+	MarkIsEarlier  bool
 	Error          string
 	Undoing        []byte
 }
@@ -116,6 +118,7 @@ func (q *Queries) FlowTroubles(ctx context.Context, arg FlowTroublesParams) ([]F
 			&i.Undos,
 			&i.UndosAtFailure,
 			&i.Waived,
+			&i.MarkIsEarlier,
 			&i.Error,
 			&i.Undoing,
 		); err != nil {
@@ -364,18 +367,23 @@ func (q *Queries) ReplaceCall(ctx context.Context, arg ReplaceCallParams) error 
 }
 
 const stoppingFlows = `-- name: StoppingFlows :many
+WITH run AS (
+    SELECT CASE WHEN $1::int4 > 1 THEN $4::uuid ELSE heddle_last_run($4::uuid) END AS id
+)
 SELECT j.workflow_id, j.node, coalesce(j.name, '')::text AS name
   FROM (SELECT i.workflow_id, i.node, i.name, i.flags FROM jobs i
-         WHERE i.workflow_id = (SELECT CASE WHEN $1::int4 > 1 THEN $2::uuid ELSE heddle_last_run($2::uuid) END) AND i.node >= $1::int4
-         ORDER BY i.node LIMIT $3) j
- WHERE j.flags & (16384 | 32) = 16384 ORDER BY j.node LIMIT $4
+         WHERE i.workflow_id = (SELECT id FROM run) AND i.node >= $1::int4
+         ORDER BY i.node
+         LIMIT CASE WHEN EXISTS (SELECT FROM calls c WHERE c.workflow_id = (SELECT id FROM run))
+                      OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = (SELECT id FROM run)) THEN $2::int4 ELSE 1 END) j
+ WHERE j.flags & (16384 | 32) = 16384 ORDER BY j.node LIMIT $3
 `
 
 type StoppingFlowsParams struct {
 	Node    int32
-	ID      uid.Workflow
 	MaxRead int32
 	MaxRows int32
+	ID      uid.Workflow
 }
 
 type StoppingFlowsRow struct {
@@ -385,13 +393,13 @@ type StoppingFlowsRow struct {
 }
 
 // The flows among the first open jobs of a workflow, from a number on, that have yet to undo their work. The run itself
-// stands for the last one that Again has started.
+// stands for the last one that Again has started. If no flow of the workflow has stored anything, only one job is read.
 func (q *Queries) StoppingFlows(ctx context.Context, arg StoppingFlowsParams) ([]StoppingFlowsRow, error) {
 	rows, err := q.db.Query(ctx, stoppingFlows,
 		arg.Node,
-		arg.ID,
 		arg.MaxRead,
 		arg.MaxRows,
+		arg.ID,
 	)
 	if err != nil {
 		return nil, err
@@ -554,4 +562,41 @@ type WaiveParams struct {
 func (q *Queries) Waive(ctx context.Context, arg WaiveParams) error {
 	_, err := q.db.Exec(ctx, waive, arg.ID, arg.Node)
 	return err
+}
+
+const waivedFlows = `-- name: WaivedFlows :many
+SELECT x.workflow_id, x.node
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+  JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
+ WHERE x.waived
+`
+
+type WaivedFlowsParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+type WaivedFlowsRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+}
+
+func (q *Queries) WaivedFlows(ctx context.Context, arg WaivedFlowsParams) ([]WaivedFlowsRow, error) {
+	rows, err := q.db.Query(ctx, waivedFlows, arg.Ids, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []WaivedFlowsRow
+	for rows.Next() {
+		var i WaivedFlowsRow
+		if err := rows.Scan(&i.WorkflowID, &i.Node); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }

@@ -173,6 +173,8 @@ type Flow struct {
 	Mark           int16
 	MarkReason     string
 	MarkOpen       bool
+	EarlierMark    int16
+	EarlierReason  string
 	CountedEras    int32
 	Forgotten      []byte
 }

@@ -212,7 +212,7 @@ func TestMarksAreSeenAndDismissed(t *testing.T) {
 				}
 			}
 		},
-		"to declare a flow succeeded closes its mark": func(s *scene) {
+		"to declare a flow succeeded leaves its mark open": func(s *scene) {
 			s.refundFails()
 			one, many := s.cancelled(s.flow.Job(0)), s.cancelled(s.flow.Job(0))
 			s.ok(one.Dismiss(s.ctx, "", 7, ""))
@@ -221,10 +221,12 @@ func TestMarksAreSeenAndDismissed(t *testing.T) {
 			})))
 			must(s.c.Operation(many.ID()).Wait(s.ctx))
 			for _, run := range []*heddle.Run{one, many} {
-				if st := must(run.Get(s.ctx)); st.State != heddle.StateSucceeded || st.OpenMarks != 0 {
+				if st := must(run.Get(s.ctx)); st.State != heddle.StateSucceeded || st.Mark != heddle.MarkUndoFailed || !st.MarkOpen {
 					s.t.Errorf("status %+v", st)
 				}
+				s.says(must(run.Explain(s.ctx, "")), "undo by hand")
 			}
+			s.problems(`has the mark "undo failed": 2`)
 		},
 		"a delete counts the marks, and leaves them in the audit": func(s *scene) {
 			s.refundFails()
@@ -314,6 +316,17 @@ func TestWaysOutOfBeingStuck(t *testing.T) {
 			s.ok(run.Dismiss(s.ctx, "", nil, "never paid"))
 			s.endsWith(run, heddle.Failed, "release")
 			s.audited(run, "waive undo", "never paid", 1)
+			s.says(run.Dismiss(s.ctx, "", nil, "never paid"), "dismiss-mark")
+			operations := api(s, heddlev1connect.NewOperationServiceClient)
+			many := &heddlev1.OperationServiceStartRequest{
+				Id: run.ID(), Action: heddlev1.Action_ACTION_DISMISS, Selection: &heddlev1.Selection{Filter: &heddlev1.JobFilter{Stuck: true}},
+			}
+			s.says(errorOf(operations.Start(s.ctx, connect.NewRequest(many))), "by its id")
+			many.Selection = &heddlev1.Selection{Ids: []string{run.ID() + "/1"}}
+			must(operations.Start(s.ctx, connect.NewRequest(many)))
+			if op := must(s.c.Operation(run.ID()).Wait(s.ctx)); op.Changed != 0 {
+				s.t.Errorf("operation %+v", op)
+			}
 			if st := must(run.Get(s.ctx)); st.Mark != heddle.MarkUndoSkipped || st.Stuck != nil {
 				s.t.Errorf("status %+v", st)
 			}

@@ -226,7 +226,7 @@ function dismiss(t: Target): Action {
     label: "Dismiss",
     run: () => void confirm({
       title: `Dismiss ${t.label}?`,
-      text: "The job counts as succeeded from now on, and the workflow continues as if it had. Use the note to tell others why.",
+      text: `The job counts as succeeded from now on, and the workflow continues as if it had.${t.trouble?.markOpen ? " Its mark stays a problem." : ""} Use the note to tell others why.`,
       action: "Dismiss",
       note: true,
     }).then((a) => a && perform(() => call("WorkflowService/Dismiss", { ...address(t), ...noteIn(a) }), () => `Dismissed ${t.label}`)),

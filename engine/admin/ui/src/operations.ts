@@ -18,7 +18,7 @@ const words: Record<Bulk, { verb: string; text: string; danger?: boolean; on: re
   ACTION_RETRY: { verb: "Retry", text: "They run again, and each gets all its attempts back.", on: ["failed", "cancelled"] },
   ACTION_RUN_NOW: { verb: "Run now", text: "Jobs that wait for a set time become due at once.", on: ["scheduled", "retryable"] },
   ACTION_DISMISS: { verb: "Dismiss", text: "They count as succeeded from now on, and their workflows continue.", on: ["failed", "cancelled"] },
-  ACTION_DISMISS_MARK: { verb: "Dismiss marks", text: "Their marks are no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled"] },
+  ACTION_DISMISS_MARK: { verb: "Dismiss marks", text: "Their marks are no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled", "succeeded"] },
   ACTION_CANCEL: { verb: "Cancel", text: "Waiting jobs are cancelled at once; running ones are asked to stop. Flows first undo their work.", danger: true, on: ["blocked", "scheduled", "available", "running", "retryable"] },
   ACTION_DELETE: { verb: "Delete", text: "A workflow is removed as a whole, with all its jobs and their history, even if only one of them is selected.", nothing: "their workflows have not ended", danger: true, on: ["succeeded", "failed", "cancelled", "skipped"] },
 };

@@ -100,7 +100,10 @@ function Trouble({ job }: { job: Job }): JSX.Element {
       ) : null}
       {mark && job.mark !== "MARK_UNDONE" ? (
         <Notice kind={job.markOpen ? "warn" : "info"}>
-          <p><b>{capital(mark)}:</b> {markReason}.{job.markOpen ? " Check what the flow has left behind, and then retry it or dismiss the mark." : ""}</p>
+          <p><b>{capital(mark)}:</b> {markReason}.{job.markOpen ? " Undo by hand what the flow has left behind, and then dismiss the mark." : ""}</p>
+          {job.markOpen && job.mark === "MARK_UNDO_FAILED" && job.state !== "STATE_SUCCEEDED"
+            ? <p>A retry continues the undoing instead, unless the mark is from before a retry, or a flow around this one has gone on or has undone its own work.</p>
+            : null}
         </Notice>
       ) : null}
     </>
