@@ -121,7 +121,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		{"cancel " + check, 0, `: the cancel is waiting, because the flow is stuck where it has registered 0 of the 1 undo function .*force would`},
 		{"show " + check, 0, `stopping +the cancel is waiting`},
 		{"dismiss problem:stuck -y", 2, `dismissed by their ids.*list problem:stuck -q \| heddle dismiss -`},
-		{"dismiss " + check, 0, `are waived`},
+		{"dismiss " + check + "/1", 0, `are waived`},
 		{"watch " + check, 3, `\(undo skipped\)`},
 		{"dismiss " + check, 1, `dismiss-mark`},
 

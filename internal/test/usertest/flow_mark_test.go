@@ -53,6 +53,13 @@ func TestMarksOutlastRetriesThatForget(t *testing.T) {
 	playScenes(t, map[string]func(*scene){
 		"Again of a flow on its own": beginsAnew(""),
 		"Again in a graph":           beginsAnew("order"),
+		"a retry from the first call": func(s *scene) {
+			s.refundFails()
+			run := s.cancelled(s.flow.Job(0))
+			s.retry(run, heddle.RetryOptions{Path: item.Name(), Downstream: true})
+			s.listens(run)
+			s.hasEarlierMark(heddle.MarkUndoFailed)
+		},
 		"the new life is undone": func(s *scene) {
 			s.refundFails()
 			run := s.cancelled(s.flow.Job(0))
