@@ -95,7 +95,7 @@ func (r *Round) planUndoing(x *exit) (*heddlev1.Undoing, error) {
 		if functions := int(begun.GetFunctions()); functions != registered {
 			difference = fmt.Errorf("the flow has begun to undo its work with %s, but its code now registers %d; restore the old code until such flows have ended", flow.CountOfUndos(begun.GetFunctions()), registered)
 			registered = min(registered, functions) // later ones would take the answers of those that have run
-		} else if added, _ := r.compareUndos(); len(added) > 0 || plan.GetMoved() && !begun.GetMoved() {
+		} else if added, _ := r.compareUndos(); len(added) > 0 {
 			difference = errors.New("the flow has begun to undo its work, but its code no longer registers the undo functions where it did; restore the old code until such flows have ended")
 		}
 	} else if registered < owed && flow.UndosAreOwed.Applies() {
