@@ -274,7 +274,7 @@ func generate(n, size int, chained bool) func() (*model.Chunk, error) {
 // peakHeap samples the heap in use until the function it returns is called,
 // which gives the largest growth in bytes.
 func peakHeap() (stop func() uint64) {
-	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	read := func() uint64 {
 		metrics.Read(sample)
 		return sample[0].Value.Uint64()
