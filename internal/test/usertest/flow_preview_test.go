@@ -67,7 +67,8 @@ func TestAPreviewOfManyFlowsLetsWorkGoOn(t *testing.T) {
 	})
 	seen := 0
 	report, err := next.Preview(p.ctx, heddle.JobFilter{Kind: "sell"}, heddle.PreviewOptions{Progress: func(flows int) {
-		if seen = flows; flows%250 == 0 {
+		seen = flows
+		if flows%250 == 0 {
 			p.ends(p.submit(ping.Job(flows)), heddle.Succeeded)
 		}
 	}})
