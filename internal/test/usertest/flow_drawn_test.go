@@ -203,6 +203,7 @@ func (s *engineStage) Command(c drawn.Command, call string) bool {
 		}
 	default:
 		s.check(errorOf(s.lastRun().Retry(s.ctx, heddle.RetryOptions{Path: call, Downstream: c == drawn.RetryFrom})))
+		s.paused.Store(true) // a run that has ended during a pause is still paused
 	}
 	return false
 }
