@@ -283,7 +283,7 @@ ON CONFLICT (workflow_id, node) DO UPDATE
 -- Of flows that run again. A failed undo function stays a problem until the flow has ended anew, and an earlier mark stays.
 UPDATE flows x SET mark = x.earlier_mark, mark_reason = x.earlier_reason, mark_open = x.earlier_mark <> 0
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
- WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark NOT IN (0, 2);
+ WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark + 0 NOT IN (0, 2);
 
 -- What rounds read.
 

@@ -285,7 +285,7 @@ func (q *Queries) CallsOfEndedFlows(ctx context.Context, arg CallsOfEndedFlowsPa
 const clearMarks = `-- name: ClearMarks :exec
 UPDATE flows x SET mark = x.earlier_mark, mark_reason = x.earlier_reason, mark_open = x.earlier_mark <> 0
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
- WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark NOT IN (0, 2)
+ WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark + 0 NOT IN (0, 2)
 `
 
 type ClearMarksParams struct {

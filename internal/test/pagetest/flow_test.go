@@ -169,7 +169,7 @@ func TestCancelAndRetryAFlow(t *testing.T) {
 	p.sees("Then the flow undoes its work.")
 	p.agree("Cancel the flow")
 	s.ended(r, heddle.Cancelled)
-	p.sees("undoing begins", "refund")
+	p.sees("undoing", "refund", "undone")
 	p.settled()
 	p.accessible()
 	p.picture("flow-undone")
