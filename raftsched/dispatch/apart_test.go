@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// takeAfter lets time pass, and returns what session 1 gets then. The model of the rig does not know long jobs.
+// takeAfter lets time pass, and returns what session 1 gets then.
 func (r *rig) takeAfter(passed time.Duration) []Row {
 	r.now += passed.Microseconds()
 	r.d.ClosePolls(1, r.d.arrivals)

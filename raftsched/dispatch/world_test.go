@@ -3,6 +3,7 @@ package dispatch
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -39,6 +40,13 @@ type modelLease struct {
 	session uint64
 	row     Row
 	granted bool
+	since   int64 // when it was matched
+}
+
+// isLong reports whether a job may have run for HoldBackTime, after which the rule of running alone no longer counts it.
+// The clock of the world also goes back a little.
+func (w *world) isLong(l *modelLease) bool {
+	return w.now-l.since > (HoldBackTime - time.Second).Microseconds()
 }
 
 type modelHold struct {
@@ -165,7 +173,7 @@ func (w *world) match(limit int) []Match {
 	for _, m := range matches {
 		w.sent++
 		w.check(m, got)
-		w.leases[m.Row.Job] = &modelLease{session: m.Session, row: m.Row}
+		w.leases[m.Row.Job] = &modelLease{since: w.now, session: m.Session, row: m.Row}
 		if m.Row.Losses >= 2 {
 			w.lonely[m.Session] = m.Row.Job
 		}
@@ -217,12 +225,12 @@ func (w *world) check(m Match, got map[[2]uint64]int) {
 	if got[k] > p.Max {
 		w.failf("poll %d got %d, takes %d", m.Poll, got[k], p.Max)
 	}
-	if with, alone := w.lonely[m.Session]; alone {
+	if with, alone := w.lonely[m.Session]; alone && !w.isLong(w.leases[with]) {
 		w.failf("%v matched beside %v, which runs alone", id, with)
 	}
 	if m.Row.Losses >= 2 {
 		for other, l := range w.leases {
-			if l.session == m.Session {
+			if l.session == m.Session && !w.isLong(l) {
 				w.failf("%v must run alone, its session holds %v", id, other)
 			}
 		}

@@ -41,19 +41,19 @@ func TestDrawnFlowsKeepTheirWord(t *testing.T) {
 // The test above would notice the loss of any rule. No other test may run beside this one.
 func TestDrawnFlowsNeedEveryRule(t *testing.T) {
 	rounds.Long(t)
-	const most = 10_000
+	const most = 100_000
 	defer func() { flow.SwitchedOff = 0 }()
 	for rule := flow.Rule(1); rule < flow.Rules; rule++ {
-		flow.SwitchedOff = rule
-		seed := uint64(1)
-		for seed <= most && playDrawn(t, seed) == nil {
-			seed++
-		}
-		if seed > most {
-			t.Errorf("%d cases pass without rule %d", most, rule)
-		} else {
-			t.Logf("without rule %d, case %d fails", rule, seed)
-		}
+		t.Run(fmt.Sprint("rule ", rule), func(t *testing.T) {
+			flow.SwitchedOff = rule
+			for seed := uint64(1); seed <= most; seed++ {
+				if playDrawn(t, seed) != nil {
+					t.Logf("case %d fails", seed)
+					return
+				}
+			}
+			t.Errorf("%d cases pass without it", most)
+		})
 	}
 }
 

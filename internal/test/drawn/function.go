@@ -275,6 +275,9 @@ func (r *round) receive(s *statement) error {
 	}
 	if message.Cents > limit {
 		r.f.Reply(nil, errors.New("over the limit"))
+		if !r.dry {
+			r.c.treatedAsRejected(message.Number)
+		}
 		return nil
 	}
 	if !s.repliesLast {

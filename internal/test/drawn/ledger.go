@@ -43,6 +43,8 @@ type ledger struct {
 	promised map[string]promise
 	// madeBy has the release that has first got past each call.
 	madeBy map[string]*code
+	// rejected has the messages that were paid, and that a later round has treated as rejected.
+	rejected map[int]bool
 	// lostSteps has the effects of steps whose workers died.
 	lostSteps map[string]bool
 	// settled has the values and undo functions that a round has met before it stored something. beganAsZero has those whose
@@ -71,7 +73,7 @@ type ledger struct {
 func newLedger() ledger {
 	return ledger{
 		effectOfKey: map[string]string{}, keysOfEffect: map[string][]string{}, owed: map[string][]registration{}, promised: map[string]promise{}, madeBy: map[string]*code{},
-		lostSteps: map[string]bool{}, beganAsZero: map[string]bool{}, settled: map[string]bool{}, stored: map[*code]bool{}, lap: "lap0",
+		rejected: map[int]bool{}, lostSteps: map[string]bool{}, beganAsZero: map[string]bool{}, settled: map[string]bool{}, stored: map[*code]bool{}, lap: "lap0",
 	}
 }
 
@@ -192,6 +194,11 @@ func (c *Case) valueRead(what string, cents int) {
 	default:
 		c.beganAsZero[what] = true
 	}
+}
+
+func (c *Case) treatedAsRejected(message int) {
+	defer c.lock()()
+	c.rejected[message] = len(c.keysOfEffect[paymentOf(message)]) > 0
 }
 
 func (c *Case) lost(work task, r *round) {
@@ -348,6 +355,8 @@ func (c *Case) checkMessages(told []string, run Flow) {
 		case c.lostSteps[paymentOf(number)] && !c.strict && len(c.releases) > 1: // nothing shows that the step has begun
 		case reply == "rejected" && paid:
 			c.fault("message %d was rejected and paid", number)
+		case reply == "accepted" && c.rejected[number]:
+			c.fault("message %d was accepted, and a later round has gone on as if it had been rejected", number)
 		case reply == "accepted" && !paid && run.Outcome == heddle.Succeeded && !dropsPayments:
 			c.fault("message %d was accepted and never paid", number)
 		}
