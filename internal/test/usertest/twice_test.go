@@ -293,7 +293,10 @@ func TestSdktestAgreesWithTheEngine(t *testing.T) {
 			play("sdktest", memory, a)
 
 			a = cast()
-			p := &place{t: t, ctx: shared.ctx, c: shared.c}
+			// A case may wait long for its turn among the parallel tests, so its time counts from here.
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			p := &place{t: t, ctx: ctx, c: shared.c}
 			play("the engine", onEngine{p, sync.OnceFunc(func() {
 				p.work(heddle.WorkerConfig{Slots: 1, Queues: []string{"default", "other"}, Logger: p.log.logger()}, func(w *heddle.Worker) { a.register(w) })
 			})}, a)
