@@ -1,6 +1,8 @@
 package flow
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -67,6 +69,17 @@ func TestMarksWithoutKnownUndos(t *testing.T) {
 	} {
 		if v := c.remains.Verdict(); MarkText(v.Mark) != c.mark || v.Problem != c.problem {
 			t.Errorf("%s: %+v, want %q and problem %v", name, v, c.mark, c.problem)
+		}
+	}
+}
+
+// A pause can keep a flow from its next round long after the waiver.
+func TestAWaivedFlowIsNotOfferedAnotherWaiver(t *testing.T) {
+	for _, waived := range []bool{false, true} {
+		stuck := Stuck{Error: "the flow owes 1 undo function" + WaiveText, Owed: 1, Registered: new(int32(0)), Stopping: true, Waived: waived}
+		text := fmt.Sprint(stuck.Reasons())
+		if strings.Contains(text, "have been waived") != waived || strings.Contains(text, "ways out") == waived {
+			t.Errorf("with waived %v: %s", waived, text)
 		}
 	}
 }

@@ -103,6 +103,9 @@ func (s *Stuck) WaysOut() string {
 // Reasons explains that the flow is stuck, whether a cancel is waiting for it, and the ways out.
 func (s *Stuck) Reasons() []*heddlev1.Reason {
 	reasons := []*heddlev1.Reason{{Code: "stuck", Text: "the flow is stuck: " + s.Error}}
+	if s.Waived && strings.Contains(s.Error, WaiveText) { // that error is from before the waiver
+		return append(reasons, &heddlev1.Reason{Code: "stuck", Text: "the missing undo functions have been waived, so its next round goes on without them"})
+	}
 	if waits := s.CancelWaits(); waits != "" {
 		reasons = append(reasons, &heddlev1.Reason{Code: "cancel waits", Text: waits})
 	}
