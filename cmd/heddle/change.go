@@ -59,6 +59,7 @@ type plan struct {
 	many       bool                          // operations change the selections; otherwise, each id is changed directly
 	asks       bool
 	warnings   []string
+	counted    *heddlev1.OperationServiceCountResponse // nil until count has asked the engine
 }
 
 // command adds the flags and the help that all changes have.
@@ -201,6 +202,9 @@ func (c *change) selection(f *heddlev1.JobFilter) *heddlev1.Selection {
 }
 
 func (c *change) count(ctx context.Context, pl *plan) (*heddlev1.OperationServiceCountResponse, error) {
+	if pl.counted != nil {
+		return pl.counted, nil
+	}
 	sum := &heddlev1.OperationServiceCountResponse{}
 	for _, sel := range pl.selections {
 		req := &heddlev1.OperationServiceCountRequest{Action: c.action, Selection: sel, Force: c.force}
@@ -218,6 +222,7 @@ func (c *change) count(ctx context.Context, pl *plan) (*heddlev1.OperationServic
 	if len(pl.selections) > 1 && c.action != heddlev1.Action_ACTION_DELETE {
 		sum.Workflows = 0 // one workflow may have been counted for each of its batches
 	}
+	pl.counted = sum
 	return sum, nil
 }
 

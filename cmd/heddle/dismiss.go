@@ -76,8 +76,11 @@ func (d *dismissal) call(ctx context.Context, args []string) (bool, error) {
 		return false, nil
 	}
 	run, path, _ := strings.Cut(args[0], "/")
+	if path == "" {
+		return false, nil
+	}
 	_, missing := find(ctx, d.e, args[0])
-	if path == "" || connect.CodeOf(missing) != connect.CodeNotFound {
+	if connect.CodeOf(missing) != connect.CodeNotFound {
 		return false, nil
 	}
 	if d.result == "" { // without it, a slip would erase an answer
