@@ -47,10 +47,15 @@ func TestDrawnFlowsNeedEveryRule(t *testing.T) {
 		t.Run(fmt.Sprint("rule ", rule), func(t *testing.T) {
 			flow.SwitchedOff = rule
 			for seed := uint64(1); seed <= most; seed++ {
-				if playDrawn(t, seed) != nil {
-					t.Logf("case %d fails", seed)
-					return
+				if playDrawn(t, seed) == nil {
+					continue
 				}
+				t.Logf("case %d fails", seed)
+				flow.SwitchedOff = 0
+				if err := playDrawn(t, seed); err != nil {
+					t.Errorf("it fails with the rule too: %v", err)
+				}
+				return
 			}
 			t.Errorf("%d cases pass without it", most)
 		})
