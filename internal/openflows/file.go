@@ -92,7 +92,8 @@ func check(open *heddlev1.OpenFlow) error {
 	return nil
 }
 
-// asUTF8 decodes a file, and drops the byte order marks at the beginnings of its lines.
+// asUTF8 decodes a file, and drops the byte order marks at the beginnings of its lines. It does without
+// golang.org/x/text, because package sdk imports this one and must not carry the encodings.
 func asUTF8(file []byte) []byte {
 	var order binary.ByteOrder
 	switch {

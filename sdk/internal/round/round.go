@@ -309,7 +309,9 @@ func (r *Round) leaveIf(x *exit) {
 // Misfit makes the flow stuck: the attempt fails and stores nothing, and the code has to be changed. The text
 // must not quote arguments or results. Misfit does not return.
 func (r *Round) Misfit(format string, args ...any) {
-	r.leave(&exit{how: stuck, err: errors.New(fmt.Sprintf(format, args...))}) //nolint:staticcheck // what the arguments wrap must not steer the attempt
+	// Only the text is kept. An error among the arguments, such as Snooze, must not decide how the attempt ends.
+	text := fmt.Sprintf(format, args...)
+	r.leave(&exit{how: stuck, err: errors.New(text)})
 }
 
 // stopAt ends a halted function at a call that no round has made before. It does not return.

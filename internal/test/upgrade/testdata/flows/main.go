@@ -144,7 +144,9 @@ func prepare() {
 	must(find("retried from a call").Wait(ctx))
 	retried.Store(true)
 	must(find("retried from a call").Retry(ctx, heddle.RetryOptions{Path: "echo", Downstream: true}))
-	time.Sleep(8 * time.Second) // the flows reach their states; only the recording waits for this
+	// Several flows hang or keep failing on purpose, so there is no state of rest to wait for. Only record.sh runs
+	// this line. The test reads the finished recording.
+	time.Sleep(8 * time.Second)
 	postNotes(find("messages"))
 	check(find("paused").Pause(ctx))
 	check(client.PauseQueue(ctx, "default"))
