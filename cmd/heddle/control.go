@@ -108,7 +108,7 @@ func (p *program) delete() *cobra.Command {
 		}
 		n, err := c.count(ctx, pl)
 		if marks := n.GetOpenMarks(); marks > 0 {
-			pl.warnings = append(pl.warnings, fmt.Sprintf("this removes %s whose mark nobody has dismissed, and which may have left work behind; to see such flows: %s",
+			pl.warnings = append(pl.warnings, fmt.Sprintf("this removes %s with an open mark, which may have left work behind; to see such flows: %s",
 				howMany(marks, "flow"), p.command("list", "problem:mark")))
 		}
 		return err

@@ -108,7 +108,7 @@ func (p *program) dismissMark() *cobra.Command {
 	c.direct = func(ctx context.Context, s sight) (proto.Message, string, error) {
 		return answered(c.e.Workflows.DismissMark(ctx, connect.NewRequest(&heddlev1.DismissMarkRequest{
 			WorkflowId: s.node.workflow, Node: s.job().number, Note: c.note,
-		})))("its mark is no longer a problem")
+		})))("the mark is dismissed, and is no longer a problem")
 	}
 	return c.command(&cobra.Command{
 		Short: "say that the marks of flows are dealt with",

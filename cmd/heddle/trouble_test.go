@@ -125,7 +125,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		{"watch " + check, 3, `\(undo skipped\)`},
 		{"dismiss " + check, 1, `dismiss-mark`},
 
-		{"delete " + deleted + " -y", 0, `removes 1 flow whose mark nobody has dismissed`},
+		{"delete " + deleted + " -y", 0, `removes 1 flow with an open mark`},
 		{"dismiss-mark " + marked + " --note refunded", 0, `no longer a problem`},
 		{"show " + marked, 0, `mark +undo failed: [^\n]*; dismissed by [^\n]*refunded`},
 		{"dismiss-mark " + invoice, 1, `has no mark`},

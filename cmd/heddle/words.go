@@ -20,7 +20,7 @@ import (
 const wordsHelp = `Search words are those of the admin page: kind: queue: name: tag: unique: uses: key: tenant: id: workflow: batch:,
 args: with a text in the arguments, error: with words of the error, like: with the error of a group, and created: or
 ended: with 2h, ..2h or 3d..2d. For flows, undo: with failed, skipped, unsure or done finds a mark, problem:mark
-finds the marks that nobody has dismissed, and problem:stuck the flows that are stuck. A job must match all of them.`
+finds open marks, and problem:stuck finds stuck flows. A job must match all of them.`
 
 var stateNames = []string{"blocked", "scheduled", "available", "running", "retryable", "succeeded", "failed", "cancelled", "skipped"}
 

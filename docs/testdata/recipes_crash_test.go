@@ -277,7 +277,7 @@ func readLedger(t *testing.T) (bySubject map[string][]effect, counts map[string]
 		}
 		if earlier, seen := lineOfKey[e.Key]; seen && e.Action != "edit" {
 			if earlier != line {
-				t.Errorf("one key stands for two effects:\n%s%s", earlier, line)
+				t.Errorf("two effects share one key:\n%s%s", earlier, line)
 			}
 			counts["repeated"]++
 			continue

@@ -93,7 +93,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.accessible()
 	p.picture("stuck-undo-failed")
 	p.click("Delete")
-	p.sees("whose mark nobody has dismissed")
+	p.sees("with an open mark")
 	p.press(`dialog[open] .actions button[type=button]`)
 	p.click("Dismiss mark")
 	p.agree("Dismiss the mark")

@@ -65,7 +65,7 @@ export async function extentOf(action: Bulk, selection: Selection): Promise<Exte
   return {
     jobs,
     spared: Number(counted.spared ?? 0),
-    warning: Number(counted.openMarks ?? 0) > 0 ? `This removes ${plural(Number(counted.openMarks), "flow")} whose mark nobody has dismissed, and which may have left work behind. ` : "",
+    warning: Number(counted.openMarks ?? 0) > 0 ? `This removes ${plural(Number(counted.openMarks), "flow")} with an open mark, which may have left work behind. ` : "",
     text: some(jobs, action === "ACTION_DISMISS_MARK" ? "flow" : "job") + (deletes && workflows > 0 ? ` and ${some(workflows, "workflow")}` : ""),
     ...(deletes && jobs > MANY ? { typed: String(jobs) } : {}),
   };

@@ -336,7 +336,7 @@ type FlowCall struct {
 	Unreached bool `protobuf:"varint,19,opt,name=unreached,proto3" json:"unreached,omitempty"`
 	// The direct members of a map or batch: the total, and those that have ended.
 	Members *Counts `protobuf:"bytes,20,opt,name=members,proto3" json:"members,omitempty"`
-	// A release has added the call behind the place that the flow had reached.
+	// A release has added the call above the place that the flow had reached.
 	Late bool `protobuf:"varint,21,opt,name=late,proto3" json:"late,omitempty"`
 	// The call has not succeeded, but its work may have been done.
 	MayHaveRun bool `protobuf:"varint,22,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`

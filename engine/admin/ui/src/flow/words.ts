@@ -25,9 +25,9 @@ export function notesOf(c: FlowCall): { tag: string; text: string; warn: boolean
   return [
     ...(c.stuck ? [{ tag: "stuck", text: "This flow is stuck.", warn: true }] : []),
     ...(mark ? [{ tag: mark, text: `This flow has the mark "${mark}".`, warn: c.mark !== "MARK_UNDONE" }] : []),
-    ...(c.mayHaveRun ? [{ tag: "may have run", text: "Its last attempt was lost or timed out, so its work may have been done.", warn: true }] : []),
+    ...(c.mayHaveRun ? [{ tag: "may have run", text: "One of its attempts was lost or timed out, so its work may have been done.", warn: true }] : []),
     ...(c.unreached ? [{ tag: "not reached", text: "The last round did not reach this call.", warn: true }] : []),
-    ...(c.late ? [{ tag: "late", text: "A release added this call behind the place that the flow had reached.", warn: false }] : []),
+    ...(c.late ? [{ tag: "late", text: "A release added this call above the place that the flow had reached.", warn: false }] : []),
   ];
 }
 

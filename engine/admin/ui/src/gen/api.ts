@@ -2624,7 +2624,7 @@ export interface FlowCall {
   unreached?: boolean;
   /** The direct members of a map or batch: the total, and those that have ended. */
   members?: Counts;
-  /** A release has added the call behind the place that the flow had reached. */
+  /** A release has added the call above the place that the flow had reached. */
   late?: boolean;
   /** The call has not succeeded, but its work may have been done. */
   mayHaveRun?: boolean;
