@@ -29,7 +29,8 @@ const (
 	Abilities = "abilities"
 	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap; unique
 	// keys that a failure frees. 2: flows. 3: tags of workflows, and the index of tags. 4: the notes of flows.
-	AbilitiesNow   = AbilitiesFlowNotes
+	// 5: mailboxes that belong to a chain, and operations by where flows stand.
+	AbilitiesNow   = AbilitiesWholeFlows
 	AbilitiesFlows = 2
 	AbilitiesTags  = 3
 	// AbilitiesJSON reads what the function heddle_submit of the schema has written.
@@ -38,6 +39,8 @@ const (
 	AbilitiesRunOnCreate = 3
 	// AbilitiesFlowNotes stores the undo functions that a flow owes and the notes of its calls, and marks its end.
 	AbilitiesFlowNotes = 4
+	// AbilitiesWholeFlows keeps one mailbox for all runs of a chain, and knows the filters and operations for where flows stand.
+	AbilitiesWholeFlows = 5
 )
 
 // Features this build understands, each up to a level. What changes the meaning

@@ -38,7 +38,9 @@ type Deed struct {
 	Workflow   string `protobuf:"bytes,7,opt,name=workflow,proto3" json:"workflow,omitempty"`
 	Node       int32  `protobuf:"varint,8,opt,name=node,proto3" json:"node,omitempty"`
 	// To how many nodes it was done. A change of very many comes in several parts.
-	Nodes         int32 `protobuf:"varint,9,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes int32 `protobuf:"varint,9,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	// The unique key of the run, if that has one.
+	Unique        string `protobuf:"bytes,10,opt,name=unique,proto3" json:"unique,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -134,6 +136,13 @@ func (x *Deed) GetNodes() int32 {
 		return x.Nodes
 	}
 	return 0
+}
+
+func (x *Deed) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
 }
 
 type AuditServiceListRequest struct {
@@ -245,7 +254,7 @@ var File_heddle_v1_audit_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_audit_proto_rawDesc = "" +
 	"\n" +
-	"\x15heddle/v1/audit.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\x01\n" +
+	"\x15heddle/v1/audit.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x85\x02\n" +
 	"\x04Deed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
@@ -256,7 +265,9 @@ const file_heddle_v1_audit_proto_rawDesc = "" +
 	"workflowId\x12\x1a\n" +
 	"\bworkflow\x18\a \x01(\tR\bworkflow\x12\x12\n" +
 	"\x04node\x18\b \x01(\x05R\x04node\x12\x14\n" +
-	"\x05nodes\x18\t \x01(\x05R\x05nodes\"U\n" +
+	"\x05nodes\x18\t \x01(\x05R\x05nodes\x12\x16\n" +
+	"\x06unique\x18\n" +
+	" \x01(\tR\x06unique\"U\n" +
 	"\x17AuditServiceListRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +

@@ -265,6 +265,80 @@ func (FieldType) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_common_proto_rawDescGZIP(), []int{3}
 }
 
+// WaitingFor is why a flow stands where it does.
+type WaitingFor int32
+
+const (
+	WaitingFor_WAITING_FOR_UNSPECIFIED WaitingFor = 0
+	WaitingFor_WAITING_FOR_MESSAGE     WaitingFor = 1
+	// The end of a sleep.
+	WaitingFor_WAITING_FOR_TIME WaitingFor = 2
+	// A child, a Map or a batch.
+	WaitingFor_WAITING_FOR_JOB WaitingFor = 3
+	// A child or a step that has failed and will be tried again.
+	WaitingFor_WAITING_FOR_FAILING_JOB WaitingFor = 4
+	WaitingFor_WAITING_FOR_APPROVAL    WaitingFor = 5
+	// The first of several events.
+	WaitingFor_WAITING_FOR_FIRST WaitingFor = 6
+	// Its next round is due or running.
+	WaitingFor_WAITING_FOR_WORKER WaitingFor = 7
+	// The flow is stuck.
+	WaitingFor_WAITING_FOR_FIX WaitingFor = 8
+)
+
+// Enum value maps for WaitingFor.
+var (
+	WaitingFor_name = map[int32]string{
+		0: "WAITING_FOR_UNSPECIFIED",
+		1: "WAITING_FOR_MESSAGE",
+		2: "WAITING_FOR_TIME",
+		3: "WAITING_FOR_JOB",
+		4: "WAITING_FOR_FAILING_JOB",
+		5: "WAITING_FOR_APPROVAL",
+		6: "WAITING_FOR_FIRST",
+		7: "WAITING_FOR_WORKER",
+		8: "WAITING_FOR_FIX",
+	}
+	WaitingFor_value = map[string]int32{
+		"WAITING_FOR_UNSPECIFIED": 0,
+		"WAITING_FOR_MESSAGE":     1,
+		"WAITING_FOR_TIME":        2,
+		"WAITING_FOR_JOB":         3,
+		"WAITING_FOR_FAILING_JOB": 4,
+		"WAITING_FOR_APPROVAL":    5,
+		"WAITING_FOR_FIRST":       6,
+		"WAITING_FOR_WORKER":      7,
+		"WAITING_FOR_FIX":         8,
+	}
+)
+
+func (x WaitingFor) Enum() *WaitingFor {
+	p := new(WaitingFor)
+	*p = x
+	return p
+}
+
+func (x WaitingFor) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (WaitingFor) Descriptor() protoreflect.EnumDescriptor {
+	return file_heddle_v1_common_proto_enumTypes[4].Descriptor()
+}
+
+func (WaitingFor) Type() protoreflect.EnumType {
+	return &file_heddle_v1_common_proto_enumTypes[4]
+}
+
+func (x WaitingFor) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use WaitingFor.Descriptor instead.
+func (WaitingFor) EnumDescriptor() ([]byte, []int) {
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{4}
+}
+
 // Mark says what became of the work of a flow that has ended without success.
 type Mark int32
 
@@ -310,11 +384,11 @@ func (x Mark) String() string {
 }
 
 func (Mark) Descriptor() protoreflect.EnumDescriptor {
-	return file_heddle_v1_common_proto_enumTypes[4].Descriptor()
+	return file_heddle_v1_common_proto_enumTypes[5].Descriptor()
 }
 
 func (Mark) Type() protoreflect.EnumType {
-	return &file_heddle_v1_common_proto_enumTypes[4]
+	return &file_heddle_v1_common_proto_enumTypes[5]
 }
 
 func (x Mark) Number() protoreflect.EnumNumber {
@@ -323,7 +397,7 @@ func (x Mark) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Mark.Descriptor instead.
 func (Mark) EnumDescriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{4}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{5}
 }
 
 // RetryPolicy says how often and when a failed job runs again. Unset fields
@@ -1540,7 +1614,13 @@ type Job struct {
 	// The mark is a problem, and nobody has dismissed it.
 	MarkOpen bool `protobuf:"varint,46,opt,name=mark_open,json=markOpen,proto3" json:"mark_open,omitempty"`
 	// Set while the rounds of a flow fail through its code.
-	Stuck         *Stuck `protobuf:"bytes,47,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	Stuck *Stuck `protobuf:"bytes,47,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	// Of a flow that has not ended.
+	Standing *Standing `protobuf:"bytes,48,opt,name=standing,proto3" json:"standing,omitempty"`
+	// Of a flow that has begun anew with Again: the run in which it goes on.
+	LiveRun string `protobuf:"bytes,49,opt,name=live_run,json=liveRun,proto3" json:"live_run,omitempty"`
+	// Of a call that has not succeeded: its flow has gone on after it, so it is not a problem and cannot be retried alone.
+	Handled       bool `protobuf:"varint,50,opt,name=handled,proto3" json:"handled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1862,6 +1942,117 @@ func (x *Job) GetStuck() *Stuck {
 	return nil
 }
 
+func (x *Job) GetStanding() *Standing {
+	if x != nil {
+		return x.Standing
+	}
+	return nil
+}
+
+func (x *Job) GetLiveRun() string {
+	if x != nil {
+		return x.LiveRun
+	}
+	return ""
+}
+
+func (x *Job) GetHandled() bool {
+	if x != nil {
+		return x.Handled
+	}
+	return false
+}
+
+// Standing says where an open flow stands, and what it is waiting for.
+type Standing struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the call, without its number. Empty: the flow has made no call, or the engine has yet to work it out.
+	Call string `protobuf:"bytes,1,opt,name=call,proto3" json:"call,omitempty"`
+	// The flow is undoing its work.
+	Undoing bool `protobuf:"varint,2,opt,name=undoing,proto3" json:"undoing,omitempty"`
+	// The flow was cancelled, or its deadline is over.
+	Stopping   bool       `protobuf:"varint,3,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	WaitingFor WaitingFor `protobuf:"varint,4,opt,name=waiting_for,json=waitingFor,proto3,enum=heddle.v1.WaitingFor" json:"waiting_for,omitempty"`
+	// When the call was made.
+	Since *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
+	// The first line of the error of a call that is failing, or of a flow that is stuck.
+	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Standing) Reset() {
+	*x = Standing{}
+	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Standing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Standing) ProtoMessage() {}
+
+func (x *Standing) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Standing.ProtoReflect.Descriptor instead.
+func (*Standing) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Standing) GetCall() string {
+	if x != nil {
+		return x.Call
+	}
+	return ""
+}
+
+func (x *Standing) GetUndoing() bool {
+	if x != nil {
+		return x.Undoing
+	}
+	return false
+}
+
+func (x *Standing) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
+}
+
+func (x *Standing) GetWaitingFor() WaitingFor {
+	if x != nil {
+		return x.WaitingFor
+	}
+	return WaitingFor_WAITING_FOR_UNSPECIFIED
+}
+
+func (x *Standing) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Standing) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // Stuck describes a flow whose rounds fail through its code. It is tried again without a limit.
 type Stuck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1883,7 +2074,7 @@ type Stuck struct {
 
 func (x *Stuck) Reset() {
 	*x = Stuck{}
-	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	mi := &file_heddle_v1_common_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1895,7 +2086,7 @@ func (x *Stuck) String() string {
 func (*Stuck) ProtoMessage() {}
 
 func (x *Stuck) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	mi := &file_heddle_v1_common_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1908,7 +2099,7 @@ func (x *Stuck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stuck.ProtoReflect.Descriptor instead.
 func (*Stuck) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Stuck) GetSince() *timestamppb.Timestamp {
@@ -1981,7 +2172,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_heddle_v1_common_proto_msgTypes[14]
+	mi := &file_heddle_v1_common_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1993,7 +2184,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[14]
+	mi := &file_heddle_v1_common_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2006,7 +2197,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Step) GetName() string {
@@ -2081,7 +2272,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2093,7 +2284,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2106,7 +2297,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -2184,7 +2375,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2387,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2400,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -2311,7 +2502,7 @@ type FormerArgs struct {
 
 func (x *FormerArgs) Reset() {
 	*x = FormerArgs{}
-	mi := &file_heddle_v1_common_proto_msgTypes[17]
+	mi := &file_heddle_v1_common_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2514,7 @@ func (x *FormerArgs) String() string {
 func (*FormerArgs) ProtoMessage() {}
 
 func (x *FormerArgs) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[17]
+	mi := &file_heddle_v1_common_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2527,7 @@ func (x *FormerArgs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerArgs.ProtoReflect.Descriptor instead.
 func (*FormerArgs) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FormerArgs) GetChangedAt() *timestamppb.Timestamp {
@@ -2472,8 +2663,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xd0\n" +
-	"\n" +
+	" \x01(\x03R\askipped\"\xb6\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -2525,7 +2715,18 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\vmark_reason\x18- \x01(\tR\n" +
 	"markReason\x12\x1b\n" +
 	"\tmark_open\x18. \x01(\bR\bmarkOpen\x12&\n" +
-	"\x05stuck\x18/ \x01(\v2\x10.heddle.v1.StuckR\x05stuck\"\x8d\x02\n" +
+	"\x05stuck\x18/ \x01(\v2\x10.heddle.v1.StuckR\x05stuck\x12/\n" +
+	"\bstanding\x180 \x01(\v2\x13.heddle.v1.StandingR\bstanding\x12\x19\n" +
+	"\blive_run\x181 \x01(\tR\aliveRun\x12\x18\n" +
+	"\ahandled\x182 \x01(\bR\ahandled\"\xd4\x01\n" +
+	"\bStanding\x12\x12\n" +
+	"\x04call\x18\x01 \x01(\tR\x04call\x12\x18\n" +
+	"\aundoing\x18\x02 \x01(\bR\aundoing\x12\x1a\n" +
+	"\bstopping\x18\x03 \x01(\bR\bstopping\x126\n" +
+	"\vwaiting_for\x18\x04 \x01(\x0e2\x15.heddle.v1.WaitingForR\n" +
+	"waitingFor\x120\n" +
+	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\x8d\x02\n" +
 	"\x05Stuck\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1d\n" +
@@ -2605,7 +2806,18 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x16FIELD_TYPE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10FIELD_TYPE_LINES\x10\x01\x12\x15\n" +
 	"\x11FIELD_TYPE_NUMBER\x10\x02\x12\x15\n" +
-	"\x11FIELD_TYPE_YES_NO\x10\x03*k\n" +
+	"\x11FIELD_TYPE_YES_NO\x10\x03*\xe8\x01\n" +
+	"\n" +
+	"WaitingFor\x12\x1b\n" +
+	"\x17WAITING_FOR_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13WAITING_FOR_MESSAGE\x10\x01\x12\x14\n" +
+	"\x10WAITING_FOR_TIME\x10\x02\x12\x13\n" +
+	"\x0fWAITING_FOR_JOB\x10\x03\x12\x1b\n" +
+	"\x17WAITING_FOR_FAILING_JOB\x10\x04\x12\x18\n" +
+	"\x14WAITING_FOR_APPROVAL\x10\x05\x12\x15\n" +
+	"\x11WAITING_FOR_FIRST\x10\x06\x12\x16\n" +
+	"\x12WAITING_FOR_WORKER\x10\a\x12\x13\n" +
+	"\x0fWAITING_FOR_FIX\x10\b*k\n" +
 	"\x04Mark\x12\x14\n" +
 	"\x10MARK_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMARK_UNDONE\x10\x01\x12\x14\n" +
@@ -2625,89 +2837,94 @@ func file_heddle_v1_common_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_common_proto_rawDescData
 }
 
-var file_heddle_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_heddle_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_heddle_v1_common_proto_goTypes = []any{
 	(Outcome)(0),                  // 0: heddle.v1.Outcome
 	(State)(0),                    // 1: heddle.v1.State
 	(Backoff)(0),                  // 2: heddle.v1.Backoff
 	(FieldType)(0),                // 3: heddle.v1.FieldType
-	(Mark)(0),                     // 4: heddle.v1.Mark
-	(*RetryPolicy)(nil),           // 5: heddle.v1.RetryPolicy
-	(*JobOptions)(nil),            // 6: heddle.v1.JobOptions
-	(*JobSpec)(nil),               // 7: heddle.v1.JobSpec
-	(*BatchSpec)(nil),             // 8: heddle.v1.BatchSpec
-	(*WaitSpec)(nil),              // 9: heddle.v1.WaitSpec
-	(*Question)(nil),              // 10: heddle.v1.Question
-	(*Field)(nil),                 // 11: heddle.v1.Field
-	(*ParentRef)(nil),             // 12: heddle.v1.ParentRef
-	(*NodeSpec)(nil),              // 13: heddle.v1.NodeSpec
-	(*Edge)(nil),                  // 14: heddle.v1.Edge
-	(*Graph)(nil),                 // 15: heddle.v1.Graph
-	(*Counts)(nil),                // 16: heddle.v1.Counts
-	(*Job)(nil),                   // 17: heddle.v1.Job
-	(*Stuck)(nil),                 // 18: heddle.v1.Stuck
-	(*Step)(nil),                  // 19: heddle.v1.Step
-	(*Attempt)(nil),               // 20: heddle.v1.Attempt
-	(*Event)(nil),                 // 21: heddle.v1.Event
-	(*FormerArgs)(nil),            // 22: heddle.v1.FormerArgs
-	nil,                           // 23: heddle.v1.JobOptions.HeadersEntry
-	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+	(WaitingFor)(0),               // 4: heddle.v1.WaitingFor
+	(Mark)(0),                     // 5: heddle.v1.Mark
+	(*RetryPolicy)(nil),           // 6: heddle.v1.RetryPolicy
+	(*JobOptions)(nil),            // 7: heddle.v1.JobOptions
+	(*JobSpec)(nil),               // 8: heddle.v1.JobSpec
+	(*BatchSpec)(nil),             // 9: heddle.v1.BatchSpec
+	(*WaitSpec)(nil),              // 10: heddle.v1.WaitSpec
+	(*Question)(nil),              // 11: heddle.v1.Question
+	(*Field)(nil),                 // 12: heddle.v1.Field
+	(*ParentRef)(nil),             // 13: heddle.v1.ParentRef
+	(*NodeSpec)(nil),              // 14: heddle.v1.NodeSpec
+	(*Edge)(nil),                  // 15: heddle.v1.Edge
+	(*Graph)(nil),                 // 16: heddle.v1.Graph
+	(*Counts)(nil),                // 17: heddle.v1.Counts
+	(*Job)(nil),                   // 18: heddle.v1.Job
+	(*Standing)(nil),              // 19: heddle.v1.Standing
+	(*Stuck)(nil),                 // 20: heddle.v1.Stuck
+	(*Step)(nil),                  // 21: heddle.v1.Step
+	(*Attempt)(nil),               // 22: heddle.v1.Attempt
+	(*Event)(nil),                 // 23: heddle.v1.Event
+	(*FormerArgs)(nil),            // 24: heddle.v1.FormerArgs
+	nil,                           // 25: heddle.v1.JobOptions.HeadersEntry
+	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
 }
 var file_heddle_v1_common_proto_depIdxs = []int32{
 	2,  // 0: heddle.v1.RetryPolicy.backoff:type_name -> heddle.v1.Backoff
-	24, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
-	24, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
-	24, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
-	5,  // 4: heddle.v1.JobOptions.retry:type_name -> heddle.v1.RetryPolicy
-	24, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
-	24, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
-	24, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
-	24, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
-	23, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
-	24, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
-	25, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
-	6,  // 12: heddle.v1.JobSpec.options:type_name -> heddle.v1.JobOptions
-	24, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
-	25, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
-	10, // 15: heddle.v1.WaitSpec.question:type_name -> heddle.v1.Question
-	11, // 16: heddle.v1.Question.fields:type_name -> heddle.v1.Field
+	26, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
+	26, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
+	26, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
+	6,  // 4: heddle.v1.JobOptions.retry:type_name -> heddle.v1.RetryPolicy
+	26, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
+	26, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
+	26, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
+	26, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
+	25, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
+	26, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
+	27, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
+	7,  // 12: heddle.v1.JobSpec.options:type_name -> heddle.v1.JobOptions
+	26, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
+	27, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
+	11, // 15: heddle.v1.WaitSpec.question:type_name -> heddle.v1.Question
+	12, // 16: heddle.v1.Question.fields:type_name -> heddle.v1.Field
 	3,  // 17: heddle.v1.Field.type:type_name -> heddle.v1.FieldType
 	0,  // 18: heddle.v1.ParentRef.on:type_name -> heddle.v1.Outcome
-	7,  // 19: heddle.v1.NodeSpec.job:type_name -> heddle.v1.JobSpec
-	8,  // 20: heddle.v1.NodeSpec.batch:type_name -> heddle.v1.BatchSpec
-	9,  // 21: heddle.v1.NodeSpec.wait:type_name -> heddle.v1.WaitSpec
-	7,  // 22: heddle.v1.NodeSpec.flow:type_name -> heddle.v1.JobSpec
-	12, // 23: heddle.v1.NodeSpec.after:type_name -> heddle.v1.ParentRef
-	13, // 24: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
-	14, // 25: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
+	8,  // 19: heddle.v1.NodeSpec.job:type_name -> heddle.v1.JobSpec
+	9,  // 20: heddle.v1.NodeSpec.batch:type_name -> heddle.v1.BatchSpec
+	10, // 21: heddle.v1.NodeSpec.wait:type_name -> heddle.v1.WaitSpec
+	8,  // 22: heddle.v1.NodeSpec.flow:type_name -> heddle.v1.JobSpec
+	13, // 23: heddle.v1.NodeSpec.after:type_name -> heddle.v1.ParentRef
+	14, // 24: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
+	15, // 25: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
 	1,  // 26: heddle.v1.Job.state:type_name -> heddle.v1.State
-	25, // 27: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
-	25, // 28: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
-	25, // 29: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	25, // 30: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
-	6,  // 31: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
-	20, // 32: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
-	21, // 33: heddle.v1.Job.actions:type_name -> heddle.v1.Event
-	19, // 34: heddle.v1.Job.steps:type_name -> heddle.v1.Step
-	22, // 35: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
-	4,  // 36: heddle.v1.Job.mark:type_name -> heddle.v1.Mark
-	18, // 37: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
-	25, // 38: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
-	25, // 39: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
-	24, // 40: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
-	25, // 41: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	25, // 42: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	25, // 43: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
-	25, // 44: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
-	1,  // 45: heddle.v1.Event.state:type_name -> heddle.v1.State
-	25, // 46: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
-	47, // [47:47] is the sub-list for method output_type
-	47, // [47:47] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	27, // 27: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
+	27, // 28: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
+	27, // 29: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	27, // 30: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
+	7,  // 31: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
+	22, // 32: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
+	23, // 33: heddle.v1.Job.actions:type_name -> heddle.v1.Event
+	21, // 34: heddle.v1.Job.steps:type_name -> heddle.v1.Step
+	24, // 35: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
+	5,  // 36: heddle.v1.Job.mark:type_name -> heddle.v1.Mark
+	20, // 37: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
+	19, // 38: heddle.v1.Job.standing:type_name -> heddle.v1.Standing
+	4,  // 39: heddle.v1.Standing.waiting_for:type_name -> heddle.v1.WaitingFor
+	27, // 40: heddle.v1.Standing.since:type_name -> google.protobuf.Timestamp
+	27, // 41: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
+	27, // 42: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
+	26, // 43: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
+	27, // 44: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	27, // 45: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	27, // 46: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
+	27, // 47: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
+	1,  // 48: heddle.v1.Event.state:type_name -> heddle.v1.State
+	27, // 49: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_common_proto_init() }
@@ -2722,14 +2939,14 @@ func file_heddle_v1_common_proto_init() {
 		(*NodeSpec_Wait)(nil),
 		(*NodeSpec_Flow)(nil),
 	}
-	file_heddle_v1_common_proto_msgTypes[13].OneofWrappers = []any{}
+	file_heddle_v1_common_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_common_proto_rawDesc), len(file_heddle_v1_common_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   19,
+			NumEnums:      6,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

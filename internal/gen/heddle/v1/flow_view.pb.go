@@ -135,8 +135,12 @@ type FlowServiceGetResponse struct {
 	NextRun     string `protobuf:"bytes,16,opt,name=next_run,json=nextRun,proto3" json:"next_run,omitempty"`
 	LastRun     string `protobuf:"bytes,17,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`
 	// If the flow has begun anew inside a graph, the arguments that it has now.
-	Args          []byte `protobuf:"bytes,18,opt,name=args,proto3" json:"args,omitempty"`
-	ArgsJson      string `protobuf:"bytes,19,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
+	Args     []byte `protobuf:"bytes,18,opt,name=args,proto3" json:"args,omitempty"`
+	ArgsJson string `protobuf:"bytes,19,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
+	// Its unread messages by signal, the most first, at most 100.
+	UnreadSignals []*UnreadSignal `protobuf:"bytes,20,rep,name=unread_signals,json=unreadSignals,proto3" json:"unread_signals,omitempty"`
+	// The flows inside it, at any depth, that are waiting for a message; at most 100.
+	InnerFlows    []*InnerFlow `protobuf:"bytes,21,rep,name=inner_flows,json=innerFlows,proto3" json:"inner_flows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,6 +308,168 @@ func (x *FlowServiceGetResponse) GetArgsJson() string {
 	return ""
 }
 
+func (x *FlowServiceGetResponse) GetUnreadSignals() []*UnreadSignal {
+	if x != nil {
+		return x.UnreadSignals
+	}
+	return nil
+}
+
+func (x *FlowServiceGetResponse) GetInnerFlows() []*InnerFlow {
+	if x != nil {
+		return x.InnerFlows
+	}
+	return nil
+}
+
+// UnreadSignal sums up the unread messages of one signal in one mailbox.
+type UnreadSignal struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Signal   string                 `protobuf:"bytes,1,opt,name=signal,proto3" json:"signal,omitempty"`
+	Messages int32                  `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
+	Bytes    int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Oldest   *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	// They take at least half of the room that a signal has.
+	Filling       bool `protobuf:"varint,5,opt,name=filling,proto3" json:"filling,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnreadSignal) Reset() {
+	*x = UnreadSignal{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnreadSignal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnreadSignal) ProtoMessage() {}
+
+func (x *UnreadSignal) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnreadSignal.ProtoReflect.Descriptor instead.
+func (*UnreadSignal) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *UnreadSignal) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
+func (x *UnreadSignal) GetMessages() int32 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *UnreadSignal) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *UnreadSignal) GetOldest() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Oldest
+	}
+	return nil
+}
+
+func (x *UnreadSignal) GetFilling() bool {
+	if x != nil {
+		return x.Filling
+	}
+	return false
+}
+
+// InnerFlow is a flow inside another that is waiting for a message.
+type InnerFlow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Empty: it or a batch around it has no name.
+	Path          string   `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Kind          string   `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	Signals       []string `protobuf:"bytes,4,rep,name=signals,proto3" json:"signals,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InnerFlow) Reset() {
+	*x = InnerFlow{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InnerFlow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InnerFlow) ProtoMessage() {}
+
+func (x *InnerFlow) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InnerFlow.ProtoReflect.Descriptor instead.
+func (*InnerFlow) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *InnerFlow) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *InnerFlow) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *InnerFlow) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *InnerFlow) GetSignals() []string {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
 // FlowCall is a call as people see it.
 type FlowCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -349,7 +515,7 @@ type FlowCall struct {
 
 func (x *FlowCall) Reset() {
 	*x = FlowCall{}
-	mi := &file_heddle_v1_flow_view_proto_msgTypes[2]
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -361,7 +527,7 @@ func (x *FlowCall) String() string {
 func (*FlowCall) ProtoMessage() {}
 
 func (x *FlowCall) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_view_proto_msgTypes[2]
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -374,7 +540,7 @@ func (x *FlowCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowCall.ProtoReflect.Descriptor instead.
 func (*FlowCall) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{2}
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FlowCall) GetPlace() int32 {
@@ -569,7 +735,7 @@ type FlowMessage struct {
 
 func (x *FlowMessage) Reset() {
 	*x = FlowMessage{}
-	mi := &file_heddle_v1_flow_view_proto_msgTypes[3]
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -581,7 +747,7 @@ func (x *FlowMessage) String() string {
 func (*FlowMessage) ProtoMessage() {}
 
 func (x *FlowMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_view_proto_msgTypes[3]
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -594,7 +760,7 @@ func (x *FlowMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowMessage.ProtoReflect.Descriptor instead.
 func (*FlowMessage) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{3}
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FlowMessage) GetNumber() int64 {
@@ -702,7 +868,7 @@ type FlowServiceExportRequest struct {
 
 func (x *FlowServiceExportRequest) Reset() {
 	*x = FlowServiceExportRequest{}
-	mi := &file_heddle_v1_flow_view_proto_msgTypes[4]
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +880,7 @@ func (x *FlowServiceExportRequest) String() string {
 func (*FlowServiceExportRequest) ProtoMessage() {}
 
 func (x *FlowServiceExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_view_proto_msgTypes[4]
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +893,7 @@ func (x *FlowServiceExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowServiceExportRequest.ProtoReflect.Descriptor instead.
 func (*FlowServiceExportRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{4}
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FlowServiceExportRequest) GetFilter() *JobFilter {
@@ -765,7 +931,7 @@ type FlowServiceExportResponse struct {
 
 func (x *FlowServiceExportResponse) Reset() {
 	*x = FlowServiceExportResponse{}
-	mi := &file_heddle_v1_flow_view_proto_msgTypes[5]
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -777,7 +943,7 @@ func (x *FlowServiceExportResponse) String() string {
 func (*FlowServiceExportResponse) ProtoMessage() {}
 
 func (x *FlowServiceExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_view_proto_msgTypes[5]
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -790,7 +956,7 @@ func (x *FlowServiceExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowServiceExportResponse.ProtoReflect.Descriptor instead.
 func (*FlowServiceExportResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{5}
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FlowServiceExportResponse) GetFlows() []*OpenFlow {
@@ -834,7 +1000,7 @@ type OpenFlow struct {
 
 func (x *OpenFlow) Reset() {
 	*x = OpenFlow{}
-	mi := &file_heddle_v1_flow_view_proto_msgTypes[6]
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -846,7 +1012,7 @@ func (x *OpenFlow) String() string {
 func (*OpenFlow) ProtoMessage() {}
 
 func (x *OpenFlow) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_view_proto_msgTypes[6]
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -859,7 +1025,7 @@ func (x *OpenFlow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFlow.ProtoReflect.Descriptor instead.
 func (*OpenFlow) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{6}
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *OpenFlow) GetId() string {
@@ -897,17 +1063,693 @@ func (x *OpenFlow) GetState() *FlowState {
 	return nil
 }
 
+type FlowServiceRunsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of any run of the chain.
+	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// 1 to 500. 0: 50.
+	PageSize      int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowServiceRunsRequest) Reset() {
+	*x = FlowServiceRunsRequest{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowServiceRunsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowServiceRunsRequest) ProtoMessage() {}
+
+func (x *FlowServiceRunsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowServiceRunsRequest.ProtoReflect.Descriptor instead.
+func (*FlowServiceRunsRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *FlowServiceRunsRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *FlowServiceRunsRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *FlowServiceRunsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+type FlowServiceRunsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Newest first. Retention may have removed the older ones.
+	Runs          []*Workflow `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
+	NextPageToken string      `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowServiceRunsResponse) Reset() {
+	*x = FlowServiceRunsResponse{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowServiceRunsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowServiceRunsResponse) ProtoMessage() {}
+
+func (x *FlowServiceRunsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowServiceRunsResponse.ProtoReflect.Descriptor instead.
+func (*FlowServiceRunsResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *FlowServiceRunsResponse) GetRuns() []*Workflow {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *FlowServiceRunsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+type FlowServiceStandingsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With or without its "flow:". Empty: all kinds, without their rows.
+	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowServiceStandingsRequest) Reset() {
+	*x = FlowServiceStandingsRequest{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowServiceStandingsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowServiceStandingsRequest) ProtoMessage() {}
+
+func (x *FlowServiceStandingsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowServiceStandingsRequest.ProtoReflect.Descriptor instead.
+func (*FlowServiceStandingsRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *FlowServiceStandingsRequest) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+type FlowServiceStandingsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By name.
+	Kinds         []*FlowKindStandings `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowServiceStandingsResponse) Reset() {
+	*x = FlowServiceStandingsResponse{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowServiceStandingsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowServiceStandingsResponse) ProtoMessage() {}
+
+func (x *FlowServiceStandingsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowServiceStandingsResponse.ProtoReflect.Descriptor instead.
+func (*FlowServiceStandingsResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *FlowServiceStandingsResponse) GetKinds() []*FlowKindStandings {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+// FlowKindStandings says where the flows of one kind stand.
+type FlowKindStandings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With its "flow:".
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Open *Count `protobuf:"bytes,2,opt,name=open,proto3" json:"open,omitempty"`
+	// Of the open ones.
+	Stuck   *Count `protobuf:"bytes,3,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	Undoing *Count `protobuf:"bytes,4,opt,name=undoing,proto3" json:"undoing,omitempty"`
+	// Flows that have ended with a mark that is a problem.
+	OpenMarks *Count `protobuf:"bytes,5,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
+	// When the flow that has stood longest came to its call.
+	Oldest *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	// The calls in their usual order, also those at which no flow stands, and then the open marks. A call has one row
+	// for each thing that flows wait for there.
+	Rows          []*StandingRow `protobuf:"bytes,7,rep,name=rows,proto3" json:"rows,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowKindStandings) Reset() {
+	*x = FlowKindStandings{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowKindStandings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowKindStandings) ProtoMessage() {}
+
+func (x *FlowKindStandings) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowKindStandings.ProtoReflect.Descriptor instead.
+func (*FlowKindStandings) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *FlowKindStandings) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *FlowKindStandings) GetOpen() *Count {
+	if x != nil {
+		return x.Open
+	}
+	return nil
+}
+
+func (x *FlowKindStandings) GetStuck() *Count {
+	if x != nil {
+		return x.Stuck
+	}
+	return nil
+}
+
+func (x *FlowKindStandings) GetUndoing() *Count {
+	if x != nil {
+		return x.Undoing
+	}
+	return nil
+}
+
+func (x *FlowKindStandings) GetOpenMarks() *Count {
+	if x != nil {
+		return x.OpenMarks
+	}
+	return nil
+}
+
+func (x *FlowKindStandings) GetOldest() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Oldest
+	}
+	return nil
+}
+
+func (x *FlowKindStandings) GetRows() []*StandingRow {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+// StandingRow counts the flows that stand at one call for one reason, or that have ended with one mark.
+type StandingRow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Standing. since is that of the oldest flow, and error that of one of them. Unset in the row of a mark.
+	Standing *Standing `protobuf:"bytes,1,opt,name=standing,proto3" json:"standing,omitempty"`
+	Type     CallType  `protobuf:"varint,2,opt,name=type,proto3,enum=heddle.v1.CallType" json:"type,omitempty"`
+	// The signals that would wake one of them.
+	Signals []string `protobuf:"bytes,3,rep,name=signals,proto3" json:"signals,omitempty"`
+	Mark    Mark     `protobuf:"varint,4,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
+	// Only in the row of a mark: when the first of them ended.
+	EndedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	Flows   *Count                 `protobuf:"bytes,6,opt,name=flows,proto3" json:"flows,omitempty"`
+	// Finds these flows, in a list or an operation.
+	Filter        *JobFilter `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandingRow) Reset() {
+	*x = StandingRow{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandingRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandingRow) ProtoMessage() {}
+
+func (x *StandingRow) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandingRow.ProtoReflect.Descriptor instead.
+func (*StandingRow) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *StandingRow) GetStanding() *Standing {
+	if x != nil {
+		return x.Standing
+	}
+	return nil
+}
+
+func (x *StandingRow) GetType() CallType {
+	if x != nil {
+		return x.Type
+	}
+	return CallType_CALL_TYPE_UNSPECIFIED
+}
+
+func (x *StandingRow) GetSignals() []string {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+func (x *StandingRow) GetMark() Mark {
+	if x != nil {
+		return x.Mark
+	}
+	return Mark_MARK_UNSPECIFIED
+}
+
+func (x *StandingRow) GetEndedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAt
+	}
+	return nil
+}
+
+func (x *StandingRow) GetFlows() *Count {
+	if x != nil {
+		return x.Flows
+	}
+	return nil
+}
+
+func (x *StandingRow) GetFilter() *JobFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+// UnreadSelection names unread messages of one flow.
+type UnreadSelection struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of the flow's job, as in FlowServiceGetRequest. A run of a chain stands for its last one.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Set signal or numbers, not both: all unread messages of a signal, or at most 1,000 by their numbers.
+	Signal        string  `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"`
+	Numbers       []int64 `protobuf:"varint,3,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnreadSelection) Reset() {
+	*x = UnreadSelection{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnreadSelection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnreadSelection) ProtoMessage() {}
+
+func (x *UnreadSelection) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnreadSelection.ProtoReflect.Descriptor instead.
+func (*UnreadSelection) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *UnreadSelection) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *UnreadSelection) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
+func (x *UnreadSelection) GetNumbers() []int64 {
+	if x != nil {
+		return x.Numbers
+	}
+	return nil
+}
+
+type FlowServiceDropMessagesRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Messages *UnreadSelection       `protobuf:"bytes,1,opt,name=messages,proto3" json:"messages,omitempty"`
+	// Why, for the record. Senders that wait for a reply get it as a rejection.
+	Note          string `protobuf:"bytes,2,opt,name=note,proto3" json:"note,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowServiceDropMessagesRequest) Reset() {
+	*x = FlowServiceDropMessagesRequest{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowServiceDropMessagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowServiceDropMessagesRequest) ProtoMessage() {}
+
+func (x *FlowServiceDropMessagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowServiceDropMessagesRequest.ProtoReflect.Descriptor instead.
+func (*FlowServiceDropMessagesRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *FlowServiceDropMessagesRequest) GetMessages() *UnreadSelection {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
+func (x *FlowServiceDropMessagesRequest) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+type FlowServiceDropMessagesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dropped       int32                  `protobuf:"varint,1,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowServiceDropMessagesResponse) Reset() {
+	*x = FlowServiceDropMessagesResponse{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowServiceDropMessagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowServiceDropMessagesResponse) ProtoMessage() {}
+
+func (x *FlowServiceDropMessagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowServiceDropMessagesResponse.ProtoReflect.Descriptor instead.
+func (*FlowServiceDropMessagesResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *FlowServiceDropMessagesResponse) GetDropped() int32 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+type FlowServiceRedirectMessagesRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Messages *UnreadSelection       `protobuf:"bytes,1,opt,name=messages,proto3" json:"messages,omitempty"`
+	// The id of the job of an open flow that gets them. Empty: the same flow.
+	ToId string `protobuf:"bytes,2,opt,name=to_id,json=toId,proto3" json:"to_id,omitempty"`
+	// The signal that they get. Empty: they keep theirs.
+	ToSignal string `protobuf:"bytes,3,opt,name=to_signal,json=toSignal,proto3" json:"to_signal,omitempty"`
+	// Why, for the record.
+	Note          string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowServiceRedirectMessagesRequest) Reset() {
+	*x = FlowServiceRedirectMessagesRequest{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowServiceRedirectMessagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowServiceRedirectMessagesRequest) ProtoMessage() {}
+
+func (x *FlowServiceRedirectMessagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowServiceRedirectMessagesRequest.ProtoReflect.Descriptor instead.
+func (*FlowServiceRedirectMessagesRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *FlowServiceRedirectMessagesRequest) GetMessages() *UnreadSelection {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
+func (x *FlowServiceRedirectMessagesRequest) GetToId() string {
+	if x != nil {
+		return x.ToId
+	}
+	return ""
+}
+
+func (x *FlowServiceRedirectMessagesRequest) GetToSignal() string {
+	if x != nil {
+		return x.ToSignal
+	}
+	return ""
+}
+
+func (x *FlowServiceRedirectMessagesRequest) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+type FlowServiceRedirectMessagesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Redirected    int32                  `protobuf:"varint,1,opt,name=redirected,proto3" json:"redirected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowServiceRedirectMessagesResponse) Reset() {
+	*x = FlowServiceRedirectMessagesResponse{}
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowServiceRedirectMessagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowServiceRedirectMessagesResponse) ProtoMessage() {}
+
+func (x *FlowServiceRedirectMessagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_view_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowServiceRedirectMessagesResponse.ProtoReflect.Descriptor instead.
+func (*FlowServiceRedirectMessagesResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_view_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *FlowServiceRedirectMessagesResponse) GetRedirected() int32 {
+	if x != nil {
+		return x.Redirected
+	}
+	return 0
+}
+
 var File_heddle_v1_flow_view_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\n" +
-	"\x19heddle/v1/flow_view.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x14heddle/v1/flow.proto\x1a\x15heddle/v1/queue.proto\x1a\x16heddle/v1/worker.proto\x1a\x18heddle/v1/workflow.proto\"\xb3\x01\n" +
+	"\x19heddle/v1/flow_view.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x14heddle/v1/flow.proto\x1a\x14heddle/v1/live.proto\x1a\x15heddle/v1/queue.proto\x1a\x16heddle/v1/worker.proto\x1a\x18heddle/v1/workflow.proto\"\xb3\x01\n" +
 	"\x15FlowServiceGetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\tmax_calls\x18\x02 \x01(\x05R\bmaxCalls\x12!\n" +
 	"\fcalls_before\x18\x03 \x01(\x05R\vcallsBefore\x12!\n" +
 	"\fmax_messages\x18\x04 \x01(\x05R\vmaxMessages\x12'\n" +
-	"\x0fmessages_before\x18\x05 \x01(\x03R\x0emessagesBefore\"\xdf\x04\n" +
+	"\x0fmessages_before\x18\x05 \x01(\x03R\x0emessagesBefore\"\xd6\x05\n" +
 	"\x16FlowServiceGetResponse\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.heddle.v1.JobR\x03job\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\tR\awaiting\x12\x18\n" +
@@ -930,7 +1772,21 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\bnext_run\x18\x10 \x01(\tR\anextRun\x12\x19\n" +
 	"\blast_run\x18\x11 \x01(\tR\alastRun\x12\x12\n" +
 	"\x04args\x18\x12 \x01(\fR\x04args\x12\x1b\n" +
-	"\targs_json\x18\x13 \x01(\tR\bargsJson\"\xee\x05\n" +
+	"\targs_json\x18\x13 \x01(\tR\bargsJson\x12>\n" +
+	"\x0eunread_signals\x18\x14 \x03(\v2\x17.heddle.v1.UnreadSignalR\runreadSignals\x125\n" +
+	"\vinner_flows\x18\x15 \x03(\v2\x14.heddle.v1.InnerFlowR\n" +
+	"innerFlows\"\xa6\x01\n" +
+	"\fUnreadSignal\x12\x16\n" +
+	"\x06signal\x18\x01 \x01(\tR\x06signal\x12\x1a\n" +
+	"\bmessages\x18\x02 \x01(\x05R\bmessages\x12\x14\n" +
+	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x122\n" +
+	"\x06oldest\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x06oldest\x12\x18\n" +
+	"\afilling\x18\x05 \x01(\bR\afilling\"a\n" +
+	"\tInnerFlow\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
+	"\asignals\x18\x04 \x03(\tR\asignals\"\xee\x05\n" +
 	"\bFlowCall\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12'\n" +
@@ -995,7 +1851,55 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\x04path\x18\x03 \x01(\tH\x00R\x04path\x88\x01\x01\x12\"\n" +
 	"\x03job\x18\x04 \x01(\v2\x10.heddle.v1.LeaseR\x03job\x12*\n" +
 	"\x05state\x18\x05 \x01(\v2\x14.heddle.v1.FlowStateR\x05stateB\a\n" +
-	"\x05_path2\xb8\x01\n" +
+	"\x05_path\"u\n" +
+	"\x16FlowServiceRunsRequest\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"j\n" +
+	"\x17FlowServiceRunsResponse\x12'\n" +
+	"\x04runs\x18\x01 \x03(\v2\x13.heddle.v1.WorkflowR\x04runs\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"1\n" +
+	"\x1bFlowServiceStandingsRequest\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\"R\n" +
+	"\x1cFlowServiceStandingsResponse\x122\n" +
+	"\x05kinds\x18\x01 \x03(\v2\x1c.heddle.v1.FlowKindStandingsR\x05kinds\"\xb2\x02\n" +
+	"\x11FlowKindStandings\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12$\n" +
+	"\x04open\x18\x02 \x01(\v2\x10.heddle.v1.CountR\x04open\x12&\n" +
+	"\x05stuck\x18\x03 \x01(\v2\x10.heddle.v1.CountR\x05stuck\x12*\n" +
+	"\aundoing\x18\x04 \x01(\v2\x10.heddle.v1.CountR\aundoing\x12/\n" +
+	"\n" +
+	"open_marks\x18\x05 \x01(\v2\x10.heddle.v1.CountR\topenMarks\x122\n" +
+	"\x06oldest\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x06oldest\x12*\n" +
+	"\x04rows\x18\a \x03(\v2\x16.heddle.v1.StandingRowR\x04rows\"\xb3\x02\n" +
+	"\vStandingRow\x12/\n" +
+	"\bstanding\x18\x01 \x01(\v2\x13.heddle.v1.StandingR\bstanding\x12'\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x13.heddle.v1.CallTypeR\x04type\x12\x18\n" +
+	"\asignals\x18\x03 \x03(\tR\asignals\x12#\n" +
+	"\x04mark\x18\x04 \x01(\x0e2\x0f.heddle.v1.MarkR\x04mark\x125\n" +
+	"\bended_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12&\n" +
+	"\x05flows\x18\x06 \x01(\v2\x10.heddle.v1.CountR\x05flows\x12,\n" +
+	"\x06filter\x18\a \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\"S\n" +
+	"\x0fUnreadSelection\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x18\n" +
+	"\anumbers\x18\x03 \x03(\x03R\anumbers\"l\n" +
+	"\x1eFlowServiceDropMessagesRequest\x126\n" +
+	"\bmessages\x18\x01 \x01(\v2\x1a.heddle.v1.UnreadSelectionR\bmessages\x12\x12\n" +
+	"\x04note\x18\x02 \x01(\tR\x04note\";\n" +
+	"\x1fFlowServiceDropMessagesResponse\x12\x18\n" +
+	"\adropped\x18\x01 \x01(\x05R\adropped\"\xa2\x01\n" +
+	"\"FlowServiceRedirectMessagesRequest\x126\n" +
+	"\bmessages\x18\x01 \x01(\v2\x1a.heddle.v1.UnreadSelectionR\bmessages\x12\x13\n" +
+	"\x05to_id\x18\x02 \x01(\tR\x04toId\x12\x1b\n" +
+	"\tto_signal\x18\x03 \x01(\tR\btoSignal\x12\x12\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\"E\n" +
+	"#FlowServiceRedirectMessagesResponse\x12\x1e\n" +
+	"\n" +
+	"redirected\x18\x01 \x01(\x05R\n" +
+	"redirected2\xb8\x01\n" +
 	"\vFlowService\x12O\n" +
 	"\x03Get\x12 .heddle.v1.FlowServiceGetRequest\x1a!.heddle.v1.FlowServiceGetResponse\"\x03\x90\x02\x01\x12X\n" +
 	"\x06Export\x12#.heddle.v1.FlowServiceExportRequest\x1a$.heddle.v1.FlowServiceExportResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
@@ -1012,53 +1916,88 @@ func file_heddle_v1_flow_view_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_flow_view_proto_rawDescData
 }
 
-var file_heddle_v1_flow_view_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_heddle_v1_flow_view_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_heddle_v1_flow_view_proto_goTypes = []any{
-	(*FlowServiceGetRequest)(nil),     // 0: heddle.v1.FlowServiceGetRequest
-	(*FlowServiceGetResponse)(nil),    // 1: heddle.v1.FlowServiceGetResponse
-	(*FlowCall)(nil),                  // 2: heddle.v1.FlowCall
-	(*FlowMessage)(nil),               // 3: heddle.v1.FlowMessage
-	(*FlowServiceExportRequest)(nil),  // 4: heddle.v1.FlowServiceExportRequest
-	(*FlowServiceExportResponse)(nil), // 5: heddle.v1.FlowServiceExportResponse
-	(*OpenFlow)(nil),                  // 6: heddle.v1.OpenFlow
-	(*Job)(nil),                       // 7: heddle.v1.Job
-	(CallType)(0),                     // 8: heddle.v1.CallType
-	(State)(0),                        // 9: heddle.v1.State
-	(*timestamppb.Timestamp)(nil),     // 10: google.protobuf.Timestamp
-	(*Counts)(nil),                    // 11: heddle.v1.Counts
-	(Mark)(0),                         // 12: heddle.v1.Mark
-	(MessageState)(0),                 // 13: heddle.v1.MessageState
-	(*JobFilter)(nil),                 // 14: heddle.v1.JobFilter
-	(*Lease)(nil),                     // 15: heddle.v1.Lease
-	(*FlowState)(nil),                 // 16: heddle.v1.FlowState
+	(*FlowServiceGetRequest)(nil),               // 0: heddle.v1.FlowServiceGetRequest
+	(*FlowServiceGetResponse)(nil),              // 1: heddle.v1.FlowServiceGetResponse
+	(*UnreadSignal)(nil),                        // 2: heddle.v1.UnreadSignal
+	(*InnerFlow)(nil),                           // 3: heddle.v1.InnerFlow
+	(*FlowCall)(nil),                            // 4: heddle.v1.FlowCall
+	(*FlowMessage)(nil),                         // 5: heddle.v1.FlowMessage
+	(*FlowServiceExportRequest)(nil),            // 6: heddle.v1.FlowServiceExportRequest
+	(*FlowServiceExportResponse)(nil),           // 7: heddle.v1.FlowServiceExportResponse
+	(*OpenFlow)(nil),                            // 8: heddle.v1.OpenFlow
+	(*FlowServiceRunsRequest)(nil),              // 9: heddle.v1.FlowServiceRunsRequest
+	(*FlowServiceRunsResponse)(nil),             // 10: heddle.v1.FlowServiceRunsResponse
+	(*FlowServiceStandingsRequest)(nil),         // 11: heddle.v1.FlowServiceStandingsRequest
+	(*FlowServiceStandingsResponse)(nil),        // 12: heddle.v1.FlowServiceStandingsResponse
+	(*FlowKindStandings)(nil),                   // 13: heddle.v1.FlowKindStandings
+	(*StandingRow)(nil),                         // 14: heddle.v1.StandingRow
+	(*UnreadSelection)(nil),                     // 15: heddle.v1.UnreadSelection
+	(*FlowServiceDropMessagesRequest)(nil),      // 16: heddle.v1.FlowServiceDropMessagesRequest
+	(*FlowServiceDropMessagesResponse)(nil),     // 17: heddle.v1.FlowServiceDropMessagesResponse
+	(*FlowServiceRedirectMessagesRequest)(nil),  // 18: heddle.v1.FlowServiceRedirectMessagesRequest
+	(*FlowServiceRedirectMessagesResponse)(nil), // 19: heddle.v1.FlowServiceRedirectMessagesResponse
+	(*Job)(nil),                                 // 20: heddle.v1.Job
+	(*timestamppb.Timestamp)(nil),               // 21: google.protobuf.Timestamp
+	(CallType)(0),                               // 22: heddle.v1.CallType
+	(State)(0),                                  // 23: heddle.v1.State
+	(*Counts)(nil),                              // 24: heddle.v1.Counts
+	(Mark)(0),                                   // 25: heddle.v1.Mark
+	(MessageState)(0),                           // 26: heddle.v1.MessageState
+	(*JobFilter)(nil),                           // 27: heddle.v1.JobFilter
+	(*Lease)(nil),                               // 28: heddle.v1.Lease
+	(*FlowState)(nil),                           // 29: heddle.v1.FlowState
+	(*Workflow)(nil),                            // 30: heddle.v1.Workflow
+	(*Count)(nil),                               // 31: heddle.v1.Count
+	(*Standing)(nil),                            // 32: heddle.v1.Standing
 }
 var file_heddle_v1_flow_view_proto_depIdxs = []int32{
-	7,  // 0: heddle.v1.FlowServiceGetResponse.job:type_name -> heddle.v1.Job
-	2,  // 1: heddle.v1.FlowServiceGetResponse.calls:type_name -> heddle.v1.FlowCall
-	3,  // 2: heddle.v1.FlowServiceGetResponse.messages:type_name -> heddle.v1.FlowMessage
-	8,  // 3: heddle.v1.FlowCall.type:type_name -> heddle.v1.CallType
-	9,  // 4: heddle.v1.FlowCall.state:type_name -> heddle.v1.State
-	10, // 5: heddle.v1.FlowCall.made_at:type_name -> google.protobuf.Timestamp
-	10, // 6: heddle.v1.FlowCall.due_at:type_name -> google.protobuf.Timestamp
-	10, // 7: heddle.v1.FlowCall.finished_at:type_name -> google.protobuf.Timestamp
-	11, // 8: heddle.v1.FlowCall.members:type_name -> heddle.v1.Counts
-	12, // 9: heddle.v1.FlowCall.mark:type_name -> heddle.v1.Mark
-	10, // 10: heddle.v1.FlowMessage.sent_at:type_name -> google.protobuf.Timestamp
-	13, // 11: heddle.v1.FlowMessage.state:type_name -> heddle.v1.MessageState
-	14, // 12: heddle.v1.FlowServiceExportRequest.filter:type_name -> heddle.v1.JobFilter
-	6,  // 13: heddle.v1.FlowServiceExportResponse.flows:type_name -> heddle.v1.OpenFlow
-	10, // 14: heddle.v1.FlowServiceExportResponse.now:type_name -> google.protobuf.Timestamp
-	15, // 15: heddle.v1.OpenFlow.job:type_name -> heddle.v1.Lease
-	16, // 16: heddle.v1.OpenFlow.state:type_name -> heddle.v1.FlowState
-	0,  // 17: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
-	4,  // 18: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
-	1,  // 19: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
-	5,  // 20: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
-	19, // [19:21] is the sub-list for method output_type
-	17, // [17:19] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	20, // 0: heddle.v1.FlowServiceGetResponse.job:type_name -> heddle.v1.Job
+	4,  // 1: heddle.v1.FlowServiceGetResponse.calls:type_name -> heddle.v1.FlowCall
+	5,  // 2: heddle.v1.FlowServiceGetResponse.messages:type_name -> heddle.v1.FlowMessage
+	2,  // 3: heddle.v1.FlowServiceGetResponse.unread_signals:type_name -> heddle.v1.UnreadSignal
+	3,  // 4: heddle.v1.FlowServiceGetResponse.inner_flows:type_name -> heddle.v1.InnerFlow
+	21, // 5: heddle.v1.UnreadSignal.oldest:type_name -> google.protobuf.Timestamp
+	22, // 6: heddle.v1.FlowCall.type:type_name -> heddle.v1.CallType
+	23, // 7: heddle.v1.FlowCall.state:type_name -> heddle.v1.State
+	21, // 8: heddle.v1.FlowCall.made_at:type_name -> google.protobuf.Timestamp
+	21, // 9: heddle.v1.FlowCall.due_at:type_name -> google.protobuf.Timestamp
+	21, // 10: heddle.v1.FlowCall.finished_at:type_name -> google.protobuf.Timestamp
+	24, // 11: heddle.v1.FlowCall.members:type_name -> heddle.v1.Counts
+	25, // 12: heddle.v1.FlowCall.mark:type_name -> heddle.v1.Mark
+	21, // 13: heddle.v1.FlowMessage.sent_at:type_name -> google.protobuf.Timestamp
+	26, // 14: heddle.v1.FlowMessage.state:type_name -> heddle.v1.MessageState
+	27, // 15: heddle.v1.FlowServiceExportRequest.filter:type_name -> heddle.v1.JobFilter
+	8,  // 16: heddle.v1.FlowServiceExportResponse.flows:type_name -> heddle.v1.OpenFlow
+	21, // 17: heddle.v1.FlowServiceExportResponse.now:type_name -> google.protobuf.Timestamp
+	28, // 18: heddle.v1.OpenFlow.job:type_name -> heddle.v1.Lease
+	29, // 19: heddle.v1.OpenFlow.state:type_name -> heddle.v1.FlowState
+	30, // 20: heddle.v1.FlowServiceRunsResponse.runs:type_name -> heddle.v1.Workflow
+	13, // 21: heddle.v1.FlowServiceStandingsResponse.kinds:type_name -> heddle.v1.FlowKindStandings
+	31, // 22: heddle.v1.FlowKindStandings.open:type_name -> heddle.v1.Count
+	31, // 23: heddle.v1.FlowKindStandings.stuck:type_name -> heddle.v1.Count
+	31, // 24: heddle.v1.FlowKindStandings.undoing:type_name -> heddle.v1.Count
+	31, // 25: heddle.v1.FlowKindStandings.open_marks:type_name -> heddle.v1.Count
+	21, // 26: heddle.v1.FlowKindStandings.oldest:type_name -> google.protobuf.Timestamp
+	14, // 27: heddle.v1.FlowKindStandings.rows:type_name -> heddle.v1.StandingRow
+	32, // 28: heddle.v1.StandingRow.standing:type_name -> heddle.v1.Standing
+	22, // 29: heddle.v1.StandingRow.type:type_name -> heddle.v1.CallType
+	25, // 30: heddle.v1.StandingRow.mark:type_name -> heddle.v1.Mark
+	21, // 31: heddle.v1.StandingRow.ended_at:type_name -> google.protobuf.Timestamp
+	31, // 32: heddle.v1.StandingRow.flows:type_name -> heddle.v1.Count
+	27, // 33: heddle.v1.StandingRow.filter:type_name -> heddle.v1.JobFilter
+	15, // 34: heddle.v1.FlowServiceDropMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
+	15, // 35: heddle.v1.FlowServiceRedirectMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
+	0,  // 36: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
+	6,  // 37: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
+	1,  // 38: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
+	7,  // 39: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
+	38, // [38:40] is the sub-list for method output_type
+	36, // [36:38] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_view_proto_init() }
@@ -1068,17 +2007,18 @@ func file_heddle_v1_flow_view_proto_init() {
 	}
 	file_heddle_v1_common_proto_init()
 	file_heddle_v1_flow_proto_init()
+	file_heddle_v1_live_proto_init()
 	file_heddle_v1_queue_proto_init()
 	file_heddle_v1_worker_proto_init()
 	file_heddle_v1_workflow_proto_init()
-	file_heddle_v1_flow_view_proto_msgTypes[6].OneofWrappers = []any{}
+	file_heddle_v1_flow_view_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_flow_view_proto_rawDesc), len(file_heddle_v1_flow_view_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

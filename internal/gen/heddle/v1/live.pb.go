@@ -42,6 +42,8 @@ const (
 	ProblemType_PROBLEM_TYPE_STUCK ProblemType = 7
 	// Flows of a kind have ended with one mark, and nobody has dismissed it.
 	ProblemType_PROBLEM_TYPE_MARKED ProblemType = 8
+	// Flows of a kind have mailboxes that are filling up.
+	ProblemType_PROBLEM_TYPE_MAILBOX ProblemType = 9
 )
 
 // Enum value maps for ProblemType.
@@ -56,6 +58,7 @@ var (
 		6: "PROBLEM_TYPE_HELD_BACK",
 		7: "PROBLEM_TYPE_STUCK",
 		8: "PROBLEM_TYPE_MARKED",
+		9: "PROBLEM_TYPE_MAILBOX",
 	}
 	ProblemType_value = map[string]int32{
 		"PROBLEM_TYPE_UNSPECIFIED":    0,
@@ -67,6 +70,7 @@ var (
 		"PROBLEM_TYPE_HELD_BACK":      6,
 		"PROBLEM_TYPE_STUCK":          7,
 		"PROBLEM_TYPE_MARKED":         8,
+		"PROBLEM_TYPE_MAILBOX":        9,
 	}
 )
 
@@ -1644,7 +1648,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"CardCounts\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12)\n" +
 	"\x06counts\x18\x02 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12&\n" +
-	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state*\x8a\x02\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state*\xa4\x02\n" +
 	"\vProblemType\x12\x1c\n" +
 	"\x18PROBLEM_TYPE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15PROBLEM_TYPE_FAILURES\x10\x01\x12\x17\n" +
@@ -1654,7 +1658,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\x1bPROBLEM_TYPE_SCHEDULE_SKIPS\x10\x05\x12\x1a\n" +
 	"\x16PROBLEM_TYPE_HELD_BACK\x10\x06\x12\x16\n" +
 	"\x12PROBLEM_TYPE_STUCK\x10\a\x12\x17\n" +
-	"\x13PROBLEM_TYPE_MARKED\x10\b2\xb5\x01\n" +
+	"\x13PROBLEM_TYPE_MARKED\x10\b\x12\x18\n" +
+	"\x14PROBLEM_TYPE_MAILBOX\x10\t2\xb5\x01\n" +
 	"\vLiveService\x12R\n" +
 	"\x05Watch\x12\".heddle.v1.LiveServiceWatchRequest\x1a#.heddle.v1.LiveServiceWatchResponse0\x01\x12R\n" +
 	"\x04Look\x12!.heddle.v1.LiveServiceLookRequest\x1a\".heddle.v1.LiveServiceLookResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"

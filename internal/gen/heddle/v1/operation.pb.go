@@ -35,6 +35,10 @@ const (
 	Action_ACTION_RUN_NOW Action = 5
 	// Dismisses the marks of flows, as WorkflowService.DismissMark does.
 	Action_ACTION_DISMISS_MARK Action = 6
+	// Posts one message to each open flow.
+	Action_ACTION_POST Action = 7
+	// Lets flows forget a call and all later ones, and run again from there.
+	Action_ACTION_RETRY_FROM Action = 8
 )
 
 // Enum value maps for Action.
@@ -47,6 +51,8 @@ var (
 		4: "ACTION_DELETE",
 		5: "ACTION_RUN_NOW",
 		6: "ACTION_DISMISS_MARK",
+		7: "ACTION_POST",
+		8: "ACTION_RETRY_FROM",
 	}
 	Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED":  0,
@@ -56,6 +62,8 @@ var (
 		"ACTION_DELETE":       4,
 		"ACTION_RUN_NOW":      5,
 		"ACTION_DISMISS_MARK": 6,
+		"ACTION_POST":         7,
+		"ACTION_RETRY_FROM":   8,
 	}
 )
 
@@ -177,8 +185,12 @@ type Operation struct {
 	StoppedBy string `protobuf:"bytes,16,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
 	// The jobs that a retry has tried first, and whether it is waiting for them. If one of them does not
 	// succeed, stop_requested is set without stopped_by, and error says why.
-	Tried         []string `protobuf:"bytes,17,rep,name=tried,proto3" json:"tried,omitempty"`
-	Trying        bool     `protobuf:"varint,18,opt,name=trying,proto3" json:"trying,omitempty"`
+	Tried  []string `protobuf:"bytes,17,rep,name=tried,proto3" json:"tried,omitempty"`
+	Trying bool     `protobuf:"varint,18,opt,name=trying,proto3" json:"trying,omitempty"`
+	// As in OperationServiceStartRequest.
+	Force         bool   `protobuf:"varint,19,opt,name=force,proto3" json:"force,omitempty"`
+	Signal        string `protobuf:"bytes,20,opt,name=signal,proto3" json:"signal,omitempty"`
+	FromCall      string `protobuf:"bytes,21,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,6 +351,27 @@ func (x *Operation) GetTrying() bool {
 	return false
 }
 
+func (x *Operation) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+func (x *Operation) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
+func (x *Operation) GetFromCall() string {
+	if x != nil {
+		return x.FromCall
+	}
+	return ""
+}
+
 type OperationServiceCountRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Action    Action                 `protobuf:"varint,1,opt,name=action,proto3,enum=heddle.v1.Action" json:"action,omitempty"`
@@ -348,6 +381,9 @@ type OperationServiceCountRequest struct {
 	// For cancel: count as for WorkflowService/Cancel of this node, which spares only the cleanup nodes inside it.
 	// 0: count as for an operation.
 	CancelledNode int32 `protobuf:"varint,4,opt,name=cancelled_node,json=cancelledNode,proto3" json:"cancelled_node,omitempty"`
+	// As in OperationServiceStartRequest.
+	Downstream    bool   `protobuf:"varint,5,opt,name=downstream,proto3" json:"downstream,omitempty"`
+	FromCall      string `protobuf:"bytes,6,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -410,6 +446,20 @@ func (x *OperationServiceCountRequest) GetCancelledNode() int32 {
 	return 0
 }
 
+func (x *OperationServiceCountRequest) GetDownstream() bool {
+	if x != nil {
+		return x.Downstream
+	}
+	return false
+}
+
+func (x *OperationServiceCountRequest) GetFromCall() string {
+	if x != nil {
+		return x.FromCall
+	}
+	return ""
+}
+
 type OperationServiceCountResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Jobs that would change. Delete removes workflows as a whole, so it counts
@@ -421,7 +471,10 @@ type OperationServiceCountResponse struct {
 	// Jobs that a cancel leaves alone, because they clean up and force is not set.
 	Spared int64 `protobuf:"varint,4,opt,name=spared,proto3" json:"spared,omitempty"`
 	// For delete: how many flows with a mark that is a problem it would remove.
-	OpenMarks     int64 `protobuf:"varint,5,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
+	OpenMarks int64 `protobuf:"varint,5,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
+	// What else to know before the operation starts, in sentences: which calls flows would repeat, what force would
+	// skip, and why jobs that match would be left alone.
+	Notes         []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -491,6 +544,13 @@ func (x *OperationServiceCountResponse) GetOpenMarks() int64 {
 	return 0
 }
 
+func (x *OperationServiceCountResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
 type OperationServiceStartRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// UUIDv7 chosen by the caller. A second call with the same id starts nothing.
@@ -505,7 +565,12 @@ type OperationServiceStartRequest struct {
 	Force bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
 	// For retry, without downstream: retry so many jobs first, at most 100, and wait for their ends. The
 	// others follow only if none of them fails or is cancelled. 0: retry all at once.
-	TryFirst      int32 `protobuf:"varint,7,opt,name=try_first,json=tryFirst,proto3" json:"try_first,omitempty"`
+	TryFirst int32 `protobuf:"varint,7,opt,name=try_first,json=tryFirst,proto3" json:"try_first,omitempty"`
+	// For post: the signal, and the value as JSON text.
+	Signal    string `protobuf:"bytes,8,opt,name=signal,proto3" json:"signal,omitempty"`
+	ValueJson string `protobuf:"bytes,9,opt,name=value_json,json=valueJson,proto3" json:"value_json,omitempty"`
+	// For retry from: the name of the call, without its number. Each flow goes back to its last call of that name.
+	FromCall      string `protobuf:"bytes,10,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -587,6 +652,27 @@ func (x *OperationServiceStartRequest) GetTryFirst() int32 {
 		return x.TryFirst
 	}
 	return 0
+}
+
+func (x *OperationServiceStartRequest) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
+func (x *OperationServiceStartRequest) GetValueJson() string {
+	if x != nil {
+		return x.ValueJson
+	}
+	return ""
+}
+
+func (x *OperationServiceStartRequest) GetFromCall() string {
+	if x != nil {
+		return x.FromCall
+	}
+	return ""
 }
 
 type OperationServiceStartResponse struct {
@@ -914,15 +1000,324 @@ func (*OperationServiceStopResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{11}
 }
 
+type OperationServicePlanRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 10. Each is planned by itself, as if the others were not there.
+	Commands      []*PlannedCommand `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OperationServicePlanRequest) Reset() {
+	*x = OperationServicePlanRequest{}
+	mi := &file_heddle_v1_operation_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OperationServicePlanRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OperationServicePlanRequest) ProtoMessage() {}
+
+func (x *OperationServicePlanRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_operation_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OperationServicePlanRequest.ProtoReflect.Descriptor instead.
+func (*OperationServicePlanRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *OperationServicePlanRequest) GetCommands() []*PlannedCommand {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
+// PlannedCommand is the request of a command that is only to be planned.
+type PlannedCommand struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Command:
+	//
+	//	*PlannedCommand_Cancel
+	//	*PlannedCommand_Retry
+	//	*PlannedCommand_Dismiss
+	//	*PlannedCommand_Delete
+	//	*PlannedCommand_RunNow
+	//	*PlannedCommand_RetryWith
+	Command       isPlannedCommand_Command `protobuf_oneof:"command"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlannedCommand) Reset() {
+	*x = PlannedCommand{}
+	mi := &file_heddle_v1_operation_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlannedCommand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlannedCommand) ProtoMessage() {}
+
+func (x *PlannedCommand) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_operation_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlannedCommand.ProtoReflect.Descriptor instead.
+func (*PlannedCommand) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PlannedCommand) GetCommand() isPlannedCommand_Command {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *PlannedCommand) GetCancel() *CancelRequest {
+	if x != nil {
+		if x, ok := x.Command.(*PlannedCommand_Cancel); ok {
+			return x.Cancel
+		}
+	}
+	return nil
+}
+
+func (x *PlannedCommand) GetRetry() *RetryRequest {
+	if x != nil {
+		if x, ok := x.Command.(*PlannedCommand_Retry); ok {
+			return x.Retry
+		}
+	}
+	return nil
+}
+
+func (x *PlannedCommand) GetDismiss() *DismissRequest {
+	if x != nil {
+		if x, ok := x.Command.(*PlannedCommand_Dismiss); ok {
+			return x.Dismiss
+		}
+	}
+	return nil
+}
+
+func (x *PlannedCommand) GetDelete() *DeleteRequest {
+	if x != nil {
+		if x, ok := x.Command.(*PlannedCommand_Delete); ok {
+			return x.Delete
+		}
+	}
+	return nil
+}
+
+func (x *PlannedCommand) GetRunNow() *JobServiceRunNowRequest {
+	if x != nil {
+		if x, ok := x.Command.(*PlannedCommand_RunNow); ok {
+			return x.RunNow
+		}
+	}
+	return nil
+}
+
+func (x *PlannedCommand) GetRetryWith() *JobServiceRetryWithRequest {
+	if x != nil {
+		if x, ok := x.Command.(*PlannedCommand_RetryWith); ok {
+			return x.RetryWith
+		}
+	}
+	return nil
+}
+
+type isPlannedCommand_Command interface {
+	isPlannedCommand_Command()
+}
+
+type PlannedCommand_Cancel struct {
+	Cancel *CancelRequest `protobuf:"bytes,1,opt,name=cancel,proto3,oneof"`
+}
+
+type PlannedCommand_Retry struct {
+	Retry *RetryRequest `protobuf:"bytes,2,opt,name=retry,proto3,oneof"`
+}
+
+type PlannedCommand_Dismiss struct {
+	Dismiss *DismissRequest `protobuf:"bytes,3,opt,name=dismiss,proto3,oneof"`
+}
+
+type PlannedCommand_Delete struct {
+	Delete *DeleteRequest `protobuf:"bytes,4,opt,name=delete,proto3,oneof"`
+}
+
+type PlannedCommand_RunNow struct {
+	RunNow *JobServiceRunNowRequest `protobuf:"bytes,5,opt,name=run_now,json=runNow,proto3,oneof"`
+}
+
+type PlannedCommand_RetryWith struct {
+	RetryWith *JobServiceRetryWithRequest `protobuf:"bytes,6,opt,name=retry_with,json=retryWith,proto3,oneof"`
+}
+
+func (*PlannedCommand_Cancel) isPlannedCommand_Command() {}
+
+func (*PlannedCommand_Retry) isPlannedCommand_Command() {}
+
+func (*PlannedCommand_Dismiss) isPlannedCommand_Command() {}
+
+func (*PlannedCommand_Delete) isPlannedCommand_Command() {}
+
+func (*PlannedCommand_RunNow) isPlannedCommand_Command() {}
+
+func (*PlannedCommand_RetryWith) isPlannedCommand_Command() {}
+
+type OperationServicePlanResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One for each command, in their order.
+	Plans         []*Plan `protobuf:"bytes,1,rep,name=plans,proto3" json:"plans,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OperationServicePlanResponse) Reset() {
+	*x = OperationServicePlanResponse{}
+	mi := &file_heddle_v1_operation_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OperationServicePlanResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OperationServicePlanResponse) ProtoMessage() {}
+
+func (x *OperationServicePlanResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_operation_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OperationServicePlanResponse.ProtoReflect.Descriptor instead.
+func (*OperationServicePlanResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *OperationServicePlanResponse) GetPlans() []*Plan {
+	if x != nil {
+		return x.Plans
+	}
+	return nil
+}
+
+// Plan is what a command would do now.
+type Plan struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why it would be refused or would change nothing. Empty: it would be carried out.
+	Refused string `protobuf:"bytes,1,opt,name=refused,proto3" json:"refused,omitempty"`
+	// How many jobs it would change. If more is set, there are at least this many.
+	Jobs int64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	More bool  `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	// What else to know before the command, in sentences, as in OperationServiceCountResponse.
+	Notes         []string `protobuf:"bytes,4,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Plan) Reset() {
+	*x = Plan{}
+	mi := &file_heddle_v1_operation_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Plan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Plan) ProtoMessage() {}
+
+func (x *Plan) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_operation_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Plan.ProtoReflect.Descriptor instead.
+func (*Plan) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Plan) GetRefused() string {
+	if x != nil {
+		return x.Refused
+	}
+	return ""
+}
+
+func (x *Plan) GetJobs() int64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *Plan) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *Plan) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
 var File_heddle_v1_operation_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\n" +
-	"\x19heddle/v1/operation.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15heddle/v1/queue.proto\"]\n" +
+	"\x19heddle/v1/operation.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"]\n" +
 	"\tSelection\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x12,\n" +
 	"\x06filter\x18\x02 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x10\n" +
-	"\x03all\x18\x03 \x01(\bR\x03all\"\xb9\x04\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\"\x84\x05\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -946,19 +1341,27 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"stopped_by\x18\x10 \x01(\tR\tstoppedBy\x12\x14\n" +
 	"\x05tried\x18\x11 \x03(\tR\x05tried\x12\x16\n" +
-	"\x06trying\x18\x12 \x01(\bR\x06trying\"\xba\x01\n" +
+	"\x06trying\x18\x12 \x01(\bR\x06trying\x12\x14\n" +
+	"\x05force\x18\x13 \x01(\bR\x05force\x12\x16\n" +
+	"\x06signal\x18\x14 \x01(\tR\x06signal\x12\x1b\n" +
+	"\tfrom_call\x18\x15 \x01(\tR\bfromCall\"\xf7\x01\n" +
 	"\x1cOperationServiceCountRequest\x12)\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
 	"\tselection\x18\x02 \x01(\v2\x14.heddle.v1.SelectionR\tselection\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12%\n" +
-	"\x0ecancelled_node\x18\x04 \x01(\x05R\rcancelledNode\"\x9c\x01\n" +
+	"\x0ecancelled_node\x18\x04 \x01(\x05R\rcancelledNode\x12\x1e\n" +
+	"\n" +
+	"downstream\x18\x05 \x01(\bR\n" +
+	"downstream\x12\x1b\n" +
+	"\tfrom_call\x18\x06 \x01(\tR\bfromCall\"\xb2\x01\n" +
 	"\x1dOperationServiceCountResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1c\n" +
 	"\tworkflows\x18\x03 \x01(\x03R\tworkflows\x12\x16\n" +
 	"\x06spared\x18\x04 \x01(\x03R\x06spared\x12\x1d\n" +
 	"\n" +
-	"open_marks\x18\x05 \x01(\x03R\topenMarks\"\xf4\x01\n" +
+	"open_marks\x18\x05 \x01(\x03R\topenMarks\x12\x14\n" +
+	"\x05notes\x18\x06 \x03(\tR\x05notes\"\xc8\x02\n" +
 	"\x1cOperationServiceStartRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -968,7 +1371,12 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"downstream\x18\x05 \x01(\bR\n" +
 	"downstream\x12\x14\n" +
 	"\x05force\x18\x06 \x01(\bR\x05force\x12\x1b\n" +
-	"\ttry_first\x18\a \x01(\x05R\btryFirst\"S\n" +
+	"\ttry_first\x18\a \x01(\x05R\btryFirst\x12\x16\n" +
+	"\x06signal\x18\b \x01(\tR\x06signal\x12\x1d\n" +
+	"\n" +
+	"value_json\x18\t \x01(\tR\tvalueJson\x12\x1b\n" +
+	"\tfrom_call\x18\n" +
+	" \x01(\tR\bfromCall\"S\n" +
 	"\x1dOperationServiceStartResponse\x122\n" +
 	"\toperation\x18\x01 \x01(\v2\x14.heddle.v1.OperationR\toperation\",\n" +
 	"\x1aOperationServiceGetRequest\x12\x0e\n" +
@@ -987,7 +1395,25 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"-\n" +
 	"\x1bOperationServiceStopRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1e\n" +
-	"\x1cOperationServiceStopResponse*\x99\x01\n" +
+	"\x1cOperationServiceStopResponse\"T\n" +
+	"\x1bOperationServicePlanRequest\x125\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\"\xf2\x02\n" +
+	"\x0ePlannedCommand\x122\n" +
+	"\x06cancel\x18\x01 \x01(\v2\x18.heddle.v1.CancelRequestH\x00R\x06cancel\x12/\n" +
+	"\x05retry\x18\x02 \x01(\v2\x17.heddle.v1.RetryRequestH\x00R\x05retry\x125\n" +
+	"\adismiss\x18\x03 \x01(\v2\x19.heddle.v1.DismissRequestH\x00R\adismiss\x122\n" +
+	"\x06delete\x18\x04 \x01(\v2\x18.heddle.v1.DeleteRequestH\x00R\x06delete\x12=\n" +
+	"\arun_now\x18\x05 \x01(\v2\".heddle.v1.JobServiceRunNowRequestH\x00R\x06runNow\x12F\n" +
+	"\n" +
+	"retry_with\x18\x06 \x01(\v2%.heddle.v1.JobServiceRetryWithRequestH\x00R\tretryWithB\t\n" +
+	"\acommand\"E\n" +
+	"\x1cOperationServicePlanResponse\x12%\n" +
+	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"^\n" +
+	"\x04Plan\x12\x18\n" +
+	"\arefused\x18\x01 \x01(\tR\arefused\x12\x12\n" +
+	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
+	"\x05notes\x18\x04 \x03(\tR\x05notes*\xc1\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +
@@ -995,7 +1421,9 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x0eACTION_DISMISS\x10\x03\x12\x11\n" +
 	"\rACTION_DELETE\x10\x04\x12\x12\n" +
 	"\x0eACTION_RUN_NOW\x10\x05\x12\x17\n" +
-	"\x13ACTION_DISMISS_MARK\x10\x062\xe1\x03\n" +
+	"\x13ACTION_DISMISS_MARK\x10\x06\x12\x0f\n" +
+	"\vACTION_POST\x10\a\x12\x15\n" +
+	"\x11ACTION_RETRY_FROM\x10\b2\xe1\x03\n" +
 	"\x10OperationService\x12_\n" +
 	"\x05Count\x12'.heddle.v1.OperationServiceCountRequest\x1a(.heddle.v1.OperationServiceCountResponse\"\x03\x90\x02\x01\x12Z\n" +
 	"\x05Start\x12'.heddle.v1.OperationServiceStartRequest\x1a(.heddle.v1.OperationServiceStartResponse\x12Y\n" +
@@ -1016,7 +1444,7 @@ func file_heddle_v1_operation_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_operation_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_heddle_v1_operation_proto_goTypes = []any{
 	(Action)(0),                           // 0: heddle.v1.Action
 	(*Selection)(nil),                     // 1: heddle.v1.Selection
@@ -1031,15 +1459,25 @@ var file_heddle_v1_operation_proto_goTypes = []any{
 	(*OperationServiceListResponse)(nil),  // 10: heddle.v1.OperationServiceListResponse
 	(*OperationServiceStopRequest)(nil),   // 11: heddle.v1.OperationServiceStopRequest
 	(*OperationServiceStopResponse)(nil),  // 12: heddle.v1.OperationServiceStopResponse
-	(*JobFilter)(nil),                     // 13: heddle.v1.JobFilter
-	(*timestamppb.Timestamp)(nil),         // 14: google.protobuf.Timestamp
+	(*OperationServicePlanRequest)(nil),   // 13: heddle.v1.OperationServicePlanRequest
+	(*PlannedCommand)(nil),                // 14: heddle.v1.PlannedCommand
+	(*OperationServicePlanResponse)(nil),  // 15: heddle.v1.OperationServicePlanResponse
+	(*Plan)(nil),                          // 16: heddle.v1.Plan
+	(*JobFilter)(nil),                     // 17: heddle.v1.JobFilter
+	(*timestamppb.Timestamp)(nil),         // 18: google.protobuf.Timestamp
+	(*CancelRequest)(nil),                 // 19: heddle.v1.CancelRequest
+	(*RetryRequest)(nil),                  // 20: heddle.v1.RetryRequest
+	(*DismissRequest)(nil),                // 21: heddle.v1.DismissRequest
+	(*DeleteRequest)(nil),                 // 22: heddle.v1.DeleteRequest
+	(*JobServiceRunNowRequest)(nil),       // 23: heddle.v1.JobServiceRunNowRequest
+	(*JobServiceRetryWithRequest)(nil),    // 24: heddle.v1.JobServiceRetryWithRequest
 }
 var file_heddle_v1_operation_proto_depIdxs = []int32{
-	13, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
+	17, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
 	0,  // 1: heddle.v1.Operation.action:type_name -> heddle.v1.Action
 	1,  // 2: heddle.v1.Operation.selection:type_name -> heddle.v1.Selection
-	14, // 3: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
-	14, // 4: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
+	18, // 3: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
+	18, // 4: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
 	0,  // 5: heddle.v1.OperationServiceCountRequest.action:type_name -> heddle.v1.Action
 	1,  // 6: heddle.v1.OperationServiceCountRequest.selection:type_name -> heddle.v1.Selection
 	0,  // 7: heddle.v1.OperationServiceStartRequest.action:type_name -> heddle.v1.Action
@@ -1047,21 +1485,29 @@ var file_heddle_v1_operation_proto_depIdxs = []int32{
 	2,  // 9: heddle.v1.OperationServiceStartResponse.operation:type_name -> heddle.v1.Operation
 	2,  // 10: heddle.v1.OperationServiceGetResponse.operation:type_name -> heddle.v1.Operation
 	2,  // 11: heddle.v1.OperationServiceListResponse.operations:type_name -> heddle.v1.Operation
-	3,  // 12: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
-	5,  // 13: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
-	7,  // 14: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
-	9,  // 15: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
-	11, // 16: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
-	4,  // 17: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
-	6,  // 18: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
-	8,  // 19: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
-	10, // 20: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
-	12, // 21: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
-	17, // [17:22] is the sub-list for method output_type
-	12, // [12:17] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	14, // 12: heddle.v1.OperationServicePlanRequest.commands:type_name -> heddle.v1.PlannedCommand
+	19, // 13: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
+	20, // 14: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
+	21, // 15: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
+	22, // 16: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
+	23, // 17: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
+	24, // 18: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
+	16, // 19: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
+	3,  // 20: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
+	5,  // 21: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
+	7,  // 22: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
+	9,  // 23: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
+	11, // 24: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
+	4,  // 25: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
+	6,  // 26: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
+	8,  // 27: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
+	10, // 28: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
+	12, // 29: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
+	25, // [25:30] is the sub-list for method output_type
+	20, // [20:25] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_operation_proto_init() }
@@ -1070,13 +1516,22 @@ func file_heddle_v1_operation_proto_init() {
 		return
 	}
 	file_heddle_v1_queue_proto_init()
+	file_heddle_v1_workflow_proto_init()
+	file_heddle_v1_operation_proto_msgTypes[13].OneofWrappers = []any{
+		(*PlannedCommand_Cancel)(nil),
+		(*PlannedCommand_Retry)(nil),
+		(*PlannedCommand_Dismiss)(nil),
+		(*PlannedCommand_Delete)(nil),
+		(*PlannedCommand_RunNow)(nil),
+		(*PlannedCommand_RetryWith)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_operation_proto_rawDesc), len(file_heddle_v1_operation_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -722,9 +722,24 @@ type JobFilter struct {
 	// Only flows whose mark is a problem that nobody has dismissed.
 	MarkOpen bool `protobuf:"varint,21,opt,name=mark_open,json=markOpen,proto3" json:"mark_open,omitempty"`
 	// Only flows that are stuck.
-	Stuck         bool `protobuf:"varint,22,opt,name=stuck,proto3" json:"stuck,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Stuck bool `protobuf:"varint,22,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	// Only open flows that stand at the call of this name, as in Standing.
+	At *string `protobuf:"bytes,23,opt,name=at,proto3,oneof" json:"at,omitempty"`
+	// Only open flows that are waiting for this.
+	WaitingFor *WaitingFor `protobuf:"varint,24,opt,name=waiting_for,json=waitingFor,proto3,enum=heddle.v1.WaitingFor,oneof" json:"waiting_for,omitempty"`
+	// Only open flows that have stood at their call since, and since before.
+	StandingFrom *timestamppb.Timestamp `protobuf:"bytes,25,opt,name=standing_from,json=standingFrom,proto3" json:"standing_from,omitempty"`
+	StandingTo   *timestamppb.Timestamp `protobuf:"bytes,26,opt,name=standing_to,json=standingTo,proto3" json:"standing_to,omitempty"`
+	// Only open flows that are undoing their work, or only those that are not.
+	Undoing *bool `protobuf:"varint,27,opt,name=undoing,proto3,oneof" json:"undoing,omitempty"`
+	// Only jobs and flows of which an attempt was cut off, so that work may have been done twice.
+	CutOff bool `protobuf:"varint,28,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	// Only jobs and flows that had been created and had not ended at this time.
+	OpenAt *timestamppb.Timestamp `protobuf:"bytes,29,opt,name=open_at,json=openAt,proto3" json:"open_at,omitempty"`
+	// Only open flows whose mailbox is filling up.
+	MailboxFilling bool `protobuf:"varint,30,opt,name=mailbox_filling,json=mailboxFilling,proto3" json:"mailbox_filling,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *JobFilter) Reset() {
@@ -907,6 +922,62 @@ func (x *JobFilter) GetMarkOpen() bool {
 func (x *JobFilter) GetStuck() bool {
 	if x != nil {
 		return x.Stuck
+	}
+	return false
+}
+
+func (x *JobFilter) GetAt() string {
+	if x != nil && x.At != nil {
+		return *x.At
+	}
+	return ""
+}
+
+func (x *JobFilter) GetWaitingFor() WaitingFor {
+	if x != nil && x.WaitingFor != nil {
+		return *x.WaitingFor
+	}
+	return WaitingFor_WAITING_FOR_UNSPECIFIED
+}
+
+func (x *JobFilter) GetStandingFrom() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StandingFrom
+	}
+	return nil
+}
+
+func (x *JobFilter) GetStandingTo() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StandingTo
+	}
+	return nil
+}
+
+func (x *JobFilter) GetUndoing() bool {
+	if x != nil && x.Undoing != nil {
+		return *x.Undoing
+	}
+	return false
+}
+
+func (x *JobFilter) GetCutOff() bool {
+	if x != nil {
+		return x.CutOff
+	}
+	return false
+}
+
+func (x *JobFilter) GetOpenAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.OpenAt
+	}
+	return nil
+}
+
+func (x *JobFilter) GetMailboxFilling() bool {
+	if x != nil {
+		return x.MailboxFilling
 	}
 	return false
 }
@@ -1695,6 +1766,233 @@ func (x *JobServiceExplainResponse) GetReasons() []*Reason {
 	return nil
 }
 
+type JobServiceKeysRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Filter *JobFilter             `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	// 1 to 500 jobs. 0: 50.
+	PageSize      int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobServiceKeysRequest) Reset() {
+	*x = JobServiceKeysRequest{}
+	mi := &file_heddle_v1_queue_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobServiceKeysRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobServiceKeysRequest) ProtoMessage() {}
+
+func (x *JobServiceKeysRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_queue_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobServiceKeysRequest.ProtoReflect.Descriptor instead.
+func (*JobServiceKeysRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_queue_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *JobServiceKeysRequest) GetFilter() *JobFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *JobServiceKeysRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *JobServiceKeysRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+type JobServiceKeysResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A page may be short or empty and still have a next one.
+	Work          []*KeyedWork `protobuf:"bytes,1,rep,name=work,proto3" json:"work,omitempty"`
+	NextPageToken string       `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobServiceKeysResponse) Reset() {
+	*x = JobServiceKeysResponse{}
+	mi := &file_heddle_v1_queue_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobServiceKeysResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobServiceKeysResponse) ProtoMessage() {}
+
+func (x *JobServiceKeysResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_queue_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobServiceKeysResponse.ProtoReflect.Descriptor instead.
+func (*JobServiceKeysResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_queue_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *JobServiceKeysResponse) GetWork() []*KeyedWork {
+	if x != nil {
+		return x.Work
+	}
+	return nil
+}
+
+func (x *JobServiceKeysResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+// KeyedWork is a job or a step with its idempotency key.
+type KeyedWork struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	IdempotencyKey string                 `protobuf:"bytes,1,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	// The id of the job or flow.
+	JobId string `protobuf:"bytes,2,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Kind  string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The name of the step. Empty: the job itself.
+	Step string `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
+	// The unique key of the run, if that has one.
+	Unique string `protobuf:"bytes,5,opt,name=unique,proto3" json:"unique,omitempty"`
+	State  State  `protobuf:"varint,6,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
+	// An attempt was cut off.
+	CutOff        bool                   `protobuf:"varint,7,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyedWork) Reset() {
+	*x = KeyedWork{}
+	mi := &file_heddle_v1_queue_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyedWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyedWork) ProtoMessage() {}
+
+func (x *KeyedWork) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_queue_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyedWork.ProtoReflect.Descriptor instead.
+func (*KeyedWork) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_queue_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *KeyedWork) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
+func (x *KeyedWork) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *KeyedWork) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *KeyedWork) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *KeyedWork) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *KeyedWork) GetState() State {
+	if x != nil {
+		return x.State
+	}
+	return State_STATE_UNSPECIFIED
+}
+
+func (x *KeyedWork) GetCutOff() bool {
+	if x != nil {
+		return x.CutOff
+	}
+	return false
+}
+
+func (x *KeyedWork) GetCreatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return nil
+}
+
+func (x *KeyedWork) GetFinishedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FinishedAt
+	}
+	return nil
+}
+
 var File_heddle_v1_queue_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_queue_proto_rawDesc = "" +
@@ -1742,7 +2040,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x06by_due\x18\t \x01(\bR\x05byDueB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
-	"\f_workflow_id\"\xf6\x06\n" +
+	"\f_workflow_id\"\xff\t\n" +
 	"\tJobFilter\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x17\n" +
 	"\x04kind\x18\x02 \x01(\tH\x00R\x04kind\x88\x01\x01\x12\x19\n" +
@@ -1770,7 +2068,17 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x04args\x18\x13 \x01(\tH\rR\x04args\x88\x01\x01\x12(\n" +
 	"\x04mark\x18\x14 \x01(\x0e2\x0f.heddle.v1.MarkH\x0eR\x04mark\x88\x01\x01\x12\x1b\n" +
 	"\tmark_open\x18\x15 \x01(\bR\bmarkOpen\x12\x14\n" +
-	"\x05stuck\x18\x16 \x01(\bR\x05stuckB\a\n" +
+	"\x05stuck\x18\x16 \x01(\bR\x05stuck\x12\x13\n" +
+	"\x02at\x18\x17 \x01(\tH\x0fR\x02at\x88\x01\x01\x12;\n" +
+	"\vwaiting_for\x18\x18 \x01(\x0e2\x15.heddle.v1.WaitingForH\x10R\n" +
+	"waitingFor\x88\x01\x01\x12?\n" +
+	"\rstanding_from\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampR\fstandingFrom\x12;\n" +
+	"\vstanding_to\x18\x1a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"standingTo\x12\x1d\n" +
+	"\aundoing\x18\x1b \x01(\bH\x11R\aundoing\x88\x01\x01\x12\x17\n" +
+	"\acut_off\x18\x1c \x01(\bR\x06cutOff\x123\n" +
+	"\aopen_at\x18\x1d \x01(\v2\x1a.google.protobuf.TimestampR\x06openAt\x12'\n" +
+	"\x0fmailbox_filling\x18\x1e \x01(\bR\x0emailboxFillingB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
 	"\f_workflow_idB\b\n" +
@@ -1785,7 +2093,11 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x04_keyB\t\n" +
 	"\a_tenantB\a\n" +
 	"\x05_argsB\a\n" +
-	"\x05_mark\"m\n" +
+	"\x05_markB\x05\n" +
+	"\x03_atB\x0e\n" +
+	"\f_waiting_forB\n" +
+	"\n" +
+	"\b_undoing\"m\n" +
 	"\x17JobServiceGroupsRequest\x12,\n" +
 	"\x06filter\x18\x01 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x14\n" +
@@ -1836,7 +2148,27 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x05nodes\x18\x03 \x03(\x05R\x05nodes\"p\n" +
 	"\x19JobServiceExplainResponse\x12&\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12+\n" +
-	"\areasons\x18\x02 \x03(\v2\x11.heddle.v1.ReasonR\areasons2\x8f\x02\n" +
+	"\areasons\x18\x02 \x03(\v2\x11.heddle.v1.ReasonR\areasons\"\x81\x01\n" +
+	"\x15JobServiceKeysRequest\x12,\n" +
+	"\x06filter\x18\x01 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"j\n" +
+	"\x16JobServiceKeysResponse\x12(\n" +
+	"\x04work\x18\x01 \x03(\v2\x14.heddle.v1.KeyedWorkR\x04work\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xc4\x02\n" +
+	"\tKeyedWork\x12'\n" +
+	"\x0fidempotency_key\x18\x01 \x01(\tR\x0eidempotencyKey\x12\x15\n" +
+	"\x06job_id\x18\x02 \x01(\tR\x05jobId\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\x12\x16\n" +
+	"\x06unique\x18\x05 \x01(\tR\x06unique\x12&\n" +
+	"\x05state\x18\x06 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x17\n" +
+	"\acut_off\x18\a \x01(\bR\x06cutOff\x129\n" +
+	"\n" +
+	"created_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12;\n" +
+	"\vfinished_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"finishedAt2\x8f\x02\n" +
 	"\fQueueService\x12T\n" +
 	"\x04List\x12\".heddle.v1.QueueServiceListRequest\x1a#.heddle.v1.QueueServiceListResponse\"\x03\x90\x02\x01\x12R\n" +
 	"\x05Pause\x12#.heddle.v1.QueueServicePauseRequest\x1a$.heddle.v1.QueueServicePauseResponse\x12U\n" +
@@ -1863,7 +2195,7 @@ func file_heddle_v1_queue_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_queue_proto_rawDescData
 }
 
-var file_heddle_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_heddle_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_heddle_v1_queue_proto_goTypes = []any{
 	(*Queue)(nil),                       // 0: heddle.v1.Queue
 	(*QueueServiceListRequest)(nil),     // 1: heddle.v1.QueueServiceListRequest
@@ -1891,60 +2223,73 @@ var file_heddle_v1_queue_proto_goTypes = []any{
 	(*JobServiceExplainRequest)(nil),    // 23: heddle.v1.JobServiceExplainRequest
 	(*Reason)(nil),                      // 24: heddle.v1.Reason
 	(*JobServiceExplainResponse)(nil),   // 25: heddle.v1.JobServiceExplainResponse
-	(*timestamppb.Timestamp)(nil),       // 26: google.protobuf.Timestamp
-	(*Job)(nil),                         // 27: heddle.v1.Job
-	(State)(0),                          // 28: heddle.v1.State
-	(Mark)(0),                           // 29: heddle.v1.Mark
+	(*JobServiceKeysRequest)(nil),       // 26: heddle.v1.JobServiceKeysRequest
+	(*JobServiceKeysResponse)(nil),      // 27: heddle.v1.JobServiceKeysResponse
+	(*KeyedWork)(nil),                   // 28: heddle.v1.KeyedWork
+	(*timestamppb.Timestamp)(nil),       // 29: google.protobuf.Timestamp
+	(*Job)(nil),                         // 30: heddle.v1.Job
+	(State)(0),                          // 31: heddle.v1.State
+	(Mark)(0),                           // 32: heddle.v1.Mark
+	(WaitingFor)(0),                     // 33: heddle.v1.WaitingFor
 }
 var file_heddle_v1_queue_proto_depIdxs = []int32{
-	26, // 0: heddle.v1.Queue.oldest:type_name -> google.protobuf.Timestamp
+	29, // 0: heddle.v1.Queue.oldest:type_name -> google.protobuf.Timestamp
 	0,  // 1: heddle.v1.QueueServiceListResponse.queues:type_name -> heddle.v1.Queue
-	27, // 2: heddle.v1.JobServiceGetResponse.job:type_name -> heddle.v1.Job
-	28, // 3: heddle.v1.JobServiceListRequest.states:type_name -> heddle.v1.State
+	30, // 2: heddle.v1.JobServiceGetResponse.job:type_name -> heddle.v1.Job
+	31, // 3: heddle.v1.JobServiceListRequest.states:type_name -> heddle.v1.State
 	12, // 4: heddle.v1.JobServiceListRequest.filter:type_name -> heddle.v1.JobFilter
-	28, // 5: heddle.v1.JobFilter.states:type_name -> heddle.v1.State
-	26, // 6: heddle.v1.JobFilter.from:type_name -> google.protobuf.Timestamp
-	26, // 7: heddle.v1.JobFilter.to:type_name -> google.protobuf.Timestamp
-	26, // 8: heddle.v1.JobFilter.ended_from:type_name -> google.protobuf.Timestamp
-	26, // 9: heddle.v1.JobFilter.ended_to:type_name -> google.protobuf.Timestamp
-	29, // 10: heddle.v1.JobFilter.mark:type_name -> heddle.v1.Mark
-	12, // 11: heddle.v1.JobServiceGroupsRequest.filter:type_name -> heddle.v1.JobFilter
-	14, // 12: heddle.v1.JobServiceGroupsResponse.groups:type_name -> heddle.v1.JobGroup
-	26, // 13: heddle.v1.JobServiceGroupsResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	19, // 14: heddle.v1.JobServiceRelativesResponse.before:type_name -> heddle.v1.Relative
-	19, // 15: heddle.v1.JobServiceRelativesResponse.after:type_name -> heddle.v1.Relative
-	18, // 16: heddle.v1.JobServiceRelativesResponse.around:type_name -> heddle.v1.BatchName
-	28, // 17: heddle.v1.BatchName.state:type_name -> heddle.v1.State
-	28, // 18: heddle.v1.Relative.state:type_name -> heddle.v1.State
-	27, // 19: heddle.v1.JobServiceListResponse.jobs:type_name -> heddle.v1.Job
-	26, // 20: heddle.v1.JobServiceListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	28, // 21: heddle.v1.JobServiceExplainResponse.state:type_name -> heddle.v1.State
-	24, // 22: heddle.v1.JobServiceExplainResponse.reasons:type_name -> heddle.v1.Reason
-	1,  // 23: heddle.v1.QueueService.List:input_type -> heddle.v1.QueueServiceListRequest
-	3,  // 24: heddle.v1.QueueService.Pause:input_type -> heddle.v1.QueueServicePauseRequest
-	5,  // 25: heddle.v1.QueueService.Resume:input_type -> heddle.v1.QueueServiceResumeRequest
-	9,  // 26: heddle.v1.JobService.Get:input_type -> heddle.v1.JobServiceGetRequest
-	11, // 27: heddle.v1.JobService.List:input_type -> heddle.v1.JobServiceListRequest
-	23, // 28: heddle.v1.JobService.Explain:input_type -> heddle.v1.JobServiceExplainRequest
-	13, // 29: heddle.v1.JobService.Groups:input_type -> heddle.v1.JobServiceGroupsRequest
-	16, // 30: heddle.v1.JobService.Relatives:input_type -> heddle.v1.JobServiceRelativesRequest
-	20, // 31: heddle.v1.JobService.RunNow:input_type -> heddle.v1.JobServiceRunNowRequest
-	7,  // 32: heddle.v1.JobService.RetryWith:input_type -> heddle.v1.JobServiceRetryWithRequest
-	2,  // 33: heddle.v1.QueueService.List:output_type -> heddle.v1.QueueServiceListResponse
-	4,  // 34: heddle.v1.QueueService.Pause:output_type -> heddle.v1.QueueServicePauseResponse
-	6,  // 35: heddle.v1.QueueService.Resume:output_type -> heddle.v1.QueueServiceResumeResponse
-	10, // 36: heddle.v1.JobService.Get:output_type -> heddle.v1.JobServiceGetResponse
-	22, // 37: heddle.v1.JobService.List:output_type -> heddle.v1.JobServiceListResponse
-	25, // 38: heddle.v1.JobService.Explain:output_type -> heddle.v1.JobServiceExplainResponse
-	15, // 39: heddle.v1.JobService.Groups:output_type -> heddle.v1.JobServiceGroupsResponse
-	17, // 40: heddle.v1.JobService.Relatives:output_type -> heddle.v1.JobServiceRelativesResponse
-	21, // 41: heddle.v1.JobService.RunNow:output_type -> heddle.v1.JobServiceRunNowResponse
-	8,  // 42: heddle.v1.JobService.RetryWith:output_type -> heddle.v1.JobServiceRetryWithResponse
-	33, // [33:43] is the sub-list for method output_type
-	23, // [23:33] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	31, // 5: heddle.v1.JobFilter.states:type_name -> heddle.v1.State
+	29, // 6: heddle.v1.JobFilter.from:type_name -> google.protobuf.Timestamp
+	29, // 7: heddle.v1.JobFilter.to:type_name -> google.protobuf.Timestamp
+	29, // 8: heddle.v1.JobFilter.ended_from:type_name -> google.protobuf.Timestamp
+	29, // 9: heddle.v1.JobFilter.ended_to:type_name -> google.protobuf.Timestamp
+	32, // 10: heddle.v1.JobFilter.mark:type_name -> heddle.v1.Mark
+	33, // 11: heddle.v1.JobFilter.waiting_for:type_name -> heddle.v1.WaitingFor
+	29, // 12: heddle.v1.JobFilter.standing_from:type_name -> google.protobuf.Timestamp
+	29, // 13: heddle.v1.JobFilter.standing_to:type_name -> google.protobuf.Timestamp
+	29, // 14: heddle.v1.JobFilter.open_at:type_name -> google.protobuf.Timestamp
+	12, // 15: heddle.v1.JobServiceGroupsRequest.filter:type_name -> heddle.v1.JobFilter
+	14, // 16: heddle.v1.JobServiceGroupsResponse.groups:type_name -> heddle.v1.JobGroup
+	29, // 17: heddle.v1.JobServiceGroupsResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	19, // 18: heddle.v1.JobServiceRelativesResponse.before:type_name -> heddle.v1.Relative
+	19, // 19: heddle.v1.JobServiceRelativesResponse.after:type_name -> heddle.v1.Relative
+	18, // 20: heddle.v1.JobServiceRelativesResponse.around:type_name -> heddle.v1.BatchName
+	31, // 21: heddle.v1.BatchName.state:type_name -> heddle.v1.State
+	31, // 22: heddle.v1.Relative.state:type_name -> heddle.v1.State
+	30, // 23: heddle.v1.JobServiceListResponse.jobs:type_name -> heddle.v1.Job
+	29, // 24: heddle.v1.JobServiceListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	31, // 25: heddle.v1.JobServiceExplainResponse.state:type_name -> heddle.v1.State
+	24, // 26: heddle.v1.JobServiceExplainResponse.reasons:type_name -> heddle.v1.Reason
+	12, // 27: heddle.v1.JobServiceKeysRequest.filter:type_name -> heddle.v1.JobFilter
+	28, // 28: heddle.v1.JobServiceKeysResponse.work:type_name -> heddle.v1.KeyedWork
+	31, // 29: heddle.v1.KeyedWork.state:type_name -> heddle.v1.State
+	29, // 30: heddle.v1.KeyedWork.created_at:type_name -> google.protobuf.Timestamp
+	29, // 31: heddle.v1.KeyedWork.finished_at:type_name -> google.protobuf.Timestamp
+	1,  // 32: heddle.v1.QueueService.List:input_type -> heddle.v1.QueueServiceListRequest
+	3,  // 33: heddle.v1.QueueService.Pause:input_type -> heddle.v1.QueueServicePauseRequest
+	5,  // 34: heddle.v1.QueueService.Resume:input_type -> heddle.v1.QueueServiceResumeRequest
+	9,  // 35: heddle.v1.JobService.Get:input_type -> heddle.v1.JobServiceGetRequest
+	11, // 36: heddle.v1.JobService.List:input_type -> heddle.v1.JobServiceListRequest
+	23, // 37: heddle.v1.JobService.Explain:input_type -> heddle.v1.JobServiceExplainRequest
+	13, // 38: heddle.v1.JobService.Groups:input_type -> heddle.v1.JobServiceGroupsRequest
+	16, // 39: heddle.v1.JobService.Relatives:input_type -> heddle.v1.JobServiceRelativesRequest
+	20, // 40: heddle.v1.JobService.RunNow:input_type -> heddle.v1.JobServiceRunNowRequest
+	7,  // 41: heddle.v1.JobService.RetryWith:input_type -> heddle.v1.JobServiceRetryWithRequest
+	2,  // 42: heddle.v1.QueueService.List:output_type -> heddle.v1.QueueServiceListResponse
+	4,  // 43: heddle.v1.QueueService.Pause:output_type -> heddle.v1.QueueServicePauseResponse
+	6,  // 44: heddle.v1.QueueService.Resume:output_type -> heddle.v1.QueueServiceResumeResponse
+	10, // 45: heddle.v1.JobService.Get:output_type -> heddle.v1.JobServiceGetResponse
+	22, // 46: heddle.v1.JobService.List:output_type -> heddle.v1.JobServiceListResponse
+	25, // 47: heddle.v1.JobService.Explain:output_type -> heddle.v1.JobServiceExplainResponse
+	15, // 48: heddle.v1.JobService.Groups:output_type -> heddle.v1.JobServiceGroupsResponse
+	17, // 49: heddle.v1.JobService.Relatives:output_type -> heddle.v1.JobServiceRelativesResponse
+	21, // 50: heddle.v1.JobService.RunNow:output_type -> heddle.v1.JobServiceRunNowResponse
+	8,  // 51: heddle.v1.JobService.RetryWith:output_type -> heddle.v1.JobServiceRetryWithResponse
+	42, // [42:52] is the sub-list for method output_type
+	32, // [32:42] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_queue_proto_init() }
@@ -1961,7 +2306,7 @@ func file_heddle_v1_queue_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_queue_proto_rawDesc), len(file_heddle_v1_queue_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -959,8 +959,19 @@ type Workflow struct {
 	MarkOpen   bool   `protobuf:"varint,24,opt,name=mark_open,json=markOpen,proto3" json:"mark_open,omitempty"`
 	Stuck      *Stuck `protobuf:"bytes,25,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	// How many of its flows are stuck, and how many have a mark that is a problem. Each is counted up to 1,000.
-	StuckFlows    int32 `protobuf:"varint,26,opt,name=stuck_flows,json=stuckFlows,proto3" json:"stuck_flows,omitempty"`
-	OpenMarks     int32 `protobuf:"varint,27,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
+	StuckFlows int32 `protobuf:"varint,26,opt,name=stuck_flows,json=stuckFlows,proto3" json:"stuck_flows,omitempty"`
+	OpenMarks  int32 `protobuf:"varint,27,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
+	// Of a flow that was submitted alone and has not ended.
+	Standing *Standing `protobuf:"bytes,28,opt,name=standing,proto3" json:"standing,omitempty"`
+	// Of a run in a chain: its first run, and the run in which the flow goes on. Empty: that is this run.
+	FirstRun string `protobuf:"bytes,29,opt,name=first_run,json=firstRun,proto3" json:"first_run,omitempty"`
+	LiveRun  string `protobuf:"bytes,30,opt,name=live_run,json=liveRun,proto3" json:"live_run,omitempty"`
+	// The cancel was forced, so it has skipped cleanup jobs and undo functions.
+	Forced bool `protobuf:"varint,31,opt,name=forced,proto3" json:"forced,omitempty"`
+	// Of a run that has failed: the first 2,000 bytes of the error at its cause, and the id of the job that had it.
+	// Lists leave these out, except for flows.
+	Error         string `protobuf:"bytes,32,opt,name=error,proto3" json:"error,omitempty"`
+	ErrorJob      string `protobuf:"bytes,33,opt,name=error_job,json=errorJob,proto3" json:"error_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1147,6 +1158,48 @@ func (x *Workflow) GetOpenMarks() int32 {
 		return x.OpenMarks
 	}
 	return 0
+}
+
+func (x *Workflow) GetStanding() *Standing {
+	if x != nil {
+		return x.Standing
+	}
+	return nil
+}
+
+func (x *Workflow) GetFirstRun() string {
+	if x != nil {
+		return x.FirstRun
+	}
+	return ""
+}
+
+func (x *Workflow) GetLiveRun() string {
+	if x != nil {
+		return x.LiveRun
+	}
+	return ""
+}
+
+func (x *Workflow) GetForced() bool {
+	if x != nil {
+		return x.Forced
+	}
+	return false
+}
+
+func (x *Workflow) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *Workflow) GetErrorJob() string {
+	if x != nil {
+		return x.ErrorJob
+	}
+	return ""
 }
 
 type Batch struct {
@@ -1584,7 +1637,9 @@ type ListRequest struct {
 	// One of their tags. Empty: any or none.
 	Tag string `protobuf:"bytes,8,opt,name=tag,proto3" json:"tag,omitempty"`
 	// What their name begins with, in upper or lower case.
-	NameStart     string `protobuf:"bytes,9,opt,name=name_start,json=nameStart,proto3" json:"name_start,omitempty"`
+	NameStart string `protobuf:"bytes,9,opt,name=name_start,json=nameStart,proto3" json:"name_start,omitempty"`
+	// List each flow once, from its start: also one that has no child, and of a chain only the last run.
+	WholeFlows    bool `protobuf:"varint,10,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1680,6 +1735,13 @@ func (x *ListRequest) GetNameStart() string {
 		return x.NameStart
 	}
 	return ""
+}
+
+func (x *ListRequest) GetWholeFlows() bool {
+	if x != nil {
+		return x.WholeFlows
+	}
+	return false
 }
 
 type ListResponse struct {
@@ -2576,7 +2638,7 @@ type CancelRequest struct {
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	// Path of a node; empty: the workflow.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// Also cancel nodes marked as cleanup.
+	// Also cancel cleanup nodes, and end flows without their undo functions.
 	Force bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	// Number of the node, instead of the path.
 	Node int32 `protobuf:"varint,4,opt,name=node,proto3" json:"node,omitempty"`
@@ -3404,7 +3466,9 @@ type PostResponse struct {
 	// The reply as text, where it is JSON; only in answers that are JSON themselves.
 	ReplyJson string `protobuf:"bytes,6,opt,name=reply_json,json=replyJson,proto3" json:"reply_json,omitempty"`
 	// Why the flow has rejected the message.
-	Error         string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	// The flow is not waiting for this signal, but a flow inside it is: the path of that one.
+	AwaitedAt     string `protobuf:"bytes,8,opt,name=awaited_at,json=awaitedAt,proto3" json:"awaited_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3484,6 +3548,13 @@ func (x *PostResponse) GetReplyJson() string {
 func (x *PostResponse) GetError() string {
 	if x != nil {
 		return x.Error
+	}
+	return ""
+}
+
+func (x *PostResponse) GetAwaitedAt() string {
+	if x != nil {
+		return x.AwaitedAt
 	}
 	return ""
 }
@@ -3984,8 +4055,10 @@ func (*ResumeResponse) Descriptor() ([]byte, []int) {
 }
 
 type DeleteRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	WorkflowId    string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// If the run is part of a chain, remove all runs of that, with their messages. The last one must have ended.
+	WholeFlow     bool `protobuf:"varint,2,opt,name=whole_flow,json=wholeFlow,proto3" json:"whole_flow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4027,8 +4100,17 @@ func (x *DeleteRequest) GetWorkflowId() string {
 	return ""
 }
 
+func (x *DeleteRequest) GetWholeFlow() bool {
+	if x != nil {
+		return x.WholeFlow
+	}
+	return false
+}
+
 type DeleteResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many runs were removed.
+	Runs          int32 `protobuf:"varint,1,opt,name=runs,proto3" json:"runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4061,6 +4143,13 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *DeleteResponse) GetRuns() int32 {
+	if x != nil {
+		return x.Runs
+	}
+	return 0
 }
 
 type MembersRequest struct {
@@ -4277,7 +4366,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\xdf\x05\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\x93\a\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -4307,7 +4396,13 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\vstuck_flows\x18\x1a \x01(\x05R\n" +
 	"stuckFlows\x12\x1d\n" +
 	"\n" +
-	"open_marks\x18\x1b \x01(\x05R\topenMarks\"\xa6\x03\n" +
+	"open_marks\x18\x1b \x01(\x05R\topenMarks\x12/\n" +
+	"\bstanding\x18\x1c \x01(\v2\x13.heddle.v1.StandingR\bstanding\x12\x1b\n" +
+	"\tfirst_run\x18\x1d \x01(\tR\bfirstRun\x12\x19\n" +
+	"\blive_run\x18\x1e \x01(\tR\aliveRun\x12\x16\n" +
+	"\x06forced\x18\x1f \x01(\bR\x06forced\x12\x14\n" +
+	"\x05error\x18  \x01(\tR\x05error\x12\x1b\n" +
+	"\terror_job\x18! \x01(\tR\berrorJob\"\xa6\x03\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\x05R\x06parent\x12\x12\n" +
@@ -4340,7 +4435,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\"#\n" +
 	"\x0fFindIdsResponse\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xac\x02\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xcd\x02\n" +
 	"\vListRequest\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -4352,7 +4447,10 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x06unique\x18\a \x01(\tR\x06unique\x12\x10\n" +
 	"\x03tag\x18\b \x01(\tR\x03tag\x12\x1d\n" +
 	"\n" +
-	"name_start\x18\t \x01(\tR\tnameStart\"\xaf\x01\n" +
+	"name_start\x18\t \x01(\tR\tnameStart\x12\x1f\n" +
+	"\vwhole_flows\x18\n" +
+	" \x01(\bR\n" +
+	"wholeFlows\"\xaf\x01\n" +
 	"\fListResponse\x121\n" +
 	"\tworkflows\x18\x01 \x03(\v2\x13.heddle.v1.WorkflowR\tworkflows\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12D\n" +
@@ -4490,7 +4588,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"value_json\x18\a \x01(\tR\tvalueJson\x12\x0e\n" +
 	"\x02id\x18\b \x01(\tR\x02id\x12-\n" +
-	"\x04wait\x18\t \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xdb\x01\n" +
+	"\x04wait\x18\t \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xfa\x01\n" +
 	"\fPostResponse\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x16\n" +
@@ -4500,7 +4598,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05reply\x18\x05 \x01(\fR\x05reply\x12\x1d\n" +
 	"\n" +
 	"reply_json\x18\x06 \x01(\tR\treplyJson\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05error\"_\n" +
+	"\x05error\x18\a \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"awaited_at\x18\b \x01(\tR\tawaitedAt\"_\n" +
 	"\x10PublishedRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x16\n" +
@@ -4533,11 +4633,14 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\rResumeRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\"\x10\n" +
-	"\x0eResumeResponse\"0\n" +
+	"\x0eResumeResponse\"O\n" +
 	"\rDeleteRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
-	"workflowId\"\x10\n" +
-	"\x0eDeleteResponse\"\xca\x01\n" +
+	"workflowId\x12\x1d\n" +
+	"\n" +
+	"whole_flow\x18\x02 \x01(\bR\twholeFlow\"$\n" +
+	"\x0eDeleteResponse\x12\x12\n" +
+	"\x04runs\x18\x01 \x01(\x05R\x04runs\"\xca\x01\n" +
 	"\x0eMembersRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
@@ -4684,21 +4787,22 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*Counts)(nil),                // 67: heddle.v1.Counts
 	(Mark)(0),                     // 68: heddle.v1.Mark
 	(*Stuck)(nil),                 // 69: heddle.v1.Stuck
-	(*Job)(nil),                   // 70: heddle.v1.Job
-	(*Edge)(nil),                  // 71: heddle.v1.Edge
-	(Outcome)(0),                  // 72: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 73: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 74: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 75: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 76: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 77: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 78: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 79: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 80: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 81: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 82: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 83: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 84: heddle.v1.EventsResponse
+	(*Standing)(nil),              // 70: heddle.v1.Standing
+	(*Job)(nil),                   // 71: heddle.v1.Job
+	(*Edge)(nil),                  // 72: heddle.v1.Edge
+	(Outcome)(0),                  // 73: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 74: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 75: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 76: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 77: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 78: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 79: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 80: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 81: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 82: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 83: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 84: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 85: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
 	61, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
@@ -4723,103 +4827,104 @@ var file_heddle_v1_workflow_proto_depIdxs = []int32{
 	12, // 19: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
 	68, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
 	69, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	66, // 22: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	67, // 23: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	64, // 24: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	64, // 25: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
-	11, // 26: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	66, // 27: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	64, // 28: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	64, // 29: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
-	11, // 30: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	64, // 31: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	66, // 32: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	70, // 33: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	12, // 34: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	71, // 35: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	11, // 36: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	65, // 37: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	9,  // 38: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	66, // 39: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	28, // 40: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	65, // 41: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
-	30, // 42: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	72, // 43: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	32, // 44: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	66, // 45: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,  // 46: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	65, // 47: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,  // 48: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	66, // 49: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	70, // 50: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	12, // 51: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,  // 52: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,  // 53: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,  // 54: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	13, // 55: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	15, // 56: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	17, // 57: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	19, // 58: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	73, // 59: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	21, // 60: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	23, // 61: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	25, // 62: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	27, // 63: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	31, // 64: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	34, // 65: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	36, // 66: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	38, // 67: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	40, // 68: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	42, // 69: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	44, // 70: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	46, // 71: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	48, // 72: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	50, // 73: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	52, // 74: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	54, // 75: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	56, // 76: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	74, // 77: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	58, // 78: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	75, // 79: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	76, // 80: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	77, // 81: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	78, // 82: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,  // 83: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,  // 84: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	10, // 85: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	14, // 86: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	16, // 87: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	18, // 88: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	20, // 89: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	79, // 90: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	22, // 91: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	24, // 92: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	26, // 93: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	29, // 94: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	33, // 95: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	35, // 96: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	37, // 97: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	39, // 98: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	41, // 99: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	43, // 100: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	45, // 101: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	47, // 102: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	49, // 103: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	51, // 104: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	53, // 105: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	55, // 106: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	57, // 107: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	80, // 108: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	59, // 109: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	81, // 110: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	82, // 111: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	83, // 112: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	84, // 113: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	83, // [83:114] is the sub-list for method output_type
-	52, // [52:83] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	70, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	66, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	67, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	64, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	64, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	11, // 27: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
+	66, // 28: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	64, // 29: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	64, // 30: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	11, // 31: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
+	64, // 32: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	66, // 33: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	71, // 34: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	12, // 35: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	72, // 36: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	11, // 37: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	65, // 38: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	9,  // 39: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	66, // 40: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	28, // 41: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	65, // 42: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	30, // 43: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	73, // 44: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	32, // 45: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	66, // 46: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,  // 47: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	65, // 48: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,  // 49: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	66, // 50: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	71, // 51: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	12, // 52: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,  // 53: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,  // 54: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,  // 55: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	13, // 56: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	15, // 57: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	17, // 58: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	19, // 59: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	74, // 60: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	21, // 61: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	23, // 62: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	25, // 63: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	27, // 64: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	31, // 65: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	34, // 66: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	36, // 67: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	38, // 68: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	40, // 69: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	42, // 70: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	44, // 71: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	46, // 72: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	48, // 73: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	50, // 74: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	52, // 75: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	54, // 76: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	56, // 77: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	75, // 78: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	58, // 79: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	76, // 80: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	77, // 81: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	78, // 82: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	79, // 83: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,  // 84: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,  // 85: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	10, // 86: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	14, // 87: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	16, // 88: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	18, // 89: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	20, // 90: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	80, // 91: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	22, // 92: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	24, // 93: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	26, // 94: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	29, // 95: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	33, // 96: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	35, // 97: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	37, // 98: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	39, // 99: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	41, // 100: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	43, // 101: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	45, // 102: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	47, // 103: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	49, // 104: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	51, // 105: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	53, // 106: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	55, // 107: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	57, // 108: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	81, // 109: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	59, // 110: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	82, // 111: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	83, // 112: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	84, // 113: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	85, // 114: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	84, // [84:115] is the sub-list for method output_type
+	53, // [53:84] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }

@@ -58,6 +58,9 @@ export type Backoff = "BACKOFF_UNSPECIFIED" | "BACKOFF_EXPONENTIAL" | "BACKOFF_F
 
 export type FieldType = "FIELD_TYPE_UNSPECIFIED" | "FIELD_TYPE_LINES" | "FIELD_TYPE_NUMBER" | "FIELD_TYPE_YES_NO";
 
+/** WaitingFor is why a flow stands where it does. */
+export type WaitingFor = "WAITING_FOR_UNSPECIFIED" | "WAITING_FOR_MESSAGE" | "WAITING_FOR_TIME" | "WAITING_FOR_JOB" | "WAITING_FOR_FAILING_JOB" | "WAITING_FOR_APPROVAL" | "WAITING_FOR_FIRST" | "WAITING_FOR_WORKER" | "WAITING_FOR_FIX";
+
 /** Mark says what became of the work of a flow that has ended without success. */
 export type Mark = "MARK_UNSPECIFIED" | "MARK_UNDONE" | "MARK_UNDO_FAILED" | "MARK_UNDO_SKIPPED" | "MARK_UNSURE";
 
@@ -368,6 +371,27 @@ export interface Job {
   markOpen?: boolean;
   /** Set while the rounds of a flow fail through its code. */
   stuck?: Stuck;
+  /** Of a flow that has not ended. */
+  standing?: Standing;
+  /** Of a flow that has begun anew with Again: the run in which it goes on. */
+  liveRun?: string;
+  /** Of a call that has not succeeded: its flow has gone on after it, so it is not a problem and cannot be retried alone. */
+  handled?: boolean;
+}
+
+/** Standing says where an open flow stands, and what it is waiting for. */
+export interface Standing {
+  /** The name of the call, without its number. Empty: the flow has made no call, or the engine has yet to work it out. */
+  call?: string;
+  /** The flow is undoing its work. */
+  undoing?: boolean;
+  /** The flow was cancelled, or its deadline is over. */
+  stopping?: boolean;
+  waitingFor?: WaitingFor;
+  /** When the call was made. */
+  since?: Timestamp;
+  /** The first line of the error of a call that is failing, or of a flow that is stuck. */
+  error?: string;
 }
 
 /** Stuck describes a flow whose rounds fail through its code. It is tried again without a limit. */
@@ -569,6 +593,8 @@ export interface Deed {
   node?: number;
   /** To how many nodes it was done. A change of very many comes in several parts. */
   nodes?: number;
+  /** The unique key of the run, if that has one. */
+  unique?: string;
 }
 
 export interface AuditServiceListRequest {
@@ -718,6 +744,21 @@ export interface JobFilter {
   markOpen?: boolean;
   /** Only flows that are stuck. */
   stuck?: boolean;
+  /** Only open flows that stand at the call of this name, as in Standing. */
+  at?: string;
+  /** Only open flows that are waiting for this. */
+  waitingFor?: WaitingFor;
+  /** Only open flows that have stood at their call since, and since before. */
+  standingFrom?: Timestamp;
+  standingTo?: Timestamp;
+  /** Only open flows that are undoing their work, or only those that are not. */
+  undoing?: boolean;
+  /** Only jobs and flows of which an attempt was cut off, so that work may have been done twice. */
+  cutOff?: boolean;
+  /** Only jobs and flows that had been created and had not ended at this time. */
+  openAt?: Timestamp;
+  /** Only open flows whose mailbox is filling up. */
+  mailboxFilling?: boolean;
 }
 
 export interface JobServiceGroupsRequest {
@@ -816,6 +857,36 @@ export interface Reason {
 export interface JobServiceExplainResponse {
   state?: State;
   reasons?: Reason[];
+}
+
+export interface JobServiceKeysRequest {
+  filter?: JobFilter;
+  /** 1 to 500 jobs. 0: 50. */
+  pageSize?: number;
+  pageToken?: string;
+}
+
+export interface JobServiceKeysResponse {
+  /** A page may be short or empty and still have a next one. */
+  work?: KeyedWork[];
+  nextPageToken?: string;
+}
+
+/** KeyedWork is a job or a step with its idempotency key. */
+export interface KeyedWork {
+  idempotencyKey?: string;
+  /** The id of the job or flow. */
+  jobId?: string;
+  kind?: string;
+  /** The name of the step. Empty: the job itself. */
+  step?: string;
+  /** The unique key of the run, if that has one. */
+  unique?: string;
+  state?: State;
+  /** An attempt was cut off. */
+  cutOff?: boolean;
+  createdAt?: Timestamp;
+  finishedAt?: Timestamp;
 }
 
 export interface GraphRequest {
@@ -1195,6 +1266,19 @@ export interface Workflow {
   /** How many of its flows are stuck, and how many have a mark that is a problem. Each is counted up to 1,000. */
   stuckFlows?: number;
   openMarks?: number;
+  /** Of a flow that was submitted alone and has not ended. */
+  standing?: Standing;
+  /** Of a run in a chain: its first run, and the run in which the flow goes on. Empty: that is this run. */
+  firstRun?: string;
+  liveRun?: string;
+  /** The cancel was forced, so it has skipped cleanup jobs and undo functions. */
+  forced?: boolean;
+  /**
+   * Of a run that has failed: the first 2,000 bytes of the error at its cause, and the id of the job that had it.
+   * Lists leave these out, except for flows.
+   */
+  error?: string;
+  errorJob?: string;
 }
 
 export interface Batch {
@@ -1265,6 +1349,8 @@ export interface ListRequest {
   tag?: string;
   /** What their name begins with, in upper or lower case. */
   nameStart?: string;
+  /** List each flow once, from its start: also one that has no child, and of a chain only the last run. */
+  wholeFlows?: boolean;
 }
 
 export interface ListResponse {
@@ -1391,7 +1477,7 @@ export interface CancelRequest {
   workflowId?: string;
   /** Path of a node; empty: the workflow. */
   path?: string;
-  /** Also cancel nodes marked as cleanup. */
+  /** Also cancel cleanup nodes, and end flows without their undo functions. */
   force?: boolean;
   /** Number of the node, instead of the path. */
   node?: number;
@@ -1544,6 +1630,8 @@ export interface PostResponse {
   replyJson?: string;
   /** Why the flow has rejected the message. */
   error?: string;
+  /** The flow is not waiting for this signal, but a flow inside it is: the path of that one. */
+  awaitedAt?: string;
 }
 
 export interface PublishedRequest {
@@ -1601,9 +1689,13 @@ export interface ResumeResponse {
 
 export interface DeleteRequest {
   workflowId?: string;
+  /** If the run is part of a chain, remove all runs of that, with their messages. The last one must have ended. */
+  wholeFlow?: boolean;
 }
 
 export interface DeleteResponse {
+  /** How many runs were removed. */
+  runs?: number;
 }
 
 export interface MembersRequest {
@@ -2180,6 +2272,218 @@ export interface Awaited {
   untilUs?: Int64;
 }
 
+export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED" | "PROBLEM_TYPE_MAILBOX";
+
+/** View says what someone looks at. Totals and health are always sent. */
+export interface View {
+  /** What the overview page shows. */
+  overview?: boolean;
+  /** A workflow, with the counts of its cards. */
+  workflowId?: string;
+  /** As in GraphRequest; the cards of both answers agree. */
+  maxCards?: number;
+  /**
+   * Cursor of the last answer got: only cards that changed since are sent.
+   * 0: all cards.
+   */
+  since?: Int64;
+}
+
+export interface LiveServiceWatchRequest {
+  view?: View;
+}
+
+export interface LiveServiceWatchResponse {
+  sight?: Sight;
+}
+
+export interface LiveServiceLookRequest {
+  view?: View;
+}
+
+export interface LiveServiceLookResponse {
+  sight?: Sight;
+}
+
+/** Sight is what a view shows at one moment. */
+export interface Sight {
+  /** When it was read, by the database's clock. */
+  at?: Timestamp;
+  cursor?: Int64;
+  totals?: Totals;
+  health?: Health;
+  overview?: Overview;
+  workflow?: WorkflowSight;
+}
+
+/** Count is exact unless more is set: then there are at least n. */
+export interface Count {
+  n?: Int64;
+  more?: boolean;
+}
+
+/** Totals stand in the rail of the page and on the tabs of lists. */
+export interface Totals {
+  blocked?: Count;
+  scheduled?: Count;
+  available?: Count;
+  running?: Count;
+  retryable?: Count;
+  /**
+   * Of the last 24 hours, from the statistics of each minute. The last few
+   * seconds may be missing.
+   */
+  succeeded?: Count;
+  failed?: Count;
+  cancelled?: Count;
+  skipped?: Count;
+  workflows?: Count;
+  batches?: Count;
+  queues?: number;
+  pausedQueues?: number;
+  workers?: number;
+  /** Failed jobs that no one has dealt with: they stand in the history as failed. */
+  unresolved?: Count;
+  /** Questions that wait for somebody's decision. */
+  approvals?: Count;
+}
+
+export interface Health {
+  /** Node that answers, and its version. */
+  node?: string;
+  version?: string;
+  /** Id of the node that leads; empty: none. */
+  leader?: string;
+  dispatching?: boolean;
+  members?: number;
+  /** Voters that answer the leader; 0: not known here. */
+  reachable?: number;
+  /** What is wrong, in a sentence; empty: nothing. */
+  trouble?: string;
+  readOnly?: boolean;
+  /** Says that the database was copied or restored within the last day; otherwise empty. */
+  moved?: string;
+}
+
+export interface Overview {
+  /**
+   * Jobs ended per second, for the last 600 seconds, oldest first, as the
+   * leader counts them; seconds of which it knows nothing are left out at the
+   * front.
+   */
+  rates?: Rate[];
+  /** Per minute, for the last 60 minutes, oldest first: sparklines of tiles. */
+  minutes?: Minute[];
+  failures?: FailureGroup[];
+  slowest?: Queue[];
+  running?: Workflow[];
+  /** The fold of what waits: open jobs by state, oldest first, a sample per minute. */
+  open?: OpenSample[];
+  /**
+   * What is wrong: first what goes on, by its beginning, the latest first; then
+   * the failures that have stopped. At most 100.
+   */
+  problems?: Problem[];
+  /** How many more there are. */
+  moreProblems?: number;
+}
+
+/** Problem is one thing that is wrong. */
+export interface Problem {
+  type?: ProblemType;
+  /** The name of the kind, resource, queue or schedule. */
+  subject?: string;
+  /** What is wrong, in a few words. */
+  title?: string;
+  /** The error of the group, or what else is known of the cause. It may be empty. */
+  cause?: string;
+  /** Of jobs, or of a schedule's times. Unset for a resource. */
+  count?: Count;
+  /** When it began. Failures begin anew after an hour without one. */
+  first?: Timestamp;
+  /** When it last happened; unset for a resource and for a queue. */
+  last?: Timestamp;
+  /**
+   * Failures go on if a job waits for a retry, if one failed within five minutes,
+   * or if one failed within 36 hours and no job of the kind has succeeded since.
+   * All other problems are only listed while they go on.
+   */
+  ongoing?: boolean;
+  /** Where the admin page shows it, such as "/limits?prefix=smtp". */
+  path?: string;
+  /** Only for failures and stuck flows. */
+  failures?: FailureGroup;
+  /** When a resource opens again. */
+  until?: Timestamp;
+  /** Only for marked flows. */
+  mark?: Mark;
+}
+
+export interface Rate {
+  second?: Int64;
+  succeeded?: number;
+  failed?: number;
+  retried?: number;
+  cancelled?: number;
+  started?: number;
+}
+
+export interface Minute {
+  at?: Timestamp;
+  succeeded?: Int64;
+  failed?: Int64;
+  cancelled?: Int64;
+  retried?: Int64;
+  /** Mean run and wait of the jobs that ended, in microseconds. */
+  runUs?: Int64;
+  waitUs?: Int64;
+}
+
+export interface OpenSample {
+  at?: Timestamp;
+  available?: Int64;
+  running?: Int64;
+  scheduled?: Int64;
+  retryable?: Int64;
+  blocked?: Int64;
+}
+
+/**
+ * FailureGroup is jobs of one kind whose errors differ only in numbers, ids,
+ * email addresses and quoted words. They have failed for good, or their last
+ * attempt has failed and they have more. Status codes tell groups apart.
+ */
+export interface FailureGroup {
+  kind?: string;
+  /** The error with what differs replaced by "…". */
+  error?: string;
+  jobs?: Count;
+  first?: Timestamp;
+  last?: Timestamp;
+  /** One of them, as "<workflow id>/<node>". */
+  example?: string;
+  /** How many of the jobs have attempts left. */
+  retrying?: Int64;
+  /** The resources that all of them use. */
+  uses?: string[];
+  /** How many of the retrying jobs are due or running, so that running them now changes nothing. */
+  due?: Int64;
+}
+
+export interface WorkflowSight {
+  workflow?: Workflow;
+  /** Counts and states of the cards that changed since the view's cursor. */
+  cards?: CardCounts[];
+  /** If this value has changed, the graph has grown: fetch it again. */
+  graphVersion?: number;
+}
+
+export interface CardCounts {
+  group?: number;
+  counts?: Counts;
+  state?: State;
+}
+
 export type Ending = "ENDING_UNSPECIFIED" | "ENDING_SUCCEEDED" | "ENDING_FAILED" | "ENDING_FAILED_NO_RETRY" | "ENDING_SNOOZED" | "ENDING_CANCELLED" | "ENDING_RELEASED" | "ENDING_TIMEOUT" | "ENDING_PARKED";
 
 export type ReportStatus = "REPORT_STATUS_UNSPECIFIED" | "REPORT_STATUS_DONE" | "REPORT_STATUS_STALE" | "REPORT_STATUS_RETRY" | "REPORT_STATUS_INVALID";
@@ -2589,6 +2893,29 @@ export interface FlowServiceGetResponse {
   /** If the flow has begun anew inside a graph, the arguments that it has now. */
   args?: Bytes;
   argsJson?: string;
+  /** Its unread messages by signal, the most first, at most 100. */
+  unreadSignals?: UnreadSignal[];
+  /** The flows inside it, at any depth, that are waiting for a message; at most 100. */
+  innerFlows?: InnerFlow[];
+}
+
+/** UnreadSignal sums up the unread messages of one signal in one mailbox. */
+export interface UnreadSignal {
+  signal?: string;
+  messages?: number;
+  bytes?: Int64;
+  oldest?: Timestamp;
+  /** They take at least half of the room that a signal has. */
+  filling?: boolean;
+}
+
+/** InnerFlow is a flow inside another that is waiting for a message. */
+export interface InnerFlow {
+  node?: number;
+  /** Empty: it or a batch around it has no name. */
+  path?: string;
+  kind?: string;
+  signals?: string[];
 }
 
 /** FlowCall is a call as people see it. */
@@ -2687,6 +3014,97 @@ export interface OpenFlow {
   job?: Lease;
   /** With all calls. */
   state?: FlowState;
+}
+
+export interface FlowServiceRunsRequest {
+  /** The id of any run of the chain. */
+  workflowId?: string;
+  /** 1 to 500. 0: 50. */
+  pageSize?: number;
+  pageToken?: string;
+}
+
+export interface FlowServiceRunsResponse {
+  /** Newest first. Retention may have removed the older ones. */
+  runs?: Workflow[];
+  nextPageToken?: string;
+}
+
+export interface FlowServiceStandingsRequest {
+  /** With or without its "flow:". Empty: all kinds, without their rows. */
+  kind?: string;
+}
+
+export interface FlowServiceStandingsResponse {
+  /** By name. */
+  kinds?: FlowKindStandings[];
+}
+
+/** FlowKindStandings says where the flows of one kind stand. */
+export interface FlowKindStandings {
+  /** With its "flow:". */
+  kind?: string;
+  open?: Count;
+  /** Of the open ones. */
+  stuck?: Count;
+  undoing?: Count;
+  /** Flows that have ended with a mark that is a problem. */
+  openMarks?: Count;
+  /** When the flow that has stood longest came to its call. */
+  oldest?: Timestamp;
+  /**
+   * The calls in their usual order, also those at which no flow stands, and then the open marks. A call has one row
+   * for each thing that flows wait for there.
+   */
+  rows?: StandingRow[];
+}
+
+/** StandingRow counts the flows that stand at one call for one reason, or that have ended with one mark. */
+export interface StandingRow {
+  /** As in Standing. since is that of the oldest flow, and error that of one of them. Unset in the row of a mark. */
+  standing?: Standing;
+  type?: CallType;
+  /** The signals that would wake one of them. */
+  signals?: string[];
+  mark?: Mark;
+  /** Only in the row of a mark: when the first of them ended. */
+  endedAt?: Timestamp;
+  flows?: Count;
+  /** Finds these flows, in a list or an operation. */
+  filter?: JobFilter;
+}
+
+/** UnreadSelection names unread messages of one flow. */
+export interface UnreadSelection {
+  /** The id of the flow's job, as in FlowServiceGetRequest. A run of a chain stands for its last one. */
+  id?: string;
+  /** Set signal or numbers, not both: all unread messages of a signal, or at most 1,000 by their numbers. */
+  signal?: string;
+  numbers?: Int64[];
+}
+
+export interface FlowServiceDropMessagesRequest {
+  messages?: UnreadSelection;
+  /** Why, for the record. Senders that wait for a reply get it as a rejection. */
+  note?: string;
+}
+
+export interface FlowServiceDropMessagesResponse {
+  dropped?: number;
+}
+
+export interface FlowServiceRedirectMessagesRequest {
+  messages?: UnreadSelection;
+  /** The id of the job of an open flow that gets them. Empty: the same flow. */
+  toId?: string;
+  /** The signal that they get. Empty: they keep theirs. */
+  toSignal?: string;
+  /** Why, for the record. */
+  note?: string;
+}
+
+export interface FlowServiceRedirectMessagesResponse {
+  redirected?: number;
 }
 
 /**
@@ -2836,219 +3254,7 @@ export interface LimitServiceResourcesResponse {
   resources?: Resource[];
 }
 
-export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED";
-
-/** View says what someone looks at. Totals and health are always sent. */
-export interface View {
-  /** What the overview page shows. */
-  overview?: boolean;
-  /** A workflow, with the counts of its cards. */
-  workflowId?: string;
-  /** As in GraphRequest; the cards of both answers agree. */
-  maxCards?: number;
-  /**
-   * Cursor of the last answer got: only cards that changed since are sent.
-   * 0: all cards.
-   */
-  since?: Int64;
-}
-
-export interface LiveServiceWatchRequest {
-  view?: View;
-}
-
-export interface LiveServiceWatchResponse {
-  sight?: Sight;
-}
-
-export interface LiveServiceLookRequest {
-  view?: View;
-}
-
-export interface LiveServiceLookResponse {
-  sight?: Sight;
-}
-
-/** Sight is what a view shows at one moment. */
-export interface Sight {
-  /** When it was read, by the database's clock. */
-  at?: Timestamp;
-  cursor?: Int64;
-  totals?: Totals;
-  health?: Health;
-  overview?: Overview;
-  workflow?: WorkflowSight;
-}
-
-/** Count is exact unless more is set: then there are at least n. */
-export interface Count {
-  n?: Int64;
-  more?: boolean;
-}
-
-/** Totals stand in the rail of the page and on the tabs of lists. */
-export interface Totals {
-  blocked?: Count;
-  scheduled?: Count;
-  available?: Count;
-  running?: Count;
-  retryable?: Count;
-  /**
-   * Of the last 24 hours, from the statistics of each minute. The last few
-   * seconds may be missing.
-   */
-  succeeded?: Count;
-  failed?: Count;
-  cancelled?: Count;
-  skipped?: Count;
-  workflows?: Count;
-  batches?: Count;
-  queues?: number;
-  pausedQueues?: number;
-  workers?: number;
-  /** Failed jobs that no one has dealt with: they stand in the history as failed. */
-  unresolved?: Count;
-  /** Questions that wait for somebody's decision. */
-  approvals?: Count;
-}
-
-export interface Health {
-  /** Node that answers, and its version. */
-  node?: string;
-  version?: string;
-  /** Id of the node that leads; empty: none. */
-  leader?: string;
-  dispatching?: boolean;
-  members?: number;
-  /** Voters that answer the leader; 0: not known here. */
-  reachable?: number;
-  /** What is wrong, in a sentence; empty: nothing. */
-  trouble?: string;
-  readOnly?: boolean;
-  /** Says that the database was copied or restored within the last day; otherwise empty. */
-  moved?: string;
-}
-
-export interface Overview {
-  /**
-   * Jobs ended per second, for the last 600 seconds, oldest first, as the
-   * leader counts them; seconds of which it knows nothing are left out at the
-   * front.
-   */
-  rates?: Rate[];
-  /** Per minute, for the last 60 minutes, oldest first: sparklines of tiles. */
-  minutes?: Minute[];
-  failures?: FailureGroup[];
-  slowest?: Queue[];
-  running?: Workflow[];
-  /** The fold of what waits: open jobs by state, oldest first, a sample per minute. */
-  open?: OpenSample[];
-  /**
-   * What is wrong: first what goes on, by its beginning, the latest first; then
-   * the failures that have stopped. At most 100.
-   */
-  problems?: Problem[];
-  /** How many more there are. */
-  moreProblems?: number;
-}
-
-/** Problem is one thing that is wrong. */
-export interface Problem {
-  type?: ProblemType;
-  /** The name of the kind, resource, queue or schedule. */
-  subject?: string;
-  /** What is wrong, in a few words. */
-  title?: string;
-  /** The error of the group, or what else is known of the cause. It may be empty. */
-  cause?: string;
-  /** Of jobs, or of a schedule's times. Unset for a resource. */
-  count?: Count;
-  /** When it began. Failures begin anew after an hour without one. */
-  first?: Timestamp;
-  /** When it last happened; unset for a resource and for a queue. */
-  last?: Timestamp;
-  /**
-   * Failures go on if a job waits for a retry, if one failed within five minutes,
-   * or if one failed within 36 hours and no job of the kind has succeeded since.
-   * All other problems are only listed while they go on.
-   */
-  ongoing?: boolean;
-  /** Where the admin page shows it, such as "/limits?prefix=smtp". */
-  path?: string;
-  /** Only for failures and stuck flows. */
-  failures?: FailureGroup;
-  /** When a resource opens again. */
-  until?: Timestamp;
-  /** Only for marked flows. */
-  mark?: Mark;
-}
-
-export interface Rate {
-  second?: Int64;
-  succeeded?: number;
-  failed?: number;
-  retried?: number;
-  cancelled?: number;
-  started?: number;
-}
-
-export interface Minute {
-  at?: Timestamp;
-  succeeded?: Int64;
-  failed?: Int64;
-  cancelled?: Int64;
-  retried?: Int64;
-  /** Mean run and wait of the jobs that ended, in microseconds. */
-  runUs?: Int64;
-  waitUs?: Int64;
-}
-
-export interface OpenSample {
-  at?: Timestamp;
-  available?: Int64;
-  running?: Int64;
-  scheduled?: Int64;
-  retryable?: Int64;
-  blocked?: Int64;
-}
-
-/**
- * FailureGroup is jobs of one kind whose errors differ only in numbers, ids,
- * email addresses and quoted words. They have failed for good, or their last
- * attempt has failed and they have more. Status codes tell groups apart.
- */
-export interface FailureGroup {
-  kind?: string;
-  /** The error with what differs replaced by "…". */
-  error?: string;
-  jobs?: Count;
-  first?: Timestamp;
-  last?: Timestamp;
-  /** One of them, as "<workflow id>/<node>". */
-  example?: string;
-  /** How many of the jobs have attempts left. */
-  retrying?: Int64;
-  /** The resources that all of them use. */
-  uses?: string[];
-  /** How many of the retrying jobs are due or running, so that running them now changes nothing. */
-  due?: Int64;
-}
-
-export interface WorkflowSight {
-  workflow?: Workflow;
-  /** Counts and states of the cards that changed since the view's cursor. */
-  cards?: CardCounts[];
-  /** If this value has changed, the graph has grown: fetch it again. */
-  graphVersion?: number;
-}
-
-export interface CardCounts {
-  group?: number;
-  counts?: Counts;
-  state?: State;
-}
-
-export type Action = "ACTION_UNSPECIFIED" | "ACTION_RETRY" | "ACTION_CANCEL" | "ACTION_DISMISS" | "ACTION_DELETE" | "ACTION_RUN_NOW" | "ACTION_DISMISS_MARK";
+export type Action = "ACTION_UNSPECIFIED" | "ACTION_RETRY" | "ACTION_CANCEL" | "ACTION_DISMISS" | "ACTION_DELETE" | "ACTION_RUN_NOW" | "ACTION_DISMISS_MARK" | "ACTION_POST" | "ACTION_RETRY_FROM";
 
 /** Selection names jobs: a list of ids, a filter, or all. */
 export interface Selection {
@@ -3094,6 +3300,10 @@ export interface Operation {
    */
   tried?: string[];
   trying?: boolean;
+  /** As in OperationServiceStartRequest. */
+  force?: boolean;
+  signal?: string;
+  fromCall?: string;
 }
 
 export interface OperationServiceCountRequest {
@@ -3106,6 +3316,9 @@ export interface OperationServiceCountRequest {
    * 0: count as for an operation.
    */
   cancelledNode?: number;
+  /** As in OperationServiceStartRequest. */
+  downstream?: boolean;
+  fromCall?: string;
 }
 
 export interface OperationServiceCountResponse {
@@ -3121,6 +3334,11 @@ export interface OperationServiceCountResponse {
   spared?: Int64;
   /** For delete: how many flows with a mark that is a problem it would remove. */
   openMarks?: Int64;
+  /**
+   * What else to know before the operation starts, in sentences: which calls flows would repeat, what force would
+   * skip, and why jobs that match would be left alone.
+   */
+  notes?: string[];
 }
 
 export interface OperationServiceStartRequest {
@@ -3141,6 +3359,11 @@ export interface OperationServiceStartRequest {
    * others follow only if none of them fails or is cancelled. 0: retry all at once.
    */
   tryFirst?: number;
+  /** For post: the signal, and the value as JSON text. */
+  signal?: string;
+  valueJson?: string;
+  /** For retry from: the name of the call, without its number. Each flow goes back to its last call of that name. */
+  fromCall?: string;
 }
 
 export interface OperationServiceStartResponse {
@@ -3172,6 +3395,37 @@ export interface OperationServiceStopRequest {
 }
 
 export interface OperationServiceStopResponse {
+}
+
+export interface OperationServicePlanRequest {
+  /** 1 to 10. Each is planned by itself, as if the others were not there. */
+  commands?: PlannedCommand[];
+}
+
+/** PlannedCommand is the request of a command that is only to be planned. */
+export interface PlannedCommand {
+  cancel?: CancelRequest;
+  retry?: RetryRequest;
+  dismiss?: DismissRequest;
+  delete?: DeleteRequest;
+  runNow?: JobServiceRunNowRequest;
+  retryWith?: JobServiceRetryWithRequest;
+}
+
+export interface OperationServicePlanResponse {
+  /** One for each command, in their order. */
+  plans?: Plan[];
+}
+
+/** Plan is what a command would do now. */
+export interface Plan {
+  /** Why it would be refused or would change nothing. Empty: it would be carried out. */
+  refused?: string;
+  /** How many jobs it would change. If more is set, there are at least this many. */
+  jobs?: Int64;
+  more?: boolean;
+  /** What else to know before the command, in sentences, as in OperationServiceCountResponse. */
+  notes?: string[];
 }
 
 export interface ProgressServiceGetRequest {
@@ -3773,6 +4027,8 @@ export interface Methods {
   "PeerService/Describe": { request: PeerServiceDescribeRequest; response: PeerServiceDescribeResponse; stream: false };
   "PeerService/Reach": { request: PeerServiceReachRequest; response: PeerServiceReachResponse; stream: false };
   "PeerService/Replace": { request: PeerServiceReplaceRequest; response: PeerServiceReplaceResponse; stream: false };
+  "LiveService/Watch": { request: LiveServiceWatchRequest; response: LiveServiceWatchResponse; stream: true };
+  "LiveService/Look": { request: LiveServiceLookRequest; response: LiveServiceLookResponse; stream: false };
   "WorkerService/OpenSession": { request: OpenSessionRequest; response: OpenSessionResponse; stream: false };
   "WorkerService/Poll": { request: PollRequest; response: PollResponse; stream: false };
   "WorkerService/Report": { request: ReportRequest; response: ReportResponse; stream: false };
@@ -3792,8 +4048,6 @@ export interface Methods {
   "LimitService/Close": { request: LimitServiceCloseRequest; response: LimitServiceCloseResponse; stream: false };
   "LimitService/Open": { request: LimitServiceOpenRequest; response: LimitServiceOpenResponse; stream: false };
   "LimitService/Resources": { request: LimitServiceResourcesRequest; response: LimitServiceResourcesResponse; stream: false };
-  "LiveService/Watch": { request: LiveServiceWatchRequest; response: LiveServiceWatchResponse; stream: true };
-  "LiveService/Look": { request: LiveServiceLookRequest; response: LiveServiceLookResponse; stream: false };
   "OperationService/Count": { request: OperationServiceCountRequest; response: OperationServiceCountResponse; stream: false };
   "OperationService/Start": { request: OperationServiceStartRequest; response: OperationServiceStartResponse; stream: false };
   "OperationService/Get": { request: OperationServiceGetRequest; response: OperationServiceGetResponse; stream: false };
