@@ -12,135 +12,135 @@ import (
 )
 
 // methods has a row for every method of the API, by path: who may call it, which node
-// answers it, and how long it may last. Nobody may call a method without a row.
+// answers it, how long it may last, and which runs of a flow it is about. Nobody may call a method without a row.
 var methods = map[string]row{
-	rpc.WorkflowServiceSubmitProcedure:       {forOperators, anyNode, brief},
-	rpc.WorkflowServiceSubmitStreamProcedure: {forOperators, anyNode, brief},
-	rpc.WorkflowServiceAppendProcedure:       {forOperatorsAndHandlers, toLeader, brief}, // a handler needs a lease: see Append
-	rpc.WorkflowServiceGetProcedure:          {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceFindProcedure:         {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceFindIdsProcedure:      {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceListProcedure:         {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceGraphProcedure:        {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceNodesProcedure:        {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceWatchProcedure:        {forViewers, preferLeader, long},
-	rpc.WorkflowServiceWaitProcedure:         {forViewers, preferLeader, long},
-	rpc.WorkflowServiceWaitManyProcedure:     {forViewers, preferLeader, long},
-	rpc.WorkflowServiceResultsProcedure:      {forViewersAndHandlers, anyNode, brief}, // only of jobs that have ended
-	rpc.WorkflowServiceCancelProcedure:       {forOperators, toLeader, brief},
-	rpc.WorkflowServiceRetryProcedure:        {forOperators, toLeader, brief},
-	rpc.WorkflowServiceDismissProcedure:      {forOperators, toLeader, brief},
-	rpc.WorkflowServiceDismissMarkProcedure:  {forOperators, toLeader, brief},
-	rpc.WorkflowServiceSignalProcedure:       {forOperators, toLeader, brief},
-	rpc.WorkflowServicePostProcedure:         {forOperators, toLeader, long},
-	rpc.WorkflowServicePublishedProcedure:    {forViewers, anyNode, brief},
-	rpc.WorkflowServiceGiveUpProcedure:       {forOperators, toLeader, brief},
-	rpc.WorkflowServiceSealProcedure:         {forOperators, toLeader, brief},
-	rpc.WorkflowServicePauseProcedure:        {forOperators, toLeader, brief},
-	rpc.WorkflowServiceResumeProcedure:       {forOperators, toLeader, brief},
-	rpc.WorkflowServiceDeleteProcedure:       {forOperators, anyNode, brief},
-	rpc.WorkflowServiceMosaicProcedure:       {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceMembersProcedure:      {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceLineageProcedure:      {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceCriticalPathProcedure: {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceTimelineProcedure:     {forViewers, showsJobs, brief},
-	rpc.WorkflowServiceEventsProcedure:       {forViewers, showsJobs, brief},
+	rpc.WorkflowServiceSubmitProcedure:       {forOperators, anyNode, brief, noRun},
+	rpc.WorkflowServiceSubmitStreamProcedure: {forOperators, anyNode, brief, noRun},
+	rpc.WorkflowServiceAppendProcedure:       {forOperatorsAndHandlers, toLeader, brief, namedRun}, // a handler needs a lease: see Append
+	rpc.WorkflowServiceGetProcedure:          {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceFindProcedure:         {forViewers, showsJobs, brief, liveRun},
+	rpc.WorkflowServiceFindIdsProcedure:      {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceListProcedure:         {forViewers, showsJobs, brief, allRuns},
+	rpc.WorkflowServiceGraphProcedure:        {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceNodesProcedure:        {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceWatchProcedure:        {forViewers, preferLeader, long, namedRun},
+	rpc.WorkflowServiceWaitProcedure:         {forViewers, preferLeader, long, liveRun},
+	rpc.WorkflowServiceWaitManyProcedure:     {forViewers, preferLeader, long, liveRun},
+	rpc.WorkflowServiceResultsProcedure:      {forViewersAndHandlers, anyNode, brief, namedRun}, // only of jobs that have ended
+	rpc.WorkflowServiceCancelProcedure:       {forOperators, toLeader, brief, liveRun},
+	rpc.WorkflowServiceRetryProcedure:        {forOperators, toLeader, brief, liveRun},
+	rpc.WorkflowServiceDismissProcedure:      {forOperators, toLeader, brief, liveRun},
+	rpc.WorkflowServiceDismissMarkProcedure:  {forOperators, toLeader, brief, liveRun},
+	rpc.WorkflowServiceSignalProcedure:       {forOperators, toLeader, brief, namedRun},
+	rpc.WorkflowServicePostProcedure:         {forOperators, toLeader, long, liveRun},
+	rpc.WorkflowServicePublishedProcedure:    {forViewers, anyNode, brief, liveRun},
+	rpc.WorkflowServiceGiveUpProcedure:       {forOperators, toLeader, brief, namedRun},
+	rpc.WorkflowServiceSealProcedure:         {forOperators, toLeader, brief, namedRun},
+	rpc.WorkflowServicePauseProcedure:        {forOperators, toLeader, brief, liveRun},
+	rpc.WorkflowServiceResumeProcedure:       {forOperators, toLeader, brief, liveRun},
+	rpc.WorkflowServiceDeleteProcedure:       {forOperators, anyNode, brief, allRuns},
+	rpc.WorkflowServiceMosaicProcedure:       {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceMembersProcedure:      {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceLineageProcedure:      {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceCriticalPathProcedure: {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceTimelineProcedure:     {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceEventsProcedure:       {forViewers, showsJobs, brief, namedRun},
 
-	rpc.WorkerServiceOpenSessionProcedure:  {forWorkers, ofWorker, brief},
-	rpc.WorkerServicePollProcedure:         {forWorkers, ofWorker, long},
-	rpc.WorkerServiceReportProcedure:       {forWorkers, ofWorker, brief},
-	rpc.WorkerServiceHeartbeatProcedure:    {forWorkers, ofWorker, long},
-	rpc.WorkerServiceCloseSessionProcedure: {forWorkers, ofWorker, brief},
-	rpc.WorkerServiceReadStepsProcedure:    {forWorkers, ofWorker, brief},
-	rpc.WorkerServiceStoreStepsProcedure:   {forWorkers, ofWorker, brief},
-	rpc.WorkerServiceReadCallsProcedure:    {forWorkers, ofWorker, brief},
-	rpc.WorkerServiceStoreCallsProcedure:   {forWorkers, ofWorker, brief},
-	rpc.WorkerServiceCancelCallsProcedure:  {forWorkers, ofWorker, brief},
-	rpc.WorkerServiceTellProcedure:         {forWorkers, ofWorker, brief},
+	rpc.WorkerServiceOpenSessionProcedure:  {forWorkers, ofWorker, brief, noRun},
+	rpc.WorkerServicePollProcedure:         {forWorkers, ofWorker, long, noRun},
+	rpc.WorkerServiceReportProcedure:       {forWorkers, ofWorker, brief, noRun},
+	rpc.WorkerServiceHeartbeatProcedure:    {forWorkers, ofWorker, long, noRun},
+	rpc.WorkerServiceCloseSessionProcedure: {forWorkers, ofWorker, brief, noRun},
+	rpc.WorkerServiceReadStepsProcedure:    {forWorkers, ofWorker, brief, noRun},
+	rpc.WorkerServiceStoreStepsProcedure:   {forWorkers, ofWorker, brief, noRun},
+	rpc.WorkerServiceReadCallsProcedure:    {forWorkers, ofWorker, brief, noRun},
+	rpc.WorkerServiceStoreCallsProcedure:   {forWorkers, ofWorker, brief, noRun},
+	rpc.WorkerServiceCancelCallsProcedure:  {forWorkers, ofWorker, brief, noRun},
+	rpc.WorkerServiceTellProcedure:         {forWorkers, ofWorker, brief, noRun},
 
-	rpc.AccessServiceWhoAmIProcedure: {forAnybody, anyNode, brief},
-	rpc.AccessServiceLoginProcedure:  {forAnybody, anyNode, brief},
-	rpc.AccessServiceLogoutProcedure: {forAnybody, anyNode, brief},
+	rpc.AccessServiceWhoAmIProcedure: {forAnybody, anyNode, brief, noRun},
+	rpc.AccessServiceLoginProcedure:  {forAnybody, anyNode, brief, noRun},
+	rpc.AccessServiceLogoutProcedure: {forAnybody, anyNode, brief, noRun},
 
-	rpc.ApprovalServiceListProcedure:   {forViewers, anyNode, brief},
-	rpc.ApprovalServiceDecideProcedure: {forOperators, toLeader, brief},
-	rpc.ApprovalServiceLinkProcedure:   {forOperatorsAndHandlers, toLeader, brief}, // a handler only for its own workflow: see ownWork
-	rpc.ApprovalServiceOpenProcedure:   {forAnybody, anyNode, brief},               // with a link
-	rpc.ApprovalServiceAnswerProcedure: {forLinkHolders, toLeader, brief},
+	rpc.ApprovalServiceListProcedure:   {forViewers, anyNode, brief, namedRun},
+	rpc.ApprovalServiceDecideProcedure: {forOperators, toLeader, brief, namedRun},
+	rpc.ApprovalServiceLinkProcedure:   {forOperatorsAndHandlers, toLeader, brief, namedRun}, // a handler only for its own workflow: see ownWork
+	rpc.ApprovalServiceOpenProcedure:   {forAnybody, anyNode, brief, noRun},                  // with a link
+	rpc.ApprovalServiceAnswerProcedure: {forLinkHolders, toLeader, brief, noRun},
 
-	rpc.BatchServiceListProcedure:     {forViewers, showsJobs, brief},
-	rpc.BatchServiceGetProcedure:      {forViewers, showsJobs, brief},
-	rpc.BatchServiceForecastProcedure: {forViewers, preferLeader, brief},
+	rpc.BatchServiceListProcedure:     {forViewers, showsJobs, brief, namedRun},
+	rpc.BatchServiceGetProcedure:      {forViewers, showsJobs, brief, namedRun},
+	rpc.BatchServiceForecastProcedure: {forViewers, preferLeader, brief, namedRun},
 
-	rpc.AuditServiceListProcedure: {forViewers, anyNode, brief},
+	rpc.AuditServiceListProcedure: {forViewers, anyNode, brief, noRun},
 
-	rpc.ClusterServiceStatusProcedure:   {forViewers, anyNode, brief},
-	rpc.ClusterServiceRemoveProcedure:   {forAdmins, toLeader, brief},
-	rpc.ClusterServiceTransferProcedure: {forAdmins, toLeader, brief},
-	rpc.ClusterServiceAdoptProcedure:    {forAdmins, anyNode, brief},
+	rpc.ClusterServiceStatusProcedure:   {forViewers, anyNode, brief, noRun},
+	rpc.ClusterServiceRemoveProcedure:   {forAdmins, toLeader, brief, noRun},
+	rpc.ClusterServiceTransferProcedure: {forAdmins, toLeader, brief, noRun},
+	rpc.ClusterServiceAdoptProcedure:    {forAdmins, anyNode, brief, noRun},
 
-	rpc.FlowServiceGetProcedure:    {forViewers, showsJobs, brief},
-	rpc.FlowServiceExportProcedure: {forViewers, showsJobs, brief}, // not if payloads are hidden: see rights
+	rpc.FlowServiceGetProcedure:    {forViewers, showsJobs, brief, namedRun},
+	rpc.FlowServiceExportProcedure: {forViewers, showsJobs, brief, liveRun}, // not if payloads are hidden: see rights
 
-	rpc.JobServiceGetProcedure:       {forViewers, showsJobs, brief},
-	rpc.JobServiceListProcedure:      {forViewers, showsJobs, brief},
-	rpc.JobServiceExplainProcedure:   {forViewers, preferLeader, brief},
-	rpc.JobServiceGroupsProcedure:    {forViewers, showsJobs, brief},
-	rpc.JobServiceRelativesProcedure: {forViewers, showsJobs, brief},
-	rpc.JobServiceRunNowProcedure:    {forOperators, toLeader, brief},
-	rpc.JobServiceRetryWithProcedure: {forOperators, toLeader, brief},
+	rpc.JobServiceGetProcedure:       {forViewers, showsJobs, brief, namedRun},
+	rpc.JobServiceListProcedure:      {forViewers, showsJobs, brief, namedRun},
+	rpc.JobServiceExplainProcedure:   {forViewers, preferLeader, brief, namedRun},
+	rpc.JobServiceGroupsProcedure:    {forViewers, showsJobs, brief, namedRun},
+	rpc.JobServiceRelativesProcedure: {forViewers, showsJobs, brief, namedRun},
+	rpc.JobServiceRunNowProcedure:    {forOperators, toLeader, brief, liveRun},
+	rpc.JobServiceRetryWithProcedure: {forOperators, toLeader, brief, liveRun},
 
-	rpc.LimitServiceListProcedure:      {forViewers, preferLeader, brief},
-	rpc.LimitServicePutProcedure:       {forOperators, toLeader, brief},
-	rpc.LimitServiceDeleteProcedure:    {forOperators, toLeader, brief},
-	rpc.LimitServiceCloseProcedure:     {forOperators, toLeader, brief},
-	rpc.LimitServiceOpenProcedure:      {forOperators, toLeader, brief},
-	rpc.LimitServiceResourcesProcedure: {forViewers, preferLeader, brief},
+	rpc.LimitServiceListProcedure:      {forViewers, preferLeader, brief, noRun},
+	rpc.LimitServicePutProcedure:       {forOperators, toLeader, brief, noRun},
+	rpc.LimitServiceDeleteProcedure:    {forOperators, toLeader, brief, noRun},
+	rpc.LimitServiceCloseProcedure:     {forOperators, toLeader, brief, noRun},
+	rpc.LimitServiceOpenProcedure:      {forOperators, toLeader, brief, noRun},
+	rpc.LimitServiceResourcesProcedure: {forViewers, preferLeader, brief, noRun},
 
-	rpc.LiveServiceWatchProcedure: {forViewers, preferLeader, long},
-	rpc.LiveServiceLookProcedure:  {forViewers, preferLeader, brief},
+	rpc.LiveServiceWatchProcedure: {forViewers, preferLeader, long, namedRun},
+	rpc.LiveServiceLookProcedure:  {forViewers, preferLeader, brief, namedRun},
 
-	rpc.OperationServiceCountProcedure: {forViewers, showsJobs, brief},
-	rpc.OperationServiceStartProcedure: {forOperators, toLeader, brief},
-	rpc.OperationServiceGetProcedure:   {forViewers, showsJobs, brief},
-	rpc.OperationServiceListProcedure:  {forViewers, showsJobs, brief},
-	rpc.OperationServiceStopProcedure:  {forOperators, toLeader, brief},
+	rpc.OperationServiceCountProcedure: {forViewers, showsJobs, brief, liveRun},
+	rpc.OperationServiceStartProcedure: {forOperators, toLeader, brief, liveRun},
+	rpc.OperationServiceGetProcedure:   {forViewers, showsJobs, brief, noRun},
+	rpc.OperationServiceListProcedure:  {forViewers, showsJobs, brief, noRun},
+	rpc.OperationServiceStopProcedure:  {forOperators, toLeader, brief, noRun},
 
-	rpc.PeerServiceMeetProcedure:     {forPeers, anyNode, brief},
-	rpc.PeerServiceJoinProcedure:     {forPeers, anyNode, brief},
-	rpc.PeerServiceHintProcedure:     {forPeers, anyNode, brief},
-	rpc.PeerServiceDescribeProcedure: {forPeers, anyNode, brief},
-	rpc.PeerServiceReachProcedure:    {forPeers, anyNode, brief},
-	rpc.PeerServiceReplaceProcedure:  {forPeers, anyNode, brief},
+	rpc.PeerServiceMeetProcedure:     {forPeers, anyNode, brief, noRun},
+	rpc.PeerServiceJoinProcedure:     {forPeers, anyNode, brief, noRun},
+	rpc.PeerServiceHintProcedure:     {forPeers, anyNode, brief, noRun},
+	rpc.PeerServiceDescribeProcedure: {forPeers, anyNode, brief, noRun},
+	rpc.PeerServiceReachProcedure:    {forPeers, anyNode, brief, noRun},
+	rpc.PeerServiceReplaceProcedure:  {forPeers, anyNode, brief, noRun},
 
-	rpc.ProgressServiceGetProcedure:         {forViewers, preferLeader, long},
-	rpc.ProgressServiceLogsProcedure:        {forViewers, preferLeader, long},
-	rpc.ProgressServiceCreateTokenProcedure: {forOperators, anyNode, brief},
+	rpc.ProgressServiceGetProcedure:         {forViewers, preferLeader, long, namedRun},
+	rpc.ProgressServiceLogsProcedure:        {forViewers, preferLeader, long, namedRun},
+	rpc.ProgressServiceCreateTokenProcedure: {forOperators, anyNode, brief, namedRun},
 
-	rpc.QueueServiceListProcedure:   {forViewers, preferLeader, brief},
-	rpc.QueueServicePauseProcedure:  {forOperators, toLeader, brief},
-	rpc.QueueServiceResumeProcedure: {forOperators, toLeader, brief},
+	rpc.QueueServiceListProcedure:   {forViewers, preferLeader, brief, noRun},
+	rpc.QueueServicePauseProcedure:  {forOperators, toLeader, brief, noRun},
+	rpc.QueueServiceResumeProcedure: {forOperators, toLeader, brief, noRun},
 
-	rpc.ScheduleServicePutProcedure:      {forOperators, toLeader, brief},
-	rpc.ScheduleServiceApplyProcedure:    {forOperators, toLeader, brief},
-	rpc.ScheduleServiceGetProcedure:      {forViewers, anyNode, brief},
-	rpc.ScheduleServiceListProcedure:     {forViewers, anyNode, brief},
-	rpc.ScheduleServiceRunsProcedure:     {forViewers, anyNode, brief},
-	rpc.ScheduleServicePreviewProcedure:  {forViewers, anyNode, brief},
-	rpc.ScheduleServiceCalendarProcedure: {forViewers, anyNode, brief},
-	rpc.ScheduleServiceTriggerProcedure:  {forOperators, toLeader, brief},
-	rpc.ScheduleServicePauseProcedure:    {forOperators, toLeader, brief},
-	rpc.ScheduleServiceResumeProcedure:   {forOperators, toLeader, brief},
-	rpc.ScheduleServiceDeleteProcedure:   {forOperators, toLeader, brief},
-	rpc.ScheduleServiceBackfillProcedure: {forOperators, toLeader, brief},
+	rpc.ScheduleServicePutProcedure:      {forOperators, toLeader, brief, noRun},
+	rpc.ScheduleServiceApplyProcedure:    {forOperators, toLeader, brief, noRun},
+	rpc.ScheduleServiceGetProcedure:      {forViewers, anyNode, brief, noRun},
+	rpc.ScheduleServiceListProcedure:     {forViewers, anyNode, brief, noRun},
+	rpc.ScheduleServiceRunsProcedure:     {forViewers, anyNode, brief, noRun},
+	rpc.ScheduleServicePreviewProcedure:  {forViewers, anyNode, brief, noRun},
+	rpc.ScheduleServiceCalendarProcedure: {forViewers, anyNode, brief, noRun},
+	rpc.ScheduleServiceTriggerProcedure:  {forOperators, toLeader, brief, noRun},
+	rpc.ScheduleServicePauseProcedure:    {forOperators, toLeader, brief, noRun},
+	rpc.ScheduleServiceResumeProcedure:   {forOperators, toLeader, brief, noRun},
+	rpc.ScheduleServiceDeleteProcedure:   {forOperators, toLeader, brief, noRun},
+	rpc.ScheduleServiceBackfillProcedure: {forOperators, toLeader, brief, noRun},
 
-	rpc.SessionServiceListProcedure:  {forViewers, preferLeader, brief},
-	rpc.SessionServiceDrainProcedure: {forOperators, toLeader, brief},
+	rpc.SessionServiceListProcedure:  {forViewers, preferLeader, brief, noRun},
+	rpc.SessionServiceDrainProcedure: {forOperators, toLeader, brief, noRun},
 
-	rpc.StatsServiceHistoryProcedure:  {forViewers, anyNode, brief},
-	rpc.StatsServiceKindsProcedure:    {forViewers, anyNode, brief},
-	rpc.StatsServiceDatabaseProcedure: {forViewers, anyNode, brief},
-	rpc.StatsServiceFailuresProcedure: {forViewers, anyNode, brief},
+	rpc.StatsServiceHistoryProcedure:  {forViewers, anyNode, brief, noRun},
+	rpc.StatsServiceKindsProcedure:    {forViewers, anyNode, brief, noRun},
+	rpc.StatsServiceDatabaseProcedure: {forViewers, anyNode, brief, noRun},
+	rpc.StatsServiceFailuresProcedure: {forViewers, anyNode, brief, noRun},
 }
 
 // row is what the engine knows of a method beyond its definition.
@@ -148,6 +148,7 @@ type row struct {
 	need  need
 	route route
 	lasts span
+	scope scope
 }
 
 // need says who may call a method.
@@ -198,6 +199,21 @@ type span bool
 const (
 	brief span = false // it ends when its work is done
 	long  span = true  // it waits for events, so an engine that stops has to end it
+)
+
+// scope says which runs a method is about, if its request names a flow that Again has made a chain of runs.
+// flows.Resolve finds them. Whatever the scope, a path or the name of a call stays on the run that the request names.
+type scope uint8
+
+const (
+	// noRun: the request does not name a run, or it names the lease of a worker.
+	noRun scope = iota
+	// namedRun: the method is about the run with that id. It shows that run, or changes a node in it.
+	namedRun
+	// liveRun: any id of the chain stands for its last run.
+	liveRun
+	// allRuns: the method is about the whole chain. Methods of earlier releases need a field of the request for that.
+	allRuns
 )
 
 // IsLong reports whether a call waits for events rather than for work. The path may
