@@ -66,7 +66,7 @@ type plan struct {
 func (c *change) command(cmd *cobra.Command) *cobra.Command {
 	c.name = cmp.Or(c.name, c.verb)
 	cmd.Use, cmd.ValidArgsFunction = c.name+" ID|WORDS", c.p.completeWords()
-	cmd.Long += "\n\nWith search words, it counts the jobs and asks first. \"-\" reads ids from standard input, one per line.\n" + wordsHelp
+	cmd.Long += "\n\nA unique key can take the place of an id.\nWith search words, it counts the jobs and asks first. \"-\" reads ids from standard input, one per line.\n" + wordsHelp
 	stateFlag(cmd, &c.states)
 	flags := cmd.Flags()
 	flags.BoolVar(&c.all, "all", false, "every job to which this applies; needed if there are no ids or words")
@@ -75,7 +75,13 @@ func (c *change) command(cmd *cobra.Command) *cobra.Command {
 	if c.action != heddlev1.Action_ACTION_DELETE && c.action != heddlev1.Action_ACTION_RUN_NOW {
 		flags.StringVar(&c.note, "note", "", "`why`, for the record")
 	}
+	var unique bool
+	uniqueFlag(cmd, &unique)
 	return c.p.calls(cmd, func(ctx context.Context, e *dial.Engine, args []string) error {
+		args, err := c.p.targets(ctx, e, args, unique)
+		if err != nil {
+			return err
+		}
 		c.e, c.words = e, args
 		return c.run(ctx, args)
 	})

@@ -128,7 +128,14 @@ whole, even if only one of its jobs matches.`,
 // onID makes a command that changes what one id names.
 func (p *program) onID(cmd *cobra.Command, do func(ctx context.Context, e *dial.Engine, s sight) (proto.Message, string, error)) *cobra.Command {
 	cmd.Args, cmd.ValidArgsFunction = takes("ID"), p.completeIDs()
-	return p.calls(cmd, func(ctx context.Context, e *dial.Engine, args []string) error {
+	var unique bool
+	uniqueFlag(cmd, &unique)
+	return p.calls(cmd, func(ctx context.Context, e *dial.Engine, args []string) (err error) {
+		if unique {
+			if args[0], err = runOfKey(ctx, e, args[0]); err != nil {
+				return err
+			}
+		}
 		s, err := findAndLook(ctx, e, args[0])
 		if err != nil {
 			return err

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"connectrpc.com/connect"
 
@@ -12,17 +11,12 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// lookUp is find for a command that only shows something. It also takes a unique key, and a name or a tag
+// lookUp is find for a command that only shows something. It also takes a name or a tag
 // of a workflow or a job. If several have that, it takes the newest, and says so.
 func (p *program) lookUp(ctx context.Context, e *dial.Engine, word string) (node, error) {
-	if search.IsID(word) || strings.TrimSpace(word) == "" {
-		return find(ctx, e, word)
-	}
-	res, err := e.Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: word}))
-	if err == nil {
-		return node{res.Msg.GetWorkflowId(), -1}, nil
-	} else if connect.CodeOf(err) != connect.CodeNotFound {
-		return node{}, err
+	n, unknown := find(ctx, e, word)
+	if search.IsID(word) || !isUnknownRun(unknown) {
+		return n, unknown
 	}
 	newest := func(ids []string, others ...string) (node, error) {
 		if len(ids) > 1 {
@@ -45,6 +39,9 @@ func (p *program) lookUp(ctx context.Context, e *dial.Engine, word string) (node
 	jobs, _, err := jobPages(ctx, e, &heddlev1.JobFilter{Tag: &word}, false)(2, "")
 	if err != nil {
 		return node{}, err
+	}
+	if len(jobs) == 0 && lastDigits.MatchString(word) {
+		return node{}, unknown
 	}
 	if len(jobs) == 0 {
 		return node{}, fmt.Errorf("found no id, unique key, name or tag %q; to search the arguments of jobs: %s", word, p.command("list", "args:"+word))

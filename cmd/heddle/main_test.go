@@ -85,7 +85,6 @@ func TestUsage(t *testing.T) {
 		{"schedule apply billing nowhere.json", "nowhere.json: no such file"},
 		{"schedule backfill ping", "needs --from, as in: heddle schedule backfill ping --from 1d"},
 		{"schedule delete ping", "Delete the schedule ping and the record of its times? Nobody can answer without a terminal; add --yes"},
-		{"pause letter", `"letter" is not an id such as 01a28863-1f0e`},
 		{"completion csh", `"csh" is not bash, zsh, fish or powershell`},
 		{"-e 127.0.0.1:7400 schedule list", `engine "127.0.0.1:7400": write an address as a URL, such as http://127.0.0.1:7400`},
 		{"-e prod schedule list", `engine "prod" is neither a URL such as http://127.0.0.1:7400 nor a name in `},

@@ -42,9 +42,9 @@ func TestMailsThatAreHeldBack(t *testing.T) {
 
 	want("logs welcome-7")
 	want("export welcome-7")
-	for _, line := range []string{"list welcome-7", "retry welcome-7 --dry-run", "cancel welcome-7", "cancel welcome-7 -y"} {
-		want(line, "a word without a colon is a kind", "show welcome-7")
-	}
+	want("list welcome-7", "a word without a colon is a kind", "show welcome-7")
+	want("cancel welcome-7 --dry-run", "would cancel 1 job")
+	want("cancel welcome-7", ": cancelled")
 }
 
 func TestStatusTellsWhatHasStopped(t *testing.T) {

@@ -47,6 +47,9 @@ var (
 // IsID reports whether a word is an id or its beginning, which may be followed by a path or a number.
 func IsID(word string) bool { return begunID.MatchString(word) }
 
+// IsNamed reports whether a word begins with a name and a colon, as search words do.
+func IsNamed(word string) bool { return named.MatchString(word) }
+
 // Read returns the filter that words mean. A word without a name is an id if it looks like one, and
 // otherwise a kind. Ids are left as they were typed: the caller completes their beginnings.
 // A word that cannot be understood is an error, since without it a change would reach too many jobs.

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/cli/search"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// unknownRun is the error for a word that is neither the id nor the unique key of a run.
+type unknownRun struct{ error }
+
+func isUnknownRun(err error) bool { return errors.As(err, new(unknownRun)) }
+
+// runOfKey returns the id of the live run that has a unique key. What follows the key after a slash follows the id.
+// A key may itself contain slashes, so the longest one wins.
+func runOfKey(ctx context.Context, e *dial.Engine, word string) (string, error) {
+	for key := word; strings.TrimSpace(key) != ""; key = key[:max(strings.LastIndexByte(key, '/'), 0)] {
+		res, err := e.Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: key}))
+		if err == nil {
+			return res.Msg.GetWorkflowId() + word[len(key):], nil
+		}
+		if code := connect.CodeOf(err); code != connect.CodeNotFound && code != connect.CodeInvalidArgument {
+			return "", err
+		}
+	}
+	return "", unknownRun{fmt.Errorf("no run has the unique key %q", word)}
+}
+
+func uniqueFlag(cmd *cobra.Command, unique *bool) {
+	cmd.Flags().BoolVar(unique, "unique", false, "name runs by their unique keys, even if those look like ids, kinds or search words")
+}
+
+// targets returns the arguments of a change, with whole ids in the place of unique keys. A word that is the kind of a
+// job stays a kind. One that names nothing is an error, so that a slip does not pass for a success.
+func (p *program) targets(ctx context.Context, e *dial.Engine, args []string, unique bool) ([]string, error) {
+	if unique {
+		return p.runsOfKeys(ctx, e, args)
+	}
+	isSearchWord := func(word string) bool { return word == "-" || search.IsNamed(word) || strings.TrimSpace(word) == "" }
+	if slices.ContainsFunc(args, isSearchWord) {
+		return p.loneKeyWithColon(ctx, e, args)
+	}
+	targets := slices.Clone(args)
+	for i, word := range args {
+		if search.IsID(word) {
+			continue
+		}
+		isKind, err := isKindOfJobs(ctx, e, word)
+		if err != nil {
+			return nil, err
+		}
+		if isKind {
+			if _, err := runOfKey(ctx, e, word); err == nil {
+				p.say(fmt.Sprintf("%s is taken as a kind; if you mean the run with that unique key, add --unique", word))
+			}
+			continue
+		}
+		targets[i], err = idOf(ctx, e, word)
+		if isUnknownRun(err) {
+			return nil, fmt.Errorf("found no id, unique key or kind %q; nothing was changed; to find an address, write tag:%[1]s or args:%[1]s", word)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return targets, nil
+}
+
+// loneKeyWithColon takes a word such as order:7 as a unique key, if it is the only argument and not a search word.
+func (p *program) loneKeyWithColon(ctx context.Context, e *dial.Engine, args []string) ([]string, error) {
+	name, _, _ := strings.Cut(args[0], ":")
+	if len(args) > 1 || !search.IsNamed(args[0]) || slices.Contains(search.Names, strings.ToLower(name)) {
+		return args, nil
+	}
+	if id, err := runOfKey(ctx, e, args[0]); err == nil {
+		return []string{id}, nil
+	}
+	return args, nil // the reader of search words says what is wrong
+}
+
+// runsOfKeys returns the ids of the live runs that have some unique keys. "-" reads the keys from standard input.
+func (p *program) runsOfKeys(ctx context.Context, e *dial.Engine, keys []string) ([]string, error) {
+	if len(keys) == 1 && keys[0] == "-" {
+		text, err := p.read("-")
+		if err != nil {
+			return nil, err
+		}
+		keys = strings.FieldsFunc(strings.TrimPrefix(string(text), "\ufeff"), func(r rune) bool { return r == '\n' || r == '\r' })
+	}
+	if len(keys) == 0 {
+		return nil, usage("--unique needs the unique key of a run, such as order-103")
+	}
+	ids := make([]string, len(keys))
+	for i, key := range keys {
+		id, err := runOfKey(ctx, e, key)
+		if err != nil {
+			return nil, err
+		}
+		ids[i] = id
+	}
+	return ids, nil
+}
+
+// isKindOfJobs reports whether the engine may have jobs of a kind. It answers at once for one that it has never seen.
+func isKindOfJobs(ctx context.Context, e *dial.Engine, kind string) (bool, error) {
+	jobs, next, err := jobPages(ctx, e, &heddlev1.JobFilter{Kind: &kind}, false)(1, "")
+	return len(jobs) > 0 || next != "", err
+}
