@@ -5,7 +5,8 @@
 -- Open jobs in the shape of region.sql, with what else a flow has. The batch of a lone one is NULL.
 SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, j.flags, j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, j.members AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
-       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens, j.call_bytes
+       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens, j.call_bytes,
+       coalesce(j.stand_turn = j.turn AND j.stand_writes = coalesce(j.writes, 0), false)::bool AS has_standing
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node;
 
@@ -37,7 +38,7 @@ SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.
 -- name: SetFlows :many
 -- Released flows, as a round and the rules leave them. how: 1 the flow parks until a time, which may be NULL; 2 it is
 -- due now; 0 neither. A flow that is stopping has no deadline, and one that has begun has no wait timeout.
--- One that has advanced forgets its attempts and its lost workers.
+-- One that has advanced forgets its attempts and its lost workers. stand_for 0: the round does not say where it stands.
 WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & 8192 = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
@@ -51,11 +52,18 @@ WITH u AS (
                              WHEN r.flags & 32 <> 0 THEN NULL
                              WHEN r.how = 0 AND r.flags & 8192 <> 0 THEN j.expires_at
                              ELSE least(CASE WHEN r.how = 1 THEN r.until END, CASE WHEN r.flags & 16384 = 0 THEN j.deadline_at END) END,
-           listens = CASE WHEN r.how = 1 THEN r.listens WHEN r.flags & 8192 <> 0 THEN j.listens END
+           listens = CASE WHEN r.how = 1 THEN r.listens WHEN r.flags & 8192 <> 0 THEN j.listens END,
+           stand_turn = CASE WHEN r.stand_for > 0 OR j.stand_turn = j.turn AND (r.turns = 0 OR j.stand_writes = coalesce(j.writes, 0) + r.writes) THEN j.turn + r.turns END,
+           stand_writes = CASE WHEN r.stand_for > 0 THEN coalesce(j.writes, 0) + r.writes ELSE j.stand_writes END,
+           stand_for = CASE WHEN r.stand_for > 0 THEN r.stand_for ELSE j.stand_for END,
+           stand_call = CASE WHEN r.stand_for > 0 THEN r.stand_call ELSE j.stand_call END,
+           stand_undoing = CASE WHEN r.stand_for > 0 THEN r.stand_undoing ELSE j.stand_undoing END,
+           stand_since = CASE WHEN r.stand_for > 0 THEN least(r.stand_since, now()) ELSE j.stand_since END
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@flags::int4[]) AS flags, unnest(@lives::int4[]) AS life,
                    unnest(@awaits::int4[]) AS awaits, unnest(@members::int4[]) AS members, unnest(@writes::int4[]) AS writes, unnest(@turns::int4[]) AS turns,
                    unnest(@advanced::bool[]) AS advanced, unnest(@hows::int2[]) AS how, unnest(@untils::timestamptz[]) AS until, unnest(@listens::bytea[]) AS listens,
-                   unnest(@stuck::bool[]) AS stuck, unnest(@grown::int4[]) AS grown) r
+                   unnest(@stuck::bool[]) AS stuck, unnest(@grown::int4[]) AS grown, unnest(@stand_calls::text[]) AS stand_call,
+                   unnest(@stand_fors::int2[]) AS stand_for, unnest(@stand_undoing::bool[]) AS stand_undoing, unnest(@stand_since::timestamptz[]) AS stand_since) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
               j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.how)::int2 AS how
@@ -158,7 +166,7 @@ WITH r AS (
                AND coalesce(m.reply_calls > r.place,
                             NOT EXISTS (SELECT FROM messages l WHERE l.workflow_id = r.id AND l.node = r.node AND l.taken_by > m.taken_by AND l.taken_by <= r.place))
 ), shrunk AS (
-    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), call_bytes = NULL FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
+    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), call_bytes = NULL, stand_turn = NULL FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 )
 INSERT INTO flows AS x (workflow_id, node, era) SELECT r.id, r.node, 1 FROM r
 ON CONFLICT (workflow_id, node) DO UPDATE SET era = x.era + 1, unreached = NULL,

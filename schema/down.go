@@ -178,6 +178,8 @@ var contents = map[string]string{
 	"flows.undos": "", "flows.undos_at_failure": "", "flows.undos_seen": "", "flows.waived": "", "flows.mark": "", "flows.mark_open": "",
 	"flows.earlier_mark": "", "flows.earlier_reason": "",
 
+	"jobs.stand_call": "", "jobs.stand_for": "", "jobs.stand_undoing": "", "jobs.stand_since": "", "jobs.stand_turn": "", "jobs.stand_writes": "",
+
 	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",
 	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",
 	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "", "timely_runs": "", "limits.overwritten": "",

@@ -50,6 +50,15 @@ func (s *flowService) Export(ctx context.Context, req *connect.Request[heddlev1.
 	return connect.NewResponse(res), nil
 }
 
+// Standings counts flows by where they stand.
+func (s *flowService) Standings(ctx context.Context, req *connect.Request[heddlev1.FlowServiceStandingsRequest]) (*connect.Response[heddlev1.FlowServiceStandingsResponse], error) {
+	res, err := s.pages.Standings(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(res), nil
+}
+
 // callsExplained bounds the calls in the explanation of a flow, those of nested flows included.
 const callsExplained = 5
 

@@ -82,6 +82,8 @@ var methods = map[string]row{
 	rpc.FlowServiceGetProcedure:    {forViewers, showsJobs, brief, namedRun},
 	rpc.FlowServiceExportProcedure: {forViewers, showsJobs, brief, liveRun}, // not if payloads are hidden: see rights
 
+	rpc.FlowServiceStandingsProcedure: {forViewers, showsJobs, brief, noRun},
+
 	rpc.JobServiceGetProcedure:       {forViewers, showsJobs, brief, namedRun},
 	rpc.JobServiceListProcedure:      {forViewers, showsJobs, brief, namedRun},
 	rpc.JobServiceExplainProcedure:   {forViewers, preferLeader, brief, namedRun},

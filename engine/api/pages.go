@@ -32,6 +32,7 @@ type Pages interface {
 	Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest) (*heddlev1.AuditServiceListResponse, error)
 
 	Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest) (*heddlev1.FlowServiceGetResponse, error)
+	Standings(ctx context.Context, req *heddlev1.FlowServiceStandingsRequest) (*heddlev1.FlowServiceStandingsResponse, error)
 	OpenFlows(ctx context.Context, req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error)
 
 	History(ctx context.Context, req *heddlev1.StatsServiceHistoryRequest) (*heddlev1.StatsServiceHistoryResponse, error)

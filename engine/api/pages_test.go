@@ -78,6 +78,10 @@ func (p fakePages) Flow(_ context.Context, _ uid.Job, req *heddlev1.FlowServiceG
 	return &heddlev1.FlowServiceGetResponse{}, p.f.ask(req)
 }
 
+func (p fakePages) Standings(_ context.Context, req *heddlev1.FlowServiceStandingsRequest) (*heddlev1.FlowServiceStandingsResponse, error) {
+	return &heddlev1.FlowServiceStandingsResponse{}, p.f.ask(req)
+}
+
 func (p fakePages) OpenFlows(_ context.Context, req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error) {
 	return &heddlev1.FlowServiceExportResponse{}, p.f.ask(req)
 }

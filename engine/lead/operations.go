@@ -49,6 +49,9 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 			return nil, err
 		}
 	}
+	if err := o.w.mayKeepFilter(ctx, req.GetSelection().GetFilter()); err != nil {
+		return nil, err
+	}
 	o.w.catchUp(ctx)
 	if _, err := o.w.FollowFilter(ctx, req.GetSelection().GetFilter()); err != nil {
 		return nil, err

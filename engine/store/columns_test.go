@@ -46,7 +46,8 @@ var byPosition = map[string]string{
 	"EdgesOfEndsSQL":   nodeColumns + ` 25:parent 26:on_set`,
 
 	"CallNodesSQL":         nodeColumns,
-	"FlowRowsSQL":          nodeColumns + ` 25:writes 26:key 27:listens 28:call_bytes`,
+	"FlowRowsSQL":          nodeColumns + ` 25:writes 26:key 27:listens 28:call_bytes 29:has_standing`,
+	"CallsToStandAtSQL":    `0:ord 1:child 2:body`,
 	"CallsInTheWaySQL":     `0:ord 1:place 2:name 3:child 4:body 5:place_of_name 6:calls`,
 	"WaivedFlowsSQL":       `0:workflow_id 1:node`,
 	"CloseMarksSQL":        `0:workflow_id 1:node`,

@@ -20,7 +20,7 @@ func TestPlansOfFlows(t *testing.T) {
 	byKey := regexp.MustCompile(`Cond: .*(workflow_id = .*node [=>]|scope = .*signal = .*id = )`)
 	for _, sql := range []string{
 		db.FlowRowsSQL, db.CallNodesSQL, db.SetFlowsSQL, db.AbandonBatchSQL, db.ForgetCallsSQL, db.StartNextRunsSQL, db.MarkOverdueSQL,
-		db.CallsInTheWaySQL, db.StoreStepCallsSQL, db.EndedFlowsSQL, db.CallsOfEndedFlowsSQL, db.ClearMarksSQL, db.WaivedFlowsSQL,
+		db.CallsInTheWaySQL, db.CallsToStandAtSQL, db.StoreStepCallsSQL, db.EndedFlowsSQL, db.CallsOfEndedFlowsSQL, db.ClearMarksSQL, db.WaivedFlowsSQL,
 		db.FlowHeadSQL, db.ReadCallsSQL, db.FindAddresseesSQL, db.MailboxSizesSQL,
 		db.TakeMessagesSQL, db.PutRepliesSQL, db.DropStartsSQL, db.HaveMailSQL, db.FirstStartsSQL, db.ReadMailSQL,
 	} {

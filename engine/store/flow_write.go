@@ -5,6 +5,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/create"
+	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -19,6 +20,8 @@ type flowRow struct {
 	lone    bool
 	// callBytes is the size of the bodies of its calls.
 	callBytes int32
+	// hasStanding says that the row has where the flow stands now.
+	hasStanding bool
 	// round is what this transaction takes from a round of the flow; nil: nothing.
 	round *roundMark
 }
@@ -32,6 +35,8 @@ type roundMark struct {
 	listens  []byte
 	stuck    bool  // the round has failed through its code
 	grown    int32 // by how many bytes the bodies of its calls grow
+	// standing is where the flow stands now. If nil, the row keeps what it has.
+	standing *flows.Standing
 }
 
 // The values of "how" in SetFlows.
@@ -74,7 +79,7 @@ func (gs *graphs) readFlows(w *work, jobs jobList) {
 		if g.flows == nil {
 			g.flows = map[dag.ID]*flowRow{}
 		}
-		g.flows[id] = &flowRow{writes: r.Int4(25), key: r.Text(26), listens: r.Bytes(27), lone: lone, callBytes: r.Int4(28)}
+		g.flows[id] = &flowRow{writes: r.Int4(25), key: r.Text(26), listens: r.Bytes(27), lone: lone, callBytes: r.Int4(28), hasStanding: r.Bool(29)}
 		if lone && !locked {
 			g.alone = true
 			g.implyRoot(&lonely{kind: rowOpen}, g.rows[id].flags)
@@ -132,6 +137,7 @@ func (fw *flowWrites) put(id uid.Workflow, n *dag.Node, flags int32, mark roundM
 	p.Writes, p.Turns, p.Advanced = append(p.Writes, writes), append(p.Turns, turns), append(p.Advanced, mark.advanced)
 	p.Hows, p.Untils, p.Listens = append(p.Hows, how), append(p.Untils, create.Micros(mark.until)), append(p.Listens, mark.listens)
 	p.Stuck, p.Grown = append(p.Stuck, mark.stuck), append(p.Grown, mark.grown)
+	putStanding(p, mark.standing)
 }
 
 // unchanged takes the flows of a graph that a round has written to, and the rules have left as they were.
@@ -161,7 +167,8 @@ func (fw *flowWrites) queue(w *work, eff *effects) {
 			} else {
 				eff.Expect(row.ExpiresAt)
 			}
-		}, db.SetFlowsSQL, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils, p.Listens, p.Stuck, p.Grown)
+		}, db.SetFlowsSQL, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils, p.Listens, p.Stuck, p.Grown,
+			p.StandCalls, p.StandFors, p.StandUndoing, p.StandSince)
 	}
 	fw.stopped.queue(w, db.DropStartsSQL)
 	if p := &fw.forget; len(p.Ids) > 0 {

@@ -28,6 +28,8 @@ type round struct {
 	// replacedBytes is the size of the stored calls that the round writes anew.
 	replacedBytes int
 	damaged       error // one of them cannot be decoded
+	// callsToStandAt are some stored calls, if the round does not bring the one at which the flow stands.
+	callsToStandAt []*heddlev1.Call
 }
 
 // roundsPlan is what the rounds of a transaction write beyond the rules.
@@ -85,6 +87,7 @@ func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
 	gs.readFlows(w, flows)
 	f.readCallFacts(w, gs, p)
 	f.queueHistories(w, p)
+	f.queueCallsToStandAt(w, p)
 	if len(holders.ids) > 0 {
 		w.each(gs.put, db.BatchesUpSQL, holders.ids, holders.nodes)
 	}
@@ -158,6 +161,7 @@ func (t *turn) plan() error {
 		}
 	}
 	t.noteCutOff(&n)
+	t.row.round.standing = t.standing()
 	g.region.Put(n)
 
 	switch action := t.roundEnd(&n).Next(); action {

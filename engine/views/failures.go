@@ -231,8 +231,8 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 		return nil, err
 	}
 	by := req.GetBy()
-	if by != "kind" && by != "queue" && by != "error" && by != "state" {
-		return nil, tables.Invalid("by is %q, must be kind, queue, error or state", by)
+	if by != "kind" && by != "queue" && by != "error" && by != "state" && by != "call" {
+		return nil, tables.Invalid("by is %q, must be kind, queue, error, state or call", by)
 	}
 	f, err := v.jobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: req.GetFilter()})
 	if err != nil {
@@ -256,6 +256,8 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 			k.key = strings.ToLower(strings.TrimPrefix(v.shownState(row, f.now).String(), "STATE_"))
 		case "error":
 			k = groupKey{tables.ErrorGroup(row.Error), route.Kind}
+		case "call":
+			k = groupKey{f.calls[rowKey(row)], route.Kind}
 		}
 		g := groups[k]
 		if g == nil {
@@ -268,6 +270,9 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 	}
 	if by == "error" {
 		f.patterns = append(f.patterns, "_%") // any error
+	}
+	if by == "call" {
+		f.openFlowsOnly, f.calls = true, map[paging.Key]string{}
 	}
 	var back time.Time
 	for _, part := range f.parts() {

@@ -55,26 +55,49 @@ func (f *flowFilter) dropOthers(ctx context.Context, q *db.Queries, rows map[pag
 
 // findFlows finds the next jobs of a filter with such conditions, newest first.
 func (v *Views) findFlows(ctx context.Context, f *jobFilter, at paging.Key, size int) (*foundJobs, error) {
+	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyPage, error) {
+		keys, err := f.flowKeys(ctx, v.rdb, from, n)
+		return wholePage(keys, int(n)), err
+	})
+}
+
+// keyPage has the keys of the jobs that may match in one step of a search, newest first.
+type keyPage struct {
+	keys   []paging.Key
+	end    paging.Key // where the next step begins
+	isLast bool
+}
+
+// wholePage returns the page of a step that has asked for n keys, and leaves none out.
+func wholePage(keys []paging.Key, n int) keyPage {
+	if len(keys) < n {
+		return keyPage{keys: keys, isLast: true}
+	}
+	return keyPage{keys: keys, end: keys[n-1]}
+}
+
+// findByKeys reads the rows of the keys that next gives, until the page is full or the time is over.
+func (v *Views) findByKeys(ctx context.Context, f *jobFilter, at paging.Key, size int, next func(from paging.Key, n int32) (keyPage, error)) (*foundJobs, error) {
 	found := &foundJobs{}
 	for step := size + 1; ; step = min(2*step, max(mostAmong, size+1)) {
-		keys, err := f.flowKeys(ctx, v.rdb, at, int32(step))
+		page, err := next(at, int32(step))
 		if err != nil {
 			return nil, err
 		}
-		rows, err := f.readRows(ctx, v.rdb, keys)
+		rows, err := f.readRows(ctx, v.rdb, page.keys)
 		if err != nil {
 			return nil, err
 		}
-		for _, k := range keys {
+		for _, k := range page.keys {
 			if row := rows[k]; row != nil && f.keeps(v, row) {
 				found.rows = append(found.rows, *row)
 			}
-			at = k
 		}
-		if len(keys) < step || len(found.rows) > size {
+		if page.isLast || len(found.rows) > size {
 			found.cut(f, size)
 			return found, nil
 		}
+		at = page.end
 		if !time.Now().Before(f.until) {
 			found.token, found.back = paging.Token(at), uid.Time(at.ID)
 			return found, nil

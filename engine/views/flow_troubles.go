@@ -23,7 +23,7 @@ const (
 	stoppingSearched = 10_000
 )
 
-// showTroubles adds to the flows among jobs their marks, and whether they are stuck.
+// showTroubles adds to the flows among jobs their marks, where they stand, and whether they are stuck.
 func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 	var ask db.FlowTroublesParams
 	var found []*heddlev1.Job
@@ -49,7 +49,7 @@ func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 		j := found[r.Ord-1]
 		j.Mark, j.MarkReason, j.MarkOpen, j.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, viewStuck(r)
 	}
-	return nil
+	return v.showStandings(ctx, ask.Ids, ask.Nodes, func(i int, s *heddlev1.Standing) { found[i].Standing = s })
 }
 
 // viewStuck returns nil if the flow is not stuck.
@@ -94,7 +94,7 @@ func (v *Views) showWorkflowTroubles(ctx context.Context, ids []uid.Workflow, wo
 		w := found[r.Ord-1]
 		w.Mark, w.MarkReason, w.MarkOpen, w.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, viewStuck(r)
 	}
-	return nil
+	return v.showStandings(ctx, ask.Ids, ask.Nodes, func(i int, s *heddlev1.Standing) { found[i].Standing = s })
 }
 
 // explainTroubles says that a flow is stuck, that a cancel is waiting for it, and what its mark is.

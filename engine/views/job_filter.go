@@ -35,6 +35,7 @@ type jobFilter struct {
 	laneFilter
 	argsFilter
 	flowFilter
+	standingFilter
 	unique   string   // key, of lone jobs
 	patterns []string // what an error that is looked for is like
 	// All that is looked for lies below top and from floor on.
@@ -64,6 +65,7 @@ func (v *Views) jobFilter(ctx context.Context, req *heddlev1.JobServiceListReque
 		f.patterns = append(f.patterns, tables.ErrorGroupPattern(f.errorGroup))
 	}
 	f.laneFilter, f.argsFilter, f.flowFilter = newLaneFilter(m), newArgsFilter(m.GetArgs()), newFlowFilter(m)
+	f.standingFilter = newStandingFilter(m)
 	if err := f.readRange(req); err != nil {
 		return nil, err
 	}
@@ -111,7 +113,7 @@ func checkFilter(m *heddlev1.JobFilter) error {
 	if m.GetBatch() < -1 {
 		return tables.Invalid("filter.batch is %d, which is not the number of a batch", m.GetBatch())
 	}
-	return errors.Join(checkMark(m), tables.CheckTime("filter.from", m.GetFrom()), tables.CheckTime("filter.to", m.GetTo()),
+	return errors.Join(checkMark(m), checkStanding(m), tables.CheckTime("filter.from", m.GetFrom()), tables.CheckTime("filter.to", m.GetTo()),
 		tables.CheckTime("filter.ended_from", m.GetEndedFrom()), tables.CheckTime("filter.ended_to", m.GetEndedTo()))
 }
 
@@ -238,8 +240,11 @@ func (f *jobFilter) readRoutes(ctx context.Context, v *Views, pairs ...[2]string
 // byEnd: only what did not succeed is asked for, of any workflow: the list goes
 // by the time of the ends.
 func (f *jobFilter) byEnd() bool {
-	return !f.states.Open() && f.states.Outcomes != 0 && f.states.Outcomes&int32(dag.Succeeded) == 0 && f.within == nil && f.unique == "" && !f.ofFlows()
+	return !f.states.Open() && f.states.Outcomes != 0 && f.states.Outcomes&int32(dag.Succeeded) == 0 && f.within == nil && f.unique == "" && !f.fromIndexOfFlows()
 }
+
+// fromIndexOfFlows reports whether the search takes its keys from an index that has only some of the jobs.
+func (f *jobFilter) fromIndexOfFlows() bool { return f.ofFlows() || f.openFlowsOnly }
 
 // onlyRetryable: the jobs that wait for another attempt have an index.
 func (f *jobFilter) onlyRetryable() bool {

@@ -130,6 +130,9 @@ func (v *Views) findRows(ctx context.Context, f *jobFilter, token string, size i
 	if f.ofFlows() {
 		return v.findFlows(ctx, f, at, size)
 	}
+	if f.openFlowsOnly {
+		return v.findStanding(ctx, f, at, size)
+	}
 	if f.states.Outcomes == 0 && !f.states.Blocked && f.within == nil && !f.onlyRetryable() {
 		if !f.states.Scheduled && !f.states.Available && !f.states.Retryable {
 			return v.findAmong(ctx, f, at, size, func(from paging.Key, n int) []paging.Key {

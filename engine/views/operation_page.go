@@ -68,6 +68,7 @@ func (v *Views) operationPage(ctx context.Context, op *RunningOperation) (*model
 	if err != nil {
 		return nil, err
 	}
+	f.arrivedBy = &op.At
 	op.filter = f
 	found, err := v.findJobs(ctx, f, op.Cursor, op.pageSize())
 	if err != nil {

@@ -442,7 +442,8 @@ const flowRows = `-- name: FlowRows :many
 
 SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, j.flags, j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, j.members AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
-       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens, j.call_bytes
+       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens, j.call_bytes,
+       coalesce(j.stand_turn = j.turn AND j.stand_writes = coalesce(j.writes, 0), false)::bool AS has_standing
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 `
@@ -482,6 +483,7 @@ type FlowRowsRow struct {
 	Key              string
 	Listens          []byte
 	CallBytes        *int32
+	HasStanding      bool
 }
 
 // What the rounds of flows write. Whoever writes has locked the flow's workflow, or the flow itself if it is a lone
@@ -526,6 +528,7 @@ func (q *Queries) FlowRows(ctx context.Context, arg FlowRowsParams) ([]FlowRowsR
 			&i.Key,
 			&i.Listens,
 			&i.CallBytes,
+			&i.HasStanding,
 		); err != nil {
 			return nil, err
 		}
@@ -557,7 +560,7 @@ WITH r AS (
                AND coalesce(m.reply_calls > r.place,
                             NOT EXISTS (SELECT FROM messages l WHERE l.workflow_id = r.id AND l.node = r.node AND l.taken_by > m.taken_by AND l.taken_by <= r.place))
 ), shrunk AS (
-    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), call_bytes = NULL FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
+    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), call_bytes = NULL, stand_turn = NULL FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 )
 INSERT INTO flows AS x (workflow_id, node, era) SELECT r.id, r.node, 1 FROM r
 ON CONFLICT (workflow_id, node) DO UPDATE SET era = x.era + 1, unreached = NULL,
@@ -988,11 +991,18 @@ WITH u AS (
                              WHEN r.flags & 32 <> 0 THEN NULL
                              WHEN r.how = 0 AND r.flags & 8192 <> 0 THEN j.expires_at
                              ELSE least(CASE WHEN r.how = 1 THEN r.until END, CASE WHEN r.flags & 16384 = 0 THEN j.deadline_at END) END,
-           listens = CASE WHEN r.how = 1 THEN r.listens WHEN r.flags & 8192 <> 0 THEN j.listens END
+           listens = CASE WHEN r.how = 1 THEN r.listens WHEN r.flags & 8192 <> 0 THEN j.listens END,
+           stand_turn = CASE WHEN r.stand_for > 0 OR j.stand_turn = j.turn AND (r.turns = 0 OR j.stand_writes = coalesce(j.writes, 0) + r.writes) THEN j.turn + r.turns END,
+           stand_writes = CASE WHEN r.stand_for > 0 THEN coalesce(j.writes, 0) + r.writes ELSE j.stand_writes END,
+           stand_for = CASE WHEN r.stand_for > 0 THEN r.stand_for ELSE j.stand_for END,
+           stand_call = CASE WHEN r.stand_for > 0 THEN r.stand_call ELSE j.stand_call END,
+           stand_undoing = CASE WHEN r.stand_for > 0 THEN r.stand_undoing ELSE j.stand_undoing END,
+           stand_since = CASE WHEN r.stand_for > 0 THEN least(r.stand_since, now()) ELSE j.stand_since END
       FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS flags, unnest($4::int4[]) AS life,
                    unnest($5::int4[]) AS awaits, unnest($6::int4[]) AS members, unnest($7::int4[]) AS writes, unnest($8::int4[]) AS turns,
                    unnest($9::bool[]) AS advanced, unnest($10::int2[]) AS how, unnest($11::timestamptz[]) AS until, unnest($12::bytea[]) AS listens,
-                   unnest($13::bool[]) AS stuck, unnest($14::int4[]) AS grown) r
+                   unnest($13::bool[]) AS stuck, unnest($14::int4[]) AS grown, unnest($15::text[]) AS stand_call,
+                   unnest($16::int2[]) AS stand_for, unnest($17::bool[]) AS stand_undoing, unnest($18::timestamptz[]) AS stand_since) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
               j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.how)::int2 AS how
@@ -1003,20 +1013,24 @@ SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_
 `
 
 type SetFlowsParams struct {
-	Ids      []uid.Workflow
-	Nodes    []int32
-	Flags    []int32
-	Lives    []int32
-	Awaits   []int32
-	Members  []int32
-	Writes   []int32
-	Turns    []int32
-	Advanced []bool
-	Hows     []int16
-	Untils   []pgtype.Timestamptz
-	Listens  [][]byte
-	Stuck    []bool
-	Grown    []int32
+	Ids          []uid.Workflow
+	Nodes        []int32
+	Flags        []int32
+	Lives        []int32
+	Awaits       []int32
+	Members      []int32
+	Writes       []int32
+	Turns        []int32
+	Advanced     []bool
+	Hows         []int16
+	Untils       []pgtype.Timestamptz
+	Listens      [][]byte
+	Stuck        []bool
+	Grown        []int32
+	StandCalls   []string
+	StandFors    []int16
+	StandUndoing []bool
+	StandSince   []pgtype.Timestamptz
 }
 
 type SetFlowsRow struct {
@@ -1042,7 +1056,7 @@ type SetFlowsRow struct {
 
 // Released flows, as a round and the rules leave them. how: 1 the flow parks until a time, which may be NULL; 2 it is
 // due now; 0 neither. A flow that is stopping has no deadline, and one that has begun has no wait timeout.
-// One that has advanced forgets its attempts and its lost workers.
+// One that has advanced forgets its attempts and its lost workers. stand_for 0: the round does not say where it stands.
 func (q *Queries) SetFlows(ctx context.Context, arg SetFlowsParams) ([]SetFlowsRow, error) {
 	rows, err := q.db.Query(ctx, setFlows,
 		arg.Ids,
@@ -1059,6 +1073,10 @@ func (q *Queries) SetFlows(ctx context.Context, arg SetFlowsParams) ([]SetFlowsR
 		arg.Listens,
 		arg.Stuck,
 		arg.Grown,
+		arg.StandCalls,
+		arg.StandFors,
+		arg.StandUndoing,
+		arg.StandSince,
 	)
 	if err != nil {
 		return nil, err
@@ -1214,7 +1232,7 @@ WITH r AS (
 ), n AS (
     SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, r.opts, now() + r.delay * interval '1 microsecond' AS run_at,
            CASE WHEN r.again THEN j.deadline_at WHEN r.deadline > 0 THEN now() + (r.delay + r.deadline) * interval '1 microsecond' END AS deadline_at
-      FROM r CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.expires_at, i.deadline_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.need, i.slack, i.join_k, i.life, i.state, i.priority, i.attempt, i.losses, i.max_attempts, i.key, i.name, i.args, i.opts, i.entered, i.writes, i.members, i.listens, i.stuck_at, i.call_bytes FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
+      FROM r CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.expires_at, i.deadline_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.need, i.slack, i.join_k, i.life, i.state, i.priority, i.attempt, i.losses, i.max_attempts, i.key, i.name, i.args, i.opts, i.entered, i.writes, i.members, i.listens, i.stuck_at, i.call_bytes, i.stand_since, i.stand_turn, i.stand_writes, i.stand_for, i.stand_undoing, i.stand_call FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
 )
 INSERT INTO jobs (workflow_id, run_at, expires_at, deadline_at, node, route, flags, state, priority, max_attempts, key, args, opts)
 SELECT n.next, n.run_at, n.deadline_at, n.deadline_at, 1, n.route, n.flags, 1, n.priority, n.max_attempts, n.key, n.args, n.opts FROM n

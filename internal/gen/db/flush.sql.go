@@ -361,7 +361,7 @@ const requeueJobs = `-- name: RequeueJobs :many
 WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), turn = j.turn + 1, attempt = least(j.attempt::int4 + r.counted, 32766),
-           losses = least(j.losses::int4 + CASE WHEN r.how = 2 THEN 1 ELSE 0 END, 32767),
+           losses = least(j.losses::int4 + CASE WHEN r.how = 2 THEN 1 ELSE 0 END, 32767), stand_turn = CASE WHEN j.stand_turn = j.turn THEN j.turn + 1 END,
            flags = CASE WHEN r.cut_off THEN coalesce(j.flags, 0) | (1 << 31) ELSE j.flags END,
            run_at = CASE WHEN r.how = 4 THEN j.run_at ELSE now() + r.delay * interval '1 microsecond' END,
            expires_at = least(CASE WHEN r.wait > 0 THEN now() + (r.delay + r.wait) * interval '1 microsecond' END, j.deadline_at)

@@ -243,35 +243,41 @@ type HeddlePayload struct {
 }
 
 type Job struct {
-	WorkflowID  uid.Workflow
-	RunAt       pgtype.Timestamptz
-	ExpiresAt   pgtype.Timestamptz
-	DeadlineAt  pgtype.Timestamptz
-	Node        int32
-	Route       int32
-	Turn        int32
-	Batch       *int32
-	ReleasedBy  *int32
-	Flags       *int32
-	Need        *int32
-	Slack       *int32
-	JoinK       *int32
-	Life        *int32
-	State       int16
-	Priority    int16
-	Attempt     int16
-	Losses      int16
-	MaxAttempts int16
-	Key         string
-	Name        *string
-	Args        []byte
-	Opts        []byte
-	Entered     pgtype.Uint32
-	Writes      *int32
-	Members     *int32
-	Listens     []byte
-	StuckAt     pgtype.Timestamptz
-	CallBytes   *int32
+	WorkflowID   uid.Workflow
+	RunAt        pgtype.Timestamptz
+	ExpiresAt    pgtype.Timestamptz
+	DeadlineAt   pgtype.Timestamptz
+	Node         int32
+	Route        int32
+	Turn         int32
+	Batch        *int32
+	ReleasedBy   *int32
+	Flags        *int32
+	Need         *int32
+	Slack        *int32
+	JoinK        *int32
+	Life         *int32
+	State        int16
+	Priority     int16
+	Attempt      int16
+	Losses       int16
+	MaxAttempts  int16
+	Key          string
+	Name         *string
+	Args         []byte
+	Opts         []byte
+	Entered      pgtype.Uint32
+	Writes       *int32
+	Members      *int32
+	Listens      []byte
+	StuckAt      pgtype.Timestamptz
+	CallBytes    *int32
+	StandSince   pgtype.Timestamptz
+	StandTurn    *int32
+	StandWrites  *int32
+	StandFor     *int16
+	StandUndoing *bool
+	StandCall    *string
 }
 
 type JobLog struct {
@@ -498,6 +504,23 @@ type Signal struct {
 	SentAt     pgtype.Timestamptz
 	Body       []byte
 	SentBy     string
+}
+
+type Standing struct {
+	WorkflowID  uid.Workflow
+	Node        int32
+	Route       int32
+	State       int16
+	Attempt     int16
+	Flags       *int32
+	Listens     []byte
+	StandSince  pgtype.Timestamptz
+	StandGroup  string
+	Call        string
+	Undoing     bool
+	Since       pgtype.Timestamptz
+	WaitingFor  int16
+	FailingNode int32
 }
 
 type Start struct {

@@ -580,7 +580,7 @@ func (q *Queries) RemoveOperations(ctx context.Context, cutoff pgtype.Timestampt
 
 const runJobsNow = `-- name: RunJobsNow :many
 UPDATE jobs j
-   SET entered = coalesce(j.entered, j.xmin), run_at = now(), turn = j.turn + 1,
+   SET entered = coalesce(j.entered, j.xmin), run_at = now(), turn = j.turn + 1, stand_turn = CASE WHEN j.stand_turn = j.turn THEN j.turn + 1 END,
        deadline_at = CASE WHEN r.deadline > 0 THEN least(j.deadline_at, now() + r.deadline * interval '1 microsecond') ELSE j.deadline_at END,
        expires_at = least(CASE WHEN r.wait > 0 THEN now() + r.wait * interval '1 microsecond' END,
                           CASE WHEN r.deadline > 0 THEN least(j.deadline_at, now() + r.deadline * interval '1 microsecond') ELSE j.deadline_at END)

@@ -6,6 +6,7 @@ const (
 	CallNodesSQL            = callNodes
 	SetFlowsSQL             = setFlows
 	CallsInTheWaySQL        = callsInTheWay
+	CallsToStandAtSQL       = callsToStandAt
 	DropRepeatedFailuresSQL = dropRepeatedFailures
 	SetUndosSQL             = setUndos
 	SetUndosAtFailureSQL    = setUndosAtFailure

@@ -1899,10 +1899,11 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"#FlowServiceRedirectMessagesResponse\x12\x1e\n" +
 	"\n" +
 	"redirected\x18\x01 \x01(\x05R\n" +
-	"redirected2\xb8\x01\n" +
+	"redirected2\x9b\x02\n" +
 	"\vFlowService\x12O\n" +
 	"\x03Get\x12 .heddle.v1.FlowServiceGetRequest\x1a!.heddle.v1.FlowServiceGetResponse\"\x03\x90\x02\x01\x12X\n" +
-	"\x06Export\x12#.heddle.v1.FlowServiceExportRequest\x1a$.heddle.v1.FlowServiceExportResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"\x06Export\x12#.heddle.v1.FlowServiceExportRequest\x1a$.heddle.v1.FlowServiceExportResponse\"\x03\x90\x02\x01\x12a\n" +
+	"\tStandings\x12&.heddle.v1.FlowServiceStandingsRequest\x1a'.heddle.v1.FlowServiceStandingsResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_flow_view_proto_rawDescOnce sync.Once
@@ -1991,10 +1992,12 @@ var file_heddle_v1_flow_view_proto_depIdxs = []int32{
 	15, // 35: heddle.v1.FlowServiceRedirectMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
 	0,  // 36: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
 	6,  // 37: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
-	1,  // 38: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
-	7,  // 39: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
-	38, // [38:40] is the sub-list for method output_type
-	36, // [36:38] is the sub-list for method input_type
+	11, // 38: heddle.v1.FlowService.Standings:input_type -> heddle.v1.FlowServiceStandingsRequest
+	1,  // 39: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
+	7,  // 40: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
+	12, // 41: heddle.v1.FlowService.Standings:output_type -> heddle.v1.FlowServiceStandingsResponse
+	39, // [39:42] is the sub-list for method output_type
+	36, // [36:39] is the sub-list for method input_type
 	36, // [36:36] is the sub-list for extension type_name
 	36, // [36:36] is the sub-list for extension extendee
 	0,  // [0:36] is the sub-list for field type_name

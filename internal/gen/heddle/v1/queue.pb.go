@@ -723,7 +723,7 @@ type JobFilter struct {
 	MarkOpen bool `protobuf:"varint,21,opt,name=mark_open,json=markOpen,proto3" json:"mark_open,omitempty"`
 	// Only flows that are stuck.
 	Stuck bool `protobuf:"varint,22,opt,name=stuck,proto3" json:"stuck,omitempty"`
-	// Only open flows that stand at the call of this name, as in Standing.
+	// Only open flows that stand at the call of this name, as in Standing. Empty: those that stand at no call.
 	At *string `protobuf:"bytes,23,opt,name=at,proto3,oneof" json:"at,omitempty"`
 	// Only open flows that are waiting for this.
 	WaitingFor *WaitingFor `protobuf:"varint,24,opt,name=waiting_for,json=waitingFor,proto3,enum=heddle.v1.WaitingFor,oneof" json:"waiting_for,omitempty"`
@@ -734,7 +734,7 @@ type JobFilter struct {
 	Undoing *bool `protobuf:"varint,27,opt,name=undoing,proto3,oneof" json:"undoing,omitempty"`
 	// Only jobs and flows of which an attempt was cut off, so that work may have been done twice.
 	CutOff bool `protobuf:"varint,28,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
-	// Only jobs and flows that had been created and had not ended at this time.
+	// Only jobs and flows whose run had been created at this time, and that had not ended.
 	OpenAt *timestamppb.Timestamp `protobuf:"bytes,29,opt,name=open_at,json=openAt,proto3" json:"open_at,omitempty"`
 	// Only open flows whose mailbox is filling up.
 	MailboxFilling bool `protobuf:"varint,30,opt,name=mailbox_filling,json=mailboxFilling,proto3" json:"mailbox_filling,omitempty"`
@@ -985,7 +985,7 @@ func (x *JobFilter) GetMailboxFilling() bool {
 type JobServiceGroupsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Filter *JobFilter             `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// "kind", "queue", "error" or "state".
+	// "kind", "queue", "error", "state", or "call", which takes only open flows and groups them by where they stand.
 	By string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
 	// 1 to 500. 0: 50.
 	Limit         int32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -1050,7 +1050,7 @@ type JobGroup struct {
 	Jobs  int64                  `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	// One of them, as "<workflow id>/<node>".
 	Example string `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
-	// By error: the kind.
+	// By error or call: the kind.
 	Kind          string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -744,7 +744,7 @@ export interface JobFilter {
   markOpen?: boolean;
   /** Only flows that are stuck. */
   stuck?: boolean;
-  /** Only open flows that stand at the call of this name, as in Standing. */
+  /** Only open flows that stand at the call of this name, as in Standing. Empty: those that stand at no call. */
   at?: string;
   /** Only open flows that are waiting for this. */
   waitingFor?: WaitingFor;
@@ -755,7 +755,7 @@ export interface JobFilter {
   undoing?: boolean;
   /** Only jobs and flows of which an attempt was cut off, so that work may have been done twice. */
   cutOff?: boolean;
-  /** Only jobs and flows that had been created and had not ended at this time. */
+  /** Only jobs and flows whose run had been created at this time, and that had not ended. */
   openAt?: Timestamp;
   /** Only open flows whose mailbox is filling up. */
   mailboxFilling?: boolean;
@@ -763,7 +763,7 @@ export interface JobFilter {
 
 export interface JobServiceGroupsRequest {
   filter?: JobFilter;
-  /** "kind", "queue", "error" or "state". */
+  /** "kind", "queue", "error", "state", or "call", which takes only open flows and groups them by where they stand. */
   by?: string;
   /** 1 to 500. 0: 50. */
   limit?: number;
@@ -774,7 +774,7 @@ export interface JobGroup {
   jobs?: Int64;
   /** One of them, as "<workflow id>/<node>". */
   example?: string;
-  /** By error: the kind. */
+  /** By error or call: the kind. */
   kind?: string;
 }
 
@@ -4042,6 +4042,7 @@ export interface Methods {
   "WorkerService/Tell": { request: TellRequest; response: TellResponse; stream: false };
   "FlowService/Get": { request: FlowServiceGetRequest; response: FlowServiceGetResponse; stream: false };
   "FlowService/Export": { request: FlowServiceExportRequest; response: FlowServiceExportResponse; stream: false };
+  "FlowService/Standings": { request: FlowServiceStandingsRequest; response: FlowServiceStandingsResponse; stream: false };
   "LimitService/List": { request: LimitServiceListRequest; response: LimitServiceListResponse; stream: false };
   "LimitService/Put": { request: LimitServicePutRequest; response: LimitServicePutResponse; stream: false };
   "LimitService/Delete": { request: LimitServiceDeleteRequest; response: LimitServiceDeleteResponse; stream: false };

@@ -37,6 +37,8 @@ const (
 	FlowServiceGetProcedure = "/heddle.v1.FlowService/Get"
 	// FlowServiceExportProcedure is the fully-qualified name of the FlowService's Export RPC.
 	FlowServiceExportProcedure = "/heddle.v1.FlowService/Export"
+	// FlowServiceStandingsProcedure is the fully-qualified name of the FlowService's Standings RPC.
+	FlowServiceStandingsProcedure = "/heddle.v1.FlowService/Standings"
 )
 
 // FlowServiceClient is a client for the heddle.v1.FlowService service.
@@ -47,6 +49,8 @@ type FlowServiceClient interface {
 	// It refuses callers from whom payloads are hidden. A page has about 2 MiB of calls and messages and 8 MiB of
 	// arguments at most. Its last flow may exceed that, since each flow comes whole.
 	Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error)
+	// Standings counts the open flows by the calls at which they stand, and those that have ended with an open mark.
+	Standings(context.Context, *connect.Request[v1.FlowServiceStandingsRequest]) (*connect.Response[v1.FlowServiceStandingsResponse], error)
 }
 
 // NewFlowServiceClient constructs a client for the heddle.v1.FlowService service. By default, it
@@ -74,13 +78,21 @@ func NewFlowServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		standings: connect.NewClient[v1.FlowServiceStandingsRequest, v1.FlowServiceStandingsResponse](
+			httpClient,
+			baseURL+FlowServiceStandingsProcedure,
+			connect.WithSchema(flowServiceMethods.ByName("Standings")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // flowServiceClient implements FlowServiceClient.
 type flowServiceClient struct {
-	get    *connect.Client[v1.FlowServiceGetRequest, v1.FlowServiceGetResponse]
-	export *connect.Client[v1.FlowServiceExportRequest, v1.FlowServiceExportResponse]
+	get       *connect.Client[v1.FlowServiceGetRequest, v1.FlowServiceGetResponse]
+	export    *connect.Client[v1.FlowServiceExportRequest, v1.FlowServiceExportResponse]
+	standings *connect.Client[v1.FlowServiceStandingsRequest, v1.FlowServiceStandingsResponse]
 }
 
 // Get calls heddle.v1.FlowService.Get.
@@ -93,6 +105,11 @@ func (c *flowServiceClient) Export(ctx context.Context, req *connect.Request[v1.
 	return c.export.CallUnary(ctx, req)
 }
 
+// Standings calls heddle.v1.FlowService.Standings.
+func (c *flowServiceClient) Standings(ctx context.Context, req *connect.Request[v1.FlowServiceStandingsRequest]) (*connect.Response[v1.FlowServiceStandingsResponse], error) {
+	return c.standings.CallUnary(ctx, req)
+}
+
 // FlowServiceHandler is an implementation of the heddle.v1.FlowService service.
 type FlowServiceHandler interface {
 	// Get returns a flow with its latest calls and messages.
@@ -101,6 +118,8 @@ type FlowServiceHandler interface {
 	// It refuses callers from whom payloads are hidden. A page has about 2 MiB of calls and messages and 8 MiB of
 	// arguments at most. Its last flow may exceed that, since each flow comes whole.
 	Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error)
+	// Standings counts the open flows by the calls at which they stand, and those that have ended with an open mark.
+	Standings(context.Context, *connect.Request[v1.FlowServiceStandingsRequest]) (*connect.Response[v1.FlowServiceStandingsResponse], error)
 }
 
 // NewFlowServiceHandler builds an HTTP handler from the service implementation. It returns the path
@@ -124,12 +143,21 @@ func NewFlowServiceHandler(svc FlowServiceHandler, opts ...connect.HandlerOption
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	flowServiceStandingsHandler := connect.NewUnaryHandler(
+		FlowServiceStandingsProcedure,
+		svc.Standings,
+		connect.WithSchema(flowServiceMethods.ByName("Standings")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/heddle.v1.FlowService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case FlowServiceGetProcedure:
 			flowServiceGetHandler.ServeHTTP(w, r)
 		case FlowServiceExportProcedure:
 			flowServiceExportHandler.ServeHTTP(w, r)
+		case FlowServiceStandingsProcedure:
+			flowServiceStandingsHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -145,4 +173,8 @@ func (UnimplementedFlowServiceHandler) Get(context.Context, *connect.Request[v1.
 
 func (UnimplementedFlowServiceHandler) Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.FlowService.Export is not implemented"))
+}
+
+func (UnimplementedFlowServiceHandler) Standings(context.Context, *connect.Request[v1.FlowServiceStandingsRequest]) (*connect.Response[v1.FlowServiceStandingsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.FlowService.Standings is not implemented"))
 }

@@ -1,0 +1,137 @@
+package views
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/heddle-io/heddle/engine/internal/flows"
+	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// The engine never sees the code of a flow, so it takes the usual order of the calls from some flows of the kind.
+const (
+	openSamples  = 30
+	endedSamples = 10
+	// callsSampled is how many of the first calls of each are read, and how many of the last.
+	callsSampled = 100
+	// callsInOrder bounds the calls of a kind at which no flow stands, since names may come from data.
+	callsInOrder = 100
+)
+
+// callName names a call of a kind of flows. An undo function may use a name that the function uses too.
+type callName struct {
+	name string
+	undo bool
+}
+
+// callOrder has the calls of a kind in their usual order. Those of undo functions come last.
+type callOrder struct {
+	names []callName
+	types map[callName]heddlev1.CallType
+}
+
+// usualOrder reads the calls of some open flows, and of the latest flows of the routes that have ended.
+func (v *Views) usualOrder(ctx context.Context, routes []int32, open []paging.Key) (*callOrder, error) {
+	ended, err := v.rdb.LatestEndedFlows(ctx, db.LatestEndedFlowsParams{Routes: routes, MaxRead: counted, MaxRows: endedSamples})
+	if err != nil {
+		return nil, err
+	}
+	ask := db.CallHeadsParams{Most: callsSampled}
+	for _, k := range open[:min(len(open), openSamples)] {
+		ask.Ids, ask.Nodes = append(ask.Ids, k.ID), append(ask.Nodes, k.Node)
+	}
+	for _, r := range ended {
+		ask.Ids, ask.Nodes = append(ask.Ids, r.WorkflowID), append(ask.Nodes, r.Node)
+	}
+	heads, err := v.rdb.CallHeads(ctx, ask)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(heads, func(a, b db.CallHeadsRow) int { return cmp.Compare(a.Place, b.Place) })
+	samples := make([][][]byte, len(ask.Ids))
+	for _, h := range heads {
+		samples[h.Ord-1] = append(samples[h.Ord-1], h.Head)
+	}
+	slices.SortStableFunc(samples, func(a, b [][]byte) int { return cmp.Compare(len(b), len(a)) })
+	order := &callOrder{types: map[callName]heddlev1.CallType{}}
+	for _, heads := range samples {
+		order.merge(heads)
+	}
+	return order, nil
+}
+
+// merge adds the calls of one flow, given the beginnings of their bodies. A new one goes behind the call before it.
+func (o *callOrder) merge(heads [][]byte) {
+	next, undo := 0, false
+	for _, head := range heads {
+		name, callType := readCallHead(head)
+		if callType == heddlev1.CallType_CALL_TYPE_UNDO {
+			next, undo = o.firstUndo(), true
+			continue
+		}
+		if callType == heddlev1.CallType_CALL_TYPE_SINCE || name == "" {
+			continue
+		}
+		call := callName{name: flows.PlainName(name), undo: undo}
+		o.types[call] = callType
+		if known := slices.Index(o.names, call); known >= 0 {
+			next = known + 1
+		} else if len(o.names) < callsInOrder {
+			o.names = slices.Insert(o.names, next, call)
+			next++
+		}
+	}
+}
+
+// include adds a call that no sample has. Flows that stand at no call come first.
+func (o *callOrder) include(call callName) {
+	if slices.Contains(o.names, call) {
+		return
+	}
+	start, end := 0, o.firstUndo()
+	if call.undo {
+		start, end = end, len(o.names)
+	}
+	if call.name == "" {
+		end = start
+	}
+	o.names = slices.Insert(o.names, end, call)
+}
+
+// firstUndo returns the index at which the calls of undo functions begin.
+func (o *callOrder) firstUndo() int {
+	if i := slices.IndexFunc(o.names, func(c callName) bool { return c.undo }); i >= 0 {
+		return i
+	}
+	return len(o.names)
+}
+
+// The numbers of two fields of heddle.v1.Call.
+const (
+	callNameField = 2
+	callTypeField = 3
+)
+
+// readCallHead returns the name and the type from the beginning of a call's body. The rest can have a megabyte.
+func readCallHead(head []byte) (name string, callType heddlev1.CallType) {
+	for {
+		field, wireType, size := protowire.ConsumeField(head)
+		if size < 0 {
+			return name, callType
+		}
+		value := head[protowire.SizeTag(field):size]
+		switch {
+		case field == callNameField && wireType == protowire.BytesType:
+			name, _ = protowire.ConsumeString(value)
+		case field == callTypeField && wireType == protowire.VarintType:
+			number, _ := protowire.ConsumeVarint(value)
+			callType = heddlev1.CallType(number)
+		}
+		head = head[size:]
+	}
+}

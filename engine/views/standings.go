@@ -1,0 +1,221 @@
+package views
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/heddle-io/heddle/engine/internal/flows"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// kindStandings is what has been counted of the flows of one kind.
+type kindStandings struct {
+	kind   string
+	routes []int32
+	places map[standPlace]*standCount
+	// hasMorePlaces says that some places were not read.
+	hasMorePlaces bool
+	marks         map[heddlev1.Mark]*standCount
+}
+
+// Standings counts flows by where they stand, for one kind or all. Every count is bounded.
+func (v *Views) Standings(ctx context.Context, req *heddlev1.FlowServiceStandingsRequest) (*heddlev1.FlowServiceStandingsResponse, error) {
+	kind := req.GetKind()
+	if err := tables.CheckText("kind", kind, tables.MaxName); err != nil {
+		return nil, err
+	}
+	if kind != "" && !strings.HasPrefix(kind, flow.Prefix) {
+		kind = flow.Prefix + kind
+	}
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	kinds, err := v.countKinds(ctx, kind)
+	if err != nil {
+		return nil, fmt.Errorf("count where flows stand: %w", err)
+	}
+	resp := &heddlev1.FlowServiceStandingsResponse{}
+	for _, k := range kinds {
+		sums := k.sums()
+		if kind != "" {
+			sums.Rows, err = v.standingRows(ctx, k)
+			if err != nil {
+				return nil, fmt.Errorf("calls of %s: %w", kind, err)
+			}
+		}
+		resp.Kinds = append(resp.Kinds, sums)
+	}
+	return resp, nil
+}
+
+// StandingsOfAllKinds is Standings for metrics. It has the rows with flows of all kinds, without errors and in no order.
+func (v *Views) StandingsOfAllKinds(ctx context.Context) ([]*heddlev1.FlowKindStandings, error) {
+	kinds, err := v.countKinds(ctx, "")
+	if err != nil {
+		return nil, fmt.Errorf("count where flows stand: %w", err)
+	}
+	var all []*heddlev1.FlowKindStandings
+	for _, k := range kinds {
+		sums := k.sums()
+		for _, c := range k.places {
+			sums.Rows = append(sums.Rows, k.row(c))
+		}
+		sums.Rows = append(sums.Rows, k.markRows()...)
+		all = append(all, sums)
+	}
+	return all, nil
+}
+
+// countKinds counts the flows of a kind, or of all if that is empty. It sorts the kinds by name.
+func (v *Views) countKinds(ctx context.Context, kind string) ([]*kindStandings, error) {
+	routes, err := v.rdb.FlowKindRoutes(ctx, kind)
+	if err != nil || len(routes) == 0 {
+		return nil, err
+	}
+	byName, byRoute := map[string]*kindStandings{}, map[int32]*kindStandings{}
+	for _, r := range routes {
+		k := byName[r.Kind]
+		if k == nil {
+			k = &kindStandings{kind: r.Kind, places: map[standPlace]*standCount{}, marks: map[heddlev1.Mark]*standCount{}}
+		}
+		k.routes = append(k.routes, r.ID)
+		byName[r.Kind], byRoute[r.ID] = k, k
+	}
+	counts, hasMore, err := v.countStandings(ctx, slices.Collect(maps.Keys(byRoute)))
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range counts {
+		k := byRoute[c.group.route]
+		if k.places[c.standPlace] == nil {
+			k.places[c.standPlace] = &standCount{standPlace: c.standPlace}
+		}
+		k.places[c.standPlace].add(c)
+	}
+	for route := range hasMore {
+		byRoute[route].hasMorePlaces = true
+	}
+	if err := v.countMarks(ctx, byRoute); err != nil {
+		return nil, err
+	}
+	return slices.SortedFunc(maps.Values(byName), func(a, b *kindStandings) int { return cmp.Compare(a.kind, b.kind) }), nil
+}
+
+// countMarks adds the open marks to the kinds of these routes.
+func (v *Views) countMarks(ctx context.Context, byRoute map[int32]*kindStandings) error {
+	rows, err := v.rdb.OpenMarks(ctx, groupedRows)
+	var read int64
+	for _, r := range rows {
+		read += r.Flows
+	}
+	for _, r := range rows {
+		k, mark := byRoute[r.Route], heddlev1.Mark(r.Mark)
+		if k == nil {
+			continue
+		}
+		if k.marks[mark] == nil {
+			k.marks[mark] = &standCount{}
+		}
+		k.marks[mark].add(standCount{flows: r.Flows, more: read == groupedRows, oldest: r.First})
+	}
+	return err
+}
+
+// sums returns the kind without its rows.
+func (k *kindStandings) sums() *heddlev1.FlowKindStandings {
+	open := standCount{more: k.hasMorePlaces}
+	var stuck, undoing, marked standCount
+	for _, c := range k.places {
+		open.add(*c)
+		if c.waitingFor == heddlev1.WaitingFor_WAITING_FOR_FIX {
+			stuck.add(*c)
+		}
+		if c.undoing {
+			undoing.add(*c)
+		}
+	}
+	for _, c := range k.marks {
+		marked.add(*c)
+	}
+	return &heddlev1.FlowKindStandings{
+		Kind: k.kind, Open: open.count(), Stuck: stuck.count(), Undoing: undoing.count(), OpenMarks: marked.count(), Oldest: tables.Stamp(open.oldest),
+	}
+}
+
+// row returns the row of a place. If no flow stands there, its filter finds all that come to the call.
+func (k *kindStandings) row(c *standCount) *heddlev1.StandingRow {
+	filter := &heddlev1.JobFilter{Kind: new(k.kind), At: new(c.call), Undoing: new(c.undoing)}
+	if c.waitingFor != 0 {
+		filter.WaitingFor = new(c.waitingFor)
+	}
+	return &heddlev1.StandingRow{
+		Standing: &heddlev1.Standing{Call: c.call, Undoing: c.undoing, WaitingFor: c.waitingFor, Since: tables.Stamp(c.oldest)},
+		Flows:    c.count(), Filter: filter,
+	}
+}
+
+func (k *kindStandings) markRows() []*heddlev1.StandingRow {
+	var rows []*heddlev1.StandingRow
+	for _, mark := range slices.Sorted(maps.Keys(k.marks)) {
+		c := k.marks[mark]
+		rows = append(rows, &heddlev1.StandingRow{
+			Mark: mark, EndedAt: tables.Stamp(c.oldest), Flows: c.count(), Filter: &heddlev1.JobFilter{Kind: new(k.kind), Mark: new(mark), MarkOpen: true},
+		})
+	}
+	return rows
+}
+
+// standingRows returns the rows of a kind in the usual order of its calls.
+func (v *Views) standingRows(ctx context.Context, k *kindStandings) ([]*heddlev1.StandingRow, error) {
+	counts := slices.SortedFunc(maps.Values(k.places), func(a, b *standCount) int {
+		return cmp.Or(cmp.Compare(a.call, b.call), cmp.Compare(a.waitingFor, b.waitingFor), a.example.Compare(b.example))
+	})
+	var examples []paging.Key
+	for _, c := range counts {
+		examples = append(examples, c.example)
+	}
+	details, err := readStandings(ctx, v.rdb, examples, true)
+	if err != nil {
+		return nil, err
+	}
+	order, err := v.usualOrder(ctx, k.routes, examples)
+	if err != nil {
+		return nil, err
+	}
+	atCall := map[callName][]*standCount{}
+	for _, c := range counts {
+		name := callName{name: c.call, undo: c.undoing}
+		atCall[name] = append(atCall[name], c)
+		order.include(name)
+	}
+	var rows []*heddlev1.StandingRow
+	for _, name := range order.names {
+		if len(atCall[name]) == 0 {
+			atCall[name] = []*standCount{{standPlace: standPlace{call: name.name, undoing: name.undo}}}
+		}
+		for _, c := range atCall[name] {
+			row := k.row(c)
+			row.Type = order.types[name]
+			showExample(row, details[c.example])
+			rows = append(rows, row)
+		}
+	}
+	return append(rows, k.markRows()...), nil
+}
+
+// showExample adds to a row what one of its flows says. That is nil if the row has none.
+func showExample(row *heddlev1.StandingRow, example *db.StandingsOfRow) {
+	if example != nil {
+		row.Standing.Error, row.Signals = firstLine(example.Error), flows.Signals(example.Listens)
+	}
+}
