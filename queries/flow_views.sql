@@ -93,7 +93,7 @@ SELECT n.node, n.name FROM calls c
 -- name: ViewFlow :one
 -- passed: the last call that has received a message, or -1.
 SELECT coalesce((SELECT max(c.place) + 1 FROM calls c WHERE c.workflow_id = @id AND c.node = @node), 0)::int4 AS calls,
-       (SELECT count(*) FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.taken_by IS NULL)::int4 AS unread,
+       (SELECT coalesce(sum(b.messages), 0) FROM mailboxes b WHERE b.workflow_id = coalesce(x.mailbox, @id) AND b.node = @node)::int4 AS unread,
        coalesce((SELECT max(m.taken_by) FROM messages m WHERE m.workflow_id = @id AND m.node = @node), -1)::int4 AS passed,
        x.unreached, x.published, x.args, coalesce(x.origin::text, '')::text AS origin, coalesce(x.continued_by::text, '')::text AS continued_by
   FROM (SELECT 1) one LEFT JOIN flows x ON x.workflow_id = @id AND x.node = @node;
@@ -129,7 +129,9 @@ SELECT c.body, c.notes, coalesce(c.child, 0)::int4 AS child, coalesce(f.flags, 0
 SELECT m.number, m.signal, m.id, m.sent_by, m.sent_at, m.taken_by, m.rejected, m.size, coalesce(octet_length(m.reply), -1)::int4 AS reply_size,
        (CASE WHEN m.size <= @bytes::int4 THEN m.body END)::bytea AS body,
        (CASE WHEN m.rejected THEN substr(m.reply, 1, 2000) WHEN octet_length(m.reply) <= @bytes::int4 THEN m.reply END)::bytea AS reply
-  FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.number < @before::int8 ORDER BY m.number DESC LIMIT @max_rows;
+  FROM (SELECT @id::uuid AS id UNION SELECT heddle_mailbox(@id::uuid, @node::int4)) box
+ CROSS JOIN LATERAL (SELECT i.* FROM messages i WHERE i.workflow_id = box.id AND i.node = @node::int4 AND i.number < @before::int8 ORDER BY i.number DESC LIMIT @max_rows) m
+ ORDER BY m.number DESC LIMIT @max_rows;
 
 -- name: FlowStarts :many
 -- The flows between two numbers that have made calls: the beginning of their first call, which has its time,

@@ -6,7 +6,7 @@
 SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, j.flags, j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, j.members AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens, j.call_bytes,
-       coalesce(j.stand_turn = j.turn AND j.stand_writes = coalesce(j.writes, 0), false)::bool AS has_standing
+       coalesce(j.stand_turn = j.turn AND j.stand_writes = coalesce(j.writes, 0), false)::bool AS has_standing, j.route, j.max_attempts
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node;
 
@@ -158,7 +158,8 @@ WITH r AS (
     UPDATE batches b SET name = left(b.name, 45) || '~' || b.node, flags = b.flags | 33554432
       FROM gone g WHERE b.workflow_id = ANY(ARRAY[g.id]) AND b.node = g.child
 ), mail AS (
-    UPDATE messages m SET taken_by = CASE WHEN r.keep THEN -1 END, reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected, reply_calls = NULL
+    UPDATE messages m SET workflow_id = CASE WHEN r.keep THEN r.id ELSE heddle_mailbox(r.id, r.node) END, taken_by = CASE WHEN r.keep THEN -1 END,
+                          reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected, reply_calls = NULL
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by >= r.place
 ), unbound AS (
     UPDATE messages m SET reply_calls = -1
@@ -193,17 +194,19 @@ ON CONFLICT (workflow_id, node) DO UPDATE SET args = excluded.args;
 INSERT INTO payloads (workflow_id, node, slot, body) VALUES (@id, @node, 0, @body)
 ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
 
+-- name: SetFlowJob :exec
+-- Of a flow that begins anew in its place, with other options.
+UPDATE jobs SET entered = coalesce(entered, xmin), route = @route, priority = @priority, max_attempts = @max_attempts, key = @key, opts = @opts
+ WHERE workflow_id = @id AND node = @node;
+
 -- name: StartNextRuns :many
--- Flows that were submitted alone are followed by a copy with other arguments. With again, that continues the old run,
--- and gets its deadline, state, unread messages and earlier mark. Otherwise it gets the messages that ask for a start, and the
--- first of them has had its start.
+-- Flows that were submitted alone are followed by new runs. With again, the new one continues the old one, and gets its
+-- deadline, state and earlier mark.
 WITH r AS (
     SELECT unnest(@ids::uuid[]) AS id, unnest(@nexts::uuid[]) AS next, unnest(@agains::bool[]) AS again, unnest(@flags::int4[]) AS flags,
-           unnest(@args::bytea[]) AS args, unnest(@firsts::int8[]) AS first, unnest(@delays::int8[]) AS delay, unnest(@deadlines::int8[]) AS deadline,
-           unnest(@opts::bytea[]) AS opts
-), mail AS (
-    UPDATE messages m SET workflow_id = r.next, start = CASE WHEN m.number <> r.first THEN m.start END
-      FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node + 0 = 1 AND m.taken_by + 0 IS NULL AND (r.again OR m.start IS NOT NULL)
+           unnest(@args::bytea[]) AS args, unnest(@routes::int4[]) AS route, unnest(@priorities::int2[]) AS priority, unnest(@attempts::int2[]) AS max_attempts,
+           unnest(@keys::text[]) AS key, unnest(@opts::bytea[]) AS opts, unnest(@run_ats::timestamptz[]) AS run_at,
+           unnest(@expires_ats::timestamptz[]) AS expires_at, unnest(@deadline_ats::timestamptz[]) AS deadline_at
 ), linked AS (
     INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published, began_with_undo, mark, mark_reason, mark_open, earlier_mark, earlier_reason)
     SELECT r.id, 1, r.next, NULL, NULL, false, 0, '', false, 0, '' FROM r WHERE r.again
@@ -214,12 +217,12 @@ WITH r AS (
     ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by,
        mark = 0, mark_reason = '', mark_open = false, earlier_mark = 0, earlier_reason = ''
 ), n AS (
-    SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, r.opts, now() + r.delay * interval '1 microsecond' AS run_at,
-           CASE WHEN r.again THEN j.deadline_at WHEN r.deadline > 0 THEN now() + (r.delay + r.deadline) * interval '1 microsecond' END AS deadline_at
-      FROM r CROSS JOIN LATERAL (SELECT i.* FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
+    SELECT r.next, r.flags, r.args, r.route, r.priority, r.max_attempts, r.key, r.opts, greatest(r.run_at, now()) AS run_at,
+           CASE WHEN r.again THEN j.deadline_at ELSE r.expires_at END AS expires_at, CASE WHEN r.again THEN j.deadline_at ELSE r.deadline_at END AS deadline_at
+      FROM r CROSS JOIN LATERAL (SELECT i.deadline_at FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
 )
 INSERT INTO jobs (workflow_id, run_at, expires_at, deadline_at, node, route, flags, state, priority, max_attempts, key, args, opts)
-SELECT n.next, n.run_at, n.deadline_at, n.deadline_at, 1, n.route, n.flags, 1, n.priority, n.max_attempts, n.key, n.args, n.opts FROM n
+SELECT n.next, n.run_at, n.expires_at, n.deadline_at, 1, n.route, n.flags, 1, n.priority, n.max_attempts, n.key, n.args, n.opts FROM n
 RETURNING 0::int4 AS ord, workflow_id, node, route, key, priority, run_at, expires_at, deadline_at, turn, attempt,
           losses, max_attempts, batch, flags, name, args, opts;
 

@@ -1,4 +1,5 @@
 -- The mailboxes of flows. Whoever writes holds the lock of the flow, as in flows.sql.
+-- Unread messages lie under heddle_mailbox(run, node), and all others under the id of their run.
 
 -- name: FindAddressees :many
 -- Whom messages are for, by a run or by a unique key, and whether they were posted before. Node 0 is a flow that was
@@ -6,7 +7,7 @@
 SELECT a.ord, t.id AS run, s.scope, k.work,
        (k.workflow_id IS NOT NULL AND (k.expires_at IS NULL OR k.expires_at > now() OR j.flags IS NOT NULL))::bool AS holds,
        coalesce(j.flags, f.flags, 0)::int4 AS flags, (j.node IS NOT NULL)::bool AS open, (f.node IS NOT NULL)::bool AS ended,
-       (w.id IS NOT NULL)::bool AS graph, coalesce(w.flags, 0)::int4 AS graph_flags, m.workflow_id AS posted_to
+       (w.id IS NOT NULL)::bool AS graph, coalesce(w.flags, 0)::int4 AS graph_flags, heddle_mailbox_run(m.workflow_id)::uuid AS posted_to
   FROM (SELECT unnest(@ords::int4[])::int4 AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@keys::text[]) AS key,
                unnest(@signals::text[]) AS signal, unnest(@messages::text[]) AS message) a
   LEFT JOIN unique_keys k ON a.key <> '' AND k.key = a.key
@@ -20,72 +21,153 @@ SELECT a.ord, t.id AS run, s.scope, k.work,
   LEFT JOIN LATERAL (SELECT i.workflow_id FROM messages i WHERE i.scope = s.scope COLLATE "C" AND i.signal = a.signal AND i.id = a.message LIMIT 1) m ON true;
 
 -- name: MailboxSizes :many
-SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, t.messages, t.bytes
-  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
- CROSS JOIN LATERAL (SELECT count(*)::int4 AS messages, least(coalesce(sum(m.size), 0), 2000000000)::int4 AS bytes
-                       FROM messages m WHERE m.workflow_id = r.id AND m.node = r.node AND m.taken_by IS NULL) t;
+SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, b.signal, b.messages, b.bytes
+  FROM (SELECT a.id, a.node, heddle_mailbox(a.id, a.node) AS box FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) a OFFSET 0) r
+  JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node;
+
+-- name: LockedRuns :many
+-- Locks those of these runs that nobody else has locked, and returns the others.
+SELECT (r.id)::uuid AS id FROM (SELECT unnest(@ids::uuid[]) AS id) r
+ WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
+       AND NOT EXISTS (SELECT FROM workflows w WHERE w.id = r.id FOR UPDATE SKIP LOCKED)
+    OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 AND j.flags & 4096 <> 0 OFFSET 0)
+       AND NOT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 FOR UPDATE SKIP LOCKED);
 
 -- name: PutMessages :exec
-INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, start)
-SELECT r.workflow_id, r.node, octet_length(r.body), r.signal, r.scope, r.id, r.sent_by, r.body, r.start
+-- A route of 0 says that the message starts no run.
+INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, follows_key,
+                      start, start_route, start_priority, start_attempts, start_at, start_key, start_opts)
+SELECT heddle_mailbox(r.workflow_id, r.node), r.node, octet_length(r.body), r.signal, r.scope, r.id, r.sent_by, r.body, r.follows_key,
+       r.start, nullif(r.route, 0), nullif(r.priority, 0), nullif(r.attempts, 0), r.run_at, nullif(r.key, ''), r.opts
   FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node, unnest(@signals::text[]) AS signal, unnest(@scopes::text[]) AS scope,
-               unnest(@ids::text[]) AS id, unnest(@senders::text[]) AS sent_by, unnest(@bodies::bytea[]) AS body, unnest(@starts::bytea[]) AS start) r;
+               unnest(@ids::text[]) AS id, unnest(@senders::text[]) AS sent_by, unnest(@bodies::bytea[]) AS body, unnest(@follow_keys::bool[]) AS follows_key,
+               unnest(@starts::bytea[]) AS start, unnest(@routes::int4[]) AS route, unnest(@priorities::int2[]) AS priority, unnest(@attempts::int2[]) AS attempts,
+               unnest(@run_ats::timestamptz[]) AS run_at, unnest(@keys::text[]) AS key, unnest(@opts::bytea[]) AS opts) r;
 
 -- name: TakeMessages :exec
-UPDATE messages m SET taken_by = r.place, start = NULL
-  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@places::int4[]) AS place) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL;
+UPDATE messages m SET workflow_id = r.id, taken_by = r.place, start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
+  FROM (SELECT a.*, heddle_mailbox(a.id, a.node) AS box
+          FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@places::int4[]) AS place) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL;
 
 -- name: PutReplies :exec
 -- A message that is rejected without having been received leaves the mailbox.
-UPDATE messages m SET reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), start = NULL, reply_calls = nullif(r.calls, 0)
-  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@replies::bytea[]) AS reply,
-               unnest(@rejected::bool[]) AS rejected, unnest(@calls::int4[]) AS calls) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL;
+UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), reply_calls = nullif(r.calls, 0),
+                      start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
+  FROM (SELECT a.*, heddle_mailbox(a.id, a.node) AS box
+          FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@replies::bytea[]) AS reply,
+                       unnest(@rejected::bool[]) AS rejected, unnest(@calls::int4[]) AS calls) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL;
 
 -- name: DropStarts :exec
--- Of flows that are cancelled: what they leave unread starts no other run.
-UPDATE messages m SET start = NULL
-  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by + 0 IS NULL AND m.start IS NOT NULL;
+-- Of flows that are cancelled: what they leave unread reaches no other run.
+UPDATE messages m SET start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
+  FROM (SELECT a.node, heddle_mailbox(a.id, a.node) AS box FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.taken_by + 0 IS NULL AND (m.start IS NOT NULL OR m.follows_key);
 
 -- name: HaveMail :many
 -- Which of these flows have an unread message of the signal, apart from those that are being taken.
 SELECT (r.ord)::int4 AS ord
-  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@signals::text[]) AS signal) r
+  FROM (SELECT a.*, heddle_mailbox(a.id, a.node) AS box
+          FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@signals::text[]) AS signal) a OFFSET 0) r
+  JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node AND b.signal = r.signal
  CROSS JOIN LATERAL (SELECT FROM messages m
-                      WHERE m.workflow_id = r.id AND m.node = r.node AND m.signal = r.signal AND m.taken_by IS NULL AND m.number <> ALL(@taken::int8[]) LIMIT 1) m;
+                      WHERE m.workflow_id = r.box AND m.node = r.node AND m.signal = ANY(ARRAY[b.signal]) AND m.taken_by IS NULL AND m.number >= b.oldest
+                        AND m.number <> ALL(@taken::int8[])
+                      ORDER BY m.signal, m.number LIMIT 1) m;
+
+-- name: DroppedMessages :many
+-- Which of these rounds receive a message that somebody has dropped or redirected since they read it.
+SELECT (r.ord)::int4 AS ord
+  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number) r
+  JOIN messages m ON m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number
+ WHERE m.taken_by + 0 = -1 AND m.rejected;
 
 -- name: FirstStarts :many
 -- For flows that were submitted alone: the first unread message that asks for a start, apart from those that are being taken.
+-- There is none if a run of the same flow is waiting for the unique key, because PassKeys gives the messages to that one.
 -- held: the run keeps its key after its end. frees: unless it fails.
 SELECT (r.ord)::int4 AS ord, m.number, m.start,
        EXISTS (SELECT FROM unique_keys k WHERE k.workflow_id = r.id AND k.expires_at > now() OFFSET 0) AS held,
-       EXISTS (SELECT FROM keyed d WHERE d.workflow_id = r.id AND d.held_until IS NOT NULL OFFSET 0) AS frees
-  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id) r
- CROSS JOIN LATERAL (SELECT i.number, i.start FROM messages i
-                      WHERE i.workflow_id = r.id AND i.node = 1 AND i.taken_by IS NULL AND i.start IS NOT NULL AND i.number <> ALL(@taken::int8[])
-                      ORDER BY i.number + 0 LIMIT 1) m;
+       EXISTS (SELECT FROM keyed d WHERE d.workflow_id = r.id AND d.held_until IS NOT NULL OFFSET 0) AS frees,
+       m.start_route, m.start_priority, m.start_attempts, m.start_at, m.start_key, m.start_opts
+  FROM (SELECT a.ord, a.id, heddle_mailbox(a.id, 1) AS box FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id) a OFFSET 0) r
+ CROSS JOIN LATERAL (SELECT i.* FROM mailboxes b
+                      CROSS JOIN LATERAL (SELECT u.number, u.start, u.start_route, u.start_priority, u.start_attempts, u.start_at, u.start_key, u.start_opts
+                                            FROM messages u
+                                           WHERE u.workflow_id = r.box AND u.node = 1 AND u.signal = ANY(ARRAY[b.signal]) AND u.taken_by IS NULL AND u.number >= b.oldest
+                                             AND u.start IS NOT NULL AND u.number <> ALL(@taken::int8[])
+                                           ORDER BY u.signal, u.number LIMIT 1) i
+                      WHERE b.workflow_id = r.box AND b.node = 1 AND b.starts > 0
+                      ORDER BY i.number LIMIT 1) m
+ WHERE NOT EXISTS (SELECT FROM unique_keys k
+                    WHERE k.workflow_id = r.id AND k.work = (SELECT d.work FROM keyed d WHERE d.workflow_id = k.next_id) OFFSET 0);
+
+-- name: HandOverMailboxes :exec
+-- Flows that were submitted alone leave unread messages to their next runs: everything, or those that ask for a start, or
+-- those that follow the key. The first time, these move into a mailbox of their own, as soon as no engine below level 5 can
+-- lead. From then on, that mailbox changes hands, and only the messages that stay behind are written.
+WITH r AS MATERIALIZED (
+    SELECT a.*, (CASE WHEN a.box <> a.id THEN a.box
+                      WHEN (SELECT (s.features ->> 'abilities')::int8 FROM seat s WHERE s.one) >= 5 THEN ('ff' || substr(a.next::text, 3))::uuid
+                      ELSE a.next END)::uuid AS target
+      FROM (SELECT u.*, heddle_mailbox(u.id, 1) AS box
+              FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nexts::uuid[]) AS next, unnest(@everything::bool[]) AS everything,
+                           unnest(@starts::bool[]) AS starts, unnest(@followers::bool[]) AS followers) u OFFSET 0) a
+     WHERE EXISTS (SELECT FROM mailboxes b WHERE b.workflow_id = a.box AND b.node = 1 OFFSET 0)
+), moved AS (
+    UPDATE messages m SET workflow_id = own.target
+      FROM (SELECT * FROM r WHERE r.box = r.id OFFSET 0) own
+     WHERE m.workflow_id = ANY(ARRAY[own.id]) AND m.node + 0 = 1 AND m.taken_by + 0 IS NULL
+       AND (own.everything OR own.starts AND m.start IS NOT NULL OR own.followers AND m.follows_key)
+), stayed AS (
+    UPDATE messages m SET workflow_id = mixed.id
+      FROM (SELECT r.id, r.box, r.starts, r.followers, b.signal, b.oldest
+              FROM r JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node + 0 = 1
+             WHERE r.box <> r.id AND NOT r.everything AND (b.starts < b.messages OR NOT r.starts) OFFSET 0) mixed
+     WHERE m.workflow_id = ANY(ARRAY[mixed.box]) AND m.node + 0 = 1 AND m.signal = mixed.signal AND m.number >= mixed.oldest
+       AND NOT (mixed.starts AND m.start IS NOT NULL OR mixed.followers AND m.follows_key)
+), given AS (
+    UPDATE flows x SET mailbox = NULL FROM r WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node + 0 = 1 AND r.box <> r.id
+)
+INSERT INTO flows (workflow_id, node, mailbox) SELECT r.next, 1, r.target FROM r WHERE r.target <> r.next
+ON CONFLICT (workflow_id, node) DO UPDATE SET mailbox = excluded.mailbox;
+
+-- name: SpendStarts :exec
+-- These messages have started the runs that have them now, and start no other.
+UPDATE messages m SET start = NULL, start_route = NULL, start_opts = NULL
+  FROM (SELECT a.number, heddle_mailbox(a.id, 1) AS box FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@numbers::int8[]) AS number) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = 1 AND m.number = r.number;
+
+-- name: FailedRunsWithMail :many
+-- For new runs of flows: the run that had their unique key before, if that is of the same flow, has failed by itself
+-- and has left messages unread. A mailbox that is full stays where it is, or it would grow with each failure.
+SELECT (r.id)::uuid AS id, previous.workflow_id AS failed
+  FROM (SELECT unnest(@ids::uuid[]) AS id) r
+ CROSS JOIN LATERAL (SELECT d.key, d.work FROM keyed d WHERE d.workflow_id = r.id LIMIT 1) own
+ CROSS JOIN LATERAL (SELECT d.workflow_id, d.work FROM keyed d WHERE d.key = own.key AND d.run = d.workflow_id AND d.workflow_id <> r.id
+                      ORDER BY d.workflow_id DESC LIMIT 1) previous
+ CROSS JOIN LATERAL (SELECT sum(b.messages) AS messages, sum(b.bytes) AS bytes
+                       FROM mailboxes b WHERE b.workflow_id = heddle_mailbox(previous.workflow_id, 1) AND b.node = 1) unread
+ WHERE previous.work = own.work AND unread.messages < @max_messages::int8 AND unread.bytes < @max_bytes::int8
+   AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = previous.workflow_id AND f.node = 1 AND f.outcome + 0 = 2 AND f.flags & 134217728 = 0 OFFSET 0);
 
 -- name: ReadMail :many
 -- The oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
-WITH RECURSIVE signals AS (
-    (SELECT m.signal FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.taken_by IS NULL ORDER BY m.signal LIMIT 1)
-    UNION ALL
-    SELECT (SELECT m.signal FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.taken_by IS NULL AND m.signal > s.signal ORDER BY m.signal LIMIT 1)
-      FROM signals s WHERE s.signal IS NOT NULL
-)
 SELECT m.number, m.signal, m.sent_at,
        (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= @bytes::int8 THEN m.body END)::bytea AS body
-  FROM signals s
+  FROM mailboxes b
  CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size, i.body FROM messages i
-                      WHERE i.workflow_id = @id AND i.node = @node AND i.signal = s.signal AND i.taken_by IS NULL ORDER BY i.number LIMIT @max_rows) m
+                      WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.signal = ANY(ARRAY[b.signal]) AND i.taken_by IS NULL AND i.number >= b.oldest
+                      ORDER BY i.signal, i.number LIMIT @max_rows) m
+ WHERE b.workflow_id = (SELECT heddle_mailbox(@id::uuid, @node::int4)) AND b.node = @node::int4
  ORDER BY m.number;
 
 -- name: MessageFate :many
--- passed: the flow has received another message since.
-SELECT m.workflow_id, m.taken_by, m.reply, m.rejected,
-       EXISTS (SELECT FROM jobs j WHERE j.workflow_id = m.workflow_id AND j.node = m.node) AS open,
+-- open: its flow has not ended; that may still lie in the inbox. passed: the flow has received another message since.
+SELECT own.run::uuid AS workflow_id, m.taken_by, m.reply, m.rejected,
+       (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = own.run AND j.node = m.node) OR EXISTS (SELECT FROM submissions s WHERE s.workflow_id = own.run))::bool AS open,
        (CASE WHEN m.taken_by IS NULL OR m.reply IS NOT NULL THEN false
              ELSE m.taken_by < 0 OR EXISTS (SELECT FROM messages l WHERE l.workflow_id = m.workflow_id AND l.node = m.node AND l.taken_by > m.taken_by) END)::bool AS passed
-  FROM messages m WHERE m.scope = @scope AND m.signal = @signal AND m.id = @id;
+  FROM messages m CROSS JOIN LATERAL (SELECT heddle_mailbox_run(m.workflow_id) AS run OFFSET 0) own
+ WHERE m.scope = @scope AND m.signal = @signal AND m.id = @id;

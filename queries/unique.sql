@@ -69,7 +69,7 @@ SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id) OR EXISTS
         OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.origin IS NOT NULL))::bool;
 
 -- name: HasMessages :one
-SELECT EXISTS (SELECT FROM messages m WHERE m.workflow_id = @id);
+SELECT (EXISTS (SELECT FROM messages m WHERE m.workflow_id = @id) OR heddle_mailbox(@id::uuid, 1) <> @id::uuid)::bool;
 
 -- name: LockKeys :exec
 -- The first of three at the end of runs: see PassKeys and FreeKeys. All of it comes
@@ -78,15 +78,20 @@ SELECT 1 FROM unique_keys WHERE workflow_id = ANY(@ids::uuid[]) ORDER BY key FOR
 
 -- name: PassKeys :exec
 -- The run that waits for the end gets the key, and its submission goes to the inbox.
+-- If both are runs of one flow, it also gets the unread messages that were meant for whoever has the key.
 -- The ids may be those of stale reports: a run that goes on keeps its key.
 WITH ended AS (
-    SELECT k.key, k.next_id, k.next_at, k.next_body FROM unique_keys k
+    SELECT k.key, k.next_id, k.next_at, k.next_body, k.work, heddle_mailbox(k.workflow_id, 1) AS box,
+           coalesce((SELECT d.work FROM keyed d WHERE d.workflow_id = k.next_id), k.work) AS next_work
+      FROM unique_keys k
      WHERE k.workflow_id = ANY(@ids::uuid[]) AND k.next_id IS NOT NULL
        AND heddle_ended(k.workflow_id)
 ), passed AS (
-    UPDATE unique_keys k SET workflow_id = e.next_id, expires_at = NULL, next_id = NULL, next_at = NULL, next_body = NULL,
-           work = coalesce((SELECT d.work FROM keyed d WHERE d.workflow_id = e.next_id), k.work)
+    UPDATE unique_keys k SET workflow_id = e.next_id, expires_at = NULL, next_id = NULL, next_at = NULL, next_body = NULL, work = e.next_work
       FROM ended e WHERE k.key = e.key
+), mail AS (
+    UPDATE messages m SET workflow_id = e.next_id
+      FROM ended e WHERE m.workflow_id = ANY(ARRAY[e.box]) AND m.node + 0 = 1 AND e.next_work = e.work AND (m.start IS NOT NULL OR m.follows_key)
 ), put AS (
     INSERT INTO submissions (workflow_id, part, parts, created_at, body) SELECT e.next_id, 0, 1, e.next_at, e.next_body FROM ended e RETURNING 1
 )

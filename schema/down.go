@@ -180,6 +180,10 @@ var contents = map[string]string{
 
 	"jobs.stand_call": "", "jobs.stand_for": "", "jobs.stand_undoing": "", "jobs.stand_since": "", "jobs.stand_turn": "", "jobs.stand_writes": "",
 
+	"messages.start_route": "options for the runs that unread messages would start",
+	"mailboxes":            "", "flows.mailbox": "", "messages.follows_key": "", "messages.start_priority": "", "messages.start_attempts": "",
+	"messages.start_at": "", "messages.start_key": "", "messages.start_opts": "",
+
 	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",
 	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",
 	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "", "timely_runs": "", "limits.overwritten": "",
@@ -250,7 +254,8 @@ func losses(ctx context.Context, tx pgx.Tx, steps []Migration) ([]Loss, error) {
 			all = append(all, loss)
 		}
 	}
-	return all, nil
+	flows, err := flowLosses(ctx, tx, steps)
+	return append(all, flows...), err
 }
 
 // obstacles are the workflows with which a migration refuses to be taken back, by its version.
@@ -259,6 +264,11 @@ var obstacles = map[int]struct{ workflows, what, cure string }{
 		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE route < 0`,
 		what:      "workflows wait for a signal, an approval or a time, which the earlier release does not know",
 		cure:      "let them end, or cancel them on the admin page, while the engines are running",
+	},
+	addsFlows: {
+		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE flags & 4096 <> 0`,
+		what:      "flows have not ended, and the earlier release cannot run them",
+		cure:      "cancel them, or wait until they end, while the engines are running",
 	},
 	33: {
 		workflows: `SELECT workflow_id FROM submissions WHERE part = 0 AND substring(body FOR 1) = '{'`,

@@ -122,6 +122,24 @@ func (k FlowKind[A, R]) Again(args A) error {
 	return &round.Again{Kind: k.kind.name, Args: body, Err: err}
 }
 
+// AgainWith is [FlowKind.Again] with other options. Again keeps those of the flow. AgainWith replaces them by the
+// defaults that the kind has today, and by opts. What neither sets stays, and headers are replaced one by one.
+//
+// It can change Queue, Priority, Key, Tenant, Timeout, HeartbeatTimeout, Retry, Tags and Headers. The name, the times and the
+// unique key belong to the whole flow, so the flow is stuck if opts set one of them.
+func (k FlowKind[A, R]) AgainWith(args A, opts ...JobOptions) error {
+	job := k.Job(args, opts...)
+	again := &round.Again{Kind: k.kind.name, Args: job.args, OptionsErr: errors.Join(job.err, job.opts.check())}
+	for _, o := range opts {
+		if o.Name != "" || !o.RunAt.IsZero() || o.Delay != 0 || o.WaitTimeout != 0 || o.Deadline != 0 || o.once() != (once{}) {
+			again.OptionsErr = errors.New("Name, RunAt, Delay, WaitTimeout, Deadline and the unique key stay as they were submitted; leave them out")
+		}
+	}
+	again.With = job.spec(job.opts.proto())
+	again.With.Args = nil
+	return again
+}
+
 // Call submits the flow and waits for its result, as [Kind.Call] does. Inside a flow, use Run.
 func (k FlowKind[A, R]) Call(ctx context.Context, c *Client, args A, opts ...JobOptions) (R, error) {
 	return k.kind.call(ctx, c, k.Job(args, opts...))

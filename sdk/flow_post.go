@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/google/uuid"
@@ -32,7 +33,7 @@ type PostOptions struct {
 }
 
 // Post puts a message into the mailbox of a flow, where it waits until the flow receives it. Post returns
-// ErrRefused if the flow has ended, and ErrOverloaded if it has 10,000 unread messages, or 16 MiB of them.
+// ErrRefused if the flow has ended, and ErrOverloaded if it has 10,000 unread messages of this signal, or 16 MiB of them.
 // A child flow has a mailbox only once its parent has started it. Until then, Post returns ErrNotFound.
 // For a node of a graph that waits for the signal, use [Signal.Send].
 func (s Signal[T]) Post(ctx context.Context, run *Run, value T, opts ...PostOptions) error {
@@ -44,7 +45,8 @@ func (s Signal[T]) Post(ctx context.Context, run *Run, value T, opts ...PostOpti
 	return err
 }
 
-// PostTo is Post for the run that holds a unique key. It returns ErrNotFound if no run does.
+// PostTo is Post for the run that holds a unique key. It returns ErrNotFound if no run does. If that run is stopping
+// and does not receive the message, the run that is waiting for the key gets it.
 func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, opts ...PostOptions) error {
 	if key == "" {
 		return invalid(fmt.Errorf("post %s: the key is empty; pass the JobOptions.Unique of the flow", s.name))
@@ -54,9 +56,10 @@ func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, o
 }
 
 // PostOrStart posts to the run that holds the unique key of a flow, and starts the flow if no run does. If the
-// flow ends without having received the message, the message starts another run. It stays unread instead if a cancel or
-// the flow's Deadline has come after it, if it has started a run before, or if UniqueFor still holds the key. Posting
-// its ID again then changes nothing; set PostOptions.Reply to learn whether a flow has received it.
+// flow ends without having received the message, the message starts another run, with the options of this flow. It stays unread
+// instead if a cancel or the flow's Deadline has come after it, if it has started a run before, or if UniqueFor still holds
+// the key. Posting its ID again then changes nothing; set PostOptions.Reply to learn whether a flow has received it.
+// Without Reply, a message that a failed run has left unread goes to the next run that PostOrStart starts, ahead of later ones.
 //
 // ClientConfig.Middleware sees the flow as a submission, also if a run holds the key. The run is also returned with an error about the reply.
 func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T, opts ...PostOptions) (*Run, error) {
@@ -69,7 +72,7 @@ func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T
 		return nil, invalid(fmt.Errorf("post %s: the flow %q has no unique key, by which the message finds its run; set JobOptions.Unique or UniqueByArgs", s.name, flow.kind))
 	}
 	if c == nil || len(c.cfg.Middleware) == 0 {
-		return s.postWithStart(ctx, c, flow, value, opts)
+		return s.postWithStart(ctx, c, flow, value, opts, false)
 	}
 	return s.postThroughMiddleware(ctx, c, flow, value, opts)
 }
@@ -92,7 +95,7 @@ func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Jo
 	var posted atomic.Bool
 	carrier := flow
 	carrier.post = func(ctx context.Context) (*Run, error) {
-		run, err := s.postWithStart(ctx, c, flow, value, []PostOptions{{ID: o.ID, Path: o.Path}})
+		run, err := s.postWithStart(ctx, c, flow, value, []PostOptions{{ID: o.ID, Path: o.Path}}, o.Reply != nil)
 		if err == nil {
 			posted.Store(true)
 		}
@@ -109,20 +112,24 @@ func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Jo
 		return run, nil
 	}
 	// The same ID finds the message, also if it has gone on to another run.
-	answering, err := s.postWithStart(ctx, c, flow, value, []PostOptions{o})
+	answering, err := s.postWithStart(ctx, c, flow, value, []PostOptions{o}, false)
 	if answering != nil && (run == nil || answering.id != run.id) {
 		return answering, err
 	}
 	return run, err
 }
 
-// postWithStart is PostOrStart without middleware.
-func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, value T, opts []PostOptions) (*Run, error) {
+// postWithStart is PostOrStart without middleware. waitsLater says that another call will wait for the reply.
+func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, value T, opts []PostOptions, waitsLater bool) (*Run, error) {
 	start, err := newSubmission(ctx, c, flow)
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.post(ctx, c, &heddlev1.PostRequest{Start: start}, value, opts)
+	req := &heddlev1.PostRequest{Start: start}
+	if waitsLater { // the engine must know that this sender learns whether the message stays unread
+		req.Wait = durationpb.New(time.Microsecond)
+	}
+	res, err := s.post(ctx, c, req, value, opts)
 	if res == nil {
 		return nil, err
 	}

@@ -57,14 +57,14 @@ func (p *program) callsAndMessages(f *heddlev1.FlowServiceGetResponse) error {
 	if len(f.GetCalls()) < int(f.GetTotalCalls()) {
 		fmt.Fprintf(p.err, "these are the last %d of %s calls; -o json has up to 1,000\n", len(f.GetCalls()), when.Number(int64(f.GetTotalCalls())))
 	}
-	mail := output.Grid{Columns: []output.Column{{Title: "message", Cut: true}, {Title: "state"}, {Title: "sent"}, {Title: "by", Cut: true}, {Title: "value", Cut: true}, {Title: "reply", Cut: true}}}
+	mail := output.Grid{Columns: []output.Column{{Title: "message", Cut: true}, {Title: "number"}, {Title: "state"}, {Title: "sent"}, {Title: "by", Cut: true}, {Title: "value", Cut: true}, {Title: "reply", Cut: true}}}
 	for _, m := range f.GetMessages() {
 		state := strings.ToLower(strings.TrimPrefix(m.GetState().String(), "MESSAGE_STATE_"))
 		if m.GetState() == heddlev1.MessageState_MESSAGE_STATE_NO_REPLY {
 			state = "received"
 		}
 		mail.Rows = append(mail.Rows, []string{
-			m.GetSignal(), state, when.Show(m.GetSentAt().AsTime(), p.now), m.GetSentBy(),
+			m.GetSignal(), fmt.Sprint(m.GetNumber()), state, when.Show(m.GetSentAt().AsTime(), p.now), m.GetSentBy(),
 			sized(m.GetValueJson(), m.GetValueSize()), cmp.Or(m.GetError(), sized(m.GetReplyJson(), m.GetReplySize())),
 		})
 	}

@@ -125,7 +125,7 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	}, people...))
 	mux.Handle(heddlev1connect.NewBatchServiceHandler(&batches{deps.Pages, deps.Backlogs, deps.Scheduler}, people...))
 	mux.Handle(heddlev1connect.NewAuditServiceHandler(&audit{deps.Pages}, people...))
-	mux.Handle(heddlev1connect.NewFlowServiceHandler(&flowService{pages: deps.Pages, flows: deps.Flows, limits: config.Limits}, people...))
+	mux.Handle(heddlev1connect.NewFlowServiceHandler(&flowService{pages: deps.Pages, flows: deps.Flows, commander: deps.Commander, limits: config.Limits}, people...))
 	mux.Handle(heddlev1connect.NewStatsServiceHandler(&stats{deps.Pages}, people...))
 	mux.Handle(heddlev1connect.NewLiveServiceHandler(&live{deps.Live}, people...))
 	mux.Handle(heddlev1connect.NewSessionServiceHandler(&sessions{sessions: deps.Sessions, commander: deps.Commander}, people...))

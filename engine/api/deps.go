@@ -190,6 +190,8 @@ type Commander interface {
 	CancelCalls(ctx context.Context, lease LeaseRef, calls []dag.ID) error
 	// Post puts a message into the mailbox of a flow.
 	Post(ctx context.Context, p model.Post) model.Posted
+	// MoveUnread drops or redirects unread messages, and returns how many. A run of a chain stands for its live run.
+	MoveUnread(ctx context.Context, move model.UnreadMove) (int, error)
 	// Signal ends the node that waits for it.
 	Signal(ctx context.Context, job uid.Job, s model.Signal) (model.Signalled, error)
 	// Link lets whoever has a secret with this hash decide about an approval, once.

@@ -49,6 +49,7 @@ var rules = []rule{
 	{model.ErrOutdated, connect.CodeUnavailable, 200 * time.Millisecond},
 	{model.ErrKeyBusy, connect.CodeUnavailable, 200 * time.Millisecond},
 	{model.ErrNotStarted, connect.CodeUnavailable, 200 * time.Millisecond},
+	{model.ErrFlowLocked, connect.CodeUnavailable, time.Second},
 	{model.ErrMailboxFull, connect.CodeResourceExhausted, time.Second},
 	{ErrNotLeader, connect.CodeUnavailable, 200 * time.Millisecond},
 	{ErrUnavailable, connect.CodeUnavailable, time.Second},
@@ -133,6 +134,9 @@ func outward(err error) *connect.Error {
 // shown is the text of an error. What ended a transaction in doubt, or made
 // something unavailable, may hold SQL or addresses: only the sentinel is shown.
 func shown(r rule, err error) error {
+	if errors.Is(r.err, model.ErrMailboxFull) { // the store writes its whole text for the sender
+		return err
+	}
 	if r.code == connect.CodeUnavailable || r.code == connect.CodeResourceExhausted {
 		return r.err
 	}

@@ -429,6 +429,10 @@ func (f *fake) CancelCalls(_ context.Context, lease LeaseRef, _ []dag.ID) error 
 	return f.ask(command{"cancel calls", dag.ID(lease.Job.Node), false, ""})
 }
 
+func (f *fake) MoveUnread(_ context.Context, move model.UnreadMove) (int, error) {
+	return len(move.Numbers), f.ask(command{"move unread", dag.ID(move.From.Node), false, move.Signal})
+}
+
 func (f *fake) Post(_ context.Context, p model.Post) model.Posted {
 	return model.Posted{Run: p.To.Workflow, Err: f.ask(command{"post", dag.ID(p.To.Node), false, p.Signal + " " + string(p.Value)})}
 }

@@ -17,9 +17,10 @@ import (
 
 // flowService is the FlowService.
 type flowService struct {
-	pages  Pages
-	flows  Flows
-	limits wire.Limits
+	pages     Pages
+	flows     Flows
+	commander Commander
+	limits    wire.Limits
 }
 
 var _ heddlev1connect.FlowServiceHandler = (*flowService)(nil)

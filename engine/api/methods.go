@@ -79,8 +79,10 @@ var methods = map[string]row{
 	rpc.ClusterServiceTransferProcedure: {forAdmins, toLeader, brief, noRun},
 	rpc.ClusterServiceAdoptProcedure:    {forAdmins, anyNode, brief, noRun},
 
-	rpc.FlowServiceGetProcedure:    {forViewers, showsJobs, brief, namedRun},
-	rpc.FlowServiceExportProcedure: {forViewers, showsJobs, brief, liveRun}, // not if payloads are hidden: see rights
+	rpc.FlowServiceGetProcedure:              {forViewers, showsJobs, brief, namedRun},
+	rpc.FlowServiceDropMessagesProcedure:     {forOperators, toLeader, brief, liveRun},
+	rpc.FlowServiceRedirectMessagesProcedure: {forOperators, toLeader, brief, liveRun},
+	rpc.FlowServiceExportProcedure:           {forViewers, showsJobs, brief, liveRun}, // not if payloads are hidden: see rights
 
 	rpc.FlowServiceStandingsProcedure: {forViewers, showsJobs, brief, noRun},
 

@@ -119,7 +119,7 @@ func (c commander) Post(ctx context.Context, p model.Post) model.Posted {
 			if a.Err = w.importFor(ctx, a.Run); a.Err != nil {
 				return a
 			}
-		case !errors.Is(a.Err, model.ErrKeyBusy) || try == postTries || !pause.Sleep(ctx.Done()):
+		case !errors.Is(a.Err, model.ErrKeyBusy) && !errors.Is(a.Err, model.ErrFlowLocked) || try >= postTries || !pause.Sleep(ctx.Done()):
 			return a
 		}
 	}

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -23,6 +24,7 @@ type Round struct {
 	Stopping  bool
 	Awaited   *heddlev1.Awaited // nil: nothing
 	Again     []byte            // nil: the flow does not begin anew
+	AgainWith *Job              // the options that change with Again, where an empty queue stays too; nil: none
 	Undos     *heddlev1.Undos   // nil: as before
 	Undoing   *heddlev1.Undoing // nil: the round does not end the flow, or its worker takes no notes
 	Size      int               // about how many bytes it keeps
@@ -110,7 +112,24 @@ type Posted struct {
 	Err             error
 }
 
+// UnreadMove drops or redirects unread messages.
+type UnreadMove struct {
+	From uid.Job
+	// Either Signal or Numbers says which messages.
+	Signal  string
+	Numbers []int64
+	// To is the flow that gets them. If it is nil, they are dropped.
+	To *uid.Job
+	// ToSignal is the signal that they get. If it is empty, they keep theirs.
+	ToSignal string
+}
+
+// SignalOf returns the signal that a message of this signal has after the move.
+func (m *UnreadMove) SignalOf(signal string) string { return cmp.Or(m.ToSignal, signal) }
+
 var (
+	// ErrFlowLocked: another transaction is keeping the row of a flow locked.
+	ErrFlowLocked = errors.New("another transaction has locked the flow; try again")
 	// ErrMailboxFull: a flow has too many unread messages.
 	ErrMailboxFull = errors.New("the mailbox is full")
 	// ErrNotStarted: no run holds the key of a Post, and the one that it brings has to be started.

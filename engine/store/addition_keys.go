@@ -166,8 +166,8 @@ func (g *graph) stampKeys(event *dag.Event, keys []idempotency.Key) {
 
 // nextRunOptions returns the options of the run that follows a flow which was submitted alone. After Again, its
 // key follows from that of the flow. A run that a message starts is new work, and is known by its own id.
-func (g *graph) nextRunOptions(next uid.Workflow, again bool) ([]byte, error) {
-	options := jobOptions(g.rows[1].opts)
+func (g *graph) nextRunOptions(next uid.Workflow, opts []byte, again bool) ([]byte, error) {
+	options := jobOptions(opts)
 	options.KeyStamp = nil
 	if again {
 		options.KeyStamp = g.keyOf(1).NextRun().Stamp(next)

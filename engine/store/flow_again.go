@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -13,16 +14,27 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// nextRuns are the runs that follow flows which were submitted alone: because of Again, or for
-// messages that asked for a start and were left unread.
-type nextRuns struct {
-	runs db.StartNextRunsParams
-	big  []db.PutArgsParams
-	tags create.Tags
+// nextRun is the run that follows a flow which was submitted alone.
+type nextRun struct {
+	args     []byte
+	settings flowSettings
+	// message is the number of the unread message that starts it. If it is 0, Again does.
+	message int64
+	// afterSuccess says that the run before it has succeeded, so it leaves only the messages that ask for a start.
+	afterSuccess bool
 }
 
-// add plans the run that follows g, and returns its id. first is the message that starts it; 0: Again does.
-func (n *nextRuns) add(now time.Time, g *graph, args []byte, first int64) (uid.Workflow, error) {
+// nextRuns are the next runs that one transaction creates.
+type nextRuns struct {
+	runs      db.StartNextRunsParams
+	mailboxes handOvers
+	spent     db.SpendStartsParams
+	big       []db.PutArgsParams
+	tags      create.Tags
+}
+
+// add plans the run that follows g, and returns its id.
+func (n *nextRuns) add(now time.Time, g *graph, run *nextRun) (uid.Workflow, error) {
 	random, err := uuid.NewV7()
 	if err != nil {
 		return uid.Workflow{}, fmt.Errorf("make an id: %w", err)
@@ -30,32 +42,39 @@ func (n *nextRuns) add(now time.Time, g *graph, args []byte, first int64) (uid.W
 	// By the database's clock, whose day has its partitions.
 	next, at := uid.Workflow(random), uid.First(now)
 	copy(next[:6], at[:6])
-	row := g.rows[1]
-	flags := tables.FlagFlow | row.flags&tables.FlagUnique
-	if first == 0 { // it is the same flow to its user, so a cancel has to run its undo functions
-		flags |= tables.FlagBegun
+	again, settings := run.message == 0, &run.settings
+	opts, err := g.nextRunOptions(next, settings.opts, again)
+	if err != nil {
+		return uid.Workflow{}, fmt.Errorf("encode the options of the next run: %w", err)
 	}
+	args, flags := run.args, tables.FlagFlow|g.rows[1].flags&tables.FlagUnique
 	if len(args) > tables.PayloadThreshold {
 		n.big = append(n.big, db.PutArgsParams{ID: next, Node: 1, Body: args})
 		flags, args = flags|tables.ArgsFlags(len(args)), nil
 	}
-	o, delay := jobOptions(row.opts), int64(0)
-	if first != 0 {
-		delay = micros(o.GetDelay())
+	var runAt, deadlineAt, expiresAt int64
+	if again {
+		flags |= tables.FlagBegun // it is the same flow to its user, so a cancel has to run its undo functions
+		n.mailboxes.add(g.id, next, handOver{everything: true})
+	} else {
+		runAt, deadlineAt, expiresAt = settings.clocks(now)
+		n.mailboxes.add(g.id, next, handOver{starts: true, followers: !run.afterSuccess})
+		n.spent.Ids, n.spent.Numbers = append(n.spent.Ids, next), append(n.spent.Numbers, run.message)
 	}
-	opts, err := g.nextRunOptions(next, first == 0)
-	if err != nil {
-		return uid.Workflow{}, fmt.Errorf("encode the options of the next run: %w", err)
+	if runAt != 0 {
+		flags |= tables.FlagTimed
 	}
-	n.tags.Add(next, 1, row.opts)
+	n.tags.Add(next, 1, opts)
 	p := &n.runs
-	p.Opts = append(p.Opts, opts)
-	p.Ids, p.Nexts, p.Agains, p.Flags = append(p.Ids, g.id), append(p.Nexts, next), append(p.Agains, first == 0), append(p.Flags, flags)
-	p.Args, p.Firsts, p.Delays, p.Deadlines = append(p.Args, args), append(p.Firsts, first), append(p.Delays, delay), append(p.Deadlines, micros(o.GetDeadline()))
+	p.Ids, p.Nexts, p.Agains, p.Flags = append(p.Ids, g.id), append(p.Nexts, next), append(p.Agains, again), append(p.Flags, flags)
+	p.Args, p.Opts, p.Keys = append(p.Args, args), append(p.Opts, opts), append(p.Keys, settings.key)
+	p.Routes, p.Priorities, p.Attempts = append(p.Routes, settings.route), append(p.Priorities, settings.priority), append(p.Attempts, settings.maxAttempts)
+	p.RunAts = append(p.RunAts, create.Micros(runAt))
+	p.ExpiresAts, p.DeadlineAts = append(p.ExpiresAts, create.Micros(expiresAt)), append(p.DeadlineAts, create.Micros(deadlineAt))
 	return next, nil
 }
 
-// queue comes before the old runs end: their rows are copied, and their keys must not become free.
+// queue comes before the old runs end: their rows are read, and their keys must not become free.
 func (n *nextRuns) queue(w *work, eff *effects) {
 	p := &n.runs
 	if len(p.Ids) == 0 {
@@ -64,21 +83,75 @@ func (n *nextRuns) queue(w *work, eff *effects) {
 	for _, b := range n.big {
 		w.queue(db.PutArgsSQL, b.ID, b.Node, b.Body)
 	}
-	w.each(func(r tables.Raw) { eff.ready(r.Ready()) }, db.StartNextRunsSQL, p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Firsts, p.Delays, p.Deadlines, p.Opts)
-	pipe := &create.Pipe{}
-	_ = n.tags.Insert(context.Background(), db.New(pipe)) // a pipe does not fail
-	w.batch.QueuedQueries = append(w.batch.QueuedQueries, pipe.QueuedQueries...)
+	w.each(func(r tables.Raw) { eff.ready(r.Ready()) }, db.StartNextRunsSQL,
+		p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Routes, p.Priorities, p.Attempts, p.Keys, p.Opts, p.RunAts, p.ExpiresAts, p.DeadlineAts)
+	w.queue(db.HandOverMailboxesSQL, n.mailboxes.args()...)
+	if len(n.spent.Ids) > 0 {
+		w.queue(db.SpendStartsSQL, n.spent.Ids, n.spent.Numbers)
+	}
+	queueTags(w, &n.tags)
 	w.queue(db.MoveScheduledRunsSQL, p.Nexts, p.Ids)
 	w.queue(db.LockKeysSQL, p.Ids)
 	w.queue(db.MoveKeysSQL, p.Ids, p.Nexts)
 }
 
+func queueTags(w *work, tags *create.Tags) {
+	pipe := &create.Pipe{}
+	_ = tags.Insert(context.Background(), db.New(pipe)) // a pipe does not fail
+	w.batch.QueuedQueries = append(w.batch.QueuedQueries, pipe.QueuedQueries...)
+}
+
+// handOver says which unread messages a run leaves to the next one: everything, or those that ask for a start, or
+// those that follow the unique key.
+type handOver struct{ everything, starts, followers bool }
+
+// handOvers are the arguments of HandOverMailboxes.
+type handOvers db.HandOverMailboxesParams
+
+func (h *handOvers) add(from, to uid.Workflow, what handOver) {
+	h.Ids, h.Nexts = append(h.Ids, from), append(h.Nexts, to)
+	h.Everything, h.Starts, h.Followers = append(h.Everything, what.everything), append(h.Starts, what.starts), append(h.Followers, what.followers)
+}
+
+func (h *handOvers) args() []any { return []any{h.Ids, h.Nexts, h.Everything, h.Starts, h.Followers} }
+
+// againAsNewRun plans the run that continues a flow which was submitted alone, and returns its id.
+func (t *turn) againAsNewRun() (uid.Workflow, error) {
+	settings, err := t.settingsAfterAgain()
+	if err != nil {
+		return uid.Workflow{}, err
+	}
+	return t.p.next.add(t.f.now, t.g, &nextRun{args: t.item.Round.Again, settings: settings})
+}
+
+// startForMessage plans the run that an unread message starts.
+func (t *turn) startForMessage(succeeded bool) error {
+	run := t.round.started
+	run.settings = *cmp.Or(t.round.senderSettings, new(t.settings()))
+	run.afterSuccess = succeeded
+	_, err := t.p.next.add(t.f.now, t.g, &run)
+	return err
+}
+
 // againInPlace lets a flow inside a larger graph forget its calls, and begin with other arguments.
-func (t *turn) againInPlace(args []byte) {
-	id := t.g.id
-	t.p.more = append(t.p.more, func(w *work) { w.queue(db.SetArgsSQL, id, int32(t.id), args) })
+func (t *turn) againInPlace() error {
+	id, node, in := t.g.id, int32(t.id), t.item.Round
+	t.p.more = append(t.p.more, func(w *work) { w.queue(db.SetArgsSQL, id, node, in.Again) })
+	if in.AgainWith != nil {
+		settings, err := t.settingsAfterAgain()
+		if err != nil {
+			return err
+		}
+		t.p.more = append(t.p.more, func(w *work) {
+			w.queue(db.SetFlowJobSQL, settings.route, settings.priority, settings.maxAttempts, settings.key, settings.opts, id, node)
+			var tags create.Tags
+			tags.Add(id, node, settings.opts)
+			queueTags(w, &tags)
+		})
+	}
 	t.wr.flows.forgetCalls(id, t.id, 0, true)
 	t.park(true)
+	return nil
 }
 
 // LastRun returns the last of the runs that Again has started from a run, or else that run.

@@ -9,8 +9,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/dsn"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -75,13 +78,33 @@ func (s *Store) Wake(ctx context.Context, reign model.Reign, jobs []uid.Job) (ef
 // messageKey is what makes a message count once.
 type messageKey struct{ scope, signal, id string }
 
-// mailbox is how much a flow has not read.
-type mailbox struct{ messages, bytes int }
-
 // Post puts messages into the mailboxes of flows, in their order, and wakes those that wait for
-// them. Only one call of Post or Start may be under way. Of the errors in the answers,
-// model.ErrKeyBusy means that the flow has changed meanwhile, and the message is to be posted again.
-func (s *Store) Post(ctx context.Context, reign model.Reign, posts []model.Post) (out []model.Posted, eff model.Effects, err error) {
+// them. Only one call of Post or Start may be under way. Of the errors in the answers, model.ErrKeyBusy means
+// that the flow has changed meanwhile. After that and after model.ErrFlowLocked, the message is to be posted again.
+func (s *Store) Post(ctx context.Context, reign model.Reign, posts []model.Post) ([]model.Posted, model.Effects, error) {
+	for i := range posts {
+		if err := s.knowRoute(ctx, startedJob(&posts[i])); err != nil {
+			return nil, model.Effects{}, err
+		}
+	}
+	for {
+		out, eff, err := s.tryPost(ctx, reign, posts)
+		if !errors.Is(err, model.ErrFlowLocked) {
+			return out, eff, err
+		}
+	}
+}
+
+// startedJob returns the flow that a message asks to start, or nil.
+func startedJob(p *model.Post) *model.Job {
+	if p.Start == nil {
+		return nil
+	}
+	return p.Start.Nodes[0].Job
+}
+
+// tryPost is one transaction of Post. It returns model.ErrFlowLocked if it has waited in vain for a lock.
+func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Post) (out []model.Posted, eff model.Effects, err error) {
 	w, err := s.begin(ctx, &reign)
 	if err != nil {
 		return nil, eff, err
@@ -91,44 +114,37 @@ func (s *Store) Post(ctx context.Context, reign model.Reign, posts []model.Post)
 	if err != nil {
 		return nil, eff, err
 	}
-	var flows jobList
-	boxes := map[uid.Job]*mailbox{}
-	for _, i := range todo {
-		if job := (uid.Job{Workflow: out[i].Run, Node: max(posts[i].To.Node, 1)}); boxes[job] == nil {
-			boxes[job] = &mailbox{}
-			flows.add(job.Workflow, dag.ID(job.Node))
-		}
+	if todo, err = s.lockedRuns.leaveOut(ctx, w, out, todo); err != nil {
+		return nil, eff, err
 	}
 	gs := s.newGraphs()
-	if len(todo) > 0 {
-		gs.lockFlows(w, flows)
-		w.each(func(r tables.Raw) {
-			*boxes[uid.Job{Workflow: r.ID(0), Node: r.Int4(1)}] = mailbox{int(r.Int4(2)), int(r.Int4(3))}
-		}, db.MailboxSizesSQL, flows.ids, flows.nodes)
-		if err := w.send(ctx); err != nil {
-			return nil, eff, err
-		}
+	boxes, err := s.lockAddressees(ctx, w, gs, addressees(posts, out, todo))
+	if err != nil {
+		return nil, eff, err
 	}
 	var put messageRows
 	wr, seen := &writer{}, map[messageKey]bool{}
 	for _, i := range todo {
 		p, a := &posts[i], &out[i]
+		key := messageKey{a.Scope, p.Signal, p.ID}
+		if seen[key] {
+			continue
+		}
 		g, id := gs.get(a.Run), dag.ID(max(p.To.Node, 1))
-		key, box, row := messageKey{a.Scope, p.Signal, p.ID}, boxes[uid.Job{Workflow: a.Run, Node: int32(id)}], g.flows[id]
-		switch {
-		case seen[key]:
-		case row == nil, g.rows[id].was.Cancelled && p.Start != nil:
-			a.Err = model.ErrKeyBusy
-		case box.messages >= flow.Messages || box.bytes+len(p.Value) > flow.MailBytes:
-			a.Err = fmt.Errorf("%w: flow %s has %d unread messages with %d bytes; post again when it has received some", model.ErrMailboxFull, a.Run, box.messages, box.bytes)
-		default:
-			seen[key], a.Stored = true, true
-			box.messages, box.bytes = box.messages+1, box.bytes+len(p.Value)
-			put.add(p, a, id, true)
-			wr.eff.Touched = append(wr.eff.Touched, a.Run)
-			if row.hears(p.Signal) {
-				g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
-			}
+		box := boxes[uid.Job{Workflow: a.Run, Node: int32(id)}]
+		if a.Err = g.refuseMessage(id, box, p); a.Err != nil {
+			continue
+		}
+		message, err := s.newMessage(p, g.rows[id].was)
+		if err != nil {
+			return nil, eff, err
+		}
+		seen[key], a.Stored = true, true
+		box.Add(p.Signal, len(p.Value))
+		put.add(&message, a, id)
+		wr.eff.Touched = append(wr.eff.Touched, a.Run)
+		if g.flows[id].hears(p.Signal) {
+			g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
 		}
 	}
 	if len(put.Ids) > 0 {
@@ -138,6 +154,48 @@ func (s *Store) Post(ctx context.Context, reign model.Reign, posts []model.Post)
 	}
 	eff, err = gs.wakeFlows(ctx, w, wr)
 	return out, eff, err
+}
+
+// addressees returns the flows that the messages of todo are for, each once.
+func addressees(posts []model.Post, out []model.Posted, todo []int) (flows jobList) {
+	listed := map[uid.Job]bool{}
+	for _, i := range todo {
+		job := uid.Job{Workflow: out[i].Run, Node: max(posts[i].To.Node, 1)}
+		if !listed[job] {
+			listed[job] = true
+			flows.add(job.Workflow, dag.ID(job.Node))
+		}
+	}
+	return flows
+}
+
+// lockAddressees locks and reads flows, and returns their mailboxes.
+func (s *Store) lockAddressees(ctx context.Context, w *work, gs *graphs, flows jobList) (map[uid.Job]flow.Mailbox, error) {
+	if len(flows.ids) == 0 {
+		return nil, nil
+	}
+	w.queue(db.SetLockTimeoutSQL, pg.Millis(postLockWait))
+	gs.lockFlows(w, flows)
+	w.queue(db.SetLockTimeoutSQL, dsn.LockTimeout)
+	boxes := readMailboxes(w, flows)
+	err := w.send(ctx)
+	if pg.Code(err) == pg.CodeLockTimeout {
+		s.lockedRuns.suspect(flows.ids)
+		return nil, model.ErrFlowLocked
+	}
+	return boxes, err
+}
+
+// refuseMessage returns why a flow that is locked cannot take a message now, or nil.
+func (g *graph) refuseMessage(id dag.ID, box flow.Mailbox, p *model.Post) error {
+	row := g.flows[id]
+	if row == nil || g.rows[id].was.Cancelled && p.Start != nil {
+		return model.ErrKeyBusy
+	}
+	if why := box.Refusal(p.Signal, len(p.Value), row.hears(p.Signal)); why != "" {
+		return fmt.Errorf("%w: flow %s %s; post again when it has received some, or drop them with \"heddle mailbox drop\"", model.ErrMailboxFull, g.id, why)
+	}
+	return nil
 }
 
 // address finds the flows that messages are for. It answers those that need no lock, and lists the others.
@@ -179,21 +237,48 @@ func address(ctx context.Context, w *work, posts []model.Post) (out []model.Post
 	return out, todo, err
 }
 
+// message is a row of messages that is about to be written.
+type message struct {
+	*model.Post
+	// start are the arguments of the run that it starts if it is left unread. If they are nil, it starts none.
+	start    []byte
+	settings flowSettings
+	// followsKey lets it go on to the next run of the unique key.
+	followsKey bool
+}
+
+// firstMessage returns a message that has started the run which gets it. If that run fails, only a sender
+// who waits for the reply learns that the message is unread. So the messages of other senders follow the key.
+func firstMessage(p *model.Post) message {
+	return message{Post: p, followsKey: p.Wait == 0}
+}
+
+// newMessage returns a message to an open flow. If that is stopping, a message by its key is also meant for the run that follows it.
+func (s *Store) newMessage(p *model.Post, to dag.Node) (m message, err error) {
+	job := startedJob(p)
+	if job == nil {
+		return message{Post: p, followsKey: p.Key != "" && (to.Stopping || to.Cancelled)}, nil
+	}
+	m = firstMessage(p)
+	m.start = append([]byte{}, job.Args...)
+	m.settings, err = s.senderSettings(job)
+	return m, err
+}
+
 // messageRows are the arguments of PutMessages.
 type messageRows db.PutMessagesParams
 
-// add takes a message. mayStart: it has not started a run yet.
-func (m *messageRows) add(p *model.Post, a *model.Posted, node dag.ID, mayStart bool) {
-	var start []byte
-	if p.Start != nil && mayStart {
-		start = append([]byte{}, p.Start.Nodes[0].Job.Args...)
-	}
-	m.WorkflowIds, m.Nodes, m.Signals, m.Scopes = append(m.WorkflowIds, a.Run), append(m.Nodes, int32(node)), append(m.Signals, p.Signal), append(m.Scopes, a.Scope)
-	m.Ids, m.Senders, m.Bodies, m.Starts = append(m.Ids, p.ID), append(m.Senders, p.By), append(m.Bodies, append([]byte{}, p.Value...)), append(m.Starts, start)
+func (r *messageRows) add(m *message, a *model.Posted, node dag.ID) {
+	r.WorkflowIds, r.Nodes, r.Signals, r.Scopes = append(r.WorkflowIds, a.Run), append(r.Nodes, int32(node)), append(r.Signals, m.Signal), append(r.Scopes, a.Scope)
+	r.Ids, r.Senders, r.Bodies = append(r.Ids, m.ID), append(r.Senders, m.By), append(r.Bodies, append([]byte{}, m.Value...))
+	r.FollowKeys, r.Starts = append(r.FollowKeys, m.followsKey), append(r.Starts, m.start)
+	settings := &m.settings
+	r.Routes, r.Priorities, r.Attempts = append(r.Routes, settings.route), append(r.Priorities, settings.priority), append(r.Attempts, settings.maxAttempts)
+	r.RunAts, r.Keys, r.Opts = append(r.RunAts, create.Micros(settings.runAt)), append(r.Keys, settings.key), append(r.Opts, settings.opts)
 }
 
-func (m *messageRows) args() []any {
-	return []any{m.WorkflowIds, m.Nodes, m.Signals, m.Scopes, m.Ids, m.Senders, m.Bodies, m.Starts}
+func (r *messageRows) args() []any {
+	return []any{r.WorkflowIds, r.Nodes, r.Signals, r.Scopes, r.Ids, r.Senders, r.Bodies, r.FollowKeys, r.Starts, r.Routes, r.Priorities, r.Attempts, r.RunAts, r.Keys, r.Opts}
 }
 
 // Start creates the runs of messages that Post has answered with model.ErrNotStarted, each with
@@ -227,8 +312,11 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 				a.Err = b.Err
 			default:
 				a.Run, a.Stored, a.Started, a.Err = b.Run, true, true, nil
-				put.add(&posts[at[k]], a, 1, false)
+				put.add(new(firstMessage(&posts[at[k]])), a, 1)
 			}
+		}
+		if err := adoptUnread(ctx, db.New(tx), put.WorkflowIds); err != nil {
+			return err
 		}
 		_, err = tx.Exec(ctx, db.PutMessagesSQL, put.args()...)
 		return err
@@ -240,4 +328,18 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 		return nil, err
 	}
 	return made.Committed(), nil
+}
+
+// adoptUnread gives new runs the messages that follow their keys and that a failed run has left unread, so that no
+// later message overtakes those.
+func adoptUnread(ctx context.Context, q *db.Queries, runs []uid.Workflow) error {
+	rows, err := q.FailedRunsWithMail(ctx, db.FailedRunsWithMailParams{Ids: runs, MaxMessages: flow.Messages, MaxBytes: flow.MailBytes})
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	var mailboxes handOvers
+	for _, row := range rows {
+		mailboxes.add(row.Failed, row.ID, handOver{followers: true})
+	}
+	return q.HandOverMailboxes(ctx, db.HandOverMailboxesParams(mailboxes))
 }

@@ -14,10 +14,12 @@ import (
 
 // flowRow is what the row of an open flow has beyond a nodeRow.
 type flowRow struct {
-	writes  int32
-	key     string
-	listens []byte
-	lone    bool
+	writes      int32
+	key         string
+	listens     []byte
+	lone        bool
+	route       int32
+	maxAttempts int16
 	// callBytes is the size of the bodies of its calls.
 	callBytes int32
 	// hasStanding says that the row has where the flow stands now.
@@ -79,7 +81,10 @@ func (gs *graphs) readFlows(w *work, jobs jobList) {
 		if g.flows == nil {
 			g.flows = map[dag.ID]*flowRow{}
 		}
-		g.flows[id] = &flowRow{writes: r.Int4(25), key: r.Text(26), listens: r.Bytes(27), lone: lone, callBytes: r.Int4(28), hasStanding: r.Bool(29)}
+		g.flows[id] = &flowRow{
+			writes: r.Int4(25), key: r.Text(26), listens: r.Bytes(27), lone: lone, callBytes: r.Int4(28), hasStanding: r.Bool(29),
+			route: r.Int4(30), maxAttempts: r.Int2(31),
+		}
 		if lone && !locked {
 			g.alone = true
 			g.implyRoot(&lonely{kind: rowOpen}, g.rows[id].flags)

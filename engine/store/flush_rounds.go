@@ -18,10 +18,13 @@ import (
 
 // round is such an item within a transaction.
 type round struct {
-	item  int
-	mail  bool   // a message is there for which it would wait
-	first int64  // an unread message that asks for a start; 0: none
-	start []byte // the arguments for that
+	item int
+	mail bool // a message is there for which it would wait
+	// dropped: the round receives a message that somebody has dropped or redirected since it read it.
+	dropped bool
+	// started is the run that the first unread message asks for, if any does. senderSettings is nil if an earlier release has stored that message.
+	started        nextRun
+	senderSettings *flowSettings
 	// held: the run keeps its unique key after its end, so no other can start. frees: unless it fails.
 	held, frees bool
 	history     flow.History
@@ -57,6 +60,7 @@ func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
 	var flows, holders jobList
 	var mail db.HaveMailParams
 	var starts db.FirstStartsParams
+	var received db.DroppedMessagesParams
 	taken := []int64{}
 	for k, r := range p.list {
 		item := &f.items[r.item]
@@ -74,6 +78,8 @@ func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
 		for _, c := range item.Round.Calls {
 			if c.Message != 0 {
 				taken = append(taken, c.Message)
+				received.Ords, received.Ids = append(received.Ords, int32(k)), append(received.Ids, id)
+				received.Nodes, received.Numbers = append(received.Nodes, item.Job.Node), append(received.Numbers, c.Message)
 			}
 		}
 		for _, reply := range item.Round.Replies {
@@ -94,11 +100,20 @@ func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
 	if len(mail.Ords) > 0 {
 		w.each(func(r tables.Raw) { p.list[r.Int4(0)].mail = true }, db.HaveMailSQL, mail.Ords, mail.Ids, mail.Nodes, mail.Signals, taken)
 	}
+	if len(received.Ords) > 0 {
+		w.each(func(r tables.Raw) { p.list[r.Int4(0)].dropped = true }, db.DroppedMessagesSQL, received.Ords, received.Ids, received.Nodes, received.Numbers)
+	}
 	if len(starts.Ords) > 0 {
-		w.each(func(r tables.Raw) {
-			round := &p.list[r.Int4(0)]
-			round.first, round.start, round.held, round.frees = r.Int8(1), r.Bytes(2), r.Bool(3), r.Bool(4)
-		}, db.FirstStartsSQL, starts.Ords, starts.Ids, taken)
+		w.each(func(r tables.Raw) { p.list[r.Int4(0)].readFirstStart(r) }, db.FirstStartsSQL, starts.Ords, starts.Ids, taken)
+	}
+}
+
+// readFirstStart takes a row of FirstStarts.
+func (r *round) readFirstStart(row tables.Raw) {
+	r.started = nextRun{message: row.Int8(1), args: row.Bytes(2)}
+	r.held, r.frees = row.Bool(3), row.Bool(4)
+	if route := row.Int4(5); route != 0 {
+		r.senderSettings = &flowSettings{route: route, priority: row.Int2(6), maxAttempts: row.Int2(7), runAt: row.Micros(8), key: row.Text(9), opts: row.Bytes(10)}
 	}
 }
 
@@ -151,7 +166,7 @@ func (t *turn) plan() error {
 	n.Running = true
 	t.row.round = &roundMark{}
 	t.stored = model.StoredRound{
-		Outdated: in != nil && in.Writes != t.row.writes, Stopping: n.Stopping || n.Cancelled, Paused: g.rows[dag.Root].flags&tables.FlagPaused != 0,
+		Outdated: in != nil && (in.Writes != t.row.writes || t.round.dropped), Stopping: n.Stopping || n.Cancelled, Paused: g.rows[dag.Root].flags&tables.FlagPaused != 0,
 	}
 	*t.answer = model.Flushed{Round: &t.stored}
 	if in != nil && !t.stored.Outdated {
@@ -179,7 +194,7 @@ func (t *turn) plan() error {
 	case flow.Requeue:
 		t.requeue(&n)
 	case flow.ContinueInPlace:
-		t.againInPlace(in.Again)
+		return t.againInPlace()
 	default:
 		return t.end(&n, action)
 	}
@@ -396,10 +411,10 @@ func (t *turn) end(n *dag.Node, action flow.Action) error {
 	case !g.single(t.id) || n.Cancelled:
 	case action == flow.ContinueAsNewRun:
 		var next uid.Workflow
-		next, err = t.p.next.add(t.f.now, g, item.Round.Again, 0)
+		next, err = t.againAsNewRun()
 		item.Result = flow.Continued(next.String())
-	case t.round.first != 0 && (!t.round.held || t.round.frees && item.Ending != model.EndSucceeded):
-		_, err = t.p.next.add(t.f.now, g, t.round.start, t.round.first)
+	case t.round.started.message != 0 && (!t.round.held || t.round.frees && item.Ending != model.EndSucceeded):
+		err = t.startForMessage(item.Ending == model.EndSucceeded)
 	}
 	to := &t.p.nodes
 	if t.row.lone {

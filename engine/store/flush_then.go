@@ -73,6 +73,11 @@ func (f *flush) know(ctx context.Context, item *model.Finish) (err error) {
 	if item.Again {
 		return nil
 	}
+	if item.Round != nil {
+		if err := f.s.knowRoute(ctx, item.Round.AgainWith); err != nil {
+			return err
+		}
+	}
 	return f.s.ensureDay(ctx, tables.DayOf(f.now))
 }
 

@@ -88,6 +88,9 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 	if err := v.flowMessages(ctx, id, req, head.Passed, resp); err != nil {
 		return nil, err
 	}
+	if resp.UnreadSignals, err = v.unreadSignals(ctx, id); err != nil {
+		return nil, err
+	}
 	if err := v.flowRuns(ctx, id.Workflow, resp); err != nil {
 		return nil, fmt.Errorf("runs before and after flow %s: %w", id, err)
 	}

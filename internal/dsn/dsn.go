@@ -44,6 +44,9 @@ func ApplicationName(schema string) string {
 // server makes of it.
 func PlainApplicationName(schema string) string { return "heddle engine " + schema }
 
+// LockTimeout is how long a statement of an engine waits for a lock.
+const LockTimeout = "5s"
+
 // settings of every connection. What a role, a database or the address itself
 // sets does not count. The fence and the probes are wrong under a stricter
 // isolation than read committed, and a COMMIT in doubt is told by a warning only.
@@ -55,7 +58,7 @@ func settings(schema string) map[string]string {
 		"client_min_messages":                 "warning",
 		"plan_cache_mode":                     "auto",
 		"jit":                                 "off",
-		"lock_timeout":                        "5s",
+		"lock_timeout":                        LockTimeout,
 		"statement_timeout":                   "0", // it would end what takes long for good
 		"idle_in_transaction_session_timeout": "30s",
 		"idle_session_timeout":                "0",

@@ -95,7 +95,7 @@ func (r *Run) flowChanged(c *dag.Change) {
 	r.keepMark(c)
 	if n.Stopping && !f.stopping {
 		for _, m := range f.mail {
-			m.start = nil
+			m.stayHere()
 		}
 	}
 	if f.stopping = n.Stopping; n.Stopping || n.Cancelled {
@@ -169,7 +169,7 @@ func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Answer, c
 		}
 		r.repeatStep(id, end)
 	case flow.ContinueInPlace, flow.ContinueAsNewRun:
-		r.beginAgain(id, round.Again)
+		r.beginAgain(id, round.Again, round.GetAgainWith())
 	default:
 		j.attempt++
 		j.err = end.Error

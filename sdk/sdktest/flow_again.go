@@ -1,6 +1,7 @@
 package sdktest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,7 +19,8 @@ import (
 const maxLaps = 10_000
 
 // beginAgain lets a flow that has returned Again begin anew: as a new run, or in its place in a graph.
-func (r *Run) beginAgain(id dag.ID, args []byte) {
+// with has the options that change, or is nil.
+func (r *Run) beginAgain(id dag.ID, args []byte, with *heddlev1.JobSpec) {
 	e, old := r.e, r.jobs[id]
 	e.t.Helper()
 	f := old.flow
@@ -27,6 +29,9 @@ func (r *Run) beginAgain(id dag.ID, args []byte) {
 	}
 	if f.laps++; f.laps >= maxLaps {
 		e.t.Fatalf("sdktest: %s has returned Again %d times without waiting for a time or a message; let it sleep, or give its loop an end", r.calledFlow(id), f.laps)
+	}
+	if with != nil {
+		old.changeOptions(with)
 	}
 	if !r.isSingle(id) {
 		f.again = args
@@ -39,7 +44,10 @@ func (r *Run) beginAgain(id dag.ID, args []byte) {
 	for _, j := range r.jobs {
 		j.turn++
 	}
-	next := r.successor(args, func(*message) bool { return true })
+	spec := proto.CloneOf(old.spec)
+	spec.Kind, spec.Args, spec.RunAt = strings.TrimPrefix(spec.GetKind(), flow.Prefix), args, nil
+	next := r.successor(spec, r.headers)
+	r.handOver(next, func(*message) bool { return true })
 	next.origin = r.origin
 	next.jobs[1].stamp = r.keyOf(1).NextRun().Stamp(next.id)
 	if flow.AgainHasBegun.Applies() {
@@ -57,6 +65,15 @@ func (r *Run) beginAgain(id dag.ID, args []byte) {
 	r.queue(&e.waiting, 1, e.now)
 }
 
+// changeOptions replaces the options of a flow by those that are set.
+func (j *job) changeOptions(with *heddlev1.JobSpec) {
+	spec := proto.CloneOf(j.spec)
+	spec.Queue, spec.Priority = cmp.Or(with.GetQueue(), spec.GetQueue()), cmp.Or(with.GetPriority(), spec.GetPriority())
+	spec.Key, spec.Tenant = cmp.Or(with.GetKey(), spec.GetKey()), cmp.Or(with.GetTenant(), spec.GetTenant())
+	spec.Options = flow.OptionsAfterAgain(spec.GetOptions(), with.GetOptions())
+	j.spec, j.priority = spec, cmp.Or(with.GetPriority(), j.priority)
+}
+
 // startNext starts another run of a flow that was submitted alone and is about to end, if it has left
 // messages from PostOrStart unread. The first of them has then had its start.
 func (r *Run) startNext(o dag.Outcome) {
@@ -67,11 +84,15 @@ func (r *Run) startNext(o dag.Outcome) {
 	if i < 0 || h == nil || r.sim.Node(1).Cancelled {
 		return
 	}
+	if h.next != nil && h.next.work == r.work {
+		return // that run gets the messages
+	}
 	if e.now.Before(h.until) && (o == dag.Succeeded || !r.unique.GetFreeOnFailure()) {
 		return // it keeps its key
 	}
 	first := f.mail[i]
-	next := r.successor(first.start, func(m *message) bool { return m.start != nil })
+	next := r.successor(first.start.GetFlow(), first.start.GetHeaders())
+	r.handOver(next, func(m *message) bool { return m.start != nil || m.followsKey && o != dag.Succeeded })
 	first.start = nil
 	h.run, e.latest[r.unique.GetUnique()] = next, next
 	for _, s := range e.schedules {
@@ -82,25 +103,16 @@ func (r *Run) startNext(o dag.Outcome) {
 	next.start()
 }
 
-// successor returns a copy of a flow that was submitted alone, with other arguments and with the unread messages that moves picks.
-func (r *Run) successor(args []byte, moves func(*message) bool) *Run {
+// successor returns the run that follows a flow which was submitted alone, under its unique key.
+func (r *Run) successor(spec *heddlev1.JobSpec, headers map[string]string) *Run {
 	r.e.t.Helper()
-	old := r.jobs[1]
-	spec, s := proto.CloneOf(old.spec), proto.CloneOf(r.unique)
-	spec.Kind, spec.Args, spec.RunAt = strings.TrimPrefix(spec.GetKind(), flow.Prefix), args, nil
-	s.Id, s.Headers, s.Work = uuid.Must(uuid.NewV7()).String(), r.headers, &heddlev1.Submission_Flow{Flow: spec}
+	s := proto.CloneOf(r.unique)
+	s.Id, s.Headers, s.Work = uuid.Must(uuid.NewV7()).String(), headers, &heddlev1.Submission_Flow{Flow: spec}
 	next, err := r.e.begin(s)
 	if err != nil {
 		r.e.t.Fatalf("sdktest: the next run of %s: %v", r.calledFlow(1), err)
 	}
 	next.work = r.work
-	old.flow.mail = slices.DeleteFunc(old.flow.mail, func(m *message) bool {
-		if m.taken || !moves(m) {
-			return false
-		}
-		next.deliver(1, m)
-		return true
-	})
 	return next
 }
 

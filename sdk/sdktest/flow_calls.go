@@ -190,13 +190,15 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 		}
 		if c.GetMessage() != 0 {
 			m := f.message(c.GetMessage())
-			m.taken, m.takenBy, m.start = true, c.GetPlace(), nil
+			m.taken, m.takenBy = true, c.GetPlace()
+			m.stayHere()
 		}
 	}
 	for _, reply := range round.GetReplies() {
 		m := f.message(reply.GetMessage())
 		if m.reply = reply; !m.taken { // it does not fit its type
-			m.taken, m.takenBy, m.start = true, -1, nil
+			m.taken, m.takenBy = true, -1
+			m.stayHere()
 		}
 	}
 	if round.Published != nil {

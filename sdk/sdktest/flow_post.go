@@ -24,7 +24,10 @@ type message struct {
 	signal string
 	value  []byte
 	sent   time.Time
-	start  []byte // the arguments of the run that it starts if it is left unread; nil: it starts none
+	// start is the flow that it starts if it is left unread, or nil.
+	start *heddlev1.Submission
+	// followsKey lets it go on to the next run of the unique key, if this one does not succeed.
+	followsKey bool
 
 	// Where it is now. After Again, the run may have another flow.
 	run  *Run
@@ -84,20 +87,25 @@ func PostOrStart[T any](e *Engine, s heddle.Signal[T], flow heddle.Job, value T,
 	}
 	defer e.lock()()
 	key, submitted := messageKey{unique: start.GetUnique(), node: 1, signal: m.signal, id: o.ID}, "joined"
+	m.followsKey = o.Reply == nil
 	switch h := e.holder(key.unique); {
 	case e.messages[key] != nil:
 		m = e.messages[key]
 	case h == nil:
+		previous := e.latest[key.unique]
 		r, err := e.submit(start)
 		if err != nil {
 			e.t.Fatalf("sdktest: %v", err)
+		}
+		if previous != nil && previous.work == r.work && previous.sim.Node(1).Outcome == dag.Failed {
+			previous.handOver(r, func(m *message) bool { return m.followsKey })
 		}
 		r.post(1, key, m)
 		submitted = "created"
 	case h.run.work != workOf(start):
 		e.t.Fatalf("sdktest: %s (%s) holds the unique key %q", h.run.ID(), h.run.work, key.unique)
 	default:
-		m.start = append([]byte{}, start.GetFlow().GetArgs()...)
+		m.start = start
 		h.run.post(1, key, m)
 	}
 	err := e.reply(m, o.Reply)
@@ -157,14 +165,14 @@ func (r *Run) post(id dag.ID, key messageKey, m *message) {
 	if n := r.sim.Node(id); n.State == dag.Ended {
 		e.t.Fatalf("sdktest: post %s: %s has ended (%s), and receives no more messages", m.signal, r.called(id), n.Outcome)
 	}
-	unread, bytes := 0, 0
+	box := flow.Mailbox{}
 	for _, other := range f.mail {
 		if !other.taken {
-			unread, bytes = unread+1, bytes+len(other.value)
+			box.Add(other.signal, len(other.value))
 		}
 	}
-	if unread >= flow.Messages || bytes+len(m.value) > flow.MailBytes {
-		e.t.Fatalf("sdktest: post %s: %s has %d unread messages with %d bytes; let it receive some first", m.signal, r.called(id), unread, bytes)
+	if why := box.Refusal(m.signal, len(m.value), slices.Contains(f.listens, m.signal)); why != "" {
+		e.t.Fatalf("sdktest: post %s: %s %s; let it receive some first", m.signal, r.called(id), why)
 	}
 	e.messages[key] = m
 	m.number, m.sent = int64(len(e.messages)), e.now
@@ -174,6 +182,21 @@ func (r *Run) post(id dag.ID, key messageKey, m *message) {
 		r.must(dag.Event{Kind: dag.Wake, Node: id})
 	}
 }
+
+// handOver gives the unread messages that moves picks to the next run. Both are flows that were submitted alone.
+func (r *Run) handOver(next *Run, moves func(*message) bool) {
+	f := r.jobs[1].flow
+	f.mail = slices.DeleteFunc(f.mail, func(m *message) bool {
+		if m.taken || !moves(m) {
+			return false
+		}
+		next.deliver(1, m)
+		return true
+	})
+}
+
+// stayHere keeps a message from starting or reaching another run.
+func (m *message) stayHere() { m.start, m.followsKey = nil, false }
 
 // deliver puts a message at the end of a mailbox.
 func (r *Run) deliver(id dag.ID, m *message) {

@@ -132,6 +132,9 @@ func (r *Run) free() {
 	if next := h.next; next != nil {
 		h.run, h.next, h.until = next, nil, next.since()
 		r.e.latest[r.unique.GetUnique()] = next
+		if r.isSingle(1) && next.work == r.work {
+			r.handOver(next, func(m *message) bool { return m.start != nil || m.followsKey })
+		}
 		next.start()
 		next.free() // it may have been cancelled meanwhile
 	} else if h.until.IsZero() {

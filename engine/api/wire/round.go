@@ -76,6 +76,13 @@ func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
 	if err := l.body("published", len(r.Published)); err != nil {
 		return nil, err
 	}
+	if spec := r.GetAgainWith(); spec != nil {
+		out.AgainWith = &model.Job{}
+		if err := l.flow(spec, &defaults{}, out.AgainWith); err != nil {
+			return nil, Within("again_with", err)
+		}
+		out.AgainWith.Queue = spec.GetQueue()
+	}
 	return out, l.body("again", len(r.Again))
 }
 

@@ -89,7 +89,7 @@ func queueRead(b *pgx.Batch, job uid.Job, from int32) func() (*heddlev1.FlowStat
 			calls, bytes = append(calls, c), row.Int8(13)
 		})
 	})
-	b.Queue(db.ReadMailSQL, pageBytes, job.Workflow, job.Node, mailOfSignal+1).Query(func(rows pgx.Rows) error {
+	b.Queue(db.ReadMailSQL, pageBytes, mailOfSignal+1, job.Workflow, job.Node).Query(func(rows pgx.Rows) error {
 		last, count := map[string]*heddlev1.Mail{}, map[string]int{}
 		return tables.EachRow(rows, func(row tables.Raw) {
 			signal := row.Text(1)

@@ -564,7 +564,7 @@ func (q *Queries) ViewCalls(ctx context.Context, arg ViewCallsParams) ([]ViewCal
 
 const viewFlow = `-- name: ViewFlow :one
 SELECT coalesce((SELECT max(c.place) + 1 FROM calls c WHERE c.workflow_id = $1 AND c.node = $2), 0)::int4 AS calls,
-       (SELECT count(*) FROM messages m WHERE m.workflow_id = $1 AND m.node = $2 AND m.taken_by IS NULL)::int4 AS unread,
+       (SELECT coalesce(sum(b.messages), 0) FROM mailboxes b WHERE b.workflow_id = coalesce(x.mailbox, $1) AND b.node = $2)::int4 AS unread,
        coalesce((SELECT max(m.taken_by) FROM messages m WHERE m.workflow_id = $1 AND m.node = $2), -1)::int4 AS passed,
        x.unreached, x.published, x.args, coalesce(x.origin::text, '')::text AS origin, coalesce(x.continued_by::text, '')::text AS continued_by
   FROM (SELECT 1) one LEFT JOIN flows x ON x.workflow_id = $1 AND x.node = $2
@@ -607,7 +607,9 @@ const viewMessages = `-- name: ViewMessages :many
 SELECT m.number, m.signal, m.id, m.sent_by, m.sent_at, m.taken_by, m.rejected, m.size, coalesce(octet_length(m.reply), -1)::int4 AS reply_size,
        (CASE WHEN m.size <= $1::int4 THEN m.body END)::bytea AS body,
        (CASE WHEN m.rejected THEN substr(m.reply, 1, 2000) WHEN octet_length(m.reply) <= $1::int4 THEN m.reply END)::bytea AS reply
-  FROM messages m WHERE m.workflow_id = $2 AND m.node = $3 AND m.number < $4::int8 ORDER BY m.number DESC LIMIT $5
+  FROM (SELECT $2::uuid AS id UNION SELECT heddle_mailbox($2::uuid, $3::int4)) box
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.number, i.sent_at, i.node, i.taken_by, i.size, i.rejected, i.signal, i.scope, i.id, i.sent_by, i.body, i.start, i.reply, i.reply_calls, i.start_route, i.start_priority, i.start_attempts, i.start_at, i.start_key, i.start_opts, i.follows_key FROM messages i WHERE i.workflow_id = box.id AND i.node = $3::int4 AND i.number < $4::int8 ORDER BY i.number DESC LIMIT $5) m
+ ORDER BY m.number DESC LIMIT $5
 `
 
 type ViewMessagesParams struct {

@@ -443,7 +443,7 @@ const flowRows = `-- name: FlowRows :many
 SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, j.flags, j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, j.members AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt, j.writes, j.key, j.listens, j.call_bytes,
-       coalesce(j.stand_turn = j.turn AND j.stand_writes = coalesce(j.writes, 0), false)::bool AS has_standing
+       coalesce(j.stand_turn = j.turn AND j.stand_writes = coalesce(j.writes, 0), false)::bool AS has_standing, j.route, j.max_attempts
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 `
@@ -484,6 +484,8 @@ type FlowRowsRow struct {
 	Listens          []byte
 	CallBytes        *int32
 	HasStanding      bool
+	Route            int32
+	MaxAttempts      int16
 }
 
 // What the rounds of flows write. Whoever writes has locked the flow's workflow, or the flow itself if it is a lone
@@ -529,6 +531,8 @@ func (q *Queries) FlowRows(ctx context.Context, arg FlowRowsParams) ([]FlowRowsR
 			&i.Listens,
 			&i.CallBytes,
 			&i.HasStanding,
+			&i.Route,
+			&i.MaxAttempts,
 		); err != nil {
 			return nil, err
 		}
@@ -552,7 +556,8 @@ WITH r AS (
     UPDATE batches b SET name = left(b.name, 45) || '~' || b.node, flags = b.flags | 33554432
       FROM gone g WHERE b.workflow_id = ANY(ARRAY[g.id]) AND b.node = g.child
 ), mail AS (
-    UPDATE messages m SET taken_by = CASE WHEN r.keep THEN -1 END, reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected, reply_calls = NULL
+    UPDATE messages m SET workflow_id = CASE WHEN r.keep THEN r.id ELSE heddle_mailbox(r.id, r.node) END, taken_by = CASE WHEN r.keep THEN -1 END,
+                          reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected, reply_calls = NULL
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by >= r.place
 ), unbound AS (
     UPDATE messages m SET reply_calls = -1
@@ -977,6 +982,35 @@ func (q *Queries) SetArgs(ctx context.Context, arg SetArgsParams) error {
 	return err
 }
 
+const setFlowJob = `-- name: SetFlowJob :exec
+UPDATE jobs SET entered = coalesce(entered, xmin), route = $1, priority = $2, max_attempts = $3, key = $4, opts = $5
+ WHERE workflow_id = $6 AND node = $7
+`
+
+type SetFlowJobParams struct {
+	Route       int32
+	Priority    int16
+	MaxAttempts int16
+	Key         string
+	Opts        []byte
+	ID          uid.Workflow
+	Node        int32
+}
+
+// Of a flow that begins anew in its place, with other options.
+func (q *Queries) SetFlowJob(ctx context.Context, arg SetFlowJobParams) error {
+	_, err := q.db.Exec(ctx, setFlowJob,
+		arg.Route,
+		arg.Priority,
+		arg.MaxAttempts,
+		arg.Key,
+		arg.Opts,
+		arg.ID,
+		arg.Node,
+	)
+	return err
+}
+
 const setFlows = `-- name: SetFlows :many
 WITH u AS (
     UPDATE jobs j
@@ -1215,11 +1249,9 @@ func (q *Queries) SetUnreached(ctx context.Context, arg SetUnreachedParams) erro
 const startNextRuns = `-- name: StartNextRuns :many
 WITH r AS (
     SELECT unnest($1::uuid[]) AS id, unnest($2::uuid[]) AS next, unnest($3::bool[]) AS again, unnest($4::int4[]) AS flags,
-           unnest($5::bytea[]) AS args, unnest($6::int8[]) AS first, unnest($7::int8[]) AS delay, unnest($8::int8[]) AS deadline,
-           unnest($9::bytea[]) AS opts
-), mail AS (
-    UPDATE messages m SET workflow_id = r.next, start = CASE WHEN m.number <> r.first THEN m.start END
-      FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node + 0 = 1 AND m.taken_by + 0 IS NULL AND (r.again OR m.start IS NOT NULL)
+           unnest($5::bytea[]) AS args, unnest($6::int4[]) AS route, unnest($7::int2[]) AS priority, unnest($8::int2[]) AS max_attempts,
+           unnest($9::text[]) AS key, unnest($10::bytea[]) AS opts, unnest($11::timestamptz[]) AS run_at,
+           unnest($12::timestamptz[]) AS expires_at, unnest($13::timestamptz[]) AS deadline_at
 ), linked AS (
     INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published, began_with_undo, mark, mark_reason, mark_open, earlier_mark, earlier_reason)
     SELECT r.id, 1, r.next, NULL, NULL, false, 0, '', false, 0, '' FROM r WHERE r.again
@@ -1230,26 +1262,30 @@ WITH r AS (
     ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by,
        mark = 0, mark_reason = '', mark_open = false, earlier_mark = 0, earlier_reason = ''
 ), n AS (
-    SELECT r.next, r.flags, r.args, j.route, j.priority, j.max_attempts, j.key, r.opts, now() + r.delay * interval '1 microsecond' AS run_at,
-           CASE WHEN r.again THEN j.deadline_at WHEN r.deadline > 0 THEN now() + (r.delay + r.deadline) * interval '1 microsecond' END AS deadline_at
-      FROM r CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.expires_at, i.deadline_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.need, i.slack, i.join_k, i.life, i.state, i.priority, i.attempt, i.losses, i.max_attempts, i.key, i.name, i.args, i.opts, i.entered, i.writes, i.members, i.listens, i.stuck_at, i.call_bytes, i.stand_since, i.stand_turn, i.stand_writes, i.stand_for, i.stand_undoing, i.stand_call FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
+    SELECT r.next, r.flags, r.args, r.route, r.priority, r.max_attempts, r.key, r.opts, greatest(r.run_at, now()) AS run_at,
+           CASE WHEN r.again THEN j.deadline_at ELSE r.expires_at END AS expires_at, CASE WHEN r.again THEN j.deadline_at ELSE r.deadline_at END AS deadline_at
+      FROM r CROSS JOIN LATERAL (SELECT i.deadline_at FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) j
 )
 INSERT INTO jobs (workflow_id, run_at, expires_at, deadline_at, node, route, flags, state, priority, max_attempts, key, args, opts)
-SELECT n.next, n.run_at, n.deadline_at, n.deadline_at, 1, n.route, n.flags, 1, n.priority, n.max_attempts, n.key, n.args, n.opts FROM n
+SELECT n.next, n.run_at, n.expires_at, n.deadline_at, 1, n.route, n.flags, 1, n.priority, n.max_attempts, n.key, n.args, n.opts FROM n
 RETURNING 0::int4 AS ord, workflow_id, node, route, key, priority, run_at, expires_at, deadline_at, turn, attempt,
           losses, max_attempts, batch, flags, name, args, opts
 `
 
 type StartNextRunsParams struct {
-	Ids       []uid.Workflow
-	Nexts     []uid.Workflow
-	Agains    []bool
-	Flags     []int32
-	Args      [][]byte
-	Firsts    []int64
-	Delays    []int64
-	Deadlines []int64
-	Opts      [][]byte
+	Ids         []uid.Workflow
+	Nexts       []uid.Workflow
+	Agains      []bool
+	Flags       []int32
+	Args        [][]byte
+	Routes      []int32
+	Priorities  []int16
+	Attempts    []int16
+	Keys        []string
+	Opts        [][]byte
+	RunAts      []pgtype.Timestamptz
+	ExpiresAts  []pgtype.Timestamptz
+	DeadlineAts []pgtype.Timestamptz
 }
 
 type StartNextRunsRow struct {
@@ -1273,9 +1309,8 @@ type StartNextRunsRow struct {
 	Opts        []byte
 }
 
-// Flows that were submitted alone are followed by a copy with other arguments. With again, that continues the old run,
-// and gets its deadline, state, unread messages and earlier mark. Otherwise it gets the messages that ask for a start, and the
-// first of them has had its start.
+// Flows that were submitted alone are followed by new runs. With again, the new one continues the old one, and gets its
+// deadline, state and earlier mark.
 func (q *Queries) StartNextRuns(ctx context.Context, arg StartNextRunsParams) ([]StartNextRunsRow, error) {
 	rows, err := q.db.Query(ctx, startNextRuns,
 		arg.Ids,
@@ -1283,10 +1318,14 @@ func (q *Queries) StartNextRuns(ctx context.Context, arg StartNextRunsParams) ([
 		arg.Agains,
 		arg.Flags,
 		arg.Args,
-		arg.Firsts,
-		arg.Delays,
-		arg.Deadlines,
+		arg.Routes,
+		arg.Priorities,
+		arg.Attempts,
+		arg.Keys,
 		arg.Opts,
+		arg.RunAts,
+		arg.ExpiresAts,
+		arg.DeadlineAts,
 	)
 	if err != nil {
 		return nil, err

@@ -13,9 +13,9 @@ import (
 )
 
 const dropStarts = `-- name: DropStarts :exec
-UPDATE messages m SET start = NULL
-  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by + 0 IS NULL AND m.start IS NOT NULL
+UPDATE messages m SET start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
+  FROM (SELECT a.node, heddle_mailbox(a.id, a.node) AS box FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.taken_by + 0 IS NULL AND (m.start IS NOT NULL OR m.follows_key)
 `
 
 type DropStartsParams struct {
@@ -23,10 +23,95 @@ type DropStartsParams struct {
 	Nodes []int32
 }
 
-// Of flows that are cancelled: what they leave unread starts no other run.
+// Of flows that are cancelled: what they leave unread reaches no other run.
 func (q *Queries) DropStarts(ctx context.Context, arg DropStartsParams) error {
 	_, err := q.db.Exec(ctx, dropStarts, arg.Ids, arg.Nodes)
 	return err
+}
+
+const droppedMessages = `-- name: DroppedMessages :many
+SELECT (r.ord)::int4 AS ord
+  FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int8[]) AS number) r
+  JOIN messages m ON m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number
+ WHERE m.taken_by + 0 = -1 AND m.rejected
+`
+
+type DroppedMessagesParams struct {
+	Ords    []int32
+	Ids     []uid.Workflow
+	Nodes   []int32
+	Numbers []int64
+}
+
+// Which of these rounds receive a message that somebody has dropped or redirected since they read it.
+func (q *Queries) DroppedMessages(ctx context.Context, arg DroppedMessagesParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, droppedMessages,
+		arg.Ords,
+		arg.Ids,
+		arg.Nodes,
+		arg.Numbers,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var ord int32
+		if err := rows.Scan(&ord); err != nil {
+			return nil, err
+		}
+		items = append(items, ord)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const failedRunsWithMail = `-- name: FailedRunsWithMail :many
+SELECT (r.id)::uuid AS id, previous.workflow_id AS failed
+  FROM (SELECT unnest($1::uuid[]) AS id) r
+ CROSS JOIN LATERAL (SELECT d.key, d.work FROM keyed d WHERE d.workflow_id = r.id LIMIT 1) own
+ CROSS JOIN LATERAL (SELECT d.workflow_id, d.work FROM keyed d WHERE d.key = own.key AND d.run = d.workflow_id AND d.workflow_id <> r.id
+                      ORDER BY d.workflow_id DESC LIMIT 1) previous
+ CROSS JOIN LATERAL (SELECT sum(b.messages) AS messages, sum(b.bytes) AS bytes
+                       FROM mailboxes b WHERE b.workflow_id = heddle_mailbox(previous.workflow_id, 1) AND b.node = 1) unread
+ WHERE previous.work = own.work AND unread.messages < $2::int8 AND unread.bytes < $3::int8
+   AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = previous.workflow_id AND f.node = 1 AND f.outcome + 0 = 2 AND f.flags & 134217728 = 0 OFFSET 0)
+`
+
+type FailedRunsWithMailParams struct {
+	Ids         []uid.Workflow
+	MaxMessages int64
+	MaxBytes    int64
+}
+
+type FailedRunsWithMailRow struct {
+	ID     uid.Workflow
+	Failed uid.Workflow
+}
+
+// For new runs of flows: the run that had their unique key before, if that is of the same flow, has failed by itself
+// and has left messages unread. A mailbox that is full stays where it is, or it would grow with each failure.
+func (q *Queries) FailedRunsWithMail(ctx context.Context, arg FailedRunsWithMailParams) ([]FailedRunsWithMailRow, error) {
+	rows, err := q.db.Query(ctx, failedRunsWithMail, arg.Ids, arg.MaxMessages, arg.MaxBytes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []FailedRunsWithMailRow
+	for rows.Next() {
+		var i FailedRunsWithMailRow
+		if err := rows.Scan(&i.ID, &i.Failed); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }
 
 const findAddressees = `-- name: FindAddressees :many
@@ -34,7 +119,7 @@ const findAddressees = `-- name: FindAddressees :many
 SELECT a.ord, t.id AS run, s.scope, k.work,
        (k.workflow_id IS NOT NULL AND (k.expires_at IS NULL OR k.expires_at > now() OR j.flags IS NOT NULL))::bool AS holds,
        coalesce(j.flags, f.flags, 0)::int4 AS flags, (j.node IS NOT NULL)::bool AS open, (f.node IS NOT NULL)::bool AS ended,
-       (w.id IS NOT NULL)::bool AS graph, coalesce(w.flags, 0)::int4 AS graph_flags, m.workflow_id AS posted_to
+       (w.id IS NOT NULL)::bool AS graph, coalesce(w.flags, 0)::int4 AS graph_flags, heddle_mailbox_run(m.workflow_id)::uuid AS posted_to
   FROM (SELECT unnest($1::int4[])::int4 AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::text[]) AS key,
                unnest($5::text[]) AS signal, unnest($6::text[]) AS message) a
   LEFT JOIN unique_keys k ON a.key <> '' AND k.key = a.key
@@ -72,6 +157,7 @@ type FindAddresseesRow struct {
 }
 
 // The mailboxes of flows. Whoever writes holds the lock of the flow, as in flows.sql.
+// Unread messages lie under heddle_mailbox(run, node), and all others under the id of their run.
 // Whom messages are for, by a run or by a unique key, and whether they were posted before. Node 0 is a flow that was
 // submitted alone. holds: the run has the key, perhaps before it is created.
 func (q *Queries) FindAddressees(ctx context.Context, arg FindAddresseesParams) ([]FindAddresseesRow, error) {
@@ -116,11 +202,19 @@ func (q *Queries) FindAddressees(ctx context.Context, arg FindAddresseesParams) 
 const firstStarts = `-- name: FirstStarts :many
 SELECT (r.ord)::int4 AS ord, m.number, m.start,
        EXISTS (SELECT FROM unique_keys k WHERE k.workflow_id = r.id AND k.expires_at > now() OFFSET 0) AS held,
-       EXISTS (SELECT FROM keyed d WHERE d.workflow_id = r.id AND d.held_until IS NOT NULL OFFSET 0) AS frees
-  FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id) r
- CROSS JOIN LATERAL (SELECT i.number, i.start FROM messages i
-                      WHERE i.workflow_id = r.id AND i.node = 1 AND i.taken_by IS NULL AND i.start IS NOT NULL AND i.number <> ALL($3::int8[])
-                      ORDER BY i.number + 0 LIMIT 1) m
+       EXISTS (SELECT FROM keyed d WHERE d.workflow_id = r.id AND d.held_until IS NOT NULL OFFSET 0) AS frees,
+       m.start_route, m.start_priority, m.start_attempts, m.start_at, m.start_key, m.start_opts
+  FROM (SELECT a.ord, a.id, heddle_mailbox(a.id, 1) AS box FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id) a OFFSET 0) r
+ CROSS JOIN LATERAL (SELECT i.number, i.start, i.start_route, i.start_priority, i.start_attempts, i.start_at, i.start_key, i.start_opts FROM mailboxes b
+                      CROSS JOIN LATERAL (SELECT u.number, u.start, u.start_route, u.start_priority, u.start_attempts, u.start_at, u.start_key, u.start_opts
+                                            FROM messages u
+                                           WHERE u.workflow_id = r.box AND u.node = 1 AND u.signal = ANY(ARRAY[b.signal]) AND u.taken_by IS NULL AND u.number >= b.oldest
+                                             AND u.start IS NOT NULL AND u.number <> ALL($3::int8[])
+                                           ORDER BY u.signal, u.number LIMIT 1) i
+                      WHERE b.workflow_id = r.box AND b.node = 1 AND b.starts > 0
+                      ORDER BY i.number LIMIT 1) m
+ WHERE NOT EXISTS (SELECT FROM unique_keys k
+                    WHERE k.workflow_id = r.id AND k.work = (SELECT d.work FROM keyed d WHERE d.workflow_id = k.next_id) OFFSET 0)
 `
 
 type FirstStartsParams struct {
@@ -130,14 +224,21 @@ type FirstStartsParams struct {
 }
 
 type FirstStartsRow struct {
-	Ord    int32
-	Number int64
-	Start  []byte
-	Held   bool
-	Frees  bool
+	Ord           int32
+	Number        int64
+	Start         []byte
+	Held          bool
+	Frees         bool
+	StartRoute    *int32
+	StartPriority *int16
+	StartAttempts *int16
+	StartAt       pgtype.Timestamptz
+	StartKey      *string
+	StartOpts     []byte
 }
 
 // For flows that were submitted alone: the first unread message that asks for a start, apart from those that are being taken.
+// There is none if a run of the same flow is waiting for the unique key, because PassKeys gives the messages to that one.
 // held: the run keeps its key after its end. frees: unless it fails.
 func (q *Queries) FirstStarts(ctx context.Context, arg FirstStartsParams) ([]FirstStartsRow, error) {
 	rows, err := q.db.Query(ctx, firstStarts, arg.Ords, arg.Ids, arg.Taken)
@@ -154,6 +255,12 @@ func (q *Queries) FirstStarts(ctx context.Context, arg FirstStartsParams) ([]Fir
 			&i.Start,
 			&i.Held,
 			&i.Frees,
+			&i.StartRoute,
+			&i.StartPriority,
+			&i.StartAttempts,
+			&i.StartAt,
+			&i.StartKey,
+			&i.StartOpts,
 		); err != nil {
 			return nil, err
 		}
@@ -165,11 +272,65 @@ func (q *Queries) FirstStarts(ctx context.Context, arg FirstStartsParams) ([]Fir
 	return items, nil
 }
 
+const handOverMailboxes = `-- name: HandOverMailboxes :exec
+WITH r AS MATERIALIZED (
+    SELECT a.id, a.next, a.everything, a.starts, a.followers, a.box, (CASE WHEN a.box <> a.id THEN a.box
+                      WHEN (SELECT (s.features ->> 'abilities')::int8 FROM seat s WHERE s.one) >= 5 THEN ('ff' || substr(a.next::text, 3))::uuid
+                      ELSE a.next END)::uuid AS target
+      FROM (SELECT u.id, u.next, u.everything, u.starts, u.followers, heddle_mailbox(u.id, 1) AS box
+              FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::uuid[]) AS next, unnest($3::bool[]) AS everything,
+                           unnest($4::bool[]) AS starts, unnest($5::bool[]) AS followers) u OFFSET 0) a
+     WHERE EXISTS (SELECT FROM mailboxes b WHERE b.workflow_id = a.box AND b.node = 1 OFFSET 0)
+), moved AS (
+    UPDATE messages m SET workflow_id = own.target
+      FROM (SELECT id, next, everything, starts, followers, box, target FROM r WHERE r.box = r.id OFFSET 0) own
+     WHERE m.workflow_id = ANY(ARRAY[own.id]) AND m.node + 0 = 1 AND m.taken_by + 0 IS NULL
+       AND (own.everything OR own.starts AND m.start IS NOT NULL OR own.followers AND m.follows_key)
+), stayed AS (
+    UPDATE messages m SET workflow_id = mixed.id
+      FROM (SELECT r.id, r.box, r.starts, r.followers, b.signal, b.oldest
+              FROM r JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node + 0 = 1
+             WHERE r.box <> r.id AND NOT r.everything AND (b.starts < b.messages OR NOT r.starts) OFFSET 0) mixed
+     WHERE m.workflow_id = ANY(ARRAY[mixed.box]) AND m.node + 0 = 1 AND m.signal = mixed.signal AND m.number >= mixed.oldest
+       AND NOT (mixed.starts AND m.start IS NOT NULL OR mixed.followers AND m.follows_key)
+), given AS (
+    UPDATE flows x SET mailbox = NULL FROM r WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node + 0 = 1 AND r.box <> r.id
+)
+INSERT INTO flows (workflow_id, node, mailbox) SELECT r.next, 1, r.target FROM r WHERE r.target <> r.next
+ON CONFLICT (workflow_id, node) DO UPDATE SET mailbox = excluded.mailbox
+`
+
+type HandOverMailboxesParams struct {
+	Ids        []uid.Workflow
+	Nexts      []uid.Workflow
+	Everything []bool
+	Starts     []bool
+	Followers  []bool
+}
+
+// Flows that were submitted alone leave unread messages to their next runs: everything, or those that ask for a start, or
+// those that follow the key. The first time, these move into a mailbox of their own, as soon as no engine below level 5 can
+// lead. From then on, that mailbox changes hands, and only the messages that stay behind are written.
+func (q *Queries) HandOverMailboxes(ctx context.Context, arg HandOverMailboxesParams) error {
+	_, err := q.db.Exec(ctx, handOverMailboxes,
+		arg.Ids,
+		arg.Nexts,
+		arg.Everything,
+		arg.Starts,
+		arg.Followers,
+	)
+	return err
+}
+
 const haveMail = `-- name: HaveMail :many
 SELECT (r.ord)::int4 AS ord
-  FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::text[]) AS signal) r
+  FROM (SELECT a.ord, a.id, a.node, a.signal, heddle_mailbox(a.id, a.node) AS box
+          FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::text[]) AS signal) a OFFSET 0) r
+  JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node AND b.signal = r.signal
  CROSS JOIN LATERAL (SELECT FROM messages m
-                      WHERE m.workflow_id = r.id AND m.node = r.node AND m.signal = r.signal AND m.taken_by IS NULL AND m.number <> ALL($5::int8[]) LIMIT 1) m
+                      WHERE m.workflow_id = r.box AND m.node = r.node AND m.signal = ANY(ARRAY[b.signal]) AND m.taken_by IS NULL AND m.number >= b.oldest
+                        AND m.number <> ALL($5::int8[])
+                      ORDER BY m.signal, m.number LIMIT 1) m
 `
 
 type HaveMailParams struct {
@@ -207,11 +368,39 @@ func (q *Queries) HaveMail(ctx context.Context, arg HaveMailParams) ([]int32, er
 	return items, nil
 }
 
+const lockedRuns = `-- name: LockedRuns :many
+SELECT (r.id)::uuid AS id FROM (SELECT unnest($1::uuid[]) AS id) r
+ WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
+       AND NOT EXISTS (SELECT FROM workflows w WHERE w.id = r.id FOR UPDATE SKIP LOCKED)
+    OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 AND j.flags & 4096 <> 0 OFFSET 0)
+       AND NOT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 FOR UPDATE SKIP LOCKED)
+`
+
+// Locks those of these runs that nobody else has locked, and returns the others.
+func (q *Queries) LockedRuns(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, lockedRuns, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var id uid.Workflow
+		if err := rows.Scan(&id); err != nil {
+			return nil, err
+		}
+		items = append(items, id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const mailboxSizes = `-- name: MailboxSizes :many
-SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, t.messages, t.bytes
-  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
- CROSS JOIN LATERAL (SELECT count(*)::int4 AS messages, least(coalesce(sum(m.size), 0), 2000000000)::int4 AS bytes
-                       FROM messages m WHERE m.workflow_id = r.id AND m.node = r.node AND m.taken_by IS NULL) t
+SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, b.signal, b.messages, b.bytes
+  FROM (SELECT a.id, a.node, heddle_mailbox(a.id, a.node) AS box FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) a OFFSET 0) r
+  JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node
 `
 
 type MailboxSizesParams struct {
@@ -222,8 +411,9 @@ type MailboxSizesParams struct {
 type MailboxSizesRow struct {
 	ID       uid.Workflow
 	Node     int32
+	Signal   string
 	Messages int32
-	Bytes    int32
+	Bytes    int64
 }
 
 func (q *Queries) MailboxSizes(ctx context.Context, arg MailboxSizesParams) ([]MailboxSizesRow, error) {
@@ -238,6 +428,7 @@ func (q *Queries) MailboxSizes(ctx context.Context, arg MailboxSizesParams) ([]M
 		if err := rows.Scan(
 			&i.ID,
 			&i.Node,
+			&i.Signal,
 			&i.Messages,
 			&i.Bytes,
 		); err != nil {
@@ -252,11 +443,12 @@ func (q *Queries) MailboxSizes(ctx context.Context, arg MailboxSizesParams) ([]M
 }
 
 const messageFate = `-- name: MessageFate :many
-SELECT m.workflow_id, m.taken_by, m.reply, m.rejected,
-       EXISTS (SELECT FROM jobs j WHERE j.workflow_id = m.workflow_id AND j.node = m.node) AS open,
+SELECT own.run::uuid AS workflow_id, m.taken_by, m.reply, m.rejected,
+       (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = own.run AND j.node = m.node) OR EXISTS (SELECT FROM submissions s WHERE s.workflow_id = own.run))::bool AS open,
        (CASE WHEN m.taken_by IS NULL OR m.reply IS NOT NULL THEN false
              ELSE m.taken_by < 0 OR EXISTS (SELECT FROM messages l WHERE l.workflow_id = m.workflow_id AND l.node = m.node AND l.taken_by > m.taken_by) END)::bool AS passed
-  FROM messages m WHERE m.scope = $1 AND m.signal = $2 AND m.id = $3
+  FROM messages m CROSS JOIN LATERAL (SELECT heddle_mailbox_run(m.workflow_id) AS run OFFSET 0) own
+ WHERE m.scope = $1 AND m.signal = $2 AND m.id = $3
 `
 
 type MessageFateParams struct {
@@ -274,7 +466,7 @@ type MessageFateRow struct {
 	Passed     bool
 }
 
-// passed: the flow has received another message since.
+// open: its flow has not ended; that may still lie in the inbox. passed: the flow has received another message since.
 func (q *Queries) MessageFate(ctx context.Context, arg MessageFateParams) ([]MessageFateRow, error) {
 	rows, err := q.db.Query(ctx, messageFate, arg.Scope, arg.Signal, arg.ID)
 	if err != nil {
@@ -303,10 +495,14 @@ func (q *Queries) MessageFate(ctx context.Context, arg MessageFateParams) ([]Mes
 }
 
 const putMessages = `-- name: PutMessages :exec
-INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, start)
-SELECT r.workflow_id, r.node, octet_length(r.body), r.signal, r.scope, r.id, r.sent_by, r.body, r.start
+INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, follows_key,
+                      start, start_route, start_priority, start_attempts, start_at, start_key, start_opts)
+SELECT heddle_mailbox(r.workflow_id, r.node), r.node, octet_length(r.body), r.signal, r.scope, r.id, r.sent_by, r.body, r.follows_key,
+       r.start, nullif(r.route, 0), nullif(r.priority, 0), nullif(r.attempts, 0), r.run_at, nullif(r.key, ''), r.opts
   FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::int4[]) AS node, unnest($3::text[]) AS signal, unnest($4::text[]) AS scope,
-               unnest($5::text[]) AS id, unnest($6::text[]) AS sent_by, unnest($7::bytea[]) AS body, unnest($8::bytea[]) AS start) r
+               unnest($5::text[]) AS id, unnest($6::text[]) AS sent_by, unnest($7::bytea[]) AS body, unnest($8::bool[]) AS follows_key,
+               unnest($9::bytea[]) AS start, unnest($10::int4[]) AS route, unnest($11::int2[]) AS priority, unnest($12::int2[]) AS attempts,
+               unnest($13::timestamptz[]) AS run_at, unnest($14::text[]) AS key, unnest($15::bytea[]) AS opts) r
 `
 
 type PutMessagesParams struct {
@@ -317,9 +513,17 @@ type PutMessagesParams struct {
 	Ids         []string
 	Senders     []string
 	Bodies      [][]byte
+	FollowKeys  []bool
 	Starts      [][]byte
+	Routes      []int32
+	Priorities  []int16
+	Attempts    []int16
+	RunAts      []pgtype.Timestamptz
+	Keys        []string
+	Opts        [][]byte
 }
 
+// A route of 0 says that the message starts no run.
 func (q *Queries) PutMessages(ctx context.Context, arg PutMessagesParams) error {
 	_, err := q.db.Exec(ctx, putMessages,
 		arg.WorkflowIds,
@@ -329,16 +533,25 @@ func (q *Queries) PutMessages(ctx context.Context, arg PutMessagesParams) error 
 		arg.Ids,
 		arg.Senders,
 		arg.Bodies,
+		arg.FollowKeys,
 		arg.Starts,
+		arg.Routes,
+		arg.Priorities,
+		arg.Attempts,
+		arg.RunAts,
+		arg.Keys,
+		arg.Opts,
 	)
 	return err
 }
 
 const putReplies = `-- name: PutReplies :exec
-UPDATE messages m SET reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), start = NULL, reply_calls = nullif(r.calls, 0)
-  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::bytea[]) AS reply,
-               unnest($5::bool[]) AS rejected, unnest($6::int4[]) AS calls) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL
+UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), reply_calls = nullif(r.calls, 0),
+                      start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
+  FROM (SELECT a.id, a.node, a.number, a.reply, a.rejected, a.calls, heddle_mailbox(a.id, a.node) AS box
+          FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::bytea[]) AS reply,
+                       unnest($5::bool[]) AS rejected, unnest($6::int4[]) AS calls) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL
 `
 
 type PutRepliesParams struct {
@@ -364,25 +577,21 @@ func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) error {
 }
 
 const readMail = `-- name: ReadMail :many
-WITH RECURSIVE signals AS (
-    (SELECT m.signal FROM messages m WHERE m.workflow_id = $2 AND m.node = $3 AND m.taken_by IS NULL ORDER BY m.signal LIMIT 1)
-    UNION ALL
-    SELECT (SELECT m.signal FROM messages m WHERE m.workflow_id = $2 AND m.node = $3 AND m.taken_by IS NULL AND m.signal > s.signal ORDER BY m.signal LIMIT 1)
-      FROM signals s WHERE s.signal IS NOT NULL
-)
 SELECT m.number, m.signal, m.sent_at,
        (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= $1::int8 THEN m.body END)::bytea AS body
-  FROM signals s
+  FROM mailboxes b
  CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size, i.body FROM messages i
-                      WHERE i.workflow_id = $2 AND i.node = $3 AND i.signal = s.signal AND i.taken_by IS NULL ORDER BY i.number LIMIT $4) m
+                      WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.signal = ANY(ARRAY[b.signal]) AND i.taken_by IS NULL AND i.number >= b.oldest
+                      ORDER BY i.signal, i.number LIMIT $2) m
+ WHERE b.workflow_id = (SELECT heddle_mailbox($3::uuid, $4::int4)) AND b.node = $4::int4
  ORDER BY m.number
 `
 
 type ReadMailParams struct {
 	Bytes   int64
+	MaxRows int32
 	ID      uid.Workflow
 	Node    int32
-	MaxRows int32
 }
 
 type ReadMailRow struct {
@@ -396,9 +605,9 @@ type ReadMailRow struct {
 func (q *Queries) ReadMail(ctx context.Context, arg ReadMailParams) ([]ReadMailRow, error) {
 	rows, err := q.db.Query(ctx, readMail,
 		arg.Bytes,
+		arg.MaxRows,
 		arg.ID,
 		arg.Node,
-		arg.MaxRows,
 	)
 	if err != nil {
 		return nil, err
@@ -423,10 +632,28 @@ func (q *Queries) ReadMail(ctx context.Context, arg ReadMailParams) ([]ReadMailR
 	return items, nil
 }
 
+const spendStarts = `-- name: SpendStarts :exec
+UPDATE messages m SET start = NULL, start_route = NULL, start_opts = NULL
+  FROM (SELECT a.number, heddle_mailbox(a.id, 1) AS box FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int8[]) AS number) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = 1 AND m.number = r.number
+`
+
+type SpendStartsParams struct {
+	Ids     []uid.Workflow
+	Numbers []int64
+}
+
+// These messages have started the runs that have them now, and start no other.
+func (q *Queries) SpendStarts(ctx context.Context, arg SpendStartsParams) error {
+	_, err := q.db.Exec(ctx, spendStarts, arg.Ids, arg.Numbers)
+	return err
+}
+
 const takeMessages = `-- name: TakeMessages :exec
-UPDATE messages m SET taken_by = r.place, start = NULL
-  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::int4[]) AS place) r
- WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL
+UPDATE messages m SET workflow_id = r.id, taken_by = r.place, start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
+  FROM (SELECT a.id, a.node, a.number, a.place, heddle_mailbox(a.id, a.node) AS box
+          FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::int4[]) AS place) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL
 `
 
 type TakeMessagesParams struct {

@@ -177,6 +177,7 @@ type Flow struct {
 	EarlierReason  string
 	CountedEras    int32
 	Forgotten      []byte
+	Mailbox        *uid.Workflow
 }
 
 type Group struct {
@@ -330,22 +331,40 @@ type Link struct {
 	MadeFor    string
 }
 
-type Message struct {
+type Mailbox struct {
 	WorkflowID uid.Workflow
-	Number     int64
-	SentAt     pgtype.Timestamptz
+	Bytes      int64
+	Oldest     int64
 	Node       int32
-	TakenBy    *int32
-	Size       int32
-	Rejected   bool
+	Messages   int32
+	Starts     int32
+	Filling    bool
 	Signal     string
-	Scope      string
-	ID         string
-	SentBy     string
-	Body       []byte
-	Start      []byte
-	Reply      []byte
-	ReplyCalls *int32
+}
+
+type Message struct {
+	WorkflowID    uid.Workflow
+	Number        int64
+	SentAt        pgtype.Timestamptz
+	Node          int32
+	TakenBy       *int32
+	Size          int32
+	Rejected      bool
+	Signal        string
+	Scope         string
+	ID            string
+	SentBy        string
+	Body          []byte
+	Start         []byte
+	Reply         []byte
+	ReplyCalls    *int32
+	StartRoute    *int32
+	StartPriority *int16
+	StartAttempts *int16
+	StartAt       pgtype.Timestamptz
+	StartKey      *string
+	StartOpts     []byte
+	FollowsKey    bool
 }
 
 type Operation struct {

@@ -38,5 +38,12 @@ const (
 	DropStartsSQL           = dropStarts
 	HaveMailSQL             = haveMail
 	FirstStartsSQL          = firstStarts
+	SetFlowJobSQL           = setFlowJob
+	LockedRunsSQL           = lockedRuns
+	DroppedMessagesSQL      = droppedMessages
+	HandOverMailboxesSQL    = handOverMailboxes
+	SpendStartsSQL          = spendStarts
+	RejectUnreadSQL         = rejectUnread
+	SetLockTimeoutSQL       = setLockTimeout
 	ReadMailSQL             = readMail
 )

@@ -92,14 +92,14 @@ func (q *Queries) FreeOnFailure(ctx context.Context, ids []uid.Workflow) error {
 }
 
 const hasMessages = `-- name: HasMessages :one
-SELECT EXISTS (SELECT FROM messages m WHERE m.workflow_id = $1)
+SELECT (EXISTS (SELECT FROM messages m WHERE m.workflow_id = $1) OR heddle_mailbox($1::uuid, 1) <> $1::uuid)::bool
 `
 
 func (q *Queries) HasMessages(ctx context.Context, id uid.Workflow) (bool, error) {
 	row := q.db.QueryRow(ctx, hasMessages, id)
-	var exists bool
-	err := row.Scan(&exists)
-	return exists, err
+	var column_1 bool
+	err := row.Scan(&column_1)
+	return column_1, err
 }
 
 const hasStarted = `-- name: HasStarted :one
@@ -505,13 +505,17 @@ func (q *Queries) NoteKeyed(ctx context.Context, arg NoteKeyedParams) error {
 
 const passKeys = `-- name: PassKeys :exec
 WITH ended AS (
-    SELECT k.key, k.next_id, k.next_at, k.next_body FROM unique_keys k
+    SELECT k.key, k.next_id, k.next_at, k.next_body, k.work, heddle_mailbox(k.workflow_id, 1) AS box,
+           coalesce((SELECT d.work FROM keyed d WHERE d.workflow_id = k.next_id), k.work) AS next_work
+      FROM unique_keys k
      WHERE k.workflow_id = ANY($1::uuid[]) AND k.next_id IS NOT NULL
        AND heddle_ended(k.workflow_id)
 ), passed AS (
-    UPDATE unique_keys k SET workflow_id = e.next_id, expires_at = NULL, next_id = NULL, next_at = NULL, next_body = NULL,
-           work = coalesce((SELECT d.work FROM keyed d WHERE d.workflow_id = e.next_id), k.work)
+    UPDATE unique_keys k SET workflow_id = e.next_id, expires_at = NULL, next_id = NULL, next_at = NULL, next_body = NULL, work = e.next_work
       FROM ended e WHERE k.key = e.key
+), mail AS (
+    UPDATE messages m SET workflow_id = e.next_id
+      FROM ended e WHERE m.workflow_id = ANY(ARRAY[e.box]) AND m.node + 0 = 1 AND e.next_work = e.work AND (m.start IS NOT NULL OR m.follows_key)
 ), put AS (
     INSERT INTO submissions (workflow_id, part, parts, created_at, body) SELECT e.next_id, 0, 1, e.next_at, e.next_body FROM ended e RETURNING 1
 )
@@ -519,6 +523,7 @@ SELECT pg_notify('heddle_submissions', '') FROM put
 `
 
 // The run that waits for the end gets the key, and its submission goes to the inbox.
+// If both are runs of one flow, it also gets the unread messages that were meant for whoever has the key.
 // The ids may be those of stale reports: a run that goes on keeps its key.
 func (q *Queries) PassKeys(ctx context.Context, ids []uid.Workflow) error {
 	_, err := q.db.Exec(ctx, passKeys, ids)

@@ -34,8 +34,18 @@ SELECT j.workflow_id, j.node, 'is parked, and nothing can wake it' FROM jobs j
  WHERE j.flags & 8192 <> 0 AND j.members IS NULL AND j.expires_at IS NULL AND coalesce(length(j.listens), 0) = 0
 UNION ALL
 SELECT j.workflow_id, j.node, format('is parked for the signal %s, which is in its mailbox', m.signal)
-  FROM jobs j JOIN messages m ON m.workflow_id = j.workflow_id AND m.node = j.node AND m.taken_by IS NULL
+  FROM jobs j JOIN messages m ON m.workflow_id = heddle_mailbox(j.workflow_id, j.node) AND m.node = j.node AND m.taken_by IS NULL
  WHERE j.flags & 8192 <> 0 AND position('\x00'::bytea || convert_to(m.signal, 'UTF8') || '\x00'::bytea IN '\x00'::bytea || j.listens) > 0`},
+	{"flows", Tables, false, `
+SELECT workflow_id, node, format('counts %s unread messages of the signal %s, and has %s', coalesce(b.messages, 0), signal, coalesce(m.messages, 0))
+  FROM (SELECT workflow_id, node, signal, count(*) AS messages, sum(size) AS bytes, count(start) AS starts, min(number) AS oldest
+          FROM messages WHERE taken_by IS NULL GROUP BY 1, 2, 3) m
+  FULL JOIN mailboxes b USING (workflow_id, node, signal)
+ WHERE (b.messages, b.bytes, b.starts, b.oldest) IS DISTINCT FROM (m.messages, m.bytes, m.starts, m.oldest)
+UNION ALL
+SELECT m.workflow_id, m.node, format('is a mailbox with message %s, which is not unread or not of one run', m.number) FROM messages m
+ WHERE m.workflow_id >= 'ff000000-0000-0000-0000-000000000000' AND $1::bool IS NOT NULL
+   AND (m.taken_by IS NOT NULL OR (SELECT count(*) FROM flows x WHERE x.mailbox = m.workflow_id) <> 1)`},
 	{"flows", Order, false, `
 SELECT workflow_id, node, format('has received message %s out of its order', number)
   FROM (SELECT workflow_id, node, number, taken_by, lag(coalesce(taken_by, 2147483647)) OVER (PARTITION BY workflow_id, node, signal ORDER BY number) AS before FROM messages) m

@@ -82,6 +82,8 @@ func TestCheckBites(t *testing.T) {
 			INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body) SELECT workflow_id, 4, 0, 's', '', '', '', '' FROM edges LIMIT 1`, Running},
 		"mail passed over": {"flows", "/4", `INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, taken_by)
 			SELECT workflow_id, 4, 0, 's', '', parent, '', '', nullif(parent, 1) FROM edges WHERE parent < 3 ORDER BY parent`, Running},
+		"mail miscounted": {"flows", "/4", `INSERT INTO mailboxes (workflow_id, node, signal, messages, bytes, starts, oldest)
+			SELECT workflow_id, 4, 's', 1, 0, 0, 1 FROM edges LIMIT 1`, Running},
 		"a job left":      {"I12", "/4", `SELECT`, Ended},
 		"a batch left":    {"I12", "/5", `SELECT`, Ended},
 		"a workflow left": {"I12", "/0", `SELECT`, Ended},

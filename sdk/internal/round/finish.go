@@ -14,6 +14,9 @@ type Again struct {
 	Kind string
 	Args []byte
 	Err  error // the arguments cannot be encoded
+	// With has the options that change, or is nil. OptionsErr says what is wrong with them.
+	With       *heddlev1.JobSpec
+	OptionsErr error
 }
 
 func (a *Again) Error() string { return fmt.Sprintf("the flow %q is to begin anew", a.Kind) }
@@ -23,6 +26,8 @@ func (a *Again) fault(kind string, maxBytes int) error {
 	switch {
 	case a.Err != nil:
 		return fmt.Errorf("the arguments for Again cannot be encoded: %v", a.Err)
+	case a.OptionsErr != nil:
+		return fmt.Errorf("AgainWith: %v", a.OptionsErr)
 	case len(a.Args) > maxBytes:
 		return fmt.Errorf("the arguments for Again have %d bytes, but at most %d are allowed; keep the state elsewhere, and pass a key", len(a.Args), maxBytes)
 	case flow.Prefix+a.Kind != kind:
@@ -84,7 +89,7 @@ func (r *Round) succeed(result []byte, again *Again) *exit {
 	}
 	x := r.report(&exit{result: result})
 	if again != nil && x.how == returned {
-		x.round.Again = append([]byte{}, again.Args...)
+		x.round.Again, x.round.AgainWith = append([]byte{}, again.Args...), again.With
 	}
 	return x
 }

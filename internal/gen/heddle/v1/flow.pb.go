@@ -1120,7 +1120,10 @@ type Round struct {
 	// Unset: as before. Needs FlowState.keeps_notes.
 	Undos *Undos `protobuf:"bytes,11,opt,name=undos,proto3" json:"undos,omitempty"`
 	// With a report that ends the flow without success. Needs FlowState.keeps_notes.
-	Undoing       *Undoing `protobuf:"bytes,12,opt,name=undoing,proto3" json:"undoing,omitempty"`
+	Undoing *Undoing `protobuf:"bytes,12,opt,name=undoing,proto3" json:"undoing,omitempty"`
+	// With again: the kind of the flow, and options that replace its own. Those that are not set stay, and so do its times.
+	// An engine that does not know this field refuses the round.
+	AgainWith     *JobSpec `protobuf:"bytes,13,opt,name=again_with,json=againWith,proto3" json:"again_with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1235,6 +1238,13 @@ func (x *Round) GetUndos() *Undos {
 func (x *Round) GetUndoing() *Undoing {
 	if x != nil {
 		return x.Undoing
+	}
+	return nil
+}
+
+func (x *Round) GetAgainWith() *JobSpec {
+	if x != nil {
+		return x.AgainWith
 	}
 	return nil
 }
@@ -1594,7 +1604,7 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x0eForgottenEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01B\b\n" +
-	"\x06_again\"\xe3\x03\n" +
+	"\x06_again\"\x96\x04\n" +
 	"\x05Round\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12%\n" +
 	"\x05calls\x18\x02 \x03(\v2\x0f.heddle.v1.CallR\x05calls\x12*\n" +
@@ -1608,7 +1618,9 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x05again\x18\n" +
 	" \x01(\fH\x01R\x05again\x88\x01\x01\x12&\n" +
 	"\x05undos\x18\v \x01(\v2\x10.heddle.v1.UndosR\x05undos\x12,\n" +
-	"\aundoing\x18\f \x01(\v2\x12.heddle.v1.UndoingR\aundoingB\f\n" +
+	"\aundoing\x18\f \x01(\v2\x12.heddle.v1.UndoingR\aundoing\x121\n" +
+	"\n" +
+	"again_with\x18\r \x01(\v2\x12.heddle.v1.JobSpecR\tagainWithB\f\n" +
 	"\n" +
 	"_publishedB\b\n" +
 	"\x06_again\"k\n" +
@@ -1675,7 +1687,8 @@ var file_heddle_v1_flow_proto_goTypes = []any{
 	nil,                // 14: heddle.v1.FlowState.ForgottenEntry
 	(Outcome)(0),       // 15: heddle.v1.Outcome
 	(*Counts)(nil),     // 16: heddle.v1.Counts
-	(*Graph)(nil),      // 17: heddle.v1.Graph
+	(*JobSpec)(nil),    // 17: heddle.v1.JobSpec
+	(*Graph)(nil),      // 18: heddle.v1.Graph
 }
 var file_heddle_v1_flow_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Call.type:type_name -> heddle.v1.CallType
@@ -1698,12 +1711,13 @@ var file_heddle_v1_flow_proto_depIdxs = []int32{
 	13, // 17: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
 	4,  // 18: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
 	5,  // 19: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
-	17, // 20: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	17, // 20: heddle.v1.Round.again_with:type_name -> heddle.v1.JobSpec
+	18, // 21: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_proto_init() }

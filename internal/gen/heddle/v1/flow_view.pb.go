@@ -1899,11 +1899,13 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"#FlowServiceRedirectMessagesResponse\x12\x1e\n" +
 	"\n" +
 	"redirected\x18\x01 \x01(\x05R\n" +
-	"redirected2\x9b\x02\n" +
+	"redirected2\xf5\x03\n" +
 	"\vFlowService\x12O\n" +
 	"\x03Get\x12 .heddle.v1.FlowServiceGetRequest\x1a!.heddle.v1.FlowServiceGetResponse\"\x03\x90\x02\x01\x12X\n" +
 	"\x06Export\x12#.heddle.v1.FlowServiceExportRequest\x1a$.heddle.v1.FlowServiceExportResponse\"\x03\x90\x02\x01\x12a\n" +
-	"\tStandings\x12&.heddle.v1.FlowServiceStandingsRequest\x1a'.heddle.v1.FlowServiceStandingsResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"\tStandings\x12&.heddle.v1.FlowServiceStandingsRequest\x1a'.heddle.v1.FlowServiceStandingsResponse\"\x03\x90\x02\x01\x12e\n" +
+	"\fDropMessages\x12).heddle.v1.FlowServiceDropMessagesRequest\x1a*.heddle.v1.FlowServiceDropMessagesResponse\x12q\n" +
+	"\x10RedirectMessages\x12-.heddle.v1.FlowServiceRedirectMessagesRequest\x1a..heddle.v1.FlowServiceRedirectMessagesResponseB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_flow_view_proto_rawDescOnce sync.Once
@@ -1993,11 +1995,15 @@ var file_heddle_v1_flow_view_proto_depIdxs = []int32{
 	0,  // 36: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
 	6,  // 37: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
 	11, // 38: heddle.v1.FlowService.Standings:input_type -> heddle.v1.FlowServiceStandingsRequest
-	1,  // 39: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
-	7,  // 40: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
-	12, // 41: heddle.v1.FlowService.Standings:output_type -> heddle.v1.FlowServiceStandingsResponse
-	39, // [39:42] is the sub-list for method output_type
-	36, // [36:39] is the sub-list for method input_type
+	16, // 39: heddle.v1.FlowService.DropMessages:input_type -> heddle.v1.FlowServiceDropMessagesRequest
+	18, // 40: heddle.v1.FlowService.RedirectMessages:input_type -> heddle.v1.FlowServiceRedirectMessagesRequest
+	1,  // 41: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
+	7,  // 42: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
+	12, // 43: heddle.v1.FlowService.Standings:output_type -> heddle.v1.FlowServiceStandingsResponse
+	17, // 44: heddle.v1.FlowService.DropMessages:output_type -> heddle.v1.FlowServiceDropMessagesResponse
+	19, // 45: heddle.v1.FlowService.RedirectMessages:output_type -> heddle.v1.FlowServiceRedirectMessagesResponse
+	41, // [41:46] is the sub-list for method output_type
+	36, // [36:41] is the sub-list for method input_type
 	36, // [36:36] is the sub-list for extension type_name
 	36, // [36:36] is the sub-list for extension extendee
 	0,  // [0:36] is the sub-list for field type_name

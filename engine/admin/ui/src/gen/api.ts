@@ -2231,6 +2231,11 @@ export interface Round {
   undos?: Undos;
   /** With a report that ends the flow without success. Needs FlowState.keeps_notes. */
   undoing?: Undoing;
+  /**
+   * With again: the kind of the flow, and options that replace its own. Those that are not set stay, and so do its times.
+   * An engine that does not know this field refuses the round.
+   */
+  againWith?: JobSpec;
 }
 
 /** CallNodes adds the node of a call, or more jobs to its batch. */
@@ -4043,6 +4048,8 @@ export interface Methods {
   "FlowService/Get": { request: FlowServiceGetRequest; response: FlowServiceGetResponse; stream: false };
   "FlowService/Export": { request: FlowServiceExportRequest; response: FlowServiceExportResponse; stream: false };
   "FlowService/Standings": { request: FlowServiceStandingsRequest; response: FlowServiceStandingsResponse; stream: false };
+  "FlowService/DropMessages": { request: FlowServiceDropMessagesRequest; response: FlowServiceDropMessagesResponse; stream: false };
+  "FlowService/RedirectMessages": { request: FlowServiceRedirectMessagesRequest; response: FlowServiceRedirectMessagesResponse; stream: false };
   "LimitService/List": { request: LimitServiceListRequest; response: LimitServiceListResponse; stream: false };
   "LimitService/Put": { request: LimitServicePutRequest; response: LimitServicePutResponse; stream: false };
   "LimitService/Delete": { request: LimitServiceDeleteRequest; response: LimitServiceDeleteResponse; stream: false };

@@ -39,6 +39,12 @@ const (
 	FlowServiceExportProcedure = "/heddle.v1.FlowService/Export"
 	// FlowServiceStandingsProcedure is the fully-qualified name of the FlowService's Standings RPC.
 	FlowServiceStandingsProcedure = "/heddle.v1.FlowService/Standings"
+	// FlowServiceDropMessagesProcedure is the fully-qualified name of the FlowService's DropMessages
+	// RPC.
+	FlowServiceDropMessagesProcedure = "/heddle.v1.FlowService/DropMessages"
+	// FlowServiceRedirectMessagesProcedure is the fully-qualified name of the FlowService's
+	// RedirectMessages RPC.
+	FlowServiceRedirectMessagesProcedure = "/heddle.v1.FlowService/RedirectMessages"
 )
 
 // FlowServiceClient is a client for the heddle.v1.FlowService service.
@@ -51,6 +57,10 @@ type FlowServiceClient interface {
 	Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error)
 	// Standings counts the open flows by the calls at which they stand, and those that have ended with an open mark.
 	Standings(context.Context, *connect.Request[v1.FlowServiceStandingsRequest]) (*connect.Response[v1.FlowServiceStandingsResponse], error)
+	// DropMessages takes unread messages out of a mailbox, as if the flow had rejected them.
+	DropMessages(context.Context, *connect.Request[v1.FlowServiceDropMessagesRequest]) (*connect.Response[v1.FlowServiceDropMessagesResponse], error)
+	// RedirectMessages gives unread messages to another flow, or another signal. They come after those that are there.
+	RedirectMessages(context.Context, *connect.Request[v1.FlowServiceRedirectMessagesRequest]) (*connect.Response[v1.FlowServiceRedirectMessagesResponse], error)
 }
 
 // NewFlowServiceClient constructs a client for the heddle.v1.FlowService service. By default, it
@@ -85,14 +95,28 @@ func NewFlowServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		dropMessages: connect.NewClient[v1.FlowServiceDropMessagesRequest, v1.FlowServiceDropMessagesResponse](
+			httpClient,
+			baseURL+FlowServiceDropMessagesProcedure,
+			connect.WithSchema(flowServiceMethods.ByName("DropMessages")),
+			connect.WithClientOptions(opts...),
+		),
+		redirectMessages: connect.NewClient[v1.FlowServiceRedirectMessagesRequest, v1.FlowServiceRedirectMessagesResponse](
+			httpClient,
+			baseURL+FlowServiceRedirectMessagesProcedure,
+			connect.WithSchema(flowServiceMethods.ByName("RedirectMessages")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // flowServiceClient implements FlowServiceClient.
 type flowServiceClient struct {
-	get       *connect.Client[v1.FlowServiceGetRequest, v1.FlowServiceGetResponse]
-	export    *connect.Client[v1.FlowServiceExportRequest, v1.FlowServiceExportResponse]
-	standings *connect.Client[v1.FlowServiceStandingsRequest, v1.FlowServiceStandingsResponse]
+	get              *connect.Client[v1.FlowServiceGetRequest, v1.FlowServiceGetResponse]
+	export           *connect.Client[v1.FlowServiceExportRequest, v1.FlowServiceExportResponse]
+	standings        *connect.Client[v1.FlowServiceStandingsRequest, v1.FlowServiceStandingsResponse]
+	dropMessages     *connect.Client[v1.FlowServiceDropMessagesRequest, v1.FlowServiceDropMessagesResponse]
+	redirectMessages *connect.Client[v1.FlowServiceRedirectMessagesRequest, v1.FlowServiceRedirectMessagesResponse]
 }
 
 // Get calls heddle.v1.FlowService.Get.
@@ -110,6 +134,16 @@ func (c *flowServiceClient) Standings(ctx context.Context, req *connect.Request[
 	return c.standings.CallUnary(ctx, req)
 }
 
+// DropMessages calls heddle.v1.FlowService.DropMessages.
+func (c *flowServiceClient) DropMessages(ctx context.Context, req *connect.Request[v1.FlowServiceDropMessagesRequest]) (*connect.Response[v1.FlowServiceDropMessagesResponse], error) {
+	return c.dropMessages.CallUnary(ctx, req)
+}
+
+// RedirectMessages calls heddle.v1.FlowService.RedirectMessages.
+func (c *flowServiceClient) RedirectMessages(ctx context.Context, req *connect.Request[v1.FlowServiceRedirectMessagesRequest]) (*connect.Response[v1.FlowServiceRedirectMessagesResponse], error) {
+	return c.redirectMessages.CallUnary(ctx, req)
+}
+
 // FlowServiceHandler is an implementation of the heddle.v1.FlowService service.
 type FlowServiceHandler interface {
 	// Get returns a flow with its latest calls and messages.
@@ -120,6 +154,10 @@ type FlowServiceHandler interface {
 	Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error)
 	// Standings counts the open flows by the calls at which they stand, and those that have ended with an open mark.
 	Standings(context.Context, *connect.Request[v1.FlowServiceStandingsRequest]) (*connect.Response[v1.FlowServiceStandingsResponse], error)
+	// DropMessages takes unread messages out of a mailbox, as if the flow had rejected them.
+	DropMessages(context.Context, *connect.Request[v1.FlowServiceDropMessagesRequest]) (*connect.Response[v1.FlowServiceDropMessagesResponse], error)
+	// RedirectMessages gives unread messages to another flow, or another signal. They come after those that are there.
+	RedirectMessages(context.Context, *connect.Request[v1.FlowServiceRedirectMessagesRequest]) (*connect.Response[v1.FlowServiceRedirectMessagesResponse], error)
 }
 
 // NewFlowServiceHandler builds an HTTP handler from the service implementation. It returns the path
@@ -150,6 +188,18 @@ func NewFlowServiceHandler(svc FlowServiceHandler, opts ...connect.HandlerOption
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	flowServiceDropMessagesHandler := connect.NewUnaryHandler(
+		FlowServiceDropMessagesProcedure,
+		svc.DropMessages,
+		connect.WithSchema(flowServiceMethods.ByName("DropMessages")),
+		connect.WithHandlerOptions(opts...),
+	)
+	flowServiceRedirectMessagesHandler := connect.NewUnaryHandler(
+		FlowServiceRedirectMessagesProcedure,
+		svc.RedirectMessages,
+		connect.WithSchema(flowServiceMethods.ByName("RedirectMessages")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/heddle.v1.FlowService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case FlowServiceGetProcedure:
@@ -158,6 +208,10 @@ func NewFlowServiceHandler(svc FlowServiceHandler, opts ...connect.HandlerOption
 			flowServiceExportHandler.ServeHTTP(w, r)
 		case FlowServiceStandingsProcedure:
 			flowServiceStandingsHandler.ServeHTTP(w, r)
+		case FlowServiceDropMessagesProcedure:
+			flowServiceDropMessagesHandler.ServeHTTP(w, r)
+		case FlowServiceRedirectMessagesProcedure:
+			flowServiceRedirectMessagesHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -177,4 +231,12 @@ func (UnimplementedFlowServiceHandler) Export(context.Context, *connect.Request[
 
 func (UnimplementedFlowServiceHandler) Standings(context.Context, *connect.Request[v1.FlowServiceStandingsRequest]) (*connect.Response[v1.FlowServiceStandingsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.FlowService.Standings is not implemented"))
+}
+
+func (UnimplementedFlowServiceHandler) DropMessages(context.Context, *connect.Request[v1.FlowServiceDropMessagesRequest]) (*connect.Response[v1.FlowServiceDropMessagesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.FlowService.DropMessages is not implemented"))
+}
+
+func (UnimplementedFlowServiceHandler) RedirectMessages(context.Context, *connect.Request[v1.FlowServiceRedirectMessagesRequest]) (*connect.Response[v1.FlowServiceRedirectMessagesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.FlowService.RedirectMessages is not implemented"))
 }

@@ -1,0 +1,189 @@
+package main
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/cli/output"
+	"github.com/heddle-io/heddle/internal/cli/when"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+func (p *program) mailbox() *cobra.Command {
+	cmd := &cobra.Command{Use: "mailbox", Short: "show, drop or redirect the unread messages of a flow"}
+	group(cmd, p.mailboxShow(), p.mailboxDrop(), p.mailboxRedirect())
+	return cmd
+}
+
+func (p *program) mailboxShow() *cobra.Command {
+	return &cobra.Command{
+		Use:               "show ID",
+		Short:             "count the unread messages of a flow, by signal",
+		Long:              `The flow is named by its id or its unique key. "heddle show" lists single messages, with their numbers.`,
+		Example:           "heddle mailbox show cart-7",
+		SuggestFor:        []string{"list"},
+		Args:              takes("ID"),
+		ValidArgsFunction: p.completeIDs(),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			e, err := p.open()
+			if err != nil {
+				return err
+			}
+			f, err := liveFlow(cmd.Context(), e, args[0])
+			if err != nil {
+				return err
+			}
+			if p.format == output.JSON {
+				return p.out.Message(&heddlev1.FlowServiceGetResponse{Unread: f.GetUnread(), UnreadSignals: f.GetUnreadSignals(), Signals: f.GetSignals()})
+			}
+			if f.GetUnread() == 0 && p.format != output.CSV {
+				return p.out.Line("%s has no unread messages", args[0])
+			}
+			return p.out.Grid(p.unreadSignals(f))
+		},
+	}
+}
+
+// unreadSignals is the table of a flow's mailbox.
+func (p *program) unreadSignals(f *heddlev1.FlowServiceGetResponse) output.Grid {
+	grid := output.Grid{Columns: []output.Column{{Title: "signal", Cut: true}, {Title: "unread"}, {Title: "bytes"}, {Title: "oldest"}, {Title: "room"}}}
+	for _, s := range f.GetUnreadSignals() {
+		room := ""
+		if s.GetFilling() {
+			room = "filling up"
+		}
+		grid.Rows = append(grid.Rows, []string{
+			s.GetSignal(), when.Number(int64(s.GetMessages())), when.Number(s.GetBytes()), when.Show(s.GetOldest().AsTime(), p.now), room,
+		})
+	}
+	return grid
+}
+
+// mailboxChange is what the commands that drop and redirect have in common.
+type mailboxChange struct {
+	numbers []int64
+	note    string
+	yes     bool
+}
+
+// command completes a command that takes the flow and a signal. change gets the messages, and their description.
+func (c *mailboxChange) command(p *program, cmd *cobra.Command, change func(context.Context, *dial.Engine, *heddlev1.UnreadSelection, string) error) *cobra.Command {
+	cmd.Args, cmd.ValidArgsFunction = takes("ID", "[SIGNAL]"), p.completeIDs()
+	cmd.Flags().Int64SliceVar(&c.numbers, "number", nil, "`numbers` of single messages, as \"heddle show\" lists them")
+	cmd.Flags().StringVar(&c.note, "note", "", "`text` for the audit, and for senders who wait for a reply")
+	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if bySignal := len(args) == 2; bySignal == (len(c.numbers) > 0) {
+			return usage(`name a SIGNAL or give --number, not both; "heddle mailbox show %s" lists the signals`, args[0])
+		}
+		e, err := p.open()
+		if err != nil {
+			return err
+		}
+		f, err := liveFlow(cmd.Context(), e, args[0])
+		if err != nil {
+			return err
+		}
+		selection := &heddlev1.UnreadSelection{Id: f.GetJob().GetId(), Numbers: c.numbers}
+		what := messages(int32(len(c.numbers)))
+		if len(args) == 2 {
+			selection.Signal, what = args[1], "all unread messages of "+args[1]
+			for _, s := range f.GetUnreadSignals() {
+				if s.GetSignal() == selection.GetSignal() {
+					what = messages(s.GetMessages()) + " of " + args[1]
+				}
+			}
+		}
+		return change(cmd.Context(), e, selection, what+" in "+args[0])
+	}
+	return cmd
+}
+
+func (p *program) mailboxDrop() *cobra.Command {
+	var c mailboxChange
+	return c.command(p, &cobra.Command{
+		Use:   "drop ID [SIGNAL]",
+		Short: "take unread messages out of a mailbox",
+		Long:  "The messages count as rejected, so the flow never receives them, and posting their ids again changes nothing.",
+		Example: `heddle mailbox drop cart-7 viewed --note "no longer sent"
+heddle mailbox drop cart-7 --number 412`,
+		SuggestFor: []string{"delete", "withdraw"},
+	}, func(ctx context.Context, e *dial.Engine, selection *heddlev1.UnreadSelection, what string) error {
+		if err := p.confirm(c.yes, "Drop %s?", what); err != nil {
+			return err
+		}
+		res, err := e.Flows.DropMessages(ctx, connect.NewRequest(&heddlev1.FlowServiceDropMessagesRequest{Messages: selection, Note: c.note}))
+		if err != nil {
+			return err
+		}
+		return p.done(res.Msg, selection.GetId(), "dropped %s", messages(res.Msg.GetDropped()))
+	})
+}
+
+func (p *program) mailboxRedirect() *cobra.Command {
+	var c mailboxChange
+	var to, signal string
+	cmd := c.command(p, &cobra.Command{
+		Use:   "redirect ID [SIGNAL]",
+		Short: "give unread messages to another flow, or another signal",
+		Long:  "The messages keep their order, and come after those that are there. The flow that had them lists them as rejected.",
+		Example: `heddle mailbox redirect account-anna entyr --as entry
+heddle mailbox redirect trip-lisbon confirmed --to trip-lisbon/stay/room`,
+		SuggestFor: []string{"move"},
+	}, func(ctx context.Context, e *dial.Engine, selection *heddlev1.UnreadSelection, what string) error {
+		if to == "" && signal == "" {
+			return usage("where to? Give --to with a flow, --as with a signal, or both")
+		}
+		req := &heddlev1.FlowServiceRedirectMessagesRequest{Messages: selection, ToSignal: signal, Note: c.note}
+		if to != "" {
+			target, err := liveFlow(ctx, e, to)
+			if err != nil {
+				return err
+			}
+			req.ToId = target.GetJob().GetId()
+			what += " to " + to
+		}
+		if signal != "" {
+			what += " as " + signal
+		}
+		if err := p.confirm(c.yes, "Redirect %s?", what); err != nil {
+			return err
+		}
+		res, err := e.Flows.RedirectMessages(ctx, connect.NewRequest(req))
+		if err != nil {
+			return err
+		}
+		return p.done(res.Msg, selection.GetId(), "redirected %s", messages(res.Msg.GetRedirected()))
+	})
+	cmd.Flags().StringVar(&to, "to", "", "`id` or unique key of the flow that gets them; default: the same flow")
+	cmd.Flags().StringVar(&signal, "as", "", "`signal` that they get; default: their own")
+	return cmd
+}
+
+// liveFlow returns the flow that a word names, in its live run.
+func liveFlow(ctx context.Context, e *dial.Engine, word string) (*heddlev1.FlowServiceGetResponse, error) {
+	n, err := find(ctx, e, word)
+	if err != nil {
+		return nil, err
+	}
+	req := &heddlev1.FlowServiceGetRequest{Id: n.String(), MaxCalls: 2, MaxMessages: 2}
+	res, err := e.Flows.Get(ctx, connect.NewRequest(req))
+	if err == nil && res.Msg.GetLastRun() != "" {
+		req.Id = res.Msg.GetLastRun()
+		res, err = e.Flows.Get(ctx, connect.NewRequest(req))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg, nil
+}
+
+func messages(n int32) string {
+	if n == 1 {
+		return "1 message"
+	}
+	return when.Number(int64(n)) + " messages"
+}

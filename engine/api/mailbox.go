@@ -1,0 +1,77 @@
+package api
+
+import (
+	"context"
+	"errors"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// mostNumbers is how many messages one call may name by their numbers.
+const mostNumbers = 1000
+
+// DropMessages takes unread messages out of a mailbox.
+func (s *flowService) DropMessages(ctx context.Context, req *connect.Request[heddlev1.FlowServiceDropMessagesRequest]) (*connect.Response[heddlev1.FlowServiceDropMessagesResponse], error) {
+	ctx, err := noted(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	move, err := unreadMove(req.Msg.GetMessages())
+	if err != nil {
+		return nil, err
+	}
+	dropped, err := s.commander.MoveUnread(ctx, move)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&heddlev1.FlowServiceDropMessagesResponse{Dropped: int32(dropped)}), nil
+}
+
+// RedirectMessages gives unread messages to another flow, or another signal.
+func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request[heddlev1.FlowServiceRedirectMessagesRequest]) (*connect.Response[heddlev1.FlowServiceRedirectMessagesResponse], error) {
+	m := req.Msg
+	ctx, err := noted(ctx, m)
+	if err = errors.Join(err, wire.Key("to_signal", m.GetToSignal())); err != nil {
+		return nil, err
+	}
+	if m.GetToId() == "" && m.GetToSignal() == "" {
+		return nil, wire.Invalid("to_id", "is empty, and so is to_signal; name the flow or the signal that the messages should have")
+	}
+	move, err := unreadMove(m.GetMessages())
+	if err != nil {
+		return nil, err
+	}
+	to := move.From
+	if m.GetToId() != "" {
+		if to, err = wire.JobID("to_id", m.GetToId()); err != nil {
+			return nil, err
+		}
+	}
+	move.To, move.ToSignal = &to, m.GetToSignal()
+	redirected, err := s.commander.MoveUnread(ctx, move)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&heddlev1.FlowServiceRedirectMessagesResponse{Redirected: int32(redirected)}), nil
+}
+
+// unreadMove checks a selection, and returns the move that drops its messages.
+func unreadMove(m *heddlev1.UnreadSelection) (model.UnreadMove, error) {
+	from, err := wire.JobID("messages.id", m.GetId())
+	move := model.UnreadMove{From: from, Signal: m.GetSignal(), Numbers: m.GetNumbers()}
+	switch {
+	case err != nil:
+		return move, err
+	case move.Signal == "" && len(move.Numbers) == 0:
+		return move, wire.Invalid("messages.signal", "is empty, and so is numbers; set one of them")
+	case move.Signal != "" && len(move.Numbers) > 0:
+		return move, wire.Invalid("messages.signal", "is %q; set signal or numbers, not both", move.Signal)
+	case len(move.Numbers) > mostNumbers:
+		return move, wire.Invalid("messages.numbers", "%d numbers are over the limit of %d; name their signal instead", len(move.Numbers), mostNumbers)
+	}
+	return move, wire.Key("messages.signal", move.Signal)
+}

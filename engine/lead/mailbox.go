@@ -1,0 +1,48 @@
+package lead
+
+import (
+	"context"
+	"errors"
+
+	"github.com/heddle-io/heddle/engine/api"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/fsm"
+)
+
+// MoveUnread implements api.Commander. It needs no hold, since it only makes parked flows due.
+func (c commander) MoveUnread(ctx context.Context, move model.UnreadMove) (moved int, err error) {
+	// An older leader would let a round receive a message that is gone.
+	if err := c.w.mayUse(ctx, fsm.AbilitiesWholeFlows, "changes of mailboxes"); err != nil {
+		return 0, err
+	}
+	for range postTries {
+		if moved, err = c.w.moveUnreadOfLiveRuns(ctx, move); !errors.Is(err, model.ErrKeyBusy) {
+			break
+		}
+	}
+	return moved, err
+}
+
+func (w *Work) moveUnreadOfLiveRuns(ctx context.Context, move model.UnreadMove) (int, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
+	defer cancel()
+	reign, leading := w.cfg.Reign()
+	if !leading {
+		return 0, api.ErrNotLeader
+	}
+	for _, job := range []*uid.Job{&move.From, move.To} {
+		if job == nil || job.Node != 1 {
+			continue
+		}
+		live, err := w.store.LastRun(ctx, job.Workflow)
+		if err != nil {
+			return 0, err
+		}
+		job.Workflow = live
+	}
+	mark := w.node.Begin()
+	moved, eff, err := w.store.MoveUnread(ctx, reign, &move)
+	w.settle(mark, &eff, err)
+	return moved, w.repeatable(reign, err)
+}

@@ -1,0 +1,153 @@
+package store
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// readMailboxes queues the read of what some flows have not received. The flows must be locked by then.
+func readMailboxes(w *work, flows jobList) map[uid.Job]flow.Mailbox {
+	boxes := make(map[uid.Job]flow.Mailbox, len(flows.ids))
+	for i, id := range flows.ids {
+		boxes[uid.Job{Workflow: id, Node: flows.nodes[i]}] = flow.Mailbox{}
+	}
+	w.each(func(r tables.Raw) {
+		job, signal := uid.Job{Workflow: r.ID(0), Node: r.Int4(1)}, r.Text(2)
+		boxes[job][signal] = flow.Unread{Messages: int(r.Int4(3)), Bytes: int(r.Int8(4))}
+	}, db.MailboxSizesSQL, flows.ids, flows.nodes)
+	return boxes
+}
+
+// MoveUnread drops or redirects unread messages, and returns how many. It returns model.ErrKeyBusy if one of the flows
+// has begun anew meanwhile.
+//
+// A round may have read such a message already. If it receives it, its write counts as outdated, so it starts again.
+func (s *Store) MoveUnread(ctx context.Context, reign model.Reign, move *model.UnreadMove) (moved int, eff model.Effects, err error) {
+	w, err := s.begin(ctx, &reign)
+	if err != nil {
+		return 0, eff, err
+	}
+	defer w.end()
+	var flows jobList
+	flows.add(move.From.Workflow, dag.ID(move.From.Node))
+	if move.To != nil && *move.To != move.From {
+		flows.add(move.To.Workflow, dag.ID(move.To.Node))
+	}
+	gs := s.newGraphs()
+	gs.lockFlows(w, flows)
+	boxes := readMailboxes(w, flows)
+	if err := w.send(ctx); err != nil {
+		return 0, eff, err
+	}
+	messages, err := pickUnread(ctx, db.New(w.conn), move, flows)
+	if err != nil {
+		return 0, eff, err
+	}
+	if move.To != nil {
+		if err := admitRedirected(gs, boxes[*move.To], move, messages); err != nil {
+			return 0, eff, err
+		}
+	}
+	queueUnreadMove(ctx, w, move, messages)
+	wr := &writer{}
+	wr.eff.Touched = append(wr.eff.Touched, flows.ids...)
+	eff, err = gs.wakeFlows(ctx, w, wr)
+	return len(messages), eff, err
+}
+
+// pickUnread reads and locks the messages of a move. It refuses the move unless all that it names are unread.
+func pickUnread(ctx context.Context, q *db.Queries, move *model.UnreadMove, flows jobList) ([]db.PickUnreadRow, error) {
+	for _, id := range flows.ids {
+		last, err := q.LastRun(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if last != id {
+			return nil, model.ErrKeyBusy
+		}
+	}
+	from := move.From
+	messages, err := q.PickUnread(ctx, db.PickUnreadParams{ID: from.Workflow, Node: from.Node, Signal: move.Signal, Numbers: move.Numbers})
+	if err != nil {
+		return nil, err
+	}
+	if len(move.Numbers) == 0 && len(messages) == 0 {
+		return nil, fmt.Errorf("%w: flow %s has no unread message of the signal %q", model.ErrNotFound, from, move.Signal)
+	}
+	found := make(map[int64]bool, len(messages))
+	for _, m := range messages {
+		found[m.Number] = true
+	}
+	for _, number := range move.Numbers {
+		if !found[number] {
+			return nil, fmt.Errorf("%w: flow %s has no unread message with the number %d; it may have received it meanwhile", model.ErrNotFound, from, number)
+		}
+	}
+	return messages, nil
+}
+
+// admitRedirected refuses a move unless its target can take all messages, and wakes the target if it is waiting for one.
+func admitRedirected(gs *graphs, box flow.Mailbox, move *model.UnreadMove, messages []db.PickUnreadRow) error {
+	to := *move.To
+	g := gs.get(to.Workflow)
+	row := g.flows[dag.ID(to.Node)]
+	if row == nil || !g.rows[dag.ID(to.Node)].was.Flow {
+		return fmt.Errorf("%w: %s is not an open flow, so it would not receive the messages; name one that is", model.ErrRefused, to)
+	}
+	wakes := false
+	for _, m := range messages {
+		signal := move.SignalOf(m.Signal)
+		if to == move.From && signal == m.Signal {
+			return tables.Invalid("message %d has the signal %q in that flow already; name another flow or another signal", m.Number, signal)
+		}
+		if why := box.Refusal(signal, int(m.Size), row.hears(signal)); why != "" {
+			return fmt.Errorf("%w: flow %s has no room for all of them: it then %s; redirect fewer at a time", model.ErrRefused, to, why)
+		}
+		box.Add(signal, int(m.Size))
+		wakes = wakes || row.hears(signal)
+	}
+	if wakes {
+		g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: dag.ID(to.Node)})
+	}
+	return nil
+}
+
+// queueUnreadMove queues the change of the messages, and its record.
+func queueUnreadMove(ctx context.Context, w *work, move *model.UnreadMove, messages []db.PickUnreadRow) {
+	numbers := make([]int64, len(messages))
+	for i, m := range messages {
+		numbers[i] = m.Number
+	}
+	author := access.From(ctx).Name
+	action, what := "drop messages", "dropped"
+	var toRun *uid.Workflow
+	var toNode int32
+	if move.To != nil {
+		toRun, toNode = &move.To.Workflow, move.To.Node
+		action, what = "redirect messages", "redirected"
+		if *move.To != move.From {
+			what += " to flow " + move.To.String()
+		}
+		if move.ToSignal != "" {
+			what += fmt.Sprintf(" as %q", move.ToSignal)
+		}
+	}
+	if note := access.Note(ctx); note != "" {
+		what += ": " + note
+	}
+	from := move.From
+	w.queue(db.RejectUnreadSQL, toRun, toNode, move.ToSignal, from.Workflow, from.Node, numbers, []byte("the message was "+what))
+	which := fmt.Sprint(len(messages))
+	if move.Signal != "" {
+		which += fmt.Sprintf(" of the signal %q", move.Signal)
+	}
+	w.queue(db.AddAuditSQL, from.Workflow, from.Node, action, which+" "+what, author)
+}

@@ -1,0 +1,127 @@
+package store
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// shareMailboxes puts the level in use at which a chain has one mailbox.
+func shareMailboxes(t *testing.T, s *opened) {
+	exec(t, s, `UPDATE seat SET features = features || '{"abilities": 5}'`)
+}
+
+// again lets the flow begin anew, and plays its next run from then on.
+func (f *playedFlow) again() {
+	f.t.Helper()
+	f.flush(f.item(model.EndSucceeded, model.Round{Again: []byte(`1`)}))
+	next, err := f.s.LastRun(f.t.Context(), f.id)
+	if err != nil || next == f.id {
+		f.t.Fatalf("the next run of %s: %s, %v", f.id, next, err)
+	}
+	f.id = next
+	f.lease = f.due(1)
+}
+
+// pile puts so many unread messages into the mailbox. They ask for a start.
+func (f *playedFlow) pile(messages int) {
+	exec(f.t, f.s, `INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, start)
+		SELECT heddle_mailbox($1, 1), 1, 0, 's', $1::text, n::text, '', '', '' FROM generate_series(1, $2::int4) n`, f.id, messages)
+}
+
+// An engine of an earlier release looks for unread messages under the id of the run.
+func TestMailboxIsSharedOnlyAtItsLevel(t *testing.T) {
+	s := openStore(t)
+	f := playFlow(t, s, newReign(t, s))
+	f.post("s", "1")
+	f.again()
+	f.has(`SELECT count(*) FROM messages WHERE true`, 1)
+	shareMailboxes(t, s)
+	f.again()
+	f.has(`SELECT count(*) FROM messages WHERE true`, 0)
+	f.has(`SELECT count(*) FROM flows x WHERE EXISTS (SELECT FROM messages m WHERE m.workflow_id = x.mailbox)`, 1)
+}
+
+// The statements that a message passes, from its post to the start of the next run, read no more behind a backlog.
+func TestBacklogCostsNoReads(t *testing.T) {
+	s := openStore(t)
+	reign, ctx := newReign(t, s), t.Context()
+	shareMailboxes(t, s)
+	rowsRead := func(backlog int) int64 {
+		f := playFlow(t, s, reign)
+		first := f.id
+		f.pile(backlog)
+		f.again()
+		exec(t, s, `ANALYZE messages, mailboxes, flows`)
+		oldest := queryInt(t, s, `SELECT oldest FROM mailboxes WHERE workflow_id = heddle_mailbox($1, 1)`, f.id)
+		tx, err := s.flush.Begin(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer tx.Rollback(ctx)
+		read := func() (rows int64) {
+			const sql = `SELECT sum(pg_stat_get_xact_tuples_returned(oid)) FROM pg_class WHERE relname ~ '^(messages|mailboxes)' AND relnamespace = current_schema()::regnamespace`
+			if err := tx.QueryRow(ctx, sql).Scan(&rows); err != nil {
+				t.Fatal(err)
+			}
+			return rows
+		}
+		before, q := read(), db.New(tx)
+		ids, nodes, zero := []uid.Workflow{f.id}, []int32{1}, []int32{0}
+		var put messageRows
+		put.add(&message{Post: &model.Post{Signal: "s", ID: "new"}, start: []byte(`1`)}, &model.Posted{Run: f.id, Scope: first.String()}, 1)
+		_, sizesErr := q.MailboxSizes(ctx, db.MailboxSizesParams{Ids: ids, Nodes: nodes})
+		putErr := q.PutMessages(ctx, db.PutMessagesParams(put))
+		_, mailErr := q.ReadMail(ctx, db.ReadMailParams{ID: f.id, Node: 1, MaxRows: 10})
+		_, haveErr := q.HaveMail(ctx, db.HaveMailParams{Ords: zero, Ids: ids, Nodes: nodes, Signals: []string{"s"}, Taken: []int64{oldest}})
+		_, startsErr := q.FirstStarts(ctx, db.FirstStartsParams{Ords: zero, Ids: ids, Taken: []int64{oldest}})
+		takeErr := q.TakeMessages(ctx, db.TakeMessagesParams{Ids: ids, Nodes: nodes, Numbers: []int64{oldest}, Places: zero})
+		var next handOvers
+		next.add(f.id, lone("next").ID, handOver{starts: true})
+		if err := errors.Join(sizesErr, putErr, mailErr, haveErr, startsErr, takeErr, q.HandOverMailboxes(ctx, db.HandOverMailboxesParams(next))); err != nil {
+			t.Fatal(err)
+		}
+		return read() - before
+	}
+	if few, many := rowsRead(20), rowsRead(9000); few == 0 || many > 2*few {
+		t.Errorf("%d rows are read behind 20 messages, and %d behind 9,000", few, many)
+	}
+}
+
+// Retention spares the unread messages of a chain until its last run goes, whether it drops whole days or single runs.
+func TestRetainOfMailboxes(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	shareMailboxes(t, s)
+	ageFlow := func(id uid.Workflow, days int) {
+		old := age(t, s, id, days)
+		exec(t, s, `UPDATE flows SET workflow_id = $2 WHERE workflow_id = $1`, id, old)
+	}
+	for _, c := range []struct {
+		signal string
+		days   int
+		ended  bool
+	}{{"whole day", 7, true}, {"pinned day", 5, true}, {"open", 5, false}} {
+		f := playFlow(t, s, reign)
+		first := f.id
+		f.post(c.signal, "1")
+		f.again()
+		if c.ended {
+			f.flush(f.item(model.EndSucceeded, model.Round{}))
+		}
+		ageFlow(first, 9)
+		ageFlow(f.id, c.days)
+	}
+	if _, err := s.Retain(t.Context(), 72*time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	for _, table := range []string{"messages", "mailboxes"} {
+		if all, open := queryInt(t, s, `SELECT count(*) FROM `+table), queryInt(t, s, `SELECT count(*) FROM `+table+` WHERE signal = 'open'`); all != 1 || open != 1 {
+			t.Errorf("%s has %d rows, and %d of the open flow", table, all, open)
+		}
+	}
+}

@@ -1,0 +1,27 @@
+package views
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// mostUnreadSignals is of how many signals a flow shows its unread messages.
+const mostUnreadSignals = 100
+
+// unreadSignals sums up the mailbox of a flow.
+func (v *Views) unreadSignals(ctx context.Context, id uid.Job) ([]*heddlev1.UnreadSignal, error) {
+	rows, err := v.rdb.UnreadSignals(ctx, db.UnreadSignalsParams{ID: id.Workflow, Node: id.Node, MaxRows: mostUnreadSignals})
+	if err != nil {
+		return nil, fmt.Errorf("unread messages of flow %s: %w", id, err)
+	}
+	signals := make([]*heddlev1.UnreadSignal, len(rows))
+	for i, r := range rows {
+		signals[i] = &heddlev1.UnreadSignal{Signal: r.Signal, Messages: r.Messages, Bytes: r.Bytes, Oldest: tables.Stamp(r.Oldest), Filling: r.Filling}
+	}
+	return signals, nil
+}

@@ -1,0 +1,35 @@
+package flow
+
+import "fmt"
+
+// Unread is an amount of unread messages.
+type Unread struct {
+	Messages int
+	Bytes    int
+}
+
+// Mailbox is what a flow has not received, by signal.
+type Mailbox map[string]Unread
+
+// Add counts a message of so many bytes.
+func (m Mailbox) Add(signal string, size int) {
+	m[signal] = Unread{Messages: m[signal].Messages + 1, Bytes: m[signal].Bytes + size}
+}
+
+// Refusal says why the mailbox has no room for a message, or returns "". Each signal has its own room, so one that nobody
+// receives keeps no other out. All signals together have twice as much, and beyond that only a signal that is awaited gets in.
+func (m Mailbox) Refusal(signal string, size int, awaited bool) string {
+	own := m[signal]
+	if own.Messages >= Messages || own.Bytes+size > MailBytes {
+		return fmt.Sprintf("has %d unread messages of the signal %q, with %d bytes", own.Messages, signal, own.Bytes)
+	}
+	var all Unread
+	for _, unread := range m {
+		all.Messages += unread.Messages
+		all.Bytes += unread.Bytes
+	}
+	if !awaited && (all.Messages >= 2*Messages || all.Bytes+size > 2*MailBytes) {
+		return fmt.Sprintf("has %d unread messages of %d signals, with %d bytes", all.Messages, len(m), all.Bytes)
+	}
+	return ""
+}
