@@ -161,6 +161,21 @@ func TestCart(t *testing.T) {
 	want(t, "checkouts", len(sdktest.Calls(e, Checkout)), 1)
 }
 
+func TestCartWhileMailIsDown(t *testing.T) {
+	e := checked(t)
+	Shop.Do(e, shop)
+	Remind.Do(e, func(context.Context, Cart) error { return errors.New("the mail server is down") })
+	sdktest.Stub(e, Checkout, none)
+	cart := Shop.Job(Cart{Customer: "ada"}, heddle.JobOptions{Unique: "cart-ada"})
+	var count int
+	post(t, e, Changed, cart, Change{Add: "yarn"}, heddle.PostOptions{Reply: &count})
+	e.Advance(time.Hour)
+	post(t, e, Changed, cart, Change{Add: "loom"}, heddle.PostOptions{Reply: &count})
+	post(t, e, Changed, cart, Change{Checkout: true}, heddle.PostOptions{Reply: &count})
+	post(t, e, Changed, cart, Change{Add: "shuttle"}, heddle.PostOptions{Reply: &count})
+	want(t, "items in the next cart", count, 1)
+}
+
 func TestLedger(t *testing.T) {
 	e := checked(t)
 	Ledger.Do(e, ledger)
