@@ -229,6 +229,9 @@ func TestExamples(t *testing.T) {
 		for _, m := range word.FindAllStringSubmatch(strings.NewReplacer("01a28863-1f0e", id[:30], "01a28870-55c1", cart[:30]).Replace(withWork(strings.TrimSpace(example))), -1) {
 			args = append(args, m[1]+m[2])
 		}
+		if len(args) > 4 && args[1] == "mailbox" { // it needs an unread message
+			call(env, "post", args[3], args[4])
+		}
 		got := callWith(env, func(p *program) { p.in, p.asks = strings.NewReader("y\n"), true }, args[1:]...)
 		if refusedExample(example) && got.code == exitRefused {
 			return

@@ -98,7 +98,7 @@ func TestPostToAFlowAndShowIt(t *testing.T) {
 		{"post " + id + " coupon 5 --wait 1ms --id two", 1, `coupon is posted, but has no reply after 1ms; .* --id two`},
 		{"explain " + id, 0, `^the flow is waiting for the message "item"\n$`},
 		{"show " + id, 0, `(?s)why +the flow is waiting for the message "item".*published +\["A-1"\].*mailbox +1 not received.*` +
-			`\nitem +message +succeeded .*\nitem#3 +message +waiting.*\ncoupon +waiting.*\nitem +rejected [^\n]*no sku\nitem +replied [^\n]*\{"sku":"A-1"\} +1\n$`},
+			`\nitem +message +succeeded .*\nitem#3 +message +waiting.*\ncoupon +\d+ +waiting.*\nitem +\d+ +rejected [^\n]*no sku\nitem +\d+ +replied [^\n]*\{"sku":"A-1"\} +1\n$`},
 		{"signal " + id + " 5", 2, `heddle post`},
 		{"signal " + id + "/1 5", 1, `heddle post`},
 		{"post " + id + " item sku=last --wait 1m", 0, `^"bye"\n$`},

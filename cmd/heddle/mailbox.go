@@ -13,7 +13,7 @@ import (
 )
 
 func (p *program) mailbox() *cobra.Command {
-	cmd := &cobra.Command{Use: "mailbox", Short: "show, drop or redirect the unread messages of a flow"}
+	cmd := &cobra.Command{Use: "mailbox", Short: "show, drop or redirect the unread messages of a flow", Example: "heddle mailbox show cart-7"}
 	group(cmd, p.mailboxShow(), p.mailboxDrop(), p.mailboxRedirect())
 	return cmd
 }
@@ -105,11 +105,10 @@ func (c *mailboxChange) command(p *program, cmd *cobra.Command, change func(cont
 func (p *program) mailboxDrop() *cobra.Command {
 	var c mailboxChange
 	return c.command(p, &cobra.Command{
-		Use:   "drop ID [SIGNAL]",
-		Short: "take unread messages out of a mailbox",
-		Long:  "The messages count as rejected, so the flow never receives them, and posting their ids again changes nothing.",
-		Example: `heddle mailbox drop cart-7 viewed --note "no longer sent"
-heddle mailbox drop cart-7 --number 412`,
+		Use:        "drop ID [SIGNAL]",
+		Short:      "take unread messages out of a mailbox",
+		Long:       "The messages count as rejected, so the flow never receives them, and posting their ids again changes nothing.",
+		Example:    "heddle mailbox drop cart-7 viewed --note 'no longer sent'",
 		SuggestFor: []string{"delete", "withdraw"},
 	}, func(ctx context.Context, e *dial.Engine, selection *heddlev1.UnreadSelection, what string) error {
 		if err := p.confirm(c.yes, "Drop %s?", what); err != nil {
@@ -130,8 +129,8 @@ func (p *program) mailboxRedirect() *cobra.Command {
 		Use:   "redirect ID [SIGNAL]",
 		Short: "give unread messages to another flow, or another signal",
 		Long:  "The messages keep their order, and come after those that are there. The flow that had them lists them as rejected.",
-		Example: `heddle mailbox redirect account-anna entyr --as entry
-heddle mailbox redirect trip-lisbon confirmed --to trip-lisbon/stay/room`,
+		Example: `heddle mailbox redirect cart-7 chekout --as checkout
+heddle mailbox redirect cart-7 withdraw --to 01a28863-1f0e/order`,
 		SuggestFor: []string{"move"},
 	}, func(ctx context.Context, e *dial.Engine, selection *heddlev1.UnreadSelection, what string) error {
 		if to == "" && signal == "" {

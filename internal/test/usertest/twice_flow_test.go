@@ -131,6 +131,20 @@ func takesOne(f *heddle.Flow, a *actor, n int) (int, error) {
 	return got, nil
 }
 
+// takesAllOrFails fails at once if n is 0. Otherwise it returns the digits of its messages.
+func takesAllOrFails(f *heddle.Flow, _ *actor, n int) (digits int, err error) {
+	if n == 0 {
+		return 0, errors.New("broken")
+	}
+	for {
+		digit, received := bell.ReceiveWithin(f, 0)
+		if !received {
+			return digits, nil
+		}
+		digits = 10*digits + digit
+	}
+}
+
 // asks returns 1 for yes, 2 for no and 3 for no decision.
 func asks(limit time.Duration) flowFunc {
 	return func(f *heddle.Flow, a *actor, _ int) (int, error) {
@@ -400,6 +414,35 @@ var twiceFlowCases = []twiceCase{
 			_, reply := s.postOrStart(job(2), 2, withReply("x"))
 			return []string{reply}
 		}), "post bell: no result: the flow has ended without receiving the message | 1 2"},
+	{"a failed run leaves its first message to the next one", keyed(takesAllOrFails, func(s stage, a *actor, job func(int, ...heddle.JobOptions) heddle.Job) []string {
+		first, _ := s.postOrStart(job(0), 1, plainly)
+		first.end("")
+		s.postOrStart(job(0), 2, withReply(""))
+		last, _ := s.postOrStart(job(1), 3, plainly)
+		return []string{last.result(a, "")}
+	}), "= 13 | "},
+	{"a run that waits for the key gets the messages", keyed(takesOne, func(s stage, a *actor, job func(int, ...heddle.JobOptions) heddle.Job) []string {
+		s.postOrStart(job(1), 1, plainly)
+		next := s.put(job(5, heddle.JobOptions{OnConflict: heddle.ConflictRunAgain}))
+		s.postOrStart(job(2), 2, plainly)
+		s.until(a, "5:2")
+		return []string{next.result(a, "")}
+	}), "= 2 | 1:1 5:2"},
+	{"the next run has other options", keyed(func(f *heddle.Flow, a *actor, n int) (int, error) {
+		_ = heddle.DoStep(f, "options", func(ctx context.Context) error {
+			a.note("%d:%s:%d", n, heddle.JobInfo(ctx).Headers["user"], heddle.JobInfo(ctx).Priority)
+			return nil
+		})
+		if n == 1 {
+			return 0, a.flow.AgainWith(2, heddle.JobOptions{Priority: 3})
+		}
+		return bell.Receive(f), nil
+	}, func(s stage, a *actor, job func(int, ...heddle.JobOptions) heddle.Job) []string {
+		s.postOrStart(job(1, heddle.JobOptions{Headers: map[string]string{"user": "ada"}}), 1, plainly)
+		s.postOrStart(job(3, heddle.JobOptions{Headers: map[string]string{"user": "bob"}, Priority: 1}), 2, plainly)
+		s.until(a, "3:bob:1")
+		return []string{s.find(a.kind.Name()).result(a, "")}
+	}), "= 2 | 1:ada:2 2:ada:3 3:bob:1"},
 	{"a cancelled flow starts no next run", keyed(saga, func(s stage, a *actor, job func(int, ...heddle.JobOptions) heddle.Job) []string {
 		r := s.put(job(0))
 		s.postOrStart(job(0), 1, plainly)
