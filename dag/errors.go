@@ -13,6 +13,21 @@ var (
 	ErrInvalid = errors.New("invalid")
 )
 
+// GoneOnError refuses to take back the outcome of a call, because its flow has gone on after it and has ended. It wraps ErrRefused.
+type GoneOnError struct {
+	Call, Flow ID
+	// Fact is the text of the error up to its last advice, for callers that know a better one.
+	Fact string
+}
+
+// Error implements error.
+func (e *GoneOnError) Error() string {
+	return fmt.Sprintf("%v: %s to run the flow again from there, retry the call with downstream", ErrRefused, e.Fact)
+}
+
+// Unwrap returns ErrRefused.
+func (e *GoneOnError) Unwrap() error { return ErrRefused }
+
 func refused(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
 }

@@ -198,8 +198,7 @@ func (d *decider) settled(s int32) error {
 			return refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it ends",
 				noun(call), noun(flow), beforeAdvice)
 		case call.Used || flow.Outcome&(Failed|Cancelled) == 0 || !flow.Released || call.Outcome == Succeeded:
-			return refused("%s is a call of %s, which has gone on after it%s to run the flow again from there, retry the call with downstream",
-				noun(call), noun(flow), beforeAdvice)
+			return &GoneOnError{Call: call.ID, Flow: flow.ID, Fact: noun(call) + " is a call of " + noun(flow) + ", which has gone on after it" + beforeAdvice}
 		}
 	}
 }

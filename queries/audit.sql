@@ -6,10 +6,12 @@ SELECT a.id, a.workflow_id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, C
  ORDER BY a.at DESC, a.id DESC LIMIT @max_rows;
 
 -- name: LastCancel :many
--- The last cancel of a workflow or of any of its nodes, unless a retry came after it.
-SELECT COALESCE(a.author, '')::text AS author, COALESCE(a.note, '')::text AS note
-  FROM (SELECT i.action, i.author, i.note FROM audit i WHERE i.workflow_id = @workflow_id AND i.action IN ('cancel', 'retry') ORDER BY i.id DESC LIMIT 1) a
- WHERE a.action = 'cancel';
+-- The last cancel of a workflow or of any of its nodes, unless a retry came after it. One with force comes before the others.
+SELECT COALESCE(a.author, '')::text AS author, COALESCE(a.note, '')::text AS note, (a.action = 'force cancel')::bool AS forced
+  FROM audit a
+ WHERE a.workflow_id = @workflow_id AND a.action IN ('cancel', 'force cancel')
+   AND a.id > COALESCE((SELECT max(i.id) FROM audit i WHERE i.workflow_id = @workflow_id AND i.action = 'retry'), 0)
+ ORDER BY a.action = 'force cancel' DESC, a.id DESC LIMIT 1;
 
 -- name: NamesOfWorkflows :many
 SELECT w.id, COALESCE(w.name, '')::text AS name FROM workflows w WHERE w.id = ANY(@ids::uuid[]);

@@ -28,3 +28,37 @@ SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS du
  WHERE j.state = 1 AND j.attempt > 0 AND (j.workflow_id, j.node) < (@workflow_id, @node::int4) AND (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
    AND (@any_route::bool OR j.route = ANY(@routes::int4[])) AND a.how IN (1, 2, 5)
  ORDER BY j.workflow_id DESC, j.node DESC LIMIT @max_rows;
+
+-- name: Containers :many
+-- Batches and flows, with those around them but the root. The state of a job that has ended is 2.
+WITH RECURSIVE up AS (
+    SELECT r.id, 0::int4 AS node, r.node AS holder, 0::int4 AS flags, 0::int2 AS state, 0::int2 AS outcome
+      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+    UNION
+    SELECT up.id, up.holder, n.holder, n.flags, n.state, n.outcome
+      FROM up CROSS JOIN LATERAL (
+               SELECT b.parent AS holder, b.flags, b.state, b.outcome FROM batches b WHERE b.workflow_id = up.id AND b.node = up.holder
+               UNION ALL
+               SELECT coalesce(j.batch, 0), coalesce(j.flags, 0), j.state, 0::int2 FROM jobs j WHERE j.workflow_id = ANY(ARRAY[up.id]) AND j.node = up.holder
+               UNION ALL
+               SELECT coalesce(f.batch, 0), coalesce(f.flags, 0), 2::int2, f.outcome FROM finished_jobs f WHERE f.workflow_id = up.id AND f.node = up.holder
+               LIMIT 1) n
+     WHERE up.holder > 0
+)
+SELECT (up.id)::uuid AS id, (up.node)::int4 AS node, (up.holder)::int4 AS holder, (up.flags)::int4 AS flags, (up.state)::int2 AS state, (up.outcome)::int2 AS outcome
+  FROM up WHERE up.node > 0;
+
+-- name: FlowsFailedByCalls :many
+-- Those of some flows that have a call which has failed, and which they have not used (33554432) to go on.
+SELECT (r.id)::uuid AS id, (r.node)::int4 AS node
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (
+    SELECT FROM calls c
+     WHERE c.workflow_id = r.id AND c.node = r.node AND c.child IS NOT NULL
+       AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2 AND f.flags & 33554432 = 0 OFFSET 0)
+         OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 AND b.failed > 0 AND b.flags & 33554432 = 0 OFFSET 0))
+     ORDER BY c.place DESC LIMIT 1) cause;
+
+-- name: OwingFlows :many
+-- The flows of some workflows that have an open mark.
+SELECT x.workflow_id, x.node FROM flows x WHERE x.mark_open AND x.workflow_id = ANY(@ids::uuid[]);

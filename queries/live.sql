@@ -49,7 +49,8 @@ SELECT (SELECT count(*) FROM (SELECT FROM finished_jobs WHERE outcome = 2 AND ou
 
 -- name: FailedErrors :many
 -- Errors of failed jobs between two positions, the latest first.
-SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.error, ''), 1000)::text AS error
+SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.error, ''), 1000)::text AS error,
+       COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags
   FROM finished_jobs f
  WHERE f.outcome = 2 AND f.outcome <> 1 AND (f.finished_at, f.workflow_id, f.node) < (@finished_at::timestamptz, @workflow_id::uuid, @node::int4)
    AND (f.finished_at, f.workflow_id, f.node) >= (@low_finished_at::timestamptz, @low_workflow_id::uuid, @low_node::int4)

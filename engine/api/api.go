@@ -120,9 +120,10 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	mux.Handle(heddlev1connect.NewQueueServiceHandler(&queues{
 		reader: deps.Reader, scheduler: deps.Scheduler, commander: deps.Commander,
 	}, people...))
-	mux.Handle(heddlev1connect.NewJobServiceHandler(&jobs{
+	jobs := &jobs{
 		limits: config.Limits, reader: deps.Reader, pages: deps.Pages, scheduler: deps.Scheduler, commander: deps.Commander, waiters: &workflows.waiters,
-	}, people...))
+	}
+	mux.Handle(heddlev1connect.NewJobServiceHandler(jobs, people...))
 	mux.Handle(heddlev1connect.NewBatchServiceHandler(&batches{deps.Pages, deps.Backlogs, deps.Scheduler}, people...))
 	mux.Handle(heddlev1connect.NewAuditServiceHandler(&audit{deps.Pages}, people...))
 	mux.Handle(heddlev1connect.NewFlowServiceHandler(&flowService{pages: deps.Pages, flows: deps.Flows, commander: deps.Commander, limits: config.Limits}, people...))
@@ -133,7 +134,7 @@ func New(config Config, deps Deps) (http.Handler, error) {
 		limits: config.Limits, ttl: config.SessionTTL, scheduler: deps.Scheduler, completer: deps.Completer, steps: deps.Steps, flows: deps.Flows, commander: deps.Commander, logs: deps.Logs,
 		reader: workflows.reader, followers: followers, own: workflows.own, leadership: deps.Routing.Leadership,
 	}, workers...))
-	mux.Handle(heddlev1connect.NewOperationServiceHandler(&operations{deps.Operations}, people...))
+	mux.Handle(heddlev1connect.NewOperationServiceHandler(&operations{deps.Operations, workflows, jobs}, people...))
 	mux.Handle(heddlev1connect.NewScheduleServiceHandler(&schedules{deps.Schedules}, people...))
 	mux.Handle(heddlev1connect.NewLimitServiceHandler(&limitService{deps.Limits, deps.Backlogs}, people...))
 	mux.Handle(heddlev1connect.NewAccessServiceHandler(&loginService{gate: config.Gate, dev: config.Dev}, people...))

@@ -175,7 +175,8 @@ type Append struct {
 }
 
 // Commander steers what exists. Node 0 is the whole workflow; for a lone job
-// it is that job.
+// it is that job. Under a context with a model.Plan, Cancel, the retries, Dismiss, DismissMark and RunNow
+// change nothing, and fill in the plan.
 type Commander interface {
 	Append(ctx context.Context, req Append) (first dag.ID, n int32, created bool, err error)
 	Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) error
@@ -185,7 +186,7 @@ type Commander interface {
 	// RetryWith retries a job with other arguments.
 	RetryWith(ctx context.Context, job uid.Job, args []byte, fresh bool) error
 	// RetryFrom lets a flow forget a call and all later ones, and run again.
-	RetryFrom(ctx context.Context, id uid.Workflow, node dag.ID, call string, downstream bool) (jobs int, err error)
+	RetryFrom(ctx context.Context, id uid.Workflow, node dag.ID, from model.Rewind) (jobs int, err error)
 	// CancelCalls cancels calls for a round of their flow.
 	CancelCalls(ctx context.Context, lease LeaseRef, calls []dag.ID) error
 	// Post puts a message into the mailbox of a flow.

@@ -421,8 +421,8 @@ func (f *fake) Holding(uid.Job) (raftsched.Holder, []string, error) {
 	return raftsched.Holder{}, nil, nil
 }
 
-func (f *fake) RetryFrom(_ context.Context, _ uid.Workflow, node dag.ID, call string, downstream bool) (int, error) {
-	return 1, f.ask(command{"retry from", node, downstream, call})
+func (f *fake) RetryFrom(_ context.Context, _ uid.Workflow, node dag.ID, from model.Rewind) (int, error) {
+	return 1, f.ask(command{"retry from", node, from.Downstream, from.Call})
 }
 
 func (f *fake) CancelCalls(_ context.Context, lease LeaseRef, _ []dag.ID) error {

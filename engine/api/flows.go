@@ -303,5 +303,5 @@ func (s *workflows) retryFrom(ctx context.Context, m *heddlev1.RetryRequest) (jo
 	if err != nil {
 		return 0, err
 	}
-	return s.commander.RetryFrom(ctx, id, node, call, m.GetDownstream())
+	return s.commander.RetryFrom(ctx, id, node, model.Rewind{Call: call, Downstream: m.GetDownstream(), EvenOpen: m.GetFromCall() != ""})
 }

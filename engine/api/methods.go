@@ -105,6 +105,7 @@ var methods = map[string]row{
 	rpc.LiveServiceLookProcedure:  {forViewers, preferLeader, brief, namedRun},
 
 	rpc.OperationServiceCountProcedure: {forViewers, showsJobs, brief, liveRun},
+	rpc.OperationServicePlanProcedure:  {forViewers, showsJobs, brief, liveRun}, // as the command that it plans
 	rpc.OperationServiceStartProcedure: {forOperators, toLeader, brief, liveRun},
 	rpc.OperationServiceGetProcedure:   {forViewers, showsJobs, brief, noRun},
 	rpc.OperationServiceListProcedure:  {forViewers, showsJobs, brief, noRun},

@@ -2,10 +2,12 @@ package api
 
 import (
 	"context"
+	"errors"
 
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -15,6 +17,8 @@ import (
 // author.
 type Operations interface {
 	Count(ctx context.Context, req *heddlev1.OperationServiceCountRequest) (*heddlev1.OperationServiceCountResponse, error)
+	// PlanDelete describes the delete of a run or, with wholeFlow, of all runs of its chain.
+	PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow bool) (model.Plan, error)
 	Start(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error)
 	Get(ctx context.Context, id uid.Workflow) (*heddlev1.Operation, error)
 	List(ctx context.Context, req *heddlev1.OperationServiceListRequest) (*heddlev1.OperationServiceListResponse, error)
@@ -22,7 +26,12 @@ type Operations interface {
 }
 
 // operations is the OperationService.
-type operations struct{ operations Operations }
+type operations struct {
+	operations Operations
+	// workflows and jobs carry out the commands that Plan is asked about.
+	workflows *workflows
+	jobs      *jobs
+}
 
 var _ heddlev1connect.OperationServiceHandler = (*operations)(nil)
 
@@ -32,6 +41,12 @@ func (s *operations) Count(ctx context.Context, req *connect.Request[heddlev1.Op
 		return nil, err
 	}
 	if _, err := wire.Node("cancelled_node", req.Msg.GetCancelledNode()); err != nil {
+		return nil, err
+	}
+	if err := checkFromCall(req.Msg.GetAction(), req.Msg.GetFromCall()); err != nil {
+		return nil, err
+	}
+	if err := wire.Key("signal", req.Msg.GetSignal()); err != nil {
 		return nil, err
 	}
 	res, err := s.operations.Count(ctx, req.Msg)
@@ -61,11 +76,37 @@ func (s *operations) Start(ctx context.Context, req *connect.Request[heddlev1.Op
 	if req.Msg.GetTryFirst() > 0 && (req.Msg.GetAction() != heddlev1.Action_ACTION_RETRY || req.Msg.GetDownstream()) {
 		return nil, wire.Invalid("try_first", "is only for a retry without downstream, since what follows the jobs would run twice; leave one of them out")
 	}
+	if err := errors.Join(checkFromCall(req.Msg.GetAction(), req.Msg.GetFromCall()), s.checkMessage(req.Msg)); err != nil {
+		return nil, err
+	}
 	op, err := s.operations.Start(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.OperationServiceStartResponse{Operation: op}), nil
+}
+
+// checkFromCall refuses a retry from a call without its name, and that name with any other action.
+func checkFromCall(action heddlev1.Action, call string) error {
+	switch {
+	case action == heddlev1.Action_ACTION_RETRY_FROM:
+		return wire.Text("from_call", call)
+	case call != "":
+		return wire.Invalid("from_call", "is %q, but the action is %v; use ACTION_RETRY_FROM, or leave it out", call, action)
+	}
+	return nil
+}
+
+// checkMessage refuses a post without a valid message, and a message with any other action.
+func (s *operations) checkMessage(m *heddlev1.OperationServiceStartRequest) error {
+	switch {
+	case m.GetAction() == heddlev1.Action_ACTION_POST:
+		_, err := s.workflows.limits.Value(nil, m.GetValueJson())
+		return errors.Join(wire.Text("signal", m.GetSignal()), err)
+	case m.GetSignal() != "" || m.GetValueJson() != "":
+		return wire.Invalid("signal", "or value_json is set, but the action is %v; use ACTION_POST, or leave them out", m.GetAction())
+	}
+	return nil
 }
 
 // Get shows one operation.

@@ -41,6 +41,10 @@ func (w *Work) command(ctx context.Context, id uid.Workflow, run func(ctx contex
 }
 
 func (w *Work) tryCommand(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
+	if model.PlanOf(ctx) != nil { // it writes nothing, so it needs no reign and no hold
+		_, err := run(ctx, model.Reign{}, w.node.Leased(id))
+		return err
+	}
 	reign, leading := w.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader

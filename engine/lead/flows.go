@@ -43,9 +43,9 @@ func (c commander) CancelCalls(ctx context.Context, ref api.LeaseRef, calls []da
 }
 
 // RetryFrom implements api.Commander.
-func (c commander) RetryFrom(ctx context.Context, id uid.Workflow, node dag.ID, call string, downstream bool) (jobs int, err error) {
+func (c commander) RetryFrom(ctx context.Context, id uid.Workflow, node dag.ID, from model.Rewind) (jobs int, err error) {
 	err = c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-		jobs, eff, err = c.w.store.RetryFrom(ctx, reign, id, node, call, downstream, leased)
+		jobs, eff, err = c.w.store.RetryFrom(ctx, reign, id, node, from, leased)
 		return eff, err
 	})
 	return jobs, err

@@ -39,13 +39,23 @@ var _ api.Operations = operations{}
 
 // Count implements api.Operations.
 func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCountRequest) (*heddlev1.OperationServiceCountResponse, error) {
-	return o.w.views.CountOperation(ctx, req)
+	return o.w.views.CountOperation(ctx, req, o.w.planStep)
+}
+
+// PlanDelete implements api.Operations.
+func (o operations) PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow bool) (model.Plan, error) {
+	return Find(ctx, o.w, id, func() (model.Plan, error) { return o.w.store.PlanDelete(ctx, id, wholeFlow) })
 }
 
 // Start implements api.Operations.
 func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error) {
 	if req.GetAction() == heddlev1.Action_ACTION_DISMISS_MARK { // an earlier release would take it for a retry
 		if err := o.w.mayUse(ctx, fsm.AbilitiesFlowNotes, "the marks of flows"); err != nil {
+			return nil, err
+		}
+	}
+	if req.GetAction() == heddlev1.Action_ACTION_POST || req.GetAction() == heddlev1.Action_ACTION_RETRY_FROM { // the same
+		if err := o.w.mayUse(ctx, fsm.AbilitiesWholeFlows, "posts to many flows, and their retries from a call"); err != nil {
 			return nil, err
 		}
 	}
@@ -206,6 +216,9 @@ func (w *Work) operate(ctx context.Context, op *views.RunningOperation, jobs []m
 	if step == nil {
 		return w.commandError(reign, w.store.EndOperation(ctx, reign, &op.Operation))
 	}
+	if op.Request.GetAction() == heddlev1.Action_ACTION_POST {
+		return w.postToAll(ctx, reign, op, jobs, *step)
+	}
 	h := w.holdJobs(ctx, jobs)
 	defer h.release()
 	if h.err != nil {
@@ -225,6 +238,17 @@ func (w *Work) operate(ctx context.Context, op *views.RunningOperation, jobs []m
 	eff, err := w.store.Operate(ctx, reign, &op.Operation, &held)
 	w.settle(mark, &eff, err)
 	return w.commandError(reign, err)
+}
+
+// planStep is a views.Planner.
+func (w *Work) planStep(ctx context.Context, plan *model.Plan, req *heddlev1.OperationServiceStartRequest, jobs []uid.Job) ([]uid.Job, error) {
+	step := &store.OperationStep{Jobs: jobs, Leased: map[uid.Workflow]store.Leases{}}
+	for _, j := range jobs {
+		if _, known := step.Leased[j.Workflow]; !known {
+			step.Leased[j.Workflow] = w.node.Leased(j.Workflow)
+		}
+	}
+	return w.store.PlanStep(ctx, plan, &model.Operation{Request: req}, step)
 }
 
 // holdings are the holds of one transaction.

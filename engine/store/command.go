@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
@@ -16,10 +17,10 @@ import (
 // Cancel ends or marks a node and what is inside it; node 0 is the workflow.
 // leased are the jobs of the workflow that a session holds, or may hold: they
 // are told instead of ended, and come back in Effects.Tell. With force nodes
-// that clean up are cancelled too. A cancel of the workflow lifts its pause.
+// that clean up are cancelled too, and flows end without their undo functions. A cancel of the workflow lifts its pause.
 func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, force bool, leased Leases) (model.Effects, error) {
 	c := command{
-		name: "cancel", id: id, node: node, leased: leased,
+		name: nameCancel, id: id, node: node, leased: leased, forced: force,
 		plan: func(h *held) error {
 			h.resume()
 			h.g.events = []dag.Event{{Kind: dag.Cancel, Node: h.node, Force: force}}
@@ -36,7 +37,7 @@ func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, 
 // again because of downstream. It answers how many jobs run again.
 func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased Leases) (jobs int, eff model.Effects, err error) {
 	c := command{
-		name: "retry", id: id, node: node, leased: leased, fresh: fresh,
+		name: nameRetry, id: id, node: node, leased: leased, fresh: fresh,
 		plan: func(h *held) error { return h.retry(downstream, fresh) },
 	}
 	eff, jobs, err = s.run(ctx, reign, &c)
@@ -45,7 +46,7 @@ func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, n
 
 // RetryExcept retries a batch, 0 being the workflow, and cancels some of its jobs again before they can start.
 func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leased Leases) (jobs int, eff model.Effects, err error) {
-	c := command{name: "retry", id: id, node: node, leased: leased}
+	c := command{name: nameRetry, id: id, node: node, leased: leased}
 	c.plan = func(h *held) error {
 		if err := h.load(except...); err != nil {
 			return err
@@ -91,6 +92,8 @@ type command struct {
 	node   dag.ID
 	leased Leases
 	fresh  bool
+	// forced: somebody has asked for a cancel with force, which the audit records.
+	forced bool
 	events func(node dag.ID) []dag.Event
 	plan   func(h *held) error // in place of events, if they depend on what is stored
 	// unaudited: the engine or a flow does it, not a person.
@@ -175,39 +178,79 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 		}
 	}
 	wr := &writer{fresh: c.fresh}
-	if c.plan == nil {
-		g.events = c.events(node)
-	} else if err := c.plan(&held{ctx: ctx, w: w, gs: gs, g: g, wr: wr, node: node}); err != nil {
-		return fail(err)
+	h := &held{ctx: ctx, w: w, gs: gs, g: g, wr: wr, node: node, leased: c.leased}
+	if w.plan != nil {
+		*w.plan = model.Plan{} // it may be about an earlier run of a chain
 	}
-	leased := func(uid.Workflow) (Leases, error) { return c.leased, nil }
-	refused, err := gs.decide(ctx, w, leased)
-	if err == nil {
-		err = refused[c.id]
+	err = h.decide(c)
+	if err == nil && w.plan != nil {
+		err = h.describeCommand(c)
 	}
-	if err == nil {
-		err = gs.dropOutdated(ctx, w, leased)
-	}
-	if err == nil {
-		refused, err = rejoinSchedules(ctx, w, g)
-		err = cmp.Or(err, refused[c.id])
+	if w.plan != nil && tooLargeToPlan(err) {
+		h.describeTooLarge(c)
+		err = nil
 	}
 	if err != nil {
 		return fail(err)
 	}
-	wr.add(g)
+	if w.plan != nil {
+		return model.Effects{}, 0, nil
+	}
 	wr.queue(w)
 	g.dropKept(w)
 	if c.after != nil {
 		c.after(w, node)
 	}
+	action := c.name
+	if c.forced && len(g.decision.Changes) > 0 {
+		action = tables.ActionForceCancel
+	}
 	if !c.unaudited {
-		w.queue(db.AddAuditSQL, c.id, int32(node), c.name, access.Note(ctx), access.From(ctx).Name)
+		w.queue(db.AddAuditSQL, c.id, int32(node), action, access.Note(ctx), access.From(ctx).Name)
 	}
 	if err := w.commit(ctx); err != nil {
 		return fail(err)
 	}
 	return wr.eff.list(), wr.revived, nil
+}
+
+// decide has the rules decide about a command, and gives their decision to the writer.
+func (h *held) decide(c *command) error {
+	if c.plan == nil {
+		h.g.events = c.events(h.node)
+	} else if err := c.plan(h); err != nil {
+		return err
+	}
+	leased := func(uid.Workflow) (Leases, error) { return c.leased, nil }
+	refused, err := h.gs.decide(h.ctx, h.w, leased)
+	if err == nil {
+		err = h.advise(refused[c.id])
+	}
+	if err == nil && h.verify != nil {
+		err = h.verify()
+	}
+	if err == nil {
+		refused, err = h.gs.mayGoOn(h.ctx, h.w, leased)
+		err = cmp.Or(err, refused[c.id])
+	}
+	if err == nil {
+		h.wr.add(h.g)
+	}
+	return err
+}
+
+// mayGoOn completes the decisions of retries, and returns the runs that must not go on again.
+func (gs *graphs) mayGoOn(ctx context.Context, w *work, leased func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
+	if err := gs.dropOutdated(ctx, w, leased); err != nil {
+		return nil, err
+	}
+	refused, err = rejoinSchedules(ctx, w, gs.sorted()...)
+	if err != nil || w.plan == nil {
+		return refused, err
+	}
+	taken, err := takenKeys(ctx, w, gs.sorted()...)
+	maps.Copy(taken, refused)
+	return taken, err
 }
 
 // SetPaused pauses a workflow, or resumes it: then the waits of its jobs in

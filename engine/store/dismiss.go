@@ -34,7 +34,7 @@ func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Wor
 	}
 	c := command{name: "dismiss", id: id, node: node, leased: leased, unaudited: true}
 	c.plan = func(h *held) error {
-		d := &dismissal{held: h, result: result, leased: leased, action: "dismiss", note: access.Note(ctx)}
+		d := &dismissal{held: h, result: result, action: "dismiss", note: access.Note(ctx)}
 		c.after = d.queue
 		return d.plan(name)
 	}
@@ -46,7 +46,6 @@ func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Wor
 type dismissal struct {
 	*held
 	result []byte
-	leased Leases
 	// write queues what changes beyond the rules.
 	write func(w *work)
 	// action and note go into the audit.
@@ -216,7 +215,7 @@ func (d *dismissal) waive() error {
 
 // DismissMark says that somebody has dealt with the mark of a flow. A repeat changes nothing.
 func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (model.Effects, error) {
-	c := command{name: "dismiss mark", id: id, node: node}
+	c := command{name: nameDismissMark, id: id, node: node}
 	c.plan = func(h *held) error {
 		if err := h.load(h.node); err != nil {
 			return err

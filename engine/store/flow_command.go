@@ -64,12 +64,13 @@ func overdueUnbegun(item *model.Finish) bool {
 	return item.Worker == "" && strings.HasPrefix(item.Error, retry.PastDeadline)
 }
 
-// RetryFrom lets a flow that has ended forget a call and all later ones, and run again. With
-// downstream, so does what ran after the flow. It answers how many jobs run again.
-func (s *Store) RetryFrom(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, call string, downstream bool, leased Leases) (jobs int, eff model.Effects, err error) {
-	c := command{name: "retry", id: id, node: node, leased: leased}
+// RetryFrom lets a flow forget a call and all later ones, and run again. It answers how many jobs run again.
+func (s *Store) RetryFrom(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, from model.Rewind, leased Leases) (jobs int, eff model.Effects, err error) {
+	c := command{name: nameRetry, id: id, node: node, leased: leased}
 	c.plan = func(h *held) error {
-		return h.rewind(h.node, downstream, call, func(c *heddlev1.Call) bool { return c.GetName() == call })
+		return h.rewind(rewinding{Rewind: from, flow: h.node, find: func(calls []*heddlev1.Call) int {
+			return slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return c.GetName() == from.Call })
+		}})
 	}
 	eff, jobs, err = s.run(ctx, reign, &c)
 	return jobs, eff, err
@@ -77,12 +78,15 @@ func (s *Store) RetryFrom(ctx context.Context, reign model.Reign, id uid.Workflo
 
 // held is a command behind its locks, before the rules decide.
 type held struct {
-	ctx  context.Context
-	w    *work
-	gs   *graphs
-	g    *graph
-	wr   *writer
-	node dag.ID
+	ctx    context.Context
+	w      *work
+	gs     *graphs
+	g      *graph
+	wr     *writer
+	node   dag.ID
+	leased Leases
+	// verify, if a plan sets it, may refuse what the rules have decided.
+	verify func() error
 }
 
 // load reads nodes.
@@ -116,42 +120,60 @@ func (h *held) calls(flow dag.ID) ([]*heddlev1.Call, error) {
 	return calls, nil
 }
 
-// rewind plans a retry of a flow from one of its calls on. name is that call, for people.
-func (h *held) rewind(flow dag.ID, downstream bool, name string, is func(*heddlev1.Call) bool) error {
-	if err := h.load(flow); err != nil {
+// rewinding is a retry of a flow from one of its calls on. Its Call is only for people.
+type rewinding struct {
+	model.Rewind
+	flow dag.ID
+	// find returns the place of the call, or -1.
+	find func(calls []*heddlev1.Call) int
+}
+
+// rewind adds the events of such a retry to those of the graph.
+func (h *held) rewind(r rewinding) error {
+	if err := h.load(r.flow); err != nil {
 		return err
 	}
-	switch n := h.g.rows[flow].was; {
+	n := h.g.rows[r.flow].was
+	switch {
 	case !n.Flow:
-		return fmt.Errorf("%w: this is not a flow, so it has no call %q", model.ErrNotFound, name)
-	case n.State != dag.Ended:
-		return fmt.Errorf("%w: the flow has not ended; to run it again from %q, cancel it with force first, which undoes nothing", model.ErrRefused, name)
+		return fmt.Errorf("%w: this is not a flow, so it has no call %q", model.ErrNotFound, r.Call)
+	case n.State != dag.Ended && !r.EvenOpen:
+		return fmt.Errorf("%w: the flow has not ended; to run it again from a call all the same, name the flow and give that call as from_call, as \"heddle retry ID --from CALL\" does", model.ErrRefused)
 	}
-	calls, err := h.calls(flow)
+	calls, err := h.calls(r.flow)
 	if err != nil {
 		return err
 	}
-	from := slices.IndexFunc(calls, is)
+	from, undoes := r.find(calls), slices.ContainsFunc(calls, beginsUndoing)
 	switch {
 	case from < 0:
-		return fmt.Errorf("%w: the flow has no call %q", model.ErrNotFound, name)
-	case from > 0 && slices.ContainsFunc(calls, func(c *heddlev1.Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO }):
-		return h.refuseAfterUndoing(name, calls[from].GetNode())
+		return fmt.Errorf("%w: the flow has no call %q", model.ErrNotFound, r.Call)
+	case undoes && n.State != dag.Ended:
+		return fmt.Errorf("%w: the flow is undoing its work; wait until it has ended", model.ErrRefused)
+	case undoes && from > 0:
+		return h.refuseAfterUndoing(r.Call, calls[from].GetNode())
 	}
 	if last, err := db.New(h.w.conn).LastRun(h.ctx, h.g.id); err != nil {
 		return err
 	} else if last != h.g.id {
 		return fmt.Errorf("%w: the flow has begun anew as run %s; retry that one", model.ErrRefused, last)
 	}
-	use := dag.Event{Kind: dag.Use, Node: flow}
+	use := dag.Event{Kind: dag.Use, Node: r.flow}
 	for _, c := range calls[from:] {
 		if c.GetNode() != 0 {
 			use.Members = append(use.Members, dag.ID(c.GetNode()))
 		}
 	}
-	h.g.events = []dag.Event{use, {Kind: dag.Retry, Node: flow, Force: true, Downstream: downstream}}
-	h.wr.flows.forgetCalls(h.g.id, flow, calls[from].GetPlace(), false)
-	return h.load(use.Members...)
+	if err := h.load(use.Members...); err != nil {
+		return err
+	}
+	h.g.events = append(h.g.events, use)
+	h.wr.flows.forgetCalls(h.g.id, r.flow, calls[from].GetPlace(), false)
+	if n.State != dag.Ended {
+		return h.rewindOpen(r.flow, calls[from:])
+	}
+	h.g.events = append(h.g.events, dag.Event{Kind: dag.Retry, Node: r.flow, Force: true, Downstream: r.Downstream})
+	return nil
 }
 
 // refuseAfterUndoing refuses a retry from a call of a flow that has begun to undo its work. child is the node of that call, or 0.
@@ -174,7 +196,10 @@ func (h *held) retry(downstream, fresh bool) error {
 		return err
 	}
 	if n := h.g.rows[h.node].was; n.Call && downstream {
-		return h.rewind(n.Batch, true, fmt.Sprint("node ", n.ID), func(c *heddlev1.Call) bool { return dag.ID(c.GetNode()) == n.ID })
+		from := model.Rewind{Call: fmt.Sprint("node ", n.ID), Downstream: true}
+		return h.rewind(rewinding{Rewind: from, flow: n.Batch, find: func(calls []*heddlev1.Call) int {
+			return slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return dag.ID(c.GetNode()) == n.ID })
+		}})
 	}
 	h.g.events = []dag.Event{{Kind: dag.Retry, Node: h.node, Downstream: downstream, Fresh: fresh}}
 	return nil

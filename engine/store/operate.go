@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -29,6 +30,8 @@ type OperationStep struct {
 	// touch, and are added to the record.
 	PassedOver, Failed int64
 	Fault              string
+	// Posted counts the flows that have got the operation's message before this transaction.
+	Posted int64
 	// Page, if the step is the last one of a page: how far the operation has
 	// come.
 	Page *model.OperationPage
@@ -39,6 +42,18 @@ type operated struct {
 	ids        []uid.Workflow // changed, with nodes
 	nodes      []int32
 	passedOver int64
+	// reasons say of some of the jobs that were passed over why that was.
+	reasons []leftAlone
+}
+
+type leftAlone struct {
+	job uid.Job
+	why error
+}
+
+func (o *operated) passOver(job uid.Job, why error) {
+	o.passedOver++
+	o.reasons = append(o.reasons, leftAlone{job, why})
 }
 
 func (o *operated) change(id uid.Workflow, node int32) {
@@ -94,11 +109,19 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 		eff, err = s.runNow(ctx, w, gs, step, &done)
 	case heddlev1.Action_ACTION_DISMISS_MARK:
 		eff, err = dismissMarks(ctx, w, step, &done)
+	case heddlev1.Action_ACTION_RETRY_FROM:
+		eff, err = rewindFlows(ctx, w, gs, op, step, &done)
+	case heddlev1.Action_ACTION_POST:
+		err = describePosts(ctx, w, gs, op, step, &done)
 	default:
 		eff, err = s.operateRules(ctx, w, gs, op, step, &done)
 	}
 	if err != nil {
 		return fail(err)
+	}
+	if w.plan != nil {
+		w.describeStep(&done)
+		return model.Effects{}, nil
 	}
 	s.record(w, op, step, &done)
 	if err := w.commit(ctx); err != nil {
@@ -157,12 +180,9 @@ func (s *Store) holdAll(ctx context.Context, w *work, jobs []uid.Job) (gs *graph
 
 // operateRules has the rules decide about the jobs, each workflow's together.
 func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
-	var waived map[uid.Job]bool
-	if op.Request.GetAction() == heddlev1.Action_ACTION_DISMISS {
-		var err error
-		if waived, err = waivedFlows(ctx, w, step.Jobs); err != nil {
-			return model.Effects{}, err
-		}
+	futile, err := gs.futile(ctx, w, op, step.Jobs)
+	if err != nil {
+		return model.Effects{}, err
 	}
 	batches, wr := db.BatchesUpParams{}, &writer{}
 	for _, j := range step.Jobs {
@@ -172,8 +192,12 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 			continue
 		}
 		row, known := g.rows[dag.ID(j.Node)]
-		if !known || !applies(op.Request.GetAction(), &row) || waived[j] {
+		if !known || !applies(op.Request.GetAction(), &row) {
 			done.passedOver++
+			continue
+		}
+		if futile[j] != nil {
+			done.passOver(j, futile[j])
 			continue
 		}
 		g.events = append(g.events, eventOf(op, dag.ID(j.Node)))
@@ -197,39 +221,83 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 			break
 		}
 		for id := range refused {
-			if err := dropRefused(ctx, w, gs.byID[id], gs.limit, leased); err != nil {
+			dropped, err := dropRefused(ctx, w, gs.byID[id], gs.limit, leased, refused[id])
+			if err != nil {
 				return model.Effects{}, err
 			}
-			done.passedOver++
+			done.passOver(dropped.job, dropped.why)
 		}
 	}
-	if err := gs.dropOutdated(ctx, w, leased); err != nil {
-		return model.Effects{}, err
-	}
-	overlapping, err := rejoinSchedules(ctx, w, gs.sorted()...)
+	refused, err := gs.mayGoOn(ctx, w, leased)
 	if err != nil {
 		return model.Effects{}, err
 	}
 	for _, g := range gs.sorted() {
-		if overlapping[g.id] != nil {
-			done.passedOver += int64(len(g.events))
-			continue
-		}
-		if len(g.events) == 0 {
-			continue
-		}
-		wr.add(g)
-		g.dropKept(w)
 		for _, e := range g.events {
-			done.change(g.id, int32(e.Node))
+			if why := refused[g.id]; why != nil {
+				g.events = nil
+				done.passOver(uid.Job{Workflow: g.id, Node: int32(e.Node)}, why)
+			} else {
+				done.change(g.id, int32(e.Node))
+			}
 		}
 	}
-	wr.queue(w)
+	eff, err := gs.writeStep(ctx, w, wr)
 	if op.Request.GetAction() == heddlev1.Action_ACTION_DISMISS {
 		for i, id := range done.ids {
 			w.queue(db.SetResultSQL, []byte(nil), int32(0), id, done.nodes[i])
 		}
 	}
+	return eff, err
+}
+
+// futile returns the jobs for which the rules would allow an operation that is of no use, with the reasons.
+func (gs *graphs) futile(ctx context.Context, w *work, op *model.Operation, jobs []uid.Job) (map[uid.Job]error, error) {
+	reasons := map[uid.Job]error{}
+	var flows jobList
+	for _, j := range jobs {
+		g := gs.byID[j.Workflow]
+		if g == nil {
+			continue
+		}
+		n := g.rows[dag.ID(j.Node)].was
+		if n.Flow {
+			flows.add(j.Workflow, n.ID)
+		}
+		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && (n.Cancelled || n.Stopping && !op.Request.GetForce()) {
+			reasons[j] = errors.New("it has already been cancelled, and has yet to end")
+		}
+	}
+	switch op.Request.GetAction() {
+	case heddlev1.Action_ACTION_DISMISS:
+		waived, err := waivedFlows(ctx, w, jobs)
+		for j := range waived {
+			reasons[j] = flow.ErrWaived
+		}
+		return reasons, err
+	case heddlev1.Action_ACTION_RETRY:
+		marks, err := marksOf(ctx, w, flows)
+		for j, mark := range marks {
+			if mark == heddlev1.Mark_MARK_UNDONE {
+				reasons[j] = errors.New(undoneAlready)
+			}
+		}
+		return reasons, err
+	}
+	return reasons, nil
+}
+
+// writeStep writes the decisions of the graphs that have events. A plan describes them instead.
+func (gs *graphs) writeStep(ctx context.Context, w *work, wr *writer) (model.Effects, error) {
+	changed := withEvents(gs.sorted())
+	for _, g := range changed {
+		wr.add(g)
+		g.dropKept(w)
+	}
+	if w.plan != nil {
+		return model.Effects{}, (&description{w: w, wr: wr}).describe(ctx, changed...)
+	}
+	wr.queue(w)
 	if err := w.send(ctx); err != nil { // the rows it makes ready come back with it
 		return model.Effects{}, err
 	}
@@ -237,8 +305,8 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 }
 
 // dropRefused takes the first event that the rules refuse out of a graph's: the
-// last one of the shortest run that is refused.
-func dropRefused(ctx context.Context, w *work, g *graph, limit int32, leased func(uid.Workflow) (Leases, error)) error {
+// last one of the shortest run that is refused. refusal is that of all of them.
+func dropRefused(ctx context.Context, w *work, g *graph, limit int32, leased func(uid.Workflow) (Leases, error), refusal error) (leftAlone, error) {
 	alone := &graphs{byID: map[uid.Workflow]*graph{g.id: g}, limit: limit}
 	all := g.events
 	var fault error
@@ -248,12 +316,12 @@ func dropRefused(ctx context.Context, w *work, g *graph, limit int32, leased fun
 		}
 		g.events, g.decided = all[:i+1], false
 		refused, err := alone.decide(ctx, w, leased)
-		fault = err
+		fault, refusal = err, cmp.Or(refused[g.id], refusal)
 		return len(refused) > 0
 	})
 	g.events = slices.Delete(slices.Clone(all), n, n+1)
 	g.decision, g.decided = dag.Decision{}, false
-	return fault
+	return leftAlone{uid.Job{Workflow: g.id, Node: int32(all[n].Node)}, refusal}, fault
 }
 
 // applies tells whether there is something to do for an action; whether it may
@@ -282,18 +350,23 @@ func eventOf(op *model.Operation, node dag.ID) dag.Event {
 var auditWords = map[heddlev1.Action]string{
 	heddlev1.Action_ACTION_RETRY: "retry", heddlev1.Action_ACTION_CANCEL: "cancel",
 	heddlev1.Action_ACTION_DISMISS: "dismiss", heddlev1.Action_ACTION_RUN_NOW: "run now", heddlev1.Action_ACTION_DISMISS_MARK: "dismiss mark",
+	heddlev1.Action_ACTION_RETRY_FROM: "retry",
 }
 
 // record queues what is kept of a step: in the audit of the workflows, and in
 // the operation's record.
 func (s *Store) record(w *work, op *model.Operation, step *OperationStep, done *operated) {
+	action := auditWords[op.Request.GetAction()]
+	if action == nameCancel && op.Request.GetForce() {
+		action = tables.ActionForceCancel
+	}
 	if len(done.ids) > 0 {
-		w.queue(db.AddAuditsSQL, auditWords[op.Request.GetAction()], op.Request.GetNote(), op.Author, done.ids, done.nodes)
+		w.queue(db.AddAuditsSQL, action, op.Request.GetNote(), op.Author, done.ids, done.nodes)
 	}
 	if step.Trying && len(done.ids) > 0 {
 		w.queue(db.NoteTriedSQL, done.ids, done.nodes, op.ID)
 	}
-	p := advance(op, step, int64(len(done.ids)), done.passedOver)
+	p := advance(op, step, int64(len(done.ids))+step.Posted, done.passedOver)
 	w.queue(db.AdvanceOperationSQL, p.LookedAt, p.Changed, p.PassedOver, p.Failed, p.Fault, p.Cursor, p.Finished, p.ID)
 }
 

@@ -39,7 +39,7 @@ func rejoinSchedules(ctx context.Context, w *work, graphs ...*graph) (refused ma
 	if err := w.send(ctx); err != nil {
 		return nil, err
 	}
-	q := db.New(w.conn)
+	q := w.queries()
 	runs, err := q.SchedulesOfRuns(ctx, ids)
 	if err != nil || len(runs) == 0 {
 		return nil, err

@@ -15,8 +15,11 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
+// errNothingFailing is why a parked flow cannot be run now.
+var errNothingFailing = fmt.Errorf("%w: none of the flow's calls is waiting for another attempt, so it would only go on waiting; a sleep is not cut short", model.ErrRefused)
+
 // RunNow makes a scheduled or retryable job due. A job that is due stays as it
-// is.
+// is. For a parked flow, it makes the jobs inside it due that are waiting for another attempt.
 func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leased Leases) (model.Effects, error) {
 	fail := func(err error) (model.Effects, error) {
 		return model.Effects{}, fmt.Errorf("run now job %s: %w", job, err)
@@ -28,6 +31,9 @@ func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leas
 		}
 		eff, err := s.runOneNow(ctx, w, job, leased)
 		w.end()
+		if model.PlanOf(ctx) != nil && tooLargeToPlan(err) {
+			*model.PlanOf(ctx), err = model.Plan{Jobs: 1}, nil
+		}
 		if errors.Is(err, errMoved) && try < lockTries {
 			continue
 		}
@@ -57,8 +63,6 @@ func (s *Store) runOneNow(ctx context.Context, w *work, job uid.Job, leased Leas
 		return eff, fmt.Errorf("%w: node %d is a batch", model.ErrRefused, job.Node)
 	case row.kind == rowFinished:
 		return eff, fmt.Errorf("%w: the job has ended", model.ErrRefused)
-	case row.was.Parked:
-		return eff, fmt.Errorf("%w: the flow is waiting for one of its calls, and would only go on waiting", model.ErrRefused)
 	case row.was.State == dag.Blocked:
 		return eff, fmt.Errorf("%w: the job is waiting for other jobs, not for a time", model.ErrRefused)
 	case gs.get(job.Workflow).runs(leased, job.Node):
@@ -66,47 +70,108 @@ func (s *Store) runOneNow(ctx context.Context, w *work, job uid.Job, leased Leas
 	}
 	var done operated
 	eff, err = s.runNow(ctx, w, gs, &OperationStep{Jobs: []uid.Job{job}}, &done)
-	if err != nil || len(done.ids) == 0 {
+	switch {
+	case err != nil:
 		return eff, err
+	case len(done.ids) == 0 && row.was.Parked:
+		return eff, errNothingFailing
+	case w.plan != nil && len(done.ids) == 0:
+		*w.plan = model.Plan{Futile: "it is due already"}
+		return eff, nil
+	case w.plan != nil:
+		*w.plan = model.Plan{Jobs: 1}
+		return eff, nil
+	case len(done.ids) == 0:
+		return eff, nil
 	}
 	w.queue(db.AddAuditSQL, job.Workflow, job.Node, "run now", "", access.From(ctx).Name)
 	return eff, w.commit(ctx)
 }
 
-// runNow makes scheduled and retryable jobs due.
+// runNow makes scheduled and retryable jobs due, and the failing jobs inside parked flows.
 func (s *Store) runNow(ctx context.Context, w *work, gs *graphs, step *OperationStep, done *operated) (model.Effects, error) {
+	awaited, err := gs.notYetDue(ctx, w, step)
+	if err != nil {
+		return model.Effects{}, err
+	}
 	var p db.RunJobsNowParams
+	listed := map[uid.Job]bool{} // a job may be selected itself, and lie in a flow that is
+	for _, selected := range step.Jobs {
+		switch g := gs.byID[selected.Workflow]; {
+		case len(awaited[selected]) > 0:
+			done.change(selected.Workflow, selected.Node)
+		case g != nil && g.rows[dag.ID(selected.Node)].was.Parked:
+			done.passOver(selected, errNothingFailing)
+		default:
+			done.passedOver++
+		}
+		for _, j := range awaited[selected] {
+			if listed[j] {
+				continue
+			}
+			listed[j] = true
+			row := gs.get(j.Workflow).rows[dag.ID(j.Node)]
+			o := jobOptions(row.opts)
+			if row.was.Stopping {
+				o.Deadline = nil
+			}
+			p.Ids, p.Nodes = append(p.Ids, j.Workflow), append(p.Nodes, j.Node)
+			p.Waits, p.Deadlines = append(p.Waits, waitOf(&row.was, o)), append(p.Deadlines, micros(o.GetDeadline()))
+		}
+	}
+	if len(p.Ids) == 0 || w.plan != nil {
+		return model.Effects{}, nil
+	}
+	eff := effects{}
+	w.each(func(r tables.Raw) {
+		row := r.Ready()
+		eff.Gone = append(eff.Gone, dispatch.JobTurn{Job: row.Job, Turn: row.Turn - 1})
+		eff.ready(row)
+		eff.Touched = append(eff.Touched, row.Job.Workflow)
+	}, db.RunJobsNowSQL, p.Ids, p.Nodes, p.Waits, p.Deadlines)
+	if err := w.send(ctx); err != nil {
+		return model.Effects{}, err
+	}
+	slices.SortFunc(eff.Touched, uid.Compare)
+	eff.Touched = slices.Compact(eff.Touched)
+	return eff.list(), nil
+}
+
+// notYetDue returns for each job of a step what is to become due: the job itself, or the failing jobs inside a parked flow.
+// It loads the rows of those.
+func (gs *graphs) notYetDue(ctx context.Context, w *work, step *OperationStep) (map[uid.Job][]uid.Job, error) {
+	var released, parked, inside jobList
 	for _, j := range step.Jobs {
 		g := gs.byID[j.Workflow]
 		if g == nil {
 			continue
 		}
-		row, known := g.rows[dag.ID(j.Node)]
-		if !known || row.kind != rowOpen || row.was.State != dag.Released || row.was.Parked || g.runs(step.Leased[j.Workflow], j.Node) {
-			continue
-		}
-		o := jobOptions(row.opts)
-		if row.was.Stopping {
-			o.Deadline = nil
-		}
-		p.Ids, p.Nodes = append(p.Ids, j.Workflow), append(p.Nodes, j.Node)
-		p.Waits, p.Deadlines = append(p.Waits, waitOf(&row.was, o)), append(p.Deadlines, micros(o.GetDeadline()))
-	}
-	eff := effects{}
-	if len(p.Ids) > 0 {
-		w.each(func(r tables.Raw) {
-			row := r.Ready()
-			eff.Gone = append(eff.Gone, dispatch.JobTurn{Job: row.Job, Turn: row.Turn - 1})
-			eff.ready(row)
-			eff.Touched = append(eff.Touched, row.Job.Workflow)
-			done.change(row.Job.Workflow, row.Job.Node)
-		}, db.RunJobsNowSQL, p.Ids, p.Nodes, p.Waits, p.Deadlines)
-		if err := w.send(ctx); err != nil {
-			return model.Effects{}, err
+		switch row, known := g.rows[dag.ID(j.Node)]; {
+		case !known || row.kind != rowOpen || row.was.State != dag.Released:
+		case row.was.Parked:
+			parked.add(j.Workflow, dag.ID(j.Node))
+		case !g.runs(step.Leased[j.Workflow], j.Node):
+			released.add(j.Workflow, dag.ID(j.Node))
 		}
 	}
-	done.passedOver += int64(len(step.Jobs) - len(done.ids))
-	slices.SortFunc(eff.Touched, uid.Compare)
-	eff.Touched = slices.Compact(eff.Touched)
-	return eff.list(), nil
+	awaited := map[uid.Job][]uid.Job{}
+	later, err := w.queries().JobsNotYetDue(ctx, db.JobsNotYetDueParams{Ids: released.ids, Nodes: released.nodes})
+	for _, r := range later {
+		job := uid.Job{Workflow: r.WorkflowID, Node: r.Node}
+		awaited[job] = []uid.Job{job}
+	}
+	if err != nil || len(parked.ids) == 0 {
+		return awaited, err
+	}
+	failing, err := w.queries().FailingInside(ctx, db.FailingInsideParams{Ids: parked.ids, Nodes: parked.nodes})
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range failing {
+		flow := uid.Job{Workflow: r.ID, Node: r.Flow}
+		awaited[flow] = append(awaited[flow], uid.Job{Workflow: r.ID, Node: r.Node})
+		inside.add(r.ID, dag.ID(r.Node))
+	}
+	w.each(gs.put, db.NodesByNumberSQL, inside.ids, inside.nodes)
+	return awaited, w.send(ctx)
 }

@@ -37,6 +37,9 @@ type work struct {
 	// lastSteps read what the transaction has written, and queue more. They run before the checks.
 	lastSteps []func(context.Context) error
 	back      func() // ends the signs of life between two pipelines; nil: there are none
+	// plan is set if the transaction only describes its work, which it has to do by planUntil. See plan.go.
+	plan      *model.Plan
+	planUntil time.Time
 }
 
 // From muchRead rows on, a transaction gives signs of life while it is decided
@@ -57,6 +60,9 @@ func inside(tx pgx.Tx) *work { return &work{to: tx, batch: &pgx.Batch{}} }
 // begin takes a connection and queues the head of the transaction; nothing is
 // sent yet.
 func (s *Store) begin(ctx context.Context, reign *model.Reign) (*work, error) {
+	if plan := model.PlanOf(ctx); plan != nil {
+		return s.beginPlan(ctx, plan)
+	}
 	conn, err := s.flush.Acquire(ctx)
 	if err != nil {
 		return nil, err
@@ -70,11 +76,17 @@ func (s *Store) begin(ctx context.Context, reign *model.Reign) (*work, error) {
 }
 
 func (w *work) queue(sql string, args ...any) *pgx.QueuedQuery {
+	if w.plan != nil { // it only writes or locks
+		return &pgx.QueuedQuery{}
+	}
 	return w.batch.Queue(sql, args...)
 }
 
 // each queues a query and has its rows read by f.
 func (w *work) each(f func(tables.Raw), sql string, args ...any) {
+	if w.plan != nil {
+		sql = forPlan(sql)
+	}
 	w.batch.Queue(sql, args...).Query(func(rows pgx.Rows) error {
 		return tables.EachRow(rows, func(r tables.Raw) {
 			w.read++
@@ -117,7 +129,11 @@ func (w *work) roundTrip(ctx context.Context) error {
 	}
 	batch := w.batch
 	w.batch = &pgx.Batch{}
-	return fencedError(w.to.SendBatch(ctx, batch).Close())
+	err := fencedError(w.to.SendBatch(ctx, batch).Close())
+	if w.plan != nil {
+		return w.withinPlan(err)
+	}
+	return err
 }
 
 // commit runs what is queued and commits, in one round trip. It does not

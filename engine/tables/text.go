@@ -93,3 +93,6 @@ func CheckTime(field string, at *timestamppb.Timestamp) error {
 // LazyNodes is the size up to which a graph is laid out only when somebody looks at it. The cards of a small
 // graph are most of what it writes, and for most such graphs nobody ever does.
 const LazyNodes = 50
+
+// ActionForceCancel is the action in the audit for a cancel with force.
+const ActionForceCancel = "force cancel"

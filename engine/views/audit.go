@@ -107,7 +107,7 @@ func (v *Views) whoCancelled(ctx context.Context, id uid.Workflow, w *heddlev1.W
 		return fmt.Errorf("workflow %s: %w", id, err)
 	}
 	if len(rows) > 0 {
-		w.CancelledBy, w.CancelNote = rows[0].Author, rows[0].Note
+		w.CancelledBy, w.CancelNote, w.Forced = rows[0].Author, rows[0].Note, rows[0].Forced
 	}
 	return nil
 }

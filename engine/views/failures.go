@@ -36,7 +36,7 @@ func groupLimit(asked int32) (int, error) {
 }
 
 // Failures groups by kind and error the jobs that have failed, for good or in their last attempt.
-// The most frequent come first. It reads within a budget that begins at the latest.
+// Those that flows have handled are left out. The most frequent come first. It reads within a budget that begins at the latest.
 func (v *Views) Failures(ctx context.Context, req *heddlev1.StatsServiceFailuresRequest) (*heddlev1.StatsServiceFailuresResponse, error) {
 	limit, err := groupLimit(req.GetLimit())
 	if err != nil {
@@ -83,9 +83,11 @@ type failure struct {
 	route       int32
 	key, error  string
 	first, last time.Time
-	attempts    int16 // so far; 0: it has failed for good
-	due         bool  // its next attempt
-	stuck       bool  // it is a stuck flow
+	attempts    int16  // so far; 0: it has failed for good
+	due         bool   // its next attempt
+	stuck       bool   // it is a stuck flow
+	place       placed // only of one that has failed for good
+	owed        bool   // it is or lies in a flow with an open mark
 }
 
 // failures is what one look has read.
@@ -101,6 +103,9 @@ func (v *Views) readFailures(ctx context.Context, f *jobFilter) (*failures, erro
 	read := &failures{}
 	return read, v.snapshot(ctx, func(q *db.Queries) error {
 		if err := read.addFailed(ctx, q, f); err != nil {
+			return err
+		}
+		if err := read.keepCauses(ctx, q, f.anyRoute); err != nil {
 			return err
 		}
 		return read.addRetrying(ctx, q, f)
@@ -122,7 +127,10 @@ func (read *failures) addFailed(ctx context.Context, q *db.Queries, f *jobFilter
 	}
 	rows, next, err := search.Back(ctx, paging.LastEnd, groupedRows, time.Now().Add(paging.Budget))
 	for _, r := range rows {
-		read.all = append(read.all, failure{uid.Job{Workflow: r.WorkflowID, Node: r.Node}, r.Route, r.Key, r.Error, r.FinishedAt.Time, r.FinishedAt.Time, 0, false, false})
+		read.all = append(read.all, failure{
+			job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, route: r.Route, key: r.Key, error: r.Error, first: r.FinishedAt.Time, last: r.FinishedAt.Time,
+			place: placed{holder: r.Batch, flags: r.Flags, outcome: dag.Failed},
+		})
 	}
 	if next != nil {
 		read.failedBack = next.At
@@ -142,7 +150,10 @@ func (read *failures) addRetrying(ctx context.Context, q *db.Queries, f *jobFilt
 	}
 	rows, next, err := search.Back(ctx, paging.LastKey, groupedRows, time.Now().Add(paging.Budget))
 	for _, r := range rows {
-		read.all = append(read.all, failure{uid.Job{Workflow: r.WorkflowID, Node: r.Node}, r.Route, r.Key, r.Error, r.Since.Time, r.FinishedAt.Time, r.Attempt, r.Due, r.Stuck})
+		read.all = append(read.all, failure{
+			job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, route: r.Route, key: r.Key, error: r.Error, first: r.Since.Time, last: r.FinishedAt.Time,
+			attempts: r.Attempt, due: r.Due, stuck: r.Stuck,
+		})
 	}
 	if next != nil {
 		read.retryingBack = uid.Time(next.ID)
@@ -159,6 +170,7 @@ type cause struct {
 	began    time.Time // the first failure after the last long pause
 	earliest *failure  // of those since then that are for good
 	repeated bool      // a job has failed for good, or more than once
+	owed     bool      // a flow has left work behind because of it
 }
 
 // causes groups failures by kind and error, the one that happened last first.
@@ -187,6 +199,7 @@ func (v *Views) causes(ctx context.Context, read *failures) ([]*cause, error) {
 		if f.due {
 			c.Due++
 		}
+		c.owed = c.owed || f.owed
 		c.repeated = c.repeated || f.attempts != 1
 		c.Uses = slices.DeleteFunc(c.Uses, func(name string) bool { return !slices.Contains(uses, name) })
 		if f.first.Before(c.First.AsTime()) {

@@ -24,7 +24,11 @@ const (
 )
 
 // showTroubles adds to the flows among jobs their marks, where they stand, and whether they are stuck.
+// To calls it adds whether their flows have handled them.
 func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
+	if err := v.showHandled(ctx, jobs); err != nil {
+		return err
+	}
 	var ask db.FlowTroublesParams
 	var found []*heddlev1.Job
 	for _, j := range jobs {

@@ -33,30 +33,35 @@ type selected struct {
 }
 
 // CountOperation counts the jobs that an operation would change, and their
-// workflows; more: there are at least so many.
-func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServiceCountRequest) (*heddlev1.OperationServiceCountResponse, error) {
+// workflows; more: there are at least so many. It asks the planner about the first of them.
+func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServiceCountRequest, planner Planner) (*heddlev1.OperationServiceCountResponse, error) {
 	frozen, none, err := v.Freeze(req.GetAction(), req.GetSelection())
 	if err != nil {
 		return nil, err
 	}
 	var n selected
+	check := v.newCheck(req, planner)
 	if !none {
-		if n, err = v.countSelected(ctx, req, frozen); err != nil {
+		if n, err = v.countSelected(ctx, req, frozen, check); err != nil {
 			return nil, fmt.Errorf("count jobs: %w", err)
 		}
 	}
-	return &heddlev1.OperationServiceCountResponse{Jobs: n.jobs, Workflows: n.workflows, More: n.more, Spared: n.spared, OpenMarks: n.openMarks}, nil
+	return &heddlev1.OperationServiceCountResponse{
+		Jobs: n.jobs, Workflows: n.workflows, More: n.more, Spared: n.spared, OpenMarks: n.openMarks,
+		PassedOver: n.passedOver, Repeats: check.plan.Repeats(), Notes: check.plan.Notes(),
+	}, nil
 }
 
 // CountSelected counts the jobs that an operation comes across; more: there are at
 // least so many.
 func (v *Views) CountSelected(ctx context.Context, action heddlev1.Action, frozen *heddlev1.Selection) (jobs int64, more bool, err error) {
 	// The sum is the same with force, which needs fewer reads.
-	n, err := v.countSelected(ctx, &heddlev1.OperationServiceCountRequest{Action: action, Force: true}, frozen)
+	n, err := v.countSelected(ctx, &heddlev1.OperationServiceCountRequest{Action: action, Force: true}, frozen, nil)
 	return n.jobs + n.passedOver, n.more, err
 }
 
-func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServiceCountRequest, sel *heddlev1.Selection) (selected, error) {
+// countSelected counts the jobs of a selection. Without a check, it takes all to which the action applies for changed.
+func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServiceCountRequest, sel *heddlev1.Selection, check *operationCheck) (selected, error) {
 	action := req.GetAction()
 	until := time.Now().Add(countBudget)
 	var n selected
@@ -70,6 +75,14 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 			}
 			n.spared += int64(len(rows) - len(rest))
 			rows = rest
+		}
+		if check != nil {
+			matching := len(rows)
+			var err error
+			if rows, err = check.changed(ctx, rows); err != nil {
+				return err
+			}
+			n.passedOver += int64(matching - len(rows))
 		}
 		n.jobs += int64(len(rows))
 		for i := range rows {
@@ -87,7 +100,7 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 		n.passedOver = int64(len(sel.GetIds())) - n.jobs
 	} else {
 		n.more, err = v.eachMatching(ctx, sel.GetFilter(), until, add)
-		n.passedOver = n.spared
+		n.passedOver += n.spared
 	}
 	n.workflows = int64(len(graphs))
 	if err == nil && action == heddlev1.Action_ACTION_DELETE {

@@ -18,7 +18,7 @@ import (
 )
 
 func (s *opened) count(ctx context.Context, action heddlev1.Action, sel *heddlev1.Selection) (*heddlev1.OperationServiceCountResponse, error) {
-	return s.CountOperation(ctx, &heddlev1.OperationServiceCountRequest{Action: action, Selection: sel})
+	return s.CountOperation(ctx, &heddlev1.OperationServiceCountRequest{Action: action, Selection: sel}, nil)
 }
 
 func wantCount(t testing.TB, s *opened, action heddlev1.Action, sel *heddlev1.Selection, jobs, workflows int64) {

@@ -82,8 +82,9 @@ func (v *Views) operationPage(ctx context.Context, op *RunningOperation) (*model
 	return page, v.fillPage(ctx, op, page, rows)
 }
 
-// fillPage puts jobs on a page. Those that a cancel spares count as passed over.
+// fillPage puts jobs on a page. Those that a cancel spares count as passed over, and so do plain jobs where only flows will do.
 func (v *Views) fillPage(ctx context.Context, op *RunningOperation, page *model.OperationPage, rows []viewRow) error {
+	rows = withoutInapplicable(op.Request.GetAction(), rows, func(*viewRow, string) { page.PassedOver++ })
 	if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && !op.Request.GetForce() {
 		rest, err := withoutCleanup(ctx, v.db, rows, 0)
 		if err != nil {

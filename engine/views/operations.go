@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -31,11 +33,13 @@ var (
 
 // statesOf are the states of jobs that an action applies to.
 var statesOf = map[heddlev1.Action][]heddlev1.State{
-	heddlev1.Action_ACTION_RETRY:   endedBadly,
-	heddlev1.Action_ACTION_DISMISS: endedBadly,
-	heddlev1.Action_ACTION_CANCEL:  notEnded,
-	heddlev1.Action_ACTION_DELETE:  endedAny,
-	heddlev1.Action_ACTION_RUN_NOW: planned,
+	heddlev1.Action_ACTION_RETRY:      endedBadly,
+	heddlev1.Action_ACTION_DISMISS:    endedBadly,
+	heddlev1.Action_ACTION_CANCEL:     notEnded,
+	heddlev1.Action_ACTION_DELETE:     endedAny,
+	heddlev1.Action_ACTION_RUN_NOW:    append([]heddlev1.State{heddlev1.State_STATE_BLOCKED}, planned...), // see withoutInapplicable
+	heddlev1.Action_ACTION_POST:       notEnded,
+	heddlev1.Action_ACTION_RETRY_FROM: slices.Concat(notEnded, endedBadly, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED}),
 	// A flow keeps the mark "undo failed" while it is retried.
 	heddlev1.Action_ACTION_DISMISS_MARK: slices.Concat(notEnded, endedAny),
 }
@@ -79,9 +83,12 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 		frozen.Filter = &heddlev1.JobFilter{}
 	}
 	f := frozen.GetFilter()
-	if len(f.GetStates()) == 0 {
+	switch {
+	case len(f.GetStates()) == 0 && action == heddlev1.Action_ACTION_RUN_NOW && !selectsFlows(f):
+		f.States = planned // graphs may have millions of blocked jobs
+	case len(f.GetStates()) == 0:
 		f.States = applies
-	} else {
+	default:
 		f.States = slices.DeleteFunc(f.States, func(s heddlev1.State) bool { return !slices.Contains(applies, s) })
 	}
 	f.MarkOpen = f.MarkOpen || action == heddlev1.Action_ACTION_DISMISS_MARK
@@ -89,6 +96,12 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 		frozen.Ids = []string{noJob}
 	}
 	return frozen, len(f.States) == 0, nil
+}
+
+// selectsFlows reports whether a filter is about flows, or about one job that may be a flow.
+func selectsFlows(f *heddlev1.JobFilter) bool {
+	return strings.HasPrefix(f.GetKind(), flow.Prefix) || f.At != nil || f.WaitingFor != nil || f.Undoing != nil ||
+		f.StandingFrom != nil || f.StandingTo != nil || f.Unique != nil || strings.Contains(f.GetId(), "/")
 }
 
 // noJob stands in records beside a filter with conditions that older engines do
@@ -169,6 +182,7 @@ func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
 		Id: row.ID.String(), Action: req.GetAction(), Selection: req.GetSelection(), Note: req.GetNote(), Author: row.Author,
 		CreatedAt: tables.Stamp(row.CreatedAt), FinishedAt: tables.Stamp(row.FinishedAt), Total: total, More: more,
 		Done: row.Done, Changed: row.Changed, PassedOver: row.PassedOver, Failed: row.Failed, Error: text(row.Error),
+		Force: req.GetForce(), Signal: req.GetSignal(), FromCall: req.GetFromCall(),
 		StopRequested: row.Stop, StoppedBy: text(row.StoppedBy),
 	}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"strings"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -61,4 +62,12 @@ func ContinuedBy(result []byte) (id string, is bool) {
 		return "", false
 	}
 	return c.By, true
+}
+
+// WithoutNumber returns "pay" for "pay#2", the name of a flow's second call of "pay".
+func WithoutNumber(call string) string {
+	if plain, numbered := strings.CutSuffix(strings.TrimRight(call, "0123456789"), "#"); numbered && len(plain)+1 < len(call) {
+		return plain
+	}
+	return call
 }

@@ -89,17 +89,20 @@ func (q *Queries) FormerArgs(ctx context.Context, arg FormerArgsParams) ([]Forme
 }
 
 const lastCancel = `-- name: LastCancel :many
-SELECT COALESCE(a.author, '')::text AS author, COALESCE(a.note, '')::text AS note
-  FROM (SELECT i.action, i.author, i.note FROM audit i WHERE i.workflow_id = $1 AND i.action IN ('cancel', 'retry') ORDER BY i.id DESC LIMIT 1) a
- WHERE a.action = 'cancel'
+SELECT COALESCE(a.author, '')::text AS author, COALESCE(a.note, '')::text AS note, (a.action = 'force cancel')::bool AS forced
+  FROM audit a
+ WHERE a.workflow_id = $1 AND a.action IN ('cancel', 'force cancel')
+   AND a.id > COALESCE((SELECT max(i.id) FROM audit i WHERE i.workflow_id = $1 AND i.action = 'retry'), 0)
+ ORDER BY a.action = 'force cancel' DESC, a.id DESC LIMIT 1
 `
 
 type LastCancelRow struct {
 	Author string
 	Note   string
+	Forced bool
 }
 
-// The last cancel of a workflow or of any of its nodes, unless a retry came after it.
+// The last cancel of a workflow or of any of its nodes, unless a retry came after it. One with force comes before the others.
 func (q *Queries) LastCancel(ctx context.Context, workflowID uid.Workflow) ([]LastCancelRow, error) {
 	rows, err := q.db.Query(ctx, lastCancel, workflowID)
 	if err != nil {
@@ -109,7 +112,7 @@ func (q *Queries) LastCancel(ctx context.Context, workflowID uid.Workflow) ([]La
 	var items []LastCancelRow
 	for rows.Next() {
 		var i LastCancelRow
-		if err := rows.Scan(&i.Author, &i.Note); err != nil {
+		if err := rows.Scan(&i.Author, &i.Note, &i.Forced); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

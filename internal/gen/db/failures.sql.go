@@ -12,6 +12,67 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const containers = `-- name: Containers :many
+WITH RECURSIVE up AS (
+    SELECT r.id, 0::int4 AS node, r.node AS holder, 0::int4 AS flags, 0::int2 AS state, 0::int2 AS outcome
+      FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+    UNION
+    SELECT up.id, up.holder, n.holder, n.flags, n.state, n.outcome
+      FROM up CROSS JOIN LATERAL (
+               SELECT b.parent AS holder, b.flags, b.state, b.outcome FROM batches b WHERE b.workflow_id = up.id AND b.node = up.holder
+               UNION ALL
+               SELECT coalesce(j.batch, 0), coalesce(j.flags, 0), j.state, 0::int2 FROM jobs j WHERE j.workflow_id = ANY(ARRAY[up.id]) AND j.node = up.holder
+               UNION ALL
+               SELECT coalesce(f.batch, 0), coalesce(f.flags, 0), 2::int2, f.outcome FROM finished_jobs f WHERE f.workflow_id = up.id AND f.node = up.holder
+               LIMIT 1) n
+     WHERE up.holder > 0
+)
+SELECT (up.id)::uuid AS id, (up.node)::int4 AS node, (up.holder)::int4 AS holder, (up.flags)::int4 AS flags, (up.state)::int2 AS state, (up.outcome)::int2 AS outcome
+  FROM up WHERE up.node > 0
+`
+
+type ContainersParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+type ContainersRow struct {
+	ID      uid.Workflow
+	Node    int32
+	Holder  int32
+	Flags   int32
+	State   int16
+	Outcome int16
+}
+
+// Batches and flows, with those around them but the root. The state of a job that has ended is 2.
+func (q *Queries) Containers(ctx context.Context, arg ContainersParams) ([]ContainersRow, error) {
+	rows, err := q.db.Query(ctx, containers, arg.Ids, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []ContainersRow
+	for rows.Next() {
+		var i ContainersRow
+		if err := rows.Scan(
+			&i.ID,
+			&i.Node,
+			&i.Holder,
+			&i.Flags,
+			&i.State,
+			&i.Outcome,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const firstFailures = `-- name: FirstFailures :many
 SELECT u.ord::int4 AS ord, f.since::timestamptz AS since
   FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::text[]) AS error) u
@@ -54,6 +115,48 @@ func (q *Queries) FirstFailures(ctx context.Context, arg FirstFailuresParams) ([
 	return items, nil
 }
 
+const flowsFailedByCalls = `-- name: FlowsFailedByCalls :many
+SELECT (r.id)::uuid AS id, (r.node)::int4 AS node
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+ CROSS JOIN LATERAL (
+    SELECT FROM calls c
+     WHERE c.workflow_id = r.id AND c.node = r.node AND c.child IS NOT NULL
+       AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2 AND f.flags & 33554432 = 0 OFFSET 0)
+         OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 AND b.failed > 0 AND b.flags & 33554432 = 0 OFFSET 0))
+     ORDER BY c.place DESC LIMIT 1) cause
+`
+
+type FlowsFailedByCallsParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+type FlowsFailedByCallsRow struct {
+	ID   uid.Workflow
+	Node int32
+}
+
+// Those of some flows that have a call which has failed, and which they have not used (33554432) to go on.
+func (q *Queries) FlowsFailedByCalls(ctx context.Context, arg FlowsFailedByCallsParams) ([]FlowsFailedByCallsRow, error) {
+	rows, err := q.db.Query(ctx, flowsFailedByCalls, arg.Ids, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []FlowsFailedByCallsRow
+	for rows.Next() {
+		var i FlowsFailedByCallsRow
+		if err := rows.Scan(&i.ID, &i.Node); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const lastFailures = `-- name: LastFailures :many
 
 SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
@@ -84,6 +187,36 @@ func (q *Queries) LastFailures(ctx context.Context, arg LastFailuresParams) ([]L
 	for rows.Next() {
 		var i LastFailuresRow
 		if err := rows.Scan(&i.Ord, &i.Error); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const owingFlows = `-- name: OwingFlows :many
+SELECT x.workflow_id, x.node FROM flows x WHERE x.mark_open AND x.workflow_id = ANY($1::uuid[])
+`
+
+type OwingFlowsRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+}
+
+// The flows of some workflows that have an open mark.
+func (q *Queries) OwingFlows(ctx context.Context, ids []uid.Workflow) ([]OwingFlowsRow, error) {
+	rows, err := q.db.Query(ctx, owingFlows, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []OwingFlowsRow
+	for rows.Next() {
+		var i OwingFlowsRow
+		if err := rows.Scan(&i.WorkflowID, &i.Node); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

@@ -13,7 +13,8 @@ import (
 )
 
 const failedErrors = `-- name: FailedErrors :many
-SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.error, ''), 1000)::text AS error
+SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.error, ''), 1000)::text AS error,
+       COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags
   FROM finished_jobs f
  WHERE f.outcome = 2 AND f.outcome <> 1 AND (f.finished_at, f.workflow_id, f.node) < ($1::timestamptz, $2::uuid, $3::int4)
    AND (f.finished_at, f.workflow_id, f.node) >= ($4::timestamptz, $5::uuid, $6::int4)
@@ -40,6 +41,8 @@ type FailedErrorsRow struct {
 	Key        string
 	FinishedAt pgtype.Timestamptz
 	Error      string
+	Batch      int32
+	Flags      int32
 }
 
 // Errors of failed jobs between two positions, the latest first.
@@ -69,6 +72,8 @@ func (q *Queries) FailedErrors(ctx context.Context, arg FailedErrorsParams) ([]F
 			&i.Key,
 			&i.FinishedAt,
 			&i.Error,
+			&i.Batch,
+			&i.Flags,
 		); err != nil {
 			return nil, err
 		}

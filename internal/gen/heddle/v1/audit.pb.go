@@ -27,7 +27,7 @@ type Deed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
-	// Such as "retry", "cancel", "pause queue", "close resource" or "delete schedule".
+	// Such as "retry", "cancel", "force cancel", "pause queue", "close resource" or "delete schedule".
 	Action string `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	// The name of the caller; "anonymous" if the engine asks for no login.
 	Author string `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`

@@ -2353,7 +2353,7 @@ type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	// "submitted", "attempt", "ended", "batch ended", "workflow ended", or what
-	// an operator did: "retry", "cancel", "dismiss", "give up", "pause",
+	// an operator did: "retry", "cancel", "force cancel", "dismiss", "give up", "pause",
 	// "resume", "run now", "append", "seal". Of waits: "signal", "reject", "signal not
 	// taken" (another came first), "signal dropped" (it was kept, and a retry came). Of flows: "marked" (by
 	// the engine), "dismiss mark", "waive undo", "replace answer".

@@ -35,9 +35,10 @@ const (
 	Action_ACTION_RUN_NOW Action = 5
 	// Dismisses the marks of flows, as WorkflowService.DismissMark does.
 	Action_ACTION_DISMISS_MARK Action = 6
-	// Posts one message to each open flow.
+	// Posts one message to each open flow. The id of the message is that of the operation, so no flow gets it twice.
 	Action_ACTION_POST Action = 7
-	// Lets flows forget a call and all later ones, and run again from there.
+	// Lets flows forget a call and all later ones, and run again from there, as RetryRequest.from_call does. It takes
+	// open flows and ended ones, also those that have succeeded.
 	Action_ACTION_RETRY_FROM Action = 8
 )
 
@@ -384,6 +385,7 @@ type OperationServiceCountRequest struct {
 	// As in OperationServiceStartRequest.
 	Downstream    bool   `protobuf:"varint,5,opt,name=downstream,proto3" json:"downstream,omitempty"`
 	FromCall      string `protobuf:"bytes,6,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
+	Signal        string `protobuf:"bytes,7,opt,name=signal,proto3" json:"signal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -460,6 +462,13 @@ func (x *OperationServiceCountRequest) GetFromCall() string {
 	return ""
 }
 
+func (x *OperationServiceCountRequest) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
 type OperationServiceCountResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Jobs that would change. Delete removes workflows as a whole, so it counts
@@ -474,7 +483,11 @@ type OperationServiceCountResponse struct {
 	OpenMarks int64 `protobuf:"varint,5,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
 	// What else to know before the operation starts, in sentences: which calls flows would repeat, what force would
 	// skip, and why jobs that match would be left alone.
-	Notes         []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
+	// As in Plan.
+	Repeats int64 `protobuf:"varint,7,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	// Jobs that match, and that it would leave alone. They include the spared ones.
+	PassedOver    int64 `protobuf:"varint,8,opt,name=passed_over,json=passedOver,proto3" json:"passed_over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -549,6 +562,20 @@ func (x *OperationServiceCountResponse) GetNotes() []string {
 		return x.Notes
 	}
 	return nil
+}
+
+func (x *OperationServiceCountResponse) GetRepeats() int64 {
+	if x != nil {
+		return x.Repeats
+	}
+	return 0
+}
+
+func (x *OperationServiceCountResponse) GetPassedOver() int64 {
+	if x != nil {
+		return x.PassedOver
+	}
+	return 0
 }
 
 type OperationServiceStartRequest struct {
@@ -1056,6 +1083,7 @@ type PlannedCommand struct {
 	//	*PlannedCommand_Delete
 	//	*PlannedCommand_RunNow
 	//	*PlannedCommand_RetryWith
+	//	*PlannedCommand_DismissMark
 	Command       isPlannedCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1152,6 +1180,15 @@ func (x *PlannedCommand) GetRetryWith() *JobServiceRetryWithRequest {
 	return nil
 }
 
+func (x *PlannedCommand) GetDismissMark() *DismissMarkRequest {
+	if x != nil {
+		if x, ok := x.Command.(*PlannedCommand_DismissMark); ok {
+			return x.DismissMark
+		}
+	}
+	return nil
+}
+
 type isPlannedCommand_Command interface {
 	isPlannedCommand_Command()
 }
@@ -1180,6 +1217,10 @@ type PlannedCommand_RetryWith struct {
 	RetryWith *JobServiceRetryWithRequest `protobuf:"bytes,6,opt,name=retry_with,json=retryWith,proto3,oneof"`
 }
 
+type PlannedCommand_DismissMark struct {
+	DismissMark *DismissMarkRequest `protobuf:"bytes,7,opt,name=dismiss_mark,json=dismissMark,proto3,oneof"`
+}
+
 func (*PlannedCommand_Cancel) isPlannedCommand_Command() {}
 
 func (*PlannedCommand_Retry) isPlannedCommand_Command() {}
@@ -1191,6 +1232,8 @@ func (*PlannedCommand_Delete) isPlannedCommand_Command() {}
 func (*PlannedCommand_RunNow) isPlannedCommand_Command() {}
 
 func (*PlannedCommand_RetryWith) isPlannedCommand_Command() {}
+
+func (*PlannedCommand_DismissMark) isPlannedCommand_Command() {}
 
 type OperationServicePlanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1242,11 +1285,13 @@ type Plan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Why it would be refused or would change nothing. Empty: it would be carried out.
 	Refused string `protobuf:"bytes,1,opt,name=refused,proto3" json:"refused,omitempty"`
-	// How many jobs it would change. If more is set, there are at least this many.
+	// How many jobs it would change. If more is set, there are at least this many, and the notes may be incomplete.
 	Jobs int64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	More bool  `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	// What else to know before the command, in sentences, as in OperationServiceCountResponse.
-	Notes         []string `protobuf:"bytes,4,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []string `protobuf:"bytes,4,rep,name=notes,proto3" json:"notes,omitempty"`
+	// How many jobs, steps and calls that have succeeded would be done again. Ask before a command that repeats any.
+	Repeats       int64 `protobuf:"varint,5,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1309,6 +1354,13 @@ func (x *Plan) GetNotes() []string {
 	return nil
 }
 
+func (x *Plan) GetRepeats() int64 {
+	if x != nil {
+		return x.Repeats
+	}
+	return 0
+}
+
 var File_heddle_v1_operation_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_operation_proto_rawDesc = "" +
@@ -1344,7 +1396,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x06trying\x18\x12 \x01(\bR\x06trying\x12\x14\n" +
 	"\x05force\x18\x13 \x01(\bR\x05force\x12\x16\n" +
 	"\x06signal\x18\x14 \x01(\tR\x06signal\x12\x1b\n" +
-	"\tfrom_call\x18\x15 \x01(\tR\bfromCall\"\xf7\x01\n" +
+	"\tfrom_call\x18\x15 \x01(\tR\bfromCall\"\x8f\x02\n" +
 	"\x1cOperationServiceCountRequest\x12)\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
 	"\tselection\x18\x02 \x01(\v2\x14.heddle.v1.SelectionR\tselection\x12\x14\n" +
@@ -1353,7 +1405,8 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"downstream\x18\x05 \x01(\bR\n" +
 	"downstream\x12\x1b\n" +
-	"\tfrom_call\x18\x06 \x01(\tR\bfromCall\"\xb2\x01\n" +
+	"\tfrom_call\x18\x06 \x01(\tR\bfromCall\x12\x16\n" +
+	"\x06signal\x18\a \x01(\tR\x06signal\"\xed\x01\n" +
 	"\x1dOperationServiceCountResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1c\n" +
@@ -1361,7 +1414,10 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x06spared\x18\x04 \x01(\x03R\x06spared\x12\x1d\n" +
 	"\n" +
 	"open_marks\x18\x05 \x01(\x03R\topenMarks\x12\x14\n" +
-	"\x05notes\x18\x06 \x03(\tR\x05notes\"\xc8\x02\n" +
+	"\x05notes\x18\x06 \x03(\tR\x05notes\x12\x18\n" +
+	"\arepeats\x18\a \x01(\x03R\arepeats\x12\x1f\n" +
+	"\vpassed_over\x18\b \x01(\x03R\n" +
+	"passedOver\"\xc8\x02\n" +
 	"\x1cOperationServiceStartRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -1397,7 +1453,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1e\n" +
 	"\x1cOperationServiceStopResponse\"T\n" +
 	"\x1bOperationServicePlanRequest\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\"\xf2\x02\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\"\xb6\x03\n" +
 	"\x0ePlannedCommand\x122\n" +
 	"\x06cancel\x18\x01 \x01(\v2\x18.heddle.v1.CancelRequestH\x00R\x06cancel\x12/\n" +
 	"\x05retry\x18\x02 \x01(\v2\x17.heddle.v1.RetryRequestH\x00R\x05retry\x125\n" +
@@ -1405,15 +1461,17 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x06delete\x18\x04 \x01(\v2\x18.heddle.v1.DeleteRequestH\x00R\x06delete\x12=\n" +
 	"\arun_now\x18\x05 \x01(\v2\".heddle.v1.JobServiceRunNowRequestH\x00R\x06runNow\x12F\n" +
 	"\n" +
-	"retry_with\x18\x06 \x01(\v2%.heddle.v1.JobServiceRetryWithRequestH\x00R\tretryWithB\t\n" +
+	"retry_with\x18\x06 \x01(\v2%.heddle.v1.JobServiceRetryWithRequestH\x00R\tretryWith\x12B\n" +
+	"\fdismiss_mark\x18\a \x01(\v2\x1d.heddle.v1.DismissMarkRequestH\x00R\vdismissMarkB\t\n" +
 	"\acommand\"E\n" +
 	"\x1cOperationServicePlanResponse\x12%\n" +
-	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"^\n" +
+	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"x\n" +
 	"\x04Plan\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
-	"\x05notes\x18\x04 \x03(\tR\x05notes*\xc1\x01\n" +
+	"\x05notes\x18\x04 \x03(\tR\x05notes\x12\x18\n" +
+	"\arepeats\x18\x05 \x01(\x03R\arepeats*\xc1\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +
@@ -1423,9 +1481,10 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x0eACTION_RUN_NOW\x10\x05\x12\x17\n" +
 	"\x13ACTION_DISMISS_MARK\x10\x06\x12\x0f\n" +
 	"\vACTION_POST\x10\a\x12\x15\n" +
-	"\x11ACTION_RETRY_FROM\x10\b2\xe1\x03\n" +
+	"\x11ACTION_RETRY_FROM\x10\b2\xba\x04\n" +
 	"\x10OperationService\x12_\n" +
-	"\x05Count\x12'.heddle.v1.OperationServiceCountRequest\x1a(.heddle.v1.OperationServiceCountResponse\"\x03\x90\x02\x01\x12Z\n" +
+	"\x05Count\x12'.heddle.v1.OperationServiceCountRequest\x1a(.heddle.v1.OperationServiceCountResponse\"\x03\x90\x02\x01\x12W\n" +
+	"\x04Plan\x12&.heddle.v1.OperationServicePlanRequest\x1a'.heddle.v1.OperationServicePlanResponse\x12Z\n" +
 	"\x05Start\x12'.heddle.v1.OperationServiceStartRequest\x1a(.heddle.v1.OperationServiceStartResponse\x12Y\n" +
 	"\x03Get\x12%.heddle.v1.OperationServiceGetRequest\x1a&.heddle.v1.OperationServiceGetResponse\"\x03\x90\x02\x01\x12\\\n" +
 	"\x04List\x12&.heddle.v1.OperationServiceListRequest\x1a'.heddle.v1.OperationServiceListResponse\"\x03\x90\x02\x01\x12W\n" +
@@ -1471,6 +1530,7 @@ var file_heddle_v1_operation_proto_goTypes = []any{
 	(*DeleteRequest)(nil),                 // 22: heddle.v1.DeleteRequest
 	(*JobServiceRunNowRequest)(nil),       // 23: heddle.v1.JobServiceRunNowRequest
 	(*JobServiceRetryWithRequest)(nil),    // 24: heddle.v1.JobServiceRetryWithRequest
+	(*DismissMarkRequest)(nil),            // 25: heddle.v1.DismissMarkRequest
 }
 var file_heddle_v1_operation_proto_depIdxs = []int32{
 	17, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
@@ -1492,22 +1552,25 @@ var file_heddle_v1_operation_proto_depIdxs = []int32{
 	22, // 16: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
 	23, // 17: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
 	24, // 18: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
-	16, // 19: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
-	3,  // 20: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
-	5,  // 21: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
-	7,  // 22: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
-	9,  // 23: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
-	11, // 24: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
-	4,  // 25: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
-	6,  // 26: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
-	8,  // 27: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
-	10, // 28: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
-	12, // 29: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
-	25, // [25:30] is the sub-list for method output_type
-	20, // [20:25] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	25, // 19: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
+	16, // 20: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
+	3,  // 21: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
+	13, // 22: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
+	5,  // 23: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
+	7,  // 24: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
+	9,  // 25: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
+	11, // 26: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
+	4,  // 27: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
+	15, // 28: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
+	6,  // 29: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
+	8,  // 30: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
+	10, // 31: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
+	12, // 32: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
+	27, // [27:33] is the sub-list for method output_type
+	21, // [21:27] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_operation_proto_init() }
@@ -1524,6 +1587,7 @@ func file_heddle_v1_operation_proto_init() {
 		(*PlannedCommand_Delete)(nil),
 		(*PlannedCommand_RunNow)(nil),
 		(*PlannedCommand_RetryWith)(nil),
+		(*PlannedCommand_DismissMark)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

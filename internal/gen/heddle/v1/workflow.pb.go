@@ -2782,8 +2782,9 @@ type RetryRequest struct {
 	Note string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
 	// The jobs forget their steps, flows forget their calls, and they repeat all of their work.
 	Fresh bool `protobuf:"varint,6,opt,name=fresh,proto3" json:"fresh,omitempty"`
-	// The name of a call of the flow at path or node. The flow, which must have ended, forgets that
-	// call and all later ones, and runs again from there. The path of a call with downstream does the same.
+	// The name of a call of the flow at path or node. The flow forgets that call and all later ones, and runs again
+	// from there; nothing is undone. If it is open, its open calls among those are cancelled, and must be able to end at once.
+	// The path of a call with downstream does the same for a flow that has ended.
 	FromCall string `protobuf:"bytes,7,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
 	// Numbers of failed or cancelled jobs inside the batch or workflow that must not run again, at most 10,000.
 	// They end as cancelled. Not with downstream, fresh or from_call.

@@ -456,7 +456,7 @@ export interface Event {
   at?: Timestamp;
   /**
    * "submitted", "attempt", "ended", "batch ended", "workflow ended", or what
-   * an operator did: "retry", "cancel", "dismiss", "give up", "pause",
+   * an operator did: "retry", "cancel", "force cancel", "dismiss", "give up", "pause",
    * "resume", "run now", "append", "seal". Of waits: "signal", "reject", "signal not
    * taken" (another came first), "signal dropped" (it was kept, and a retry came). Of flows: "marked" (by
    * the engine), "dismiss mark", "waive undo", "replace answer".
@@ -581,7 +581,7 @@ export interface ApprovalServiceAnswerResponse {
 export interface Deed {
   id?: string;
   at?: Timestamp;
-  /** Such as "retry", "cancel", "pause queue", "close resource" or "delete schedule". */
+  /** Such as "retry", "cancel", "force cancel", "pause queue", "close resource" or "delete schedule". */
   action?: string;
   /** The name of the caller; "anonymous" if the engine asks for no login. */
   author?: string;
@@ -1511,8 +1511,9 @@ export interface RetryRequest {
   /** The jobs forget their steps, flows forget their calls, and they repeat all of their work. */
   fresh?: boolean;
   /**
-   * The name of a call of the flow at path or node. The flow, which must have ended, forgets that
-   * call and all later ones, and runs again from there. The path of a call with downstream does the same.
+   * The name of a call of the flow at path or node. The flow forgets that call and all later ones, and runs again
+   * from there; nothing is undone. If it is open, its open calls among those are cancelled, and must be able to end at once.
+   * The path of a call with downstream does the same for a flow that has ended.
    */
   fromCall?: string;
   /**
@@ -3324,6 +3325,7 @@ export interface OperationServiceCountRequest {
   /** As in OperationServiceStartRequest. */
   downstream?: boolean;
   fromCall?: string;
+  signal?: string;
 }
 
 export interface OperationServiceCountResponse {
@@ -3344,6 +3346,10 @@ export interface OperationServiceCountResponse {
    * skip, and why jobs that match would be left alone.
    */
   notes?: string[];
+  /** As in Plan. */
+  repeats?: Int64;
+  /** Jobs that match, and that it would leave alone. They include the spared ones. */
+  passedOver?: Int64;
 }
 
 export interface OperationServiceStartRequest {
@@ -3415,6 +3421,7 @@ export interface PlannedCommand {
   delete?: DeleteRequest;
   runNow?: JobServiceRunNowRequest;
   retryWith?: JobServiceRetryWithRequest;
+  dismissMark?: DismissMarkRequest;
 }
 
 export interface OperationServicePlanResponse {
@@ -3426,11 +3433,13 @@ export interface OperationServicePlanResponse {
 export interface Plan {
   /** Why it would be refused or would change nothing. Empty: it would be carried out. */
   refused?: string;
-  /** How many jobs it would change. If more is set, there are at least this many. */
+  /** How many jobs it would change. If more is set, there are at least this many, and the notes may be incomplete. */
   jobs?: Int64;
   more?: boolean;
   /** What else to know before the command, in sentences, as in OperationServiceCountResponse. */
   notes?: string[];
+  /** How many jobs, steps and calls that have succeeded would be done again. Ask before a command that repeats any. */
+  repeats?: Int64;
 }
 
 export interface ProgressServiceGetRequest {
@@ -4057,6 +4066,7 @@ export interface Methods {
   "LimitService/Open": { request: LimitServiceOpenRequest; response: LimitServiceOpenResponse; stream: false };
   "LimitService/Resources": { request: LimitServiceResourcesRequest; response: LimitServiceResourcesResponse; stream: false };
   "OperationService/Count": { request: OperationServiceCountRequest; response: OperationServiceCountResponse; stream: false };
+  "OperationService/Plan": { request: OperationServicePlanRequest; response: OperationServicePlanResponse; stream: false };
   "OperationService/Start": { request: OperationServiceStartRequest; response: OperationServiceStartResponse; stream: false };
   "OperationService/Get": { request: OperationServiceGetRequest; response: OperationServiceGetResponse; stream: false };
   "OperationService/List": { request: OperationServiceListRequest; response: OperationServiceListResponse; stream: false };

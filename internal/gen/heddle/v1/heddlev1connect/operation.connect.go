@@ -35,6 +35,8 @@ const (
 const (
 	// OperationServiceCountProcedure is the fully-qualified name of the OperationService's Count RPC.
 	OperationServiceCountProcedure = "/heddle.v1.OperationService/Count"
+	// OperationServicePlanProcedure is the fully-qualified name of the OperationService's Plan RPC.
+	OperationServicePlanProcedure = "/heddle.v1.OperationService/Plan"
 	// OperationServiceStartProcedure is the fully-qualified name of the OperationService's Start RPC.
 	OperationServiceStartProcedure = "/heddle.v1.OperationService/Start"
 	// OperationServiceGetProcedure is the fully-qualified name of the OperationService's Get RPC.
@@ -49,6 +51,8 @@ const (
 type OperationServiceClient interface {
 	// Count returns how many jobs an operation would apply to, up to 1,000,000.
 	Count(context.Context, *connect.Request[v1.OperationServiceCountRequest]) (*connect.Response[v1.OperationServiceCountResponse], error)
+	// Plan says what commands would do, or why they would be refused. It changes nothing and takes no locks.
+	Plan(context.Context, *connect.Request[v1.OperationServicePlanRequest]) (*connect.Response[v1.OperationServicePlanResponse], error)
 	Start(context.Context, *connect.Request[v1.OperationServiceStartRequest]) (*connect.Response[v1.OperationServiceStartResponse], error)
 	Get(context.Context, *connect.Request[v1.OperationServiceGetRequest]) (*connect.Response[v1.OperationServiceGetResponse], error)
 	// List pages through operations, newest first.
@@ -74,6 +78,12 @@ func NewOperationServiceClient(httpClient connect.HTTPClient, baseURL string, op
 			baseURL+OperationServiceCountProcedure,
 			connect.WithSchema(operationServiceMethods.ByName("Count")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		plan: connect.NewClient[v1.OperationServicePlanRequest, v1.OperationServicePlanResponse](
+			httpClient,
+			baseURL+OperationServicePlanProcedure,
+			connect.WithSchema(operationServiceMethods.ByName("Plan")),
 			connect.WithClientOptions(opts...),
 		),
 		start: connect.NewClient[v1.OperationServiceStartRequest, v1.OperationServiceStartResponse](
@@ -108,6 +118,7 @@ func NewOperationServiceClient(httpClient connect.HTTPClient, baseURL string, op
 // operationServiceClient implements OperationServiceClient.
 type operationServiceClient struct {
 	count *connect.Client[v1.OperationServiceCountRequest, v1.OperationServiceCountResponse]
+	plan  *connect.Client[v1.OperationServicePlanRequest, v1.OperationServicePlanResponse]
 	start *connect.Client[v1.OperationServiceStartRequest, v1.OperationServiceStartResponse]
 	get   *connect.Client[v1.OperationServiceGetRequest, v1.OperationServiceGetResponse]
 	list  *connect.Client[v1.OperationServiceListRequest, v1.OperationServiceListResponse]
@@ -117,6 +128,11 @@ type operationServiceClient struct {
 // Count calls heddle.v1.OperationService.Count.
 func (c *operationServiceClient) Count(ctx context.Context, req *connect.Request[v1.OperationServiceCountRequest]) (*connect.Response[v1.OperationServiceCountResponse], error) {
 	return c.count.CallUnary(ctx, req)
+}
+
+// Plan calls heddle.v1.OperationService.Plan.
+func (c *operationServiceClient) Plan(ctx context.Context, req *connect.Request[v1.OperationServicePlanRequest]) (*connect.Response[v1.OperationServicePlanResponse], error) {
+	return c.plan.CallUnary(ctx, req)
 }
 
 // Start calls heddle.v1.OperationService.Start.
@@ -143,6 +159,8 @@ func (c *operationServiceClient) Stop(ctx context.Context, req *connect.Request[
 type OperationServiceHandler interface {
 	// Count returns how many jobs an operation would apply to, up to 1,000,000.
 	Count(context.Context, *connect.Request[v1.OperationServiceCountRequest]) (*connect.Response[v1.OperationServiceCountResponse], error)
+	// Plan says what commands would do, or why they would be refused. It changes nothing and takes no locks.
+	Plan(context.Context, *connect.Request[v1.OperationServicePlanRequest]) (*connect.Response[v1.OperationServicePlanResponse], error)
 	Start(context.Context, *connect.Request[v1.OperationServiceStartRequest]) (*connect.Response[v1.OperationServiceStartResponse], error)
 	Get(context.Context, *connect.Request[v1.OperationServiceGetRequest]) (*connect.Response[v1.OperationServiceGetResponse], error)
 	// List pages through operations, newest first.
@@ -164,6 +182,12 @@ func NewOperationServiceHandler(svc OperationServiceHandler, opts ...connect.Han
 		svc.Count,
 		connect.WithSchema(operationServiceMethods.ByName("Count")),
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	operationServicePlanHandler := connect.NewUnaryHandler(
+		OperationServicePlanProcedure,
+		svc.Plan,
+		connect.WithSchema(operationServiceMethods.ByName("Plan")),
 		connect.WithHandlerOptions(opts...),
 	)
 	operationServiceStartHandler := connect.NewUnaryHandler(
@@ -196,6 +220,8 @@ func NewOperationServiceHandler(svc OperationServiceHandler, opts ...connect.Han
 		switch r.URL.Path {
 		case OperationServiceCountProcedure:
 			operationServiceCountHandler.ServeHTTP(w, r)
+		case OperationServicePlanProcedure:
+			operationServicePlanHandler.ServeHTTP(w, r)
 		case OperationServiceStartProcedure:
 			operationServiceStartHandler.ServeHTTP(w, r)
 		case OperationServiceGetProcedure:
@@ -215,6 +241,10 @@ type UnimplementedOperationServiceHandler struct{}
 
 func (UnimplementedOperationServiceHandler) Count(context.Context, *connect.Request[v1.OperationServiceCountRequest]) (*connect.Response[v1.OperationServiceCountResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.OperationService.Count is not implemented"))
+}
+
+func (UnimplementedOperationServiceHandler) Plan(context.Context, *connect.Request[v1.OperationServicePlanRequest]) (*connect.Response[v1.OperationServicePlanResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.OperationService.Plan is not implemented"))
 }
 
 func (UnimplementedOperationServiceHandler) Start(context.Context, *connect.Request[v1.OperationServiceStartRequest]) (*connect.Response[v1.OperationServiceStartResponse], error) {

@@ -1,0 +1,54 @@
+package lead
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/engine/views"
+)
+
+// postToAll posts the message of an operation to flows, and then moves its record on. If the leader changes in between,
+// the next one posts again. The id of the message is that of the operation, so each flow gets it once.
+func (w *Work) postToAll(ctx context.Context, reign model.Reign, op *views.RunningOperation, jobs []model.OperationJob, step store.OperationStep) error {
+	matching, err := w.views.StillMatching(ctx, op, jobs)
+	if err != nil {
+		return err
+	}
+	step.PassedOver += int64(len(jobs) - len(matching))
+	answers := make([]model.Posted, len(matching))
+	var wg sync.WaitGroup
+	for i, j := range matching { // side by side, so that they share transactions
+		p := model.Post{To: j.ID, Signal: op.Request.GetSignal(), ID: op.ID.String(), Value: []byte(op.Request.GetValueJson()), By: op.Author}
+		wg.Go(func() { answers[i] = w.postToLiveRun(ctx, p) })
+	}
+	wg.Wait()
+	for i, a := range answers {
+		switch {
+		case a.Err == nil:
+			step.Posted++
+		case errors.Is(a.Err, model.ErrRefused), errors.Is(a.Err, model.ErrNotFound):
+			step.PassedOver++
+		case errors.Is(a.Err, model.ErrMailboxFull), errors.Is(a.Err, model.ErrKeyBusy):
+			step.Failed++
+			step.Fault = fmt.Sprintf("job %s: %v", matching[i].ID, a.Err)
+		default:
+			return a.Err
+		}
+	}
+	_, err = w.store.Operate(ctx, reign, &op.Operation, &step)
+	return w.commandError(reign, err)
+}
+
+// postToLiveRun posts a message to a flow. If that has just begun anew, the message follows it.
+func (w *Work) postToLiveRun(ctx context.Context, p model.Post) model.Posted {
+	posted := commander{w}.Post(ctx, p)
+	if errors.Is(posted.Err, model.ErrRefused) && p.To.Node == 1 {
+		p.To.Node = 0
+		return commander{w}.Post(ctx, p)
+	}
+	return posted
+}

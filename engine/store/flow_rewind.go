@@ -1,0 +1,168 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// rewindOpen plans that an open flow forgets calls, and runs again from the first of them. Those that are open are
+// cancelled. The flow itself does not end, so nothing around it notices.
+func (h *held) rewindOpen(node dag.ID, forgotten []*heddlev1.Call) error {
+	n := h.g.rows[node].was
+	switch {
+	case n.Stopping || n.Cancelled:
+		return fmt.Errorf("%w: the flow is stopping; wait until it has ended", model.ErrRefused)
+	case h.g.runs(h.leased, int32(node)):
+		return fmt.Errorf("%w: the flow is running right now; try again in a moment", model.ErrRefused)
+	}
+	var open []*heddlev1.Call
+	for _, c := range forgotten {
+		if child := dag.ID(c.GetNode()); child != 0 && h.g.rows[child].was.State != dag.Ended {
+			h.g.events = append(h.g.events, dag.Event{Kind: dag.Cancel, Node: child})
+			open = append(open, c)
+		}
+	}
+	n.Life++ // workers drop what they have cached
+	h.g.region.Put(n)
+	h.g.events = append(h.g.events, dag.Event{Kind: dag.Wake, Node: node, Force: true})
+	h.wr.revived++
+	h.verify = func() error {
+		// A call that outlived the cancel would do its work beside the new one.
+		for _, c := range open {
+			if !h.g.ends(dag.ID(c.GetNode())) {
+				return fmt.Errorf("%w: its call %q cannot end at once, because it is running, is large, or may have work to undo; wait until that call has ended, or cancel the call first",
+					model.ErrRefused, c.GetName())
+			}
+		}
+		return nil
+	}
+	return nil
+}
+
+// ends reports whether the decision ends a node.
+func (g *graph) ends(id dag.ID) bool {
+	return slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool { return c.Node.ID == id && c.Node.State == dag.Ended })
+}
+
+// lastCallNamed returns the place of the last call that has a name, with any number, or -1. If only an undo
+// function has made such a call, it is that one.
+func lastCallNamed(calls []*heddlev1.Call, name string) int {
+	found := -1
+	for i, c := range calls {
+		if flow.WithoutNumber(c.GetName()) == name && (found < 0 || !c.GetUndo()) {
+			found = i
+		}
+	}
+	return found
+}
+
+// rewindFlows lets each flow of an operation's step run again from a call. The rules decide about one flow after the
+// other, since the events of one must be dropped together.
+func rewindFlows(ctx context.Context, w *work, gs *graphs, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
+	from := model.Rewind{Call: op.Request.GetFromCall(), Downstream: op.Request.GetDownstream(), EvenOpen: true}
+	leased := func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil }
+	accepted := map[uid.Workflow][]*held{}
+	for _, j := range step.Jobs {
+		g := gs.byID[j.Workflow]
+		if g == nil {
+			done.passedOver++
+			continue
+		}
+		h := &held{ctx: ctx, w: w, gs: gs, g: g, wr: &writer{}, node: dag.ID(j.Node), leased: step.Leased[j.Workflow]}
+		err := h.tryRewind(rewinding{
+			Rewind: from, flow: h.node,
+			find: func(calls []*heddlev1.Call) int { return lastCallNamed(calls, from.Call) },
+		})
+		switch {
+		case isInput(err):
+			done.passOver(j, err)
+		case err != nil:
+			return model.Effects{}, err
+		default:
+			accepted[g.id] = append(accepted[g.id], h)
+		}
+	}
+	if _, err := gs.decide(ctx, w, leased); err != nil { // anew, where the last flow of a graph was refused
+		return model.Effects{}, err
+	}
+	refused, err := gs.mayGoOn(ctx, w, leased)
+	if err != nil {
+		return model.Effects{}, err
+	}
+	wr := &writer{}
+	for _, g := range withEvents(gs.sorted()) {
+		for _, h := range accepted[g.id] {
+			if why := refused[g.id]; why != nil {
+				g.events = nil
+				done.passOver(uid.Job{Workflow: g.id, Node: int32(h.node)}, why)
+				continue
+			}
+			wr.flows.forgetCalls(g.id, h.node, h.wr.flows.forget.Places[0], false)
+			done.change(g.id, int32(h.node))
+		}
+	}
+	return gs.writeStep(ctx, w, wr)
+}
+
+// tryRewind adds the events of one flow to those of its graph, unless they are refused.
+func (h *held) tryRewind(r rewinding) error {
+	g := h.g
+	before := g.events
+	node, known := g.region.Node(r.flow)
+	err := h.rewind(r)
+	if err == nil {
+		g.decision, g.decided = dag.Decision{}, false
+		alone := &graphs{byID: map[uid.Workflow]*graph{g.id: g}, limit: h.gs.limit}
+		refused, failed := alone.decide(h.ctx, h.w, func(uid.Workflow) (Leases, error) { return h.leased, nil })
+		err = errors.Join(failed, h.advise(refused[g.id]))
+	}
+	if err == nil && h.verify != nil {
+		err = h.verify()
+	}
+	if err != nil {
+		g.events, g.decision, g.decided = before, dag.Decision{}, false
+		if known {
+			g.region.Put(node)
+		}
+	}
+	return err
+}
+
+// advise replaces the advice of a refusal where the rules cannot know that it would be refused as well.
+func (h *held) advise(refusal error) error {
+	var goneOn *dag.GoneOnError
+	if !errors.As(refusal, &goneOn) {
+		return refusal
+	}
+	calls, err := h.calls(goneOn.Flow)
+	if err != nil {
+		return err
+	}
+	last, err := db.New(h.w.conn).LastRun(h.ctx, h.g.id)
+	if err != nil {
+		return err
+	}
+	advice := ""
+	switch place := slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return dag.ID(c.GetNode()) == goneOn.Call }); {
+	case last != h.g.id:
+		advice = fmt.Sprintf("the flow has begun anew as run %s, so nothing of this run can be repeated", last)
+	case place < 0:
+		advice = "the flow has forgotten this call, so there is nothing left to repeat"
+	case place > 0 && slices.ContainsFunc(calls, beginsUndoing):
+		advice = "the flow has begun to undo its work, so it can only start over: retry the flow with fresh"
+	default:
+		return refusal
+	}
+	return fmt.Errorf("%w: %s %s", model.ErrRefused, goneOn.Fact, advice)
+}
+
+func beginsUndoing(c *heddlev1.Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO }

@@ -1,0 +1,107 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// Under a context with a model.Plan, a command runs its own code up to the point where it would write. Its transaction
+// is a read-only snapshot in the pool for people's reads, without the fence and without locks. So a plan cannot change
+// anything or hold anybody up, and any engine can make one.
+
+const beginPlanSQL = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
+
+// A plan gives up beyond so many rows, and after so much time.
+const (
+	planRows = 10_000
+	planTime = 2 * time.Second
+)
+
+// codeQueryCanceled is the SQLSTATE of a statement that has run out of time.
+const codeQueryCanceled = "57014"
+
+var errTooLargeToPlan = errors.New("the work is too large to plan")
+
+// beginPlan is begin for a plan.
+func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*work, error) {
+	conn, err := s.server.Read.Acquire(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w := &work{conn: conn, to: conn, batch: &pgx.Batch{}, plan: plan, planUntil: time.Now().Add(planTime)}
+	w.batch.Queue(beginPlanSQL)
+	w.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(planTime))
+	return w, nil
+}
+
+// forPlan returns a query without its lock, and with a bound on its rows.
+func forPlan(sql string) string {
+	return fmt.Sprintf("SELECT * FROM (%s\n) planned LIMIT %d", strings.ReplaceAll(sql, " FOR UPDATE", ""), planRows+1)
+}
+
+// withinPlan turns the outcome of a round trip into errTooLargeToPlan if a plan has passed its bounds.
+func (w *work) withinPlan(err error) error {
+	if pg.Code(err) == codeQueryCanceled || err == nil && (w.read > planRows || time.Now().After(w.planUntil)) {
+		return errTooLargeToPlan
+	}
+	return err
+}
+
+// queries returns the queries of the transaction. In a plan they take no locks, and statements without rows are left out.
+func (w *work) queries() *db.Queries {
+	if w.plan != nil {
+		return db.New(planConn{w.conn})
+	}
+	return db.New(w.conn)
+}
+
+type planConn struct{ db.DBTX }
+
+func (planConn) Exec(context.Context, string, ...any) (pgconn.CommandTag, error) {
+	return pgconn.CommandTag{}, nil
+}
+
+func (c planConn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	return c.DBTX.Query(ctx, forPlan(sql), args...)
+}
+
+func tooLargeToPlan(err error) bool {
+	return errors.Is(err, errTooLargeToPlan) || pg.Code(err) == codeQueryCanceled
+}
+
+// PlanStep adds to a plan what Operate would do with the jobs of a step, and returns those that would change.
+func (s *Store) PlanStep(ctx context.Context, plan *model.Plan, op *model.Operation, step *OperationStep) ([]uid.Job, error) {
+	plan.Changed = nil
+	_, err := s.operate(model.WithPlan(ctx, plan), model.Reign{}, op, step, true)
+	if tooLargeToPlan(err) {
+		plan.Unchecked += int64(len(step.Jobs))
+		return step.Jobs, nil
+	}
+	return plan.Changed, err
+}
+
+// PlanDelete describes the delete of a run or, with wholeFlow, of all runs of its chain. It cannot share the code of a
+// delete, which learns everything from its writes.
+func (s *Store) PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow bool) (model.Plan, error) {
+	found, err := db.New(s.server.Read).RunsToDelete(ctx, db.RunsToDeleteParams{ID: id, WholeFlow: wholeFlow})
+	switch {
+	case err != nil:
+		return model.Plan{}, fmt.Errorf("plan the delete of workflow %s: %w", id, err)
+	case found.Open:
+		return model.Plan{}, fmt.Errorf("%w: it has not ended yet; cancel it, or wait until it ends", model.ErrRefused)
+	case !found.Known:
+		return model.Plan{}, fmt.Errorf("workflow %s: %w", id, model.ErrNotFound)
+	}
+	return model.Plan{Jobs: found.Jobs, OpenMarks: found.OpenMarks, Runs: found.Runs}, nil
+}

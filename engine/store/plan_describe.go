@@ -1,0 +1,316 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/flows"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// The names of the commands that have plans of their own kind.
+const (
+	nameCancel      = "cancel"
+	nameRetry       = "retry"
+	nameDismissMark = "dismiss mark"
+)
+
+// undoneAlready is why a retry of a flow with the mark "undone" is of no use.
+const undoneAlready = "the flow has undone its work, so a retry would only end it as before; to start it over, retry it with fresh, or from its first call"
+
+// describeCommand fills in the plan of a command that the rules have decided.
+func (h *held) describeCommand(c *command) error {
+	plan := h.w.plan
+	d := description{w: h.w, wr: h.wr, named: h.node}
+	if err := d.describe(h.ctx, h.g); err != nil {
+		return err
+	}
+	switch c.name {
+	case nameCancel:
+		plan.Jobs = d.cancelled
+		if len(h.g.decision.Changes) == 0 && h.g.rows[h.node].was.State == dag.Ended {
+			plan.Futile = "it has already ended"
+		} else if len(h.g.decision.Changes) == 0 {
+			plan.Futile = "it has already been cancelled, and ends when its running jobs, its cleanup jobs and its undo functions have"
+		}
+	case nameRetry:
+		plan.Jobs = int64(h.wr.revived)
+		if plan.Undone > 0 && plan.Undone == plan.Jobs {
+			*plan = model.Plan{Futile: undoneAlready}
+		}
+	case nameDismissMark:
+		if c.unaudited {
+			plan.Futile = "the mark is no problem, or has been dismissed"
+		} else {
+			plan.Jobs = 1
+		}
+	default:
+		plan.Jobs = 1
+	}
+	return nil
+}
+
+// describeTooLarge fills in the plan of a command whose work could not be read. It counts the jobs that were.
+func (h *held) describeTooLarge(c *command) {
+	plan := h.w.plan
+	*plan = model.Plan{More: true, SkipsUnseen: h.g.forces()}
+	for _, row := range h.g.rows {
+		open := row.kind == rowOpen && !row.was.Cleanup
+		troubled := row.kind == rowFinished && row.was.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.was.Used
+		if c.name == nameCancel && open || c.name == nameRetry && troubled {
+			plan.Jobs++
+		}
+	}
+}
+
+// forces reports whether the events are a cancel with force.
+func (g *graph) forces() bool {
+	return len(g.events) > 0 && g.events[0].Kind == dag.Cancel && g.events[0].Force
+}
+
+// takenKeys returns the runs that cannot go on again, because another one holds their unique key. A transaction that
+// commits learns this by trying to take the key.
+func takenKeys(ctx context.Context, w *work, graphs ...*graph) (map[uid.Workflow]error, error) {
+	var ids []uid.Workflow
+	for _, g := range graphs {
+		if g.goesOnAgain() && g.rows[dag.Root].flags&tables.FlagUnique != 0 {
+			ids = append(ids, g.id)
+		}
+	}
+	taken := map[uid.Workflow]error{}
+	if len(ids) == 0 {
+		return taken, nil
+	}
+	rows, err := w.queries().KeysTakenFrom(ctx, ids)
+	for _, r := range rows {
+		taken[r.Run] = fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that one, or wait until it ends", model.ErrRefused, r.Holder, r.Key)
+	}
+	return taken, err
+}
+
+// description adds to the plan of a transaction what its decisions mean for people.
+type description struct {
+	w  *work
+	wr *writer
+	// named is the node that a command names. A cancel reaches it even if it cleans up.
+	named dag.ID
+
+	cancelled int64
+	// stopped are the flows that a cancel has reached, and forced those of them that get no further round.
+	stopped jobList
+	forced  map[uid.Job]bool
+	// cascades are the batches that hand a cancel down later.
+	cascades db.CountCancelledMembersParams
+}
+
+func (d *description) describe(ctx context.Context, graphs ...*graph) error {
+	d.forced = map[uid.Job]bool{}
+	for _, g := range graphs {
+		for i := range g.decision.Changes {
+			d.change(g, &g.decision.Changes[i])
+		}
+	}
+	for _, read := range []func(context.Context) error{d.readCascades, d.readStopped, d.readRevived, d.readForgotten, d.readSteps} {
+		if err := read(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *description) change(g *graph, c *dag.Change) {
+	plan, n, was := d.w.plan, &c.Node, g.rows[c.Node.ID].was
+	job := uid.Job{Workflow: g.id, Node: int32(n.ID)}
+	if plan.Reached != nil && (c.Reset || c.Ended) {
+		plan.Reached[job] = true
+	}
+	switch {
+	case n.IsBatch:
+		if n.Cascade != was.Cascade && (n.Cascade == dag.CascadeCancel || n.Cascade == dag.CascadeForceCancel) {
+			q := &d.cascades
+			q.Ids, q.Nodes, q.Los, q.His = append(q.Ids, g.id), append(q.Nodes, job.Node), append(q.Los, int32(n.Lo)), append(q.His, int32(n.Hi))
+			q.Forces = append(q.Forces, n.Cascade == dag.CascadeForceCancel)
+			plan.SkipsUnseen = plan.SkipsUnseen || g.forces()
+		}
+	case c.Reset:
+		if was.Outcome == dag.Succeeded && !n.Wait && !n.Flow { // a flow repeats only the calls that it forgets
+			plan.RepeatedJobs++
+		}
+	case was.State != dag.Ended && (n.Outcome == dag.Cancelled || n.Cancelled != was.Cancelled || n.Stopping != was.Stopping):
+		d.cancelled++
+		if g.forces() && g.cleansUp(n.ID, d.named) {
+			plan.SkippedCleanup++
+		}
+		if n.Flow && was.Begun {
+			d.stopped.add(g.id, n.ID)
+			d.forced[job] = n.Cancelled || n.State == dag.Ended
+		}
+	}
+}
+
+// cleansUp reports whether a node cleans up, or lies in one that does. The search ends before the node top.
+func (g *graph) cleansUp(id, top dag.ID) bool {
+	for ; id > dag.Root && id != top; id = g.rows[id].was.Batch {
+		if g.rows[id].was.Cleanup {
+			return true
+		}
+	}
+	return false
+}
+
+// readCascades counts the first members of large batches.
+func (d *description) readCascades(ctx context.Context) error {
+	if len(d.cascades.Ids) == 0 {
+		return nil
+	}
+	d.cascades.MaxRows = planRows
+	n, err := d.w.queries().CountCancelledMembers(ctx, d.cascades)
+	d.cancelled += n
+	d.w.plan.More = true
+	return err
+}
+
+// readStopped finds out which of the cancelled flows have undo functions, and whether they can run them.
+func (d *description) readStopped(ctx context.Context) error {
+	if len(d.stopped.ids) == 0 {
+		return nil
+	}
+	plan, q := d.w.plan, d.w.queries()
+	owing, err := q.FlowsWithUndos(ctx, db.FlowsWithUndosParams{Ids: d.stopped.ids, Nodes: d.stopped.nodes})
+	if err != nil {
+		return err
+	}
+	for _, f := range owing {
+		if d.forced[uid.Job{Workflow: f.WorkflowID, Node: f.Node}] {
+			plan.SkippedUndos++
+		} else {
+			plan.Stopping++
+		}
+	}
+	troubles, err := q.FlowTroubles(ctx, db.FlowTroublesParams{Ids: d.stopped.ids, Nodes: d.stopped.nodes})
+	for i := range troubles {
+		at := troubles[i].Ord - 1
+		stuck := flows.StuckOf(&troubles[i])
+		if stuck == nil || d.forced[uid.Job{Workflow: d.stopped.ids[at], Node: d.stopped.nodes[at]}] || plan.CancelWaits != "" {
+			continue
+		}
+		stuck.Stopping = true
+		plan.CancelWaits = stuck.CancelWaits()
+	}
+	return err
+}
+
+// readRevived finds the flows that a retry would bring back after they have begun to undo their work.
+func (d *description) readRevived(ctx context.Context) error {
+	forgets := map[uid.Job]bool{}
+	for i, id := range d.wr.flows.forget.Ids {
+		forgets[uid.Job{Workflow: id, Node: d.wr.flows.forget.Nodes[i]}] = true
+	}
+	marks, err := marksOf(ctx, d.w, d.wr.flows.marks.revived)
+	for job, mark := range marks {
+		switch {
+		case forgets[job]:
+		case mark == heddlev1.Mark_MARK_UNDONE:
+			d.w.plan.Undone++
+		case mark == heddlev1.Mark_MARK_UNDO_FAILED:
+			d.w.plan.Undoing++
+		}
+	}
+	return err
+}
+
+// marksOf returns the marks of flows, without those that are left from before a retry.
+func marksOf(ctx context.Context, w *work, jobs jobList) (map[uid.Job]heddlev1.Mark, error) {
+	if len(jobs.ids) == 0 {
+		return nil, nil
+	}
+	rows, err := w.queries().FlowTroubles(ctx, db.FlowTroublesParams{Ids: jobs.ids, Nodes: jobs.nodes})
+	marks := map[uid.Job]heddlev1.Mark{}
+	for _, r := range rows {
+		if !r.MarkIsEarlier {
+			marks[uid.Job{Workflow: jobs.ids[r.Ord-1], Node: jobs.nodes[r.Ord-1]}] = heddlev1.Mark(r.Mark)
+		}
+	}
+	return marks, err
+}
+
+// readForgotten names the calls that flows would forget after they have done their work.
+func (d *description) readForgotten(ctx context.Context) error {
+	forget := &d.wr.flows.forget
+	if len(forget.Ids) == 0 {
+		return nil
+	}
+	rows, err := d.w.queries().CallsFrom(ctx, db.CallsFromParams{Ids: forget.Ids, Nodes: forget.Nodes, Places: forget.Places})
+	for _, r := range rows {
+		c, _ := tables.DecodeCall(r.Body, nil) // a damaged call is forgotten like any other
+		switch {
+		case c.GetMessage() != 0:
+			d.w.plan.ReceivedAgain++
+		case c.GetUndo() || !flow.IsWork(c.GetType()):
+		case r.ChildHasWorked || !flow.HasNode(c.GetType()) && c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED:
+			d.w.plan.RepeatCall(flow.WithoutNumber(c.GetName()))
+		}
+	}
+	return err
+}
+
+// readSteps counts the stored steps that jobs would forget.
+func (d *description) readSteps(ctx context.Context) error {
+	jobs := &d.wr.anew.steps
+	if len(jobs.ids) == 0 {
+		return nil
+	}
+	n, err := d.w.queries().CountStoredSteps(ctx, db.CountStoredStepsParams{Ids: jobs.ids, Nodes: jobs.nodes, MaxRows: planRows})
+	d.w.plan.RepeatedSteps += n
+	return err
+}
+
+// describeStep adds to the plan what becomes of the jobs of an operation's step.
+func (w *work) describeStep(done *operated) {
+	for i, id := range done.ids {
+		w.plan.Changed = append(w.plan.Changed, uid.Job{Workflow: id, Node: done.nodes[i]})
+	}
+	for _, left := range done.reasons {
+		why := model.Reason(left.why)
+		w.plan.PassOver(left.job, tables.ErrorGroup(why), why)
+	}
+}
+
+// withEvents returns the graphs that have something to write.
+func withEvents(graphs []*graph) []*graph {
+	return slices.DeleteFunc(graphs, func(g *graph) bool { return len(g.events) == 0 })
+}
+
+// describePosts finds the flows of a step that would get the message of an operation. A step that is carried out has no
+// jobs, since its messages go through Post.
+func describePosts(ctx context.Context, w *work, gs *graphs, op *model.Operation, step *OperationStep, done *operated) error {
+	if len(step.Jobs) == 0 {
+		return nil
+	}
+	var jobs jobList
+	for _, j := range step.Jobs {
+		jobs.add(j.Workflow, dag.ID(j.Node))
+	}
+	gs.readFlows(w, jobs)
+	if err := w.send(ctx); err != nil {
+		return err
+	}
+	for _, j := range step.Jobs {
+		row := gs.get(j.Workflow).flows[dag.ID(j.Node)]
+		if row == nil {
+			continue
+		}
+		done.change(j.Workflow, j.Node)
+		if signal := op.Request.GetSignal(); signal != "" && !row.hears(signal) {
+			w.plan.NotListening++
+		}
+	}
+	return nil
+}

@@ -1,0 +1,6 @@
+package db
+
+// The SQL text of the queries in plans.sql that travel in pipelines.
+const (
+	SetStatementTimeoutSQL = setStatementTimeout
+)

@@ -1,0 +1,83 @@
+-- What commands read to say what they would do. See engine/tables/flags.go for the bits.
+
+-- name: SetStatementTimeout :exec
+SELECT set_config('statement_timeout', @millis::text, true);
+
+-- name: KeysTakenFrom :many
+-- Those of some runs whose unique key another run has.
+SELECT d.workflow_id AS run, d.key, k.workflow_id AS holder FROM keyed d JOIN unique_keys k ON k.key = d.key
+ WHERE d.workflow_id = ANY(@ids::uuid[]) AND d.run = d.workflow_id AND k.workflow_id <> d.workflow_id;
+
+-- name: CountCancelledMembers :one
+-- The open jobs in batches that a cancel would reach, up to a number. Only force reaches those that clean up (8).
+SELECT count(*) FROM (
+    SELECT FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi,
+                        unnest(@forces::bool[]) AS forced) r
+      JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node BETWEEN r.lo AND r.hi AND j.batch = r.node
+     WHERE r.forced OR coalesce(j.flags, 0) & 8 = 0 LIMIT @max_rows::int4) reached;
+
+-- name: FlowsWithUndos :many
+-- Those of some flows that have registered an undo function.
+SELECT x.workflow_id, x.node
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+  JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
+ WHERE x.undos > 0 OR x.undos_seen > 0;
+
+-- name: CallsFrom :many
+-- The calls of flows from a place on. child_has_worked: the node of the call, or one of its members, has succeeded, or
+-- it is a flow that has begun (524288).
+SELECT c.body,
+       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND (f.outcome = 1 OR f.flags & 524288 <> 0) OFFSET 0)
+     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.succeeded > 0 OFFSET 0))::bool AS child_has_worked
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place) r
+ CROSS JOIN LATERAL (SELECT i.child, i.body FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= r.place ORDER BY i.place) c;
+
+-- name: CountStoredSteps :one
+-- The steps of jobs that have succeeded, up to a number. See internal/failedstep for chr(21).
+SELECT count(*) FROM (
+    SELECT FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+      JOIN steps s ON s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node
+     WHERE ascii(s.name) <> 21 LIMIT @max_rows::int4) stored;
+
+-- name: JobsNotYetDue :many
+-- Those of some jobs that RunJobsNow would make due.
+SELECT j.workflow_id, j.node
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
+ WHERE j.state + 0 = 1 AND j.run_at > now() AND j.route NOT IN (-1, -3);
+
+-- name: FailingInside :many
+-- The jobs inside flows (4096), at any depth, that wait for another attempt. flow is the one that was asked for.
+WITH RECURSIVE inside AS (
+    SELECT r.id, r.node AS flow, r.node, true AS is_flow, 0 AS lo, -1 AS hi, false AS failing
+      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+    UNION ALL
+    SELECT i.id, i.flow, m.node, m.is_flow, m.lo, m.hi, m.failing
+      FROM inside i
+     CROSS JOIN LATERAL (
+        SELECT c.child AS lo, c.child AS hi FROM calls c WHERE i.is_flow AND c.workflow_id = i.id AND c.node = i.node AND c.child IS NOT NULL
+        UNION ALL
+        SELECT i.lo, i.hi WHERE i.lo <= i.hi) span
+     CROSS JOIN LATERAL (
+        SELECT j.node, coalesce(j.flags, 0) & 4096 <> 0 AS is_flow, 0 AS lo, -1 AS hi, j.state = 1 AND j.attempt > 0 AND j.run_at > now() AS failing
+          FROM jobs j
+         WHERE j.workflow_id = ANY(ARRAY[i.id]) AND j.node BETWEEN span.lo AND span.hi AND j.batch = i.node AND (j.attempt + 0 > 0 OR j.flags & 4096 <> 0)
+        UNION ALL
+        SELECT b.node, false, b.lo, b.hi, false FROM batches b
+         WHERE b.workflow_id = i.id AND b.node BETWEEN span.lo AND span.hi AND b.parent = i.node AND b.state + 0 = 1) m
+)
+SELECT (inside.id)::uuid AS id, (inside.flow)::int4 AS flow, (inside.node)::int4 AS node FROM inside WHERE inside.failing;
+
+-- name: RunsToDelete :one
+-- What a delete of a run, or of its chain, would find. The jobs of a graph are its nodes less its batches.
+-- Its unique key may be all that retention has left of a run.
+SELECT coalesce(bool_or(w.state <> 2 OR w.id IS NULL AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id)), false)::bool AS open,
+       coalesce(bool_or(w.id IS NOT NULL OR lone.jobs > 0 OR EXISTS (SELECT FROM unique_keys k WHERE k.workflow_id = r.id)), false)::bool AS known,
+       coalesce(sum(coalesce(w.next_node - 1 - (SELECT count(*) FROM batches b WHERE b.workflow_id = w.id), lone.jobs)), 0)::int8 AS jobs,
+       coalesce(sum((SELECT count(*) FROM flows x WHERE x.workflow_id = r.id AND x.mark_open)), 0)::int8 AS open_marks,
+       count(*) FILTER (WHERE w.id IS NOT NULL OR lone.jobs > 0) AS runs
+  FROM (SELECT @id::uuid AS id
+        UNION SELECT heddle_first_run(@id::uuid) WHERE @whole_flow::bool
+        UNION SELECT x.workflow_id FROM flows x WHERE @whole_flow::bool AND x.origin = (SELECT heddle_first_run(@id::uuid))) r
+  LEFT JOIN workflows w ON w.id = r.id
+ CROSS JOIN LATERAL (SELECT count(*) AS jobs FROM finished_jobs f WHERE w.id IS NULL AND f.workflow_id = r.id AND f.node = 1) lone;
