@@ -28,15 +28,16 @@ type RetryJobsOptions struct {
 
 // CancelJobsOptions are the settings of [Client.CancelJobs]. If there are several, the last one counts.
 type CancelJobsOptions struct {
-	// Force also cancels nodes marked Cleanup, the calls of undo functions, and what is inside them, as
-	// [Run.ForceCancel] does. Without it, such jobs count as passed over.
+	// Force ends flows without their undo functions, so a payment is not refunded. It also cancels nodes marked Cleanup,
+	// the calls of undo functions, and what is inside them, as [Run.ForceCancel] does. Without it, such jobs count as passed over.
 	Force bool
 	// Note says why, for the record; at most 8 KiB.
 	Note string
 }
 
 // RetryJobs retries the jobs that match the filter and have failed or were cancelled, as [Run.Retry]
-// does. To leave cancelled jobs alone, set States to StateFailed. RetryJobs returns once the engine has
+// does. To leave cancelled jobs alone, set States to StateFailed. It passes over the calls that their flows have
+// gone on after, and flows that have undone their work. RetryJobs returns once the engine has
 // stored the operation; use [Operation.Wait] for its end and its counts.
 //
 // It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.
@@ -68,7 +69,7 @@ func (c *Client) CancelJobs(ctx context.Context, f JobFilter, opts ...CancelJobs
 		o = opts[len(opts)-1]
 	}
 	req := &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_CANCEL, Note: o.Note, Force: o.Force}
-	return c.operate(ctx, "cancel jobs", &f, req, StateBlocked, StateScheduled, StateAvailable, StateRunning, StateRetryable)
+	return c.operate(ctx, "cancel jobs", &f, req, openStates...)
 }
 
 // operate starts an operation that applies to jobs in these states.
@@ -102,7 +103,7 @@ func (c *Client) operate(ctx context.Context, op string, f *JobFilter, req *hedd
 	return c.Operation(req.GetId()), nil
 }
 
-// Operation is the handle of a retry or a cancel of many jobs. It applies to the jobs that matched when it
+// Operation is the handle of a change of many jobs, such as a retry. It applies to the jobs that matched when it
 // started, and still match when their turn comes. The engine works through them in chunks, and continues
 // after a restart, whether or not your program is still there. The admin page lists all operations.
 type Operation struct {
@@ -121,7 +122,7 @@ type OperationStatus struct {
 	// Total is the number of jobs that were found at the start. If More is true, there are at least so many.
 	Total int64
 	More  bool
-	// Changed counts the jobs that were retried or cancelled so far, PassedOver those to which the
+	// Changed counts the jobs that were changed so far, PassedOver those to which the
 	// operation no longer applied, and Failed those that it could not change.
 	Changed, PassedOver, Failed int64
 	// Error is the text of the first failure, or says why TryFirst has stopped the operation.

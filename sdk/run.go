@@ -339,7 +339,8 @@ func (r *Run) Cancel(ctx context.Context, paths ...string) error {
 	return r.cancel(ctx, false, paths)
 }
 
-// ForceCancel is like Cancel, but also cancels nodes marked Cleanup.
+// ForceCancel is like Cancel, but also cancels nodes marked Cleanup, and ends flows without their undo functions, so a
+// payment is not refunded. That includes the flows inside a workflow. They get [MarkUndoSkipped], and the audit records the force.
 func (r *Run) ForceCancel(ctx context.Context, paths ...string) error {
 	return r.cancel(ctx, true, paths)
 }

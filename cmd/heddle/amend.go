@@ -109,21 +109,19 @@ func copyJob(ctx context.Context, e *dial.Engine, id string, sub *heddlev1.Submi
 	return err
 }
 
-// withOtherArgs retries one job with the arguments that --args or --set give it.
-func (r *retrying) withOtherArgs(ctx context.Context, s sight) (proto.Message, string, error) {
+// withOtherArgs returns the command that retries one job with the arguments that --args or --set give it.
+func (r *retrying) withOtherArgs(ctx context.Context, s sight) (*heddlev1.PlannedCommand, error) {
 	args := r.args
 	if len(r.set) > 0 {
 		j, err := getJob(ctx, r.e, s.node)
 		if err != nil {
-			return nil, "", err
+			return nil, err
 		}
 		if args, err = amended(j, r.set); err != nil {
-			return nil, "", err
+			return nil, err
 		}
 	}
-	res, err := r.e.Jobs.RetryWith(ctx, connect.NewRequest(&heddlev1.JobServiceRetryWithRequest{Id: s.node.String(), ArgsJson: args, Fresh: r.fresh, Note: r.note}))
-	if err != nil {
-		return nil, "", err
-	}
-	return res.Msg, "retried with other arguments", nil
+	return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_RetryWith{RetryWith: &heddlev1.JobServiceRetryWithRequest{
+		Id: s.node.String(), ArgsJson: args, Fresh: r.fresh, Note: r.note,
+	}}}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -31,12 +32,16 @@ type change struct {
 	verb, past string           // such as "retry" and "retried"
 	applies    []heddlev1.State // the states of the jobs that it can change
 	usual      []heddlev1.State // those that it changes without --state; if nil, all of them
+	// request returns the command for what an id names. The engine plans it, and direct sends it.
+	request func(ctx context.Context, s sight) (*heddlev1.PlannedCommand, error)
 	// direct changes what an id names with one call, and returns the answer and a sentence about it.
-	direct func(ctx context.Context, s sight) (proto.Message, string, error)
+	direct func(ctx context.Context, s sight, command *heddlev1.PlannedCommand) (proto.Message, string, error)
 	// onlyJobs is set if direct cannot change a batch or a workflow. Their ids then stand for their jobs.
 	onlyJobs bool
-	// instead may do all of the work for arguments that plan does not understand. It reports whether it has.
-	instead func(ctx context.Context, args []string) (bool, error)
+	// prepare checks the flags, and may choose another action.
+	prepare func() error
+	// inside is asked if the path of an id leads to no node. It returns nil if the path may name a call of a flow.
+	inside func(missing error) error
 	// name is that of the command, and noun is what it changes. If empty, they are the verb and "job".
 	name, noun string
 	// review may change the plan before anybody is asked.
@@ -49,6 +54,10 @@ type change struct {
 	note              string
 	downstream, force bool
 	tryFirst          int32
+	fromCall          string
+	signal, valueJSON string
+	// repeatsOnPurpose is set if a flag asks for work to be done again that has succeeded.
+	repeatsOnPurpose bool
 }
 
 // plan is what a change is about to do.
@@ -60,6 +69,7 @@ type plan struct {
 	asks       bool
 	warnings   []string
 	counted    *heddlev1.OperationServiceCountResponse // nil until count has asked the engine
+	forecasts  []*heddlev1.Plan                        // one for each of named; nil until forecast has asked the engine
 }
 
 // command adds the flags and the help that all changes have.
@@ -71,7 +81,7 @@ func (c *change) command(cmd *cobra.Command) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVar(&c.all, "all", false, "every job to which this applies; needed if there are no ids or words")
 	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask")
-	flags.BoolVar(&c.dryRun, "dry-run", false, "only count the jobs")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "only say what would change")
 	if c.action != heddlev1.Action_ACTION_DELETE && c.action != heddlev1.Action_ACTION_RUN_NOW {
 		flags.StringVar(&c.note, "note", "", "`why`, for the record")
 	}
@@ -88,8 +98,8 @@ func (c *change) command(cmd *cobra.Command) *cobra.Command {
 }
 
 func (c *change) run(ctx context.Context, args []string) error {
-	if c.instead != nil {
-		if done, err := c.instead(ctx, args); done || err != nil {
+	if c.prepare != nil {
+		if err := c.prepare(); err != nil {
 			return err
 		}
 	}
@@ -107,34 +117,48 @@ func (c *change) run(ctx context.Context, args []string) error {
 			return err
 		}
 		if n.GetSpared() > 0 {
-			c.p.say("spared as cleanup or undo work: " + howMany(n.GetSpared(), "job") + "; to cancel that too, add --force")
+			c.p.say("spared as cleanup or undo work: " + howMany(n.GetSpared(), "job") + "; to cancel that too, add --force, which skips the undo functions of flows")
+		}
+		if c.action != heddlev1.Action_ACTION_DELETE { // its warnings say the same
+			c.p.say(n.GetNotes()...)
 		}
 		switch {
 		case c.dryRun:
-			if n.GetJobs() == 0 && n.GetSpared() == 0 {
+			if n.GetJobs() == 0 && n.GetSpared() == 0 && len(n.GetNotes()) == 0 {
 				defer c.p.takenForKind(c.words)
 			}
 			return c.p.done(n, decimal(n.GetJobs()), "would %s %s", c.verb, c.amount(n))
 		case n.GetJobs() == 0 && !n.GetMore() && pl.many:
 			return c.report(nil)
 		}
-		where := ""
-		if c.p.engine.Name != "" {
-			where = " on " + c.p.engine.Name
-		}
-		if err := c.p.confirm(false, "%s%s %s%s?", strings.ToUpper(c.verb[:1]), c.verb[1:], c.amount(n), where); err != nil {
+		if err := c.ask(n); err != nil {
 			return err
 		}
+	} else if err := c.warn(ctx, pl); err != nil {
+		return err
 	}
 	if pl.many {
 		err = c.operate(ctx, pl.selections)
 	} else {
-		err = c.each(ctx, pl.named)
+		err = c.each(ctx, pl)
 	}
 	if err == nil && c.after != nil {
 		err = c.after(ctx, pl)
 	}
 	return err
+}
+
+func (c *change) retries() bool {
+	return c.action == heddlev1.Action_ACTION_RETRY || c.action == heddlev1.Action_ACTION_RETRY_FROM
+}
+
+// ask asks whether so many jobs are to be changed.
+func (c *change) ask(n *heddlev1.OperationServiceCountResponse) error {
+	where := ""
+	if c.p.engine.Name != "" {
+		where = " on " + c.p.engine.Name
+	}
+	return c.p.confirm(false, "%s%s %s%s?", strings.ToUpper(c.verb[:1]), c.verb[1:], c.amount(n), where)
 }
 
 func (c *change) plan(ctx context.Context, args []string) (*plan, error) {
@@ -170,7 +194,11 @@ func (c *change) planIDs(ctx context.Context, ids []string) (*plan, error) {
 	for _, id := range ids {
 		s, err := findAndLook(ctx, c.e, id)
 		if err != nil {
-			return nil, err
+			if s, err = c.findInside(ctx, id, err); err != nil {
+				return nil, err
+			}
+			pl.named = append(pl.named, s)
+			continue
 		}
 		if seen[s.node] {
 			continue
@@ -186,8 +214,24 @@ func (c *change) planIDs(ctx context.Context, ids []string) (*plan, error) {
 			pl.owners[sel] = max(s.node.number, 0)
 		}
 	}
+	if pl.many && slices.ContainsFunc(pl.named, func(s sight) bool { return s.inside != "" }) {
+		return nil, usage("a call that is not a job must be named by itself, without --state and without the ids of batches or workflows")
+	}
 	pl.asks = pl.many
 	return pl, nil
+}
+
+// findInside takes an id whose path leads to no node for that of a call, such as a step. missing is the error of the search.
+func (c *change) findInside(ctx context.Context, id string, missing error) (sight, error) {
+	run, call, _ := strings.Cut(id, "/")
+	if c.inside == nil || call == "" || connect.CodeOf(missing) != connect.CodeNotFound {
+		return sight{}, missing
+	}
+	n, err := find(ctx, c.e, run)
+	if err != nil {
+		return sight{}, err
+	}
+	return sight{node: n, inside: call}, c.inside(missing)
 }
 
 func findAndLook(ctx context.Context, e *dial.Engine, id string) (sight, error) {
@@ -199,37 +243,15 @@ func findAndLook(ctx context.Context, e *dial.Engine, id string) (sight, error) 
 }
 
 func (c *change) selection(f *heddlev1.JobFilter) *heddlev1.Selection {
+	if c.action == heddlev1.Action_ACTION_RUN_NOW && len(c.states) == 0 && proto.Size(f) > 0 {
+		return &heddlev1.Selection{Filter: f} // the engine adds parked flows if the filter is about flows
+	}
 	for _, states := range [][]heddlev1.State{c.states, c.usual, c.applies} {
 		if len(f.GetStates()) == 0 {
 			f.States = states
 		}
 	}
 	return &heddlev1.Selection{Filter: f}
-}
-
-func (c *change) count(ctx context.Context, pl *plan) (*heddlev1.OperationServiceCountResponse, error) {
-	if pl.counted != nil {
-		return pl.counted, nil
-	}
-	sum := &heddlev1.OperationServiceCountResponse{}
-	for _, sel := range pl.selections {
-		req := &heddlev1.OperationServiceCountRequest{Action: c.action, Selection: sel, Force: c.force}
-		if !pl.many && c.action == heddlev1.Action_ACTION_CANCEL {
-			req.CancelledNode = pl.owners[sel]
-		}
-		res, err := c.e.Operations.Count(ctx, connect.NewRequest(req))
-		if err != nil {
-			return nil, err
-		}
-		sum.Jobs, sum.Workflows, sum.More = sum.GetJobs()+res.Msg.GetJobs(), sum.GetWorkflows()+res.Msg.GetWorkflows(), sum.GetMore() || res.Msg.GetMore()
-		sum.Spared += res.Msg.GetSpared()
-		sum.OpenMarks += res.Msg.GetOpenMarks()
-	}
-	if len(pl.selections) > 1 && c.action != heddlev1.Action_ACTION_DELETE {
-		sum.Workflows = 0 // one workflow may have been counted for each of its batches
-	}
-	pl.counted = sum
-	return sum, nil
 }
 
 func (c *change) amount(n *heddlev1.OperationServiceCountResponse) string {
@@ -244,11 +266,12 @@ func (c *change) amount(n *heddlev1.OperationServiceCountResponse) string {
 }
 
 // each changes what the ids name, one after the other. One that is refused does not stop the others.
-func (c *change) each(ctx context.Context, named []sight) error {
+func (c *change) each(ctx context.Context, pl *plan) error {
+	named := pl.named
 	var faults []error
 	var answers []proto.Message
 	for _, s := range named {
-		answer, text, err := c.direct(ctx, s)
+		answer, text, err := c.one(ctx, pl, s)
 		switch {
 		case err != nil && (len(named) == 1 || dial.NoAnswer(err) || ctx.Err() != nil):
 			return err
@@ -257,13 +280,26 @@ func (c *change) each(ctx context.Context, named []sight) error {
 		case len(named) > 1 && c.p.format == output.JSON && !c.p.quiet:
 			answers = append(answers, answer)
 		default:
-			faults = append(faults, c.p.done(answer, s.node.String(), "%s: %s", c.p.short(s.node.String()), text))
+			faults = append(faults, c.p.done(answer, s.node.String(), "%s: %s", path.Join(c.p.short(s.node.String()), s.inside), text))
 		}
 	}
 	if len(named) > 1 && c.p.format == output.JSON && !c.p.quiet {
 		faults = append(faults, c.p.out.Messages(answers))
 	}
 	return errors.Join(faults...)
+}
+
+// one changes what an id names.
+func (c *change) one(ctx context.Context, pl *plan, s sight) (proto.Message, string, error) {
+	// The engine would carry out a retry that is of no use, since programs may rely on that.
+	if why := pl.refusal(s); why != "" && c.retries() {
+		return nil, "", errors.New(why)
+	}
+	command, err := c.request(ctx, s)
+	if err != nil {
+		return nil, "", err
+	}
+	return c.direct(ctx, s, command)
 }
 
 // operate has the engine work through the selections, and waits for it.
@@ -276,6 +312,7 @@ func (c *change) operate(ctx context.Context, selections []*heddlev1.Selection) 
 		}
 		res, err := c.e.Operations.Start(ctx, connect.NewRequest(&heddlev1.OperationServiceStartRequest{
 			Id: id.String(), Action: c.action, Selection: sel, Note: c.note, Downstream: c.downstream, Force: c.force, TryFirst: c.tryFirst,
+			FromCall: c.fromCall, Signal: c.signal, ValueJson: c.valueJSON,
 		}))
 		if err != nil {
 			return err
@@ -334,12 +371,14 @@ func (c *change) report(all []*heddlev1.Operation) error {
 	}
 	if changed == 0 && passed > 0 && c.action == heddlev1.Action_ACTION_RETRY {
 		faults = append(faults, errors.New("nothing was retried; if the jobs are in a workflow or batch that was cancelled, retry that by its id"))
+	} else if changed == 0 && passed > 0 && (c.fromCall != "" || c.signal != "") {
+		faults = append(faults, errors.New("nothing was changed"))
 	}
 	text := c.past + " " + howMany(changed, cmp.Or(c.noun, "job"))
 	if passed > 0 {
 		text += "; it did not apply to " + when.Number(passed)
 		if c.action == heddlev1.Action_ACTION_CANCEL && !c.force {
-			text += " (jobs that clean up or undo need --force)"
+			text += " (jobs that were cancelled before, or that clean up or undo; --force skips that work)"
 		}
 	} else if changed == 0 && len(faults) == 0 {
 		text = fmt.Sprintf("no %s matches that can be %s; nothing was changed", cmp.Or(c.noun, "job"), c.past)

@@ -34,13 +34,16 @@ var notEnded = []heddlev1.State{
 
 func (p *program) cancel() *cobra.Command {
 	c := &change{p: p, action: heddlev1.Action_ACTION_CANCEL, verb: "cancel", past: "cancelled", applies: notEnded}
-	c.direct = func(ctx context.Context, s sight) (proto.Message, string, error) {
+	c.request = func(_ context.Context, s sight) (*heddlev1.PlannedCommand, error) {
+		return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Cancel{Cancel: &heddlev1.CancelRequest{
+			WorkflowId: s.node.workflow, Node: max(s.node.number, 0), Force: c.force, Note: c.note,
+		}}}, nil
+	}
+	c.direct = func(ctx context.Context, s sight, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
 		if s.ended {
 			return nil, "", fmt.Errorf("it has already ended: %s; nothing was changed", stateOf(s.state))
 		}
-		res, err := c.e.Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{
-			WorkflowId: s.node.workflow, Node: max(s.node.number, 0), Force: c.force, Note: c.note,
-		}))
+		res, err := c.e.Workflows.Cancel(ctx, connect.NewRequest(command.GetCancel()))
 		if err != nil {
 			return nil, "", err
 		}
@@ -55,21 +58,28 @@ func (p *program) cancel() *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Short: "stop jobs that have not ended",
 		Long: `Cancels a workflow, a batch or jobs. Running jobs are asked to stop. "heddle retry" runs cancelled jobs after all.
-A flow ends only after it has undone its work. If it is stuck, the cancel may have to wait, and says so.`,
+A flow ends only after it has undone its work. If it is stuck, the cancel may have to wait, and says so.
+
+--force skips the cleanup jobs, and the undo functions of flows, also of those inside a workflow: a payment is then not
+refunded. The audit records the force, and such a flow gets the mark "undo skipped".`,
 		Example: `heddle cancel 01a28975-0b31 --note 'wrong list'
 heddle cancel queue:bulk --state available --dry-run`,
 		SuggestFor: []string{"stop", "kill", "abort", "terminate"},
 	})
-	cmd.Flags().BoolVar(&c.force, "force", false, "also cancel the jobs that clean up or undo; flows end without undoing their work")
+	cmd.Flags().BoolVar(&c.force, "force", false, "skip cleanup jobs and the undo functions of flows, so that nothing is taken back")
 	return cmd
 }
 
 func (p *program) trigger() *cobra.Command {
 	c := &change{
 		p: p, action: heddlev1.Action_ACTION_RUN_NOW, verb: "trigger", past: "triggered", onlyJobs: true,
-		applies: []heddlev1.State{heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_RETRYABLE},
+		usual:   []heddlev1.State{heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_RETRYABLE},
+		applies: []heddlev1.State{heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_RETRYABLE, heddlev1.State_STATE_BLOCKED},
 	}
-	c.direct = func(ctx context.Context, s sight) (proto.Message, string, error) {
+	c.request = func(_ context.Context, s sight) (*heddlev1.PlannedCommand, error) {
+		return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_RunNow{RunNow: &heddlev1.JobServiceRunNowRequest{Id: s.job().String()}}}, nil
+	}
+	c.direct = func(ctx context.Context, s sight, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
 		res, err := c.e.Jobs.Get(ctx, connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: s.job().String()}))
 		if err != nil {
 			return nil, "", err
@@ -77,11 +87,17 @@ func (p *program) trigger() *cobra.Command {
 		if verb := map[string]string{"heddle.signal": "signal", "heddle.approval": "approve"}[res.Msg.GetJob().GetKind()]; verb != "" && !s.ended {
 			return nil, "", fmt.Errorf("it is not waiting for a time; to end its wait: %s", p.command(verb, p.short(s.job().String())))
 		}
-		return answered(c.e.Jobs.RunNow(ctx, connect.NewRequest(&heddlev1.JobServiceRunNowRequest{Id: s.job().String()})))("it is due now")
+		text := "it is due now"
+		if res.Msg.GetJob().GetState() == heddlev1.State_STATE_BLOCKED {
+			text = "its failing calls are due now"
+		}
+		return answered(c.e.Jobs.RunNow(ctx, connect.NewRequest(command.GetRunNow())))(text)
 	}
 	return c.command(&cobra.Command{
-		Short:   "start jobs now that wait for their time",
-		Long:    "Ends the wait of jobs that are scheduled for later or waiting to retry. The id of a batch or workflow selects its jobs.",
+		Short: "start jobs now that wait for their time",
+		Long: `Ends the wait of jobs that are scheduled for later or waiting to retry. The id of a batch or workflow selects its jobs.
+For a flow, it starts the next attempt of a failing step or child, or the next round if the flow is stuck. It does not
+cut a sleep short.`,
 		Example: "heddle trigger 01a28975-5e08\nheddle trigger kind:smtp --state retryable",
 	})
 }
@@ -113,8 +129,11 @@ func (p *program) delete() *cobra.Command {
 		}
 		return err
 	}
-	c.direct = func(ctx context.Context, s sight) (proto.Message, string, error) {
-		return answered(c.e.Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: s.node.workflow})))("deleted")
+	c.request = func(_ context.Context, s sight) (*heddlev1.PlannedCommand, error) {
+		return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Delete{Delete: &heddlev1.DeleteRequest{WorkflowId: s.node.workflow}}}, nil
+	}
+	c.direct = func(ctx context.Context, _ sight, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
+		return answered(c.e.Workflows.Delete(ctx, connect.NewRequest(command.GetDelete())))("deleted")
 	}
 	return c.command(&cobra.Command{
 		Short: "remove ended work and its history",

@@ -5,13 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/internal/cli/search"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -25,7 +23,7 @@ type dismissal struct {
 
 func (p *program) dismiss() *cobra.Command {
 	d := &dismissal{change: change{p: p, action: heddlev1.Action_ACTION_DISMISS, verb: "dismiss", past: "dismissed", applies: endedBadly, usual: endedBadly[:1], onlyJobs: true}}
-	d.direct, d.instead = d.node, d.call
+	d.prepare, d.inside, d.request, d.direct = d.checkResult, d.needsResult, d.dismissRequest, d.send
 	d.review = func(_ context.Context, pl *plan) error {
 		if d.result != "" && (pl.many || len(pl.named) != 1) {
 			return usage("--result is for one job or step; give its id, as in 01a28975-6c14/invoice")
@@ -52,52 +50,43 @@ heddle dismiss 01a28975-6c14/invoice --result '"invoices/17.pdf"'`,
 	return cmd
 }
 
-// node dismisses a job.
-func (d *dismissal) node(ctx context.Context, s sight) (proto.Message, string, error) {
-	text := "dismissed; it now counts as succeeded"
-	if s.state == heddlev1.State_STATE_SUCCEEDED {
-		text = answerReplaced
-	} else if !s.ended {
-		text = `the missing undo functions are waived; it goes on with those that it has, and ends with the mark "undo skipped"`
-	} else if s.standing.GetMarkOpen() {
-		text += "; its mark stays a problem until: " + d.p.command("dismiss-mark", d.p.short(s.node.String()))
+func (d *dismissal) checkResult() error {
+	if d.result != "" && !json.Valid([]byte(d.result)) {
+		return usage(`--result: %.100q is not JSON; put a text in double quotes, as in '"paid"'`, d.result)
 	}
-	return answered(d.e.Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{
-		WorkflowId: s.node.workflow, Node: s.job().number, Note: d.note, ResultJson: d.result,
-	})))(text)
+	return nil
 }
 
-// call dismisses a step or a job of a Map, whose path leads to no node. It leaves everything else to the plan.
-func (d *dismissal) call(ctx context.Context, args []string) (bool, error) {
-	if d.result != "" && !json.Valid([]byte(d.result)) {
-		return false, usage(`--result: %.100q is not JSON; put a text in double quotes, as in '"paid"'`, d.result)
+// needsResult lets a path name a step or a job of a Map only with --result. Without it, a slip would erase an answer.
+func (d *dismissal) needsResult(missing error) error {
+	if d.result == "" {
+		return fmt.Errorf("%s; if that is a step or a job of a Map, give its new answer with --result", d.p.engine.Explain(missing).Error())
 	}
-	if len(args) != 1 || !search.IsID(args[0]) || d.all || len(d.states) > 0 {
-		return false, nil
+	return nil
+}
+
+func (d *dismissal) dismissRequest(_ context.Context, s sight) (*heddlev1.PlannedCommand, error) {
+	req := &heddlev1.DismissRequest{WorkflowId: s.node.workflow, Path: s.inside, Note: d.note, ResultJson: d.result}
+	if s.inside == "" {
+		req.Node = s.job().number
 	}
-	run, path, _ := strings.Cut(args[0], "/")
-	if path == "" {
-		return false, nil
+	return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Dismiss{Dismiss: req}}, nil
+}
+
+// send dismisses a job, a step or a job of a Map.
+func (d *dismissal) send(ctx context.Context, s sight, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
+	text := "dismissed; it now counts as succeeded"
+	switch {
+	case s.inside != "":
+		text = "dismissed; the flow reads its answer again"
+	case s.state == heddlev1.State_STATE_SUCCEEDED:
+		text = answerReplaced
+	case !s.ended:
+		text = `the missing undo functions are waived; it goes on with those that it has, and ends with the mark "undo skipped"`
+	case s.standing.GetMarkOpen():
+		text += "; its mark stays a problem until: " + d.p.command("dismiss-mark", d.p.short(s.node.String()))
 	}
-	_, missing := find(ctx, d.e, args[0])
-	if connect.CodeOf(missing) != connect.CodeNotFound {
-		return false, nil
-	}
-	if d.result == "" { // without it, a slip would erase an answer
-		return false, fmt.Errorf("%s; if that is a step or a job of a Map, give its new answer with --result", d.p.engine.Explain(missing).Error())
-	}
-	n, err := find(ctx, d.e, run)
-	if err != nil {
-		return false, err
-	}
-	if d.dryRun {
-		return false, usage("--dry-run counts jobs, but %s is not the path of one; if it is that of a step, leave out --dry-run", path)
-	}
-	res, err := d.e.Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: n.workflow, Path: path, Note: d.note, ResultJson: d.result}))
-	if err != nil {
-		return false, err
-	}
-	return true, d.p.done(res.Msg, n.workflow, "%s/%s: dismissed; the flow reads its answer again", d.p.short(n.workflow), path)
+	return answered(d.e.Workflows.Dismiss(ctx, connect.NewRequest(command.GetDismiss())))(text)
 }
 
 func (p *program) dismissMark() *cobra.Command {
@@ -105,10 +94,13 @@ func (p *program) dismissMark() *cobra.Command {
 		p: p, action: heddlev1.Action_ACTION_DISMISS_MARK, name: "dismiss-mark", verb: "dismiss", past: "dismissed", noun: "mark", onlyJobs: true,
 		applies: slices.Concat(notEnded, endedBadly, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED}),
 	}
-	c.direct = func(ctx context.Context, s sight) (proto.Message, string, error) {
-		return answered(c.e.Workflows.DismissMark(ctx, connect.NewRequest(&heddlev1.DismissMarkRequest{
+	c.request = func(_ context.Context, s sight) (*heddlev1.PlannedCommand, error) {
+		return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_DismissMark{DismissMark: &heddlev1.DismissMarkRequest{
 			WorkflowId: s.node.workflow, Node: s.job().number, Note: c.note,
-		})))("the mark is dismissed, and is no longer a problem")
+		}}}, nil
+	}
+	c.direct = func(ctx context.Context, _ sight, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
+		return answered(c.e.Workflows.DismissMark(ctx, connect.NewRequest(command.GetDismissMark())))("the mark is dismissed, and is no longer a problem")
 	}
 	return c.command(&cobra.Command{
 		Short: "say that the marks of flows are dealt with",

@@ -41,6 +41,8 @@ type sight struct {
 	workflow *heddlev1.Workflow // nil for a batch or a job in it
 	standing standing           // the workflow or job; nil for a batch
 	flow     bool
+	// inside is the path of a call that has no node, such as a step. Then only node is set, to its run.
+	inside string
 }
 
 // following says how to follow work.

@@ -58,12 +58,28 @@ func byWhom(author, note string) string {
 	return author
 }
 
-// cancelOf says who has cancelled a job; empty if it is not cancelled.
-func cancelOf(j *heddlev1.Job) string {
+// cancelOf says who has cancelled a job; empty if it is not cancelled. A cancel with force comes before later ones.
+func cancelOf(j *heddlev1.Job) (text string) {
+	if j.GetState() != heddlev1.State_STATE_CANCELLED {
+		return ""
+	}
 	for _, e := range j.GetActions() { // the latest first
-		if e.GetWhat() == "cancel" && j.GetState() == heddlev1.State_STATE_CANCELLED {
-			return byWhom(e.GetAuthor(), e.GetNote())
+		switch {
+		case e.GetWhat() == "force cancel":
+			return byWhom(e.GetAuthor(), e.GetNote()) + withForce(true)
+		case e.GetWhat() == "cancel" && text == "":
+			text = byWhom(e.GetAuthor(), e.GetNote())
+		case e.GetWhat() == "retry" && text != "":
+			return text
 		}
+	}
+	return text
+}
+
+// withForce is what follows the author of a cancel.
+func withForce(forced bool) string {
+	if forced {
+		return " (with force, which skips cleanup jobs and undo functions)"
 	}
 	return ""
 }

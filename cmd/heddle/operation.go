@@ -37,6 +37,9 @@ func aboutOperation(op *heddlev1.Operation) (verb, state string) {
 	if op.GetAction() == heddlev1.Action_ACTION_RUN_NOW {
 		verb = "trigger"
 	}
+	if op.GetForce() {
+		verb = "force-" + verb
+	}
 	verb = strings.ReplaceAll(verb, "_", "-")
 	if op.GetFinishedAt() == nil {
 		state = "running"

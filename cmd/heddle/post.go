@@ -22,12 +22,16 @@ func (p *program) post() *cobra.Command {
 	var req heddlev1.PostRequest
 	var unique bool
 	var wait time.Duration
+	many := &change{p: p}
 	cmd := &cobra.Command{
-		Use:   "post ID SIGNAL [VALUE]",
+		Use:   "post ID|WORDS SIGNAL [VALUE]",
 		Short: "put a message into the mailbox of a flow",
 		Long: `Posts a message to a flow, which is named by its id or, with --unique, by its unique key. The value is JSON, or
-pairs such as count:=2 and sku=A-1. With --wait, it prints the flow's reply, and fails if there is none.`,
+pairs such as count:=2 and sku=A-1. With --wait, it prints the flow's reply, and fails if there is none.
+
+With search words, it posts the message once to each open flow that they find. It counts the flows and asks first.`,
 		Example: `heddle post 01a28870-55c1 item sku=A-1 count:=2
+heddle post kind:flow:sell at:packed packed --dry-run
 heddle post --unique cart-7 checkout --wait 30s
 heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -35,6 +39,15 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 		},
 		ValidArgsFunction: p.completeIDs(),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if words := searchWordsIn(args); len(words) > 0 && !unique {
+				if wait != 0 || req.Path != "" || req.Id != "" {
+					return usage("--wait, --path and --id need one flow; with search words, leave them out")
+				}
+				return many.postToMany(cmd.Context(), words, args[len(words):])
+			}
+			if many.dryRun {
+				return usage("--dry-run needs search words, such as kind:flow:sell or id:%s", args[0])
+			}
 			if wait < 0 {
 				return usage("--wait is %s; give a length of time, such as 30s", wait)
 			}
@@ -67,6 +80,8 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 	flags.BoolVar(&unique, "unique", false, "the first argument is the unique key of a run, not its id")
 	flags.StringVar(&req.Path, "path", "", "`path` of the flow, if it is part of a larger run")
 	flags.StringVar(&req.Id, "id", "", "`id` of the message; if you post it again, it counts once")
+	flags.BoolVarP(&many.yes, "yes", "y", false, "with search words, do not ask")
+	flags.BoolVar(&many.dryRun, "dry-run", false, "with search words, only say what would change")
 	flags.DurationVar(&wait, "wait", 0, "how long to wait for the reply, such as 30s")
 	return cmd
 }

@@ -35,19 +35,26 @@ type retrying struct {
 
 func (p *program) retry() *cobra.Command {
 	r := &retrying{change: change{p: p, action: heddlev1.Action_ACTION_RETRY, verb: "retry", past: "retried", applies: endedBadly}}
-	r.direct, r.review, r.after = r.one, r.reviewPlan, r.follow
+	r.prepare, r.inside, r.review, r.after = r.checkFlags, r.needsDownstream, r.reviewPlan, r.follow
+	r.request, r.direct = r.retryRequest, r.send
 	cmd := r.command(&cobra.Command{
 		Short: "run failed or cancelled jobs again",
 		Long: `Runs jobs again that have failed or were cancelled, with a full set of attempts. What was skipped because of them waits
-again. If mails among them may have been delivered already, it says how many, and asks.`,
+again. If mails among them may have been delivered already, it says how many, and asks.
+
+With --from, flows forget a call and all later ones, and run again from there. Nothing is undone first. That works for
+flows that have ended, also with success, and for open ones, whose open calls are cancelled. With search words, each
+flow goes back to its last call of that name. On a terminal, it asks before it repeats work that has succeeded.`,
 		Example: `heddle retry 01a28975-77c2
 heddle retry 01a28975-77c2 --skip-delivered --dry-run
-heddle retry kind:smtp error:timeout ended:2h`,
+heddle retry kind:smtp error:timeout ended:2h
+heddle retry kind:flow:sell at:label --from label --dry-run`,
 		SuggestFor: []string{"rerun", "restart", "redo", "resend"},
 	})
 	flags := cmd.Flags()
 	flags.BoolVar(&r.skipDelivered, "skip-delivered", false, "leave out the mails that may have been delivered already")
 	flags.BoolVar(&r.downstream, "downstream", false, "also run again what has already run after these jobs")
+	flags.StringVar(&r.fromCall, "from", "", "run flows again from this `call`, such as label")
 	flags.BoolVar(&r.fresh, "fresh", false, "repeat the steps and calls that the jobs have stored; needs ids")
 	flags.BoolVar(&r.wait, "wait", false, "follow the work to its end, as \"heddle watch\" does; needs one id")
 	flags.Int32Var(&r.tryFirst, "try-first", 0, "retry `n` jobs first, and the others only if those succeed")
@@ -57,12 +64,45 @@ heddle retry kind:smtp error:timeout ended:2h`,
 	return cmd
 }
 
-func (r *retrying) one(ctx context.Context, s sight) (proto.Message, string, error) {
-	res, err := r.e.Workflows.Retry(ctx, connect.NewRequest(&heddlev1.RetryRequest{
-		WorkflowId: s.node.workflow, Node: max(s.node.number, 0), Downstream: r.downstream, Fresh: r.fresh, Note: r.note, Except: r.except,
-	}))
-	if err != nil {
+func (r *retrying) checkFlags() error {
+	r.repeatsOnPurpose = r.downstream || r.fresh || r.fromCall != ""
+	if r.fromCall == "" {
+		return nil
+	}
+	if r.fresh || r.skipDelivered || r.tryFirst != 0 || r.args != "" || len(r.set) > 0 {
+		return usage("give --from without --fresh, --skip-delivered, --try-first, --args and --set")
+	}
+	r.action, r.applies = heddlev1.Action_ACTION_RETRY_FROM, slices.Concat(notEnded, endedBadly, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED})
+	return nil
+}
+
+// needsDownstream lets a path name a step or a message only with --downstream, since the calls after it run again too.
+func (r *retrying) needsDownstream(missing error) error {
+	if !r.downstream || r.fromCall != "" {
+		return fmt.Errorf("%s; to run a flow again from a step or a message, name the flow and add --from with that call", r.p.engine.Explain(missing).Error())
+	}
+	return nil
+}
+
+func (r *retrying) retryRequest(_ context.Context, s sight) (*heddlev1.PlannedCommand, error) {
+	return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{
+		WorkflowId: s.node.workflow, Node: max(s.node.number, 0), Path: s.inside, FromCall: r.fromCall,
+		Downstream: r.downstream, Fresh: r.fresh, Note: r.note, Except: r.except,
+	}}}, nil
+}
+
+func (r *retrying) send(ctx context.Context, s sight, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
+	if with := command.GetRetryWith(); with != nil {
+		return answered(r.e.Jobs.RetryWith(ctx, connect.NewRequest(with)))("retried with other arguments")
+	}
+	res, err := r.e.Workflows.Retry(ctx, connect.NewRequest(command.GetRetry()))
+	switch {
+	case err != nil:
 		return nil, "", err
+	case r.fromCall != "":
+		return res.Msg, "it runs again from " + r.fromCall, nil
+	case s.inside != "":
+		return res.Msg, "the flow runs again from there", nil
 	}
 	return res.Msg, "retried " + howMany(int64(res.Msg.GetJobs()), "job"), nil
 }
@@ -73,7 +113,7 @@ func (r *retrying) reviewPlan(ctx context.Context, pl *plan) error {
 	}
 	other := r.args != "" || len(r.set) > 0
 	if other {
-		r.direct = r.withOtherArgs
+		r.request = r.withOtherArgs
 	}
 	switch {
 	case r.args != "" && len(r.set) > 0:
@@ -84,8 +124,16 @@ func (r *retrying) reviewPlan(ctx context.Context, pl *plan) error {
 		return usage(`--wait needs one id; without it, "heddle list" shows what becomes of the jobs`)
 	case r.how.timeout > 0 && !r.wait:
 		return usage("--timeout needs --wait")
+	case pl.many && slices.ContainsFunc(pl.named, func(s sight) bool { return s.inside != "" }):
+		return usage("--try-first needs jobs, but a call that is not a job is named")
 	case r.fresh && (pl.many || r.skipDelivered):
 		return usage("--fresh needs ids, without search words, --state, --try-first and --skip-delivered")
+	}
+	if r.fromCall != "" {
+		if pl.many {
+			r.noun = "flow"
+		}
+		return nil // the plan names the calls that would be repeated
 	}
 	delivered, err := r.delivered(ctx, pl)
 	if err != nil || len(delivered) == 0 {

@@ -78,7 +78,7 @@ func (p *program) showWorkflow(cmd *cobra.Command, e *dial.Engine, id string) er
 		{"name", w.GetName()},
 		{"state", stateOf(w.GetState())},
 		{"problems", troublesInside(w)},
-		{"cancelled by", byWhom(w.GetCancelledBy(), w.GetCancelNote())},
+		{"cancelled by", byWhom(w.GetCancelledBy(), w.GetCancelNote()) + withForce(w.GetForced())},
 		{"paused", yes(w.GetPaused())},
 		{"open", yes(w.GetOpen())},
 		{"unique", w.GetUnique()},

@@ -31,7 +31,8 @@ const (
 	Action_ACTION_DISMISS     Action = 3
 	// Removes lone jobs and whole workflows that have ended.
 	Action_ACTION_DELETE Action = 4
-	// Makes scheduled and retryable jobs due.
+	// Makes scheduled and retryable jobs due, as JobService.RunNow does. It takes parked flows too if they are named, if
+	// the filter asks for blocked jobs, or if it is about flows: by their kind, their key or where they stand.
 	Action_ACTION_RUN_NOW Action = 5
 	// Dismisses the marks of flows, as WorkflowService.DismissMark does.
 	Action_ACTION_DISMISS_MARK Action = 6

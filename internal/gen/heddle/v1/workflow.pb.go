@@ -966,7 +966,7 @@ type Workflow struct {
 	// Of a run in a chain: its first run, and the run in which the flow goes on. Empty: that is this run.
 	FirstRun string `protobuf:"bytes,29,opt,name=first_run,json=firstRun,proto3" json:"first_run,omitempty"`
 	LiveRun  string `protobuf:"bytes,30,opt,name=live_run,json=liveRun,proto3" json:"live_run,omitempty"`
-	// The cancel was forced, so it has skipped cleanup jobs and undo functions.
+	// The cancel was forced, so it has skipped cleanup jobs and undo functions. Lists leave it out.
 	Forced bool `protobuf:"varint,31,opt,name=forced,proto3" json:"forced,omitempty"`
 	// Of a run that has failed: the first 2,000 bytes of the error at its cause, and the id of the job that had it.
 	// Lists leave these out, except for flows.
@@ -2638,7 +2638,8 @@ type CancelRequest struct {
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	// Path of a node; empty: the workflow.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// Also cancel cleanup nodes, and end flows without their undo functions.
+	// Also cancel cleanup nodes, and end flows without their undo functions, also those inside a workflow: their work is
+	// not taken back. The audit records it as "force cancel".
 	Force bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	// Number of the node, instead of the path.
 	Node int32 `protobuf:"varint,4,opt,name=node,proto3" json:"node,omitempty"`

@@ -1271,7 +1271,7 @@ export interface Workflow {
   /** Of a run in a chain: its first run, and the run in which the flow goes on. Empty: that is this run. */
   firstRun?: string;
   liveRun?: string;
-  /** The cancel was forced, so it has skipped cleanup jobs and undo functions. */
+  /** The cancel was forced, so it has skipped cleanup jobs and undo functions. Lists leave it out. */
   forced?: boolean;
   /**
    * Of a run that has failed: the first 2,000 bytes of the error at its cause, and the id of the job that had it.
@@ -1477,7 +1477,10 @@ export interface CancelRequest {
   workflowId?: string;
   /** Path of a node; empty: the workflow. */
   path?: string;
-  /** Also cancel cleanup nodes, and end flows without their undo functions. */
+  /**
+   * Also cancel cleanup nodes, and end flows without their undo functions, also those inside a workflow: their work is
+   * not taken back. The audit records it as "force cancel".
+   */
   force?: boolean;
   /** Number of the node, instead of the path. */
   node?: number;
