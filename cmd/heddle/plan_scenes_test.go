@@ -42,7 +42,7 @@ var packed = heddle.NewSignal[heddle.None]("packed")
 
 func newShop(t *testing.T) *shop {
 	url, _ := startEngine(t, func(*engine.Config) {})
-	e, err := dial.Target{Addr: url}.Open()
+	e, err := dial.Target{Addrs: []string{url}}.Open()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,7 +176,7 @@ func (s *shop) stage(t *testing.T, story string) *scene {
 		run, err = s.client.Submit(t.Context(), graph(job("pay", "for now")))
 	case "failed graph":
 		w := heddle.NewWorkflow("graph")
-		w.Add(job("report", "")).AfterEnd(w.Add(job("pay", "always")))
+		w.Add(job("report", "")).After(w.Add(job("pay", "always")).On(heddle.Succeeded | heddle.Failed))
 		run, err = s.client.Submit(t.Context(), w)
 	case "graph with a flow":
 		run, err = s.client.Submit(t.Context(), graph(s.sell.Job(order{key, "waiting"}, heddle.JobOptions{Name: "order"})))
