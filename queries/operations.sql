@@ -117,9 +117,9 @@ WITH RECURSIVE up AS (
 SELECT (up.id)::uuid AS id, (up.asked)::int4 AS node FROM up WHERE up.cleanup;
 
 -- name: EndedWorkflowSizes :many
--- Of these workflows those that have ended, with the number of their jobs: the
--- members of all batches less the batches among them.
-SELECT w.id, (w.total + b.members - b.batches)::int8 AS jobs
+-- Of these workflows those that have ended, with the number of their jobs: their nodes less their batches.
+-- The counters of the batches would leave out the calls of flows.
+SELECT w.id, (w.next_node - 1 - b.batches)::int8 AS jobs
   FROM workflows w CROSS JOIN LATERAL (
-    SELECT COALESCE(sum(i.total), 0) AS members, count(*) AS batches FROM batches i WHERE i.workflow_id = w.id) b
+    SELECT count(*) AS batches FROM batches i WHERE i.workflow_id = w.id) b
  WHERE w.id = ANY(@ids::uuid[]) AND w.state = 2;

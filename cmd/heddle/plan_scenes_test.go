@@ -220,6 +220,18 @@ func (s *scene) rest() map[int32]*heddlev1.Job {
 	}
 }
 
+// calls says which calls the run has made, and when. It is empty unless the run is a flow.
+func (s *scene) calls() (text string) {
+	res, err := s.e.Flows.Get(s.t.Context(), connect.NewRequest(&heddlev1.FlowServiceGetRequest{Id: s.id + "/1"}))
+	if err != nil {
+		return ""
+	}
+	for _, c := range res.Msg.GetCalls() {
+		text += fmt.Sprintln(c.GetName(), c.GetMadeAt().AsTime())
+	}
+	return text
+}
+
 func (s *scene) filter() *heddlev1.JobFilter { return &heddlev1.JobFilter{WorkflowId: &s.id} }
 
 // looks describes jobs by all that a command could change.

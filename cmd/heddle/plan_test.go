@@ -114,7 +114,7 @@ func eachCommand(cmd *cobra.Command, do func(*cobra.Command)) {
 
 // hold checks that a dry run changes nothing, and that the real run does what it has announced.
 func (s *scene) hold(c trial) {
-	before, workBefore := s.rest(), s.ledger(s.key)
+	before, workBefore, callsBefore := s.rest(), s.ledger(s.key), s.calls()
 	dry := c.dry(s)
 	if after := s.rest(); looks(after) != looks(before) {
 		s.t.Fatalf("the dry run has changed\n%sto\n%s", looks(before), looks(after))
@@ -126,7 +126,7 @@ func (s *scene) hold(c trial) {
 	for name, times := range workBefore {
 		repeats += int64(work[name] - times)
 	}
-	changed := looks(after) != looks(before) || !maps.Equal(work, workBefore)
+	changed := looks(after) != looks(before) || !maps.Equal(work, workBefore) || s.calls() != callsBefore
 	switch futile := strings.Contains(dry.notes, "would only end it as before"); {
 	case futile && dry.jobs == 0:
 		if !maps.Equal(work, workBefore) || after[1].GetState() != before[1].GetState() {

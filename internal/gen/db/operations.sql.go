@@ -193,9 +193,9 @@ func (q *Queries) EndedThen(ctx context.Context, arg EndedThenParams) ([]int32, 
 }
 
 const endedWorkflowSizes = `-- name: EndedWorkflowSizes :many
-SELECT w.id, (w.total + b.members - b.batches)::int8 AS jobs
+SELECT w.id, (w.next_node - 1 - b.batches)::int8 AS jobs
   FROM workflows w CROSS JOIN LATERAL (
-    SELECT COALESCE(sum(i.total), 0) AS members, count(*) AS batches FROM batches i WHERE i.workflow_id = w.id) b
+    SELECT count(*) AS batches FROM batches i WHERE i.workflow_id = w.id) b
  WHERE w.id = ANY($1::uuid[]) AND w.state = 2
 `
 
@@ -204,8 +204,8 @@ type EndedWorkflowSizesRow struct {
 	Jobs int64
 }
 
-// Of these workflows those that have ended, with the number of their jobs: the
-// members of all batches less the batches among them.
+// Of these workflows those that have ended, with the number of their jobs: their nodes less their batches.
+// The counters of the batches would leave out the calls of flows.
 func (q *Queries) EndedWorkflowSizes(ctx context.Context, ids []uid.Workflow) ([]EndedWorkflowSizesRow, error) {
 	rows, err := q.db.Query(ctx, endedWorkflowSizes, ids)
 	if err != nil {
