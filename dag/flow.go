@@ -179,14 +179,15 @@ func (d *decider) stopFlow(s int32, force bool) {
 
 // settled refuses to take back an outcome on which a flow may have acted: that of a call, or of a
 // node in a call that has ended. It is allowed if the flow has ended because of that failure.
-func (d *decider) settled(s int32) error {
+// The refusal is about the outermost such flow, since that one would refuse any advice about the others.
+func (d *decider) settled(s int32) (refusal error) {
 	for at := s; ; {
 		c, ok := d.callAround(at)
 		if !ok || !d.nodes[c].Call || c != s && d.nodes[c].State != Ended {
-			return nil
+			return refusal
 		}
 		if at, ok = d.find(d.nodes[c].Batch); !ok {
-			return nil
+			return refusal
 		}
 		call, flow := &d.nodes[c], &d.nodes[at]
 		beforeAdvice := ";"
@@ -195,10 +196,10 @@ func (d *decider) settled(s int32) error {
 		}
 		switch {
 		case flow.State != Ended:
-			return refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it ends",
+			refusal = refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it ends",
 				noun(call), noun(flow), beforeAdvice)
 		case call.Used || flow.Outcome&(Failed|Cancelled) == 0 || !flow.Released || call.Outcome == Succeeded:
-			return &GoneOnError{Call: call.ID, Flow: flow.ID, Fact: noun(call) + " is a call of " + noun(flow) + ", which has gone on after it" + beforeAdvice}
+			refusal = &GoneOnError{Call: call.ID, Flow: flow.ID, Fact: noun(call) + " is a call of " + noun(flow) + ", which has gone on after it" + beforeAdvice}
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -96,13 +97,13 @@ func (s *shop) flow(f *heddle.Flow, o order) error {
 	step := func(name string) error {
 		return heddle.DoStep(f, name, func(ctx context.Context) error { return s.do(ctx, task{o.Key, name, ""}) })
 	}
-	switch o.Story {
-	case "lone":
+	if o.Story == "lone" {
 		err := step("pay")
 		packed.Receive(f)
 		return err
-	case "nested", "nested and failing":
-		_, err := s.sell.Run(f, order{o.Key, map[string]string{"nested": "failed", "nested and failing": "failing"}[o.Story]}, heddle.JobOptions{Name: "pay"})
+	}
+	if inner, nested := strings.CutPrefix(o.Story, "around "); nested {
+		_, err := s.sell.Run(f, order{o.Key, inner}, heddle.JobOptions{Name: "pay"})
 		return err
 	}
 	if err := run("pay", ""); err != nil {
@@ -144,7 +145,7 @@ func (s *shop) flow(f *heddle.Flow, o order) error {
 var scenes = []string{
 	"job", "failed job", "failing job", "graph", "failed graph", "graph with a flow", "key taken",
 	"lone", "waiting", "sleeping", "failing", "succeeded", "failed", "handled", "failed map", "handled map",
-	"nested", "nested and failing", "undone", "half undone", "stuck",
+	"around failed", "around failing", "around handled", "around undone", "undone", "half undone", "stuck",
 }
 
 // scene is one such run.

@@ -49,7 +49,7 @@ func keepsItsArgs(row *nodeRow, fresh bool) string {
 	case row.flags&tables.FlagRefused != 0:
 		return "the submission was refused, so there is no job to change; submit the work again"
 	case n.Call:
-		return "the job is a call of a flow, whose code decides its arguments; retry the flow with other arguments instead"
+		return "the job is a call of a flow, whose code decides its arguments; if the flow has failed, retry it with other arguments and fresh instead"
 	case n.State != dag.Ended:
 		return "the job has not ended; cancel it first"
 	case n.Outcome&(dag.Failed|dag.Cancelled) == 0:
