@@ -39,7 +39,10 @@ func TestNewFieldsWithAnOldMember(t *testing.T) {
 		}
 		t.Cleanup(c.Close)
 		_, retry := c.RetryJobs(t.Context(), heddle.JobFilter{Kind: "k"}, heddle.RetryJobsOptions{TryFirst: 1})
+		_, from := c.RetryFlowsFrom(t.Context(), heddle.JobFilter{Kind: "flow:k"}, "pay")
+		_, post := heddle.NewSignal[int]("go").PostToAll(t.Context(), c, heddle.JobFilter{Kind: "flow:k"}, 1)
 		for err, field := range map[error]string{
+			from: "posts to many flows", post: "posts to many flows",
 			c.PutSchedule(t.Context(), s): "RunOnCreate", c.ApplySchedules(t.Context(), "shop", []heddle.Schedule{s}): "RunOnCreate", retry: "TryFirst",
 		} {
 			if !errors.Is(err, heddle.ErrRefused) || !strings.Contains(err.Error(), refusal+field) {

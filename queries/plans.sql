@@ -25,12 +25,12 @@ SELECT x.workflow_id, x.node
 
 -- name: CallsFrom :many
 -- The calls of flows from a place on. child_has_worked: the node of the call, or one of its members, has succeeded, or
--- it is a flow that has begun (524288).
-SELECT c.body,
+-- it is a flow that has begun (524288). Large bodies are left out.
+SELECT (CASE WHEN octet_length(c.body) <= 8192 THEN c.body END)::bytea AS body, coalesce(c.name, '')::text AS name,
        (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND (f.outcome = 1 OR f.flags & 524288 <> 0) OFFSET 0)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.succeeded > 0 OFFSET 0))::bool AS child_has_worked
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place) r
- CROSS JOIN LATERAL (SELECT i.child, i.body FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= r.place ORDER BY i.place) c;
+ CROSS JOIN LATERAL (SELECT i.child, i.body, i.name FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= r.place ORDER BY i.place) c;
 
 -- name: CountStoredSteps :one
 -- The steps of jobs that have succeeded, up to a number. See internal/failedstep for chr(21).

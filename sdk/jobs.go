@@ -51,7 +51,7 @@ type JobFilter struct {
 	// Mark selects the flows with this mark, MarkOpen those whose mark is a problem, and Stuck those that are stuck.
 	Mark            Mark
 	MarkOpen, Stuck bool
-	// All lets [Client.RetryJobs], [Client.CancelJobs] and [Client.DismissMarks] take a filter in which no other field is
+	// All lets [Client.RetryJobs], [Client.CancelJobs] and the other changes of many jobs take a filter in which no other field is
 	// set, and which therefore selects every job.
 	All bool
 }
@@ -86,6 +86,8 @@ type JobStatus struct {
 	Mark       Mark
 	MarkReason string
 	MarkOpen   bool
+	// Handled is true for a call that has not succeeded, if its flow has gone on after it. It cannot be retried alone.
+	Handled bool
 	// Stuck is nil unless the job is a flow that is stuck.
 	Stuck *Stuck
 }
@@ -133,7 +135,7 @@ func jobStatusOf(j *heddlev1.Job) *JobStatus {
 		Key: j.GetKey(), Tenant: j.GetTenant(), Tags: j.GetOptions().GetTags(), Uses: j.GetUses(), Unique: j.GetUnique(),
 		Attempt: int(j.GetAttempt()), MaxAttempts: int(j.GetMaxAttempts()), Error: j.GetError(),
 		CreatedAt: timeOf(j.GetCreatedAt()), RunAt: timeOf(j.GetRunAt()), StartedAt: timeOf(j.GetStartedAt()), FinishedAt: timeOf(j.GetFinishedAt()),
-		Mark: markOfStatus(j), MarkReason: j.GetMarkReason(), MarkOpen: j.GetMarkOpen(), Stuck: stuckOf(j.GetStuck()),
+		Mark: markOfStatus(j), MarkReason: j.GetMarkReason(), MarkOpen: j.GetMarkOpen(), Stuck: stuckOf(j.GetStuck()), Handled: j.GetHandled(),
 	}
 	if len(j.GetArgs()) > 0 {
 		s.Args = j.GetArgs()

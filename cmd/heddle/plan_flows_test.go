@@ -59,6 +59,7 @@ func TestRepairsOfFlows(t *testing.T) {
 		"a sleep is not cut short": {"sleeping", []line{{"trigger RUN", 1, `a sleep is not cut short`}}, "pay:1"},
 		"the advice for a saga works": {"undone", []line{
 			{"retry RUN", 1, `would only end it as before; .* fresh`},
+			{"show RUN/label", 0, `state +failed, handled`},
 			{"retry RUN/label", 1, `can only start over: retry the flow with fresh`},
 			{"dismiss RUN/label", 1, `retry the flow with fresh`},
 			{"retry workflow:RUN -y", 1, `(?s)would only end it as before.*nothing was retried`},

@@ -31,6 +31,9 @@ func stateText(s standing) string {
 	if s.GetMark() != 0 {
 		words = append(words, flow.MarkText(s.GetMark()))
 	}
+	if j, isJob := s.(*heddlev1.Job); isJob && j.GetHandled() && j.GetState() == heddlev1.State_STATE_FAILED {
+		words = append(words, "handled")
+	}
 	return strings.Join(words, ", ")
 }
 

@@ -118,6 +118,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		{"cancel kind:flow:sell workflow:" + slow + " -y", 0, `flows among them have yet to undo their work`},
 		{"cancel " + slow + " --force", 0, `cancelled`},
 		{"watch " + slow, 3, `\(undo skipped\)`},
+		{"cancel " + check + " --dry-run", 0, `A stuck flow would not end: .*0 of the 1 undo function`},
 		{"cancel " + check, 0, `: the cancel is waiting, because the flow is stuck where it has registered 0 of the 1 undo function .*force would`},
 		{"show " + check, 0, `stopping +the cancel is waiting`},
 		{"dismiss problem:stuck -y", 2, `dismissed by their ids.*list problem:stuck -q \| heddle dismiss -`},

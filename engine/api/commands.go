@@ -74,6 +74,9 @@ func (s *workflows) Cancel(ctx context.Context, req *connect.Request[heddlev1.Ca
 	if err := s.commander.Cancel(ctx, id, node, req.Msg.GetForce()); err != nil {
 		return nil, err
 	}
+	if model.PlanOf(ctx) != nil {
+		return connect.NewResponse(&heddlev1.CancelResponse{}), nil
+	}
 	res, err := s.reader.Stopping(ctx, id, node)
 	if err != nil { // the cancel is stored all the same
 		s.errors.log.WarnContext(ctx, "cannot read what a cancel has left to do", "workflow", id, "error", err)

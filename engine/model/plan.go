@@ -29,6 +29,8 @@ type Plan struct {
 	// The steps are those of handlers; a step of a flow is a call.
 	RepeatedJobs, RepeatedSteps, RepeatedCalls int64
 	callNames                                  []string
+	// RepeatsUnseen is true if flows would forget more calls than were read.
+	RepeatsUnseen bool
 	// ReceivedAgain counts the messages that would return to their mailboxes.
 	ReceivedAgain int64
 	// Undone counts the retried flows that have undone their work, and Undoing those that would go on with that.
@@ -108,6 +110,9 @@ func (p *Plan) Notes() []string {
 		}
 	}
 	note(p.RepeatedCalls, "call", "%s that had succeeded would be made again: "+p.namesOfCalls()+".")
+	if p.RepeatsUnseen {
+		notes = append(notes, "More calls may be made again; there are too many to count.")
+	}
 	note(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
 	note(p.RepeatedSteps, "stored step", "%s would run again.")
 	note(p.ReceivedAgain, "message", "%s would be received again.")

@@ -264,7 +264,9 @@ func (gs *graphs) futile(ctx context.Context, w *work, op *model.Operation, jobs
 		if n.Flow {
 			flows.add(j.Workflow, n.ID)
 		}
-		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && (n.Cancelled || n.Stopping && !op.Request.GetForce()) {
+		cancelled := n.Cancelled || n.Stopping && !op.Request.GetForce()
+		liftsPause := g.single(n.ID) && g.rows[dag.Root].flags&tables.FlagPaused != 0
+		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && cancelled && !liftsPause {
 			reasons[j] = errors.New("it has already been cancelled, and has yet to end")
 		}
 	}

@@ -31,7 +31,7 @@ const (
 // codeQueryCanceled is the SQLSTATE of a statement that has run out of time.
 const codeQueryCanceled = "57014"
 
-var errTooLargeToPlan = errors.New("the work is too large to plan")
+var errTooLargeToPlan = fmt.Errorf("the work is too large to plan: %w", context.DeadlineExceeded)
 
 // beginPlan is begin for a plan.
 func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*work, error) {

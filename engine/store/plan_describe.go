@@ -35,9 +35,13 @@ func (h *held) describeCommand(c *command) error {
 	switch c.name {
 	case nameCancel:
 		plan.Jobs = d.cancelled
-		if len(h.g.decision.Changes) == 0 && h.g.rows[h.node].was.State == dag.Ended {
+		switch {
+		case len(h.g.decision.Changes) > 0:
+		case len(h.wr.eff.Resumed) > 0: // the flow was paused after an earlier cancel
+			plan.Jobs = 1
+		case h.g.rows[h.node].was.State == dag.Ended:
 			plan.Futile = "it has already ended"
-		} else if len(h.g.decision.Changes) == 0 {
+		default:
 			plan.Futile = "it has already been cancelled, and ends when its running jobs, its cleanup jobs and its undo functions have"
 		}
 	case nameRetry:
@@ -248,9 +252,12 @@ func (d *description) readForgotten(ctx context.Context) error {
 		return nil
 	}
 	rows, err := d.w.queries().CallsFrom(ctx, db.CallsFromParams{Ids: forget.Ids, Nodes: forget.Nodes, Places: forget.Places})
+	d.w.plan.RepeatsUnseen = d.w.plan.RepeatsUnseen || len(rows) > planRows
 	for _, r := range rows {
 		c, _ := tables.DecodeCall(r.Body, nil) // a damaged call is forgotten like any other
 		switch {
+		case r.Body == nil: // only an answer is so large
+			d.w.plan.RepeatCall(flow.WithoutNumber(r.Name))
 		case c.GetMessage() != 0:
 			d.w.plan.ReceivedAgain++
 		case c.GetUndo() || !flow.IsWork(c.GetType()):

@@ -95,6 +95,9 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	if f.Mark != nil || f.MarkOpen || f.Stuck || f.Id != nil || f.EndedFrom != nil || f.EndedTo != nil || f.Uses != nil || f.Key != nil || f.Tenant != nil || f.Args != nil {
 		frozen.Ids = []string{noJob}
 	}
+	if action == heddlev1.Action_ACTION_POST || action == heddlev1.Action_ACTION_RETRY_FROM { // after a downgrade, it would pass for a retry
+		frozen.Ids = []string{noJob}
+	}
 	return frozen, len(f.States) == 0, nil
 }
 

@@ -12,11 +12,11 @@ import (
 )
 
 const callsFrom = `-- name: CallsFrom :many
-SELECT c.body,
+SELECT (CASE WHEN octet_length(c.body) <= 8192 THEN c.body END)::bytea AS body, coalesce(c.name, '')::text AS name,
        (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND (f.outcome = 1 OR f.flags & 524288 <> 0) OFFSET 0)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.succeeded > 0 OFFSET 0))::bool AS child_has_worked
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS place) r
- CROSS JOIN LATERAL (SELECT i.child, i.body FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= r.place ORDER BY i.place) c
+ CROSS JOIN LATERAL (SELECT i.child, i.body, i.name FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= r.place ORDER BY i.place) c
 `
 
 type CallsFromParams struct {
@@ -27,11 +27,12 @@ type CallsFromParams struct {
 
 type CallsFromRow struct {
 	Body           []byte
+	Name           string
 	ChildHasWorked bool
 }
 
 // The calls of flows from a place on. child_has_worked: the node of the call, or one of its members, has succeeded, or
-// it is a flow that has begun (524288).
+// it is a flow that has begun (524288). Large bodies are left out.
 func (q *Queries) CallsFrom(ctx context.Context, arg CallsFromParams) ([]CallsFromRow, error) {
 	rows, err := q.db.Query(ctx, callsFrom, arg.Ids, arg.Nodes, arg.Places)
 	if err != nil {
@@ -41,7 +42,7 @@ func (q *Queries) CallsFrom(ctx context.Context, arg CallsFromParams) ([]CallsFr
 	var items []CallsFromRow
 	for rows.Next() {
 		var i CallsFromRow
-		if err := rows.Scan(&i.Body, &i.ChildHasWorked); err != nil {
+		if err := rows.Scan(&i.Body, &i.Name, &i.ChildHasWorked); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

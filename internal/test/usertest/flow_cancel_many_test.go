@@ -37,7 +37,7 @@ func (s *scene) sparesUnlessForced(run *heddle.Run, open, spared int) {
 	for range 2 {
 		n := s.countCancel(run, &heddlev1.OperationServiceCountRequest{})
 		op := must(must(s.c.CancelJobs(s.ctx, heddle.JobFilter{WorkflowID: run.ID()})).Wait(s.ctx))
-		if n.GetSpared() != int64(spared) || op.Changed != n.GetJobs() || op.PassedOver != n.GetSpared() {
+		if n.GetSpared() != int64(spared) || op.Changed != n.GetJobs() || op.PassedOver != n.GetPassedOver() {
 			s.t.Errorf("the count is %v, and the operation %+v; want %d spared", n, op, spared)
 		}
 	}
