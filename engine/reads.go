@@ -116,13 +116,17 @@ func (r reader) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 // Find implements api.Reader. What has just been committed with the key may lie in
 // the inbox.
 func (r reader) Find(ctx context.Context, key string) (run uid.Workflow, holds bool, err error) {
-	if run, holds, err = r.store.Keys.Find(ctx, key); !errors.Is(err, model.ErrNotFound) {
-		return run, holds, err
+	run, holds, err = r.store.Keys.Find(ctx, key)
+	if errors.Is(err, model.ErrNotFound) {
+		if _, err := r.work.Import(ctx); err != nil {
+			return run, false, err
+		}
+		run, holds, err = r.store.Keys.Find(ctx, key)
 	}
-	if _, err := r.work.Import(ctx); err != nil {
-		return run, false, err
+	if err == nil && !holds { // the highest id of a chain is not always that of its last run
+		run, err = r.store.LastRun(ctx, run)
 	}
-	return r.store.Keys.Find(ctx, key)
+	return run, holds, err
 }
 
 // Explain implements api.Reader.

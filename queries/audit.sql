@@ -13,9 +13,6 @@ SELECT COALESCE(a.author, '')::text AS author, COALESCE(a.note, '')::text AS not
    AND a.id > COALESCE((SELECT max(i.id) FROM audit i WHERE i.workflow_id = @workflow_id AND i.action = 'retry'), 0)
  ORDER BY a.action = 'force cancel' DESC, a.id DESC LIMIT 1;
 
--- name: NamesOfWorkflows :many
-SELECT w.id, COALESCE(w.name, '')::text AS name FROM workflows w WHERE w.id = ANY(@ids::uuid[]);
-
 -- name: ChangeArgs :exec
 -- Gives a job that has ended other arguments, and keeps the old ones in the audit. Large ones follow with PutArgs.
 WITH old AS (

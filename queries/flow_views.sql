@@ -98,23 +98,6 @@ SELECT coalesce((SELECT max(c.place) + 1 FROM calls c WHERE c.workflow_id = @id 
        x.unreached, x.published, x.args, coalesce(x.origin::text, '')::text AS origin, coalesce(x.continued_by::text, '')::text AS continued_by
   FROM (SELECT 1) one LEFT JOIN flows x ON x.workflow_id = @id AND x.node = @node;
 
--- name: PreviousRun :many
--- The run that Again has continued with this one. It is found by their unique key, or else from the first of the runs.
-WITH RECURSIVE chain AS (
-    SELECT f.workflow_id, f.continued_by, 0 AS steps FROM flows o JOIN flows f ON f.workflow_id = o.origin AND f.node = 1 WHERE o.workflow_id = @id AND o.node = 1
-    UNION ALL
-    SELECT n.workflow_id, n.continued_by, c.steps + 1 FROM chain c
-     CROSS JOIN LATERAL (SELECT f.workflow_id, f.continued_by FROM flows f WHERE f.workflow_id = c.continued_by AND f.node = 1 LIMIT 1) n
-     WHERE c.steps < @max_rows::int4
-)
-SELECT k.workflow_id FROM keyed d
- CROSS JOIN LATERAL (SELECT i.workflow_id FROM keyed i WHERE i.key = d.key AND i.workflow_id < @id ORDER BY i.workflow_id DESC LIMIT 10) k
-  JOIN flows f ON f.workflow_id = k.workflow_id AND f.node = 1 AND f.continued_by = @id
- WHERE d.workflow_id = @id
-UNION ALL
-SELECT chain.workflow_id FROM chain WHERE chain.continued_by = @id
- LIMIT 1;
-
 -- name: ViewCalls :many
 -- The last calls before a place, with what their nodes say. Results of more than so many bytes are left out.
 SELECT c.body, c.notes, coalesce(c.child, 0)::int4 AS child, coalesce(f.flags, 0)::int4 AS flags, left(coalesce(f.error, ''), 2000)::text AS error, coalesce(octet_length(coalesce(p.body, f.result)), 0)::int4 AS size,

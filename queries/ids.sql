@@ -15,3 +15,19 @@ WITH RECURSIVE found AS (
      WHERE f.step < @max_ids::int4
 )
 SELECT found.id FROM found WHERE found.step > 0 ORDER BY found.step;
+
+-- name: FindIDsByEnd :many
+-- The ids that end with four bytes, newest first. No index leads to them, so it looks at the newest rows of each table.
+-- Flows without a child have a turn of their own, because they often outlive many jobs.
+SELECT DISTINCT (x.id)::uuid AS id FROM (
+    (SELECT w.id FROM workflows w ORDER BY w.id DESC LIMIT @max_read::int4)
+    UNION ALL
+    (SELECT j.workflow_id FROM jobs j WHERE j.batch IS NULL AND j.flags & 4096 <> 0 ORDER BY j.workflow_id DESC LIMIT @max_read::int4)
+    UNION ALL
+    (SELECT j.workflow_id FROM jobs j ORDER BY j.workflow_id DESC LIMIT @max_read::int4)
+    UNION ALL
+    (SELECT f.workflow_id FROM finished_jobs f WHERE f.outcome = 2 AND f.outcome <> 1 ORDER BY f.finished_at DESC LIMIT @max_read::int4)
+    UNION ALL
+    (SELECT f.workflow_id FROM finished_jobs f ORDER BY f.workflow_id DESC LIMIT @max_read::int4)) x
+ WHERE substring(uuid_send(x.id) FROM 13) = @ending::bytea
+ ORDER BY 1 DESC LIMIT @max_ids::int4;

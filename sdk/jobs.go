@@ -27,7 +27,7 @@ type JobFilter struct {
 	Queue, Name, Key, Tenant string
 	// Tag is one of the job's tags, and Uses one of the things that it uses.
 	Tag, Uses string
-	// Unique is the unique key of a job that was submitted on its own.
+	// Unique is the unique key of a job or a flow that was submitted on its own.
 	Unique string
 	// ID is that of one job, as in [JobStatus] and [Info.ID].
 	ID string
@@ -69,8 +69,10 @@ type JobStatus struct {
 	Priority          int
 	Key, Tenant       string
 	Tags, Uses        []string
-	// Unique is the unique key of a job that was submitted on its own.
+	// Unique is the unique key of a job or a flow that was submitted on its own.
 	Unique string
+	// LiveRun is set for a flow that has begun anew, as in [Status].
+	LiveRun string
 	// Args are the encoded arguments. They are nil if the job has none, if the engine hides payloads from the
 	// caller, or if it is of a release that lists no arguments.
 	Args json.RawMessage
@@ -132,7 +134,7 @@ func jobStatusOf(j *heddlev1.Job) *JobStatus {
 	s := &JobStatus{
 		ID: j.GetId(), WorkflowID: j.GetWorkflowId(), Node: int(j.GetNode()), Batch: int(j.GetBatch()), Workflow: j.GetWorkflow(),
 		Name: j.GetName(), Kind: j.GetKind(), Queue: j.GetQueue(), State: stateOf(j.GetState()), Priority: int(j.GetPriority()),
-		Key: j.GetKey(), Tenant: j.GetTenant(), Tags: j.GetOptions().GetTags(), Uses: j.GetUses(), Unique: j.GetUnique(),
+		Key: j.GetKey(), Tenant: j.GetTenant(), Tags: j.GetOptions().GetTags(), Uses: j.GetUses(), Unique: j.GetUnique(), LiveRun: j.GetLiveRun(),
 		Attempt: int(j.GetAttempt()), MaxAttempts: int(j.GetMaxAttempts()), Error: j.GetError(),
 		CreatedAt: timeOf(j.GetCreatedAt()), RunAt: timeOf(j.GetRunAt()), StartedAt: timeOf(j.GetStartedAt()), FinishedAt: timeOf(j.GetFinishedAt()),
 		Mark: markOfStatus(j), MarkReason: j.GetMarkReason(), MarkOpen: j.GetMarkOpen(), Stuck: stuckOf(j.GetStuck()), Handled: j.GetHandled(),

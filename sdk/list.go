@@ -25,6 +25,9 @@ type Filter struct {
 	// From and To bound the time at which the workflow was submitted, by the time
 	// in its id: From is included, To is not.
 	From, To time.Time
+	// WholeFlows lists each flow that was submitted on its own once, by its live run. Without it, the list has those runs
+	// of flows that have started a child.
+	WholeFlows bool
 }
 
 // List iterates over the workflows that match the filter, newest first. Jobs
@@ -38,6 +41,12 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*Status, error] {
 		if err != nil {
 			yield(nil, fmt.Errorf("list workflows: %w", invalid(err)))
 			return
+		}
+		if f.WholeFlows {
+			if err := c.needs(ctx, "list workflows", rpc.AbilityWholeFlows, "WholeFlows"); err != nil {
+				yield(nil, err)
+				return
+			}
 		}
 		for {
 			res, err := call(ctx, c, "list workflows", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ListResponse, error) {
@@ -76,7 +85,7 @@ func made(id string) int64 {
 
 // request makes the filter one for engines.
 func (f Filter) request() (*heddlev1.ListRequest, error) {
-	req := &heddlev1.ListRequest{Name: f.Name}
+	req := &heddlev1.ListRequest{Name: f.Name, WholeFlows: f.WholeFlows}
 	errs := []error{checkName("name", f.Name)}
 	switch f.State {
 	case "":

@@ -79,6 +79,14 @@ type Status struct {
 	Stuck      *Stuck
 	// StuckFlows and OpenMarks count all flows of the run that are stuck, and all whose mark is a problem, up to 1,000 each.
 	StuckFlows, OpenMarks int
+	// Unique is the unique key with which the run was submitted.
+	Unique string
+	// LiveRun is set if the run is a flow that has begun anew with [FlowKind.Again]. The run has then succeeded, but the
+	// flow goes on, or has ended, in the run with this id. FirstRun is set in the runs that Again has started.
+	FirstRun, LiveRun string
+	// Error is the beginning of the error at the cause of a failed run, and ErrorJob is the id of the job that had it.
+	// Lists have them only for flows.
+	Error, ErrorJob string
 }
 
 // Outcome is zero until the workflow has ended.
@@ -137,6 +145,7 @@ func statusOf(w *heddlev1.Workflow) *Status {
 		Nodes: int(w.GetNodes()), Jobs: countsOf(w.GetJobs()), Members: countsOf(w.GetMembers()),
 		Mark: markOfStatus(w), MarkReason: w.GetMarkReason(), MarkOpen: w.GetMarkOpen(), Stuck: stuckOf(w.GetStuck()),
 		StuckFlows: int(w.GetStuckFlows()), OpenMarks: int(w.GetOpenMarks()),
+		Unique: w.GetUnique(), FirstRun: w.GetFirstRun(), LiveRun: w.GetLiveRun(), Error: w.GetError(), ErrorJob: w.GetErrorJob(),
 	}
 	for _, b := range w.GetBatches() {
 		s.Batches = append(s.Batches, BatchStatus{
@@ -148,7 +157,7 @@ func statusOf(w *heddlev1.Workflow) *Status {
 	return s
 }
 
-// Get returns the current status.
+// Get returns the current status of this run. If that is a flow which has begun anew, see [Status.LiveRun].
 func (r *Run) Get(ctx context.Context) (*Status, error) {
 	c, err := r.client()
 	if err != nil {
@@ -452,6 +461,7 @@ func (r *Run) Resume(ctx context.Context) error {
 
 // Delete removes a workflow that has ended, with everything the engine has
 // stored about it. It returns ErrRefused if the workflow has not ended.
+// Of a flow that has begun anew, it removes only this run; [Run.DeleteFlow] removes all.
 func (r *Run) Delete(ctx context.Context) error {
 	return r.each(ctx, "delete", rpc.OnceOnly, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
 		_, err := rpc.API(e).Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: r.id}))

@@ -289,14 +289,15 @@ func (s *workflows) setPaused(ctx context.Context, text string, paused bool) err
 	return s.commander.SetPaused(ctx, id, paused)
 }
 
-// Delete removes an ended workflow.
+// Delete removes an ended workflow, or all runs of a flow.
 func (s *workflows) Delete(ctx context.Context, req *connect.Request[heddlev1.DeleteRequest]) (*connect.Response[heddlev1.DeleteResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return nil, err
 	}
-	if err := s.commander.Delete(ctx, id); err != nil {
-		return nil, err
+	if !req.Msg.GetWholeFlow() {
+		return reply(&heddlev1.DeleteResponse{Runs: 1}, s.commander.Delete(ctx, id))
 	}
-	return connect.NewResponse(&heddlev1.DeleteResponse{}), nil
+	runs, err := s.commander.DeleteFlow(ctx, id)
+	return reply(&heddlev1.DeleteResponse{Runs: int32(runs)}, err)
 }

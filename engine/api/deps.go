@@ -209,6 +209,8 @@ type Commander interface {
 	// Drain has the worker of a session stop when its jobs have ended.
 	Drain(ctx context.Context, session uint64) error
 	Delete(ctx context.Context, id uid.Workflow) error
+	// DeleteFlow removes all runs of the chain that a run is in, and returns how many they were.
+	DeleteFlow(ctx context.Context, id uid.Workflow) (runs int, err error)
 	// Replace lets a submission take the place of the run that holds its unique key,
 	// and answers with the run that does the work: the holder, if it has started.
 	Replace(ctx context.Context, holder uid.Workflow, sub *model.Submission) (run uid.Workflow, err error)

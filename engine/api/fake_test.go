@@ -328,6 +328,15 @@ func (f *fake) SetQueuePaused(_ context.Context, queue string, paused bool) erro
 	return f.ask(command{"pause queue", 0, paused, queue})
 }
 
+func (f *fake) DeleteFlow(ctx context.Context, id uid.Workflow) (int, error) {
+	return 1, f.Delete(ctx, id)
+}
+
+// fakeFlows has no chains.
+type fakeFlows struct{ Flows }
+
+func (fakeFlows) LastRun(_ context.Context, id uid.Workflow) (uid.Workflow, error) { return id, nil }
+
 func (f *fake) Delete(_ context.Context, id uid.Workflow) error {
 	return f.ask(command{"delete", 0, false, id.String()})
 }
@@ -348,7 +357,7 @@ func (f *fake) Subscribe(uid.Workflow) Subscription {
 }
 
 func (f *fake) deps() Deps {
-	return Deps{Reader: f, Submitter: f, Scheduler: f, Completer: f, Commander: f, Watcher: f, Pages: fakePages{f: f}, Live: fakePages{f: f}, Sessions: fakePages{f: f},
+	return Deps{Flows: fakeFlows{}, Reader: f, Submitter: f, Scheduler: f, Completer: f, Commander: f, Watcher: f, Pages: fakePages{f: f}, Live: fakePages{f: f}, Sessions: fakePages{f: f},
 		Ping: func(context.Context) error { return f.err }}
 }
 

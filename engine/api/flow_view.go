@@ -38,6 +38,11 @@ func (s *flowService) Get(ctx context.Context, req *connect.Request[heddlev1.Flo
 	return connect.NewResponse(res), nil
 }
 
+// Runs pages through the runs of a flow.
+func (s *flowService) Runs(ctx context.Context, req *connect.Request[heddlev1.FlowServiceRunsRequest]) (*connect.Response[heddlev1.FlowServiceRunsResponse], error) {
+	return ofWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.FlowRuns)
+}
+
 // Export returns a page of open flows, as their next rounds would find them.
 func (s *flowService) Export(ctx context.Context, req *connect.Request[heddlev1.FlowServiceExportRequest]) (*connect.Response[heddlev1.FlowServiceExportResponse], error) {
 	res, err := s.pages.OpenFlows(ctx, req.Msg)

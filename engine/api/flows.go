@@ -165,7 +165,19 @@ func (s *workflows) Post(ctx context.Context, req *connect.Request[heddlev1.Post
 		}
 	}
 	res.Posted, res.Started = posted.Stored, posted.Started
+	if posted.Unheard && res.GetState() <= heddlev1.MessageState_MESSAGE_STATE_WAITING {
+		s.showAwaitedAt(ctx, uid.Job{Workflow: posted.Run, Node: max(p.To.Node, 1)}, p.Signal, res)
+	}
 	return connect.NewResponse(res), nil
+}
+
+// showAwaitedAt adds the flow inside another that is waiting for a signal, if there is one.
+func (s *workflows) showAwaitedAt(ctx context.Context, outer uid.Job, signal string, res *heddlev1.PostResponse) {
+	inner, err := s.pages.AwaitedAt(ctx, outer, signal)
+	if err != nil { // the message is stored all the same
+		s.errors.log.WarnContext(ctx, "cannot read which flow is waiting for a message", "workflow", outer.Workflow, "error", err)
+	}
+	res.AwaitedAt, res.AwaitedNode = inner.GetPath(), inner.GetNode()
 }
 
 // post checks and converts a message.

@@ -62,7 +62,7 @@ var methods = map[string]row{
 	rpc.AccessServiceLoginProcedure:  {forAnybody, anyNode, brief, noRun},
 	rpc.AccessServiceLogoutProcedure: {forAnybody, anyNode, brief, noRun},
 
-	rpc.ApprovalServiceListProcedure:   {forViewers, anyNode, brief, namedRun},
+	rpc.ApprovalServiceListProcedure:   {forViewers, anyNode, brief, noRun},
 	rpc.ApprovalServiceDecideProcedure: {forOperators, toLeader, brief, namedRun},
 	rpc.ApprovalServiceLinkProcedure:   {forOperatorsAndHandlers, toLeader, brief, namedRun}, // a handler only for its own workflow: see ownWork
 	rpc.ApprovalServiceOpenProcedure:   {forAnybody, anyNode, brief, noRun},                  // with a link
@@ -83,6 +83,7 @@ var methods = map[string]row{
 	rpc.FlowServiceDropMessagesProcedure:     {forOperators, toLeader, brief, liveRun},
 	rpc.FlowServiceRedirectMessagesProcedure: {forOperators, toLeader, brief, liveRun},
 	rpc.FlowServiceExportProcedure:           {forViewers, showsJobs, brief, liveRun}, // not if payloads are hidden: see rights
+	rpc.FlowServiceRunsProcedure:             {forViewers, showsJobs, brief, allRuns},
 
 	rpc.FlowServiceStandingsProcedure: {forViewers, showsJobs, brief, noRun},
 
@@ -220,6 +221,9 @@ const (
 	// allRuns: the method is about the whole chain. Methods of earlier releases need a field of the request for that.
 	allRuns
 )
+
+// IsAboutRuns reports whether the row of a method gives it a scope other than noRun.
+func IsAboutRuns(path string) bool { return methods[path].scope != noRun }
 
 // IsLong reports whether a call waits for events rather than for work. The path may
 // begin with the prefix under which the API is mounted.

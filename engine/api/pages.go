@@ -33,6 +33,9 @@ type Pages interface {
 
 	Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest) (*heddlev1.FlowServiceGetResponse, error)
 	Standings(ctx context.Context, req *heddlev1.FlowServiceStandingsRequest) (*heddlev1.FlowServiceStandingsResponse, error)
+	FlowRuns(ctx context.Context, id uid.Workflow, req *heddlev1.FlowServiceRunsRequest) (*heddlev1.FlowServiceRunsResponse, error)
+	// AwaitedAt returns a flow inside another that is waiting for a signal, or nil.
+	AwaitedAt(ctx context.Context, outer uid.Job, signal string) (*heddlev1.InnerFlow, error)
 	OpenFlows(ctx context.Context, req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error)
 
 	History(ctx context.Context, req *heddlev1.StatsServiceHistoryRequest) (*heddlev1.StatsServiceHistoryResponse, error)

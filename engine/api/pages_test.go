@@ -82,6 +82,14 @@ func (p fakePages) Standings(_ context.Context, req *heddlev1.FlowServiceStandin
 	return &heddlev1.FlowServiceStandingsResponse{}, p.f.ask(req)
 }
 
+func (p fakePages) FlowRuns(_ context.Context, _ uid.Workflow, req *heddlev1.FlowServiceRunsRequest) (*heddlev1.FlowServiceRunsResponse, error) {
+	return &heddlev1.FlowServiceRunsResponse{}, p.f.ask(req)
+}
+
+func (fakePages) AwaitedAt(context.Context, uid.Job, string) (*heddlev1.InnerFlow, error) {
+	return &heddlev1.InnerFlow{}, nil
+}
+
 func (p fakePages) OpenFlows(_ context.Context, req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error) {
 	return &heddlev1.FlowServiceExportResponse{}, p.f.ask(req)
 }

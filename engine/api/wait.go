@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -74,6 +75,12 @@ func (s *workflows) awaitLast(ctx context.Context, id uid.Workflow, node dag.ID,
 	end := time.Now().Add(timeout)
 	for run := id; ; {
 		res, err := s.await(ctx, run, node, time.Until(end))
+		if errors.Is(err, model.ErrNotFound) && node == dag.Root { // retention removes the first run first
+			if last, unread := s.flows.LastRun(ctx, run); unread == nil && last != run {
+				run = last
+				continue
+			}
+		}
 		if err != nil {
 			return nil, err
 		}

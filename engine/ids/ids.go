@@ -1,6 +1,6 @@
 // Package ids (internal to the engine, not API) finds workflows by the beginning of their
 // ids, since people do not type 36 characters. An id begins with its time, so the beginning
-// is a range of the primary keys.
+// is a range of the primary keys. The end of an id, which the admin page shows, is searched for among recent work.
 package ids
 
 import (
@@ -18,14 +18,35 @@ import (
 // fewest digits that may be looked for: four are the weeks around a time.
 const fewest = 4
 
+const (
+	// endingBytes is how much of the end of an id the admin page shows.
+	endingBytes = 4
+	// endingsRead is how many rows of each index are searched for an ending.
+	endingsRead = 100_000
+)
+
 // Finder finds ids over the connections for people.
 type Finder struct{ db *db.Queries }
 
 func New(server *pg.Server) Finder { return Finder{db.New(server.Read)} }
 
 // Find returns the ids of workflows and of jobs submitted alone that begin with some hexadecimal
-// digits, with or without hyphens. The newest come first.
-func (f Finder) Find(ctx context.Context, prefix string, limit int) ([]uid.Workflow, error) {
+// digits, with or without hyphens. If none begins with eight digits, it returns recent ids that end with them.
+// The newest come first.
+func (f Finder) Find(ctx context.Context, digits string, limit int) ([]uid.Workflow, error) {
+	found, err := f.findByBeginning(ctx, digits, limit)
+	ending, notHex := hex.DecodeString(digits)
+	if len(found) > 0 || notHex != nil || len(ending) != endingBytes {
+		return found, err
+	}
+	found, err = f.db.FindIDsByEnd(ctx, db.FindIDsByEndParams{Ending: ending, MaxRead: endingsRead, MaxIds: int32(limit)})
+	if err != nil {
+		return nil, fmt.Errorf("find ids that end with %s: %w", digits, err)
+	}
+	return found, nil
+}
+
+func (f Finder) findByBeginning(ctx context.Context, prefix string, limit int) ([]uid.Workflow, error) {
 	first, before, err := between(prefix)
 	if err != nil {
 		return nil, err

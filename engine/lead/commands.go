@@ -122,10 +122,8 @@ func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, for
 
 // Retry implements api.Commander.
 func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, downstream, fresh bool) (jobs int, err error) {
-	if node == dag.Root { // a run that Again has ended has nothing to retry
-		if id, err = c.w.store.LastRun(ctx, id); err != nil {
-			return 0, err
-		}
+	if id, err = c.w.runOf(ctx, id, node); err != nil {
+		return 0, err
 	}
 	err = c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
 		jobs, eff, err = c.w.store.Retry(ctx, reign, id, node, downstream, fresh, leased)
@@ -136,6 +134,9 @@ func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, down
 
 // RetryExcept implements api.Commander.
 func (c commander) RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID, except []dag.ID) (jobs int, err error) {
+	if id, err = c.w.runOf(ctx, id, node); err != nil {
+		return 0, err
+	}
 	err = c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
 		jobs, eff, err = c.w.store.RetryExcept(ctx, reign, id, node, except, leased)
 		return eff, err
@@ -144,17 +145,21 @@ func (c commander) RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID
 }
 
 // RetryWith implements api.Commander.
-func (c commander) RetryWith(ctx context.Context, job uid.Job, args []byte, fresh bool) error {
+func (c commander) RetryWith(ctx context.Context, job uid.Job, args []byte, fresh bool) (err error) {
+	if job.Workflow, err = c.w.runOf(ctx, job.Workflow, dag.ID(job.Node)); err != nil {
+		return err
+	}
 	return c.w.command(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
 		return c.w.store.RetryWith(ctx, reign, job, args, fresh, leased)
 	})
 }
 
 // Dismiss implements api.Commander.
-func (c commander) Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, inside string, result []byte) error {
-	id, err := c.w.runOf(ctx, id, node)
-	if err != nil {
-		return err
+func (c commander) Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, inside string, result []byte) (err error) {
+	if inside == "" { // the name of a step is that of one run's step
+		if id, err = c.w.runOf(ctx, id, node); err != nil {
+			return err
+		}
 	}
 	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
 		return c.w.store.DismissInside(ctx, reign, id, node, inside, result, leased)
@@ -229,7 +234,10 @@ func (c commander) SetQueuePaused(ctx context.Context, queue string, paused bool
 }
 
 // RunNow implements api.Commander.
-func (c commander) RunNow(ctx context.Context, job uid.Job) error {
+func (c commander) RunNow(ctx context.Context, job uid.Job) (err error) {
+	if job.Workflow, err = c.w.runOf(ctx, job.Workflow, dag.ID(job.Node)); err != nil {
+		return err
+	}
 	return c.w.command(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
 		return c.w.store.RunNow(ctx, reign, job, leased)
 	})
@@ -262,6 +270,27 @@ func (c commander) Delete(ctx context.Context, id uid.Workflow) error {
 		c.w.Effects(&model.Effects{Touched: []uid.Workflow{id}})
 	}
 	return err
+}
+
+// DeleteFlow implements api.Commander. Each part of a chain has a transaction and a time limit of its own.
+func (c commander) DeleteFlow(ctx context.Context, id uid.Workflow) (runs int, err error) {
+	for done := false; !done; {
+		if err := ctx.Err(); err != nil {
+			return runs, err
+		}
+		partCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
+		removed, err := Find(partCtx, c.w, id, func() (removed []uid.Workflow, err error) {
+			removed, done, err = c.w.store.DeleteRuns(partCtx, id)
+			return removed, err
+		})
+		cancel()
+		if err != nil {
+			return runs, err
+		}
+		runs += len(removed)
+		c.w.Effects(&model.Effects{Touched: removed})
+	}
+	return runs, nil
 }
 
 // settle tells everyone what a transaction of the leader changed, if it

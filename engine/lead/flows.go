@@ -83,9 +83,13 @@ func (w *Work) repeatable(reign model.Reign, err error) error {
 	return w.commandError(reign, err)
 }
 
-// onLastRun carries out a command for a run, and again for each run that Again has started from it
+// onLastRun carries out a command for the last run of a chain, and again for each run that Again has started from it
 // meanwhile. A run that Again has ended takes no harm from it.
 func (w *Work) onLastRun(ctx context.Context, id uid.Workflow, do func(uid.Workflow) error) error {
+	id, err := w.store.LastRun(ctx, id)
+	if err != nil {
+		return err
+	}
 	for {
 		err := do(id)
 		if err != nil && !errors.Is(err, model.ErrRefused) {

@@ -59,6 +59,11 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 			return nil, err
 		}
 	}
+	if req.GetSelection().GetWholeFlows() { // an earlier release would leave the earlier runs
+		if err := o.w.mayUse(ctx, fsm.AbilitiesWholeFlows, "deletes of whole flows"); err != nil {
+			return nil, err
+		}
+	}
 	if err := o.w.mayKeepFilter(ctx, req.GetSelection().GetFilter()); err != nil {
 		return nil, err
 	}

@@ -122,7 +122,7 @@ func NewPages(ctx context.Context, store Store, node Node) *Pages {
 	})
 	p.slowest = reading(p, queuesPace, p.readSlowest)
 	p.running = reading(p, runningPace, func(ctx context.Context) ([]*heddlev1.Workflow, error) {
-		res, err := store.Workflows(ctx, &heddlev1.ListRequest{States: []heddlev1.State{heddlev1.State_STATE_RUNNING}, PageSize: overviewRunning})
+		res, err := store.Workflows(ctx, &heddlev1.ListRequest{States: []heddlev1.State{heddlev1.State_STATE_RUNNING}, PageSize: overviewRunning, WholeFlows: true})
 		return res.GetWorkflows(), err
 	})
 	return p

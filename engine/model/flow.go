@@ -109,7 +109,9 @@ type Posted struct {
 	// Scope, with the signal and the id, finds the message again.
 	Scope           string
 	Stored, Started bool
-	Err             error
+	// Unheard is set if the flow is not waiting for the signal, and has open calls that may be.
+	Unheard bool
+	Err     error
 }
 
 // UnreadMove drops or redirects unread messages.

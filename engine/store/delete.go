@@ -18,6 +18,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+var errNotEnded = fmt.Errorf("%w: it has not ended yet; cancel it, or wait until it ends", model.ErrRefused)
+
 // Delete removes one ended workflow or lone job with all that belongs to it.
 // model.ErrNotFound if there is none, model.ErrRefused if it has not ended.
 func (s *Store) Delete(ctx context.Context, id uid.Workflow) error {
@@ -44,7 +46,7 @@ func removeEndedOne(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, err
 	ids := []uid.Workflow{id}
 	if len(rows) > 0 {
 		if rows[0].State != tables.StateEnded {
-			return 0, fmt.Errorf("%w: it has not ended yet; cancel it, or wait until it ends", model.ErrRefused)
+			return 0, errNotEnded
 		}
 		return removeWorkflows(ctx, tx, ids)
 	}
@@ -57,7 +59,7 @@ func removeEndedOne(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, err
 		return 0, err
 	}
 	if len(open) > 0 {
-		return 0, fmt.Errorf("%w: it has not ended yet; cancel it, or wait until it ends", model.ErrRefused)
+		return 0, errNotEnded
 	}
 	return 0, model.ErrNotFound
 }

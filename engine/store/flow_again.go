@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/heddle-io/heddle/engine/create"
+	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -156,9 +157,6 @@ func (t *turn) againInPlace() error {
 
 // LastRun returns the last of the runs that Again has started from a run, or else that run.
 func (s *Store) LastRun(ctx context.Context, id uid.Workflow) (uid.Workflow, error) {
-	last, err := s.db.LastRun(ctx, id)
-	if err != nil {
-		return id, fmt.Errorf("runs that continue %s: %w", id, err)
-	}
-	return last, nil
+	chain, err := flows.Resolve(ctx, s.db, id)
+	return chain.Live, err
 }

@@ -143,6 +143,7 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 		box.Add(p.Signal, len(p.Value))
 		put.add(&message, a, id)
 		wr.eff.Touched = append(wr.eff.Touched, a.Run)
+		a.Unheard = g.rows[id].was.Total > 0 && !g.flows[id].hears(p.Signal)
 		if g.flows[id].hears(p.Signal) {
 			g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
 		}

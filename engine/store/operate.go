@@ -428,6 +428,11 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 	if err := q.AdvanceOperation(ctx, advance(op, step, changed, passedOver)); err != nil {
 		return eff, err
 	}
+	if step.Page != nil && step.Page.Last {
+		if err := eraseWordsOf(ctx, q, op.Request.GetSelection()); err != nil {
+			return eff, err
+		}
+	}
 	return eff, pg.Commit(ctx, tx)
 }
 

@@ -70,9 +70,9 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 	return id, sameOperation(&rows[0], body)
 }
 
-// sameOperation reports whether an operation that is there is the one asked for.
+// sameOperation reports whether an operation that is there is the one asked for. One whose words are erased passes for it.
 func sameOperation(row *db.Operation, body []byte) error {
-	if !bytes.Equal(row.Request, body) {
+	if !bytes.Equal(row.Request, body) && !bytes.Contains(row.Request, []byte(erasedWord)) {
 		return fmt.Errorf("operation %s: %w with another action or selection", row.ID, model.ErrAlreadyExists)
 	}
 	return nil

@@ -83,18 +83,18 @@ func deedOf(r *db.ListAuditRow) *heddlev1.Deed {
 }
 
 func (v *Views) nameDeeds(ctx context.Context, deeds []*heddlev1.Deed, workflows []uid.Workflow) error {
-	rows, err := v.rdb.NamesOfWorkflows(ctx, workflows)
+	rows, err := v.runRows(ctx, workflows)
 	if err != nil {
 		return fmt.Errorf("list the audit: %w", err)
 	}
-	names := make(map[string]string, len(rows))
-	for _, r := range rows {
-		names[r.ID.String()] = r.Name
+	keys := keyed{}
+	for i, d := range deeds {
+		if d.GetWorkflowId() != "" {
+			d.Workflow = text(rows[i].Name)
+			keys.add(workflows[i], tables.FlagUnique, &d.Unique) // the row of a lone job has no flags
+		}
 	}
-	for _, d := range deeds {
-		d.Workflow = names[d.GetWorkflowId()]
-	}
-	return nil
+	return keys.show(ctx, v.rdb)
 }
 
 // whoCancelled adds who has cancelled a workflow.

@@ -49,8 +49,9 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 			text += ": " + row.Error
 		}
 		resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "ended", Text: text})
-		resp.Reasons = append(resp.Reasons, troubles...)
-		return resp, nil
+		continued, err := v.explainContinued(ctx, row)
+		resp.Reasons = slices.Concat(resp.Reasons, continued, troubles)
+		return resp, err
 	case row.Flags&tables.FlagParked != 0:
 		var wait *flowWait
 		if wait, err = v.flowWait(ctx, row, now); err == nil {

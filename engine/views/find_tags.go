@@ -113,10 +113,7 @@ func searchesOfWorkflows(q *db.Queries, req *heddlev1.ListRequest, filter tables
 		}}}
 	}
 	for i := range walks {
-		walks[i].Keep = func(w *db.Workflow) bool {
-			return filter.Has(tables.BatchState(w.State, w.Outcome)) && (req.GetName() == "" || text(w.Name) == req.GetName()) &&
-				strings.HasPrefix(strings.ToLower(text(w.Name)), start) && (tag == "" || slices.Contains(tagsIn(w.Headers), tag))
-		}
+		walks[i].Keep = workflowMatcher(req, filter)
 	}
 	return walks
 }

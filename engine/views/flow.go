@@ -27,7 +27,6 @@ const (
 	mostOfFlow    = 1000
 	valueShown    = 1000 // bytes, unless only one value is asked for
 	errorShown    = 2000
-	runsSearched  = 1000
 	callsNamed    = 3 // in a sentence
 )
 
@@ -91,28 +90,35 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 	if resp.UnreadSignals, err = v.unreadSignals(ctx, id); err != nil {
 		return nil, err
 	}
-	if err := v.flowRuns(ctx, id.Workflow, resp); err != nil {
-		return nil, fmt.Errorf("runs before and after flow %s: %w", id, err)
+	if err := v.nameWorkflows(ctx, []viewRow{*row}, []*heddlev1.Job{resp.Job}); err != nil {
+		return nil, fmt.Errorf("flow %s: %w", id, err)
+	}
+	resp.LastRun = resp.Job.GetLiveRun()
+	if resp.PreviousRun, err = v.previousRun(ctx, id.Workflow, resp.FirstRun); err != nil {
+		return nil, fmt.Errorf("run before flow %s: %w", id, err)
+	}
+	if row.State != tables.StateEnded && row.Batch >= 0 {
+		if resp.InnerFlows, err = v.innerFlows(ctx, id, []byte{}); err != nil {
+			return nil, err
+		}
 	}
 	return resp, nil
 }
 
-// flowRuns adds the run before a flow, and the last one after it.
-func (v *Views) flowRuns(ctx context.Context, id uid.Workflow, resp *heddlev1.FlowServiceGetResponse) error {
-	if resp.FirstRun != "" {
-		before, err := v.rdb.PreviousRun(ctx, db.PreviousRunParams{ID: id, MaxRows: runsSearched})
-		if err != nil {
-			return err
-		} else if len(before) > 0 {
-			resp.PreviousRun = before[0].String()
-		}
+// previousRun returns the run that Again has continued with this one, or "". firstRun is "" for the first run itself.
+func (v *Views) previousRun(ctx context.Context, id uid.Workflow, firstRun string) (string, error) {
+	if firstRun == "" {
+		return "", nil
 	}
-	if resp.NextRun == "" {
-		return nil
+	first, err := tables.ParseWorkflowID(firstRun)
+	if err != nil {
+		return "", err
 	}
-	last, err := v.rdb.LastRun(ctx, id)
-	resp.LastRun = last.String()
-	return err
+	before, err := v.rdb.PreviousRun(ctx, db.PreviousRunParams{ID: id, FirstRun: first})
+	if err != nil || len(before) == 0 {
+		return "", err
+	}
+	return before[0].String(), nil
 }
 
 func (v *Views) flowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest, unreached []int32, resp *heddlev1.FlowServiceGetResponse, now time.Time) error {

@@ -37,7 +37,11 @@ func (v *Views) OpenFlows(ctx context.Context, req *heddlev1.FlowServiceExportRe
 		return nil, err
 	}
 	defer done()
-	f, err := v.openFlowsFilter(ctx, req.GetFilter())
+	live, err := v.onLiveRuns(ctx, &heddlev1.Selection{Filter: req.GetFilter()})
+	if err != nil {
+		return nil, err
+	}
+	f, err := v.openFlowsFilter(ctx, live.GetFilter())
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ type jobFilter struct {
 	argsFilter
 	flowFilter
 	standingFilter
-	unique   string   // key, of lone jobs
+	unique   string   // key, of jobs that were submitted alone
 	patterns []string // what an error that is looked for is like
 	// All that is looked for lies below top and from floor on.
 	top, floor paging.Key
@@ -297,7 +297,7 @@ func (f *jobFilter) keeps(v *Views, r *viewRow) bool {
 	if !f.states.Has(v.shownState(r, f.now)) || k.Compare(f.top) >= 0 || k.Compare(f.floor) < 0 || !f.endedIn(r) {
 		return false
 	}
-	if f.unique != "" && (r.Batch >= 0 || r.Flags&tables.FlagUnique == 0) {
+	if f.unique != "" && r.Flags&tables.FlagUnique == 0 {
 		return false
 	}
 	if !f.anyRoute && !slices.Contains(f.routes, r.Route) || f.name != "" && r.Name != f.name || f.batch >= 0 && max(r.Batch, 0) != f.batch {

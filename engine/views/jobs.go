@@ -2,6 +2,7 @@ package views
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/heddle-io/heddle/dag"
@@ -50,10 +51,8 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
 	keys := keyed{}
-	if row.Batch < 0 {
-		keys.add(id.Workflow, row.Flags, &job.Unique)
-	}
-	if err := keys.show(ctx, v.rdb); err != nil {
+	keys.add(id.Workflow, row.Flags, &job.Unique)
+	if err := errors.Join(keys.show(ctx, v.rdb), v.showLiveRuns(ctx, []viewRow{*row}, []*heddlev1.Job{job})); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
 	if job.Args, job.Result, err = v.bodies(ctx, id, row.Flags); err != nil {

@@ -37,7 +37,8 @@ func (k keyed) show(ctx context.Context, q *db.Queries) error {
 	return err
 }
 
-// withKey lists the lone jobs that had a unique key, newest first.
+// withKey lists the first nodes of the runs that had a unique key, newest first. Only a job that was submitted alone
+// has FlagUnique, which it keeps when it becomes part of a workflow.
 func withKey(ctx context.Context, q *db.Queries, unique string) ([]paging.Key, error) {
 	runs, err := q.RunsOfKey(ctx, db.RunsOfKeyParams{Key: unique, MaxRows: readyFew})
 	keys := make([]paging.Key, len(runs))

@@ -474,13 +474,12 @@ func (v *Views) JobsByID(ctx context.Context, ids []uid.Job) (map[uid.Job]*heddl
 	return jobs, nil
 }
 
-// nameWorkflows says which workflows jobs are in. The rows are those of the jobs.
+// nameWorkflows says which workflows jobs are in, and where flows go on. The rows are those of the jobs.
 func (v *Views) nameWorkflows(ctx context.Context, rows []viewRow, jobs []*heddlev1.Job) error {
 	ids, keys := make([]uid.Workflow, len(rows)), keyed{}
 	for i := range rows {
-		if ids[i] = rows[i].WorkflowID; rows[i].Batch < 0 {
-			keys.add(ids[i], rows[i].Flags, &jobs[i].Unique)
-		}
+		ids[i] = rows[i].WorkflowID
+		keys.add(ids[i], rows[i].Flags, &jobs[i].Unique)
 	}
 	named, err := v.workflowNames(ctx, ids)
 	for i, id := range ids {
@@ -489,7 +488,7 @@ func (v *Views) nameWorkflows(ctx context.Context, rows []viewRow, jobs []*heddl
 			keys.add(id, named[id].Flags, &jobs[i].WorkflowUnique)
 		}
 	}
-	return errors.Join(err, keys.show(ctx, v.rdb))
+	return errors.Join(err, keys.show(ctx, v.rdb), v.showLiveRuns(ctx, rows, jobs))
 }
 
 // workflowNames gives the names and flags of those that are graphs. Where the same

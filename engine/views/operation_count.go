@@ -94,13 +94,19 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 		}
 		return nil
 	}
-	var err error
+	sel, err := v.selectionFor(ctx, action, sel)
+	if err != nil {
+		return n, err
+	}
 	if sel.GetFilter() == nil {
 		err = v.eachNamed(ctx, action, sel.GetIds(), add)
 		n.passedOver = int64(len(sel.GetIds())) - n.jobs
 	} else {
 		n.more, err = v.eachMatching(ctx, sel.GetFilter(), until, add)
 		n.passedOver += n.spared
+	}
+	if err == nil && sel.GetWholeFlows() {
+		err = v.countOtherRuns(ctx, sel, graphs, &loneFlows, &n)
 	}
 	n.workflows = int64(len(graphs))
 	if err == nil && action == heddlev1.Action_ACTION_DELETE {

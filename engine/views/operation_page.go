@@ -21,6 +21,8 @@ type RunningOperation struct {
 	// tried are the jobs that it has tried first, until it has passed on to the others.
 	tried  db.FailedAmongParams
 	passed bool
+	// failed counts the jobs that it could not change.
+	failed int64
 }
 
 // RunningOperations lists the oldest operations that have not ended.
@@ -40,6 +42,7 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 			ID: r.ID, Author: r.Author, Stop: r.Stop, Request: req, At: r.CreatedAt.Time, Seen: r.Seen, Cursor: r.Cursor,
 		}}
 		ops[i].tried, ops[i].passed = onTrial(r)
+		ops[i].failed = r.Failed
 	}
 	return ops, nil
 }
@@ -50,7 +53,7 @@ const operationPage = 500
 // OperationPage gives the jobs that come next. A filter means what it meant when
 // the operation was started; jobs it is done with do not match it any more.
 func (v *Views) OperationPage(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
-	page, err := v.operationPage(ctx, op)
+	page, err := v.pageOfWholeFlows(ctx, op)
 	if err != nil {
 		return nil, fmt.Errorf("jobs of operation %s: %w", op.ID, err)
 	}

@@ -54,6 +54,9 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	if len(sel.ProtoReflect().GetUnknown()) > 0 {
 		return nil, false, tables.Invalid("selection has a field that this engine does not know; upgrade the engine, or leave the field out")
 	}
+	if sel.GetWholeFlows() && action != heddlev1.Action_ACTION_DELETE {
+		return nil, false, tables.Invalid("selection.whole_flows is only for a delete, since other actions always take the live run; leave it out")
+	}
 	ids, filtered := len(sel.GetIds()), conditional(sel.GetFilter())
 	switch {
 	case ids > 0 && (sel.GetFilter() != nil || sel.GetAll()):

@@ -60,11 +60,15 @@ func (v *Views) totals(ctx context.Context) (*heddlev1.Totals, error) {
 	if err != nil {
 		return nil, err
 	}
+	loneFlows, err := v.rdb.CountOpenLoneFlows(ctx, counted+1)
+	if err != nil {
+		return nil, err
+	}
 	t := &heddlev1.Totals{
 		Scheduled: bounded(ready.Scheduled), Retryable: bounded(ready.Retryable),
 		Running: &heddlev1.Count{N: running}, Blocked: bounded(graphs.Blocked + graphs.Parked),
 		Failed: bounded(others.Failed), Cancelled: bounded(others.Cancelled), Skipped: bounded(others.Skipped), Unresolved: bounded(others.Unresolved),
-		Workflows: bounded(graphs.Workflows), Batches: bounded(graphs.Running), Approvals: bounded(others.Approvals),
+		Workflows: bounded(graphs.Workflows + loneFlows), Batches: bounded(graphs.Running), Approvals: bounded(others.Approvals),
 	}
 	t.Available = bounded(max(ready.Due-running, 0))
 	t.Available.More = t.Available.More || ready.Due >= maxDue

@@ -37,6 +37,10 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 	if err := v.showWorkflowTroubles(ctx, []uid.Workflow{id}, []*heddlev1.Workflow{w}); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
+	ids, one := []uid.Workflow{id}, []*heddlev1.Workflow{w}
+	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, false)); err != nil {
+		return nil, fmt.Errorf("workflow %s: %w", id, err)
+	}
 	return w, v.whoCancelled(ctx, id, w)
 }
 
@@ -141,7 +145,7 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	if len(rows) == 0 {
-		return nil, notFoundWorkflow(id)
+		return nil, v.notFoundRun(ctx, id)
 	}
 	state := jobState(&rows[0], now)
 	if _, _, leased := v.leases().LeaseOf(uid.Job{Workflow: id, Node: 1}); leased && waits(state) {
@@ -168,7 +172,7 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 	return w, keys.show(ctx, v.rdb)
 }
 
-// Workflows pages through graphs, newest first; lone jobs are listed by Jobs.
+// Workflows pages through graphs, newest first; lone jobs are listed by Jobs. With whole_flows, it has each flow once.
 // Counts hold what has ended and what runs, and what else is open where that
 // is not much. A page may be short, or empty, and still have a next one:
 // filters are searched with a budget.
@@ -200,21 +204,7 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}
 	resp := &heddlev1.ListResponse{}
-	ids := make([]uid.Workflow, len(found))
-	for i := range found {
-		ids[i] = found[i].ID
-	}
-	sums, own, err := v.batchSums(ctx, ids)
-	if err != nil {
-		return nil, fmt.Errorf("list workflows: %w", err)
-	}
-	keys := keyed{}
-	for i := range found {
-		w := viewWorkflow(&found[i], sumOf(sums, found[i].ID))
-		keys.add(found[i].ID, found[i].Flags, &w.Unique)
-		resp.Workflows = append(resp.Workflows, w)
-	}
-	if err := errors.Join(v.countSome(ctx, found, own, resp.Workflows), keys.show(ctx, v.rdb), v.showWorkflowTroubles(ctx, ids, resp.Workflows)); err != nil {
+	if resp.Workflows, err = v.viewWorkflows(ctx, found); err != nil {
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}
 	if next != nil {
@@ -224,6 +214,27 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 		}
 	}
 	return resp, nil
+}
+
+// viewWorkflows maps the rows of a list.
+func (v *Views) viewWorkflows(ctx context.Context, rows []db.Workflow) ([]*heddlev1.Workflow, error) {
+	ids := make([]uid.Workflow, len(rows))
+	for i := range rows {
+		ids[i] = rows[i].ID
+	}
+	sums, own, err := v.batchSums(ctx, ids)
+	if err != nil {
+		return nil, err
+	}
+	var shown []*heddlev1.Workflow
+	keys := keyed{}
+	for i := range rows {
+		w := viewWorkflow(&rows[i], sumOf(sums, rows[i].ID))
+		keys.add(rows[i].ID, rows[i].Flags, &w.Unique)
+		shown = append(shown, w)
+	}
+	return shown, errors.Join(v.countSome(ctx, rows, own, shown), keys.show(ctx, v.rdb), v.showWorkflowTroubles(ctx, ids, shown),
+		v.showChains(ctx, ids, shown), v.showCauses(ctx, ids, shown, true))
 }
 
 // findWorkflows walks through the workflows of a name, through all, or through
@@ -243,7 +254,14 @@ func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at
 	}
 	err := v.snapshot(ctx, func(q *db.Queries) error {
 		until := time.Now().Add(paging.Budget)
-		for _, walk := range searchesOfWorkflows(q, req, filter) {
+		walks := searchesOfWorkflows(q, req, filter)
+		if req.GetWholeFlows() {
+			var err error
+			if walks, err = v.wholeFlowWalks(ctx, req, filter, walks); err != nil {
+				return err
+			}
+		}
+		for _, walk := range walks {
 			walk.Position = workflowKey
 			if walk.Bound == nil { // every row of it is asked for
 				walk.Bound = func(context.Context, paging.Key, int32) (paging.Key, bool, error) { return paging.Key{}, false, nil }

@@ -175,35 +175,6 @@ func (q *Queries) ListAudit(ctx context.Context, arg ListAuditParams) ([]ListAud
 	return items, nil
 }
 
-const namesOfWorkflows = `-- name: NamesOfWorkflows :many
-SELECT w.id, COALESCE(w.name, '')::text AS name FROM workflows w WHERE w.id = ANY($1::uuid[])
-`
-
-type NamesOfWorkflowsRow struct {
-	ID   uid.Workflow
-	Name string
-}
-
-func (q *Queries) NamesOfWorkflows(ctx context.Context, ids []uid.Workflow) ([]NamesOfWorkflowsRow, error) {
-	rows, err := q.db.Query(ctx, namesOfWorkflows, ids)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []NamesOfWorkflowsRow
-	for rows.Next() {
-		var i NamesOfWorkflowsRow
-		if err := rows.Scan(&i.ID, &i.Name); err != nil {
-			return nil, err
-		}
-		items = append(items, i)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
 const undoneAmong = `-- name: UndoneAmong :many
 SELECT (r.ord - 1)::int4 AS ord
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, generate_subscripts($2::int4[], 1) AS ord) r

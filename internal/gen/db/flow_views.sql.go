@@ -447,49 +447,6 @@ func (q *Queries) ParkedFlow(ctx context.Context, arg ParkedFlowParams) ([]Parke
 	return items, nil
 }
 
-const previousRun = `-- name: PreviousRun :many
-WITH RECURSIVE chain AS (
-    SELECT f.workflow_id, f.continued_by, 0 AS steps FROM flows o JOIN flows f ON f.workflow_id = o.origin AND f.node = 1 WHERE o.workflow_id = $1 AND o.node = 1
-    UNION ALL
-    SELECT n.workflow_id, n.continued_by, c.steps + 1 FROM chain c
-     CROSS JOIN LATERAL (SELECT f.workflow_id, f.continued_by FROM flows f WHERE f.workflow_id = c.continued_by AND f.node = 1 LIMIT 1) n
-     WHERE c.steps < $2::int4
-)
-SELECT k.workflow_id FROM keyed d
- CROSS JOIN LATERAL (SELECT i.workflow_id FROM keyed i WHERE i.key = d.key AND i.workflow_id < $1 ORDER BY i.workflow_id DESC LIMIT 10) k
-  JOIN flows f ON f.workflow_id = k.workflow_id AND f.node = 1 AND f.continued_by = $1
- WHERE d.workflow_id = $1
-UNION ALL
-SELECT chain.workflow_id FROM chain WHERE chain.continued_by = $1
- LIMIT 1
-`
-
-type PreviousRunParams struct {
-	ID      uid.Workflow
-	MaxRows int32
-}
-
-// The run that Again has continued with this one. It is found by their unique key, or else from the first of the runs.
-func (q *Queries) PreviousRun(ctx context.Context, arg PreviousRunParams) ([]uid.Workflow, error) {
-	rows, err := q.db.Query(ctx, previousRun, arg.ID, arg.MaxRows)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []uid.Workflow
-	for rows.Next() {
-		var workflow_id uid.Workflow
-		if err := rows.Scan(&workflow_id); err != nil {
-			return nil, err
-		}
-		items = append(items, workflow_id)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
 const setPlanCacheMode = `-- name: SetPlanCacheMode :exec
 SELECT set_config('plan_cache_mode', $1::text, true)
 `

@@ -55,3 +55,46 @@ func (q *Queries) FindIDs(ctx context.Context, arg FindIDsParams) ([]uid.Workflo
 	}
 	return items, nil
 }
+
+const findIDsByEnd = `-- name: FindIDsByEnd :many
+SELECT DISTINCT (x.id)::uuid AS id FROM (
+    (SELECT w.id FROM workflows w ORDER BY w.id DESC LIMIT $1::int4)
+    UNION ALL
+    (SELECT j.workflow_id FROM jobs j WHERE j.batch IS NULL AND j.flags & 4096 <> 0 ORDER BY j.workflow_id DESC LIMIT $1::int4)
+    UNION ALL
+    (SELECT j.workflow_id FROM jobs j ORDER BY j.workflow_id DESC LIMIT $1::int4)
+    UNION ALL
+    (SELECT f.workflow_id FROM finished_jobs f WHERE f.outcome = 2 AND f.outcome <> 1 ORDER BY f.finished_at DESC LIMIT $1::int4)
+    UNION ALL
+    (SELECT f.workflow_id FROM finished_jobs f ORDER BY f.workflow_id DESC LIMIT $1::int4)) x
+ WHERE substring(uuid_send(x.id) FROM 13) = $2::bytea
+ ORDER BY 1 DESC LIMIT $3::int4
+`
+
+type FindIDsByEndParams struct {
+	MaxRead int32
+	Ending  []byte
+	MaxIds  int32
+}
+
+// The ids that end with four bytes, newest first. No index leads to them, so it looks at the newest rows of each table.
+// Flows without a child have a turn of their own, because they often outlive many jobs.
+func (q *Queries) FindIDsByEnd(ctx context.Context, arg FindIDsByEndParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, findIDsByEnd, arg.MaxRead, arg.Ending, arg.MaxIds)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var id uid.Workflow
+		if err := rows.Scan(&id); err != nil {
+			return nil, err
+		}
+		items = append(items, id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}

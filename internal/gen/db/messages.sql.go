@@ -123,7 +123,7 @@ SELECT a.ord, t.id AS run, s.scope, k.work,
   FROM (SELECT unnest($1::int4[])::int4 AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::text[]) AS key,
                unnest($5::text[]) AS signal, unnest($6::text[]) AS message) a
   LEFT JOIN unique_keys k ON a.key <> '' AND k.key = a.key
- CROSS JOIN LATERAL (SELECT (CASE WHEN a.key <> '' THEN k.workflow_id WHEN a.node = 0 THEN heddle_last_run(a.id) ELSE a.id END)::uuid AS id,
+ CROSS JOIN LATERAL (SELECT (CASE WHEN a.key <> '' THEN k.workflow_id WHEN a.node <= 1 THEN heddle_last_run(a.id) ELSE a.id END)::uuid AS id,
                             greatest(a.node, 1) AS node OFFSET 0) t
   LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[t.id]) AND j.node = t.node
   LEFT JOIN LATERAL (SELECT i.node, i.flags FROM finished_jobs i WHERE j.node IS NULL AND i.workflow_id = t.id AND i.node = t.node LIMIT 1) f ON true

@@ -179,7 +179,9 @@ func TestFlowsSayWhereTheyStand(t *testing.T) {
 			}
 			s.stands("nap time 1", "race first 1", "boss approval 1")
 			s.ok(errorOf(s.c.CancelJobs(s.ctx, heddle.JobFilter{Kind: "flow:" + s.name})))
-			s.until("the flows to end", func() bool { return len(s.listed(&heddlev1.JobFilter{Kind: new("flow:" + s.name), Undoing: new(false)})) == 0 })
+			s.until("the flows to end", func() bool {
+				return len(s.listed(&heddlev1.JobFilter{Kind: new("flow:" + s.name), Undoing: new(false)})) == 0
+			})
 			run := s.submit(s.flow.Job(3))
 			s.until("the map to fail", func() bool { return standingText(s.flowView(run).GetJob().GetStanding()) == "all failing_job" })
 		},
@@ -235,7 +237,9 @@ func TestFlowsSayWhereTheyStand(t *testing.T) {
 			w := heddle.NewWorkflow("graph")
 			w.Add(s.flow.Job(1))
 			s.listens(s.submit(w))
-			s.until("both flows to park", func() bool { return len(s.listed(&heddlev1.JobFilter{Kind: new("flow:" + s.name), At: new("inner")})) == 1 })
+			s.until("both flows to park", func() bool {
+				return len(s.listed(&heddlev1.JobFilter{Kind: new("flow:" + s.name), At: new("inner")})) == 1
+			})
 			rows := viewed(s.place, api(s, heddlev1connect.NewFlowServiceClient).Standings, &heddlev1.FlowServiceStandingsRequest{Kind: s.name}).GetKinds()[0].GetRows()
 			shownAs(s.t, "rows", slices.Sorted(slices.Values([]string{rowText(rows[0]), rowText(rows[1])})), "[inner job 1 item message 1]")
 		},

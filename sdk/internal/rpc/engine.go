@@ -85,6 +85,7 @@ func (e *Engine) Supports(ctx context.Context, feature, what string) error {
 const (
 	AbilityRunOnCreate = 3
 	AbilityTryFirst    = 3
+	AbilityWholeFlows  = 5
 )
 
 // Able returns nil unless an engine of the cluster is known to be below a level of abilities. what names the

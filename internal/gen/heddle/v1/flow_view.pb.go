@@ -1899,9 +1899,10 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"#FlowServiceRedirectMessagesResponse\x12\x1e\n" +
 	"\n" +
 	"redirected\x18\x01 \x01(\x05R\n" +
-	"redirected2\xf5\x03\n" +
+	"redirected2\xc9\x04\n" +
 	"\vFlowService\x12O\n" +
-	"\x03Get\x12 .heddle.v1.FlowServiceGetRequest\x1a!.heddle.v1.FlowServiceGetResponse\"\x03\x90\x02\x01\x12X\n" +
+	"\x03Get\x12 .heddle.v1.FlowServiceGetRequest\x1a!.heddle.v1.FlowServiceGetResponse\"\x03\x90\x02\x01\x12R\n" +
+	"\x04Runs\x12!.heddle.v1.FlowServiceRunsRequest\x1a\".heddle.v1.FlowServiceRunsResponse\"\x03\x90\x02\x01\x12X\n" +
 	"\x06Export\x12#.heddle.v1.FlowServiceExportRequest\x1a$.heddle.v1.FlowServiceExportResponse\"\x03\x90\x02\x01\x12a\n" +
 	"\tStandings\x12&.heddle.v1.FlowServiceStandingsRequest\x1a'.heddle.v1.FlowServiceStandingsResponse\"\x03\x90\x02\x01\x12e\n" +
 	"\fDropMessages\x12).heddle.v1.FlowServiceDropMessagesRequest\x1a*.heddle.v1.FlowServiceDropMessagesResponse\x12q\n" +
@@ -1993,17 +1994,19 @@ var file_heddle_v1_flow_view_proto_depIdxs = []int32{
 	15, // 34: heddle.v1.FlowServiceDropMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
 	15, // 35: heddle.v1.FlowServiceRedirectMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
 	0,  // 36: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
-	6,  // 37: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
-	11, // 38: heddle.v1.FlowService.Standings:input_type -> heddle.v1.FlowServiceStandingsRequest
-	16, // 39: heddle.v1.FlowService.DropMessages:input_type -> heddle.v1.FlowServiceDropMessagesRequest
-	18, // 40: heddle.v1.FlowService.RedirectMessages:input_type -> heddle.v1.FlowServiceRedirectMessagesRequest
-	1,  // 41: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
-	7,  // 42: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
-	12, // 43: heddle.v1.FlowService.Standings:output_type -> heddle.v1.FlowServiceStandingsResponse
-	17, // 44: heddle.v1.FlowService.DropMessages:output_type -> heddle.v1.FlowServiceDropMessagesResponse
-	19, // 45: heddle.v1.FlowService.RedirectMessages:output_type -> heddle.v1.FlowServiceRedirectMessagesResponse
-	41, // [41:46] is the sub-list for method output_type
-	36, // [36:41] is the sub-list for method input_type
+	9,  // 37: heddle.v1.FlowService.Runs:input_type -> heddle.v1.FlowServiceRunsRequest
+	6,  // 38: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
+	11, // 39: heddle.v1.FlowService.Standings:input_type -> heddle.v1.FlowServiceStandingsRequest
+	16, // 40: heddle.v1.FlowService.DropMessages:input_type -> heddle.v1.FlowServiceDropMessagesRequest
+	18, // 41: heddle.v1.FlowService.RedirectMessages:input_type -> heddle.v1.FlowServiceRedirectMessagesRequest
+	1,  // 42: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
+	10, // 43: heddle.v1.FlowService.Runs:output_type -> heddle.v1.FlowServiceRunsResponse
+	7,  // 44: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
+	12, // 45: heddle.v1.FlowService.Standings:output_type -> heddle.v1.FlowServiceStandingsResponse
+	17, // 46: heddle.v1.FlowService.DropMessages:output_type -> heddle.v1.FlowServiceDropMessagesResponse
+	19, // 47: heddle.v1.FlowService.RedirectMessages:output_type -> heddle.v1.FlowServiceRedirectMessagesResponse
+	42, // [42:48] is the sub-list for method output_type
+	36, // [36:42] is the sub-list for method input_type
 	36, // [36:36] is the sub-list for extension type_name
 	36, // [36:36] is the sub-list for extension extendee
 	0,  // [0:36] is the sub-list for field type_name

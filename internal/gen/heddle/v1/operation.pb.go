@@ -104,7 +104,11 @@ type Selection struct {
 	// A filter without any condition is refused; to select every job, set all.
 	Filter *JobFilter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Every job to which the action applies.
-	All           bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
+	All bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
+	// For delete: the last run of a chain takes the earlier ones with it, and the id of any run stands for all of them.
+	// When the operation has finished, the engine erases the filter's unique key, tag, key, tenant and text in the arguments,
+	// in this operation and in those before it.
+	WholeFlows    bool `protobuf:"varint,4,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,6 +160,13 @@ func (x *Selection) GetFilter() *JobFilter {
 func (x *Selection) GetAll() bool {
 	if x != nil {
 		return x.All
+	}
+	return false
+}
+
+func (x *Selection) GetWholeFlows() bool {
+	if x != nil {
+		return x.WholeFlows
 	}
 	return false
 }
@@ -1366,11 +1377,13 @@ var File_heddle_v1_operation_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\n" +
-	"\x19heddle/v1/operation.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"]\n" +
+	"\x19heddle/v1/operation.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"~\n" +
 	"\tSelection\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x12,\n" +
 	"\x06filter\x18\x02 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x10\n" +
-	"\x03all\x18\x03 \x01(\bR\x03all\"\x84\x05\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\x12\x1f\n" +
+	"\vwhole_flows\x18\x04 \x01(\bR\n" +
+	"wholeFlows\"\x84\x05\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +

@@ -1523,7 +1523,8 @@ type FindIdsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At least 4 hexadecimal digits, with or without the hyphens of an id. They may
 	// be followed by a slash and the number or the path of a node, as in
-	// "01a28863-1f0e/emails/letter".
+	// "01a28863-1f0e/emails/letter". If no id begins with 8 digits without a hyphen, they are taken as the end of an id,
+	// as the admin page shows it. That finds the newest 100,000 workflows, open flows, open jobs, failed jobs and ended jobs.
 	Prefix string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// 1 to 100. 0: 10.
 	Limit         int32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -3470,7 +3471,9 @@ type PostResponse struct {
 	// Why the flow has rejected the message.
 	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	// The flow is not waiting for this signal, but a flow inside it is: the path of that one.
-	AwaitedAt     string `protobuf:"bytes,8,opt,name=awaited_at,json=awaitedAt,proto3" json:"awaited_at,omitempty"`
+	AwaitedAt string `protobuf:"bytes,8,opt,name=awaited_at,json=awaitedAt,proto3" json:"awaited_at,omitempty"`
+	// The number of that flow's node. It is also set if the flow has no path.
+	AwaitedNode   int32 `protobuf:"varint,9,opt,name=awaited_node,json=awaitedNode,proto3" json:"awaited_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3559,6 +3562,13 @@ func (x *PostResponse) GetAwaitedAt() string {
 		return x.AwaitedAt
 	}
 	return ""
+}
+
+func (x *PostResponse) GetAwaitedNode() int32 {
+	if x != nil {
+		return x.AwaitedNode
+	}
+	return 0
 }
 
 type PublishedRequest struct {
@@ -4590,7 +4600,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"value_json\x18\a \x01(\tR\tvalueJson\x12\x0e\n" +
 	"\x02id\x18\b \x01(\tR\x02id\x12-\n" +
-	"\x04wait\x18\t \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xfa\x01\n" +
+	"\x04wait\x18\t \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\x9d\x02\n" +
 	"\fPostResponse\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x16\n" +
@@ -4602,7 +4612,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"reply_json\x18\x06 \x01(\tR\treplyJson\x12\x14\n" +
 	"\x05error\x18\a \x01(\tR\x05error\x12\x1d\n" +
 	"\n" +
-	"awaited_at\x18\b \x01(\tR\tawaitedAt\"_\n" +
+	"awaited_at\x18\b \x01(\tR\tawaitedAt\x12!\n" +
+	"\fawaited_node\x18\t \x01(\x05R\vawaitedNode\"_\n" +
 	"\x10PublishedRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x16\n" +

@@ -1318,7 +1318,8 @@ export interface FindIdsRequest {
   /**
    * At least 4 hexadecimal digits, with or without the hyphens of an id. They may
    * be followed by a slash and the number or the path of a node, as in
-   * "01a28863-1f0e/emails/letter".
+   * "01a28863-1f0e/emails/letter". If no id begins with 8 digits without a hyphen, they are taken as the end of an id,
+   * as the admin page shows it. That finds the newest 100,000 workflows, open flows, open jobs, failed jobs and ended jobs.
    */
   prefix?: string;
   /** 1 to 100. 0: 10. */
@@ -1636,6 +1637,8 @@ export interface PostResponse {
   error?: string;
   /** The flow is not waiting for this signal, but a flow inside it is: the path of that one. */
   awaitedAt?: string;
+  /** The number of that flow's node. It is also set if the flow has no path. */
+  awaitedNode?: number;
 }
 
 export interface PublishedRequest {
@@ -3273,6 +3276,12 @@ export interface Selection {
   filter?: JobFilter;
   /** Every job to which the action applies. */
   all?: boolean;
+  /**
+   * For delete: the last run of a chain takes the earlier ones with it, and the id of any run stands for all of them.
+   * When the operation has finished, the engine erases the filter's unique key, tag, key, tenant and text in the arguments,
+   * in this operation and in those before it.
+   */
+  wholeFlows?: boolean;
 }
 
 export interface Operation {
@@ -4058,6 +4067,7 @@ export interface Methods {
   "WorkerService/CancelCalls": { request: CancelCallsRequest; response: CancelCallsResponse; stream: false };
   "WorkerService/Tell": { request: TellRequest; response: TellResponse; stream: false };
   "FlowService/Get": { request: FlowServiceGetRequest; response: FlowServiceGetResponse; stream: false };
+  "FlowService/Runs": { request: FlowServiceRunsRequest; response: FlowServiceRunsResponse; stream: false };
   "FlowService/Export": { request: FlowServiceExportRequest; response: FlowServiceExportResponse; stream: false };
   "FlowService/Standings": { request: FlowServiceStandingsRequest; response: FlowServiceStandingsResponse; stream: false };
   "FlowService/DropMessages": { request: FlowServiceDropMessagesRequest; response: FlowServiceDropMessagesResponse; stream: false };

@@ -35,6 +35,8 @@ const (
 const (
 	// FlowServiceGetProcedure is the fully-qualified name of the FlowService's Get RPC.
 	FlowServiceGetProcedure = "/heddle.v1.FlowService/Get"
+	// FlowServiceRunsProcedure is the fully-qualified name of the FlowService's Runs RPC.
+	FlowServiceRunsProcedure = "/heddle.v1.FlowService/Runs"
 	// FlowServiceExportProcedure is the fully-qualified name of the FlowService's Export RPC.
 	FlowServiceExportProcedure = "/heddle.v1.FlowService/Export"
 	// FlowServiceStandingsProcedure is the fully-qualified name of the FlowService's Standings RPC.
@@ -51,6 +53,8 @@ const (
 type FlowServiceClient interface {
 	// Get returns a flow with its latest calls and messages.
 	Get(context.Context, *connect.Request[v1.FlowServiceGetRequest]) (*connect.Response[v1.FlowServiceGetResponse], error)
+	// Runs returns the runs of a flow that was submitted alone: its live run, and those that Again has ended.
+	Runs(context.Context, *connect.Request[v1.FlowServiceRunsRequest]) (*connect.Response[v1.FlowServiceRunsResponse], error)
 	// Export returns open flows with all that their next round would read, so that other code can be tried on them.
 	// It refuses callers from whom payloads are hidden. A page has about 2 MiB of calls and messages and 8 MiB of
 	// arguments at most. Its last flow may exceed that, since each flow comes whole.
@@ -78,6 +82,13 @@ func NewFlowServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			httpClient,
 			baseURL+FlowServiceGetProcedure,
 			connect.WithSchema(flowServiceMethods.ByName("Get")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		runs: connect.NewClient[v1.FlowServiceRunsRequest, v1.FlowServiceRunsResponse](
+			httpClient,
+			baseURL+FlowServiceRunsProcedure,
+			connect.WithSchema(flowServiceMethods.ByName("Runs")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
@@ -113,6 +124,7 @@ func NewFlowServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 // flowServiceClient implements FlowServiceClient.
 type flowServiceClient struct {
 	get              *connect.Client[v1.FlowServiceGetRequest, v1.FlowServiceGetResponse]
+	runs             *connect.Client[v1.FlowServiceRunsRequest, v1.FlowServiceRunsResponse]
 	export           *connect.Client[v1.FlowServiceExportRequest, v1.FlowServiceExportResponse]
 	standings        *connect.Client[v1.FlowServiceStandingsRequest, v1.FlowServiceStandingsResponse]
 	dropMessages     *connect.Client[v1.FlowServiceDropMessagesRequest, v1.FlowServiceDropMessagesResponse]
@@ -122,6 +134,11 @@ type flowServiceClient struct {
 // Get calls heddle.v1.FlowService.Get.
 func (c *flowServiceClient) Get(ctx context.Context, req *connect.Request[v1.FlowServiceGetRequest]) (*connect.Response[v1.FlowServiceGetResponse], error) {
 	return c.get.CallUnary(ctx, req)
+}
+
+// Runs calls heddle.v1.FlowService.Runs.
+func (c *flowServiceClient) Runs(ctx context.Context, req *connect.Request[v1.FlowServiceRunsRequest]) (*connect.Response[v1.FlowServiceRunsResponse], error) {
+	return c.runs.CallUnary(ctx, req)
 }
 
 // Export calls heddle.v1.FlowService.Export.
@@ -148,6 +165,8 @@ func (c *flowServiceClient) RedirectMessages(ctx context.Context, req *connect.R
 type FlowServiceHandler interface {
 	// Get returns a flow with its latest calls and messages.
 	Get(context.Context, *connect.Request[v1.FlowServiceGetRequest]) (*connect.Response[v1.FlowServiceGetResponse], error)
+	// Runs returns the runs of a flow that was submitted alone: its live run, and those that Again has ended.
+	Runs(context.Context, *connect.Request[v1.FlowServiceRunsRequest]) (*connect.Response[v1.FlowServiceRunsResponse], error)
 	// Export returns open flows with all that their next round would read, so that other code can be tried on them.
 	// It refuses callers from whom payloads are hidden. A page has about 2 MiB of calls and messages and 8 MiB of
 	// arguments at most. Its last flow may exceed that, since each flow comes whole.
@@ -171,6 +190,13 @@ func NewFlowServiceHandler(svc FlowServiceHandler, opts ...connect.HandlerOption
 		FlowServiceGetProcedure,
 		svc.Get,
 		connect.WithSchema(flowServiceMethods.ByName("Get")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	flowServiceRunsHandler := connect.NewUnaryHandler(
+		FlowServiceRunsProcedure,
+		svc.Runs,
+		connect.WithSchema(flowServiceMethods.ByName("Runs")),
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
@@ -204,6 +230,8 @@ func NewFlowServiceHandler(svc FlowServiceHandler, opts ...connect.HandlerOption
 		switch r.URL.Path {
 		case FlowServiceGetProcedure:
 			flowServiceGetHandler.ServeHTTP(w, r)
+		case FlowServiceRunsProcedure:
+			flowServiceRunsHandler.ServeHTTP(w, r)
 		case FlowServiceExportProcedure:
 			flowServiceExportHandler.ServeHTTP(w, r)
 		case FlowServiceStandingsProcedure:
@@ -223,6 +251,10 @@ type UnimplementedFlowServiceHandler struct{}
 
 func (UnimplementedFlowServiceHandler) Get(context.Context, *connect.Request[v1.FlowServiceGetRequest]) (*connect.Response[v1.FlowServiceGetResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.FlowService.Get is not implemented"))
+}
+
+func (UnimplementedFlowServiceHandler) Runs(context.Context, *connect.Request[v1.FlowServiceRunsRequest]) (*connect.Response[v1.FlowServiceRunsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.FlowService.Runs is not implemented"))
 }
 
 func (UnimplementedFlowServiceHandler) Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error) {

@@ -1,0 +1,159 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/internal/flows"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// runsDeletedAtOnce bounds the runs of a chain that one transaction removes, besides the named run and the last one.
+const runsDeletedAtOnce = 100
+
+// DeleteRuns removes some runs of the chain that a run is in, and reports whether none is left. The named run and the last
+// one go at the end, so a delete that was interrupted can be repeated by the same id or key. Errors are those of Delete.
+func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.Workflow, done bool, err error) {
+	err = pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+		q := db.New(tx)
+		runs, last, err := nextRunsToDelete(ctx, q, id)
+		if err != nil {
+			return err
+		}
+		keys, err := q.KeysOfRuns(ctx, runs)
+		if err != nil {
+			return err
+		}
+		if removed, err = forgetAll(ctx, tx, runs); err != nil || !last {
+			return err
+		}
+		if len(removed) == 0 {
+			return model.ErrNotFound
+		}
+		if len(keys) > 0 {
+			if err := eraseSearchWords(ctx, q, []string{keys[0].Key}); err != nil {
+				return err
+			}
+		}
+		done = true
+		return audit(ctx, q, "delete", id.String()) // its own audit is gone
+	})
+	if err != nil {
+		return nil, false, fmt.Errorf("delete workflow %s: %w", id, err)
+	}
+	return removed, done, nil
+}
+
+// nextRunsToDelete returns what the next transaction removes of a chain, and reports whether that is all.
+func nextRunsToDelete(ctx context.Context, q *db.Queries, id uid.Workflow) (runs []uid.Workflow, last bool, err error) {
+	// In this order: a chain that has ended gets no further run, and one that is retried is refused when its last run is locked.
+	open, err := q.InOpenChains(ctx, []uid.Workflow{id})
+	if err != nil {
+		return nil, false, err
+	}
+	chain, err := flows.Resolve(ctx, q, id)
+	switch {
+	case err != nil:
+		return nil, false, err
+	case len(open) > 0 && chain.Live != id:
+		return nil, false, fmt.Errorf("%w: the flow goes on in run %s; cancel it, or wait until it ends", model.ErrRefused, chain.Live)
+	case len(open) > 0:
+		return nil, false, errNotEnded
+	}
+	others, err := q.OtherRunsOfEndedChains(ctx, db.OtherRunsOfEndedChainsParams{Ids: []uid.Workflow{id}, MaxRows: runsDeletedAtOnce + 1})
+	for _, r := range others[:min(len(others), runsDeletedAtOnce)] {
+		if r.Other != chain.Live {
+			runs = append(runs, r.Other)
+		}
+	}
+	if len(others) > runsDeletedAtOnce {
+		return runs, false, err
+	}
+	return slices.Compact(append(runs, id, chain.Live)), true, err
+}
+
+// forgetAll removes runs, and returns those that were still there.
+func forgetAll(ctx context.Context, tx pgx.Tx, runs []uid.Workflow) (removed []uid.Workflow, err error) {
+	for _, run := range runs {
+		_, err := forget(ctx, tx, run, access.From(ctx).Name)
+		if err == nil {
+			removed = append(removed, run)
+		} else if !errors.Is(err, model.ErrNotFound) {
+			return nil, err
+		}
+	}
+	return removed, nil
+}
+
+// erasedWord takes the place of a search word in the record of an operation.
+const erasedWord = "(erased)"
+
+// personalWords returns the conditions of a filter that may name a person. Those that are not set are nil.
+func personalWords(f *heddlev1.JobFilter) []*string {
+	if f == nil {
+		return nil
+	}
+	return []*string{f.Unique, f.Tag, f.Key, f.Tenant, f.Args}
+}
+
+// eraseWordsOf erases the words by which a delete of whole flows has found them.
+func eraseWordsOf(ctx context.Context, q *db.Queries, sel *heddlev1.Selection) error {
+	var words []string
+	for _, word := range personalWords(sel.GetFilter()) {
+		if word != nil && sel.GetWholeFlows() {
+			words = append(words, *word)
+		}
+	}
+	return eraseSearchWords(ctx, q, words)
+}
+
+// eraseSearchWords takes words out of the records of finished operations, with the messages that those have posted.
+func eraseSearchWords(ctx context.Context, q *db.Queries, words []string) error {
+	if len(words) == 0 {
+		return nil
+	}
+	var encoded [][]byte
+	for _, word := range words {
+		encoded = append(encoded, []byte(word))
+	}
+	rows, err := q.FinishedOperationsWith(ctx, encoded)
+	if err != nil {
+		return err
+	}
+	for _, row := range rows {
+		req := &heddlev1.OperationServiceStartRequest{}
+		if err := proto.Unmarshal(row.Request, req); err != nil {
+			return fmt.Errorf("operation %s: request: %w", row.ID, err)
+		}
+		if !eraseIn(req, words) {
+			continue
+		}
+		body, err := proto.Marshal(req)
+		if err != nil {
+			return err
+		}
+		if err := q.SetOperationRequest(ctx, db.SetOperationRequestParams{ID: row.ID, Request: body}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eraseIn erases words in a request, and reports whether it had any of them.
+func eraseIn(req *heddlev1.OperationServiceStartRequest, words []string) (found bool) {
+	for _, word := range personalWords(req.GetSelection().GetFilter()) {
+		if word != nil && slices.Contains(words, *word) {
+			*word, req.ValueJson, found = erasedWord, "", true
+		}
+	}
+	return found
+}

@@ -1,0 +1,95 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// An answer has up to innerFlowsShown flows, which are among the first innerFlowsRead open jobs after the outer one.
+const (
+	innerFlowsShown = 100
+	innerFlowsRead  = 10_000
+)
+
+// AwaitedAt returns the first flow inside another that is waiting for a signal, or nil if there is none.
+func (v *Views) AwaitedAt(ctx context.Context, outer uid.Job, signal string) (*heddlev1.InnerFlow, error) {
+	inner, err := v.innerFlows(ctx, outer, []byte("\x00"+signal+"\x00"))
+	if err != nil || len(inner) == 0 {
+		return nil, err
+	}
+	return inner[0], nil
+}
+
+// innerFlows returns the flows inside another, at any depth, that are waiting for a message.
+// listened is a signal between two zero bytes, or empty for any.
+func (v *Views) innerFlows(ctx context.Context, outer uid.Job, listened []byte) ([]*heddlev1.InnerFlow, error) {
+	listening, err := v.rdb.ListeningFlows(ctx, db.ListeningFlowsParams{
+		ID: outer.Workflow, Node: outer.Node, Signal: listened, MaxRead: innerFlowsRead, MaxRows: innerFlowsRead,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("flows inside flow %s: %w", outer, err)
+	}
+	var inner []*heddlev1.InnerFlow
+	for part := range slices.Chunk(listening, 2*innerFlowsShown) {
+		found, err := v.thoseInside(ctx, outer, part)
+		if err != nil {
+			return nil, fmt.Errorf("flows inside flow %s: %w", outer, err)
+		}
+		if inner = append(inner, found...); len(inner) >= innerFlowsShown {
+			return inner[:innerFlowsShown], nil
+		}
+	}
+	return inner, nil
+}
+
+// thoseInside describes those of some flows that are inside the outer one.
+func (v *Views) thoseInside(ctx context.Context, outer uid.Job, listening []db.ListeningFlowsRow) ([]*heddlev1.InnerFlow, error) {
+	var ask db.BatchesAroundParams
+	for _, f := range listening {
+		ask.Ids, ask.Nodes = append(ask.Ids, outer.Workflow), append(ask.Nodes, f.Node)
+	}
+	rows, err := v.rdb.BatchesAround(ctx, ask)
+	if err != nil {
+		return nil, err
+	}
+	around := make(map[int32]db.BatchesAroundRow, len(rows))
+	for _, r := range rows {
+		around[r.Node] = r
+	}
+	var inner []*heddlev1.InnerFlow
+	for _, f := range listening {
+		path, inside := pathFromRoot(around, f.Node, outer.Node)
+		if !inside {
+			continue
+		}
+		route, err := v.writer.Route(ctx, f.Route)
+		if err != nil {
+			return nil, err
+		}
+		signals := strings.Split(strings.TrimSuffix(string(f.Listens), "\x00"), "\x00")
+		inner = append(inner, &heddlev1.InnerFlow{Node: f.Node, Path: path, Kind: route.Kind, Signals: signals})
+	}
+	return inner, nil
+}
+
+// pathFromRoot returns the path of a node, which is empty if a name is missing, and reports whether it leads through outer.
+func pathFromRoot(around map[int32]db.BatchesAroundRow, node, outer int32) (path string, inside bool) {
+	var names []string
+	for at := node; at != 0; at = around[at].Parent {
+		inside = inside || at == outer
+		if !around[at].Single {
+			names = append(names, around[at].Name)
+		}
+	}
+	if slices.Contains(names, "") {
+		return "", inside
+	}
+	slices.Reverse(names)
+	return strings.Join(names, "/"), inside
+}

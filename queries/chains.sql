@@ -1,0 +1,139 @@
+-- A flow as one thing: the runs of its chain, and lists that have it once. See engine/tables/flags.go for the bits.
+
+-- name: ResolveRuns :many
+SELECT (r.id)::uuid AS id, heddle_first_run(r.id)::uuid AS first_run, heddle_last_run(r.id)::uuid AS live_run
+  FROM (SELECT unnest(@ids::uuid[]) AS id) r;
+
+-- name: PreviousRun :many
+-- The run that Again has continued with this one. It is next to it in the order of ids, unless several runs began in one
+-- millisecond, or it is the first run, whose id a client has chosen.
+SELECT f.workflow_id FROM (
+    (SELECT i.workflow_id AS id FROM flows i WHERE i.origin = @first_run::uuid AND i.workflow_id < @id::uuid ORDER BY i.workflow_id DESC LIMIT 10)
+    UNION ALL
+    SELECT @first_run::uuid
+    UNION ALL
+    (SELECT i.workflow_id FROM flows i WHERE i.origin = @first_run::uuid AND i.workflow_id > @id::uuid ORDER BY i.workflow_id LIMIT 10)) near
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.continued_by FROM flows i WHERE i.workflow_id = near.id AND i.node = 1 LIMIT 1) f
+ WHERE f.continued_by = @id::uuid LIMIT 1;
+
+-- name: LaterRuns :many
+-- The runs of a chain other than its first, newest first.
+SELECT workflow_id FROM flows WHERE origin = @first_run::uuid AND workflow_id < @before::uuid ORDER BY workflow_id DESC LIMIT @max_rows;
+
+-- name: ContinuedAmong :many
+-- Those of some runs that Again has ended.
+SELECT workflow_id FROM flows WHERE workflow_id = ANY(@ids::uuid[]) AND node = 1 AND continued_by IS NOT NULL;
+
+-- name: WorkflowsByID :many
+SELECT * FROM workflows WHERE id = ANY(@ids::uuid[]);
+
+-- name: OpenLoneFlowsBound :many
+-- The conditions of this query and the next three are those of the indexes jobs_lone_flows and finished_lone_flows.
+SELECT j.workflow_id FROM jobs j WHERE j.batch IS NULL AND j.flags & 4096 <> 0 AND j.workflow_id < @id
+ ORDER BY j.workflow_id DESC OFFSET @rows LIMIT 1;
+
+-- name: OpenLoneFlowsBetween :many
+SELECT j.workflow_id FROM jobs j WHERE j.batch IS NULL AND j.flags & 4096 <> 0 AND j.workflow_id < @id AND j.workflow_id >= @low_id
+   AND j.route + 0 = ANY(@routes::int4[])
+ ORDER BY j.workflow_id DESC LIMIT @max_rows;
+
+-- name: EndedLoneFlowsBound :many
+SELECT f.workflow_id FROM finished_jobs f WHERE f.batch IS NULL AND f.flags & 4096 <> 0 AND f.outcome = @outcome AND f.workflow_id < @id
+ ORDER BY f.workflow_id DESC OFFSET @rows LIMIT 1;
+
+-- name: EndedLoneFlowsBetween :many
+-- Without the runs that Again has ended.
+SELECT f.workflow_id FROM finished_jobs f WHERE f.batch IS NULL AND f.flags & 4096 <> 0 AND f.outcome = @outcome
+   AND f.workflow_id < @id AND f.workflow_id >= @low_id AND f.route = ANY(@routes::int4[])
+   AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = f.workflow_id AND x.node = 1 AND x.continued_by IS NOT NULL OFFSET 0)
+ ORDER BY f.workflow_id DESC LIMIT @max_rows;
+
+-- name: CountOpenLoneFlows :one
+SELECT count(*) FROM (SELECT FROM jobs j WHERE j.batch IS NULL AND j.flags & 4096 <> 0 ORDER BY j.workflow_id DESC LIMIT @max_rows) x;
+
+-- name: TaggedFlowsBound :many
+SELECT t.workflow_id FROM tags t WHERE t.hash = @hash AND t.workflow_id < @id ORDER BY t.workflow_id DESC OFFSET @rows LIMIT 1;
+
+-- name: TaggedFlowsBetween :many
+-- The runs whose first job has a tag and is a flow.
+SELECT t.workflow_id FROM tags t
+ WHERE t.hash = @hash AND t.workflow_id < @id AND t.workflow_id >= @low_id AND t.node = 1
+   AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = t.workflow_id AND j.node = 1 AND j.flags & 4096 <> 0
+               UNION ALL
+               SELECT FROM finished_jobs f WHERE f.workflow_id = t.workflow_id AND f.node = 1 AND f.flags & 4096 <> 0 OFFSET 0)
+ ORDER BY t.workflow_id DESC LIMIT @max_rows;
+
+-- name: LastRunsOfKey :many
+-- The runs that have had a unique key, without those that Again has ended.
+SELECT d.workflow_id FROM keyed d
+ WHERE d.key = @key AND d.run = d.workflow_id AND d.workflow_id < @id
+   AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = d.workflow_id AND x.node = 1 AND x.continued_by IS NOT NULL OFFSET 0)
+ ORDER BY d.workflow_id DESC LIMIT @max_rows;
+
+-- name: FailedNodes :many
+-- Batches and jobs of failed workflows that have failed, the jobs in the order of their ends. Of each workflow, it reads
+-- so many jobs from its first node on. If it has more, it also reads as many failures of all workflows before its end.
+SELECT (r.id)::uuid AS id, n.node, n.holder, n.is_batch, n.flags, n.error
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@sizes::int4[]) AS size, unnest(@ends::timestamptz[]) AS ended_at) r
+ CROSS JOIN LATERAL (
+    (SELECT b.node, b.parent AS holder, true AS is_batch, b.flags, ''::text AS error, b.finished_at
+       FROM batches b WHERE b.workflow_id = r.id AND b.outcome = 2 ORDER BY b.node LIMIT @max_rows::int4)
+    UNION ALL
+    (SELECT f.node, coalesce(f.batch, 0)::int4, false, coalesce(f.flags, 0)::int4, left(coalesce(f.error, ''), 2000)::text, f.finished_at
+       FROM (SELECT i.node, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node <= @max_read::int4 AND i.outcome + 0 = 2
+             UNION
+             SELECT o.node, o.finished_at
+               FROM (SELECT i.workflow_id, i.node, i.finished_at FROM finished_jobs i
+                      WHERE r.size > @max_read::int4 AND i.outcome = 2 AND i.outcome <> 1 AND i.finished_at <= r.ended_at
+                      ORDER BY i.finished_at DESC LIMIT @max_read::int4) o
+              WHERE o.workflow_id = r.id) failed
+      CROSS JOIN LATERAL (SELECT i.node, i.batch, i.flags, i.error, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = failed.node LIMIT 1) f
+      ORDER BY f.flags & 4096 = 0, f.finished_at, f.node LIMIT @max_rows::int4)) n
+ ORDER BY n.finished_at, n.node;
+
+-- name: ListeningFlows :many
+-- The parked flows after a node that are waiting for a message, among so many open jobs; with a signal, those that
+-- are waiting for that one.
+SELECT j.node, j.route, j.listens
+  FROM (SELECT i.node, i.route, i.listens, i.flags FROM jobs i WHERE i.workflow_id = @id AND i.node > @node ORDER BY i.node LIMIT @max_read::int4) j
+ WHERE j.flags & 8192 <> 0 AND length(j.listens) > 0 AND position(@signal::bytea IN '\x00'::bytea || j.listens) > 0
+ ORDER BY j.node LIMIT @max_rows::int4;
+
+-- name: OtherRunsOfEndedChains :many
+-- For runs whose chains have ended: the other runs of those chains that are left, the last run of each at its end.
+-- All of it reads one snapshot, so a flow that begins anew meanwhile does not pass for one that has ended.
+SELECT (r.id)::uuid AS id, (other.id)::uuid AS other
+  FROM (SELECT u.id, heddle_first_run(u.id) AS first_run, heddle_last_run(u.id) AS live_run FROM (SELECT unnest(@ids::uuid[]) AS id) u OFFSET 0) r
+ CROSS JOIN LATERAL (
+       SELECT f.workflow_id AS id FROM flows f WHERE f.workflow_id = r.first_run AND f.node = 1 AND f.workflow_id <> r.live_run
+       UNION ALL
+       (SELECT f.workflow_id FROM flows f WHERE f.origin = r.first_run AND f.workflow_id <> r.live_run ORDER BY f.workflow_id)
+       UNION ALL
+       SELECT f.workflow_id FROM flows f WHERE f.workflow_id = r.live_run AND f.node = 1) other
+ WHERE other.id <> r.id AND heddle_ended(r.live_run) AND heddle_ended(other.id)
+ LIMIT @max_rows;
+
+-- name: InOpenChains :many
+-- Those of some runs whose chain has not ended.
+SELECT (r.id)::uuid AS id FROM (SELECT unnest(@ids::uuid[]) AS id) r WHERE NOT heddle_ended(heddle_last_run(r.id));
+
+-- name: BegunAnewSince :many
+-- Those of some open runs that Again has started after a snapshot, in a chain that began before an id.
+-- With a signal, it leaves out the flows that already have a message.
+SELECT j.workflow_id FROM (SELECT unnest(@ids::uuid[]) AS id) r
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1
+  JOIN flows f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = 1
+ WHERE f.origin < @before::uuid AND NOT heddle_seen(j.entered, j.xmin, CAST(@seen::text AS pg_snapshot))
+   AND (@signal::text = '' OR NOT EXISTS (
+        SELECT FROM messages m
+         WHERE m.scope = ('1/' || coalesce((SELECT 'key ' || d.key FROM keyed d WHERE d.workflow_id = r.id AND d.run = r.id), f.origin::text)) COLLATE "C"
+           AND m.signal = @signal::text AND m.id = @message::text));
+
+-- name: FinishedOperationsWith :many
+-- Those whose request contains one of some words.
+SELECT o.id, o.request FROM operations o
+ WHERE o.finished_at IS NOT NULL AND EXISTS (SELECT FROM (SELECT unnest(@words::bytea[]) AS word) w WHERE position(w.word IN o.request) > 0)
+ ORDER BY o.id FOR UPDATE;
+
+-- name: SetOperationRequest :exec
+UPDATE operations SET request = @request WHERE id = @id;
