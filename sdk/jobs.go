@@ -51,6 +51,20 @@ type JobFilter struct {
 	// Mark selects the flows with this mark, MarkOpen those whose mark is a problem, and Stuck those that are stuck.
 	Mark            Mark
 	MarkOpen, Stuck bool
+	// At selects the open flows that stand at the call of this name, and WaitingFor those that wait for this. See [Standing].
+	At         string
+	WaitingFor WaitingFor
+	// StandingFrom and StandingTo select open flows by the time at which they came to their call: From is included, To is not.
+	StandingFrom, StandingTo time.Time
+	// Undoing, unless it is nil, selects the open flows that are undoing their work, or those that are not.
+	Undoing *bool
+	// MailboxFilling selects the open flows in whose mailbox a signal takes at least half of its room.
+	MailboxFilling bool
+	// CutOff selects the jobs and flows of which an attempt was lost, timed out or was interrupted, also if they have
+	// succeeded since. They may have done work twice.
+	CutOff bool
+	// OpenAt selects the jobs and flows whose run had been submitted at this time, and that had not ended.
+	OpenAt time.Time
 	// All lets [Client.RetryJobs], [Client.CancelJobs] and the other changes of many jobs take a filter in which no other field is
 	// set, and which therefore selects every job.
 	All bool
@@ -92,6 +106,8 @@ type JobStatus struct {
 	Handled bool
 	// Stuck is nil unless the job is a flow that is stuck.
 	Stuck *Stuck
+	// Standing is nil unless the job is a flow that has not ended.
+	Standing *Standing
 }
 
 // jobsPage is how many jobs are asked for at once. The engine sends fewer if their arguments are large.
@@ -138,6 +154,7 @@ func jobStatusOf(j *heddlev1.Job) *JobStatus {
 		Attempt: int(j.GetAttempt()), MaxAttempts: int(j.GetMaxAttempts()), Error: j.GetError(),
 		CreatedAt: timeOf(j.GetCreatedAt()), RunAt: timeOf(j.GetRunAt()), StartedAt: timeOf(j.GetStartedAt()), FinishedAt: timeOf(j.GetFinishedAt()),
 		Mark: markOfStatus(j), MarkReason: j.GetMarkReason(), MarkOpen: j.GetMarkOpen(), Stuck: stuckOf(j.GetStuck()), Handled: j.GetHandled(),
+		Standing: standingOf(j.GetStanding()),
 	}
 	if len(j.GetArgs()) > 0 {
 		s.Args = j.GetArgs()
@@ -168,7 +185,11 @@ func (f *JobFilter) proto() (*heddlev1.JobFilter, error) {
 		Tag: text("Tag", f.Tag), Uses: text("Uses", f.Uses), Unique: text("Unique", f.Unique), Id: text("ID", f.ID), WorkflowId: text("WorkflowID", f.WorkflowID),
 		Error: text("Error", f.Error), ErrorGroup: text("ErrorLike", f.ErrorLike), Args: text("Args", f.Args),
 		From: moment(f.From), To: moment(f.To), EndedFrom: moment(f.EndedFrom), EndedTo: moment(f.EndedTo), MarkOpen: f.MarkOpen, Stuck: f.Stuck,
+		At: text("At", f.At), StandingFrom: moment(f.StandingFrom), StandingTo: moment(f.StandingTo), Undoing: f.Undoing,
+		MailboxFilling: f.MailboxFilling, CutOff: f.CutOff, OpenAt: moment(f.OpenAt),
 	}
+	waitingFor, err := waitingForToFind(f.WaitingFor)
+	m.WaitingFor, errs = waitingFor, append(errs, err)
 	mark, err := markToFind(f.Mark)
 	m.Mark, errs = mark, append(errs, err)
 	for _, s := range f.States {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
@@ -88,6 +89,11 @@ func (c *Client) operate(ctx context.Context, op string, f *JobFilter, req *hedd
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", op, invalid(err))
+	}
+	if flow.FilterNeedsWholeFlows(filter) { // the first release would drop the condition, and change too many jobs
+		if err := c.needs(ctx, op, rpc.AbilityWholeFlows, "this filter"); err != nil {
+			return nil, err
+		}
 	}
 	id, err := uuid.NewV7()
 	if err != nil {

@@ -77,6 +77,8 @@ type Status struct {
 	MarkReason string
 	MarkOpen   bool
 	Stuck      *Stuck
+	// Standing says where such a flow stands. It is nil once the flow has ended.
+	Standing *Standing
 	// StuckFlows and OpenMarks count all flows of the run that are stuck, and all whose mark is a problem, up to 1,000 each.
 	StuckFlows, OpenMarks int
 	// Unique is the unique key with which the run was submitted.
@@ -146,6 +148,7 @@ func statusOf(w *heddlev1.Workflow) *Status {
 		Mark: markOfStatus(w), MarkReason: w.GetMarkReason(), MarkOpen: w.GetMarkOpen(), Stuck: stuckOf(w.GetStuck()),
 		StuckFlows: int(w.GetStuckFlows()), OpenMarks: int(w.GetOpenMarks()),
 		Unique: w.GetUnique(), FirstRun: w.GetFirstRun(), LiveRun: w.GetLiveRun(), Error: w.GetError(), ErrorJob: w.GetErrorJob(),
+		Standing: standingOf(w.GetStanding()),
 	}
 	for _, b := range w.GetBatches() {
 		s.Batches = append(s.Batches, BatchStatus{

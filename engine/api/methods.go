@@ -91,6 +91,7 @@ var methods = map[string]row{
 	rpc.JobServiceListProcedure:      {forViewers, showsJobs, brief, namedRun},
 	rpc.JobServiceExplainProcedure:   {forViewers, preferLeader, brief, namedRun},
 	rpc.JobServiceGroupsProcedure:    {forViewers, showsJobs, brief, namedRun},
+	rpc.JobServiceKeysProcedure:      {forViewers, showsJobs, brief, namedRun},
 	rpc.JobServiceRelativesProcedure: {forViewers, showsJobs, brief, namedRun},
 	rpc.JobServiceRunNowProcedure:    {forOperators, toLeader, brief, liveRun},
 	rpc.JobServiceRetryWithProcedure: {forOperators, toLeader, brief, liveRun},

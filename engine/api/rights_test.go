@@ -127,7 +127,7 @@ var (
 	viewers = words(`WorkflowService/Get WorkflowService/FindIds WorkflowService/List WorkflowService/Graph WorkflowService/Nodes WorkflowService/Watch
 		WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Published WorkflowService/Results WorkflowService/Mosaic WorkflowService/Members WorkflowService/Lineage
 		WorkflowService/CriticalPath WorkflowService/Timeline WorkflowService/Events WorkflowService/Find QueueService/List JobService/Get
-		JobService/List JobService/Explain JobService/Groups JobService/Relatives SessionService/List OperationService/Count
+		JobService/List JobService/Explain JobService/Groups JobService/Keys JobService/Relatives SessionService/List OperationService/Count
 		OperationService/Plan OperationService/Get OperationService/List ClusterService/Status BatchService/List BatchService/Get BatchService/Forecast AuditService/List FlowService/Get FlowService/Standings FlowService/Runs FlowService/Export WorkflowService/Published
 		StatsService/History StatsService/Kinds StatsService/Failures StatsService/Database LiveService/Watch LiveService/Look
 		WorkflowService/Find WorkflowService/FindIds ScheduleService/Get ScheduleService/List ScheduleService/Runs

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -38,11 +39,7 @@ func (w *Work) workOutStandings(ctx context.Context) {
 // mayKeepFilter answers nil if every leader will know the conditions of an operation's filter. One that does not could
 // not go on with the operation, or would change too many jobs.
 func (w *Work) mayKeepFilter(ctx context.Context, f *heddlev1.JobFilter) error {
-	if f == nil {
-		return nil
-	}
-	ofStanding := f.At != nil || f.WaitingFor != nil || f.Undoing != nil || f.StandingFrom != nil || f.StandingTo != nil
-	if !ofStanding && !f.CutOff && f.OpenAt == nil && !f.MailboxFilling {
+	if !flow.FilterNeedsWholeFlows(f) {
 		return nil
 	}
 	return w.mayUse(ctx, fsm.AbilitiesWholeFlows, "operations with this filter")

@@ -15,7 +15,7 @@ import (
 // findTagged finds the next jobs through the index of tags, in the order of findRows. It returns nil if findRows has to
 // do it: where the index is not complete, and where the tag is so common that the states narrow the search more.
 func (v *Views) findTagged(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
-	if f.tag == "" || f.unique != "" || f.fromIndexOfFlows() {
+	if f.tag == "" || f.unique != "" || f.needsReadRows() {
 		return nil, nil
 	}
 	index, err := v.rdb.TagIndex(ctx)

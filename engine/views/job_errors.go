@@ -39,6 +39,9 @@ func (f *jobFilter) readRows(ctx context.Context, q *db.Queries, keys []paging.K
 	if err == nil {
 		err = f.dropStandingElsewhere(ctx, q, rows)
 	}
+	if err == nil {
+		err = f.dropUncut(ctx, q, rows)
+	}
 	if err != nil || !f.ofErrors() {
 		return rows, err
 	}

@@ -42,6 +42,9 @@ type jobFilter struct {
 	top, floor paging.Key
 	// Nil: it may have ended at any time, or not at all.
 	endedFrom, endedTo *time.Time
+	// openAt, unless it is nil, is a time at which it had not ended.
+	openAt *time.Time
+	cutOff bool
 	// nothing can be found: no route has that queue and kind.
 	nothing bool
 }
@@ -65,7 +68,7 @@ func (v *Views) jobFilter(ctx context.Context, req *heddlev1.JobServiceListReque
 		f.patterns = append(f.patterns, tables.ErrorGroupPattern(f.errorGroup))
 	}
 	f.laneFilter, f.argsFilter, f.flowFilter = newLaneFilter(m), newArgsFilter(m.GetArgs()), newFlowFilter(m)
-	f.standingFilter = newStandingFilter(m)
+	f.standingFilter, f.cutOff = newStandingFilter(m), m.GetCutOff()
 	if err := f.readRange(req); err != nil {
 		return nil, err
 	}
@@ -113,7 +116,7 @@ func checkFilter(m *heddlev1.JobFilter) error {
 	if m.GetBatch() < -1 {
 		return tables.Invalid("filter.batch is %d, which is not the number of a batch", m.GetBatch())
 	}
-	return errors.Join(checkMark(m), checkStanding(m), tables.CheckTime("filter.from", m.GetFrom()), tables.CheckTime("filter.to", m.GetTo()),
+	return errors.Join(checkMark(m), checkStanding(m), tables.CheckTime("filter.open_at", m.GetOpenAt()), tables.CheckTime("filter.from", m.GetFrom()), tables.CheckTime("filter.to", m.GetTo()),
 		tables.CheckTime("filter.ended_from", m.GetEndedFrom()), tables.CheckTime("filter.ended_to", m.GetEndedTo()))
 }
 
@@ -157,6 +160,13 @@ func (f *jobFilter) readRange(req *heddlev1.JobServiceListRequest) error {
 	}
 	if m.GetTo() != nil {
 		f.top = paging.Key{ID: uid.First(later(m.GetTo().AsTime(), time.Unix(0, 0)))}
+	}
+	f.openAt = timeOf(m.GetOpenAt())
+	if f.openAt != nil {
+		createdLater := paging.Key{ID: uid.First(later(*f.openAt, time.Unix(0, 0)).Add(time.Millisecond))}
+		if createdLater.Compare(f.top) < 0 {
+			f.top = createdLater
+		}
 	}
 	if m.GetFrom() != nil {
 		f.floor = paging.Key{ID: uid.First(later(m.GetFrom().AsTime(), time.Unix(0, 0)))}
@@ -240,11 +250,11 @@ func (f *jobFilter) readRoutes(ctx context.Context, v *Views, pairs ...[2]string
 // byEnd: only what did not succeed is asked for, of any workflow: the list goes
 // by the time of the ends.
 func (f *jobFilter) byEnd() bool {
-	return !f.states.Open() && f.states.Outcomes != 0 && f.states.Outcomes&int32(dag.Succeeded) == 0 && f.within == nil && f.unique == "" && !f.fromIndexOfFlows()
+	return !f.states.Open() && f.states.Outcomes != 0 && f.states.Outcomes&int32(dag.Succeeded) == 0 && f.within == nil && f.unique == "" && !f.needsReadRows()
 }
 
-// fromIndexOfFlows reports whether the search takes its keys from an index that has only some of the jobs.
-func (f *jobFilter) fromIndexOfFlows() bool { return f.ofFlows() || f.openFlowsOnly }
+// needsReadRows reports whether the filter has conditions that only readRows checks.
+func (f *jobFilter) needsReadRows() bool { return f.ofFlows() || f.openFlowsOnly || f.cutOff }
 
 // onlyRetryable: the jobs that wait for another attempt have an index.
 func (f *jobFilter) onlyRetryable() bool {
@@ -294,7 +304,7 @@ func (v *Views) shownState(r *viewRow, now time.Time) heddlev1.State {
 // keeps decides about a row.
 func (f *jobFilter) keeps(v *Views, r *viewRow) bool {
 	k := rowKey(r)
-	if !f.states.Has(v.shownState(r, f.now)) || k.Compare(f.top) >= 0 || k.Compare(f.floor) < 0 || !f.endedIn(r) {
+	if !f.states.Has(v.shownState(r, f.now)) || k.Compare(f.top) >= 0 || k.Compare(f.floor) < 0 || !f.endedIn(r) || !f.wasOpen(r) {
 		return false
 	}
 	if f.unique != "" && r.Flags&tables.FlagUnique == 0 {

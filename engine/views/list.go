@@ -1,6 +1,7 @@
 package views
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -132,6 +133,9 @@ func (v *Views) findRows(ctx context.Context, f *jobFilter, token string, size i
 	}
 	if f.openFlowsOnly {
 		return v.findStanding(ctx, f, at, size)
+	}
+	if f.cutOff {
+		return v.findCutOff(ctx, f, at, size)
 	}
 	if f.states.Outcomes == 0 && !f.states.Blocked && f.within == nil && !f.onlyRetryable() {
 		if !f.states.Scheduled && !f.states.Available && !f.states.Retryable {
@@ -349,7 +353,7 @@ func finishedBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.K
 		rows, err := q.FinishedJobsBetween(ctx, db.FinishedJobsBetweenParams{
 			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
 			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Errors: f.patterns, Outcomes: f.states.Outcomes,
-			EndedFrom: anyTime(f.endedFrom, pgtype.NegativeInfinity), EndedTo: anyTime(f.endedTo, pgtype.Infinity), MaxRows: int32(limit),
+			EndedFrom: anyTime(cmp.Or(f.endedFrom, f.openAt), pgtype.NegativeInfinity), EndedTo: anyTime(f.endedTo, pgtype.Infinity), MaxRows: int32(limit),
 		})
 		views := make([]viewRow, len(rows))
 		for i, r := range rows {

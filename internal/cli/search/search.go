@@ -19,13 +19,21 @@ import (
 )
 
 // Names are what may stand before the colon of a word.
-var Names = []string{"kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem"}
+var Names = []string{
+	"kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem",
+	"at", "for", "since", "attempt", "open",
+}
+
+// NoCall is the value of at: for flows that stand at no call.
+const NoCall = "-"
 
 var examples = map[string]string{
 	"kind": "kind:mail.send", "queue": "queue:bulk", "name": "name:letter", "id": "id: and the id of a job", "workflow": "workflow: and the id of a workflow",
 	"batch": "batch:3", "error": "error:timeout", "tag": "tag:urgent", "unique": "unique:order-7", "created": "created:2h", "ended": "ended:2h", "like": `like:"timeout after …"`,
 	"uses": "uses:smtp/example.com", "key": "key:customer-7", "tenant": "tenant:acme", "args": "args:anna@example.com",
-	"undo": "undo:failed, undo:skipped, undo:unsure or undo:done", "problem": "problem:stuck or problem:mark",
+	"undo": "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", "problem": "problem:stuck, problem:mark or problem:mailbox",
+	"at": "at:label", "for": "for:message, for:time, for:job, for:failing, for:approval, for:first, for:worker or for:fix", "since": "since:..2d",
+	"attempt": "attempt:cutoff", "open": "open:2h or open:2026-11-20T14:00",
 }
 
 // instead says what to write in the place of words that people try.
@@ -109,6 +117,10 @@ func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
 			return errors.New("is not the number of a batch")
 		}
 	case "undo":
+		if value == "running" || value == "no" {
+			f.Undoing = new(value == "running")
+			return nil
+		}
 		for mark, word := range flow.MarkWords {
 			if word == value {
 				f.Mark = &mark
@@ -117,10 +129,33 @@ func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
 		}
 		return errors.New("is not a mark; write " + examples[name])
 	case "problem":
-		f.Stuck, f.MarkOpen = value == "stuck", value == "mark"
-		if !f.Stuck && !f.MarkOpen {
+		f.Stuck, f.MarkOpen, f.MailboxFilling = value == "stuck", value == "mark", value == "mailbox"
+		if !f.Stuck && !f.MarkOpen && !f.MailboxFilling {
 			return errors.New("is not a problem of a flow; write " + examples[name])
 		}
+	case "at":
+		if value == NoCall {
+			value = ""
+		}
+		f.At = &value
+	case "for":
+		f.WaitingFor = flow.WaitingForWord(value)
+		if f.WaitingFor == nil {
+			return errors.New("is not something that flows wait for; write " + examples[name])
+		}
+	case "since":
+		f.StandingFrom, f.StandingTo, err = span(name, value, now)
+	case "attempt":
+		f.CutOff = value == "cutoff"
+		if !f.CutOff {
+			return errors.New("is not a kind of attempt; write " + examples[name])
+		}
+	case "open":
+		at, err := when.Past(value, now)
+		if err != nil || at.Unix() < 0 {
+			return errors.New("is not a time; write " + examples[name])
+		}
+		f.OpenAt = timestamppb.New(at)
 	case "created":
 		f.From, f.To, err = span(name, value, now)
 	case "ended":

@@ -1767,8 +1767,9 @@ func (x *JobServiceExplainResponse) GetReasons() []*Reason {
 }
 
 type JobServiceKeysRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Filter *JobFilter             `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With cut_off, the answer has only the steps that are in doubt.
+	Filter *JobFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
 	// 1 to 500 jobs. 0: 50.
 	PageSize      int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
@@ -1892,10 +1893,13 @@ type KeyedWork struct {
 	// The unique key of the run, if that has one.
 	Unique string `protobuf:"bytes,5,opt,name=unique,proto3" json:"unique,omitempty"`
 	State  State  `protobuf:"varint,6,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// An attempt was cut off.
-	CutOff        bool                   `protobuf:"varint,7,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	// An attempt of the job was cut off, or this step may have been running when that happened.
+	CutOff     bool                   `protobuf:"varint,7,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	CreatedAt  *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	// The flow was cut off and has stored no step since. This is the one that other flows of its kind have made next.
+	// If they have made none, step and idempotency_key are empty.
+	Guessed       bool `protobuf:"varint,10,opt,name=guessed,proto3" json:"guessed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1991,6 +1995,13 @@ func (x *KeyedWork) GetFinishedAt() *timestamppb.Timestamp {
 		return x.FinishedAt
 	}
 	return nil
+}
+
+func (x *KeyedWork) GetGuessed() bool {
+	if x != nil {
+		return x.Guessed
+	}
+	return false
 }
 
 var File_heddle_v1_queue_proto protoreflect.FileDescriptor
@@ -2156,7 +2167,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\"j\n" +
 	"\x16JobServiceKeysResponse\x12(\n" +
 	"\x04work\x18\x01 \x03(\v2\x14.heddle.v1.KeyedWorkR\x04work\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xc4\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xde\x02\n" +
 	"\tKeyedWork\x12'\n" +
 	"\x0fidempotency_key\x18\x01 \x01(\tR\x0eidempotencyKey\x12\x15\n" +
 	"\x06job_id\x18\x02 \x01(\tR\x05jobId\x12\x12\n" +
@@ -2168,17 +2179,20 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12;\n" +
 	"\vfinished_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"finishedAt2\x8f\x02\n" +
+	"finishedAt\x12\x18\n" +
+	"\aguessed\x18\n" +
+	" \x01(\bR\aguessed2\x8f\x02\n" +
 	"\fQueueService\x12T\n" +
 	"\x04List\x12\".heddle.v1.QueueServiceListRequest\x1a#.heddle.v1.QueueServiceListResponse\"\x03\x90\x02\x01\x12R\n" +
 	"\x05Pause\x12#.heddle.v1.QueueServicePauseRequest\x1a$.heddle.v1.QueueServicePauseResponse\x12U\n" +
-	"\x06Resume\x12$.heddle.v1.QueueServiceResumeRequest\x1a%.heddle.v1.QueueServiceResumeResponse2\xf0\x04\n" +
+	"\x06Resume\x12$.heddle.v1.QueueServiceResumeRequest\x1a%.heddle.v1.QueueServiceResumeResponse2\xc2\x05\n" +
 	"\n" +
 	"JobService\x12M\n" +
 	"\x03Get\x12\x1f.heddle.v1.JobServiceGetRequest\x1a .heddle.v1.JobServiceGetResponse\"\x03\x90\x02\x01\x12P\n" +
 	"\x04List\x12 .heddle.v1.JobServiceListRequest\x1a!.heddle.v1.JobServiceListResponse\"\x03\x90\x02\x01\x12Y\n" +
 	"\aExplain\x12#.heddle.v1.JobServiceExplainRequest\x1a$.heddle.v1.JobServiceExplainResponse\"\x03\x90\x02\x01\x12V\n" +
-	"\x06Groups\x12\".heddle.v1.JobServiceGroupsRequest\x1a#.heddle.v1.JobServiceGroupsResponse\"\x03\x90\x02\x01\x12_\n" +
+	"\x06Groups\x12\".heddle.v1.JobServiceGroupsRequest\x1a#.heddle.v1.JobServiceGroupsResponse\"\x03\x90\x02\x01\x12P\n" +
+	"\x04Keys\x12 .heddle.v1.JobServiceKeysRequest\x1a!.heddle.v1.JobServiceKeysResponse\"\x03\x90\x02\x01\x12_\n" +
 	"\tRelatives\x12%.heddle.v1.JobServiceRelativesRequest\x1a&.heddle.v1.JobServiceRelativesResponse\"\x03\x90\x02\x01\x12Q\n" +
 	"\x06RunNow\x12\".heddle.v1.JobServiceRunNowRequest\x1a#.heddle.v1.JobServiceRunNowResponse\x12Z\n" +
 	"\tRetryWith\x12%.heddle.v1.JobServiceRetryWithRequest\x1a&.heddle.v1.JobServiceRetryWithResponseB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
@@ -2272,21 +2286,23 @@ var file_heddle_v1_queue_proto_depIdxs = []int32{
 	11, // 36: heddle.v1.JobService.List:input_type -> heddle.v1.JobServiceListRequest
 	23, // 37: heddle.v1.JobService.Explain:input_type -> heddle.v1.JobServiceExplainRequest
 	13, // 38: heddle.v1.JobService.Groups:input_type -> heddle.v1.JobServiceGroupsRequest
-	16, // 39: heddle.v1.JobService.Relatives:input_type -> heddle.v1.JobServiceRelativesRequest
-	20, // 40: heddle.v1.JobService.RunNow:input_type -> heddle.v1.JobServiceRunNowRequest
-	7,  // 41: heddle.v1.JobService.RetryWith:input_type -> heddle.v1.JobServiceRetryWithRequest
-	2,  // 42: heddle.v1.QueueService.List:output_type -> heddle.v1.QueueServiceListResponse
-	4,  // 43: heddle.v1.QueueService.Pause:output_type -> heddle.v1.QueueServicePauseResponse
-	6,  // 44: heddle.v1.QueueService.Resume:output_type -> heddle.v1.QueueServiceResumeResponse
-	10, // 45: heddle.v1.JobService.Get:output_type -> heddle.v1.JobServiceGetResponse
-	22, // 46: heddle.v1.JobService.List:output_type -> heddle.v1.JobServiceListResponse
-	25, // 47: heddle.v1.JobService.Explain:output_type -> heddle.v1.JobServiceExplainResponse
-	15, // 48: heddle.v1.JobService.Groups:output_type -> heddle.v1.JobServiceGroupsResponse
-	17, // 49: heddle.v1.JobService.Relatives:output_type -> heddle.v1.JobServiceRelativesResponse
-	21, // 50: heddle.v1.JobService.RunNow:output_type -> heddle.v1.JobServiceRunNowResponse
-	8,  // 51: heddle.v1.JobService.RetryWith:output_type -> heddle.v1.JobServiceRetryWithResponse
-	42, // [42:52] is the sub-list for method output_type
-	32, // [32:42] is the sub-list for method input_type
+	26, // 39: heddle.v1.JobService.Keys:input_type -> heddle.v1.JobServiceKeysRequest
+	16, // 40: heddle.v1.JobService.Relatives:input_type -> heddle.v1.JobServiceRelativesRequest
+	20, // 41: heddle.v1.JobService.RunNow:input_type -> heddle.v1.JobServiceRunNowRequest
+	7,  // 42: heddle.v1.JobService.RetryWith:input_type -> heddle.v1.JobServiceRetryWithRequest
+	2,  // 43: heddle.v1.QueueService.List:output_type -> heddle.v1.QueueServiceListResponse
+	4,  // 44: heddle.v1.QueueService.Pause:output_type -> heddle.v1.QueueServicePauseResponse
+	6,  // 45: heddle.v1.QueueService.Resume:output_type -> heddle.v1.QueueServiceResumeResponse
+	10, // 46: heddle.v1.JobService.Get:output_type -> heddle.v1.JobServiceGetResponse
+	22, // 47: heddle.v1.JobService.List:output_type -> heddle.v1.JobServiceListResponse
+	25, // 48: heddle.v1.JobService.Explain:output_type -> heddle.v1.JobServiceExplainResponse
+	15, // 49: heddle.v1.JobService.Groups:output_type -> heddle.v1.JobServiceGroupsResponse
+	27, // 50: heddle.v1.JobService.Keys:output_type -> heddle.v1.JobServiceKeysResponse
+	17, // 51: heddle.v1.JobService.Relatives:output_type -> heddle.v1.JobServiceRelativesResponse
+	21, // 52: heddle.v1.JobService.RunNow:output_type -> heddle.v1.JobServiceRunNowResponse
+	8,  // 53: heddle.v1.JobService.RetryWith:output_type -> heddle.v1.JobServiceRetryWithResponse
+	43, // [43:54] is the sub-list for method output_type
+	32, // [32:43] is the sub-list for method input_type
 	32, // [32:32] is the sub-list for extension type_name
 	32, // [32:32] is the sub-list for extension extendee
 	0,  // [0:32] is the sub-list for field type_name

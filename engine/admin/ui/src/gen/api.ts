@@ -860,6 +860,7 @@ export interface JobServiceExplainResponse {
 }
 
 export interface JobServiceKeysRequest {
+  /** With cut_off, the answer has only the steps that are in doubt. */
   filter?: JobFilter;
   /** 1 to 500 jobs. 0: 50. */
   pageSize?: number;
@@ -883,10 +884,15 @@ export interface KeyedWork {
   /** The unique key of the run, if that has one. */
   unique?: string;
   state?: State;
-  /** An attempt was cut off. */
+  /** An attempt of the job was cut off, or this step may have been running when that happened. */
   cutOff?: boolean;
   createdAt?: Timestamp;
   finishedAt?: Timestamp;
+  /**
+   * The flow was cut off and has stored no step since. This is the one that other flows of its kind have made next.
+   * If they have made none, step and idempotency_key are empty.
+   */
+  guessed?: boolean;
 }
 
 export interface GraphRequest {
@@ -4007,6 +4013,7 @@ export interface Methods {
   "JobService/List": { request: JobServiceListRequest; response: JobServiceListResponse; stream: false };
   "JobService/Explain": { request: JobServiceExplainRequest; response: JobServiceExplainResponse; stream: false };
   "JobService/Groups": { request: JobServiceGroupsRequest; response: JobServiceGroupsResponse; stream: false };
+  "JobService/Keys": { request: JobServiceKeysRequest; response: JobServiceKeysResponse; stream: false };
   "JobService/Relatives": { request: JobServiceRelativesRequest; response: JobServiceRelativesResponse; stream: false };
   "JobService/RunNow": { request: JobServiceRunNowRequest; response: JobServiceRunNowResponse; stream: false };
   "JobService/RetryWith": { request: JobServiceRetryWithRequest; response: JobServiceRetryWithResponse; stream: false };

@@ -49,6 +49,8 @@ const (
 	JobServiceExplainProcedure = "/heddle.v1.JobService/Explain"
 	// JobServiceGroupsProcedure is the fully-qualified name of the JobService's Groups RPC.
 	JobServiceGroupsProcedure = "/heddle.v1.JobService/Groups"
+	// JobServiceKeysProcedure is the fully-qualified name of the JobService's Keys RPC.
+	JobServiceKeysProcedure = "/heddle.v1.JobService/Keys"
 	// JobServiceRelativesProcedure is the fully-qualified name of the JobService's Relatives RPC.
 	JobServiceRelativesProcedure = "/heddle.v1.JobService/Relatives"
 	// JobServiceRunNowProcedure is the fully-qualified name of the JobService's RunNow RPC.
@@ -196,6 +198,9 @@ type JobServiceClient interface {
 	// Groups counts the jobs that match a filter by kind, queue, error or state,
 	// largest group first, within a budget.
 	Groups(context.Context, *connect.Request[v1.JobServiceGroupsRequest]) (*connect.Response[v1.JobServiceGroupsResponse], error)
+	// Keys lists the idempotency keys of jobs and of their steps. A flow has keys only for its steps, and only for those that
+	// it has not forgotten.
+	Keys(context.Context, *connect.Request[v1.JobServiceKeysRequest]) (*connect.Response[v1.JobServiceKeysResponse], error)
 	// Relatives returns the nodes directly before and after a node.
 	Relatives(context.Context, *connect.Request[v1.JobServiceRelativesRequest]) (*connect.Response[v1.JobServiceRelativesResponse], error)
 	// RunNow makes a scheduled or retryable job due. For a parked flow, it makes the jobs inside it due that are waiting
@@ -245,6 +250,13 @@ func NewJobServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		keys: connect.NewClient[v1.JobServiceKeysRequest, v1.JobServiceKeysResponse](
+			httpClient,
+			baseURL+JobServiceKeysProcedure,
+			connect.WithSchema(jobServiceMethods.ByName("Keys")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 		relatives: connect.NewClient[v1.JobServiceRelativesRequest, v1.JobServiceRelativesResponse](
 			httpClient,
 			baseURL+JobServiceRelativesProcedure,
@@ -273,6 +285,7 @@ type jobServiceClient struct {
 	list      *connect.Client[v1.JobServiceListRequest, v1.JobServiceListResponse]
 	explain   *connect.Client[v1.JobServiceExplainRequest, v1.JobServiceExplainResponse]
 	groups    *connect.Client[v1.JobServiceGroupsRequest, v1.JobServiceGroupsResponse]
+	keys      *connect.Client[v1.JobServiceKeysRequest, v1.JobServiceKeysResponse]
 	relatives *connect.Client[v1.JobServiceRelativesRequest, v1.JobServiceRelativesResponse]
 	runNow    *connect.Client[v1.JobServiceRunNowRequest, v1.JobServiceRunNowResponse]
 	retryWith *connect.Client[v1.JobServiceRetryWithRequest, v1.JobServiceRetryWithResponse]
@@ -296,6 +309,11 @@ func (c *jobServiceClient) Explain(ctx context.Context, req *connect.Request[v1.
 // Groups calls heddle.v1.JobService.Groups.
 func (c *jobServiceClient) Groups(ctx context.Context, req *connect.Request[v1.JobServiceGroupsRequest]) (*connect.Response[v1.JobServiceGroupsResponse], error) {
 	return c.groups.CallUnary(ctx, req)
+}
+
+// Keys calls heddle.v1.JobService.Keys.
+func (c *jobServiceClient) Keys(ctx context.Context, req *connect.Request[v1.JobServiceKeysRequest]) (*connect.Response[v1.JobServiceKeysResponse], error) {
+	return c.keys.CallUnary(ctx, req)
 }
 
 // Relatives calls heddle.v1.JobService.Relatives.
@@ -326,6 +344,9 @@ type JobServiceHandler interface {
 	// Groups counts the jobs that match a filter by kind, queue, error or state,
 	// largest group first, within a budget.
 	Groups(context.Context, *connect.Request[v1.JobServiceGroupsRequest]) (*connect.Response[v1.JobServiceGroupsResponse], error)
+	// Keys lists the idempotency keys of jobs and of their steps. A flow has keys only for its steps, and only for those that
+	// it has not forgotten.
+	Keys(context.Context, *connect.Request[v1.JobServiceKeysRequest]) (*connect.Response[v1.JobServiceKeysResponse], error)
 	// Relatives returns the nodes directly before and after a node.
 	Relatives(context.Context, *connect.Request[v1.JobServiceRelativesRequest]) (*connect.Response[v1.JobServiceRelativesResponse], error)
 	// RunNow makes a scheduled or retryable job due. For a parked flow, it makes the jobs inside it due that are waiting
@@ -371,6 +392,13 @@ func NewJobServiceHandler(svc JobServiceHandler, opts ...connect.HandlerOption) 
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	jobServiceKeysHandler := connect.NewUnaryHandler(
+		JobServiceKeysProcedure,
+		svc.Keys,
+		connect.WithSchema(jobServiceMethods.ByName("Keys")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	jobServiceRelativesHandler := connect.NewUnaryHandler(
 		JobServiceRelativesProcedure,
 		svc.Relatives,
@@ -400,6 +428,8 @@ func NewJobServiceHandler(svc JobServiceHandler, opts ...connect.HandlerOption) 
 			jobServiceExplainHandler.ServeHTTP(w, r)
 		case JobServiceGroupsProcedure:
 			jobServiceGroupsHandler.ServeHTTP(w, r)
+		case JobServiceKeysProcedure:
+			jobServiceKeysHandler.ServeHTTP(w, r)
 		case JobServiceRelativesProcedure:
 			jobServiceRelativesHandler.ServeHTTP(w, r)
 		case JobServiceRunNowProcedure:
@@ -429,6 +459,10 @@ func (UnimplementedJobServiceHandler) Explain(context.Context, *connect.Request[
 
 func (UnimplementedJobServiceHandler) Groups(context.Context, *connect.Request[v1.JobServiceGroupsRequest]) (*connect.Response[v1.JobServiceGroupsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.JobService.Groups is not implemented"))
+}
+
+func (UnimplementedJobServiceHandler) Keys(context.Context, *connect.Request[v1.JobServiceKeysRequest]) (*connect.Response[v1.JobServiceKeysResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.JobService.Keys is not implemented"))
 }
 
 func (UnimplementedJobServiceHandler) Relatives(context.Context, *connect.Request[v1.JobServiceRelativesRequest]) (*connect.Response[v1.JobServiceRelativesResponse], error) {

@@ -1,0 +1,89 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/gen/db"
+)
+
+// cutOffSparseness is how many more jobs a step of the search walks through than it would read whole.
+const cutOffSparseness = 5
+
+// cutOffs has the jobs of which attempts were cut off, with the ends of those attempts as far as they are stored.
+type cutOffs map[paging.Key][]time.Time
+
+func readCutOffs(ctx context.Context, q *db.Queries, keys []paging.Key) (cutOffs, error) {
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	var ask db.CutOffAttemptsParams
+	for _, k := range keys {
+		ask.Ids, ask.Nodes = append(ask.Ids, k.ID), append(ask.Nodes, k.Node)
+	}
+	rows, err := q.CutOffAttempts(ctx, ask)
+	if err != nil {
+		return nil, fmt.Errorf("attempts that were cut off: %w", err)
+	}
+	found := cutOffs{}
+	for _, r := range rows {
+		k := keys[r.Ord-1]
+		ends := found[k]
+		if r.FinishedAt.Valid {
+			ends = append(ends, r.FinishedAt.Time)
+		}
+		found[k] = ends
+	}
+	return found, nil
+}
+
+func (c cutOffs) has(k paging.Key) bool {
+	_, has := c[k]
+	return has
+}
+
+// dropUncut removes the rows of jobs of which no attempt was cut off, if the filter asks for that.
+func (f *jobFilter) dropUncut(ctx context.Context, q *db.Queries, rows map[paging.Key]*viewRow) error {
+	if !f.cutOff {
+		return nil
+	}
+	found, err := readCutOffs(ctx, q, slices.Collect(maps.Keys(rows)))
+	maps.DeleteFunc(rows, func(k paging.Key, _ *viewRow) bool { return !found.has(k) })
+	return err
+}
+
+// findCutOff walks back through open and ended jobs, and reads only the rows of those that were cut off.
+func (v *Views) findCutOff(ctx context.Context, f *jobFilter, at paging.Key, size int) (*foundJobs, error) {
+	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyPage, error) {
+		page := keyPage{end: f.floor, isLast: true}
+		for _, bound := range []bounder{openBound, finishedBound} {
+			low, more, err := f.bounded(v.rdb, bound)(ctx, from, cutOffSparseness*n)
+			if err != nil {
+				return page, err
+			}
+			if more && low.Compare(page.end) > 0 {
+				page.end, page.isLast = low, false
+			}
+		}
+		rows, err := v.rdb.CutOffCandidates(ctx, db.CutOffCandidatesParams{WorkflowID: from.ID, Node: from.Node, LowWorkflowID: page.end.ID, LowNode: page.end.Node})
+		if err != nil {
+			return page, err
+		}
+		var candidates []paging.Key
+		for _, r := range rows {
+			candidates = append(candidates, paging.Key{ID: r.WorkflowID, Node: r.Node})
+		}
+		found, err := readCutOffs(ctx, v.rdb, candidates)
+		page.keys = slices.SortedFunc(maps.Keys(found), func(a, b paging.Key) int { return b.Compare(a) })
+		return page, err
+	})
+}
+
+// wasOpen reports whether a job had not ended at the time that the filter asks for. The range of keys bounds its creation.
+func (f *jobFilter) wasOpen(r *viewRow) bool {
+	return f.openAt == nil || !r.FinishedAt.Valid || r.FinishedAt.Time.After(*f.openAt)
+}

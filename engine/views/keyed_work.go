@@ -1,0 +1,219 @@
+package views
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/failedstep"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/idempotency"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// keysOnPage is after how many keys a page takes no further job.
+const keysOnPage = 5000
+
+// stepKey is a step with its idempotency key. Without a name, it stands for a step that is not known.
+type stepKey struct {
+	name, key       string
+	cutOff, guessed bool
+}
+
+// Keys pages through the jobs of a filter, and returns the idempotency keys of them and their steps.
+func (v *Views) Keys(ctx context.Context, req *heddlev1.JobServiceKeysRequest) (*heddlev1.JobServiceKeysResponse, error) {
+	size, err := paging.Size(req.GetPageSize())
+	if err != nil {
+		return nil, err
+	}
+	v, done, err := v.still(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	f, err := v.jobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: req.GetFilter()})
+	if err != nil {
+		return nil, err
+	}
+	found, err := v.findJobs(ctx, f, req.GetPageToken(), int(size))
+	if err != nil {
+		return nil, fmt.Errorf("find jobs: %w", err)
+	}
+	work, err := v.keyedWork(ctx, f, found)
+	if err != nil {
+		return nil, fmt.Errorf("idempotency keys: %w", err)
+	}
+	return &heddlev1.JobServiceKeysResponse{Work: work, NextPageToken: found.token}, nil
+}
+
+// keyedWork returns the keys of the jobs that were found. It leaves those to the next page that do not fit.
+func (v *Views) keyedWork(ctx context.Context, f *jobFilter, found *foundJobs) ([]*heddlev1.KeyedWork, error) {
+	keys, jobs := make([]paging.Key, len(found.rows)), make([]*heddlev1.Job, len(found.rows))
+	for i := range found.rows {
+		job, err := v.viewJob(ctx, &found.rows[i], f.now)
+		if err != nil {
+			return nil, err
+		}
+		keys[i], jobs[i] = rowKey(&found.rows[i]), job
+	}
+	if err := v.nameWorkflows(ctx, found.rows, jobs); err != nil {
+		return nil, err
+	}
+	cut, err := readCutOffs(ctx, v.rdb, keys)
+	if err != nil {
+		return nil, err
+	}
+	reader := &stepKeyReader{v: v, cutOffs: cut, orders: map[int32]*callOrder{}}
+	var all []*heddlev1.KeyedWork
+	for i, job := range jobs {
+		if len(all) >= keysOnPage || i > 0 && time.Since(f.until) > paging.Budget {
+			found.cut(f, i)
+			break
+		}
+		steps, err := reader.keysOf(ctx, &found.rows[i])
+		if err != nil {
+			return nil, fmt.Errorf("job %s: %w", job.GetId(), err)
+		}
+		for _, step := range steps {
+			if step.cutOff || !f.cutOff {
+				all = append(all, viewKeyedWork(job, step))
+			}
+		}
+	}
+	return all, nil
+}
+
+func viewKeyedWork(job *heddlev1.Job, step stepKey) *heddlev1.KeyedWork {
+	unique := cmp.Or(job.GetUnique(), job.GetWorkflowUnique())
+	return &heddlev1.KeyedWork{
+		IdempotencyKey: step.key, JobId: job.GetId(), Kind: job.GetKind(), Step: step.name, Unique: unique, State: job.GetState(),
+		CutOff: step.cutOff, Guessed: step.guessed, CreatedAt: job.GetCreatedAt(), FinishedAt: job.GetFinishedAt(),
+	}
+}
+
+// stepKeyReader derives the keys that handlers have seen, as package idempotency does in the worker.
+type stepKeyReader struct {
+	v       *Views
+	cutOffs cutOffs
+	orders  map[int32]*callOrder // by route
+}
+
+// keysOf returns the keys of a job and its steps. The function of a flow never sees the flow's own key, and a wait has no handler.
+func (r *stepKeyReader) keysOf(ctx context.Context, row *viewRow) ([]stepKey, error) {
+	if row.Route < 0 {
+		return nil, nil
+	}
+	options := &heddlev1.JobOptions{}
+	if err := proto.Unmarshal(row.Opts, options); err != nil {
+		return nil, err
+	}
+	key := idempotency.OfJob(row.WorkflowID, row.Node, options.GetKeyStamp())
+	if row.Flags&tables.FlagFlow != 0 {
+		return r.keysOfFlow(ctx, row, key)
+	}
+	steps, err := r.v.rdb.StepTimes(ctx, db.StepTimesParams{ID: row.WorkflowID, Node: row.Node})
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(steps, func(a, b db.StepTimesRow) int { return a.StoredAt.Time.Compare(b.StoredAt.Time) })
+	keys := []stepKey{{key: key.String(), cutOff: r.cutOffs.has(rowKey(row))}}
+	inDoubt := stepsInDoubt(steps, r.cutOffs[rowKey(row)])
+	for _, step := range steps {
+		name, _ := failedstep.Cut(step.Name)
+		keys = append(keys, stepKey{name: name, key: key.Step(name).String(), cutOff: inDoubt[step.Name]})
+	}
+	return keys, nil
+}
+
+// stepsInDoubt returns the steps that may have been running when attempts were cut off: the first that was
+// stored after each, and those that ran beside it. The steps are in the order in which they were stored.
+func stepsInDoubt(steps []db.StepTimesRow, ends []time.Time) map[string]bool {
+	inDoubt := map[string]bool{}
+	for _, end := range ends {
+		first := slices.IndexFunc(steps, func(s db.StepTimesRow) bool { return s.StoredAt.Time.After(end) })
+		if first < 0 {
+			continue
+		}
+		for _, step := range steps[first:] {
+			began := step.StoredAt.Time.Add(-time.Duration(step.RanUs) * time.Microsecond)
+			inDoubt[step.Name] = inDoubt[step.Name] || !began.After(steps[first].StoredAt.Time)
+		}
+	}
+	return inDoubt
+}
+
+// keysOfFlow returns the keys of the steps that a flow has stored, and of one that it may have been running when it was cut off.
+func (r *stepKeyReader) keysOfFlow(ctx context.Context, row *viewRow, key idempotency.Key) ([]stepKey, error) {
+	steps, err := r.readFlowSteps(ctx, row, key)
+	if err != nil {
+		return nil, err
+	}
+	keys, isOneMissing := steps.stored(r.cutOffs[rowKey(row)])
+	lostAtEnd := row.State == tables.StateEnded && row.Flags&tables.FlagCutOff != 0 && !slices.ContainsFunc(keys, func(k stepKey) bool { return k.cutOff })
+	succeeded := dag.Outcome(row.Outcome) == dag.Succeeded && row.StartedAt.Valid // so it has repeated all that it had begun
+	if !isOneMissing && !lostAtEnd || succeeded {
+		return keys, nil
+	}
+	if r.orders[row.Route] == nil {
+		r.orders[row.Route], err = r.v.orderOfRoute(ctx, row.Route)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return append(keys, steps.guessNext(r.orders[row.Route])), nil
+}
+
+func (r *stepKeyReader) readFlowSteps(ctx context.Context, row *viewRow, key idempotency.Key) (*flowSteps, error) {
+	steps := &flowSteps{flow: key}
+	histories, err := r.v.rdb.FlowHistories(ctx, db.FlowHistoriesParams{Ids: []uid.Workflow{row.WorkflowID}, Nodes: []int32{row.Node}})
+	if err != nil {
+		return nil, err
+	}
+	for _, h := range histories {
+		steps.history.Laps = h.Laps
+		if h.Forgotten == "" {
+			continue
+		}
+		if err := json.Unmarshal([]byte(h.Forgotten), &steps.history.Forgotten); err != nil {
+			return nil, fmt.Errorf("read the forgotten calls: %w", err)
+		}
+	}
+	rows, err := r.v.rdb.CallsWithNotes(ctx, db.CallsWithNotesParams{ID: row.WorkflowID, Node: row.Node})
+	if err != nil {
+		return nil, err
+	}
+	for _, stored := range rows {
+		call, err := tables.DecodeCall(stored.Body, stored.Notes)
+		if err != nil {
+			return nil, err
+		}
+		steps.calls = append(steps.calls, call)
+	}
+	return steps, nil
+}
+
+// orderOfRoute returns the usual order of the calls of a route's flows.
+func (v *Views) orderOfRoute(ctx context.Context, route int32) (*callOrder, error) {
+	groups, _, err := v.standGroups(ctx, []int32{route})
+	if err != nil {
+		return nil, err
+	}
+	counts, _, err := v.countGroups(ctx, groups, 1)
+	if err != nil {
+		return nil, err
+	}
+	var examples []paging.Key
+	for _, c := range counts {
+		examples = append(examples, c.example)
+	}
+	return v.usualOrder(ctx, []int32{route}, examples)
+}
