@@ -195,6 +195,7 @@ func (e *Engine) start(ctx context.Context) error {
 	e.wg.Go(func() { e.watchers.Run(e.life) })
 	e.pages = live.NewPages(e.life, e.views, looks{e})
 	e.meters.work.start()
+	e.meters.flows.start()
 	e.wg.Go(func() { e.tally.Run(e.life, e.store.AddMinutes, e.log) })
 
 	e.rules = rules.New(e.store, e.pg)

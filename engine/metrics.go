@@ -63,12 +63,14 @@ type meters struct {
 	times    *prometheus.CounterVec // of schedules
 	late     prometheus.Histogram   // seconds
 	work     *workMeters
+	flows    *flowMeters
 }
 
 func newMeters(e *Engine) *meters {
 	m := &meters{
 		registry: prometheus.NewRegistry(),
 		work:     newWorkMeters(e),
+		flows:    &flowMeters{e: e},
 		granted:  prometheus.NewCounter(prometheus.CounterOpts{Name: "heddle_grants_total", Help: "Jobs that this node has handed to workers while it was the leader."}),
 		flushed: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "heddle_flush_reports", Help: "Finished attempts recorded in one transaction.",
 			Buckets: prometheus.ExponentialBuckets(1, 4, 7)}),
@@ -82,7 +84,7 @@ func newMeters(e *Engine) *meters {
 	for fate := heddlev1.Fate_FATE_STARTED; fate <= heddlev1.Fate_FATE_FAILED; fate++ {
 		m.times.WithLabelValues(fateLabel(fate)) // so that a first one is an increase
 	}
-	m.registry.MustRegister(m.granted, m.flushed, m.flushing, m.failures, m.times, m.late, m.work, state{e},
+	m.registry.MustRegister(m.granted, m.flushed, m.flushing, m.failures, m.times, m.late, m.work, m.flows, state{e},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }

@@ -207,7 +207,7 @@ func (m *workMeters) problems(ctx context.Context, out chan<- prometheus.Metric)
 	for _, p := range found.All {
 		ongoing[p.GetType()] += flag(p.GetOngoing())
 	}
-	for t := heddlev1.ProblemType_PROBLEM_TYPE_FAILURES; t <= heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK; t++ {
+	for t := heddlev1.ProblemType_PROBLEM_TYPE_FAILURES; heddlev1.ProblemType_name[int32(t)] != ""; t++ {
 		out <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, ongoing[t], strings.ToLower(strings.TrimPrefix(t.String(), "PROBLEM_TYPE_")))
 	}
 }

@@ -136,3 +136,22 @@ SELECT r.ord::int4 AS ord, c.place::int4 AS place, c.head::bytea AS head
        UNION ALL
        (SELECT i.place, substr(i.body, 1, 256) FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= @most::int4
          ORDER BY i.place DESC LIMIT @most::int4)) c;
+
+-- name: FillingMailboxes :many
+-- The signals that take at least half of their room in the mailboxes of open flows. oldest: when the first message came.
+SELECT j.workflow_id, j.node, j.route, b.signal, b.messages,
+       (SELECT m.sent_at FROM messages m WHERE m.workflow_id = b.workflow_id AND m.node = b.node AND m.number = b.oldest)::timestamptz AS oldest
+  FROM mailboxes b
+ CROSS JOIN LATERAL (SELECT heddle_mailbox_run(b.workflow_id) AS id OFFSET 0) run
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.route FROM jobs i WHERE i.workflow_id = run.id AND i.node = b.node LIMIT 1) j
+ WHERE b.filling ORDER BY b.workflow_id DESC, b.node DESC LIMIT @max_rows;
+
+-- name: UnreadByRoute :many
+-- The unread messages of open flows, in the mailboxes that are filling and in the newest others.
+SELECT j.route, sum(b.messages)::int8 AS messages
+  FROM ((SELECT i.workflow_id, i.node, i.messages FROM mailboxes i WHERE NOT i.filling ORDER BY i.workflow_id DESC, i.node DESC LIMIT @max_rows::int4)
+        UNION ALL
+        (SELECT i.workflow_id, i.node, i.messages FROM mailboxes i WHERE i.filling ORDER BY i.workflow_id DESC, i.node DESC LIMIT @max_rows::int4)) b
+ CROSS JOIN LATERAL (SELECT heddle_mailbox_run(b.workflow_id) AS id OFFSET 0) run
+ CROSS JOIN LATERAL (SELECT i.route FROM jobs i WHERE i.workflow_id = run.id AND i.node = b.node LIMIT 1) j
+ GROUP BY j.route;

@@ -19,11 +19,11 @@ import (
 )
 
 func (p *program) export() *cobra.Command {
-	var bom, flows bool
+	var bom, flows, keys bool
 	var limit int
 	cmd := &cobra.Command{
-		Use:   "export ID | --flows [WORD...]",
-		Short: "a table with the status of each row or job, or open flows for tests",
+		Use:   "export ID | --flows [WORD...] | --keys [WORD...]",
+		Short: "a table with the status of each row or job, idempotency keys, or open flows",
 		Long: `Prints each row of a run's lists with its columns, and then heddle_status, heddle_attempts, heddle_error,
 heddle_doubt and heddle_job. Rows that were left out are there too. If the workflow has no lists, it prints a row
 for each job. The table is CSV or, with --output json, JSON Lines. In CSV, a cell that a spreadsheet would take
@@ -32,14 +32,19 @@ for a formula begins with '.
 With --flows, it prints the open flows that match the search words as JSON Lines, for sdktest's PreviewFile. They
 contain arguments, results and messages.
 
+With --keys, it prints the idempotency keys of the jobs that match and of their steps, to hold them against the books of
+another system. attempt:cutoff finds the work that may have been done twice after a crash, and open:TIME that after
+the restore of a backup from that time.
+
 ` + wordsHelp,
 		Example: `heddle export 01a28863-1f0e
 heddle export 01a28863-1f0e/emails -o json
-heddle export --flows kind:cart --limit 100`,
+heddle export --flows kind:cart --limit 100
+heddle export --keys attempt:cutoff created:2d`,
 		SuggestFor:  []string{"report", "dump", "account"},
 		Annotations: withRows,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if flows {
+			if flows || keys {
 				return nil
 			}
 			return takes("ID")(cmd, args)
@@ -47,6 +52,8 @@ heddle export --flows kind:cart --limit 100`,
 		ValidArgsFunction: p.completeIDs(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
+			case flows && keys:
+				return usage("use --flows or --keys, not both")
 			case cmd.Flags().Changed("limit") && !flows:
 				return usage("--limit needs --flows")
 			case cmd.Flags().Changed("limit") && limit < 1:
@@ -58,6 +65,9 @@ heddle export --flows kind:cart --limit 100`,
 			}
 			if bom && p.format == output.JSON {
 				return usage("use --bom or --output json, not both")
+			}
+			if keys {
+				return p.exportKeys(cmd.Context(), args, bom)
 			}
 			e, err := p.open()
 			if err != nil {
@@ -84,6 +94,7 @@ heddle export --flows kind:cart --limit 100`,
 	}
 	cmd.Flags().BoolVar(&bom, "bom", false, "begin with a byte order mark, which Excel needs to show letters such as é")
 	cmd.Flags().BoolVar(&flows, "flows", false, "print open flows with their calls and messages, to test new code against them")
+	cmd.Flags().BoolVar(&keys, "keys", false, "print the idempotency keys of jobs and steps, such as those that may have run twice")
 	cmd.Flags().IntVar(&limit, "limit", 0, "with --flows, print only so many, from the newest run on")
 	return cmd
 }

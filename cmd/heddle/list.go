@@ -17,7 +17,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-var listBy = []string{"workflow", "batch", "kind", "queue", "error", "state"}
+var listBy = []string{"workflow", "batch", "kind", "queue", "error", "state", "call"}
 
 func (p *program) list() *cobra.Command {
 	var states []heddlev1.State
@@ -25,7 +25,7 @@ func (p *program) list() *cobra.Command {
 	var most int32
 	cmd := p.calls(&cobra.Command{
 		Use:   "list [WORDS]",
-		Short: "jobs; --by workflow, batch, kind, queue, error or state",
+		Short: "jobs; --by workflow, batch, kind, queue, error, state or call",
 		Long:  "Lists jobs, newest first. With --by, it lists workflows or batches, or counts the jobs in groups.\n\n" + wordsHelp,
 		Example: `heddle list
 heddle list kind:smtp tag:customer-4711 created:1d
@@ -87,9 +87,10 @@ func (p *program) listJobs(ctx context.Context, e *dial.Engine, f *heddlev1.JobF
 	args := argsColumns(all)
 	return listing[*heddlev1.Job]{
 		id: (*heddlev1.Job).GetId, none: "no job matches",
-		columns: []output.Column{{Title: "id"}, {Title: "kind", Cut: true}, {Title: "name", Cut: true}, {Title: "state"}, {Title: "ended"}, {Title: "error", Cut: true}, {Title: "arguments", Cut: true}},
+		columns: []output.Column{{Title: "id"}, {Title: "kind", Cut: true}, {Title: "name", Cut: true}, {Title: "state"}, {Title: "at", Cut: true}, {Title: "ended"}, {Title: "error", Cut: true}, {Title: "arguments", Cut: true}},
 		row: func(j *heddlev1.Job) []string {
-			return []string{short(j.GetId()), j.GetKind(), j.GetName(), stateText(j), p.ago(j.GetFinishedAt()), cmp.Or(j.GetStuck().GetError(), j.GetError()), jobAbout(j)}
+			failure := cmp.Or(j.GetStuck().GetError(), j.GetError(), j.GetStanding().GetError())
+			return []string{short(j.GetId()), j.GetKind(), j.GetName(), stateText(j), p.standsAtText(j.GetStanding()), p.ago(j.GetFinishedAt()), failure, jobAbout(j)}
 		},
 		fields: "id,workflow,name,kind,queue,state,attempts,created,ended,error,unique,key,tenant,uses,tags", more: args.names,
 		record: func(j *heddlev1.Job) []string {
@@ -132,7 +133,7 @@ func (p *program) workflowListing(all []*heddlev1.Workflow) listing[*heddlev1.Wo
 	short := p.shortIDs(mapped(all, (*heddlev1.Workflow).GetId))
 	return listing[*heddlev1.Workflow]{
 		id: (*heddlev1.Workflow).GetId, none: "no workflow matches",
-		columns: []output.Column{{Title: "id"}, {Title: "workflow", Cut: true}, {Title: "state"}, {Title: "created"}, {Title: "jobs", Spare: true}},
+		columns: []output.Column{{Title: "id"}, {Title: "workflow", Cut: true}, {Title: "state"}, {Title: "at", Cut: true}, {Title: "created"}, {Title: "jobs", Spare: true}},
 		row: func(w *heddlev1.Workflow) []string {
 			state := stateText(w)
 			if w.GetPaused() && !hasEnded(w.GetState()) {
@@ -141,7 +142,7 @@ func (p *program) workflowListing(all []*heddlev1.Workflow) listing[*heddlev1.Wo
 			if inside := troublesInside(w); inside != "" {
 				state += ", " + inside
 			}
-			return []string{short(w.GetId()), w.GetName(), state, p.ago(w.GetCreatedAt()), counts(w.GetJobs())}
+			return []string{short(w.GetId()), w.GetName(), state, p.standsAtText(w.GetStanding()), p.ago(w.GetCreatedAt()), counts(w.GetJobs())}
 		},
 		fields: "id,name,state,created,ended," + countFields,
 		record: func(w *heddlev1.Workflow) []string {
@@ -205,7 +206,11 @@ func (p *program) listGroups(ctx context.Context, e *dial.Engine, f *heddlev1.Jo
 		id: (*heddlev1.JobGroup).GetKey, none: "no job matches",
 		columns: []output.Column{{Title: "jobs"}, {Title: by, Cut: true}, {Title: "example"}},
 		row: func(g *heddlev1.JobGroup) []string {
-			return []string{when.Number(g.GetJobs()), g.GetKey(), p.short(g.GetExample())}
+			key := g.GetKey()
+			if by == "call" { // kinds may have calls of one name
+				key = cmp.Or(key, "(no call)") + " in " + g.GetKind()
+			}
+			return []string{when.Number(g.GetJobs()), key, p.short(g.GetExample())}
 		},
 		fields: by + ",jobs,example",
 		record: func(g *heddlev1.JobGroup) []string { return []string{g.GetKey(), decimal(g.GetJobs()), g.GetExample()} },

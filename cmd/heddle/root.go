@@ -60,7 +60,7 @@ heddle -e prod show 01a28863-1f0e/emails/letter`,
 
 	group(root,
 		p.dev(), p.runFile(), p.submit(),
-		p.status(), p.list(), p.show(), p.watch(), p.explain(), p.logs(), p.export(),
+		p.status(), p.list(), p.flows(), p.show(), p.watch(), p.explain(), p.logs(), p.export(),
 		p.retry(), p.cancel(), p.dismiss(), p.dismissMark(), p.trigger(), p.delete(), p.pause(), p.resume(), p.seal(), p.giveUp(),
 		p.signal(), p.post(), p.mailbox(), p.approve(), p.reject(), p.approval(),
 		p.schedule(), p.limit(), p.queue(), p.kind(), p.worker(), p.operation(), p.audit(), p.cluster(), p.engineNoun(), p.token(),

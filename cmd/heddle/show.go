@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/internal/cli/dial"
 	"github.com/heddle-io/heddle/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -138,7 +139,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string) error 
 		queue += ", tenant " + j.GetTenant()
 	}
 	attempts := ""
-	if j.GetAttempt() > 0 && f != nil { // a flow has no limit
+	if j.GetAttempt() > 0 && strings.HasPrefix(j.GetKind(), flow.Prefix) { // a flow has no limit
 		attempts = decimal(j.GetAttempt())
 	} else if j.GetAttempt() > 0 {
 		attempts = fmt.Sprintf("%d of %d", j.GetAttempt(), j.GetMaxAttempts())
@@ -161,6 +162,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string) error 
 		{"stopping", cmp.Or(j.GetStuck().GetCancelWaits(), yes(f.GetStopping()))},
 		{"ways out", j.GetStuck().GetWaysOut()},
 		{"cancelled by", cancelOf(j)},
+		{"at", p.standsAtText(j.GetStanding())},
 		{"why", f.GetWaiting()},
 		{"attempts", attempts},
 		{"progress", p.progress(ctx, e, j.GetWorkflowId(), j.GetNode())},

@@ -20,7 +20,9 @@ import (
 const wordsHelp = `Search words are those of the admin page: kind: queue: name: tag: unique: uses: key: tenant: id: workflow: batch:,
 args: with a text in the arguments, error: with words of the error, like: with the error of a group, and created: or
 ended: with 2h, ..2h or 3d..2d. For flows, undo: with failed, skipped, unsure or done finds a mark, problem:mark
-finds open marks, and problem:stuck finds stuck flows. A job must match all of them.`
+finds open marks, problem:stuck stuck flows, and problem:mailbox filling mailboxes. at:, for:, since:, undo:running and
+undo:no say where open flows stand; "heddle flows KIND" shows them. attempt:cutoff finds jobs of which an attempt was
+lost or timed out, and open: with a time those that had not ended then. A job must match all of them.`
 
 var stateNames = []string{"blocked", "scheduled", "available", "running", "retryable", "succeeded", "failed", "cancelled", "skipped"}
 
@@ -113,9 +115,13 @@ func (p *program) completeWords() cobra.CompletionFunc {
 		case name == "queue":
 			found, _ = p.completeQueues()(cmd, nil, value)
 		case name == "undo":
-			found = slices.Sorted(maps.Values(flow.MarkWords))
+			found = append(slices.Sorted(maps.Values(flow.MarkWords)), "running", "no")
+		case name == "for":
+			found = slices.Sorted(maps.Values(flow.WaitingWords))
+		case name == "attempt":
+			found = []cobra.Completion{"cutoff"}
 		case name == "problem":
-			found = []cobra.Completion{"mark", "stuck"}
+			found = []cobra.Completion{"mailbox", "mark", "stuck"}
 		case name == "id" || name == "workflow":
 			found, _ = p.completeIDs()(cmd, nil, value)
 		}

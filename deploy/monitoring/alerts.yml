@@ -44,6 +44,32 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A schedule has failed, or has not run at its last two times. The overview names it.
+  - name: heddle-flows
+    rules:
+      - alert: HeddleFlowsStuck
+        expr: max by (job, kind) (heddle_flows_stuck) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Flows of {{ $labels.kind }} are stuck, because their code fails. The overview has the error.
+      - alert: HeddleUndoTakesLong
+        expr: max by (job, kind) (heddle_flows_longest_wait_seconds{undoing="true", waiting_for=~"failing|fix"}) > 900
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A flow of {{ $labels.kind }} has been failing to undo its work for more than 15 minutes. "heddle flows KIND" has the error.
+      - alert: HeddleFlowsLeftWork
+        expr: max by (job, kind) (heddle_flows_open_marks) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Flows of {{ $labels.kind }} have ended, and their work may not be undone. Search for problem:mark.
+      - alert: HeddleMailboxFills
+        expr: max by (job, kind) (heddle_flows_filling_mailboxes) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Mailboxes of {{ $labels.kind }} are more than half full, and a full one refuses posts. Search for problem:mailbox.
   - name: heddle-engines
     rules:
       - alert: HeddleEngineDown

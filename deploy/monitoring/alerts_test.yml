@@ -155,3 +155,52 @@ tests:
           - exp_labels: {job: heddle, instance: a, severity: warning}
             exp_annotations:
               summary: The certificate of a expires within a week.
+  - name: a bad release is rolled back at once, and later another is not
+    interval: 1m
+    input_series:
+      - {series: 'heddle_flows_stuck{job="heddle", kind="flow:sell"}', values: 0 3 3 0x5 3x20}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: HeddleFlowsStuck}
+      - eval_time: 20m
+        alertname: HeddleFlowsStuck
+        exp_alerts:
+          - exp_labels: {job: heddle, kind: "flow:sell", severity: critical}
+            exp_annotations:
+              summary: Flows of flow:sell are stuck, because their code fails. The overview has the error.
+  - name: a refund keeps failing, while another flow sleeps for days before its refund
+    interval: 1m
+    input_series:
+      - {series: 'heddle_flows_longest_wait_seconds{job="heddle", kind="flow:sell", call="refund", waiting_for="failing", undoing="true"}', values: 0+60x30}
+      - {series: 'heddle_flows_longest_wait_seconds{job="heddle", kind="flow:trip", call="bank", waiting_for="time", undoing="true"}', values: 90000+60x30}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: HeddleUndoTakesLong}
+      - eval_time: 25m
+        alertname: HeddleUndoTakesLong
+        exp_alerts:
+          - exp_labels: {job: heddle, kind: "flow:sell", severity: critical}
+            exp_annotations:
+              summary: A flow of flow:sell has been failing to undo its work for more than 15 minutes. "heddle flows KIND" has the error.
+  - name: a mark is dealt with at once, and later two stay open
+    interval: 1m
+    input_series:
+      - {series: 'heddle_flows_open_marks{job="heddle", kind="flow:sell", mark="failed"}', values: 0 1 1 0x5 2x20}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: HeddleFlowsLeftWork}
+      - eval_time: 20m
+        alertname: HeddleFlowsLeftWork
+        exp_alerts:
+          - exp_labels: {job: heddle, kind: "flow:sell", severity: warning}
+            exp_annotations:
+              summary: Flows of flow:sell have ended, and their work may not be undone. Search for problem:mark.
+  - name: a burst of messages is worked off, and later nobody receives them
+    interval: 1m
+    input_series:
+      - {series: 'heddle_flows_filling_mailboxes{job="heddle", kind="flow:sell"}', values: 0 1 1 0x5 1x20}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: HeddleMailboxFills}
+      - eval_time: 20m
+        alertname: HeddleMailboxFills
+        exp_alerts:
+          - exp_labels: {job: heddle, kind: "flow:sell", severity: warning}
+            exp_annotations:
+              summary: Mailboxes of flow:sell are more than half full, and a full one refuses posts. Search for problem:mailbox.

@@ -56,7 +56,7 @@ func TestAlertRules(t *testing.T) {
 	}
 }
 
-// busyEngine runs an engine on which a schedule's jobs fail, and another schedule skips for want of a worker.
+// busyEngine runs an engine on which a schedule's jobs fail, another schedule skips for want of a worker, and a flow is stuck.
 func busyEngine(t *testing.T) *engine.Engine {
 	t.Helper()
 	c := engine.DefaultConfig()
@@ -70,6 +70,12 @@ func busyEngine(t *testing.T) *engine.Engine {
 	backup := heddle.NewKind[int, heddle.None]("backup", heddle.JobOptions{Queue: "maintenance"})
 	w := heddle.NewWorker(client, heddle.WorkerConfig{Logger: c.Logger})
 	pay.Do(w, func(context.Context, int) error { return errors.New("API key expired") })
+	sell := heddle.NewFlowKind[int, heddle.None]("sell")
+	sell.Do(w, func(f *heddle.Flow, _ int) error {
+		f.Sleep("pause", time.Millisecond)
+		panic("a bad release")
+	})
+	must(client.Submit(t.Context(), sell.Job(1)))
 	stopped := make(chan error, 1)
 	go func() { stopped <- w.Run(t.Context()) }()
 	t.Cleanup(func() {
@@ -112,6 +118,8 @@ func TestDashboard(t *testing.T) {
 		`heddle_build_info{job="heddle"}`, `heddle_attempts_total{kind="pay", outcome="failed"} > 0`, `heddle_schedule_skipped_total{schedule="backup"} > 1`,
 		`heddle_queue_waiting_jobs{queue="maintenance"} == 1`, `heddle_queue_longest_wait_seconds{queue="maintenance"} > 1`,
 		`heddle_problems{type="no_worker"} == 1`, `heddle_problems{type="schedule_skips"} > 0`, `heddle_problems{type="schedule_fails"} == 1`,
+		`heddle_problems{type="stuck"} == 1`, `heddle_problems{type="mailbox"} == 0`, `heddle_flows_stuck{kind="flow:sell"} == 1`,
+		`heddle_flows_open{kind="flow:sell", call="pause", waiting_for="fix", undoing="false"} == 1`,
 	}
 	for _, p := range dashboard.Panels {
 		for _, target := range p.Targets {

@@ -41,6 +41,11 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 	if err != nil {
 		return nil, fmt.Errorf("explain job %s: %w", id, err)
 	}
+	filling, err := v.explainMailbox(ctx, row)
+	if err != nil {
+		return nil, fmt.Errorf("explain job %s: %w", id, err)
+	}
+	troubles = append(troubles, filling...)
 	resp := &heddlev1.JobServiceExplainResponse{State: jobState(row, now)}
 	switch {
 	case row.State == tables.StateEnded:

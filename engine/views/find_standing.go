@@ -24,6 +24,7 @@ type standingFilter struct {
 	waitingFor         *heddlev1.WaitingFor
 	undoing            *bool
 	sinceFrom, sinceTo *time.Time
+	mailboxFilling     bool
 	// arrivedBy is the start of an operation, which leaves alone the flows that have come to their calls later.
 	arrivedBy *time.Time
 	// calls, unless it is nil, gets the call of each flow that was read.
@@ -35,7 +36,8 @@ func newStandingFilter(m *heddlev1.JobFilter) standingFilter {
 		return standingFilter{}
 	}
 	f := standingFilter{at: m.At, waitingFor: m.WaitingFor, undoing: m.Undoing, sinceFrom: timeOf(m.GetStandingFrom()), sinceTo: timeOf(m.GetStandingTo())}
-	f.openFlowsOnly = f.at != nil || f.waitingFor != nil || f.undoing != nil || f.sinceFrom != nil || f.sinceTo != nil
+	f.mailboxFilling = m.GetMailboxFilling()
+	f.openFlowsOnly = f.mailboxFilling || f.at != nil || f.waitingFor != nil || f.undoing != nil || f.sinceFrom != nil || f.sinceTo != nil
 	return f
 }
 
@@ -68,6 +70,13 @@ func (f *standingFilter) standsSo(r *db.StandingsOfRow) bool {
 func (f *standingFilter) dropStandingElsewhere(ctx context.Context, q *db.Queries, rows map[paging.Key]*viewRow) error {
 	if !f.openFlowsOnly {
 		return nil
+	}
+	if f.mailboxFilling {
+		filling, _, err := fillingFlows(ctx, q)
+		if err != nil {
+			return err
+		}
+		maps.DeleteFunc(rows, func(k paging.Key, _ *viewRow) bool { return filling[k].Node == 0 })
 	}
 	standings, err := readStandings(ctx, q, slices.Collect(maps.Keys(rows)), false)
 	maps.DeleteFunc(rows, func(k paging.Key, _ *viewRow) bool { return standings[k] == nil || !f.standsSo(standings[k]) })
@@ -132,6 +141,10 @@ func (v *Views) findStanding(ctx context.Context, f *jobFilter, at paging.Key, s
 
 // standingKeys returns the keys of all flows that may match, newest first, unless there are too many.
 func (v *Views) standingKeys(ctx context.Context, f *standingFilter, routes []int32) (keys []paging.Key, few bool, err error) {
+	if f.mailboxFilling {
+		filling, _, err := fillingFlows(ctx, v.rdb)
+		return slices.SortedFunc(maps.Keys(filling), func(a, b paging.Key) int { return b.Compare(a) }), true, err
+	}
 	var groups []standGroup
 	if f.at != nil {
 		groups = groupsAt(routes, *f.at)

@@ -160,7 +160,8 @@ func (r *stepKeyReader) keysOfFlow(ctx context.Context, row *viewRow, key idempo
 	keys, isOneMissing := steps.stored(r.cutOffs[rowKey(row)])
 	lostAtEnd := row.State == tables.StateEnded && row.Flags&tables.FlagCutOff != 0 && !slices.ContainsFunc(keys, func(k stepKey) bool { return k.cutOff })
 	succeeded := dag.Outcome(row.Outcome) == dag.Succeeded && row.StartedAt.Valid // so it has repeated all that it had begun
-	if !isOneMissing && !lostAtEnd || succeeded {
+	wentOn := row.Flags&(tables.FlagParked|tables.FlagCutOff|tables.FlagStopping) == tables.FlagParked
+	if !isOneMissing && !lostAtEnd || succeeded || wentOn {
 		return keys, nil
 	}
 	if r.orders[row.Route] == nil {

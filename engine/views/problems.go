@@ -35,7 +35,7 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 	}
 	found := &model.Problems{At: now}
 	for _, add := range []func(context.Context, model.ProblemSearch, *model.Problems) error{
-		v.failing, v.stuckFlows, v.markedFlows, v.turnedAway, v.withoutWorker, v.troubledSchedules,
+		v.failing, v.stuckFlows, v.markedFlows, v.fillingMailboxes, v.turnedAway, v.withoutWorker, v.troubledSchedules,
 	} {
 		if err := add(ctx, search, found); err != nil {
 			return nil, fmt.Errorf("look for problems: %w", err)

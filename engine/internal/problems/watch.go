@@ -136,7 +136,8 @@ func (w *Watch) decide(known []*told, due []*heddlev1.Problem, found *model.Prob
 
 // readInPart reports whether a look finds the problems of a type among a limited number of jobs.
 func readInPart(t heddlev1.ProblemType) bool {
-	return t <= heddlev1.ProblemType_PROBLEM_TYPE_FAILURES || t == heddlev1.ProblemType_PROBLEM_TYPE_STUCK || t == heddlev1.ProblemType_PROBLEM_TYPE_MARKED
+	return t <= heddlev1.ProblemType_PROBLEM_TYPE_FAILURES || t == heddlev1.ProblemType_PROBLEM_TYPE_STUCK || t == heddlev1.ProblemType_PROBLEM_TYPE_MARKED ||
+		t == heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX
 }
 
 func (l *ledger) add(row told) *told {

@@ -226,6 +226,52 @@ func (q *Queries) CountStandGroups(ctx context.Context, arg CountStandGroupsPara
 	return items, nil
 }
 
+const fillingMailboxes = `-- name: FillingMailboxes :many
+SELECT j.workflow_id, j.node, j.route, b.signal, b.messages,
+       (SELECT m.sent_at FROM messages m WHERE m.workflow_id = b.workflow_id AND m.node = b.node AND m.number = b.oldest)::timestamptz AS oldest
+  FROM mailboxes b
+ CROSS JOIN LATERAL (SELECT heddle_mailbox_run(b.workflow_id) AS id OFFSET 0) run
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.route FROM jobs i WHERE i.workflow_id = run.id AND i.node = b.node LIMIT 1) j
+ WHERE b.filling ORDER BY b.workflow_id DESC, b.node DESC LIMIT $1
+`
+
+type FillingMailboxesRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+	Route      int32
+	Signal     string
+	Messages   int32
+	Oldest     pgtype.Timestamptz
+}
+
+// The signals that take at least half of their room in the mailboxes of open flows. oldest: when the first message came.
+func (q *Queries) FillingMailboxes(ctx context.Context, maxRows int32) ([]FillingMailboxesRow, error) {
+	rows, err := q.db.Query(ctx, fillingMailboxes, maxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []FillingMailboxesRow
+	for rows.Next() {
+		var i FillingMailboxesRow
+		if err := rows.Scan(
+			&i.WorkflowID,
+			&i.Node,
+			&i.Route,
+			&i.Signal,
+			&i.Messages,
+			&i.Oldest,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const flowKindRoutes = `-- name: FlowKindRoutes :many
 SELECT id, kind FROM routes WHERE kind LIKE 'flow:%' AND ($1::text = '' OR kind = $1)
 `
@@ -585,6 +631,42 @@ func (q *Queries) StandingsOf(ctx context.Context, arg StandingsOfParams) ([]Sta
 			&i.Listens,
 			&i.Error,
 		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const unreadByRoute = `-- name: UnreadByRoute :many
+SELECT j.route, sum(b.messages)::int8 AS messages
+  FROM ((SELECT i.workflow_id, i.node, i.messages FROM mailboxes i WHERE NOT i.filling ORDER BY i.workflow_id DESC, i.node DESC LIMIT $1::int4)
+        UNION ALL
+        (SELECT i.workflow_id, i.node, i.messages FROM mailboxes i WHERE i.filling ORDER BY i.workflow_id DESC, i.node DESC LIMIT $1::int4)) b
+ CROSS JOIN LATERAL (SELECT heddle_mailbox_run(b.workflow_id) AS id OFFSET 0) run
+ CROSS JOIN LATERAL (SELECT i.route FROM jobs i WHERE i.workflow_id = run.id AND i.node = b.node LIMIT 1) j
+ GROUP BY j.route
+`
+
+type UnreadByRouteRow struct {
+	Route    int32
+	Messages int64
+}
+
+// The unread messages of open flows, in the mailboxes that are filling and in the newest others.
+func (q *Queries) UnreadByRoute(ctx context.Context, maxRows int32) ([]UnreadByRouteRow, error) {
+	rows, err := q.db.Query(ctx, unreadByRoute, maxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []UnreadByRouteRow
+	for rows.Next() {
+		var i UnreadByRouteRow
+		if err := rows.Scan(&i.Route, &i.Messages); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

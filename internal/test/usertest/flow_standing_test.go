@@ -268,6 +268,30 @@ func TestFlowsSayWhereTheyStand(t *testing.T) {
 				s.t.Errorf("it stands at %q", call)
 			}
 		},
+		"a mailbox that is filling up, also after Again": func(s *scene) {
+			large := heddle.NewSignal[string]("large")
+			s.serve(func(f *heddle.Flow, n int) (int, error) {
+				item.Receive(f)
+				return 0, s.flow.Again(n + 1)
+			})
+			run := s.submit(s.flow.Job(0))
+			s.submit(s.flow.Job(0))
+			filling := heddle.JobFilter{Kind: "flow:" + s.name, MailboxFilling: true}
+			for range 9 {
+				shownAs(s.t, "filling too early", len(s.found(filling)), "0")
+				s.ok(large.Post(s.ctx, run, strings.Repeat("x", 1_000_000)))
+			}
+			s.says(must(run.Explain(s.ctx, "")), `the signal "large" has 9 unread messages`, "drop or redirect")
+			s.ok(item.Post(s.ctx, run, ""))
+			s.until("the next run to be found", func() bool {
+				found := s.found(filling)
+				return len(found) == 1 && found[0].WorkflowID != run.ID() && found[0].Standing.WaitingFor == heddle.WaitingForMessage
+			})
+			s.says(s.problems("has a mailbox that is filling up: 1")[0], "large", "problem%3Amailbox")
+			s.ok(errorOf(s.c.CancelJobs(s.ctx, filling)))
+			s.problems()
+			shownAs(s.t, "left", len(s.found(heddle.JobFilter{Kind: filling.Kind, Undoing: new(false)})), "1")
+		},
 		"an operation takes the flows of one row": func(s *scene) {
 			s.serve(func(f *heddle.Flow, n int) (int, error) {
 				f.Sleep("nap", time.Duration(n)*time.Hour)

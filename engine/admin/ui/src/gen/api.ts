@@ -845,7 +845,7 @@ export interface Reason {
    * "ended", "running", "parents", "batch", "time", "workflow paused",
    * "queue paused", "no worker for this queue", "no worker for this kind",
    * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-   * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark".
+   * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox".
    */
   code?: string;
   /** The same in a sentence. */

@@ -1,0 +1,172 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/heddle-io/heddle/engine/live"
+	"github.com/heddle-io/heddle/engine/views"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
+)
+
+// The names of calls may come from data. So many have series of their own for one kind, and so many for all kinds.
+const (
+	mostCallsOfKind = 20
+	mostCalls       = 500
+)
+
+var (
+	placeLabels = []string{"kind", "call", "waiting_for", "undoing"}
+	kindLabel   = []string{"kind"}
+
+	openFlowsDesc = prometheus.NewDesc("heddle_flows_open", "Open flows by the call at which they stand, counted up to 10,000; only on the leader.", placeLabels, nil)
+	standingDesc  = prometheus.NewDesc("heddle_flows_longest_wait_seconds", "How long the oldest of the open flows has stood at its call; only on the leader.", placeLabels, nil)
+	stuckDesc     = prometheus.NewDesc("heddle_flows_stuck", "Flows whose rounds fail through their code; only on the leader.", kindLabel, nil)
+	owingDesc     = prometheus.NewDesc("heddle_flows_owing_undo",
+		"Flows that are undoing their work, or have ended with an open mark because their undoing failed or was skipped; only on the leader.", kindLabel, nil)
+	openMarksDesc = prometheus.NewDesc("heddle_flows_open_marks", "Flows that have ended with a mark which nobody has dismissed; only on the leader.", []string{"kind", "mark"}, nil)
+	unreadDesc    = prometheus.NewDesc("heddle_flows_unread_messages", "Messages that open flows have not received; only on the leader.", kindLabel, nil)
+	fillingDesc   = prometheus.NewDesc("heddle_flows_filling_mailboxes", "Open flows in whose mailbox a signal takes at least half of its room; only on the leader.", kindLabel, nil)
+)
+
+// flowMeters measures where flows stand, and which of them need somebody.
+type flowMeters struct {
+	e      *Engine
+	counts *pace.Reading[*flowCounts]
+
+	mu    sync.Mutex
+	names flowLabels
+}
+
+// flowCounts is what the leader reads from Postgres for a scrape.
+type flowCounts struct {
+	at    time.Time
+	kinds []*heddlev1.FlowKindStandings
+	mail  map[string]views.MailOfKind
+}
+
+// start is called once the engine has its database.
+func (m *flowMeters) start() { m.counts = live.Share(m.e.pages, time.Second, m.read) }
+
+func (m *flowMeters) read(ctx context.Context) (*flowCounts, error) {
+	kinds, err := m.e.views.StandingsOfAllKinds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// The names with the most flows get the series that are free.
+	slices.SortStableFunc(kinds, func(a, b *heddlev1.FlowKindStandings) int { return cmp.Compare(b.GetOpen().GetN(), a.GetOpen().GetN()) })
+	for _, k := range kinds {
+		slices.SortFunc(k.Rows, func(a, b *heddlev1.StandingRow) int { return cmp.Compare(b.GetFlows().GetN(), a.GetFlows().GetN()) })
+	}
+	mail, err := m.e.views.MailByKind(ctx)
+	return &flowCounts{at: looks{m.e}.Now(), kinds: kinds, mail: mail}, err
+}
+
+// Describe implements prometheus.Collector.
+func (m *flowMeters) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{openFlowsDesc, standingDesc, stuckDesc, owingDesc, openMarksDesc, unreadDesc, fillingDesc} {
+		out <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (m *flowMeters) Collect(out chan<- prometheus.Metric) {
+	if !m.e.leads() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(m.e.life, scrapeWait)
+	defer cancel()
+	counts, err := m.counts.Recent(ctx)
+	if err != nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for s, value := range counts.gauges(&m.names) {
+		out <- prometheus.MustNewConstMetric(s.desc, prometheus.GaugeValue, value, s.values[:s.labels]...)
+	}
+}
+
+// flowSeries names one series.
+type flowSeries struct {
+	desc   *prometheus.Desc
+	labels int
+	values [4]string
+}
+
+func seriesOf(desc *prometheus.Desc, values ...string) flowSeries {
+	s := flowSeries{desc: desc, labels: len(values)}
+	copy(s.values[:], values)
+	return s
+}
+
+// gauges returns the value of each series. Names without a label of their own add up.
+func (c *flowCounts) gauges(names *flowLabels) map[flowSeries]float64 {
+	all := map[flowSeries]float64{}
+	for _, k := range c.kinds {
+		kind, mail := names.ofKind(k.GetKind()), c.mail[k.GetKind()]
+		all[seriesOf(stuckDesc, kind)] += float64(k.GetStuck().GetN())
+		all[seriesOf(owingDesc, kind)] += float64(k.GetUndoing().GetN())
+		all[seriesOf(unreadDesc, kind)] += float64(mail.Unread)
+		all[seriesOf(fillingDesc, kind)] += float64(mail.Filling)
+		for mark, word := range flow.MarkWords {
+			if mark != heddlev1.Mark_MARK_UNDONE {
+				all[seriesOf(openMarksDesc, kind, word)] += 0
+			}
+		}
+		for _, r := range k.GetRows() {
+			flows, at := float64(r.GetFlows().GetN()), r.GetStanding()
+			if at == nil {
+				all[seriesOf(openMarksDesc, kind, flow.MarkWords[r.GetMark()])] += flows
+				all[seriesOf(owingDesc, kind)] += flows * flag(r.GetMark() != heddlev1.Mark_MARK_UNSURE)
+				continue
+			}
+			place := []string{kind, names.ofCall(kind, at.GetCall()), flow.WaitingWords[at.GetWaitingFor()], strconv.FormatBool(at.GetUndoing())}
+			all[seriesOf(openFlowsDesc, place...)] += flows
+			if at.GetSince() != nil {
+				longest := seriesOf(standingDesc, place...)
+				all[longest] = max(all[longest], c.at.Sub(at.GetSince().AsTime()).Seconds())
+			}
+		}
+	}
+	return all
+}
+
+// flowLabels bounds the values of the labels kind and call. A name keeps its value for good, so that names which come
+// and go do not leave ever more series in Prometheus.
+type flowLabels struct {
+	kinds     labels
+	calls     map[string]labels // by kind
+	callCount int
+}
+
+func (l *flowLabels) ofKind(kind string) string {
+	if l.kinds == nil {
+		l.kinds, l.calls = labels{}, map[string]labels{}
+	}
+	return l.kinds.of(kind)
+}
+
+func (l *flowLabels) ofCall(kind, call string) string {
+	known := l.calls[kind]
+	switch {
+	case call == "" || known[call]:
+		return call
+	case len(known) >= mostCallsOfKind || l.callCount >= mostCalls:
+		return otherLabel
+	case known == nil:
+		known = labels{}
+		l.calls[kind] = known
+	}
+	known[call] = true
+	l.callCount++
+	return call
+}

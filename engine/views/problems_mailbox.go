@@ -1,0 +1,113 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// signalsExplained bounds the filling signals that the explanation of a flow names.
+const signalsExplained = 10
+
+// fillingFlows returns the open flows whose mailboxes are filling, each with one of its signals that is.
+func fillingFlows(ctx context.Context, q *db.Queries) (byFlow map[paging.Key]db.FillingMailboxesRow, more bool, err error) {
+	rows, err := q.FillingMailboxes(ctx, counted)
+	if err != nil {
+		return nil, false, fmt.Errorf("mailboxes that are filling: %w", err)
+	}
+	byFlow = make(map[paging.Key]db.FillingMailboxesRow, len(rows))
+	for _, r := range rows {
+		byFlow[paging.Key{ID: r.WorkflowID, Node: r.Node}] = r
+	}
+	return byFlow, len(rows) == counted, nil
+}
+
+// fillingMailboxes adds a problem for each kind of flows whose mailboxes are filling up.
+func (v *Views) fillingMailboxes(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
+	byFlow, more, err := fillingFlows(ctx, v.rdb)
+	if err != nil {
+		return err
+	}
+	found.Partial = found.Partial || more
+	byKind := map[string]*heddlev1.Problem{}
+	for _, k := range slices.SortedFunc(maps.Keys(byFlow), paging.Key.Compare) {
+		r := byFlow[k]
+		route, err := v.writer.Route(ctx, r.Route)
+		if err != nil {
+			return err
+		}
+		p := byKind[route.Kind]
+		if p == nil {
+			p = &heddlev1.Problem{
+				Type: heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX, Subject: route.Kind, Title: route.Kind + " has a mailbox that is filling up",
+				Cause: fmt.Sprintf("messages of the signal %q are not received as quickly as they come", r.Signal), Count: &heddlev1.Count{More: more},
+				First: tables.At(found.At), Ongoing: true, Path: "/jobs?q=" + url.QueryEscape(searchWord("kind", route.Kind)+" problem:mailbox"),
+			}
+			byKind[route.Kind], found.All = p, append(found.All, p)
+		}
+		p.Count.N++
+		if r.Oldest.Valid && r.Oldest.Time.Before(p.First.AsTime()) {
+			p.First = tables.Stamp(r.Oldest)
+		}
+	}
+	return nil
+}
+
+// explainMailbox names the signals that are filling the mailbox of an open flow.
+func (v *Views) explainMailbox(ctx context.Context, row *viewRow) ([]*heddlev1.Reason, error) {
+	if row.Flags&tables.FlagFlow == 0 || row.State == tables.StateEnded {
+		return nil, nil
+	}
+	signals, err := v.rdb.UnreadSignals(ctx, db.UnreadSignalsParams{ID: row.WorkflowID, Node: row.Node, MaxRows: mostOfFlow})
+	var reasons []*heddlev1.Reason
+	for _, s := range signals {
+		if !s.Filling || len(reasons) == signalsExplained {
+			continue
+		}
+		text := fmt.Sprintf("its mailbox is filling up: the signal %q has %d unread messages with %d KiB, and posts are refused at %d messages or %d MiB; "+
+			"let the flow receive them, or drop or redirect them", s.Signal, s.Messages, s.Bytes>>10, flow.Messages, flow.MailBytes>>20)
+		reasons = append(reasons, &heddlev1.Reason{Code: "mailbox", Text: text})
+	}
+	return reasons, err
+}
+
+// MailOfKind is what the mailboxes of the open flows of one kind hold.
+type MailOfKind struct {
+	Unread  int64 // messages
+	Filling int64 // mailboxes
+}
+
+// MailByKind sums up the mailboxes of open flows, for metrics. Of those that are not filling, it reads the newest 10,000.
+func (v *Views) MailByKind(ctx context.Context) (map[string]MailOfKind, error) {
+	unread, err := v.rdb.UnreadByRoute(ctx, counted)
+	if err != nil {
+		return nil, fmt.Errorf("count unread messages: %w", err)
+	}
+	filling, _, err := fillingFlows(ctx, v.rdb)
+	if err != nil {
+		return nil, err
+	}
+	fillingByRoute := map[int32]int64{}
+	for _, r := range filling {
+		fillingByRoute[r.Route]++
+	}
+	byKind := map[string]MailOfKind{}
+	for _, r := range unread {
+		route, err := v.writer.Route(ctx, r.Route)
+		if err != nil {
+			return nil, err
+		}
+		sum := byKind[route.Kind]
+		byKind[route.Kind] = MailOfKind{Unread: sum.Unread + r.Messages, Filling: sum.Filling + fillingByRoute[r.Route]}
+	}
+	return byKind, nil
+}
