@@ -39,7 +39,7 @@ func (p *program) flows() *cobra.Command {
 		Long: `Without a kind, it counts the open flows of each kind. With a kind, it lists the calls in their usual order, with the flows
 that stand at each, and then those that have ended with an open mark. A count with + was cut short.
 
-The last column has the search words that find the flows of a row. Give them with the kind to "heddle list", or to a
+The column WORDS has the search words that find the flows of a row. Give them with the kind to "heddle list", or to a
 command such as "heddle cancel".`,
 		Example: `heddle flows
 heddle flows sell
@@ -121,7 +121,7 @@ func (p *program) standingListing() listing[*heddlev1.StandingRow] {
 	}
 	return listing[*heddlev1.StandingRow]{
 		id: allWords, none: "no flow of this kind is open, and none has ended lately",
-		columns: []output.Column{{Title: "at", Cut: true}, {Title: "waiting for"}, {Title: "flows"}, {Title: "oldest"}, {Title: "error", Cut: true}, {Title: "words"}},
+		columns: []output.Column{{Title: "at", Cut: true}, {Title: "waiting for"}, {Title: "flows"}, {Title: "oldest"}, {Title: "words"}, {Title: "error", Spare: true}},
 		row: func(r *heddlev1.StandingRow) []string {
 			at := callText(r.GetStanding())
 			if r.GetMark() != 0 {
@@ -130,7 +130,7 @@ func (p *program) standingListing() listing[*heddlev1.StandingRow] {
 			if r.GetFlows().GetN() == 0 {
 				return []string{at, "", "0", "", "", ""}
 			}
-			return []string{at, waitingTexts[r.GetStanding().GetWaitingFor()], countText(r.GetFlows()), p.age(oldest(r)), r.GetStanding().GetError(), rowWords(r)}
+			return []string{at, waitingTexts[r.GetStanding().GetWaitingFor()], countText(r.GetFlows()), p.age(oldest(r)), rowWords(r), r.GetStanding().GetError()}
 		},
 		fields: "call,undoing,waiting_for,mark,flows,more,oldest,error,words",
 		record: func(r *heddlev1.StandingRow) []string {

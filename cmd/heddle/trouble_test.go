@@ -88,7 +88,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	url, _ := startEngine(t, func(*engine.Config) {})
 	s := newSales(t, url)
 	invoice, resize, check := s.stuck("invoice"), s.stuck("resize"), s.stuck("check")
-	marked, deleted, slow := s.refundFailed(), s.refundFailed(), s.start("slow refund", "is waiting until").ID()
+	marked, deleted, slow := s.refundFailed(), s.refundFailed(), s.start("slow refund", ", in 2").ID() // its sleep of 24 hours
 	for _, c := range []struct {
 		args string
 		code int
@@ -99,7 +99,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		{"list --by workflow", 0, `running, stuck`},
 		{"list undo:failed problem:mark", 0, `^ID[^\n]*\n([^\n]*cancelled, undo failed[^\n]*\n){2}$`},
 		{"flows", 0, `\nsell +4 +3 +0 +2 `},
-		{"flows sell", 0, `(?s)\ndelivery +a time +1 .* at:delivery for:time undo:no\n.*\nended, undo failed +2 .* undo:failed problem:mark\n`},
+		{"flows sell", 0, `(?s)\ndelivery +a time +1 .* at:delivery for:time undo:no\n.*ended, undo failed +2 .* undo:failed problem:mark\n`},
 		{"flows flow:sell -q", 0, `(?m)^kind:flow:sell at:invoice for:fix undo:no$`},
 		{"flows sell -o csv", 0, `\ndelivery,false,time,,1,false,`},
 		{"flows sel", 1, `no flow of the kind "sel"`},
