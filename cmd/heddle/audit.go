@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -39,10 +40,10 @@ func (p *program) audit() *cobra.Command {
 				on, note := p.subject(d)
 				return []string{p.ago(d.GetAt()), d.GetAuthor(), d.GetAction(), on, note}
 			},
-			fields: "at,by,action,workflow,name,node,nodes,note",
+			fields: "at,by,action,workflow,name,node,nodes,note,unique",
 			record: func(d *heddlev1.Deed) []string {
 				return []string{
-					utc(d.GetAt()), d.GetAuthor(), d.GetAction(), d.GetWorkflowId(), d.GetWorkflow(), decimal(int64(d.GetNode())), decimal(int64(d.GetNodes())), d.GetNote(),
+					utc(d.GetAt()), d.GetAuthor(), d.GetAction(), d.GetWorkflowId(), d.GetWorkflow(), decimal(int64(d.GetNode())), decimal(int64(d.GetNodes())), d.GetNote(), d.GetUnique(),
 				}
 			},
 		}.print(p, all, &heddlev1.AuditServiceListResponse{Deeds: all, NextPageToken: more})
@@ -57,13 +58,13 @@ func (p *program) subject(d *heddlev1.Deed) (on, note string) {
 	case d.GetNodes() == 0:
 		return d.GetNote(), ""
 	case d.GetNodes() > 1:
-		return howMany(int64(d.GetNodes()), "job") + " of " + cmp.Or(d.GetWorkflow(), d.GetWorkflowId(), "several workflows"), d.GetNote()
+		return howMany(int64(d.GetNodes()), "job") + " of " + cmp.Or(d.GetUnique(), d.GetWorkflow(), d.GetWorkflowId(), "several workflows"), d.GetNote()
 	}
 	if on = p.short(d.GetWorkflowId()); d.GetNode() > 0 && d.GetWorkflow() != "" {
 		on += "/" + decimal(int64(d.GetNode()))
 	}
-	if d.GetWorkflow() != "" {
-		on += " (" + d.GetWorkflow() + ")"
+	if name := strings.TrimSpace(d.GetWorkflow() + " " + d.GetUnique()); name != "" {
+		on += " (" + name + ")"
 	}
 	return on, d.GetNote()
 }

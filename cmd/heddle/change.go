@@ -239,7 +239,11 @@ func findAndLook(ctx context.Context, e *dial.Engine, id string) (sight, error) 
 	if err != nil {
 		return sight{}, err
 	}
-	return look(ctx, e, n, time.Millisecond)
+	s, err := look(ctx, e, n, time.Millisecond)
+	if err == nil && s.standing != nil && s.standing.GetLiveRun() != "" { // the job of an earlier run stands for its flow
+		return look(ctx, e, node{s.standing.GetLiveRun(), n.number}, time.Millisecond)
+	}
+	return s, err
 }
 
 func (c *change) selection(f *heddlev1.JobFilter) *heddlev1.Selection {

@@ -106,8 +106,19 @@ func (p *program) delete() *cobra.Command {
 	c := &change{p: p, action: heddlev1.Action_ACTION_DELETE, verb: "delete", past: "deleted", applies: []heddlev1.State{
 		heddlev1.State_STATE_SUCCEEDED, heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED, heddlev1.State_STATE_SKIPPED,
 	}}
-	c.review = func(ctx context.Context, pl *plan) error {
+	var wholeFlows bool
+	c.review = func(ctx context.Context, pl *plan) (err error) {
 		pl.asks = true
+		wholeFlows, err = knowsWholeFlows(ctx, c.e)
+		if err != nil {
+			return err
+		}
+		if !wholeFlows {
+			pl.warnings = append(pl.warnings, "an engine is older than this program, so the earlier runs of flows stay; upgrade all engines to delete those too")
+		}
+		for _, sel := range pl.selections {
+			sel.WholeFlows = wholeFlows
+		}
 		for _, s := range pl.named {
 			res, err := c.e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: s.node.workflow}))
 			if err != nil {
@@ -130,15 +141,19 @@ func (p *program) delete() *cobra.Command {
 		return err
 	}
 	c.request = func(_ context.Context, s sight) (*heddlev1.PlannedCommand, error) {
-		return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Delete{Delete: &heddlev1.DeleteRequest{WorkflowId: s.node.workflow}}}, nil
+		return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Delete{Delete: &heddlev1.DeleteRequest{WorkflowId: s.node.workflow, WholeFlow: wholeFlows}}}, nil
 	}
 	c.direct = func(ctx context.Context, _ sight, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
-		return answered(c.e.Workflows.Delete(ctx, connect.NewRequest(command.GetDelete())))("deleted")
+		res, err := c.e.Workflows.Delete(ctx, connect.NewRequest(command.GetDelete()))
+		if err == nil && res.Msg.GetRuns() > 1 {
+			return res.Msg, "deleted " + howMany(int64(res.Msg.GetRuns()), "run"), nil
+		}
+		return answered(res, err)("deleted")
 	}
 	return c.command(&cobra.Command{
 		Short: "remove ended work and its history",
 		Long: `Removes work that has ended, with its history. This cannot be undone, so it always asks. A workflow is removed as a
-whole, even if only one of its jobs matches.`,
+whole, even if only one of its jobs matches. The id or key of a flow, or a match in its last run, removes all its runs.`,
 		Example:    "heddle delete 01a28975-77c2\nheddle delete kind:http --state succeeded ended:..7d --dry-run",
 		SuggestFor: []string{"rm", "remove", "purge"},
 	})

@@ -114,9 +114,10 @@ func (p *program) listWorkflows(ctx context.Context, e *dial.Engine, f *heddlev1
 		return usage("--by workflow takes only the words name:, tag:, unique: and created:, and --state")
 	}
 	all, more, err := pages(most, func(size int32, token string) ([]*heddlev1.Workflow, string, error) {
-		res, err := e.Workflows.List(ctx, connect.NewRequest(&heddlev1.ListRequest{
+		req := &heddlev1.ListRequest{
 			States: f.GetStates(), Name: f.GetName(), Tag: f.GetTag(), Unique: f.GetUnique(), From: f.GetFrom(), To: f.GetTo(), PageSize: size, PageToken: token,
-		}))
+		}
+		res, err := listWholeFlows(ctx, e, req)
 		if err != nil {
 			return nil, "", err
 		}
@@ -133,7 +134,7 @@ func (p *program) workflowListing(all []*heddlev1.Workflow) listing[*heddlev1.Wo
 	short := p.shortIDs(mapped(all, (*heddlev1.Workflow).GetId))
 	return listing[*heddlev1.Workflow]{
 		id: (*heddlev1.Workflow).GetId, none: "no workflow matches",
-		columns: []output.Column{{Title: "id"}, {Title: "workflow", Cut: true}, {Title: "state"}, {Title: "at", Cut: true}, {Title: "created"}, {Title: "jobs", Spare: true}},
+		columns: []output.Column{{Title: "id"}, {Title: "workflow", Cut: true}, {Title: "unique", Cut: true}, {Title: "state"}, {Title: "at", Cut: true}, {Title: "created"}, {Title: "jobs", Spare: true}},
 		row: func(w *heddlev1.Workflow) []string {
 			state := stateText(w)
 			if w.GetPaused() && !hasEnded(w.GetState()) {
@@ -142,11 +143,12 @@ func (p *program) workflowListing(all []*heddlev1.Workflow) listing[*heddlev1.Wo
 			if inside := troublesInside(w); inside != "" {
 				state += ", " + inside
 			}
-			return []string{short(w.GetId()), w.GetName(), state, p.standsAtText(w.GetStanding()), p.ago(w.GetCreatedAt()), counts(w.GetJobs())}
+			return []string{short(w.GetId()), w.GetName(), w.GetUnique(), state, p.standsAtText(w.GetStanding()), p.ago(w.GetCreatedAt()), counts(w.GetJobs())}
 		},
-		fields: "id,name,state,created,ended," + countFields,
+		fields: "id,name,state,created,ended," + countFields + ",unique",
 		record: func(w *heddlev1.Workflow) []string {
-			return append([]string{w.GetId(), w.GetName(), stateOf(w.GetState()), utc(w.GetCreatedAt()), utc(w.GetFinishedAt())}, countRecord(w.GetJobs())...)
+			about := []string{w.GetId(), w.GetName(), stateOf(w.GetState()), utc(w.GetCreatedAt()), utc(w.GetFinishedAt())}
+			return slices.Concat(about, countRecord(w.GetJobs()), []string{w.GetUnique()})
 		},
 	}
 }

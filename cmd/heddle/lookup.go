@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"connectrpc.com/connect"
-
 	"github.com/heddle-io/heddle/internal/cli/dial"
 	"github.com/heddle-io/heddle/internal/cli/search"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -28,7 +26,7 @@ func (p *program) lookUp(ctx context.Context, e *dial.Engine, word string) (node
 		word string
 		req  *heddlev1.ListRequest
 	}{{"tag:", &heddlev1.ListRequest{Tag: word, PageSize: 2}}, {"name:", &heddlev1.ListRequest{Name: word, PageSize: 2}}} {
-		res, err := e.Workflows.List(ctx, connect.NewRequest(by.req))
+		res, err := listWholeFlows(ctx, e, by.req)
 		if err != nil {
 			return node{}, err
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -26,7 +27,7 @@ func (p *program) post() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "post ID|WORDS SIGNAL [VALUE]",
 		Short: "put a message into the mailbox of a flow",
-		Long: `Posts a message to a flow, which is named by its id or, with --unique, by its unique key. The value is JSON, or
+		Long: `Posts a message to a flow, which is named by its id or its unique key. The value is JSON, or
 pairs such as count:=2 and sku=A-1. With --wait, it prints the flow's reply, and fails if there is none.
 
 With search words, it posts the message once to each open flow that they find. It counts the flows and asks first.`,
@@ -91,7 +92,8 @@ func postMessage(ctx context.Context, e *dial.Engine, req *heddlev1.PostRequest,
 	if req.Id == "" {
 		req.Id = uuid.NewString()
 	}
-	for posted := false; ; {
+	var stored *heddlev1.PostResponse
+	for {
 		if wait > 0 {
 			req.Wait = durationpb.New(min(wait, replyPoll))
 		}
@@ -99,9 +101,11 @@ func postMessage(ctx context.Context, e *dial.Engine, req *heddlev1.PostRequest,
 		if err != nil {
 			return nil, err
 		}
-		posted = posted || res.Msg.GetPosted()
+		if res.Msg.GetPosted() { // a repeat does not say who is waiting for it
+			stored = res.Msg
+		}
 		if wait -= replyPoll; wait <= 0 || res.Msg.GetState() > heddlev1.MessageState_MESSAGE_STATE_RECEIVED {
-			res.Msg.Posted = posted
+			res.Msg.Posted, res.Msg.AwaitedAt, res.Msg.AwaitedNode = stored != nil, stored.GetAwaitedAt(), stored.GetAwaitedNode()
 			return res.Msg, nil
 		}
 	}
@@ -115,6 +119,10 @@ func (p *program) posted(res *heddlev1.PostResponse, req *heddlev1.PostRequest, 
 		if !res.GetPosted() {
 			return p.done(res, run, "%s already has the message %s with the id %s", p.short(run), signal, req.GetId())
 		}
+		if elsewhere := p.awaitedElsewhere(res, req); elsewhere != "" {
+			defer p.say(strings.Split(elsewhere, "\n")...)
+			return p.done(res, run, "%s is unread in the mailbox of %s", signal, p.short(run))
+		}
 		return p.done(res, run, "posted %s to %s", signal, p.short(run))
 	case heddlev1.MessageState_MESSAGE_STATE_REPLIED:
 		if p.quiet || p.format == output.JSON || len(res.GetReply()) == 0 {
@@ -127,6 +135,9 @@ func (p *program) posted(res *heddlev1.PostResponse, req *heddlev1.PostRequest, 
 		return fmt.Errorf("the flow has received %s, and has gone on without a reply", signal)
 	case heddlev1.MessageState_MESSAGE_STATE_UNREAD:
 		return fmt.Errorf("the flow has ended without receiving %s", signal)
+	}
+	if elsewhere := p.awaitedElsewhere(res, req); elsewhere != "" {
+		return fmt.Errorf("%s is unread in the mailbox of %s after %s; %s", signal, p.short(run), wait, elsewhere)
 	}
 	return fmt.Errorf("%s is posted, but has no reply after %s; to keep waiting, repeat the command with --id %s", signal, wait, req.GetId())
 }

@@ -22,12 +22,13 @@ import (
 )
 
 func (p *program) show() *cobra.Command {
-	return &cobra.Command{
+	var runs bool
+	cmd := &cobra.Command{
 		Use:   "show ID",
 		Short: "all about a workflow, batch or job",
 		Long: `Shows a workflow, batch or job. The beginning of an id is enough, as long as only one begins so. A job or
 batch in a workflow is named by its path or its number. A flow is shown with its calls, its state and its mailbox.
-In the place of an id, it also takes a unique key, the name of a workflow, or a tag.`,
+In the place of an id, it also takes its last eight digits, a unique key, the name of a workflow, or a tag.`,
 		Example: `heddle show 01a28863-1f0e
 heddle show 01a28863-1f0e/emails/letter
 heddle show 01a28863-1f0e/412 -o json`,
@@ -43,13 +44,16 @@ heddle show 01a28863-1f0e/412 -o json`,
 			if err != nil {
 				return err
 			}
+			if runs {
+				return p.showRuns(cmd.Context(), e, n.workflow)
+			}
 			if p.quiet {
 				return p.out.Line("%s", n)
 			}
 			if n.number <= 0 {
 				return p.showWorkflow(cmd, e, n.workflow)
 			}
-			err = p.showJob(cmd.Context(), e, n.String())
+			err = p.showJob(cmd.Context(), e, n.String(), nil)
 			if connect.CodeOf(err) != connect.CodeNotFound {
 				return err
 			}
@@ -59,6 +63,8 @@ heddle show 01a28863-1f0e/412 -o json`,
 			return err
 		},
 	}
+	cmd.Flags().BoolVar(&runs, "runs", false, "list the runs of a flow that has begun anew")
+	return cmd
 }
 
 func (p *program) showWorkflow(cmd *cobra.Command, e *dial.Engine, id string) error {
@@ -69,7 +75,7 @@ func (p *program) showWorkflow(cmd *cobra.Command, e *dial.Engine, id string) er
 	w := res.Msg.GetWorkflow()
 	switch {
 	case isOneJob(w):
-		return p.showJob(cmd.Context(), e, id)
+		return p.showJob(cmd.Context(), e, id, w)
 	case p.format == output.JSON:
 		return p.out.Message(res.Msg)
 	}
@@ -78,6 +84,7 @@ func (p *program) showWorkflow(cmd *cobra.Command, e *dial.Engine, id string) er
 		{"workflow", w.GetId()},
 		{"name", w.GetName()},
 		{"state", stateOf(w.GetState())},
+		{"cause", p.causeText(w)},
 		{"problems", troublesInside(w)},
 		{"cancelled by", byWhom(w.GetCancelledBy(), w.GetCancelNote()) + withForce(w.GetForced())},
 		{"paused", yes(w.GetPaused())},
@@ -113,7 +120,8 @@ func (p *program) showWorkflow(cmd *cobra.Command, e *dial.Engine, id string) er
 	return p.jobs(append(flows, failed.Msg.GetJobs()...))
 }
 
-func (p *program) showJob(ctx context.Context, e *dial.Engine, id string) error {
+// showJob shows a job. run is its workflow if the job was submitted alone, and may be nil.
+func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *heddlev1.Workflow) error {
 	res, err := e.Jobs.Get(ctx, connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: id}))
 	if err != nil {
 		return err
@@ -145,9 +153,13 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string) error 
 		attempts = fmt.Sprintf("%d of %d", j.GetAttempt(), j.GetMaxAttempts())
 	}
 	state := stateText(j)
+	if run.GetPaused() && !hasEnded(run.GetState()) {
+		state = "paused"
+	}
 	if j.GetDismissed() {
 		state += ", dismissed"
 	}
+	defer p.sayWhereItGoesOn(ctx, e, j.GetLiveRun())
 	if err := p.out.Fields([][2]string{
 		{"job", j.GetId()},
 		{"name", j.GetName()},
@@ -156,6 +168,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string) error 
 		{"uses", strings.Join(j.GetUses(), ", ")},
 		{"unique", j.GetUnique()},
 		{"state", state},
+		{"cause", p.causeText(run)},
 		{"mark", p.markText(j)},
 		{"stuck since", p.time(j.GetStuck().GetSince())},
 		{"stuck on", j.GetStuck().GetError()},

@@ -173,7 +173,7 @@ func (p *program) awaitResult(ctx context.Context, e *dial.Engine, r *heddlev1.S
 	case p.quiet:
 		err = p.out.Line("%s", s.node)
 	case p.format == output.JSON:
-		err = p.showJob(ctx, e, s.node.String())
+		err = p.showJob(ctx, e, s.node.String(), s.workflow)
 	case s.result != "" && p.out.Width > 0:
 		err = p.out.Line("%s", s.result)
 	case s.result != "":

@@ -20,14 +20,13 @@ type standing interface {
 	GetMark() heddlev1.Mark
 	GetMarkReason() string
 	GetMarkOpen() bool
+	GetStanding() *heddlev1.Standing
+	GetLiveRun() string
 }
 
-// stateText returns the state for people, such as "retryable, stuck" or "cancelled, undo failed".
+// stateText returns the state for people, such as "stuck" or "cancelled, undo failed".
 func stateText(s standing) string {
-	words := []string{stateOf(s.GetState())}
-	if s.GetStuck() != nil {
-		words = append(words, "stuck")
-	}
+	words := []string{stateWord(s)}
 	if s.GetMark() != 0 {
 		words = append(words, flow.MarkText(s.GetMark()))
 	}

@@ -95,8 +95,8 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		says string
 	}{
 		{"status", 0, `(?s)flow:sell has the mark "undo failed" +2 .*flow:sell is stuck +1 `},
-		{"list problem:stuck", 0, `^ID[^\n]*\n([^\n]*retryable, stuck[^\n]*\n){3}$`},
-		{"list --by workflow", 0, `running, stuck`},
+		{"list problem:stuck", 0, `^ID[^\n]*\n([^\n]* stuck [^\n]*\n){3}$`},
+		{"list --by workflow", 0, ` stuck `},
 		{"list undo:failed problem:mark", 0, `^ID[^\n]*\n([^\n]*cancelled, undo failed[^\n]*\n){2}$`},
 		{"flows", 0, `\nsell +4 +3 +0 +2 `},
 		{"flows sell", 0, `(?s)\ndelivery +a time +1 .* at:delivery for:time undo:no\n.*ended, undo failed +2 .* undo:failed problem:mark\n`},
@@ -111,7 +111,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		{"export --keys attempt:cutoff open:1h", 0, `no job or step matches`},
 		{"export --keys --flows", 2, `not both`},
 		{"list undo:lost", 2, `is not a mark`},
-		{"show " + check, 0, `(?s)state +retryable, stuck\n.*stuck on +the flow owes 1 undo function.*ways out +correct.*attempts +1\n`},
+		{"show " + check, 0, `(?s)state +stuck\n.*stuck on +the flow owes 1 undo function.*ways out +correct.*attempts +1\n`},
 		{"explain " + invoice, 0, `^the flow is stuck: .*"invoice".*\nthere are three ways out: `},
 		{"show " + marked, 0, `(?s)mark +undo failed: an undo function.*heddle dismiss-mark.*\nundo +undo +failed [^\n]*the bank is closed`},
 		{"watch " + marked, 3, `was cancelled \(undo failed\)`},

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/internal/cli/dial"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// wholeFlowsLevel is the level of abilities from which engines take a chain of runs for one flow.
+const wholeFlowsLevel = 5
+
+// knowsWholeFlows reports whether all engines can delete all runs of a flow.
+func knowsWholeFlows(ctx context.Context, e *dial.Engine) (bool, error) {
+	res, err := e.Cluster.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
+	if err != nil {
+		return false, err
+	}
+	return !slices.ContainsFunc(res.Msg.GetMembers(), func(m *heddlev1.Member) bool {
+		return m.GetVersion() != "" && m.GetFeatures()["abilities"] < wholeFlowsLevel
+	}), nil
+}
+
+// listWholeFlows lists workflows with each flow once. An engine of an earlier release lists the runs that have a child instead.
+func listWholeFlows(ctx context.Context, e *dial.Engine, req *heddlev1.ListRequest) (*connect.Response[heddlev1.ListResponse], error) {
+	req.WholeFlows = true
+	res, err := e.Workflows.List(ctx, connect.NewRequest(req))
+	if dial.UnknownField(err) != "wholeFlows" {
+		return res, err
+	}
+	req.WholeFlows = false
+	return e.Workflows.List(ctx, connect.NewRequest(req))
+}
+
+// stateWord returns the one word for the state of a job or a workflow. A flow has the same one as either, and on the admin page.
+func stateWord(s standing) string {
+	at := s.GetStanding()
+	switch {
+	case s.GetLiveRun() != "":
+		return "continued"
+	case s.GetStuck() != nil:
+		return "stuck"
+	case at == nil || hasEnded(s.GetState()):
+		return stateOf(s.GetState())
+	case at.GetUndoing():
+		return "undoing"
+	case at.GetStopping():
+		return "stopping"
+	case at.GetWaitingFor() == heddlev1.WaitingFor_WAITING_FOR_WORKER:
+		return "running"
+	}
+	return "waiting"
+}
+
+// sayWhereItGoesOn tells somebody who looks at an earlier run what has become of its flow.
+func (p *program) sayWhereItGoesOn(ctx context.Context, e *dial.Engine, liveRun string) {
+	if liveRun == "" {
+		return
+	}
+	res, err := e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: liveRun}))
+	if err == nil { // the fields have its id in any case
+		p.say(fmt.Sprintf("this is an earlier run; the flow's state is %q: %s", stateText(res.Msg.GetWorkflow()), p.command("show", liveRun)))
+	}
+}
+
+// runsShown is how many runs of a flow show lists.
+const runsShown = 500
+
+// showRuns lists the runs of a flow, newest first.
+func (p *program) showRuns(ctx context.Context, e *dial.Engine, id string) error {
+	res, err := e.Flows.Runs(ctx, connect.NewRequest(&heddlev1.FlowServiceRunsRequest{WorkflowId: id, PageSize: runsShown}))
+	if err != nil {
+		return err
+	}
+	if res.Msg.GetNextPageToken() != "" {
+		defer p.say(fmt.Sprintf("these are the last %d runs", runsShown))
+	}
+	return p.workflowListing(res.Msg.GetRuns()).print(p, res.Msg.GetRuns(), res.Msg)
+}
+
+// causeText returns the error at the cause of a failed run with the job that had it, unless that is the run's only job.
+func (p *program) causeText(w *heddlev1.Workflow) string {
+	if w.GetErrorJob() == "" || isOneJob(w) && w.GetErrorJob() == (node{w.GetId(), 1}).String() {
+		return ""
+	}
+	return p.short(w.GetErrorJob()) + ": " + w.GetError()
+}
+
+// awaitedElsewhere says which flow inside the addressee is waiting for a message, and how to give it to that one.
+// It returns "" if none is.
+func (p *program) awaitedElsewhere(res *heddlev1.PostResponse, req *heddlev1.PostRequest) string {
+	if res.GetAwaitedNode() == 0 {
+		return ""
+	}
+	inner := node{res.GetWorkflowId(), res.GetAwaitedNode()}.String()
+	outer := res.GetWorkflowId()
+	if req.GetPath() != "" {
+		outer += "/" + req.GetPath()
+	} else if req.GetNode() > 1 {
+		outer = node{outer, req.GetNode()}.String()
+	}
+	name := inner
+	if res.GetAwaitedAt() != "" {
+		name = fmt.Sprintf("%q", res.GetAwaitedAt())
+	}
+	return fmt.Sprintf("that flow is not waiting for it, but %s inside it is\nto give it to that one: %s\nthe next time: %s", name,
+		p.command("mailbox", "redirect", outer, req.GetSignal(), "--to", inner), p.command("post", inner, req.GetSignal(), "VALUE"))
+}
