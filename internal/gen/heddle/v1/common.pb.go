@@ -1592,7 +1592,7 @@ type Job struct {
 	// Succeeded because somebody dismissed it. Nobody ran it to this end, so it
 	// has neither started_at nor a worker.
 	Dismissed bool `protobuf:"varint,29,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
-	// Of a lone job: the unique key with which it was submitted.
+	// Of a job or a flow that was submitted on its own: its unique key.
 	Unique string   `protobuf:"bytes,30,opt,name=unique,proto3" json:"unique,omitempty"`
 	Tenant string   `protobuf:"bytes,31,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Uses   []string `protobuf:"bytes,32,rep,name=uses,proto3" json:"uses,omitempty"`

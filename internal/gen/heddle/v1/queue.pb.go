@@ -708,7 +708,7 @@ type JobFilter struct {
 	// Ended since, and before. Jobs that have not ended do not match.
 	EndedFrom *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=ended_from,json=endedFrom,proto3" json:"ended_from,omitempty"`
 	EndedTo   *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=ended_to,json=endedTo,proto3" json:"ended_to,omitempty"`
-	// The unique key with which a lone job was submitted.
+	// The unique key with which a job or a flow was submitted on its own. It finds every run of a flow, but not its calls.
 	Unique *string `protobuf:"bytes,15,opt,name=unique,proto3,oneof" json:"unique,omitempty"`
 	// A resource that the job uses, such as smtp/example.com.
 	Uses   *string `protobuf:"bytes,16,opt,name=uses,proto3,oneof" json:"uses,omitempty"`

@@ -344,7 +344,7 @@ export interface Job {
    * has neither started_at nor a worker.
    */
   dismissed?: boolean;
-  /** Of a lone job: the unique key with which it was submitted. */
+  /** Of a job or a flow that was submitted on its own: its unique key. */
   unique?: string;
   tenant?: string;
   uses?: string[];
@@ -727,7 +727,7 @@ export interface JobFilter {
   /** Ended since, and before. Jobs that have not ended do not match. */
   endedFrom?: Timestamp;
   endedTo?: Timestamp;
-  /** The unique key with which a lone job was submitted. */
+  /** The unique key with which a job or a flow was submitted on its own. It finds every run of a flow, but not its calls. */
   unique?: string;
   /** A resource that the job uses, such as smtp/example.com. */
   uses?: string;
