@@ -115,11 +115,13 @@ SELECT s.workflow_id, s.node, s.route, s.stand_group, s.since
 UNION ALL
 SELECT '00000000-0000-0000-0000-000000000000'::uuid, 0, 0, '', NULL::timestamptz WHERE (SELECT count(*) FROM failing) = @max_rows::int4;
 
--- name: OpenJobKeys :many
--- The open jobs between two positions, the newest first, and whether each is a flow of one of the routes.
-SELECT j.workflow_id, j.node, (j.route = ANY(@routes::int4[]))::bool AS wanted FROM jobs j
- WHERE (j.workflow_id, j.node) < (@workflow_id, @node::int4) AND (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
- ORDER BY j.workflow_id DESC, j.node DESC LIMIT @max_rows;
+-- name: StandingKeysBetween :many
+-- The open flows of some routes between two positions, the newest first. Unless any_group is set, their groups have one of
+-- the names, as in CountStandGroups.
+SELECT s.workflow_id, s.node FROM standings s
+ WHERE (s.workflow_id, s.node) < (@workflow_id, @node::int4) AND (s.workflow_id, s.node) >= (@low_workflow_id, @low_node::int4)
+   AND s.route = ANY(@routes::int4[]) AND (@any_group::bool OR CASE WHEN s.state = 1 AND s.attempt = 0 THEN '' ELSE s.stand_group END = ANY(@names::text[]))
+ ORDER BY s.workflow_id DESC, s.node DESC LIMIT @max_rows;
 
 -- name: LatestEndedFlows :many
 -- Some flows of the routes, from among the newest jobs that have ended.

@@ -119,7 +119,7 @@ func (f *jobFilter) flowKeys(ctx context.Context, q *db.Queries, at paging.Key, 
 	}))
 }
 
-func keysOf[R db.StuckKeysRow | db.OpenMarkKeysRow | db.MarkKeysRow](rows []R, err error) ([]paging.Key, error) {
+func keysOf[R db.StuckKeysRow | db.OpenMarkKeysRow | db.MarkKeysRow | db.StandingKeysBetweenRow](rows []R, err error) ([]paging.Key, error) {
 	keys := make([]paging.Key, 0, len(rows))
 	for _, r := range rows {
 		keys = append(keys, paging.Key{ID: db.StuckKeysRow(r).WorkflowID, Node: db.StuckKeysRow(r).Node})

@@ -16,6 +16,9 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
+// standingSparseness is how many more open jobs a step of the search walks through than it reads whole.
+const standingSparseness = 20
+
 // standingFilter has the conditions on where open flows stand. A nil pointer is no condition.
 type standingFilter struct {
 	// openFlowsOnly is set with any of the others.
@@ -93,6 +96,11 @@ func (f *standingFilter) wants(waitingFor heddlev1.WaitingFor) bool {
 	return f.waitingFor == nil || *f.waitingFor == waitingFor
 }
 
+// asksForFailing reports whether only flows match that wait for a job which is failing.
+func (f *standingFilter) asksForFailing() bool {
+	return f.waitingFor != nil && *f.waitingFor == heddlev1.WaitingFor_WAITING_FOR_FAILING_JOB
+}
+
 // mayBeIn reports whether flows of a group can match. Failing children are left to findStanding.
 func (f *standingFilter) mayBeIn(g standGroup) bool {
 	switch g.name {
@@ -115,8 +123,12 @@ func (v *Views) findStanding(ctx context.Context, f *jobFilter, at paging.Key, s
 	if len(routes) == 0 || !f.states.Open() {
 		return &foundJobs{}, nil
 	}
-	if f.within == nil {
-		keys, few, err := v.standingKeys(ctx, &f.standingFilter, routes)
+	groups, complete, err := v.groupsToSearch(ctx, &f.standingFilter, routes)
+	if err != nil {
+		return nil, err
+	}
+	if f.within == nil && complete || f.mailboxFilling {
+		keys, few, err := v.standingKeys(ctx, &f.standingFilter, groups)
 		if err != nil {
 			return nil, err
 		}
@@ -124,39 +136,43 @@ func (v *Views) findStanding(ctx context.Context, f *jobFilter, at paging.Key, s
 			return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyPage, error) { return pageOfKeys(keys, from, int(n)), nil })
 		}
 	}
-	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyPage, error) {
-		rows, err := v.rdb.OpenJobKeys(ctx, db.OpenJobKeysParams{
-			Routes: routes, WorkflowID: from.ID, Node: from.Node, LowWorkflowID: f.floor.ID, LowNode: f.floor.Node, MaxRows: n,
-		})
-		page := keyPage{isLast: len(rows) < int(n)}
-		for _, r := range rows {
-			page.end = paging.Key{ID: r.WorkflowID, Node: r.Node}
-			if r.Wanted {
-				page.keys = append(page.keys, page.end)
-			}
+	ask := db.StandingKeysBetweenParams{Routes: routes, AnyGroup: !complete, Names: []string{}}
+	for _, g := range groups {
+		if f.mayBeIn(g) || f.asksForFailing() && g.waitsForJobs() {
+			ask.Names = append(ask.Names, g.name)
 		}
-		return page, err
+	}
+	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyPage, error) {
+		low, more, err := f.bounded(v.rdb, openBound)(ctx, from, standingSparseness*n)
+		if err != nil {
+			return keyPage{}, err
+		}
+		ask.WorkflowID, ask.Node, ask.LowWorkflowID, ask.LowNode, ask.MaxRows = from.ID, from.Node, low.ID, low.Node, n
+		keys, err := keysOf(v.rdb.StandingKeysBetween(ctx, ask))
+		if len(keys) == int(n) {
+			return wholePage(keys, int(n)), err
+		}
+		return keyPage{keys: keys, end: low, isLast: !more}, err
 	})
 }
 
+// groupsToSearch returns the groups among which are those of the filter's flows. If there are too many, complete is false.
+func (v *Views) groupsToSearch(ctx context.Context, f *standingFilter, routes []int32) (groups []standGroup, complete bool, err error) {
+	if f.at != nil {
+		return groupsAt(routes, *f.at), true, nil
+	}
+	groups, hasMore, err := v.standGroups(ctx, routes)
+	return groups, len(hasMore) == 0, err
+}
+
 // standingKeys returns the keys of all flows that may match, newest first, unless there are too many.
-func (v *Views) standingKeys(ctx context.Context, f *standingFilter, routes []int32) (keys []paging.Key, few bool, err error) {
+func (v *Views) standingKeys(ctx context.Context, f *standingFilter, groups []standGroup) (keys []paging.Key, few bool, err error) {
 	if f.mailboxFilling {
 		filling, _, err := fillingFlows(ctx, v.rdb)
 		return slices.SortedFunc(maps.Keys(filling), func(a, b paging.Key) int { return b.Compare(a) }), true, err
 	}
-	var groups []standGroup
-	if f.at != nil {
-		groups = groupsAt(routes, *f.at)
-	} else {
-		var hasMore map[int32]bool
-		groups, hasMore, err = v.standGroups(ctx, routes)
-		if err != nil || len(hasMore) > 0 {
-			return nil, false, err
-		}
-	}
 	childMayFail := false
-	if f.waitingFor != nil && *f.waitingFor == heddlev1.WaitingFor_WAITING_FOR_FAILING_JOB {
+	if f.asksForFailing() {
 		callers, more, err := v.callersOfFailingJobs(ctx)
 		if err != nil {
 			return nil, false, err

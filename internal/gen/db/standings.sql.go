@@ -445,55 +445,6 @@ func (q *Queries) LatestEndedFlows(ctx context.Context, arg LatestEndedFlowsPara
 	return items, nil
 }
 
-const openJobKeys = `-- name: OpenJobKeys :many
-SELECT j.workflow_id, j.node, (j.route = ANY($1::int4[]))::bool AS wanted FROM jobs j
- WHERE (j.workflow_id, j.node) < ($2, $3::int4) AND (j.workflow_id, j.node) >= ($4, $5::int4)
- ORDER BY j.workflow_id DESC, j.node DESC LIMIT $6
-`
-
-type OpenJobKeysParams struct {
-	Routes        []int32
-	WorkflowID    uid.Workflow
-	Node          int32
-	LowWorkflowID uid.Workflow
-	LowNode       int32
-	MaxRows       int32
-}
-
-type OpenJobKeysRow struct {
-	WorkflowID uid.Workflow
-	Node       int32
-	Wanted     bool
-}
-
-// The open jobs between two positions, the newest first, and whether each is a flow of one of the routes.
-func (q *Queries) OpenJobKeys(ctx context.Context, arg OpenJobKeysParams) ([]OpenJobKeysRow, error) {
-	rows, err := q.db.Query(ctx, openJobKeys,
-		arg.Routes,
-		arg.WorkflowID,
-		arg.Node,
-		arg.LowWorkflowID,
-		arg.LowNode,
-		arg.MaxRows,
-	)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []OpenJobKeysRow
-	for rows.Next() {
-		var i OpenJobKeysRow
-		if err := rows.Scan(&i.WorkflowID, &i.Node, &i.Wanted); err != nil {
-			return nil, err
-		}
-		items = append(items, i)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
 const putStandings = `-- name: PutStandings :execrows
 UPDATE jobs j
    SET entered = coalesce(j.entered, j.xmin), stand_turn = j.turn, stand_writes = coalesce(j.writes, 0),
@@ -574,6 +525,60 @@ func (q *Queries) StandGroups(ctx context.Context, arg StandGroupsParams) ([]Sta
 	for rows.Next() {
 		var i StandGroupsRow
 		if err := rows.Scan(&i.Route, &i.Name, &i.BeyondBound); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const standingKeysBetween = `-- name: StandingKeysBetween :many
+SELECT s.workflow_id, s.node FROM standings s
+ WHERE (s.workflow_id, s.node) < ($1, $2::int4) AND (s.workflow_id, s.node) >= ($3, $4::int4)
+   AND s.route = ANY($5::int4[]) AND ($6::bool OR CASE WHEN s.state = 1 AND s.attempt = 0 THEN '' ELSE s.stand_group END = ANY($7::text[]))
+ ORDER BY s.workflow_id DESC, s.node DESC LIMIT $8
+`
+
+type StandingKeysBetweenParams struct {
+	WorkflowID    uid.Workflow
+	Node          int32
+	LowWorkflowID uid.Workflow
+	LowNode       int32
+	Routes        []int32
+	AnyGroup      bool
+	Names         []string
+	MaxRows       int32
+}
+
+type StandingKeysBetweenRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+}
+
+// The open flows of some routes between two positions, the newest first. Unless any_group is set, their groups have one of
+// the names, as in CountStandGroups.
+func (q *Queries) StandingKeysBetween(ctx context.Context, arg StandingKeysBetweenParams) ([]StandingKeysBetweenRow, error) {
+	rows, err := q.db.Query(ctx, standingKeysBetween,
+		arg.WorkflowID,
+		arg.Node,
+		arg.LowWorkflowID,
+		arg.LowNode,
+		arg.Routes,
+		arg.AnyGroup,
+		arg.Names,
+		arg.MaxRows,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []StandingKeysBetweenRow
+	for rows.Next() {
+		var i StandingKeysBetweenRow
+		if err := rows.Scan(&i.WorkflowID, &i.Node); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

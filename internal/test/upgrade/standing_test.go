@@ -1,0 +1,41 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"testing"
+	"time"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// The release that has parked the recorded flows did not store where they stand.
+func TestTheLeaderWorksOutWhereRecordedFlowsStand(t *testing.T) {
+	t.Parallel()
+	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{startOnRecording(t)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	want := map[string]string{
+		"child": "echo job", "nested": "play job", "approval": "allowed approval", "first": "signal wins first", "receive": "released message",
+		"step between retries": "flaky failing", "undoing": "undo: echo job", "not begun": " worker",
+	}
+	for tick := time.Tick(20 * time.Millisecond); ; <-tick {
+		got := map[string]string{}
+		for job, err := range client.Jobs(ctx, heddle.JobFilter{}) {
+			if err != nil {
+				t.Fatalf("%v; want %q", err, want)
+			}
+			if at := job.Standing; at != nil && want[job.Unique] != "" {
+				got[job.Unique] = fmt.Sprint(map[bool]string{true: "undo: "}[at.Undoing], at.Call, " ", at.WaitingFor)
+			}
+		}
+		if maps.Equal(got, want) {
+			return
+		}
+	}
+}
