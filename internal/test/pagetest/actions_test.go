@@ -13,7 +13,7 @@ import (
 func (p *page) agree(question string) {
 	p.t.Helper()
 	p.sees(question)
-	p.press(`dialog[open] button[type=submit]`)
+	p.press(`dialog[open] button[type=submit]:enabled`)
 	p.until(`document.querySelector("dialog[open]") === null`)
 }
 

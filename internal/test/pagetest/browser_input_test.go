@@ -16,6 +16,15 @@ func (p *page) click(name string) {
 	p.clickAt(fmt.Sprintf(`%s(%q)[0]`, found, name))
 }
 
+// act clicks the button of the page that has exactly this text. It waits for that button, since those of a flow appear
+// only when the engine has said which commands it would carry out.
+func (p *page) act(text string) {
+	p.t.Helper()
+	button := fmt.Sprintf(`[...document.querySelectorAll("main button")].find((b) => b.innerText === %q)`, text)
+	p.until(button)
+	p.clickAt(button)
+}
+
 // press clicks the first element that a CSS selector finds.
 func (p *page) press(selector string) {
 	p.t.Helper()

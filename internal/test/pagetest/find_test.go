@@ -24,8 +24,14 @@ func (p *page) looksFor(text string) {
 // exported presses the button that exports a list, and returns the rows of the file.
 func (p *page) exported() [][]string {
 	p.t.Helper()
+	return p.exportedBy("Export CSV")
+}
+
+// exportedBy does the same with the button of this name.
+func (p *page) exportedBy(button string) [][]string {
+	p.t.Helper()
 	ask[bool](p, `(window.saved = "", URL.createObjectURL = (b) => (b.text().then((t) => { window.saved = t; }), "#"), HTMLAnchorElement.prototype.click = () => {}, true)`)
-	p.click("Export CSV")
+	p.click(button)
 	p.until(`window.saved !== ""`)
 	rows, err := csv.NewReader(strings.NewReader(ask[string](p, `window.saved`))).ReadAll()
 	if err != nil {

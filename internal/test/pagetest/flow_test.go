@@ -16,6 +16,9 @@ import (
 // card is the selector of a call in the graph.
 func card(name string) string { return `.flow-card[title="` + name + `"]` }
 
+// callRow is the selector of a call in the table of calls.
+func callRow(name string) string { return `.flow-row[data-call="` + name + `"]` }
+
 // People watch a flow unfold, post to it, open what it has called, and run it again from a call.
 func TestFlow(t *testing.T) {
 	t.Parallel()
@@ -73,7 +76,10 @@ func TestFlow(t *testing.T) {
 	p := open(t, s.url, "/workflows/"+r.ID(), wide)
 	p.sees(`The flow is waiting for the message "item"`, "item#2", "Published state", "<i>loom</i>", "replied", "by ada")
 	post("wool", "silk", "flax", "hemp", "jute", "one too many")
-	p.sees(`The flow is waiting for the message "confirm" or until`, "6 calls", "<b>letter", "map of 3", "1 waiting", "the cart is full")
+	p.sees(`The flow is waiting for the message "confirm" or until`, "6 calls", "<b>letter", "map of 3", "1 unread", "the cart is full", `"Dear reader, thanks"`)
+	p.click("Timeline")
+	p.until(`document.querySelectorAll(".flow-span").length === 6`)
+	p.click("Graph")
 	top := func(name string) string {
 		return `document.querySelector('` + card(name) + `').getBoundingClientRect().top`
 	}
@@ -87,7 +93,7 @@ func TestFlow(t *testing.T) {
 	p.picture("flow-fold")
 
 	released.Store(true)
-	p.click("Post a message")
+	p.act("Post a message")
 	p.press(`dialog[open] textarea`)
 	p.types("yes")
 	p.press(`dialog[open] button[type=submit]`)
@@ -95,24 +101,24 @@ func TestFlow(t *testing.T) {
 	p.accessible()
 	p.picture("flow-post")
 	p.press(`dialog[open] .actions button[type=button]`)
-	p.click("Post a message")
+	p.act("Post a message")
 	p.press(`dialog[open] textarea`)
 	p.types(`"yes"`)
 	p.agree("Post a message")
 	s.ended(r, heddle.Succeeded)
 	p.sees("not reached", "did not reach 1 stored call", "1 unread")
 
-	p.press(card("receipt"))
+	p.press(callRow("receipt"))
 	p.sees("Run again from here")
 	p.picture("flow-ended")
-	p.click("Run again from here")
-	p.agree("Run again from receipt?")
-	p.sees("The flow runs again from receipt")
+	p.act("Run again from here")
+	p.agree("Run order again from receipt?")
+	p.sees("order runs again from receipt")
 	s.ended(r, heddle.Succeeded)
 	if got, err := order.ResultOf(t.Context(), r, ""); got != "yes" || err != nil || receipts.Load() != 2 {
 		t.Errorf("result %q, %v, after %d receipts", got, err, receipts.Load())
 	}
-	p.press(card("parcel"))
+	p.press(callRow("parcel"))
 	p.click("Open flow")
 	p.sees("label", "flow:parcel")
 	p.picture("flow-nested")
@@ -165,18 +171,17 @@ func TestCancelAndRetryAFlow(t *testing.T) {
 	r := s.submit(trip.Job("Oslo"))
 	p := open(t, s.url, "/workflows/"+r.ID(), wide)
 	p.sees(`The flow is waiting for the message "confirm"`)
-	p.click("Cancel")
+	p.act("Cancel")
 	p.sees("Then the flow undoes its work.")
 	p.agree("Cancel the flow")
 	s.ended(r, heddle.Cancelled)
-	p.sees("undoing", "refund", "undone")
+	p.sees("refund", "undone")
 	p.settled()
 	p.accessible()
 	p.picture("flow-undone")
 
-	p.click("Retry")
-	p.press(`dialog[open] input[type=checkbox]`)
-	p.agree("Retry")
+	p.act("Start over")
+	p.agree("Start trip over?")
 	p.sees(`The flow is waiting for the message "confirm"`)
 	if booked.Load() != 2 || refunded.Load() != 1 {
 		t.Errorf("booked %d times and refunded %d times", booked.Load(), refunded.Load())

@@ -3,7 +3,6 @@ package pagetest
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -55,6 +54,7 @@ func TestEveryPage(t *testing.T) {
 		{"jobs", "/jobs", []string{"Jobs", "mail.send"}},
 		{"jobs-failed", "/jobs?state=failed", []string{"mail.send", "550 mailbox unavailable"}},
 		{"job-failed", "/jobs/" + failed.ID() + "/3", []string{"mail.send", "550 mailbox unavailable"}},
+		{"flows", "/flows", []string{"No flows yet"}},
 		{"batches", "/batches", []string{"mails", "finish"}},
 		{"batch", "/batches/" + failed.ID() + "/2", []string{"mails", "failed"}},
 		{"workflows", "/workflows", []string{"spring campaign"}},
@@ -118,11 +118,8 @@ func TestEmpty(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	p := open(t, s.url, "/jobs", wide)
-	p.sees("curl")
+	p.sees("heddle submit", "A flow in Go")
 	p.picture("empty-jobs")
-	if !strings.Contains(p.text(), "Submit") {
-		t.Errorf("the empty page does not show how to submit a job:\n%s", p.text())
-	}
 }
 
 // What is unfolded is in the address, as everything is that a person opens.

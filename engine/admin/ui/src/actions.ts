@@ -5,14 +5,15 @@ import { isOperator } from "./access.ts";
 import { confirm, type Answer, type Question } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import { capital, plural } from "./format.ts";
-import type { CancelResponse } from "./gen/api.ts";
+import type { CancelResponse, Job, PlannedCommand } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
-import { extentOf } from "./operations.ts";
+import { extentOf, forceOption } from "./operations.ts";
+import { planOf } from "./plan.ts";
 import { refresh } from "./live.ts";
 import { explain } from "./rpc.ts";
 import { call } from "./rpc.ts";
 import { go } from "./router.ts";
-import { ended, type StateName } from "./state.ts";
+import { ended, stateName, type StateName } from "./state.ts";
 import { markText, type Troubled } from "./trouble.tsx";
 
 export interface Action {
@@ -21,6 +22,10 @@ export interface Action {
   danger?: boolean;
   /** Asks first if need be, does it and tells the outcome. */
   run: () => void;
+  /** What it would send. Where the engine is asked first, the action is offered only if one of these would be carried out. */
+  commands?: PlannedCommand[];
+  /** It is a way out for a flow that has failed or is stuck, and so stands beside the error. */
+  remedy?: boolean;
 }
 
 /** Says that something was accepted, but cannot take effect yet. It stays until it is closed. */
@@ -63,7 +68,7 @@ export interface Target {
 export function jobActions(t: Target): Action[] {
   if (!isOperator.value) return [];
   const list: Action[] = [];
-  if (t.state === "failed" || t.state === "cancelled") list.push(isFlow(t.kind) ? retryFlow(t) : retry(t, "job"), dismiss(t));
+  if (t.state === "failed" || t.state === "cancelled") list.push(...(isFlow(t.kind) ? [retryFlow(t), startOver(t)] : [retry(t, "job")]), dismiss(t));
   if (t.state === "succeeded" && (t.kind === "heddle.signal" || t.kind === "heddle.approval")) list.push(waitAgain(t));
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
   else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
@@ -71,6 +76,31 @@ export function jobActions(t: Target): Action[] {
   if (t.held) list.push(giveUp(t));
   list.push(...troubleActions(t));
   if (!ended(t.state)) list.push(isFlow(t.kind) ? cancelFlow(t) : cancel(t, "job"));
+  return list;
+}
+
+/** Actions on a flow that was submitted alone. The state is that of its job. */
+export function loneFlowActions(t: Omit<Target, "node"> & { paused: boolean }): Action[] {
+  if (!isOperator.value) return [];
+  const [run, job] = [{ ...t, node: 0 }, { ...t, node: 1 }];
+  const list: Action[] = [];
+  if (t.state === "failed" || t.state === "cancelled") list.push(retryFlow(run), startOver(run), dismiss(job));
+  if (t.state === "scheduled" || t.state === "retryable" || t.trouble?.stuck) list.push(runNow(job));
+  list.push(...troubleActions(run));
+  list.push(...(ended(t.state) ? [remove(run, "flow")] : [t.paused ? resume(run) : pause(run), cancelFlow(run)]));
+  return list;
+}
+
+/** Actions that open the form for a job with the arguments of one that has ended. */
+export function formActions(j: Job): Action[] {
+  const [id, state] = [j.id ?? "", stateName(j.state)];
+  if (!isOperator.value || !ended(state) || !j.queue || j.kind === "heddle.submission") return [];
+  const list: Action[] = [];
+  if (state === "failed" || state === "cancelled") {
+    list.push({ label: "Retry with other arguments", run: () => go("/start", { retry: id }), commands: [{ retryWith: { id, argsJson: "{}", fresh: isFlow(j.kind) } }] });
+  }
+  // The job of a list's row needs the template in its workflow.
+  if (!j.options?.headers?.["heddle-row"]) list.push({ label: isFlow(j.kind) ? "Start a copy" : "Run again", run: () => go("/start", { like: id }) });
   return list;
 }
 
@@ -91,45 +121,56 @@ export function batchActions(t: Target & { open?: boolean; failed: number }): Ac
 }
 
 /** Actions on a workflow. */
-export function workflowActions(t: Omit<Target, "node"> & { paused: boolean; failed: number; open?: boolean; flow?: boolean }): Action[] {
+export function workflowActions(t: Omit<Target, "node"> & { paused: boolean; failed: number; open?: boolean }): Action[] {
   if (!isOperator.value) return [];
   const root = { ...t, node: 0 };
   const list: Action[] = [];
-  if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(t.flow ? retryFlow(root) : retry(root, "workflow"));
-  if (t.trouble?.stuck) list.push(runNow({ ...t, node: 1 }));
-  list.push(...troubleActions(root));
+  if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(retry(root, "workflow"));
   if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
-    list.push(t.flow ? cancelFlow(root) : cancel(root, "workflow"));
+    list.push(cancel(root, "workflow"));
   } else {
     list.push(remove(root, "workflow"));
   }
   return list;
 }
 
-/** Removes an ended workflow or lone job. */
-export function remove(t: Target, word: "workflow" | "job"): Action {
+const removed = {
+  job: "The job and its history, results and errors are removed for good.",
+  workflow: "The workflow and all its jobs, with their history, results and errors, are removed for good.",
+  flow: "The whole flow is removed for good: all its runs, with their calls, jobs and messages.",
+};
+
+/** Removes an ended workflow, flow or lone job. */
+export function remove(t: Target, word: keyof typeof removed): Action {
+  const request = { workflowId: t.workflowId, ...(word === "flow" ? { wholeFlow: true } : {}) };
   const ask = async (): Promise<void> => {
-    const { text, typed, warning } = await extentOf("ACTION_DELETE", { filter: { workflowId: t.workflowId } });
+    const { text, typed } = await extentOf("ACTION_DELETE", { filter: { workflowId: t.workflowId } });
     const answer = await confirm({
       title: `Delete the ${word} ${t.label}?`,
-      text: warning + (word === "job" ? "The job and its history, results and errors are removed for good." : `The workflow and all its jobs, with their history, results and errors, are removed for good: ${text}.`),
-      action: `Delete ${text}`,
+      text: removed[word],
+      action: word === "flow" ? "Delete the whole flow" : `Delete ${text}`,
       danger: true,
       ...(typed ? { typed } : {}),
+      plan: (_, signal) => planOf({ delete: request }, signal),
     });
     if (!answer) return;
-    await call("WorkflowService/Delete", { workflowId: t.workflowId });
-    toast(`Deleted ${t.label}`);
+    const { runs = 1 } = await call("WorkflowService/Delete", request);
+    toast(`Deleted ${t.label}${runs > 1 ? `, with all ${plural(runs, "run")}` : ""}`);
     refresh();
     go(word === "job" ? "/jobs" : "/workflows");
   };
-  return { label: "Delete", danger: true, run: () => void ask().catch((e: unknown) => toast(explain(e), "error")) };
+  return { label: "Delete", danger: true, commands: [{ delete: request }], run: () => void ask().catch((e: unknown) => toast(explain(e), "error")) };
 }
+
+type Options = Answer["options"];
+
+const downstream = { name: "downstream", label: "Also rerun everything that already ran after it, including failure branches" };
 
 function retry(t: Target, word: "job" | "batch" | "workflow"): Action {
   const all = word === "job" ? "" : " failed";
+  const request = (options: Options) => ({ ...address(t), downstream: options.downstream ?? false });
   return asking(word === "job" ? "Retry" : "Retry failed", {
     title: word === "job" ? `Retry ${t.label}?` : `Retry everything that failed in ${t.label}?`,
     text: word === "job"
@@ -137,14 +178,16 @@ function retry(t: Target, word: "job" | "batch" | "workflow"): Action {
       : `All${all} and cancelled jobs in it run again and get all their attempts back. Whatever was skipped because of them waits again.`,
     action: "Retry",
     note: true,
-    options: [{ name: "downstream", label: "Also rerun everything that already ran after it, including failure branches" }],
+    options: [downstream],
   }, async (a) => {
-    const answer = await call("WorkflowService/Retry", { ...address(t), ...noteIn(a), downstream: a.options.downstream ?? false });
-    return `${plural(answer.jobs ?? 0, "job")} of ${t.label} will run again`;
-  });
+    const { jobs = 0 } = await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
+    if (jobs === 0) return { warning: `Nothing of ${t.label} runs again` };
+    return word === "job" && jobs === 1 ? `${t.label} will run again` : `${plural(jobs, "job")} of ${t.label} will run again`;
+  }, (options) => ({ retry: request(options) }));
 }
 
 function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
+  const request = (options: Options) => ({ ...address(t), force: options.force ?? false });
   return asking("Cancel", {
     title: `Cancel the ${word} ${t.label}?`,
     text: word === "job"
@@ -153,10 +196,10 @@ function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
     action: `Cancel ${word}`,
     note: true,
     danger: true,
-    options: word === "job" ? [] : [{ name: "force", label: "Also cancel nodes marked as cleanup" }],
+    options: word === "job" ? [] : [forceOption],
   }, async (a) => {
-    return cancelled(t, await call("WorkflowService/Cancel", { ...address(t), ...noteIn(a), force: a.options.force ?? false }), false);
-  }, true);
+    return cancelled(t, await call("WorkflowService/Cancel", { ...request(a.options), ...noteIn(a) }), false);
+  }, (options) => ({ cancel: request(options) }));
 }
 
 /** What a cancel has done, and what is left to do. */
@@ -167,37 +210,59 @@ function cancelled(t: Target, answer: CancelResponse, flow: boolean): string | W
 }
 
 function retryFlow(t: Target): Action {
-  return asking("Retry", {
+  const request = (options: Options) => ({ ...address(t), downstream: options.downstream ?? false });
+  const undoes = t.trouble?.mark === "MARK_UNDO_FAILED";
+  const action = asking("Retry", {
     title: `Retry ${t.label}?`,
-    text: "The flow continues, and repeats the failed and cancelled calls that it has not handled. If it has begun to undo its work, it only continues with that.",
+    text: undoes ? "The flow goes on undoing its work. It does not try the work itself again."
+      : "The flow continues, and repeats the failed and cancelled calls that it has not handled. If it has begun to undo its work, it only continues with that.",
     action: "Retry",
     note: true,
-    options: [
-      { name: "fresh", label: "Forget all calls and start from the beginning" },
-      ...(t.node === 0 ? [] : [{ name: "downstream", label: "Also rerun everything that already ran after it, including failure branches" }]),
-    ],
+    options: t.node === 0 ? [] : [downstream],
   }, async (a) => {
-    await call("WorkflowService/Retry", { ...address(t), ...noteIn(a), fresh: a.options.fresh ?? false, downstream: a.options.downstream ?? false });
-    return `${t.label} will run again`;
-  });
+    const { jobs } = await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
+    if (!jobs) return { warning: `Nothing of ${t.label} runs again` };
+    return undoes ? `${t.label} goes on undoing its work` : `${t.label} goes on`;
+  }, (options) => ({ retry: request(options) }));
+  return { ...action, remedy: true };
+}
+
+function startOver(t: Target): Action {
+  const request = (options: Options) => ({ ...address(t), fresh: true, downstream: options.downstream ?? false });
+  const action = asking("Start over", {
+    title: `Start ${t.label} over?`,
+    text: "The flow forgets all its calls and makes them again. What they did is not undone first.",
+    action: "Start over",
+    note: true,
+    danger: true,
+    options: t.node === 0 ? [] : [downstream],
+  }, async (a) => {
+    await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
+    return `${t.label} starts from the beginning`;
+  }, (options) => ({ retry: request(options) }));
+  return { ...action, remedy: true };
 }
 
 function cancelFlow(t: Target): Action {
-  return asking("Cancel", {
+  const request = (options: Options) => ({ ...address(t), force: options.force ?? false });
+  const action = asking("Cancel", {
     title: `Cancel the flow ${t.label}?`,
     text: "Its open calls are cancelled, and a running step finishes. Then the flow undoes its work.",
     action: "Cancel flow",
     note: true,
     danger: true,
-    options: [{ name: "force", label: "End it without undoing anything" }],
+    options: [{ name: "force", label: "Force: skip its undo functions, so that nothing is undone" }],
   }, async (a) => {
-    return cancelled(t, await call("WorkflowService/Cancel", { ...address(t), ...noteIn(a), force: a.options.force ?? false }), true);
-  });
+    const said = cancelled(t, await call("WorkflowService/Cancel", { ...request(a.options), ...noteIn(a) }), true);
+    return a.options.force && typeof said === "string" ? `Cancelled ${t.label} by force, without undoing anything` : said;
+  }, (options) => ({ cancel: request(options) }));
+  // A flow that is stopping can still be forced.
+  return { ...action, commands: [{ cancel: request({}) }, { cancel: request({ force: true }) }] };
 }
 
 function waive(t: Target): Action {
   const { undosOwed = 0, undosRegistered = 0 } = t.trouble?.stuck ?? {};
-  return asking("Dismiss", {
+  const action = asking("Dismiss", {
     title: `Let ${t.label} go on with the undo functions that it has?`,
     text: `It owes ${plural(undosOwed, "undo function")}, and its code now registers ${undosRegistered}. What the missing ones would undo stays done, and the flow gets the mark "undo skipped".`,
     action: "Dismiss",
@@ -207,10 +272,11 @@ function waive(t: Target): Action {
     await call("WorkflowService/Dismiss", { ...address(t), ...noteIn(a) });
     return `${t.label} goes on with the undo functions that it has`;
   });
+  return { ...action, remedy: true };
 }
 
 function dismissMark(t: Target): Action {
-  return asking("Dismiss mark", {
+  const action = asking("Dismiss mark", {
     title: `Dismiss the mark "${markText(t.trouble?.mark)}" of ${t.label}?`,
     text: `${capital(t.trouble?.markReason ?? "")}. Dismiss the mark when you have dealt with that. It is then no longer a problem, and retention may remove the run.`,
     action: "Dismiss mark",
@@ -218,19 +284,20 @@ function dismissMark(t: Target): Action {
   }, async (a) => {
     await call("WorkflowService/DismissMark", { ...address(t), ...noteIn(a) });
     return `Dismissed the mark of ${t.label}`;
-  });
+  }, () => ({ dismissMark: address(t) }));
+  return { ...action, remedy: true };
 }
 
 function dismiss(t: Target): Action {
-  return {
-    label: "Dismiss",
-    run: () => void confirm({
-      title: `Dismiss ${t.label}?`,
-      text: `The job counts as succeeded from now on, and the workflow continues as if it had.${t.trouble?.markOpen ? " Its mark stays a problem." : ""} Use the note to tell others why.`,
-      action: "Dismiss",
-      note: true,
-    }).then((a) => a && perform(() => call("WorkflowService/Dismiss", { ...address(t), ...noteIn(a) }), () => `Dismissed ${t.label}`)),
-  };
+  return asking("Dismiss", {
+    title: `Dismiss ${t.label}?`,
+    text: `It counts as succeeded from now on, and what waits for it continues as if it had.${t.trouble?.markOpen ? " Its mark stays a problem." : ""} Use the note to tell others why.`,
+    action: "Dismiss",
+    note: true,
+  }, async (a) => {
+    await call("WorkflowService/Dismiss", { ...address(t), ...noteIn(a) });
+    return `Dismissed ${t.label}`;
+  }, () => ({ dismiss: address(t) }));
 }
 
 /** Ends a node that waits. What is no JSON is sent as text. */
@@ -304,10 +371,12 @@ function seal(t: Target): Action {
   });
 }
 
-function runNow(t: Target): Action {
+export function runNow(t: Target): Action {
   return {
     label: "Run now",
-    run: () => void perform(() => call("JobService/RunNow", { id: `${t.workflowId}/${t.node}` }), () => `${t.label} is due now`),
+    remedy: true,
+    commands: [{ runNow: { id: `${t.workflowId}/${t.node}` } }],
+    run: () => void perform(() => call("JobService/RunNow", { id: `${t.workflowId}/${t.node}` }), () => (t.state === "blocked" ? `The failing jobs of ${t.label} are due now` : `${t.label} is due now`)),
   };
 }
 
@@ -325,11 +394,14 @@ function resume(t: Target): Action {
   };
 }
 
-function asking(label: string, q: Question, does: (a: Answer) => Promise<string | Warning>, danger?: boolean): Action {
+/** An action that asks first. With command, which gives what would be sent, the question shows the engine's plan. */
+function asking(label: string, q: Question, does: (a: Answer) => Promise<string | Warning>, command?: (options: Options) => PlannedCommand): Action {
+  const question: Question = command ? { ...q, plan: (options, signal) => planOf(command(options), signal) } : q;
   return {
     label,
-    ...(q.danger || danger ? { danger: true } : {}),
-    run: () => void confirm(q).then((a) => a && perform(() => does(a), (text) => text)),
+    ...(q.danger ? { danger: true } : {}),
+    ...(command ? { commands: [command({})] } : {}),
+    run: () => void confirm(question).then((a) => a && perform(() => does(a), (text) => text)),
   };
 }
 

@@ -9,12 +9,8 @@ import { BatchesPage } from "./pages/batches.tsx";
 import { JobPage } from "./pages/job.tsx";
 import { JobsPage } from "./pages/jobs.tsx";
 import { NotFound } from "./pages/notfound.tsx";
-import { OperationPage } from "./pages/operation.tsx";
-import { AuditPage } from "./pages/audit.tsx";
-import { OperationsPage } from "./pages/operations.tsx";
 import { OverviewPage } from "./pages/overview.tsx";
 import { QueuesPage } from "./pages/queues.tsx";
-import { WorkersPage } from "./pages/workers.tsx";
 import { WorkflowsPage } from "./pages/workflows.tsx";
 import { path, pieces } from "./router.ts";
 import { RpcError } from "./rpc.ts";
@@ -50,14 +46,14 @@ function page([first, second, third, ...rest]: string[]): JSX.Element {
   if (second !== undefined) {
     if (first === "jobs") return <JobPage key={second} id={second} />;
     if (first === "workflows") return <WorkflowPage key={second} id={second} />;
-    if (first === "operations") return <OperationPage key={second} id={second} />;
-    if (first === "recurring") return <Part name={first} at={second} />;
+    if (first === "operations" || first === "recurring") return <Part name={first} at={second} />;
     return <NotFound />;
   }
   switch (first) {
     case "jobs": return <JobsPage />;
     case "batches": return <BatchesPage />;
     case "workflows": return <WorkflowsPage />;
+    case "flows": return <Part name="standings" />;
     case "recurring": return <Part name={first} />;
     case "start": return <Part name={first} />;
     case "queues": return <QueuesPage />;
@@ -65,10 +61,10 @@ function page([first, second, third, ...rest]: string[]): JSX.Element {
     case "find": return <Part name={first} />;
     case "kinds": return <Part name={first} />;
     case "limits": return <Part name={first} />;
-    case "workers": return <WorkersPage />;
+    case "workers": return <Part name={first} />;
     case "cluster": return <Part name={first} />;
-    case "operations": return <OperationsPage />;
-    case "audit": return <AuditPage />;
+    case "operations": return <Part name={first} />;
+    case "audit": return <Part name={first} />;
     default: return <NotFound />;
   }
 }
@@ -76,12 +72,16 @@ function page([first, second, third, ...rest]: string[]): JSX.Element {
 /** Pages that are files of their own, loaded when they are opened. */
 const parts = {
   approvals: () => import("./approvals/index.tsx"),
+  audit: () => import("./audit/index.tsx"),
   cluster: () => import("./cluster/index.tsx"),
   find: () => import("./find/index.tsx"),
   kinds: () => import("./kinds/index.tsx"),
   limits: () => import("./limits/index.tsx"),
+  operations: () => import("./operations/index.tsx"),
   recurring: () => import("./recurring/index.tsx"),
+  standings: () => import("./standings/index.tsx"),
   start: () => import("./start/index.tsx"),
+  workers: () => import("./workers/index.tsx"),
 };
 
 function Part({ name, at }: { name: keyof typeof parts; at?: string }): JSX.Element {

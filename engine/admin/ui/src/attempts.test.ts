@@ -74,3 +74,12 @@ test("what somebody did parts the wait in which it was done", () => {
 test("a job that failed before a worker got it", () => {
   deepEqual(brief({ state: "STATE_FAILED", createdAt: at(0), finishedAt: at(5), error: "waited too long" }), [["Waited", 0, 5], ["Failed before a worker got it", 5, 5]]);
 });
+
+test("the history of a flow has its ends after the retries that led to them", () => {
+  const j: Parameters<typeof historyOf>[0] = {
+    node: 1, kind: "flow:sell", state: "STATE_FAILED", createdAt: at(0), startedAt: at(1), finishedAt: at(90),
+    attempts: [{ how: "failed", startedAt: at(1), finishedAt: at(30), undoneAt: at(60) }, { how: "lost", startedAt: at(10), finishedAt: at(20) }],
+    actions: [{ at: at(60), what: "retry", node: 1 }],
+  };
+  deepEqual(historyOf(j).map((e) => e.stretch?.what ?? told(j, e.deed!).what), ["The flow started", "A round was lost", "The flow failed", "Retried", "The flow failed"]);
+});

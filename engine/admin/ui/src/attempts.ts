@@ -63,15 +63,19 @@ export function stretches(j: Job): Stretch[] {
   return out;
 }
 
-/** A flow that has started is one stretch, with the attempts that have failed meanwhile. Its calls say when it waited. */
+/** A flow that has started is one stretch, with its failed rounds and its ends, each when it was over. Its calls say when it waited. */
 function ofFlow(j: Job): Stretch[] {
-  const state = j.finishedAt ? stateName(j.state) : "running";
-  const tries = (j.attempts ?? []).map((a): Stretch => ({ ...tried(a), from: millis(a.startedAt ?? a.finishedAt) ?? 0, to: millis(a.finishedAt) })).reverse();
-  const whole: Stretch = {
-    state, what: j.finishedAt ? `The flow ${state === "cancelled" ? "was cancelled" : state}` : "The flow has started",
-    from: millis(j.startedAt) ?? 0, to: millis(j.finishedAt), waits: false, ...(j.error ? { error: j.error } : {}),
-  };
-  return j.finishedAt ? [...tries, whole] : [whole, ...tries];
+  const end = (state: StateName, at: number, error: string | undefined): Stretch => (
+    { state, what: `The flow ${state === "cancelled" ? "was cancelled" : state}`, from: at, to: at, waits: false, untimed: true, ...(error ? { error } : {}) }
+  );
+  const events = [...(j.attempts ?? [])].reverse().map((a): Stretch => {
+    const [round, at] = [tried(a), millis(a.finishedAt ?? a.startedAt) ?? 0];
+    return a.undoneAt ? end(round.state, at, a.error) : { ...round, what: `A round ${a.how === "lost" ? "was lost" : a.how ?? "failed"}`, from: at, to: at, untimed: true };
+  });
+  const finished = millis(j.finishedAt);
+  if (finished !== undefined) events.push({ ...end(stateName(j.state), finished, j.error), ...(j.liveRun ? { what: "The flow began anew in another run" } : {}) });
+  const began = Math.min(millis(j.startedAt) ?? 0, ...(j.attempts ?? []).map((a) => millis(a.startedAt ?? a.finishedAt) ?? Infinity));
+  return [{ state: "running", what: "The flow started", from: began, to: finished, waits: false }, ...events];
 }
 
 const waitsFor: Partial<Record<StateName, string>> = {

@@ -8,8 +8,8 @@ import type { JobFilter } from "./gen/api.ts";
 import type { ReadPage } from "./page.ts";
 import { explain, isAbort } from "./rpc.ts";
 
-/** What is exported: the pages of a list, rows that are all there, or the jobs of a filter. */
-export type Source = ReadPage<unknown> | readonly unknown[] | { jobs: JobFilter };
+/** What is exported: the pages of a list, rows that are all there, the jobs of a filter, or their idempotency keys. */
+export type Source = ReadPage<unknown> | readonly unknown[] | { jobs: JobFilter } | { keysOf: JobFilter };
 
 export function Export({ name, from }: { name: string; from: Source }): JSX.Element {
   const [rows, setRows] = useState<number | undefined>(undefined);
@@ -25,9 +25,12 @@ export function Export({ name, from }: { name: string; from: Source }): JSX.Elem
     }
     setRows(undefined);
   };
+  const [label, title] = "keysOf" in from
+    ? ["Export keys", "Saves the idempotency keys of all jobs that match, and of their steps"]
+    : ["Export CSV", "Saves all rows that match, not only those shown"];
   return (
-    <button type="button" class="small" title="Saves all rows that match, not only those shown" onClick={() => (rows === undefined ? void save() : running.current?.abort())}>
-      <Icon name="download" />{rows === undefined ? "Export CSV" : `Stop export (${number(rows)} rows)`}
+    <button type="button" class="small" title={title} onClick={() => (rows === undefined ? void save() : running.current?.abort())}>
+      <Icon name="download" />{rows === undefined ? label : `Stop export (${number(rows)} rows)`}
     </button>
   );
 }

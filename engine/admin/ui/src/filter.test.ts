@@ -32,6 +32,7 @@ test("a filter holds what the tokens say, and the tokens what the filter holds",
   const filter = {
     kind: "k", queue: "bulk", name: "n", error: "e f", tag: "t", unique: "u", errorGroup: "x … y", workflowId: id, batch: 3, id: `${id}/7`,
     from: "2026-11-20T10:00:00.000Z", to: "2026-11-21T10:00:00.000Z", endedTo: "2026-11-22T10:00:00.000Z",
+    at: "look up", waitingFor: "WAITING_FOR_FAILING_JOB" as const, standingTo: "2026-11-19T10:00:00.000Z", undoing: false, mailboxFilling: true, cutOff: true, openAt: "2026-11-18T10:00:00.000Z",
   };
   deepEqual(filterOf(parseTokens(writeTokens(tokensOf(filter))), ["STATE_FAILED"], 0), { states: ["STATE_FAILED"], ...filter });
 });

@@ -2,9 +2,10 @@
 // value in quotes" after the colon. A word that cannot be understood is an error:
 // left out, it would silently show, and change, every job.
 import type { JobFilter, Mark, State } from "./gen/api.ts";
+import { waitingFor } from "./standing.ts";
 import { stateName, stateOf, states, type StateName } from "./state.ts";
 
-export const tokenNames = ["kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem"] as const;
+export const tokenNames = ["kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem", "at", "for", "since", "attempt", "open"] as const;
 export type TokenName = (typeof tokenNames)[number];
 
 export interface Token {
@@ -23,7 +24,7 @@ export const tokenHelp: Record<TokenName, string> = {
   batch: "number of its batch; needs workflow:",
   error: "words in the error",
   tag: "one of its tags",
-  unique: "unique key of a lone job",
+  unique: "unique key of a lone job or flow",
   uses: "a resource that it uses",
   key: "the customer that it is for",
   tenant: "its tenant",
@@ -31,19 +32,35 @@ export const tokenHelp: Record<TokenName, string> = {
   created: "since 2h, 3d or 2026-11-20, or between: 3d..2d",
   ended: "since or between, as for created:",
   like: "error of a group of failures, with … for the parts that differ",
-  undo: "mark of a flow: failed, skipped, unsure or done",
-  problem: "flows that need somebody: stuck or mark",
+  undo: "mark of a flow: failed, skipped, unsure or done; or running, or no",
+  problem: "flows that need somebody: stuck, mark or mailbox",
+  at: "the call at which a flow stands",
+  for: "what a flow waits for, such as message, time or failing",
+  since: "when a flow came to its call, as for created:",
+  attempt: "cutoff: an attempt was lost or timed out",
+  open: "had not ended at this time",
 };
 
 const examples: Record<TokenName, string> = {
   kind: "kind:mail.send", queue: "queue:bulk", name: "name:letter", id: "id: and the id of a job", workflow: "workflow: and the id of a workflow", batch: "batch:3",
   error: "error:timeout", tag: "tag:urgent", unique: "unique:order-7", created: "created:2h", ended: "ended:2h", like: 'like:"timeout after …"',
   uses: "uses:smtp/example.com", key: "key:customer-7", tenant: "tenant:acme", args: "args:anna@example.com",
-  undo: "undo:failed, undo:skipped, undo:unsure or undo:done", problem: "problem:stuck or problem:mark",
+  undo: "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", problem: "problem:stuck, problem:mark or problem:mailbox",
+  at: "at:label", for: "for:message, for:time, for:job, for:failing, for:approval, for:first, for:worker or for:fix", since: "since:..2d",
+  attempt: "attempt:cutoff", open: "open:2h or open:2026-11-20T14:00",
 };
+
+/** What follows at: for the flows that stand at no call. */
+export const NO_CALL = "-";
 
 /** What follows undo: for each mark. */
 const marks: [string, Mark][] = [["failed", "MARK_UNDO_FAILED"], ["skipped", "MARK_UNDO_SKIPPED"], ["unsure", "MARK_UNSURE"], ["done", "MARK_UNDONE"]];
+
+/** What follows problem:, and the field of the filter that it sets. */
+const problems = [["stuck", "stuck"], ["mark", "markOpen"], ["mailbox", "mailboxFilling"]] as const;
+
+/** The fields of the filter for the two ends of each span. */
+const spans = { created: ["from", "to"], ended: ["endedFrom", "endedTo"], since: ["standingFrom", "standingTo"] } as const;
 
 /** What to write instead of words that people try. */
 const instead: Record<string, string> = {
@@ -132,16 +149,39 @@ function put(f: JobFilter, { name, value }: Token, now: number): string | undefi
     case "unique": f.unique = value; break;
     case "uses": case "key": case "tenant": case "args": f[name] = value; break;
     case "like": f.errorGroup = value; break;
+    case "at": f.at = value === NO_CALL ? "" : value; break;
+    case "for": {
+      const waits = waitingFor.find((w) => w.word === value);
+      if (!waits) return `for: ${value} is not something that flows wait for; write ${examples.for}`;
+      f.waitingFor = waits.value;
+      break;
+    }
+    case "attempt":
+      if (value !== "cutoff") return `attempt: ${value} is not a kind of attempt; write ${examples.attempt}`;
+      f.cutOff = true;
+      break;
+    case "open": {
+      const at = readTime(value, now);
+      if (at === undefined) return `open: ${value} is not a time; write ${examples.open}`;
+      f.openAt = new Date(at).toISOString();
+      break;
+    }
     case "undo": {
+      if (value === "running" || value === "no") {
+        f.undoing = value === "running";
+        break;
+      }
       const mark = marks.find(([word]) => word === value)?.[1];
       if (!mark) return `undo: ${value} is not a mark; write ${examples.undo}`;
       f.mark = mark;
       break;
     }
-    case "problem":
-      if (value !== "stuck" && value !== "mark") return `problem: ${value} is not a problem of a flow; write ${examples.problem}`;
-      f[value === "stuck" ? "stuck" : "markOpen"] = true;
+    case "problem": {
+      const field = problems.find(([word]) => word === value)?.[1];
+      if (!field) return `problem: ${value} is not a problem of a flow; write ${examples.problem}`;
+      f[field] = true;
       break;
+    }
     case "id":
       if (!jobId.test(value)) return `id: ${value} is not the id of a job; write the id of its workflow, a slash and a number`;
       f.id = value;
@@ -155,11 +195,12 @@ function put(f: JobFilter, { name, value }: Token, now: number): string | undefi
       f.batch = Number(value);
       break;
     case "created":
-    case "ended": {
+    case "ended":
+    case "since": {
       const span = readSpan(value, now);
       if (!span) return `${name}: ${value} is not a time; write ${name}:2h, ${name}:2026-11-20T14:00, or ${name}:3d..2d for the time between`;
       if (span.from !== undefined && span.to !== undefined && span.from >= span.to) return `${name}: ${value} ends before it begins; write the earlier time first, as in ${name}:3d..2d`;
-      const [from, to] = name === "created" ? (["from", "to"] as const) : (["endedFrom", "endedTo"] as const);
+      const [from, to] = spans[name];
       if (span.from !== undefined) f[from] = new Date(span.from).toISOString();
       if (span.to !== undefined) f[to] = new Date(span.to).toISOString();
     }
@@ -174,7 +215,9 @@ export function tokensOf(f: JobFilter): Token[] {
     ["id", f.id], ["kind", f.kind], ["queue", f.queue], ["name", f.name], ["workflow", f.workflowId], ["batch", f.batch === undefined || f.batch < 0 ? undefined : String(f.batch)],
     ["error", f.error], ["tag", f.tag], ["unique", f.unique], ["uses", f.uses], ["key", f.key], ["tenant", f.tenant], ["args", f.args],
     ["like", f.errorGroup], ["created", span(f.from, f.to)], ["ended", span(f.endedFrom, f.endedTo)],
-    ["undo", marks.find(([, mark]) => mark === f.mark)?.[0]], ["problem", f.stuck ? "stuck" : f.markOpen ? "mark" : undefined],
+    ["at", f.at === "" ? NO_CALL : f.at], ["for", waitingFor.find((w) => w.value === f.waitingFor)?.word], ["since", span(f.standingFrom, f.standingTo)],
+    ["undo", f.undoing === undefined ? marks.find(([, mark]) => mark === f.mark)?.[0] : f.undoing ? "running" : "no"],
+    ["problem", problems.find(([, field]) => f[field])?.[0]], ["attempt", f.cutOff ? "cutoff" : undefined], ["open", f.openAt],
   ];
   return pairs.filter((p): p is [TokenName, string] => !!p[1]).map(([name, value]) => ({ name, value }));
 }

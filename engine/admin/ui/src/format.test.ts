@@ -1,6 +1,6 @@
 import { equal } from "node:assert/strict";
 import { test } from "node:test";
-import { duration, millis, number, pace, relative, short } from "./format.ts";
+import { duration, millis, number, pace, relative, short, dateTime, unescaped, withLocalTimes } from "./format.ts";
 
 test("durations have at most two units", () => {
   for (const [ms, want] of [
@@ -28,4 +28,17 @@ test("ages", () => {
 
 test("a pace that is not quite nothing", () => {
   for (const [perSecond, want] of [[0, "0"], [0.01, "<0.1"], [0.4, "0.4"], [12, "12"], [12_000, "12K"]] as const) equal(pace(perSecond), want);
+});
+
+test("the times in a sentence of the engine are those of the reader", () => {
+  const at = Date.parse("2026-12-27T00:26:17Z");
+  const shown = `${dateTime(at)} (in 29 d)`;
+  const then = at - 29.5 * 86_400_000;
+  equal(withLocalTimes("the job is due at 2026-12-27T00:26:17Z, in 719h56m57s; it failed", then), `the job is due at ${shown}; it failed`);
+  equal(withLocalTimes("it is waiting until 2026-12-27T01:26:17+01:00, for another 3s", then), `it is waiting until ${shown}`);
+  equal(withLocalTimes("due at 2026-99-99T00:26:17Z", then), "due at 2026-99-99T00:26:17Z");
+});
+
+test("JSON shows <, > and & as they are, and keeps its other escapes", () => {
+  equal(unescaped(String.raw`"\u003cb\u003e \u0026 \\u003c \u001b \"`), String.raw`"<b> & \\u003c \u001b \"`);
 });

@@ -112,6 +112,19 @@ export function dateTime(ms: number, precise = false): string {
   return `${day(ms)} ${clock(ms, precise)} ${zoneName(ms)}`;
 }
 
+/** A sentence of the engine, with its times as the clocks here show them. */
+export function withLocalTimes(text: string, now: number): string {
+  return text.replace(/\b(until|due at) (\d{4}-\d\d-\d\dT[\d:]{8}(?:Z|[+-]\d\d:\d\d))(?:, (?:in|for another) -?[\dhms.]+s\b)?/g, (found, word: string, at: string) => {
+    const ms = Date.parse(at);
+    return Number.isNaN(ms) ? found : `${word} ${dateTime(ms)} (${relative(ms, now)})`;
+  });
+}
+
+/** JSON text, or its start, without the escapes that Go writes for <, > and &. */
+export function unescaped(json: string): string {
+  return json.replace(/\\(?:u00(3c|3e|26)|.)/g, (escape, code?: string) => (code ? String.fromCharCode(Number.parseInt(code, 16)) : escape));
+}
+
 /** Bytes: 820 B, 12.3 kB. */
 export function bytes(n: number): string {
   if (n < 1000) return `${n} B`;

@@ -26,21 +26,32 @@ interface Place {
   count?: (t: Totals) => { text: string; title: string };
 }
 
-const places: Place[] = [
-  { to: "/", name: "Overview", icon: "overview", key: "o" },
-  { to: "/jobs", name: "Jobs", icon: "jobs", key: "j", count: (t) => ({ text: shortCount(t.running), title: "running" }) },
-  { to: "/batches", name: "Batches", icon: "batches", key: "b", count: (t) => ({ text: shortCount(t.batches), title: "running" }) },
-  { to: "/workflows", name: "Workflows", icon: "workflows", key: "w", count: (t) => ({ text: shortCount(t.workflows), title: "running" }) },
-  { to: "/approvals", name: "Waiting for you", icon: "check", key: "a", count: (t) => ({ text: shortCount(t.approvals), title: "questions" }) },
-  { to: "/recurring", name: "Recurring", icon: "recurring", key: "r" },
-  { to: "/queues", name: "Queues", icon: "queues", key: "q", count: (t) => ({ text: short(t.queues ?? 0), title: t.pausedQueues ? `${t.pausedQueues} paused` : "" }) },
-  { to: "/kinds", name: "Kinds", icon: "kinds", key: "i" },
-  { to: "/limits", name: "Limits", icon: "limits", key: "l" },
-  { to: "/workers", name: "Workers", icon: "workers", key: "k", count: (t) => ({ text: short(t.workers ?? 0), title: "connected" }) },
-  { to: "/cluster", name: "Cluster", icon: "cluster", key: "c" },
-  { to: "/operations", name: "Operations", icon: "operations", key: "p" },
-  { to: "/audit", name: "Audit", icon: "info", key: "u" },
+/** The menu: its groups, each with its name. */
+const menuGroups: [string, Place[]][] = [
+  ["", [
+    { to: "/", name: "Overview", icon: "overview", key: "o" },
+    { to: "/approvals", name: "Waiting for you", icon: "check", key: "a", count: (t) => ({ text: shortCount(t.approvals), title: "questions" }) },
+  ]],
+  ["Work", [
+    { to: "/workflows", name: "Workflows", icon: "workflows", key: "w", count: (t) => ({ text: shortCount(t.workflows), title: "running" }) },
+    { to: "/flows", name: "Flows", icon: "flows", key: "f" },
+    { to: "/batches", name: "Batches", icon: "batches", key: "b", count: (t) => ({ text: shortCount(t.batches), title: "running" }) },
+    { to: "/jobs", name: "Jobs", icon: "jobs", key: "j", count: (t) => ({ text: shortCount(t.running), title: "running" }) },
+    { to: "/recurring", name: "Recurring", icon: "recurring", key: "r" },
+  ]],
+  ["Capacity", [
+    { to: "/queues", name: "Queues", icon: "queues", key: "q", count: (t) => ({ text: short(t.queues ?? 0), title: t.pausedQueues ? `${t.pausedQueues} paused` : "" }) },
+    { to: "/kinds", name: "Kinds", icon: "kinds", key: "i" },
+    { to: "/limits", name: "Limits", icon: "limits", key: "l" },
+    { to: "/workers", name: "Workers", icon: "workers", key: "k", count: (t) => ({ text: short(t.workers ?? 0), title: "connected" }) },
+  ]],
+  ["System", [
+    { to: "/cluster", name: "Cluster", icon: "cluster", key: "c" },
+    { to: "/operations", name: "Operations", icon: "operations", key: "p" },
+    { to: "/audit", name: "Audit", icon: "info", key: "u" },
+  ]],
 ];
+const places = menuGroups.flatMap(([, group]) => group);
 
 const drawer = signal(false);
 const subject = signal("");
@@ -107,21 +118,23 @@ function Rail({ at }: { at: string }): JSX.Element {
       <aside class={drawer.value ? "rail open" : "rail"} aria-label="Menu">
         <a class="brand" href={href("/")}><Mark />Heddle</a>
         <nav aria-label="Pages">
-          <ul>
-            {places.map((p) => {
-              const here = p.to === "/" ? at === "/" : at === p.to || at.startsWith(p.to + "/");
-              const c = t && p.count?.(t);
-              return (
-                <li key={p.to}>
-                  <a href={href(p.to)} aria-current={here ? "page" : undefined}>
-                    <Icon name={p.icon} />
-                    <span class="grow">{p.name}</span>
-                    {c && c.text !== "0" ? <span class="count num" title={c.title}>{c.text}</span> : null}
-                  </a>
-                </li>
-              );
-            })}
-          </ul>
+          {menuGroups.map(([name, group]) => (
+            <ul key={name} aria-label={name || undefined} data-group={name || undefined}>
+              {group.map((p) => {
+                const here = p.to === "/" ? at === "/" : at === p.to || at.startsWith(p.to + "/");
+                const c = t && p.count?.(t);
+                return (
+                  <li key={p.to}>
+                    <a href={href(p.to)} aria-current={here ? "page" : undefined}>
+                      <Icon name={p.icon} />
+                      <span class="grow">{p.name}</span>
+                      {c && c.text !== "0" ? <span class="count num" title={c.title}>{c.text}</span> : null}
+                    </a>
+                  </li>
+                );
+              })}
+            </ul>
+          ))}
         </nav>
         <span class="grow" />
         <Foot />

@@ -7,9 +7,9 @@ import { Ago, Took } from "./components/time.tsx";
 import { token } from "./filter.ts";
 import type { Job } from "./gen/api.ts";
 import { href, withQuery } from "./router.ts";
-import { capital, shortId } from "./format.ts";
+import { FlowState, Stands } from "./flowrow.tsx";
+import { capital, shortId, unescaped } from "./format.ts";
 import { ended, stateName } from "./state.ts";
-import { Troubles } from "./trouble.tsx";
 
 /** The page of a job. */
 export function jobHref(j: Job): string {
@@ -21,6 +21,11 @@ export function jobLabel(j: Job): string {
   return j.name || j.kind || j.id || "job";
 }
 
+/** What questions and answers call a job: by the unique key of its run, if there is one. */
+export function keyedLabel(label: string, key: string | undefined): string {
+  return key ? `${label} of ${key}` : label;
+}
+
 /** Whether jobs of a kind are flows. */
 export function isFlow(kind: string | undefined): boolean {
   return kind?.startsWith("flow:") ?? false;
@@ -28,17 +33,18 @@ export function isFlow(kind: string | undefined): boolean {
 
 /** Kind and name of a job. */
 export function JobName({ job }: { job: Job }): JSX.Element {
-  return <><b>{job.kind}</b>{job.name ? <span class="muted"> {job.name}</span> : null}</>;
+  return <><b>{job.kind}</b>{job.name && job.name !== job.kind ? <span class="muted"> {job.name}</span> : null}</>;
 }
 
 /** What tells a job from others of its kind: its unique key, and the start of its arguments. */
 export function About({ job }: { job: Job }): JSX.Element | null {
-  const text = [job.unique, job.argsStart].filter(Boolean).join(" ");
+  const text = [job.unique, unescaped(job.argsStart ?? "")].filter(Boolean).join(" ");
   return text ? <span class="about mono muted" title={text}>{text}</span> : null;
 }
 
 /** The time that says most about a job in its state. */
 export function JobTime({ job }: { job: Job }): JSX.Element {
+  if (job.standing && !job.stuck) return <>created <Ago at={job.createdAt} /></>;
   switch (stateName(job.state)) {
     case "running": return <>for <Took from={job.startedAt} /></>;
     case "scheduled":
@@ -61,16 +67,24 @@ export function tries(j: Job): number {
 
 /** "2 of 10". A flow has no limit, and counts only the rounds that have failed since it last got further. */
 export function triesText(j: Job): string {
-  return isFlow(j.kind) ? (j.attempt ? String(j.attempt) : "") : `${tries(j)} of ${j.maxAttempts ?? 0}`;
+  if (isFlow(j.kind)) return j.attempt && !j.finishedAt ? String(j.attempt) : "";
+  return tries(j) > (j.maxAttempts ?? 0) ? String(tries(j)) : `${tries(j)} of ${j.maxAttempts}`;
 }
 
-/** The state of a job, with the mark of a flow. */
+/** The state of a job or flow. A call says if its flow has handled its failure. */
 export function JobState({ job }: { job: Job }): JSX.Element {
-  return <StateBadge state={job.state}>{job.stuck || job.mark ? <>{stateName(job.state)} <Troubles of={job} /></> : undefined}</StateBadge>;
+  return (
+    <>
+      {isFlow(job.kind) ? <FlowState of={job} /> : <StateBadge state={job.state} />}
+      {job.handled ? <> <span class="tag" title="Its flow has gone on after it">handled</span></> : null}
+    </>
+  );
 }
 
-/** What went wrong with a job, who has it, or why nobody takes it. */
+/** What went wrong with a job, who has it, or why nobody takes it. Of an open flow, where it stands. */
 export function ErrorOrWorker({ job, waits }: { job: Job; waits: (j: Job) => string }): JSX.Element | null {
+  if (job.standing && !waits(job)) return <Stands at={job.standing} />;
+  if (job.liveRun) return <a href={href(`/workflows/${job.liveRun}`)}>The flow goes on in a later run</a>;
   const error = job.stuck?.error || job.error;
   if (error) return <span class="error-line mono">{firstLine(error)}</span>;
   if (job.worker) return <span class="muted lines" title={job.worker}>{job.worker}</span>;
@@ -90,6 +104,6 @@ export function jobColumns(inWorkflow: boolean, waits: (j: Job) => string): Colu
     { head: "Attempt", class: "num", cell: triesText },
     { head: "Took", class: "num roomy", cell: (j) => (ranFor(j) ? <Took from={j.startedAt} to={j.finishedAt} /> : null) },
     { head: "Time", class: "bare nowrap", cell: (j) => <JobTime job={j} /> },
-    { head: "Error or worker", class: "bare whole wide", cell: (j) => <ErrorOrWorker job={j} waits={waits} /> },
+    { head: "Details", class: "bare whole wide quarter", cell: (j) => <ErrorOrWorker job={j} waits={waits} /> },
   ];
 }

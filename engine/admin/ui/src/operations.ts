@@ -1,25 +1,49 @@
 // One thing done to many jobs: the engine freezes the selection, works it off in
 // chunks and keeps the record.
 import { thisInstant } from "./clock.ts";
-import { confirm } from "./components/dialog.tsx";
+import { confirm, type Answer, type Question } from "./components/dialog.tsx";
+import { parseJson } from "./components/json.tsx";
 import { toast } from "./components/toast.tsx";
-import { plural } from "./format.ts";
-import type { Action as Bulk, Operation, Selection } from "./gen/api.ts";
+import { number, plural } from "./format.ts";
+import type { Action as Bulk, JobFilter, Operation, OperationServiceCountRequest, Selection } from "./gen/api.ts";
 import { refresh } from "./live.ts";
 import { href } from "./router.ts";
 import { call, explain } from "./rpc.ts";
 import { uuidv7 } from "./uuid.ts";
-import type { StateName } from "./state.ts";
+import { openStates, type StateName } from "./state.ts";
 
 export type { Bulk };
 
-const words: Record<Bulk, { verb: string; text: string; danger?: boolean; on: readonly StateName[]; nothing?: string }> = {
+interface Words {
+  verb: string;
+  /** What stands before the number in a question, if that is not the verb. */
+  does?: string;
+  text: string;
+  /** The text if all that is selected are flows. */
+  ofFlows?: string;
+  danger?: boolean;
+  /** It applies only to flows. */
+  flows?: boolean;
+  on: readonly StateName[];
+  /** Why it would change none of the jobs. */
+  nothing?: string;
+}
+
+/** The option that forces a cancel, wherever more than one flow may be affected. */
+export const forceOption = { name: "force", label: "Force: skip the jobs that clean up, and the undo functions of flows" };
+
+const words: Record<Bulk, Words> = {
   ACTION_UNSPECIFIED: { verb: "Do", text: "", on: [] },
-  ACTION_RETRY: { verb: "Retry", text: "They run again, and each gets all its attempts back.", on: ["failed", "cancelled"] },
-  ACTION_RUN_NOW: { verb: "Run now", text: "Jobs that wait for a set time become due at once.", on: ["scheduled", "retryable"] },
+  ACTION_POST: { verb: "Post", does: "Post a message to", flows: true, text: "Each flow gets the message once.", nothing: "none is an open flow", on: openStates },
+  ACTION_RETRY: { verb: "Retry", text: "They run again, and each gets all its attempts back.", ofFlows: "Each goes on from where it has ended.", on: ["failed", "cancelled"] },
+  ACTION_RUN_NOW: { verb: "Run now", text: "Jobs that wait for a set time become due at once.", ofFlows: "A flow that is stuck, and the failing jobs inside a flow, are tried again at once. No sleep is cut short.", on: ["scheduled", "retryable"] },
+  ACTION_RETRY_FROM: {
+    verb: "Run again from a call", flows: true, danger: true, on: [...openStates, "succeeded", "failed", "cancelled"],
+    text: "Each flow forgets its last call of that name and all later ones, and makes them again. What they did is not undone.",
+  },
   ACTION_DISMISS: { verb: "Dismiss", text: "They count as succeeded from now on, and their workflows continue.", on: ["failed", "cancelled"] },
-  ACTION_DISMISS_MARK: { verb: "Dismiss marks", text: "Their marks are no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled", "succeeded"] },
-  ACTION_CANCEL: { verb: "Cancel", text: "Waiting jobs are cancelled at once; running ones are asked to stop. Flows first undo their work.", danger: true, on: ["blocked", "scheduled", "available", "running", "retryable"] },
+  ACTION_DISMISS_MARK: { verb: "Dismiss marks", does: "Dismiss the marks of", flows: true, text: "Their marks are no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled", "succeeded"] },
+  ACTION_CANCEL: { verb: "Cancel", text: "Waiting jobs are cancelled at once; running ones are asked to stop. Flows first undo their work.", ofFlows: "Their open calls are cancelled. Then each undoes its work.", danger: true, on: ["blocked", "scheduled", "available", "running", "retryable"] },
   ACTION_DELETE: { verb: "Delete", text: "A workflow is removed as a whole, with all its jobs and their history, even if only one of them is selected.", nothing: "their workflows have not ended", danger: true, on: ["succeeded", "failed", "cancelled", "skipped"] },
 };
 
@@ -28,9 +52,15 @@ export function verb(a: Bulk | undefined): string {
   return words[a ?? "ACTION_UNSPECIFIED"].verb;
 }
 
-/** Actions that can apply to jobs in these states; to all states, if none is given. marks: the list may have flows with marks. */
-export function bulkFor(shown: readonly StateName[], marks = false): Bulk[] {
-  return (Object.keys(words) as Bulk[]).filter((a) => (marks || a !== "ACTION_DISMISS_MARK") && words[a].on.some((s) => shown.length === 0 || shown.includes(s)));
+/** Actions that can apply to jobs in these states; to all states, if none is given. flows: the list is known to have flows. */
+export function bulkFor(shown: readonly StateName[], flows = false): Bulk[] {
+  return (Object.keys(words) as Bulk[]).filter((a) => (flows || !words[a].flows) && [...words[a].on, ...(flows && a === "ACTION_RUN_NOW" ? openStates : [])].some((s) => shown.length === 0 || shown.includes(s)));
+}
+
+/** Whether all that a filter finds are flows. */
+export function findsFlows(f: JobFilter | undefined): boolean {
+  const standing = f?.at ?? f?.waitingFor ?? f?.undoing ?? f?.standingFrom ?? f?.standingTo;
+  return standing !== undefined || Boolean(f?.mark || f?.markOpen || f?.stuck || f?.mailboxFilling || f?.kind?.startsWith("flow:"));
 }
 
 export function isDangerous(a: Bulk): boolean {
@@ -54,59 +84,121 @@ export interface Extent {
   typed?: string;
   /** A sentence and a space if a deletion removes marks that are a problem; otherwise empty. */
   warning: string;
+  /** What else the engine has to say. */
+  notes: string[];
 }
 
+/** The options of an action that change its count. */
+type Counted = Pick<OperationServiceCountRequest, "force" | "downstream" | "fromCall">;
+
 /** Counts what an action would change. */
-export async function extentOf(action: Bulk, selection: Selection): Promise<Extent> {
-  const counted = await call("OperationService/Count", { action, selection });
+export async function extentOf(action: Bulk, selection: Selection, how: Counted = {}, signal?: AbortSignal): Promise<Extent> {
+  const counted = await call("OperationService/Count", { action, selection, ...how }, signal);
   const [jobs, workflows] = [Number(counted.jobs ?? 0), Number(counted.workflows ?? 0)];
   const some = (n: number, word: string): string => plural(n, word).replace(" ", counted.more ? "+ " : " ");
   const deletes = action === "ACTION_DELETE";
   return {
     jobs,
+    notes: counted.notes ?? [],
     spared: Number(counted.spared ?? 0),
     warning: Number(counted.openMarks ?? 0) > 0 ? `This removes ${plural(Number(counted.openMarks), "flow")} with an open mark, which may have left work behind. ` : "",
-    text: some(jobs, action === "ACTION_DISMISS_MARK" ? "flow" : "job") + (deletes && workflows > 0 ? ` and ${some(workflows, "workflow")}` : ""),
+    text: some(jobs, words[action].flows || findsFlows(selection.filter) ? "flow" : "job") + (deletes && workflows > 0 ? ` and ${some(workflows, "workflow")}` : ""),
     ...(deletes && jobs > MANY ? { typed: String(jobs) } : {}),
   };
 }
 
+/** What is known before an action on flows is asked about: the signals that they wait for, and the call at which they stand. */
+export interface Known {
+  signals?: string[] | undefined;
+  call?: string | undefined;
+}
+
 /** Counts what an action would take on, asks, and starts it. True if it was started. */
-export async function startBulk(action: Bulk, selection: Selection): Promise<boolean> {
+export async function startBulk(action: Bulk, selection: Selection, known: Known = {}): Promise<boolean> {
   const w = words[action];
-  const does = action === "ACTION_DISMISS_MARK" ? "Dismiss the marks of" : w.verb;
   try {
-    const { jobs, spared, text, typed, warning } = await extentOf(action, selection);
+    const fromCall = action === "ACTION_RETRY_FROM" ? known.call || (await askForCall(selection.filter?.at)) : undefined;
+    if (fromCall === "") return false;
+    const from = fromCall ? { fromCall } : {};
+    const extent = await extentOf(action, selection, from);
+    const { jobs, spared, text, typed, warning, notes } = extent;
     if (jobs + spared === 0) {
-      toast(`There is nothing to ${action === "ACTION_DISMISS_MARK" ? "dismiss" : w.verb.toLowerCase()} among these jobs${w.nothing ? `: ${w.nothing}` : ""}`, "error");
+      const why = notes.join(" ") || w.nothing;
+      toast(`There is nothing to ${w.flows ? "do" : w.verb.toLowerCase()} among these jobs${why ? `: ${why}` : ""}`, "error");
       return false;
     }
+    const title = fromCall ? `Run ${text} again from "${fromCall}"` : `${w.does ?? w.verb} ${text}`;
+    const flows = w.flows || findsFlows(selection.filter);
+    const nouns = flows ? "Flows" : "Jobs";
+    const how = (options: Answer["options"]): Counted => ({ ...from, downstream: options.downstream ?? false, force: options.force ?? false });
     const answer = await confirm({
-      title: `${does} ${text}?`,
-      text: `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${w.text} Jobs that start to match later are not affected. Jobs that are gone, or to which this no longer applies, are passed over.`,
-      action: `${does} ${text}`,
+      title: `${title}?`,
+      text: `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${(flows && w.ofFlows) || w.text} ${nouns} that start to match later are not affected. ${nouns} that are gone, or to which this no longer applies, are passed over.`,
+      action: fromCall ? "Run again" : title,
       note: true,
       ...(typed ? { typed } : {}),
       ...(w.danger ? { danger: true } : {}),
-      options: action === "ACTION_RETRY" ? [
-        ...(jobs > FIRST ? [{ name: "first", label: "Ten first, and the rest only if those succeed", or: "downstream" }] : []),
-        { name: "downstream", label: "Also rerun everything that already ran after them", or: "first" },
-      ]
-        : action === "ACTION_CANCEL" ? [{ name: "force", label: spared > 0 ? `Also cancel the cleanup and undo work: ${plural(spared, "job")} more` : "Also cancel nodes marked as cleanup" }] : [],
+      ...(action === "ACTION_POST" ? { inputs: messageInputs(known.signals ?? []) } : {}),
+      options: optionsOf(action, extent),
+      plan: async (options, signal) => ({ notes: options.force || options.downstream ? (await extentOf(action, selection, how(options), signal)).notes : notes }),
     });
     if (!answer) return false;
     const id = uuidv7(thisInstant());
     await call("OperationService/Start", {
-      id, action, selection, note: answer.note, downstream: answer.options["downstream"] ?? false, force: answer.options["force"] ?? false,
-      ...(answer.options["first"] ? { tryFirst: FIRST } : {}),
+      id, action, selection, note: answer.note, ...how(answer.options),
+      ...(answer.options.first ? { tryFirst: FIRST } : {}),
+      ...(answer.inputs.signal ? { signal: answer.inputs.signal, valueJson: answer.inputs.value ?? "" } : {}),
     });
-    toast(`${w.verb}: ${text}${spared > 0 && answer.options["force"] ? ` and ${spared} more` : ""}`, "done", { href: href(`/operations/${id}`), text: "Show progress" });
+    void tellOutcome(id, `${w.verb}: ${text}${spared > 0 && answer.options.force ? ` and ${spared} more` : ""}`);
     refresh();
     return true;
   } catch (e) {
     toast(explain(e), "error");
     return false;
   }
+}
+
+/** Asks from which call flows are to run again. An empty name means that the person has gone back. */
+async function askForCall(likely: string | undefined): Promise<string> {
+  const answer = await confirm({
+    title: "Run again from which call?",
+    action: "Continue",
+    inputs: [{ name: "call", label: "Name of the call, without its number", value: likely ?? "", required: true }],
+  });
+  return answer?.inputs.call ?? "";
+}
+
+function messageInputs(signals: string[]): NonNullable<Question["inputs"]> {
+  return [
+    { name: "signal", label: "Signal", value: signals.length === 1 ? signals[0]! : "", required: true, offers: signals },
+    { name: "value", label: "Value as JSON (optional)", fault: (text) => (text && !parseJson(text) ? "This is not JSON; put text in double quotes" : undefined) },
+  ];
+}
+
+function optionsOf(action: Bulk, { jobs, spared }: Extent): NonNullable<Question["options"]> {
+  if (action === "ACTION_CANCEL") return [{ ...forceOption, label: forceOption.label + (spared > 0 ? ` (${plural(spared, "job")} more)` : "") }];
+  if (action !== "ACTION_RETRY") return [];
+  return [
+    ...(jobs > FIRST ? [{ name: "first", label: "Ten first, and the rest only if those succeed", or: "downstream" }] : []),
+    { name: "downstream", label: "Also rerun everything that already ran after them", or: "first" },
+  ];
+}
+
+/** How often, and after how many milliseconds each, a new operation is asked whether it has ended. */
+const [LOOKS, PAUSE] = [6, 200];
+
+/** Says what an operation has done if it ends soon, and otherwise that it is under way. */
+async function tellOutcome(id: string, asked: string): Promise<void> {
+  const link = { href: href(`/operations/${id}`), text: "Show progress" };
+  for (let look = 0; look < LOOKS; look++) {
+    await new Promise((next) => window.setTimeout(next, PAUSE));
+    const o = (await call("OperationService/Get", { id }).catch(() => undefined))?.operation;
+    if (!o?.finishedAt) continue;
+    const rest = [[o.passedOver, "passed over"], [o.failed, "failed"]].filter(([n]) => Number(n ?? 0) > 0).map(([n, word]) => `, ${number(n)} ${word}`).join("");
+    toast(`${asked}. ${number(o.changed)} changed${rest}.`, Number(o.changed ?? 0) === 0 || Number(o.failed ?? 0) > 0 ? "error" : "done", link);
+    return refresh();
+  }
+  toast(`${asked}. It is under way.`, "done", link);
 }
 
 /** How far an operation is, in words. */

@@ -15,13 +15,8 @@ export function markText(mark: Mark | undefined): string {
   return mark && mark !== "MARK_UNSPECIFIED" ? mark.slice("MARK_".length).replaceAll("_", " ").toLowerCase() : "";
 }
 
-/** Tags beside the state. A mark that is a problem stands out. */
-export function Troubles({ of }: { of: Troubled }): JSX.Element {
+/** The mark of a flow, beside its state. One that is a problem stands out. */
+export function MarkTag({ of }: { of: Troubled }): JSX.Element | null {
   const mark = markText(of.mark);
-  return (
-    <>
-      {of.stuck ? <span class="tag warn" title={of.stuck.error}>stuck</span> : null}
-      {mark ? <span class={of.markOpen ? "tag warn" : "tag"} title={of.markReason}>{mark}</span> : null}
-    </>
-  );
+  return mark ? <span class={of.markOpen ? "tag warn" : "tag"} title={of.markReason}>{mark}</span> : null;
 }

@@ -3,19 +3,21 @@ import type { JSX } from "preact";
 import { StackedBar, StateBadge } from "./components/state.tsx";
 import type { Column } from "./components/table.tsx";
 import { Ago, Took } from "./components/time.tsx";
+import { firstLine } from "./components/failure.tsx";
+import { FlowState, Stands } from "./flowrow.tsx";
 import { number, plural, shortId } from "./format.ts";
 import type { Workflow } from "./gen/api.ts";
 import { href } from "./router.ts";
 import { stateName, tally } from "./state.ts";
-import { Troubles } from "./trouble.tsx";
 
 export function workflowHref(w: Workflow): string {
   return href(`/workflows/${w.id}`);
 }
 
-/** Name of a workflow, or the end of its id. */
+/** A workflow by its unique key and its name. Without a key, the end of its id tells it from others. */
 export function WorkflowName({ of }: { of: Workflow }): JSX.Element {
-  return <><b>{of.name || "unnamed"}</b> <span class="muted mono" title={of.id}>{shortId(of.id ?? "")}</span>{of.unique ? <span class="about mono muted" title={of.unique}>{of.unique}</span> : null}</>;
+  if (of.unique) return <><b>{of.unique}</b> <span class="muted">{of.name}</span></>;
+  return <><b>{of.name || "unnamed"}</b> <span class="muted mono" title={of.id}>{shortId(of.id ?? "")}</span></>;
 }
 
 /** "812 of 1,000": jobs that have ended. */
@@ -33,17 +35,25 @@ export function WorkflowState({ of }: { of: Workflow }): JSX.Element {
   const [stuck, marked] = [(of.stuckFlows ?? 0) - (of.stuck ? 1 : 0), (of.openMarks ?? 0) - (of.markOpen ? 1 : 0)];
   const inside = (n: number, word: string, problem: string): JSX.Element | null => (n > 0
     ? <> <a class="tag warn" href={href("/jobs", { q: `workflow:${of.id} problem:${problem}` })}>{plural(n, word)}</a></> : null);
-  if (of.stuck || of.mark || stuck > 0 || marked > 0) {
-    return <StateBadge state={of.state} paused={paused}>{stateName(of.state)} <Troubles of={of} />{inside(stuck, "stuck flow", "stuck")}{inside(marked, "marked flow", "mark")}</StateBadge>;
-  }
-  return <StateBadge state={of.state} paused={paused}>{waits ? <>running <span class="tag" title="None of its jobs is running right now">waiting</span></> : undefined}</StateBadge>;
+  const own = of.flow
+    ? <FlowState of={of} paused={paused} />
+    : <StateBadge state={of.state} paused={paused}>{waits ? <>running <span class="tag" title="None of its jobs is running right now">waiting</span></> : undefined}</StateBadge>;
+  return <>{own}{inside(stuck, "stuck flow", "stuck")}{inside(marked, "marked flow", "mark")}</>;
+}
+
+/** How far a workflow is. A flow has no known end, so it says where it stands, or why it has failed. */
+function Progress({ of }: { of: Workflow }): JSX.Element | null {
+  if (!of.flow) return <StackedBar counts={of.jobs} />;
+  if (of.standing) return <Stands at={of.standing} />;
+  const error = of.stuck?.error || of.error;
+  return error ? <span class="error-line mono">{firstLine(error)}</span> : null;
 }
 
 export const workflowColumns: Column<Workflow>[] = [
   { head: "Workflow", class: "bare whole", cell: (w) => <WorkflowName of={w} /> },
   { head: "State", class: "bare", cell: (w) => <WorkflowState of={w} /> },
-  { head: "Jobs", class: "num", cell: progress },
-  { head: "-By state", class: "bare whole wide", cell: (w) => <StackedBar counts={w.jobs} /> },
+  { head: "Jobs", class: "num", cell: (w) => (w.flow ? null : progress(w)) },
+  { head: "Progress", class: "bare whole wide", cell: (w) => <Progress of={w} /> },
   { head: "Started", class: "nowrap", cell: (w) => <Ago at={w.createdAt} /> },
   { head: "Took", class: "num", cell: (w) => <Took from={w.createdAt} to={w.finishedAt} /> },
 ];

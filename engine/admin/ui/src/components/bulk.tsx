@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { useKeys } from "../keyboard.ts";
 import { number, plural } from "../format.ts";
-import { bulkFor, isDangerous, startBulk, verb } from "../operations.ts";
+import { bulkFor, findsFlows, isDangerous, startBulk, verb } from "../operations.ts";
 import { isOperator } from "../access.ts";
 import type { JobFilter } from "../gen/api.ts";
 import type { List } from "../page.ts";
@@ -60,7 +60,7 @@ export function BulkBar({ ticks, list, filter, states }: Props): JSX.Element | n
       <span class="grow" />
       <kbd title="This key goes to the actions">a</kbd>
       <div class="row">
-        {bulkFor(states, !!(filter?.mark || filter?.markOpen || filter?.kind?.startsWith("flow:"))).map((a) => (
+        {bulkFor(states, findsFlows(filter)).map((a) => (
           <button
             key={a} type="button" class={isDangerous(a) ? "small danger" : "small"}
             onClick={() => void startBulk(a, selection).then((started) => started && clear())}

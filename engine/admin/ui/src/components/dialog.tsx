@@ -1,6 +1,10 @@
 import { signal } from "@preact/signals";
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { capital } from "../format.ts";
+import type { Plan } from "../gen/api.ts";
+import { useLoad } from "../load.ts";
+import { Field } from "./field.tsx";
 
 /** A question before something is done. */
 export interface Question {
@@ -13,15 +17,32 @@ export interface Question {
   note?: boolean;
   /** Asks for one line; its label. */
   field?: string;
+  /** Asks for more lines, by name. */
+  inputs?: Input[];
   /** A number that must be typed first, so that nobody does it by habit. */
   typed?: string;
   /** Things to tick, by name. Ticking one clears the one that its "or" names. */
   options?: { name: string; label: string; or?: string }[];
+  /** Asks the engine what would happen with these options. Its notes are shown, and what it would refuse cannot be confirmed. */
+  plan?: (options: Answer["options"], signal: AbortSignal) => Promise<Plan>;
+}
+
+/** A line that a question asks for. */
+interface Input {
+  name: string;
+  label: string;
+  value?: string;
+  required?: boolean;
+  /** Values to choose from. Others may be typed. */
+  offers?: string[];
+  /** Says what is wrong with a value. */
+  fault?: (text: string) => string | undefined;
 }
 
 export interface Answer {
   note: string;
   field: string;
+  inputs: Record<string, string>;
   options: Record<string, boolean>;
 }
 
@@ -50,19 +71,31 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
   const [field, setField] = useState("");
   const [typed, setTyped] = useState("");
   const [options, setOptions] = useState<Record<string, boolean>>({});
-  const sure = !question.typed || typed.replace(/[\s,.]/g, "") === question.typed;
+  const [inputs, setInputs] = useState<Answer["inputs"]>(Object.fromEntries((question.inputs ?? []).map((i) => [i.name, i.value ?? ""])));
+  const filled = (question.inputs ?? []).every((i) => (inputs[i.name] || !i.required) && !i.fault?.(inputs[i.name]!));
+  const planned = useLoad(question.plan ? JSON.stringify(options) : "", (signal) => question.plan!(options, signal));
+  const { notes = [], refused } = planned.error ? {} : planned.data ?? {};
+  // The button waits for the plan of the options as they are, so that nobody confirms what they have not been told.
+  const waits = question.plan !== undefined && !planned.error && (planned.data === undefined || planned.stale);
+  const sure = filled && !waits && !refused && (!question.typed || typed.replace(/[\s,.]/g, "") === question.typed);
   return (
     <Dialog title={question.title} close={() => answer(undefined)}>
-      <form method="dialog" class="stack" onSubmit={(e) => { e.preventDefault(); if (sure) answer({ note: note.trim(), field: field.trim(), options }); }}>
+      <form method="dialog" class={question.plan ? "stack planned" : "stack"} onSubmit={(e) => { e.preventDefault(); if (sure) answer({ note: note.trim(), field: field.trim(), inputs, options }); }}>
         {question.text ? <div>{question.text}</div> : null}
         {question.field ? (
           <label class="field">{question.field}
             <input value={field} onInput={(e) => setField(e.currentTarget.value)} autoFocus />
           </label>
         ) : null}
+        {question.inputs?.map((i, place) => (
+          <Field key={i.name} label={i.label} fault={i.fault?.(inputs[i.name]!)} hint={i.offers?.length ? `For example: ${i.offers.slice(0, 8).join(", ")}` : undefined}>
+            <input name={i.name} list={`offers-${i.name}`} value={inputs[i.name]} autocomplete="off" autoFocus={place === 0} onInput={(e) => setInputs({ ...inputs, [i.name]: e.currentTarget.value })} />
+          </Field>
+        ))}
+        {question.inputs?.map((i) => <datalist key={i.name} id={`offers-${i.name}`}>{i.offers?.map((offer) => <option key={offer} value={offer} />)}</datalist>)}
         {question.note ? (
           <label class="field">Note for the record
-            <input value={note} maxLength={500} onInput={(e) => setNote(e.currentTarget.value)} autoFocus={!question.field} />
+            <input value={note} maxLength={500} onInput={(e) => setNote(e.currentTarget.value)} autoFocus={!question.field && !question.inputs} />
           </label>
         ) : null}
         {question.options?.map((o) => (
@@ -71,6 +104,12 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
             <span class="grow">{o.label}</span>
           </label>
         ))}
+        {notes.length > 0 || refused ? (
+          <ul class="notes" aria-label="What would happen" aria-live="polite">
+            {refused ? <li class="warn-text">{capital(refused)}</li> : null}
+            {notes.map((text) => <li key={text}>{capital(text)}</li>)}
+          </ul>
+        ) : null}
         {question.typed ? (
           <label class="field">Type {question.typed} to confirm
             <input value={typed} inputMode="numeric" autocomplete="off" onInput={(e) => setTyped(e.currentTarget.value)} />
@@ -78,7 +117,7 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
         ) : null}
         <div class="row actions">
           <button type="button" onClick={() => answer(undefined)}>Back</button>
-          <button type="submit" disabled={!sure} class={question.danger ? "primary danger" : "primary"} autoFocus={!question.note && !question.field}>{question.action}</button>
+          <button type="submit" disabled={!sure} class={question.danger ? "primary danger" : "primary"} autoFocus={!question.note && !question.field && !question.inputs}>{question.action}</button>
         </div>
       </form>
     </Dialog>

@@ -25,7 +25,7 @@ export function JobHistory({ job }: { job: Job }): JSX.Element {
   if (all.length === 0) return <p class="muted">Nothing has happened yet.</p>;
   return (
     <div class="stack">
-      <div class="strip" aria-hidden="true">
+      <div class="strip" aria-hidden="true" hidden={job.kind?.startsWith("flow:")}>
         {list.map((s, i) => (s.over // it may be days, beside which nothing else would be seen
           ? <i key={i} title={s.what} />
           : <span key={i} class={s.waits ? "wait" : ""} data-state={s.state} title={s.what} style={{ flexGrow: String(lengthOf(s) / whole), flexBasis: "0" }} />))}
@@ -46,7 +46,7 @@ function StretchLine({ s, name }: { s: Stretch; name: string }): JSX.Element {
     <li>
       {s.waits && s.to !== undefined ? <span class="badge wait"><Drawing path={stateIcons.scheduled} /></span> : <StateIcon state={s.state} />}
       <span class={s.waits ? "muted" : "what"}>{s.what}{s.worker ? <span class="muted"> on {s.worker}</span> : null}</span>
-      <span class="num">{!s.untimed ? (s.to === s.from ? "<1 ms" : duration(lengthOf(s))) : s.worker ? <span class="muted">unknown time</span> : null}</span>
+      <span class="num">{!s.untimed ? (s.to === s.from ? "<1 ms" : duration(lengthOf(s))) : s.worker && s.what.startsWith("Attempt") ? <span class="muted">unknown time</span> : null}</span>
       <span class="more muted num">
         <time dateTime={new Date(s.from).toISOString()}>{dateTime(s.from, true)}</time>
         {s.untimed ? null : s.to !== undefined ? <> to <time dateTime={new Date(s.to).toISOString()}>{clock(s.to, true)}</time></> : " until now"}

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { now } from "../clock.ts";
-import { dateTime, duration, millis, relative } from "../format.ts";
+import { capital, dateTime, duration, millis, relative, withLocalTimes } from "../format.ts";
 
 /** A time of the API as "12 s ago", in full when pointed at. */
 export function Ago({ at, none = "–" }: { at: string | undefined; none?: string }): JSX.Element {
@@ -25,4 +25,9 @@ export function Took({ from, to }: { from: string | undefined; to?: string | und
   const a = millis(from);
   if (a === undefined) return <span class="muted">–</span>;
   return <span class="nowrap num">{duration(Math.max(0, (millis(to) ?? now.value) - a))}</span>;
+}
+
+/** A sentence of the engine, with its times as the clocks here show them. */
+export function Sentence({ text }: { text: string | undefined }): JSX.Element {
+  return <>{withLocalTimes(capital(text ?? ""), now.value)}</>;
 }

@@ -2,7 +2,7 @@
 import { parseJson, type Json } from "../components/json.tsx";
 import type { Source } from "../export.tsx";
 import { plural } from "../format.ts";
-import type { Job } from "../gen/api.ts";
+import type { Job, KeyedWork } from "../gen/api.ts";
 import type { ReadPage } from "../page.ts";
 import { call } from "../rpc.ts";
 import { saveFile } from "../save.ts";
@@ -18,14 +18,26 @@ const ofJobs: [string, (j: Job) => string | undefined][] = [
   ["unique", (j) => j.unique || j.workflowUnique], ["key", (j) => j.key], ["tenant", (j) => j.tenant], ["uses", (j) => j.uses?.join(", ")], ["tags", (j) => j.options?.tags?.join(", ")],
 ];
 
+/** The columns of heddle export --keys. */
+const ofKeys: [string, (w: KeyedWork) => string | undefined][] = [
+  ["idempotency_key", (w) => w.idempotencyKey], ["job", (w) => w.jobId], ["kind", (w) => w.kind], ["step", (w) => w.step], ["unique", (w) => w.unique],
+  ["state", (w) => stateName(w.state)], ["cut_off", (w) => String(w.cutOff ?? false)], ["guessed", (w) => String(w.guessed ?? false)],
+  ["created", (w) => w.createdAt], ["ended", (w) => w.finishedAt],
+];
+
 /** Columns beyond which arguments with new fields stay in one cell. */
 const WIDEST = 250;
 
 /** Reads a list to its end and saves it. Nothing is saved if a read fails. */
 export async function save(name: string, from: Source, signal: AbortSignal, progress: (rows: number) => void): Promise<void> {
   const jobs = "jobs" in from ? from.jobs : undefined;
-  const sheet = new Sheet(jobs ? ofJobs.map(([column]) => column) : []);
+  const keys = "keysOf" in from ? from.keysOf : undefined;
+  const sheet = new Sheet((jobs ? ofJobs : keys ? ofKeys : []).map(([column]) => column));
   const read: ReadPage<unknown> = typeof from === "function" ? from : async (page) => {
+    if (keys) {
+      const answer = await call("JobService/Keys", { ...page, filter: keys }, signal);
+      return { rows: answer.work ?? [], next: answer.nextPageToken ?? "" };
+    }
     if (!jobs) return { rows: [...(from as unknown[])], next: "" };
     const answer = await call("JobService/List", { ...page, filter: jobs, withArgs: true }, signal);
     return { rows: answer.jobs ?? [], next: answer.nextPageToken ?? "" };
@@ -33,11 +45,15 @@ export async function save(name: string, from: Source, signal: AbortSignal, prog
   let pageToken = "";
   do {
     const page = await read({ pageSize: 500, pageToken }, signal);
-    for (const row of page.rows) sheet.add(jobs ? jobCells(row as Job, sheet) : flat("", row));
+    for (const row of page.rows) sheet.add(jobs ? jobCells(row as Job, sheet) : keys ? keyCells(row as KeyedWork) : flat("", row));
     progress(sheet.rows);
     pageToken = page.next;
   } while (pageToken !== "");
   saveFile(`${name.replace(/[^\p{L}\p{N}.]+/gu, "-")}.csv`, "text/csv", sheet.parts(), plural(sheet.rows, "row"));
+}
+
+function keyCells(work: KeyedWork): Cells {
+  return ofKeys.map(([column, of]) => [column, of(work) ?? ""]);
 }
 
 function jobCells(j: Job, sheet: Sheet): Cells {

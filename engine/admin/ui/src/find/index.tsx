@@ -11,7 +11,7 @@ import { sought, token } from "../filter.ts";
 import { useSubject } from "../frame.tsx";
 import type { Job, JobFilter, ListRequest, Workflow } from "../gen/api.ts";
 import { jobColumns, jobHref } from "../jobrow.tsx";
-import { useLoad } from "../load.ts";
+import { useLoad, type Loaded } from "../load.ts";
 import { useList, type List } from "../page.ts";
 import { go, href, param } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -41,18 +41,20 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
   const begun = useWorkflows(wanted("name") && { nameStart: text });
   const [keyed, tagged] = [useJobs(wanted("unique") && { unique: text }), useJobs(wanted("tag") && { tag: text })];
   const ofKind = useJobs(wanted("kind") && { kind: text });
+  const flowsOfKind = useJobs(wanted("kind") && text.length < LONGEST - 5 && { kind: `flow:${text}` });
   const scanned = useJobs(!as && !hidden && { args: text });
+  const byId = useIds(as ? "" : text);
 
-  const named = distinct([...Object.values(workflows), begun]);
-  const exact = distinct([keyed, tagged]);
-  const others = distinct([scanned]).filter((j) => !exact.some((e) => e.id === j.id));
-  const indexed = [...Object.values(workflows), keyed, tagged, ofKind] as List<unknown>[];
-  const onlyKind = ofKind.rows.length > 0 && named.length + exact.length === 0 && begun.read.data !== undefined && indexed.every((l) => !l.read.loading || l === ofKind);
+  const named = [...new Map([...(byId.data?.workflows ?? []), ...distinct([...Object.values(workflows), begun])].map((w) => [w.id, w])).values()];
+  const exact = oncePerFlow([...(byId.data?.jobs ?? []), ...distinct([keyed, tagged])], named);
+  const others = oncePerFlow([...exact, ...distinct([scanned])], named).slice(exact.length);
+  const indexed = [...Object.values(workflows), keyed, tagged, ofKind, flowsOfKind] as List<unknown>[];
+  const onlyKind = ofKind.rows.length > 0 && !byId.loading && named.length + exact.length + flowsOfKind.rows.length === 0 && begun.read.data !== undefined && indexed.every((l) => !l.read.loading || l === ofKind);
   useEffect(() => { if (onlyKind) go("/jobs", { q: token("kind", text) }, { replace: true }); }, [onlyKind, text]);
 
   const all = [...indexed, begun, scanned] as List<unknown>[];
   const failed = all.find((l) => l.read.error);
-  const busy = all.some((l) => l.read.loading);
+  const busy = byId.loading || all.some((l) => l.read.loading);
   const jobsLink = (name: "tag" | "unique" | "kind" | "args", list: List<Job>, words: string): JSX.Element | null => (
     list.rows.length > 0 || list.next ? <a href={href("/jobs", { q: token(name, text) })}>{words}</a> : null
   );
@@ -63,6 +65,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
     <>
       <h1 class="clip">Results for {text}</h1>
       {failed ? <Loading of={failed.read}>{() => null}</Loading> : null}
+      {flowsOfKind.rows.length > 0 ? <p><a href={href("/flows", { kind: text })}>Where the flows of the kind {text} stand</a></p> : null}
       {named.length > 0 || begun.next ? (
         <Part title="Workflows" lists={[workflows.tag, begun]} more={named.length - SHOWN} links={[
           workflowsLink("unique", workflows.unique, "All with this unique key"), workflowsLink("tag", workflows.tag, "All with this tag"), workflowsLink("start", begun, "All whose name begins with it"),
@@ -72,7 +75,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
       ) : null}
       {named.length <= FEW ? <Batches of={named} /> : null}
       {exact.length > 0 || tagged.next ? (
-        <Part title="Jobs with this tag or unique key" lists={[tagged]} more={exact.length - SHOWN} links={[jobsLink("unique", keyed, "All with this unique key"), jobsLink("tag", tagged, "All with this tag")]}>
+        <Part title={byId.data?.jobs.length ? "Jobs" : "Jobs with this tag or unique key"} lists={[tagged]} more={exact.length - SHOWN} links={[jobsLink("unique", keyed, "All with this unique key"), jobsLink("tag", tagged, "All with this tag")]}>
           <Jobs label="Jobs with this tag or unique key" jobs={exact} />
         </Part>
       ) : null}
@@ -82,7 +85,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
           <Jobs label="Jobs with this text" jobs={others} />
         </Part>
       ) : null}
-      {named.length + exact.length + others.length > 0 || failed || all.some((l) => l.next) ? null : busy ? <p class="loading" role="status">Searching…</p> : (
+      {named.length + exact.length + others.length + flowsOfKind.rows.length > 0 || failed || all.some((l) => l.next) ? null : busy ? <p class="loading" role="status">Searching…</p> : (
         <div class="panel empty">
           <h2>Nothing matches</h2>
           <p class="muted">
@@ -98,7 +101,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
 
 function useWorkflows(ask: ListRequest | false): List<Workflow> {
   return useList<Workflow>(ask ? JSON.stringify(ask) : "", async (page, signal) => {
-    const answer = await call("WorkflowService/List", { ...page, ...ask }, signal);
+    const answer = await call("WorkflowService/List", { ...page, ...ask, wholeFlows: true }, signal);
     return { rows: answer.workflows ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
   }, (w) => w.id ?? "", 30_000);
 }
@@ -108,6 +111,27 @@ function useJobs(filter: JobFilter | false): List<Job> {
     const answer = await call("JobService/List", { ...page, filter: filter || {} }, signal);
     return { rows: answer.jobs ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
   }, (j) => j.id ?? "", 30_000);
+}
+
+/** What has an id that begins or ends with the text. A node may follow, behind a slash. */
+function useIds(text: string): Loaded<{ workflows: Workflow[]; jobs: Job[] }> {
+  return useLoad(/^[0-9a-f][0-9a-f-]{5,35}(\/.+)?$/i.test(text) ? `ids ${text}` : "", async (signal) => {
+    const { ids = [] } = await call("WorkflowService/FindIds", { prefix: text, limit: SHOWN }, signal);
+    const [runs, nodes] = [ids.filter((id) => !id.includes("/")), ids.filter((id) => id.includes("/"))];
+    return {
+      workflows: await Promise.all(runs.map(async (workflowId) => (await call("WorkflowService/Get", { workflowId }, signal)).workflow ?? {})),
+      jobs: await Promise.all(nodes.map(async (id) => (await call("JobService/Get", { id }, signal)).job ?? {})),
+    };
+  });
+}
+
+/** Jobs, each once. The runs of a chain count as one, and a flow that is listed as a workflow is left out. */
+function oncePerFlow(jobs: Job[], listed: Workflow[]): Job[] {
+  const seen = new Set(listed.filter((w) => w.flow).map((w) => `${w.id}/1`));
+  return jobs.filter((j) => {
+    const id = j.liveRun ? `${j.liveRun}/1` : j.id ?? "";
+    return !seen.has(id) && seen.add(id);
+  });
 }
 
 /** The rows of lists, each once. */

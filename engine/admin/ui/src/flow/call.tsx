@@ -1,58 +1,46 @@
-// The selected call, and the calls of a fold.
+// The selected call, and what can be done with it.
 import type { JSX } from "preact";
-import { useEffect, useRef } from "preact/hooks";
 import { isOperator, me } from "../access.ts";
-import { perform } from "../actions.ts";
-import { confirm } from "../components/dialog.tsx";
+import { perform, type Action } from "../actions.ts";
+import { useOffered } from "../components/actions.tsx";
+import { confirm, type Answer } from "../components/dialog.tsx";
 import { Icon } from "../components/icon.tsx";
 import { JsonView } from "../components/json.tsx";
-import { StackedBar, StateBadge, StateIcon } from "../components/state.tsx";
+import { StackedBar, StateBadge } from "../components/state.tsx";
 import { At } from "../components/time.tsx";
 import { toast } from "../components/toast.tsx";
 import { capital, number } from "../format.ts";
-import type { FlowCall, FlowServiceGetResponse, Job } from "../gen/api.ts";
+import type { FlowCall, FlowServiceGetResponse, Job, RetryRequest } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
-import { href, param, setQuery, withQuery } from "../router.ts";
+import { planOf } from "../plan.ts";
+import { href, setQuery } from "../router.ts";
 import { call } from "../rpc.ts";
-import { eventWord, notesOf, stateWord, typeWord } from "./words.ts";
+import type { Subject } from "./subject.ts";
+import { eventWord, iconOf, notesOf, stateWord, typeWord } from "./words.ts";
 
-export function Chosen({ c, flow }: { c: FlowCall; flow: FlowServiceGetResponse }): JSX.Element {
-  const job = flow.job ?? {};
-  const [from = 0, to = -1] = param("calls").split("-").map(Number);
-  const others = (flow.calls ?? []).filter((o) => (o.place ?? 0) >= from && (o.place ?? 0) <= to);
-  const undone = flow.calls?.some((o) => o.type === "CALL_TYPE_UNDO");
-  const again = isOperator.value && job.finishedAt && !flow.nextRun && (!undone || !c.place);
+export function Chosen({ c, flow, subject }: { c: FlowCall; flow: FlowServiceGetResponse; subject: Subject }): JSX.Element {
+  const { job } = subject;
+  const [again] = useOffered(isOperator.value && !job.liveRun ? [runAgain(subject, c)] : [], true);
   const replaceable = isOperator.value && job.stuck && c.state === "STATE_SUCCEEDED" && (c.type === "CALL_TYPE_STEP" || c.type === "CALL_TYPE_CHILD")
     && !flow.calls?.some((o) => o.after?.includes(c.place ?? 0));
-  const panel = useRef<HTMLElement>(null);
-  useEffect(() => {
-    panel.current?.scrollIntoView({ block: "nearest" });
-  }, [c.place]);
   return (
-    <section class="panel flow-call" aria-label="Selected call" ref={panel}>
+    <section class="panel flow-call" aria-label="Selected call">
       <header>
         <h2>{c.name}</h2>
-        <button type="button" class="quiet small" aria-label="Close" onClick={() => setQuery({ call: null, calls: null })}><Icon name="close" /></button>
+        <button type="button" class="quiet small" aria-label="Close" onClick={() => setQuery({ call: null, sel: null })}><Icon name="close" /></button>
       </header>
-      {others.length > 1 ? (
-        <ul class="flow-folded" aria-label="Folded calls">
-          {others.map((o) => (
-            <li key={o.place ?? 0}><a href={withQuery({ call: o.place ?? 0 })} aria-current={o === c ? "true" : undefined}><StateIcon state={o.state} /><span class="clip">{o.name}</span></a></li>
-          ))}
-        </ul>
-      ) : null}
       <div class="body stack tight">
+        <StateBadge state={iconOf(c)}>{stateWord(c)}</StateBadge>
+        {c.error ? <pre class="code wrap error-text">{c.error}</pre> : null}
+        {notesOf(c).map((n) => <p key={n.tag} class={n.warn ? "warn-text" : "muted"}>{n.text}</p>)}
+        {c.members ? <StackedBar counts={c.members} /> : null}
         <div class="row">
-          <span class="grow"><StateBadge state={c.state}>{stateWord(c)}</StateBadge></span>
           {c.type === "CALL_TYPE_APPROVAL" && !c.finishedAt && isOperator.value ? <a class="button small" href={href("/approvals", { ask: `${job.workflowId}/${c.node}` })}>Decide</a> : null}
           {c.node ? <a class="button small" href={href(`/${c.members ? "batches" : "jobs"}/${job.workflowId}/${c.node}`)}>Open {c.members ? "batch" : typeWord(c)}</a> : null}
           {replaceable ? <button type="button" class="small" onClick={() => void replaceAnswer(job, c)}>Replace answer</button> : null}
-          {again ? <button type="button" class="small" onClick={() => void runAgain(job, c)}>Run again from here</button> : null}
+          {again ? <button type="button" class="small" onClick={again.run}>{again.label}</button> : null}
         </div>
-        {notesOf(c).map((n) => <p key={n.tag} class={n.warn ? "warn-text" : "muted"}>{n.text}</p>)}
-        {c.members ? <StackedBar counts={c.members} /> : null}
         <Facts c={c} />
-        {c.error ? <pre class="code wrap error-text">{c.error}</pre> : null}
         {c.resultSize && c.resultJson !== "{}" ? <Result key={c.place ?? 0} id={job.id ?? ""} c={c} /> : null}
       </div>
     </section>
@@ -101,18 +89,22 @@ async function replaceAnswer(job: Job, c: FlowCall): Promise<void> {
   );
 }
 
-async function runAgain(job: Job, c: FlowCall): Promise<void> {
-  const answer = await confirm({
-    title: `Run again from ${c.name}?`,
-    text: "The flow forgets this call and all later ones, and makes them again. Their messages return to the mailbox. What they did is not undone.",
-    action: "Run again",
-    danger: true,
-    note: true,
-    options: [{ name: "downstream", label: "Also rerun everything that already ran after the flow" }],
-  });
-  if (!answer) return;
-  await perform(
-    () => call("WorkflowService/Retry", { workflowId: job.workflowId ?? "", node: job.node ?? 1, fromCall: c.name ?? "", note: answer.note, downstream: answer.options.downstream ?? false }),
-    () => `The flow runs again from ${c.name}`,
+function runAgain({ job, alone, label }: Subject, c: FlowCall): Action {
+  const request = (options: Answer["options"]): RetryRequest => (
+    { workflowId: job.workflowId ?? "", node: job.node ?? 1, fromCall: c.name ?? "", downstream: options.downstream ?? false }
   );
+  const ask = async (): Promise<void> => {
+    const answer = await confirm({
+      title: `Run ${label} again from ${c.name}?`,
+      text: "The flow forgets this call and all later ones, and makes them again. Their messages return to the mailbox. What they did is not undone.",
+      action: "Run again",
+      danger: true,
+      note: true,
+      options: alone ? [] : [{ name: "downstream", label: "Also rerun everything that already ran after the flow" }],
+      plan: (options, signal) => planOf({ retry: request(options) }, signal),
+    });
+    if (!answer) return;
+    await perform(() => call("WorkflowService/Retry", { ...request(answer.options), note: answer.note }), () => `${label} runs again from ${c.name}`);
+  };
+  return { label: "Run again from here", run: () => void ask(), commands: [{ retry: request({}) }, ...(alone ? [] : [{ retry: request({ downstream: true }) }])] };
 }

@@ -7,7 +7,7 @@ import { number, plural } from "../format.ts";
 import type { Counts, FlowCall } from "../gen/api.ts";
 import { withQuery } from "../router.ts";
 import { stateName, type StateName } from "../state.ts";
-import { arrange, stem, tallyOf, type Box } from "./layout.ts";
+import { arrange, foldName, tallyOf, type Box } from "./layout.ts";
 import { eventWord, notesOf, stateWord, typeWord } from "./words.ts";
 
 const [WIDTH, HEIGHT, ACROSS, DOWN, EDGE] = [236, 58, 20, 26, 16];
@@ -71,7 +71,7 @@ function Card({ calls, on }: { calls: FlowCall[]; on: boolean }): JSX.Element {
   return (
     <a
       class={`flow-card${folded ? " folded" : ""}${first.unreached ? " unreached" : ""}`} data-state={state} title={name} aria-current={on ? "true" : undefined}
-      href={withQuery({ call: on && !folded ? null : first.place ?? 0, calls: folded ? `${first.place ?? 0}-${calls.at(-1)!.place}` : null })}
+      href={withQuery(folded ? { as: null, calls: `${first.place ?? 0}-${calls.at(-1)!.place}` } : { call: on ? null : first.place ?? 0, sel: null })}
     >
       <span class="line">
         <StateIcon state={state} />
@@ -84,17 +84,12 @@ function Card({ calls, on }: { calls: FlowCall[]; on: boolean }): JSX.Element {
   );
 }
 
-function foldName(calls: FlowCall[]): string {
-  const stems = tallyOf(calls.map(stem));
-  return [...tallyOf(calls.map((c) => (stems.get(stem(c))! > 1 ? stem(c) : c.kind ?? ""))).keys()].join(", ");
-}
-
 /** The second line of a call. */
 function About({ c }: { c: FlowCall }): JSX.Element {
   const type = c.members ? `${typeWord(c)} of ${number(c.members.total ?? 0)}` : typeWord(c);
   if (c.type === "CALL_TYPE_SINCE") return <>{type}</>;
   if (c.type === "CALL_TYPE_UNDO") return <>{type} · {stateWord(c)}</>;
-  if (c.type === "CALL_TYPE_FIRST" && c.winner) return <>{type}: {eventWord(c.winner)}</>;
+  if (c.type === "CALL_TYPE_FIRST" && c.winner) return <>ended by {eventWord(c.winner)}</>;
   if (c.type === "CALL_TYPE_RECEIVE" && c.winner?.startsWith("time:")) return <>no message in time</>;
   if (c.state === "STATE_SUCCEEDED") return <>{type} · <Took from={c.madeAt} to={c.finishedAt} /></>;
   if (c.dueAt && c.state !== "STATE_CANCELLED") return <>{type} · ends <Ago at={c.dueAt} /></>;

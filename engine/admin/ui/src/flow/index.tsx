@@ -1,129 +1,99 @@
-// A flow: what it waits for, its calls as a graph, its state and its mailbox.
+// The page of a flow, whether it was submitted alone, is a run of a chain, or is inside a graph or another flow.
 import type { JSX } from "preact";
 import { me } from "../access.ts";
+import { formActions, jobActions, loneFlowActions } from "../actions.ts";
+import { useOffered } from "../components/actions.tsx";
 import { JsonView } from "../components/json.tsx";
-import { Loading, Notice } from "../components/notice.tsx";
-import { Ago } from "../components/time.tsx";
+import { Failure } from "../components/notice.tsx";
 import type { FlowOf } from "../flow.tsx";
-import { capital, dateTime, number, plural } from "../format.ts";
-import type { FlowServiceGetResponse, Job } from "../gen/api.ts";
+import { useSubject } from "../frame.tsx";
+import type { FlowServiceGetResponse } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
-import { href, param, withQuery } from "../router.ts";
+import { param, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
-import { ended, stateName } from "../state.ts";
-import { markText } from "../trouble.tsx";
+import { stateName } from "../state.ts";
 import { Chosen } from "./call.tsx";
-import { Graph } from "./graph.tsx";
+import { Calls, CALLS } from "./calls.tsx";
+import { Header } from "./header.tsx";
+import { stem } from "./layout.ts";
 import { Mailbox } from "./mailbox.tsx";
+import { Runs } from "./runs.tsx";
+import { Status } from "./status.tsx";
+import { subjectOf, type Subject } from "./subject.ts";
 
-/** Calls and messages on one page. */
-const [CALLS, MESSAGES] = [500, 20];
+/** Messages on one page. */
+const MESSAGES = 20;
 
-export function Panels({ workflowId, node, main, side }: FlowOf): JSX.Element {
-  const id = `${workflowId}/${node}`;
+export function FlowPage(of: FlowOf): JSX.Element {
+  const id = of.job.id ?? "";
   const [before, mail] = [Number(param("before")) || 0, param("mail") || "0"];
-  const read = useLoad(`flow ${id} ${before} ${mail}`, (s) => call("FlowService/Get", { id, maxCalls: CALLS, callsBefore: before, maxMessages: MESSAGES, messagesBefore: mail }, s), 1000);
+  const read = useLoad(`flow ${id} ${before} ${mail}`, async (signal) => {
+    return withFailing(await call("FlowService/Get", { id, maxCalls: CALLS, callsBefore: before, maxMessages: MESSAGES, messagesBefore: mail }, signal));
+  }, 1000);
+  const flow = read.data;
+  const subject = subjectOf(of, flow);
+  const actions = useOffered(flow ? actionsOn(subject, of) : [], true);
+  // The ways out stand beside the error, if there is one.
+  const troubled = Boolean(subject.job.stuck || subject.job.markOpen || subject.job.state === "STATE_FAILED");
+  const remedies = actions.filter((a) => troubled && a.remedy);
+  useSubject(subject.label);
   return (
-    <Loading of={read}>
-      {(flow) => {
-        const chosen = flow.calls?.find((c) => String(c.place ?? 0) === param("call"));
-        return (
-          <>
-            <Status id={id} flow={flow} />
-            <div class="columns side">
-              <div class="stack">
-                <section class="panel" aria-labelledby="calls">
-                  <header><h2 id="calls">Calls</h2><Pages flow={flow} before={before} /></header>
-                  {flow.calls?.length
-                    ? <Graph key={before} calls={flow.calls} chosen={chosen} follow={!flow.job?.finishedAt} />
-                    : <p class="body muted">{flow.job?.finishedAt ? "The flow has made no calls." : "The flow has made no calls yet."}</p>}
-                </section>
-                {main}
-              </div>
-              <div class="stack">
-                {chosen ? <Chosen c={chosen} flow={flow} /> : null}
-                {flow.published ? <Value id="published" title="Published state" text={flow.stateJson} raw={flow.state} /> : null}
-                {flow.args ? <Value id="again" title="Arguments since it began anew" text={flow.argsJson} raw={flow.args} /> : null}
-                <Mailbox flow={flow} />
-                {side}
-              </div>
-            </div>
-          </>
-        );
-      }}
-    </Loading>
+    <div class={of.view ? "wf-page flow-page" : "stack"}>
+      <Header subject={subject} of={of} actions={actions.filter((a) => !remedies.includes(a))} />
+      {read.error ? <Failure error={read.error} retry={read.reload} /> : null}
+      {flow ? <Status subject={subject} flow={flow} remedies={remedies} /> : null}
+      {subject.alone ? <Views chain={Boolean(flow?.previousRun || flow?.firstRun || flow?.nextRun)} /> : null}
+      {of.view ?? (subject.alone && param("view") === "runs" ? <Runs id={of.workflow.id ?? ""} />
+        : flow ? <Panels subject={subject} flow={flow} of={of} before={before} />
+        : read.error ? null : <p class="loading" role="status">Loading…</p>)}
+    </div>
   );
 }
 
-/** What the flow is doing or waiting for, and the runs before and after it. */
-function Status({ id, flow }: { id: string; flow: FlowServiceGetResponse }): JSX.Element {
-  const open = !ended(stateName(flow.job?.state));
-  const why = useLoad(open ? `explain ${id} ${flow.job?.state} ${flow.totalCalls}` : "", (s) => call("JobService/Explain", { id }, s), 3000);
-  const [first, ...rest] = (why.data?.reasons ?? []).filter((r) => !toldAbove.includes(r.code ?? "") || r.text?.startsWith('"')).map((r) => r.text ?? "");
-  const runs = ([["First run", flow.firstRun === flow.previousRun ? "" : flow.firstRun], ["Previous run", flow.previousRun], ["Next run", flow.nextRun], ["Latest run", flow.lastRun === flow.nextRun ? "" : flow.lastRun]] as const)
-    .filter(([, run]) => run);
+/** A child that will be tried again has no error of its own yet. It gets that of its last attempt, which the flow's standing has. */
+function withFailing(flow: FlowServiceGetResponse): FlowServiceGetResponse {
+  const { call: name, error, waitingFor } = flow.job?.standing ?? {};
+  const failing = flow.calls?.filter((c) => c.state === "STATE_RETRYABLE" && !c.error && stem(c) === name) ?? [];
+  if (waitingFor !== "WAITING_FOR_FAILING_JOB" || !error || failing.length !== 1) return flow;
+  return { ...flow, calls: (flow.calls ?? []).map((c) => (c === failing[0] ? { ...c, error } : c)) };
+}
+
+/** An earlier run has no actions, since they would change a run that the page does not show. */
+function actionsOn({ job, alone, label }: Subject, of: FlowOf): ReturnType<typeof jobActions> {
+  if (job.liveRun) return [];
+  const target = { workflowId: job.workflowId ?? "", label, state: stateName(job.state), kind: job.kind, trouble: job };
+  const own = alone ? loneFlowActions({ ...target, paused: of.workflow.paused ?? false }) : jobActions({ ...target, node: job.node ?? 1, held: of.held ?? false });
+  const [last, others] = [own.filter((a) => a.label === "Delete"), own.filter((a) => a.label !== "Delete")];
+  return [...others, ...formActions({ ...of.job, ...job }), ...last];
+}
+
+function Views({ chain }: { chain: boolean }): JSX.Element {
+  const views = [["", "Calls"], ...(chain ? [["runs", "Runs"]] : []), ["table", "Jobs"], ["events", "Events"]];
+  const now = views.find(([value]) => value === param("view"))?.[0] ?? "";
   return (
-    <>
-      <Trouble job={flow.job ?? {}} />
-      {open && (first || !flow.job?.stuck) ? <Notice><p><Sentence text={flow.waiting || first || "the flow has not ended"} />.</p>{rest.map((text) => <p key={text} class="muted"><Sentence text={text} /></p>)}</Notice> : null}
-      {flow.unreached ? <Notice kind="warn">The last round did not reach {plural(flow.unreached, "stored call")}. Either the code has changed, or the flow was stopped earlier.</Notice> : null}
-      {runs.length > 0 ? (
-        <Notice>
-          <p class="row">
-            {flow.nextRun ? "The flow has begun anew in another run." : "This run continues an earlier one."}
-            {runs.map(([label, run]) => <a key={label} href={href(`/workflows/${run}`)}>{label}</a>)}
-          </p>
-        </Notice>
-      ) : null}
-    </>
+    <nav class="tabs wf-tabs" aria-label="Views">
+      {views.map(([value, label]) => <a key={value} href={withQuery({ view: value, page: null, ticks: null })} aria-current={value === now ? "page" : undefined}>{label}</a>)}
+    </nav>
   );
 }
 
-/** The reasons that Trouble shows. Those of a child begin with its name in quotes, and are shown with the others. */
-const toldAbove = ["stuck", "cancel waits", "mark"];
-
-/** Why a flow is stuck and the ways out, or what became of its work. */
-function Trouble({ job }: { job: Job }): JSX.Element {
-  const { stuck, markReason } = job;
-  const mark = markText(job.mark);
+function Panels({ subject, flow, of, before }: { subject: Subject; flow: FlowServiceGetResponse; of: FlowOf; before: number }): JSX.Element {
+  // Links from other pages name a call by its node.
+  const chosen = flow.calls?.find((c) => (param("call") ? String(c.place ?? 0) === param("call") : c.node && String(c.node) === param("sel")));
   return (
-    <>
-      {stuck ? (
-        <Notice kind="warn">
-          <div class="stack tight">
-            <p><b>The flow is stuck.</b> Its rounds began to fail <Ago at={stuck.since} />.</p>
-            <pre class="code wrap error-text">{stuck.error}</pre>
-            {stuck.cancelWaits ? <p><b>{capital(stuck.cancelWaits)}.</b></p> : null}
-            <p>There are three ways out: {stuck.waysOut}.</p>
-          </div>
-        </Notice>
-      ) : null}
-      {mark && job.mark !== "MARK_UNDONE" ? (
-        <Notice kind={job.markOpen ? "warn" : "info"}>
-          <p><b>{capital(mark)}:</b> {markReason}.{job.markOpen ? " Undo by hand what the flow has left behind, and then dismiss the mark." : ""}</p>
-          {job.markOpen && job.mark === "MARK_UNDO_FAILED" && job.state !== "STATE_SUCCEEDED"
-            ? <p>A retry continues the undoing instead, unless the mark is from before a retry, or a flow around this one has gone on or has undone its own work.</p>
-            : null}
-        </Notice>
-      ) : null}
-    </>
-  );
-}
-
-/** A sentence of the engine. If it ends with a time, that is shown by the user's clock. */
-function Sentence({ text }: { text: string }): JSX.Element {
-  const [, start, at] = /^(.* (?:until|due at) )(\S+Z), in \w+$/s.exec(text) ?? [];
-  return start && at ? <>{capital(start)}{dateTime(Date.parse(at))} (<Ago at={at} />)</> : <>{capital(text)}</>;
-}
-
-function Pages({ flow, before }: { flow: FlowServiceGetResponse; before: number }): JSX.Element {
-  const [first, shown, total] = [flow.calls?.[0]?.place ?? 0, flow.calls?.length ?? 0, flow.totalCalls ?? 0];
-  return (
-    <>
-      <span class="muted num">{shown < total ? `${number(first + 1)} to ${number(first + shown)} of ${number(total)}` : number(total)}</span>
-      {first > 0 ? <a href={withQuery({ before: first })}>Earlier calls</a> : null}
-      {before > 0 ? <a href={withQuery({ before: before + CALLS < total ? before + CALLS : null })}>Later calls</a> : null}
-    </>
+    <div class="columns side flow-columns">
+      <div class="stack">
+        <Calls flow={flow} chosen={chosen} before={before} />
+        {of.main}
+      </div>
+      <div class="stack">
+        {chosen ? <Chosen c={chosen} flow={flow} subject={subject} /> : null}
+        {flow.published ? <Value id="published" title="Published state" text={flow.stateJson} raw={flow.state} /> : null}
+        {flow.args ? <Value id="again" title="Arguments since it began anew" text={flow.argsJson} raw={flow.args} /> : null}
+        <Mailbox flow={flow} subject={subject} />
+        {of.side}
+      </div>
+    </div>
   );
 }
 

@@ -28,7 +28,7 @@ export function tallyOf(keys: string[]): Map<string, number> {
 }
 
 /** Puts repeated calls together. What the flow itself is waiting in stays apart. */
-function fold(calls: FlowCall[]): FlowCall[][] {
+export function fold(calls: FlowCall[]): FlowCall[][] {
   const stems = tallyOf(calls.map(stem));
   const kinds = tallyOf(calls.map((c) => (c.node ? c.kind ?? "" : "")));
   const repeated = (c: FlowCall): boolean =>
@@ -41,6 +41,12 @@ function fold(calls: FlowCall[]): FlowCall[][] {
     else runs.push([c]);
   }
   return runs.flatMap((run) => (run.length >= FOLD ? [run] : run.map((c) => [c])));
+}
+
+/** The name of calls that are folded. */
+export function foldName(calls: FlowCall[]): string {
+  const stems = tallyOf(calls.map(stem));
+  return [...tallyOf(calls.map((c) => (stems.get(stem(c))! > 1 ? stem(c) : c.kind ?? ""))).keys()].join(", ");
 }
 
 /** Makes the boxes, each with those that it comes after. */

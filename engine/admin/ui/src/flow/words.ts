@@ -1,10 +1,10 @@
 import type { FlowCall } from "../gen/api.ts";
-import { stateName } from "../state.ts";
+import { stateName, type StateName } from "../state.ts";
 import { markText } from "../trouble.tsx";
 
 const types: Record<string, string> = {
   CALL_TYPE_CHILD: "job", CALL_TYPE_MAP: "map", CALL_TYPE_BATCH: "batch", CALL_TYPE_APPROVAL: "approval", CALL_TYPE_STEP: "step",
-  CALL_TYPE_SLEEP: "sleep", CALL_TYPE_RECEIVE: "message", CALL_TYPE_FIRST: "first", CALL_TYPE_UNDO: "undoing", CALL_TYPE_SINCE: "new branch of a change",
+  CALL_TYPE_SLEEP: "sleep", CALL_TYPE_RECEIVE: "message", CALL_TYPE_FIRST: "wait", CALL_TYPE_UNDO: "undoing", CALL_TYPE_SINCE: "new branch of a change",
 };
 
 /** What sort of call it is. */
@@ -16,7 +16,13 @@ export function typeWord(c: FlowCall): string {
 export function stateWord(c: FlowCall): string {
   if (c.type === "CALL_TYPE_SINCE") return "passed";
   const state = stateName(c.state);
-  return state === "blocked" ? "waiting" : state === "scheduled" && !c.node ? "sleeping" : state;
+  return state === "blocked" ? "waiting" : state === "scheduled" && !c.node ? "sleeping" : state === "retryable" ? "will be tried again" : state;
+}
+
+/** The state whose icon and colour a call has. One that waits looks as a flow that waits does. */
+export function iconOf(c: FlowCall): StateName {
+  const state = stateName(c.state);
+  return state === "blocked" ? "scheduled" : state;
 }
 
 /** What is unusual about a call, the most important first. A warning is something that somebody should check. */
@@ -34,5 +40,5 @@ export function notesOf(c: FlowCall): { tag: string; text: string; warn: boolean
 /** An event of a First. */
 export function eventWord(event: string): string {
   const [sort, name] = event.split(/:(.*)/s);
-  return sort === "time" ? "its time limit" : sort === "signal" ? `message ${name}` : name ?? event;
+  return sort === "time" ? "its time limit" : sort === "signal" ? `the message ${name}` : name ?? event;
 }

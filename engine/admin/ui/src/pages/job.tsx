@@ -1,84 +1,135 @@
 import type { JSX } from "preact";
-import { jobActions, remove, type Action } from "../actions.ts";
+import { useEffect } from "preact/hooks";
+import { formActions, jobActions, remove, type Action } from "../actions.ts";
 import { isOperator, me } from "../access.ts";
 import { stretches } from "../attempts.ts";
-import { ActionBar } from "../components/actions.tsx";
+import { ActionBar, useOffered } from "../components/actions.tsx";
 import { Dismissal, JobHistory } from "../components/history.tsx";
 import { JsonView } from "../components/json.tsx";
-import { Loading } from "../components/notice.tsx";
+import { Loading, Notice } from "../components/notice.tsx";
 import { nodeHref, Relatives } from "../components/relatives.tsx";
-import { StateBadge } from "../components/state.tsx";
-import { At } from "../components/time.tsx";
+import { At, Sentence } from "../components/time.tsx";
 import { ErrorText, firstLine } from "../components/failure.tsx";
 import { Icon } from "../components/icon.tsx";
 import { token } from "../filter.ts";
 import { Flow } from "../flow.tsx";
-import { capital, duration, lengthOf, millis } from "../format.ts";
+import { duration, lengthOf, millis } from "../format.ts";
 import { useCopy, useSubject } from "../frame.tsx";
-import type { Job, JobServiceExplainResponse, JobServiceRelativesResponse } from "../gen/api.ts";
-import { isFlow, jobLabel, triesText } from "../jobrow.tsx";
-import { useLoad } from "../load.ts";
-import { go, href } from "../router.ts";
+import type { GetResponse, Job, JobServiceExplainResponse, JobServiceRelativesResponse, Workflow } from "../gen/api.ts";
+import { isFlow, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
+import { useLoad, type Loaded } from "../load.ts";
+import { go, href, query } from "../router.ts";
 import { call } from "../rpc.ts";
+import { flowKindName } from "../standing.ts";
 import { ended, stateName } from "../state.ts";
 import { Told } from "../told.tsx";
-import { Troubles } from "../trouble.tsx";
 
 export function JobPage({ id }: { id: string }): JSX.Element {
-  const read = useLoad(`job ${id}`, async (signal) => (await call("JobService/Get", { id }, signal)).job ?? {}, 2000);
+  const read = useJob(id);
   const job = read.data;
   const state = job && stateName(job.state);
+  const flow = isFlow(job?.kind);
   // What stands around a job changes with it; both are read again with its state.
   const around = useLoad(job ? `relatives ${id} ${state}` : "", (signal) => call("JobService/Relatives", { id }, signal));
-  const why = useLoad(state && !ended(state) && state !== "running" ? `explain ${id} ${state}` : "", (signal) => call("JobService/Explain", { id }, signal), 5000);
-  const copy = useCopy(job?.id ?? id);
-  useSubject(job && jobLabel(job));
-  const side = (j: Job): JSX.Element => (
-    <>
-      <section class="panel" aria-labelledby="facts">
-        <header><h2 id="facts">Job</h2><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></header>
-        <div class="body"><Facts j={j} /></div>
-      </section>
-      <section class="panel" aria-labelledby="before">
-        <header><h2 id="before">Comes after</h2></header>
-        {around.error ? <p class="body muted">{around.error.message}</p> : <Relatives workflowId={j.workflowId ?? ""} list={around.data?.before} total={around.data?.beforeTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: it starts with its batch." : "Nothing comes before it."} />}
-      </section>
-      <section class="panel" aria-labelledby="after">
-        <header><h2 id="after">Continues with</h2></header>
-        <Relatives workflowId={j.workflowId ?? ""} list={around.data?.after} total={around.data?.afterTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: whatever comes after its batch waits for all members of the batch." : "Nothing waits for it."} />
-      </section>
-    </>
-  );
+  const run = useLoad(job && (flow || (around.data && !isLone(around.data))) ? `run ${id}` : "", (signal) => call("WorkflowService/Get", { workflowId: job?.workflowId ?? "" }, signal));
+  const workflow = run.data?.workflow;
+  // A flow that was submitted alone has one page, which is that of its run.
+  const alone = flow && job?.node === 1 && workflow?.flow;
+  useEffect(() => {
+    if (alone) go(`/workflows/${workflow.id}`, Object.fromEntries(query.peek()), { replace: true });
+  }, [alone]);
   return (
     <Loading of={read}>
-      {(j) => (
-        <>
-          <Crumbs j={j} around={around.data} />
-          <div class="heading">
-            <h1>{jobLabel(j)}</h1>
-            <StateBadge state={j.state}>{isFlow(j.kind) && j.startedAt && j.state === "STATE_BLOCKED" ? "waiting" : undefined}</StateBadge>
-            <Troubles of={j} />
-            {j.cancelRequested && !ended(stateName(j.state)) ? <span class="tag warn">cancel requested</span> : null}
-            {j.unique ? <span class="muted clip" title={j.unique}>unique key {j.unique}</span> : null}
-            <div class="aside row">
-              {around.data && !isLone(around.data) ? <a class="button" href={href(`/workflows/${j.workflowId}`, { sel: around.data.around?.find((b) => b.flow)?.node ?? j.node })}>Show in the graph</a> : null}
-              {around.data || around.error ? <ActionBar actions={actions(j, around.data)} /> : null /* one that came later would move the others */}
-            </div>
-          </div>
-          <Dismissal job={j} />
-          {isFlow(j.kind) ? <Flow workflowId={j.workflowId ?? ""} node={j.node ?? 1} main={<Record j={j} />} side={side(j)} /> : (
-            <>
-              <Why of={why.data} workflowId={j.workflowId ?? ""} shown={why.data !== undefined && !ended(stateName(j.state)) && stateName(j.state) !== "running"} />
-              <div class="columns side">
-                <div class="stack"><Record j={j} /></div>
-                <div class="stack">{side(j)}</div>
-              </div>
-            </>
-          )}
-        </>
-      )}
+      {(j) => (!flow ? <PlainJob j={j} around={around} run={run} />
+        : alone || !(workflow || run.error) ? <p class="loading" role="status">Loading…</p>
+        : <Flow job={j} workflow={workflow ?? {}} held={isHeld(j, around.data)} crumbs={<Crumbs j={j} around={around.data} runKey={workflow?.unique} />} graph={graphHref(j, around.data)} main={<Record j={j} />} side={<Beside j={j} around={hasRelatives(around.data) ? around : undefined} />} />)}
     </Loading>
   );
+}
+
+function useJob(id: string): Loaded<Job> {
+  return useLoad(`job ${id}`, async (signal) => (await call("JobService/Get", { id }, signal)).job ?? {}, 2000);
+}
+
+/** A job that is not a flow. */
+function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativesResponse>; run: Loaded<GetResponse> }): JSX.Element {
+  const runKey = j.unique || run.data?.workflow?.unique;
+  const state = stateName(j.state);
+  const waits = !ended(state) && state !== "running";
+  const why = useLoad(waits ? `explain ${j.id} ${state}` : "", (signal) => call("JobService/Explain", { id: j.id ?? "" }, signal), 5000);
+  const caller = callerOf(j, around.data, run.data?.workflow);
+  // A button that came later would move the others.
+  const known = around.error || run.error || run.data || (around.data && isLone(around.data));
+  const offered = useOffered(actions(j, around.data, runKey), caller !== undefined);
+  const graph = graphHref(j, around.data);
+  useSubject(jobLabel(j));
+  return (
+    <>
+      <Crumbs j={j} around={around.data} runKey={runKey} />
+      <div class="heading">
+        <h1>{jobLabel(j)}</h1>
+        <JobState job={j} />
+        {j.cancelRequested && !ended(state) ? <span class="tag warn">cancel requested</span> : null}
+        {j.unique ? <span class="muted clip" title={j.unique}>unique key {j.unique}</span> : null}
+        <div class="aside row">
+          {known && (caller || graph) ? <a class="button" href={caller ?? graph}>{caller ? "Show in its flow" : "Show in the graph"}</a> : null}
+          {known ? <ActionBar actions={offered} /> : null}
+        </div>
+      </div>
+      <Dismissal job={j} />
+      {j.handled && caller ? (
+        <Notice><p>Its <a href={caller}>flow</a> has handled this and has gone on, so it is not a problem and cannot be retried alone.</p></Notice>
+      ) : null}
+      <Why of={why.data} workflowId={j.workflowId ?? ""} shown={waits} />
+      <div class="columns side">
+        <div class="stack"><Record j={j} /></div>
+        <div class="stack"><Beside j={j} around={caller && !hasRelatives(around.data) ? undefined : around} /></div>
+      </div>
+    </>
+  );
+}
+
+/** The facts of a job, and what comes before and after it. Without around, that is left out. */
+function Beside({ j, around }: { j: Job; around?: Loaded<JobServiceRelativesResponse> | undefined }): JSX.Element {
+  const copy = useCopy(j.id ?? "");
+  return (
+    <>
+      <section class="panel" aria-labelledby="facts">
+        <header><h2 id="facts">{isFlow(j.kind) ? "Flow" : "Job"}</h2><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></header>
+        <div class="body"><Facts j={j} /></div>
+      </section>
+      {around ? (
+        <>
+          <section class="panel" aria-labelledby="before">
+            <header><h2 id="before">Comes after</h2></header>
+            {around.error ? <p class="body muted">{around.error.message}</p> : <Relatives workflowId={j.workflowId ?? ""} list={around.data?.before} total={around.data?.beforeTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: it starts with its batch." : "Nothing comes before it."} />}
+          </section>
+          <section class="panel" aria-labelledby="after">
+            <header><h2 id="after">Continues with</h2></header>
+            <Relatives workflowId={j.workflowId ?? ""} list={around.data?.after} total={around.data?.afterTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: whatever comes after its batch waits for all members of the batch." : "Nothing waits for it."} />
+          </section>
+        </>
+      ) : null}
+    </>
+  );
+}
+
+/** The page of the flow that has called a job, with that call selected. It is undefined if no flow has. */
+function callerOf(j: Job, around: JobServiceRelativesResponse | undefined, workflow: Workflow | undefined): string | undefined {
+  const path = (around?.around ?? []).filter((b) => b.node);
+  const flow = path.findLastIndex((b) => b.flow);
+  const sel = path[flow + 1]?.node ?? j.node;
+  if (flow >= 0) return href(`/jobs/${j.workflowId}/${path[flow]!.node}`, { sel });
+  return workflow?.flow ? href(`/workflows/${j.workflowId}`, { sel }) : undefined;
+}
+
+function hasRelatives(around: JobServiceRelativesResponse | undefined): boolean {
+  return Boolean(around?.beforeTotal || around?.afterTotal);
+}
+
+/** Where a job, or the flow that it is in, is drawn. A lone job is in no graph. */
+function graphHref(j: Job, around: JobServiceRelativesResponse | undefined): string | undefined {
+  return around && !isLone(around) ? href(`/workflows/${j.workflowId}`, { sel: around.around?.find((b) => b.flow)?.node ?? j.node }) : undefined;
 }
 
 /** What a job was given, and what has become of it. */
@@ -103,33 +154,30 @@ function Record({ j }: { j: Job }): JSX.Element {
           ))}
         </section>
       ) : null}
-      {ended(stateName(j.state)) ? <Payload title="Result" text={j.resultJson} raw={j.result} /> : null}
+      {ended(stateName(j.state)) && (!flow || (j.state === "STATE_SUCCEEDED" && !j.liveRun)) ? <Payload title="Result" text={j.resultJson} raw={j.result} /> : null}
       {flow ? history : null}
     </>
   );
 }
 
-/** A flow that was submitted alone, on the page of its workflow. */
-export function LoneFlow({ id }: { id: string }): JSX.Element {
-  const job = useLoad(`job ${id}`, async (signal) => (await call("JobService/Get", { id }, signal)).job ?? {}, 2000).data;
-  const facts = job && <section class="panel" aria-labelledby="facts"><header><h2 id="facts">Job</h2></header><div class="body"><Facts j={job} /></div></section>;
-  return <Flow workflowId={id} node={1} main={job && <Record j={job} />} side={facts} />;
+/** A flow that was submitted alone, on the page of its run. The view stands in the place of its calls. */
+export function LoneFlow({ workflow, view }: { workflow: Workflow; view: JSX.Element | undefined }): JSX.Element {
+  const read = useJob(`${workflow.id}/1`);
+  if (!read.data) return <Loading of={read}>{() => null}</Loading>;
+  return <Flow job={read.data} workflow={workflow} view={view} main={<Record j={read.data} />} side={<Beside j={read.data} />} />;
 }
 
-function actions(j: Job, around: JobServiceRelativesResponse | undefined): Action[] {
+function actions(j: Job, around: JobServiceRelativesResponse | undefined, runKey: string | undefined): Action[] {
   const state = stateName(j.state);
-  const t = {
-    workflowId: j.workflowId ?? "", node: j.node ?? 1, label: jobLabel(j), state, kind: j.kind, trouble: j,
-    held: state === "failed" && (around?.after ?? []).some((r) => !r.fired && !r.died),
-  };
-  const list = jobActions(t);
-  if (isOperator.value && ended(state) && j.queue && j.kind !== "heddle.submission") {
-    if (state === "failed" || state === "cancelled") list.splice(1, 0, { label: "Retry with other arguments", run: () => go("/start", { retry: j.id ?? "" }) });
-    // The job of a list's row needs the template in its workflow.
-    if (!j.options?.headers?.["heddle-row"]) list.push({ label: "Run again", run: () => go("/start", { like: j.id ?? "" }) });
-  }
+  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(jobLabel(j), runKey), state, kind: j.kind, held: isHeld(j, around) };
+  const list = [...jobActions(t), ...formActions(j)];
   if (isOperator.value && ended(state) && around && isLone(around)) list.push(remove(t, "job"));
   return list;
+}
+
+/** Whether the job has failed, and what comes after it waits for a decision. */
+function isHeld(j: Job, around: JobServiceRelativesResponse | undefined): boolean {
+  return j.state === "STATE_FAILED" && (around?.after ?? []).some((r) => !r.fired && !r.died);
 }
 
 /** Whether the job is in a batch below the workflow. */
@@ -142,14 +190,14 @@ function isLone(around: JobServiceRelativesResponse): boolean {
   return (around.around ?? []).length === 0;
 }
 
-function Crumbs({ j, around }: { j: Job; around: JobServiceRelativesResponse | undefined }): JSX.Element {
+function Crumbs({ j, around, runKey }: { j: Job; around: JobServiceRelativesResponse | undefined; runKey: string | undefined }): JSX.Element {
   return (
     <nav aria-label="Breadcrumbs">
       <ol class="crumbs">
         <li><a href={href("/jobs")}>Jobs</a></li>
         {(around?.around ?? []).map((b) => (
           <li key={b.node ?? 0}>
-            <a href={b.node ? nodeHref(j.workflowId ?? "", b.node, b.flow ?? false) : href(`/workflows/${j.workflowId}`)}>{b.name || (b.node ? `${b.flow ? "flow" : "batch"} ${b.node}` : "workflow")}</a>
+            <a href={b.node ? nodeHref(j.workflowId ?? "", b.node, b.flow ?? false) : href(`/workflows/${j.workflowId}`)}>{(!b.node && runKey) || b.name || (b.node ? `${b.flow ? "flow" : "batch"} ${b.node}` : "workflow")}</a>
           </li>
         ))}
         <li>{jobLabel(j)}</li>
@@ -167,7 +215,7 @@ function Why({ of, workflowId, shown }: { of: JobServiceExplainResponse | undefi
       <ul class="list">
         {of.reasons.map((r) => (
           <li key={r.code}>
-            <span class="grow">{r.text ? capital(r.text) : r.code}
+            <span class="grow"><Sentence text={r.text ?? r.code} />
               {r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 20).map((n, i) => <>{i > 0 ? ", " : ""}<a href={href(`/workflows/${workflowId}`, { sel: n })}>node {n}</a></>)}{r.nodes.length > 20 ? ` and ${r.nodes.length - 20} more` : ""}</span> : null}
             </span>
           </li>
@@ -192,13 +240,13 @@ function Facts({ j }: { j: Job }): JSX.Element {
   const limits = ([["Timeout", o.timeout], ["Heartbeat timeout", o.heartbeatTimeout], ["Wait timeout", o.waitTimeout], ["Deadline", o.deadline], ["Delay", o.delay]] as const).filter(([, d]) => d);
   return (
     <dl class="facts">
-      <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", j.kind) })}>{j.kind}</a></dd>
+      <dt>Kind</dt><dd><a href={isFlow(j.kind) ? href("/flows", { kind: flowKindName(j.kind) }) : href("/jobs", { q: token("kind", j.kind) })}>{j.kind}</a></dd>
       {j.name ? <><dt>Name</dt><dd>{j.name}</dd></> : null}
       {j.queue ? <><dt>Queue</dt><dd><a href={href("/jobs", { q: token("queue", j.queue) })}>{j.queue}</a>, priority {j.priority ?? 0}</dd></> : null}
       {j.key ? <><dt>Key</dt><dd>{j.key}</dd></> : null}
       {j.tenant ? <><dt>Tenant</dt><dd>{j.tenant}</dd></> : null}
       {j.uses?.length ? <><dt>Uses</dt><dd>{j.uses.join(", ")}</dd></> : null}
-      {j.queue && triesText(j) ? <><dt>Attempts</dt><dd class="num">{triesText(j)}</dd></> : null}
+      {j.queue && triesText(j) ? <><dt>{isFlow(j.kind) ? "Failed rounds" : "Attempts"}</dt><dd class="num">{triesText(j)}</dd></> : null}
       {j.worker ? <><dt>Worker</dt><dd>{j.worker}</dd></> : null}
       <dt>Created</dt><dd><At at={j.createdAt} /></dd>
       {!(isFlow(j.kind) && j.startedAt) && (millis(j.runAt) ?? 0) > (millis(j.createdAt) ?? 0) + 1000 ? <><dt>Due</dt><dd><At at={j.runAt} /></dd></> : null}

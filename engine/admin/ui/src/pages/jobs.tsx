@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
 import { thisInstant } from "../clock.ts";
 import { BulkBar, listed, tickedOf } from "../components/bulk.tsx";
+import { Fold } from "../components/fold.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
 import { Share } from "../components/progress.tsx";
 import { Fresh, Pager } from "../components/pager.tsx";
@@ -12,7 +13,7 @@ import { Table } from "../components/table.tsx";
 import { Tabs, type Tab } from "../components/tabs.tsx";
 import { At } from "../components/time.tsx";
 import { Export } from "../export.tsx";
-import { filterOf, parseTokens, statesOf, withToken, writeTokens, type Token } from "../filter.ts";
+import { filterOf, NO_CALL, parseTokens, statesOf, withToken, writeTokens, type Token } from "../filter.ts";
 import { number, shortCount } from "../format.ts";
 import type { Count, Job, JobFilter, JobGroup } from "../gen/api.ts";
 import { jobColumns, jobHref } from "../jobrow.tsx";
@@ -24,9 +25,32 @@ import { call } from "../rpc.ts";
 import { stateName, type StateName } from "../state.ts";
 import { useTicks } from "../ticks.ts";
 import { useWaits } from "../waits.ts";
-import { FirstJob } from "./first.tsx";
+import { FirstJob } from "../first.tsx";
 
 const shown: StateName[] = ["running", "available", "retryable", "scheduled", "blocked", "succeeded", "failed", "cancelled", "skipped"];
+
+/** What each state means. */
+const meanings: Record<StateName, string> = {
+  running: "A worker is running the job.",
+  available: "The job is due, and waits for a free worker or for a limit.",
+  retryable: "An attempt has failed, and the job waits for the next one.",
+  scheduled: "The job waits for the time at which it is due.",
+  blocked: "The job waits for other jobs. Flows that are waiting are listed here too.",
+  succeeded: "The job has done its work, or somebody has dismissed it.",
+  failed: "The job has no attempts left. It runs again only if somebody retries it.",
+  cancelled: "Somebody, or its workflow, has cancelled the job.",
+  skipped: "The job can never start, because of how the jobs before it have ended.",
+};
+
+/** What the chosen state means. Without one, all states can be unfolded. */
+function Meaning({ state }: { state: string }): JSX.Element {
+  if (shown.includes(state as StateName)) return <p class="muted">{meanings[state as StateName]}</p>;
+  return (
+    <Fold class="fold" name="states" summary="What the states mean">
+      <dl class="facts">{shown.map((s) => <><dt><StateBadge state={s} /></dt><dd>{meanings[s]}</dd></>)}</dl>
+    </Fold>
+  );
+}
 
 export function JobsPage(): JSX.Element {
   const [q, state, by] = [param("q"), param("state"), param("by")];
@@ -39,6 +63,7 @@ export function JobsPage(): JSX.Element {
     <>
       <div class="heading"><h1>Jobs</h1>{isOperator.value ? <div class="aside"><a class="button" href={href("/start")}>New job</a></div> : null}</div>
       <Tabs name="state" label="Jobs by state" now={state} tabs={tabs} />
+      <Meaning state={state} />
       <div class="row">
         <TokenSearch value={q} set={(v) => setQuery({ q: v, page: null, ticks: null })} />
         <label class="row muted">
@@ -48,9 +73,10 @@ export function JobsPage(): JSX.Element {
             <option value="kind">kind</option>
             <option value="queue">queue</option>
             <option value="error">error</option>
+            <option value="call">call</option>
           </select>
         </label>
-        {typeof filter === "string" ? null : <Export name="jobs" from={{ jobs: filter }} />}
+        {typeof filter === "string" ? null : <><Export name="jobs" from={{ jobs: filter }} /><Export name="keys" from={{ keysOf: filter }} /></>}
       </div>
       {typeof filter === "string" ? <Notice kind="warn">{filter}</Notice> : by ? <Groups filter={filter} by={by} tokens={tokens} /> : <Jobs filter={filter} state={state} q={q} tokens={tokens} />}
     </>
@@ -137,8 +163,8 @@ function Groups({ filter, by, tokens }: { filter: JobFilter; by: string; tokens:
   const link = (g: JobGroup): string => {
     const key = g.key ?? "";
     let narrowed = tokens;
-    if (by === "error") {
-      narrowed = withToken(narrowed, { name: "like", value: key });
+    if (by === "error" || by === "call") {
+      narrowed = withToken(narrowed, by === "call" ? { name: "at", value: key || NO_CALL } : { name: "like", value: key });
       if (g.kind) narrowed = withToken(narrowed, { name: "kind", value: g.kind });
     } else {
       narrowed = withToken(narrowed, { name: by as "kind" | "queue", value: key });
@@ -158,7 +184,7 @@ function Groups({ filter, by, tokens }: { filter: JobFilter; by: string; tokens:
                 label={`Jobs by ${by}`} rows={groups} id={(g) => `${g.kind} ${g.key}`} link={link} holds
                 columns={[
                   { head: by.charAt(0).toUpperCase() + by.slice(1), class: "bare whole wide", cell: (g) => (by === "error" ? <span class="error-line mono">{g.key || "(no error)"}</span> : <b>{g.key || "(none)"}</b>) },
-                  ...(by === "error" ? [{ head: "Kind", class: "bare long", cell: (g: JobGroup) => g.kind }] : []),
+                  ...(by === "error" || by === "call" ? [{ head: "Kind", class: "bare long", cell: (g: JobGroup) => g.kind }] : []),
                   { head: "Jobs", class: "num", cell: (g) => number(g.jobs ?? 0) },
                   { head: "-Share", class: "bare whole wide", cell: (g) => <Share of={Number(g.jobs ?? 0) / top} /> },
                   { head: "Example", class: "", cell: (g) => <a class="mono" href={href(`/jobs/${g.example}`)} title={g.example}>{(g.example ?? "").slice(-12)}</a> },

@@ -16,7 +16,7 @@ import { href, param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import type { StateName } from "../state.ts";
 import { workflowColumns, workflowHref } from "../workflowrow.tsx";
-import { FirstJob } from "./first.tsx";
+import { FirstJob } from "../first.tsx";
 import { Problems } from "./problems.tsx";
 import { queueColumns } from "./queues.tsx";
 

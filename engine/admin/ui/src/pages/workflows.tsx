@@ -11,7 +11,7 @@ import { param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { parseTokens, statesOf } from "../filter.ts";
 import { workflowColumns, workflowHref } from "../workflowrow.tsx";
-import { FirstJob } from "./first.tsx";
+import { FirstJob } from "../first.tsx";
 import { NameFilter } from "../components/namefilter.tsx";
 import { Chips } from "../components/search.tsx";
 
@@ -20,7 +20,7 @@ export function WorkflowsPage(): JSX.Element {
   const chips = Object.entries({ unique, tag, start }).filter(([, value]) => value !== "").map(([chip, value]) => ({ name: chip, value }));
   const { states, wrong } = statesOf(state, ["running", "succeeded", "failed", "cancelled"]);
   const list = useList<Workflow>(wrong ? "" : `workflows ${state} ${JSON.stringify([name, chips])}`, async (page, signal) => {
-    const answer = await call("WorkflowService/List", { ...page, states, name, unique, tag, nameStart: start }, signal);
+    const answer = await call("WorkflowService/List", { ...page, states, name, unique, tag, nameStart: start, wholeFlows: true }, signal);
     return { rows: answer.workflows ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
   }, (w) => w.id ?? "");
   const filtered = state !== "" || name !== "" || chips.length > 0;

@@ -5,6 +5,7 @@ import { useRef } from "preact/hooks";
 import { workflowActions } from "../actions.ts";
 import { now } from "../clock.ts";
 import { ActionBar } from "../components/actions.tsx";
+import { firstLine } from "../components/failure.tsx";
 import { Holds, TimeLeft, useForecast } from "../components/forecast.tsx";
 import { Notice } from "../components/notice.tsx";
 import { Legend, StackedBar } from "../components/state.tsx";
@@ -14,6 +15,7 @@ import { useCopy, useSubject } from "../frame.tsx";
 import { Ago, Took } from "../components/time.tsx";
 import { number, pace as paceText, plural } from "../format.ts";
 import type { Workflow } from "../gen/api.ts";
+import { jobLabel } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { isOperator } from "../access.ts";
 import { call } from "../rpc.ts";
@@ -28,28 +30,28 @@ import { Pacer } from "./rate.ts";
 export function Header({ id, model }: { id: string; model: Model }): JSX.Element {
   const w = model.workflow;
   const copy = useCopy(id);
-  useSubject(w?.name);
+  useSubject(w?.unique || w?.name);
   const t = tally(w?.jobs);
   const lone = model.scene?.graph.cards.length === 1 ? model.scene.graph.cards[0] : undefined;
   const name = w?.name || (lone?.size === 1 ? lone.label : "") || "workflow";
   // The workflow is its root batch, which alone knows whether it is open.
   const root = useLoad(model.running && isOperator.value && w?.name ? `root ${id}` : "", (s) => call("BatchService/Get", { workflowId: id, node: 0 }, s));
   const open = model.running && (root.data?.batch?.batch?.open ?? false);
-  const forecast = useForecast(id, 0, model.running && !w?.flow && t.total > 1);
-  const actions = w ? workflowActions({ workflowId: id, label: name, state: model.state, paused: w.paused ?? false, failed: t.failed + t.cancelled, open, flow: w.flow ?? false, trouble: w }) : [];
+  const forecast = useForecast(id, 0, model.running && t.total > 1);
+  const actions = w ? workflowActions({ workflowId: id, label: w.unique || name, state: model.state, paused: w.paused ?? false, failed: t.failed + t.cancelled, open }) : [];
   return (
     <header class="wf-head">
       <div class="wf-title">
         <p class="wf-crumb"><a href={href("/workflows")}>Workflows</a></p>
         <div class="row">
-          <h1 class="clip">{name}</h1>
+          <h1 class="clip" title={w?.unique}>{w?.unique || name}</h1>
+          {w?.unique ? <span class="muted clip">{name}</span> : null}
           {w ? <WorkflowState of={w} /> : null}
-          {w?.flow ? <span class="tag">flow</span> : null}
+          {w?.forced ? <span class="tag warn" title="The cancel has skipped the jobs that clean up, and the undo functions of flows">forced</span> : null}
           {open ? <span class="tag">open</span> : null}
         </div>
         <p class="wf-facts muted">
           <span class="row wf-id"><code class="clip" title={id}>{id}</code><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></span>
-          {w?.unique ? <span class="clip" title={w.unique}>unique key {w.unique}</span> : null}
           {w?.tags?.map((tag) => <a key={tag} class="tag clip" href={href("/find", { q: token("tag", tag) })}>{tag}</a>)}
           {w ? <span>submitted <Ago at={w.createdAt} /></span> : null}
           {w ? <span>{model.running ? "running for" : "took"} <Took from={w.createdAt} to={w.finishedAt} /></span> : null}
@@ -59,16 +61,34 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
         </p>
       </div>
       <div class="wf-do"><ActionBar actions={actions} label={`Actions on ${name}`} /></div>
-      {w?.flow ? null : <div class="wf-counts">
+      {model.state === "failed" ? <Cause id={id} endedAt={w?.finishedAt} /> : null}
+      <div class="wf-counts">
         <StackedBar counts={w?.jobs} class="thick" />
         <div class="row wf-legend">
           <span class="num"><b>{number(endedOf(t))}</b> <span class="muted">of {plural(t.total, "job")}</span></span>
           <Legend counts={w?.jobs} link={(s) => withQuery({ view: "table", state: s, page: null, ticks: null })} />
         </div>
-      </div>}
+      </div>
       <Holds of={forecast} few={1} lead="Held back by " />
-      {model.running && !w?.flow && !w?.paused && t.running === 0 && t.available > 0 ? <Stalled id={id} /> : null}
+      {model.running && !w?.paused && t.running === 0 && t.available > 0 ? <Stalled id={id} /> : null}
     </header>
+  );
+}
+
+/** The error at the cause of a workflow's failure, and the way to the job that had it. */
+function Cause({ id, endedAt }: { id: string; endedAt: string | undefined }): JSX.Element | null {
+  // Live data leave the error out.
+  const w = useLoad(`cause ${id} ${endedAt}`, (s) => call("WorkflowService/Get", { workflowId: id }, s)).data?.workflow;
+  const job = useLoad(w?.errorJob ?? "", (s) => call("JobService/Get", { id: w?.errorJob ?? "" }, s)).data?.job;
+  if (!w?.error) return null;
+  return (
+    <Notice kind="error">
+      <p>
+        <b>The workflow failed{job ? " at " : ""}</b>{job ? <a href={withQuery({ sel: job.node })}>{jobLabel(job)}</a> : null}.
+        {isOperator.value ? " When the cause is fixed, Retry failed goes on from there." : ""}
+      </p>
+      <pre class="code wrap error-text" tabIndex={0} aria-label="Error at the cause">{firstLine(w.error)}</pre>
+    </Notice>
   );
 }
 

@@ -13,35 +13,36 @@ import { NodesView } from "./nodes.tsx";
 import { TimelineView } from "./timeline.tsx";
 import "./workflow.css";
 
-type Views = readonly (readonly [string, string])[];
-const graphViews: Views = [["", "Graph"], ["timeline", "Timeline"], ["table", "Table"], ["events", "Events"]];
-const flowViews: Views = [["", "Calls"], ["table", "Table"], ["events", "Events"]];
+const views = [["", "Graph"], ["timeline", "Timeline"], ["table", "Table"], ["events", "Events"]] as const;
 
 /** A workflow: as a graph, over time, as a table and as what happened; one choice in all of them. */
 export function WorkflowPage({ id }: { id: string }): JSX.Element {
   const model = useModel(id);
-  const flow = model.workflow?.flow ?? false;
-  const views = flow ? flowViews : graphViews;
   const view = views.find(([value]) => value === param("view"))?.[0] ?? "";
   if (!model.workflow && model.read.error) {
     return <div class="wf-page"><Failure error={model.read.error} retry={model.read.reload} /></div>;
   }
-  const calls = flow && view === "";
+  const gone = model.workflow && missing.value === id
+    ? <Notice kind="warn">This workflow no longer exists: it was deleted, or its retention time is over. This page shows its last known state.</Notice> : null;
+  const body = (
+    <div class={chosen() ? "wf-body with-inspector" : "wf-body"}>
+      {view === "timeline" ? <TimelineView id={id} model={model} />
+        : view === "table" ? <NodesView id={id} model={model} />
+        : view === "events" ? <EventsView id={id} model={model} />
+        : <GraphView id={id} model={model} />}
+      <Inspector id={id} model={model} />
+    </div>
+  );
+  if (model.workflow?.flow) return <>{gone}<LoneFlow workflow={model.workflow} view={view === "table" || view === "events" ? body : undefined} /></>;
   return (
-    <div class={calls ? "stack" : "wf-page"}>
+    <div class="wf-page">
       <Header id={id} model={model} />
       <nav class="tabs wf-tabs" aria-label="Views">
         {views.map(([value, label]) => <a key={value} href={withQuery({ view: value, page: null, ticks: null })} aria-current={value === view ? "page" : undefined}>{label}</a>)}
       </nav>
-      {model.workflow && missing.value === id ? <Notice kind="warn">This workflow no longer exists: it was deleted, or its retention time is over. This page shows its last known state.</Notice> : null}
+      {gone}
       {model.workflow && model.read.error ? <Failure error={model.read.error} retry={model.read.reload} /> : null}
-      {calls ? <LoneFlow id={id} /> : <div class={chosen() ? "wf-body with-inspector" : "wf-body"}>
-        {view === "timeline" ? <TimelineView id={id} model={model} />
-          : view === "table" ? <NodesView id={id} model={model} />
-          : view === "events" ? <EventsView id={id} model={model} />
-          : <GraphView id={id} model={model} />}
-        <Inspector id={id} model={model} />
-      </div>}
+      {body}
     </div>
   );
 }

@@ -2,23 +2,22 @@ import type { JSX } from "preact";
 import { me } from "../access.ts";
 import { jobActions } from "../actions.ts";
 import { now } from "../clock.ts";
-import { ActionBar } from "../components/actions.tsx";
+import { ActionBar, useOffered } from "../components/actions.tsx";
 import { ErrorText } from "../components/failure.tsx";
 import { Dismissal, JobHistory } from "../components/history.tsx";
 import { Icon } from "../components/icon.tsx";
 import { JsonView } from "../components/json.tsx";
 import { Failure } from "../components/notice.tsx";
-import { StateBadge } from "../components/state.tsx";
+import { Sentence } from "../components/time.tsx";
 import { token } from "../filter.ts";
-import { capital, duration, millis, nodeLabel } from "../format.ts";
+import { duration, millis, nodeLabel } from "../format.ts";
 import type { Job } from "../gen/api.ts";
-import { isFlow, jobHref, jobLabel, triesText } from "../jobrow.tsx";
+import { isFlow, jobHref, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
 import { href } from "../router.ts";
 import { ended, stateName } from "../state.ts";
 import { Told } from "../told.tsx";
-import { Troubles } from "../trouble.tsx";
 import type { Card } from "./graph.ts";
 import { InspectBatch } from "./inspect_batch.tsx";
 import { Around, Inside, Isolate, NodeLink, Part } from "./inspect_parts.tsx";
@@ -32,24 +31,29 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   const waits = state !== undefined && !ended(state) && state !== "running";
   const around = useLoad(state ? `relatives ${name} ${state}` : "", (s) => call("JobService/Relatives", { id: name }, s));
   const why = useLoad(waits ? `explain ${name} ${state}` : "", (s) => call("JobService/Explain", { id: name }, s), 4000);
+  const label = !job ? "" : card && card.node === 0 ? nodeLabel(job) : jobLabel(job);
+  const held = state === "failed" && (around.data?.after ?? []).some((r) => !r.fired && !r.died);
+  const actions = useOffered(
+    state ? jobActions({ workflowId: id, node, label: keyedLabel(label, model.workflow?.unique), state, held, kind: job.kind, trouble: job }) : [],
+    isFlow(job?.kind) || model.workflow?.flow || (around.data?.around ?? []).some((b) => b.flow),
+  );
   if (read.error?.code === "not_found" && !job) return <InspectBatch id={id} node={node} model={model} />;
   if (!job || !state) return read.error ? <Failure error={read.error} retry={read.reload} /> : <p class="loading" role="status">Loading…</p>;
-  const label = card && card.node === 0 ? nodeLabel(job) : jobLabel(job);
-  const held = state === "failed" && (around.data?.after ?? []).some((r) => !r.fired && !r.died);
   const took = millis(job.startedAt) !== undefined ? Math.max(0, (millis(job.finishedAt) ?? now.value) - millis(job.startedAt)!) : undefined;
-  const shownError = job.error && !(job.attempts ?? []).some((a) => a.error === job.error);
+  const shownError = job.stuck?.error || job.error;
   return (
     <>
       <div class="wf-what">
         <h2>{label}</h2>
-        <p class="row"><StateBadge state={job.state} /><Troubles of={job} />{job.cancelRequested && !ended(state) ? <span class="tag warn">cancel requested</span> : null}{held ? <span class="tag warn">held</span> : null}</p>
+        <p class="row"><JobState job={job} />{job.cancelRequested && !ended(state) && !isFlow(job.kind) ? <span class="tag warn">cancel requested</span> : null}{held ? <span class="tag warn">held</span> : null}</p>
         <Inside around={around.data?.around} />
         <Dismissal job={job} />
       </div>
+      {shownError ? <ErrorText text={shownError} /> : null}
       <div class="row wf-acts">
         {around.data || around.error ? ( // one that came later would move the others
           <>
-            <ActionBar small label={`Actions on ${label}`} actions={jobActions({ workflowId: id, node, label, state, held, kind: job.kind, trouble: job })} />
+            <ActionBar small label={`Actions on ${label}`} actions={actions} />
             <Isolate node={node} />
             <a class="button small" href={jobHref(job)}>{isFlow(job.kind) ? "Open flow" : "Job page"}<Icon name="out" /></a>
           </>
@@ -59,12 +63,11 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
         <Part title="Why it is not running">
           <ul class="wf-why">
             {why.data.reasons.map((r) => (
-              <li key={r.text}>{capital(r.text ?? r.code ?? "")}{r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 8).map((n, i) => <>{i > 0 ? ", " : ""}<NodeLink node={n}>node {n}</NodeLink></>)}{r.nodes.length > 8 ? ` and ${r.nodes.length - 8} more` : ""}</span> : null}</li>
+              <li key={r.text}><Sentence text={r.text ?? r.code} />{r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 8).map((n, i) => <>{i > 0 ? ", " : ""}<NodeLink node={n}>node {n}</NodeLink></>)}{r.nodes.length > 8 ? ` and ${r.nodes.length - 8} more` : ""}</span> : null}</li>
             ))}
           </ul>
         </Part>
       ) : null}
-      {shownError ? <Part title="Error"><ErrorText text={job.error!} /></Part> : null}
       <dl class="facts">
         <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{job.kind}</a></dd>
         {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd>{triesText(job) ? <><dt>Attempts</dt><dd class="num">{triesText(job)}</dd></> : null}</> : null}

@@ -106,7 +106,7 @@ function NodeName({ r, within }: { r: Row; within: string | undefined }): JSX.El
   return (
     <>
       <b>{r.job ? r.job.name || r.job.kind : r.batch?.name || `batch ${r.node}`}</b>
-      {r.job?.name ? <span class="muted"> {r.job.kind}</span> : null}{r.batch ? <span class="muted"> batch</span> : null}
+      {r.job?.name && r.job.name !== r.job.kind ? <span class="muted"> {r.job.kind}</span> : null}{r.batch ? <span class="muted"> batch</span> : null}
       {within ? <span class="muted wf-apart"> in {within}</span> : null}
       {r.job ? <About job={r.job} /> : null}
     </>

@@ -10,7 +10,7 @@ import { href } from "../router.ts";
 import { call } from "../rpc.ts";
 
 /** Who did what, newest first. */
-export function AuditPage(): JSX.Element {
+export function Page(): JSX.Element {
   const list = useList<Deed>("audit", async (page, signal) => {
     const answer = await call("AuditService/List", page, signal);
     return { rows: answer.deeds ?? [], next: answer.nextPageToken ?? "" };
@@ -48,6 +48,8 @@ function Subject({ of }: { of: Deed }): JSX.Element {
   if (!of.nodes) return <>{of.note}</>;
   const jobs = plural(of.nodes, "job");
   if (!of.workflowId) return <>{jobs} of several workflows</>;
-  const part = of.nodes > 1 ? `${jobs} of ` : of.node && of.workflow ? `node ${of.node} of ` : "";
-  return <a href={href(`/workflows/${of.workflowId}`, of.node ? { sel: of.node } : {})}>{part}{of.workflow || of.workflowId}</a>;
+  // Node 1 of a run with a key is mostly its only job or its flow, so the key says more.
+  const part = of.nodes > 1 ? `${jobs} of ` : of.node && of.workflow && !(of.unique && of.node === 1) ? `node ${of.node} of ` : "";
+  const run = of.unique && of.workflow ? `${of.unique} (${of.workflow})` : of.unique || of.workflow || of.workflowId;
+  return <a href={href(`/workflows/${of.workflowId}`, of.node ? { sel: of.node } : {})}>{part}{run}</a>;
 }

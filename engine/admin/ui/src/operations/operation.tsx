@@ -5,16 +5,19 @@ import { confirm } from "../components/dialog.tsx";
 import { ErrorText } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
 import { Loading } from "../components/notice.tsx";
-import { OperationBar } from "../components/progress.tsx";
 import { At, Took } from "../components/time.tsx";
 import { tokensOf, writeTokens } from "../filter.ts";
 import { number, plural } from "../format.ts";
-import type { Operation, Selection } from "../gen/api.ts";
+import type { Action, Operation, Selection } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { progressOf, verb } from "../operations.ts";
 import { href } from "../router.ts";
 import { call } from "../rpc.ts";
 import { stateName } from "../state.ts";
+import { OperationBar } from "./bar.tsx";
+
+/** What stands between the verb of an action and its jobs. */
+const joints: Partial<Record<Action, string>> = { ACTION_DISMISS_MARK: " of", ACTION_POST: " to", ACTION_RETRY_FROM: ":" };
 
 export function OperationPage({ id }: { id: string }): JSX.Element {
   const read = useLoad(`operation ${id}`, async (signal) => (await call("OperationService/Get", { id }, signal)).operation ?? {}, 1000);
@@ -28,7 +31,7 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
           <>
             <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/operations")}>Operations</a></li><li>{verb(o.action)}</li></ol></nav>
             <div class="heading">
-              <h1>{verb(o.action)}{o.action === "ACTION_DISMISS_MARK" ? " of" : ""} {plural(Number(o.total ?? 0), "job")}{o.more ? " or more" : ""}</h1>
+              <h1>{verb(o.action)}{joints[o.action ?? "ACTION_UNSPECIFIED"]} {plural(Number(o.total ?? 0), "job")}{o.more ? " or more" : ""}</h1>
               <span class={progress === "running" ? "tag" : progress === "done" ? "tag" : "tag warn"}>{progress}</span>
               {isOperator.value && progress === "running" ? <div class="aside"><button type="button" class="danger" onClick={stop}>Stop</button></div> : null}
             </div>
@@ -52,6 +55,9 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
                 <dl class="facts">
                   <dt>By</dt><dd>{o.author}</dd>
                   {o.note ? <><dt>Note</dt><dd>{o.note}</dd></> : null}
+                  {o.force ? <><dt>Forced</dt><dd>It skips the jobs that clean up, and the undo functions of flows.</dd></> : null}
+                  {o.signal ? <><dt>Signal</dt><dd>{o.signal}</dd></> : null}
+                  {o.fromCall ? <><dt>From the call</dt><dd>{o.fromCall}</dd></> : null}
                   <dt>Started</dt><dd><At at={o.createdAt} /></dd>
                   {o.finishedAt ? <><dt>Ended</dt><dd><At at={o.finishedAt} /></dd></> : null}
                   <dt>Took</dt><dd><Took from={o.createdAt} to={o.finishedAt} /></dd>

@@ -1,7 +1,6 @@
 import type { JSX } from "preact";
 import { Loading } from "../components/notice.tsx";
 import { Fresh, Pager } from "../components/pager.tsx";
-import { OperationBar } from "../components/progress.tsx";
 import { Table } from "../components/table.tsx";
 import { Tabs } from "../components/tabs.tsx";
 import { Ago, Took } from "../components/time.tsx";
@@ -12,8 +11,14 @@ import { useList } from "../page.ts";
 import { href, param } from "../router.ts";
 import { progressOf, verb } from "../operations.ts";
 import { call } from "../rpc.ts";
+import { OperationBar } from "./bar.tsx";
+import { OperationPage } from "./operation.tsx";
 
-export function OperationsPage(): JSX.Element {
+export function Page({ at }: { at?: string | undefined }): JSX.Element {
+  return at ? <OperationPage key={at} id={at} /> : <OperationsPage />;
+}
+
+function OperationsPage(): JSX.Element {
   const state = param("state");
   const running = state === "running";
   const { wrong } = statesOf(state, ["running"]);

@@ -20,7 +20,7 @@ const ROWS = 100;
 /** Up to so many are shown in full; of more, only the one that is selected. */
 const FEW = 3;
 
-export function WorkersPage(): JSX.Element {
+export function Page(): JSX.Element {
   const [open, queue, shown] = [param("open"), param("queue"), Math.max(ROWS, Number(param("shown")) || 0)];
   const read = useLoad("workers", (signal) => call("SessionService/List", {}, signal), 2000);
   return (

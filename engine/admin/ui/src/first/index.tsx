@@ -5,10 +5,10 @@ import type { SubmitRequest } from "../gen/api.ts";
 import { go } from "../router.ts";
 import { base, call } from "../rpc.ts";
 
-/** What to do on an engine that has seen no job yet. */
-export function FirstJob(): JSX.Element {
+/** What jobs and flows are, and how to submit the first. */
+export function Lesson(): JSX.Element {
   const at = location.origin + base.replace(/\/$/, "");
-  const token = me.value?.name && me.value.name !== "anonymous" ? '\\\n  -H "authorization: Bearer $HEDDLE_TOKEN" ' : "";
+  const token = me.value?.name && me.value.name !== "anonymous" ? "export HEDDLE_TOKEN=...\n" : "";
   const demo = async (): Promise<string> => {
     const answer = await fetch(`${base}demo.json`, { credentials: "same-origin" });
     if (!answer.ok) throw new Error("this engine has no demo workflow");
@@ -27,7 +27,11 @@ export function FirstJob(): JSX.Element {
           <span class="muted">About 200 jobs with batches, a branch that fails and a continuation. The engine runs them itself.</span>
         </div>
       ) : null}
-      <h3>In Go</h3>
+      <h3>On the command line</h3>
+      <pre class="code" tabIndex={0} aria-label="A first job on the command line">{`export HEDDLE_ENGINE=${at}
+${token}worker --engine ${at} &   # serves the kind http; "heddle dev" has a worker already
+heddle submit http url=${at}/healthz --wait`}</pre>
+      <h3>A job in Go</h3>
       <pre class="code" tabIndex={0} aria-label="A first job in Go">{`var Greet = heddle.NewKind[string, string]("greet")
 
 c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{"${at}"}})
@@ -38,16 +42,16 @@ Greet.Handle(w, func(ctx context.Context, name string) (string, error) {
 go w.Run(ctx)
 
 answer, err := Greet.Call(ctx, c, "world") // submit and wait`}</pre>
-      <h3>On the command line</h3>
-      <pre class="code" tabIndex={0} aria-label="A first job with curl">{`go run github.com/heddle-io/heddle/cmd/worker &   # serves the kinds http, smtp, exec
+      <h3>A flow in Go</h3>
+      <p>A flow is a workflow that you write as one function. It calls jobs, and can wait for days without holding a worker.</p>
+      <pre class="code" tabIndex={0} aria-label="A first flow in Go">{`var Welcome = heddle.NewFlowKind[string, string]("welcome")
 
-curl -s ${at}/heddle.v1.WorkflowService/Submit \\
-  -H 'content-type: application/json' ${token}-d '{
-    "submissions": [{"job": {
-      "kind": "http",
-      "argsJson": "{\\"url\\": \\"${at}/healthz\\"}"
-    }}]
-  }'`}</pre>
+Welcome.Handle(w, func(f *heddle.Flow, name string) (string, error) { // before w.Run
+	f.Sleep("a day later", 24*time.Hour)
+	return Greet.Run(f, name)
+})
+
+run, err := c.Submit(ctx, Welcome.Job("Ada", heddle.JobOptions{Unique: "welcome-ada"}))`}</pre>
     </div>
   );
 }

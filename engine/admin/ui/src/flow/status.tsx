@@ -1,0 +1,147 @@
+// The first thing that a flow's page says: its error with the ways out, or what it is waiting for.
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { isOperator } from "../access.ts";
+import { runNow, type Action } from "../actions.ts";
+import { ActionBar, useOffered } from "../components/actions.tsx";
+import { ErrorText } from "../components/failure.tsx";
+import { Dismissal } from "../components/history.tsx";
+import { Notice } from "../components/notice.tsx";
+import { Ago, Sentence } from "../components/time.tsx";
+import { capital, millis, plural } from "../format.ts";
+import { now } from "../clock.ts";
+import type { FlowServiceGetResponse, Job } from "../gen/api.ts";
+import { jobLabel } from "../jobrow.tsx";
+import { useLoad } from "../load.ts";
+import { href, withQuery } from "../router.ts";
+import { call } from "../rpc.ts";
+import { markText } from "../trouble.tsx";
+import { Post } from "./post.tsx";
+import type { Subject } from "./subject.ts";
+
+interface Of {
+  subject: Subject;
+  flow: FlowServiceGetResponse;
+  remedies: Action[];
+}
+
+export function Status(of: Of): JSX.Element {
+  const { flow, subject } = of;
+  const { job } = subject;
+  return (
+    <>
+      {job.liveRun ? <Earlier liveRun={job.liveRun} /> : null}
+      <Dismissal job={job} />
+      {job.stuck ? <Stuck {...of} /> : null}
+      {job.finishedAt ? <Ended {...of} /> : <Waiting {...of} />}
+      {flow.unreached ? <Notice kind="warn">The last round did not reach {plural(flow.unreached, "stored call")}. Either the code has changed, or the flow was stopped earlier.</Notice> : null}
+    </>
+  );
+}
+
+function Earlier({ liveRun }: { liveRun: string }): JSX.Element {
+  return (
+    <Notice kind="warn">
+      <div class="row flow-waiting">
+        <p class="grow"><b>This is an earlier run.</b> The flow has begun anew, and goes on in a later one.</p>
+        <a class="button" href={href(`/workflows/${liveRun}`)}>Open the live run</a>
+      </div>
+    </Notice>
+  );
+}
+
+function Stuck({ subject: { job }, remedies }: Of): JSX.Element {
+  const stuck = job.stuck ?? {};
+  const later = (millis(job.runAt) ?? 0) > now.value;
+  return (
+    <Notice kind="error">
+      <div class="stack tight">
+        <p><b>The flow is stuck.</b> Its code began to fail <Ago at={stuck.since} />{later ? <>, and it is tried again <Ago at={job.runAt} /></> : null}.</p>
+        <pre class="code wrap error-text">{stuck.error}</pre>
+        {stuck.cancelWaits ? <p><b>{capital(stuck.cancelWaits)}.</b></p> : null}
+        <p>There are three ways out: {stuck.waysOut}.</p>
+        <ActionBar actions={remedies} label="Ways out" />
+      </div>
+    </Notice>
+  );
+}
+
+/** Why a flow has failed, and what became of its work. A flow that has succeeded, or was cancelled and undone, needs no notice. */
+function Ended({ subject, flow, remedies }: Of): JSX.Element | null {
+  const { job } = subject;
+  const failed = job.state === "STATE_FAILED";
+  const mark = markText(job.mark);
+  if (!failed && (!mark || job.mark === "MARK_UNDONE")) return null;
+  const last = flow.calls?.findLast((c) => !c.undo && c.type !== "CALL_TYPE_UNDO");
+  const at = last?.state === "STATE_FAILED" ? last : undefined;
+  return (
+    <Notice kind={job.markOpen || (failed && !job.handled) ? "error" : "info"}>
+      <div class="stack tight">
+        {failed ? (
+          <p>
+            <b>The flow failed{at ? " at " : ""}</b>{at ? <a href={withQuery({ view: null, call: at.place ?? 0 })}>{at.name}</a> : null}, <Ago at={job.finishedAt} />.
+            {job.handled ? " The flow around it has handled that." : ""}
+            {subject.alone ? <Cause job={job} shown={at?.node} /> : null}
+          </p>
+        ) : null}
+        {failed && job.error ? <ErrorText text={job.error} name="cause" /> : null}
+        {job.mark === "MARK_UNDONE" ? <p><b>Undone:</b> all its undo functions have run.</p> : null}
+        {mark && job.mark !== "MARK_UNDONE" ? <p><b>{capital(mark)}:</b> {job.markReason}. {job.markOpen ? adviceOn(job, remedies) : ""}</p> : null}
+        <ActionBar actions={remedies} label="Ways out" />
+      </div>
+    </Notice>
+  );
+}
+
+function adviceOn(job: Job, remedies: Action[]): string {
+  const byHand = "by hand what the flow has left behind, and then dismiss the mark.";
+  const retries = remedies.some((a) => a.label === "Retry");
+  return job.mark === "MARK_UNDO_FAILED" && retries ? `Retry goes on with the undoing. Or undo ${byHand}` : `Undo ${byHand}`;
+}
+
+/** The job at the cause of a failure, if that is deeper than the call that is shown. */
+function Cause({ job, shown }: { job: Job; shown: number | undefined }): JSX.Element | null {
+  const cause = useLoad(`cause ${job.id} ${job.finishedAt}`, async (s) => {
+    const id = (await call("WorkflowService/Get", { workflowId: job.workflowId ?? "" }, s)).workflow?.errorJob;
+    return id ? (await call("JobService/Get", { id }, s)).job : undefined;
+  }).data;
+  if (!cause || cause.node === job.node || cause.node === shown) return null;
+  return <> The cause is in <a href={href(`/jobs/${cause.id}`)}>{jobLabel(cause)}</a>.</>;
+}
+
+/** The reasons that the notice of a stuck flow has. Those of a child begin with its name in quotes, and are shown with the others. */
+const toldAbove = ["stuck", "cancel waits", "mark", "time"];
+
+/** What an open flow is doing or waiting for, with what would help it on. */
+function Waiting({ subject, flow }: Of): JSX.Element | null {
+  const { job } = subject;
+  const [posting, setPosting] = useState(false);
+  const why = useLoad(`explain ${job.id} ${job.state} ${flow.totalCalls}`, (s) => call("JobService/Explain", { id: job.id ?? "" }, s), 3000);
+  const reasons = (why.data?.reasons ?? []).filter((r) => !job.stuck || !toldAbove.includes(r.code ?? "") || r.text?.startsWith('"'));
+  const [first, ...rest] = reasons.filter((r) => r.code !== "mark").map((r) => r.text ?? "");
+  const question = flow.calls?.find((c) => c.type === "CALL_TYPE_APPROVAL" && !c.finishedAt);
+  // The plan says whether a job inside the flow is waiting to retry.
+  const parked = job.state === "STATE_BLOCKED" && isOperator.value;
+  const helps = useOffered(parked ? [runNow({ workflowId: job.workflowId ?? "", node: job.node ?? 1, label: subject.label, state: "blocked" })] : [], true);
+  const listens = isOperator.value && (flow.signals?.length ?? 0) + (flow.innerFlows?.length ?? 0) > 0;
+  const error = job.standing?.error;
+  if (job.stuck && !first) return null;
+  return (
+    <Notice kind={error ? "warn" : "info"}>
+      <div class="row flow-waiting">
+        <div class="grow stack tight">
+          <p>
+            {job.standing?.undoing ? <b>The flow is undoing its work. </b> : flow.stopping ? <b>The flow is stopping. </b> : null}
+            <Sentence text={flow.waiting || first || "the flow is running"} />.
+          </p>
+          {error && !job.stuck ? <pre class="code wrap error-text">{error}</pre> : null}
+          {rest.map((text) => <p key={text} class="muted"><Sentence text={error ? text.replace(`; its last attempt ended with: ${error}`, "") : text} /></p>)}
+        </div>
+        <ActionBar actions={helps} label="Ways on" />
+        {question && isOperator.value ? <a class="button" href={href("/approvals", { ask: `${job.workflowId}/${question.node}` })}>Decide</a> : null}
+        {listens ? <button type="button" onClick={() => setPosting(true)}>Post a message</button> : null}
+      </div>
+      {posting ? <Post flow={flow} subject={subject} close={() => setPosting(false)} /> : null}
+    </Notice>
+  );
+}
