@@ -55,9 +55,10 @@ SELECT count(*) FROM (SELECT FROM jobs j WHERE j.batch IS NULL AND j.flags & 409
 SELECT t.workflow_id FROM tags t WHERE t.hash = @hash AND t.workflow_id < @id ORDER BY t.workflow_id DESC OFFSET @rows LIMIT 1;
 
 -- name: TaggedFlowsBetween :many
--- The runs whose first job has a tag and is a flow.
+-- The runs whose first job has a tag and is a flow, without those that Again has ended.
 SELECT t.workflow_id FROM tags t
  WHERE t.hash = @hash AND t.workflow_id < @id AND t.workflow_id >= @low_id AND t.node = 1
+   AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = t.workflow_id AND x.node = 1 AND x.continued_by IS NOT NULL OFFSET 0)
    AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = t.workflow_id AND j.node = 1 AND j.flags & 4096 <> 0
                UNION ALL
                SELECT FROM finished_jobs f WHERE f.workflow_id = t.workflow_id AND f.node = 1 AND f.flags & 4096 <> 0 OFFSET 0)

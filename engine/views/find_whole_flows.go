@@ -29,7 +29,7 @@ func (v *Views) wholeFlowWalks(ctx context.Context, req *heddlev1.ListRequest, s
 	case req.GetUnique() != "":
 		return []workflowWalk{v.keyWalk(req.GetUnique(), matches)}, nil
 	case req.GetTag() != "":
-		return append(ofGraphs, v.withoutEarlierRuns(v.taggedFlowWalk(req.GetTag(), matches))), nil
+		return append(ofGraphs, v.taggedFlowWalk(req.GetTag(), matches)), nil
 	}
 	var walks []workflowWalk
 	for _, walk := range ofGraphs {

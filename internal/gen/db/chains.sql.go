@@ -613,6 +613,7 @@ func (q *Queries) SetOperationRequest(ctx context.Context, arg SetOperationReque
 const taggedFlowsBetween = `-- name: TaggedFlowsBetween :many
 SELECT t.workflow_id FROM tags t
  WHERE t.hash = $1 AND t.workflow_id < $2 AND t.workflow_id >= $3 AND t.node = 1
+   AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = t.workflow_id AND x.node = 1 AND x.continued_by IS NOT NULL OFFSET 0)
    AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = t.workflow_id AND j.node = 1 AND j.flags & 4096 <> 0
                UNION ALL
                SELECT FROM finished_jobs f WHERE f.workflow_id = t.workflow_id AND f.node = 1 AND f.flags & 4096 <> 0 OFFSET 0)
@@ -626,7 +627,7 @@ type TaggedFlowsBetweenParams struct {
 	MaxRows int32
 }
 
-// The runs whose first job has a tag and is a flow.
+// The runs whose first job has a tag and is a flow, without those that Again has ended.
 func (q *Queries) TaggedFlowsBetween(ctx context.Context, arg TaggedFlowsBetweenParams) ([]uid.Workflow, error) {
 	rows, err := q.db.Query(ctx, taggedFlowsBetween,
 		arg.Hash,

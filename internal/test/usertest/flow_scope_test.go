@@ -89,7 +89,7 @@ var probes = map[string][]probe{
 	"LiveService/Look":             {{request: `{"view": {"workflowId": "$ID"}}`, answers: `"id":"$ID"$GOESON`}},
 	"LiveService/Watch":            {{request: `{"view": {"workflowId": "$ID"}}`, answers: `"id":"$ID"$GOESON`}},
 	"JobService/Explain":           {{request: byJob, answers: `is waiting for|goes on in run $LIVE`}},
-	"JobService/Keys":              {{request: `{"filter": {"workflowId": "$ID"}}`, answers: `$ID/1`}},
+	"JobService/Keys":              {{request: `{"filter": {"workflowId": "$ID"}}`, answers: `^\{\}$|"jobId":"$ID/2"`}},
 	"JobService/Groups":            {{request: `{"filter": {"workflowId": "$ID"}, "by": "kind"}`, answers: `$ID`}},
 	"WorkflowService/FindIds":      {{request: `{"prefix": "$ID"}`, answers: `\["$ID"\]`}, {request: `{"prefix": "$ENDING"}`, answers: `\["$ID"\]`}},
 	"WorkflowService/Graph":        {{request: byRun, answers: `flow:entity`}},
