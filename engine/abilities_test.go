@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -41,8 +42,19 @@ func TestNewFieldsWithAnOldMember(t *testing.T) {
 		_, retry := c.RetryJobs(t.Context(), heddle.JobFilter{Kind: "k"}, heddle.RetryJobsOptions{TryFirst: 1})
 		_, from := c.RetryFlowsFrom(t.Context(), heddle.JobFilter{Kind: "flow:k"}, "pay")
 		_, post := heddle.NewSignal[int]("go").PostToAll(t.Context(), c, heddle.JobFilter{Kind: "flow:k"}, 1)
+		_, cancel := c.CancelJobs(t.Context(), heddle.JobFilter{Queue: "default", At: "pay"})
+		for _, condition := range []string{
+			`"at": ""`, `"waitingFor": "WAITING_FOR_FIX"`, `"standingFrom": "2020-01-01T00:00:00Z"`, `"standingTo": "2020-01-01T00:00:00Z"`,
+			`"undoing": false`, `"cutOff": true`, `"openAt": "2020-01-01T00:00:00Z"`, `"mailboxFilling": true`,
+		} {
+			start := `{"id": "` + enginetest.NewID() + `", "action": "ACTION_CANCEL", "selection": {"filter": {"queue": "default", ` + condition + `}}}`
+			if answer := fmt.Sprint(say(t, base, "OperationService/Start", start)); !strings.Contains(answer, refusal) {
+				t.Errorf("an operation with %s at %s: %s", condition, id, answer)
+			}
+		}
 		for err, field := range map[error]string{
-			from: "posts to many flows", post: "posts to many flows",
+			cancel: "this filter",
+			from:   "posts to many flows", post: "posts to many flows",
 			c.PutSchedule(t.Context(), s): "RunOnCreate", c.ApplySchedules(t.Context(), "shop", []heddle.Schedule{s}): "RunOnCreate", retry: "TryFirst",
 		} {
 			if !errors.Is(err, heddle.ErrRefused) || !strings.Contains(err.Error(), refusal+field) {

@@ -86,7 +86,7 @@ func (p *program) listJobs(ctx context.Context, e *dial.Engine, f *heddlev1.JobF
 	short := p.shortIDs(mapped(all, (*heddlev1.Job).GetId))
 	args := argsColumns(all)
 	return listing[*heddlev1.Job]{
-		id: (*heddlev1.Job).GetId, none: "no job matches",
+		id: (*heddlev1.Job).GetId, none: "no job matches", ifUsed: "at",
 		columns: []output.Column{{Title: "id"}, {Title: "kind", Cut: true}, {Title: "name", Cut: true}, {Title: "state"}, {Title: "at", Cut: true}, {Title: "ended"}, {Title: "error", Cut: true}, {Title: "arguments", Cut: true}},
 		row: func(j *heddlev1.Job) []string {
 			failure := cmp.Or(j.GetStuck().GetError(), j.GetError(), j.GetStanding().GetError())
@@ -133,7 +133,7 @@ func (p *program) listWorkflows(ctx context.Context, e *dial.Engine, f *heddlev1
 func (p *program) workflowListing(all []*heddlev1.Workflow) listing[*heddlev1.Workflow] {
 	short := p.shortIDs(mapped(all, (*heddlev1.Workflow).GetId))
 	return listing[*heddlev1.Workflow]{
-		id: (*heddlev1.Workflow).GetId, none: "no workflow matches",
+		id: (*heddlev1.Workflow).GetId, none: "no workflow matches", ifUsed: "at",
 		columns: []output.Column{{Title: "id"}, {Title: "workflow", Cut: true}, {Title: "unique", Cut: true}, {Title: "state"}, {Title: "at", Cut: true}, {Title: "created"}, {Title: "jobs", Spare: true}},
 		row: func(w *heddlev1.Workflow) []string {
 			state := stateText(w)

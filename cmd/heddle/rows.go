@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,6 +17,7 @@ type listing[T any] struct {
 	id      func(T) string
 	none    string // what people are told in the place of an empty table
 	columns []output.Column
+	ifUsed  string // the title of a column that is left out if all its cells are empty
 	row     func(T) []string
 	fields  string   // the names of the CSV's columns, separated by commas
 	more    []string // those of further columns
@@ -35,7 +37,20 @@ func (l listing[T]) print(p *program, all []T, answer proto.Message) error {
 		p.say(l.none)
 		return nil
 	}
-	return p.out.Grid(output.Grid{Columns: l.columns, Rows: mapped(all, l.row)})
+	return p.out.Grid(l.grid(all))
+}
+
+func (l listing[T]) grid(all []T) output.Grid {
+	g := output.Grid{Columns: slices.Clone(l.columns), Rows: mapped(all, l.row)}
+	at := slices.IndexFunc(g.Columns, func(c output.Column) bool { return l.ifUsed != "" && c.Title == l.ifUsed })
+	if at < 0 || slices.ContainsFunc(g.Rows, func(cells []string) bool { return cells[at] != "" }) {
+		return g
+	}
+	g.Columns = slices.Delete(g.Columns, at, at+1)
+	for i := range g.Rows {
+		g.Rows[i] = slices.Delete(g.Rows[i], at, at+1)
+	}
+	return g
 }
 
 func printIDs[T any](p *program, all []T, id func(T) string) error {

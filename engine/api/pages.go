@@ -22,7 +22,7 @@ type Pages interface {
 	TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.TimelineRequest) (*heddlev1.TimelineResponse, error)
 	Events(ctx context.Context, id uid.Workflow, req *heddlev1.EventsRequest) (*heddlev1.EventsResponse, error)
 
-	Keys(ctx context.Context, req *heddlev1.JobServiceKeysRequest) (*heddlev1.JobServiceKeysResponse, error)
+	IdempotencyKeys(ctx context.Context, req *heddlev1.JobServiceKeysRequest) (*heddlev1.JobServiceKeysResponse, error)
 	JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsRequest) (*heddlev1.JobServiceGroupsResponse, error)
 	Relatives(ctx context.Context, id uid.Job) (*heddlev1.JobServiceRelativesResponse, error)
 
@@ -104,7 +104,7 @@ func (s *jobs) Keys(ctx context.Context, req *connect.Request[heddlev1.JobServic
 	if err := filter(req.Msg.GetFilter().GetStates()); err != nil {
 		return nil, err
 	}
-	return answer(ctx, req, s.pages.Keys)
+	return answer(ctx, req, s.pages.IdempotencyKeys)
 }
 
 // Relatives shows what stands directly before and after a node.

@@ -56,7 +56,7 @@ func (p fakePages) Events(_ context.Context, id uid.Workflow, req *heddlev1.Even
 	return &heddlev1.EventsResponse{}, p.f.ask(pageAsked{id, req})
 }
 
-func (p fakePages) Keys(_ context.Context, req *heddlev1.JobServiceKeysRequest) (*heddlev1.JobServiceKeysResponse, error) {
+func (p fakePages) IdempotencyKeys(_ context.Context, req *heddlev1.JobServiceKeysRequest) (*heddlev1.JobServiceKeysResponse, error) {
 	return &heddlev1.JobServiceKeysResponse{}, p.f.ask(req)
 }
 

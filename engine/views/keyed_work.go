@@ -29,8 +29,8 @@ type stepKey struct {
 	cutOff, guessed bool
 }
 
-// Keys pages through the jobs of a filter, and returns the idempotency keys of them and their steps.
-func (v *Views) Keys(ctx context.Context, req *heddlev1.JobServiceKeysRequest) (*heddlev1.JobServiceKeysResponse, error) {
+// IdempotencyKeys pages through the jobs of a filter, and returns the idempotency keys of them and their steps.
+func (v *Views) IdempotencyKeys(ctx context.Context, req *heddlev1.JobServiceKeysRequest) (*heddlev1.JobServiceKeysResponse, error) {
 	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err

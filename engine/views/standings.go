@@ -21,9 +21,9 @@ type kindStandings struct {
 	kind   string
 	routes []int32
 	places map[standPlace]*standCount
-	// hasMorePlaces says that some places were not read.
-	hasMorePlaces bool
-	marks         map[heddlev1.Mark]*standCount
+	// hasMorePlaces and hasMoreMarks say that some were not read.
+	hasMorePlaces, hasMoreMarks bool
+	marks                       map[heddlev1.Mark]*standCount
 }
 
 // Standings counts flows by where they stand, for one kind or all. Every count is bounded.
@@ -118,6 +118,9 @@ func (v *Views) countMarks(ctx context.Context, byRoute map[int32]*kindStandings
 	for _, r := range rows {
 		read += r.Flows
 	}
+	for _, k := range byRoute {
+		k.hasMoreMarks = read == groupedRows
+	}
 	for _, r := range rows {
 		k, mark := byRoute[r.Route], heddlev1.Mark(r.Mark)
 		if k == nil {
@@ -126,15 +129,15 @@ func (v *Views) countMarks(ctx context.Context, byRoute map[int32]*kindStandings
 		if k.marks[mark] == nil {
 			k.marks[mark] = &standCount{}
 		}
-		k.marks[mark].add(standCount{flows: r.Flows, more: read == groupedRows, oldest: r.First})
+		k.marks[mark].add(standCount{flows: r.Flows, more: k.hasMoreMarks, oldest: r.First})
 	}
 	return err
 }
 
 // sums returns the kind without its rows.
 func (k *kindStandings) sums() *heddlev1.FlowKindStandings {
-	open := standCount{more: k.hasMorePlaces}
-	var stuck, undoing, marked standCount
+	open, marked := standCount{more: k.hasMorePlaces}, standCount{more: k.hasMoreMarks}
+	stuck, undoing := open, open
 	for _, c := range k.places {
 		open.add(*c)
 		if c.waitingFor == heddlev1.WaitingFor_WAITING_FOR_FIX {

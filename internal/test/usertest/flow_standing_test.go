@@ -292,6 +292,16 @@ func TestFlowsSayWhereTheyStand(t *testing.T) {
 			s.problems()
 			shownAs(s.t, "left", len(s.found(heddle.JobFilter{Kind: filling.Kind, Undoing: new(false)})), "1")
 		},
+		"conditions that no flow can match are refused": func(s *scene) {
+			for field, filter := range map[string]*heddlev1.JobFilter{
+				"filter.waiting_for": {WaitingFor: new(heddlev1.WaitingFor(0))}, "filter.at": {At: new("a\x00b")},
+				"filter.standing_to": {StandingTo: &timestamppb.Timestamp{Seconds: 1 << 60}}, "filter.open_at": {OpenAt: &timestamppb.Timestamp{Nanos: -1}},
+			} {
+				_, err := api(s, heddlev1connect.NewJobServiceClient).List(s.ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: filter}))
+				s.says(err, "invalid_argument", field)
+			}
+			s.refuses(heddle.ErrInvalid, errorOf(s.c.CancelJobs(s.ctx, heddle.JobFilter{WaitingFor: "Godot"})))
+		},
 		"an operation takes the flows of one row": func(s *scene) {
 			s.serve(func(f *heddle.Flow, n int) (int, error) {
 				f.Sleep("nap", time.Duration(n)*time.Hour)
