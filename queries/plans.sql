@@ -32,6 +32,13 @@ SELECT (CASE WHEN octet_length(c.body) <= 8192 THEN c.body END)::bytea AS body, 
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.name FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= r.place ORDER BY i.place) c;
 
+-- name: CountFlowsForgettingUndos :one
+-- Those of some flows that have registered an undo function after the call at a place, and have not undone their work (mark 1).
+SELECT count(*)
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place) r
+  JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
+ WHERE x.mark + 0 <> 1 AND greatest(r.place, 0) < ANY(x.undo_positions);
+
 -- name: CountStoredSteps :one
 -- The steps of jobs that have succeeded, up to a number. See internal/failedstep for chr(21).
 SELECT count(*) FROM (

@@ -31,6 +31,8 @@ type Plan struct {
 	callNames                                  []string
 	// RepeatsUnseen is true if flows would forget more calls than were read.
 	RepeatsUnseen bool
+	// ForgottenUndos counts the flows that would forget work for which they have an undo function.
+	ForgottenUndos int64
 	// ReceivedAgain counts the messages that would return to their mailboxes.
 	ReceivedAgain int64
 	// Undone counts the retried flows that have undone their work, and Undoing those that would go on with that.
@@ -106,13 +108,14 @@ func (p *Plan) Notes() []string {
 		if n == 1 {
 			notes = append(notes, strings.Replace(format, "%s", "1 "+noun, 1))
 		} else if n > 1 {
-			notes = append(notes, strings.Replace(format, "%s", fmt.Sprintf("%d %ss", n, noun), 1))
+			notes = append(notes, strings.Replace(format, "%s", withCommas(n)+" "+noun+"s", 1))
 		}
 	}
 	note(p.RepeatedCalls, "call", "%s that had succeeded would be made again: "+p.namesOfCalls()+".")
 	if p.RepeatsUnseen {
 		notes = append(notes, "More calls may be made again; there are too many to count.")
 	}
+	note(p.ForgottenUndos, "flow", "%s would forget work that has an undo function, and would never undo it.")
 	note(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
 	note(p.RepeatedSteps, "stored step", "%s would run again.")
 	note(p.ReceivedAgain, "message", "%s would be received again.")
@@ -136,11 +139,19 @@ func (p *Plan) Notes() []string {
 		if o.jobs == 1 {
 			notes = append(notes, fmt.Sprintf("Job %s would be left alone: %s.", o.example, o.why))
 		} else {
-			notes = append(notes, fmt.Sprintf("%d jobs would be left alone, such as %s: %s.", o.jobs, o.example, o.why))
+			notes = append(notes, fmt.Sprintf("%s jobs would be left alone, such as %s: %s.", withCommas(o.jobs), o.example, o.why))
 		}
 	}
 	note(p.Unchecked, "job", "There was no time to check %s, so fewer may change, and these notes may be incomplete.")
 	return notes
+}
+
+// withCommas writes a count as 1,500.
+func withCommas(n int64) string {
+	if n < 1000 {
+		return strconv.FormatInt(n, 10)
+	}
+	return fmt.Sprintf("%s,%03d", withCommas(n/1000), n%1000)
 }
 
 func (p *Plan) namesOfCalls() string {

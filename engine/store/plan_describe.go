@@ -251,7 +251,13 @@ func (d *description) readForgotten(ctx context.Context) error {
 	if len(forget.Ids) == 0 {
 		return nil
 	}
-	rows, err := d.w.queries().CallsFrom(ctx, db.CallsFromParams{Ids: forget.Ids, Nodes: forget.Nodes, Places: forget.Places})
+	from := db.CallsFromParams{Ids: forget.Ids, Nodes: forget.Nodes, Places: forget.Places}
+	owing, err := d.w.queries().CountFlowsForgettingUndos(ctx, db.CountFlowsForgettingUndosParams(from))
+	if err != nil {
+		return err
+	}
+	d.w.plan.ForgottenUndos += owing
+	rows, err := d.w.queries().CallsFrom(ctx, from)
 	d.w.plan.RepeatsUnseen = d.w.plan.RepeatsUnseen || len(rows) > planRows
 	for _, r := range rows {
 		c, _ := tables.DecodeCall(r.Body, nil) // a damaged call is forgotten like any other

@@ -85,6 +85,27 @@ func (q *Queries) CountCancelledMembers(ctx context.Context, arg CountCancelledM
 	return count, err
 }
 
+const countFlowsForgettingUndos = `-- name: CountFlowsForgettingUndos :one
+SELECT count(*)
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS place) r
+  JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
+ WHERE x.mark + 0 <> 1 AND greatest(r.place, 0) < ANY(x.undo_positions)
+`
+
+type CountFlowsForgettingUndosParams struct {
+	Ids    []uid.Workflow
+	Nodes  []int32
+	Places []int32
+}
+
+// Those of some flows that have registered an undo function after the call at a place, and have not undone their work (mark 1).
+func (q *Queries) CountFlowsForgettingUndos(ctx context.Context, arg CountFlowsForgettingUndosParams) (int64, error) {
+	row := q.db.QueryRow(ctx, countFlowsForgettingUndos, arg.Ids, arg.Nodes, arg.Places)
+	var count int64
+	err := row.Scan(&count)
+	return count, err
+}
+
 const countStoredSteps = `-- name: CountStoredSteps :one
 SELECT count(*) FROM (
     SELECT FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
