@@ -42,6 +42,14 @@ func TestRepairsOfFlows(t *testing.T) {
 			{"retry workflow:RUN kind:flow:sell --from pay -y", 0, `(?s)retried 1 flow.*made again: "pay".*would never undo it`},
 			{"cancel RUN", 0, ``}, // it has registered its undo function anew
 		}, "pay:2 refund:1"},
+		"the rows of where flows stand": {"failing", []line{
+			{"trigger workflow:RUN at:label for:failing -y", 0, `triggered 1 job`},
+			{"show RUN/label", 0, `attempts +2 of 3`},
+			{"retry workflow:RUN at:label --from pay -y", 0, `retried 1 flow`},
+			{"post workflow:RUN at:label packed -y", 0, `(?s)posted packed to 1 flow.*would stay unread`},
+			{"post workflow:RUN at:label", 2, `needs a signal`},
+			{"post workflow:RUN at:label packed --wait 1s", 2, `need one flow`},
+		}, "pay:2"},
 		"again inside a graph": {"graph with a flow", []line{
 			{"retry RUN/order --from pay", 0, `runs again`},
 			{"show RUN/label", 0, `state +blocked`},
@@ -122,6 +130,38 @@ func TestRepairsOfFlows(t *testing.T) {
 		res, err := s.e.Flows.Get(t.Context(), connect.NewRequest(&heddlev1.FlowServiceGetRequest{Id: sc.id + "/1"}))
 		if sc.check(err); len(res.Msg.GetMessages()) != 1 {
 			t.Errorf("the messages are %v", res.Msg.GetMessages())
+		}
+	})
+	t.Run("the delete of a chain", func(t *testing.T) {
+		sc := s.stage(t, "again succeeded")
+		req := &heddlev1.DeleteRequest{WorkflowId: sc.id, WholeFlow: true}
+		planned, err := s.e.Operations.Plan(t.Context(), connect.NewRequest(&heddlev1.OperationServicePlanRequest{
+			Commands: []*heddlev1.PlannedCommand{{Command: &heddlev1.PlannedCommand_Delete{Delete: req}}},
+		}))
+		sc.check(err)
+		res, err := s.e.Workflows.Delete(t.Context(), connect.NewRequest(req))
+		sc.check(err)
+		if p := planned.Msg.GetPlans()[0]; p.GetJobs() != 3 || !strings.Contains(fmt.Sprint(p.GetNotes()), "all 2 runs") || res.Msg.GetRuns() != 2 {
+			t.Errorf("the plan is %v, and the answer %v", p, res.Msg)
+		}
+	})
+	t.Run("bad requests", func(t *testing.T) {
+		for says, req := range map[string]*heddlev1.OperationServiceStartRequest{
+			"from_call":                      {Action: heddlev1.Action_ACTION_RETRY_FROM},
+			"use ACTION_RETRY_FROM":          {Action: heddlev1.Action_ACTION_RETRY, FromCall: "pay"},
+			"signal":                         {Action: heddlev1.Action_ACTION_POST},
+			"value_json":                     {Action: heddlev1.Action_ACTION_POST, Signal: "packed", ValueJson: "{"},
+			"use ACTION_POST, or leave them": {Action: heddlev1.Action_ACTION_CANCEL, Signal: "packed"},
+		} {
+			req.Id, req.Selection = uuid.Must(uuid.NewV7()).String(), &heddlev1.Selection{Filter: &heddlev1.JobFilter{Kind: new("none")}}
+			if _, err := s.e.Operations.Start(t.Context(), connect.NewRequest(req)); connect.CodeOf(err) != connect.CodeInvalidArgument || !strings.Contains(err.Error(), says) {
+				t.Errorf("%v: %v, want %q", req, err, says)
+			}
+		}
+		for _, commands := range [][]*heddlev1.PlannedCommand{nil, {{}}} {
+			if _, err := s.e.Operations.Plan(t.Context(), connect.NewRequest(&heddlev1.OperationServicePlanRequest{Commands: commands})); connect.CodeOf(err) != connect.CodeInvalidArgument {
+				t.Errorf("the plan of %v: %v", commands, err)
+			}
 		}
 	})
 	t.Run("the SDK", func(t *testing.T) {

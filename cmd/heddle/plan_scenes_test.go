@@ -102,6 +102,9 @@ func (s *shop) flow(f *heddle.Flow, o order) error {
 		packed.Receive(f)
 		return err
 	}
+	if next, again := strings.CutPrefix(o.Story, "again "); again {
+		return s.sell.Again(order{o.Key, next})
+	}
 	if inner, nested := strings.CutPrefix(o.Story, "around "); nested {
 		_, err := s.sell.Run(f, order{o.Key, inner}, heddle.JobOptions{Name: "pay"})
 		return err
@@ -145,7 +148,7 @@ func (s *shop) flow(f *heddle.Flow, o order) error {
 var scenes = []string{
 	"job", "failed job", "failing job", "graph", "failed graph", "graph with a flow", "key taken",
 	"lone", "waiting", "sleeping", "failing", "succeeded", "failed", "handled", "failed map", "handled map",
-	"around failed", "around failing", "around handled", "around undone", "undone", "half undone", "stuck",
+	"around failed", "around failing", "around handled", "around undone", "undone", "half undone", "stuck", "again waiting", "again failed",
 }
 
 // scene is one such run.
@@ -193,6 +196,12 @@ func (s *shop) stage(t *testing.T, story string) *scene {
 		t.Fatal(err)
 	}
 	sc := &scene{s, t, run.ID(), key}
+	if strings.HasPrefix(story, "again ") {
+		sc.rest()
+		res, err := s.e.Workflows.Get(t.Context(), connect.NewRequest(&heddlev1.GetRequest{WorkflowId: sc.id}))
+		sc.check(err)
+		sc.id = res.Msg.GetWorkflow().GetLiveRun()
+	}
 	for jobs := sc.rest(); story == "stuck" && jobs[1].GetStuck() == nil; jobs = sc.rest() { // after its sleep
 	}
 	return sc

@@ -32,7 +32,7 @@ pairs such as count:=2 and sku=A-1. With --wait, it prints the flow's reply, and
 
 With search words, it posts the message once to each open flow that they find. It counts the flows and asks first.`,
 		Example: `heddle post 01a28870-55c1 item sku=A-1 count:=2
-heddle post kind:flow:cart checkout --dry-run
+heddle post kind:flow:sell at:packed packed --dry-run
 heddle post --unique cart-7 checkout --wait 30s
 heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 		Args: func(cmd *cobra.Command, args []string) error {

@@ -48,7 +48,7 @@ flow goes back to its last call of that name. On a terminal, it asks before it r
 		Example: `heddle retry 01a28975-77c2
 heddle retry 01a28975-77c2 --skip-delivered --dry-run
 heddle retry kind:smtp error:timeout ended:2h
-heddle retry kind:flow:sell --state failed --from label --dry-run`,
+heddle retry kind:flow:sell at:label --from label --dry-run`,
 		SuggestFor: []string{"rerun", "restart", "redo", "resend"},
 	})
 	flags := cmd.Flags()
