@@ -151,7 +151,7 @@ func (h *held) advise(refusal error) error {
 	if err != nil {
 		return err
 	}
-	advice := ""
+	var advice string
 	switch place := slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return dag.ID(c.GetNode()) == goneOn.Call }); {
 	case last != h.g.id:
 		advice = fmt.Sprintf("the flow has begun anew as run %s, so nothing of this run can be repeated", last)
