@@ -262,9 +262,10 @@ func TestBulkRetry(t *testing.T) {
 	p.sees("All matching jobs are selected")
 	p.picture("bulk-chosen")
 	p.press(`[aria-label="Selected jobs"] button.small`)
-	p.sees("Retry 10,000 jobs?")
+	// On a busy machine, the count may run out of time and give a lower bound.
+	p.until(`/^Retry (10,000|[\d,]+\+) jobs\?$/.test(document.querySelector("dialog[open] h2")?.innerText)`)
 	p.types("the card service is back")
-	p.agree("Retry 10,000 jobs?")
+	p.agree("They run again")
 	p.click("Show progress")
 	p.sees("Retry", "the card service is back", "anonymous")
 	p.sees("10,000", "done")

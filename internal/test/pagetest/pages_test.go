@@ -155,5 +155,5 @@ func TestUniqueKeyInHeading(t *testing.T) {
 	p := open(t, s.url, "/jobs/"+order.ID(), wide)
 	p.sees("unique key order 17")
 	p.visit("/workflows/" + order.ID())
-	p.sees("unique key order 17")
+	p.until(`document.querySelector("h1")?.innerText === "order 17"`)
 }

@@ -3,7 +3,7 @@
 import { thisInstant } from "./clock.ts";
 import { confirm, type Answer, type Question } from "./components/dialog.tsx";
 import { parseJson } from "./components/json.tsx";
-import { toast } from "./components/toast.tsx";
+import { amendToast, toast } from "./components/toast.tsx";
 import { number, plural } from "./format.ts";
 import type { Action as Bulk, JobFilter, Operation, OperationServiceCountRequest, Selection } from "./gen/api.ts";
 import { refresh } from "./live.ts";
@@ -185,20 +185,20 @@ function optionsOf(action: Bulk, { jobs, spared }: Extent): NonNullable<Question
 }
 
 /** How often, and after how many milliseconds each, a new operation is asked whether it has ended. */
-const [LOOKS, PAUSE] = [6, 200];
+const [LOOKS, PAUSE] = [20, 400];
 
-/** Says what an operation has done if it ends soon, and otherwise that it is under way. */
+/** Says that an operation is under way and, if it ends soon, what it has done. */
 async function tellOutcome(id: string, asked: string): Promise<void> {
   const link = { href: href(`/operations/${id}`), text: "Show progress" };
+  toast(`${asked}. It is under way.`, "done", link);
   for (let look = 0; look < LOOKS; look++) {
     await new Promise((next) => window.setTimeout(next, PAUSE));
     const o = (await call("OperationService/Get", { id }).catch(() => undefined))?.operation;
     if (!o?.finishedAt) continue;
     const rest = [[o.passedOver, "passed over"], [o.failed, "failed"]].filter(([n]) => Number(n ?? 0) > 0).map(([n, word]) => `, ${number(n)} ${word}`).join("");
-    toast(`${asked}. ${number(o.changed)} changed${rest}.`, Number(o.changed ?? 0) === 0 || Number(o.failed ?? 0) > 0 ? "error" : "done", link);
+    amendToast(link, `${asked}. ${number(o.changed)} changed${rest}.`, Number(o.changed ?? 0) === 0 || Number(o.failed ?? 0) > 0 ? "error" : "done");
     return refresh();
   }
-  toast(`${asked}. It is under way.`, "done", link);
 }
 
 /** How far an operation is, in words. */

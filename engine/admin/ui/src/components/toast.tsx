@@ -16,7 +16,12 @@ let last = 0;
 export function toast(text: string, kind: Toast["kind"] = "done", link?: Toast["link"]): void {
   const id = ++last;
   shown.value = [...shown.value.slice(-4), { id, text, kind, ...(link ? { link } : {}) }];
-  if (kind === "done") window.setTimeout(() => close(id), link ? 12_000 : 6000);
+  if (kind === "done") window.setTimeout(() => { if (shown.value.find((t) => t.id === id)?.kind === "done") close(id); }, link ? 12_000 : 6000);
+}
+
+/** Changes what the toast with this link says, if it is still shown. */
+export function amendToast(link: Toast["link"], text: string, kind: Toast["kind"]): void {
+  shown.value = shown.value.map((t) => (t.link === link ? { ...t, text, kind } : t));
 }
 
 function close(id: number): void {
