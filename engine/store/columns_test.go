@@ -60,7 +60,6 @@ var byPosition = map[string]string{
 	"HaveMailSQL":          `0:ord`,
 	"FirstStartsSQL":       `0:ord 1:number 2:start 3:held 4:frees 5:start_route 6:start_priority 7:start_attempts 8:start_at 9:start_key 10:start_opts`,
 	"DroppedMessagesSQL":   `0:ord`,
-	"SetLockTimeoutSQL":    `0:set_config`,
 	"LockedRunsSQL":        `0:id`,
 	"MailboxSizesSQL":      `0:id 1:node 2:signal 3:messages 4:bytes`,
 	"FindAddresseesSQL":    `0:ord 1:run 2:scope 3:work 4:holds 5:flags 6:open 7:ended 8:graph 9:graph_flags 10:posted_to`,
@@ -103,7 +102,7 @@ var byPosition = map[string]string{
 }
 
 // neverRead are the queries that return a column only because they begin with SELECT.
-var neverRead = []string{"FenceSQL", "WriteCommitRecordSQL", "SetIdleTimeoutSQL", "LockLoneJobsSQL", "LockKeysSQL", "PassKeysSQL"}
+var neverRead = []string{"SetLockTimeoutSQL", "SetStatementTimeoutSQL", "FenceSQL", "WriteCommitRecordSQL", "SetIdleTimeoutSQL", "LockLoneJobsSQL", "LockKeysSQL", "PassKeysSQL"}
 
 // byStruct are the queries whose rows are read into the structs of sqlc, which follow their columns.
 var byStruct = []string{"MapMembersSQL", "NodeNameSQL"}
