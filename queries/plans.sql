@@ -73,7 +73,7 @@ WITH RECURSIVE inside AS (
         SELECT b.node, false, b.lo, b.hi, false FROM batches b
          WHERE b.workflow_id = i.id AND b.node BETWEEN span.lo AND span.hi AND b.parent = i.node AND b.state + 0 = 1) m
 )
-SELECT (inside.id)::uuid AS id, (inside.flow)::int4 AS flow, (inside.node)::int4 AS node FROM inside WHERE inside.failing;
+SELECT (inside.id)::uuid AS id, (inside.flow)::int4 AS flow, (inside.node)::int4 AS node FROM inside WHERE inside.failing LIMIT @max_rows;
 
 -- name: RunsToDelete :one
 -- What a delete of a run, or of its chain, would find. The jobs of a graph are its nodes less its batches.

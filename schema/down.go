@@ -270,6 +270,11 @@ var obstacles = map[int]struct{ workflows, what, cure string }{
 		what:      "flows have not ended, and the earlier release cannot run them",
 		cure:      "cancel them, or wait until they end, while the engines are running",
 	},
+	37: {
+		workflows: `SELECT id AS workflow_id FROM operations WHERE finished_at IS NULL`,
+		what:      "operations have not ended, and the earlier release may take them for others",
+		cure:      "let them end, or stop them on the admin page, while the engines are running",
+	},
 	33: {
 		workflows: `SELECT workflow_id FROM submissions WHERE part = 0 AND substring(body FOR 1) = '{'`,
 		what:      "no engine has imported what heddle_submit has written, which the earlier release cannot read",

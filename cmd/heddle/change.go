@@ -192,7 +192,7 @@ func (c *change) plan(ctx context.Context, args []string) (*plan, error) {
 func (c *change) planIDs(ctx context.Context, ids []string) (*plan, error) {
 	pl, seen := &plan{many: len(c.states) > 0 || len(ids) == 0, owners: map[*heddlev1.Selection]int32{}}, map[node]bool{}
 	for _, id := range ids {
-		s, err := findAndLook(ctx, c.e, id)
+		s, err := c.findTarget(ctx, id)
 		if err != nil {
 			if s, err = c.findInside(ctx, id, err); err != nil {
 				return nil, err
@@ -232,6 +232,25 @@ func (c *change) findInside(ctx context.Context, id string, missing error) (sigh
 		return sight{}, err
 	}
 	return sight{node: n, inside: call}, c.inside(missing)
+}
+
+// findTarget is findAndLook, except that a delete keeps the run that it names: an older engine removes only that one.
+func (c *change) findTarget(ctx context.Context, id string) (sight, error) {
+	if c.action != heddlev1.Action_ACTION_DELETE {
+		return findAndLook(ctx, c.e, id)
+	}
+	whole, err := knowsWholeFlows(ctx, c.e)
+	if err != nil {
+		return sight{}, err
+	}
+	if whole {
+		return findAndLook(ctx, c.e, id)
+	}
+	n, err := find(ctx, c.e, id)
+	if err != nil {
+		return sight{}, err
+	}
+	return look(ctx, c.e, n, time.Millisecond)
 }
 
 func findAndLook(ctx context.Context, e *dial.Engine, id string) (sight, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -20,10 +21,16 @@ type unknownRun struct{ error }
 
 func isUnknownRun(err error) bool { return errors.As(err, new(unknownRun)) }
 
+var nodeNumber = regexp.MustCompile(`^/\d+$`)
+
 // runOfKey returns the id of the live run that has a unique key. What follows the key after a slash follows the id.
-// A key may itself contain slashes, so the longest one wins.
+// A key may itself contain slashes, so the longest one wins. A number alone is never taken for a node: cart/7 is
+// more likely a key that is gone.
 func runOfKey(ctx context.Context, e *dial.Engine, word string) (string, error) {
 	for key := word; strings.TrimSpace(key) != ""; key = key[:max(strings.LastIndexByte(key, '/'), 0)] {
+		if nodeNumber.MatchString(word[len(key):]) {
+			continue
+		}
 		res, err := e.Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: key}))
 		if err == nil {
 			return res.Msg.GetWorkflowId() + word[len(key):], nil

@@ -6,9 +6,11 @@ package ids
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"strings"
 
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -36,7 +38,8 @@ func New(server *pg.Server) Finder { return Finder{db.New(server.Read)} }
 func (f Finder) Find(ctx context.Context, digits string, limit int) ([]uid.Workflow, error) {
 	found, err := f.findByBeginning(ctx, digits, limit)
 	ending, notHex := hex.DecodeString(digits)
-	if len(found) > 0 || notHex != nil || len(ending) != endingBytes {
+	// No id begins with ffffffff, which is an error, but one may end with it.
+	if len(found) > 0 || err != nil && !errors.Is(err, model.ErrInvalid) || notHex != nil || len(ending) != endingBytes {
 		return found, err
 	}
 	found, err = f.db.FindIDsByEnd(ctx, db.FindIDsByEndParams{Ending: ending, MaxRead: endingsRead, MaxIds: int32(limit)})

@@ -132,11 +132,8 @@ func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, down
 	return jobs, err
 }
 
-// RetryExcept implements api.Commander.
+// RetryExcept implements api.Commander. It stays on the run that it names, because the numbers are of that run.
 func (c commander) RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID, except []dag.ID) (jobs int, err error) {
-	if id, err = c.w.runOf(ctx, id, node); err != nil {
-		return 0, err
-	}
 	err = c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
 		jobs, eff, err = c.w.store.RetryExcept(ctx, reign, id, node, except, leased)
 		return eff, err

@@ -23,7 +23,7 @@ func (w *Work) postToAll(ctx context.Context, reign model.Reign, op *views.Runni
 	var wg sync.WaitGroup
 	for i, j := range matching { // side by side, so that they share transactions
 		p := model.Post{To: j.ID, Signal: op.Request.GetSignal(), ID: op.ID.String(), Value: []byte(op.Request.GetValueJson()), By: op.Author}
-		wg.Go(func() { answers[i] = w.postToLiveRun(ctx, p) })
+		wg.Go(func() { answers[i] = commander{w}.Post(ctx, p) })
 	}
 	wg.Wait()
 	for i, a := range answers {
@@ -41,14 +41,4 @@ func (w *Work) postToAll(ctx context.Context, reign model.Reign, op *views.Runni
 	}
 	_, err = w.store.Operate(ctx, reign, &op.Operation, &step)
 	return w.commandError(reign, err)
-}
-
-// postToLiveRun posts a message to a flow. If that has just begun anew, the message follows it.
-func (w *Work) postToLiveRun(ctx context.Context, p model.Post) model.Posted {
-	posted := commander{w}.Post(ctx, p)
-	if errors.Is(posted.Err, model.ErrRefused) && p.To.Node == 1 {
-		p.To.Node = 0
-		return commander{w}.Post(ctx, p)
-	}
-	return posted
 }

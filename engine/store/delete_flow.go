@@ -40,7 +40,7 @@ func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.
 			return model.ErrNotFound
 		}
 		if len(keys) > 0 {
-			if err := eraseSearchWords(ctx, q, []string{keys[0].Key}); err != nil {
+			if err := eraseSearchWords(ctx, q, &heddlev1.JobFilter{Unique: &keys[0].Key}); err != nil {
 				return err
 			}
 		}
@@ -105,25 +105,35 @@ func personalWords(f *heddlev1.JobFilter) []*string {
 	return []*string{f.Unique, f.Tag, f.Key, f.Tenant, f.Args}
 }
 
-// eraseWordsOf erases the words by which a delete of whole flows has found them.
-func eraseWordsOf(ctx context.Context, q *db.Queries, sel *heddlev1.Selection) error {
-	var words []string
-	for _, word := range personalWords(sel.GetFilter()) {
-		if word != nil && sel.GetWholeFlows() {
-			words = append(words, *word)
-		}
+// eraseWordsOf erases the words by which a finished delete of whole flows has found them, if it has removed all that they
+// find. One with other conditions, such as a kind or a time, has only tidied up. One that has failed has to be repeated.
+func eraseWordsOf(ctx context.Context, q *db.Queries, op *model.Operation) error {
+	sel := op.Request.GetSelection()
+	f := sel.GetFilter()
+	if f == nil || !sel.GetWholeFlows() {
+		return nil
+	}
+	words := &heddlev1.JobFilter{Unique: f.Unique, Tag: f.Tag, Key: f.Key, Tenant: f.Tenant, Args: f.Args, States: f.GetStates()}
+	if !proto.Equal(words, f) {
+		return nil
+	}
+	records, err := q.GetOperation(ctx, op.ID)
+	if err != nil || len(records) == 0 || records[0].Failed > 0 {
+		return err
 	}
 	return eraseSearchWords(ctx, q, words)
 }
 
-// eraseSearchWords takes words out of the records of finished operations, with the messages that those have posted.
-func eraseSearchWords(ctx context.Context, q *db.Queries, words []string) error {
-	if len(words) == 0 {
-		return nil
-	}
+// eraseSearchWords takes the words of a filter out of the records of finished operations, with the messages that those have posted.
+func eraseSearchWords(ctx context.Context, q *db.Queries, words *heddlev1.JobFilter) error {
 	var encoded [][]byte
-	for _, word := range words {
-		encoded = append(encoded, []byte(word))
+	for _, word := range personalWords(words) {
+		if word != nil {
+			encoded = append(encoded, []byte(*word))
+		}
+	}
+	if len(encoded) == 0 {
+		return nil
 	}
 	rows, err := q.FinishedOperationsWith(ctx, encoded)
 	if err != nil {
@@ -149,9 +159,10 @@ func eraseSearchWords(ctx context.Context, q *db.Queries, words []string) error 
 }
 
 // eraseIn erases words in a request, and reports whether it had any of them.
-func eraseIn(req *heddlev1.OperationServiceStartRequest, words []string) (found bool) {
-	for _, word := range personalWords(req.GetSelection().GetFilter()) {
-		if word != nil && slices.Contains(words, *word) {
+func eraseIn(req *heddlev1.OperationServiceStartRequest, words *heddlev1.JobFilter) (found bool) {
+	erased := personalWords(words)
+	for field, word := range personalWords(req.GetSelection().GetFilter()) {
+		if word != nil && erased[field] != nil && *word == *erased[field] {
 			*word, req.ValueJson, found = erasedWord, "", true
 		}
 	}

@@ -75,7 +75,7 @@ func pickUnread(ctx context.Context, q *db.Queries, move *model.UnreadMove, flow
 		}
 	}
 	from := move.From
-	messages, err := q.PickUnread(ctx, db.PickUnreadParams{ID: from.Workflow, Node: from.Node, Signal: move.Signal, Numbers: move.Numbers})
+	messages, err := q.PickUnread(ctx, db.PickUnreadParams{ID: from.Workflow, Node: from.Node, Signal: move.Signal, ToSignal: move.ToSignal, Numbers: move.Numbers})
 	if err != nil {
 		return nil, err
 	}
@@ -107,6 +107,9 @@ func admitRedirected(gs *graphs, box flow.Mailbox, move *model.UnreadMove, messa
 		signal := move.SignalOf(m.Signal)
 		if to == move.From && signal == m.Signal {
 			return tables.Invalid("message %d has the signal %q in that flow already; name another flow or another signal", m.Number, signal)
+		}
+		if to == move.From && m.PostedTwice {
+			return fmt.Errorf("%w: the sender of message %d has posted it as %q too, so the flow would receive it twice; drop it instead", model.ErrRefused, m.Number, signal)
 		}
 		if why := box.Refusal(signal, int(m.Size), row.hears(signal)); why != "" {
 			return fmt.Errorf("%w: flow %s has no room for all of them: it then %s; redirect fewer at a time", model.ErrRefused, to, why)

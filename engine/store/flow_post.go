@@ -87,12 +87,11 @@ func (s *Store) Post(ctx context.Context, reign model.Reign, posts []model.Post)
 			return nil, model.Effects{}, err
 		}
 	}
-	for {
-		out, eff, err := s.tryPost(ctx, reign, posts)
-		if !errors.Is(err, model.ErrFlowLocked) {
-			return out, eff, err
-		}
+	out, eff, err := s.tryPost(ctx, reign, posts)
+	if errors.Is(err, model.ErrFlowLocked) { // the second try leaves out the flows that are still locked
+		return s.tryPost(ctx, reign, posts)
 	}
+	return out, eff, err
 }
 
 // startedJob returns the flow that a message asks to start, or nil.

@@ -429,7 +429,7 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 		return eff, err
 	}
 	if step.Page != nil && step.Page.Last {
-		if err := eraseWordsOf(ctx, q, op.Request.GetSelection()); err != nil {
+		if err := eraseWordsOf(ctx, q, op); err != nil {
 			return eff, err
 		}
 	}

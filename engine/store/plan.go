@@ -99,7 +99,7 @@ func (s *Store) PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow bool)
 	case err != nil:
 		return model.Plan{}, fmt.Errorf("plan the delete of workflow %s: %w", id, err)
 	case found.Open:
-		return model.Plan{}, fmt.Errorf("%w: it has not ended yet; cancel it, or wait until it ends", model.ErrRefused)
+		return model.Plan{}, errNotEnded
 	case !found.Known:
 		return model.Plan{}, fmt.Errorf("workflow %s: %w", id, model.ErrNotFound)
 	}

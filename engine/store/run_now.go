@@ -137,6 +137,9 @@ func (s *Store) runNow(ctx context.Context, w *work, gs *graphs, step *Operation
 	return eff.list(), nil
 }
 
+// mostFailingInside bounds the jobs inside flows that one transaction makes due, since it holds their workflows meanwhile.
+const mostFailingInside = 20_000
+
 // notYetDue returns for each job of a step what is to become due: the job itself, or the failing jobs inside a parked flow.
 // It loads the rows of those.
 func (gs *graphs) notYetDue(ctx context.Context, w *work, step *OperationStep) (map[uid.Job][]uid.Job, error) {
@@ -163,9 +166,13 @@ func (gs *graphs) notYetDue(ctx context.Context, w *work, step *OperationStep) (
 	if err != nil || len(parked.ids) == 0 {
 		return awaited, err
 	}
-	failing, err := w.queries().FailingInside(ctx, db.FailingInsideParams{Ids: parked.ids, Nodes: parked.nodes})
+	failing, err := w.queries().FailingInside(ctx, db.FailingInsideParams{Ids: parked.ids, Nodes: parked.nodes, MaxRows: mostFailingInside + 1})
 	if err != nil {
 		return nil, err
+	}
+	if len(failing) > mostFailingInside {
+		return nil, fmt.Errorf("%w: more than %d jobs inside flows such as %s are failing; select those jobs instead, such as by their kind or with workflow:%[3]s",
+			model.ErrRefused, mostFailingInside, failing[0].ID)
 	}
 	for _, r := range failing {
 		flow := uid.Job{Workflow: r.ID, Node: r.Flow}

@@ -15,5 +15,6 @@ var errMoving = errors.New("rows keep changing")
 // not transient is the fault of something that was written or of a row that
 // was met, damaged ones among them, and comes again with it.
 func Transient(err error) bool {
-	return pg.Transient(err) || errors.Is(err, errMoving) || errors.Is(err, model.ErrOutdated) || errors.Is(err, model.ErrKeyBusy)
+	return pg.Transient(err) || errors.Is(err, errMoving) || errors.Is(err, model.ErrOutdated) || errors.Is(err, model.ErrKeyBusy) ||
+		errors.Is(err, model.ErrFlowLocked)
 }

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -77,7 +77,7 @@ func (o *callOrder) merge(heads [][]byte) {
 		if callType == heddlev1.CallType_CALL_TYPE_SINCE || name == "" {
 			continue
 		}
-		call := callName{name: flows.PlainName(name), undo: undo}
+		call := callName{name: flow.WithoutNumber(name), undo: undo}
 		o.types[call] = callType
 		if known := slices.Index(o.names, call); known >= 0 {
 			next = known + 1

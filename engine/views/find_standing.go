@@ -66,7 +66,10 @@ func (f *standingFilter) standsSo(r *db.StandingsOfRow) bool {
 	case f.sinceTo != nil && (!r.Since.Valid || !since.Before(*f.sinceTo)):
 		return false
 	}
-	return f.arrivedBy == nil || r.Call == "" || !since.After(*f.arrivedBy)
+	if r.Call == "" && f.at == nil && f.waitingFor == nil { // its round may have begun since, and the filter does not mind
+		return true
+	}
+	return f.arrivedBy == nil || !since.After(*f.arrivedBy)
 }
 
 // dropStandingElsewhere removes the rows that do not match.

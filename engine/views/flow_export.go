@@ -37,7 +37,7 @@ func (v *Views) OpenFlows(ctx context.Context, req *heddlev1.FlowServiceExportRe
 		return nil, err
 	}
 	defer done()
-	live, err := v.onLiveRuns(ctx, &heddlev1.Selection{Filter: req.GetFilter()})
+	live, err := v.onLiveRuns(ctx, &heddlev1.Selection{Filter: req.GetFilter()}, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/idempotency"
@@ -28,7 +27,7 @@ func (s *flowSteps) stored(ends []time.Time) (keys []stepKey, isOneMissing bool)
 	}
 	startOfUndoing, undoCounts := "", map[string]int32{}
 	for _, c := range s.calls {
-		plain := flows.PlainName(c.GetName())
+		plain := flow.WithoutNumber(c.GetName())
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
 			startOfUndoing = c.GetName()
 			continue
@@ -81,7 +80,7 @@ func (s *flowSteps) guessNext(order *callOrder) stepKey {
 			}
 			break
 		}
-		plain := flows.PlainName(c.GetName())
+		plain := flow.WithoutNumber(c.GetName())
 		made[plain]++
 		if known := slices.Index(order.names, callName{name: plain}); known >= 0 {
 			next = known + 1

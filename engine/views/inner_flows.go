@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -72,8 +73,7 @@ func (v *Views) thoseInside(ctx context.Context, outer uid.Job, listening []db.L
 		if err != nil {
 			return nil, err
 		}
-		signals := strings.Split(strings.TrimSuffix(string(f.Listens), "\x00"), "\x00")
-		inner = append(inner, &heddlev1.InnerFlow{Node: f.Node, Path: path, Kind: route.Kind, Signals: signals})
+		inner = append(inner, &heddlev1.InnerFlow{Node: f.Node, Path: path, Kind: route.Kind, Signals: flows.Signals(f.Listens)})
 	}
 	return inner, nil
 }

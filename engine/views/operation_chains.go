@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -18,14 +19,15 @@ import (
 )
 
 // onLiveRuns returns a selection with the live run in the place of each earlier run whose flow it names. What names a
-// node inside a run stays as it is.
-func (v *Views) onLiveRuns(ctx context.Context, sel *heddlev1.Selection) (*heddlev1.Selection, error) {
+// node inside a run stays as it is, and so does a search among the jobs of a run. usual are the states that a filter
+// has if its caller has named none.
+func (v *Views) onLiveRuns(ctx context.Context, sel *heddlev1.Selection, usual []heddlev1.State) (*heddlev1.Selection, error) {
 	sel = proto.CloneOf(sel)
 	var named []*string
 	for i := range sel.GetIds() {
 		named = append(named, &sel.Ids[i])
 	}
-	if f := sel.GetFilter(); f != nil && f.Name == nil && f.GetBatch() <= 0 && (f.Id == nil || namesFirstNode(f.GetId())) {
+	if f := sel.GetFilter(); f != nil && namesFlow(f, usual) {
 		named = append(named, f.WorkflowId, f.Id)
 	}
 	named = slices.DeleteFunc(named, func(id *string) bool { return id == nil || !namesFirstNode(*id) })
@@ -52,7 +54,27 @@ func (v *Views) selectionFor(ctx context.Context, action heddlev1.Action, sel *h
 	if action == heddlev1.Action_ACTION_DELETE {
 		return sel, nil
 	}
-	return v.onLiveRuns(ctx, sel)
+	return v.onLiveRuns(ctx, sel, usualStates(action))
+}
+
+// usualStates returns the fewest states that an action has for a filter which names none.
+func usualStates(action heddlev1.Action) []heddlev1.State {
+	if action == heddlev1.Action_ACTION_RUN_NOW {
+		return planned
+	}
+	return statesOf[action]
+}
+
+// namesFlow reports whether the ids in a filter stand for a flow: the id of its job, or that of a run and nothing else.
+func namesFlow(f *heddlev1.JobFilter, usual []heddlev1.State) bool {
+	if strings.Contains(f.GetId(), "/") {
+		return namesFirstNode(f.GetId())
+	}
+	rest := proto.CloneOf(f)
+	rest.WorkflowId, rest.Id, rest.States = nil, nil, nil
+	rest.MarkOpen = false // a dismissal of marks adds it
+	narrowed := len(f.GetStates()) > 0 && slices.ContainsFunc(usual, func(s heddlev1.State) bool { return !slices.Contains(f.GetStates(), s) })
+	return !conditional(rest) && !narrowed
 }
 
 // namesFirstNode reports whether a text is the id of a run, or that of its first node.
@@ -76,8 +98,10 @@ func (v *Views) pageOfWholeFlows(ctx context.Context, op *RunningOperation) (pag
 	switch {
 	case err != nil:
 		return nil, err
-	case op.Request.GetSelection().GetWholeFlows() && op.failed == 0: // a run that keeps failing would be found again and again
+	case op.Request.GetSelection().GetWholeFlows() && op.failed == 0:
 		return v.otherRunsFirst(ctx, op, page)
+	case op.Request.GetSelection().GetWholeFlows(): // a run that keeps failing would be found again and again
+		return v.withoutChains(ctx, page)
 	case page.Last && followsAgain(op):
 		return v.thenRunsBegunAnew(ctx, op, page)
 	}
@@ -107,6 +131,21 @@ func (v *Views) otherRunsFirst(ctx context.Context, op *RunningOperation, page *
 		first.Jobs = append(first.Jobs, model.OperationJob{ID: uid.Job{Workflow: run, Node: 1}, Lone: true})
 	}
 	return first, nil
+}
+
+// withoutChains passes over the runs of a page that belong to chains. They stay whole, so the delete can be repeated.
+func (v *Views) withoutChains(ctx context.Context, page *model.OperationPage) (*model.OperationPage, error) {
+	var runs []uid.Workflow
+	for _, j := range page.Jobs {
+		runs = append(runs, j.ID.Workflow)
+	}
+	chains, err := flows.ResolveAll(ctx, v.rdb, runs)
+	if err != nil {
+		return nil, err
+	}
+	page.Jobs = slices.DeleteFunc(page.Jobs, func(j model.OperationJob) bool { return chains[j.ID.Workflow].First != chains[j.ID.Workflow].Live })
+	page.PassedOver += int64(len(runs) - len(page.Jobs))
+	return page, nil
 }
 
 // otherRunsToDelete returns up to limit runs that a delete of whole flows removes together with some runs that it has
@@ -188,10 +227,20 @@ func followsAgain(op *RunningOperation) bool {
 	if op.filter == nil {
 		return action == heddlev1.Action_ACTION_CANCEL && op.failed == 0
 	}
+	if asksAboutOneRun(op.Request.GetSelection().GetFilter()) {
+		return false
+	}
 	if at, err := paging.ReadToken(op.Cursor, paging.LastKey); err == nil && at.ID == (uid.Workflow{}) && op.failed > int64(at.Node) {
 		return false // one of those flows has failed, and would be found again and again
 	}
 	return action == heddlev1.Action_ACTION_CANCEL || action == heddlev1.Action_ACTION_POST
+}
+
+// asksAboutOneRun reports whether a filter has conditions that Again does not carry over. If a later run matches them,
+// that says nothing about its flow at the start of the operation.
+func asksAboutOneRun(f *heddlev1.JobFilter) bool {
+	return f.At != nil || f.WaitingFor != nil || f.Undoing != nil || f.StandingFrom != nil || f.StandingTo != nil ||
+		f.Args != nil || f.Error != nil || f.ErrorGroup != nil || f.GetCutOff() || f.GetStuck()
 }
 
 // anewBefore is how long before the start of an operation a run may have got its id, and yet be committed after it.
@@ -226,7 +275,7 @@ func (v *Views) runsBegunAnew(ctx context.Context, op *RunningOperation) ([]mode
 		return nil, err
 	}
 	defer done()
-	sel, err := v.onLiveRuns(ctx, op.Request.GetSelection())
+	sel, err := v.onLiveRuns(ctx, op.Request.GetSelection(), usualStates(op.Request.GetAction()))
 	if err != nil {
 		return nil, err
 	}

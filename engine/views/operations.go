@@ -107,7 +107,7 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 // selectsFlows reports whether a filter is about flows, or about one job that may be a flow.
 func selectsFlows(f *heddlev1.JobFilter) bool {
 	return strings.HasPrefix(f.GetKind(), flow.Prefix) || f.At != nil || f.WaitingFor != nil || f.Undoing != nil ||
-		f.StandingFrom != nil || f.StandingTo != nil || f.Unique != nil || strings.Contains(f.GetId(), "/")
+		f.StandingFrom != nil || f.StandingTo != nil || f.GetMailboxFilling() || f.Unique != nil || strings.Contains(f.GetId(), "/")
 }
 
 // noJob stands in records beside a filter with conditions that older engines do

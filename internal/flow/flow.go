@@ -66,7 +66,7 @@ func ContinuedBy(result []byte) (id string, is bool) {
 
 // WithoutNumber returns "pay" for "pay#2", the name of a flow's second call of "pay".
 func WithoutNumber(call string) string {
-	if plain, numbered := strings.CutSuffix(strings.TrimRight(call, "0123456789"), "#"); numbered && len(plain)+1 < len(call) {
+	if plain, numbered := strings.CutSuffix(strings.TrimRight(call, "0123456789"), "#"); numbered && plain != "" && len(plain)+1 < len(call) {
 		return plain
 	}
 	return call

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -13,16 +14,6 @@ type Standing struct {
 	SinceUs    int64  // 0 if the flow has made no call
 	WaitingFor heddlev1.WaitingFor
 	Undoing    bool
-}
-
-// PlainName returns "pay" for the call "pay#2".
-func PlainName(name string) string {
-	withoutDigits := strings.TrimRight(name, "0123456789")
-	plain, numbered := strings.CutSuffix(withoutDigits, "#")
-	if !numbered || withoutDigits == name || plain == "" {
-		return name
-	}
-	return plain
 }
 
 // StandingAmong returns where a flow stands, given some of its calls. awaited is nil unless the flow waits for events.
@@ -43,7 +34,7 @@ func StandingAmong(calls []*heddlev1.Call, awaited *heddlev1.Awaited) (standing 
 	}
 	standing.SinceUs = at.GetAtUs()
 	if at.GetType() != heddlev1.CallType_CALL_TYPE_UNDO {
-		standing.Call = PlainName(at.GetName())
+		standing.Call = flow.WithoutNumber(at.GetName())
 	}
 	return standing, found
 }

@@ -13,28 +13,34 @@ import (
 )
 
 const pickUnread = `-- name: PickUnread :many
-SELECT m.number, m.signal, m.size FROM messages m
- WHERE m.workflow_id = (SELECT heddle_mailbox($1::uuid, $2::int4)) AND m.node = $2::int4 AND m.taken_by IS NULL
-   AND (m.signal = $3::text OR m.number = ANY($4::int8[]))
+SELECT m.number, m.signal, m.size,
+       EXISTS (SELECT FROM messages o WHERE o.scope = m.scope AND o.signal = $1::text AND o.id = m.id AND o.signal <> m.signal AND NOT o.rejected OFFSET 0) AS posted_twice
+  FROM messages m
+ WHERE m.workflow_id = (SELECT heddle_mailbox($2::uuid, $3::int4)) AND m.node = $3::int4 AND m.taken_by IS NULL
+   AND (m.signal = $4::text OR m.number = ANY($5::int8[]))
  ORDER BY m.number FOR UPDATE
 `
 
 type PickUnreadParams struct {
-	ID      uid.Workflow
-	Node    int32
-	Signal  string
-	Numbers []int64
+	ToSignal string
+	ID       uid.Workflow
+	Node     int32
+	Signal   string
+	Numbers  []int64
 }
 
 type PickUnreadRow struct {
-	Number int64
-	Signal string
-	Size   int32
+	Number      int64
+	Signal      string
+	Size        int32
+	PostedTwice bool
 }
 
 // The unread messages of a signal, or else those with these numbers, in their order.
+// posted_twice: its sender has posted it under to_signal too, and that message was not rejected.
 func (q *Queries) PickUnread(ctx context.Context, arg PickUnreadParams) ([]PickUnreadRow, error) {
 	rows, err := q.db.Query(ctx, pickUnread,
+		arg.ToSignal,
 		arg.ID,
 		arg.Node,
 		arg.Signal,
@@ -47,7 +53,12 @@ func (q *Queries) PickUnread(ctx context.Context, arg PickUnreadParams) ([]PickU
 	var items []PickUnreadRow
 	for rows.Next() {
 		var i PickUnreadRow
-		if err := rows.Scan(&i.Number, &i.Signal, &i.Size); err != nil {
+		if err := rows.Scan(
+			&i.Number,
+			&i.Signal,
+			&i.Size,
+			&i.PostedTwice,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -60,7 +71,10 @@ func (q *Queries) PickUnread(ctx context.Context, arg PickUnreadParams) ([]PickU
 
 const rejectUnread = `-- name: RejectUnread :exec
 WITH picked AS MATERIALIZED (
-    SELECT m.workflow_id, m.number, m.sent_at, m.node, m.taken_by, m.size, m.rejected, m.signal, m.scope, m.id, m.sent_by, m.body, m.start, m.reply, m.reply_calls, m.start_route, m.start_priority, m.start_attempts, m.start_at, m.start_key, m.start_opts, m.follows_key FROM messages m
+    SELECT m.workflow_id, m.number, m.sent_at, m.node, m.taken_by, m.size, m.rejected, m.signal, m.scope, m.id, m.sent_by, m.body, m.start, m.reply, m.reply_calls, m.start_route, m.start_priority, m.start_attempts, m.start_at, m.start_key, m.start_opts, m.follows_key, $3::text NOT IN ('', m.signal)
+                AND EXISTS (SELECT FROM messages o WHERE o.scope = m.scope AND o.signal = $3::text AND o.id = m.id OFFSET 0)
+                OR $3::text <> '' AND row_number() OVER (PARTITION BY m.scope, m.id ORDER BY m.signal <> $3::text, m.number) > 1 AS id_taken
+      FROM messages m
      WHERE m.workflow_id = (SELECT heddle_mailbox($4::uuid, $5::int4)) AND m.node = $5::int4 AND m.number = ANY($6::int8[])
 ), rejected AS (
     UPDATE messages m SET workflow_id = $4::uuid, taken_by = -1, rejected = true, reply = $7::bytea, start = NULL, start_route = NULL, start_opts = NULL, follows_key = false,
@@ -69,10 +83,10 @@ WITH picked AS MATERIALIZED (
     RETURNING m.number
 )
 INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body)
-SELECT heddle_mailbox($1::uuid, $2::int4), $2::int4, p.size, coalesce(nullif($3::text, ''), p.signal), p.scope, p.id, p.sent_by, p.body
+SELECT heddle_mailbox($1::uuid, $2::int4), $2::int4, p.size, coalesce(nullif($3::text, ''), p.signal), p.scope,
+       CASE WHEN p.id_taken THEN p.id || ' (copy of ' || p.number || ')' ELSE p.id END, p.sent_by, p.body
   FROM picked p WHERE $1::uuid IS NOT NULL AND (SELECT count(*) FROM rejected) > 0
  ORDER BY p.number
-ON CONFLICT DO NOTHING
 `
 
 type RejectUnreadParams struct {
@@ -87,7 +101,7 @@ type RejectUnreadParams struct {
 
 // The messages leave the mailbox as rejected ones. Copies go to the flow to_id, unless that is NULL, and get to_signal,
 // unless that is empty. A copy with the same signal takes over the id, so that its sender gets its reply. One with another
-// signal is left out if its sender has posted it under that signal too.
+// signal has the same id, unless that is taken.
 func (q *Queries) RejectUnread(ctx context.Context, arg RejectUnreadParams) error {
 	_, err := q.db.Exec(ctx, rejectUnread,
 		arg.ToID,

@@ -130,7 +130,7 @@ func (q *Queries) CountStoredSteps(ctx context.Context, arg CountStoredStepsPara
 const failingInside = `-- name: FailingInside :many
 WITH RECURSIVE inside AS (
     SELECT r.id, r.node AS flow, r.node, true AS is_flow, 0 AS lo, -1 AS hi, false AS failing
-      FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+      FROM (SELECT unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
     UNION ALL
     SELECT i.id, i.flow, m.node, m.is_flow, m.lo, m.hi, m.failing
       FROM inside i
@@ -146,12 +146,13 @@ WITH RECURSIVE inside AS (
         SELECT b.node, false, b.lo, b.hi, false FROM batches b
          WHERE b.workflow_id = i.id AND b.node BETWEEN span.lo AND span.hi AND b.parent = i.node AND b.state + 0 = 1) m
 )
-SELECT (inside.id)::uuid AS id, (inside.flow)::int4 AS flow, (inside.node)::int4 AS node FROM inside WHERE inside.failing
+SELECT (inside.id)::uuid AS id, (inside.flow)::int4 AS flow, (inside.node)::int4 AS node FROM inside WHERE inside.failing LIMIT $1
 `
 
 type FailingInsideParams struct {
-	Ids   []uid.Workflow
-	Nodes []int32
+	MaxRows int32
+	Ids     []uid.Workflow
+	Nodes   []int32
 }
 
 type FailingInsideRow struct {
@@ -162,7 +163,7 @@ type FailingInsideRow struct {
 
 // The jobs inside flows (4096), at any depth, that wait for another attempt. flow is the one that was asked for.
 func (q *Queries) FailingInside(ctx context.Context, arg FailingInsideParams) ([]FailingInsideRow, error) {
-	rows, err := q.db.Query(ctx, failingInside, arg.Ids, arg.Nodes)
+	rows, err := q.db.Query(ctx, failingInside, arg.MaxRows, arg.Ids, arg.Nodes)
 	if err != nil {
 		return nil, err
 	}

@@ -355,6 +355,15 @@ func TestOperatorsMoveUnreadMessages(t *testing.T) {
 			s.ok(s.redirect(run, "itme", "", "item"))
 			s.endsWith(run, heddle.Succeeded, "a b")
 		},
+		"a redirect can be taken back, but makes no double": func(s *scene) {
+			run := s.submit(s.flow.Job(0))
+			s.ok(item.Post(s.ctx, run, "a"))
+			s.ok(errors.Join(s.redirect(run, "item", "", "itme"), s.redirect(run, "itme", "", "item")))
+			s.ok(errors.Join(misspelt.Post(s.ctx, run, "b", heddle.PostOptions{ID: "b"}), item.Post(s.ctx, run, "b", heddle.PostOptions{ID: "b"})))
+			s.hasCode(connect.CodeFailedPrecondition, "receive it twice", s.redirect(run, "itme", "", "item"))
+			s.serve(func(f *heddle.Flow, _ int) (int, error) { s.take(f); s.take(f); return 0, nil })
+			s.endsWith(run, heddle.Succeeded, "a b")
+		},
 		"the sender gets the reply of the other flow": func(s *scene) {
 			s.serve(func(f *heddle.Flow, n int) (int, error) {
 				if n == 0 {

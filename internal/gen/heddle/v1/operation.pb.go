@@ -106,8 +106,8 @@ type Selection struct {
 	// Every job to which the action applies.
 	All bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
 	// For delete: the last run of a chain takes the earlier ones with it, and the id of any run stands for all of them.
-	// When the operation has finished, the engine erases the filter's unique key, tag, key, tenant and text in the arguments,
-	// in this operation and in those before it.
+	// If the filter has only a unique key, tag, key, tenant or text in the arguments, and nothing fails, the engine erases
+	// those words in the end, in this operation and in those before it. After a failure, it passes over all chains.
 	WholeFlows    bool `protobuf:"varint,4,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

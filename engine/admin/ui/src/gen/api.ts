@@ -845,7 +845,7 @@ export interface Reason {
    * "ended", "running", "parents", "batch", "time", "workflow paused",
    * "queue paused", "no worker for this queue", "no worker for this kind",
    * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-   * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox".
+   * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued".
    */
   code?: string;
   /** The same in a sentence. */
@@ -3284,8 +3284,8 @@ export interface Selection {
   all?: boolean;
   /**
    * For delete: the last run of a chain takes the earlier ones with it, and the id of any run stands for all of them.
-   * When the operation has finished, the engine erases the filter's unique key, tag, key, tenant and text in the arguments,
-   * in this operation and in those before it.
+   * If the filter has only a unique key, tag, key, tenant or text in the arguments, and nothing fails, the engine erases
+   * those words in the end, in this operation and in those before it. After a failure, it passes over all chains.
    */
   wholeFlows?: boolean;
 }
