@@ -182,6 +182,20 @@ ON CONFLICT (workflow_id, node) DO UPDATE SET era = x.era + 1, unreached = NULL,
    began_with_undo = coalesce(0 = ANY(x.undo_positions), false),
    args = CASE WHEN NOT EXISTS (SELECT FROM r WHERE r.id = x.workflow_id AND r.node = x.node AND r.place < 0) THEN x.args END;
 
+-- name: RewindOpenFlows :exec
+-- Comes before ForgetCalls, for open flows that run again from a call. Their failures were those of calls that they forget.
+-- One that forgets work for which it has registered an undo function gets the mark "undo skipped", which ForgetCalls keeps.
+WITH r AS (
+    SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place
+), healed AS (
+    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), attempt = 0, stuck_at = NULL FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
+), marked AS (
+    UPDATE flows x SET mark = 3, mark_open = true, mark_reason = 'it has forgotten calls for which it owed an undo function'
+      FROM r WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND NOT x.mark_open AND r.place < ANY(x.undo_positions)
+    RETURNING x.workflow_id, x.node, x.mark_reason
+)
+INSERT INTO audit (workflow_id, node, action, note) SELECT m.workflow_id, m.node, 'marked', 'undo skipped: ' || m.mark_reason FROM marked m;
+
 -- name: CallsOf :many
 SELECT place, coalesce(child, 0)::int4 AS child, body FROM calls WHERE workflow_id = @id AND node = @node ORDER BY place;
 

@@ -34,10 +34,13 @@ SELECT (CASE WHEN octet_length(c.body) <= 8192 THEN c.body END)::bytea AS body, 
 
 -- name: CountFlowsForgettingUndos :one
 -- Those of some flows that have registered an undo function after the call at a place, and have not undone their work (mark 1).
+-- A flow also counts if one of the children that it forgets is such a flow.
 SELECT count(*)
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place) r
-  JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
- WHERE x.mark + 0 <> 1 AND greatest(r.place, 0) < ANY(x.undo_positions);
+  LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
+ WHERE x.mark + 0 <> 1 AND greatest(r.place, 0) < ANY(x.undo_positions)
+    OR EXISTS (SELECT FROM calls c JOIN flows i ON i.workflow_id = ANY(ARRAY[c.workflow_id]) AND i.node = c.child
+                WHERE c.workflow_id = r.id AND c.node = r.node AND c.place >= r.place AND i.undos > 0 AND i.mark + 0 <> 1 OFFSET 0);
 
 -- name: CountStoredSteps :one
 -- The steps of jobs that have succeeded, up to a number. See internal/failedstep for chr(21).

@@ -123,7 +123,7 @@ func (k FlowKind[A, R]) Again(args A) error {
 }
 
 // AgainWith is [FlowKind.Again] with other options. Again keeps those of the flow. AgainWith replaces them by the
-// defaults that the kind has today, and by opts. What neither sets stays, and headers are replaced one by one.
+// defaults that the kind has today, and by opts. What neither sets stays, headers are replaced one by one, and tags are added.
 //
 // It can change Queue, Priority, Key, Tenant, Timeout, HeartbeatTimeout, Retry, Tags and Headers. The name, the times and the
 // unique key belong to the whole flow, so the flow is stuck if opts set one of them.

@@ -131,6 +131,13 @@ func (p *program) delete() *cobra.Command {
 				return fmt.Errorf("%s has not ended; cancel it first: %s", id, p.command("cancel", id))
 			case w.GetUnique() != "":
 				pl.warnings = append(pl.warnings, fmt.Sprintf("without %s, nothing holds its unique key %q, so the same work can run again", cmp.Or(w.GetName(), id), w.GetUnique()))
+				shared, err := keyHadOtherRuns(ctx, c.e, w)
+				if err != nil {
+					return err
+				}
+				if shared {
+					pl.warnings = append(pl.warnings, "other runs have had that key, and they stay; to delete all of them: "+p.command("delete", "unique:"+w.GetUnique()))
+				}
 			}
 		}
 		n, err := c.count(ctx, pl)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
+	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 func TestMailbox(t *testing.T) {
@@ -35,11 +36,28 @@ func TestMailbox(t *testing.T) {
 		{"mailbox redirect cart-7 chekout --as checkout -y", 0, `^redirected 1 message\n$`},
 		{"post cart-7 checkout --id pay --wait 1m", 0, `^"paid"\n$`},
 		{"post cart-7 chekout --id pay --wait 1m", 1, `redirected as "checkout"`},
+		{"retry cart-7 --from=", 2, `--from is empty`},
+		{"cancel cart-7/1", 1, `found no id, unique key or kind`},
 		{"audit", 0, `(?s)redirect messages.*drop messages.*outdated`},
 	} {
 		got := call([]string{"HEDDLE_ENGINE=" + url}, strings.Fields(s.args)...)
 		if got.code != s.code || !regexp.MustCompile(s.says).MatchString(got.out+got.err) {
 			t.Errorf("heddle %s: code %d, want %d and %s:\n%s%s", s.args, got.code, s.code, s.says, got.out, got.err)
+		}
+	}
+}
+
+func TestDeleteNamesOtherRunsOfAKey(t *testing.T) {
+	url, _ := startEngine(t, func(*engine.Config) {})
+	run := func(args string) result { return call([]string{"HEDDLE_ENGINE=" + url}, strings.Fields(args)...) }
+	for runs := 1; runs <= 2; runs++ {
+		if _, err := sdkClient(t, url).Submit(t.Context(), heddle.NewFlowKind[int, int]("plan").Job(0, heddle.JobOptions{Unique: "ann"})); err != nil {
+			t.Fatal(err)
+		}
+		run("cancel ann")
+		got := run("delete ann --dry-run")
+		if hinted := strings.Contains(got.out+got.err, "delete unique:ann"); got.code != exitDone || hinted != (runs == 2) {
+			t.Errorf("with %d runs: code %d\n%s%s", runs, got.code, got.out, got.err)
 		}
 	}
 }

@@ -47,7 +47,7 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 				return many.postToMany(cmd.Context(), words, args[len(words):])
 			}
 			if many.dryRun {
-				return usage("--dry-run needs search words, such as kind:flow:sell or id:%s", args[0])
+				return usage("--dry-run needs search words, such as kind:flow:sell or unique:order-103")
 			}
 			if wait < 0 {
 				return usage("--wait is %s; give a length of time, such as 30s", wait)
@@ -69,6 +69,9 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 				if req.WorkflowId, req.Node = n.workflow, max(n.number, 0); req.Node != 0 && req.Path != "" {
 					return usage("name the flow behind the id or with --path, not both")
 				}
+				if req.Path == "" && holdsKey(cmd.Context(), e, n, args[0]) { // the message then follows the key
+					req.WorkflowId, req.Unique = "", args[0]
+				}
 			}
 			res, err := postMessage(cmd.Context(), e, &req, wait)
 			if err != nil {
@@ -85,6 +88,12 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 	flags.BoolVar(&many.dryRun, "dry-run", false, "with search words, only say what would change")
 	flags.DurationVar(&wait, "wait", 0, "how long to wait for the reply, such as 30s")
 	return cmd
+}
+
+// holdsKey reports whether a word is the unique key that a run holds now.
+func holdsKey(ctx context.Context, e *dial.Engine, n node, word string) bool {
+	res, err := e.Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: word}))
+	return err == nil && res.Msg.GetHolds() && n == node{res.Msg.GetWorkflowId(), -1}
 }
 
 // postMessage posts a message, and asks again under the same id until it has the reply or the time is over.

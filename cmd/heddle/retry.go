@@ -51,6 +51,12 @@ heddle retry kind:smtp error:timeout ended:2h
 heddle retry kind:flow:sell at:label --from label --dry-run`,
 		SuggestFor: []string{"rerun", "restart", "redo", "resend"},
 	})
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if cmd.Flags().Changed("from") && r.fromCall == "" {
+			return usage("--from is empty; name a call, such as label")
+		}
+		return nil
+	}
 	flags := cmd.Flags()
 	flags.BoolVar(&r.skipDelivered, "skip-delivered", false, "leave out the mails that may have been delivered already")
 	flags.BoolVar(&r.downstream, "downstream", false, "also run again what has already run after these jobs")

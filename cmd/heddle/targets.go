@@ -121,3 +121,12 @@ func isKindOfJobs(ctx context.Context, e *dial.Engine, kind string) (bool, error
 	jobs, next, err := jobPages(ctx, e, &heddlev1.JobFilter{Kind: &kind}, false)(1, "")
 	return len(jobs) > 0 || next != "", err
 }
+
+// keyHadOtherRuns reports whether runs outside the chain of a run have had its unique key.
+func keyHadOtherRuns(ctx context.Context, e *dial.Engine, run *heddlev1.Workflow) (bool, error) {
+	res, err := e.Workflows.List(ctx, connect.NewRequest(&heddlev1.ListRequest{Unique: run.GetUnique(), WholeFlows: true, PageSize: 2}))
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(res.Msg.GetWorkflows(), func(other *heddlev1.Workflow) bool { return other.GetId() != run.GetId() }), nil
+}

@@ -133,6 +133,9 @@ func (w *Work) workOffParts(ctx context.Context) (more bool, err error) {
 	}
 	for _, op := range ops { // one that cannot go on does not stop the others
 		err = errors.Join(err, w.workOffPage(ctx, op))
+		if op.Request.GetValueJson() != "" {
+			err = errors.Join(err, w.store.ErasePostedValue(ctx, op.ID))
+		}
 	}
 	return len(ops) > 0, err
 }

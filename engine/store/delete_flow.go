@@ -158,6 +158,25 @@ func eraseSearchWords(ctx context.Context, q *db.Queries, words *heddlev1.JobFil
 	return nil
 }
 
+// ErasePostedValue takes the message out of the record of a post to many flows that has finished. Otherwise it would
+// outlast the flows that got it.
+func (s *Store) ErasePostedValue(ctx context.Context, id uid.Workflow) error {
+	records, err := s.db.GetOperation(ctx, id)
+	if err != nil || len(records) == 0 || !records[0].FinishedAt.Valid {
+		return err
+	}
+	req := &heddlev1.OperationServiceStartRequest{}
+	if err := proto.Unmarshal(records[0].Request, req); err != nil {
+		return fmt.Errorf("operation %s: request: %w", id, err)
+	}
+	req.ValueJson = erasedWord
+	body, err := proto.Marshal(req)
+	if err != nil {
+		return err
+	}
+	return s.db.SetOperationRequest(ctx, db.SetOperationRequestParams{ID: id, Request: body})
+}
+
 // eraseIn erases words in a request, and reports whether it had any of them.
 func eraseIn(req *heddlev1.OperationServiceStartRequest, words *heddlev1.JobFilter) (found bool) {
 	erased := personalWords(words)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -72,8 +73,13 @@ func (s *Store) RetryFrom(ctx context.Context, reign model.Reign, id uid.Workflo
 			return slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return c.GetName() == from.Call })
 		}})
 	}
-	eff, jobs, err = s.run(ctx, reign, &c)
+	eff, jobs, err = s.run(access.WithNote(ctx, noteFromCall(from.Call, access.Note(ctx))), reign, &c)
 	return jobs, eff, err
+}
+
+// noteFromCall returns what the audit notes about a retry from a call, with the note of its author.
+func noteFromCall(call, note string) string {
+	return strings.TrimSuffix(fmt.Sprintf("from the call %q: %s", call, note), ": ")
 }
 
 // held is a command behind its locks, before the rules decide.
@@ -168,7 +174,7 @@ func (h *held) rewind(r rewinding) error {
 		return err
 	}
 	h.g.events = append(h.g.events, use)
-	h.wr.flows.forgetCalls(h.g.id, r.flow, calls[from].GetPlace(), false)
+	h.wr.flows.rewind(h.g.id, n, calls[from].GetPlace())
 	if n.State != dag.Ended {
 		return h.rewindOpen(r.flow, calls[from:])
 	}

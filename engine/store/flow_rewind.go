@@ -106,7 +106,7 @@ func rewindFlows(ctx context.Context, w *work, gs *graphs, op *model.Operation, 
 				done.passOver(uid.Job{Workflow: g.id, Node: int32(h.node)}, why)
 				continue
 			}
-			wr.flows.forgetCalls(g.id, h.node, h.wr.flows.forget.Places[0], false)
+			wr.flows.rewind(g.id, g.rows[h.node].was, h.wr.flows.forget.Places[0])
 			done.change(g.id, int32(h.node))
 		}
 	}

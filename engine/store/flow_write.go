@@ -102,6 +102,7 @@ type flowWrites struct {
 	set     db.SetFlowsParams
 	stopped jobList
 	forget  db.ForgetCallsParams
+	rewound db.RewindOpenFlowsParams
 	marks   flowMarks
 }
 
@@ -163,8 +164,19 @@ func (fw *flowWrites) forgetCalls(id uid.Workflow, node dag.ID, place int32, kee
 	p.Ids, p.Nodes, p.Places, p.Keeps = append(p.Ids, id), append(p.Nodes, int32(node)), append(p.Places, place), append(p.Keeps, keep)
 }
 
+// rewind lets a flow that somebody runs again from a call forget the calls from that place on.
+func (fw *flowWrites) rewind(id uid.Workflow, n dag.Node, place int32) {
+	fw.forgetCalls(id, n.ID, place, false)
+	if p := &fw.rewound; n.State != dag.Ended {
+		p.Ids, p.Nodes, p.Places = append(p.Ids, id), append(p.Nodes, int32(n.ID)), append(p.Places, place)
+	}
+}
+
 // queue comes after the statements for other nodes: it changes flows that those have revived.
 func (fw *flowWrites) queue(w *work, eff *effects) {
+	if p := &fw.rewound; len(p.Ids) > 0 {
+		w.queue(db.RewindOpenFlowsSQL, p.Ids, p.Nodes, p.Places)
+	}
 	if p := &fw.set; len(p.Ids) > 0 {
 		w.each(func(r tables.Raw) {
 			if row := r.Ready(); row.Flags&tables.FlagParked == 0 {

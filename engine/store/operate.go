@@ -362,8 +362,12 @@ func (s *Store) record(w *work, op *model.Operation, step *OperationStep, done *
 	if action == nameCancel && op.Request.GetForce() {
 		action = tables.ActionForceCancel
 	}
+	note := op.Request.GetNote()
+	if op.Request.GetAction() == heddlev1.Action_ACTION_RETRY_FROM {
+		note = noteFromCall(op.Request.GetFromCall(), note)
+	}
 	if len(done.ids) > 0 {
-		w.queue(db.AddAuditsSQL, action, op.Request.GetNote(), op.Author, done.ids, done.nodes)
+		w.queue(db.AddAuditsSQL, action, note, op.Author, done.ids, done.nodes)
 	}
 	if step.Trying && len(done.ids) > 0 {
 		w.queue(db.NoteTriedSQL, done.ids, done.nodes, op.ID)

@@ -965,6 +965,32 @@ func (q *Queries) ReadCalls(ctx context.Context, arg ReadCallsParams) ([]ReadCal
 	return items, nil
 }
 
+const rewindOpenFlows = `-- name: RewindOpenFlows :exec
+WITH r AS (
+    SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS place
+), healed AS (
+    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), attempt = 0, stuck_at = NULL FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
+), marked AS (
+    UPDATE flows x SET mark = 3, mark_open = true, mark_reason = 'it has forgotten calls for which it owed an undo function'
+      FROM r WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND NOT x.mark_open AND r.place < ANY(x.undo_positions)
+    RETURNING x.workflow_id, x.node, x.mark_reason
+)
+INSERT INTO audit (workflow_id, node, action, note) SELECT m.workflow_id, m.node, 'marked', 'undo skipped: ' || m.mark_reason FROM marked m
+`
+
+type RewindOpenFlowsParams struct {
+	Ids    []uid.Workflow
+	Nodes  []int32
+	Places []int32
+}
+
+// Comes before ForgetCalls, for open flows that run again from a call. Their failures were those of calls that they forget.
+// One that forgets work for which it has registered an undo function gets the mark "undo skipped", which ForgetCalls keeps.
+func (q *Queries) RewindOpenFlows(ctx context.Context, arg RewindOpenFlowsParams) error {
+	_, err := q.db.Exec(ctx, rewindOpenFlows, arg.Ids, arg.Nodes, arg.Places)
+	return err
+}
+
 const setArgs = `-- name: SetArgs :exec
 INSERT INTO flows (workflow_id, node, args) VALUES ($1, $2, $3)
 ON CONFLICT (workflow_id, node) DO UPDATE SET args = excluded.args

@@ -45,5 +45,6 @@ const (
 	SpendStartsSQL          = spendStarts
 	RejectUnreadSQL         = rejectUnread
 	SetLockTimeoutSQL       = setLockTimeout
+	RewindOpenFlowsSQL      = rewindOpenFlows
 	ReadMailSQL             = readMail
 )

@@ -88,8 +88,10 @@ func (q *Queries) CountCancelledMembers(ctx context.Context, arg CountCancelledM
 const countFlowsForgettingUndos = `-- name: CountFlowsForgettingUndos :one
 SELECT count(*)
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS place) r
-  JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
+  LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
  WHERE x.mark + 0 <> 1 AND greatest(r.place, 0) < ANY(x.undo_positions)
+    OR EXISTS (SELECT FROM calls c JOIN flows i ON i.workflow_id = ANY(ARRAY[c.workflow_id]) AND i.node = c.child
+                WHERE c.workflow_id = r.id AND c.node = r.node AND c.place >= r.place AND i.undos > 0 AND i.mark + 0 <> 1 OFFSET 0)
 `
 
 type CountFlowsForgettingUndosParams struct {
@@ -99,6 +101,7 @@ type CountFlowsForgettingUndosParams struct {
 }
 
 // Those of some flows that have registered an undo function after the call at a place, and have not undone their work (mark 1).
+// A flow also counts if one of the children that it forgets is such a flow.
 func (q *Queries) CountFlowsForgettingUndos(ctx context.Context, arg CountFlowsForgettingUndosParams) (int64, error) {
 	row := q.db.QueryRow(ctx, countFlowsForgettingUndos, arg.Ids, arg.Nodes, arg.Places)
 	var count int64

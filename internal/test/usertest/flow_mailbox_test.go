@@ -247,7 +247,7 @@ func TestOptionsOfTheNextRun(t *testing.T) {
 	noteOptions := func(s *scene, f *heddle.Flow) {
 		_ = try(f, "options", func(ctx context.Context) error { // the step cannot fail
 			info := heddle.JobInfo(ctx)
-			tenant := s.jobs(heddle.JobFilter{Kind: info.Kind, Tag: info.Tags[0], Tenant: info.Tags[0]})
+			tenant := s.jobs(heddle.JobFilter{Kind: info.Kind, Tag: info.Tags[0], Tenant: info.Tags[len(info.Tags)-1]})
 			s.note(fmt.Sprintf("%s,%s,%d,%d,%t", info.Headers["user"], info.Headers["app"], info.Priority, info.MaxAttempts, len(tenant) > 0))
 			return nil
 		})
@@ -272,7 +272,7 @@ func TestOptionsOfTheNextRun(t *testing.T) {
 				return 0, s.flow.AgainWith(3, heddle.JobOptions{Queue: s.name})
 			})
 			s.submit(work(s))
-			s.until("the flow to be in its new queue", func() bool { return len(s.jobs(heddle.JobFilter{Queue: s.name, Tenant: "bob"})) == 1 })
+			s.until("the flow to be in its new queue", func() bool { return len(s.jobs(heddle.JobFilter{Queue: s.name, Tenant: "bob", Tag: "ada"})) == 1 })
 			s.is(s.t, "ada,shop,1,5,true ada,shop,1,5,true bob,shop,4,7,true")
 		}
 	}

@@ -72,6 +72,39 @@ func TestOperationsReachNoMoreThanTheirLists(t *testing.T) {
 				s.t.Errorf("%d flows were cancelled", changed)
 			}
 		},
+		"an open flow that forgets a payment is marked": func(s *scene) {
+			run := s.start(func(f *heddle.Flow) error {
+				s.ok(s.do(f, "pay"))
+				f.Undo(func() error { return s.do(f, "refund") })
+				s.ok(s.do(f, "label"))
+				item.Receive(f)
+				return nil
+			})
+			for _, c := range []struct {
+				call  string
+				marks int
+			}{{"label", 0}, {"pay", 1}} {
+				s.listens(run)
+				s.operated(s.c.RetryFlowsFrom(s.ctx, heddle.JobFilter{WorkflowID: run.ID()}, c.call))
+				if marks := len(s.jobs(heddle.JobFilter{WorkflowID: run.ID(), MarkOpen: true})); marks != c.marks {
+					s.t.Errorf("%d open marks after a retry from %s", marks, c.call)
+				}
+			}
+			s.ok(item.Post(s.ctx, run, ""))
+			s.endsWith(run, heddle.Succeeded, "pay label label pay label")
+			if n := s.count(`SELECT count(*) FROM audit WHERE workflow_id = $1 AND note = 'from the call "pay"'`, run.ID()); n != 1 {
+				s.t.Errorf("%d records name the call", n)
+			}
+		},
+		"the record of a post does not keep its value": func(s *scene) {
+			run := s.start(func(f *heddle.Flow) error { s.take(f); return nil })
+			s.listens(run)
+			s.operated(item.PostToAll(s.ctx, s.c, heddle.JobFilter{WorkflowID: run.ID()}, "secret"))
+			s.endsWith(run, heddle.Succeeded, "secret")
+			s.until("the value to be erased", func() bool {
+				return s.count(`SELECT count(*) FROM operations WHERE position('secret' IN request) > 0`) == 0
+			})
+		},
 		"a delete that only tidies up erases no search words": func(s *scene) {
 			s.serve(func(*heddle.Flow, int) (int, error) { return 0, nil })
 			s.ends(s.submit(s.flow.Job(0, heddle.JobOptions{Tenant: s.name})), heddle.Succeeded)
