@@ -49,7 +49,7 @@ func TestMailbox(t *testing.T) {
 
 func TestDeleteNamesOtherRunsOfAKey(t *testing.T) {
 	url, _ := startEngine(t, func(*engine.Config) {})
-	run := func(args string) result { return call([]string{"HEDDLE_ENGINE=" + url}, strings.Fields(args)...) }
+	run := func(args string) said { return call([]string{"HEDDLE_ENGINE=" + url}, strings.Fields(args)...) }
 	for runs := 1; runs <= 2; runs++ {
 		if _, err := sdkClient(t, url).Submit(t.Context(), heddle.NewFlowKind[int, int]("plan").Job(0, heddle.JobOptions{Unique: "ann"})); err != nil {
 			t.Fatal(err)
