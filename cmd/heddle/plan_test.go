@@ -145,7 +145,8 @@ func (s *scene) hold(c trial) {
 			skipped++
 		}
 	}
-	if says := strings.Contains(dry.notes, "Force skips the undo functions"); says != (skipped > 0) {
+	forces, forgets := strings.Contains(dry.notes, "Force skips the undo functions"), strings.Contains(dry.notes, "would never undo it")
+	if forces && skipped == 0 || skipped > 0 && !forces && !forgets {
 		s.t.Errorf("announced %+v; %d flows have skipped their undo functions", dry, skipped)
 	}
 }

@@ -115,7 +115,7 @@ func (p *Plan) Notes() []string {
 	if p.RepeatsUnseen {
 		notes = append(notes, "More calls may be made again; there are too many to count.")
 	}
-	note(p.ForgottenUndos, "flow", "%s would forget work that has an undo function, and would never undo it.")
+	note(p.ForgottenUndos, "flow", `%s would forget work that has an undo function, and would never undo it. In an open flow, that leaves the mark "undo skipped".`)
 	note(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
 	note(p.RepeatedSteps, "stored step", "%s would run again.")
 	note(p.ReceivedAgain, "message", "%s would be received again.")

@@ -151,8 +151,15 @@ func (h *held) advise(refusal error) error {
 	if err != nil {
 		return err
 	}
+	marks, err := db.New(h.w.conn).OpenMarksOf(h.ctx, h.g.id)
+	if err != nil {
+		return err
+	}
 	var advice string
 	switch place := slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return dag.ID(c.GetNode()) == goneOn.Call }); {
+	case slices.ContainsFunc(marks, func(m db.OpenMarksOfRow) bool { return dag.ID(m.Node) == goneOn.Call }):
+		// To start over would leave the work of that call behind, and do it again.
+		return fmt.Errorf("%w: flow %d is a call of flow %d, which has gone on after it; it has a mark, so %s", model.ErrRefused, goneOn.Call, goneOn.Flow, flow.UndoByHand)
 	case last != h.g.id:
 		advice = fmt.Sprintf("the flow has begun anew as run %s, so nothing of this run can be repeated", last)
 	case place < 0:
