@@ -58,7 +58,7 @@ func TestBulkActions(t *testing.T) {
 	p.tick(runs[1].ID()[28:])
 	p.tick(runs[2].ID()[28:])
 	p.sees("2 jobs selected")
-	p.bulk("Run now", "Run now 2 jobs?")
+	p.bulk("Run now", "Run 2 jobs now?")
 	s.ended(runs[1], heddle.Failed)
 	s.ended(runs[2], heddle.Failed)
 	if n := outcome(3); n != 0 {

@@ -94,6 +94,8 @@ func TestLookingAfterOneFlow(t *testing.T) {
 	p.act("Cancel")
 	p.click("Force: skip its undo functions")
 	p.until(`document.querySelector("dialog[open] .notes")?.innerText.includes("undo function")`)
+	p.sees("ends without undoing its work", "Cancel by force")
+	p.misses("Then the flow undoes its work")
 	p.looked("support-force")
 	p.agree("Cancel the flow order-forced?")
 	s.ended(forced, heddle.Cancelled)
@@ -195,8 +197,8 @@ func TestLookingAfterManyFlows(t *testing.T) {
 		}
 	}
 	all("sell", "packed", "Post a message", "Post a message to 2 flows?", waiting, heddle.Succeeded)
-	all("sell", "ship", "Run now", "Run now 2 flows?", failing, heddle.Succeeded)
-	all("return", "the start", "Run now", "Run now 2 flows?", stuck, heddle.Succeeded)
+	all("sell", "ship", "Run now", "Run 2 flows now?", failing, heddle.Succeeded)
+	all("return", "the start", "Run now", "Run 2 flows now?", stuck, heddle.Succeeded)
 	all("sell", "ended, undo failed", "Retry", "Retry 2 flows?", halfUndone, heddle.Failed)
 	s.did("refund order-island-bank-0", 1)
 	s.did("ship order-island-bank-0", 0)

@@ -26,6 +26,8 @@ export interface Action {
   commands?: PlannedCommand[];
   /** It is a way out for a flow that has failed or is stuck, and so stands beside the error. */
   remedy?: boolean;
+  /** It is the way out that the page advises, and its button stands out. */
+  advised?: boolean;
 }
 
 /** Says that something was accepted, but cannot take effect yet. It stays until it is closed. */
@@ -146,7 +148,7 @@ const removed = {
 export function remove(t: Target, word: keyof typeof removed): Action {
   const request = { workflowId: t.workflowId, ...(word === "flow" ? { wholeFlow: true } : {}) };
   const ask = async (): Promise<void> => {
-    const { text, typed } = await extentOf("ACTION_DELETE", { filter: { workflowId: t.workflowId } });
+    const { text, typed } = await extentOf("ACTION_DELETE", { filter: { workflowId: t.workflowId }, wholeFlows: word === "flow" });
     const answer = await confirm({
       title: `Delete the ${word} ${t.label}?`,
       text: removed[word],
@@ -251,7 +253,11 @@ function cancelFlow(t: Target): Action {
     action: "Cancel flow",
     note: true,
     danger: true,
-    options: [{ name: "force", label: "Force: skip its undo functions, so that nothing is undone" }],
+    options: [{
+      ...forceOption,
+      label: "Force: skip its undo functions, so that nothing is undone",
+      text: "Its open calls are cancelled, and the flow ends without undoing its work. What it has done stays done.",
+    }],
   }, async (a) => {
     const said = cancelled(t, await call("WorkflowService/Cancel", { ...request(a.options), ...noteIn(a) }), true);
     return a.options.force && typeof said === "string" ? `Cancelled ${t.label} by force, without undoing anything` : said;

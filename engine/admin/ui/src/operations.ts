@@ -18,6 +18,8 @@ interface Words {
   verb: string;
   /** What stands before the number in a question, if that is not the verb. */
   does?: string;
+  /** What stands behind the number. */
+  after?: string;
   text: string;
   /** The text if all that is selected are flows. */
   ofFlows?: string;
@@ -30,18 +32,23 @@ interface Words {
 }
 
 /** The option that forces a cancel, wherever more than one flow may be affected. */
-export const forceOption = { name: "force", label: "Force: skip the jobs that clean up, and the undo functions of flows" };
+export const forceOption = {
+  name: "force",
+  label: "Force: skip the jobs that clean up, and the undo functions of flows",
+  text: "Waiting jobs are cancelled at once; running ones are asked to stop. Nothing is undone or cleaned up.",
+  action: "Cancel by force",
+};
 
 const words: Record<Bulk, Words> = {
   ACTION_UNSPECIFIED: { verb: "Do", text: "", on: [] },
   ACTION_POST: { verb: "Post", does: "Post a message to", flows: true, text: "Each flow gets the message once.", nothing: "none is an open flow", on: openStates },
   ACTION_RETRY: { verb: "Retry", text: "They run again, and each gets all its attempts back.", ofFlows: "Each goes on from where it has ended.", on: ["failed", "cancelled"] },
-  ACTION_RUN_NOW: { verb: "Run now", text: "Jobs that wait for a set time become due at once.", ofFlows: "A flow that is stuck, and the failing jobs inside a flow, are tried again at once. No sleep is cut short.", on: ["scheduled", "retryable"] },
+  ACTION_RUN_NOW: { verb: "Run now", does: "Run", after: " now", text: "Jobs that wait for a set time become due at once.", ofFlows: "A flow that is stuck, and the failing jobs inside a flow, are tried again at once. No sleep is cut short.", on: ["scheduled", "retryable"] },
   ACTION_RETRY_FROM: {
     verb: "Run again from a call", flows: true, danger: true, on: [...openStates, "succeeded", "failed", "cancelled"],
     text: "Each flow forgets its last call of that name and all later ones, and makes them again. What they did is not undone.",
   },
-  ACTION_DISMISS: { verb: "Dismiss", text: "They count as succeeded from now on, and their workflows continue.", on: ["failed", "cancelled"] },
+  ACTION_DISMISS: { verb: "Dismiss", text: "They count as succeeded from now on, and their workflows continue.", ofFlows: "They count as succeeded from now on, and whatever waits for them continues as if they had. They do not run again, and what was undone stays undone.", on: ["failed", "cancelled"] },
   ACTION_DISMISS_MARK: { verb: "Dismiss marks", does: "Dismiss the marks of", flows: true, text: "Their marks are no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled", "succeeded"] },
   ACTION_CANCEL: { verb: "Cancel", text: "Waiting jobs are cancelled at once; running ones are asked to stop. Flows first undo their work.", ofFlows: "Their open calls are cancelled. Then each undoes its work.", danger: true, on: ["blocked", "scheduled", "available", "running", "retryable"] },
   ACTION_DELETE: { verb: "Delete", text: "A workflow is removed as a whole, with all its jobs and their history, even if only one of them is selected.", nothing: "their workflows have not ended", danger: true, on: ["succeeded", "failed", "cancelled", "skipped"] },
@@ -91,6 +98,15 @@ export interface Extent {
 /** The options of an action that change its count. */
 type Counted = Pick<OperationServiceCountRequest, "force" | "downstream" | "fromCall">;
 
+/** The level of abilities from which engines delete all runs of a flow. */
+const WHOLE_FLOWS = 5;
+
+/** Whether all engines can delete whole flows. Until they can, the leader refuses every operation that asks for it. */
+async function deletesWholeFlows(): Promise<boolean> {
+  const { members = [] } = await call("ClusterService/Status", { here: true });
+  return members.every((m) => !m.version || Number(m.features?.abilities) >= WHOLE_FLOWS);
+}
+
 /** Counts what an action would change. */
 export async function extentOf(action: Bulk, selection: Selection, how: Counted = {}, signal?: AbortSignal): Promise<Extent> {
   const counted = await call("OperationService/Count", { action, selection, ...how }, signal);
@@ -114,9 +130,11 @@ export interface Known {
 }
 
 /** Counts what an action would take on, asks, and starts it. True if it was started. */
-export async function startBulk(action: Bulk, selection: Selection, known: Known = {}): Promise<boolean> {
+export async function startBulk(action: Bulk, chosen: Selection, known: Known = {}): Promise<boolean> {
   const w = words[action];
   try {
+    const deletes = action === "ACTION_DELETE";
+    const selection = deletes && (await deletesWholeFlows()) ? { ...chosen, wholeFlows: true } : chosen;
     const fromCall = action === "ACTION_RETRY_FROM" ? known.call || (await askForCall(selection.filter?.at)) : undefined;
     if (fromCall === "") return false;
     const from = fromCall ? { fromCall } : {};
@@ -127,19 +145,20 @@ export async function startBulk(action: Bulk, selection: Selection, known: Known
       toast(`There is nothing to ${w.flows ? "do" : w.verb.toLowerCase()} among these jobs${why ? `: ${why}` : ""}`, "error");
       return false;
     }
-    const title = fromCall ? `Run ${text} again from "${fromCall}"` : `${w.does ?? w.verb} ${text}`;
+    const title = fromCall ? `Run ${text} again from "${fromCall}"` : `${w.does ?? w.verb} ${text}${w.after ?? ""}`;
     const flows = w.flows || findsFlows(selection.filter);
     const nouns = flows ? "Flows" : "Jobs";
     const how = (options: Answer["options"]): Counted => ({ ...from, downstream: options.downstream ?? false, force: options.force ?? false });
+    const framed = (effect: string): string => `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${effect} ${nouns} that start to match later are not affected. ${nouns} that are gone, or to which this no longer applies, are passed over.`;
     const answer = await confirm({
       title: `${title}?`,
-      text: `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${(flows && w.ofFlows) || w.text} ${nouns} that start to match later are not affected. ${nouns} that are gone, or to which this no longer applies, are passed over.`,
+      text: framed((flows && w.ofFlows) || w.text + (deletes ? earlierRuns(selection) : "")),
       action: fromCall ? "Run again" : title,
       note: true,
       ...(typed ? { typed } : {}),
       ...(w.danger ? { danger: true } : {}),
       ...(action === "ACTION_POST" ? { inputs: messageInputs(known.signals ?? []) } : {}),
-      options: optionsOf(action, extent),
+      options: optionsOf(action, extent, framed),
       plan: async (options, signal) => ({ notes: options.force || options.downstream ? (await extentOf(action, selection, how(options), signal)).notes : notes }),
     });
     if (!answer) return false;
@@ -156,6 +175,11 @@ export async function startBulk(action: Bulk, selection: Selection, known: Known
     toast(explain(e), "error");
     return false;
   }
+}
+
+/** What a deletion does to the earlier runs of flows, as a sentence behind another. */
+function earlierRuns(selection: Selection): string {
+  return selection.wholeFlows ? " The last run of a flow takes its earlier runs with it." : " The earlier runs of flows stay until all engines are upgraded.";
 }
 
 /** Asks from which call flows are to run again. An empty name means that the person has gone back. */
@@ -175,8 +199,8 @@ function messageInputs(signals: string[]): NonNullable<Question["inputs"]> {
   ];
 }
 
-function optionsOf(action: Bulk, { jobs, spared }: Extent): NonNullable<Question["options"]> {
-  if (action === "ACTION_CANCEL") return [{ ...forceOption, label: forceOption.label + (spared > 0 ? ` (${plural(spared, "job")} more)` : "") }];
+function optionsOf(action: Bulk, { jobs, spared }: Extent, framed: (effect: string) => string): NonNullable<Question["options"]> {
+  if (action === "ACTION_CANCEL") return [{ ...forceOption, text: framed(forceOption.text), label: forceOption.label + (spared > 0 ? ` (${plural(spared, "job")} more)` : "") }];
   if (action !== "ACTION_RETRY") return [];
   return [
     ...(jobs > FIRST ? [{ name: "first", label: "Ten first, and the rest only if those succeed", or: "downstream" }] : []),

@@ -7,7 +7,7 @@ export { formActions, jobActions, loneFlowActions, perform, runNow } from "./act
 export { batchColumns, batchHref } from "./batchrow.tsx";
 export { now, thisInstant } from "./clock.ts";
 export { ActionBar, useOffered } from "./components/actions.tsx";
-export { confirm, Dialog } from "./components/dialog.tsx";
+export { confirm, Dialog, PlanNotes } from "./components/dialog.tsx";
 export { ErrorText, firstLine } from "./components/failure.tsx";
 export { Field, useSettled } from "./components/field.tsx";
 export { Fold } from "./components/fold.tsx";

@@ -13,7 +13,7 @@ export function ActionBar({ actions, label = "Actions", small }: { actions: Acti
   return (
     <div class="row" role="group" aria-label={label} ref={bar}>
       {actions.map((a) => (
-        <button key={a.label} type="button" class={`${small ? "small" : ""} ${a.danger ? "danger" : ""}`} onClick={a.run}>{a.label}</button>
+        <button key={a.label} type="button" class={`${small ? "small" : ""} ${a.danger ? "danger" : a.advised ? "primary" : ""}`} onClick={a.run}>{a.label}</button>
       ))}
     </div>
   );

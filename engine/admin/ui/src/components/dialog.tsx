@@ -21,8 +21,8 @@ export interface Question {
   inputs?: Input[];
   /** A number that must be typed first, so that nobody does it by habit. */
   typed?: string;
-  /** Things to tick, by name. Ticking one clears the one that its "or" names. */
-  options?: { name: string; label: string; or?: string }[];
+  /** Things to tick, by name. Ticking one clears the one that its "or" names. While one is ticked, its text and action replace those of the question. */
+  options?: { name: string; label: string; or?: string; text?: string; action?: string }[];
   /** Asks the engine what would happen with these options. Its notes are shown, and what it would refuse cannot be confirmed. */
   plan?: (options: Answer["options"], signal: AbortSignal) => Promise<Plan>;
 }
@@ -74,14 +74,15 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
   const [inputs, setInputs] = useState<Answer["inputs"]>(Object.fromEntries((question.inputs ?? []).map((i) => [i.name, i.value ?? ""])));
   const filled = (question.inputs ?? []).every((i) => (inputs[i.name] || !i.required) && !i.fault?.(inputs[i.name]!));
   const planned = useLoad(question.plan ? JSON.stringify(options) : "", (signal) => question.plan!(options, signal));
-  const { notes = [], refused } = planned.error ? {} : planned.data ?? {};
+  const plan = planned.error ? {} : planned.data ?? {};
+  const { text, action } = { ...question, ...question.options?.find((o) => options[o.name]) };
   // The button waits for the plan of the options as they are, so that nobody confirms what they have not been told.
   const waits = question.plan !== undefined && !planned.error && (planned.data === undefined || planned.stale);
-  const sure = filled && !waits && !refused && (!question.typed || typed.replace(/[\s,.]/g, "") === question.typed);
+  const sure = filled && !waits && !plan.refused && (!question.typed || typed.replace(/[\s,.]/g, "") === question.typed);
   return (
     <Dialog title={question.title} close={() => answer(undefined)}>
       <form method="dialog" class={question.plan ? "stack planned" : "stack"} onSubmit={(e) => { e.preventDefault(); if (sure) answer({ note: note.trim(), field: field.trim(), inputs, options }); }}>
-        {question.text ? <div>{question.text}</div> : null}
+        {text ? <div>{text}</div> : null}
         {question.field ? (
           <label class="field">{question.field}
             <input value={field} onInput={(e) => setField(e.currentTarget.value)} autoFocus />
@@ -104,12 +105,7 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
             <span class="grow">{o.label}</span>
           </label>
         ))}
-        {notes.length > 0 || refused ? (
-          <ul class="notes" aria-label="What would happen" aria-live="polite">
-            {refused ? <li class="warn-text">{capital(refused)}</li> : null}
-            {notes.map((text) => <li key={text}>{capital(text)}</li>)}
-          </ul>
-        ) : null}
+        <PlanNotes plan={plan} />
         {question.typed ? (
           <label class="field">Type {question.typed} to confirm
             <input value={typed} inputMode="numeric" autocomplete="off" onInput={(e) => setTyped(e.currentTarget.value)} />
@@ -117,10 +113,21 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
         ) : null}
         <div class="row actions">
           <button type="button" onClick={() => answer(undefined)}>Back</button>
-          <button type="submit" disabled={!sure} class={question.danger ? "primary danger" : "primary"} autoFocus={!question.note && !question.field && !question.inputs}>{question.action}</button>
+          <button type="submit" disabled={!sure} class={question.danger ? "primary danger" : "primary"} autoFocus={!question.note && !question.field && !question.inputs}>{action}</button>
         </div>
       </form>
     </Dialog>
+  );
+}
+
+/** What the engine says that a command would do, or why it would refuse it. */
+export function PlanNotes({ plan: { notes = [], refused } }: { plan: Plan }): JSX.Element | null {
+  if (notes.length === 0 && !refused) return null;
+  return (
+    <ul class="notes" aria-label="What would happen" aria-live="polite">
+      {refused ? <li class="warn-text">{capital(refused)}</li> : null}
+      {notes.map((text) => <li key={text}>{capital(text)}</li>)}
+    </ul>
   );
 }
 

@@ -66,7 +66,10 @@ function Stuck({ subject: { job }, remedies }: Of): JSX.Element {
   );
 }
 
-/** Why a flow has failed, and what became of its work. A flow that has succeeded, or was cancelled and undone, needs no notice. */
+/**
+ * Why a flow has failed, and what became of its work. A flow that has succeeded, or was cancelled and undone, needs no notice.
+ * Only Retry stands out among the ways out, since red would draw the eye to a dangerous one. The question of that one is red.
+ */
 function Ended({ subject, flow, remedies }: Of): JSX.Element | null {
   const { job } = subject;
   const failed = job.state === "STATE_FAILED";
@@ -87,7 +90,7 @@ function Ended({ subject, flow, remedies }: Of): JSX.Element | null {
         {failed && job.error ? <ErrorText text={job.error} name="cause" /> : null}
         {job.mark === "MARK_UNDONE" ? <p><b>Undone:</b> all its undo functions have run.</p> : null}
         {mark && job.mark !== "MARK_UNDONE" ? <p><b>{capital(mark)}:</b> {job.markReason}. {job.markOpen ? adviceOn(job, remedies) : ""}</p> : null}
-        <ActionBar actions={remedies} label="Ways out" />
+        <ActionBar actions={remedies.map((a) => ({ ...a, advised: a.label === "Retry", danger: false }))} label="Ways out" />
       </div>
     </Notice>
   );

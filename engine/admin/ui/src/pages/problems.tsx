@@ -4,7 +4,8 @@ import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
 import { count, number, plural } from "../format.ts";
 import type { FailureGroup, JobFilter, Overview, Problem } from "../gen/api.ts";
-import { startBulk } from "../operations.ts";
+import { isFlow } from "../jobrow.tsx";
+import { extentOf, startBulk, verb, type Bulk } from "../operations.ts";
 import { failedOf, outages } from "../outages.ts";
 import { href, param, withQuery } from "../router.ts";
 
@@ -68,28 +69,44 @@ function Counted({ p }: { p: Problem }): JSX.Element | null {
   );
 }
 
+/** A button that asks about an action on all jobs that a filter finds. */
+function bulkButton(action: Bulk, filter: JobFilter): JSX.Element {
+  return <button type="button" class="small" onClick={() => void startBulk(action, { filter })}>{verb(action)}</button>;
+}
+
 /** What somebody can do about all jobs of a problem. */
 function Remedy({ p }: { p: Problem }): JSX.Element | null {
   const kind = p.subject ?? "";
   if (p.mark) {
-    const filter: JobFilter = { kind, mark: p.mark };
-    return <button type="button" class="small" onClick={() => void startBulk("ACTION_DISMISS_MARK", { filter })}>Dismiss marks</button>;
+    const filter: JobFilter = { kind, mark: p.mark, markOpen: true };
+    return <div class="row">{p.mark === "MARK_UNDO_FAILED" ? bulkButton("ACTION_RETRY", filter) : null}{bulkButton("ACTION_DISMISS_MARK", filter)}</div>;
   }
-  if (p.type === "PROBLEM_TYPE_STUCK") {
-    const filter: JobFilter = { kind, stuck: true, ...(p.failures?.error?.trim() ? { errorGroup: p.failures.error } : {}) };
-    return <button type="button" class="small" onClick={() => void startBulk("ACTION_RUN_NOW", { filter })}>Run now</button>;
-  }
+  if (p.type === "PROBLEM_TYPE_STUCK") return bulkButton("ACTION_RUN_NOW", { kind, stuck: true, ...(p.failures?.error?.trim() ? { errorGroup: p.failures.error } : {}) });
   return p.failures ? <Again g={p.failures} /> : null;
 }
 
-/** Jobs that have failed for good are retried; those with attempts left need only stop waiting, unless they are due. */
+/**
+ * Jobs that have failed for good are retried; those with attempts left need only stop waiting, unless they are due.
+ * Flows can also be dismissed, since a retry does nothing for one that has undone its work.
+ */
 function Again({ g }: { g: FailureGroup }): JSX.Element | null {
   if (!g.error?.trim()) return null; // no filter selects just these
   const filter: JobFilter = { kind: g.kind ?? "", errorGroup: g.error };
+  const failed: JobFilter = { ...filter, states: ["STATE_FAILED"] };
   return (
     <div class="row">
-      {Number(g.retrying ?? 0) > Number(g.due ?? 0) ? <button type="button" class="small" onClick={() => void startBulk("ACTION_RUN_NOW", { filter })}>Run now</button> : null}
-      {failedOf(g) > 0 ? <button type="button" class="small" onClick={() => void startBulk("ACTION_RETRY", { filter: { ...filter, states: ["STATE_FAILED"] } })}>Retry</button> : null}
+      {Number(g.retrying ?? 0) > Number(g.due ?? 0) ? bulkButton("ACTION_RUN_NOW", filter) : null}
+      {failedOf(g) > 0 ? bulkButton("ACTION_RETRY", failed) : null}
+      {failedOf(g) > 0 && isFlow(g.kind) ? <button type="button" class="small" onClick={() => void dismissFlows(failed)}>Dismiss</button> : null}
     </div>
   );
+}
+
+/**
+ * Asks about dismissing failed flows. One with an open mark may have the same error, and could not finish its undoing once
+ * it is dismissed. No filter leaves just those out, so while there are any, only the undone flows are taken.
+ */
+async function dismissFlows(failed: JobFilter): Promise<void> {
+  const marked = await extentOf("ACTION_DISMISS_MARK", { filter: failed }).catch(() => undefined);
+  await startBulk("ACTION_DISMISS", { filter: marked?.jobs === 0 ? failed : { ...failed, mark: "MARK_UNDONE" } });
 }

@@ -3,16 +3,20 @@ import type { ComponentChildren, JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
 import { thisInstant } from "../clock.ts";
+import { PlanNotes } from "../components/dialog.tsx";
 import { Field } from "../components/field.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
 import { toast } from "../components/toast.tsx";
 import type { Faults } from "../form.ts";
 import { useSubject } from "../frame.tsx";
 import type { Job } from "../gen/api.ts";
+import { jobLabel, keyedLabel } from "../jobrow.tsx";
 import { refresh } from "../live.ts";
 import { useLoad } from "../load.ts";
+import { planOf } from "../plan.ts";
 import { go, href, param } from "../router.ts";
 import { call, explain } from "../rpc.ts";
+import { flowKindName } from "../standing.ts";
 import { uuidv7 } from "../uuid.ts";
 import { argsFault, compact, draftOf, indented, refusalOf, submissionOf, type Draft } from "./draft.ts";
 
@@ -30,18 +34,21 @@ interface FormProps {
   back: string;
   /** What the form itself sees to be wrong. */
   own: Faults;
+  /** It cannot be sent, for now or for good. */
+  held?: boolean;
+  danger?: boolean;
   send: () => Promise<void>;
   children: (fault: (field: string) => string | undefined) => ComponentChildren;
 }
 
-function Form({ title, action, back, own, send, children }: FormProps): JSX.Element {
+function Form({ title, action, back, own, held = false, danger, send, children }: FormProps): JSX.Element {
   const [faults, setFaults] = useState<Faults>({});
   const [busy, setBusy] = useState(false);
   useSubject(title);
   const submit = (e: Event): void => {
     e.preventDefault();
     setFaults(own);
-    if (busy || Object.keys(own).length > 0) return;
+    if (busy || held || Object.keys(own).length > 0) return;
     setBusy(true);
     void send().then(refresh, (why: unknown) => setFaults(refusalOf(explain(why)))).finally(() => setBusy(false));
   };
@@ -52,7 +59,7 @@ function Form({ title, action, back, own, send, children }: FormProps): JSX.Elem
         <div class="body stack">
           {children((field) => faults[field])}
           {faults[""] ? <Notice kind="error">{faults[""]}</Notice> : null}
-          <div class="row"><button type="submit" class="primary" disabled={busy}>{action}</button><a class="button" href={back}>Back</a></div>
+          <div class="row"><button type="submit" class={danger ? "primary danger" : "primary"} disabled={busy || held}>{action}</button><a class="button" href={back}>Back</a></div>
         </div>
       </form>
     </>
@@ -67,19 +74,33 @@ function Arguments({ of, text, set, fault }: { of: Job; text: string; set: (text
   );
 }
 
+/** What the form calls a job. A flow that was submitted alone goes by its unique key, as on its own page. */
+function labelOf(job: Job): string {
+  if (!job.kind?.startsWith("flow:")) return jobLabel(job);
+  const name = job.name || flowKindName(job.kind);
+  return job.unique || keyedLabel(name, job.workflowUnique);
+}
+
 function Repair({ job }: { job: Job }): JSX.Element {
   const [args, setArgs] = useState(() => indented(job.argsJson ?? ""));
   const [note, setNote] = useState("");
   const flow = job.kind?.startsWith("flow:") ?? false;
   const [fresh, setFresh] = useState(flow);
-  const [label, wrong] = [job.name || job.kind, args.trim() ? argsFault(args) : "Write the new arguments"];
+  const [label, wrong] = [labelOf(job), args.trim() ? argsFault(args) : "Write the new arguments"];
+  // What a retry repeats does not depend on the arguments, so typing asks for no new plan.
+  const planned = useLoad(`plan ${job.id} ${fresh}`, (signal) => planOf({ retryWith: { id: job.id ?? "", argsJson: "{}", fresh } }, signal));
+  const plan = planned.error ? {} : planned.data ?? {};
+  const waits = !planned.error && (planned.data === undefined || planned.stale);
   const send = async (): Promise<void> => {
     await call("JobService/RetryWith", { id: job.id ?? "", argsJson: compact(args), note: note.trim(), fresh });
-    toast(`${label} will run again`);
+    toast(`${label} ${flow ? "starts from the beginning" : "will run again"}`);
     go(`/jobs/${job.id}`);
   };
   return (
-    <Form title={`Retry ${label} with other arguments`} action="Retry" back={href(`/jobs/${job.id}`)} own={wrong ? { args: wrong } : {}} send={send}>
+    <Form
+      title={`Retry ${label} with other arguments`} action={flow ? "Start over" : "Retry"} danger={flow} held={waits || Boolean(plan.refused)}
+      back={href(`/jobs/${job.id}`)} own={wrong ? { args: wrong } : {}} send={send}
+    >
       {(fault) => (
         <>
           {job.error ? <p class="mono muted">{job.error.split("\n")[0]}</p> : null}
@@ -88,7 +109,8 @@ function Repair({ job }: { job: Job }): JSX.Element {
           {job.steps?.length && !flow ? (
             <label class="row"><input type="checkbox" checked={fresh} onChange={(e) => setFresh(e.currentTarget.checked)} /><span class="grow">Also repeat the steps that it has stored</span></label>
           ) : null}
-          <p class="muted">{flow ? "The flow forgets all its calls, and starts from the beginning. " : ""}The job keeps its old arguments, and who changed them.</p>
+          <p class="muted">{flow ? "The flow forgets all its calls, and makes them again. What they did is not undone first. " : ""}The old arguments are kept, with who changed them.</p>
+          <PlanNotes plan={plan} />
         </>
       )}
     </Form>
