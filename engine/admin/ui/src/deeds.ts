@@ -10,7 +10,6 @@ interface Deed {
 
 const deeds: Record<string, Deed> = {
   retry: { icon: "recurring", done: "retried" },
-  "retry from": { icon: "recurring", done: "run again from a call" },
   "change arguments": { icon: "info", done: "given other arguments" },
   cancel: { icon: "close", done: "cancelled" },
   "force cancel": { icon: "warning", done: "cancelled by force, without cleanup or undo" },
