@@ -1,5 +1,7 @@
 -- The mailboxes of flows. Whoever writes holds the lock of the flow, as in flows.sql.
 -- Unread messages lie under heddle_mailbox(run, node), and all others under the id of their run.
+-- A signal is written as a range from its oldest message on. With "=", the planner may take the primary key, and walk
+-- through the messages of all other signals.
 
 -- name: FindAddressees :many
 -- Whom messages are for, by a run or by a unique key, and whether they were posted before. Node 0 is a flow that was
@@ -72,7 +74,7 @@ SELECT (r.ord)::int4 AS ord
           FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@signals::text[]) AS signal) a OFFSET 0) r
   JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node AND b.signal = r.signal
  CROSS JOIN LATERAL (SELECT FROM messages m
-                      WHERE m.workflow_id = r.box AND m.node = r.node AND m.signal = ANY(ARRAY[b.signal]) AND m.taken_by IS NULL AND m.number >= b.oldest
+                      WHERE m.workflow_id = r.box AND m.node = r.node AND m.taken_by IS NULL AND (m.signal, m.number) >= (b.signal, b.oldest) AND m.signal <= b.signal
                         AND m.number <> ALL(@taken::int8[])
                       ORDER BY m.signal, m.number LIMIT 1) m;
 
@@ -95,7 +97,7 @@ SELECT (r.ord)::int4 AS ord, m.number, m.start,
  CROSS JOIN LATERAL (SELECT i.* FROM mailboxes b
                       CROSS JOIN LATERAL (SELECT u.number, u.start, u.start_route, u.start_priority, u.start_attempts, u.start_at, u.start_key, u.start_opts
                                             FROM messages u
-                                           WHERE u.workflow_id = r.box AND u.node = 1 AND u.signal = ANY(ARRAY[b.signal]) AND u.taken_by IS NULL AND u.number >= b.oldest
+                                           WHERE u.workflow_id = r.box AND u.node = 1 AND u.taken_by IS NULL AND (u.signal, u.number) >= (b.signal, b.oldest) AND u.signal <= b.signal
                                              AND u.start IS NOT NULL AND u.number <> ALL(@taken::int8[])
                                            ORDER BY u.signal, u.number LIMIT 1) i
                       WHERE b.workflow_id = r.box AND b.node = 1 AND b.starts > 0
@@ -158,9 +160,9 @@ SELECT m.number, m.signal, m.sent_at,
        (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= @bytes::int8 THEN m.body END)::bytea AS body
   FROM mailboxes b
  CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size, i.body FROM messages i
-                      WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.signal = ANY(ARRAY[b.signal]) AND i.taken_by IS NULL AND i.number >= b.oldest
+                      WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
                       ORDER BY i.signal, i.number LIMIT @max_rows) m
- WHERE b.workflow_id = (SELECT heddle_mailbox(@id::uuid, @node::int4)) AND b.node = @node::int4
+ WHERE b.workflow_id = coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = @id::uuid AND x.node = @node::int4), @id::uuid) AND b.node = @node::int4
  ORDER BY m.number;
 
 -- name: MessageFate :many

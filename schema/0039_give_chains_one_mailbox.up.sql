@@ -73,7 +73,8 @@ BEGIN
             UPDATE mailboxes b
                SET messages = b.messages - g.messages, bytes = b.bytes - g.bytes, starts = b.starts - g.starts,
                    oldest = coalesce((SELECT m.number FROM messages m
-                                       WHERE m.workflow_id = b.workflow_id AND m.node = b.node AND m.signal = ANY(ARRAY[b.signal]) AND m.taken_by IS NULL AND m.number >= b.oldest
+                                       WHERE m.workflow_id = b.workflow_id AND m.node = b.node AND m.taken_by IS NULL
+                                         AND (m.signal, m.number) >= (b.signal, b.oldest) AND m.signal <= b.signal
                                        ORDER BY m.signal, m.number LIMIT 1), b.oldest)
               FROM gone g
              WHERE b.workflow_id = ANY(ARRAY[g.workflow_id]) AND b.node = g.node AND b.signal = g.signal AND b.messages > g.messages;

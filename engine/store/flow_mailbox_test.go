@@ -27,10 +27,10 @@ func (f *playedFlow) again() {
 	f.lease = f.due(1)
 }
 
-// pile puts so many unread messages into the mailbox. They ask for a start.
+// pile puts so many unread messages into the mailbox for each of the signals r, s and t, in turns. They ask for a start.
 func (f *playedFlow) pile(messages int) {
 	exec(f.t, f.s, `INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, start)
-		SELECT heddle_mailbox($1, 1), 1, 0, 's', $1::text, n::text, '', '', '' FROM generate_series(1, $2::int4) n`, f.id, messages)
+		SELECT heddle_mailbox($1, 1), 1, 0, signal, $1::text, n::text, '', '', '' FROM generate_series(1, $2::int4) n, unnest('{r,s,t}'::text[]) signal ORDER BY n`, f.id, messages)
 }
 
 // An engine of an earlier release looks for unread messages under the id of the run.
@@ -57,7 +57,7 @@ func TestBacklogCostsNoReads(t *testing.T) {
 		f.pile(backlog)
 		f.again()
 		exec(t, s, `ANALYZE messages, mailboxes, flows`)
-		oldest := queryInt(t, s, `SELECT oldest FROM mailboxes WHERE workflow_id = heddle_mailbox($1, 1)`, f.id)
+		oldest := queryInt(t, s, `SELECT oldest FROM mailboxes WHERE workflow_id = heddle_mailbox($1, 1) AND signal = 's'`, f.id)
 		tx, err := s.flush.Begin(ctx)
 		if err != nil {
 			t.Fatal(err)

@@ -158,6 +158,8 @@ type FindAddresseesRow struct {
 
 // The mailboxes of flows. Whoever writes holds the lock of the flow, as in flows.sql.
 // Unread messages lie under heddle_mailbox(run, node), and all others under the id of their run.
+// A signal is written as a range from its oldest message on. With "=", the planner may take the primary key, and walk
+// through the messages of all other signals.
 // Whom messages are for, by a run or by a unique key, and whether they were posted before. Node 0 is a flow that was
 // submitted alone. holds: the run has the key, perhaps before it is created.
 func (q *Queries) FindAddressees(ctx context.Context, arg FindAddresseesParams) ([]FindAddresseesRow, error) {
@@ -208,7 +210,7 @@ SELECT (r.ord)::int4 AS ord, m.number, m.start,
  CROSS JOIN LATERAL (SELECT i.number, i.start, i.start_route, i.start_priority, i.start_attempts, i.start_at, i.start_key, i.start_opts FROM mailboxes b
                       CROSS JOIN LATERAL (SELECT u.number, u.start, u.start_route, u.start_priority, u.start_attempts, u.start_at, u.start_key, u.start_opts
                                             FROM messages u
-                                           WHERE u.workflow_id = r.box AND u.node = 1 AND u.signal = ANY(ARRAY[b.signal]) AND u.taken_by IS NULL AND u.number >= b.oldest
+                                           WHERE u.workflow_id = r.box AND u.node = 1 AND u.taken_by IS NULL AND (u.signal, u.number) >= (b.signal, b.oldest) AND u.signal <= b.signal
                                              AND u.start IS NOT NULL AND u.number <> ALL($3::int8[])
                                            ORDER BY u.signal, u.number LIMIT 1) i
                       WHERE b.workflow_id = r.box AND b.node = 1 AND b.starts > 0
@@ -328,7 +330,7 @@ SELECT (r.ord)::int4 AS ord
           FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::text[]) AS signal) a OFFSET 0) r
   JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node AND b.signal = r.signal
  CROSS JOIN LATERAL (SELECT FROM messages m
-                      WHERE m.workflow_id = r.box AND m.node = r.node AND m.signal = ANY(ARRAY[b.signal]) AND m.taken_by IS NULL AND m.number >= b.oldest
+                      WHERE m.workflow_id = r.box AND m.node = r.node AND m.taken_by IS NULL AND (m.signal, m.number) >= (b.signal, b.oldest) AND m.signal <= b.signal
                         AND m.number <> ALL($5::int8[])
                       ORDER BY m.signal, m.number LIMIT 1) m
 `
@@ -581,9 +583,9 @@ SELECT m.number, m.signal, m.sent_at,
        (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= $1::int8 THEN m.body END)::bytea AS body
   FROM mailboxes b
  CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size, i.body FROM messages i
-                      WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.signal = ANY(ARRAY[b.signal]) AND i.taken_by IS NULL AND i.number >= b.oldest
+                      WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
                       ORDER BY i.signal, i.number LIMIT $2) m
- WHERE b.workflow_id = (SELECT heddle_mailbox($3::uuid, $4::int4)) AND b.node = $4::int4
+ WHERE b.workflow_id = coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = $3::uuid AND x.node = $4::int4), $3::uuid) AND b.node = $4::int4
  ORDER BY m.number
 `
 
