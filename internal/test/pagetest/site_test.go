@@ -181,7 +181,9 @@ func (s *site) submit(w heddle.Work) *heddle.Run {
 // ended waits for the outcome of a run.
 func (s *site) ended(r *heddle.Run, want heddle.Outcome) {
 	s.t.Helper()
-	got, err := r.Wait(s.t.Context())
+	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Minute)
+	defer cancel()
+	got, err := r.Wait(ctx)
 	if err != nil || got != want {
 		s.t.Fatalf("workflow %s: %v, %v; want %v", r.ID(), got, err, want)
 	}

@@ -83,8 +83,10 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.press(callRow("invoice"))
 	p.picture("stuck-answer")
 	p.click("Replace answer")
+	p.until(`document.activeElement.matches("dialog[open] input")`)
 	p.types(`"17.pdf"`)
 	p.agree("Replace the answer of invoice")
+	p.sees("The flow reads the new answer of invoice")
 	s.ended(invoice, heddle.Succeeded)
 
 	p.visit("/workflows/" + marked[0].ID())
