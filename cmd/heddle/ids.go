@@ -41,7 +41,8 @@ func find(ctx context.Context, e *dial.Engine, word string) (node, error) {
 	if err != nil {
 		return node{}, err
 	}
-	if id = strings.TrimSuffix(id, "/"); !wholeID.MatchString(id) {
+	id = strings.TrimSuffix(id, "/")
+	if !wholeID.MatchString(id) {
 		if id, err = completeID(ctx, e, id); err != nil {
 			return node{}, err
 		}

@@ -131,7 +131,8 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 		}
 		g, id := gs.get(a.Run), dag.ID(max(p.To.Node, 1))
 		box := boxes[uid.Job{Workflow: a.Run, Node: int32(id)}]
-		if a.Err = g.refuseMessage(id, box, p); a.Err != nil {
+		a.Err = g.refuseMessage(id, box, p)
+		if a.Err != nil {
 			continue
 		}
 		message, err := s.newMessage(p, g.rows[id].was)

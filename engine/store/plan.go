@@ -45,7 +45,8 @@ func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*work, error) 
 	return w, nil
 }
 
-// forPlan returns a query without its lock, and with a bound on its rows.
+// forPlan returns a query without its lock, and with a bound on its rows. A plan has to read with the command's own
+// queries, or the two could disagree. sql is always a constant from sqlc, and values stay parameters.
 func forPlan(sql string) string {
 	return fmt.Sprintf("SELECT * FROM (%s\n) planned LIMIT %d", strings.ReplaceAll(sql, " FOR UPDATE", ""), planRows+1)
 }

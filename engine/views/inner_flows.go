@@ -42,7 +42,8 @@ func (v *Views) innerFlows(ctx context.Context, outer uid.Job, listened []byte) 
 		if err != nil {
 			return nil, fmt.Errorf("flows inside flow %s: %w", outer, err)
 		}
-		if inner = append(inner, found...); len(inner) >= innerFlowsShown {
+		inner = append(inner, found...)
+		if len(inner) >= innerFlowsShown {
 			return inner[:innerFlowsShown], nil
 		}
 	}

@@ -170,7 +170,8 @@ func (v *Views) otherRunsToDelete(ctx context.Context, sel *heddlev1.Selection, 
 		if chain.First == chain.Live || chain.Live != run && !namesRuns(sel) {
 			continue
 		}
-		if inChains = append(inChains, run); !seen[chain] {
+		inChains = append(inChains, run)
+		if !seen[chain] {
 			seen[chain], onePerChain = true, append(onePerChain, run)
 		}
 	}
@@ -311,7 +312,8 @@ func (v *Views) runsBegunAnew(ctx context.Context, op *RunningOperation) ([]mode
 		if err := add(found.rows); err != nil {
 			return nil, err
 		}
-		if token = found.token; token == "" || len(escaped) >= operationPage {
+		token = found.token
+		if token == "" || len(escaped) >= operationPage {
 			return escaped, nil
 		}
 	}
