@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -14,7 +13,6 @@ import (
 	"github.com/heddle-io/heddle/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/workfile"
-	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
 // fileRun is one call of "heddle run".
@@ -187,48 +185,15 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 
 // readRows reads and checks all lists, and says how many rows they have.
 func (r *fileRun) readRows(ctx context.Context) error {
-	var faults []error
-	for _, e := range r.file.Lists() {
-		err := r.readList(ctx, e, &workfile.Known{})
-		if err == nil && e.Rows.Jobs == 0 {
-			err = fmt.Errorf("%s has no row for %s, so there is nothing to do", e.Each.File, e.Name)
-		}
-		faults = append(faults, err)
-	}
-	if err := errors.Join(append(faults, r.file.Check())...); err != nil {
+	if err := r.listCheck().ReadAll(ctx, r.file); err != nil {
 		return usageError{err}
 	}
 	return nil
 }
 
-func (r *fileRun) readList(ctx context.Context, e *workfile.Entry, known *workfile.Known) error {
-	if err := e.ReadRows(ctx, known); err != nil {
-		return err
-	}
-	rows := e.Rows
-	faults, bad := rows.Faults, rows.LeftOut[workfile.Bad]
-	if more := bad - len(faults); more > 0 {
-		faults = append(faults, "and "+workfile.Count(more, "more bad row"))
-	}
-	if bad > 0 && !r.skipBad {
-		return fmt.Errorf("%s has %s, so nothing was submitted; correct them, or leave them out with --skip-bad-rows\n%s",
-			e.Each.File, workfile.Count(bad, "bad row"), strings.Join(faults, "\n"))
-	}
-	for _, fault := range faults {
-		r.tell("left out: %s", fault)
-	}
-	if rows.Unfilled != "" {
-		r.tell("warning: %s: %s", e.Name, rows.Unfilled)
-	}
-	read := workfile.Count(rows.Read, "row")
-	if r.addRows {
-		read = workfile.Count(rows.Read, "new row")
-	}
-	if rows.Read > rows.Jobs {
-		read += fmt.Sprintf(" = %s left out (%s) + %s", number(rows.Read-rows.Jobs), account.Reasons(rows.LeftOut), workfile.Count(rows.Jobs, "job"))
-	}
-	r.tell("%s: %s has %s", e.Name, rows.File, read)
-	return nil
+func (r *fileRun) listCheck() workfile.ListCheck {
+	tell := func(line string) { r.tell("%s", line) }
+	return workfile.ListCheck{SkipBad: r.skipBad, SkipBadHint: "--skip-bad-rows", Adding: r.addRows, Tell: tell}
 }
 
 func number(n int) string { return when.Number(int64(n)) }

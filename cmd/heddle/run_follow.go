@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/workfile"
 	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
@@ -97,7 +98,7 @@ func (r *fileRun) printAccount(ctx context.Context, s sight) error {
 	}
 	for _, sum := range a.Lists {
 		lines = append(lines, sum.String())
-		if reasons := account.Reasons(sum.LeftOut); reasons != "" {
+		if reasons := workfile.Reasons(sum.LeftOut); reasons != "" {
 			lines = append(lines, "  left out: "+reasons)
 		}
 		lines = append(lines, cases(sum, "  ")...)

@@ -122,7 +122,7 @@ func (r *fileRun) readNew(ctx context.Context, run *account.Run, e *workfile.Ent
 	if state := lists[0].Batch.GetState(); state == heddlev1.State_STATE_SKIPPED || state == heddlev1.State_STATE_CANCELLED {
 		return fmt.Errorf("%s was %s, so no rows can be added; retry the run or, to start afresh, change once", e.Name, stateOf(state))
 	}
-	if err := r.readList(ctx, e, known); err != nil {
+	if err := r.listCheck().Read(ctx, e, known); err != nil {
 		return err
 	}
 	if e.Rows.Moved != 0 {

@@ -1,5 +1,5 @@
 // Package workfile reads workflow files and their lists, and makes graphs of them. docs/files.md describes the
-// files. The package calls no engine and starts no goroutine; the command line uses it.
+// files. The package calls no engine and starts no goroutine; the command line and the ready-made worker use it.
 package workfile
 
 import (
@@ -35,6 +35,10 @@ type File struct {
 	Entries  []*Entry
 	// Page is the address of the admin page, for ${run.url}. The caller sets it.
 	Page string
+	// Under is the path of the batch that gets the file's entries, if a job runs the file. The caller sets it.
+	Under string
+	// Warnings are about what is allowed, but is probably not meant.
+	Warnings []Mistake
 }
 
 var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule"}
@@ -142,6 +146,14 @@ func (f *File) Entry(name string) *Entry {
 		}
 	}
 	return nil
+}
+
+// path returns the path that the entry with this name has in the run.
+func (f *File) path(entry string) string {
+	if f.Under == "" {
+		return entry
+	}
+	return f.Under + "/" + entry
 }
 
 // Lists returns the entries that have rows.

@@ -215,7 +215,7 @@ func (j *rowJobs) row() (*heddlev1.NodeSpec, error) {
 	if err := j.readRow(&row); err != nil {
 		return nil, err
 	}
-	job, err := j.entry.job(j.template, row, j.entry.Name+"/"+templateName)
+	job, err := j.entry.job(j.template, row, j.entry.file.path(j.entry.Name)+"/"+templateName)
 	// People look for a mail by its address. Only one that names the job becomes a tag: tags are never hidden from viewers.
 	if o := job.GetOptions(); job.GetKind() == "smtp" && strings.Contains(row.name(), "@") && len(o.GetTags()) < bounds.Tags && !slices.Contains(o.GetTags(), row.name()) {
 		o.Tags = append(o.Tags, row.name())

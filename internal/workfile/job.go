@@ -51,7 +51,7 @@ func (e *Entry) template() *placeholder.Template {
 func (e *Entry) counted() placeholder.Counted {
 	var c placeholder.Counted
 	for i, size := range e.Stages() {
-		c.Rows, c.Batches = c.Rows+size, append(c.Batches, e.Name+"/"+e.stageName(i))
+		c.Rows, c.Batches = c.Rows+size, append(c.Batches, e.file.path(e.Name)+"/"+e.stageName(i))
 	}
 	return c
 }

@@ -24,13 +24,18 @@ type Mistake struct {
 	Text         string
 }
 
+// String returns the text with its place in front.
+func (m Mistake) String() string {
+	return fmt.Sprintf("%s:%d:%d: %s", m.File, m.Line, m.Column, m.Text)
+}
+
 // Mistakes is the error of a file that cannot be run.
 type Mistakes []Mistake
 
 func (all Mistakes) Error() string {
 	lines := make([]string, len(all))
 	for i, m := range all {
-		lines[i] = fmt.Sprintf("%s:%d:%d: %s", m.File, m.Line, m.Column, m.Text)
+		lines[i] = m.String()
 	}
 	return strings.Join(lines, "\n")
 }
@@ -52,6 +57,11 @@ const maxNodes = 1_000_000
 
 func (r *reader) fault(n *yaml.Node, format string, args ...any) {
 	r.mistakes = append(r.mistakes, Mistake{r.path, n.Line, n.Column, fmt.Sprintf(format, args...)})
+}
+
+// warn notes something that does not stop the file.
+func (r *reader) warn(n *yaml.Node, format string, args ...any) {
+	r.file.Warnings = append(r.file.Warnings, Mistake{r.path, n.Line, n.Column, fmt.Sprintf(format, args...)})
 }
 
 func (r *reader) err() error {

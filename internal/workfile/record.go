@@ -132,7 +132,7 @@ func (r Row) identity() digest {
 	if r.ID == "" {
 		return digestOf(strconv.Itoa(r.Number))
 	}
-	return digestOf(fold(r.ID))
+	return digestOf(Identity(r.ID))
 }
 
 func (r Row) content() digest {

@@ -246,7 +246,7 @@ func (r *Rows) close() {
 // exceptions returns the ids in the files of except.
 func (each *Each) exceptions() (map[digest]bool, error) {
 	ids := map[digest]bool{}
-	add := func(id string) { ids[digestOf(fold(id))] = true }
+	add := func(id string) { ids[digestOf(Identity(id))] = true }
 	for _, path := range each.except {
 		if info, err := os.Stat(path); err == nil && info.Size() == 0 { // as an export leaves it that has failed
 			return nil, fmt.Errorf("except: %s is empty; if nobody is to be left out, give it the one line %s", path, each.ID)

@@ -116,14 +116,3 @@ func (s *Sum) String() string {
 	}
 	return fmt.Sprintf("%s: %s read = %s", s.Name, workfile.Count(s.Read, "row"), strings.Join(terms, " + "))
 }
-
-// Reasons says why rows were left out, as in "3 by except, 1 bad".
-func Reasons(leftOut map[string]int) string {
-	var parts []string
-	for _, r := range [][2]string{{workfile.Hidden, "hidden"}, {workfile.Where, "by where"}, {workfile.Excepted, "by except"}, {workfile.Bad, "bad"}} {
-		if n := leftOut[r[0]]; n > 0 {
-			parts = append(parts, when.Number(int64(n))+" "+r[1])
-		}
-	}
-	return strings.Join(parts, ", ")
-}
