@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/heddle-io/heddle/internal/compose"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -14,7 +15,7 @@ func TestAttachments(t *testing.T) {
 	box, m := serveMail(t)
 	pdf := "%PDF-1.7\n" + strings.Repeat("\x00\xff\r.\n", 500)
 	long := strings.Repeat("本", 83) + ".pdf"
-	_, err := m.send(t.Context(), letter{To: hello.To, HTML: `<img src="cid:logo" alt="Shop">`, Attachments: []attachment{
+	_, err := m.send(t.Context(), letter{To: hello.To, HTML: `<img src="cid:logo" alt="Shop">`, Attachments: []compose.Attachment{
 		{Name: long, Base64: base64.StdEncoding.EncodeToString([]byte(pdf))},
 		{CID: "logo", Base64: "R0lG\nODlh AQ"},
 		{Name: "a\"; x=\"\r\nBcc: b", Text: "Zoë;1\n", Type: "text/csv"},
@@ -129,22 +130,6 @@ func TestListHeadersStayValid(t *testing.T) {
 		raw := box.mails[len(box.mails)-1]
 		if got := read(t, raw); got.Get(c[0]) != c[2] || got.Get("Bcc") != "" || strings.Contains(raw, "List-Unsubscribe:\r\n") {
 			t.Errorf("%q: %q", c, got.Header)
-		}
-	}
-}
-
-func TestTextOfHTML(t *testing.T) {
-	for page, want := range map[string]string{
-		"<title>T</title><style>p {}</style><h1>News</h1>\n<p>Dear  <b>Zo</b>&euml;,<br>hello&nbsp;&amp; &lt;script&gt;</p>": "News\n\nDear Zoë,\nhello & <script>",
-		`<a href="https://a.test/?a=1&amp;b">Shop</a>. <a href="https://b.test">https://b.test</a> <a href="#top">up</a>`:    "Shop <https://a.test/?a=1&b>. https://b.test up",
-		`<ul><li>a<li>b</ul><ol><li>c<li>d</ol>`:                                       "- a\n- b\n1. c\n2. d",
-		`<table><tr><td>a<td>1<tr><td>b<td>2</table>`:                                  "a 1\nb 2",
-		`<div style="display: none">teaser</div><!-- c --><img alt="Logo"><script>x()`: "Logo",
-		"<pre>a\n  b</pre>c": "a\n  b\n\nc",
-		`<img src="cid:a">`:  "",
-	} {
-		if got := textOfHTML(page); got != want {
-			t.Errorf("%s: %q, want %q", page, got, want)
 		}
 	}
 }

@@ -10,14 +10,15 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/heddle-io/heddle/internal/compose"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // handover is one mail on its way to the mail server, and what that has made of it.
 type handover struct {
-	envelope
+	compose.Envelope
 	headers map[string]string
-	content part
+	content compose.Part
 	known   sending
 
 	outcome
@@ -44,12 +45,12 @@ const manyRefusals = 10
 // with another connection.
 func (d *handover) run(ctx context.Context, c *connection) error {
 	utf8 := c.offers("SMTPUTF8")
-	for _, sender := range []string{d.from.Address, d.bounce} {
-		if !utf8 && !ascii(sender) {
+	for _, sender := range []string{d.From.Address, d.Bounce} {
+		if !utf8 && !compose.ASCII(sender) {
 			return heddle.NoRetry(fmt.Errorf("it does not take the sender %s, because it lacks SMTPUTF8", sender))
 		}
 	}
-	body := compose(d.headers, d.envelope, d.content, utf8)
+	body := compose.Write(d.headers, d.Envelope, d.content, utf8)
 	_, size := c.Extension("SIZE")
 	if limit, _ := strconv.Atoi(size); limit > 0 && len(body) > limit {
 		return heddle.NoRetry(fmt.Errorf("it takes mails of up to %d bytes, and this one has %d; send a link in place of an attachment", limit, len(body)))
@@ -73,7 +74,7 @@ func (d *handover) run(ctx context.Context, c *connection) error {
 func (d *handover) transaction(ctx context.Context, c *connection, body []byte) error {
 	now := newOutcome()
 	todo := slices.DeleteFunc(slices.Clone(d.todo), func(to string) bool {
-		if ascii(to) || c.offers("SMTPUTF8") {
+		if compose.ASCII(to) || c.offers("SMTPUTF8") {
 			return false
 		}
 		now.refused[to] = "the mail server does not take such addresses, because it lacks SMTPUTF8"
@@ -102,7 +103,7 @@ func (d *handover) transaction(ctx context.Context, c *connection, body []byte) 
 			now.later[to] = s.Error()
 		}
 	}
-	if readers := d.rcpts[:d.readers]; len(d.accepted) == 0 && len(readers) > 0 && (len(now.accepted) == 0 || !slices.Contains(readers, now.accepted[0])) {
+	if readers := d.Rcpts[:d.Readers]; len(d.accepted) == 0 && len(readers) > 0 && (len(now.accepted) == 0 || !slices.Contains(readers, now.accepted[0])) {
 		// No copy is sent of a mail that nobody got.
 		copied := func(to, _ string) bool { return !slices.Contains(readers, to) }
 		maps.DeleteFunc(now.refused, copied)
@@ -126,8 +127,8 @@ func (d *handover) transaction(ctx context.Context, c *connection, body []byte) 
 // announce begins a transaction. The commands for a few recipients are sent along, and DATA too
 // if there is no choice to make after their answers.
 func (d *handover) announce(c *connection, todo []string) *setback {
-	from := "MAIL FROM:" + wire(d.bounce)
-	if !d.ascii() && c.offers("SMTPUTF8") { // only if needed: the next server may not know it
+	from := "MAIL FROM:" + wire(d.Bounce)
+	if !d.ASCII() && c.offers("SMTPUTF8") { // only if needed: the next server may not know it
 		from += " SMTPUTF8"
 		if c.offers("8BITMIME") {
 			from += " BODY=8BITMIME"
@@ -139,7 +140,7 @@ func (d *handover) announce(c *connection, todo []string) *setback {
 		for _, to := range todo {
 			commands = append(commands, recipientCommand(to))
 		}
-		if len(todo) == 1 && len(d.rcpts) == 1 {
+		if len(todo) == 1 && len(d.Rcpts) == 1 {
 			commands = append(commands, "DATA")
 		}
 		c.pipeline(commands)

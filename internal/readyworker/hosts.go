@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/net/idna"
+
+	"github.com/heddle-io/heddle/internal/compose"
 )
 
 // hosts are the servers that http jobs may call. If nil, they may call any.
@@ -83,7 +85,7 @@ func plainHost(name string) (plain string, isAddr bool) {
 	if addr, err := netip.ParseAddr(name); err == nil {
 		return addr.Unmap().String(), true
 	}
-	if !ascii(name) {
+	if !compose.ASCII(name) {
 		var err error
 		if name, err = idna.Lookup.ToASCII(name); err != nil {
 			return "", false

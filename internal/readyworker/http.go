@@ -14,10 +14,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/heddle-io/heddle/internal/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -241,15 +241,4 @@ func retryAfter(header string, now time.Time) (time.Duration, bool) {
 }
 
 // excerpt is the beginning of a text, for an error message.
-func excerpt(text string) string {
-	text = strings.TrimSpace(text)
-	const limit = 200
-	if len(text) <= limit {
-		return text
-	}
-	cut := limit
-	for cut > 0 && !utf8.RuneStart(text[cut]) {
-		cut--
-	}
-	return text[:cut] + "…"
-}
+func excerpt(text string) string { return textcut.Excerpt(text) }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/wneessen/go-mail/smtp"
+
+	"github.com/heddle-io/heddle/internal/compose"
 )
 
 // mailer is the mail server a worker sends through.
@@ -54,7 +56,7 @@ func (m mailer) check() (faults []error) {
 	if _, err := mail.ParseAddress(m.from); m.from != "" && err != nil {
 		faults = append(faults, fmt.Errorf("--smtp-from: %q: %w", m.from, err))
 	}
-	if _, err := parseAddress("--smtp-bounce-to", m.bounceTo); m.bounceTo != "" && m.bounceTo != "<>" && err != nil {
+	if _, err := compose.ParseAddress("--smtp-bounce-to", m.bounceTo); m.bounceTo != "" && m.bounceTo != "<>" && err != nil {
 		faults = append(faults, err)
 	}
 	if strings.ContainsFunc(m.helo, func(r rune) bool { return r <= ' ' || r > '~' }) {

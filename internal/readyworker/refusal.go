@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/heddle-io/heddle/internal/compose"
 )
 
 // step is a part of the dialogue with a mail server.
@@ -124,7 +126,7 @@ func status(err error) string {
 // said is the text of an error. An answer is as the server wrote it, in one line.
 func said(err error) string {
 	if answer, ok := err.(*textproto.Error); ok { //nolint:errorlint // what wraps an answer has more to say
-		return fmt.Sprintf("%d %s", answer.Code, oneLine(answer.Msg))
+		return fmt.Sprintf("%d %s", answer.Code, compose.OneLine(answer.Msg))
 	}
 	return err.Error()
 }

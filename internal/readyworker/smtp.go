@@ -12,28 +12,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/compose"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // letter is the arguments of a job of kind smtp.
-type letter struct {
-	From        string            `json:"from,omitempty"` // default: --smtp-from
-	To          addresses         `json:"to"`
-	Cc          addresses         `json:"cc,omitempty"`
-	Bcc         addresses         `json:"bcc,omitempty"`
-	Subject     string            `json:"subject"`
-	Text        string            `json:"text,omitempty"`
-	HTML        string            `json:"html,omitempty"`
-	Headers     map[string]string `json:"headers,omitempty"`
-	Attachments []attachment      `json:"attachments,omitempty"`
-	// BounceTo is the sender of the envelope. The default is --smtp-bounce-to, or From.
-	BounceTo string `json:"bounce_to,omitempty"`
-	// RepeatIfUnknown allows another attempt after one that may have been delivered.
-	RepeatIfUnknown bool `json:"repeat_if_unknown,omitempty"`
-	// Only lists those of the recipients to whom the mail still has to go; empty:
-	// all. The headers name all the same.
-	Only addresses `json:"only,omitempty"`
-}
+type letter = compose.Letter
 
 // sent is the result of a job of kind smtp.
 type sent struct {
@@ -66,20 +50,20 @@ var smtpKind = heddle.NewKind[json.RawMessage, sent]("smtp")
 // Once the server has taken the mail for somebody the job is not tried again, because
 // that would send it to them again.
 func (m mailer) send(ctx context.Context, l letter) (sent, error) {
-	content, err := l.content()
+	content, err := l.Content()
 	if err != nil {
 		return sent{}, heddle.NoRetry(err)
 	}
-	e, err := m.envelope(l)
+	e, err := m.defaults().Envelope(l)
 	if err != nil {
 		return sent{}, heddle.NoRetry(err)
 	}
-	id := cmp.Or(l.header("Message-ID"), messageID(heddle.JobInfo(ctx), e.from))
-	headers, err := l.headers(id, time.Now())
+	id := cmp.Or(l.Header("Message-ID"), messageID(heddle.JobInfo(ctx), e.From))
+	headers, err := l.AllHeaders(id, time.Now())
 	if err != nil {
 		return sent{}, heddle.NoRetry(err)
 	}
-	d := &handover{envelope: e, headers: headers, content: content, outcome: newOutcome(), todo: e.rcpts}
+	d := &handover{Envelope: e, headers: headers, content: content, outcome: newOutcome(), todo: e.Rcpts}
 	d.known.usualSender = m.usualSender(e)
 	err = m.hand(ctx, d)
 	switch {
@@ -104,7 +88,7 @@ func (m mailer) send(ctx context.Context, l letter) (sent, error) {
 func (d *handover) doubt(err error) error {
 	others := ""
 	if len(d.accepted) > 0 {
-		others = fmt.Sprintf("; it was delivered to %d others, and not sent to %d", len(d.accepted), len(d.rcpts)-len(d.accepted)-len(d.unknown))
+		others = fmt.Sprintf("; it was delivered to %d others, and not sent to %d", len(d.accepted), len(d.Rcpts)-len(d.accepted)-len(d.unknown))
 	}
 	return fmt.Errorf("the mail to %s %s: it was sent in full, but not answered: %w%s; look for %s in the server's log before you retry the job",
 		excerpt(strings.Join(d.unknown, ", ")), MayHaveBeenDelivered, err, others, d.headers["Message-Id"])

@@ -22,6 +22,7 @@ import (
 	"github.com/emersion/go-sasl"
 	"github.com/emersion/go-smtp"
 
+	"github.com/heddle-io/heddle/internal/compose"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -181,7 +182,7 @@ func read(t *testing.T, raw string) shown {
 	}
 	head, _, _ := strings.Cut(raw, "\r\n\r\n")
 	for line := range strings.SplitSeq(head, "\r\n") {
-		if len(line) > 998 || len(line) > 76 && strings.Contains(line, "=?utf-8?") || !ascii(line) || strings.TrimSpace(line) == "" {
+		if len(line) > 998 || len(line) > 76 && strings.Contains(line, "=?utf-8?") || !compose.ASCII(line) || strings.TrimSpace(line) == "" {
 			t.Errorf("a header has the line %q", line)
 		}
 	}

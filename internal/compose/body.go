@@ -1,4 +1,4 @@
-package readyworker
+package compose
 
 import (
 	"bytes"
@@ -10,28 +10,28 @@ import (
 	"slices"
 )
 
-// part is a body with the headers that describe it (RFC 2045). Its lines end in CRLF.
-type part struct {
+// Part is a body with the headers that describe it (RFC 2045). Its lines end in CRLF.
+type Part struct {
 	header textproto.MIMEHeader
 	body   []byte
 }
 
-// content returns the body of the mail. With everything in it, that is
+// Content returns the body of the mail. With everything in it, that is
 //
 //	mixed(alternative(text, related(html, images)), attachments)
-func (l letter) content() (part, error) {
+func (l Letter) Content() (Part, error) {
 	if l.Text == "" && l.HTML == "" {
-		return part{}, errors.New("text and html: both are empty; set at least one of them")
+		return Part{}, errors.New("text and html: both are empty; set at least one of them")
 	}
 	inline, attached, err := l.files()
 	if err != nil {
-		return part{}, err
+		return Part{}, err
 	}
 	text := l.Text
 	if text == "" {
 		text = textOfHTML(l.HTML)
 	}
-	var forms []part
+	var forms []Part
 	if text != "" {
 		forms = append(forms, textPart("text/plain", text))
 	}
@@ -41,32 +41,32 @@ func (l letter) content() (part, error) {
 	return together("mixed", together("alternative", forms[0], forms[1:]), attached), nil
 }
 
-func textPart(kind, text string) part {
+func textPart(kind, text string) Part {
 	var body bytes.Buffer
 	body.Grow(len(text) + len(text)/8)
 	q := quotedprintable.NewWriter(&body)
 	_, _ = q.Write([]byte(text)) // a buffer takes everything
 	_ = q.Close()
-	return part{textproto.MIMEHeader{"Content-Type": {kind + "; charset=utf-8"}, "Content-Transfer-Encoding": {"quoted-printable"}}, body.Bytes()}
+	return Part{textproto.MIMEHeader{"Content-Type": {kind + "; charset=utf-8"}, "Content-Transfer-Encoding": {"quoted-printable"}}, body.Bytes()}
 }
 
 // together makes a multipart of that subtype (RFC 2046), unless there is only one part.
-func together(subtype string, first part, more []part) part {
+func together(subtype string, first Part, more []Part) Part {
 	if len(more) == 0 {
 		return first
 	}
 	boundary := rand.Text()
 	var body bytes.Buffer
-	for _, p := range append([]part{first}, more...) {
+	for _, p := range append([]Part{first}, more...) {
 		body.WriteString("--" + boundary + "\r\n")
 		p.writeTo(&body)
 		body.WriteString("\r\n")
 	}
 	body.WriteString("--" + boundary + "--\r\n")
-	return part{textproto.MIMEHeader{"Content-Type": {"multipart/" + subtype + "; boundary=" + boundary}}, body.Bytes()}
+	return Part{textproto.MIMEHeader{"Content-Type": {"multipart/" + subtype + "; boundary=" + boundary}}, body.Bytes()}
 }
 
-func (p part) writeTo(out *bytes.Buffer) {
+func (p Part) writeTo(out *bytes.Buffer) {
 	for _, name := range slices.Sorted(maps.Keys(p.header)) {
 		writeHeader(out, name, p.header[name][0])
 	}

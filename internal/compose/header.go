@@ -1,4 +1,4 @@
-package readyworker
+package compose
 
 import (
 	"bytes"
@@ -12,16 +12,11 @@ import (
 	"strings"
 	"time"
 
-	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/internal/textcut"
 )
 
-func messageID(job heddle.Info, from *mail.Address) string {
-	domain := from.Address[strings.LastIndexByte(from.Address, '@')+1:]
-	return fmt.Sprintf("<%s.%d@%s>", job.WorkflowID, job.Node, domain)
-}
-
-// header returns the value of one of the additional headers.
-func (l letter) header(name string) string {
+// Header returns the value of one of the additional headers.
+func (l Letter) Header(name string) string {
 	for n, value := range l.Headers {
 		if strings.EqualFold(n, name) {
 			return value
@@ -36,18 +31,18 @@ var addressHeaders = []string{"From", "Sender", "Reply-To", "To", "Cc", "Disposi
 // plainHeaders are read by programs, and may hold no encoded words.
 var plainHeaders = []string{"Message-Id", "In-Reply-To", "References", "Date", "List-Unsubscribe-Post", "Feedback-Id"}
 
-// headers returns all headers of a mail except its addresses, ready to be sent. The letter's additional headers replace those of the same name: most
+// AllHeaders returns all headers of a mail except its addresses, ready to be sent. The letter's additional headers replace those of the same name: most
 // may stand only once (RFC 5322, 3.6).
-func (l letter) headers(id string, now time.Time) (map[string]string, error) {
+func (l Letter) AllHeaders(id string, now time.Time) (map[string]string, error) {
 	all := map[string]string{
-		"Subject": encodeText(oneLine(l.Subject)), "Date": now.Format(time.RFC1123Z), "Message-Id": id, "Mime-Version": "1.0",
+		"Subject": encodeText(OneLine(l.Subject)), "Date": now.Format(time.RFC1123Z), "Message-Id": id, "Mime-Version": "1.0",
 	}
 	for name, value := range l.Headers {
 		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ':' }) {
 			return nil, fmt.Errorf("headers: %q is not a valid name for a header", name)
 		}
 		key := textproto.CanonicalMIMEHeaderKey(name)
-		value = oneLine(value)
+		value = OneLine(value)
 		var err error
 		switch {
 		case key == "Return-Path": // belongs to the envelope; the last server writes the header
@@ -76,7 +71,7 @@ func (l letter) headers(id string, now time.Time) (map[string]string, error) {
 		case key == "List-Id":
 			value, err = listID(strings.TrimSpace(value))
 		case slices.Contains(plainHeaders, key) && !printable(value):
-			err = fmt.Errorf("%q has other characters than ASCII, which this header cannot hold; remove them", excerpt(value))
+			err = fmt.Errorf("%q has other characters than ASCII, which this header cannot hold; remove them", textcut.Excerpt(value))
 		default:
 			value = mime.QEncoding.Encode("utf-8", value)
 		}
@@ -91,7 +86,8 @@ func (l letter) headers(id string, now time.Time) (map[string]string, error) {
 	return all, nil
 }
 
-func oneLine(s string) string {
+// OneLine replaces line breaks with spaces.
+func OneLine(s string) string {
 	return strings.NewReplacer("\r\n", " ", "\r", " ", "\n", " ").Replace(s)
 }
 
@@ -107,7 +103,7 @@ func tooLong(word string) bool { return len(word) > wordLimit }
 func encodeText(s string) string {
 	words := strings.Fields(s)
 	odd := strings.Contains(s, "=?") || s != strings.Join(words, " ") || slices.ContainsFunc(words, tooLong)
-	if !odd || !ascii(s) {
+	if !odd || !ASCII(s) {
 		return mime.QEncoding.Encode("utf-8", s)
 	}
 	var encoded []string
@@ -121,16 +117,16 @@ func encodeText(s string) string {
 func addressList(list []*mail.Address, utf8 bool) string {
 	var texts []string
 	for _, a := range list {
-		if utf8 || ascii(a.Address) {
+		if utf8 || ASCII(a.Address) {
 			texts = append(texts, a.String())
 		}
 	}
 	return strings.Join(texts, ", ")
 }
 
-// compose writes the mail as RFC 5322.
-func compose(headers map[string]string, e envelope, content part, utf8 bool) []byte {
-	all := map[string]string{"From": e.from.String(), "To": addressList(e.to, utf8), "Cc": addressList(e.cc, utf8)}
+// Write writes the mail as RFC 5322.
+func Write(headers map[string]string, e Envelope, content Part, utf8 bool) []byte {
+	all := map[string]string{"From": e.From.String(), "To": addressList(e.to, utf8), "Cc": addressList(e.cc, utf8)}
 	maps.Copy(all, headers)
 	var out bytes.Buffer
 	out.Grow(len(content.body) + 1<<10)

@@ -1,4 +1,4 @@
-package readyworker
+package compose
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/net/idna"
+
+	"github.com/heddle-io/heddle/internal/textcut"
 )
 
 // linkHeaders hold URLs in angle brackets (RFC 2369, RFC 5064). Programs read them, and do not
@@ -53,14 +55,14 @@ func links(name, value string) (string, error) {
 		out.WriteString(" <" + url + ">")
 	}
 	if !found {
-		return "", fmt.Errorf("%q is not a list of URLs such as <https://example.com/leave/7>, <mailto:leave@example.com>", excerpt(value))
+		return "", fmt.Errorf("%q is not a list of URLs such as <https://example.com/leave/7>, <mailto:leave@example.com>", textcut.Excerpt(value))
 	}
 	return out.String()[1:], nil
 }
 
 // plainURL writes a URL in ASCII, and without spaces (RFC 3987, 3.1).
 func plainURL(url string) (string, error) {
-	if begin := linkHost.FindStringSubmatch(url); begin != nil && !ascii(begin[2]) {
+	if begin := linkHost.FindStringSubmatch(url); begin != nil && !ASCII(begin[2]) {
 		host, err := idna.Lookup.ToASCII(begin[2])
 		if err != nil {
 			return "", fmt.Errorf("%q: %w", begin[2], err)
@@ -80,7 +82,7 @@ func plainURL(url string) (string, error) {
 
 // listID encodes the name of a list, and leaves its id readable.
 func listID(value string) (string, error) {
-	wrong := fmt.Errorf("%q is not the id of a list, such as News <news.example.com>", excerpt(value))
+	wrong := fmt.Errorf("%q is not the id of a list, such as News <news.example.com>", textcut.Excerpt(value))
 	found := namedList.FindStringSubmatch(value)
 	if found == nil {
 		return "", wrong

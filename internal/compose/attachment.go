@@ -1,4 +1,4 @@
-package readyworker
+package compose
 
 import (
 	"cmp"
@@ -12,10 +12,12 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/heddle-io/heddle/internal/textcut"
 )
 
-// attachment is a file in a mail.
-type attachment struct {
+// Attachment is a file in a mail.
+type Attachment struct {
 	Name string `json:"name,omitempty"`
 	// Base64 or Text is the content.
 	Base64 string `json:"base64,omitempty"`
@@ -30,7 +32,7 @@ type attachment struct {
 const nameLimit = 255
 
 // files returns the parts for the inline images and for the other attachments.
-func (l letter) files() (inline, attached []part, err error) {
+func (l Letter) files() (inline, attached []Part, err error) {
 	for i, a := range l.Attachments {
 		p, err := a.part()
 		switch {
@@ -40,7 +42,7 @@ func (l letter) files() (inline, attached []part, err error) {
 			attached = append(attached, p)
 		case l.HTML == "":
 			return nil, nil, fmt.Errorf("attachments[%d]: cid: %q is for an image in html, which is empty; set html, or remove cid", i, a.CID)
-		case slices.ContainsFunc(l.Attachments[:i], func(b attachment) bool { return b.CID == a.CID }):
+		case slices.ContainsFunc(l.Attachments[:i], func(b Attachment) bool { return b.CID == a.CID }):
 			return nil, nil, fmt.Errorf("attachments[%d]: cid: %q is used twice; give each image its own", i, a.CID)
 		default:
 			inline = append(inline, p)
@@ -49,23 +51,23 @@ func (l letter) files() (inline, attached []part, err error) {
 	return inline, attached, nil
 }
 
-func (a attachment) part() (part, error) {
-	name := oneLine(cmp.Or(a.Name, a.CID))
+func (a Attachment) part() (Part, error) {
+	name := OneLine(cmp.Or(a.Name, a.CID))
 	switch {
 	case strings.TrimSpace(name) == "":
-		return part{}, errors.New("name: empty; name the file, such as invoice.pdf")
+		return Part{}, errors.New("name: empty; name the file, such as invoice.pdf")
 	case len(name) > nameLimit:
-		return part{}, fmt.Errorf("name: %q has more than %d bytes; shorten it", excerpt(name), nameLimit)
+		return Part{}, fmt.Errorf("name: %q has more than %d bytes; shorten it", textcut.Excerpt(name), nameLimit)
 	case len(a.CID) > nameLimit || strings.ContainsFunc(a.CID, func(r rune) bool { return r <= ' ' || r > '~' || r == '<' || r == '>' }):
-		return part{}, fmt.Errorf("cid: %q is not an id such as logo; use ASCII without spaces and angle brackets", excerpt(a.CID))
+		return Part{}, fmt.Errorf("cid: %q is not an id such as logo; use ASCII without spaces and angle brackets", textcut.Excerpt(a.CID))
 	}
 	content, err := a.content()
 	if err != nil {
-		return part{}, err
+		return Part{}, err
 	}
 	kind, params, err := a.mediaType(content)
 	if err != nil {
-		return part{}, err
+		return Part{}, err
 	}
 	params["name"] = name // for old mail programs
 	header := textproto.MIMEHeader{"Content-Type": {mime.FormatMediaType(kind, params)}, "Content-Transfer-Encoding": {"base64"}}
@@ -78,10 +80,10 @@ func (a attachment) part() (part, error) {
 	for line := range slices.Chunk(content, 57) { // 76 letters (RFC 2045, 6.8)
 		body = append(base64.StdEncoding.AppendEncode(body, line), "\r\n"...)
 	}
-	return part{header, body}, nil
+	return Part{header, body}, nil
 }
 
-func (a attachment) content() ([]byte, error) {
+func (a Attachment) content() ([]byte, error) {
 	switch {
 	case a.Base64 != "" && a.Text != "":
 		return nil, errors.New("set base64 or text, not both")
@@ -97,10 +99,10 @@ func (a attachment) content() ([]byte, error) {
 	return content, nil
 }
 
-func (a attachment) mediaType(content []byte) (kind string, params map[string]string, err error) {
+func (a Attachment) mediaType(content []byte) (kind string, params map[string]string, err error) {
 	kind, params, err = mime.ParseMediaType(cmp.Or(a.Type, mime.TypeByExtension(path.Ext(a.Name)), http.DetectContentType(content)))
 	if err != nil || !strings.Contains(kind, "/") || len(a.Type) > 150 {
-		return "", nil, fmt.Errorf("type: %q is not a media type such as application/pdf", excerpt(a.Type))
+		return "", nil, fmt.Errorf("type: %q is not a media type such as application/pdf", textcut.Excerpt(a.Type))
 	}
 	switch family, _, _ := strings.Cut(kind, "/"); {
 	case family == "message" || family == "multipart": // may not be in base64 (RFC 2045, 6.4)

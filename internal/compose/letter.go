@@ -1,0 +1,24 @@
+// Package compose checks the arguments of a job of kind smtp, and builds its mail. It has no I/O.
+//
+// The ready-made worker and the check of workflow files both use it, so they refuse the same letters.
+package compose
+
+// Letter is the arguments of a job of kind smtp.
+type Letter struct {
+	From        string            `json:"from,omitempty"` // default: --smtp-from
+	To          Addresses         `json:"to"`
+	Cc          Addresses         `json:"cc,omitempty"`
+	Bcc         Addresses         `json:"bcc,omitempty"`
+	Subject     string            `json:"subject"`
+	Text        string            `json:"text,omitempty"`
+	HTML        string            `json:"html,omitempty"`
+	Headers     map[string]string `json:"headers,omitempty"`
+	Attachments []Attachment      `json:"attachments,omitempty"`
+	// BounceTo is the sender of the envelope. The default is --smtp-bounce-to, or From.
+	BounceTo string `json:"bounce_to,omitempty"`
+	// RepeatIfUnknown allows another attempt after one that may have been delivered.
+	RepeatIfUnknown bool `json:"repeat_if_unknown,omitempty"`
+	// Only lists those of the recipients to whom the mail still has to go; empty:
+	// all. The headers name all the same.
+	Only Addresses `json:"only,omitempty"`
+}
