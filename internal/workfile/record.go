@@ -54,6 +54,8 @@ type Row struct {
 	Cells []string `json:"cells"`
 	// Why says why the row was left out.
 	Why string `json:"why,omitempty"`
+	// Reason is the key of List.LeftOut under which the row is counted. Earlier releases did not store it.
+	Reason string `json:"reason,omitempty"`
 	// Used has the cells that placeholders name. It is not stored with the row.
 	Used map[string]string `json:"used,omitempty"`
 }

@@ -212,6 +212,7 @@ func (l *listReader) judge(from table.Row, row Row, identity digest) (reason, wh
 func (r *Rows) leaveOut(reason string, row Row) error {
 	r.Read++
 	r.LeftOut[reason]++
+	row.Reason = reason
 	line := placeholder.JSON(row)
 	if len(line) > maxRow { // its beginning says which one it was
 		row.ID, row.Why = clip(row.ID, 200), clip(row.Why, 1000)

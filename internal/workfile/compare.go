@@ -1,0 +1,181 @@
+package workfile
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Change is how the files differ from a row that has a job in a run.
+type Change int
+
+// The changes of a row.
+const (
+	Unchanged  Change = iota
+	Changed           // the list has other cells for the id
+	Gone              // the list no longer has the row
+	NowLeftOut        // the list has the row, but it would get no job
+)
+
+// RowChange is what the files now say about a row of a run.
+type RowChange struct {
+	Change Change
+	// Reason is set for NowLeftOut: it is Hidden, Where, Excepted or Bad.
+	Reason string
+	// Why says in words why the row would get no job. It is set for Gone and NowLeftOut.
+	Why string
+}
+
+// RowComparison compares the rows of a run with a list as it is now. It keeps a few bytes for each row of the list,
+// and nothing of the run. Rows are matched by their id or, if they have none, by their cells: a row's number changes
+// when another row is removed.
+type RowComparison struct {
+	// NewColumns are those that only the list has, and GoneColumns those that only the run has. Their cells are not compared.
+	NewColumns, GoneColumns []string
+
+	rows    *Rows
+	shared  []string // the columns that are compared
+	kept    map[digest]keptRow
+	leftOut map[digest]RowChange
+}
+
+// keptRow is a row of the list that would get a job.
+type keptRow struct {
+	cells digest
+	// unmatched is how many such rows the list has, less those that Of has seen. Only rows without an id can repeat.
+	unmatched int32
+}
+
+// Compare reads the whole list of an entry, to compare it with the lists that a run has of that entry. Bad rows are
+// no error. The comparison is valid until the entry's list is read again.
+func (c ListCheck) Compare(ctx context.Context, e *Entry, ofRun []*List) (*RowComparison, error) {
+	if len(ofRun) == 0 {
+		return nil, fmt.Errorf("the run has no rows with the name %s", e.Name)
+	}
+	if fold(ofRun[0].ID) != fold(e.Each.ID) {
+		return nil, fmt.Errorf("the id of %s is %q in the run, but %q in the file", e.Name, ofRun[0].ID, e.Each.ID)
+	}
+	c.SkipBad, c.Adding = true, false
+	if err := c.Read(ctx, e, &Known{}); err != nil {
+		return nil, err
+	}
+	comparison := &RowComparison{rows: e.Rows, kept: map[digest]keptRow{}, leftOut: map[digest]RowChange{}}
+	comparison.compareColumns(ofRun)
+	if err := comparison.noteLeftOut(); err != nil {
+		return nil, err
+	}
+	return comparison, comparison.eachKept(func(row Row) {
+		key := comparison.key(e.Rows.Columns, row)
+		comparison.kept[key] = keptRow{cells: comparison.cells(e.Rows.Columns, row), unmatched: comparison.kept[key].unmatched + 1}
+	})
+}
+
+func columnAt(columns []string, name string) int {
+	if at := slices.Index(columns, name); at >= 0 {
+		return at
+	}
+	return slices.IndexFunc(columns, func(column string) bool { return fold(column) == fold(name) })
+}
+
+func (c *RowComparison) compareColumns(ofRun []*List) {
+	if len(c.rows.Columns) == 0 { // a list without rows
+		return
+	}
+	ofRun = slices.DeleteFunc(slices.Clone(ofRun), func(l *List) bool { return len(l.Columns) == 0 })
+	if len(ofRun) == 0 {
+		return
+	}
+	for _, name := range c.rows.Columns {
+		if slices.ContainsFunc(ofRun, func(l *List) bool { return columnAt(l.Columns, name) < 0 }) {
+			c.NewColumns = append(c.NewColumns, name)
+		} else {
+			c.shared = append(c.shared, name)
+		}
+	}
+	for _, name := range ofRun[0].Columns {
+		if columnAt(c.rows.Columns, name) < 0 {
+			c.GoneColumns = append(c.GoneColumns, name)
+		}
+	}
+}
+
+func (c *RowComparison) noteLeftOut() error {
+	read := c.rows.records.reader()
+	for range c.rows.Records {
+		var record Record
+		if err := read(&record); err != nil {
+			return err
+		}
+		for _, row := range record.LeftOut {
+			c.leftOut[c.key(c.rows.Columns, row)] = RowChange{Change: NowLeftOut, Reason: row.Reason, Why: row.Why}
+		}
+	}
+	return nil
+}
+
+func (c *RowComparison) eachKept(do func(Row)) error {
+	read := c.rows.kept.reader()
+	for range c.rows.Jobs {
+		var row Row
+		if err := read(&row); err != nil {
+			return err
+		}
+		do(row)
+	}
+	return nil
+}
+
+// cells returns the digest of a row's cells in the shared columns, whatever their order is.
+func (c *RowComparison) cells(columns []string, row Row) digest {
+	var text strings.Builder
+	for _, name := range c.shared {
+		if at := columnAt(columns, name); at >= 0 && at < len(row.Cells) {
+			text.WriteString(row.Cells[at])
+		}
+		text.WriteByte(0)
+	}
+	return digestOf(text.String())
+}
+
+func (c *RowComparison) key(columns []string, row Row) digest {
+	if c.rows.ID == "" {
+		return c.cells(columns, row)
+	}
+	return digestOf(Identity(row.ID))
+}
+
+// Of returns what the files now say about a row of one of the run's lists. Call it once for each row that has a job,
+// whatever has become of that job.
+func (c *RowComparison) Of(list *List, row Row) RowChange {
+	key := c.key(list.Columns, row)
+	kept, isKept := c.kept[key]
+	if isKept && (kept.unmatched > 0 || c.rows.ID != "") {
+		kept.unmatched--
+		c.kept[key] = kept
+		if kept.cells != c.cells(list.Columns, row) {
+			return RowChange{Change: Changed}
+		}
+		return RowChange{}
+	}
+	if change, isLeftOut := c.leftOut[key]; isLeftOut {
+		return change
+	}
+	if c.rows.ID == "" {
+		return RowChange{Change: Gone, Why: c.rows.File + " no longer has a row with these cells"}
+	}
+	return RowChange{Change: Gone, Why: c.rows.File + " no longer has the id"}
+}
+
+// EachNew calls a function with each row of the list that would get a job, and that Of has not seen. Call it once, at the end.
+func (c *RowComparison) EachNew(do func(Row)) error {
+	return c.eachKept(func(row Row) {
+		key := c.key(c.rows.Columns, row)
+		kept := c.kept[key]
+		if kept.unmatched > 0 {
+			kept.unmatched--
+			c.kept[key] = kept
+			do(row)
+		}
+	})
+}
