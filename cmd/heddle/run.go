@@ -19,6 +19,7 @@ import (
 type fileRun struct {
 	*program
 	check, dry, addRows, skipBad, noWait, schema bool
+	replace                                      bool
 	tryTo                                        string
 	how                                          following
 
@@ -32,8 +33,9 @@ func (p *program) runFile() *cobra.Command {
 		Use:   "run FILE [KEY=VALUE]...",
 		Short: "submit a workflow file and follow it to its end",
 		Long: `Checks a workflow file and every row of its lists, submits it, follows it, and ends with an account of the rows.
-KEY=VALUE sets one of the file's inputs. If the file has "once", running it again joins the first run. Ctrl+C ends
-the following, not the work. FILE is YAML as in docs/files.md, or JSON as in docs/http.md; - reads it from stdin.`,
+KEY=VALUE sets one of the file's inputs. If the file has "once", running it again joins the first run, and says
+what has changed. Ctrl+C ends the following, not the work.
+FILE is YAML as in docs/files.md, or JSON as in docs/http.md; - reads it from stdin.`,
 		Example: `heddle run spring-news.yaml --dry-run
 heddle run spring-news.yaml --try me@example.com
 heddle run spring-news.yaml
@@ -59,6 +61,8 @@ heddle run close-day.yaml region=us`,
 			switch {
 			case len(modes) > 1 && !(len(modes) == 2 && r.dry && r.addRows):
 				return usage("use %s or %s, not both", modes[0], modes[1])
+			case r.replace && len(modes) > 0 && !(len(modes) == 1 && r.dry):
+				return usage("use --replace or %s, not both", modes[len(modes)-1])
 			case cmd.Flags().Changed("try") && r.tryTo == "":
 				return usage("--try is empty; give your own address, such as me@example.com")
 			}
@@ -71,6 +75,7 @@ heddle run close-day.yaml region=us`,
 	f.BoolVar(&r.dry, "dry-run", false, "check, and show the graph, three finished jobs, the counts and the shortest time")
 	f.StringVar(&r.tryTo, "try", "", "send the first three mails to this `address` alone, and nothing else")
 	f.BoolVar(&r.addRows, "add-rows", false, "add the rows that are new to the run that exists, after a new approval")
+	f.BoolVar(&r.replace, "replace", false, "if the run that exists has sent nothing, delete it and submit the files as they are now")
 	f.BoolVar(&r.skipBad, "skip-bad-rows", false, "leave out rows with a repeated id, a bad address or a missing value")
 	f.BoolVar(&r.noWait, "no-wait", false, "print the run's id, and do not follow it")
 	timeoutFlag(cmd, &r.how.timeout)
@@ -150,6 +155,9 @@ func (r *fileRun) start(ctx context.Context, path string, inputs []string) error
 	r.file.Page = r.page()
 	switch {
 	case r.tryTo != "":
+		if err := r.warnIfStale(ctx); err != nil {
+			return err
+		}
 		return r.try(ctx)
 	case r.dry && !r.addRows:
 		return r.dryRun(ctx)
@@ -168,7 +176,7 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 	case err != nil:
 		return "", err
 	case id != "":
-		return id, r.join(ctx, id)
+		return r.join(ctx, id)
 	case r.addRows && r.file.Once == "":
 		return "", usage("--add-rows needs a file with once, which says to which run the rows belong")
 	case r.addRows:

@@ -36,25 +36,52 @@ func (p *program) loadRun(ctx context.Context, e *dial.Engine, id string) (*acco
 	return run, run.Load(ctx)
 }
 
-// join compares the file's lists with the run that holds its key and, with --add-rows, adds what is new.
-func (r *fileRun) join(ctx context.Context, id string) error {
+// join compares the files with the run that holds their key. It returns the id of the run to follow, which is
+// another one if it has replaced that run.
+func (r *fileRun) join(ctx context.Context, id string) (string, error) {
 	f := r.file
 	run, err := r.loadRun(ctx, r.e, id)
 	if connect.CodeOf(err) == connect.CodeNotFound {
-		return fmt.Errorf("the run %s has had the key %q, and is no longer kept, so nobody can tell which rows are new; nothing was submitted\nto run all rows again, change once", id, f.Once)
+		return "", fmt.Errorf("the run %s has had the key %q, and is no longer kept, so nobody can tell which rows are new; nothing was submitted\nto run all rows again, change once", id, f.Once)
 	} else if err != nil {
-		return err
+		return "", err
 	}
 	w := run.Workflow
 	if w.GetName() != f.Name {
 		r.tell("warning: the key %q belongs to a run with the name %q; if this file is other work, change its once", f.Once, w.GetName())
 	}
-	r.tell("%sjoined the run %s of %s, which has the key %q; it keeps the arguments that it began with",
-		r.on(), r.short(id), when.Show(w.GetCreatedAt().AsTime(), r.now), f.Once)
-	if hasEnded(w.GetState()) && !r.addRows {
-		r.tell("it has ended, and nothing runs again; to start afresh, change once, or use: %s", r.command("delete", r.short(id)))
+	r.tell("%sjoined the run %s of %s, which has the key %q", r.on(), r.short(id), when.Show(w.GetCreatedAt().AsTime(), r.now), f.Once)
+	c, err := r.compare(ctx, run)
+	if err != nil {
+		return "", err
 	}
-	if r.addRows && len(f.Lists()) == 0 {
+	if !r.addRows || c.differ() {
+		r.tellAll(c.report())
+	}
+	if r.addRows {
+		return id, r.addNewRows(ctx, run)
+	}
+	replace, err := r.wantsReplace(ctx, run, c)
+	switch {
+	case err != nil:
+		return "", err
+	case replace:
+		return r.replaceRun(ctx, run)
+	}
+	r.tellAll(r.waysOut(run, c))
+	return id, nil
+}
+
+func (r *fileRun) tellAll(lines []string) {
+	for _, line := range lines {
+		r.tell("%s", line)
+	}
+}
+
+// addNewRows adds the rows that the run does not have.
+func (r *fileRun) addNewRows(ctx context.Context, run *account.Run) error {
+	f := r.file
+	if len(f.Lists()) == 0 {
 		return usage("%s has no each, so it has no rows to add", f.Path)
 	}
 	known, err := knownRows(ctx, run)
@@ -62,20 +89,11 @@ func (r *fileRun) join(ctx context.Context, id string) error {
 		return err
 	}
 	for _, e := range f.Lists() {
-		err := r.readNew(ctx, run, e, known[e.Name])
-		switch {
-		case r.addRows && err != nil:
+		if err := r.readNew(ctx, run, e, known[e.Name]); err != nil {
 			return usageError{err}
-		case r.addRows:
-		case err != nil:
-			r.tell("warning: cannot tell which rows of %s are new: %v", e.Name, err)
-		case e.Rows.Jobs > 0:
-			r.tell("%s: %s has %s; only --add-rows adds them to the run", e.Name, e.Rows.File, workfile.Count(e.Rows.Jobs, "new id"))
-		default:
-			r.tell("%s: %s has no new ids", e.Name, e.Rows.File)
 		}
 	}
-	if !r.addRows || r.dry {
+	if r.dry {
 		return nil
 	}
 	if err := r.createLimits(ctx, r.e, f.Limits); err != nil {
@@ -115,9 +133,6 @@ func (r *fileRun) readNew(ctx context.Context, run *account.Run, e *workfile.Ent
 	}
 	if err := e.Continue(&lists[0].Record); err != nil {
 		return err
-	}
-	if !r.addRows {
-		return e.ReadRows(ctx, known)
 	}
 	if state := lists[0].Batch.GetState(); state == heddlev1.State_STATE_SKIPPED || state == heddlev1.State_STATE_CANCELLED {
 		return fmt.Errorf("%s was %s, so no rows can be added; retry the run or, to start afresh, change once", e.Name, stateOf(state))

@@ -56,6 +56,10 @@ func (r *fileRun) dryRun(ctx context.Context) error {
 	if r.format != output.Table {
 		return usage("--dry-run prints for people; leave out --output")
 	}
+	joining, isStale, err := r.previewJoin(ctx)
+	if err != nil && !dial.NoAnswer(err) {
+		return err
+	}
 	if err := r.readRows(ctx); err != nil {
 		return err
 	}
@@ -71,6 +75,9 @@ func (r *fileRun) dryRun(ctx context.Context) error {
 		return err
 	}
 	for _, s := range samples {
+		if isStale {
+			s.title += " (from the files, not from the run that exists: see below)"
+		}
 		fmt.Fprintln(r.out)
 		if err := errors.Join(r.out.Line("%s:", s.title), r.out.Fields(argumentFields("  ", s.job.GetArgs()))); err != nil {
 			return err
@@ -84,7 +91,7 @@ func (r *fileRun) dryRun(ctx context.Context) error {
 	if least := r.file.Shortest(limits, r.now); least > 0 {
 		notes = append(notes, "limits, pauses and sleeps let the run take "+when.Span(least)+" at least")
 	}
-	for _, note := range append(notes, "nothing was submitted") {
+	for _, note := range slices.Concat(notes, joining, []string{"nothing was submitted"}) {
 		err = errors.Join(err, r.out.Line("%s", note))
 	}
 	return err
@@ -173,12 +180,6 @@ func argumentFields(name string, raw json.RawMessage) (fields [][2]string) {
 
 // askEngine returns what the user should know before a run, and the limits that it would have.
 func (r *fileRun) askEngine(ctx context.Context, samples []sample) (notes []string, limits []*heddlev1.Limit, err error) {
-	id, err := r.holder(ctx)
-	if err != nil {
-		return nil, r.file.Limits, err
-	} else if id != "" {
-		notes = append(notes, fmt.Sprintf("the run %s already has the key %q, so this file would only join it", r.short(id), r.file.Once))
-	}
 	workers, err := r.e.Sessions.List(ctx, connect.NewRequest(&heddlev1.SessionServiceListRequest{}))
 	if err != nil {
 		return nil, r.file.Limits, err

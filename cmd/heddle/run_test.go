@@ -224,7 +224,7 @@ func TestRunTheExampleCampaign(t *testing.T) {
 	o.wantTable(o.table(id, "Email", "First name", "heddle_status", "heddle_attempts")[3:6],
 		"info@example.com||succeeded|1", "linus@example.com|Linus|left out|0", "anne@example.com|Anne, Marie|succeeded|1")
 
-	o.want(o.heddle("", "run", file), exitDone, "joined the run", "has no new ids", "7 succeeded")
+	o.want(o.heddle("", "run", file), exitDone, "joined the run", "nothing has changed", "7 succeeded")
 	o.wantMails()
 }
 

@@ -39,6 +39,8 @@ type File struct {
 	Under string
 	// Warnings are about what is allowed, but is probably not meant.
 	Warnings []Mistake
+
+	outline *Outline
 }
 
 var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule"}
@@ -47,7 +49,8 @@ var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule"}
 // read the lists: see Entry.ReadRows.
 func Read(path, text string, inputs map[string]string, now time.Time) (*File, error) {
 	r := &reader{path: path, now: now, file: &File{Path: path, Inputs: map[string]string{}}}
-	switch root := r.parse(text); {
+	root := r.parse(text)
+	switch {
 	case root == nil:
 	case !r.finite(root, 0):
 		r.fault(root, "the file is nested too deeply, or its aliases repeat too much")
@@ -59,6 +62,7 @@ func Read(path, text string, inputs map[string]string, now time.Time) (*File, er
 	if err := r.err(); err != nil {
 		return nil, err
 	}
+	r.file.outline = r.outline(root)
 	return r.file, nil
 }
 

@@ -73,6 +73,7 @@ func (f *File) Graph() (*Graph, error) {
 			g.link(numbers[p.Name], numbers[e.Name], p.On)
 		}
 	}
+	g.keepOutline(f)
 	return g, nil
 }
 

@@ -67,29 +67,39 @@ const rowHeader = "heddle-row"
 // maxRow leaves half of a job's headers to others.
 const maxRow = bounds.Headers / 2 * (bounds.HeaderValue - utf8.UTFMax)
 
-func headerName(i int) string {
+func headerName(first string, i int) string {
 	if i == 0 {
-		return rowHeader
+		return first
 	}
-	return rowHeader + "-" + strconv.Itoa(i+1)
+	return first + "-" + strconv.Itoa(i+1)
 }
 
-func (r Row) headers() map[string]string {
-	r.Used = nil
-	text, headers := string(placeholder.JSON(r)), map[string]string{}
+// spread returns a text as the header of this name, and as many more as it needs.
+func spread(name, text string) map[string]string {
+	headers := map[string]string{}
 	for text != "" {
 		part := clip(text, bounds.HeaderValue)
-		headers[headerName(len(headers))], text = part, text[len(part):]
+		headers[headerName(name, len(headers))], text = part, text[len(part):]
 	}
 	return headers
 }
 
+// gather returns the text that spread has put into headers.
+func gather(name string, headers map[string]string) (text []byte) {
+	for i := 0; headers[headerName(name, i)] != ""; i++ {
+		text = append(text, headers[headerName(name, i)]...)
+	}
+	return text
+}
+
+func (r Row) headers() map[string]string {
+	r.Used = nil
+	return spread(rowHeader, string(placeholder.JSON(r)))
+}
+
 // RowOf returns the row in the headers of a job, and whether there is one.
 func RowOf(headers map[string]string) (row Row, ok bool) {
-	var text []byte
-	for i := 0; headers[headerName(i)] != ""; i++ {
-		text = append(text, headers[headerName(i)]...)
-	}
+	text := gather(rowHeader, headers)
 	ok = text != nil && json.Unmarshal(text, &row) == nil
 	return row, ok
 }

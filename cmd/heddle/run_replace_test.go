@@ -1,0 +1,113 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"testing"
+)
+
+// asking returns a campaign whose mails wait for a question.
+func asking(once, subject string) string {
+	text := campaign(once, "    after: ok\n  ok: {ask: Send it}\n")
+	return strings.NewReplacer("First", subject, "id: email", "id: email, except: left.csv").Replace(text)
+}
+
+// typist is a terminal at which something happens before the answer is typed.
+type typist struct {
+	before func()
+	io.Reader
+}
+
+func (t *typist) Read(p []byte) (int, error) {
+	if t.before != nil {
+		t.before()
+		t.before = nil
+	}
+	return t.Reader.Read(p)
+}
+
+func TestRunningAgainSaysWhatHasChanged(t *testing.T) {
+	o := newOffice(t)
+	o.write("people.csv", "email,name\nada@example.com,A\nbob@example.com,B\ncy@example.com,C\ndan@example.com,D\n")
+	o.write("left.csv", "email\n")
+	file := o.write("news.yaml", asking("edits", "90% off"))
+	first := o.id(file)
+	o.want(o.heddle("", "run", file, "--no-wait", "--replace"), exitDone, "nothing has changed", first)
+
+	o.write("people.csv", "name,email\nA,ada@example.com\nCe,cy@example.com\nD,dan@example.com\nE,eve@example.com\n")
+	o.write("left.csv", people("dan"))
+	o.write("news.yaml", asking("edits", "9% off")+"limits: {smtp/a: {running: 2}}\n")
+	differences := []string{
+		`mails: the letter's subject is "90% off" in the run, but "9% off" in the file`,
+		"1 new id; only --add-rows adds them to the run (eve@example.com)",
+		"people.csv no longer has 1 row (bob@example.com); the run keeps them, unless --drop-rows",
+		"except now leaves out 1 row (dan@example.com)", "1 changed row (cy@example.com)", "--replace can start it anew", "heddle limit set smtp/a --running 2",
+	}
+	o.want(o.heddle("", "run", file, "--no-wait"), exitDone, append(differences, first)...)
+	o.want(o.heddle("", "run", file, "--dry-run"), exitDone, append(differences, "row 2 (from the files, not from the run")...)
+	o.want(o.heddle("", "run", file, "--dry-run", "--replace"), exitDone, "--replace would delete it", "row 2:")
+	o.want(o.heddle("", "run", file, "--try", "me@example.com"), exitDone, "the run that exists may send others")
+	o.wantMails("me", "me", "me")
+	o.want(o.heddle("no\n", "run", file, "--no-wait"), exitDone, "Replace the run", first)
+
+	o.want(o.heddle("yes\nyes\n", "run", file), exitDone, "deleted the run", "Send it [yes/no]", "3 succeeded")
+	if header, _ := opened(t, o.wantMails("ada", "cy", "eve")["ada@example.com"][0]); header.Get("Subject") != "9% off" {
+		t.Errorf("the subject is %q", header.Get("Subject"))
+	}
+	o.want(o.heddle("", "run", file, "--replace"), exitDone, "nothing has changed")
+	o.write("news.yaml", asking("edits", "8% off"))
+	o.want(o.heddle("", "run", file, "--replace"), exitRefused, "has begun its work (smtp ada@example.com)")
+	o.wantMails()
+}
+
+func TestReplacingARunLosesNothing(t *testing.T) {
+	o := newOffice(t)
+	o.write("left.csv", "email\n")
+	edited := func(once string) (file, id string) {
+		o.write("people.csv", people("ada"))
+		id = o.id(o.write("news.yaml", asking(once, "old")))
+		return o.write("news.yaml", asking(once, "new")), id
+	}
+
+	// Files with a mistake do not touch the run.
+	file, id := edited("bad")
+	o.write("people.csv", people("ada", "a b"))
+	o.want(o.heddle("", "run", file, "--replace"), exitUsage, "1 bad row")
+	o.want(o.heddle("", "approve", id+"/ok"), exitDone)
+	o.want(o.heddle("", "watch", id), exitDone)
+	o.wantMails("ada")
+
+	// The run is approved while the terminal asks. It goes on, and no second one starts.
+	file, id = edited("race")
+	o.write("news.yaml", asking("race", "old")+"  end: {after: mails, signal: end}\n")
+	o.want(o.heddle("", "run", file, "--replace", "--no-wait"), exitDone, "end is new in the file")
+	id = o.id(file)
+	o.write("news.yaml", asking("race", "new"))
+	terminal := &typist{Reader: strings.NewReader("yes\n"), before: func() {
+		o.heddle("", "approve", id+"/ok")
+		o.heddle("", "watch", id+"/mails")
+	}}
+	o.want(callWith([]string{"HEDDLE_ENGINE=" + o.url}, func(p *program) { p.in, p.asks = terminal, true }, "run", file), exitRefused, "has begun its work")
+	if got := o.heddle("", "run", file, "--no-wait"); got.out != id+"\n" || strings.Contains(got.err, "paused") || strings.Contains(got.err, "has ended") {
+		t.Errorf("the run does not go on: %v", got)
+	}
+	o.wantMails("ada")
+
+	// A crash leaves the run paused, cancelled or deleted.
+	steps := []string{"pause", "cancel", "delete"}
+	for i, last := range steps {
+		file, id := edited(last)
+		for _, step := range steps[:i+1] {
+			if step == "delete" {
+				o.want(o.heddle("", "watch", id), exitFailed)
+				o.want(o.heddle("yes\n", step, id), exitDone)
+				continue
+			}
+			o.want(o.heddle("", step, id), exitDone)
+		}
+		o.want(o.heddle("yes\n", "run", file, "--replace"), exitDone, "1 succeeded")
+		if header, _ := opened(t, o.wantMails("ada")["ada@example.com"][0]); header.Get("Subject") != "new" {
+			t.Errorf("after a crash behind %s, the subject is %q", last, header.Get("Subject"))
+		}
+	}
+}
