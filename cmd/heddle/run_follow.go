@@ -101,6 +101,9 @@ func (r *fileRun) printAccount(ctx context.Context, s sight) error {
 		if reasons := workfile.Reasons(sum.LeftOut); reasons != "" {
 			lines = append(lines, "  left out: "+reasons)
 		}
+		for _, count := range sum.Except {
+			lines = append(lines, "  except "+count.String())
+		}
 		lines = append(lines, cases(sum, "  ")...)
 	}
 	lines = append(lines, cases(a.Others, "")...)

@@ -51,6 +51,12 @@ func (a *Args) parse(d *json.Decoder, kind string, path []string) (*value, error
 		if v.at = placeOf(kind, path); v.at == inHTML {
 			v.text.markLinks()
 		}
+		if v.at == address {
+			name, _ := v.text.cutName()
+			for _, r := range name.Refs() {
+				r.InName = true
+			}
+		}
 		a.texts = append(a.texts, v)
 	case json.Delim:
 		for v.open = token; d.More(); {

@@ -34,6 +34,8 @@ type Ref struct {
 	HasOr bool
 	// The filters of these names.
 	Raw, Shown, URL bool
+	// InName is set in the arguments of a mail, for a placeholder in the name before an address.
+	InName bool
 	// Offset is where the placeholder begins in its text, in bytes.
 	Offset int
 }

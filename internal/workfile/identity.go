@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/net/idna"
 
+	"github.com/heddle-io/heddle/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/compose"
 )
 
@@ -15,7 +16,7 @@ import (
 //
 // Compare the results for both ids, and store neither: a later release may know more spellings.
 func Identity(id string) string {
-	id = fold(unprotected(id))
+	id = fold(output.OriginalCell(id))
 	if !strings.Contains(id, "@") {
 		return id
 	}
@@ -63,12 +64,4 @@ func bareAddress(text string) string {
 func isAddress(text string) bool {
 	local, domain, _ := strings.Cut(text, "@")
 	return local != "" && domain != "" && !strings.ContainsAny(local, " \t\n<>,;:") && !strings.ContainsAny(domain, " \t\n<>,;:@/")
-}
-
-// unprotected removes the ' with which an export keeps a spreadsheet from computing a cell.
-func unprotected(cell string) string {
-	if len(cell) > 1 && cell[0] == '\'' && strings.ContainsRune("=+-@\t\r", rune(cell[1])) {
-		return cell[1:]
-	}
-	return cell
 }

@@ -58,6 +58,9 @@ func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
 	if rows.Unfilled != "" {
 		c.Tell(fmt.Sprintf("warning: %s: %s", e.Name, rows.Unfilled))
 	}
+	for _, warning := range rows.Warnings {
+		c.Tell(fmt.Sprintf("warning: %s: %s", e.Name, warning))
+	}
 	read := Count(rows.Read, "row")
 	if c.Adding {
 		read = Count(rows.Read, "new row")
@@ -66,6 +69,9 @@ func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
 		read += fmt.Sprintf(" = %s left out (%s) + %s", when.Number(int64(rows.Read-rows.Jobs)), Reasons(rows.LeftOut), Count(rows.Jobs, "job"))
 	}
 	c.Tell(fmt.Sprintf("%s: %s has %s", e.Name, rows.File, read))
+	for _, count := range rows.Except {
+		c.Tell(fmt.Sprintf("%s: except %s", e.Name, count))
+	}
 	return nil
 }
 

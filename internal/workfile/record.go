@@ -34,6 +34,8 @@ type List struct {
 	// Read is the number of all rows. LeftOut counts those without a job by their reason.
 	Read    int            `json:"read"`
 	LeftOut map[string]int `json:"left_out,omitempty"`
+	// Except says what each file of except has matched, among all rows of the list.
+	Except []ExceptCount `json:"except,omitempty"`
 	// Records is the number of jobs that hold the rows that were left out.
 	Records int `json:"records,omitempty"`
 }

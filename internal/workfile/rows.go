@@ -5,13 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 
+	"github.com/heddle-io/heddle/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/placeholder"
 	"github.com/heddle-io/heddle/sdk/table"
 )
@@ -26,6 +25,8 @@ type Rows struct {
 	Faults []string
 	// Unfilled warns of a text such as {{name}} that names a column, if a mail has one.
 	Unfilled string
+	// Warnings are about what is allowed, but is probably not meant.
+	Warnings []string
 	// Known is the number of rows for which the run already has a job. They are not counted as read. Moved is the
 	// first one that is known by its number but has other cells, or 0.
 	Known, Moved int
@@ -45,13 +46,20 @@ const (
 // ReadRows reads and checks the list of an entry. It leaves out bad rows: whether that is acceptable is up to the
 // caller. Rows that are known are passed over.
 func (e *Entry) ReadRows(ctx context.Context, known *Known) error {
+	except := &exceptions{each: e.Each, recipients: e.recipientColumns()}
+	for again := true; again; again = except.revise() {
+		if err := e.readOnce(ctx, known, except); err != nil {
+			return err
+		}
+	}
+	e.Rows.Unfilled = e.unfilled()
+	return errors.Join(except.report(e.Rows), e.Rows.flush())
+}
+
+func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) error {
 	e.Rows.close()
 	e.Rows = &Rows{List: List{Entry: e.Name, Kind: e.Kind, File: filepath.Base(e.Each.File), ID: e.Each.ID, LeftOut: map[string]int{}}}
-	l := listReader{Entry: e, known: known, seen: map[digest]int32{}, places: map[string]int{}, template: e.template()}
-	var err error
-	if l.except, err = e.Each.exceptions(); err != nil {
-		return err
-	}
+	l := listReader{Entry: e, known: known, seen: map[digest]int32{}, places: map[string]int{}, template: e.template(), except: except}
 	for row, err := range table.Read(e.Each.File, l.options()) {
 		if err == nil {
 			err = errors.Join(ctx.Err(), l.take(row))
@@ -60,8 +68,21 @@ func (e *Entry) ReadRows(ctx context.Context, known *Known) error {
 			return err
 		}
 	}
-	e.Rows.Unfilled = e.unfilled()
-	return e.Rows.flush()
+	return nil
+}
+
+// recipientColumns returns the columns that the entry's mails go to: those in to or, without one, in cc or bcc.
+func (e *Entry) recipientColumns() []string {
+	columns := map[string][]string{}
+	e.args.Each(func(path []string, ref *placeholder.Ref) {
+		if e.Kind == "smtp" && ref.Source == placeholder.Row && !ref.InName {
+			columns[path[0]] = append(columns[path[0]], ref.Field)
+		}
+	})
+	if len(columns["to"]) > 0 {
+		return columns["to"]
+	}
+	return slices.Concat(columns["cc"], columns["bcc"])
 }
 
 // foreign matches the placeholders of other mail programs.
@@ -82,7 +103,7 @@ type listReader struct {
 	known    *Known
 	template *placeholder.Template
 	cells    []*placeholder.Ref
-	except   map[digest]bool
+	except   *exceptions
 	seen     map[digest]int32 // the numbers of the rows that have a job
 	places   map[string]int   // in List.Columns
 }
@@ -112,6 +133,10 @@ func (l *listReader) take(from table.Row) error {
 	if from.Hidden && l.Each.hidden == "" {
 		return fmt.Errorf("%s: %s is hidden, perhaps by a filter; add hidden: skip or hidden: use to each", l.Each.File, from.Where())
 	}
+	excepted, err := l.except.match(from)
+	if err != nil {
+		return err
+	}
 	identity := row.identity()
 	if was, ok := l.known.jobs[identity]; ok && (row.ID != "" || l.Each.ID == "") {
 		if is := row.content(); l.Each.ID == "" && rows.Moved == 0 && was != [4]byte(is[:]) {
@@ -120,7 +145,7 @@ func (l *listReader) take(from table.Row) error {
 		rows.Known++
 		return nil
 	}
-	reason, why := l.judge(from, row, identity)
+	reason, why := l.judge(from, row, identity, excepted)
 	if reason == "" {
 		line := placeholder.JSON(row)
 		if len(line) <= maxRow {
@@ -144,9 +169,13 @@ func (l *listReader) take(from table.Row) error {
 
 // row copies a row. The objects of JSON Lines may bring new columns at any time.
 func (l *listReader) row(from table.Row) Row {
+	original := func(cell string) string { return cell }
+	if from.Get("heddle_status") != "" { // the list is an export
+		original = output.OriginalCell
+	}
 	row := Row{Number: from.Number, Cells: make([]string, len(l.Rows.Columns))}
 	if l.Each.ID != "" {
-		row.ID = from.Get(l.Each.ID)
+		row.ID = original(from.Get(l.Each.ID))
 	}
 	taken := make([]bool, len(row.Cells))
 	for name, value := range from.All() {
@@ -159,21 +188,22 @@ func (l *listReader) row(from table.Row) Row {
 			at, l.places[name] = len(row.Cells), len(row.Cells)
 			l.Rows.Columns, row.Cells, taken = append(l.Rows.Columns, name), append(row.Cells, ""), append(taken, false)
 		}
-		row.Cells[at], taken[at] = value, true
+		row.Cells[at], taken[at] = original(value), true
 	}
 	row.Used = make(map[string]string, len(l.cells))
 	for _, ref := range l.cells {
 		if ref.Shown {
-			row.Used[ref.Cell()] = from.Shown(ref.Field)
+			row.Used[ref.Cell()] = original(from.Shown(ref.Field))
 		} else {
-			row.Used[ref.Cell()] = from.Get(ref.Field)
+			row.Used[ref.Cell()] = original(from.Get(ref.Field))
 		}
 	}
 	return row
 }
 
-// judge returns why a row gets no job, as a reason and in words. Both are empty if it gets one.
-func (l *listReader) judge(from table.Row, row Row, identity digest) (reason, why string) {
+// judge returns why a row gets no job, as a reason and in words. Both are empty if it gets one. excepted is
+// why except leaves it out, if it does.
+func (l *listReader) judge(from table.Row, row Row, identity digest, excepted string) (reason, why string) {
 	if from.Hidden && l.Each.hidden == "skip" {
 		return Hidden, "the row is hidden"
 	}
@@ -190,8 +220,8 @@ func (l *listReader) judge(from table.Row, row Row, identity digest) (reason, wh
 			return Bad, err.Error()
 		} else if row.ID == "" {
 			return Bad, fmt.Sprintf("the id in the column %q is empty", l.Each.ID)
-		} else if l.except[identity] {
-			return Excepted, "the id is listed in except"
+		} else if excepted != "" {
+			return Excepted, excepted
 		}
 	}
 	for _, ref := range l.cells {
@@ -242,55 +272,4 @@ func (r *Rows) close() {
 		r.kept.close()
 		r.records.close()
 	}
-}
-
-// exceptions returns the ids in the files of except.
-func (each *Each) exceptions() (map[digest]bool, error) {
-	ids := map[digest]bool{}
-	add := func(id string) { ids[digestOf(Identity(id))] = true }
-	for _, path := range each.except {
-		if info, err := os.Stat(path); err == nil && info.Size() == 0 { // as an export leaves it that has failed
-			return nil, fmt.Errorf("except: %s is empty; if nobody is to be left out, give it the one line %s", path, each.ID)
-		}
-		err := each.column(path, add)
-		if err != nil && !bareList(path, add) {
-			return nil, fmt.Errorf("except: %w", err)
-		}
-	}
-	return ids, nil
-}
-
-// column reads the column of ids. Hidden rows count: whoever has left stays out.
-func (each *Each) column(path string, add func(string)) error {
-	var first error
-	for _, encoding := range slices.Compact([]string{"", each.options.Encoding}) { // it may have been saved like the list
-		var failed error
-		for row, err := range table.Read(path, table.Options{Columns: []string{each.ID}, Encoding: encoding, StrictWidth: true, Ragged: true}) {
-			if failed = err; err == nil {
-				add(row.Get(each.ID))
-			}
-		}
-		if failed == nil {
-			return nil
-		} else if first == nil {
-			first = failed
-		}
-	}
-	return first
-}
-
-// bareList reads a text with one id on each line, and reports whether the file is one. A header in it does no harm.
-func bareList(path string, add func(string)) bool {
-	raw, err := ReadBytes(path)
-	if err != nil {
-		return false
-	}
-	text, err := Decode(raw)
-	if err != nil || strings.ContainsAny(text, ",;\t|{<") {
-		return false
-	}
-	for line := range strings.Lines(text) {
-		add(strings.TrimFunc(line, func(r rune) bool { return r == '"' || unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }))
-	}
-	return true
 }

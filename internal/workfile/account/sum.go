@@ -21,9 +21,11 @@ type Sum struct {
 	Read     int            `json:"read"`
 	Statuses map[string]int `json:"statuses"`
 	// LeftOut counts by reason.
-	LeftOut map[string]int    `json:"leftOut"`
-	Doubts  map[string]*Group `json:"doubts"`
-	Failed  Group             `json:"failed"`
+	LeftOut map[string]int `json:"leftOut"`
+	// Except says what each file of except had matched when the list was last read.
+	Except []workfile.ExceptCount `json:"except,omitempty"`
+	Doubts map[string]*Group      `json:"doubts"`
+	Failed Group                  `json:"failed"`
 }
 
 // Group is a number of rows, and the first of them.
@@ -70,6 +72,7 @@ func (r *Run) Account(ctx context.Context) (*Account, error) {
 			sums[s.Name], a.Lists = s, append(a.Lists, s)
 		}
 		s.Read += l.List.Read
+		s.Except = l.List.Except
 		for reason, n := range l.List.LeftOut {
 			s.LeftOut[reason] += n
 		}

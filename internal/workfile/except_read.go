@@ -1,0 +1,247 @@
+package workfile
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/heddle-io/heddle/sdk/table"
+)
+
+// exceptReader reads one file of except.
+type exceptReader struct {
+	*exceptFile
+	each *Each
+	// columns are those of the list, and addressColumns those among them that hold mail addresses.
+	columns, addressColumns []string
+}
+
+// read reads the files, unless that was done. The row is the first of the list.
+func (all *exceptions) read(first table.Row) error {
+	if all.files != nil {
+		return nil
+	}
+	r := exceptReader{each: all.each, columns: append([]string{all.each.ID}, all.recipients...), addressColumns: slices.Clone(all.recipients)}
+	for name, cell := range first.All() {
+		r.columns = append(r.columns, name)
+		if isAddress(Identity(cell)) || cell == "" && strings.Contains(fold(name), "mail") {
+			r.addressColumns = append(r.addressColumns, name)
+		}
+	}
+	for _, path := range all.each.except {
+		if err := r.read(path); err != nil {
+			return fmt.Errorf("except: %w", err)
+		}
+		all.files = append(all.files, r.exceptFile)
+	}
+	return nil
+}
+
+var (
+	webPage = regexp.MustCompile(`^\s*<(?i:[!?]|[a-z][a-z0-9]*(\s[^<>]*)?/?>)`)
+	// An address in a line ends at whatever people put around it.
+	addressInLine = regexp.MustCompile(`(?i)(mailto:)?[^\s\p{Z}<>,;:|"()\[\]]+@[^\s\p{Z}<>,;:|"()\[\]#]*[\p{L}\p{N}]`)
+	// remark is a comment or a date behind an id.
+	remark = regexp.MustCompile(`\s+(#\D|#$|//|\(|-\s).*|[\s,;]+(\d{4}-\d\d-\d\d|\d\d?[./]\d\d?[./]\d{2,4})\b.*`)
+	// betweenCells is a delimiter, of whichever kind.
+	betweenCells = regexp.MustCompile(`[,;\t|]`)
+)
+
+func (r *exceptReader) begin(path, column string) {
+	r.exceptFile = &exceptFile{path: path, exact: map[digest]*exception{}, loose: map[digest][]*exception{}}
+	r.setHeader(column)
+}
+
+func (r *exceptReader) setHeader(column string) {
+	r.hasHeader, r.column = column != "", column
+	if fold(column) == fold(r.each.ID) {
+		r.column = ""
+	}
+}
+
+func (r *exceptReader) read(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if info.Size() == 0 { // as an export leaves it that has failed
+		return fmt.Errorf("%s is empty; if nobody is to be left out, give it the one line %s", path, r.each.ID)
+	}
+	text, isText := wholeText(path)
+	if webPage.MatchString(text) {
+		return fmt.Errorf("%s is a web page or XML, as a failed download leaves it; get the file again, as CSV or .xlsx", path)
+	}
+	r.begin(path, "")
+	if isText && r.readLines(text) {
+		if r.forms&addressForm != 0 && columnAt(r.addressColumns, r.column) < 0 {
+			r.column = "" // such as "address" over mail addresses, while the list has streets in that column
+		}
+		return nil
+	}
+	var first error
+	for _, column := range append([]string{r.each.ID}, r.addressColumns...) {
+		for _, encoding := range slices.Compact([]string{"", r.each.options.Encoding}) { // it may have been saved like the list
+			r.begin(path, column)
+			err := r.readColumn(column, encoding)
+			if err == nil {
+				r.readAboveHeader(text, column)
+				return nil
+			}
+			first = cmp.Or(first, err)
+		}
+	}
+	return first
+}
+
+// wholeText returns the text of a file, and whether it is a text that can be read at once.
+func wholeText(path string) (string, bool) {
+	raw, err := ReadBytes(path)
+	if err != nil {
+		return "", false
+	}
+	text, err := Decode(raw)
+	return text, err == nil
+}
+
+// readLines reads a text with one id on each line, and reports whether the text is one.
+func (r *exceptReader) readLines(text string) bool {
+	number, isFirst := 0, true
+	for line := range strings.Lines(text) {
+		number++
+		line = trimCell(line)
+		isComment := strings.HasPrefix(line, "#")
+		column := columnAt(r.columns, line)
+		switch {
+		case line == "", strings.HasPrefix(line, "```"), strings.HasPrefix(line, "sep="):
+			continue
+		case line[0] == '{' || line[0] == '[':
+			return false
+		case column >= 0 && (isFirst || !r.hasHeader && (column == 0 || slices.Contains(r.addressColumns, r.columns[column]))):
+			// What stands above the header is a title, unless the file was sorted with its header.
+			for _, above := range r.ids {
+				above.mayBeTitle = true
+			}
+			r.setHeader(r.columns[column])
+		case column >= 0 && fold(line) == fold(cmp.Or(r.column, r.each.ID)): // two files were joined
+		case !isComment && !strings.Contains(line, "@") && strings.ContainsAny(remark.ReplaceAllString(line, ""), ",;\t|{<"):
+			return false
+		default:
+			r.add(line, number, isFirst || isComment)
+		}
+		isFirst = isFirst && isComment
+	}
+	return true
+}
+
+func trimCell(text string) string {
+	text = strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) })
+	if inner := strings.Trim(text, `"`); !strings.Contains(inner, `"`) {
+		return strings.TrimSpace(inner)
+	}
+	return text
+}
+
+// readColumn reads the file as a table. Hidden rows count: whoever has left stays out.
+func (r *exceptReader) readColumn(column, encoding string) error {
+	for row, err := range table.Read(r.path, table.Options{Columns: []string{column}, Encoding: encoding, StrictWidth: true, Ragged: true}) {
+		if err != nil {
+			return err
+		}
+		cell := row.Get(column)
+		if cell != "" {
+			r.add(cell, row.Number, false)
+			continue
+		}
+		for _, other := range r.addressColumns { // somebody without an id may have left too
+			if address := row.Get(other); address != "" && r.column == "" {
+				r.add(address, row.Number, false)
+			}
+		}
+	}
+	return nil
+}
+
+// readAboveHeader reads the rows that a table takes for its title, because the file was sorted with its header.
+func (r *exceptReader) readAboveHeader(text, column string) {
+	var above [][]string
+	for line := range strings.Lines(text) {
+		cells := betweenCells.Split(line, -1)
+		at := slices.IndexFunc(cells, func(cell string) bool { return fold(trimCell(cell)) == fold(column) })
+		if at < 0 {
+			above = append(above, cells)
+			if len(above) > 100 { // no table has its header further down
+				return
+			}
+			continue
+		}
+		for i, row := range above {
+			if len(row) == len(cells) && trimCell(row[at]) != "" {
+				r.add(trimCell(row[at]), i+1, true)
+			}
+		}
+		return
+	}
+}
+
+// add notes the ids in a line or a cell.
+func (r *exceptReader) add(text string, line int, mayBeTitle bool) {
+	whole := Identity(text)
+	if isAddress(whole) && addressInLine.FindString(whole) == whole {
+		r.note(whole, text, line, mayBeTitle)
+		return
+	}
+	plain := text
+	if strings.ContainsAny(text, " \t,;") {
+		plain = remark.ReplaceAllString(text, "")
+	}
+	addresses := addressesIn(text)
+	for _, address := range addresses {
+		x := r.note(Identity(address), text, line, mayBeTitle)
+		r.exact[digestOf(whole)] = x // an id may have more than an address in it
+	}
+	if len(addresses) > 0 {
+		return
+	}
+	x := r.note(whole, text, line, mayBeTitle)
+	id := Identity(trimCell(plain))
+	x.form = formOf(id)
+	if key := digestOf(cmp.Or(plainNumber(id), id)); (id != whole || x.form == numberForm) && !slices.Contains(r.loose[key], x) {
+		r.loose[key] = append(r.loose[key], x)
+	}
+}
+
+// addressesIn returns the addresses that a line lists. Those in its comment, in a URL or in an error are not listed.
+func addressesIn(line string) []string {
+	line, _, _ = strings.Cut(" "+line, " #")
+	if !strings.Contains(line, "@") {
+		return nil
+	}
+	found := addressInLine.FindAllStringIndex(line, -1)
+	if len(found) == 0 {
+		return nil
+	}
+	if before := line[:found[0][0]]; errorWords.MatchString(before) || strings.HasPrefix(line[found[0][0]:], "//") {
+		return nil
+	}
+	var addresses []string
+	for _, at := range found {
+		addresses = append(addresses, strings.TrimLeft(line[at[0]:at[1]], "'"))
+	}
+	return addresses
+}
+
+// note returns the exception for an Identity, which is new unless the file has it twice.
+func (r *exceptReader) note(identity, text string, line int, mayBeTitle bool) *exception {
+	key := digestOf(identity)
+	x := r.exact[key]
+	if x == nil {
+		x = &exception{text: text, line: line, form: formOf(identity), mayBeTitle: mayBeTitle}
+		r.exact[key], r.ids = x, append(r.ids, x)
+		r.forms |= x.form
+	}
+	return x
+}
