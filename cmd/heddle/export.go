@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -119,7 +120,7 @@ func exportedOf(run *account.Run, batch int32) (*exported, error) {
 	}
 	for _, l := range run.Lists {
 		// An entry's name also selects the rows that were added to it.
-		if x.whole[l] = batch == 0 || batch == l.Batch.GetNode() || all[at].GetPath() == l.List.Entry; x.whole[l] {
+		if x.whole[l] = batch == 0 || batch == l.Batch.GetNode() || all[at].GetPath() == l.Name() || strings.HasPrefix(l.Name(), all[at].GetPath()+"/"); x.whole[l] {
 			x.batches[l.Batch.GetNode()] = true
 		} else if all[at].GetParent() != l.Batch.GetNode() {
 			continue

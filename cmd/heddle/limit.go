@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/cli/limittext"
 	"github.com/heddle-io/heddle/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -40,7 +41,7 @@ func (p *program) completeLimits(used bool) cobra.CompletionFunc {
 		known := map[string]bool{}
 		for _, l := range res.Msg.GetLimits() {
 			if known[l.GetMatch()] = true; strings.HasPrefix(l.GetMatch(), begun) {
-				names = append(names, cobra.CompletionWithDesc(l.GetMatch(), limitText(l)))
+				names = append(names, cobra.CompletionWithDesc(l.GetMatch(), limittext.Whole(l)))
 			}
 		}
 		if !used {
@@ -99,7 +100,7 @@ func (p *program) listLimits(res *heddlev1.LimitServiceListResponse) error {
 	case p.format == output.CSV:
 		var rows [][]string
 		for _, l := range res.GetLimits() {
-			row := []string{l.GetMatch(), runningText(l.GetRunning()), weightText(l.GetWeight()), "", "", "", rateText(l), ""}
+			row := []string{l.GetMatch(), limittext.Running(l.GetRunning()), limittext.Weight(l.GetWeight()), "", "", "", limittext.Rate(l), ""}
 			if counted(l) {
 				u := use[l.GetMatch()]
 				row[3], row[4], row[5] = strconv.FormatInt(u.GetRunning(), 10), strconv.FormatInt(waitingUnder(u), 10), strconv.FormatInt(u.GetFull(), 10)
@@ -127,7 +128,7 @@ func (p *program) listLimits(res *heddlev1.LimitServiceListResponse) error {
 				full = "yes"
 			}
 		}
-		g.Rows = append(g.Rows, []string{l.GetMatch(), runningText(l.GetRunning()), rateText(l), weightText(l.GetWeight()), running, waiting, full})
+		g.Rows = append(g.Rows, []string{l.GetMatch(), limittext.Running(l.GetRunning()), limittext.Rate(l), limittext.Weight(l.GetWeight()), running, waiting, full})
 	}
 	if err := p.out.Grid(g); err != nil {
 		return err
@@ -241,7 +242,7 @@ func (p *program) setLimit(cmd *cobra.Command, flags *limitFlags, match string) 
 	limit, was := &heddlev1.Limit{Match: match}, ""
 	for _, l := range all.Msg.GetLimits() {
 		if l.GetMatch() == match {
-			limit, was = l, limitText(l)
+			limit, was = l, limittext.Whole(l)
 		}
 	}
 	if err := flags.apply(cmd.Flags(), limit); err != nil {
@@ -251,7 +252,7 @@ func (p *program) setLimit(cmd *cobra.Command, flags *limitFlags, match string) 
 	if err != nil {
 		return err
 	}
-	is := limitText(limit)
+	is := limittext.Whole(limit)
 	if was != "" && was != is {
 		is += fmt.Sprintf(" (was %s)", was)
 	}
@@ -343,53 +344,3 @@ func (p *program) limitDelete() *cobra.Command {
 
 // counted reports whether the jobs under a limit are counted.
 func counted(l *heddlev1.Limit) bool { return l.GetRunning() > 0 || l.GetRate() > 0 }
-
-// limitText says what a limit sets.
-func limitText(l *heddlev1.Limit) string {
-	var parts []string
-	if l.GetRunning() != 0 {
-		parts = append(parts, runningText(l.GetRunning())+" at once")
-	}
-	if l.GetRate() != 0 {
-		parts = append(parts, rateText(l))
-	}
-	if l.GetWeight() != 0 {
-		parts = append(parts, "weight "+weightText(l.GetWeight()))
-	}
-	return strings.Join(parts, ", ")
-}
-
-func runningText(n int32) string {
-	switch n {
-	case 0:
-		return ""
-	case resource.Unlimited:
-		return "unlimited"
-	}
-	return strconv.Itoa(int(n))
-}
-
-// rateText writes a rate as its flag takes it.
-func rateText(l *heddlev1.Limit) string {
-	if l.GetRate() <= 0 {
-		return runningText(l.GetRate())
-	}
-	per := l.GetPer().AsDuration().String()
-	for _, zero := range []string{"m0s", "h0m"} {
-		if strings.HasSuffix(per, zero) {
-			per = per[:len(per)-2]
-		}
-	}
-	text := fmt.Sprintf("%d/%s", l.GetRate(), per)
-	if l.GetSmooth() {
-		text += " smooth"
-	}
-	return text
-}
-
-func weightText(w float64) string {
-	if w == 0 {
-		return ""
-	}
-	return strconv.FormatFloat(w, 'g', -1, 64)
-}

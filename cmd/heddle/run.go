@@ -185,7 +185,10 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 	if err := r.readRows(ctx); err != nil {
 		return "", err
 	}
-	if err := r.createLimits(ctx, r.e, r.file.Limits); err != nil {
+	if err := r.checkReaders(ctx, r.e, r.file); err != nil {
+		return "", err
+	}
+	if err := r.createLimits(ctx, r.e, r.file.AllLimits()); err != nil {
 		return "", err
 	}
 	return r.submit(ctx)
@@ -194,6 +197,9 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 // readRows reads and checks all lists, and says how many rows they have.
 func (r *fileRun) readRows(ctx context.Context) error {
 	if err := r.listCheck().ReadAll(ctx, r.file); err != nil {
+		return usageError{err}
+	}
+	if err := r.file.LookAhead(ctx, r.now, r.listCheck().Tell); err != nil {
 		return usageError{err}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/heddle-io/heddle/internal/cli/limittext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/workfile"
 	"github.com/heddle-io/heddle/internal/workfile/account"
@@ -209,7 +210,7 @@ func (r *fileRun) limitNotes(ctx context.Context) (notes []string) {
 		notes = strings.Split(err.Error(), "\n")
 	}
 	for _, l := range missing {
-		notes = append(notes, fmt.Sprintf("the limit %s is in the file, but not in the engine; to create it: %s", l.GetMatch(), r.limitCommand(&heddlev1.Limit{}, l)))
+		notes = append(notes, fmt.Sprintf("the limit %s is in the file, but not in the engine; to create it: %s", l.GetMatch(), r.command(limittext.Command(&heddlev1.Limit{}, l))))
 	}
 	return notes
 }

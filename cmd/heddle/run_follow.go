@@ -96,6 +96,9 @@ func (r *fileRun) printAccount(ctx context.Context, s sight) error {
 	if s.state == heddlev1.State_STATE_SUCCEEDED {
 		lines = append(lines, r.endText(s))
 	}
+	for _, file := range a.Files {
+		lines = append(lines, r.fileLines(file)...)
+	}
 	for _, sum := range a.Lists {
 		lines = append(lines, sum.String())
 		if reasons := workfile.Reasons(sum.LeftOut); reasons != "" {

@@ -111,18 +111,18 @@ func (r *fileRun) addNewRows(ctx context.Context, run *account.Run) error {
 func knownRows(ctx context.Context, run *account.Run) (map[string]*workfile.Known, error) {
 	known := map[string]*workfile.Known{}
 	for _, l := range run.Lists {
-		known[l.List.Entry] = &workfile.Known{}
+		known[l.Name()] = &workfile.Known{}
 	}
 	return known, run.Each(ctx, false, func(l account.Line) error {
 		if l.List != nil {
-			known[l.List.List.Entry].Add(l.Row)
+			known[l.List.Name()].Add(l.Row)
 		}
 		return nil
 	})
 }
 
 func listsOf(run *account.Run, entry string) []*account.List {
-	return slices.DeleteFunc(slices.Clone(run.Lists), func(l *account.List) bool { return l.List.Entry != entry })
+	return slices.DeleteFunc(slices.Clone(run.Lists), func(l *account.List) bool { return l.Name() != entry })
 }
 
 // readNew reads the rows of an entry that the run does not have.

@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/cli/limittext"
 	"github.com/heddle-io/heddle/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -30,15 +32,15 @@ type sample struct {
 // samples returns the jobs of the first rows of each list, and the jobs that have no rows.
 func (r *fileRun) samples() ([]sample, error) {
 	var all []sample
-	for _, e := range r.file.Entries {
+	for _, e := range r.file.AllEntries() {
 		rows := []workfile.Row{{}}
-		if e.Wait != nil {
+		if e.Wait != nil || e.Run != nil || !e.Checked() {
 			continue
 		} else if e.Each != nil {
 			rows = e.Rows.Samples
 		}
 		for _, row := range rows {
-			s := sample{title: e.Name, isRow: e.Each != nil}
+			s := sample{title: e.Path(), isRow: e.Each != nil}
 			if s.isRow {
 				s.title += fmt.Sprintf(", row %d", row.Number)
 			}
@@ -68,8 +70,8 @@ func (r *fileRun) dryRun(ctx context.Context) error {
 		return err
 	}
 	g := output.Grid{Columns: []output.Column{{Title: "job"}, {Title: "after"}, {Title: "what"}}}
-	for _, e := range r.file.Entries {
-		g.Rows = append(g.Rows, []string{e.Name, afterText(e), r.entryText(e)})
+	for _, e := range r.file.AllEntries() {
+		g.Rows = append(g.Rows, []string{e.Path(), afterText(e), r.entryText(e)})
 	}
 	if err := r.out.Grid(g); err != nil {
 		return err
@@ -109,6 +111,12 @@ func afterText(e *workfile.Entry) string {
 }
 
 func (r *fileRun) entryText(e *workfile.Entry) string {
+	if e.Run != nil {
+		return "reads " + filepath.Base(e.Run.File) + " and its lists when it starts, and runs it"
+	}
+	if e.Each != nil && !e.Checked() {
+		return e.Kind + " for each row of " + filepath.Base(e.Each.File)
+	}
 	if e.Wait != nil {
 		w, _ := e.Waiting() // readRows has checked it
 		switch {
@@ -184,6 +192,7 @@ func (r *fileRun) askEngine(ctx context.Context, samples []sample) (notes []stri
 	if err != nil {
 		return nil, r.file.Limits, err
 	}
+	notes = append(notes, missingReaders(r.file, workers.Msg.GetSessions())...)
 	for _, s := range samples {
 		kinds, queue := []string{s.job.GetKind()}, cmp.Or(s.job.GetQueue(), "default")
 		if s.isRow && placeholder.Ready(s.job.GetKind()) {
@@ -191,16 +200,14 @@ func (r *fileRun) askEngine(ctx context.Context, samples []sample) (notes []stri
 		}
 		for _, kind := range kinds {
 			note := fmt.Sprintf("no worker serves the kind %s in the queue %s", kind, queue)
-			if !slices.Contains(notes, note) && !slices.ContainsFunc(workers.Msg.GetSessions(), func(w *heddlev1.Session) bool {
-				return !w.GetClosing() && !w.GetDraining() && slices.Contains(w.GetKinds(), kind) && slices.Contains(w.GetQueues(), queue)
-			}) {
+			if !slices.Contains(notes, note) && !slices.ContainsFunc(workers.Msg.GetSessions(), func(w *heddlev1.Session) bool { return serves(w, kind, queue) }) {
 				notes = append(notes, note)
 			}
 		}
 	}
-	missing, existing, err := r.missingLimits(ctx, r.e, r.file.Limits)
+	missing, existing, err := r.missingLimits(ctx, r.e, r.file.AllLimits())
 	for _, l := range missing {
-		notes = append(notes, fmt.Sprintf("the limit %s would be created: %s", l.GetMatch(), limitText(l)))
+		notes = append(notes, fmt.Sprintf("the limit %s would be created: %s", l.GetMatch(), limittext.Whole(l)))
 	}
 	return notes, append(existing, missing...), err
 }
@@ -227,7 +234,7 @@ func (r *fileRun) try(ctx context.Context) error {
 	for _, s := range mails {
 		s.job.Args = onlyTo(r.tryTo, s.job.GetArgs())
 		s.job.Options.Retry = &heddlev1.RetryPolicy{Attempts: 1} // somebody waits for the answer
-		graph.Nodes = append(graph.Nodes, &heddlev1.NodeSpec{Name: s.title, Node: &heddlev1.NodeSpec_Job{Job: s.job}})
+		graph.Nodes = append(graph.Nodes, &heddlev1.NodeSpec{Name: strings.ReplaceAll(s.title, "/", ", "), Node: &heddlev1.NodeSpec_Job{Job: s.job}})
 	}
 	name := strings.ToValidUTF8(r.file.Name[:min(len(r.file.Name), 190)], "") + " (try)"
 	ids, err := r.submitAll(ctx, &heddlev1.Submission{Name: name, Work: &heddlev1.Submission_Graph{Graph: graph}})

@@ -37,11 +37,14 @@ func (p *program) scheduleFiles(ctx context.Context, e *dial.Engine, first strin
 		for n < len(words) && strings.Contains(words[n], "=") {
 			n++
 		}
-		f, err := p.scheduleFile(path, text, words[1:n])
+		f, err := p.scheduleFile(ctx, path, text, words[1:n])
+		if err == nil {
+			err = p.checkReaders(ctx, e, f)
+		}
 		if err != nil {
 			return nil, err
 		}
-		all, limits, words = append(all, f.Schedule), append(limits, f.Limits), words[n:]
+		all, limits, words = append(all, f.Schedule), append(limits, f.AllLimits()), words[n:]
 	}
 	for _, wanted := range limits {
 		_, _, err := p.missingLimits(ctx, e, wanted)
@@ -56,7 +59,7 @@ func (p *program) scheduleFiles(ctx context.Context, e *dial.Engine, first strin
 }
 
 // scheduleFile returns a file whose schedule has its work. If text is empty, it reads the file.
-func (p *program) scheduleFile(path, text string, inputs []string) (f *workfile.File, err error) {
+func (p *program) scheduleFile(ctx context.Context, path, text string, inputs []string) (f *workfile.File, err error) {
 	if text == "" {
 		if text, err = p.text(path); err != nil {
 			return nil, err
@@ -69,7 +72,13 @@ func (p *program) scheduleFile(path, text string, inputs []string) (f *workfile.
 		return nil, usage("%s has no schedule; add a line such as schedule: {cron: 30 2 * * *}", path)
 	}
 	f.Page = p.page()
-	if err = f.Check(); err == nil {
+	defer f.Close()
+	tell := func(line string) { p.tell("%s", line) }
+	err = workfile.ListCheck{Tell: tell}.ReadAll(ctx, f)
+	if err == nil {
+		err = f.LookAhead(ctx, p.now, tell)
+	}
+	if err == nil {
 		f.Schedule.Work, err = f.Submission()
 	}
 	if err != nil {

@@ -96,7 +96,7 @@ var methods = map[string]row{
 	rpc.JobServiceRunNowProcedure:    {forOperators, toLeader, brief, liveRun},
 	rpc.JobServiceRetryWithProcedure: {forOperators, toLeader, brief, liveRun},
 
-	rpc.LimitServiceListProcedure:      {forViewers, preferLeader, brief, noRun},
+	rpc.LimitServiceListProcedure:      {forViewersAndHandlers, preferLeader, brief, noRun}, // a job that runs a file checks its limits
 	rpc.LimitServicePutProcedure:       {forOperators, toLeader, brief, noRun},
 	rpc.LimitServiceDeleteProcedure:    {forOperators, toLeader, brief, noRun},
 	rpc.LimitServiceCloseProcedure:     {forOperators, toLeader, brief, noRun},

@@ -139,7 +139,7 @@ var (
 	anybody = words(`AccessService/WhoAmI AccessService/Login AccessService/Logout ApprovalService/Open ApprovalService/Answer`)
 	// forHandlers are what a worker's handlers may beside: Append under a lease,
 	// which the handler checks.
-	forHandlers = words(`ApprovalService/Link WorkflowService/Results WorkflowService/Append`)
+	forHandlers = words(`ApprovalService/Link WorkflowService/Results WorkflowService/Append LimitService/List`)
 )
 
 func words(list string) map[string]bool {

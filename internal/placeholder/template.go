@@ -10,8 +10,13 @@ import (
 // Kind is the kind of the job whose result is a Template.
 const Kind = "template"
 
+// RunKind is the kind of the job that runs another workflow file.
+const RunKind = "heddle-run"
+
 // Ready reports whether the ready-made worker runs a kind, and so fills its placeholders.
-func Ready(kind string) bool { return kind == "http" || kind == "smtp" || kind == "exec" }
+func Ready(kind string) bool {
+	return kind == "http" || kind == "smtp" || kind == "exec" || kind == RunKind
+}
 
 // Template is the arguments of jobs with placeholders, and the values that are known when they are submitted.
 type Template struct {
@@ -22,6 +27,8 @@ type Template struct {
 	Page string `json:"page,omitempty"`
 	// Counted has the entries with rows, by name.
 	Counted map[string]Counted `json:"counted,omitempty"`
+	// Runs has the entries that run another file, by name, with the paths of the jobs that read those files.
+	Runs map[string]string `json:"runs,omitempty"`
 }
 
 // Counted says how many jobs an entry has, and the paths of the batches that they are in.
@@ -37,6 +44,9 @@ type Call struct {
 	Template json.RawMessage `json:"template"`
 	// Row has the cells that the template uses, by Ref.Cell.
 	Row map[string]string `json:"row,omitempty"`
+	// Under is the path of the batch in which the template's placeholders find earlier results. If empty, that is the
+	// workflow. It is not part of the Template, where an older worker would overlook it.
+	Under string `json:"under,omitempty"`
 }
 
 // Known returns the value of a placeholder that needs no running job, and whether it is such a one.

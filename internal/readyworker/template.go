@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -43,7 +44,11 @@ type filler struct {
 	kept map[templateKey]*keptTemplate
 }
 
-type templateKey struct{ workflow, path, kind string }
+// templateKey has the batch of the rows, since a file that is read again puts another template at the same path.
+type templateKey struct {
+	workflow, path, kind string
+	batch                int
+}
 
 type keptTemplate struct {
 	used time.Time     // guarded by the filler's mutex
@@ -89,7 +94,7 @@ func filled[R any](f *filler, run func(context.Context, json.RawMessage) (R, err
 // fill returns the finished arguments of the running job, and the secrets that are in them.
 func (f *filler) fill(ctx context.Context, call placeholder.Call) ([]byte, usedSecrets, error) {
 	job := heddle.JobInfo(ctx)
-	t, err := f.form(ctx, job, call.Template)
+	t, err := f.form(ctx, job, call)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -137,13 +142,13 @@ func (t *form) ofRun(r *placeholder.Ref, job heddle.Info) (any, error) {
 }
 
 // form returns a job's template: the one in its arguments, or the result of the job at a path.
-func (f *filler) form(ctx context.Context, job heddle.Info, template json.RawMessage) (*form, error) {
+func (f *filler) form(ctx context.Context, job heddle.Info, call placeholder.Call) (*form, error) {
 	run := f.client.Run(job.WorkflowID) // paths start at the workflow: a row's name must not hide an entry's
 	var path string
-	if json.Unmarshal(template, &path) != nil {
-		return readForm(ctx, run, job.Kind, template)
+	if json.Unmarshal(call.Template, &path) != nil {
+		return readForm(ctx, run, job.Kind, call.Under, call.Template)
 	}
-	kept := f.place(templateKey{job.WorkflowID, path, job.Kind})
+	kept := f.place(templateKey{job.WorkflowID, path, job.Kind, job.Batch})
 	select {
 	case kept.turn <- struct{}{}:
 		defer func() { <-kept.turn }()
@@ -157,7 +162,7 @@ func (f *filler) form(ctx context.Context, job heddle.Info, template json.RawMes
 	if err != nil {
 		return nil, unreadable(fmt.Errorf("template: %w", err))
 	}
-	t, err := readForm(ctx, run, job.Kind, template)
+	t, err := readForm(ctx, run, job.Kind, call.Under, template)
 	if err == nil {
 		kept.form, kept.due = t, job.RunAt
 	}
@@ -188,7 +193,7 @@ func unreadable(err error) error {
 	return err
 }
 
-func readForm(ctx context.Context, run *heddle.Run, kind string, template []byte) (*form, error) {
+func readForm(ctx context.Context, run *heddle.Run, kind, under string, template []byte) (*form, error) {
 	t := &form{results: map[string]any{}}
 	err := json.Unmarshal(template, &t.Template)
 	if err == nil {
@@ -197,13 +202,15 @@ func readForm(ctx context.Context, run *heddle.Run, kind string, template []byte
 	if err != nil {
 		return nil, heddle.NoRetry(fmt.Errorf("template: %w", err))
 	}
-	earlier := earlierNodes{run: run, results: map[string]json.RawMessage{}, counts: map[string]map[heddle.Outcome]int{}}
+	earlier := earlierNodes{run: run, under: under, results: map[string]json.RawMessage{}, counts: map[string]map[heddle.Outcome]int{}}
 	t.args.Each(func(_ []string, r *placeholder.Ref) {
 		if _, known := t.Known(r, nil); err != nil || known || slices.Contains(placeholder.Sources, r.Source) {
 			return
 		}
 		if counted, ok := t.Counted[r.Source]; ok {
 			t.results[r.String()], err = earlier.count(ctx, r, counted.Batches)
+		} else if t.Runs[r.Source] != "" {
+			t.results[r.String()], err = earlier.countOfFile(ctx, r, t.Runs[r.Source])
 		} else {
 			t.results[r.String()], err = earlier.field(ctx, r)
 		}
@@ -217,6 +224,7 @@ func readForm(ctx context.Context, run *heddle.Run, kind string, template []byte
 // earlierNodes reads each result once, however many placeholders name it.
 type earlierNodes struct {
 	run     *heddle.Run
+	under   string // the path of the batch that has the entries
 	results map[string]json.RawMessage
 	counts  map[string]map[heddle.Outcome]int
 }
@@ -225,7 +233,7 @@ func (e earlierNodes) field(ctx context.Context, r *placeholder.Ref) (any, error
 	result, ok := e.results[r.Source]
 	if !ok {
 		var err error
-		result, err = anyKind.ResultOf(ctx, e.run, r.Source)
+		result, err = anyKind.ResultOf(ctx, e.run, path.Join(e.under, r.Source))
 		switch {
 		case errors.Is(err, heddle.ErrNoResult) && r.HasOr && !strings.Contains(err.Error(), "its result was lost"):
 			return nil, nil

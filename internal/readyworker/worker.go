@@ -72,10 +72,10 @@ var errUsage = errors.New("usage")
 
 const usage = `usage: %s [flags]
 
-Serves jobs of the kinds http, smtp (with --smtp-addr) and exec (with
---allow-exec). Each flag can also be set in the environment: --smtp-addr is
-HEDDLE_SMTP_ADDR. The arguments and results of the kinds are described in
-cmd/worker/README.md of Heddle's source.
+Serves jobs of the kinds http, smtp (with --smtp-addr), exec (with --allow-exec)
+and heddle-run (with --allow-run). Each flag can also be set in the environment:
+--smtp-addr is HEDDLE_SMTP_ADDR. The arguments and results of the kinds are
+described in cmd/worker/README.md of Heddle's source.
 
 flags:
 `
@@ -93,6 +93,7 @@ type config struct {
 	maxBody   int // the engine's limit for a result
 	mail      mailer
 	programs  programs
+	folders   folders
 	variables variables
 	hosts     hosts
 	signers   signers
@@ -134,6 +135,7 @@ func (cmd Command) parse() (config, error) {
 	fs.DurationVar(&c.mail.stopWait, "smtp-stop-wait", 10*time.Second, "how much longer than --stop-wait the worker waits for the answer to a mail that it has sent in full")
 	secrets := fs.String("http-signing-secret", "", "comma-separated `secrets` that sign the calls of http jobs (Standard Webhooks), as whsec_... or whsec_...@host; better set as HEDDLE_HTTP_SIGNING_SECRET")
 	fs.Func("allow-exec", "program that jobs of kind exec may run, as `name=/path`; for several, repeat the flag or use commas; needed to run jobs of kind exec", c.programs.allow)
+	fs.Func("allow-run", "`folder` whose workflow files and lists may be read by jobs that run a file; for several, repeat the flag or use commas", c.folders.allow)
 	fs.Func("allow-env", "comma-separated `names` of the only variables that jobs of kind exec may set, such as REGION or BACKUP_* (default: all but those that decide how a program is loaded or found)", c.variables.allow)
 	fs.Func("secret", "secret for workflow files, as `name=FILE@host` or name=FILE@program: only that host or program gets it; for several, repeat the flag or use commas", c.secrets.add)
 	fs.Func("allow-http", "comma-separated `hosts` that jobs of kind http may call, such as api.example.com, *.example.com or 10.0.0.7:8080 (default: all)", c.hosts.allow)
@@ -257,6 +259,11 @@ func (cmd Command) Run(ctx context.Context) error {
 	if len(cfg.programs) > 0 {
 		kinds = append(kinds, execKind.Name())
 		execKind.Handle(w, filled(f, strictly(cfg.maxBody, cfg.exec)))
+	}
+	if len(cfg.folders) > 0 {
+		kinds = append(kinds, runKind.Name())
+		runner := fileRunner{client: client, folders: cfg.folders, maxBody: cfg.maxBody}
+		runKind.Handle(w, filled(f, strictly(cfg.maxBody, runner.run)))
 	}
 	logger.Info("worker started", "engines", cfg.engines, "queues", cfg.queues, "kinds", kinds, "slots", cfg.slots)
 	err = w.Run(ctx)

@@ -18,7 +18,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/table"
 )
 
-// Entry is an entry of a file's jobs: a job, a batch with a job for each row, or a wait.
+// Entry is an entry of a file's jobs: a job, a batch with a job for each row, a wait, or another file.
 type Entry struct {
 	Name  string
 	After []Parent
@@ -32,6 +32,8 @@ type Entry struct {
 	Rows *Rows
 	// Wait has the placeholders of its question unfilled.
 	Wait *heddlev1.WaitSpec
+	// Run is set if the entry runs another file. Its Kind is then placeholder.RunKind.
+	Run *Run
 
 	file        *File
 	at          *yaml.Node
@@ -66,6 +68,8 @@ type Each struct {
 	Sizes []int
 	Pause *durationpb.Duration
 	Ask   bool
+	// MayBeEmpty allows a list of which no row gets a job.
+	MayBeEmpty bool
 
 	options table.Options
 	except  []string
@@ -87,8 +91,9 @@ var (
 		"ask":    {"ask", "text", "form", "within", "after", "need"},
 		"signal": {"signal", "within", "after", "need"},
 		"sleep":  {"sleep", "after", "need"},
+		"run":    {"run", "inputs", "skip-bad-rows", "queue", "after", "need"},
 	}
-	eachKeys   = []string{"file", "id", "sheet", "delimiter", "encoding", "header-row", "ragged", "except", "where", "hidden"}
+	eachKeys   = []string{"file", "id", "sheet", "delimiter", "encoding", "header-row", "ragged", "except", "where", "hidden", "empty"}
 	stagesKeys = []string{"sizes", "pause"}
 	retryKeys  = []string{"attempts", "delay"}
 	fieldKeys  = []string{"label", "type", "choices", "required", "value"}
@@ -112,8 +117,8 @@ func (r *reader) entry(p pair) *Entry {
 		}
 	}
 	if len(sorts) != 1 {
-		r.fault(p.key, "%s needs exactly one of kind, ask, signal and sleep", e.Name)
-		r.fields(p.value, e.Name, slices.Concat(entryKeys["kind"], entryKeys["ask"][:4], []string{"signal", "sleep"}))
+		r.fault(p.key, "%s needs exactly one of kind, run, ask, signal and sleep", e.Name)
+		r.fields(p.value, e.Name, slices.Concat(entryKeys["kind"], entryKeys["ask"][:4], entryKeys["run"][:3], []string{"signal", "sleep"}))
 		return e
 	}
 	at := r.fields(p.value, e.Name, entryKeys[sorts[0]])
@@ -121,6 +126,8 @@ func (r *reader) entry(p pair) *Entry {
 	switch sorts[0] {
 	case "kind":
 		r.job(e, at)
+	case "run":
+		r.run(e, at)
 	case "ask":
 		r.ask(e, at)
 	case "signal":
@@ -199,6 +206,7 @@ func (r *reader) job(e *Entry, at map[string]*yaml.Node) {
 	if e.Kind = r.name(at["kind"], "kind"); e.Kind == placeholder.Kind {
 		r.fault(at["kind"], "the kind %s only stores the arguments of other jobs; choose http, smtp, exec or a kind of your own", e.Kind)
 	}
+	r.checkRunKind(e, at)
 	if at["each"] != nil {
 		e.Each = r.each(at["each"])
 		r.stages(e.Each, at["stages"])
@@ -255,6 +263,7 @@ func (r *reader) each(n *yaml.Node) *Each {
 			StrictWidth: true, AllowCellErrors: true,
 		},
 	}
+	each.MayBeEmpty = r.choice(at["empty"], "empty", "ok") == "ok"
 	for _, file := range items(at["except"]) {
 		each.except = append(each.except, r.beside(r.withInputs(file, "except")))
 	}

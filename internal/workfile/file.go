@@ -3,7 +3,9 @@
 package workfile
 
 import (
+	"cmp"
 	_ "embed"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -35,12 +37,14 @@ type File struct {
 	Entries  []*Entry
 	// Page is the address of the admin page, for ${run.url}. The caller sets it.
 	Page string
-	// Under is the path of the batch that gets the file's entries, if a job runs the file. The caller sets it.
+	// Under is the path of the batch that gets the file's entries, if a job runs the file.
 	Under string
 	// Warnings are about what is allowed, but is probably not meant.
 	Warnings []Mistake
 
 	outline *Outline
+	// unchecked is set if LookAhead could not read the file's lists.
+	unchecked bool
 }
 
 var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule"}
@@ -49,6 +53,10 @@ var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule"}
 // read the lists: see Entry.ReadRows.
 func Read(path, text string, inputs map[string]string, now time.Time) (*File, error) {
 	r := &reader{path: path, now: now, file: &File{Path: path, Inputs: map[string]string{}}}
+	return r.read(text, inputs)
+}
+
+func (r *reader) read(text string, inputs map[string]string) (*File, error) {
 	root := r.parse(text)
 	switch {
 	case root == nil:
@@ -58,6 +66,9 @@ func Read(path, text string, inputs map[string]string, now time.Time) (*File, er
 		r.fault(root, "this is not a workflow file; it needs the keys name and jobs")
 	default:
 		r.top(root, inputs)
+	}
+	if r.forbidden != nil {
+		return nil, r.forbidden
 	}
 	if err := r.err(); err != nil {
 		return nil, err
@@ -85,6 +96,10 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	r.once(at["once"])
 	r.checkLinks()
 	r.checkUses()
+	r.warnOfEarlyLists()
+	if r.byJob && at["schedule"] != nil {
+		r.fault(at["schedule"], "a file that a job runs cannot have a schedule; move it to the file that has the job")
+	}
 }
 
 func (r *reader) inputs(root, n *yaml.Node, given map[string]string) {
@@ -98,13 +113,13 @@ func (r *reader) inputs(root, n *yaml.Node, given map[string]string) {
 			r.fault(p.key, "%q cannot be the name of an input; use letters, digits, - and _", p.name)
 		case !isGiven && p.value.Tag == "!!null":
 			value = "x" // so that it is not missed a second time
-			r.fault(p.key, "the input %s has no default; add %s=VALUE to the command", p.name, p.name)
+			r.fault(p.key, "the input %s has no default; %s", p.name, r.howToSet(p.name))
 		}
 		r.file.Inputs[p.name] = value
 	}
 	for name := range given {
 		if _, ok := r.file.Inputs[name]; !ok {
-			r.fault(root, "the command gives %q, which is not one of the file's inputs; %s", name, suggest(name, slices.Sorted(maps.Keys(r.file.Inputs))))
+			r.fault(root, "%s gives %q, which is not one of the file's inputs; %s", r.starter(), name, suggest(name, slices.Sorted(maps.Keys(r.file.Inputs))))
 		}
 	}
 }
@@ -122,24 +137,35 @@ func (r *reader) once(n *yaml.Node) {
 		if f.Once = r.withInputs(n, "once"); len(f.Once) > bounds.Text {
 			r.fault(n, "once has %d bytes; the limit is %d", len(f.Once), bounds.Text)
 		}
+		if r.byJob {
+			r.warn(n, "once has no effect when a job runs this file, so the job does not know what other runs have sent")
+		}
 	}
 	for _, e := range f.Entries {
 		switch {
-		case e.Each == nil:
+		case e.Each == nil, r.byJob:
 		case f.Schedule != nil:
-			r.fault(e.Each.at, "a file with a schedule cannot have each, because no engine can read your list later")
+			r.fault(e.Each.at, "a file with a schedule cannot have each, because no engine can read your list later; move %s into a file of its own, and write here: %[1]s: {run: %[1]s.yaml}", e.Name)
 		case n == nil:
 			r.fault(e.Each.at, "a file with each needs once, so that running it twice does not repeat its rows; add a line such as once: %s-%d, or once: false", f.Name, r.now.Year())
 		}
 	}
 }
 
-// beside returns the path of a file that the workflow file names.
+// beside returns the path of a file that the workflow file names. It is empty if that file may not be read.
 func (r *reader) beside(path string) string {
-	if path = filepath.FromSlash(strings.ReplaceAll(path, `\`, "/")); filepath.IsAbs(path) {
+	path = filepath.FromSlash(strings.ReplaceAll(path, `\`, "/"))
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(filepath.Dir(r.path), path)
+	}
+	if r.allow == nil {
 		return path
 	}
-	return filepath.Join(filepath.Dir(r.path), path)
+	if err := r.allow(path); err != nil {
+		r.forbidden = cmp.Or(r.forbidden, fmt.Errorf("%s: %w", r.path, err))
+		return ""
+	}
+	return path
 }
 
 // Entry returns the entry of this name, or nil.
@@ -169,5 +195,8 @@ func (f *File) Lists() []*Entry {
 func (f *File) Close() {
 	for _, e := range f.Entries {
 		e.Rows.close()
+		if e.Run != nil && e.Run.Ahead != nil {
+			e.Run.Ahead.Close()
+		}
 	}
 }

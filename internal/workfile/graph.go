@@ -18,6 +18,9 @@ import (
 // templateName is that of the first job in the batch of an entry with rows.
 const templateName = "template"
 
+// LeftOutRecord begins the names of the jobs that keep the rows that were left out.
+const LeftOutRecord = "left-out-"
+
 // Graph is the nodes and edges of a file. An entry with rows becomes a batch of its name, which holds:
 //
 //	template     the Record with the arguments; the rows wait for it
@@ -25,6 +28,8 @@ const templateName = "template"
 //	stage-1      a batch with a job for each row; it is called rows if there are no stages
 //	pause-1      a sleep or a question
 //	stage-2
+//
+// An entry that runs another file becomes a batch too. It holds the job that reads the file, and later the file's entries.
 type Graph struct {
 	// Nodes is their number.
 	Nodes int
@@ -35,12 +40,16 @@ type Graph struct {
 
 // part is one node, or the jobs of the next so many rows or records of an entry.
 type part struct {
-	node *heddlev1.NodeSpec
+	node       *heddlev1.NodeSpec
+	firstStage bool
 
 	entry     *Entry
 	count     int
 	records   bool
 	container int32
+	// For jobs that are added by themselves, path is that of the container, and after are their parents.
+	path  string
+	after []*heddlev1.ParentRef
 }
 
 // Graph returns the graph of a file whose rows have been read.
@@ -56,6 +65,11 @@ func (f *File) Graph() (*Graph, error) {
 			wait := &heddlev1.NodeSpec_Wait{}
 			wait.Wait, err = e.Waiting()
 			n.Node = wait
+		case e.Run != nil:
+			n.Node = &heddlev1.NodeSpec_Batch{Batch: &heddlev1.BatchSpec{}}
+			job := &heddlev1.NodeSpec_Job{}
+			job.Job, err = e.job(e.template(), Row{}, "")
+			g.add(&heddlev1.NodeSpec{Name: e.Run.jobName(), Container: numbers[e.Name], Node: job})
 		case e.Each == nil:
 			job := &heddlev1.NodeSpec_Job{}
 			job.Job, err = e.job(e.template(), Row{}, "")
@@ -95,7 +109,7 @@ func (g *Graph) addRows(e *Entry, batch int32) error {
 	}
 	record.Container = batch
 	before := g.add(record)
-	g.parts = append(g.parts, part{entry: e, records: true, count: e.Rows.Records, container: batch})
+	g.parts = append(g.parts, part{entry: e, records: true, count: e.Rows.Records, container: batch, path: e.Path()})
 	g.Nodes += e.Rows.Records
 	if !placeholder.Ready(e.Kind) {
 		// No ready-made worker may be there. Records that wait for what never happens are kept all the same.
@@ -103,15 +117,17 @@ func (g *Graph) addRows(e *Entry, batch int32) error {
 			g.link(int32(g.Nodes+1), n, outcomes["skipped"])
 		}
 		before = 0
+		g.parts[len(g.parts)-1].after = []*heddlev1.ParentRef{Parent{Name: e.Path() + "/" + e.stageName(0), On: outcomes["skipped"]}.ref()}
 	}
 	stages := e.Stages()
 	for i, size := range stages {
 		last := i == len(stages)-1
 		stage := g.add(&heddlev1.NodeSpec{Name: e.stageName(i), Container: batch, Hold: !last, Node: e.Each.batch()})
+		g.parts[len(g.parts)-1].firstStage = i == 0
 		if before != 0 {
 			g.link(before, stage, outcomes["succeeded"])
 		}
-		g.parts = append(g.parts, part{entry: e, count: size, container: stage})
+		g.parts = append(g.parts, part{entry: e, count: size, container: stage, path: e.Path() + "/" + e.stageName(i)})
 		g.Nodes += size
 		before = stage
 		if last || e.Each.Pause == nil && !e.Each.Ask {
@@ -141,8 +157,12 @@ func (each *Each) batch() *heddlev1.NodeSpec_Batch {
 
 // record returns the job of a Record. It goes where the first row goes, since a worker must be there.
 func (e *Entry) record(name string, args []byte) (*heddlev1.NodeSpec, error) {
-	first, err := e.spec(e.template().Preview(e.Rows.Samples[0].Used))
-	if err != nil {
+	var row Row
+	if e.Rows.Jobs > 0 {
+		row = e.Rows.Samples[0]
+	}
+	first, err := e.spec(e.template().Preview(row.Used))
+	if err != nil && e.Rows.Jobs > 0 { // An empty list lacks the cells for a queue, and uses the default.
 		return nil, err
 	}
 	job := &heddlev1.JobSpec{Kind: placeholder.Kind, Queue: first.GetQueue(), Priority: first.GetPriority(), Args: args}
@@ -171,13 +191,22 @@ func (g *Graph) Chunks(send func(chunk *heddlev1.Graph, last bool) error) error 
 		chunk, size = &heddlev1.Graph{}, 0
 		return send(full, false)
 	}
+	if err := g.eachNode(func(_ part, n *heddlev1.NodeSpec) error { return put(n) }); err != nil {
+		return err
+	}
+	chunk.Edges = g.edges
+	return send(chunk, true)
+}
+
+// eachNode calls put with the nodes in their order, and with the part that each is from.
+func (g *Graph) eachNode(put func(part, *heddlev1.NodeSpec) error) error {
 	var jobs *rowJobs
 	for _, p := range g.parts {
 		var err error
 		var next func() (*heddlev1.NodeSpec, error)
 		switch {
 		case p.node != nil:
-			err = put(p.node)
+			err = put(p, p.node)
 		case p.records:
 			jobs = p.entry.rowJobs()
 			next = jobs.leftOut
@@ -188,15 +217,14 @@ func (g *Graph) Chunks(send func(chunk *heddlev1.Graph, last bool) error) error 
 			var n *heddlev1.NodeSpec
 			if n, err = next(); err == nil {
 				n.Container = p.container
-				err = put(n)
+				err = put(p, n)
 			}
 		}
 		if err != nil {
 			return err
 		}
 	}
-	chunk.Edges = g.edges
-	return send(chunk, true)
+	return nil
 }
 
 // rowJobs makes the jobs of an entry's rows and records, one after the other.
@@ -230,7 +258,7 @@ func (j *rowJobs) leftOut() (*heddlev1.NodeSpec, error) {
 		return nil, err
 	}
 	j.records++
-	return j.entry.record(fmt.Sprintf("left-out-%d", j.records), args)
+	return j.entry.record(fmt.Sprint(LeftOutRecord, j.records), args)
 }
 
 // Header returns the submission of a file, without its graph and its id.

@@ -32,12 +32,14 @@ func (e *Entry) refs() []*placeholder.Ref {
 // template returns the entry's arguments with the values that they need and that are known now.
 func (e *Entry) template() *placeholder.Template {
 	f := e.file
-	t := &placeholder.Template{Args: e.rawArgs, Name: f.Name, Page: f.Page, Inputs: map[string]string{}, Counted: map[string]placeholder.Counted{}}
+	t := &placeholder.Template{Args: e.rawArgs, Name: f.Name, Page: f.Page, Inputs: map[string]string{}, Counted: map[string]placeholder.Counted{}, Runs: map[string]string{}}
 	for _, ref := range e.refs() {
 		if ref.Source == placeholder.Input {
 			t.Inputs[ref.Field] = f.Inputs[ref.Field]
 		} else if from := f.Entry(ref.Source); from != nil && from.Each != nil {
 			t.Counted[from.Name] = from.counted()
+		} else if from != nil && from.Run != nil {
+			t.Runs[from.Name] = from.readerPath()
 		}
 	}
 	if e.first != nil {
@@ -46,6 +48,21 @@ func (e *Entry) template() *placeholder.Template {
 		maps.Copy(t.Counted, e.first.Counted)
 	}
 	return t
+}
+
+// resultsUnder returns the Under of the entry's calls. Only those that read a result have one, so that older workers
+// can run the others.
+func (e *Entry) resultsUnder() string {
+	if e.file.Under == "" {
+		return ""
+	}
+	for _, ref := range e.refs() {
+		from := e.file.Entry(ref.Source)
+		if from != nil && from.Each == nil && from.Run == nil {
+			return e.file.Under
+		}
+	}
+	return ""
 }
 
 func (e *Entry) counted() placeholder.Counted {
@@ -131,9 +148,9 @@ func (e *Entry) job(t *placeholder.Template, row Row, path string) (*heddlev1.Jo
 	unknown := func(r *placeholder.Ref) bool { _, ok := t.Known(r, nil); return !ok }
 	switch {
 	case e.Each != nil && placeholder.Ready(e.Kind):
-		job.Args = placeholder.JSON(placeholder.Call{Template: placeholder.JSON(path), Row: row.Used})
+		job.Args = placeholder.JSON(placeholder.Call{Template: placeholder.JSON(path), Row: row.Used, Under: e.resultsUnder()})
 	case e.Each == nil && slices.ContainsFunc(e.refs(), unknown):
-		job.Args = placeholder.JSON(placeholder.Call{Template: placeholder.JSON(t)})
+		job.Args = placeholder.JSON(placeholder.Call{Template: placeholder.JSON(t), Under: e.resultsUnder()})
 	default:
 		job.Args, err = e.args.Fill(values)
 	}

@@ -30,8 +30,8 @@ func (c ListCheck) ReadAll(ctx context.Context, f *File) error {
 	var faults []error
 	for _, e := range f.Lists() {
 		err := c.Read(ctx, e, &Known{})
-		if err == nil && e.Rows.Jobs == 0 {
-			err = fmt.Errorf("%s has no row for %s, so there is nothing to do", e.Each.File, e.Name)
+		if err == nil && e.Rows.Jobs == 0 && !e.Each.MayBeEmpty {
+			err = fmt.Errorf("%s has no row for %s, so there is nothing to do; to allow that, add empty: ok to each", e.Each.File, e.Name)
 		}
 		faults = append(faults, err)
 	}

@@ -50,6 +50,12 @@ type reader struct {
 	uses     []use
 	mistakes Mistakes
 	visited  int
+
+	// byJob is set if a job runs the file. allow then refuses the files that the job may not read, and forbidden is
+	// its first refusal.
+	byJob     bool
+	allow     func(path string) error
+	forbidden error
 }
 
 // maxNodes bounds what aliases can make of a small file.

@@ -57,6 +57,8 @@ func TestSchemaAndReaderAcceptTheSameFiles(t *testing.T) {
 		job("kind: k, each: {file: p, id: a, except: [x, y], where: {a: yes, b: [1, 2]}, hidden: use, ragged: yes, header-row: 2}, tolerance: 3"),
 		job("ask: Go, text: Why, within: 2d, form: {a: number, b: {choices: [x, y], required: true}, c: }"),
 		job("signal: paid, after: [z]"),
+		job("run: next.yaml, inputs: {day: 1}, skip-bad-rows: true, queue: files, after: z"),
+		job("kind: k, each: {file: p, empty: ok}"),
 		job("kind: http, args: {url: 'http://x', expect: 200, timeout: 5, headers: {A: 1}}"),
 		job("kind: smtp, args: {bcc: a@b.c, html: x, repeat_if_unknown: true, attachments: [{name: a, text: b}]}"),
 		top("once: false, inputs: {a: 1}, limits: {a: {running: unlimited, rate: 5/1s, smooth: true}, key/a: {weight: 2}}"),
@@ -68,6 +70,7 @@ func TestSchemaAndReaderAcceptTheSameFiles(t *testing.T) {
 		job(""), job("kind: k, ask: Go"), job("kind: template"), job("kind: k, within: 1h"), job("kind: k, priority: 5"), job("kind: k, timeout: 5"), job("kind: k, need: 1"),
 		job("kind: k, after: {z: done}"), job("kind: k, stages: {sizes: 1}"), job("kind: k, each: p, tolerance: few"), job("kind: k, each: {id: a}"), job("kind: k, each: {file: p, except: x}"),
 		job("kind: k, retry: {attempts: 0}"), job("ask: Go, form: {a: date}"), job("kind: http"), job("kind: http, args: {url: u, body: a, json: b}"),
+		job("run: next.yaml, kind: k"), job("run: next.yaml, each: p"), job("kind: k, each: {file: p, empty: never}"),
 		job("kind: smtp, args: {to: a@b.c}"), job("kind: exec, args: {program: p, shell: sh}"),
 	}
 	t.Chdir("../../examples/files")

@@ -28,7 +28,9 @@ func (f *File) Shortest(limits []*heddlev1.Limit, now time.Time) time.Duration {
 		slices.Sort(parents)
 		d := parents[cmp.Or(int(e.Need), len(e.After))]
 		switch {
-		case e.Each != nil:
+		case e.Run != nil && e.Run.Ahead != nil:
+			d += e.Run.Ahead.Shortest(limits, now.Add(d))
+		case e.Each != nil && e.Checked():
 			d += e.leastForRows(limits)
 		case e.Wait.GetUntil() != nil:
 			d = max(d, e.Wait.GetUntil().AsTime().Sub(now))

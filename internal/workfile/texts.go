@@ -144,7 +144,7 @@ func (r *reader) problem(u use) string {
 		if !ok {
 			return fmt.Sprintf("%q is not one of the file's inputs; %s", ref.Field, suggest(ref.Field, slices.Sorted(maps.Keys(f.Inputs))))
 		} else if value == "" && !ref.HasOr {
-			return fmt.Sprintf(`the input is empty; add %s=VALUE to the command, or |or "text" to the placeholder`, ref.Field)
+			return fmt.Sprintf(`the input is empty; %s, or |or "text" to the placeholder`, r.howToSet(ref.Field))
 		}
 		return ""
 	}
@@ -170,6 +170,8 @@ func (r *reader) problem(u use) string {
 	case placeholder.Secret:
 		if u.entry.Kind == "smtp" {
 			return "a mail cannot have a secret; only http and exec get them"
+		} else if u.entry.Run != nil {
+			return "an input cannot be a secret; write the placeholder into the file that needs it"
 		} else if u.what == "program" {
 			return "the name of a program cannot be a secret"
 		}
@@ -180,6 +182,10 @@ func (r *reader) problem(u use) string {
 		} else if problem := u.reads(from, f); problem != "" {
 			return problem
 		}
+	}
+	from := f.Entry(ref.Source)
+	if u.filled == early && from != nil && from.Run != nil {
+		return fmt.Sprintf("%s is filled before %s reads its file; move it into that file", u.what, from.Name)
 	}
 	if u.filled == early {
 		return u.what + " is filled before the run starts, so it can use only row, input, run.name and the rows of a job"
@@ -199,7 +205,7 @@ func (u use) reads(from *Entry, f *File) string {
 	field, _, _ := strings.Cut(u.ref.Field, ".")
 	fields := resultFields[from.Kind]
 	switch {
-	case from.Each != nil:
+	case from.Each != nil, from.Run != nil:
 		field, fields = u.ref.Field, countFields
 	case from.Wait.GetQuestion() != nil:
 		fields = answerFields

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -66,6 +67,22 @@ type List struct {
 	Batch *heddlev1.Batch
 }
 
+// Name returns the path of the list's entry in the run, such as mails or remind/mails. Added rows have the name of
+// the rows that they were added to.
+func (l *List) Name() string {
+	folder, name := path.Split(l.Batch.GetPath())
+	if strings.Contains(name, "~") { // A retry with downstream has read the file again, and has renamed this batch.
+		return l.Batch.GetPath()
+	}
+	return folder + l.List.Entry
+}
+
+// Reader is a job that runs another file, with the batch that gets the file's entries.
+type Reader struct {
+	Job   *heddlev1.Job
+	Batch *heddlev1.Batch
+}
+
 // Run is a workflow in an engine.
 type Run struct {
 	Workflows heddlev1connect.WorkflowServiceClient
@@ -77,6 +94,7 @@ type Run struct {
 	// Load sets these.
 	Workflow *heddlev1.Workflow
 	Lists    []*List
+	Readers  []Reader
 }
 
 func call[Q, A any](ctx context.Context, r *Run, method func(context.Context, *connect.Request[Q]) (*connect.Response[A], error), request *Q) (*A, error) {
@@ -91,18 +109,31 @@ func call[Q, A any](ctx context.Context, r *Run, method func(context.Context, *c
 	}
 }
 
-// Load reads the workflow and finds its lists.
+// Load reads the workflow and finds its lists, also those of the files that its jobs have run.
 func (r *Run) Load(ctx context.Context) error {
 	res, err := call(ctx, r, r.Workflows.Get, &heddlev1.GetRequest{WorkflowId: r.ID})
 	if err != nil {
 		return err
 	}
 	r.Workflow, r.Lists = res.GetWorkflow(), nil
+	r.Readers = nil
+	holdsEntries := map[int32]bool{0: true}
 	for _, b := range r.Workflow.GetBatches() {
-		if b.GetParent() != 0 {
+		if !holdsEntries[b.GetParent()] {
 			continue
 		}
-		record, err := r.record(ctx, b.GetNode()+1)
+		first, err := r.job(ctx, b.GetNode()+1)
+		if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+			return err
+		}
+		if first.GetBatch() != b.GetNode() {
+			continue
+		}
+		if first.GetKind() == placeholder.RunKind {
+			holdsEntries[b.GetNode()] = true
+			r.Readers = append(r.Readers, Reader{Job: first, Batch: b})
+		}
+		record, err := recordOf(first)
 		if err != nil {
 			return err
 		}
@@ -118,14 +149,11 @@ func (r *Run) job(ctx context.Context, node int32) (*heddlev1.Job, error) {
 	return res.GetJob(), err
 }
 
-// record returns an empty one if the node is something else.
-func (r *Run) record(ctx context.Context, node int32) (record workfile.Record, err error) {
-	job, err := r.job(ctx, node)
+// recordOf returns an empty record if the job is something else.
+func recordOf(job *heddlev1.Job) (record workfile.Record, err error) {
 	switch {
-	case connect.CodeOf(err) == connect.CodeNotFound:
+	case job.GetKind() != placeholder.Kind:
 		return record, nil
-	case err != nil || job.GetKind() != placeholder.Kind:
-		return record, err
 	case len(job.GetArgs()) == 0:
 		return record, errors.New("the engine does not show the rows to this token; use one with the role operator")
 	}
@@ -136,7 +164,7 @@ func (r *Run) record(ctx context.Context, node int32) (record workfile.Record, e
 // Each calls a function with each row, in the order of its list, and with each job that is not a row. With
 // doubts, it also reads the earlier attempts of jobs that have had several.
 func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error {
-	s := scan{Run: r, doubts: doubts, do: do, lists: map[int32]*List{}, read: map[*List]int{}}
+	s := scan{Run: r, doubts: doubts, do: do, lists: map[int32]*List{}, records: map[*List][]int32{}}
 	for _, l := range r.Lists {
 		s.lists[l.Batch.GetNode()] = l
 	}
@@ -158,6 +186,11 @@ func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error 
 		}
 		req.PageToken = page.GetNextPageToken()
 	}
+	for _, l := range r.Lists { // Some may have no row with a job.
+		if err := s.enter(ctx, l); err != nil {
+			return err
+		}
+	}
 	return s.enter(ctx, nil)
 }
 
@@ -168,20 +201,23 @@ type scan struct {
 	do     func(Line) error
 	lists  map[int32]*List // by the batches in them
 
-	list    *List          // that the scan is in
-	read    map[*List]int  // how many of their records
-	leftOut []workfile.Row // the rest of the last record
+	list    *List             // that the scan is in
+	records map[*List][]int32 // the numbers of the jobs with rows that were left out, until they are read
+	leftOut []workfile.Row    // the rest of the last record
 }
 
 func (s *scan) take(ctx context.Context, job *heddlev1.Job) error {
 	list := s.lists[job.GetBatch()]
-	if err := s.enter(ctx, list); err != nil {
-		return err
+	if list != nil && job.GetBatch() == list.Batch.GetNode() && strings.HasPrefix(job.GetName(), workfile.LeftOutRecord) {
+		s.records[list] = append(s.records[list], job.GetNode())
 	}
 	line := Line{Job: job, Status: statusOf(job), Error: job.GetError()}
 	row, ok := workfile.RowOf(job.GetOptions().GetHeaders())
 	if line.Row = row; ok && list != nil && job.GetName() != "" { // a job that a row has added has its headers, but no name
 		line.List = list
+		if err := s.enter(ctx, list); err != nil {
+			return err
+		}
 		if err := s.leftOutBefore(ctx, row.Number); err != nil {
 			return err
 		}
@@ -207,11 +243,16 @@ func (s *scan) enter(ctx context.Context, list *List) error {
 func (s *scan) leftOutBefore(ctx context.Context, number int) error {
 	for s.list != nil {
 		if len(s.leftOut) == 0 {
-			if s.read[s.list] == s.list.List.Records {
+			unread := s.records[s.list]
+			if len(unread) == 0 {
 				break
 			}
-			s.read[s.list]++
-			record, err := s.record(ctx, s.list.Batch.GetNode()+1+int32(s.read[s.list]))
+			s.records[s.list] = unread[1:]
+			job, err := s.job(ctx, unread[0])
+			if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+				return err
+			}
+			record, err := recordOf(job)
 			if err != nil {
 				return err
 			}

@@ -52,6 +52,8 @@ type Account struct {
 	Lists []*Sum `json:"lists"`
 	// Others are the jobs that are not rows. Its Read is their number.
 	Others *Sum `json:"others"`
+	// Files are those that jobs of the run have read, or have yet to read.
+	Files []File `json:"files,omitempty"`
 }
 
 func newSum(name string) *Sum {
@@ -65,10 +67,13 @@ func newSum(name string) *Sum {
 // Account adds up a run that was loaded.
 func (r *Run) Account(ctx context.Context) (*Account, error) {
 	a, sums := &Account{Lists: []*Sum{}, Others: newSum("")}, map[string]*Sum{}
+	for _, reader := range r.Readers {
+		a.Files = append(a.Files, reader.file())
+	}
 	for _, l := range r.Lists {
-		s := sums[l.List.Entry]
+		s := sums[l.Name()]
 		if s == nil {
-			s = newSum(l.List.Entry)
+			s = newSum(l.Name())
 			sums[s.Name], a.Lists = s, append(a.Lists, s)
 		}
 		s.Read += l.List.Read
@@ -80,7 +85,7 @@ func (r *Run) Account(ctx context.Context) (*Account, error) {
 	return a, r.Each(ctx, true, func(l Line) error {
 		s := a.Others
 		if l.List != nil {
-			s = sums[l.List.List.Entry]
+			s = sums[l.List.Name()]
 		} else {
 			s.Read++
 		}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/ownrun"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/outbox"
 )
@@ -62,6 +63,9 @@ func (j *job) Deadline() (time.Time, bool) { return time.Time{}, false }
 func (j *job) Value(key any) any {
 	if key == attempt.Key {
 		return &j.Attempt
+	}
+	if key == ownrun.Key {
+		return j
 	}
 	return j.Context.Value(key)
 }
@@ -210,6 +214,16 @@ func (j *job) Results(ctx context.Context, path string, each func(*heddlev1.Resu
 // Append adds nodes to the job's batch under its lease.
 func (j *job) Append(ctx context.Context, key string, graph *heddlev1.Graph) error {
 	return j.s.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Graph: graph, Key: key, Lease: j.Ref()})
+}
+
+// AppendTo implements ownrun.Job.
+func (j *job) AppendTo(ctx context.Context, batch, key string, graph *heddlev1.Graph) error {
+	return j.s.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Batch: batch, Graph: graph, Key: key, Lease: j.Ref()})
+}
+
+// ContinueWith implements ownrun.Job.
+func (j *job) ContinueWith(graph *heddlev1.Graph) {
+	j.Then = func() (*heddlev1.Graph, error) { return graph, nil }
 }
 
 // errorText makes a text that the wire and the database take.

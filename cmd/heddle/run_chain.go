@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/cli/output"
+	"github.com/heddle-io/heddle/internal/cli/when"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/workfile"
+	"github.com/heddle-io/heddle/internal/workfile/account"
+)
+
+// checkReaders says now, and not days later, if no worker would read a file that a job runs. That is an error under
+// heddle dev, whose worker is known to be the only one. Elsewhere, the worker may still come.
+func (p *program) checkReaders(ctx context.Context, e *dial.Engine, file *workfile.File) error {
+	if len(missingReaders(file, nil)) == 0 {
+		return nil
+	}
+	res, err := e.Sessions.List(ctx, connect.NewRequest(&heddlev1.SessionServiceListRequest{}))
+	if err != nil {
+		return err
+	}
+	workers := res.Msg.GetSessions()
+	missing := missingReaders(file, workers)
+	if len(missing) > 0 && onlyDev(workers) {
+		return usage("%s\nnothing was submitted", strings.Join(missing, "\n"))
+	}
+	for _, line := range missing {
+		p.tell("warning: %s", line)
+	}
+	return nil
+}
+
+// missingReaders returns a line for each entry whose file none of the workers would read.
+func missingReaders(file *workfile.File, workers []*heddlev1.Session) []string {
+	var lines []string
+	for _, entry := range file.AllEntries() {
+		if entry.Run == nil {
+			continue
+		}
+		job, _ := entry.Preview(workfile.Row{}) // The file has been checked.
+		queue := cmp.Or(job.GetQueue(), "default")
+		if slices.ContainsFunc(workers, func(w *heddlev1.Session) bool { return serves(w, placeholder.RunKind, queue) }) {
+			continue
+		}
+		worker := "a worker"
+		if onlyDev(workers) {
+			worker = "heddle dev"
+		}
+		flags := "--allow-run " + output.ShellWord(filepath.Dir(entry.Run.File))
+		if queue != "default" {
+			flags += ", and with " + output.ShellWord(queue) + " among its --queues"
+		}
+		lines = append(lines, fmt.Sprintf("%s runs %s, but no worker may read files; start %s with %s", entry.Path(), filepath.Base(entry.Run.File), worker, flags))
+	}
+	return lines
+}
+
+func serves(w *heddlev1.Session, kind, queue string) bool {
+	return !w.GetClosing() && !w.GetDraining() && slices.Contains(w.GetKinds(), kind) && slices.Contains(w.GetQueues(), queue)
+}
+
+// onlyDev reports whether there are workers, and all of them are part of heddle dev.
+func onlyDev(workers []*heddlev1.Session) bool {
+	isOther := func(w *heddlev1.Session) bool { return !strings.HasPrefix(w.GetWorker(), "heddle dev") }
+	return len(workers) > 0 && !slices.ContainsFunc(workers, isOther)
+}
+
+// fileLines says in an account when a job has read its file, and what it found.
+func (p *program) fileLines(file account.File) []string {
+	switch file.Status {
+	case account.Open:
+		return []string{fmt.Sprintf("%s: has yet to read %s", file.Entry, file.Name)}
+	case account.Succeeded:
+	default:
+		return []string{fmt.Sprintf("%s: has not run %s (%s)", file.Entry, file.Name, file.Status)}
+	}
+	lines := []string{fmt.Sprintf("%s: read %s at %s", file.Entry, file.Name, when.Show(file.ReadAt, p.now))}
+	for _, note := range file.Notes {
+		lines = append(lines, "  "+note)
+	}
+	return lines
+}

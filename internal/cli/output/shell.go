@@ -1,0 +1,17 @@
+package output
+
+import (
+	"strings"
+	"unicode"
+)
+
+// ShellWord returns a text as one word of a command that somebody can paste into a shell.
+func ShellWord(text string) string {
+	isSpecial := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("/._-@:", r)
+	}
+	if text == "" || strings.ContainsFunc(text, isSpecial) {
+		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	}
+	return text
+}

@@ -1,0 +1,29 @@
+// Package ownrun lets a handler of the ready-made worker add graphs to its own run as they are, in the form of
+// messages. The SDK's Then and AddNow build such messages, and can only add to the batch of the job.
+package ownrun
+
+import (
+	"context"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// Job is a running job. The SDK's worker implements it.
+type Job interface {
+	// ContinueWith sets the graph that is added to the job's batch together with its success.
+	ContinueWith(graph *heddlev1.Graph)
+	// AppendTo adds a graph at once to the batch at a path, unless the job has used the key before. The empty path
+	// is the job's own batch.
+	AppendTo(ctx context.Context, batch, key string, graph *heddlev1.Graph) error
+}
+
+type key struct{}
+
+// Key is the key under which the context of a handler has its Job.
+var Key any = key{}
+
+// From returns the job of a handler's context. It is nil outside a worker.
+func From(ctx context.Context) Job {
+	job, _ := ctx.Value(Key).(Job)
+	return job
+}

@@ -1,0 +1,132 @@
+package workfile
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// LookAhead reads the files that the file's jobs will run, as they are today, so that their mistakes do not show
+// only days later. What is wrong with their lists is a warning, because those may change until then.
+func (f *File) LookAhead(ctx context.Context, now time.Time, tell func(line string)) error {
+	if err := f.lookAhead(ctx, now, tell, nil); err != nil {
+		return err
+	}
+	return f.checkLimitsAgree()
+}
+
+// lookAhead is LookAhead for a file that the files at the paths in outer lead to.
+func (f *File) lookAhead(ctx context.Context, now time.Time, tell func(line string), outer []string) error {
+	self, err := filepath.Abs(f.Path)
+	if err != nil {
+		return err
+	}
+	outer = append(slices.Clone(outer), self)
+	for _, e := range f.Entries {
+		if e.Run == nil {
+			continue
+		}
+		if slices.Contains(outer, e.Run.File) {
+			return e.mistake("%s runs %s, which leads back to %[1]s; to repeat a file, use a schedule", e.Name, filepath.Base(e.Run.File))
+		}
+		if err := e.readAhead(ctx, now, tell); err != nil {
+			return err
+		}
+		if e.Run.Ahead == nil {
+			continue
+		}
+		if err := e.Run.Ahead.lookAhead(ctx, now, tell, outer); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+func (e *Entry) mistake(format string, args ...any) error {
+	return Mistakes{{e.file.Path, e.at.Line, e.at.Column, fmt.Sprintf(format, args...)}}
+}
+
+// readAhead sets Run.Ahead.
+func (e *Entry) readAhead(ctx context.Context, now time.Time, tell func(line string)) error {
+	job, err := e.Preview(Row{})
+	if err != nil {
+		return err
+	}
+	var args RunArgs
+	if err := json.Unmarshal(job.GetArgs(), &args); err != nil {
+		return err
+	}
+	e.Run.Ahead, err = ReadForJob(args, nil, now)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && e.Run.elsewhere:
+		tell(fmt.Sprintf("warning: %s: %s is not on this machine, so it was not checked", e.Path(), args.File))
+		return nil
+	case errors.As(err, new(Mistakes)):
+		return err
+	case err != nil:
+		return e.mistake("%s: %v", e.Name, err)
+	}
+	tell(fmt.Sprintf("%s: reads %s when it starts", e.Path(), filepath.Base(args.File)))
+	check := args.Check(func(line string) { tell("  as of now, " + line) })
+	if err := check.ReadAll(ctx, e.Run.Ahead); err != nil {
+		e.Run.Ahead.unchecked = true
+		tell(fmt.Sprintf("warning: %s would fail if it started now:", e.Path()))
+		for line := range strings.Lines(err.Error()) {
+			tell("  " + strings.TrimSuffix(line, "\n"))
+		}
+	}
+	return nil
+}
+
+// Checked reports whether the entry can be previewed. It is false in a file whose lists LookAhead could not read.
+func (e *Entry) Checked() bool { return !e.file.unchecked }
+
+// AllEntries returns the file's entries, each followed by those that LookAhead has found in the file that it runs.
+func (f *File) AllEntries() []*Entry {
+	var all []*Entry
+	for _, e := range f.Entries {
+		all = append(all, e)
+		if e.Run != nil && e.Run.Ahead != nil {
+			all = append(all, e.Run.Ahead.AllEntries()...)
+		}
+	}
+	return all
+}
+
+// AllLimits returns the limits of the file and of those that LookAhead has found.
+func (f *File) AllLimits() []*heddlev1.Limit {
+	all := slices.Clone(f.Limits)
+	for _, e := range f.AllEntries() {
+		if e.Run == nil || e.Run.Ahead == nil {
+			continue
+		}
+		for _, limit := range e.Run.Ahead.Limits {
+			if !slices.ContainsFunc(all, func(known *heddlev1.Limit) bool { return proto.Equal(known, limit) }) {
+				all = append(all, limit)
+			}
+		}
+	}
+	return all
+}
+
+// checkLimitsAgree refuses a chain whose files set one limit in two ways. The job that runs the second would fail.
+func (f *File) checkLimitsAgree() error {
+	seen := map[string]bool{}
+	for _, limit := range f.AllLimits() {
+		if seen[limit.GetMatch()] {
+			return fmt.Errorf("%s and the files that it runs set the limit %s in different ways; keep it in one of them", f.Path, limit.GetMatch())
+		}
+		seen[limit.GetMatch()] = true
+	}
+	return nil
+}
