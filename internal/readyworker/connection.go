@@ -30,6 +30,7 @@ type connection struct {
 	dirty  bool // a transaction has begun, but not ended
 	broken bool // it can carry no other mail
 	expiry *time.Timer
+	reply  textproto.Error // the last one that ask has read
 
 	// stopWait is lateAnswer for a worker that stops.
 	stopWait time.Duration
@@ -78,7 +79,8 @@ func (c *connection) ask(at step, want int, command string) *setback {
 	} else if err := c.Text.PrintfLine("%s", command); err != nil {
 		return c.failed(at, err)
 	}
-	_, _, err := c.Text.ReadResponse(want)
+	n, text, err := c.Text.ReadResponse(want)
+	c.reply = textproto.Error{Code: n, Msg: text}
 	return c.failed(at, err)
 }
 
@@ -108,6 +110,18 @@ func (c *connection) reset() {
 		c.broken = c.ask(atSender, 250, "RSET") != nil
 	}
 	c.dirty = false
+}
+
+// rehearse asks whether the server would take a mail by a route, and sends none. The recipient may be empty.
+func (c *connection) rehearse(ctx context.Context, r route) *setback {
+	c.watch(ctx)
+	defer c.release()
+	c.begin()
+	defer c.reset()
+	if s := c.ask(atSender, 250, "MAIL FROM:"+wire(r.sender)); s != nil || r.recipient == "" {
+		return s
+	}
+	return c.ask(atRecipient, 25, recipientCommand(r.recipient))
 }
 
 // deliver sends a mail whose lines end in CRLF. If ctx ends before the final dot, the server

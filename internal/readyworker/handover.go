@@ -1,6 +1,7 @@
 package readyworker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 // handover is one mail on its way to the mail server, and what that has made of it.
 type handover struct {
 	compose.Envelope
+	applicant
 	headers map[string]string
 	content compose.Part
 	known   sending
@@ -24,6 +26,9 @@ type handover struct {
 	outcome
 	todo    []string // recipients without an outcome
 	unknown []string // those of todo who may have got the mail
+	reply   string   // with which the server has first taken the mail
+	// unexplained is the refusal of the first recipient, unless it says that it is about that recipient.
+	unexplained *setback
 }
 
 // outcome is what a mail server has said, by address.
@@ -50,6 +55,10 @@ func (d *handover) run(ctx context.Context, c *connection) error {
 			return heddle.NoRetry(fmt.Errorf("it does not take the sender %s, because it lacks SMTPUTF8", sender))
 		}
 	}
+	if header := d.headerBeyondASCII(); !utf8 && header != "" {
+		return heddle.NoRetry(fmt.Errorf("it does not take the address in %s, because it lacks SMTPUTF8; use one with only ASCII before the @", excerpt(header)))
+	}
+	d.unexplained = nil
 	body := compose.Write(d.headers, d.Envelope, d.content, utf8)
 	_, size := c.Extension("SIZE")
 	if limit, _ := strconv.Atoi(size); limit > 0 && len(body) > limit {
@@ -90,12 +99,16 @@ func (d *handover) transaction(ctx context.Context, c *connection, body []byte) 
 			rest = append(rest, todo[i:]...)
 			break
 		}
-		switch s := c.ask(atRecipient, 25, recipientCommand(to)); {
+		s := c.ask(atRecipient, 25, recipientCommand(to))
+		if s != nil && to == d.Rcpts[0] && s.blames(d.known) == nobodyYet {
+			d.unexplained = s
+		}
+		switch {
 		case s == nil:
 			now.accepted = append(now.accepted, to)
 		case len(now.accepted) > 0 && (code(s) == 452 || code(s) == 552): // too many, RFC 5321, 4.5.3.1.10
 			rest = append(rest, to)
-		case c.broken, c.mails > 1 && s.stale(), s.concernsAccount(d.known):
+		case c.broken, c.mails > 1 && s.stale(), s.blames(d.known) == theAccount:
 			return s
 		case code(s) >= 500:
 			now.refused[to] = s.Error()
@@ -117,6 +130,7 @@ func (d *handover) transaction(ctx context.Context, c *connection, body []byte) 
 			}
 			return s
 		}
+		d.reply = cmp.Or(d.reply, excerpt(said(&c.reply)))
 	}
 	d.todo, d.accepted = rest, append(d.accepted, now.accepted...)
 	maps.Copy(d.refused, now.refused)
@@ -128,7 +142,8 @@ func (d *handover) transaction(ctx context.Context, c *connection, body []byte) 
 // if there is no choice to make after their answers.
 func (d *handover) announce(c *connection, todo []string) *setback {
 	from := "MAIL FROM:" + wire(d.Bounce)
-	if !d.ASCII() && c.offers("SMTPUTF8") { // only if needed: the next server may not know it
+	needsUTF8 := !d.ASCII() || d.headerBeyondASCII() != ""
+	if needsUTF8 && c.offers("SMTPUTF8") { // only if needed: the next server may not know it
 		from += " SMTPUTF8"
 		if c.offers("8BITMIME") {
 			from += " BODY=8BITMIME"
@@ -146,6 +161,16 @@ func (d *handover) announce(c *connection, todo []string) *setback {
 		c.pipeline(commands)
 	}
 	return c.ask(atSender, 250, from)
+}
+
+// headerBeyondASCII returns a header that needs SMTPUTF8, or "". Only addresses, as in Reply-To, cannot be encoded.
+func (d *handover) headerBeyondASCII() string {
+	for name, value := range d.headers {
+		if !compose.ASCII(value) {
+			return name + ": " + value
+		}
+	}
+	return ""
 }
 
 func recipientCommand(to string) string { return "RCPT TO:" + wire(to) }

@@ -2,7 +2,9 @@ package readyworker
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/heddle-io/heddle/internal/retry"
@@ -11,13 +13,16 @@ import (
 
 // How long mails are held back. The time doubles with each refusal in a row.
 const (
-	holdUnreachable = 5 * time.Second
-	holdRefused     = time.Minute
-	holdPassword    = 10 * time.Minute // servers lock an account after a few tries within half an hour
-	holdLongest     = 15 * time.Minute
+	holdBrief    = 5 * time.Second
+	holdRefused  = time.Minute
+	holdPassword = 10 * time.Minute // servers lock an account after a few tries within half an hour
+	holdLongest  = 15 * time.Minute
 	// holdHandedOver is the time by which the engine has closed a resource.
 	holdHandedOver = 5 * time.Second
 )
+
+// originsTried is how many origins may try a mail during one hold.
+const originsTried = 4
 
 // hold is a time in which no mail is sent, because the server has refused the account or cannot
 // be reached. It is the error of the mails that meet it.
@@ -26,15 +31,17 @@ type hold struct {
 	at     time.Time
 	length time.Duration
 	login  bool // more tries may lock the account
+	// triedOrigins are those of which a mail has tried. A mail of another origin may disprove the hold. It is nil if the
+	// server has refused before it saw a mail. The pool's mutex guards it.
+	triedOrigins []string
 }
 
-// newHold follows the hold before, which is nil if a mail has been accepted since.
-func newHold(why string, first time.Duration, login bool, before *hold) *hold {
-	h := &hold{why: why, at: time.Now(), length: first, login: login}
-	if before != nil {
-		h.length = min(max(first, 2*before.length), holdLongest)
-	}
-	return h
+// applicant is a mail that asks for a seat.
+type applicant struct {
+	job    string
+	origin string // its sender and its workflow
+	named  bool   // its job names the provider in uses
+	trial  bool   // somebody is waiting for its answer: see TrialHeader
 }
 
 func (h *hold) Error() string {
@@ -47,20 +54,41 @@ func (h *hold) left() time.Duration {
 }
 
 // stops reports whether a mail has to wait. The engine holds back a job that names its provider.
-// If it starts one early, an operator has opened the resource.
-func (h *hold) stops(named bool) bool {
-	return h != nil && h.left() > 0 && (!named || h.login || time.Since(h.at) < holdHandedOver)
+// If it starts one early, the resource has been opened.
+func (h *hold) stops(a applicant) bool {
+	switch {
+	case h == nil || h.left() == 0:
+		return false
+	case h.login:
+		return true
+	case h.isNewOrigin(a.origin):
+		return false
+	}
+	return !a.named && !a.trial || time.Since(h.at) < holdHandedOver
 }
 
-// putOff ends the attempt of a job without counting it. Only a job that the server itself has
-// refused may fail for that, after a day.
-func (h *hold) putOff(ctx context.Context, refused bool) error {
+func (h *hold) isNewOrigin(origin string) bool {
+	return h.triedOrigins != nil && len(h.triedOrigins) < originsTried && !slices.Contains(h.triedOrigins, origin)
+}
+
+// putOff ends the attempt of a job without counting it, and closes the resource that it names. Only a job that the
+// server itself has refused may fail for that, after a day.
+func (h *hold) putOff(ctx context.Context, trial, refused bool) error {
 	wait := max(h.left(), time.Second)
-	if closed := throttled(ctx, "smtp", wait, h); closed != nil {
+	closed := throttled(ctx, "smtp", wait, h)
+	switch {
+	case closed != nil && !trial:
 		return closed
-	}
-	if refused {
-		return fmt.Errorf("%w: %w", heddle.Throttled("smtp", wait), h)
+	case refused || trial:
+		return h.putOffAlone(trial)
 	}
 	return fmt.Errorf("%w: %w", heddle.Snooze(wait), h)
+}
+
+// putOffAlone lets a refused job wait, and no other. A trial fails instead.
+func (h *hold) putOffAlone(trial bool) error {
+	if trial {
+		return heddle.NoRetry(errors.New(h.why))
+	}
+	return fmt.Errorf("%w: %w", heddle.Throttled("smtp", max(h.left(), time.Second)), h)
 }

@@ -11,7 +11,7 @@ import (
 func TestReasonOfAHold(t *testing.T) {
 	const why = "mail server example.com:25: 421 is throttled for now: bye"
 	for _, refused := range []bool{false, true} {
-		err := newHold(why, 90*time.Second, false, nil).putOff(t.Context(), refused)
+		err := (&hold{why: why, at: time.Now(), length: 90 * time.Second}).putOff(t.Context(), false, refused)
 		if got := retry.Reason(err.Error()); got != why {
 			t.Errorf("%q has the reason %q", err, got)
 		}

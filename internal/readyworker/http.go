@@ -10,6 +10,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,8 +67,8 @@ func (c config) call(ctx context.Context, r request) (response, error) {
 }
 
 // callURL makes one call. What a repeat may mend is retried (no answer, 408,
-// 425, 429, 5xx, as RFC 9110 and RFC 6585 describe them), with the delay the
-// server asks for; other unexpected answers fail for good.
+// 425, 429, 5xx, as RFC 9110 and RFC 6585 describe them, and any answer with a
+// Retry-After), with the delay the server asks for; other unexpected answers fail for good.
 func callURL(ctx context.Context, r request) (response, error) {
 	req, err := r.build()
 	if err != nil {
@@ -105,10 +106,10 @@ func callURL(ctx context.Context, r request) (response, error) {
 		return out, nil
 	}
 	err = fmt.Errorf("%s returned %s: %s", call, res.Status, excerpt(out.Body))
-	if !worthRetrying(res.StatusCode) {
+	wait, invited := retryAfter(res.Header.Get("Retry-After"), time.Now())
+	if !invited && !worthRetrying(res.StatusCode) {
 		return out, heddle.NoRetry(err)
 	}
-	wait, _ := retryAfter(res.Header.Get("Retry-After"), time.Now())
 	if longest := heddle.JobInfo(ctx).MaxDelay; longest > 0 {
 		wait = min(wait, longest)
 	}
@@ -227,11 +228,14 @@ func worthRetrying(status int) bool {
 	return status >= 500
 }
 
+var decimal = regexp.MustCompile(`^\d+(\.\d+)?$`)
+
 // retryAfter reads the header of that name: seconds or a date (RFC 9110, 10.2.3).
-// More seconds than a Duration holds become the longest one.
+// Some servers write a fraction, as in 2.0, which is rounded up. More seconds than a Duration holds become the longest one.
 func retryAfter(header string, now time.Time) (time.Duration, bool) {
-	if seconds, err := strconv.ParseUint(header, 10, 64); err == nil || errors.Is(err, strconv.ErrRange) {
-		return time.Duration(min(seconds, math.MaxInt64/uint64(time.Second))) * time.Second, true
+	if decimal.MatchString(header) {
+		seconds, _ := strconv.ParseFloat(header, 64) // too many digits give infinity
+		return time.Duration(min(math.Ceil(seconds), float64(math.MaxInt64/time.Second))) * time.Second, true
 	}
 	at, err := http.ParseTime(header)
 	if err != nil {

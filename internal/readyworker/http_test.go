@@ -27,6 +27,9 @@ func TestCallURL(t *testing.T) {
 		case "/busy":
 			w.Header().Set("Retry-After", "7")
 			w.WriteHeader(http.StatusTooManyRequests)
+		case "/forbidden":
+			w.Header().Set("Retry-After", "120.0")
+			w.WriteHeader(http.StatusForbidden)
 		case "/broken":
 			w.WriteHeader(http.StatusBadGateway)
 		case "/unable":
@@ -59,7 +62,7 @@ func TestCallURL(t *testing.T) {
 		path  string
 		final bool
 		wait  time.Duration
-	}{{"/busy", false, 7 * time.Second}, {"/broken", false, 0}, {"/later", false, 0}, {"/gone", true, 0}, {"/unable", true, 0}} {
+	}{{"/busy", false, 7 * time.Second}, {"/forbidden", false, 2 * time.Minute}, {"/broken", false, 0}, {"/later", false, 0}, {"/gone", true, 0}, {"/unable", true, 0}} {
 		_, err := callURL(t.Context(), request{URL: srv.URL + c.path})
 		if err == nil {
 			t.Fatalf("%s: no error", c.path)
@@ -203,6 +206,8 @@ func TestRetryAfter(t *testing.T) {
 		"99999999999999999999999":       9223372036 * time.Second,
 		"Fri, 02 Jan 2026 03:04:15 GMT": 10 * time.Second,
 		"Fri, 02 Jan 2026 03:04:00 GMT": 0,
+		"0.2":                           time.Second,
+		"1e3":                           -1,
 		"soon":                          -1,
 		"-4":                            -1,
 	} {

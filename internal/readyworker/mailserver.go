@@ -32,8 +32,10 @@ type mailer struct {
 	// stopWait is how long the answer to a mail is awaited once the worker has ended its job.
 	stopWait time.Duration
 	// maxBody is the most that an engine takes as the arguments of a job.
-	maxBody int
-	pool    *pool
+	maxBody  int
+	pool     *pool
+	evidence *evidence
+	dial     func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // hostName is a complete one; RFC 5321 (4.1.4) wants no other in a greeting.
@@ -95,9 +97,9 @@ const openWait = time.Minute
 func (m mailer) connect(ctx context.Context) (*connection, *setback) {
 	ctx, cancel := context.WithTimeoutCause(ctx, openWait, errors.New("it has not answered within a minute; check --smtp-addr and --smtp-security"))
 	defer cancel()
-	socket, err := (&net.Dialer{Timeout: 30 * time.Second}).DialContext(ctx, "tcp", m.addr)
+	socket, err := m.dial(ctx, "tcp", m.addr)
 	if err != nil {
-		return nil, &setback{connecting, err}
+		return nil, &setback{connecting, fmt.Errorf("%w; check --smtp-addr, and that the server is running and no firewall is in the way", err)}
 	}
 	c := &connection{socket: socket, stopWait: m.stopWait}
 	c.watch(ctx)
@@ -106,14 +108,26 @@ func (m mailer) connect(ctx context.Context) (*connection, *setback) {
 	if c.Client, err = m.open(patient{socket}); err == nil && m.user != "" {
 		at, err = loggingIn, m.authenticate(c.Client)
 	}
-	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
-		err = fmt.Errorf("%w; if the server has a CA of its own, name its file in --smtp-ca", err)
-	}
 	if err != nil {
 		c.close()
-		return nil, &setback{at, because(ctx, err)}
+		return nil, &setback{at, because(ctx, withTLSAdvice(err))}
 	}
 	return c, nil
+}
+
+// withTLSAdvice adds the way out to an error of securing a connection.
+func withTLSAdvice(err error) error {
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return fmt.Errorf("%w; if the server has a CA of its own, name its file in --smtp-ca", err)
+	case errors.As(err, new(x509.HostnameError)):
+		return fmt.Errorf("%w; in --smtp-addr, use a name for which the certificate is valid", err)
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return fmt.Errorf("%w; check this machine's clock, or ask for the server's certificate to be renewed", err)
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return fmt.Errorf("%w; this port does not begin with TLS, so use --smtp-security=starttls", err)
+	}
+	return err
 }
 
 func (m mailer) open(conn net.Conn) (*smtp.Client, error) {

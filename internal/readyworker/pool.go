@@ -1,18 +1,15 @@
 package readyworker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"time"
 )
 
-const (
-	// idleFor is how long a connection is kept without a mail.
-	idleFor = time.Minute
-	// crowdedFor is how long no more connections are opened once the server has refused one.
-	crowdedFor = time.Minute
-)
+// idleFor is how long a connection is kept without a mail.
+const idleFor = time.Minute
 
 // pool shares the connections to the mail server among the jobs, and knows whether mails are
 // held back. A job takes a seat, which is the right to one connection.
@@ -27,29 +24,30 @@ type pool struct {
 	changed chan struct{} // of one: wakes the holder of line
 	leaving sync.WaitGroup
 
-	mu       sync.Mutex
-	idle     []*connection // the last one was used last
-	seats    int           // taken, also by connections that are saying QUIT
-	loggedIn bool
-	proven   bool  // a mail has been accepted
-	hold     *hold // the last one, until a later mail is accepted
-	room     int   // how many connections the server allowed at crowded
-	crowded  time.Time
+	mu        sync.Mutex
+	idle      []*connection // the last one was used last
+	seats     int           // taken, also by connections that are saying QUIT
+	loggedIn  bool
+	hold      *hold // the last one, until a later mail is accepted
+	probe     *seat // of the mail that tries whether the hold still applies
+	pace      pace
+	allowance allowance
+	throttled time.Time // when the server last asked to slow down
 }
 
 // seat is held by one job, until it calls leave.
 type seat struct {
-	conn   *connection // nil: the job has to open one
-	after  *hold       // the pool's when the seat was taken
-	proven bool        // likewise
+	conn  *connection // nil: the job has to open one
+	after *hold       // the pool's when the seat was taken
+	began time.Time
 }
 
 func newPool(connections, mails int) *pool {
 	return &pool{connections: connections, mails: mails, line: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 }
 
-// take waits for a seat. The error is a *hold, or that of ctx.
-func (p *pool) take(ctx context.Context, named bool) (*seat, error) {
+// take waits for a seat, and for the pace. The error is a *hold, or that of ctx.
+func (p *pool) take(ctx context.Context, a applicant) (*seat, error) {
 	select {
 	case p.line <- struct{}{}:
 		defer func() { <-p.line }()
@@ -57,41 +55,55 @@ func (p *pool) take(ctx context.Context, named bool) (*seat, error) {
 		return nil, ctx.Err()
 	}
 	for ctx.Err() == nil {
-		if s, err := p.free(named); s != nil || err != nil {
+		s, wait, err := p.free(a)
+		if s != nil || err != nil {
 			return s, err
+		}
+		var due <-chan time.Time
+		if wait > 0 {
+			due = time.After(wait)
 		}
 		select {
 		case <-p.changed:
+		case <-due:
 		case <-ctx.Done():
 		}
 	}
 	return nil, ctx.Err()
 }
 
-// free returns a seat, if there is one now.
-func (p *pool) free(named bool) (*seat, error) {
+// free returns a seat, if there is one now. If only the pace is in the way, it returns how long to wait.
+func (p *pool) free(a applicant) (s *seat, wait time.Duration, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	limit := p.connections
 	switch {
-	case p.hold.stops(named):
-		return nil, p.hold
-	case p.hold != nil || !p.loggedIn:
-		limit = 1
-	case time.Since(p.crowded) < crowdedFor:
-		limit = p.room
+	case p.probe != nil: // its answer may end the hold
+		return nil, 0, nil
+	case p.hold.stops(a):
+		return nil, 0, p.hold
+	case p.seats >= p.room(), p.seats > 0 && (p.hold != nil || !p.loggedIn):
+		return nil, 0, nil
 	}
-	if p.seats >= limit {
-		return nil, nil
+	if wait := p.pace.start(); wait > 0 {
+		return nil, wait, nil
+	}
+	if p.hold != nil && p.hold.isNewOrigin(a.origin) {
+		p.hold.triedOrigins = append(p.hold.triedOrigins, a.origin)
 	}
 	p.seats++
-	s := &seat{after: p.hold, proven: p.proven}
+	s = &seat{after: p.hold, began: time.Now()}
+	if p.hold != nil {
+		p.probe = s
+	}
 	if last := len(p.idle) - 1; last >= 0 {
 		s.conn, p.idle = p.idle[last], p.idle[:last]
 		s.conn.expiry.Stop()
 	}
-	return s, nil
+	return s, 0, nil
 }
+
+// room is how many connections may be open (p.mu is held).
+func (p *pool) room() int { return min(p.connections, cmp.Or(p.allowance.connections, p.connections)) }
 
 // change calls fn with the lock, and lets the next job look again.
 func (p *pool) change(fn func()) {
@@ -111,29 +123,56 @@ func (p *pool) opened() { p.change(func() { p.loggedIn = true }) }
 // about it.
 func (p *pool) accepted(s *seat) {
 	p.change(func() {
-		if p.proven = true; p.hold == s.after {
+		p.pace.accepted(s.began)
+		p.allowance.accepted(p.seats)
+		if p.hold == s.after {
 			p.hold = nil
 		}
 	})
 }
 
-// makeDo gives up a seat for which the server allows no connection, if there are others to wait for.
+// makeDo is told that the server allows no connection for a seat. It reports whether there are others to wait for.
 func (p *pool) makeDo() (others bool) {
 	p.change(func() {
 		room := p.seats - 1 + len(p.idle)
-		if others = room > 0; others {
-			p.seats--
-			p.room, p.crowded = room, time.Now()
+		others = room > 0
+		if others {
+			p.allowance.lower(room)
 		}
 	})
 	return others
 }
 
-// holdBack begins a hold, unless one has begun since the seat was taken.
-func (p *pool) holdBack(s *seat, why string, first time.Duration, login bool) (h *hold, begun bool) {
+// slowDown is told that the server has throttled the mail of a seat. crowded says that it asks for fewer connections.
+// isNews is true if the worker has not been throttled lately, and inVain if a lower pace has not helped.
+func (p *pool) slowDown(s *seat, crowded bool) (isNews, inVain bool) {
 	p.change(func() {
-		if begun = p.hold == nil || p.hold == s.after || login && !p.hold.login; begun {
-			p.hold, p.crowded = newHold(why, first, login, p.hold), time.Time{}
+		isNews = time.Since(p.throttled) > pacedFor
+		p.throttled = time.Now()
+		others := p.seats - 1 + len(p.idle)
+		switch {
+		case crowded && others > 0:
+			p.allowance.lower(max(p.seats-1, 1))
+			p.closeIdle()
+		case crowded || p.hold == nil:
+			p.pace.throttled(s.began)
+		}
+		inVain = p.hold != nil || p.pace.stalled()
+	})
+	return isNews, inVain
+}
+
+// holdBack begins a hold, unless one is in force or has begun since the seat was taken. It is twice as long as the one
+// before, if no mail has been accepted since.
+func (p *pool) holdBack(s *seat, wanted *hold) (h *hold, begun bool) {
+	p.change(func() {
+		begun = p.hold == nil || p.hold == s.after && p.hold.left() == 0 || wanted.login && !p.hold.login
+		if begun {
+			wanted.at = time.Now()
+			if p.hold != nil {
+				wanted.length = min(max(wanted.length, 2*p.hold.length), holdLongest)
+			}
+			p.hold, p.pace, p.allowance = wanted, pace{}, allowance{}
 		}
 		h = p.hold
 	})
@@ -144,9 +183,12 @@ func (p *pool) holdBack(s *seat, why string, first time.Duration, login bool) (h
 func (p *pool) leave(s *seat) {
 	p.change(func() {
 		p.seats--
+		if p.probe == s {
+			p.probe = nil
+		}
 		switch c := s.conn; {
 		case c == nil:
-		case c.broken:
+		case c.broken, p.seats+len(p.idle) >= p.room():
 			c.close()
 		case c.mails >= p.mails:
 			p.retire(c)
@@ -173,6 +215,15 @@ func (p *pool) retire(c *connection) {
 		c.quit()
 		p.change(func() { p.seats-- })
 	})
+}
+
+// closeIdle drops the connections that no job uses, since a server may count them too (p.mu is held).
+func (p *pool) closeIdle() {
+	for _, c := range p.idle {
+		c.expiry.Stop()
+		c.close()
+	}
+	p.idle = nil
 }
 
 // close ends all connections. No job may hold a seat.

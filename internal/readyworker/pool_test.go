@@ -114,7 +114,7 @@ func TestFewConnectionsAllowed(t *testing.T) {
 // The timeout of a job that has only waited for a connection costs it no attempt.
 func TestTimeoutInTheLine(t *testing.T) {
 	_, m := serveScript(t, at("", ""))
-	first, err := m.pool.take(t.Context(), false)
+	first, err := m.pool.take(t.Context(), applicant{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,42 +131,43 @@ func TestHoldsGrowAndEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPool(4, 100)
 		p.opened()
-		early, _ := p.free(false)
+		early, _, _ := p.free(applicant{})
 		for _, minutes := range []int{1, 2, 4, 8, 15, 15} {
 			want := time.Duration(minutes) * time.Minute
-			s, err := p.free(false)
+			s, _, err := p.free(applicant{})
 			if s == nil {
 				t.Fatalf("before the hold of %v: %v", want, err)
 			}
-			h, _ := p.holdBack(s, "quota", time.Minute, false)
+			h, _ := p.holdBack(s, &hold{why: "quota", length: time.Minute})
 			p.leave(s)
 			if early != nil { // it began before the hold
-				if _, begun := p.holdBack(early, "quota", time.Minute, false); begun {
+				if _, begun := p.holdBack(early, &hold{why: "quota", length: time.Minute}); begun {
 					t.Error("two holds for one cause")
 				}
 				p.accepted(early)
 				p.leave(early)
 				early = nil
 			}
-			if _, err := p.free(true); h.length != want || !errors.Is(err, h) {
+			if _, _, err := p.free(applicant{named: true}); h.length != want || !errors.Is(err, h) {
 				t.Fatalf("a hold of %v, want %v; %v", h.length, want, err)
 			}
 			<-time.After(want - time.Second)
-			if _, err := p.free(false); !errors.Is(err, h) {
+			if _, _, err := p.free(applicant{}); !errors.Is(err, h) {
 				t.Fatalf("just before the end: %v", err)
 			}
-			if h.stops(true) {
+			if h.stops(applicant{named: true}) {
 				t.Error("it stops a job whose resource an operator has opened")
 			}
 			<-time.After(time.Second)
 		}
-		probe, _ := p.free(false)
-		if second, err := p.free(false); second != nil || err != nil {
+		probe, _, _ := p.free(applicant{})
+		if second, _, err := p.free(applicant{}); second != nil || err != nil {
 			t.Errorf("a second mail beside the first: %v", err)
 		}
 		p.accepted(probe)
-		second, _ := p.free(false)
-		if h, _ := p.holdBack(second, "quota", time.Minute, false); h.length != time.Minute {
+		p.leave(probe)
+		second, _, _ := p.free(applicant{})
+		if h, _ := p.holdBack(second, &hold{why: "quota", length: time.Minute}); h.length != time.Minute {
 			t.Errorf("after a success, a hold of %v", h.length)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/heddle-io/heddle/internal/compose"
 )
@@ -49,15 +50,18 @@ func (s *setback) stale() bool {
 	return !s.unknown() && (s.step == atSender || n == 0 || n == 421 || n < 500 && status(s.err) == "4.2")
 }
 
-// Providers agree on few codes, so their words count too. A status is an enhanced status code
+// Providers agree on few codes, so their words give a first guess. A status is an enhanced status code
 // (RFC 3463) without its first digit.
 var (
-	enhancedCode = regexp.MustCompile(`^[45]\.(\d{1,3}\.\d{1,3})\b`)
-	echoed       = regexp.MustCompile(`\S+@\S+`) // an address says nothing about the cause
+	enhancedCode   = regexp.MustCompile(`^[45]\.(\d{1,3}\.\d{1,3})\b`)
+	echoed         = regexp.MustCompile(`\S+@\S+`) // an address says nothing about the cause
+	addressInReply = regexp.MustCompile(`[^\s<>()\[\]",;:/]+@[\w.-]*\w`)
 
 	// mailStatus is about an address or its mailbox, or about the size or the content of one mail.
 	mailStatus = regexp.MustCompile(`^(1\.([1-46]|10)|2\.[1-4]|3\.4|5\.3|6\.\d+)$`)
 	mailWords  = regexp.MustCompile(`mailbox|too (big|large)|size|invalidrecipient|too many recipients`)
+
+	recipientWords = regexp.MustCompile(`no such (user|recipient|address)|(unknown|invalid) (user|recipient)|(user|recipient) (unknown|not found)`)
 
 	// accountCodes: the service closes, a login is needed or is refused, or the server throttles.
 	accountCodes = []int{421, 432, 454, 530, 534, 535, 538}
@@ -69,41 +73,101 @@ var (
 		`(sending|your account|sender account) (is |has been |was )?(temporarily )?(suspended|paused|disabled|blocked|locked)|` +
 		`authentication (is )?required|not authenticated|client host rejected`)
 
-	senderStatus = regexp.MustCompile(`^(1\.[078]|7\.(27|60))$`)
-	senderWords  = regexp.MustCompile(`sender address|sender (verify|identity)|from address|sendasdenied`)
-	relayWords   = regexp.MustCompile(`relay(ing)? (access )?(denied|not permitted|not allowed)|unable to relay`)
+	crowdWords  = regexp.MustCompile(`concurrent|simultaneous|too many connections|thread limit`)
+	senderWords = regexp.MustCompile(`sender address|sender (verify|identity)|from address|sendasdenied`)
+	relayWords  = regexp.MustCompile(`relay(ing)? (access )?(denied|not permitted|not allowed)|unable to relay`)
 )
 
 // sending is what the worker knows beside an answer.
 type sending struct {
-	usualSender bool // the mail is from the addresses in the worker's flags
-	proven      bool // the server has accepted a mail from this worker before
+	sender, recipient string // of the mail; the first recipient
+	usualSender       bool   // the mail is from the addresses in the worker's flags
+	proven            bool   // the server has accepted a mail from this worker before
+	disproved         string // the essence of a reply that has turned out to be about this mail
 }
 
-// concernsAccount reports whether other mails would meet the same setback.
-func (s *setback) concernsAccount(known sending) bool {
-	n, status := code(s.err), status(s.err)
-	words := echoed.ReplaceAllString(strings.ToLower(said(s.err)), "")
+// blame is whom a setback seems to concern. Only theMail is taken for certain. Evidence decides about the others.
+type blame int
+
+const (
+	nobodyYet blame = iota
+	theMail
+	theAccount // or the server
+)
+
+// blames returns whom a setback concerns, going by its step, its codes and its words.
+func (s *setback) blames(known sending) blame {
+	n, status, words := code(s.err), status(s.err), s.words()
+	// Google gives 4.2.1 both for a busy recipient and for a busy account.
+	isAboutMail := mailStatus.MatchString(status) && !strings.Contains(words, "storedrv.submission") && (n >= 500 || status != "2.1")
 	switch {
-	case s.step <= loggingIn:
-		return true
+	case s.step <= loggingIn, n < 400 && s.step == atSender:
+		return theAccount
 	case n < 400:
-		return s.step == atSender
-	case relayWords.MatchString(words): // a server may relay to some domains only
-		return !known.proven
+		return theMail
+	case s.step == atRecipient && s.essence(known.sender) == known.disproved: // the other recipients can have the mail
+		return nobodyYet
+	case relayWords.MatchString(words) && s.step != atSender: // a server may relay to some domains only
+		return accountIf(!known.proven)
 	case slices.Contains(accountCodes, n):
-		return true
-	case mailStatus.MatchString(status) && !strings.Contains(words, "storedrv.submission"):
-		return s.step == atSender && known.usualSender && !mailWords.MatchString(words)
-	case accountStatus.MatchString(status), accountWords.MatchString(words):
-		return true
-	case senderWords.MatchString(words), s.step == atSender && (n == 501 || n == 553 || senderStatus.MatchString(status) || strings.Contains(words, "sender")):
-		return known.usualSender
-	case s.step == atSender:
-		return true
+		return theAccount
+	case isAboutMail && (s.step != atSender || mailWords.MatchString(words)):
+		return theMail
+	case status == "2.1" && s.step == atRecipient:
+		return nobodyYet
+	case accountStatus.MatchString(status), accountWords.MatchString(words), s.crowded():
+		return theAccount
+	case s.step == atSender, senderWords.MatchString(words):
+		return accountIf(known.usualSender)
+	case mailWords.MatchString(words), recipientWords.MatchString(words):
+		return theMail
+	case s.step > atRecipient && s.names(known.recipient) && !s.names(known.sender):
+		return theMail
 	}
 	// Microsoft answers so when it stops an account.
-	return s.step == afterDot && n == 554 && status == "2.0" && !mailWords.MatchString(words)
+	return accountIf(s.step == afterDot && n == 554 && status == "2.0" && !strings.Contains(words, "sendasdenied"))
+}
+
+func accountIf(likely bool) blame {
+	if likely {
+		return theAccount
+	}
+	return nobodyYet
+}
+
+// words returns the reply in lower case, without the addresses that it repeats.
+func (s *setback) words() string { return echoed.ReplaceAllString(strings.ToLower(said(s.err)), "") }
+
+func (s *setback) names(address string) bool {
+	return slices.Contains(addressInReply.FindAllString(strings.ToLower(said(s.err)), -1), strings.ToLower(address))
+}
+
+// essence returns what replies with one cause have in common: the step, the codes, and the words without ids, times
+// and recipients. The sender is part of it if the reply names it.
+func (s *setback) essence(sender string) string {
+	words := slices.DeleteFunc(strings.Fields(s.words()), func(word string) bool { return strings.ContainsAny(word, "0123456789") })
+	if s.names(sender) {
+		words = append(words, sender)
+	}
+	return fmt.Sprintln(s.step, code(s.err), status(s.err), words)
+}
+
+// crowded reports whether the server asks for fewer connections.
+func (s *setback) crowded() bool { return code(s.err)/100 == 4 && crowdWords.MatchString(s.words()) }
+
+// aboutSender reports whether the server seems to refuse the sender for good.
+func (s *setback) aboutSender() bool {
+	words := s.words()
+	isOtherwiseExplained := slices.Contains(accountCodes, code(s.err)) || accountStatus.MatchString(status(s.err)) || accountWords.MatchString(words)
+	return code(s.err) >= 500 && !isOtherwiseExplained && (s.step == atSender || senderWords.MatchString(words))
+}
+
+// firstHold is how long mails wait at first. It is brief unless the reply says that the account is refused for good.
+func (s *setback) firstHold(known sending) time.Duration {
+	if code(s.err) >= 500 && s.blames(known) == theAccount {
+		return holdRefused
+	}
+	return holdBrief
 }
 
 // code is the server's answer in an error, 0 if there is none.

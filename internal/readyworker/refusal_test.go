@@ -23,58 +23,6 @@ func verdict(err error) string {
 	return "retried"
 }
 
-func TestWhomARefusalConcerns(t *testing.T) {
-	for _, c := range []struct{ verb, answer, want, from string }{
-		{verb: "HELLO", answer: "554 no service for your address", want: "held"},
-		{verb: "HELLO", answer: hangUp, want: "held"},
-		{verb: "AUTH", answer: "454 4.7.0 Too many login attempts", want: "held"},
-		{verb: "MAIL", answer: "530 5.7.0 log in first", want: "held"},
-		{verb: "MAIL", answer: "550 not today", want: "held", from: "other@example.com"},
-		{verb: "MAIL", answer: "451 4.7.1 Sender rate limit exceeded", want: "held", from: "other@example.com"},
-		{verb: "MAIL", answer: "553 5.7.1 not yours", want: "held"},
-		{verb: "MAIL", answer: "553 5.7.1 not yours", want: "failed", from: "other@example.com"},
-		{verb: "RCPT", answer: "553 5.7.1 <shop@example.com>: Sender address rejected: not owned by user", want: "held"},
-		{verb: "RCPT", answer: "554 5.7.1 <ann@b.c>: Relay access denied", want: "held"},
-		{verb: "RCPT", answer: "450 4.7.1 Error: too much mail from 192.0.2.1", want: "held"},
-		{verb: "RCPT", answer: "550 5.4.5 Daily user sending limit exceeded", want: "held"},
-		{verb: "RCPT", answer: "421 4.3.2 shutting down", want: "held"},
-		{verb: "RCPT", answer: "550 5.1.1 no such user", want: "failed"},
-		{verb: "RCPT", answer: "550 <throttle@b.c> is unknown", want: "failed"},
-		{verb: "RCPT", answer: "550 5.2.1 The email account that you tried to reach is disabled", want: "failed"},
-		{verb: "RCPT", answer: "550 5.7.1 refused by policy", want: "failed"},
-		{verb: "RCPT", answer: "552 5.2.2 message quota exceeded", want: "failed"},
-		{verb: "RCPT", answer: "450 4.2.1 The user is over the rate limit", want: "retried"},
-		{verb: "RCPT", answer: "451 4.7.1 greylisted", want: "retried"},
-		{verb: "RCPT", answer: hangUp, want: "retried"},
-		{verb: "DATA", answer: "550 5.4.5 no more today", want: "held"},
-		{verb: ".", answer: "550 5.4.5 no more today", want: "held"},
-		{verb: ".", answer: "454 Throttling failure: Daily message quota exceeded.", want: "held"},
-		{verb: ".", answer: "432 4.3.2 Concurrent connections limit exceeded", want: "held"},
-		{verb: ".", answer: "554 5.2.0 STOREDRV.Submission.Exception:SubmissionQuotaExceededException", want: "held"},
-		{verb: ".", answer: "554 5.2.2 mailbox full; STOREDRV.Submission.Exception:QuotaExceededException", want: "held"},
-		{verb: ".", answer: "554 5.2.0 stopped", want: "held"},
-		{verb: ".", answer: "550 5.1.8 Access denied, bad outbound sender", want: "held", from: "other@example.com"},
-		{verb: ".", answer: "554 5.2.0 STOREDRV.Submission.Exception:InvalidRecipientsException", want: "failed"},
-		{verb: ".", answer: "554 5.2.0 STOREDRV.Submission.Exception:SendAsDeniedException", want: "failed", from: "other@example.com"},
-		{verb: ".", answer: "552 5.3.4 message size limit exceeded", want: "failed"},
-		{verb: ".", answer: "554 5.7.1 looks like spam", want: "failed"},
-		{verb: ".", answer: "451 4.3.0 try again", want: "retried"},
-	} {
-		for _, extension := range []string{"PIPELINING", "HELP"} {
-			s, m := serveScript(t, at(c.verb, c.answer), extension)
-			l := hello
-			l.From = c.from
-			_, err := m.send(t.Context(), l)
-			if verdict(err) != c.want || c.answer != hangUp && !strings.Contains(err.Error(), c.answer) || strings.Contains(err.Error(), MayHaveBeenDelivered) {
-				t.Errorf("%+v: %s: %v", c, verdict(err), err)
-			}
-			if _, err := m.send(t.Context(), l); (s.count(c.verb) == 1) != (c.want == "held") || verdict(err) != c.want {
-				t.Errorf("%+v: the next mail: %v, %v", c, err, s.seen)
-			}
-		}
-	}
-}
-
 // A server that takes mails, but does not relay to one domain, holds nobody back.
 func TestRelayDeniedForOne(t *testing.T) {
 	_, m := serveScript(t, func(now turn) string {
@@ -189,10 +137,10 @@ func TestMailsWithAnEngine(t *testing.T) {
 		})
 		id := c.submit(`{"graph": {"nodes": [` + strings.Repeat(job(queue, uses)+",", 19) + job(queue, uses) + `]}}`)
 		w := startWorker(t, c, smtpFlags(s, "--queues", queue)...)
-		last := map[string]int{"named": 1, "unnamed": 20}[queue]
-		until(t, "the mails wait", func() bool { return len(c.job(id, last).Attempts) > 0 })
+		until(t, "the mails are held back", func() bool { return strings.Contains(w.log.String(), "mails held back") })
+		until(t, "the mails wait", func() bool { return uses != "" || len(c.job(id, 20).Attempts) > 0 })
 		w.end()
-		if s.count(".") > 4 || strings.Count(w.log.String(), "mails held back") != 1 {
+		if s.count(".") > 4+witnessesNeeded || strings.Count(w.log.String(), "mails held back") != 1 {
 			t.Errorf("%s: %v; log:\n%s", queue, s.seen, w.log)
 		}
 		full.Store(false)

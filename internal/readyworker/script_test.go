@@ -26,6 +26,7 @@ type turn struct {
 	verb, line string // the verb "HELLO" is a new connection, and "." the end of a mail
 	conn       int    // from 1
 	mails      int    // that the connection has carried before
+	from, to   string // the last MAIL and RCPT commands of the transaction
 }
 
 // hangUp as an answer closes the connection. At the final dot, the mail is kept.
@@ -94,6 +95,12 @@ func (s *scripted) serve(conn net.Conn, n int, answer func(turn) string, extensi
 		} else {
 			now.line, err = c.ReadLine()
 			now.verb, _, _ = strings.Cut(now.line, " ")
+		}
+		switch now.verb {
+		case "MAIL":
+			now.from, now.to = now.line, ""
+		case "RCPT":
+			now.to = now.line
 		}
 		if err != nil {
 			return

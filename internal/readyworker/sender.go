@@ -27,3 +27,19 @@ func messageID(job heddle.Info, from *mail.Address) string {
 	domain := from.Address[strings.LastIndexByte(from.Address, '@')+1:]
 	return fmt.Sprintf("<%s.%d@%s>", job.WorkflowID, job.Node, domain)
 }
+
+// goodRoute returns addresses that the server should take: those of the last accepted mail, else the worker's own.
+func (m mailer) goodRoute(d *handover) (good route, ok bool) {
+	good, ok = m.evidence.lastAccepted()
+	if !ok {
+		good = route{sender: d.Bounce, recipient: d.From.Address}
+		if from, err := compose.ParseAddress("", m.from); err == nil {
+			good.sender, _ = m.defaults().BounceAddress(letter{}, from) // check has looked at it
+			good.recipient = from.Address
+		}
+	}
+	if d.known.usualSender { // its refusal is never that of one mail
+		good.sender = d.Bounce
+	}
+	return good, compose.ASCII(good.sender + good.recipient)
+}

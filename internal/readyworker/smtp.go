@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +20,9 @@ type letter = compose.Letter
 
 // sent is the result of a job of kind smtp.
 type sent struct {
-	MessageID  string `json:"message_id"`
+	MessageID string `json:"message_id"`
+	// Reply is the server's answer to the mail, which often has the provider's own id for it.
+	Reply      string `json:"reply,omitempty"`
 	Recipients int    `json:"recipients"` // how many were accepted
 	// Accepted are the addresses for which the server has taken the mail. Refused
 	// are those that it refused for good, with its answers, and Later those that it
@@ -41,6 +42,10 @@ func (s sent) fit(limit int) sent {
 	return s
 }
 
+// TrialHeader marks the job of a mail for whose answer somebody is waiting. The worker never puts it off: where another
+// mail would be held back, it fails for good, with the cause.
+const TrialHeader = "heddle-trial"
+
 var smtpKind = heddle.NewKind[json.RawMessage, sent]("smtp")
 
 // send delivers one mail. Its Message-ID is made of the job's id, so that the
@@ -50,6 +55,11 @@ var smtpKind = heddle.NewKind[json.RawMessage, sent]("smtp")
 // Once the server has taken the mail for somebody the job is not tried again, because
 // that would send it to them again.
 func (m mailer) send(ctx context.Context, l letter) (sent, error) {
+	return m.sendFor(ctx, heddle.JobInfo(ctx), l)
+}
+
+// sendFor is send for the mail of that job.
+func (m mailer) sendFor(ctx context.Context, job heddle.Info, l letter) (sent, error) {
 	content, err := l.Content()
 	if err != nil {
 		return sent{}, heddle.NoRetry(err)
@@ -58,13 +68,14 @@ func (m mailer) send(ctx context.Context, l letter) (sent, error) {
 	if err != nil {
 		return sent{}, heddle.NoRetry(err)
 	}
-	id := cmp.Or(l.Header("Message-ID"), messageID(heddle.JobInfo(ctx), e.From))
+	id := cmp.Or(l.Header("Message-ID"), messageID(job, e.From))
 	headers, err := l.AllHeaders(id, time.Now())
 	if err != nil {
 		return sent{}, heddle.NoRetry(err)
 	}
 	d := &handover{Envelope: e, headers: headers, content: content, outcome: newOutcome(), todo: e.Rcpts}
-	d.known.usualSender = m.usualSender(e)
+	d.known = sending{sender: e.From.Address, recipient: e.Rcpts[0], usualSender: m.usualSender(e)}
+	d.applicant = applicant{job: job.ID(), origin: e.From.Address + " " + job.WorkflowID, named: resourceOf(ctx, "smtp") != "", trial: job.Headers[TrialHeader] != ""}
 	err = m.hand(ctx, d)
 	switch {
 	case len(d.unknown) > 0 && !l.RepeatIfUnknown:
@@ -81,7 +92,7 @@ func (m mailer) send(ctx context.Context, l letter) (sent, error) {
 	if len(d.later) > 0 {
 		m.sendLater(ctx, l, id, d)
 	}
-	return sent{MessageID: id, Recipients: len(d.accepted), Accepted: d.accepted, Refused: d.refused, Later: d.later}, nil
+	return sent{MessageID: id, Reply: d.reply, Recipients: len(d.accepted), Accepted: d.accepted, Refused: d.refused, Later: d.later}, nil
 }
 
 // doubt is the error of a mail that the server has not answered.
@@ -95,43 +106,34 @@ func (d *handover) doubt(err error) error {
 }
 
 // hand takes a connection and hands the mail over. If the trouble lies with a connection, it
-// takes another. If it lies with the account, it holds back all mails.
+// takes another.
 func (m mailer) hand(ctx context.Context, d *handover) error {
-	named := resourceOf(ctx, "smtp") != ""
 	for {
-		s, err := m.pool.take(ctx, named)
+		s, err := m.pool.take(ctx, d.applicant)
 		if h, ok := errors.AsType[*hold](err); ok {
-			return h.putOff(ctx, false)
+			return h.putOff(ctx, d.trial, false)
 		} else if err != nil { // the job has only waited for others
 			return fmt.Errorf("%w: no connection to the mail server %s was free: %w", heddle.Snooze(0), m.addr, context.Cause(ctx))
 		}
 		err = m.use(ctx, s, d)
-		back, _ := errors.AsType[*setback](err)
-		if back != nil && back.step <= loggingIn && !back.refusedLogin() && ctx.Err() == nil && m.pool.makeDo() {
-			continue
-		}
-		defer m.pool.leave(s)
 		if len(d.accepted) > 0 {
+			m.evidence.accepted(d.job, s.began, route{d.Bounce, d.accepted[0]})
 			m.pool.accepted(s)
 		}
-		switch {
-		case err == nil:
-			return nil
-		case back != nil && (ctx.Err() == nil || code(back) > 0) && back.concernsAccount(d.known):
-			return m.holdBack(ctx, s, back)
-		case code(err) >= 500:
-			err = heddle.NoRetry(err)
+		if err != nil {
+			err = m.judge(ctx, s, d, err)
 		}
-		if errors.Is(err, net.ErrClosed) && ctx.Err() != nil { // by this worker
-			err = context.Cause(ctx)
+		m.pool.leave(s)
+		if !errors.Is(err, errTryAgain) {
+			return err
 		}
-		return because(ctx, fmt.Errorf("mail server %s: %w", m.addr, err))
 	}
 }
 
 // use hands the mail over on the connection of a seat, or on a new one.
 func (m mailer) use(ctx context.Context, s *seat, d *handover) error {
-	d.known.proven = s.proven
+	_, d.known.proven = m.evidence.lastAccepted()
+	d.known.disproved = m.evidence.disproved(d.job)
 	if s.conn != nil {
 		err := d.run(ctx, s.conn)
 		if back, ok := errors.AsType[*setback](err); !ok || !back.stale() || ctx.Err() != nil {
@@ -145,24 +147,6 @@ func (m mailer) use(ctx context.Context, s *seat, d *handover) error {
 	}
 	m.pool.opened()
 	return d.run(ctx, s.conn)
-}
-
-// holdBack stops all mails for a while, and returns the error for the one that was refused.
-func (m mailer) holdBack(ctx context.Context, s *seat, back *setback) error {
-	why, first := back.Error(), holdRefused
-	switch {
-	case back.refusedLogin() && m.tokenFile != "":
-		why = "it refuses the token in --smtp-token-file: " + why
-	case back.refusedLogin():
-		why, first = "it refuses --smtp-user and --smtp-password: "+why+"; correct them and restart the worker", holdPassword
-	case code(back) == 0:
-		first = holdUnreachable
-	}
-	h, begun := m.pool.holdBack(s, "mail server "+m.addr+": "+why, first, back.refusedLogin())
-	if begun {
-		heddle.Logger(ctx).Warn("mails held back", "for", h.length, "error", h.why)
-	}
-	return h.putOff(ctx, true)
 }
 
 // sendLater adds a job that sends the mail to those whom the server refused for

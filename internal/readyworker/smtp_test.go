@@ -154,6 +154,7 @@ func serveMail(t *testing.T, change ...func(*inbox, *smtp.Server)) (*inbox, mail
 
 func mailerFor(t *testing.T, addr string) mailer {
 	m := mailer{addr: addr, security: "none", from: "Shop <shop@example.com>", maxBody: 1 << 20, stopWait: time.Minute, pool: newPool(32, 100)}
+	m.evidence, m.dial = newEvidence(), new(net.Dialer).DialContext
 	t.Cleanup(m.pool.close)
 	return m
 }
@@ -304,7 +305,10 @@ func TestSendTellsRefusalsApart(t *testing.T) {
 	for _, command := range []string{"EHLO", "MAIL", "DATA"} { // only the last is about the mail
 		for _, code := range []int{450, 550} {
 			_, m := serveMail(t, func(b *inbox, _ *smtp.Server) { b.fault = map[string]int{command: code} })
-			if _, err := m.send(t.Context(), letter{To: []string{"a@b.c"}, Text: "t"}); err == nil || heddle.IsNoRetry(err) != (code == 550 && command == "DATA") {
+			if _, err := m.send(t.Context(), hello); heldBack(err) == nil {
+				t.Errorf("%d after %s, the first time: %v", code, command, err)
+			}
+			if _, err := m.send(t.Context(), hello); err == nil || heddle.IsNoRetry(err) != (code == 550 && command == "DATA") {
 				t.Errorf("%d after %s: %v", code, command, err)
 			}
 		}

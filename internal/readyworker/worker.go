@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"os/signal"
 	"runtime"
@@ -201,6 +202,7 @@ func (cmd Command) parse() (config, error) {
 		}
 	}
 	c.mail.maxBody, c.mail.pool = c.maxBody, newPool(cmp.Or(*connections, max(c.slots, 1)), *mails)
+	c.mail.evidence, c.mail.dial = newEvidence(), (&net.Dialer{Timeout: 30 * time.Second}).DialContext
 	var err error
 	if c.signers, err = parseSigners(*secrets); err != nil {
 		faults = append(faults, fmt.Errorf("--http-signing-secret: %w", err))

@@ -1,0 +1,100 @@
+package readyworker
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// campaign is a queue of mails and workers with their default flags. Its server is reached through pipes, so that it
+// can run in the simulated time of synctest.
+type campaign struct {
+	server  *scripted
+	workers []mailer
+	queue   chan queuedMail
+	ctx     context.Context
+
+	mu       sync.Mutex
+	jobs     int
+	verdicts map[string]int // of the mails that have ended or have used up an attempt
+	lastErr  error
+}
+
+type queuedMail struct {
+	job heddle.Info
+	letter
+}
+
+func startCampaign(t *testing.T, workers int, answer func(turn) string, extensions ...string) *campaign {
+	ctx, stop := context.WithCancel(context.Background())
+	c := &campaign{server: &scripted{seen: map[string]int{}}, queue: make(chan queuedMail, 100_000), ctx: ctx, verdicts: map[string]int{}}
+	var running, serving sync.WaitGroup
+	var connections atomic.Int64
+	t.Cleanup(serving.Wait)
+	for range workers {
+		m := mailerFor(t, "mail.example:587")
+		m.user, m.password, m.addr = "shop", "secret", "localhost:587"
+		m.dial = func(context.Context, string, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			serving.Go(func() {
+				c.server.serve(far, int(connections.Add(1)), func(now turn) string {
+					<-time.After(time.Millisecond)
+					return answer(now)
+				}, extensions)
+			})
+			return near, nil
+		}
+		c.workers = append(c.workers, m)
+	}
+	for range 32 {
+		for _, m := range c.workers {
+			running.Go(func() { c.work(m) })
+		}
+	}
+	t.Cleanup(func() { stop(); running.Wait() })
+	return c
+}
+
+// add queues mails of one workflow to so many people, whose addresses begin with name.
+func (c *campaign) add(n int, name, from string) {
+	for range n {
+		c.jobs++
+		to := fmt.Sprintf("%s%d@example.org", name, c.jobs)
+		c.queue <- queuedMail{heddle.Info{WorkflowID: name, Node: c.jobs}, letter{From: from, To: []string{to}, Text: "t"}}
+	}
+}
+
+func (c *campaign) work(m mailer) {
+	for {
+		select {
+		case <-c.ctx.Done():
+			return
+		case next := <-c.queue:
+			_, err := m.sendFor(c.ctx, next.job, next.letter)
+			c.mu.Lock()
+			if h := heldBack(err); h != nil {
+				time.AfterFunc(max(h.left(), time.Second), func() { c.queue <- next })
+			} else {
+				c.verdicts[verdict(err)]++
+			}
+			if err != nil {
+				c.lastErr = err
+			}
+			c.mu.Unlock()
+		}
+	}
+}
+
+// after lets time pass, and returns how many mails were sent by then, how many were charged, and the last error.
+func (c *campaign) after(d time.Duration) (sent, charged int, last error) {
+	<-time.After(d)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.verdicts["sent"], c.verdicts["failed"] + c.verdicts["retried"], c.lastErr
+}

@@ -1,0 +1,145 @@
+package readyworker
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// limitedRate takes 14 mails a second. If smooth, it gains room for one after the other, else for all each second.
+func limitedRate(step, reply string, smooth bool) func(turn) string {
+	var mu sync.Mutex
+	left, last := 14.0, time.Now()
+	return func(now turn) string {
+		if now.verb == "." {
+			<-time.After(100 * time.Millisecond)
+		}
+		if now.verb != step {
+			return ""
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if smooth {
+			left = min(14, left+14*time.Since(last).Seconds())
+		} else if last.Unix() != time.Now().Unix() {
+			left = 14
+		}
+		last = time.Now()
+		if left < 1 {
+			return reply
+		}
+		left--
+		return ""
+	}
+}
+
+// threeAtOnce takes three mails at once, in half a second each.
+func threeAtOnce(reply string) func(turn) string {
+	places := make(chan struct{}, 3)
+	return func(now turn) string {
+		if now.verb != "." {
+			return ""
+		}
+		select {
+		case places <- struct{}{}:
+			<-time.After(500 * time.Millisecond)
+			<-places
+			return ""
+		default:
+			return reply
+		}
+	}
+}
+
+const tooFast, tooMany = "454 Throttling failure: Maximum sending rate exceeded.", "432 4.3.2 Concurrent connections limit exceeded."
+
+// Time is simulated, so the counts do not depend on the machine.
+func TestWorkersReachWhatIsAllowed(t *testing.T) {
+	for name, limit := range map[string]struct {
+		server  func() func(turn) string
+		allowed int // in a minute
+	}{
+		"rate":                  {func() func(turn) string { return limitedRate(".", tooFast, true) }, 14 * 60},
+		"rate at the sender":    {func() func(turn) string { return limitedRate("MAIL", tooFast, true) }, 14 * 60},
+		"rate by whole seconds": {func() func(turn) string { return limitedRate(".", tooFast, false) }, 14 * 60},
+		"rate in unknown words": {func() func(turn) string { return limitedRate(".", "451 easy now", true) }, 14 * 60},
+		"connections":           {func() func(turn) string { return threeAtOnce(tooMany) }, 6 * 60},
+	} {
+		for _, workers := range []int{1, 3} {
+			t.Run(fmt.Sprint(name, "/", workers), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := startCampaign(t, workers, limit.server(), "PIPELINING")
+					c.add(2*limit.allowed, "reader", "")
+					sent, charged, last := c.after(time.Minute)
+					refused := c.server.count("MAIL") - sent
+					t.Logf("%d of %d sent, %d refused", sent, limit.allowed, refused)
+					if sent < limit.allowed*8/10 || charged > 0 || refused > 100*workers {
+						t.Errorf("%d charged: %v", charged, last)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestPaceRecovers(t *testing.T) {
+	for _, reply := range []string{tooFast, tooMany} {
+		synctest.Test(t, func(t *testing.T) {
+			limited, lifted := threeAtOnce(reply), atomic.Bool{}
+			c := startCampaign(t, 1, func(now turn) string {
+				if !lifted.Load() {
+					return limited(now)
+				}
+				if now.verb == "." {
+					<-time.After(2 * time.Second)
+				}
+				return ""
+			})
+			c.add(3000, "reader", "")
+			c.after(20 * time.Second)
+			lifted.Store(true)
+			before, _, _ := c.after(2 * time.Minute)
+			if sent, _, _ := c.after(10 * time.Second); sent-before < 4*32 {
+				t.Errorf("%s: 32 slots have sent %d mails in five turns", reply, sent-before)
+			}
+		})
+	}
+}
+
+// Somebody who unsubscribes while their mail waits in the worker does not get it.
+func TestCancelledWhileWaiting(t *testing.T) {
+	for name, block := range map[string]func(*pool) (unblock func()){
+		"for a connection": func(p *pool) func() {
+			s, _, _ := p.free(applicant{})
+			return func() { p.leave(s) }
+		},
+		"for the pace": func(p *pool) func() {
+			p.slowDown(&seat{began: time.Now()}, false)
+			return func() {}
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCampaign(t, 1, at("", ""))
+			m := c.workers[0]
+			unblock := block(m.pool)
+			ctx, cancel := context.WithCancelCause(t.Context())
+			var waiting sync.WaitGroup
+			for range 3 {
+				waiting.Go(func() { _, _ = m.send(ctx, hello) })
+			}
+			synctest.Wait()
+			cancel(heddle.ErrCancelled)
+			unblock()
+			waiting.Wait()
+			if c.after(time.Minute); c.server.count("MAIL") > 0 {
+				t.Errorf("%s: %v", name, c.server.seen)
+			}
+		})
+	}
+}
