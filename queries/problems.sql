@@ -81,3 +81,12 @@ ON CONFLICT (key) DO UPDATE SET seen_at = excluded.seen_at, ended_at = excluded.
 
 -- name: ForgetProblems :exec
 DELETE FROM problems WHERE ended_at < @before;
+
+-- name: HeldMails :many
+-- Jobs of @kind that are not due, and whose last attempt was put off before @before with @mark in its error.
+SELECT j.workflow_id, j.node FROM jobs j
+ CROSS JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i
+                      WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
+ WHERE j.state = 1 AND j.route = ANY(ARRAY(SELECT r.id FROM routes r WHERE r.kind = @kind::text)) AND j.run_at > now() AND j.turn > j.attempt
+   AND a.how IN (3, 8) AND strpos(a.error, @mark::text) > 0 AND a.finished_at < @before::timestamptz
+ LIMIT @max_rows::int4;

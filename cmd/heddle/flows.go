@@ -162,11 +162,14 @@ func rowWords(r *heddlev1.StandingRow) string {
 var plainForShell = regexp.MustCompile(`^[\w.:/@%+=,-]+$`)
 
 // shellWord returns a search word as it has to be typed in a shell.
-func shellWord(name, value string) string {
+func shellWord(name, value string) string { return name + ":" + forShell(value) }
+
+// forShell returns a value as it has to be typed in a shell.
+func forShell(value string) string {
 	if plainForShell.MatchString(value) {
-		return name + ":" + value
+		return value
 	}
-	return name + ":'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+	return "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
 }
 
 func countText(c *heddlev1.Count) string { return atLeast(c.GetN(), c.GetMore()) }

@@ -49,6 +49,8 @@ type sight struct {
 type following struct {
 	// timeout limits how long the command watches; the work goes on. If 0, there is no limit.
 	timeout time.Duration
+	// callerCancels says that the work does not go on after Ctrl+C or the timeout, so the user is not told that it does.
+	callerCancels bool
 	// each is called after every look, also the last. Before it prints, it must clear the line.
 	// Its error ends the following, unless it says that the engine did not answer.
 	each func(ctx context.Context, s sight, line *output.Progress) error
@@ -65,13 +67,15 @@ func (p *program) follow(ctx context.Context, e *dial.Engine, n node, how follow
 		limited, cancel = context.WithTimeout(ctx, how.timeout)
 		defer cancel()
 	}
-	f := follower{p: p, e: e, how: how, line: p.progressLine(), last: sight{node: n}, told: map[string]bool{}}
+	f := follower{p: p, e: e, how: how, line: p.progressLine(), last: sight{node: n}, told: map[string]bool{}, toldUntil: map[string]time.Time{}}
 	defer f.line.Clear()
 	sayIfCaught(limited, e, n.workflow, f.line)
 	err := f.run(limited)
 	id := p.short(f.last.node.String())
 	switch {
-	case err == nil:
+	case err == nil, how.callerCancels && ctx.Err() != nil:
+	case how.callerCancels && limited.Err() != nil:
+		err = exitError{exitTimeout, fmt.Errorf("%s has not ended after %s", id, when.Span(how.timeout))}
 	case ctx.Err() != nil:
 		f.line.Say("the work continues; to follow it again: " + p.command("watch", id))
 	case limited.Err() != nil && f.last.workflow.GetPaused():
@@ -134,8 +138,9 @@ type follower struct {
 	line *output.Progress
 	last sight
 
-	told      map[string]bool // notices
-	nextCheck time.Time       // for new notices
+	told      map[string]bool      // notices
+	toldUntil map[string]time.Time // the times that notices have named
+	nextCheck time.Time            // for new notices
 }
 
 func (f *follower) run(ctx context.Context) error {

@@ -46,9 +46,41 @@ func (f *follower) notices(ctx context.Context, still bool) {
 	why, _ := reasons(ctx, f.e, s.node)
 	for _, r := range why.GetReasons() {
 		if isNews(r) && (r.GetCode() != "parents" || s.counts.GetScheduled() == 0) {
-			f.once(digits.ReplaceAllString(r.GetText(), ""), r.GetText()) // times and counts change, the reason does not
+			f.wait(r, time.Now())
 		}
 	}
+}
+
+// namedTime finds a time in a reason.
+var namedTime = regexp.MustCompile(`(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)( UTC|Z|[+-]\d\d:\d\d)`)
+
+// untilOf returns the first time that a reason names, or zero.
+func untilOf(text string) time.Time {
+	found := namedTime.FindStringSubmatch(text)
+	if found == nil {
+		return time.Time{}
+	}
+	until, _ := time.Parse(time.RFC3339, found[1]+"T"+found[2]+strings.Replace(found[3], " UTC", "Z", 1))
+	return until
+}
+
+// wait says a reason once, and again with its new time whenever the time that it has named is over. The short waits
+// of a rate would fill the screen, so they are said only once.
+func (f *follower) wait(r *heddlev1.Reason, now time.Time) {
+	key := digits.ReplaceAllString(r.GetText(), "") // times and counts change, the reason does not
+	until, isClosed := untilOf(r.GetText()), r.GetCode() == "limit" && strings.Contains(r.GetText(), " is closed until ")
+	isShortRate := r.GetCode() == "limit" && !isClosed && until.Sub(now) <= time.Minute
+	isOutdated := f.toldUntil[key].Before(now) && until.After(now) && until.Sub(f.toldUntil[key]) > time.Second
+	switch {
+	case !f.told[key] && isClosed:
+		name, _, _ := strings.Cut(r.GetText(), " is closed until ")
+		f.line.Say(r.GetText(), "  to open it now:  "+f.p.command("limit", "open", forShell(name)))
+	case !f.told[key], isOutdated && !isShortRate:
+		f.line.Say(r.GetText())
+	default:
+		return
+	}
+	f.told[key], f.toldUntil[key] = true, until
 }
 
 func (f *follower) once(key string, lines ...string) {

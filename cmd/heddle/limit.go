@@ -82,6 +82,15 @@ func (p *program) limitList() *cobra.Command {
 	}
 }
 
+// closedText says until when a resource is closed, and why.
+func (p *program) closedText(c *heddlev1.Closed) string {
+	text := c.GetResource() + " is closed until " + p.time(c.GetUntil())
+	if c.GetCause() != "" {
+		text += "; the cause: " + c.GetCause()
+	}
+	return text
+}
+
 func (p *program) listLimits(res *heddlev1.LimitServiceListResponse) error {
 	use := map[string]*heddlev1.LimitUse{}
 	for _, u := range res.GetUse() {
@@ -134,7 +143,7 @@ func (p *program) listLimits(res *heddlev1.LimitServiceListResponse) error {
 		return err
 	}
 	for _, c := range res.GetClosed() {
-		if err := p.out.Line("%s is closed until %s", c.GetResource(), p.time(c.GetUntil())); err != nil {
+		if err := p.out.Line("%s", p.closedText(c)); err != nil {
 			return err
 		}
 	}

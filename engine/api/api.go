@@ -121,7 +121,7 @@ func New(config Config, deps Deps) (http.Handler, error) {
 		reader: deps.Reader, scheduler: deps.Scheduler, commander: deps.Commander,
 	}, people...))
 	jobs := &jobs{
-		limits: config.Limits, reader: deps.Reader, pages: deps.Pages, scheduler: deps.Scheduler, commander: deps.Commander, waiters: &workflows.waiters,
+		limits: config.Limits, reader: deps.Reader, pages: deps.Pages, backlogs: deps.Backlogs, scheduler: deps.Scheduler, commander: deps.Commander, waiters: &workflows.waiters,
 	}
 	mux.Handle(heddlev1connect.NewJobServiceHandler(jobs, people...))
 	mux.Handle(heddlev1connect.NewBatchServiceHandler(&batches{deps.Pages, deps.Backlogs, deps.Scheduler}, people...))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/internal/forecast"
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -29,6 +30,8 @@ type Backlogs interface {
 	Backlog(ctx context.Context, id uid.Workflow, node int32) (*forecast.Backlog, error)
 	// Due may be a moment old. Callers must not change it.
 	Due(ctx context.Context) (*forecast.Due, error)
+	// Closings returns the resources that are closed, and why.
+	Closings(ctx context.Context) ([]model.Closing, error)
 	// Describe may answer ErrNotLeader.
 	Describe(ctx context.Context, names []string) ([]dispatch.Resource, error)
 }
@@ -62,16 +65,16 @@ func (s *batches) Forecast(ctx context.Context, req *connect.Request[heddlev1.Ba
 			b.Unknown = cmp.Or(b.Unknown, fmt.Sprintf("no connected worker handles kind %q in queue %q", k.Kind, k.Queue))
 		}
 	}
-	return reply(forecastMessage(forecast.Of(b, resources, due), time.Now()), nil)
+	return reply(forecastMessage(forecast.Of(b, resources, due), readCauses(ctx, s.backlogs, anyClosed(resources)), time.Now()), nil)
 }
 
-func forecastMessage(f forecast.Forecast, now time.Time) *heddlev1.BatchServiceForecastResponse {
+func forecastMessage(f forecast.Forecast, why causes, now time.Time) *heddlev1.BatchServiceForecastResponse {
 	res := &heddlev1.BatchServiceForecastResponse{Least: durationpb.New(f.Least), Unknown: f.Unknown, HoldsTotal: int32(len(f.Holds))}
 	if f.Unknown == "" {
 		res.Most = durationpb.New(f.Most)
 	}
 	for _, h := range f.Holds[:min(len(f.Holds), holdsShown)] {
-		m := &heddlev1.Hold{Resource: h.Name, Jobs: h.Open - h.Jobs.Running, Due: h.Due, Full: h.Full, Text: FullText(h.Resource, now)}
+		m := &heddlev1.Hold{Resource: h.Name, Jobs: h.Open - h.Jobs.Running, Due: h.Due, Full: h.Full, Text: why.fullText(h.Resource, now)}
 		if h.Least > 0 {
 			m.Least = durationpb.New(h.Least)
 		}

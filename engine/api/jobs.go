@@ -24,6 +24,7 @@ type jobs struct {
 	limits    wire.Limits
 	reader    Reader
 	pages     Pages
+	backlogs  Backlogs
 	scheduler Scheduler
 	commander Commander
 	waiters   *waiters
@@ -173,8 +174,9 @@ func (s *jobs) explainWaiting(ctx context.Context, id uid.Job, res *heddlev1.Job
 	if err != nil && !errors.Is(err, ErrNotLeader) {
 		return err
 	}
+	why := readCauses(ctx, s.backlogs, anyClosed(full))
 	for _, r := range full {
-		add("limit", "%s", FullText(r, time.Now()))
+		add("limit", "%s", why.fullText(r, time.Now()))
 		if err := s.explainHolders(id, r, add); err != nil {
 			return err
 		}

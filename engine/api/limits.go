@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -65,8 +66,9 @@ func (s *limitService) List(ctx context.Context, _ *connect.Request[heddlev1.Lim
 	if err != nil {
 		return nil, err
 	}
+	why := readCauses(ctx, s.backlogs, len(closed) > 0)
 	for _, c := range closed {
-		answer.Closed = append(answer.Closed, &heddlev1.Closed{Resource: c.Resource, Until: timestamppb.New(time.UnixMicro(c.Until))})
+		answer.Closed = append(answer.Closed, &heddlev1.Closed{Resource: c.Resource, Until: timestamppb.New(time.UnixMicro(c.Until)), Cause: why[c.Resource]})
 	}
 	for _, u := range s.limits.Use() {
 		answer.Use = append(answer.Use, &heddlev1.LimitUse{Match: u.Match, Running: int64(u.Running), Waiting: int64(u.Waiting), Full: int64(u.Full)})
@@ -170,6 +172,34 @@ func faulty(within string, err error) error {
 		return wire.Invalid(within+fault.Field, "%s", fault.Problem)
 	}
 	return err
+}
+
+// causes say why resources are closed, by name.
+type causes map[string]string
+
+// readCauses reads them if they are needed. If that fails, the answer does without them.
+func readCauses(ctx context.Context, backlogs Backlogs, needed bool) causes {
+	if !needed {
+		return nil
+	}
+	closings, _ := backlogs.Closings(ctx)
+	all := make(causes, len(closings))
+	for _, c := range closings {
+		all[c.Resource] = c.Cause
+	}
+	return all
+}
+
+func anyClosed(resources []dispatch.Resource) bool {
+	return slices.ContainsFunc(resources, func(r dispatch.Resource) bool { return r.Closed })
+}
+
+// fullText is FullText with the cause, if the resource is closed.
+func (c causes) fullText(r dispatch.Resource, now time.Time) string {
+	if cause := c[r.Name]; cause != "" && r.Closed {
+		return FullText(r, now) + "; the cause: " + cause
+	}
+	return FullText(r, now)
 }
 
 // FullText says why a resource keeps a job back.

@@ -172,7 +172,7 @@ func (w *Work) Lead(ctx context.Context, epoch uint64) {
 	for _, work := range []func(context.Context){
 		w.moveCascades, w.workOff, w.expireJobs, w.importInbox, w.listenInbox,
 		w.keepSchedules, w.takeSignals, w.keepStarts, w.makePartitions, w.retain, w.vacuum, w.sweepHeld, w.watchUnserved, w.allowNewer, w.indexTags, w.watchLoops, w.tellProblems,
-		w.workOutStandings,
+		w.workOutStandings, w.watchMailWorkers,
 	} {
 		wg.Go(func() { work(ctx) })
 	}

@@ -88,6 +88,27 @@ func (s *Store) runOneNow(ctx context.Context, w *work, job uid.Job, leased Leas
 	return eff, w.commit(ctx)
 }
 
+// MakeDue makes the scheduled jobs of a step due, for the engine itself. It passes over those that are gone.
+func (s *Store) MakeDue(ctx context.Context, reign model.Reign, step *OperationStep) (model.Effects, error) {
+	w, err := s.begin(ctx, &reign)
+	if err != nil {
+		return model.Effects{}, err
+	}
+	defer w.end()
+	gs, _, err := s.holdAll(ctx, w, step.Jobs)
+	if err != nil {
+		return model.Effects{}, err
+	}
+	eff, err := s.runNow(ctx, w, gs, step, &operated{})
+	if err != nil {
+		return model.Effects{}, err
+	}
+	if err := w.commit(ctx); err != nil {
+		return model.Effects{}, err
+	}
+	return eff, nil
+}
+
 // runNow makes scheduled and retryable jobs due, and the failing jobs inside parked flows.
 func (s *Store) runNow(ctx context.Context, w *work, gs *graphs, step *OperationStep, done *operated) (model.Effects, error) {
 	awaited, err := gs.notYetDue(ctx, w, step)

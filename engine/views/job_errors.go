@@ -110,7 +110,7 @@ func (v *Views) lastErrors(ctx context.Context, rows []viewRow, jobs []*heddlev1
 	}
 	found, err := v.rdb.LastRefusals(ctx, others)
 	for _, e := range found {
-		jobs[e.Ord].Error = "held back: " + refusal(e.Error)
+		jobs[e.Ord].Error = retry.HeldBack + refusal(e.Error)
 	}
 	return err
 }

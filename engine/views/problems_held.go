@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -15,6 +16,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // Jobs that a provider has turned away have not failed, and no index has just them. They are looked
@@ -34,7 +36,7 @@ func (v *Views) turnedAway(ctx context.Context, search model.ProblemSearch, foun
 	if err != nil {
 		return err
 	}
-	if err := v.closed(ctx, streams, found); err != nil {
+	if err := v.closed(ctx, found); err != nil {
 		return err
 	}
 	var later sample
@@ -65,31 +67,49 @@ func (p *sample) read(ctx context.Context, q *db.Queries, most int) ([]db.Turned
 }
 
 // closed adds the resources that are closed, with who has closed them or what they have answered.
-func (v *Views) closed(ctx context.Context, streams []db.StreamEndsRow, found *model.Problems) error {
+func (v *Views) closed(ctx context.Context, found *model.Problems) error {
+	closings, err := v.Closings(ctx)
+	for _, c := range closings {
+		found.All = append(found.All, &heddlev1.Problem{
+			Type: heddlev1.ProblemType_PROBLEM_TYPE_CLOSED, Subject: c.Resource, Title: c.Resource + " is closed", Cause: c.Cause,
+			First: timestamppb.New(c.Since), Until: timestamppb.New(c.Until), Ongoing: true, Path: "/limits?prefix=" + url.QueryEscape(c.Resource),
+		})
+	}
+	return err
+}
+
+// Closings returns the resources that are closed, and why.
+func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
 	rows, err := v.rdb.LatestClosings(ctx, closingsRead)
 	if err != nil || len(rows) == 0 {
-		return err
+		return nil, err
 	}
-	byName := make(map[string]*heddlev1.Problem, len(rows))
-	for _, r := range rows {
-		byName[r.Resource] = &heddlev1.Problem{
-			Type: heddlev1.ProblemType_PROBLEM_TYPE_CLOSED, Subject: r.Resource, Title: r.Resource + " is closed",
-			First: tables.Stamp(r.Since), Until: tables.Stamp(r.Until), Ongoing: true, Path: "/limits?prefix=" + url.QueryEscape(r.Resource),
-		}
-		found.All = append(found.All, byName[r.Resource])
+	all, byName := make([]model.Closing, len(rows)), make(map[string]*model.Closing, len(rows))
+	for i, r := range rows {
+		all[i] = model.Closing{Resource: r.Resource, Since: r.Since.Time, Until: r.Until.Time}
+		byName[r.Resource] = &all[i]
 	}
 	closers, err := v.rdb.Closers(ctx, db.ClosersParams{Since: rows[len(rows)-1].Since, MaxRows: closingsRead})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, c := range closers {
 		name := c.Note[:max(strings.LastIndex(c.Note, " until "), 0)]
-		if p := byName[name]; p != nil && !c.At.Time.Before(p.First.AsTime()) {
-			p.Cause = "closed by " + cmp.Or(c.Author, "hand")
+		if p := byName[name]; p != nil && !c.At.Time.Before(p.Since) {
+			p.Cause, p.ByPerson = "closed by "+cmp.Or(c.Author, "hand"), true
 		}
 	}
+	return all, v.addRefusals(ctx, byName)
+}
+
+// addRefusals tells the closings that jobs have made what those jobs were told.
+func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closing) error {
+	streams, err := v.rdb.StreamEnds(ctx, streamsCounted)
+	if err != nil {
+		return err
+	}
 	var behind sample
-	var of []*heddlev1.Problem
+	var of []*model.Closing
 	for _, s := range streams {
 		route, err := v.writer.Route(ctx, s.Route)
 		if err != nil {
@@ -98,14 +118,14 @@ func (v *Views) closed(ctx context.Context, streams []db.StreamEndsRow, found *m
 		lane := resource.Unpack(s.Key)
 		for _, name := range append(lane.Names(), resource.Queue+route.Queue, resource.Kind+route.Kind) {
 			if p := byName[name]; p != nil && p.Cause == "" && len(of) < streamsCounted {
-				behind.add(s, p.First.AsTime())
+				behind.add(s, p.Since)
 				of = append(of, p)
 			}
 		}
 	}
 	away, err := behind.read(ctx, v.rdb, mostOfClosed)
 	for _, r := range away {
-		of[r.Part-1].Cause = refusal(r.Error)
+		of[r.Part-1].Cause, of[r.Part-1].Refusal = refusal(r.Error), r.Error
 	}
 	return err
 }
@@ -138,6 +158,16 @@ func (v *Views) heldBack(ctx context.Context, later *sample, found *model.Proble
 		}
 	}
 	return nil
+}
+
+// HeldMails returns mails that the ready-made worker has put off before a time, and that are not due yet.
+func (v *Views) HeldMails(ctx context.Context, before time.Time, maxJobs int32) ([]model.OperationJob, error) {
+	rows, err := v.db.HeldMails(ctx, db.HeldMailsParams{Kind: retry.MailKind, Mark: retry.MailsHeld, Before: tables.Timestamp(before), MaxRows: maxJobs})
+	jobs := make([]model.OperationJob, len(rows))
+	for i, r := range rows {
+		jobs[i].ID = uid.Job{Workflow: r.WorkflowID, Node: r.Node}
+	}
+	return jobs, err
 }
 
 // refusal is why a job was turned away, from the error of that attempt.

@@ -145,17 +145,64 @@ func TestMailsWithAnEngine(t *testing.T) {
 		}
 		full.Store(false)
 		w = startWorker(t, c, smtpFlags(s, "--queues", queue)...)
-		if uses != "" {
-			c.call(&struct{}{}, "LimitService/Open", `{"resource": %s}`, uses)
-		}
-		for node := 1; node <= 20 && uses == ""; node++ {
-			if c.job(id, node).State == "STATE_SCHEDULED" {
-				c.call(&struct{}{}, "JobService/RunNow", `{"id": "%s/%d"}`, id, node)
-			}
-		}
 		if state := c.wait(id); state != "STATE_SUCCEEDED" || s.mails() != 20 {
 			t.Errorf("%s: %s, %d mails", queue, state, s.mails())
 		}
 		w.end()
+	}
+}
+
+// With a corrected password, a new worker does not sit out the ten minutes of the old one. What a person has closed stays closed.
+func TestCorrectedSettingsTakeEffectAtOnce(t *testing.T) {
+	c := startEngine(t)
+	c.call(&struct{}{}, "LimitService/Close", `{"resource": "smtp/by-hand", "for": "3600s"}`)
+	wrong, _ := serveScript(t, at("AUTH", "535 5.7.8 wrong password"))
+	right, _ := serveScript(t, at("", ""))
+	w := startWorker(t, c, smtpFlags(wrong, "--smtp-user", "shop")...)
+	var ids []string
+	for _, uses := range []string{`"smtp/shop"`, "", ""} {
+		id := c.submit(`{"job": {"kind": "smtp", "uses": [` + uses + `], "argsJson": "{\"to\": \"ann@b.c\", \"text\": \"t\"}"}}`)
+		until(t, "the mail waits, and says why", func() bool {
+			var why struct{ Reasons []struct{ Text string } }
+			c.call(&why, "JobService/Explain", `{"id": "%s/1"}`, id)
+			return strings.Contains(fmt.Sprint(why), "535 5.7.8 wrong password; correct them")
+		})
+		ids = append(ids, id)
+	}
+	w.end()
+	w = startWorker(t, c, smtpFlags(right)...)
+	defer w.end()
+	for _, id := range ids {
+		if state := c.wait(id); state != "STATE_SUCCEEDED" {
+			t.Error(state)
+		}
+	}
+	var limits struct {
+		Closed []struct{ Resource, Cause string }
+	}
+	if c.call(&limits, "LimitService/List", `{}`); fmt.Sprint(limits.Closed) != "[{smtp/by-hand closed by anonymous}]" || wrong.count("AUTH") != 1 {
+		t.Errorf("closed: %v, after %d wrong logins", limits.Closed, wrong.count("AUTH"))
+	}
+}
+
+// Mails that are refused for their content return behind the others, and so in a row. No worker takes that for a refusal
+// of the account, even if another one has seen their first refusals.
+func TestScatteredRefusalsWithSeveralWorkers(t *testing.T) {
+	c := startEngine(t)
+	s, _ := serveScript(t, refusingBad(unexplained))
+	for range 2 {
+		defer startWorker(t, c, smtpFlags(s)...).end()
+	}
+	var nodes []string
+	for i := range 200 {
+		name := "reader"
+		if i < 120 && i%10 == 0 {
+			name = "bad"
+		}
+		nodes = append(nodes, fmt.Sprintf(`{"job": {"kind": "smtp", "uses": ["smtp/shop"], "argsJson": "{\"to\": \"%s%d@b.c\", \"text\": \"t\"}"}}`, name, i))
+	}
+	id := c.submit(`{"graph": {"nodes": [` + strings.Join(nodes, ",") + `]}}`)
+	if state := c.wait(id); state != "STATE_FAILED" || s.mails() != 188 {
+		t.Errorf("%s, %d mails", state, s.mails())
 	}
 }

@@ -29,6 +29,12 @@ func Throttled(resource string, times int, since, now time.Time, last string) (f
 // turned away, even if it was only snoozed because the server had refused another one.
 const MailsHeld = "mails are held back until "
 
+// MailKind is the kind of the ready-made worker's mails. With a slash, it begins the names of their providers.
+const MailKind = "smtp"
+
+// HeldBack begins the error that a waiting job shows if its last attempt was turned away.
+const HeldBack = "held back: "
+
 var howLong = regexp.MustCompile(`^(?:(?:snoozed|.*? is throttled) for [\w.µ]+(?:: |$))?(?:` + MailsHeld + `\S+ UTC: )?`)
 
 // Reason returns the first line of the error of an attempt that was turned away, without the

@@ -129,6 +129,53 @@ func (q *Queries) ForgetProblems(ctx context.Context, before pgtype.Timestamptz)
 	return err
 }
 
+const heldMails = `-- name: HeldMails :many
+SELECT j.workflow_id, j.node FROM jobs j
+ CROSS JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i
+                      WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
+ WHERE j.state = 1 AND j.route = ANY(ARRAY(SELECT r.id FROM routes r WHERE r.kind = $1::text)) AND j.run_at > now() AND j.turn > j.attempt
+   AND a.how IN (3, 8) AND strpos(a.error, $2::text) > 0 AND a.finished_at < $3::timestamptz
+ LIMIT $4::int4
+`
+
+type HeldMailsParams struct {
+	Kind    string
+	Mark    string
+	Before  pgtype.Timestamptz
+	MaxRows int32
+}
+
+type HeldMailsRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+}
+
+// Jobs of @kind that are not due, and whose last attempt was put off before @before with @mark in its error.
+func (q *Queries) HeldMails(ctx context.Context, arg HeldMailsParams) ([]HeldMailsRow, error) {
+	rows, err := q.db.Query(ctx, heldMails,
+		arg.Kind,
+		arg.Mark,
+		arg.Before,
+		arg.MaxRows,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []HeldMailsRow
+	for rows.Next() {
+		var i HeldMailsRow
+		if err := rows.Scan(&i.WorkflowID, &i.Node); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const keepProblems = `-- name: KeepProblems :exec
 INSERT INTO problems (key, seen_at, ended_at, returns, body)
 SELECT unnest($1::text[]), unnest($2::timestamptz[]), unnest($3::timestamptz[]), unnest($4::int4[]), unnest($5::bytea[])

@@ -436,9 +436,11 @@ func (x *LimitServiceListResponse) GetClosed() []*Closed {
 
 // Closed is a resource that nobody may use for a while.
 type Closed struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Resource      string                 `protobuf:"bytes,1,opt,name=resource,proto3" json:"resource,omitempty"`
-	Until         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Resource string                 `protobuf:"bytes,1,opt,name=resource,proto3" json:"resource,omitempty"`
+	Until    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
+	// Who has closed it, or what it has answered to a job. Empty if that is not known.
+	Cause         string `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -485,6 +487,13 @@ func (x *Closed) GetUntil() *timestamppb.Timestamp {
 		return x.Until
 	}
 	return nil
+}
+
+func (x *Closed) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
 }
 
 type LimitServiceCloseRequest struct {
@@ -979,10 +988,11 @@ const file_heddle_v1_limit_proto_rawDesc = "" +
 	"\x18LimitServiceListResponse\x12(\n" +
 	"\x06limits\x18\x01 \x03(\v2\x10.heddle.v1.LimitR\x06limits\x12%\n" +
 	"\x03use\x18\x02 \x03(\v2\x13.heddle.v1.LimitUseR\x03use\x12)\n" +
-	"\x06closed\x18\x03 \x03(\v2\x11.heddle.v1.ClosedR\x06closed\"V\n" +
+	"\x06closed\x18\x03 \x03(\v2\x11.heddle.v1.ClosedR\x06closed\"l\n" +
 	"\x06Closed\x12\x1a\n" +
 	"\bresource\x18\x01 \x01(\tR\bresource\x120\n" +
-	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"c\n" +
+	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x14\n" +
+	"\x05cause\x18\x03 \x01(\tR\x05cause\"c\n" +
 	"\x18LimitServiceCloseRequest\x12\x1a\n" +
 	"\bresource\x18\x01 \x01(\tR\bresource\x12+\n" +
 	"\x03for\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03for\"\x1b\n" +

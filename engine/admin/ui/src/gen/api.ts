@@ -3216,6 +3216,8 @@ export interface LimitServiceListResponse {
 export interface Closed {
   resource?: string;
   until?: Timestamp;
+  /** Who has closed it, or what it has answered to a job. Empty if that is not known. */
+  cause?: string;
 }
 
 export interface LimitServiceCloseRequest {

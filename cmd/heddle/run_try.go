@@ -1,0 +1,159 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/heddle-io/heddle/internal/cli/output"
+	"github.com/heddle-io/heddle/internal/cli/when"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/readyworker"
+	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/workfile"
+)
+
+const (
+	// trialDeadline ends the mails of a trial even if the command is killed, and so cannot cancel them.
+	trialDeadline = 2 * time.Minute
+	// trialCancelTime is how long the command waits for the engine to cancel a trial.
+	trialCancelTime = 10 * time.Second
+)
+
+// try sends the first mails of the lists or, if no list is of mails, the single ones. Somebody is waiting for them, so
+// they go out now or never.
+func (r *fileRun) try(ctx context.Context) error {
+	if err := placeholder.CheckAddress(r.tryTo); err != nil {
+		return usage("--try: %w", err)
+	}
+	if err := r.readRows(ctx); err != nil {
+		return err
+	}
+	mails, err := r.samples()
+	if err != nil {
+		return err
+	}
+	mails = slices.DeleteFunc(mails, func(s sample) bool { return s.job.GetKind() != "smtp" })
+	if slices.ContainsFunc(mails, func(s sample) bool { return s.isRow }) {
+		mails = slices.DeleteFunc(mails, func(s sample) bool { return !s.isRow })
+	} else if len(mails) == 0 {
+		return usage("--try sends mails, but %s has no job of the kind smtp; use --dry-run", r.file.Path)
+	}
+	graph := &heddlev1.Graph{}
+	var used []string
+	for _, s := range mails {
+		makeTrial(s.job, r.tryTo)
+		used = append(append(used, s.job.GetUses()...), resource.Kind+s.job.GetKind(), resource.Queue+cmp.Or(s.job.GetQueue(), "default"))
+		graph.Nodes = append(graph.Nodes, &heddlev1.NodeSpec{Name: strings.ReplaceAll(s.title, "/", ", "), Node: &heddlev1.NodeSpec_Job{Job: s.job}})
+	}
+	if err := r.checkOpen(ctx, used); err != nil {
+		return err
+	}
+	name := strings.ToValidUTF8(r.file.Name[:min(len(r.file.Name), 190)], "") + " (try)"
+	trial := &heddlev1.Submission{Id: newID(), Name: name, Work: &heddlev1.Submission_Graph{Graph: graph}}
+	ids, err := r.submitAll(ctx, trial)
+	if err != nil && ctx.Err() != nil { // it may have arrived
+		r.cancelTrial(ctx, trial.GetId())
+	}
+	if err != nil {
+		return err
+	}
+	r.tell("%ssending %s to %s", r.on(), workfile.Count(len(mails), "mail"), r.tryTo)
+	if r.noWait {
+		return r.followRun(ctx, ids[0])
+	}
+	return r.followTrial(ctx, ids[0], used)
+}
+
+// makeTrial changes a mail so that it goes to one address, and fails where it would wait.
+func makeTrial(job *heddlev1.JobSpec, address string) {
+	job.Args = onlyTo(address, job.GetArgs())
+	job.Options.Retry = &heddlev1.RetryPolicy{Attempts: 1}
+	job.Options.Deadline = durationpb.New(trialDeadline)
+	job.Options.Headers = map[string]string{readyworker.TrialHeader: "true"}
+}
+
+// followTrial follows a trial, and cancels it if the following ends first.
+func (r *fileRun) followTrial(ctx context.Context, id string, used []string) error {
+	how := r.how
+	how.callerCancels = true
+	how.each = func(ctx context.Context, s sight, _ *output.Progress) error {
+		if s.ended || s.counts.GetRunning() > 0 {
+			return nil
+		}
+		if err := r.checkOpen(ctx, used); err != nil {
+			return err
+		}
+		return r.checkNotHeld(ctx, id)
+	}
+	s, err := r.follow(ctx, r.e, node{id, -1}, how)
+	switch {
+	case err != nil:
+		r.cancelTrial(ctx, id)
+		return err
+	case r.quiet:
+		return errors.Join(r.out.Line("%s", s.node), r.outcome(s))
+	}
+	return errors.Join(r.printAccount(ctx, s), r.outcome(s))
+}
+
+// checkOpen returns an error if one of the resources is closed.
+func (r *fileRun) checkOpen(ctx context.Context, resources []string) error {
+	res, err := r.e.Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
+	if err != nil {
+		return err
+	}
+	for _, c := range res.Msg.GetClosed() {
+		if slices.Contains(resources, c.GetResource()) {
+			return exitError{exitFailed, fmt.Errorf("%s\nto open it now: %s", r.closedText(c), r.command("limit", "open", forShell(c.GetResource())))}
+		}
+	}
+	return nil
+}
+
+// checkNotHeld returns an error if a mail of the trial is held back. Workers of earlier releases do that.
+func (r *fileRun) checkNotHeld(ctx context.Context, id string) error {
+	res, err := r.e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{WorkflowId: &id, States: []heddlev1.State{heddlev1.State_STATE_SCHEDULED}}))
+	if err != nil {
+		return err
+	}
+	for _, j := range res.Msg.GetJobs() {
+		if strings.HasPrefix(j.GetError(), retry.HeldBack) {
+			return exitError{exitFailed, fmt.Errorf("%s is %s", j.GetName(), j.GetError())}
+		}
+	}
+	return nil
+}
+
+// cancelTrial also works after Ctrl+C.
+func (r *fileRun) cancelTrial(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), trialCancelTime)
+	defer cancel()
+	_, err := r.e.Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: id, Note: "nobody waits for the trial any longer"}))
+	if err != nil {
+		r.tell("the trial could not be cancelled: %v; what is not sent within %s of its start is never sent", err, when.Span(trialDeadline))
+		return
+	}
+	r.tell("the trial is cancelled; what has not been sent yet is never sent")
+}
+
+// onlyTo returns the arguments of a mail with one recipient in place of all others.
+func onlyTo(address string, raw []byte) []byte {
+	var args map[string]json.RawMessage
+	_ = json.Unmarshal(raw, &args) // the reader has made this object
+	delete(args, "cc")
+	delete(args, "bcc")
+	delete(args, "only")
+	args["to"] = placeholder.JSON([]string{address})
+	return placeholder.JSON(args)
+}
