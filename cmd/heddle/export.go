@@ -20,7 +20,7 @@ import (
 )
 
 func (p *program) export() *cobra.Command {
-	var bom, flows, keys bool
+	var bom, flows, keys, results bool
 	var limit int
 	cmd := &cobra.Command{
 		Use:   "export ID | --flows [WORD...] | --keys [WORD...]",
@@ -29,6 +29,9 @@ func (p *program) export() *cobra.Command {
 heddle_doubt and heddle_job. Rows that were left out are there too. If the workflow has no lists, it prints a row
 for each job. The table is CSV or, with --output json, JSON Lines. In CSV, a cell that a spreadsheet would take
 for a formula begins with '.
+
+With --results, the fields of each job's result follow, in columns such as result.status and result.json.code.
+The table can be the list of the next file.
 
 With --flows, it prints the open flows that match the search words as JSON Lines, for sdktest's PreviewFile. They
 contain arguments, results and messages.
@@ -55,6 +58,8 @@ heddle export --keys attempt:cutoff created:2d`,
 			switch {
 			case flows && keys:
 				return usage("use --flows or --keys, not both")
+			case results && (flows || keys):
+				return usage("--results is for the table of a run; leave out --flows and --keys")
 			case cmd.Flags().Changed("limit") && !flows:
 				return usage("--limit needs --flows")
 			case cmd.Flags().Changed("limit") && limit < 1:
@@ -86,14 +91,25 @@ heddle export --keys attempt:cutoff created:2d`,
 			if err != nil {
 				return err
 			}
+			x, err := exportedOf(run, max(n.number, 0))
+			if err != nil {
+				return err
+			}
+			if results {
+				if x.results, err = p.readResults(cmd.Context(), e, run, x); err != nil {
+					return err
+				}
+				defer x.results.Close()
+			}
 			out := bufio.NewWriterSize(p.out, 64<<10)
 			if bom {
 				_, _ = out.WriteString("\uFEFF") // Flush returns the error
 			}
-			return errors.Join(p.exportRun(cmd.Context(), run, max(n.number, 0), out), out.Flush())
+			return errors.Join(p.exportRun(cmd.Context(), run, x, out), out.Flush(), missingResults(x.results))
 		},
 	}
 	cmd.Flags().BoolVar(&bom, "bom", false, "begin with a byte order mark, which Excel needs to show letters such as é")
+	cmd.Flags().BoolVar(&results, "results", false, "add a column for each field of the jobs' results")
 	cmd.Flags().BoolVar(&flows, "flows", false, "print open flows with their calls and messages, to test new code against them")
 	cmd.Flags().BoolVar(&keys, "keys", false, "print the idempotency keys of jobs and steps, such as those that may have run twice")
 	cmd.Flags().IntVar(&limit, "limit", 0, "with --flows, print only so many, from the newest run on")
@@ -109,6 +125,7 @@ type exported struct {
 	places  map[*account.List][]int
 	whole   map[*account.List]bool // with the rows that were left out
 	columns []string
+	results *account.Results // nil unless they are exported
 }
 
 func exportedOf(run *account.Run, batch int32) (*exported, error) {
@@ -161,12 +178,11 @@ func (x *exported) cells(l account.Line) []string {
 	return append(cells, l.Status, strconv.Itoa(int(l.Job.GetAttempt())), l.Error, l.Doubt, l.Job.GetId())
 }
 
-func (p *program) exportRun(ctx context.Context, run *account.Run, batch int32, out io.Writer) error {
-	x, err := exportedOf(run, batch)
-	if err != nil {
-		return err
-	}
+func (p *program) exportRun(ctx context.Context, run *account.Run, x *exported, out io.Writer) error {
 	columns := slices.Concat(x.columns, ownColumns)
+	if x.results != nil {
+		columns = append(columns, x.results.Columns...)
+	}
 	write := func(cells []string) error { return writeJSONLine(out, columns, cells) }
 	if p.format != output.JSON {
 		w := output.NewCSVWriter(out)
@@ -182,12 +198,19 @@ func (p *program) exportRun(ctx context.Context, run *account.Run, batch int32, 
 			missing += l.List.Read
 		}
 	}
-	err = run.Each(ctx, true, func(l account.Line) error {
+	err := run.Each(ctx, true, func(l account.Line) error {
 		cells := x.cells(l)
 		if cells == nil {
 			return nil
 		} else if x.whole[l.List] {
 			missing--
+		}
+		if x.results != nil {
+			fields, err := x.results.Cells(ctx, l)
+			if err != nil {
+				return err
+			}
+			cells = append(cells, fields...)
 		}
 		return write(cells)
 	})
