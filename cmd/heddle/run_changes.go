@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/cli/limittext"
+	"github.com/heddle-io/heddle/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/workfile"
 	"github.com/heddle-io/heddle/internal/workfile/account"
@@ -22,6 +23,8 @@ type changes struct {
 	needsReplace bool
 	// begun names a job of the run that may have done its work. If empty, the run has sent nothing.
 	begun string
+	// outline is that of the run.
+	outline *workfile.Outline
 }
 
 func (c *changes) differ() bool { return len(c.edits)+len(c.rows) > 0 }
@@ -123,7 +126,8 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*changes, erro
 		outline = partialOutline(run, entries)
 		c.unknown = append(c.unknown, "the run has kept no outline of its file, as no run of an earlier release has; so options, after, sleeps, questions and the arguments of jobs without rows cannot be compared")
 	}
-	c.edits = r.file.Differences(outline)
+	c.outline, c.edits = outline, r.file.Differences(outline)
+	c.notes = append(c.notes, r.readerNotes(run)...)
 	c.needsReplace = len(c.edits) > 0
 	for _, e := range r.file.Lists() {
 		l := lists[e.Name]
@@ -203,6 +207,21 @@ func (g *rowGroup) wayToDrop() string {
 	return "the run keeps them, unless --drop-rows leaves out the " + number(g.unsent) + " not yet done"
 }
 
+// readerNotes says what becomes of the files that the run's jobs read. They are not compared.
+func (r *fileRun) readerNotes(run *account.Run) (notes []string) {
+	for _, reader := range run.Readers {
+		entry, job := reader.Batch.GetPath(), reader.Job
+		switch {
+		case job.GetState() == heddlev1.State_STATE_SUCCEEDED:
+			readAt := when.Show(job.GetStartedAt().AsTime(), r.now)
+			notes = append(notes, fmt.Sprintf("%s has read %s (%s), and keeps it and its lists as they were then; they are not compared", entry, job.GetName(), readAt))
+		case !hasEnded(run.Workflow.GetState()):
+			notes = append(notes, fmt.Sprintf("%s has not read %s yet, and will read it and its lists as they are then", entry, job.GetName()))
+		}
+	}
+	return notes
+}
+
 // limitNotes says how the file's limits differ from the engine's. They belong to no run.
 func (r *fileRun) limitNotes(ctx context.Context) (notes []string) {
 	missing, _, err := r.missingLimits(ctx, r.e, r.file.Limits)
@@ -223,7 +242,7 @@ func (c *changes) report() (lines []string) {
 	case len(c.unknown) > 0:
 		lines = append(lines, "what can be compared has not changed, but:")
 	default:
-		lines = append(lines, "nothing has changed: the run has the entries, arguments and rows of the files")
+		lines = append(lines, "nothing has changed: the run has the entries, the arguments and the rows of this file")
 	}
 	for _, group := range [][]string{c.edits, c.rows, c.unknown} {
 		for _, line := range group {

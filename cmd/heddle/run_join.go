@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"connectrpc.com/connect"
 
@@ -59,7 +60,7 @@ func (r *fileRun) join(ctx context.Context, id string) (string, error) {
 		r.tellAll(c.report())
 	}
 	if r.addRows {
-		return id, r.addNewRows(ctx, run)
+		return id, r.addNewRows(ctx, run, c.outline)
 	}
 	replace, err := r.wantsReplace(ctx, run, c)
 	switch {
@@ -79,12 +80,14 @@ func (r *fileRun) tellAll(lines []string) {
 }
 
 // addNewRows adds the rows that the run does not have.
-func (r *fileRun) addNewRows(ctx context.Context, run *account.Run) error {
+func (r *fileRun) addNewRows(ctx context.Context, run *account.Run, outline *workfile.Outline) error {
 	f := r.file
 	if len(f.Lists()) == 0 {
 		return usage("%s has no each, so it has no rows to add", f.Path)
 	}
-	known, err := knownRows(ctx, run)
+	newcomers := f.Newcomers()
+	newcomers.Follow(outline)
+	known, err := knownRows(ctx, run, newcomers)
 	if err != nil {
 		return err
 	}
@@ -93,32 +96,72 @@ func (r *fileRun) addNewRows(ctx context.Context, run *account.Run) error {
 			return usageError{err}
 		}
 	}
+	r.tellAll(r.laterForNewcomers(run, newcomers))
 	if r.dry {
 		return nil
 	}
 	if err := r.createLimits(ctx, r.e, f.Limits); err != nil {
 		return err
 	}
-	for _, e := range f.Lists() {
-		if err := r.appendRows(ctx, run, e); err != nil {
+	for _, e := range newcomers.Lists() {
+		if err := r.appendRows(ctx, run, newcomers, e); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// knownRows returns the rows of a run, by the name of their entry.
-func knownRows(ctx context.Context, run *account.Run) (map[string]*workfile.Known, error) {
-	known := map[string]*workfile.Known{}
+// knownRows returns the rows of a run, by the name of their entry. It also tells the newcomers where they are.
+func knownRows(ctx context.Context, run *account.Run, newcomers *workfile.Newcomers) (map[string]*workfile.Known, error) {
+	known, paths := map[string]*workfile.Known{}, map[int32]string{}
+	for _, b := range run.Workflow.GetBatches() {
+		paths[b.GetNode()] = b.GetPath()
+	}
 	for _, l := range run.Lists {
-		known[l.Name()] = &workfile.Known{}
+		if l.Batch.GetParent() == 0 { // else a job has read it from another file
+			known[l.Name()] = &workfile.Known{}
+			newcomers.HasList(l.Batch, l.List)
+		}
 	}
 	return known, run.Each(ctx, false, func(l account.Line) error {
-		if l.List != nil {
-			known[l.List.Name()].Add(l.Row)
+		if l.List == nil || l.List.Batch.GetParent() != 0 {
+			return nil
+		}
+		known[l.List.Name()].Add(l.Row)
+		if l.Job != nil {
+			newcomers.HasRow(l.List.List, paths[l.Job.GetBatch()], l.Row)
 		}
 		return nil
 	})
+}
+
+// laterForNewcomers says what the later lists and files of a run will do for the rows that are being added.
+func (r *fileRun) laterForNewcomers(run *account.Run, newcomers *workfile.Newcomers) (lines []string) {
+	earlierLists := func(entry string) string {
+		var names []string
+		for _, e := range newcomers.Lists() {
+			if e.Rows.Jobs > 0 && newcomers.Waits(entry, e.Name) {
+				names = append(names, e.Name)
+			}
+		}
+		return strings.Join(names, " and ")
+	}
+	for _, e := range newcomers.Lists() {
+		if earlier := earlierLists(e.Name); earlier != "" && e.Rows.Jobs > 0 {
+			lines = append(lines, fmt.Sprintf("%s: a row that is new in %s too waits for its own job there, and for the sleeps in between; none goes before the first rows of %[1]s, and Heddle asks when those start", e.Name, earlier))
+		}
+	}
+	for _, reader := range run.Readers {
+		entry, file := reader.Batch.GetPath(), reader.Job.GetName()
+		switch earlier := earlierLists(entry); {
+		case earlier == "":
+		case reader.Job.GetState() == heddlev1.State_STATE_SUCCEEDED:
+			lines = append(lines, fmt.Sprintf("warning: %s has read %s already, so it does nothing for rows that were not in its lists then", entry, file))
+		default:
+			lines = append(lines, fmt.Sprintf("warning: %s does not wait for the rows that are added to %s; those that the lists of %s have when it starts are treated like the first rows, however short a time they have had; to spare them, list them in its except", entry, earlier, file))
+		}
+	}
+	return lines
 }
 
 func listsOf(run *account.Run, entry string) []*account.List {
@@ -146,14 +189,14 @@ func (r *fileRun) readNew(ctx context.Context, run *account.Run, e *workfile.Ent
 	return nil
 }
 
-func (r *fileRun) appendRows(ctx context.Context, run *account.Run, e *workfile.Entry) error {
+func (r *fileRun) appendRows(ctx context.Context, run *account.Run, newcomers *workfile.Newcomers, e *workfile.Entry) error {
 	if e.Rows.Jobs == 0 {
 		r.tell("%s: there is no row to add", e.Name)
 		return nil
 	}
 	added := 0
 	// Of two who add rows at the same time, the second is refused: the names of its batches are taken.
-	err := e.Additions(len(listsOf(run, e.Name)), func(g *heddlev1.Graph, rows int) error {
+	err := newcomers.Add(e, len(listsOf(run, e.Name)), func(g *heddlev1.Graph, rows int) error {
 		req := &heddlev1.AppendRequest{WorkflowId: run.ID, Graph: g, Key: newID()}
 		err := r.patiently(ctx, func(bool) error {
 			_, err := run.Workflows.Append(ctx, connect.NewRequest(req))

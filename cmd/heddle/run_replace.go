@@ -14,8 +14,10 @@ import (
 	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
-// acts reports whether jobs of a kind do something outside the engine. Waits and templates do not.
-func acts(kind string) bool { return kind != placeholder.Kind && !strings.HasPrefix(kind, "heddle.") }
+// acts reports whether jobs of a kind do something outside the engine. Waits, templates and jobs that read a file do not.
+func acts(kind string) bool {
+	return kind != placeholder.Kind && kind != placeholder.RunKind && !strings.HasPrefix(kind, "heddle.")
+}
 
 // hasBegun reports whether a job acts, and has had an attempt that counts or is having one.
 func hasBegun(job *heddlev1.Job) bool {

@@ -12,31 +12,62 @@ import (
 // appendBytes is when a batch of added rows is full, and the same for its records.
 const appendBytes = 1 << 20
 
-// Additions calls add with the graphs that append the entry's rows to a run, which has so many lists of the entry.
-// An append has a size limit, so many rows become several batches, such as mails.2 and mails.3. Each graph is
-// whole by itself, and all wait for the question in the first.
-func (e *Entry) Additions(lists int, add func(g *heddlev1.Graph, rows int) error) error {
-	a := addition{Entry: e, jobs: e.rowJobs(), rest: e.Rows.Jobs, question: fmt.Sprintf("%s.%d.ok", e.Name, lists+1)}
-	for first := true; a.rest > 0 || a.jobs.records < e.Rows.Records; first = false {
-		lists++
-		before := a.rest
-		g, err := a.graph(fmt.Sprintf("%s.%d", e.Name, lists), first)
-		if err == nil {
-			err = add(g, before-a.rest)
+// Add calls add with the graphs that append the entry's rows to the run, which has so many lists of the entry.
+// An append has a size limit, and rows may wait for different things, so they can become several batches, such as
+// mails.2 and mails.3. Each graph is whole by itself, and all wait for the question in the first.
+func (n *Newcomers) Add(e *Entry, lists int, add func(g *heddlev1.Graph, rows int) error) error {
+	groups, err := n.groups(e)
+	defer func() {
+		for _, group := range groups {
+			group.rows.close()
 		}
-		if err != nil {
-			return err
+	}()
+	if err != nil {
+		return err
+	}
+	a := addition{Entry: e, run: n, jobs: e.rowJobs(), question: fmt.Sprintf("%s.%d.ok", e.Name, lists+1)}
+	first := true
+	for _, group := range groups {
+		a.own, a.rest, a.jobs.readRow = group.own, group.count, a.noting(group.rows.reader())
+		for ; a.rest > 0 || a.jobs.records < e.Rows.Records; first = false {
+			lists++
+			a.batch = fmt.Sprintf("%s.%d", e.Name, lists)
+			before := a.rest
+			g, err := a.graph(a.batch, first)
+			if err == nil {
+				err = add(g, before-a.rest)
+			}
+			if err != nil {
+				return err
+			}
+			n.HasList(&heddlev1.Batch{Name: a.batch}, &e.Rows.List)
 		}
 	}
 	return nil
 }
 
-// addition is one call of Additions.
+// addition is one call of Add.
 type addition struct {
 	*Entry
+	run      *Newcomers
 	jobs     *rowJobs
-	rest     int
 	question string
+
+	// These are about the group that is being added.
+	own   map[string][]string
+	rest  int
+	batch string
+}
+
+// noting returns a reader of rows that also notes each as a member of the batch that is being made.
+func (a *addition) noting(read func(any) error) func(any) error {
+	return func(into any) error {
+		err := read(into)
+		if row, ok := into.(*Row); ok && err == nil {
+			a.run.HasRow(&a.Rows.List, a.batch+"/rows", *row)
+		}
+		return err
+	}
 }
 
 func (a *addition) graph(name string, first bool) (*heddlev1.Graph, error) {
@@ -48,7 +79,7 @@ func (a *addition) graph(name string, first bool) (*heddlev1.Graph, error) {
 	if placeholder.Ready(a.Kind) {
 		after = append(after, &heddlev1.ParentRef{Path: a.Name + "/" + templateName})
 	} else { // they wait for what the first rows waited for
-		for _, p := range a.After {
+		for _, p := range a.run.order[a.Name].After {
 			after = append(after, p.ref())
 		}
 	}
@@ -56,10 +87,13 @@ func (a *addition) graph(name string, first bool) (*heddlev1.Graph, error) {
 		q := &heddlev1.Question{Title: fmt.Sprintf("Add %s to %s?", Count(a.Rows.Jobs, "new row"), a.Name)}
 		put("", &heddlev1.NodeSpec{Name: a.question, After: after, Node: &heddlev1.NodeSpec_Wait{Wait: &heddlev1.WaitSpec{Question: q}}})
 		if !placeholder.Ready(a.Kind) {
-			g.Nodes[0].Join = a.Need
+			g.Nodes[0].Join = a.run.order[a.Name].Need
 		}
 	}
-	put("", &heddlev1.NodeSpec{Name: name, After: []*heddlev1.ParentRef{{Path: a.question}}, Node: &heddlev1.NodeSpec_Batch{Batch: &heddlev1.BatchSpec{}}})
+	w := way{order: a.run.order, own: a.own, batch: name, copies: map[string]string{}}
+	parents := append(w.lead(a.Name), &heddlev1.ParentRef{Path: a.question})
+	g.Nodes = append(g.Nodes, w.nodes...)
+	put("", &heddlev1.NodeSpec{Name: name, After: parents, Node: &heddlev1.NodeSpec_Batch{Batch: &heddlev1.BatchSpec{}}})
 	record, err := a.record(templateName, nil)
 	if err != nil {
 		return nil, err

@@ -52,10 +52,10 @@ type Entry struct {
 
 // Parent is an entry that another one waits for.
 type Parent struct {
-	Name string
+	Name string `json:"name"`
 	// On is the sum of the outcomes, and Words are their names as they were typed.
-	On    uint32
-	Words []string
+	On    uint32   `json:"on"`
+	Words []string `json:"-"`
 	at    *yaml.Node
 }
 

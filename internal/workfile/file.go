@@ -43,6 +43,8 @@ type File struct {
 	Warnings []Mistake
 
 	outline *Outline
+	// inRun has the lists of the run to which rows are added, by the names of their entries.
+	inRun map[string]*listInRun
 	// unchecked is set if LookAhead could not read the file's lists.
 	unchecked bool
 }
@@ -186,10 +188,8 @@ func (f *File) path(entry string) string {
 	return f.Under + "/" + entry
 }
 
-// Lists returns the entries that have rows.
-func (f *File) Lists() []*Entry {
-	return slices.DeleteFunc(slices.Clone(f.Entries), func(e *Entry) bool { return e.Each == nil })
-}
+// Lists returns the entries that have rows, each after those that it waits for.
+func (f *File) Lists() []*Entry { return f.listsIn(f.order()) }
 
 // Close removes the temporary files with the rows.
 func (f *File) Close() {

@@ -19,6 +19,8 @@ type Outline struct {
 	// Top has the keys at the top of the file, and Entries those of each entry. A nested key is written as retry.delay.
 	Top     settings            `json:"top"`
 	Entries map[string]settings `json:"entries"`
+	// Order is for the rows that are added later.
+	Order order `json:"order"`
 	// Partial is set if the run has not kept an outline. Then only the keys that are there can be compared.
 	Partial bool `json:"-"`
 }
@@ -42,7 +44,7 @@ func (s settings) set(key, value string) {
 
 // outline describes a file without mistakes.
 func (r *reader) outline(root *yaml.Node) *Outline {
-	o := &Outline{Top: settings{}, Entries: map[string]settings{}}
+	o := &Outline{Top: settings{}, Entries: map[string]settings{}, Order: r.file.order()}
 	for _, p := range r.pairs(root, "the file") {
 		switch p.name {
 		case "once", "inputs", "limits": // the key finds the run, the command may set inputs, and limits belong to the engine
