@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -13,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/placeholder"
@@ -55,8 +58,10 @@ func rowCall(j *heddlev1.Job) (call placeholder.Call, is bool) {
 	return call, is
 }
 
-// withCells returns the arguments of a row's job with some of its cells set, as COLUMN=TEXT.
+// withCells returns the arguments of a row's job with some of its cells set, as COLUMN=TEXT, and some of its files
+// replaced, as NAME=PATH.
 func withCells(call placeholder.Call, pairs []string) (string, error) {
+	before, oldFiles := maps.Clone(call.Row), maps.Clone(call.Files)
 	for _, pair := range pairs {
 		column, text, _ := strings.Cut(pair, "=")
 		found := false
@@ -66,8 +71,32 @@ func withCells(call placeholder.Call, pairs []string) (string, error) {
 				call.Row[cell], found = text, true
 			}
 		}
+		for key, file := range oldFiles {
+			if file.Name != column {
+				continue
+			}
+			content, err := workfile.ReadAttachment(os.DirFS(filepath.Dir(text)), filepath.Base(text), workfile.MaxRowFiles)
+			if err != nil {
+				return "", usage("the attachment %s %w", text, err)
+			}
+			call.Files[key], found = placeholder.File{Name: filepath.Base(text), Content: content, Cells: file.Cells}, true
+			delete(oldFiles, key)
+			break
+		}
 		if !found {
-			return "", fmt.Errorf("the job is a row of a list, and uses no cell %q; set one of: %s", column, strings.Join(slices.Sorted(maps.Keys(call.Row)), ", "))
+			names := slices.Sorted(maps.Keys(call.Row))
+			for _, key := range slices.Sorted(maps.Keys(oldFiles)) {
+				names = append(names, oldFiles[key].Name)
+			}
+			return "", fmt.Errorf("the job is a row of a list, and uses no cell %q; set one of: %s", column, strings.Join(names, ", "))
+		}
+	}
+	for _, file := range oldFiles {
+		for _, cell := range file.Cells {
+			if call.Row[cell] != before[cell] {
+				return "", fmt.Errorf("the cell %q has chosen the attachment %s, which is stored with the job; to say which file the mail gets now, add --set %s",
+					cell, file.Name, output.ShellWord(file.Name+"=PATH"))
+			}
 		}
 	}
 	return string(placeholder.JSON(call)), nil

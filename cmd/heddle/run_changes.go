@@ -189,7 +189,7 @@ func (c *changes) describeRows(e *workfile.Entry, l *listChanges) {
 		say("%s now has %s %s; the run keeps the old cells", file, workfile.Count(g.count, "bad row"), g.names())
 	}
 	if g := l.changed; g.count > 0 {
-		say("%s has %s %s; the run keeps the old cells", file, workfile.Count(g.count, "changed row"), g.names())
+		say("%s has %s %s; the run keeps the old cells and attachments", file, workfile.Count(g.count, "changed row"), g.names())
 	}
 	if len(l.NewColumns) > 0 {
 		say("%s has columns that the run does not have: %s", file, strings.Join(l.NewColumns, ", "))

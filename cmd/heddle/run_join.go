@@ -96,6 +96,9 @@ func (r *fileRun) addNewRows(ctx context.Context, run *account.Run, outline *wor
 			return usageError{err}
 		}
 	}
+	if err := newcomers.CheckRoom(len(run.Workflow.GetBatches())); err != nil {
+		return usageError{err}
+	}
 	r.tellAll(r.laterForNewcomers(run, newcomers))
 	if r.dry {
 		return nil

@@ -47,6 +47,11 @@ type Call struct {
 	// Under is the path of the batch in which the template's placeholders find earlier results. If empty, that is the
 	// workflow. It is not part of the Template, where an older worker would overlook it.
 	Under string `json:"under,omitempty"`
+	// Files are those that the row's mail attaches, by the keys that its template has for them.
+	Files map[string]File `json:"files,omitempty"`
+	// Results has the paths of the same row's jobs in the earlier entries whose results the template reads. A path is
+	// empty if the row has no job there.
+	Results map[string]string `json:"results,omitempty"`
 }
 
 // Known returns the value of a placeholder that needs no running job, and whether it is such a one.

@@ -45,6 +45,9 @@ func (r *Ref) String() string { return "${" + r.Source + "." + r.Field + "}" }
 
 // Cell returns the key under which a job carries the cell that the placeholder names.
 func (r *Ref) Cell() string {
+	if r.FileKey() != "" {
+		return r.Field
+	}
 	if r.Shown {
 		return strings.ToLower(r.Field) + "|shown"
 	}

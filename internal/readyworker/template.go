@@ -98,13 +98,21 @@ func (f *filler) fill(ctx context.Context, call placeholder.Call) ([]byte, usedS
 	if err != nil {
 		return nil, nil, err
 	}
+	ofRow, err := f.rowResults(ctx, call, t.args)
+	if err != nil {
+		return nil, nil, err
+	}
+	cells := call.Cells()
 	used, err := f.secrets.read(t.args)
 	if err != nil {
 		return nil, nil, err
 	}
 	args, err := t.args.Fill(func(r *placeholder.Ref) (any, error) {
-		if v, ok := t.Known(r, call.Row); ok {
+		if v, ok := t.Known(r, cells); ok {
 			return v, nil
+		}
+		if call.ReadsRow(r) {
+			return ofRow[r.String()], nil
 		}
 		switch r.Source {
 		case placeholder.Secret:
@@ -146,7 +154,7 @@ func (f *filler) form(ctx context.Context, job heddle.Info, call placeholder.Cal
 	run := f.client.Run(job.WorkflowID) // paths start at the workflow: a row's name must not hide an entry's
 	var path string
 	if json.Unmarshal(call.Template, &path) != nil {
-		return readForm(ctx, run, job.Kind, call.Under, call.Template)
+		return readForm(ctx, run, job.Kind, call, call.Template)
 	}
 	kept := f.place(templateKey{job.WorkflowID, path, job.Kind, job.Batch})
 	select {
@@ -162,7 +170,7 @@ func (f *filler) form(ctx context.Context, job heddle.Info, call placeholder.Cal
 	if err != nil {
 		return nil, unreadable(fmt.Errorf("template: %w", err))
 	}
-	t, err := readForm(ctx, run, job.Kind, call.Under, template)
+	t, err := readForm(ctx, run, job.Kind, call, template)
 	if err == nil {
 		kept.form, kept.due = t, job.RunAt
 	}
@@ -193,7 +201,7 @@ func unreadable(err error) error {
 	return err
 }
 
-func readForm(ctx context.Context, run *heddle.Run, kind, under string, template []byte) (*form, error) {
+func readForm(ctx context.Context, run *heddle.Run, kind string, call placeholder.Call, template []byte) (*form, error) {
 	t := &form{results: map[string]any{}}
 	err := json.Unmarshal(template, &t.Template)
 	if err == nil {
@@ -202,9 +210,9 @@ func readForm(ctx context.Context, run *heddle.Run, kind, under string, template
 	if err != nil {
 		return nil, heddle.NoRetry(fmt.Errorf("template: %w", err))
 	}
-	earlier := earlierNodes{run: run, under: under, results: map[string]json.RawMessage{}, counts: map[string]map[heddle.Outcome]int{}}
+	earlier := earlierNodes{run: run, under: call.Under, results: map[string]json.RawMessage{}, counts: map[string]map[heddle.Outcome]int{}}
 	t.args.Each(func(_ []string, r *placeholder.Ref) {
-		if _, known := t.Known(r, nil); err != nil || known || slices.Contains(placeholder.Sources, r.Source) {
+		if _, known := t.Known(r, nil); err != nil || known || call.ReadsRow(r) || slices.Contains(placeholder.Sources, r.Source) {
 			return
 		}
 		if counted, ok := t.Counted[r.Source]; ok {
@@ -250,6 +258,9 @@ func (e earlierNodes) field(ctx context.Context, r *placeholder.Ref) (any, error
 }
 
 func (e earlierNodes) count(ctx context.Context, r *placeholder.Ref, batches []string) (any, error) {
+	if !slices.Contains(placeholder.CountFields, r.Field) { // an older command has retried the job, and has dropped Results
+		return nil, heddle.NoRetry(errors.New("the job does not say which row's result that is; retry it with its former arguments"))
+	}
 	counts := e.counts[r.Source]
 	if counts == nil {
 		counts = map[heddle.Outcome]int{}

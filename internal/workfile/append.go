@@ -46,6 +46,23 @@ func (n *Newcomers) Add(e *Entry, lists int, add func(g *heddlev1.Graph, rows in
 	return nil
 }
 
+// batchesShown is how many batches of a run an engine shows. The account cannot count the rows of further ones.
+const batchesShown = 1000
+
+// CheckRoom refuses rows whose files would need more batches than a run with so many has room for.
+func (n *Newcomers) CheckRoom(batches int) error {
+	var bytes int64
+	for _, e := range n.Lists() {
+		bytes += e.Rows.FileBytes
+	}
+	const filesInBatch = appendBytes * 3 / 4 // they grow in base64
+	room := int64(max(0, (batchesShown-batches)/2-len(n.Lists()))) * filesInBatch * 9 / 10
+	if bytes > room {
+		return fmt.Errorf("the new rows attach %d MB, but only %d MB can be added to this run; send them with another once, and list the run's rows in except", bytes/1e6, room/1e6)
+	}
+	return nil
+}
+
 // addition is one call of Add.
 type addition struct {
 	*Entry

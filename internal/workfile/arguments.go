@@ -123,6 +123,10 @@ func (r *reader) single(n *yaml.Node, is shape, s scope) json.RawMessage {
 	case someFiles:
 		return r.attachment(n, s)
 	case bytesOfFile:
+		if namesRowFile(n) {
+			_, content := r.rowFile(n, s.entry)
+			return placeholder.JSON(content)
+		}
 		if n.Tag == "!file" {
 			raw, err := ReadBytes(r.beside(n.Value))
 			if err != nil {
@@ -145,6 +149,10 @@ func (r *reader) single(n *yaml.Node, is shape, s scope) json.RawMessage {
 
 // attachment reads an object, or "!file PATH" for a file with its own name.
 func (r *reader) attachment(n *yaml.Node, s scope) json.RawMessage {
+	if namesRowFile(n) {
+		name, content := r.rowFile(n, s.entry)
+		return placeholder.JSON(map[string]string{"name": name, "base64": content})
+	}
 	if n.Tag == "!file" {
 		name := strings.ReplaceAll(filepath.Base(r.beside(n.Value)), "${", "$${")
 		return placeholder.JSON(map[string]any{"name": name, "base64": r.single(n, bytesOfFile, s)})

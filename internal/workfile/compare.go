@@ -13,7 +13,7 @@ type Change int
 // The changes of a row.
 const (
 	Unchanged  Change = iota
-	Changed           // the list has other cells for the id
+	Changed           // the list has other cells for the id, or the row's files differ
 	Gone              // the list no longer has the row
 	NowLeftOut        // the list has the row, but it would get no job
 )
@@ -43,6 +43,7 @@ type RowComparison struct {
 // keptRow is a row of the list that would get a job.
 type keptRow struct {
 	cells digest
+	rest  string // as in Row.Digest
 	// unmatched is how many such rows the list has, less those that Of has seen. Only rows without an id can repeat.
 	unmatched int32
 }
@@ -67,7 +68,7 @@ func (c ListCheck) Compare(ctx context.Context, e *Entry, ofRun []*List) (*RowCo
 	}
 	return comparison, comparison.eachKept(func(row Row) {
 		key := comparison.key(e.Rows.Columns, row)
-		comparison.kept[key] = keptRow{cells: comparison.cells(e.Rows.Columns, row), unmatched: comparison.kept[key].unmatched + 1}
+		comparison.kept[key] = keptRow{cells: comparison.cells(e.Rows.Columns, row), rest: row.Digest, unmatched: comparison.kept[key].unmatched + 1}
 	})
 }
 
@@ -153,7 +154,8 @@ func (c *RowComparison) Of(list *List, row Row) RowChange {
 	if isKept && (kept.unmatched > 0 || c.rows.ID != "") {
 		kept.unmatched--
 		c.kept[key] = kept
-		if kept.cells != c.cells(list.Columns, row) {
+		restDiffers := kept.rest != row.Digest && kept.rest != "" && row.Digest != ""
+		if restDiffers || kept.cells != c.cells(list.Columns, row) {
 			return RowChange{Change: Changed}
 		}
 		return RowChange{}

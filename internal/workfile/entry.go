@@ -40,6 +40,7 @@ type Entry struct {
 	title, text placeholder.Text // of the question
 	rawArgs     []byte
 	args        *placeholder.Args
+	rowFiles    map[string]rowFile // by their keys in the arguments
 	queue, key  placeholder.Text
 	tenant      placeholder.Text
 	uses, tags  []placeholder.Text

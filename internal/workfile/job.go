@@ -21,7 +21,13 @@ import (
 func (e *Entry) refs() []*placeholder.Ref {
 	var all []*placeholder.Ref
 	if e.args != nil {
-		e.args.Each(func(_ []string, r *placeholder.Ref) { all = append(all, r) })
+		e.args.Each(func(_ []string, r *placeholder.Ref) {
+			if file, isFile := e.rowFiles[r.FileKey()]; isFile {
+				all = append(all, file.rest.Refs()...)
+			} else {
+				all = append(all, r)
+			}
+		})
 	}
 	for _, t := range slices.Concat([]placeholder.Text{e.title, e.text, e.queue, e.key, e.tenant}, e.uses, e.tags) {
 		all = append(all, t.Refs()...)
@@ -36,7 +42,7 @@ func (e *Entry) template() *placeholder.Template {
 	for _, ref := range e.refs() {
 		if ref.Source == placeholder.Input {
 			t.Inputs[ref.Field] = f.Inputs[ref.Field]
-		} else if from := f.Entry(ref.Source); from != nil && from.Each != nil {
+		} else if from := f.Entry(ref.Source); from != nil && from.Each != nil && !f.readsRow(ref) {
 			t.Counted[from.Name] = from.counted()
 		} else if from != nil && from.Run != nil {
 			t.Runs[from.Name] = from.readerPath()
@@ -148,7 +154,7 @@ func (e *Entry) job(t *placeholder.Template, row Row, path string) (*heddlev1.Jo
 	unknown := func(r *placeholder.Ref) bool { _, ok := t.Known(r, nil); return !ok }
 	switch {
 	case e.Each != nil && placeholder.Ready(e.Kind):
-		job.Args = placeholder.JSON(placeholder.Call{Template: placeholder.JSON(path), Row: row.Used, Under: e.resultsUnder()})
+		job.Args, err = e.rowCall(row, path)
 	case e.Each == nil && slices.ContainsFunc(e.refs(), unknown):
 		job.Args = placeholder.JSON(placeholder.Call{Template: placeholder.JSON(t), Under: e.resultsUnder()})
 	default:
@@ -157,10 +163,24 @@ func (e *Entry) job(t *placeholder.Template, row Row, path string) (*heddlev1.Jo
 	return job, err
 }
 
+// rowCall returns the arguments of a row's job that the ready-made worker fills.
+func (e *Entry) rowCall(row Row, template string) ([]byte, error) {
+	files, err := e.checkedFilesOf(row)
+	if err != nil {
+		return nil, err
+	}
+	results, err := e.earlierJobs(row)
+	return placeholder.JSON(placeholder.Call{Template: placeholder.JSON(template), Row: row.Used, Under: e.resultsUnder(), Files: files, Results: results}), err
+}
+
 // Preview returns the job of a row, or of an entry without rows, with finished arguments. What only a running job
 // knows stands in brackets.
 func (e *Entry) Preview(row Row) (*heddlev1.JobSpec, error) {
-	values := e.template().Preview(row.Used)
+	files, err := e.checkedFilesOf(row)
+	if err != nil {
+		return nil, err
+	}
+	values := e.template().Preview(row.withFiles(files).Used)
 	job, err := e.spec(values)
 	if err == nil {
 		job.Args, err = e.args.Fill(values)
@@ -214,8 +234,9 @@ func (e *Entry) Continue(first *Record) error {
 		return errors.New("the run does not have the arguments of " + e.Name)
 	}
 	args, err := placeholder.ParseArgs(e.Kind, first.Args)
-	if err == nil {
-		e.args, e.rawArgs, e.first = args, first.Args, &first.Template
+	if err != nil {
+		return err
 	}
-	return err
+	e.args, e.rawArgs, e.first = args, first.Args, &first.Template
+	return e.checkFileKeys()
 }

@@ -58,6 +58,8 @@ type Row struct {
 	Why string `json:"why,omitempty"`
 	// Reason is the key of List.LeftOut under which the row is counted. Earlier releases did not store it.
 	Reason string `json:"reason,omitempty"`
+	// Digest stands for what the row's job has beside the cells: its files, and cells as a workbook shows them.
+	Digest string `json:"digest,omitempty"`
 	// Used has the cells that placeholders name. It is not stored with the row.
 	Used map[string]string `json:"used,omitempty"`
 }

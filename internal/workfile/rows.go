@@ -1,6 +1,7 @@
 package workfile
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,6 +32,13 @@ type Rows struct {
 	// first one that is known by its number but has other cells, or 0.
 	Known, Moved int
 
+	// FileBytes is the size of the files that the rows attach.
+	FileBytes int64
+
+	numbers map[digest]int32    // of the rows that have a job
+	results []*placeholder.Ref  // that read the result of a row
+	places  map[digest]rowPlace // nil until rowPlaces is called
+
 	kept, records spool
 	pending       []json.RawMessage // the rows of the next record
 	pendingBytes  int
@@ -60,6 +68,7 @@ func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) 
 	e.Rows.close()
 	e.Rows = &Rows{List: List{Entry: e.Name, Kind: e.Kind, File: filepath.Base(e.Each.File), ID: e.Each.ID, LeftOut: map[string]int{}}}
 	l := listReader{Entry: e, known: known, seen: map[digest]int32{}, places: map[string]int{}, template: e.template(), except: except}
+	e.Rows.numbers, e.Rows.results = l.seen, e.rowResults()
 	for row, err := range table.Read(e.Each.File, l.options()) {
 		if err == nil {
 			err = errors.Join(ctx.Err(), l.take(row))
@@ -145,7 +154,7 @@ func (l *listReader) take(from table.Row) error {
 		rows.Known++
 		return nil
 	}
-	reason, why := l.judge(from, row, identity, excepted)
+	reason, why := l.judge(from, &row, identity, excepted)
 	if reason == "" {
 		line := placeholder.JSON(row)
 		if len(line) <= maxRow {
@@ -163,7 +172,7 @@ func (l *listReader) take(from table.Row) error {
 	if reason == Bad && len(rows.Faults) < faultsShown {
 		rows.Faults = append(rows.Faults, fmt.Sprintf("%s: %s: %s", l.Each.File, from.Where(), why))
 	}
-	row.Why, row.Used = why, nil
+	row.Why, row.Used, row.Digest = why, nil, ""
 	return rows.leaveOut(reason, row)
 }
 
@@ -203,7 +212,7 @@ func (l *listReader) row(from table.Row) Row {
 
 // judge returns why a row gets no job, as a reason and in words. Both are empty if it gets one. excepted is
 // why except leaves it out, if it does.
-func (l *listReader) judge(from table.Row, row Row, identity digest, excepted string) (reason, why string) {
+func (l *listReader) judge(from table.Row, row *Row, identity digest, excepted string) (reason, why string) {
 	if from.Hidden && l.Each.hidden == "skip" {
 		return Hidden, "the row is hidden"
 	}
@@ -229,7 +238,15 @@ func (l *listReader) judge(from table.Row, row Row, identity digest, excepted st
 			return Bad, err.Error()
 		}
 	}
-	if err := l.check(l.template, row); err != nil {
+	files, err := l.filesOf(*row)
+	if err != nil {
+		return Bad, err.Error()
+	}
+	row.Digest = row.digestWith(files)
+	for _, file := range files {
+		l.Rows.FileBytes += int64(len(file.Content))
+	}
+	if err := cmp.Or(l.checkEarlierJobs(*row), l.check(l.template, row.withFiles(files))); err != nil {
 		return Bad, err.Error()
 	}
 	if first, ok := l.seen[identity]; ok {

@@ -55,7 +55,9 @@ func (r *reader) source(n *yaml.Node, s scope) (string, placeholder.Text) {
 		if err == nil {
 			text, err = Decode(raw)
 		}
-		if err != nil {
+		if err != nil && namesRowFile(n) {
+			r.fault(n, "!file %s: only the path of an attachment can have a cell; for a letter by column, write an entry with where for each", n.Value)
+		} else if err != nil {
 			r.fault(n, "!file %s: %v", n.Value, err)
 		} else if strings.TrimSpace(text) == "" {
 			r.fault(n, "!file %s: the file is empty", n.Value)
@@ -125,7 +127,6 @@ func (r *reader) withInputs(n *yaml.Node, what string) string {
 
 var (
 	runFields    = []string{"name", "id", "url", "time"}
-	countFields  = []string{"rows", "succeeded", "failed"}
 	answerFields = []string{"by", "at", "note", "values"}
 )
 
@@ -205,8 +206,14 @@ func (u use) reads(from *Entry, f *File) string {
 	field, _, _ := strings.Cut(u.ref.Field, ".")
 	fields := resultFields[from.Kind]
 	switch {
+	case f.readsRow(u.ref) && u.entry.sharesRows(from):
+		if fields != nil {
+			fields = slices.Concat(fields, placeholder.CountFields)
+		}
+	case f.readsRow(u.ref) && slices.Contains(fields, field):
+		return fmt.Sprintf("%s has a result for each row; to read that of the same row, %s needs an each with the same file and id", from.Name, u.entry.Name)
 	case from.Each != nil, from.Run != nil:
-		field, fields = u.ref.Field, countFields
+		field, fields = u.ref.Field, placeholder.CountFields
 	case from.Wait.GetQuestion() != nil:
 		fields = answerFields
 	case from.Wait != nil && from.Wait.GetSignal() == "":

@@ -1,0 +1,55 @@
+package readyworker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/heddle-io/heddle/internal/placeholder"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// rowResults returns the values of the placeholders that read what the same row has got in an earlier entry.
+func (f *filler) rowResults(ctx context.Context, call placeholder.Call, args *placeholder.Args) (values map[string]any, err error) {
+	if len(call.Results) == 0 {
+		return nil, nil
+	}
+	values = map[string]any{}
+	earlier := earlierNodes{run: f.client.Run(heddle.JobInfo(ctx).WorkflowID), results: map[string]json.RawMessage{}}
+	args.Each(func(_ []string, r *placeholder.Ref) {
+		if err != nil || !call.ReadsRow(r) || call.Results[r.Source] == "" { // a row without an earlier job has no value
+			return
+		}
+		values[r.String()], err = earlier.fieldOfRow(ctx, r, call.Results[r.Source])
+		if err != nil {
+			err = fmt.Errorf("%s: %w", r, err)
+		}
+	})
+	return values, err
+}
+
+// fieldOfRow returns a field of the result of the job at a path.
+func (e earlierNodes) fieldOfRow(ctx context.Context, r *placeholder.Ref, path string) (any, error) {
+	result, isRead := e.results[path]
+	if !isRead {
+		var err error
+		result, err = anyKind.ResultOf(ctx, e.run, path)
+		hasNone := errors.Is(err, heddle.ErrNoResult)
+		switch {
+		case hasNone && strings.HasSuffix(err.Error(), ": it has not ended"): // both jobs were retried, and a later attempt finds it
+			return nil, err
+		case hasNone && r.HasOr && !strings.Contains(err.Error(), "its result was lost"):
+			return nil, nil
+		case err != nil:
+			return nil, unreadable(err)
+		}
+		e.results[path] = result
+	}
+	value, err := placeholder.Field(result, r.Field)
+	if err != nil {
+		return nil, heddle.NoRetry(err)
+	}
+	return value, nil
+}
