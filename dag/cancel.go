@@ -42,6 +42,8 @@ func (d *decider) bringDown(s int32, force bool) {
 				d.touch(s).Cancelled = true
 				d.marks[s] |= markTold
 			}
+		case n.mustPass():
+			d.pass(s)
 		default:
 			d.endByRule(s, Cancelled)
 		}

@@ -94,6 +94,7 @@ type Node struct {
 	Cancelled bool    // batch: marked cancelled; job: its running attempt was told
 	Running   bool    // job: a session holds, or may hold, a lease
 	Withdrawn bool    // wait: skipped, as its children went on without it; it counts as never released
+	LeftOut   bool    // job: it never starts again; batch other than the root: a member was skipped for that reason
 	Life      int32   // raised by each reset of a retry
 
 	Begun    bool // flow: a round has stored something, so there may be work to undo

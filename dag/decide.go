@@ -120,6 +120,8 @@ func (d *decider) apply(i int, e *Event) error {
 	case Drop:
 		d.drop(e.Members)
 		return nil
+	case LeaveOut:
+		return d.leaveOut(e.Node)
 	case Call:
 		return d.call(i, e)
 	case Filled:
@@ -166,6 +168,9 @@ func (d *decider) report(e *Event) error {
 		return refused("%s has %d calls that have not ended", noun(n), n.Total)
 	}
 	o := e.Outcome
+	if n.LeftOut && o != Succeeded {
+		o = Skipped
+	}
 	if o == Failed {
 		// Done is done, but any other end after a cancel request is cancelled,
 		// also if the request has not yet been handed down to this job.

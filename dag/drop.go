@@ -12,6 +12,9 @@ func (d *decider) drop(ids []ID) {
 		if n.IsBatch || n.Running || n.State == Ended && n.Outcome == Succeeded || d.enclosed(s) != nil {
 			continue
 		}
+		if n.LeftOut && !n.passed() {
+			d.touch(s).LeftOut = false // or its edges would take the skip for a success
+		}
 		if gone = append(gone, s); n.State == Ended && n.Outcome != Skipped {
 			d.reset(s, false)
 		}

@@ -21,6 +21,7 @@ type fact struct {
 	cancelled bool
 	running   bool
 	withdrawn bool
+	leftOut   bool // of a batch: a member was skipped for that reason
 	dismissed bool // right now: it counts as running
 }
 
@@ -62,6 +63,12 @@ func (m *model) tally(id dag.ID) (fired, dead, k int) {
 		p := &m.nodes[e.Parent]
 		switch {
 		case p.outcome == dag.None || p.outcome == dag.Failed && p.def.Hold && e.On&dag.Failed == 0:
+		case p.leftOut && !p.def.IsBatch && p.released && p.outcome == dag.Skipped:
+			if e.On&dag.Succeeded != 0 {
+				fired++
+			} else {
+				dead++
+			}
 		case p.outcome&e.On != 0:
 			fired++
 		default:
@@ -79,11 +86,47 @@ func (m *model) tally(id dag.ID) (fired, dead, k int) {
 
 func (m *model) settle() {
 	for again := true; again; {
-		again = false
+		again = m.passLeftOut()
 		for i := len(m.nodes) - 1; i >= 0; i-- {
 			again = m.look(dag.ID(i)) || again
 		}
 		again = again || m.withdraw()
+	}
+}
+
+func (m *model) hasChildren(id dag.ID) bool {
+	return slices.ContainsFunc(m.edges, func(e dag.Edge) bool { return e.Parent == id })
+}
+
+// passLeftOut skips the jobs that were left out, unless they are running, or their children have to wait for their turn.
+func (m *model) passLeftOut() (found bool) {
+	for i := range m.nodes {
+		n := &m.nodes[i]
+		if !n.leftOut || n.def.IsBatch || n.outcome != dag.None || n.running || n.dismissed {
+			continue
+		}
+		if n.released || !m.hasChildren(dag.ID(i)) {
+			n.outcome, n.released, m.nodes[n.def.Batch].leftOut = dag.Skipped, true, true
+			found = true
+		}
+	}
+	return found
+}
+
+// leaveOut takes a failure or a cancel back only where nothing has been skipped for it.
+func (m *model) leaveOut(id dag.ID) {
+	n := &m.nodes[id]
+	n.leftOut = true
+	if n.running {
+		n.cancelled = true
+	}
+	held := func(f *fact) bool { return f.def.Hold && f.outcome == dag.Failed }
+	around := &m.nodes[n.def.Batch]
+	if held(around) {
+		around = &m.nodes[around.def.Batch]
+	}
+	if around.outcome == dag.None && (held(n) || !m.hasChildren(id)) {
+		m.retry(id, false)
 	}
 }
 
@@ -126,8 +169,7 @@ func (m *model) look(id dag.ID) bool {
 	case n.def.IsBatch && n.cancelled: // everything inside is cancelled at once
 		return false
 	case dead < 0 || batch.outcome != dag.None && !batch.released:
-		m.skip(id)
-		return true
+		return m.skip(id)
 	case batch.released && fired >= k:
 		n.released = true
 		return true
@@ -135,13 +177,17 @@ func (m *model) look(id dag.ID) bool {
 	return false
 }
 
-func (m *model) skip(id dag.ID) {
+// skip passes over a job that is being dismissed, and the batches around it.
+func (m *model) skip(id dag.ID) (changed bool) {
+	dismissed := dag.ID(slices.IndexFunc(m.nodes, func(f fact) bool { return f.dismissed }))
 	for i := range m.nodes {
-		if m.inside(dag.ID(i), id) && m.nodes[i].outcome == dag.None {
-			m.nodes[i].outcome = dag.Skipped
+		at := dag.ID(i)
+		spared := dismissed > 0 && (at == dismissed || m.inside(dismissed, at))
+		if (at == id || m.inside(at, id)) && m.nodes[i].outcome == dag.None && !spared {
+			m.nodes[i].outcome, changed = dag.Skipped, true
 		}
 	}
-	m.nodes[id].outcome = dag.Skipped
+	return changed
 }
 
 // inside tells whether a node lies in a batch, at any depth.
@@ -188,7 +234,7 @@ func (m *model) endBatch(id dag.ID) bool {
 		n.outcome = dag.Failed
 	case beyond(failed + cancelled):
 		n.outcome = dag.Cancelled
-	case total > 0 && skipped == total:
+	case total > 0 && skipped == total && !n.leftOut:
 		n.outcome = dag.Skipped
 	default:
 		n.outcome = dag.Succeeded
@@ -207,6 +253,9 @@ func (m *model) apply(e dag.Event) bool {
 			if n.cancelled && e.Outcome == dag.Failed {
 				n.outcome = dag.Cancelled
 			}
+			if n.leftOut && e.Outcome != dag.Succeeded {
+				n.outcome, m.nodes[n.def.Batch].leftOut = dag.Skipped, true
+			}
 			n.running = false
 		}
 	case dag.Cancel:
@@ -223,6 +272,11 @@ func (m *model) apply(e dag.Event) bool {
 			n.outcome = dag.Succeeded
 		}
 		n.dismissed = false
+	case dag.LeaveOut:
+		ok = !n.def.IsBatch && !n.def.Wait
+		if ok {
+			m.leaveOut(e.Node)
+		}
 	case dag.GiveUp:
 		ok = n.def.Hold
 		n.def.Hold = false
@@ -304,7 +358,8 @@ func (m *model) retry(id dag.ID, downstream bool) bool {
 		starts, _ := m.reach(chosen, true)
 		for _, i := range starts {
 			in := &m.nodes[i]
-			if !in.released {
+			staysOut := in.leftOut && !in.def.IsBatch && !m.hasChildren(i) && in.outcome&(dag.Succeeded|dag.Skipped) != 0
+			if !in.released || staysOut {
 				continue
 			}
 			if !in.def.IsBatch && !in.def.Wait && in.outcome == dag.None {

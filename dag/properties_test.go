@@ -86,7 +86,7 @@ func sameAsModel(sim *dagtest.Sim, m *model) error {
 func randomEvent(intn intn, sim *dagtest.Sim) (event dag.Event, start dag.ID) {
 	node := dag.ID(intn(len(sim.Nodes())))
 	ready, running := sim.Ready(), sim.Running()
-	switch intn(16) {
+	switch intn(18) {
 	case 0, 1, 2:
 		if len(ready) > 0 {
 			if id := ready[intn(len(ready))]; !sim.Node(id).Wait {
@@ -103,6 +103,8 @@ func randomEvent(intn intn, sim *dagtest.Sim) (event dag.Event, start dag.ID) {
 		return dag.Event{Kind: dag.GiveUp, Node: node}, 0
 	case 7:
 		return dag.Event{Kind: dag.Seal, Node: node}, 0
+	case 8, 9:
+		return dag.Event{Kind: dag.LeaveOut, Node: node}, 0
 	}
 	could := append(running, ready...)
 	if len(could) == 0 {
@@ -146,7 +148,7 @@ func cascadesAgree(intn intn) error {
 			continue
 		}
 		event, start := randomEvent(intn, slow)
-		if event.Kind == dag.Retry || event.Kind == dag.Dismiss || event.Kind == dag.Cancel {
+		if event.Kind == dag.Retry || event.Kind == dag.Dismiss || event.Kind == dag.Cancel || event.Kind == dag.LeaveOut {
 			// What has not yet ended can be cancelled, and what has not yet
 			// started can be retried: these depend on how far a cascade is.
 			// That has a property of its own.

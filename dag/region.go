@@ -47,6 +47,8 @@ const (
 	// Wake makes the flow Node due if it is parked. With Force, it does so for any flow that is
 	// not Running.
 	Wake
+	// LeaveOut marks the job Node for good. It is skipped instead of started, and a running one is told to stop.
+	LeaveOut
 )
 
 // Event is something that happened to a graph.

@@ -85,6 +85,8 @@ func retriable(n *Node, what string) error {
 	switch {
 	case n.State != Ended:
 		return refused("%s has not ended", noun(n))
+	case n.LeftOut && n.Outcome == Skipped:
+		return refused("%s was left out, so it cannot be %s", noun(n), what)
 	case n.Outcome != Failed && n.Outcome != Cancelled:
 		return refused("%s has ended (%s); only failed and cancelled jobs can be %s", noun(n), n.Outcome, what)
 	}
@@ -396,7 +398,7 @@ func (d *decider) countEdges(s int32) {
 		}
 		switch n := &d.nodes[p]; {
 		case n.State != Ended || n.holds(e.On):
-		case n.Outcome&e.On != 0:
+		case n.ForEdges()&e.On != 0:
 			fired++
 		default:
 			dead++
@@ -430,7 +432,7 @@ func (d *decider) unrun() error {
 	starts := d.reach()
 	for _, s := range starts {
 		n := &d.nodes[s]
-		if !n.Released {
+		if !n.Released || n.staysOut() {
 			continue
 		}
 		switch {
@@ -448,7 +450,7 @@ func (d *decider) unrun() error {
 	}
 	for _, s := range starts {
 		n := &d.nodes[s]
-		if !n.Released {
+		if !n.Released || n.staysOut() {
 			continue
 		}
 		if d.marks[s]&markReset != 0 { // chosen itself, and after another chosen one

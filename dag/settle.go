@@ -18,6 +18,10 @@ func (d *decider) settle() {
 // look applies the equations to one node.
 func (d *decider) look(s int32) {
 	n := &d.nodes[s]
+	if n.mustPass() {
+		d.pass(s)
+		return
+	}
 	switch n.State {
 	case Blocked:
 		d.lookBlocked(s)
@@ -161,6 +165,8 @@ func (d *decider) release(s int32) {
 	}
 	if n.IsBatch {
 		d.start(s)
+	} else if n.LeftOut {
+		d.pass(s)
 	}
 }
 
@@ -208,6 +214,9 @@ func (d *decider) skip(s int32) {
 		n := &d.nodes[s]
 		switch {
 		case n.State != Blocked || n.IsBatch && n.Cancelled || n.Cascade == CascadeSkip && n.unended() > 0:
+			continue
+		case n.mustPass():
+			d.pass(s)
 			continue
 		case !n.IsBatch || n.unended() == 0:
 			d.endByRule(s, Skipped)
@@ -262,6 +271,8 @@ func (n *Node) result(cancelled bool) Outcome {
 		return Failed
 	case n.Tolerance.exceeded(bad, n.Total):
 		return Cancelled
+	case n.LeftOut || n.ID == Root: // only jobs that were left out can make all members of the root skip
+		return Succeeded
 	case n.Total > 0 && n.NumSkipped == n.Total && !faulty(faultAllSkippedSucceeds):
 		return Skipped
 	}
@@ -311,6 +322,7 @@ func (d *decider) end(s int32, o Outcome) {
 	n.Running, n.Parked, n.Awaits = false, false, 0
 	n.Cascade = NoCascade
 	parent, hold := n.ID, n.Hold && !faulty(faultHoldIgnored)
+	seen, passed := n.ForEdges(), n.passed()
 	stored, appended := d.outOf(s)
 	for _, list := range [...][]Edge{stored, appended} {
 		for _, e := range list {
@@ -318,7 +330,7 @@ func (d *decider) end(s int32, o Outcome) {
 				continue
 			}
 			if c, ok := d.find(e.Child); ok && d.nodes[c].State == Blocked {
-				d.tell(c, parent, e.On&o != 0)
+				d.tell(c, parent, e.On&seen != 0)
 			}
 		}
 	}
@@ -328,6 +340,9 @@ func (d *decider) end(s int32, o Outcome) {
 		} else if ok {
 			n := d.touch(b)
 			n.count(o, 1)
+			if passed && batch != Root {
+				n.LeftOut = true
+			}
 			if n.unended() == 0 {
 				d.push(b)
 			}

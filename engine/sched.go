@@ -90,8 +90,9 @@ func (s scheduler) Heartbeat(ctx context.Context, hb raftsched.Heartbeat) (rafts
 // worker learns of its jobs.
 func (s scheduler) Poll(ctx context.Context, req raftsched.PollRequest) ([]raftsched.Grant, uint64, error) {
 	grants, epoch, err := s.Current.Poll(ctx, req)
-	s.e.meters.granted.Add(float64(len(grants)))
 	s.e.completer.Granted(grants)
+	grants = s.e.completer.WithoutStopped(ctx, grants)
+	s.e.meters.granted.Add(float64(len(grants)))
 	touched := make([]uid.Workflow, len(grants))
 	for i := range grants {
 		touched[i] = grants[i].Lease.Job.Workflow

@@ -164,6 +164,7 @@ var contents = map[string]string{
 	"done_jobs":           "records of jobs that handlers finished in their own transactions",
 	"job_logs":            "pieces of logs",
 	"job_progress":        "reports of progress",
+	"left_out":            "people who are left out of runs, and whom an earlier release would mail",
 	"read_tokens":         "read tokens",
 
 	"append_keys.by_node": "", "append_keys.replaced": "", "job_progress.attempt": "", "job_progress.lease": "",

@@ -116,7 +116,7 @@ func (r *run) do(event string) error {
 		e, ok := map[string]dag.Event{
 			"c": {Kind: dag.Cancel}, "C": {Kind: dag.Cancel, Force: true},
 			"r": {Kind: dag.Retry}, "R": {Kind: dag.Retry, Downstream: true},
-			"d": {Kind: dag.Dismiss}, "g": {Kind: dag.GiveUp}, "s": {Kind: dag.Seal},
+			"d": {Kind: dag.Dismiss}, "g": {Kind: dag.GiveUp}, "s": {Kind: dag.Seal}, "l": {Kind: dag.LeaveOut},
 		}[verb]
 		if !ok {
 			return fmt.Errorf("no event %q", verb)

@@ -17,6 +17,9 @@ func (s *Sim) Check() error {
 		if n.State == dag.Ended == (n.Outcome == dag.None) {
 			faults = append(faults, fmt.Errorf("node %d is %s and its outcome %s", n.ID, n.State, n.Outcome))
 		}
+		if n.LeftOut && !n.IsBatch && n.State == dag.Released && !n.Running {
+			faults = append(faults, fmt.Errorf("job %d was left out, but is available", n.ID))
+		}
 		if n.IsBatch {
 			faults = append(faults, s.checkMembers(n))
 		}
@@ -45,7 +48,7 @@ func (s *Sim) checkMembers(n *dag.Node) error {
 		if id < n.Lo || id > n.Hi {
 			return fmt.Errorf("member %d lies outside %d..%d of batch %d", id, n.Lo, n.Hi, n.ID)
 		}
-		if m.Released && !n.Released && m.Outcome != dag.Skipped { // else it was dropped
+		if m.Released && !n.Released && m.Outcome != dag.Skipped && !m.LeftOut { // else it was dropped or left out
 			return fmt.Errorf("node %d was released before its batch %d", id, n.ID)
 		}
 		if n.State == dag.Ended && m.State != dag.Ended {
@@ -115,7 +118,7 @@ func (s *Sim) checkRace(n *dag.Node) error {
 		return nil
 	}
 	for _, e := range s.out[n.ID] {
-		if c := &s.nodes[e.Child]; !c.Withdrawn && (!c.Released || c.Join == 0 || c.Outcome == dag.Skipped) {
+		if c := &s.nodes[e.Child]; !c.Withdrawn && (!c.Released || c.Join == 0 || c.Outcome == dag.Skipped && !c.LeftOut) {
 			return nil
 		}
 	}
@@ -140,7 +143,7 @@ func (s *Sim) Edges(id dag.ID) (fired, dead, all int32) {
 		switch {
 		case p.State != dag.Ended:
 		case p.Outcome == dag.Failed && p.Hold && e.On&dag.Failed == 0:
-		case p.Outcome&e.On != 0:
+		case p.ForEdges()&e.On != 0:
 			fired++
 		default:
 			dead++

@@ -200,6 +200,7 @@ type Commander interface {
 	// Dismiss is about a node or, if inside is set, about the step of a flow with that name or the job of a Map with that number.
 	Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, inside string, result []byte) error
 	DismissMark(ctx context.Context, id uid.Workflow, node dag.ID) error
+	LeaveOut(ctx context.Context, id uid.Workflow, req model.LeaveOut) (model.LeftOut, error)
 	GiveUp(ctx context.Context, id uid.Workflow, node dag.ID) error
 	Seal(ctx context.Context, id uid.Workflow, node dag.ID) error
 	SetPaused(ctx context.Context, id uid.Workflow, paused bool) error

@@ -35,6 +35,7 @@ var methods = map[string]row{
 	rpc.WorkflowServicePostProcedure:         {forOperators, toLeader, long, liveRun},
 	rpc.WorkflowServicePublishedProcedure:    {forViewers, anyNode, brief, liveRun},
 	rpc.WorkflowServiceGiveUpProcedure:       {forOperators, toLeader, brief, namedRun},
+	rpc.WorkflowServiceLeaveOutProcedure:     {forOperators, toLeader, brief, namedRun},
 	rpc.WorkflowServiceSealProcedure:         {forOperators, toLeader, brief, namedRun},
 	rpc.WorkflowServicePauseProcedure:        {forOperators, toLeader, brief, liveRun},
 	rpc.WorkflowServiceResumeProcedure:       {forOperators, toLeader, brief, liveRun},

@@ -135,6 +135,7 @@ func (g *graph) appendAs(s *Store, now time.Time, batch dag.ID, chunk *model.Chu
 				return dag.Event{}, err
 			}
 			row.Join = n.Join
+			node.LeftOut = g.leavesOut(n)
 			a.jobs[node.ID] = &newJob{row: row, job: n.Job}
 		}
 		a.order = append(a.order, node.ID)

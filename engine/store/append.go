@@ -155,6 +155,7 @@ func (s *Store) lookAppend(w *work, gs *graphs, req *AppendRequest, batch dag.ID
 		return look
 	}
 	gs.get(req.ID).readHeaders(w)
+	gs.get(req.ID).readLeftOut(w, &req.Chunk)
 	if batch != dag.Root {
 		w.each(gs.put, db.NodesByNumberSQL, []uid.Workflow{req.ID}, []int32{int32(batch)}) // it may be a flow
 		w.each(gs.put, db.BatchesUpSQL, []uid.Workflow{req.ID}, []int32{int32(batch)})

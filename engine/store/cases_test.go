@@ -72,6 +72,8 @@ func (e *storeEngine) Apply(events ...dag.Event) (dag.Decision, error) {
 			_, _, err = e.s.Retry(ctx, e.reign, e.id, v.Node, v.Downstream, false, e.held())
 		case dag.Dismiss:
 			_, err = e.s.Dismiss(ctx, e.reign, e.id, v.Node, nil)
+		case dag.LeaveOut:
+			_, _, err = e.s.LeaveOut(ctx, e.reign, e.id, model.LeaveOut{Jobs: []dag.ID{v.Node}}, e.held())
 		case dag.GiveUp:
 			_, err = e.s.GiveUp(ctx, e.reign, e.id, v.Node)
 		case dag.Seal:

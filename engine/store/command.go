@@ -178,7 +178,7 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 		}
 	}
 	wr := &writer{fresh: c.fresh}
-	h := &held{ctx: ctx, w: w, gs: gs, g: g, wr: wr, node: node, leased: c.leased}
+	h := &held{ctx: ctx, w: w, gs: gs, g: g, wr: wr, node: node, lone: lone, leased: c.leased}
 	if w.plan != nil {
 		*w.plan = model.Plan{} // it may be about an earlier run of a chain
 	}

@@ -80,7 +80,7 @@ func sortEdges(g *dag.Graph) {
 // event draws one event and has both sides take it.
 func (tw *twin) event(intn func(int) int) {
 	node := dag.ID(intn(len(tw.sim.Nodes())))
-	switch intn(12) {
+	switch intn(14) {
 	case 0, 1, 2:
 		for _, id := range tw.sim.Ready() {
 			if intn(3) > 0 && !tw.sim.Node(id).Wait { // no worker ever holds a wait
@@ -130,6 +130,11 @@ func (tw *twin) event(intn func(int) int) {
 		if err == nil && got != first {
 			tw.t.Fatalf("appended from %d on, want %d", got, first)
 		}
+	case 12, 13:
+		tw.command(dag.Event{Kind: dag.LeaveOut, Node: node}, func(ctx context.Context) error {
+			_, _, err := tw.s.LeaveOut(ctx, tw.reign, tw.id, model.LeaveOut{Jobs: []dag.ID{node}, Reason: "gone"}, leasesOf(tw.leased()...))
+			return err
+		})
 	case 11:
 		if len(tw.sim.Cascades()) > 0 {
 			tw.step(intn(2) == 0)

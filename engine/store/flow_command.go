@@ -90,6 +90,7 @@ type held struct {
 	g      *graph
 	wr     *writer
 	node   dag.ID
+	lone   *lonely // nil: the run is a graph
 	leased Leases
 	// verify, if a plan sets it, may refuse what the rules have decided.
 	verify func() error

@@ -100,7 +100,8 @@ func (x *found) holds(item *model.Finish) bool {
 	if !x.finished || x.finishedTurn != item.Turn+1 {
 		return false
 	}
-	if x.outcome == dag.Cancelled && item.Ending != model.EndSucceeded {
+	stopped := x.outcome == dag.Cancelled || x.outcome == dag.Skipped && x.endFlags&tables.FlagLeftOut != 0
+	if stopped && item.Ending != model.EndSucceeded {
 		// A cancel request, of the job or of a batch around it, came first.
 		return true
 	}

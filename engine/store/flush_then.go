@@ -95,6 +95,7 @@ func (f *flush) queueThens(w *work, gs *graphs, p *flushPlan) {
 			w.each(func(r tables.Raw) { t.adopt = gs.get(id).putLone(r) }, db.LockLoneSQL, id)
 		} else {
 			gs.get(id).readHeaders(w)
+			gs.get(id).readLeftOut(w, item.Then)
 			nodes.Ids, nodes.Nodes = append(nodes.Ids, id), append(nodes.Nodes, item.Job.Node)
 		}
 		if item.Turn > 0 {

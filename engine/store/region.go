@@ -76,6 +76,7 @@ type graph struct {
 	// Read only for the events that need them.
 	headers                      []byte // JobOptions that have those of the workflow
 	additions                    []db.AdditionsRow
+	leftOut                      map[string]bool // keys that the workflow remembers
 	headersAsked, additionsAsked bool
 }
 
@@ -177,6 +178,7 @@ func setRuleFlags(n *dag.Node, flags int32) {
 	n.Cancelled = flags&tables.FlagCancelled != 0
 	n.Released = flags&tables.FlagReleased != 0
 	n.Withdrawn = flags&tables.FlagWithdrawn != 0 && n.Outcome == dag.Skipped // a retry by an earlier release leaves the bit
+	n.LeftOut = flags&tables.FlagLeftOut != 0 && n.ID != dag.Root
 	n.Cascade = dag.Cascade(flags & cascadeMask >> cascadeShift)
 	n.Flow = flags&tables.FlagFlow != 0 && !n.IsBatch
 	n.Parked, n.Stopping, n.Begun = flags&tables.FlagParked != 0, flags&tables.FlagStopping != 0, flags&tables.FlagBegun != 0
@@ -189,6 +191,11 @@ func flagsOf(n *dag.Node, row int32) int32 {
 	flags := row&^ruleFlags | create.NodeFlags(n) | int32(n.Cascade)<<cascadeShift
 	if n.Cancelled {
 		flags |= tables.FlagCancelled
+	}
+	if n.LeftOut {
+		flags |= tables.FlagLeftOut
+	} else if n.ID != dag.Root {
+		flags &^= tables.FlagLeftOut
 	}
 	if n.Withdrawn {
 		flags |= tables.FlagWithdrawn

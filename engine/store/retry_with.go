@@ -48,6 +48,8 @@ func keepsItsArgs(row *nodeRow, fresh bool) string {
 		return "a batch has no arguments; name one of its jobs"
 	case row.flags&tables.FlagRefused != 0:
 		return "the submission was refused, so there is no job to change; submit the work again"
+	case n.LeftOut:
+		return "the job was left out, so it never starts again"
 	case n.Call:
 		return "the job is a call of a flow, whose code decides its arguments; if the flow has failed, retry it with other arguments and fresh instead"
 	case n.State != dag.Ended:

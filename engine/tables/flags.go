@@ -13,6 +13,9 @@ import (
 const (
 	// FlagPaused: nothing of the workflow is dispatched. On workflows.
 	FlagPaused int32 = 1
+	// FlagLeftOut: the job never starts again; a member of the batch was skipped for that reason. It has the bit of
+	// FlagPaused, so it is never on workflows.
+	FlagLeftOut int32 = 1
 	// FlagChildren: edges leave the node.
 	FlagChildren int32 = 2
 	// FlagHold: edges that would die by the node's failure stay open.

@@ -65,6 +65,7 @@ func (v *Views) viewJob(ctx context.Context, r *viewRow, now time.Time) (*heddle
 		ReleasedBy:  r.ReleasedBy,
 
 		CancelRequested: r.State != tables.StateEnded && r.Flags&(tables.FlagCancelled|tables.FlagStopping) != 0,
+		LeftOut:         r.Flags&tables.FlagLeftOut != 0,
 		Dismissed:       r.State == tables.StateEnded && dag.Outcome(r.Outcome) == dag.Succeeded && !r.StartedAt.Valid,
 	}
 	if r.State != tables.StateBlocked {

@@ -29,8 +29,8 @@ const (
 	Abilities = "abilities"
 	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap; unique
 	// keys that a failure frees. 2: flows. 3: tags of workflows, and the index of tags. 4: the notes of flows.
-	// 5: mailboxes that belong to a chain, and operations by where flows stand.
-	AbilitiesNow   = AbilitiesWholeFlows
+	// 5: mailboxes that belong to a chain, and operations by where flows stand. 6: jobs that are left out.
+	AbilitiesNow   = AbilitiesLeaveOut
 	AbilitiesFlows = 2
 	AbilitiesTags  = 3
 	// AbilitiesJSON reads what the function heddle_submit of the schema has written.
@@ -41,6 +41,8 @@ const (
 	AbilitiesFlowNotes = 4
 	// AbilitiesWholeFlows keeps one mailbox for all runs of a chain, and knows the filters and operations for where flows stand.
 	AbilitiesWholeFlows = 5
+	// AbilitiesLeaveOut never starts a job that was left out.
+	AbilitiesLeaveOut = 6
 )
 
 // Features this build understands, each up to a level. What changes the meaning

@@ -313,6 +313,11 @@ type Keyed struct {
 	HeldUntil  pgtype.Timestamptz
 }
 
+type LeftOut struct {
+	WorkflowID uid.Workflow
+	Key        string
+}
+
 type Limit struct {
 	Match       string
 	PerUs       *int64

@@ -1620,7 +1620,9 @@ type Job struct {
 	// Of a flow that has begun anew with Again: the run in which it goes on.
 	LiveRun string `protobuf:"bytes,49,opt,name=live_run,json=liveRun,proto3" json:"live_run,omitempty"`
 	// Of a call that has not succeeded: its flow has gone on after it, so it is not a problem and cannot be retried alone.
-	Handled       bool `protobuf:"varint,50,opt,name=handled,proto3" json:"handled,omitempty"`
+	Handled bool `protobuf:"varint,50,opt,name=handled,proto3" json:"handled,omitempty"`
+	// WorkflowService.LeaveOut has named it, so it never starts again. It may have succeeded before that.
+	LeftOut       bool `protobuf:"varint,51,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1959,6 +1961,13 @@ func (x *Job) GetLiveRun() string {
 func (x *Job) GetHandled() bool {
 	if x != nil {
 		return x.Handled
+	}
+	return false
+}
+
+func (x *Job) GetLeftOut() bool {
+	if x != nil {
+		return x.LeftOut
 	}
 	return false
 }
@@ -2663,7 +2672,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xb6\v\n" +
+	" \x01(\x03R\askipped\"\xd1\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -2718,7 +2727,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x05stuck\x18/ \x01(\v2\x10.heddle.v1.StuckR\x05stuck\x12/\n" +
 	"\bstanding\x180 \x01(\v2\x13.heddle.v1.StandingR\bstanding\x12\x19\n" +
 	"\blive_run\x181 \x01(\tR\aliveRun\x12\x18\n" +
-	"\ahandled\x182 \x01(\bR\ahandled\"\xd4\x01\n" +
+	"\ahandled\x182 \x01(\bR\ahandled\x12\x19\n" +
+	"\bleft_out\x183 \x01(\bR\aleftOut\"\xd4\x01\n" +
 	"\bStanding\x12\x12\n" +
 	"\x04call\x18\x01 \x01(\tR\x04call\x12\x18\n" +
 	"\aundoing\x18\x02 \x01(\bR\aundoing\x12\x1a\n" +

@@ -3810,6 +3810,140 @@ func (*GiveUpResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
+type LeaveOutRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// Numbers of jobs, at most 2,000. Not batches, waits, flows or calls of flows.
+	Nodes []int32 `protobuf:"varint,2,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
+	// The workflow remembers these keys, and leaves out each job that is added later with one of them in its header
+	// heddle-leave-out-keys, where spaces separate them. At most 10,000, of at most 64 bytes each.
+	Keys []string `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
+	// A few words, which the jobs get as their header heddle-left-out.
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Why, for the record.
+	Note          string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaveOutRequest) Reset() {
+	*x = LeaveOutRequest{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaveOutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaveOutRequest) ProtoMessage() {}
+
+func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaveOutRequest.ProtoReflect.Descriptor instead.
+func (*LeaveOutRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *LeaveOutRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *LeaveOutRequest) GetNodes() []int32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *LeaveOutRequest) GetKeys() []string {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *LeaveOutRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *LeaveOutRequest) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+type LeaveOutResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those of the jobs that have succeeded, and those that are running. The others will not do their work.
+	Succeeded     []int32 `protobuf:"varint,1,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`
+	Running       []int32 `protobuf:"varint,2,rep,packed,name=running,proto3" json:"running,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaveOutResponse) Reset() {
+	*x = LeaveOutResponse{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaveOutResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaveOutResponse) ProtoMessage() {}
+
+func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaveOutResponse.ProtoReflect.Descriptor instead.
+func (*LeaveOutResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *LeaveOutResponse) GetSucceeded() []int32 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return nil
+}
+
+func (x *LeaveOutResponse) GetRunning() []int32 {
+	if x != nil {
+		return x.Running
+	}
+	return nil
+}
+
 type SealRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId    string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -3821,7 +3955,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3833,7 +3967,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3846,7 +3980,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -3878,7 +4012,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3890,7 +4024,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3903,7 +4037,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 type PauseRequest struct {
@@ -3915,7 +4049,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3927,7 +4061,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3940,7 +4074,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -3958,7 +4092,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3970,7 +4104,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3983,7 +4117,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 type ResumeRequest struct {
@@ -3995,7 +4129,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4007,7 +4141,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4020,7 +4154,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -4038,7 +4172,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4184,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4197,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 type DeleteRequest struct {
@@ -4077,7 +4211,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4223,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4236,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -4129,7 +4263,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4141,7 +4275,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4154,7 +4288,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeleteResponse) GetRuns() int32 {
@@ -4179,7 +4313,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4191,7 +4325,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4204,7 +4338,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -4261,7 +4395,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4273,7 +4407,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4286,7 +4420,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -4632,7 +4766,17 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04note\x18\x04 \x01(\tR\x04note\"\x10\n" +
-	"\x0eGiveUpResponse\"V\n" +
+	"\x0eGiveUpResponse\"\x88\x01\n" +
+	"\x0fLeaveOutRequest\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x14\n" +
+	"\x05nodes\x18\x02 \x03(\x05R\x05nodes\x12\x12\n" +
+	"\x04keys\x18\x03 \x03(\tR\x04keys\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04note\x18\x05 \x01(\tR\x04note\"J\n" +
+	"\x10LeaveOutResponse\x12\x1c\n" +
+	"\tsucceeded\x18\x01 \x03(\x05R\tsucceeded\x12\x18\n" +
+	"\arunning\x18\x02 \x03(\x05R\arunning\"V\n" +
 	"\vSealRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -4681,7 +4825,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x15MESSAGE_STATE_REPLIED\x10\x03\x12\x1a\n" +
 	"\x16MESSAGE_STATE_REJECTED\x10\x04\x12\x1a\n" +
 	"\x16MESSAGE_STATE_NO_REPLY\x10\x05\x12\x18\n" +
-	"\x14MESSAGE_STATE_UNREAD\x10\x062\x9a\x10\n" +
+	"\x14MESSAGE_STATE_UNREAD\x10\x062\xdf\x10\n" +
 	"\x0fWorkflowService\x12=\n" +
 	"\x06Submit\x12\x18.heddle.v1.SubmitRequest\x1a\x19.heddle.v1.SubmitResponse\x12Q\n" +
 	"\fSubmitStream\x12\x1e.heddle.v1.SubmitStreamRequest\x1a\x1f.heddle.v1.SubmitStreamResponse(\x01\x12=\n" +
@@ -4703,7 +4847,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x06Signal\x12\x18.heddle.v1.SignalRequest\x1a\x19.heddle.v1.SignalResponse\x127\n" +
 	"\x04Post\x12\x16.heddle.v1.PostRequest\x1a\x17.heddle.v1.PostResponse\x12K\n" +
 	"\tPublished\x12\x1b.heddle.v1.PublishedRequest\x1a\x1c.heddle.v1.PublishedResponse\"\x03\x90\x02\x01\x12=\n" +
-	"\x06GiveUp\x12\x18.heddle.v1.GiveUpRequest\x1a\x19.heddle.v1.GiveUpResponse\x127\n" +
+	"\x06GiveUp\x12\x18.heddle.v1.GiveUpRequest\x1a\x19.heddle.v1.GiveUpResponse\x12C\n" +
+	"\bLeaveOut\x12\x1a.heddle.v1.LeaveOutRequest\x1a\x1b.heddle.v1.LeaveOutResponse\x127\n" +
 	"\x04Seal\x12\x16.heddle.v1.SealRequest\x1a\x17.heddle.v1.SealResponse\x12:\n" +
 	"\x05Pause\x12\x17.heddle.v1.PauseRequest\x1a\x18.heddle.v1.PauseResponse\x12=\n" +
 	"\x06Resume\x12\x18.heddle.v1.ResumeRequest\x1a\x19.heddle.v1.ResumeResponse\x12=\n" +
@@ -4728,7 +4873,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -4780,96 +4925,98 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*PublishedResponse)(nil),     // 47: heddle.v1.PublishedResponse
 	(*GiveUpRequest)(nil),         // 48: heddle.v1.GiveUpRequest
 	(*GiveUpResponse)(nil),        // 49: heddle.v1.GiveUpResponse
-	(*SealRequest)(nil),           // 50: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 51: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 52: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 53: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 54: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 55: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 56: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 57: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 58: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 59: heddle.v1.MembersResponse
-	nil,                           // 60: heddle.v1.Submission.HeadersEntry
-	(*JobSpec)(nil),               // 61: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 62: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 63: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 64: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 65: google.protobuf.Duration
-	(State)(0),                    // 66: heddle.v1.State
-	(*Counts)(nil),                // 67: heddle.v1.Counts
-	(Mark)(0),                     // 68: heddle.v1.Mark
-	(*Stuck)(nil),                 // 69: heddle.v1.Stuck
-	(*Standing)(nil),              // 70: heddle.v1.Standing
-	(*Job)(nil),                   // 71: heddle.v1.Job
-	(*Edge)(nil),                  // 72: heddle.v1.Edge
-	(Outcome)(0),                  // 73: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 74: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 75: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 76: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 77: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 78: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 79: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 80: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 81: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 82: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 83: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 84: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 85: heddle.v1.EventsResponse
+	(*LeaveOutRequest)(nil),       // 50: heddle.v1.LeaveOutRequest
+	(*LeaveOutResponse)(nil),      // 51: heddle.v1.LeaveOutResponse
+	(*SealRequest)(nil),           // 52: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 53: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 54: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 55: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 56: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 57: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 58: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 59: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 60: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 61: heddle.v1.MembersResponse
+	nil,                           // 62: heddle.v1.Submission.HeadersEntry
+	(*JobSpec)(nil),               // 63: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 64: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 65: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 66: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 67: google.protobuf.Duration
+	(State)(0),                    // 68: heddle.v1.State
+	(*Counts)(nil),                // 69: heddle.v1.Counts
+	(Mark)(0),                     // 70: heddle.v1.Mark
+	(*Stuck)(nil),                 // 71: heddle.v1.Stuck
+	(*Standing)(nil),              // 72: heddle.v1.Standing
+	(*Job)(nil),                   // 73: heddle.v1.Job
+	(*Edge)(nil),                  // 74: heddle.v1.Edge
+	(Outcome)(0),                  // 75: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 76: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 77: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 78: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 79: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 80: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 81: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 82: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 83: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 84: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 85: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 86: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 87: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	61, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	62, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	61, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	63, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	60, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	64, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	65, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	63, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	64, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	63, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	65, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	62, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	66, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	67, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,  // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,  // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,  // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,  // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	62, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	62, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	64, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	64, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	9,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	66, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	64, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	64, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	67, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	67, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	68, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	66, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	66, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	69, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	69, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
 	12, // 19: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	68, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
-	69, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	70, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	66, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	67, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	64, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	64, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	70, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	71, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	72, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	68, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	69, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	66, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	66, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
 	11, // 27: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	66, // 28: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	64, // 29: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	64, // 30: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	68, // 28: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	66, // 29: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	66, // 30: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
 	11, // 31: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	64, // 32: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	66, // 33: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	71, // 34: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	66, // 32: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	68, // 33: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	73, // 34: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
 	12, // 35: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	72, // 36: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	74, // 36: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
 	11, // 37: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	65, // 38: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	67, // 38: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
 	9,  // 39: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	66, // 40: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	68, // 40: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
 	28, // 41: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	65, // 42: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	67, // 42: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
 	30, // 43: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	73, // 44: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	75, // 44: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
 	32, // 45: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	66, // 46: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	68, // 46: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
 	2,  // 47: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	65, // 48: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	67, // 48: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
 	1,  // 49: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	66, // 50: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	71, // 51: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	68, // 50: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	73, // 51: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
 	12, // 52: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
 	3,  // 53: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
 	6,  // 54: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
@@ -4878,7 +5025,7 @@ var file_heddle_v1_workflow_proto_depIdxs = []int32{
 	15, // 57: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
 	17, // 58: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
 	19, // 59: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	74, // 60: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	76, // 60: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
 	21, // 61: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
 	23, // 62: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
 	25, // 63: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
@@ -4892,49 +5039,51 @@ var file_heddle_v1_workflow_proto_depIdxs = []int32{
 	44, // 71: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
 	46, // 72: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
 	48, // 73: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	50, // 74: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	52, // 75: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	54, // 76: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	56, // 77: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	75, // 78: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	58, // 79: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	76, // 80: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	77, // 81: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	78, // 82: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	79, // 83: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,  // 84: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,  // 85: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	10, // 86: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	14, // 87: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	16, // 88: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	18, // 89: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	20, // 90: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	80, // 91: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	22, // 92: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	24, // 93: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	26, // 94: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	29, // 95: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	33, // 96: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	35, // 97: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	37, // 98: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	39, // 99: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	41, // 100: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	43, // 101: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	45, // 102: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	47, // 103: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	49, // 104: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	51, // 105: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	53, // 106: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	55, // 107: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	57, // 108: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	81, // 109: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	59, // 110: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	82, // 111: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	83, // 112: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	84, // 113: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	85, // 114: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	84, // [84:115] is the sub-list for method output_type
-	53, // [53:84] is the sub-list for method input_type
+	50, // 74: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	52, // 75: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	54, // 76: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	56, // 77: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	58, // 78: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	77, // 79: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	60, // 80: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	78, // 81: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	79, // 82: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	80, // 83: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	81, // 84: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,  // 85: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,  // 86: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	10, // 87: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	14, // 88: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	16, // 89: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	18, // 90: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	20, // 91: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	82, // 92: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	22, // 93: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	24, // 94: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	26, // 95: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	29, // 96: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	33, // 97: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	35, // 98: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	37, // 99: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	39, // 100: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	41, // 101: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	43, // 102: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	45, // 103: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	47, // 104: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	49, // 105: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	51, // 106: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	53, // 107: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	55, // 108: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	57, // 109: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	59, // 110: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	83, // 111: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	61, // 112: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	84, // 113: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	85, // 114: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	86, // 115: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	87, // 116: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	85, // [85:117] is the sub-list for method output_type
+	53, // [53:85] is the sub-list for method input_type
 	53, // [53:53] is the sub-list for extension type_name
 	53, // [53:53] is the sub-list for extension extendee
 	0,  // [0:53] is the sub-list for field type_name
@@ -4962,7 +5111,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   59,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -377,6 +377,8 @@ export interface Job {
   liveRun?: string;
   /** Of a call that has not succeeded: its flow has gone on after it, so it is not a problem and cannot be retried alone. */
   handled?: boolean;
+  /** WorkflowService.LeaveOut has named it, so it never starts again. It may have succeeded before that. */
+  leftOut?: boolean;
 }
 
 /** Standing says where an open flow stands, and what it is waiting for. */
@@ -1675,6 +1677,27 @@ export interface GiveUpRequest {
 }
 
 export interface GiveUpResponse {
+}
+
+export interface LeaveOutRequest {
+  workflowId?: string;
+  /** Numbers of jobs, at most 2,000. Not batches, waits, flows or calls of flows. */
+  nodes?: number[];
+  /**
+   * The workflow remembers these keys, and leaves out each job that is added later with one of them in its header
+   * heddle-leave-out-keys, where spaces separate them. At most 10,000, of at most 64 bytes each.
+   */
+  keys?: string[];
+  /** A few words, which the jobs get as their header heddle-left-out. */
+  reason?: string;
+  /** Why, for the record. */
+  note?: string;
+}
+
+export interface LeaveOutResponse {
+  /** Those of the jobs that have succeeded, and those that are running. The others will not do their work. */
+  succeeded?: number[];
+  running?: number[];
 }
 
 export interface SealRequest {
@@ -4039,6 +4062,7 @@ export interface Methods {
   "WorkflowService/Post": { request: PostRequest; response: PostResponse; stream: false };
   "WorkflowService/Published": { request: PublishedRequest; response: PublishedResponse; stream: false };
   "WorkflowService/GiveUp": { request: GiveUpRequest; response: GiveUpResponse; stream: false };
+  "WorkflowService/LeaveOut": { request: LeaveOutRequest; response: LeaveOutResponse; stream: false };
   "WorkflowService/Seal": { request: SealRequest; response: SealResponse; stream: false };
   "WorkflowService/Pause": { request: PauseRequest; response: PauseResponse; stream: false };
   "WorkflowService/Resume": { request: ResumeRequest; response: ResumeResponse; stream: false };

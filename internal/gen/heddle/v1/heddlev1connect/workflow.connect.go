@@ -79,6 +79,9 @@ const (
 	WorkflowServicePublishedProcedure = "/heddle.v1.WorkflowService/Published"
 	// WorkflowServiceGiveUpProcedure is the fully-qualified name of the WorkflowService's GiveUp RPC.
 	WorkflowServiceGiveUpProcedure = "/heddle.v1.WorkflowService/GiveUp"
+	// WorkflowServiceLeaveOutProcedure is the fully-qualified name of the WorkflowService's LeaveOut
+	// RPC.
+	WorkflowServiceLeaveOutProcedure = "/heddle.v1.WorkflowService/LeaveOut"
 	// WorkflowServiceSealProcedure is the fully-qualified name of the WorkflowService's Seal RPC.
 	WorkflowServiceSealProcedure = "/heddle.v1.WorkflowService/Seal"
 	// WorkflowServicePauseProcedure is the fully-qualified name of the WorkflowService's Pause RPC.
@@ -154,6 +157,11 @@ type WorkflowServiceClient interface {
 	Published(context.Context, *connect.Request[v1.PublishedRequest]) (*connect.Response[v1.PublishedResponse], error)
 	// GiveUp ends the hold of a failed node: the edges that it kept open die.
 	GiveUp(context.Context, *connect.Request[v1.GiveUpRequest]) (*connect.Response[v1.GiveUpResponse], error)
+	// LeaveOut keeps jobs from ever starting again, whatever is retried. They end as skipped, but count as succeeded for
+	// their batch and their continuations. One that has continuations ends when it would have started. A running one is
+	// told to stop, and may still succeed. A failure or a cancel stays in place until the next retry if something may have
+	// been skipped for it. A repeat changes nothing.
+	LeaveOut(context.Context, *connect.Request[v1.LeaveOutRequest]) (*connect.Response[v1.LeaveOutResponse], error)
 	// Seal lets an open batch end once its members have ended.
 	Seal(context.Context, *connect.Request[v1.SealRequest]) (*connect.Response[v1.SealResponse], error)
 	Pause(context.Context, *connect.Request[v1.PauseRequest]) (*connect.Response[v1.PauseResponse], error)
@@ -320,6 +328,12 @@ func NewWorkflowServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			connect.WithSchema(workflowServiceMethods.ByName("GiveUp")),
 			connect.WithClientOptions(opts...),
 		),
+		leaveOut: connect.NewClient[v1.LeaveOutRequest, v1.LeaveOutResponse](
+			httpClient,
+			baseURL+WorkflowServiceLeaveOutProcedure,
+			connect.WithSchema(workflowServiceMethods.ByName("LeaveOut")),
+			connect.WithClientOptions(opts...),
+		),
 		seal: connect.NewClient[v1.SealRequest, v1.SealResponse](
 			httpClient,
 			baseURL+WorkflowServiceSealProcedure,
@@ -412,6 +426,7 @@ type workflowServiceClient struct {
 	post         *connect.Client[v1.PostRequest, v1.PostResponse]
 	published    *connect.Client[v1.PublishedRequest, v1.PublishedResponse]
 	giveUp       *connect.Client[v1.GiveUpRequest, v1.GiveUpResponse]
+	leaveOut     *connect.Client[v1.LeaveOutRequest, v1.LeaveOutResponse]
 	seal         *connect.Client[v1.SealRequest, v1.SealResponse]
 	pause        *connect.Client[v1.PauseRequest, v1.PauseResponse]
 	resume       *connect.Client[v1.ResumeRequest, v1.ResumeResponse]
@@ -529,6 +544,11 @@ func (c *workflowServiceClient) GiveUp(ctx context.Context, req *connect.Request
 	return c.giveUp.CallUnary(ctx, req)
 }
 
+// LeaveOut calls heddle.v1.WorkflowService.LeaveOut.
+func (c *workflowServiceClient) LeaveOut(ctx context.Context, req *connect.Request[v1.LeaveOutRequest]) (*connect.Response[v1.LeaveOutResponse], error) {
+	return c.leaveOut.CallUnary(ctx, req)
+}
+
 // Seal calls heddle.v1.WorkflowService.Seal.
 func (c *workflowServiceClient) Seal(ctx context.Context, req *connect.Request[v1.SealRequest]) (*connect.Response[v1.SealResponse], error) {
 	return c.seal.CallUnary(ctx, req)
@@ -630,6 +650,11 @@ type WorkflowServiceHandler interface {
 	Published(context.Context, *connect.Request[v1.PublishedRequest]) (*connect.Response[v1.PublishedResponse], error)
 	// GiveUp ends the hold of a failed node: the edges that it kept open die.
 	GiveUp(context.Context, *connect.Request[v1.GiveUpRequest]) (*connect.Response[v1.GiveUpResponse], error)
+	// LeaveOut keeps jobs from ever starting again, whatever is retried. They end as skipped, but count as succeeded for
+	// their batch and their continuations. One that has continuations ends when it would have started. A running one is
+	// told to stop, and may still succeed. A failure or a cancel stays in place until the next retry if something may have
+	// been skipped for it. A repeat changes nothing.
+	LeaveOut(context.Context, *connect.Request[v1.LeaveOutRequest]) (*connect.Response[v1.LeaveOutResponse], error)
 	// Seal lets an open batch end once its members have ended.
 	Seal(context.Context, *connect.Request[v1.SealRequest]) (*connect.Response[v1.SealResponse], error)
 	Pause(context.Context, *connect.Request[v1.PauseRequest]) (*connect.Response[v1.PauseResponse], error)
@@ -792,6 +817,12 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 		connect.WithSchema(workflowServiceMethods.ByName("GiveUp")),
 		connect.WithHandlerOptions(opts...),
 	)
+	workflowServiceLeaveOutHandler := connect.NewUnaryHandler(
+		WorkflowServiceLeaveOutProcedure,
+		svc.LeaveOut,
+		connect.WithSchema(workflowServiceMethods.ByName("LeaveOut")),
+		connect.WithHandlerOptions(opts...),
+	)
 	workflowServiceSealHandler := connect.NewUnaryHandler(
 		WorkflowServiceSealProcedure,
 		svc.Seal,
@@ -902,6 +933,8 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 			workflowServicePublishedHandler.ServeHTTP(w, r)
 		case WorkflowServiceGiveUpProcedure:
 			workflowServiceGiveUpHandler.ServeHTTP(w, r)
+		case WorkflowServiceLeaveOutProcedure:
+			workflowServiceLeaveOutHandler.ServeHTTP(w, r)
 		case WorkflowServiceSealProcedure:
 			workflowServiceSealHandler.ServeHTTP(w, r)
 		case WorkflowServicePauseProcedure:
@@ -1013,6 +1046,10 @@ func (UnimplementedWorkflowServiceHandler) Published(context.Context, *connect.R
 
 func (UnimplementedWorkflowServiceHandler) GiveUp(context.Context, *connect.Request[v1.GiveUpRequest]) (*connect.Response[v1.GiveUpResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.GiveUp is not implemented"))
+}
+
+func (UnimplementedWorkflowServiceHandler) LeaveOut(context.Context, *connect.Request[v1.LeaveOutRequest]) (*connect.Response[v1.LeaveOutResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.LeaveOut is not implemented"))
 }
 
 func (UnimplementedWorkflowServiceHandler) Seal(context.Context, *connect.Request[v1.SealRequest]) (*connect.Response[v1.SealResponse], error) {

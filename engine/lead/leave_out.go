@@ -1,0 +1,22 @@
+package lead
+
+import (
+	"context"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/fsm"
+)
+
+// LeaveOut implements api.Commander.
+func (c commander) LeaveOut(ctx context.Context, id uid.Workflow, req model.LeaveOut) (answer model.LeftOut, err error) {
+	if err := c.w.mayUse(ctx, fsm.AbilitiesLeaveOut, "jobs that are left out"); err != nil {
+		return answer, err
+	}
+	err = c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
+		answer, eff, err = c.w.store.LeaveOut(ctx, reign, id, req, leased)
+		return eff, err
+	})
+	return answer, err
+}

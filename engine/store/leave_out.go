@@ -1,0 +1,114 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/leftout"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// LeaveOut keeps jobs from ever starting again, and has the workflow remember keys. A repeat changes nothing.
+func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow, req model.LeaveOut, leased Leases) (model.LeftOut, model.Effects, error) {
+	var answer model.LeftOut
+	c := command{name: "leave out jobs of", id: id, leased: leased, unaudited: true}
+	c.plan = func(h *held) (err error) {
+		if len(req.Jobs) > 0 {
+			h.adopt()
+		}
+		h.remember(req.Keys)
+		answer, err = h.leaveOut(req.Jobs, req.Reason)
+		return err
+	}
+	eff, _, err := s.run(ctx, reign, &c)
+	return answer, eff, err
+}
+
+// adopt makes a lone job a graph, since only the members of a graph can be skipped.
+func (h *held) adopt() {
+	if h.lone != nil {
+		h.lone.queue(h.w, h.g.id)
+		h.g.alone = false
+	}
+}
+
+// remember stores keys. They are removed with the row of the workflow, so a lone job needs one.
+func (h *held) remember(keys []string) {
+	if len(keys) == 0 {
+		return
+	}
+	if h.g.alone {
+		h.adopt()
+	}
+	h.w.queue(db.RememberLeftOutSQL, h.g.id, keys)
+	h.w.queue(db.AddAuditSQL, h.g.id, int32(dag.Root), "leave out later", access.Note(h.ctx), access.From(h.ctx).Name)
+}
+
+func (h *held) leaveOut(jobs []dag.ID, reason string) (answer model.LeftOut, err error) {
+	if err := h.load(jobs...); err != nil {
+		return answer, err
+	}
+	var marked []int32
+	for _, id := range jobs {
+		row, known := h.g.rows[id]
+		switch {
+		case !known:
+			return answer, fmt.Errorf("%w: node %d", model.ErrNotFound, id)
+		case row.was.Outcome == dag.Succeeded:
+			answer.Succeeded = append(answer.Succeeded, int32(id))
+		case row.was.State == dag.Released && h.g.runs(h.leased, int32(id)):
+			answer.Running = append(answer.Running, int32(id))
+		}
+		if !row.was.LeftOut {
+			marked = append(marked, int32(id))
+		}
+		h.g.events = append(h.g.events, dag.Event{Kind: dag.LeaveOut, Node: id})
+	}
+	if len(marked) == 0 {
+		return answer, nil
+	}
+	var header []byte
+	if reason != "" {
+		header, err = proto.Marshal(&heddlev1.JobOptions{Headers: map[string]string{leftout.ReasonHeader: reason}})
+	}
+	h.w.queue(db.NoteLeftOutSQL, h.g.id, marked, access.Note(h.ctx), access.From(h.ctx).Name, header)
+	return answer, err
+}
+
+// leaveOutKeys returns the keys by which a new node can be left out.
+func leaveOutKeys(n *model.NewNode) []string {
+	if n.Job == nil || n.Job.Flow || n.Job.Queue == model.WaitQueue || !bytes.Contains(n.Job.Opts, []byte(leftout.KeysHeader)) {
+		return nil
+	}
+	return leftout.Keys(jobOptions(n.Job.Opts).GetHeaders())
+}
+
+// readLeftOut queues the read of those keys of a chunk that the workflow remembers. A chunk without keys costs nothing.
+func (g *graph) readLeftOut(w *work, chunk *model.Chunk) {
+	var keys []string
+	for i := range chunk.Nodes {
+		keys = append(keys, leaveOutKeys(&chunk.Nodes[i])...)
+	}
+	if len(keys) == 0 {
+		return
+	}
+	if g.leftOut == nil {
+		g.leftOut = map[string]bool{}
+	}
+	w.each(func(r tables.Raw) { g.leftOut[r.Text(0)] = true }, db.LeftOutAmongSQL, g.id, keys)
+}
+
+// leavesOut reports whether a new node has a key that readLeftOut has found.
+func (g *graph) leavesOut(n *model.NewNode) bool {
+	return len(g.leftOut) > 0 && slices.ContainsFunc(leaveOutKeys(n), func(key string) bool { return g.leftOut[key] })
+}

@@ -1,0 +1,8 @@
+package db
+
+// The statements about jobs that are left out, which travel in pipelines.
+const (
+	RememberLeftOutSQL = rememberLeftOut
+	LeftOutAmongSQL    = leftOutAmong
+	NoteLeftOutSQL     = noteLeftOut
+)

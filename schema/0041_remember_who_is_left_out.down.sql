@@ -1,0 +1,2 @@
+-- Takes ACCESS EXCLUSIVE on left_out.
+DROP TABLE left_out;
