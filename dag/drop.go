@@ -30,3 +30,8 @@ func (d *decider) drop(ids []ID) {
 		}
 	}
 }
+
+// dropped reports whether a node was skipped by Drop.
+func (n *Node) dropped() bool {
+	return n.Outcome == Skipped && n.Released && !n.IsBatch && !n.LeftOut
+}

@@ -52,7 +52,7 @@ func (d *decider) lost(s int32) bool {
 			if !ok {
 				return false
 			}
-			if n := &d.nodes[c]; !n.Withdrawn && (!n.Released || n.Join == 0 || n.Outcome == Skipped && !n.LeftOut) {
+			if n := &d.nodes[c]; !n.Withdrawn && (!n.Released || n.Join == 0 || n.dropped()) {
 				return false
 			}
 		}

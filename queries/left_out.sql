@@ -6,6 +6,9 @@ INSERT INTO left_out (workflow_id, key) SELECT @id, unnest(@keys::text[]) ON CON
 -- name: LeftOutAmong :many
 SELECT key FROM left_out WHERE workflow_id = @id AND key = ANY(@keys::text[]);
 
+-- name: AnyLeftOut :many
+SELECT key FROM left_out WHERE workflow_id = @id LIMIT 1;
+
 -- name: NoteLeftOut :exec
 -- reason is an encoded JobOptions. Two encoded messages in a row are read as one that has the fields of both.
 WITH open AS (

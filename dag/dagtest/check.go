@@ -118,7 +118,7 @@ func (s *Sim) checkRace(n *dag.Node) error {
 		return nil
 	}
 	for _, e := range s.out[n.ID] {
-		if c := &s.nodes[e.Child]; !c.Withdrawn && (!c.Released || c.Join == 0 || c.Outcome == dag.Skipped && !c.LeftOut) {
+		if c := &s.nodes[e.Child]; !c.Withdrawn && (!c.Released || c.Join == 0 || c.Outcome == dag.Skipped && !c.IsBatch && !c.LeftOut) {
 			return nil
 		}
 	}

@@ -99,6 +99,7 @@ func callWorkflows(t *testing.T, c clients) {
 		func(r *heddlev1.RetryResponse) bool { return r.GetJobs() == 6 })
 	check(t, "Dismiss", unary(w.Dismiss, &heddlev1.DismissRequest{WorkflowId: textID, Node: 3}), func(*heddlev1.DismissResponse) bool { return true })
 	check(t, "GiveUp", unary(w.GiveUp, &heddlev1.GiveUpRequest{WorkflowId: textID, Node: 3}), func(*heddlev1.GiveUpResponse) bool { return true })
+	check(t, "LeaveOut", unary(w.LeaveOut, &heddlev1.LeaveOutRequest{WorkflowId: textID, Nodes: []int32{3}}), func(r *heddlev1.LeaveOutResponse) bool { return len(r.GetRunning()) == 1 })
 	check(t, "Seal", unary(w.Seal, &heddlev1.SealRequest{WorkflowId: textID}), func(*heddlev1.SealResponse) bool { return true })
 	check(t, "Pause", unary(w.Pause, &heddlev1.PauseRequest{WorkflowId: textID}), func(*heddlev1.PauseResponse) bool { return true })
 	check(t, "Resume", unary(w.Resume, &heddlev1.ResumeRequest{WorkflowId: textID}), func(*heddlev1.ResumeResponse) bool { return true })

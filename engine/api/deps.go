@@ -201,6 +201,8 @@ type Commander interface {
 	Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, inside string, result []byte) error
 	DismissMark(ctx context.Context, id uid.Workflow, node dag.ID) error
 	LeaveOut(ctx context.Context, id uid.Workflow, req model.LeaveOut) (model.LeftOut, error)
+	// LeftOutKeys returns those of the keys that a workflow remembers or, without keys, any one.
+	LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string) ([]string, error)
 	GiveUp(ctx context.Context, id uid.Workflow, node dag.ID) error
 	Seal(ctx context.Context, id uid.Workflow, node dag.ID) error
 	SetPaused(ctx context.Context, id uid.Workflow, paused bool) error

@@ -312,6 +312,14 @@ func (f *fake) Link(_ context.Context, job uid.Job, _ []byte, madeFor string) er
 	return f.ask(command{"link", dag.ID(job.Node), false, madeFor})
 }
 
+func (f *fake) LeaveOut(ctx context.Context, _ uid.Workflow, req model.LeaveOut) (model.LeftOut, error) {
+	return model.LeftOut{Running: []int32{3}}, f.ask(command{"leave out", req.Jobs[0], false, access.Note(ctx)})
+}
+
+func (f *fake) LeftOutKeys(_ context.Context, _ uid.Workflow, keys []string) ([]string, error) {
+	return keys, nil
+}
+
 func (f *fake) GiveUp(ctx context.Context, _ uid.Workflow, node dag.ID) error {
 	return f.ask(command{"give up", node, false, access.Note(ctx)})
 }

@@ -30,6 +30,10 @@ func (s *workflows) LeaveOut(ctx context.Context, req *connect.Request[heddlev1.
 	if err != nil {
 		return nil, err
 	}
+	if req.Msg.GetOnlyAsk() {
+		keys, err := s.commander.LeftOutKeys(ctx, id, asked.Keys)
+		return reply(&heddlev1.LeaveOutResponse{Remembered: keys}, err)
+	}
 	answer, err := s.commander.LeaveOut(ctx, id, asked)
 	return reply(&heddlev1.LeaveOutResponse{Succeeded: answer.Succeeded, Running: answer.Running}, err)
 }
@@ -37,7 +41,9 @@ func (s *workflows) LeaveOut(ctx context.Context, req *connect.Request[heddlev1.
 func leaveOutOf(m *heddlev1.LeaveOutRequest) (model.LeaveOut, error) {
 	asked := model.LeaveOut{Keys: m.GetKeys(), Reason: m.GetReason()}
 	switch nodes, keys := len(m.GetNodes()), len(m.GetKeys()); {
-	case nodes+keys == 0:
+	case m.GetOnlyAsk() && nodes > 0:
+		return asked, wire.Invalid("only_ask", "is set, but so is nodes; set only one of them")
+	case nodes+keys == 0 && !m.GetOnlyAsk():
 		return asked, wire.Invalid("nodes", "is empty, and so is keys; set at least one of them")
 	case nodes > leftout.MostJobs:
 		return asked, wire.Invalid("nodes", "has %d jobs, but at most %d are allowed; make several calls", nodes, leftout.MostJobs)

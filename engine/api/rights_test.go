@@ -117,7 +117,7 @@ func allowed(code string) bool {
 var (
 	operators = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Append WorkflowService/Cancel
 		WorkflowService/Retry WorkflowService/Dismiss WorkflowService/DismissMark WorkflowService/Signal WorkflowService/Post WorkflowService/GiveUp WorkflowService/Seal WorkflowService/Pause
-		FlowService/DropMessages FlowService/RedirectMessages
+		WorkflowService/LeaveOut FlowService/DropMessages FlowService/RedirectMessages
 		WorkflowService/Resume WorkflowService/Delete QueueService/Pause QueueService/Resume JobService/RunNow JobService/RetryWith
 		SessionService/Drain OperationService/Start OperationService/Stop ScheduleService/Put ScheduleService/Apply
 		ScheduleService/Trigger ScheduleService/Pause ScheduleService/Resume ScheduleService/Delete ScheduleService/Backfill

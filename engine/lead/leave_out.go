@@ -20,3 +20,8 @@ func (c commander) LeaveOut(ctx context.Context, id uid.Workflow, req model.Leav
 	})
 	return answer, err
 }
+
+// LeftOutKeys implements api.Commander.
+func (c commander) LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string) ([]string, error) {
+	return c.w.store.LeftOutKeys(ctx, id, keys)
+}

@@ -23,9 +23,7 @@ func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow
 	var answer model.LeftOut
 	c := command{name: "leave out jobs of", id: id, leased: leased, unaudited: true}
 	c.plan = func(h *held) (err error) {
-		if len(req.Jobs) > 0 {
-			h.adopt()
-		}
+		h.adopt()
 		h.remember(req.Keys)
 		answer, err = h.leaveOut(req.Jobs, req.Reason)
 		return err
@@ -34,7 +32,15 @@ func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow
 	return answer, eff, err
 }
 
-// adopt makes a lone job a graph, since only the members of a graph can be skipped.
+// LeftOutKeys returns those of the keys that a workflow remembers or, without keys, any one.
+func (s *Store) LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string) ([]string, error) {
+	if len(keys) == 0 {
+		return db.New(s.main).AnyLeftOut(ctx, id)
+	}
+	return db.New(s.main).LeftOutAmong(ctx, db.LeftOutAmongParams{ID: id, Keys: keys})
+}
+
+// adopt makes a lone job a graph. Only the members of a graph can be skipped, and keys are removed with its row.
 func (h *held) adopt() {
 	if h.lone != nil {
 		h.lone.queue(h.w, h.g.id)
@@ -42,13 +48,9 @@ func (h *held) adopt() {
 	}
 }
 
-// remember stores keys. They are removed with the row of the workflow, so a lone job needs one.
 func (h *held) remember(keys []string) {
 	if len(keys) == 0 {
 		return
-	}
-	if h.g.alone {
-		h.adopt()
 	}
 	h.w.queue(db.RememberLeftOutSQL, h.g.id, keys)
 	h.w.queue(db.AddAuditSQL, h.g.id, int32(dag.Root), "leave out later", access.Note(h.ctx), access.From(h.ctx).Name)

@@ -11,6 +11,30 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+const anyLeftOut = `-- name: AnyLeftOut :many
+SELECT key FROM left_out WHERE workflow_id = $1 LIMIT 1
+`
+
+func (q *Queries) AnyLeftOut(ctx context.Context, id uid.Workflow) ([]string, error) {
+	rows, err := q.db.Query(ctx, anyLeftOut, id)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []string
+	for rows.Next() {
+		var key string
+		if err := rows.Scan(&key); err != nil {
+			return nil, err
+		}
+		items = append(items, key)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const leftOutAmong = `-- name: LeftOutAmong :many
 SELECT key FROM left_out WHERE workflow_id = $1 AND key = ANY($2::text[])
 `

@@ -110,6 +110,7 @@ var probes = map[string][]probe{
 	"WorkflowService/Results":      {{request: byPath, refused: true}},
 	"WorkflowService/Signal":       {{request: byPath, refused: true}},
 	"WorkflowService/GiveUp":       {{request: byPath, refused: true}},
+	"WorkflowService/LeaveOut":     {{request: `{"workflowId": "$ID", "nodes": [99]}`, refused: true}},
 	"WorkflowService/Seal":         {{request: byPath, refused: true}},
 	"ApprovalService/Decide":       {{request: byPath, refused: true}},
 	"ApprovalService/Link":         {{request: `{"workflowId": "$ID", "path": "$CHILD", "by": "ann"}`, refused: true}},

@@ -70,6 +70,7 @@ export interface Target {
 export function jobActions(t: Target): Action[] {
   if (!isOperator.value) return [];
   const list: Action[] = [];
+  if (t.trouble?.leftOut) return list;
   if (t.state === "failed" || t.state === "cancelled") list.push(...(isFlow(t.kind) ? [retryFlow(t), startOver(t)] : [retry(t, "job")]), dismiss(t));
   if (t.state === "succeeded" && (t.kind === "heddle.signal" || t.kind === "heddle.approval")) list.push(waitAgain(t));
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
@@ -96,7 +97,7 @@ export function loneFlowActions(t: Omit<Target, "node"> & { paused: boolean }): 
 /** Actions that open the form for a job with the arguments of one that has ended. */
 export function formActions(j: Job): Action[] {
   const [id, state] = [j.id ?? "", stateName(j.state)];
-  if (!isOperator.value || !ended(state) || !j.queue || j.kind === "heddle.submission") return [];
+  if (!isOperator.value || !ended(state) || !j.queue || j.leftOut || j.kind === "heddle.submission") return [];
   const list: Action[] = [];
   if (state === "failed" || state === "cancelled") {
     list.push({ label: "Retry with other arguments", run: () => go("/start", { retry: id }), commands: [{ retryWith: { id, argsJson: "{}", fresh: isFlow(j.kind) } }] });

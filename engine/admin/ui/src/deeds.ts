@@ -24,6 +24,8 @@ const deeds: Record<string, Deed> = {
   "signal not taken": { icon: "info", done: "sent a signal that it did not take" },
   "signal dropped": { icon: "info", done: "reset, and its kept signal was dropped" },
   reject: { icon: "close", done: "rejected" },
+  "leave out": { icon: "close", done: "left out" },
+  "leave out later": { icon: "close", done: "told whom to leave out" },
   "give up": { icon: "close", done: "given up" },
   pause: { icon: "pause", done: "paused" },
   resume: { icon: "play", done: "resumed" },

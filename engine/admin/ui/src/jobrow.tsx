@@ -51,7 +51,7 @@ export function JobTime({ job }: { job: Job }): JSX.Element {
     case "retryable": return <>due <Ago at={job.runAt} /></>;
     case "available": return <>due <Ago at={job.runAt ?? job.createdAt} /></>;
     case "blocked": return <>created <Ago at={job.createdAt} /></>;
-    default: return <>{job.dismissed ? "dismissed" : "ended"} <Ago at={job.finishedAt} /></>;
+    default: return <>{job.dismissed ? "dismissed" : job.leftOut && stateName(job.state) !== "succeeded" ? "left out, ended" : "ended"} <Ago at={job.finishedAt} /></>;
   }
 }
 

@@ -4,6 +4,7 @@ import type { Mark, Stuck } from "./gen/api.ts";
 
 /** A job or a workflow, as far as it can be stuck or have a mark. */
 export interface Troubled {
+  leftOut?: boolean | undefined;
   mark?: Mark;
   markOpen?: boolean;
   markReason?: string;

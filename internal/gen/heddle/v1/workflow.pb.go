@@ -3821,7 +3821,9 @@ type LeaveOutRequest struct {
 	// A few words, which the jobs get as their header heddle-left-out.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Why, for the record.
-	Note          string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
+	Note string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
+	// Change nothing, and say what the workflow remembers. Not with nodes.
+	OnlyAsk       bool `protobuf:"varint,6,opt,name=only_ask,json=onlyAsk,proto3" json:"only_ask,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3891,11 +3893,20 @@ func (x *LeaveOutRequest) GetNote() string {
 	return ""
 }
 
+func (x *LeaveOutRequest) GetOnlyAsk() bool {
+	if x != nil {
+		return x.OnlyAsk
+	}
+	return false
+}
+
 type LeaveOutResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Those of the jobs that have succeeded, and those that are running. The others will not do their work.
-	Succeeded     []int32 `protobuf:"varint,1,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`
-	Running       []int32 `protobuf:"varint,2,rep,packed,name=running,proto3" json:"running,omitempty"`
+	Succeeded []int32 `protobuf:"varint,1,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`
+	Running   []int32 `protobuf:"varint,2,rep,packed,name=running,proto3" json:"running,omitempty"`
+	// With only_ask: those of the keys that the workflow remembers or, if none were given, any one that it does.
+	Remembered    []string `protobuf:"bytes,3,rep,name=remembered,proto3" json:"remembered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3940,6 +3951,13 @@ func (x *LeaveOutResponse) GetSucceeded() []int32 {
 func (x *LeaveOutResponse) GetRunning() []int32 {
 	if x != nil {
 		return x.Running
+	}
+	return nil
+}
+
+func (x *LeaveOutResponse) GetRemembered() []string {
+	if x != nil {
+		return x.Remembered
 	}
 	return nil
 }
@@ -4766,17 +4784,21 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04note\x18\x04 \x01(\tR\x04note\"\x10\n" +
-	"\x0eGiveUpResponse\"\x88\x01\n" +
+	"\x0eGiveUpResponse\"\xa3\x01\n" +
 	"\x0fLeaveOutRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x14\n" +
 	"\x05nodes\x18\x02 \x03(\x05R\x05nodes\x12\x12\n" +
 	"\x04keys\x18\x03 \x03(\tR\x04keys\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04note\x18\x05 \x01(\tR\x04note\"J\n" +
+	"\x04note\x18\x05 \x01(\tR\x04note\x12\x19\n" +
+	"\bonly_ask\x18\x06 \x01(\bR\aonlyAsk\"j\n" +
 	"\x10LeaveOutResponse\x12\x1c\n" +
 	"\tsucceeded\x18\x01 \x03(\x05R\tsucceeded\x12\x18\n" +
-	"\arunning\x18\x02 \x03(\x05R\arunning\"V\n" +
+	"\arunning\x18\x02 \x03(\x05R\arunning\x12\x1e\n" +
+	"\n" +
+	"remembered\x18\x03 \x03(\tR\n" +
+	"remembered\"V\n" +
 	"\vSealRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +

@@ -10,8 +10,9 @@ import { Drawing, Icon } from "./icon.tsx";
 import { StateIcon } from "./state.tsx";
 import { Ago } from "./time.tsx";
 
-/** Who dismissed a job, when and why, in place of how long it ran. */
+/** That a job was left out, or who dismissed it, when and why, in place of how long it ran. */
 export function Dismissal({ job }: { job: Job }): JSX.Element | null {
+  if (job.leftOut) return <p class="dismissal">Left out: it never starts again.</p>;
   if (!job.dismissed) return null;
   const e = dismissalOf(job);
   return <p class="dismissal">Dismissed{e?.author ? <> by <b>{e.author}</b></> : null}, <Ago at={job.finishedAt} />{e && noteOf(e) ? <>: {noteOf(e)}</> : null}</p>;

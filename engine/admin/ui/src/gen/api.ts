@@ -1692,12 +1692,16 @@ export interface LeaveOutRequest {
   reason?: string;
   /** Why, for the record. */
   note?: string;
+  /** Change nothing, and say what the workflow remembers. Not with nodes. */
+  onlyAsk?: boolean;
 }
 
 export interface LeaveOutResponse {
   /** Those of the jobs that have succeeded, and those that are running. The others will not do their work. */
   succeeded?: number[];
   running?: number[];
+  /** With only_ask: those of the keys that the workflow remembers or, if none were given, any one that it does. */
+  remembered?: string[];
 }
 
 export interface SealRequest {
