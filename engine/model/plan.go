@@ -29,6 +29,8 @@ type Plan struct {
 	// The steps are those of handlers; a step of a flow is a call.
 	RepeatedJobs, RepeatedSteps, RepeatedCalls int64
 	callNames                                  []string
+	// CancelledRows counts the rows of lists that were cancelled and would run after all.
+	CancelledRows int64
 	// RepeatsUnseen is true if flows would forget more calls than were read.
 	RepeatsUnseen bool
 	// ForgottenUndos counts the flows that would forget work for which they have an undo function.
@@ -117,6 +119,7 @@ func (p *Plan) Notes() []string {
 	}
 	note(p.ForgottenUndos, "flow", `%s would forget work that has an undo function, and would never undo it. In an open flow, that leaves the mark "undo skipped".`)
 	note(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
+	note(p.CancelledRows, "cancelled row", "%s would run after all. To take somebody out for good, use heddle leave-out first.")
 	note(p.RepeatedSteps, "stored step", "%s would run again.")
 	note(p.ReceivedAgain, "message", "%s would be received again.")
 	note(p.Undone, "flow", "%s would only end as before, because the work has been undone. To start over, retry with fresh.")

@@ -89,6 +89,7 @@ var byPosition = map[string]string{
 	"CascadesSQL":          `0:node 1:cursor`,
 	"OpenMembersSQL":       `0:node`,
 	"TakenNamesSQL":        `0:name`,
+	"LeftOutAmongSQL":      `0:key`,
 	"WaitingJobsSQL":       `0:node 1:run_at 2:deadline_at 3:opts`,
 	"StoreStepsSQL":        `0:workflow_id 1:node 2:name`,
 	"LostKeysSQL":          `0:key 1:holder`,

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/leftout"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -143,7 +144,11 @@ func (d *description) change(g *graph, c *dag.Change) {
 			q.Forces = append(q.Forces, n.Cascade == dag.CascadeForceCancel)
 			plan.SkipsUnseen = plan.SkipsUnseen || g.forces()
 		}
+	case n.LeftOut && c.Reset: // it never runs
 	case c.Reset:
+		if was.Outcome == dag.Cancelled && n.State != dag.Ended && jobOptions(g.rows[n.ID].opts).GetHeaders()[leftout.RowHeader] != "" {
+			plan.CancelledRows++
+		}
 		if was.Outcome == dag.Succeeded && !n.Wait && !n.Flow { // a flow repeats only the calls that it forgets
 			plan.RepeatedJobs++
 		}

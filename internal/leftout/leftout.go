@@ -12,6 +12,9 @@ import (
 // workflow remembers one of its keys. A long list continues in heddle-leave-out-keys-2.
 const KeysHeader = "heddle-leave-out-keys"
 
+// RowHeader holds the row of a job that a workflow file has made from a list.
+const RowHeader = "heddle-row"
+
 // ReasonHeader says why a job was left out. The engine sets it.
 const ReasonHeader = "heddle-left-out"
 

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/leftout"
 	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
@@ -66,7 +67,7 @@ type Row struct {
 
 // rowHeader holds the row of a job. The engine lists headers with the jobs, which it does not do with arguments,
 // and a kind of the user's own has no place for a row in its arguments. A long row continues in heddle-row-2.
-const rowHeader = "heddle-row"
+const rowHeader = leftout.RowHeader
 
 // maxRow leaves half of a job's headers to others.
 const maxRow = bounds.Headers / 2 * (bounds.HeaderValue - utf8.UTFMax)

@@ -169,7 +169,7 @@ export function LoneFlow({ workflow, view }: { workflow: Workflow; view: JSX.Ele
 
 function actions(j: Job, around: JobServiceRelativesResponse | undefined, runKey: string | undefined): Action[] {
   const state = stateName(j.state);
-  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(jobLabel(j), runKey), state, kind: j.kind, held: isHeld(j, around) };
+  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(jobLabel(j), runKey), state, kind: j.kind, held: isHeld(j, around), trouble: { leftOut: j.leftOut } };
   const [own, forms] = [jobActions(t), formActions(j)];
   const retries = (a: Action): boolean => a.label.startsWith("Retry");
   const list = [...own.filter(retries), ...forms.filter(retries), ...[...own, ...forms].filter((a) => !retries(a))];
