@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/internal/cli/output"
+	"github.com/heddle-io/heddle/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/cron"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -93,6 +94,17 @@ func (p *program) moment(flag, text string, read func(string, time.Time) (time.T
 		return nil, usage("--%s: %w", flag, err)
 	}
 	return timestamppb.New(at), nil
+}
+
+// warnOfTime warns if a flag that expects a time to come may have got another one than was meant. ifPast is what
+// follows from a time that has passed. If it is empty, such a time is in order.
+func (p *program) warnOfTime(flag, text, ifPast string) {
+	at, err := when.Future(text, p.now)
+	if surprise := when.Surprise(text, p.now); surprise != "" {
+		p.tell("warning: --%s: %s", flag, surprise)
+	} else if err == nil && ifPast != "" && when.HasPassed(at, p.now) {
+		p.tell("warning: --%s: %s has passed, so %s", flag, when.Show(at, p.now), ifPast)
+	}
 }
 
 // inZone says in which zone an expression is read.

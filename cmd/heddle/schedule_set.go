@@ -215,6 +215,8 @@ func (p *program) apply(s *settings, flags *pflag.FlagSet, to *heddlev1.Schedule
 	given("start-within", func() (err error) { to.StartWithin, err = span("start-within", s.within); return err })
 	given("start", func() (err error) { to.Start, err = p.moment("start", s.start, when.Future); return err })
 	given("end", func() (err error) { to.End, err = p.moment("end", s.end, when.Future); return err })
+	p.warnOfTime("start", s.start, "")
+	p.warnOfTime("end", s.end, "the schedule starts no more runs")
 	return errors.Join(faults...)
 }
 

@@ -22,7 +22,7 @@ func (p *program) submit() *cobra.Command {
 	job := &heddlev1.JobSpec{Options: &heddlev1.JobOptions{Retry: &heddlev1.RetryPolicy{}}}
 	sub := &heddlev1.Submission{Work: &heddlev1.Submission_Job{Job: job}}
 	var wait bool
-	var like string
+	var like, atText string
 	var how following
 	cmd := p.calls(&cobra.Command{
 		Use:   "submit KIND [KEY=VALUE]",
@@ -54,6 +54,7 @@ heddle submit resize width:=800 --queue images --unique photo-7 -q`,
 		if err != nil {
 			return err
 		}
+		p.warnOfTime("at", atText, "the job may start at once")
 		res, err := submitOne(ctx, e, sub)
 		if err != nil {
 			return err
@@ -68,7 +69,7 @@ heddle submit resize width:=800 --queue images --unique photo-7 -q`,
 	timeoutFlag(cmd, &how.timeout)
 	flags.Func("at", "earliest `time` to start, such as 14:00, 2026-12-18 or 2h", func(text string) error {
 		at, err := when.Future(text, p.now)
-		job.RunAt = timestamppb.New(at)
+		job.RunAt, atText = timestamppb.New(at), text
 		return err
 	})
 	flags.StringVar(&like, "like", "", "run the job with this `id` again, as a new job of its own")

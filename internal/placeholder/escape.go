@@ -111,10 +111,16 @@ func (t Text) join(at place, values Values) (text string, known bool, err error)
 	return b.String(), known, nil
 }
 
+var htmlBreaks = strings.NewReplacer("\r\n", "<br>", "\r", "<br>", "\n", "<br>")
+
 func (r *Ref) escape(at place, s string) string {
 	switch {
 	case r.URL, !r.Raw && (at == inURL || at == wholeURL):
 		return Percent(s)
+	case r.Lines && r.Raw:
+		return htmlBreaks.Replace(s)
+	case r.Lines:
+		return htmlBreaks.Replace(html.EscapeString(s))
 	case r.Raw:
 		return s
 	case at == inHTML:

@@ -63,6 +63,8 @@ func TestThePlaceDecidesTheEscaping(t *testing.T) {
 		{"smtp", `{"html":"<p>${row.a}"}`, hostile, `{"html":"<p>&lt;b&gt;&#34;A&amp;B&#34;\r\n${secret.shop}/?"}`},
 		{"smtp", `{"html":"${row.a|raw}"}`, "<b>", `{"html":"<b>"}`},
 		{"smtp", `{"html":"<a href='${row.a}/${row.a}' title='${row.a}'>${row.a}"}`, "a&b c", `{"html":"<a href='a&amp;b c/a%26b%20c' title='a&amp;b c'>a&amp;b c"}`},
+		{"smtp", `{"html":"${row.a|lines}"}`, "<b>\r\nb\nc", `{"html":"&lt;b&gt;<br>b<br>c"}`},
+		{"http", `{"json":"${row.a|lines|raw}"}`, "<b>\nb", `{"json":"<b><br>b"}`},
 		{"smtp", `{"subject":"${row.a}"}`, "a\r\nBcc: b", `{"subject":"a Bcc: b"}`},
 		{"smtp", `{"headers":{"list-Unsubscribe":"<https://x/${row.a}>"}}`, "a>, <b", `{"headers":{"list-Unsubscribe":"<https://x/a%3E%2C%20%3Cb>"}}`},
 		{"smtp", `{"to":["${row.a} <a@b.c>"]}`, "x@y.z, \"\\\n", `{"to":["\"x@y.z, \\\"\\\\\" <a@b.c>"]}`},

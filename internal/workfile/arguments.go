@@ -69,6 +69,7 @@ func (r *reader) arguments(e *Entry, n *yaml.Node) {
 			r.fault(at["json"], "set body or json, not both")
 		}
 		e.rawArgs = r.shaped(at, shapes[e.Kind], e)
+		r.warnOfDeadLinks(e, at["html"])
 	case isNull(n):
 		e.rawArgs = []byte("{}")
 	default:
@@ -88,6 +89,8 @@ func (r *reader) shaped(at map[string]*yaml.Node, shapes map[string]shape, e *En
 	for name, n := range at {
 		if !isNull(n) {
 			object[name] = r.argument(n, shapes[name], scope{e, name, late})
+		} else {
+			r.checkNotCutOff(n, name)
 		}
 	}
 	return placeholder.JSON(object)
@@ -144,6 +147,9 @@ func (r *reader) single(n *yaml.Node, is shape, s scope) json.RawMessage {
 	if (s.what == "html" || s.what == "text") && n.Style == 0 && namesFile.MatchString(text) {
 		r.fault(n, "%s would be the words %q; to insert that file, write !file %s", s.what, text, text)
 	}
+	if n.Tag != "!file" && quotedFile.MatchString(text) {
+		r.fault(n, "%s would be the words %q; to insert that file, remove the quotes", s.what, text)
+	}
 	return placeholder.JSON(text)
 }
 
@@ -158,7 +164,7 @@ func (r *reader) attachment(n *yaml.Node, s scope) json.RawMessage {
 		return placeholder.JSON(map[string]any{"name": name, "base64": r.single(n, bytesOfFile, s)})
 	}
 	if n.Kind == yaml.ScalarNode {
-		r.fault(n, "to attach a file, write !file %s", n.Value)
+		r.fault(n, "to attach a file, write !file %s, without quotes", strings.TrimPrefix(n.Value, "!file "))
 		return nil
 	}
 	return r.shaped(r.fields(n, "an attachment", slices.Sorted(maps.Keys(attachmentShapes))), attachmentShapes, s.entry)
@@ -166,6 +172,7 @@ func (r *reader) attachment(n *yaml.Node, s scope) json.RawMessage {
 
 var (
 	jsonNumber = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$`)
+	quotedFile = regexp.MustCompile(`^!file [^\n]+\.\w{1,5}$`)
 	namesFile  = regexp.MustCompile(`^[\w./\\-]+\.(html?|txt)$`)
 )
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/heddle-io/heddle/internal/approval"
 	"github.com/heddle-io/heddle/internal/bounds"
-	"github.com/heddle-io/heddle/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/placeholder"
 	"github.com/heddle-io/heddle/sdk/table"
@@ -79,11 +78,6 @@ type Each struct {
 	count   int32 // the tolerance
 	percent float64
 	at      *yaml.Node
-}
-
-type condition struct {
-	column string
-	values []string
 }
 
 var (
@@ -163,15 +157,6 @@ func (r *reader) after(e *Entry, n, need *yaml.Node) {
 		r.fault(need, "need says how many of after must hold, but %s has no after", e.Name)
 	} else {
 		e.Need = r.number(need, "need", 1, len(e.After))
-	}
-}
-
-func (r *reader) sleep(e *Entry, n *yaml.Node) {
-	e.Wait = &heddlev1.WaitSpec{}
-	if _, err := when.Duration(n.Value); err == nil {
-		e.Wait.For = r.duration(n, "sleep")
-	} else if e.Wait.Until = r.moment(n, "sleep"); r.file.Schedule != nil {
-		r.fault(n, "sleep: in a file with a schedule it needs a duration such as 10m, because all runs would share one time")
 	}
 }
 
@@ -271,20 +256,7 @@ func (r *reader) each(n *yaml.Node) *Each {
 	if at["except"] != nil && at["id"] == nil {
 		r.fault(at["except"], "except lists ids, but each has no id; name the column, such as id: email")
 	}
-	for _, p := range r.pairs(at["where"], "where") {
-		c := condition{column: p.name}
-		for _, value := range items(p.value) {
-			if value.Kind == yaml.ScalarNode && value.Value == "" {
-				c.values = append(c.values, "")
-			} else {
-				c.values = append(c.values, r.withInputs(value, "where "+p.name))
-			}
-		}
-		if c.values == nil {
-			r.fault(p.key, `where %s has no value; for empty cells, write ""`, p.name)
-		}
-		each.where = append(each.where, c)
-	}
+	each.where = r.where(at["where"])
 	return each
 }
 
@@ -299,11 +271,29 @@ func (r *reader) stages(each *Each, n *yaml.Node) {
 	for _, size := range items(at["sizes"]) {
 		each.Sizes = append(each.Sizes, int(r.number(size, "sizes", 1, math.MaxInt32)))
 	}
+	r.warnOfThousands(items(at["sizes"]))
 	if len(each.Sizes) == 0 || len(each.Sizes) > maxStages {
 		r.fault(n, "stages needs 1 to %d sizes, such as sizes: [100, 5000]", maxStages)
 	}
 	if each.Ask = at["pause"] != nil && at["pause"].Value == "ask"; !each.Ask {
 		each.Pause = r.duration(at["pause"], "pause")
+	}
+}
+
+// warnOfThousands warns of sizes such as [1, 1,500], in which a comma was probably meant to group digits.
+func (r *reader) warnOfThousands(sizes []*yaml.Node) {
+	var joined []int
+	for i := 1; i < len(sizes); i++ {
+		if before := sizes[i-1]; before.Line == sizes[i].Line && before.Column+len(before.Value)+1 == sizes[i].Column {
+			joined = append(joined, i)
+		}
+	}
+	hasSpaces := len(joined) < len(sizes)-1
+	for _, i := range joined {
+		first, second := sizes[i-1].Value, sizes[i].Value
+		if len(second) == 3 && len(first) <= 3 && (hasSpaces || len(first) == 1 || second[0] == '0') {
+			r.warn(sizes[i-1], "sizes: %s,%s are two sizes; write %[1]s%[2]s for one, or put a space after the comma", first, second)
+		}
 	}
 }
 

@@ -45,6 +45,8 @@ type File struct {
 	outline *Outline
 	// inRun has the lists of the run to which rows are added, by the names of their entries.
 	inRun map[string]*listInRun
+	// limitKeys are the places of Limits, by their match.
+	limitKeys map[string]*yaml.Node
 	// unchecked is set if LookAhead could not read the file's lists.
 	unchecked bool
 }
@@ -98,6 +100,8 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	r.once(at["once"])
 	r.checkLinks()
 	r.checkUses()
+	r.warnOfIdleParts(at)
+	r.warnOfOvertakenSleeps()
 	r.warnOfEarlyLists()
 	if r.byJob && at["schedule"] != nil {
 		r.fault(at["schedule"], "a file that a job runs cannot have a schedule; move it to the file that has the job")

@@ -35,6 +35,11 @@ func (c ListCheck) ReadAll(ctx context.Context, f *File) error {
 		}
 		faults = append(faults, err)
 	}
+	if errors.Join(faults...) == nil {
+		for _, warning := range f.forgottenRows() {
+			c.Tell("warning: " + warning)
+		}
+	}
 	return errors.Join(append(faults, f.Check())...)
 }
 

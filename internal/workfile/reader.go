@@ -150,6 +150,7 @@ func (r *reader) fields(n *yaml.Node, what string, keys []string) map[string]*ya
 	for _, p := range r.pairs(n, what) {
 		if slices.Contains(keys, p.name) {
 			found[p.name] = p.value
+			r.warnIfEmpty(p)
 		} else {
 			r.fault(p.key, "%q is not a key of %s; %s", p.name, what, suggest(p.name, keys))
 		}

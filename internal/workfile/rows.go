@@ -39,6 +39,7 @@ type Rows struct {
 	results []*placeholder.Ref  // that read the result of a row
 	places  map[digest]rowPlace // nil until rowPlaces is called
 
+	whereCells    cellCounts
 	kept, records spool
 	pending       []json.RawMessage // the rows of the next record
 	pendingBytes  int
@@ -61,13 +62,14 @@ func (e *Entry) ReadRows(ctx context.Context, known *Known) error {
 		}
 	}
 	e.Rows.Unfilled = e.unfilled()
+	e.Rows.Warnings = append(e.Rows.Warnings, e.idleValues()...)
 	return errors.Join(except.report(e.Rows), e.Rows.flush())
 }
 
 func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) error {
 	e.Rows.close()
-	e.Rows = &Rows{List: List{Entry: e.Name, Kind: e.Kind, File: filepath.Base(e.Each.File), ID: e.Each.ID, LeftOut: map[string]int{}}}
-	l := listReader{Entry: e, known: known, seen: map[digest]int32{}, places: map[string]int{}, template: e.template(), except: except}
+	e.Rows = &Rows{List: List{Entry: e.Name, Kind: e.Kind, File: filepath.Base(e.Each.File), ID: e.Each.ID, LeftOut: map[string]int{}}, whereCells: cellCounts{}}
+	l := listReader{Entry: e, known: known, seen: map[digest]int32{}, places: map[string]int{}, template: e.template(), except: except, inOneLine: e.cellsInOneLine()}
 	e.Rows.numbers, e.Rows.results = l.seen, e.rowResults()
 	for row, err := range table.Read(e.Each.File, l.options()) {
 		if err == nil {
@@ -115,6 +117,10 @@ type listReader struct {
 	except   *exceptions
 	seen     map[digest]int32 // the numbers of the rows that have a job
 	places   map[string]int   // in List.Columns
+
+	// inOneLine are the cells in html that have had no line break so far.
+	inOneLine         []*placeholder.Ref
+	warnedOfExtraCell bool
 }
 
 func (l *listReader) options() table.Options {
@@ -142,6 +148,7 @@ func (l *listReader) take(from table.Row) error {
 	if from.Hidden && l.Each.hidden == "" {
 		return fmt.Errorf("%s: %s is hidden, perhaps by a filter; add hidden: skip or hidden: use to each", l.Each.File, from.Where())
 	}
+	l.notice(from, row)
 	excepted, err := l.except.match(from)
 	if err != nil {
 		return err
@@ -176,15 +183,58 @@ func (l *listReader) take(from table.Row) error {
 	return rows.leaveOut(reason, row)
 }
 
+// original returns a cell of a row as it was before an export protected it from spreadsheets.
+func original(from table.Row, cell string) string {
+	if strings.Contains(cell, "'") && from.Get("heddle_status") != "" {
+		return output.OriginalCell(cell)
+	}
+	return cell
+}
+
+// notice counts the cells that where looks at, and warns of the first row that may not look as it should.
+func (l *listReader) notice(from table.Row, row Row) {
+	for _, c := range l.Each.where {
+		l.Rows.whereCells.add(c, original(from, from.Get(c.column)))
+	}
+	if from.ExtraCell && !l.warnedOfExtraCell {
+		l.warnedOfExtraCell = true
+		last := len(row.Cells) - 1
+		l.Rows.Warnings = append(l.Rows.Warnings, fmt.Sprintf(
+			"the lines of %s have more cells than its header; if the header lacks a name, later columns are shifted, so check that %q on %s belongs into the column %q",
+			l.Rows.File, clip(row.Cells[last], 40), from.Where(), l.Rows.Columns[last]))
+	}
+	l.inOneLine = slices.DeleteFunc(l.inOneLine, func(ref *placeholder.Ref) bool {
+		hasBreak := strings.Contains(row.Used[ref.Cell()], "\n")
+		if hasBreak {
+			l.Rows.Warnings = append(l.Rows.Warnings, fmt.Sprintf(
+				"%s has a line break in the column %q, which html shows as a space; to keep it, write ${row.%[2]s|lines}", from.Where(), ref.Field))
+		}
+		return hasBreak
+	})
+}
+
+// keepsBreaks matches HTML in which line breaks may show by themselves.
+var keepsBreaks = regexp.MustCompile(`(?i)<pre\b|white-space\s*:\s*pre`)
+
+// cellsInOneLine returns the placeholders whose line breaks a mail's html would lose.
+func (e *Entry) cellsInOneLine() (refs []*placeholder.Ref) {
+	if e.Kind != "smtp" || keepsBreaks.Match(e.rawArgs) {
+		return nil
+	}
+	e.args.Each(func(path []string, ref *placeholder.Ref) {
+		isNew := !slices.ContainsFunc(refs, func(known *placeholder.Ref) bool { return known.Cell() == ref.Cell() })
+		if path[0] == "html" && ref.Source == placeholder.Row && !ref.Lines && !ref.Raw && !ref.URL && isNew {
+			refs = append(refs, ref)
+		}
+	})
+	return refs
+}
+
 // row copies a row. The objects of JSON Lines may bring new columns at any time.
 func (l *listReader) row(from table.Row) Row {
-	original := func(cell string) string { return cell }
-	if from.Get("heddle_status") != "" { // the list is an export
-		original = output.OriginalCell
-	}
 	row := Row{Number: from.Number, Cells: make([]string, len(l.Rows.Columns))}
 	if l.Each.ID != "" {
-		row.ID = original(from.Get(l.Each.ID))
+		row.ID = original(from, from.Get(l.Each.ID))
 	}
 	taken := make([]bool, len(row.Cells))
 	for name, value := range from.All() {
@@ -197,14 +247,14 @@ func (l *listReader) row(from table.Row) Row {
 			at, l.places[name] = len(row.Cells), len(row.Cells)
 			l.Rows.Columns, row.Cells, taken = append(l.Rows.Columns, name), append(row.Cells, ""), append(taken, false)
 		}
-		row.Cells[at], taken[at] = original(value), true
+		row.Cells[at], taken[at] = original(from, value), true
 	}
 	row.Used = make(map[string]string, len(l.cells))
 	for _, ref := range l.cells {
 		if ref.Shown {
-			row.Used[ref.Cell()] = original(from.Shown(ref.Field))
+			row.Used[ref.Cell()] = original(from, from.Shown(ref.Field))
 		} else {
-			row.Used[ref.Cell()] = original(from.Get(ref.Field))
+			row.Used[ref.Cell()] = original(from, from.Get(ref.Field))
 		}
 	}
 	return row
@@ -220,8 +270,8 @@ func (l *listReader) judge(from table.Row, row *Row, identity digest, excepted s
 		if err := from.CellError(c.column); err != nil {
 			return Bad, err.Error()
 		}
-		if cell := from.Get(c.column); !slices.ContainsFunc(c.values, func(v string) bool { return fold(v) == fold(cell) }) {
-			return Where, fmt.Sprintf("%s is %q, not %s", c.column, cell, strings.Join(c.values, " or "))
+		if cell := original(from, from.Get(c.column)); !c.keeps(cell) {
+			return Where, c.why(cell)
 		}
 	}
 	if l.Each.ID != "" {

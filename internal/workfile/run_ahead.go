@@ -49,6 +49,11 @@ func (f *File) lookAhead(ctx context.Context, now time.Time, tell func(line stri
 			return err
 		}
 	}
+	if f.runsOthers() {
+		for _, warning := range f.idleLimits() {
+			tell("warning: " + warning.String())
+		}
+	}
 	return ctx.Err()
 }
 

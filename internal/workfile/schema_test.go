@@ -54,7 +54,7 @@ func TestSchemaAndReaderAcceptTheSameFiles(t *testing.T) {
 	good := []string{
 		job("kind: k, args: [1, {a: b}], after: {z: [failed, always]}, need: 1, priority: 4, tags: a, uses: [a, b], timeout: 1h30m, deadline: 1d12h"),
 		job("kind: k, each: p.csv, stages: {sizes: 5, pause: ask}, tolerance: 2.5%, retry: {attempts: 3, delay: [1s, 5m]}"),
-		job("kind: k, each: {file: p, id: a, except: [x, y], where: {a: yes, b: [1, 2]}, hidden: use, ragged: yes, header-row: 2}, tolerance: 3"),
+		job("kind: k, each: {file: p, id: a, except: [x, y], where: {a: yes, b: [1, 2], c: {not: [x, y]}}, hidden: use, ragged: yes, header-row: 2}, tolerance: 3"),
 		job("ask: Go, text: Why, within: 2d, form: {a: number, b: {choices: [x, y], required: true}, c: }"),
 		job("signal: paid, after: [z]"),
 		job("run: next.yaml, inputs: {day: 1}, skip-bad-rows: true, queue: files, after: z"),
@@ -69,6 +69,7 @@ func TestSchemaAndReaderAcceptTheSameFiles(t *testing.T) {
 		top("once: true"), top("limit: {}"), top("limits: {a: {running: 0}}"), top("limits: {a: {rate: 5}}"), top("schedule: {zone: UTC}"), top("schedule: {cron: '@daily', missed: never}"),
 		job(""), job("kind: k, ask: Go"), job("kind: template"), job("kind: k, within: 1h"), job("kind: k, priority: 5"), job("kind: k, timeout: 5"), job("kind: k, need: 1"),
 		job("kind: k, after: {z: done}"), job("kind: k, stages: {sizes: 1}"), job("kind: k, each: p, tolerance: few"), job("kind: k, each: {id: a}"), job("kind: k, each: {file: p, except: x}"),
+		job("kind: k, each: {file: p, where: {a: {is: b}}}"), job("kind: k, each: {file: p, where: {a: {}}}"),
 		job("kind: k, retry: {attempts: 0}"), job("ask: Go, form: {a: date}"), job("kind: http"), job("kind: http, args: {url: u, body: a, json: b}"),
 		job("run: next.yaml, kind: k"), job("run: next.yaml, each: p"), job("kind: k, each: {file: p, empty: never}"),
 		job("kind: smtp, args: {to: a@b.c}"), job("kind: exec, args: {program: p, shell: sh}"),

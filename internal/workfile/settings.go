@@ -87,6 +87,10 @@ func (r *reader) moment(n *yaml.Node, what string) *timestamppb.Timestamp {
 	at, err := when.Future(text, r.now)
 	if err != nil {
 		r.fault(n, "%s: %v", what, err)
+	} else if surprise := when.Surprise(text, r.now); surprise != "" {
+		r.warn(n, "%s: %s", what, surprise)
+	} else if what == "end" && when.HasPassed(at, r.now) {
+		r.warn(n, "end: %s has passed, so the schedule starts no more runs", when.Show(at, r.now))
 	}
 	return timestamppb.New(at)
 }

@@ -66,12 +66,9 @@ func (r *reader) source(n *yaml.Node, s scope) (string, placeholder.Text) {
 			line, column := position(text, offset)
 			return Mistake{File: path, Line: line, Column: column}
 		}
-	} else if text = r.scalar(n, s.what); n.Style == 0 && n.Line <= len(r.lines) {
-		line := []rune(r.lines[n.Line-1])
-		rest, ok := strings.CutPrefix(string(line[min(n.Column-1, len(line)):]), text)
-		if ok && cutOff.MatchString(rest) {
-			r.fault(n, "%s: YAML takes %q for a comment; put the whole value in quotes or, if it is a comment, a space after the #", s.what, strings.TrimSpace(rest))
-		}
+	} else {
+		text = r.scalar(n, s.what)
+		r.checkNotCutOff(n, s.what)
 	}
 	parsed, faults := placeholder.Parse(text)
 	for _, f := range faults {
@@ -90,6 +87,18 @@ func (r *reader) source(n *yaml.Node, s scope) (string, placeholder.Text) {
 		r.uses = append(r.uses, use{s, ref, place(ref.Offset)})
 	}
 	return text, parsed
+}
+
+// checkNotCutOff refuses a value of which YAML has taken the end, or all, for a comment.
+func (r *reader) checkNotCutOff(n *yaml.Node, what string) {
+	if n.Kind != yaml.ScalarNode || n.Style != 0 || n.Line > len(r.lines) {
+		return
+	}
+	line := []rune(r.lines[n.Line-1])
+	rest, ok := strings.CutPrefix(string(line[min(n.Column-1, len(line)):]), n.Value)
+	if ok && cutOff.MatchString(rest) {
+		r.fault(n, "%s: YAML takes %q for a comment; put the whole value in quotes or, if it is a comment, a space after the #", what, strings.TrimSpace(rest))
+	}
 }
 
 // placeIn finds a placeholder of a value in the file, by counting the ${ before it.
@@ -141,6 +150,9 @@ func (r *reader) checkUses() {
 
 func (r *reader) problem(u use) string {
 	f, ref := r.file, u.ref
+	if ref.Lines && (u.entry == nil || u.entry.Kind == "" || u.entry.Kind == "smtp" && u.what != "html") {
+		return "|lines writes HTML, which " + u.what + " would show as it is; remove the filter"
+	}
 	if value, ok := f.Inputs[ref.Field]; ref.Source == placeholder.Input {
 		if !ok {
 			return fmt.Sprintf("%q is not one of the file's inputs; %s", ref.Field, suggest(ref.Field, slices.Sorted(maps.Keys(f.Inputs))))

@@ -173,7 +173,8 @@ func (h *header) row(r record) (Row, error) {
 		return Row{}, err
 	}
 	odd, err := h.checkWidth(r)
-	return Row{Number: r.number, Hidden: r.hidden, OddWidth: odd, header: h, cells: cells, details: r.details}, err
+	extra := len(r.cells) == h.width && h.width > len(h.names)
+	return Row{Number: r.number, Hidden: r.hidden, OddWidth: odd, ExtraCell: extra, header: h, cells: cells, details: r.details}, err
 }
 
 // fit returns as many cells as there are columns. A value outside of them is a

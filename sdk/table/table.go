@@ -53,7 +53,8 @@ type Options struct {
 	StrictWidth bool
 
 	// Ragged says that lines may leave out empty cells at their end. Then only a
-	// line with too many cells has an odd width.
+	// line with too many cells has an odd width. So a line that has lost a
+	// delimiter passes too, with its later values in the wrong columns.
 	//
 	// A last line that is short and has no line end is refused with any options,
 	// because the file may be cut off.
@@ -80,6 +81,10 @@ type Row struct {
 	// lines, or only the header, does not count. Rows of workbooks and JSON Lines
 	// never have an odd width.
 	OddWidth bool
+	// ExtraCell tells that the line, like nearly all others, ends with an empty
+	// cell for which the header has no place. Some programs write such lines. But
+	// the header may also lack a name, and then later columns are shifted.
+	ExtraCell bool
 
 	header  *header
 	cells   []string

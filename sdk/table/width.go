@@ -52,7 +52,7 @@ func (h *header) checkWidth(r record) (odd bool, err error) {
 	case !h.options.StrictWidth:
 		return true, nil
 	case short:
-		problem = "; add the missing delimiter, or set ragged if lines leave out empty cells at their end"
+		problem = "; add the missing delimiter, or set ragged if lines leave out empty cells at their end, though that also lets shifted cells pass"
 	default:
 		problem = "; put quotation marks around a value that contains the delimiter, or remove the extra delimiter"
 	}

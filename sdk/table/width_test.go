@@ -37,6 +37,8 @@ func TestOddWidth(t *testing.T) {
 			}
 			if row.OddWidth {
 				odd = append(odd, row.Number)
+			} else if row.ExtraCell != strings.Contains(c.text, "a,b\n1,2,\n") {
+				t.Errorf("%s: ExtraCell is %v in line %d", name, row.ExtraCell, row.Number)
 			}
 		}
 		if !slices.Equal(odd, c.odd) {

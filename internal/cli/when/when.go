@@ -40,7 +40,7 @@ var layouts = []string{
 // Past reads a time: 2026-12-18, 2026-12-18T14:00, 14:00 of today, or how long ago, as in 3d.
 func Past(text string, now time.Time) (time.Time, error) { return read(text, now, false) }
 
-// Future is Past, but 3d is in three days.
+// Future is Past, but 3d is in three days, and 14:00 is the next such time.
 func Future(text string, now time.Time) (time.Time, error) { return read(text, now, true) }
 
 func read(text string, now time.Time, future bool) (time.Time, error) {
@@ -49,11 +49,11 @@ func read(text string, now time.Time, future bool) (time.Time, error) {
 			return at, nil
 		}
 	}
-	for _, layout := range []string{"15:04", "15:04:05"} {
-		if at, err := time.Parse(layout, text); err == nil {
-			year, month, day := now.Date()
-			return time.Date(year, month, day, at.Hour(), at.Minute(), at.Second(), 0, now.Location()), nil
+	if at, ok := timeOfDay(text, now); ok {
+		if future && HasPassed(at, now) {
+			at, _ = timeOfDay(text, now.AddDate(0, 0, 1))
 		}
+		return at, nil
 	}
 	d, err := Duration(text)
 	if err != nil {
@@ -63,6 +63,37 @@ func read(text string, now time.Time, future bool) (time.Time, error) {
 		return now.Add(d), nil
 	}
 	return now.Add(-d), nil
+}
+
+// timeOfDay reads a time such as 14:00 on the day of another time.
+func timeOfDay(text string, on time.Time) (time.Time, bool) {
+	for _, layout := range []string{"15:04", "15:04:05"} {
+		if at, err := time.Parse(layout, text); err == nil {
+			year, month, day := on.Date()
+			return time.Date(year, month, day, at.Hour(), at.Minute(), at.Second(), 0, on.Location()), true
+		}
+	}
+	return time.Time{}, false
+}
+
+// HasPassed reports whether a time was a minute ago or more. Whoever types 14:00 at 14:00:20 means now.
+func HasPassed(at, now time.Time) bool { return now.Sub(at) >= time.Minute }
+
+// Surprise says what Future makes of a time of day, if its writer may have meant something else: today, or a
+// duration as in 1:30. For all other texts it is empty.
+func Surprise(text string, now time.Time) string {
+	today, ok := timeOfDay(text, now)
+	if !ok {
+		return ""
+	}
+	next, _ := Future(text, now) // it is a time of day
+	switch {
+	case today.Hour() < 6:
+		return fmt.Sprintf("%s is a time of day, and means %s; for a duration, write %dh%dm", text, Show(next, now), today.Hour(), today.Minute())
+	case !next.Equal(today):
+		return fmt.Sprintf("%s has passed today, so it means %s", text, Show(next, now))
+	}
+	return ""
 }
 
 // Show writes a time as people read it, in the zone of now and with the year only if it is another one.

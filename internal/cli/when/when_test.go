@@ -75,3 +75,16 @@ func TestShow(t *testing.T) {
 		}
 	}
 }
+
+func TestFutureTakesTheNextTimeOfDay(t *testing.T) {
+	berlin, err := time.LoadLocation("Europe/Berlin")
+	if err != nil {
+		t.Fatal(err)
+	}
+	evening := time.Date(2027, 3, 27, 20, 0, 20, 0, berlin) // the clocks change in this night
+	for text, want := range map[string]string{"09:00": "Sun 28 Mar 09:00", "20:00": "Sat 27 Mar 20:00", "21:00": "Sat 27 Mar 21:00", "2027-03-01": "Mon 1 Mar 00:00"} {
+		if got, err := Future(text, evening); err != nil || Show(got, evening) != want {
+			t.Errorf("%s is %s, want %s: %v", text, got, want, err)
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package workfile
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// condition is one key of where.
+type condition struct {
+	column string
+	values []string
+	// not keeps the rows that have none of the values.
+	not bool
+}
+
+func (r *reader) where(n *yaml.Node) []condition {
+	var all []condition
+	for _, p := range r.pairs(n, "where") {
+		c, values := condition{column: p.name}, p.value
+		if values.Kind == yaml.MappingNode {
+			c.not, values = true, r.fields(values, "where "+p.name, []string{"not"})["not"]
+		}
+		for _, value := range items(values) {
+			if value.Kind == yaml.ScalarNode && value.Value == "" {
+				c.values = append(c.values, "")
+			} else {
+				c.values = append(c.values, r.withInputs(value, "where "+p.name))
+			}
+		}
+		if c.values == nil && (values != nil || len(p.value.Content) == 0) { // else fields has named the wrong key
+			r.fault(p.key, `where %s has no value; for empty cells, write ""`, p.name)
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+func (c condition) keeps(cell string) bool {
+	cell = fold(cell)
+	return slices.ContainsFunc(c.values, func(value string) bool { return fold(value) == cell }) != c.not
+}
+
+// why says why a row with this cell is not kept.
+func (c condition) why(cell string) string {
+	if c.not {
+		return fmt.Sprintf("%s is %q", c.column, cell)
+	}
+	return fmt.Sprintf("%s is %q, not %s", c.column, cell, strings.Join(c.values, " or "))
+}
+
+// cellCounts counts the rows by their folded cell, for each folded column of where.
+type cellCounts map[string]map[string]int
+
+// maxCounted bounds the different cells that are counted for a column, besides those that where names.
+const maxCounted = 1000
+
+func (counts cellCounts) add(c condition, cell string) {
+	column, cell := fold(c.column), fold(cell)
+	if counts[column] == nil {
+		counts[column] = map[string]int{}
+		for _, value := range c.values {
+			counts[column][fold(value)] = 0
+		}
+	}
+	if _, isCounted := counts[column][cell]; isCounted || len(counts[column]) < maxCounted {
+		counts[column][cell]++
+	}
+}
+
+// idleValues warns of values below not that no row has. If they are mistyped, the rows that were meant get a job.
+func (e *Entry) idleValues() (warnings []string) {
+	for _, c := range e.Each.where {
+		counts := e.Rows.whereCells[fold(c.column)]
+		for _, value := range c.values {
+			if c.not && value != "" && counts != nil && counts[fold(value)] == 0 {
+				warnings = append(warnings, fmt.Sprintf("where: no row has %q in the column %s, so that value leaves out nobody", value, c.column))
+			}
+		}
+	}
+	return warnings
+}
+
+// forgottenRows warns if entries share out a list by a column, and some rows are left over. The rows must have been read.
+func (f *File) forgottenRows() (warnings []string) {
+	type columnOfList struct{ file, sheet, column string }
+	type share struct {
+		entry *Entry
+		condition
+	}
+	var columns []columnOfList
+	shares := map[columnOfList][]share{}
+	for _, e := range f.Lists() {
+		for _, c := range e.Each.where {
+			key := columnOfList{e.Each.File, e.Each.options.Sheet, fold(c.column)}
+			if shares[key] == nil {
+				columns = append(columns, key)
+			}
+			shares[key] = append(shares[key], share{e, c})
+		}
+	}
+	for _, key := range columns {
+		first := shares[key][0]
+		if !slices.ContainsFunc(shares[key], func(s share) bool { return !slices.Equal(s.values, first.values) }) {
+			continue // one condition for all, such as consent
+		}
+		counts := maps.Clone(first.entry.Rows.whereCells[key.column])
+		maps.DeleteFunc(counts, func(cell string, rows int) bool {
+			return rows == 0 || slices.ContainsFunc(shares[key], func(s share) bool { return s.keeps(cell) })
+		})
+		if len(counts) > 0 {
+			cells := slices.Sorted(maps.Keys(counts))
+			warnings = append(warnings, fmt.Sprintf("no job takes the rows of %s whose %s is one of %.40q; for all others, add a job with where: {%[2]s: {not: [...]}}",
+				first.entry.Rows.File, first.column, cells[:min(len(cells), 5)]))
+		}
+	}
+	return warnings
+}
