@@ -182,6 +182,7 @@ func TestChanges(t *testing.T) {
 		want("submit goood --unique u", exitDone, strings.TrimSpace(first)+" already holds the unique key")
 		want("submit goood --wait --timeout 50ms", exitTimeout)
 		want("submit good --priority 9", exitRefused, "priority")
+		want("submit good --at 2020-01-01", exitDone, "warning: --at: Wed 1 Jan 2020 00:00 has passed")
 		want("submit url=x", exitUsage, "name the kind first")
 		want("submit news.yaml", exitUsage, "heddle run news.yaml")
 		want("submit good -", exitUsage, "standard input is not JSON")

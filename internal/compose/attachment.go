@@ -93,6 +93,9 @@ func (a Attachment) content() ([]byte, error) {
 		return nil, errors.New("base64 and text: both are empty; set one of them to the content of the file")
 	}
 	content, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.Join(strings.Fields(a.Base64), ""), "="))
+	if err != nil && len(a.Base64) <= nameLimit && path.Ext(a.Base64) != "" {
+		return nil, fmt.Errorf("base64: %q is the name of a file, and not its content; in a workflow file, attach it with !file", a.Base64)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("base64: %w; encode the file as the program base64 does", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/heddle-io/heddle/internal/textcut"
 )
@@ -27,6 +28,11 @@ func (l Letter) Header(name string) string {
 
 // addressHeaders hold addresses: only the names in them may be encoded.
 var addressHeaders = []string{"From", "Sender", "Reply-To", "To", "Cc", "Disposition-Notification-To", "Return-Receipt-To", "Errors-To"}
+
+// HoldsAddresses reports whether the value of a header is a list of mail addresses.
+func HoldsAddresses(header string) bool {
+	return slices.Contains(addressHeaders, textproto.CanonicalMIMEHeaderKey(header))
+}
 
 // plainHeaders are read by programs, and may hold no encoded words.
 var plainHeaders = []string{"Message-Id", "In-Reply-To", "References", "Date", "List-Unsubscribe-Post", "Feedback-Id"}
@@ -51,7 +57,7 @@ func (l Letter) AllHeaders(id string, now time.Time) (map[string]string, error) 
 			return nil, fmt.Errorf("headers: everybody would see %s; set bcc instead", name)
 		case key == "Mime-Version", strings.HasPrefix(key, "Content-"):
 			return nil, fmt.Errorf("headers: %s follows from text, html and attachments and cannot be set", name)
-		case slices.Contains(addressHeaders, key):
+		case HoldsAddresses(key):
 			list, err := mail.ParseAddressList(value)
 			if err != nil {
 				return nil, fmt.Errorf("headers: %s: %q: %w", name, value, err)
@@ -73,7 +79,7 @@ func (l Letter) AllHeaders(id string, now time.Time) (map[string]string, error) 
 		case slices.Contains(plainHeaders, key) && !printable(value):
 			err = fmt.Errorf("%q has other characters than ASCII, which this header cannot hold; remove them", textcut.Excerpt(value))
 		default:
-			value = mime.QEncoding.Encode("utf-8", value)
+			value = encodeWords(key, value)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("headers: %s: %w", name, err)
@@ -88,8 +94,10 @@ func (l Letter) AllHeaders(id string, now time.Time) (map[string]string, error) 
 
 // OneLine replaces line breaks with spaces.
 func OneLine(s string) string {
-	return strings.NewReplacer("\r\n", " ", "\r", " ", "\n", " ").Replace(s)
+	return lineBreaks.Replace(s)
 }
+
+var lineBreaks = strings.NewReplacer("\r\n", " ", "\r", " ", "\n", " ")
 
 // wordLimit leaves room for a space and the end of a line of 998 bytes, the
 // longest that RFC 5322 (2.1.1) allows.
@@ -104,29 +112,61 @@ func encodeText(s string) string {
 	words := strings.Fields(s)
 	odd := strings.Contains(s, "=?") || s != strings.Join(words, " ") || slices.ContainsFunc(words, tooLong)
 	if !odd || !ASCII(s) {
-		return mime.QEncoding.Encode("utf-8", s)
+		return encodeWords("Subject", s)
 	}
-	var encoded []string
-	for part := range slices.Chunk([]byte(s), 45) {
-		encoded = append(encoded, "=?utf-8?b?"+base64.StdEncoding.EncodeToString(part)+"?=")
+	return shortWords(s)
+}
+
+// lineLimit is the longest line with an encoded word (RFC 2047, 2).
+const lineLimit = 76
+
+// encodeWords encodes a text that is not ASCII so that its first word fits behind the name of its header. Some
+// programs show a space before a value that begins on the next line.
+func encodeWords(header, s string) string {
+	encoded := mime.QEncoding.Encode("utf-8", s)
+	first, _, _ := strings.Cut(encoded, " ")
+	if encoded == s || len(header)+len(": ")+len(first) <= lineLimit {
+		return encoded
 	}
-	return strings.Join(encoded, " ")
+	return shortWords(s)
+}
+
+// shortWords encodes any text in words of at most 56 bytes, each of whole characters.
+func shortWords(s string) string {
+	var words []string
+	for s != "" {
+		size := min(len(s), 33)
+		for back := 1; back < utf8.UTFMax && size < len(s) && !utf8.RuneStart(s[size]); back++ {
+			size--
+		}
+		words = append(words, "=?utf-8?b?"+base64.StdEncoding.EncodeToString([]byte(s[:size]))+"?=")
+		s = s[size:]
+	}
+	return strings.Join(words, " ")
+}
+
+// addressText writes an address with its name. A name that looks encoded is encoded, or readers would decode it.
+func addressText(a *mail.Address) string {
+	if !strings.Contains(a.Name, "=?") {
+		return a.String()
+	}
+	return shortWords(a.Name) + " " + (&mail.Address{Address: a.Address}).String()
 }
 
 // addressList leaves out addresses that a server without SMTPUTF8 refuses.
-func addressList(list []*mail.Address, utf8 bool) string {
+func addressList(list []*mail.Address, smtpUTF8 bool) string {
 	var texts []string
 	for _, a := range list {
-		if utf8 || ASCII(a.Address) {
-			texts = append(texts, a.String())
+		if smtpUTF8 || ASCII(a.Address) {
+			texts = append(texts, addressText(a))
 		}
 	}
 	return strings.Join(texts, ", ")
 }
 
 // Write writes the mail as RFC 5322.
-func Write(headers map[string]string, e Envelope, content Part, utf8 bool) []byte {
-	all := map[string]string{"From": e.From.String(), "To": addressList(e.to, utf8), "Cc": addressList(e.cc, utf8)}
+func Write(headers map[string]string, e Envelope, content Part, smtpUTF8 bool) []byte {
+	all := map[string]string{"From": addressText(e.From), "To": addressList(e.to, smtpUTF8), "Cc": addressList(e.cc, smtpUTF8)}
 	maps.Copy(all, headers)
 	var out bytes.Buffer
 	out.Grow(len(content.body) + 1<<10)
@@ -140,14 +180,14 @@ func Write(headers map[string]string, e Envelope, content Part, utf8 bool) []byt
 }
 
 // writeHeader folds a header at its spaces, so that a line has at most 76 bytes:
-// RFC 2047 (2) wants that for encoded words. A URL or an id stays on the line of
-// the name, where simple programs look for it.
+// RFC 2047 (2) wants that for encoded words. Any other first word stays on the line of
+// the name, where simple programs look for a URL or an id.
 func writeHeader(out *bytes.Buffer, name, value string) {
 	out.WriteString(name + ":")
 	line := len(name) + 1
 	for word := range strings.SplitSeq(value, " ") {
-		stays := line == len(name)+1 && strings.HasPrefix(word, "<") && line+1+len(word) <= 998
-		if word != "" && line+1+len(word) > 76 && !stays {
+		stays := line == len(name)+1 && !strings.HasPrefix(word, "=?") && line+1+len(word) <= 998
+		if word != "" && line+1+len(word) > lineLimit && !stays {
 			out.WriteString("\r\n")
 			line = 0
 		}

@@ -1,7 +1,9 @@
-// Package compose checks the arguments of a job of kind smtp, and builds its mail. It has no I/O.
+// Package compose checks the arguments of the ready-made kinds, and builds their mails and requests. It has no I/O.
 //
-// The ready-made worker and the check of workflow files both use it, so they refuse the same letters.
+// The ready-made worker and the check of workflow files both use it, so they refuse the same jobs.
 package compose
+
+import "time"
 
 // Letter is the arguments of a job of kind smtp.
 type Letter struct {
@@ -21,4 +23,17 @@ type Letter struct {
 	// Only lists those of the recipients to whom the mail still has to go; empty:
 	// all. The headers name all the same.
 	Only Addresses `json:"only,omitempty"`
+}
+
+// Check builds the mail, and returns the error with which every worker would refuse it. The sender may be missing,
+// because a worker can have a default.
+func (l Letter) Check() error {
+	if _, err := l.Content(); err != nil {
+		return err
+	}
+	if _, err := (Defaults{From: "worker@localhost"}).Envelope(l); err != nil {
+		return err
+	}
+	_, err := l.AllHeaders("<id@localhost>", time.Time{})
+	return err
 }

@@ -105,10 +105,27 @@ func (t Text) join(at place, values Values) (text string, known bool, err error)
 		case json.RawMessage:
 			b.WriteString(p.Ref.escape(at, string(v)))
 		case string:
-			b.WriteString(p.Ref.escape(at, v))
+			if at == inURL && !p.Ref.URL && !p.Ref.Raw && isWholeLink(b.String(), v) {
+				b.WriteString(inBrackets.Replace(v))
+			} else {
+				b.WriteString(p.Ref.escape(at, v))
+			}
 		}
 	}
 	return b.String(), known, nil
+}
+
+var (
+	linkScheme = regexp.MustCompile(`^(?i:https?://|mailto:)`)
+	// inBrackets keeps a URL from ending early, and so from adding a second one.
+	inBrackets = strings.NewReplacer("<", "%3C", ">", "%3E", " ", "%20", "\t", "%09", "\r", "%0D", "\n", "%0A")
+)
+
+// isWholeLink reports whether a value in a List- header is a URL of its own, and not a part of one that has begun.
+func isWholeLink(before, value string) bool {
+	before = strings.TrimRight(before, " ,")
+	isBetweenLinks := before == "" || strings.HasSuffix(before, "<") || strings.HasSuffix(before, ">")
+	return isBetweenLinks && linkScheme.MatchString(value)
 }
 
 var htmlBreaks = strings.NewReplacer("\r\n", "<br>", "\r", "<br>", "\n", "<br>")
@@ -202,10 +219,15 @@ func CheckAddress(text string) error {
 	return fmt.Errorf("%q is not one mail address such as ada@example.com", text)
 }
 
+// mayHaveScheme reports whether a URL can have a colon when it is filled. That of an encoded value does not count.
+func (t Text) mayHaveScheme() bool {
+	return slices.ContainsFunc(t, func(p Part) bool { return strings.Contains(p.Literal, ":") || p.Ref != nil && p.Ref.Raw })
+}
+
 // checkURL refuses a URL that no worker can call.
 func (t Text) checkURL(values Values) error {
 	text, known, err := t.join(wholeURL, values)
-	if err != nil || !known {
+	if err != nil || !known && t.mayHaveScheme() {
 		return err
 	}
 	if u, err := url.Parse(text); err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" {

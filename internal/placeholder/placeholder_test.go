@@ -65,6 +65,7 @@ func TestThePlaceDecidesTheEscaping(t *testing.T) {
 		{"smtp", `{"html":"<a href='${row.a}/${row.a}' title='${row.a}'>${row.a}"}`, "a&b c", `{"html":"<a href='a&amp;b c/a%26b%20c' title='a&amp;b c'>a&amp;b c"}`},
 		{"smtp", `{"html":"${row.a|lines}"}`, "<b>\r\nb\nc", `{"html":"&lt;b&gt;<br>b<br>c"}`},
 		{"http", `{"json":"${row.a|lines|raw}"}`, "<b>\nb", `{"json":"<b><br>b"}`},
+		{"smtp", `{"headers":{"List-Help":"<${row.a}>, <https://x/${row.a}>"}}`, "https://y/?a=%41>, <b", `{"headers":{"List-Help":"<https://y/?a=%41%3E,%20%3Cb>, <https://x/https%3A%2F%2Fy%2F%3Fa%3D%2541%3E%2C%20%3Cb>"}}`},
 		{"smtp", `{"subject":"${row.a}"}`, "a\r\nBcc: b", `{"subject":"a Bcc: b"}`},
 		{"smtp", `{"headers":{"list-Unsubscribe":"<https://x/${row.a}>"}}`, "a>, <b", `{"headers":{"list-Unsubscribe":"<https://x/a%3E%2C%20%3Cb>"}}`},
 		{"smtp", `{"to":["${row.a} <a@b.c>"]}`, "x@y.z, \"\\\n", `{"to":["\"x@y.z, \\\"\\\\\" <a@b.c>"]}`},

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/compose"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -137,21 +138,10 @@ func (p programs) run(ctx context.Context, c command) (output, error) {
 
 // check finds what no program can or may be started with.
 func (c command) check() error {
-	if c.Timeout < 0 {
-		return fmt.Errorf("timeout: %v is negative", time.Duration(c.Timeout))
+	if err := (compose.Command{Program: c.Program, Args: c.Args, Env: c.Env, Timeout: compose.Timeout(c.Timeout)}).Check(); err != nil {
+		return err
 	}
-	for i, arg := range c.Args {
-		if strings.ContainsRune(arg, 0) {
-			return fmt.Errorf("args[%d]: %q contains a zero byte", i, arg)
-		}
-	}
-	for name, value := range c.Env {
-		if name == "" || strings.ContainsAny(name, "=\x00") {
-			return fmt.Errorf("env: %q is not a valid name for a variable", name)
-		}
-		if strings.ContainsRune(value, 0) {
-			return fmt.Errorf("env: the value of %s contains a zero byte", name)
-		}
+	for name := range c.Env {
 		if err := c.allowed.check(name); err != nil {
 			return err
 		}

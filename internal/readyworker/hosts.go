@@ -34,7 +34,7 @@ func (h *hosts) allow(text string) error {
 			rest = "[" + rest + "]"
 		}
 		u, err := url.Parse("http://" + rest)
-		if err != nil || u.Host != rest || !callable(u) || strings.HasSuffix(rest, ":") {
+		if err != nil || u.Host != rest || !compose.Callable(u) || strings.HasSuffix(rest, ":") {
 			return notAHost(item)
 		}
 		name, isAddr := plainHost(u.Hostname())

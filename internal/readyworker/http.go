@@ -1,7 +1,6 @@
 package readyworker
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,8 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/net/http/httpguts"
-
+	"github.com/heddle-io/heddle/internal/compose"
 	"github.com/heddle-io/heddle/internal/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -133,73 +131,7 @@ func because(ctx context.Context, err error) error {
 }
 
 func (r request) build() (*http.Request, error) {
-	u, err := url.Parse(r.URL)
-	if err != nil || !callable(u) {
-		return nil, fmt.Errorf("url: %q is not an absolute http or https URL", withoutSecrets(r.URL))
-	}
-	if r.Body != "" && len(r.JSON) > 0 {
-		return nil, errors.New("set body or json, not both")
-	}
-	if r.Timeout < 0 {
-		return nil, fmt.Errorf("timeout: %v is negative", time.Duration(r.Timeout))
-	}
-	for _, status := range r.Expect {
-		if status < 100 || status > 599 {
-			return nil, fmt.Errorf("expect: %d is not an HTTP status", status)
-		}
-	}
-	body := []byte(r.Body)
-	if len(r.JSON) > 0 {
-		body = r.JSON
-	}
-	method := strings.ToUpper(r.Method)
-	if method == "" {
-		method = http.MethodGet
-		if len(body) > 0 {
-			method = http.MethodPost
-		}
-	}
-	user := u.User
-	u.User = nil // goes into a header, so that no error shows it
-	req, err := http.NewRequest(method, u.String(), bytes.NewReader(body))
-	if err != nil {
-		return nil, fmt.Errorf("method: %w", err)
-	}
-	if user != nil {
-		password, _ := user.Password()
-		req.SetBasicAuth(user.Username(), password)
-	}
-	if len(r.JSON) > 0 {
-		req.Header.Set("Content-Type", "application/json")
-	}
-	for name, value := range r.Headers {
-		switch {
-		case !httpguts.ValidHeaderFieldName(name):
-			return nil, fmt.Errorf("headers: %q is not a valid name for a header", name)
-		case !httpguts.ValidHeaderFieldValue(value):
-			return nil, fmt.Errorf("headers: the value of %s contains a line break or another control character; remove it", name)
-		case strings.EqualFold(name, "host"):
-			req.Host = value
-		default:
-			req.Header.Set(name, value)
-		}
-	}
-	return req, nil
-}
-
-// callable reports whether a URL names a server that speaks HTTP.
-func callable(u *url.URL) bool {
-	port, err := strconv.ParseUint(u.Port(), 10, 16)
-	return (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" && (u.Port() == "" || err == nil && port > 0)
-}
-
-// withoutSecrets is for URLs that cannot be parsed.
-func withoutSecrets(raw string) string {
-	raw, _, _ = strings.Cut(raw, "?")
-	if at := strings.LastIndexByte(raw, '@'); at >= 0 {
-		return "…" + raw[at:]
-	}
-	return raw
+	return compose.Request{URL: r.URL, Method: r.Method, Headers: r.Headers, Body: r.Body, JSON: r.JSON, Timeout: compose.Timeout(r.Timeout), Expect: r.Expect}.Build()
 }
 
 // describe names a call in errors.

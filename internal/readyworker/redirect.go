@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/compose"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -70,8 +71,8 @@ func redirects(res *http.Response) bool {
 // 9110, 15.4).
 func follow(from *http.Request, res *http.Response) (*http.Request, error) {
 	to, err := res.Location()
-	if err != nil || !callable(to) {
-		return nil, fmt.Errorf("its Location, %q, is not an http or https URL", withoutSecrets(res.Header.Get("Location")))
+	if err != nil || !compose.Callable(to) {
+		return nil, fmt.Errorf("its Location, %q, is not an http or https URL", compose.WithoutSecrets(res.Header.Get("Location")))
 	}
 	next := from.Clone(from.Context())
 	next.URL = to

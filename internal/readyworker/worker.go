@@ -24,6 +24,7 @@ import (
 	"time"
 
 	names "github.com/heddle-io/heddle/internal/cli/engines"
+	"github.com/heddle-io/heddle/internal/compose"
 	"github.com/heddle-io/heddle/internal/envflag"
 	"github.com/heddle-io/heddle/internal/placeholder"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -308,20 +309,7 @@ func strictly[A any, R result[R]](limit int, fn func(context.Context, A) (R, err
 type duration time.Duration
 
 func (d *duration) UnmarshalJSON(raw []byte) error {
-	if string(raw) == "null" { // as if it were left out
-		return nil
-	}
-	text := strings.Trim(string(raw), `"`)
-	if v, err := time.ParseDuration(text); err == nil {
-		*d = duration(v)
-		return nil
-	}
-	v, err := time.ParseDuration(text + "s")
-	if err != nil {
-		return fmt.Errorf("timeout: %s is neither a duration such as \"30s\" nor a number of seconds", raw)
-	}
-	*d = duration(v)
-	return nil
+	return (*compose.Timeout)(d).UnmarshalJSON(raw)
 }
 
 func (d duration) MarshalJSON() ([]byte, error) {

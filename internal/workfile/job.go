@@ -103,9 +103,12 @@ func (e *Entry) stageName(i int) string {
 }
 
 // check finds what would make the job of a row fail, or the engine refuse it.
-func (e *Entry) check(t *placeholder.Template, row Row) error {
-	values := t.Preview(row.Used)
+func (e *Entry) check(worker *rehearsal, row Row) error {
+	values := worker.template.Preview(row.Used)
 	if err := e.args.Check(values); err != nil {
+		return err
+	}
+	if err := worker.check(row); err != nil {
 		return err
 	}
 	_, err := e.spec(values)
@@ -212,14 +215,26 @@ func (f *File) Check() error {
 		switch {
 		case e.Wait != nil:
 			_, err = e.Waiting()
-		case e.Each == nil:
-			err = e.check(e.template(), Row{})
+		default:
+			err = e.checkWithoutRows()
 		}
 		if err != nil {
 			r.fault(e.at, "%s: %v", e.Name, err)
 		}
 	}
 	return r.err()
+}
+
+// checkWithoutRows checks a single job, or what the jobs of all rows have in common.
+func (e *Entry) checkWithoutRows() error {
+	worker, err := e.rehearse(e.template(), false)
+	if err != nil {
+		return err
+	}
+	if e.Each != nil {
+		return worker.check(Row{})
+	}
+	return e.check(worker, Row{})
 }
 
 // Continue gives the entry the arguments of a run that exists, so that added rows get what the first ones got.

@@ -69,7 +69,11 @@ func (e *Entry) ReadRows(ctx context.Context, known *Known) error {
 func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) error {
 	e.Rows.close()
 	e.Rows = &Rows{List: List{Entry: e.Name, Kind: e.Kind, File: filepath.Base(e.Each.File), ID: e.Each.ID, LeftOut: map[string]int{}}, whereCells: cellCounts{}}
-	l := listReader{Entry: e, known: known, seen: map[digest]int32{}, places: map[string]int{}, template: e.template(), except: except, inOneLine: e.cellsInOneLine()}
+	worker, err := e.rehearse(e.template(), true)
+	if err != nil {
+		return err
+	}
+	l := listReader{Entry: e, known: known, seen: map[digest]int32{}, places: map[string]int{}, worker: worker, except: except, inOneLine: e.cellsInOneLine()}
 	e.Rows.numbers, e.Rows.results = l.seen, e.rowResults()
 	for row, err := range table.Read(e.Each.File, l.options()) {
 		if err == nil {
@@ -111,12 +115,12 @@ func (e *Entry) unfilled() string {
 // listReader is one call of ReadRows.
 type listReader struct {
 	*Entry
-	known    *Known
-	template *placeholder.Template
-	cells    []*placeholder.Ref
-	except   *exceptions
-	seen     map[digest]int32 // the numbers of the rows that have a job
-	places   map[string]int   // in List.Columns
+	known  *Known
+	worker *rehearsal
+	cells  []*placeholder.Ref
+	except *exceptions
+	seen   map[digest]int32 // the numbers of the rows that have a job
+	places map[string]int   // in List.Columns
 
 	// inOneLine are the cells in html that have had no line break so far.
 	inOneLine         []*placeholder.Ref
@@ -296,7 +300,7 @@ func (l *listReader) judge(from table.Row, row *Row, identity digest, excepted s
 	for _, file := range files {
 		l.Rows.FileBytes += int64(len(file.Content))
 	}
-	if err := cmp.Or(l.checkEarlierJobs(*row), l.check(l.template, row.withFiles(files))); err != nil {
+	if err := cmp.Or(l.checkEarlierJobs(*row), l.check(l.worker, row.withFiles(files))); err != nil {
 		return Bad, err.Error()
 	}
 	if first, ok := l.seen[identity]; ok {

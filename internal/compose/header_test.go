@@ -1,0 +1,53 @@
+package compose
+
+import (
+	"bytes"
+	"mime"
+	"net/mail"
+	"strings"
+	"testing"
+	"time"
+)
+
+func written(t *testing.T, l Letter) string {
+	t.Helper()
+	e, err := Defaults{From: "shop@example.com"}.Envelope(l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	headers, err := l.AllHeaders("<1@example.com>", time.Time{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(Write(headers, e, Part{}, false))
+}
+
+func TestAValueBeginsOnTheLineOfItsName(t *testing.T) {
+	for _, text := range []string{strings.Repeat("Grüße ", 30) + "!", strings.Repeat("本", 200), "a" + strings.Repeat("🫖", 40), strings.Repeat("x", 100)} {
+		raw := written(t, Letter{To: []string{"a@b.c"}, Subject: text, Headers: map[string]string{"X-Campaign": text}})
+		m, err := mail.ReadMessage(bytes.NewBufferString(raw))
+		if err != nil || strings.Contains(raw, ":\r\n") {
+			t.Fatalf("%v\n%s", err, raw)
+		}
+		for _, name := range []string{"Subject", "X-Campaign"} {
+			if got, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get(name)); err != nil || got != text {
+				t.Errorf("%s is %q: %v", name, got, err)
+			}
+		}
+	}
+}
+
+func TestANameThatLooksEncodedIsShownAsTyped(t *testing.T) {
+	const name, address = "=?utf-8?q?Admin?=", `"=?utf-8?q?Admin?=" <a@b.c>`
+	raw := written(t, Letter{From: address, To: []string{address}, Cc: []string{address}, Headers: map[string]string{"Reply-To": address}})
+	m, err := mail.ReadMessage(bytes.NewBufferString(raw))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, header := range []string{"From", "To", "Cc", "Reply-To"} {
+		// Many mail programs decode within quotes too, as this decoder does.
+		if got, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get(header)); err != nil || got != name+" <a@b.c>" {
+			t.Errorf("%s is shown as %q: %v", header, got, err)
+		}
+	}
+}
