@@ -104,7 +104,15 @@ func (r *fileRun) followTrial(ctx context.Context, id string, used []string) err
 	case r.quiet:
 		return errors.Join(r.out.Line("%s", s.node), r.outcome(s))
 	}
-	return errors.Join(r.printAccount(ctx, s), r.outcome(s))
+	if err := r.printAccount(ctx, s); err != nil || s.state != heddlev1.State_STATE_FAILED || r.format == output.JSON {
+		return errors.Join(err, r.outcome(s))
+	}
+	// The user has read why. If it stayed, its failures would be listed as a problem after their cause is gone, and a
+	// retry of all failed mails would send it.
+	if _, err := r.e.Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: id})); err != nil {
+		return errors.Join(r.outcome(s), err)
+	}
+	return exitError{exitFailed, errors.New("the trial has failed, and nothing of it is sent later; correct the cause, and try again")}
 }
 
 // checkOpen returns an error if one of the resources is closed.

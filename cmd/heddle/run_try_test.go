@@ -36,7 +36,7 @@ func TestTrialIsSentNowOrNever(t *testing.T) {
 	}
 	wantNothingOpen := func() {
 		t.Helper()
-		if got := o.heddle("", "list", "--state", "available,scheduled,retryable", "-q"); got.code != exitDone || got.out != "" {
+		if got := o.heddle("", "list", "--state", "available,scheduled,retryable,failed", "-q"); got.code != exitDone || got.out != "" {
 			t.Fatalf("still open: %s%s", got.out, got.err)
 		}
 	}
