@@ -5,16 +5,22 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/engine/access"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/readyworker"
 )
 
@@ -52,7 +58,8 @@ func gated(once, file, more string) string {
 
 func (o *office) wantIn(mails map[string][]string, person, text string) {
 	o.t.Helper()
-	if got := mails[person+"@example.com"][0]; !strings.Contains(got, text) {
+	got := mails[person+"@example.com"][0]
+	if !strings.Contains(got, text) {
 		o.t.Errorf("the mail to %s lacks %q:\n%s", person, text, got)
 	}
 }
@@ -80,7 +87,8 @@ func TestAJobRunsAnotherFile(t *testing.T) {
 		o.wantIn(mails, "ann", "Subject: From ${secret.x}")
 		o.wantIn(mails, "team", "2 of 2")
 		o.wantTable(o.table(id+"/remind", "email", "heddle_status"), "ann@example.com|succeeded", "bob@example.com|left out", "cy@example.com|succeeded")
-		if all := o.table(id, "email"); len(all) != 6 {
+		all := o.table(id, "email")
+		if len(all) != 6 {
 			t.Errorf("the export of the run has the rows %q", all)
 		}
 	})
@@ -276,4 +284,81 @@ func TestAWorkersTokenRunsALargeFile(t *testing.T) {
 		t.Errorf("the rows are %q", got)
 	}
 	o.want(heddle("show", id+"/next/rows/stage-1"), exitDone, "10 available")
+}
+
+// The worker that reads the file is stopped in the middle, and so is the one that adds the rows. Each time, the list changes.
+func TestALargeFileIsAddedOnceAndFromOneReading(t *testing.T) {
+	o := bareOffice(t, func(*engine.Config) {})
+	writeList := func(prefix string) (ids []string) {
+		list := "id,note\n"
+		for i := range 250 {
+			ids = append(ids, fmt.Sprint(prefix, i))
+			list += ids[i] + "," + strings.Repeat(newID(), 300) + "\n"
+		}
+		o.write("large.csv", list)
+		return ids
+	}
+	o.write("large.yaml", "name: large\njobs: {rows: {kind: own, each: {file: large.csv, id: id}}}")
+	writeList("first")
+	id := o.id(o.write("chain.yaml", "name: chain\njobs: {next: {run: large.yaml}}"))
+
+	// stopAfterAppends runs a worker until the engine has taken so many of its appends to this batch.
+	stopAfterAppends := func(batch string, appends int32) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		target, _ := url.Parse(o.url)
+		var taken atomic.Int32
+		proxy := httptest.NewServer(&httputil.ReverseProxy{
+			Rewrite:  func(r *httputil.ProxyRequest) { r.SetURL(target) },
+			ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0),
+			ModifyResponse: func(res *http.Response) error {
+				res.Header.Del(header.Members) // The worker must not go round the proxy.
+				isAppend := strings.HasSuffix(res.Request.URL.Path, "/Append") && res.StatusCode == http.StatusOK
+				if isAppend && o.heddle("", "show", id+"/"+batch).code == exitDone && taken.Add(1) == appends {
+					stop()
+					<-res.Request.Context().Done()
+				}
+				return nil
+			},
+		})
+		defer proxy.Close()
+		flags := []string{"--engine", proxy.URL, "--allow-run", o.dir, "--max-body", "4096", "--stop-wait", "0", "--allow-http", "127.0.0.1"}
+		_ = readyworker.Command{Stderr: io.Discard, Logger: slog.New(slog.DiscardHandler), Args: flags}.Run(ctx) // It may report what it has given up.
+	}
+	stopAfterAppends("next", 3)
+	want := writeList("second")
+	stopAfterAppends("next/rows", 2)
+	added := strings.Count(o.heddle("", "export", id).out, "\nsecond")
+	if added == 0 || added >= len(want) {
+		t.Fatalf("the second worker has added %d rows", added)
+	}
+	o.want(o.heddle("", "show", id+"/next/rows/rows"), exitDone, "blocked")
+
+	writeList("third")
+	readyWorker(t, "--engine", o.url, "--allow-run", o.dir)
+	o.client.Want(id, "next/add.rows", heddlev1.State_STATE_SUCCEEDED)
+	o.wantTable(o.table(id, "id"), want...)
+}
+
+func TestRunTheExampleChain(t *testing.T) {
+	o := chainOffice(t)
+	if err := os.CopyFS(o.dir, os.DirFS("../../examples/files")); err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(o.dir, "offer.yaml")
+	checked := o.heddle("", "run", file, "--dry-run")
+	o.want(checked, exitDone, "Green tea at half price", "The last days", "Your invoice 1001")
+	if strings.Contains(checked.err, "warning") {
+		t.Errorf("the example has a warning:\n%s", checked.err)
+	}
+	o.want(o.heddle("", "queue", "pause", "default"), exitDone)
+	id := o.id(file)
+	o.write("bought.csv", "order,email\n1001,ada@example.com\n1003,Grace@example.com\n")
+	o.want(o.heddle("", "queue", "resume", "default"), exitDone)
+
+	o.want(o.heddle("", "run", file), exitDone, "remind/mails: 8 rows read = 3 left out + 5 succeeded", "bill/mails: 2 rows read = 0 left out + 2 succeeded")
+	mails := o.wantMails("Grace", "ada", "ada", "anne", "anne", "barbara", "barbara", "grace", "info", "info", "ken", "ken", "team", "zoe", "zoe")
+	o.wantIn(mails, "Grace", "1003.pdf")
+	o.wantIn(mails, "team", "7 offers, 5 reminders, 2 invoices")
+	o.wantTable(o.table(id+"/bill", "order", "heddle_status"), "1001|succeeded", "1003|succeeded")
 }

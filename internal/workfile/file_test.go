@@ -258,7 +258,7 @@ func TestShortest(t *testing.T) {
 func TestExamplesAreInTheManual(t *testing.T) {
 	manual, err := os.ReadFile("../../docs/files.md")
 	files, _ := filepath.Glob("../../examples/files/*.yaml")
-	if err != nil || len(files) != 2 {
+	if err != nil || len(files) != 5 {
 		t.Fatal(files, err)
 	}
 	for _, path := range files {

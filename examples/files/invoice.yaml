@@ -1,0 +1,13 @@
+# offer.yaml runs this file after its sleep, and its list is read then.
+name: tea-invoice
+jobs:
+  mails:
+    each: {file: bought.csv, id: order, empty: ok}
+    uses: smtp/shop
+    kind: smtp
+    args:
+      to: ${row.email}
+      subject: Your invoice ${row.order}
+      text: Thank you for your order. The invoice is attached.
+      attachments:
+        - !file invoices/${row.order}.pdf

@@ -1,0 +1,27 @@
+# An offer, then a reminder or an invoice. Start "heddle dev --allow-run .", and then: heddle run offer.yaml
+name: tea-offer
+once: tea-2027
+limits:
+  smtp/shop: {running: 3, rate: 30/1m}
+jobs:
+  offer:
+    each: {file: people.xlsx, id: email, except: unsubscribed.csv}
+    tolerance: 2%
+    uses: smtp/shop
+    kind: smtp
+    args:
+      to: ${row.email}
+      subject: Green tea at half price
+      text: Hello ${row.first name|or "there"}, our green tea costs half this week.
+  wait:
+    after: {offer: finished}
+    sleep: 5s # 3d in a real campaign
+  remind: {after: wait, run: reminder.yaml}
+  bill: {after: wait, run: invoice.yaml}
+  report:
+    after: {remind: finished, bill: finished}
+    kind: smtp
+    args:
+      to: team@example.com
+      subject: ${run.name} has ended
+      text: ${offer.succeeded} offers, ${remind.succeeded} reminders, ${bill.succeeded} invoices

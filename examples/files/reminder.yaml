@@ -1,0 +1,12 @@
+# offer.yaml runs this file after its sleep, and its lists are read then.
+name: tea-reminder
+jobs:
+  mails:
+    each: {file: people.xlsx, id: email, except: [bought.csv, unsubscribed.csv], empty: ok}
+    tolerance: 2%
+    uses: smtp/shop
+    kind: smtp
+    args:
+      to: ${row.email}
+      subject: The last days of green tea at half price
+      text: Hello ${row.first name|or "there"}, the offer ends on Sunday.
