@@ -109,6 +109,7 @@ func TestDev(t *testing.T) {
 	d := startDev(t, dir, "--session-ttl", "1s", "--allow-exec", "echo=/bin/echo")
 	wantSaid(t, d.url, mail+"--wait", exitDone, "catches these mails and does not send them")
 	wantSaid(t, d.url, `submit exec program=echo args:=["passed"] --wait`, exitDone, "passed")
+	wantSaid(t, d.url, "run ../../examples/files/offer.yaml", exitUsage, "start heddle dev with --allow-run /", "nothing was submitted")
 	trial := strings.TrimSpace(wantSaid(t, d.url, mail+"--at 1h --unique spring -q", exitDone).out)
 	wantSaid(t, "", "dev --listen 127.0.0.1:0 --data-dir "+dir, exitRefused, `"heddle dev" is probably running already`)
 

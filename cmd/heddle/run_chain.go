@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"github.com/heddle-io/heddle/internal/cli/dial"
 	"github.com/heddle-io/heddle/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/cli/when"
@@ -25,11 +23,10 @@ func (p *program) checkReaders(ctx context.Context, e *dial.Engine, file *workfi
 	if len(missingReaders(file, nil)) == 0 {
 		return nil
 	}
-	res, err := e.Sessions.List(ctx, connect.NewRequest(&heddlev1.SessionServiceListRequest{}))
+	workers, err := sessions(ctx, e)
 	if err != nil {
 		return err
 	}
-	workers := res.Msg.GetSessions()
 	missing := missingReaders(file, workers)
 	if len(missing) > 0 && onlyDev(workers) {
 		return usage("%s\nnothing was submitted", strings.Join(missing, "\n"))
@@ -69,13 +66,22 @@ func serves(w *heddlev1.Session, kind, queue string) bool {
 	return !w.GetClosing() && !w.GetDraining() && slices.Contains(w.GetKinds(), kind) && slices.Contains(w.GetQueues(), queue)
 }
 
-// onlyDev reports whether there are workers, and all of them are part of heddle dev.
+// onlyDev reports whether there are ready-made workers, and all of them are part of heddle dev.
 func onlyDev(workers []*heddlev1.Session) bool {
-	isOther := func(w *heddlev1.Session) bool { return !strings.HasPrefix(w.GetWorker(), "heddle dev") }
-	return len(workers) > 0 && !slices.ContainsFunc(workers, isOther)
+	found := false
+	for _, w := range workers {
+		if !slices.Contains(w.GetKinds(), placeholder.Kind) {
+			continue
+		}
+		if !strings.HasPrefix(w.GetWorker(), "heddle dev") {
+			return false
+		}
+		found = true
+	}
+	return found
 }
 
-// fileLines says in an account when a job has read its file, and what it found.
+// fileLines says in an account when a job has read its file, and what it has warned of.
 func (p *program) fileLines(file account.File) []string {
 	switch file.Status {
 	case account.Open:
@@ -86,7 +92,9 @@ func (p *program) fileLines(file account.File) []string {
 	}
 	lines := []string{fmt.Sprintf("%s: read %s at %s", file.Entry, file.Name, when.Show(file.ReadAt, p.now))}
 	for _, note := range file.Notes {
-		lines = append(lines, "  "+note)
+		if strings.HasPrefix(note, "warning") { // The lines of each list say the rest.
+			lines = append(lines, "  "+note)
+		}
 	}
 	return lines
 }

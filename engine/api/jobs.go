@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/placeholder"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
@@ -229,6 +230,8 @@ func (s *jobs) wayToHandle(j *heddlev1.Job) string {
 		return fmt.Sprintf(`workers have a job called %q, so cancel this run and submit it as "job", not as "flow"`, name)
 	case !isFlow && s.scheduler.Serving(j.GetQueue(), flow.Prefix+name).Kind:
 		return fmt.Sprintf(`workers have a flow called %q, so cancel this run and submit it as "flow", not as "job"`, name)
+	case j.GetKind() == placeholder.RunKind:
+		return "start the ready-made worker or heddle dev with --allow-run and the folder of the file"
 	}
 	return "start one that has a handler for it"
 }
