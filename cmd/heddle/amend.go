@@ -150,6 +150,9 @@ func (r *retrying) withOtherArgs(ctx context.Context, s sight) (*heddlev1.Planne
 			return nil, err
 		}
 	}
+	if err := r.refuseLeftOut(ctx, s.node, args); err != nil {
+		return nil, err
+	}
 	return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_RetryWith{RetryWith: &heddlev1.JobServiceRetryWithRequest{
 		Id: s.node.String(), ArgsJson: args, Fresh: r.fresh, Note: r.note,
 	}}}, nil

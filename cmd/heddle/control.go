@@ -49,6 +49,10 @@ func (p *program) cancel() *cobra.Command {
 		}
 		return res.Msg, p.cancelText(ctx, c.e, s, res.Msg), nil
 	}
+	c.review = func(_ context.Context, pl *plan) error {
+		pl.warnings = p.leaveOutAdvice(c.words, pl)
+		return nil
+	}
 	c.after = func(ctx context.Context, pl *plan) error {
 		if pl.many && !c.force {
 			p.sayStopping(ctx, c.e, pl)

@@ -40,7 +40,8 @@ func (p *program) retry() *cobra.Command {
 	cmd := r.command(&cobra.Command{
 		Short: "run failed or cancelled jobs again",
 		Long: `Runs jobs again that have failed or were cancelled, with a full set of attempts. What was skipped because of them waits
-again. If mails among them may have been delivered already, it says how many, and asks.
+again. If mails among them may have been delivered already, it says how many, and asks. On a terminal, it also asks
+before it sends rows that were cancelled.
 
 With --from, flows forget a call and all later ones, and run again from there. Nothing is undone first. That works for
 flows that have ended, also with success, and for open ones, whose open calls are cancelled. With search words, each
@@ -140,6 +141,9 @@ func (r *retrying) reviewPlan(ctx context.Context, pl *plan) error {
 			r.noun = "flow"
 		}
 		return nil // the plan names the calls that would be repeated
+	}
+	if err := r.reviewCancelledRows(ctx, pl); err != nil {
+		return err
 	}
 	delivered, err := r.delivered(ctx, pl)
 	if err != nil || len(delivered) == 0 {

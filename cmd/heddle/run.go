@@ -19,6 +19,7 @@ import (
 type fileRun struct {
 	*program
 	check, dry, addRows, skipBad, noWait, schema bool
+	dropRows, yes                                bool
 	replace                                      bool
 	tryTo                                        string
 	how                                          following
@@ -53,16 +54,18 @@ heddle run close-day.yaml region=us`,
 				return err
 			}
 			var modes []string
-			for _, name := range []string{"check", "dry-run", "try", "add-rows"} {
+			for _, name := range []string{"check", "dry-run", "try", "add-rows", "drop-rows"} {
 				if cmd.Flags().Changed(name) {
 					modes = append(modes, "--"+name)
 				}
 			}
 			switch {
-			case len(modes) > 1 && !(len(modes) == 2 && r.dry && r.addRows):
+			case len(modes) > 1 && (r.check || cmd.Flags().Changed("try")):
 				return usage("use %s or %s, not both", modes[0], modes[1])
 			case r.replace && len(modes) > 0 && !(len(modes) == 1 && r.dry):
 				return usage("use --replace or %s, not both", modes[len(modes)-1])
+			case r.yes && !r.dropRows:
+				return usage("--yes answers only the question of --drop-rows; to answer one of the run, use heddle approve")
 			case cmd.Flags().Changed("try") && r.tryTo == "":
 				return usage("--try is empty; give your own address, such as me@example.com")
 			}
@@ -75,6 +78,8 @@ heddle run close-day.yaml region=us`,
 	f.BoolVar(&r.dry, "dry-run", false, "check, and show the graph, three finished jobs, the counts and the shortest time")
 	f.StringVar(&r.tryTo, "try", "", "send the first three mails to this `address` alone, and nothing else")
 	f.BoolVar(&r.addRows, "add-rows", false, "add the rows that are new to the run that exists, after a new approval")
+	f.BoolVar(&r.dropRows, "drop-rows", false, "leave out, for good, the unsent rows of the run that the files now leave out")
+	f.BoolVarP(&r.yes, "yes", "y", false, "let --drop-rows drop a large part of a list without asking")
 	f.BoolVar(&r.replace, "replace", false, "if the run that exists has sent nothing, delete it and submit the files as they are now")
 	f.BoolVar(&r.skipBad, "skip-bad-rows", false, "leave out rows with a repeated id, a bad address or a missing value")
 	f.BoolVar(&r.noWait, "no-wait", false, "print the run's id, and do not follow it")
@@ -159,7 +164,7 @@ func (r *fileRun) start(ctx context.Context, path string, inputs []string) error
 			return err
 		}
 		return r.try(ctx)
-	case r.dry && !r.addRows:
+	case r.dry && !r.addRows && !r.dropRows:
 		return r.dryRun(ctx)
 	}
 	id, err := r.joinOrSubmit(ctx)
@@ -177,6 +182,10 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 		return "", err
 	case id != "":
 		return r.join(ctx, id)
+	case r.dropRows && r.file.Once == "":
+		return "", usage("--drop-rows needs a file with once, which says which run is meant; otherwise, use heddle leave-out")
+	case r.dropRows:
+		return "", fmt.Errorf("no run has the key %q, so no rows can be dropped; run the file without --drop-rows", r.file.Once)
 	case r.addRows && r.file.Once == "":
 		return "", usage("--add-rows needs a file with once, which says to which run the rows belong")
 	case r.addRows:

@@ -52,15 +52,23 @@ func (r *fileRun) join(ctx context.Context, id string) (string, error) {
 		r.tell("warning: the key %q belongs to a run with the name %q; if this file is other work, change its once", f.Once, w.GetName())
 	}
 	r.tell("%sjoined the run %s of %s, which has the key %q", r.on(), r.short(id), when.Show(w.GetCreatedAt().AsTime(), r.now), f.Once)
+	if r.dropRows {
+		if err := r.dropUnwanted(ctx, run); err != nil || r.dry && !r.addRows {
+			return id, err
+		}
+	}
 	c, err := r.compare(ctx, run)
 	if err != nil {
 		return "", err
 	}
-	if !r.addRows || c.differ() {
+	if !r.addRows && !r.dropRows || c.differ() {
 		r.tellAll(c.report())
 	}
 	if r.addRows {
 		return id, r.addNewRows(ctx, run, c.outline)
+	}
+	if r.dropRows {
+		return id, nil
 	}
 	replace, err := r.wantsReplace(ctx, run, c)
 	switch {

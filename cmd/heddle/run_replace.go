@@ -169,6 +169,13 @@ func (r *fileRun) mayForget(ctx context.Context, run *account.Run) error {
 	if err != nil {
 		return err
 	}
+	remembered, err := r.rememberedKeys(ctx, run, nil)
+	if err != nil {
+		return err
+	}
+	if len(remembered) > 0 {
+		return fmt.Errorf("heddle leave-out has taken people out of the run, and a new run would mail them; add them to except, and then cancel the run and use %s", r.command("delete", r.short(run.ID)))
+	}
 	return r.noInterruptedAttempt(ctx, run)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/internal/cli/dial"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
 // standing is a job or a workflow. Only a flow can be stuck or have a mark.
@@ -27,6 +28,12 @@ type standing interface {
 // stateText returns the state for people, such as "stuck" or "cancelled, undo failed".
 func stateText(s standing) string {
 	words := []string{stateWord(s)}
+	if j, isJob := s.(*heddlev1.Job); isJob && j.GetLeftOut() {
+		if j.GetState() == heddlev1.State_STATE_SKIPPED {
+			return account.LeftOut
+		}
+		words = append(words, account.LeftOut)
+	}
 	if s.GetMark() != 0 {
 		words = append(words, flow.MarkText(s.GetMark()))
 	}

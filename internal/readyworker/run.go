@@ -82,7 +82,7 @@ func (r fileRunner) run(ctx context.Context, args runArgs) (runResult, error) {
 	}
 	ownrun.From(ctx).ContinueWith(graph)
 	result := file.Result()
-	result.Notes = notes
+	result.Notes, result.Read = notes, &args.RunArgs
 	return runResult{result}, nil
 }
 

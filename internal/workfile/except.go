@@ -91,18 +91,18 @@ func (f *exceptFile) match(row table.Row, id string, recipients []string) (why s
 	hasAddresses := f.forms&addressForm != 0
 	if f.column != "" && !hasAddresses {
 		f.idIsListed = f.idIsListed || f.exact[digestOf(id)] != nil
-	} else if id != "" && (f.column == "" || isAddress(id)) && f.find(id) {
+	} else if id != "" && (f.column == "" || IsAddress(id)) && f.find(id) {
 		why = "the id is listed in except"
 	}
 	var columns []string
 	if f.column != "" {
 		columns = []string{f.column}
-	} else if hasAddresses && !isAddress(id) {
+	} else if hasAddresses && !IsAddress(id) {
 		columns = recipients
 	}
 	for _, column := range columns {
 		cell := Identity(row.Get(column))
-		if cell == "" || hasAddresses && !isAddress(cell) {
+		if cell == "" || hasAddresses && !IsAddress(cell) {
 			continue
 		}
 		f.comparedColumn = cmp.Or(f.comparedColumn, column)

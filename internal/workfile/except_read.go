@@ -28,7 +28,7 @@ func (all *exceptions) read(first table.Row) error {
 	r := exceptReader{each: all.each, columns: append([]string{all.each.ID}, all.recipients...), addressColumns: slices.Clone(all.recipients)}
 	for name, cell := range first.All() {
 		r.columns = append(r.columns, name)
-		if isAddress(Identity(cell)) || cell == "" && strings.Contains(fold(name), "mail") {
+		if IsAddress(Identity(cell)) || cell == "" && strings.Contains(fold(name), "mail") {
 			r.addressColumns = append(r.addressColumns, name)
 		}
 	}
@@ -190,7 +190,7 @@ func (r *exceptReader) readAboveHeader(text, column string) {
 // add notes the ids in a line or a cell.
 func (r *exceptReader) add(text string, line int, mayBeTitle bool) {
 	whole := Identity(text)
-	if isAddress(whole) && addressInLine.FindString(whole) == whole {
+	if IsAddress(whole) && addressInLine.FindString(whole) == whole {
 		r.note(whole, text, line, mayBeTitle)
 		return
 	}

@@ -14,14 +14,15 @@ import (
 // Identity returns the one spelling of all ids that name the same row or person. Letter case does not count. Of a
 // mail address, neither do a name, angle brackets, mailto: and whether the domain is written in punycode.
 //
-// Compare the results for both ids, and store neither: a later release may know more spellings.
+// Compare the results for both ids. A later release may know more spellings, but runs keep digests of results: so
+// the result for a plain address or id must never change.
 func Identity(id string) string {
 	id = fold(output.OriginalCell(id))
 	if !strings.Contains(id, "@") {
 		return id
 	}
 	address := bareAddress(id)
-	if !isAddress(address) {
+	if !IsAddress(address) {
 		return id
 	}
 	at := strings.LastIndexByte(address, '@')
@@ -60,8 +61,8 @@ func bareAddress(text string) string {
 	return fold(strings.TrimSpace(address))
 }
 
-// isAddress reports whether a text looks like one mail address and nothing else.
-func isAddress(text string) bool {
+// IsAddress reports whether a text looks like one mail address and nothing else.
+func IsAddress(text string) bool {
 	local, domain, _ := strings.Cut(text, "@")
 	return local != "" && domain != "" && !strings.ContainsAny(local, " \t\n<>,;:") && !strings.ContainsAny(domain, " \t\n<>,;:@/")
 }

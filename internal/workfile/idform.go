@@ -22,7 +22,7 @@ const (
 
 func formOf(identity string) idForm {
 	switch {
-	case isAddress(identity):
+	case IsAddress(identity):
 		return addressForm
 	case plainNumber(identity) != "":
 		return numberForm

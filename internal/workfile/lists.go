@@ -83,7 +83,7 @@ func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
 // Reasons says why rows were left out, as in "3 by except, 1 bad".
 func Reasons(leftOut map[string]int) string {
 	var parts []string
-	for _, r := range [][2]string{{Hidden, "hidden"}, {Where, "by where"}, {Excepted, "by except"}, {Bad, "bad"}} {
+	for _, r := range [][2]string{{Hidden, "hidden"}, {Where, "by where"}, {Excepted, "by except"}, {Bad, "bad"}, {Later, "later"}} {
 		if n := leftOut[r[0]]; n > 0 {
 			parts = append(parts, when.Number(int64(n))+" "+r[1])
 		}

@@ -47,6 +47,8 @@ const (
 	Where    = "where"
 	Excepted = "except"
 	Bad      = "bad"
+	// Later is for a row that had a job.
+	Later = "later"
 )
 
 // Row is a row of a list.

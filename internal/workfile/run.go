@@ -44,6 +44,8 @@ type RunResult struct {
 	placeholder.Counted
 	// Runs are the paths of the file's jobs that run further files.
 	Runs []string `json:"runs,omitempty"`
+	// Read says which file was read, and with which inputs.
+	Read *RunArgs `json:"read,omitempty"`
 }
 
 // maxRunDepth is how many files may lie between the one that was submitted and a job. It ends files that run each other.

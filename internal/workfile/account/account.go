@@ -54,7 +54,7 @@ type Line struct {
 	// List is nil for a job that is not a row.
 	List *List
 	Row  workfile.Row
-	// Job is nil for a row that was left out.
+	// Job is nil for a row that was left out when its list was read.
 	Job           *heddlev1.Job
 	Status, Error string
 	Doubt         string
@@ -122,7 +122,7 @@ func (r *Run) Load(ctx context.Context) error {
 		if !holdsEntries[b.GetParent()] {
 			continue
 		}
-		first, err := r.job(ctx, b.GetNode()+1)
+		first, err := r.Job(ctx, b.GetNode()+1)
 		if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
 			return err
 		}
@@ -144,7 +144,8 @@ func (r *Run) Load(ctx context.Context) error {
 	return nil
 }
 
-func (r *Run) job(ctx context.Context, node int32) (*heddlev1.Job, error) {
+// Job reads one job, with its arguments and attempts.
+func (r *Run) Job(ctx context.Context, node int32) (*heddlev1.Job, error) {
 	res, err := call(ctx, r, r.Jobs.Get, &heddlev1.JobServiceGetRequest{Id: fmt.Sprintf("%s/%d", r.ID, node)})
 	return res.GetJob(), err
 }
@@ -225,6 +226,9 @@ func (s *scan) take(ctx context.Context, job *heddlev1.Job) error {
 	if err := s.lookBack(ctx, &line); err != nil {
 		return err
 	}
+	if line.Status == LeftOut {
+		line.Error = whyLeftOut(job, line.Error)
+	}
 	return s.do(line)
 }
 
@@ -248,7 +252,7 @@ func (s *scan) leftOutBefore(ctx context.Context, number int) error {
 				break
 			}
 			s.records[s.list] = unread[1:]
-			job, err := s.job(ctx, unread[0])
+			job, err := s.Job(ctx, unread[0])
 			if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
 				return err
 			}
@@ -272,6 +276,9 @@ func (s *scan) leftOutBefore(ctx context.Context, number int) error {
 }
 
 func statusOf(job *heddlev1.Job) string {
+	if isLeftOut(job) {
+		return LeftOut
+	}
 	switch job.GetState() {
 	case heddlev1.State_STATE_SUCCEEDED:
 		if job.GetDismissed() && !isWait(job) {
@@ -302,7 +309,7 @@ func (s *scan) lookBack(ctx context.Context, line *Line) error {
 	}
 	endedByItsAttempt := line.Status == Succeeded || line.Status == Failed
 	if s.doubts && (job.GetUndone() || job.GetAttempt() > 1 || job.GetAttempt() == 1 && !endedByItsAttempt) {
-		whole, err := s.job(ctx, job.GetNode())
+		whole, err := s.Job(ctx, job.GetNode())
 		if err != nil {
 			return err
 		}

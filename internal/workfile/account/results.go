@@ -114,7 +114,7 @@ func (r *Results) Cells(ctx context.Context, line Line) ([]string, error) {
 func (r *Results) fields(ctx context.Context, node int32) (fields map[string]string, err error) {
 	place, isKept := r.places[node]
 	if !isKept { // the job has succeeded since
-		job, err := r.run.job(ctx, node)
+		job, err := r.run.Job(ctx, node)
 		return fieldsOf(job.GetResult()), err
 	}
 	raw := make([]byte, place.size)

@@ -92,6 +92,9 @@ func (r *Run) Account(ctx context.Context) (*Account, error) {
 		if s.Statuses[l.Status]++; l.Status == Failed {
 			s.Failed.add(l)
 		}
+		if l.Status == LeftOut && l.Job != nil {
+			s.LeftOut[workfile.Later]++
+		}
 		if l.Doubt != "" {
 			if s.Doubts[l.Doubt] == nil {
 				s.Doubts[l.Doubt] = &Group{}

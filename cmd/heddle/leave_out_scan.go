@@ -1,0 +1,278 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/leftout"
+	"github.com/heddle-io/heddle/internal/workfile"
+	"github.com/heddle-io/heddle/internal/workfile/account"
+)
+
+// runSearch finds the rows and mails of one run that are for the people of heddle leave-out.
+type runSearch struct {
+	*leaving
+	run *account.Run
+	// only is the job or batch that the id names, and onlyPath its path. Both are zero for the whole run.
+	only     int32
+	onlyPath string
+
+	batches  map[int32]*heddlev1.Batch
+	mailings map[*account.List]*workfile.Mailing
+	found    leftOutRun
+	// rows are left out in few calls. Each of the single mails has its own, since the engine may refuse it.
+	rows, singles []*leftOutCase
+}
+
+// leaveOutOf leaves the people out of a run, or of a part of it. The run first remembers them, and only then are its
+// jobs searched. So a row that is added meanwhile is found by the one or the other.
+func (l *leaving) leaveOutOf(ctx context.Context, target node) error {
+	run, err := l.loadRun(ctx, l.e, target.workflow)
+	if err != nil {
+		return err
+	}
+	s := &runSearch{leaving: l, run: run, only: max(target.number, 0), mailings: map[*account.List]*workfile.Mailing{}}
+	s.found = leftOutRun{ID: run.ID, Name: run.Workflow.GetName(), Jobs: []*leftOutCase{}, Unread: []string{}}
+	s.noteBatches()
+	if s.only != 0 {
+		if err := s.findOnlyPath(ctx); err != nil {
+			return err
+		}
+	}
+	isOfFile := len(run.Lists)+len(run.Readers) > 0 || run.Workflow.GetUnique() != "" && !run.Workflow.GetFlow()
+	if isOfFile && !l.dry {
+		if err := l.remember(ctx, run, s.onlyPath); err != nil {
+			return err
+		}
+		s.noteBatches()
+	}
+	if err := run.Each(ctx, false, func(line account.Line) error { return s.take(ctx, line) }); err != nil {
+		return err
+	}
+	if !l.dry {
+		if err := s.send(ctx); err != nil {
+			return err
+		}
+	}
+	for _, reader := range run.Readers {
+		if reader.Job.GetState() != heddlev1.State_STATE_SUCCEEDED && s.covers(reader.Job) {
+			s.found.Unread = append(s.found.Unread, reader.Batch.GetPath())
+		}
+	}
+	if len(s.found.Jobs)+len(s.found.Unread) > 0 {
+		l.result.Runs = append(l.result.Runs, &s.found)
+	}
+	return nil
+}
+
+func (s *runSearch) noteBatches() {
+	s.batches = map[int32]*heddlev1.Batch{}
+	for _, b := range s.run.Workflow.GetBatches() {
+		s.batches[b.GetNode()] = b
+	}
+}
+
+func (s *runSearch) findOnlyPath(ctx context.Context) error {
+	if batch := s.batches[s.only]; batch != nil {
+		s.onlyPath = batch.GetPath()
+		return nil
+	}
+	job, err := getJob(ctx, s.e, node{s.run.ID, s.only})
+	s.onlyPath = s.pathOf(job)
+	return err
+}
+
+func (s *runSearch) pathOf(job *heddlev1.Job) string {
+	return path.Join(s.batches[job.GetBatch()].GetPath(), cmp.Or(job.GetName(), decimal(job.GetNode())))
+}
+
+// covers reports whether a job lies in what the id names.
+func (s *runSearch) covers(job *heddlev1.Job) bool {
+	if s.only == 0 || s.only == job.GetNode() {
+		return true
+	}
+	for batch := s.batches[job.GetBatch()]; batch != nil && batch.GetNode() != 0; batch = s.batches[batch.GetParent()] {
+		if batch.GetNode() == s.only {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *runSearch) take(ctx context.Context, line account.Line) error {
+	isNamedList := line.List != nil && line.List.Name() == s.onlyPath // Added rows lie beside the batch of their entry.
+	if !isNamedList && !s.covers(line.Job) || line.List == nil && line.Job.GetKind() != "smtp" {
+		return nil
+	}
+	audience, err := s.audienceOf(ctx, line)
+	if err != nil {
+		return err
+	}
+	maySend := line.Job != nil && line.Status != account.Succeeded && !line.Job.GetLeftOut()
+	people := audience.Own
+	if line.Row.ID != "" && line.List != nil {
+		people = append([]string{workfile.Identity(line.Row.ID)}, people...)
+	}
+	people = slices.DeleteFunc(people, func(identity string) bool { return s.typed[identity] == "" })
+	if len(people) == 0 {
+		if maySend {
+			s.noteProblems(line, audience)
+		}
+		return nil
+	}
+	for _, identity := range people {
+		s.haveMatched[s.typed[identity]] = true
+	}
+	s.add(line, s.typed[people[0]], len(audience.Own) > 1)
+	return nil
+}
+
+// audienceOf returns whom a mail goes to. A job of another kind has no audience.
+func (s *runSearch) audienceOf(ctx context.Context, line account.Line) (workfile.Audience, error) {
+	var mailing *workfile.Mailing
+	if list := line.List; list != nil {
+		if list.List.Kind != "smtp" {
+			return workfile.Audience{}, nil
+		}
+		mailing = s.mailingOf(list)
+		if !line.Job.GetUndone() { // Only a retry can have given it other cells.
+			return mailing.OfCells(list.List.Columns, line.Row), nil
+		}
+	}
+	job, err := s.run.Job(ctx, line.Job.GetNode())
+	return mailing.OfArgs(job.GetArgs()), err
+}
+
+func (s *runSearch) mailingOf(list *account.List) *workfile.Mailing {
+	if s.mailings[list] == nil {
+		s.mailings[list] = s.run.MailingOf(list)
+	}
+	return s.mailings[list]
+}
+
+// noteProblems notes why the people may get a mail although it is not left out.
+func (s *runSearch) noteProblems(line account.Line, audience workfile.Audience) {
+	if len(audience.Fixed) == 0 && !audience.Unknown {
+		return
+	}
+	where := s.pathOf(line.Job)
+	if line.List != nil {
+		where = line.List.Name()
+	}
+	where = s.short(s.run.ID) + "/" + where
+	for _, identity := range audience.Fixed {
+		if who := s.typed[identity]; who != "" {
+			s.haveMatched[who] = true
+			s.problem("%s is not left out of %s: the file sends that address the mail of every row; to stop all of them: %s", who, where, s.command("cancel", where))
+		}
+	}
+	if audience.Unknown {
+		s.problem("cannot tell whom %s goes to, since that comes from another job or is hidden from you; it may still go to these addresses", where)
+	}
+}
+
+func (s *runSearch) problem(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(s.result.Problems, text) {
+		s.result.Problems = append(s.result.Problems, text)
+	}
+}
+
+func (s *runSearch) add(line account.Line, who string, isShared bool) {
+	job := line.Job
+	if job == nil {
+		s.found.Jobs = append(s.found.Jobs, &leftOutCase{Who: who, Path: line.List.Name(), Status: caseBefore, Note: line.Error})
+		return
+	}
+	c := &leftOutCase{Who: who, Path: s.pathOf(job), Job: job.GetId(), Status: caseLeftOut, node: job.GetNode()}
+	var notes []string
+	switch {
+	case line.Status == account.Succeeded:
+		c.Status = caseSent
+	case job.GetState() == heddlev1.State_STATE_RUNNING:
+		c.Status = caseBeingSent
+	case job.GetLeftOut():
+		c.Status = caseBefore
+	case line.Status == account.Failed || line.Status == account.Cancelled:
+		notes = append(notes, s.afterTrouble(line))
+	}
+	if line.Doubt != "" {
+		notes = append(notes, "it "+line.Doubt)
+	}
+	if isShared && c.Status == caseLeftOut {
+		notes = append(notes, "its other recipients do not get it either")
+	}
+	c.Note = strings.Join(notes, "; ")
+	s.found.Jobs = append(s.found.Jobs, c)
+	if line.List != nil {
+		s.rows = append(s.rows, c)
+	} else {
+		s.singles = append(s.singles, c)
+	}
+}
+
+// afterTrouble says what leaving out a row that has failed or was cancelled means for its stage.
+func (s *runSearch) afterTrouble(line account.Line) string {
+	was := "it had failed"
+	if line.Status == account.Cancelled {
+		was = "it was cancelled"
+	}
+	stage := s.batches[line.Job.GetBatch()]
+	switch {
+	case stage != nil && isHeld(stage):
+		return was + ", and no longer holds its stage back"
+	case stage != nil && slices.Contains(endedBadly, stage.GetState()):
+		return was + ", and what was skipped for that stays skipped until a retry of the run"
+	}
+	return was
+}
+
+// send leaves out the jobs that were found. Those that have succeeded are among them, so that no retry repeats them.
+func (s *runSearch) send(ctx context.Context) error {
+	for cases := range slices.Chunk(s.rows, leftout.MostJobs) {
+		if err := s.sendCases(ctx, cases); err != nil {
+			return err
+		}
+	}
+	for _, c := range s.singles {
+		err := s.sendCases(ctx, []*leftOutCase{c})
+		switch {
+		case connect.CodeOf(err) != connect.CodeInvalidArgument:
+		case c.Status == caseSent:
+			err = nil
+		default:
+			c.Status, c.Note, err = caseRefused, "", nil
+			s.problem("%s is not left out of %s, which a flow has started; to stop it: %s", c.Who, c.Job, s.command("cancel", c.Job))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendCases leaves out jobs, and corrects their statuses by what the engine has found under its lock.
+func (s *runSearch) sendCases(ctx context.Context, cases []*leftOutCase) error {
+	nodes := mapped(cases, func(c *leftOutCase) int32 { return c.node })
+	res, err := s.sendLeaveOut(ctx, s.run, &heddlev1.LeaveOutRequest{Nodes: nodes, Note: s.note})
+	if err != nil {
+		return err
+	}
+	for _, c := range cases {
+		switch {
+		case slices.Contains(res.GetSucceeded(), c.node):
+			c.Status = caseSent
+		case slices.Contains(res.GetRunning(), c.node):
+			c.Status, c.Note = caseBeingSent, "it was told to stop, but may still arrive; it is not tried again"
+		case c.Status != caseBefore:
+			c.Status = caseLeftOut
+		}
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/workfile"
+)
+
+// mostSearched is how many cancelled jobs are searched for rows.
+const mostSearched = 10_000
+
+var errSearchedEnough = errors.New("searched enough")
+
+// cancelledRows finds the cancelled rows of lists that a retry would run. With downstream, it may reach all of a run.
+func (r *retrying) cancelledRows(ctx context.Context, pl *plan) (rows rowGroup, more bool, err error) {
+	seen := map[string]bool{}
+	for _, sel := range pl.selections {
+		f := proto.CloneOf(sel.GetFilter())
+		if r.downstream && len(pl.named) == 1 {
+			f = &heddlev1.JobFilter{WorkflowId: &pl.named[0].node.workflow}
+		} else if !slices.Contains(f.GetStates(), heddlev1.State_STATE_CANCELLED) {
+			continue
+		}
+		f.States = []heddlev1.State{heddlev1.State_STATE_CANCELLED}
+		err = r.eachJob(ctx, f, func(j *heddlev1.Job) error {
+			row, isRow := workfile.RowOf(j.GetOptions().GetHeaders())
+			if isRow && !j.GetLeftOut() && !seen[j.GetId()] {
+				rows.add(row, true)
+			}
+			seen[j.GetId()] = true
+			if len(seen) > mostSearched {
+				return errSearchedEnough
+			}
+			return nil
+		})
+		if errors.Is(err, errSearchedEnough) {
+			return rows, true, nil
+		}
+		if err != nil {
+			break
+		}
+	}
+	return rows, false, err
+}
+
+// reviewCancelledRows asks before cancelled rows are sent, since somebody may have cancelled them to keep them from
+// being sent. After a no, it narrows the plan to the failed jobs. Without a terminal, it warns.
+func (r *retrying) reviewCancelledRows(ctx context.Context, pl *plan) error {
+	namesOnlyJobs := len(pl.named) > 0 && !slices.ContainsFunc(pl.named, func(s sight) bool { return s.counts != nil })
+	if slices.Contains(r.states, heddlev1.State_STATE_CANCELLED) || namesOnlyJobs && !r.downstream {
+		return nil // They are what was asked for.
+	}
+	rows, more, err := r.cancelledRows(ctx, pl)
+	if err != nil || rows.count == 0 {
+		return err
+	}
+	amount := workfile.Count(rows.count, "cancelled row") + " " + rows.names()
+	if more {
+		amount = "at least " + amount
+	}
+	would := "sends"
+	if r.downstream {
+		would = "may send"
+	}
+	r.p.say(fmt.Sprintf("warning: this retry %s %s", would, amount), "  to keep somebody out for good: "+r.p.command("leave-out", "ID", "ADDRESS"))
+	canNarrow := !r.downstream && !r.fresh
+	if canNarrow {
+		r.p.say("  to retry only what has failed, add --state failed")
+	}
+	if !r.p.asks || r.yes || r.dryRun {
+		return nil
+	}
+	r.p.in = bufio.NewReader(r.p.in) // Later questions get what is typed ahead.
+	refusal := r.p.confirm(false, "Send the cancelled rows?")
+	if refusal == nil || !canNarrow || ctx.Err() != nil {
+		return refusal
+	}
+	r.p.say("so only the jobs that have failed are retried")
+	for _, sel := range pl.selections {
+		sel.GetFilter().States = []heddlev1.State{heddlev1.State_STATE_FAILED}
+	}
+	pl.many, pl.asks = true, true
+	return nil
+}
+
+// refuseLeftOut refuses new arguments that would send a row to somebody whom its run leaves out.
+func (r *retrying) refuseLeftOut(ctx context.Context, n node, args string) error {
+	job, err := getJob(ctx, r.e, n)
+	if err != nil || job.GetKind() != "smtp" {
+		return err
+	}
+	run, err := r.p.loadRun(ctx, r.e, n.workflow)
+	if err != nil {
+		return err
+	}
+	var mailing *workfile.Mailing
+	path := job.GetName()
+	if list := run.ListOf(job); list != nil {
+		mailing, path = run.MailingOf(list), list.Name()
+	}
+	for _, who := range mailing.OfArgs([]byte(args)).Own {
+		keys, err := r.p.rememberedKeys(ctx, run, workfile.LeaveOutKeys(path, []string{who}))
+		if err != nil {
+			return err
+		}
+		if len(keys) > 0 {
+			return fmt.Errorf("%s was left out of this run, so no mail of it may go there; nothing was changed", who)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,228 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/leftout"
+	"github.com/heddle-io/heddle/internal/workfile"
+	"github.com/heddle-io/heddle/internal/workfile/account"
+)
+
+// gone stands beside the reasons of package workfile for a row that the list no longer has.
+const gone = "gone"
+
+// dropReasons are why rows are dropped, with the words that the export shows.
+var dropReasons = [][2]string{
+	{workfile.Excepted, "now in except"}, {workfile.Where, "no longer kept by where"}, {workfile.Hidden, "now hidden"}, {gone, "gone from the list"},
+}
+
+// listDrop is what --drop-rows finds in one list.
+type listDrop struct {
+	*workfile.RowComparison
+	entry *workfile.Entry
+	// rows is how many rows of the run have a job, and badBefore how many were bad when the run read them.
+	rows, badBefore int
+	// groups are the unsent rows that the files leave out, by reason, and jobs their numbers.
+	groups map[string]*rowGroup
+	jobs   map[string][]int32
+	// sent counts those that the files leave out too late.
+	sent int
+}
+
+func (d *listDrop) take(line account.Line) {
+	change := d.Of(line.List.List, line.Row)
+	d.rows++
+	reason := change.Reason
+	if change.Change == workfile.Gone {
+		reason = gone
+	}
+	switch {
+	case reason == "" || line.Job.GetLeftOut():
+	case line.Status == account.Succeeded || line.Status == account.Dismissed:
+		d.sent++
+	default:
+		if d.groups[reason] == nil {
+			d.groups[reason] = &rowGroup{}
+		}
+		d.groups[reason].add(line.Row, true)
+		d.jobs[reason] = append(d.jobs[reason], line.Job.GetNode())
+	}
+}
+
+func (d *listDrop) count() (n int) {
+	for _, reason := range dropReasons {
+		n += len(d.jobs[reason[0]])
+	}
+	return n
+}
+
+// fewRows is how many rows may be dropped without a question, unless they are most of the list.
+const fewRows = 10
+
+// doubt says why the drop may be an accident, or nothing.
+func (d *listDrop) doubt() string {
+	n, missing, file := d.count(), len(d.jobs[gone]), d.entry.Rows.File
+	switch {
+	case 2*n > d.rows && n > 1, n == d.rows && n > 0:
+		return fmt.Sprintf("that is %s of the run's %s", number(n), workfile.Count(d.rows, "row"))
+	case missing > fewRows && 10*missing > d.rows:
+		return fmt.Sprintf("%s lacks %s of the run's %s, so it may have been cut off", file, number(missing), workfile.Count(d.rows, "row"))
+	case missing > 0 && d.entry.Rows.LeftOut[workfile.Bad] > d.badBefore:
+		return file + " has new bad rows, so a row that seems gone may only be damaged"
+	}
+	return ""
+}
+
+// dropUnwanted leaves out the rows that have not been sent, and that the files now leave out. It changes nothing
+// unless all lists could be read.
+func (r *fileRun) dropUnwanted(ctx context.Context, run *account.Run) error {
+	files, err := r.filesOf(run)
+	for _, file := range files {
+		defer file.Close()
+	}
+	if err != nil {
+		return usage("%w\nno row was dropped", err)
+	}
+	drops, err := r.findDrops(ctx, run, append(files, r.file))
+	if err != nil {
+		return err
+	}
+	for _, d := range drops {
+		if err := r.confirmDrop(d); err != nil {
+			return err
+		}
+	}
+	for _, d := range drops {
+		if err := r.drop(ctx, run, d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// filesOf reads the files again that jobs of the run have read, with the inputs of then.
+func (r *fileRun) filesOf(run *account.Run) (files []*workfile.File, err error) {
+	for _, reader := range run.Readers {
+		path := reader.Batch.GetPath()
+		if reader.Job.GetState() != heddlev1.State_STATE_SUCCEEDED {
+			r.tell("%s has yet to read its file, and will find it as it is then", path)
+			continue
+		}
+		var result workfile.RunResult
+		if json.Unmarshal(reader.Job.GetResult(), &result) != nil || result.Read == nil {
+			return files, fmt.Errorf("the run does not say which file %s has read; use heddle leave-out", path)
+		}
+		if result.Read.Under != path { // A retry with downstream has replaced it.
+			continue
+		}
+		file, err := workfile.ReadForJob(*result.Read, nil, r.now)
+		if err != nil {
+			return files, fmt.Errorf("%s: %w", path, err)
+		}
+		files = append(files, file)
+	}
+	return files, nil
+}
+
+func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*workfile.File) ([]*listDrop, error) {
+	var drops []*listDrop
+	byPath := map[string]*listDrop{}
+	for _, file := range files {
+		for _, e := range file.Lists() {
+			d := &listDrop{entry: e, groups: map[string]*rowGroup{}, jobs: map[string][]int32{}}
+			var ofRun []*workfile.List
+			for _, l := range run.Lists {
+				if l.Name() == e.Path() {
+					ofRun, d.badBefore = append(ofRun, l.List), d.badBefore+l.List.LeftOut[workfile.Bad]
+				}
+			}
+			var err error
+			d.RowComparison, err = r.listCheck().Compare(ctx, e, ofRun)
+			if err != nil {
+				return nil, usage("%w\nno row was dropped", err)
+			}
+			drops, byPath[e.Path()] = append(drops, d), d
+		}
+	}
+	if len(drops)+len(run.Readers) == 0 {
+		return nil, usage("%s has no each, so it has no rows to drop", r.file.Path)
+	}
+	unknown := map[string]bool{}
+	err := run.Each(ctx, false, func(line account.Line) error {
+		if line.List == nil || line.Job == nil {
+			return nil
+		}
+		name := line.List.Name()
+		if d := byPath[name]; d != nil {
+			d.take(line)
+		} else if line.Status == account.Open && !unknown[name] {
+			unknown[name] = true
+			r.tell("warning: the files no longer have the list %s, so its rows stay; to stop them: %s", name, r.command("cancel", r.short(run.ID)+"/"+name))
+		}
+		return nil
+	})
+	return drops, err
+}
+
+// confirmDrop says what is about to be dropped, and stops if that may be a mistake.
+func (r *fileRun) confirmDrop(d *listDrop) error {
+	path := d.entry.Path()
+	if g := d.groups[gone]; g != nil && d.entry.Each.ID == "" {
+		hasNew := false
+		if err := d.EachNew(func(workfile.Row) { hasNew = true }); err != nil {
+			return err
+		}
+		if hasNew {
+			return usage("the rows of %s have no id, and %s has new or changed ones, so nobody can tell whether %s is gone %s; no row was dropped\nuse heddle leave-out with the addresses",
+				path, d.entry.Rows.File, workfile.Count(g.count, "row"), g.names())
+		}
+	}
+	for _, reason := range dropReasons {
+		if g := d.groups[reason[0]]; g != nil {
+			r.tell("%s: %s %s %s", path, workfile.Count(g.count, "unsent row"), reason[1], g.names())
+		}
+	}
+	if g := d.groups[workfile.Bad]; g != nil {
+		r.tell("warning: %s: the run keeps %s that would now be bad %s", path, workfile.Count(g.count, "row"), g.names())
+	}
+	doubt := d.doubt()
+	switch {
+	case doubt == "":
+		return nil
+	case r.dry:
+		r.tell("warning: %s: %s; without --dry-run, the command asks first", path, doubt)
+		return nil
+	}
+	return r.confirm(r.yes, "%s: %s. Leave out %s for good?", path, doubt, workfile.Count(d.count(), "row"))
+}
+
+func (r *fileRun) drop(ctx context.Context, run *account.Run, d *listDrop) error {
+	dropped, running, verb := d.count(), 0, "left out"
+	for _, reason := range dropReasons {
+		if r.dry {
+			verb = "would leave out"
+			break
+		}
+		for nodes := range slices.Chunk(d.jobs[reason[0]], leftout.MostJobs) {
+			res, err := r.sendLeaveOut(ctx, run, &heddlev1.LeaveOutRequest{Nodes: nodes, Reason: reason[1], Note: "--drop-rows: " + reason[1]})
+			if err != nil {
+				return err
+			}
+			d.sent, running = d.sent+len(res.GetSucceeded()), running+len(res.GetRunning())
+			dropped -= len(res.GetSucceeded()) + len(res.GetRunning())
+		}
+	}
+	line := fmt.Sprintf("%s%s: %s %s", r.on(), d.entry.Path(), verb, workfile.Count(dropped, "row"))
+	if running > 0 {
+		line += "; being sent, and may still arrive: " + number(running)
+	}
+	if d.sent > 0 {
+		line += "; already sent: " + number(d.sent)
+	}
+	r.tell("%s", line)
+	return nil
+}
