@@ -203,6 +203,7 @@ func TestExamples(t *testing.T) {
 	for name, text := range map[string]string{
 		"schedules.json":              `{"schedules": []}`,
 		"spring-news.yaml":            "{name: news, once: news, jobs: {mails: {each: people.csv, kind: smtp, args: {to: '${row.email}', text: Hello}}}}",
+		"unsubscribed.csv":            "email\nbob@example.com\n",
 		"people.csv":                  "email\nada@example.com\n",
 		"close-day.yaml":              "{name: close-day, schedule: {cron: '@daily'}, inputs: {region: eu}, jobs: {book: {kind: good}}}",
 		"books.json":                  `{"submissions": [{"graph": {"nodes": [{"job": {"kind": "k"}}]}}]}`,

@@ -85,8 +85,8 @@ Such rows cost no tolerance, and no retry sends them. It cannot be undone.
 ID may be a path such as RUN/remind. With --all, there is no ID. "-" reads the addresses from standard input.
 Runs that are submitted later know nothing of it, so also add the addresses to your except file.`,
 		Example: `heddle leave-out 01a28975-77c2 bob@example.com
-heddle leave-out spring-2027/remind bob@example.com --dry-run
-heddle leave-out --all --file unsubscribed.txt`,
+heddle leave-out 01a28975-77c2 bob@example.com --dry-run
+heddle leave-out --all --file unsubscribed.csv`,
 		SuggestFor: []string{"unsubscribe", "exclude", "suppress", "drop", "leaveout"},
 	}
 	flags := cmd.Flags()
