@@ -230,8 +230,8 @@ func TestAChainIsCheckedBeforeItIsSubmitted(t *testing.T) {
 	}
 }
 
-// The list is too large for one request. Its kind has no worker, so the rows stay where the test can count them.
-func TestAWorkersTokenRunsALargeFile(t *testing.T) {
+// guardedOffice returns an office without a worker, whose engine needs one of these tokens.
+func guardedOffice(t *testing.T) (*office, map[access.Role]string) {
 	var lines []string
 	secrets := map[access.Role]string{}
 	for _, role := range []access.Role{access.Operator, access.Worker} {
@@ -245,7 +245,12 @@ func TestAWorkersTokenRunsALargeFile(t *testing.T) {
 	if err := os.WriteFile(tokens, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	o := bareOffice(t, func(c *engine.Config) { c.Tokens = tokens })
+	return bareOffice(t, func(c *engine.Config) { c.Tokens = tokens }), secrets
+}
+
+// The list is too large for one request. Its kind has no worker, so the rows stay where the test can count them.
+func TestAWorkersTokenRunsALargeFile(t *testing.T) {
+	o, secrets := guardedOffice(t)
 	heddle := func(args ...string) said { return o.heddle("", append(args, "--token", secrets[access.Operator])...) }
 
 	list, want := "id,keep,note\n", []string{}

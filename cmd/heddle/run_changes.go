@@ -23,6 +23,8 @@ type changes struct {
 	needsReplace bool
 	// begun names a job of the run that may have done its work. If empty, the run has sent nothing.
 	begun string
+	// wasRefused is set once the command has said why the files cannot replace the run.
+	wasRefused bool
 	// outline is that of the run.
 	outline *workfile.Outline
 }
@@ -124,7 +126,7 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*changes, erro
 	}
 	if outline == nil {
 		outline = partialOutline(run, entries)
-		c.unknown = append(c.unknown, "the run has kept no outline of its file, as no run of an earlier release has; so options, after, sleeps, questions and the arguments of jobs without rows cannot be compared")
+		c.unknown = append(c.unknown, "cannot compare options, after, sleeps, questions and the arguments of jobs without rows: the run does not say what its file had, as is usual for a run of an earlier release")
 	}
 	c.outline, c.edits = outline, r.file.Differences(outline)
 	c.notes = append(c.notes, r.readerNotes(run)...)
@@ -261,6 +263,7 @@ func (r *fileRun) waysOut(run *account.Run, c *changes) (lines []string) {
 		lines = append(lines, "it is paused; to let it continue: "+r.command("resume", id))
 	}
 	switch {
+	case c.wasRefused:
 	case c.begun == "" && !isCurrent(run, c):
 		lines = append(lines, "the run has sent nothing, so --replace can start it anew from the files as they are now")
 	case c.begun != "" && c.needsReplace:
@@ -286,6 +289,9 @@ func (r *fileRun) previewJoin(ctx context.Context) (lines []string, isStale bool
 	case err != nil:
 		return append(lines, fmt.Sprintf("cannot compare the files with the run: %v", err)), true, ctx.Err()
 	case r.replace && c.begun == "" && !isCurrent(run, c):
+		if obstacle := r.mayForget(ctx, run); obstacle != nil {
+			return slices.Concat(lines, c.report(), []string{"--replace would be refused: " + obstacle.Error()}), true, ctx.Err()
+		}
 		lines[0] = fmt.Sprintf("the run %s has sent nothing, so --replace would delete it and submit this file", r.short(id))
 		return append(lines, c.report()...), false, nil
 	}

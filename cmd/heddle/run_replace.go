@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/placeholder"
 	"github.com/heddle-io/heddle/internal/workfile/account"
@@ -53,6 +54,7 @@ func (r *fileRun) wantsReplace(ctx context.Context, run *account.Run, c *changes
 	}
 	if err := r.checkReplacement(ctx, run); err != nil {
 		r.tell("the files cannot replace the run: %v", err)
+		c.wasRefused = true
 		return false, ctx.Err()
 	}
 	r.in = bufio.NewReader(r.in) // later questions get what is typed ahead
@@ -66,8 +68,13 @@ func (r *fileRun) checkReplacement(ctx context.Context, run *account.Run) error 
 	if err := r.readRows(ctx); err != nil {
 		return err
 	}
-	if _, err := r.file.Graph(); err != nil {
+	graph, err := r.file.Graph()
+	if err != nil {
 		return usageError{err}
+	}
+	if size, most := graph.LargestArgs(), bounds.DefaultEngine().MaxBody; size > most { // the engine does not say what it takes
+		return usage("a job would have %s bytes of arguments, with its files, and engines take %s by default; make it smaller or, if yours takes more, cancel and delete the run by hand",
+			number(size), number(most))
 	}
 	if _, _, err := r.missingLimits(ctx, r.e, r.file.Limits); err != nil {
 		return err

@@ -73,15 +73,16 @@ func TestReplacingARunLosesNothing(t *testing.T) {
 	file, id := edited("bad")
 	o.write("people.csv", people("ada", "a b"))
 	o.want(o.heddle("", "run", file, "--replace"), exitUsage, "1 bad row")
+	o.write("people.csv", people("ada"))
+	o.write("large.pdf", strings.Repeat("x", 1<<20))
+	o.write("news.yaml", strings.Replace(asking("bad", "new"), "text: Hello", "text: Hello\n      attachments: [!file large.pdf]", 1))
+	o.want(o.heddle("", "run", file, "--replace"), exitUsage, "bytes of arguments")
 	o.want(o.heddle("", "approve", id+"/ok"), exitDone)
 	o.want(o.heddle("", "watch", id), exitDone)
 	o.wantMails("ada")
 
 	// The run is approved while the terminal asks. It goes on, and no second one starts.
-	file, id = edited("race")
-	o.write("news.yaml", asking("race", "old")+"  end: {after: mails, signal: end}\n")
-	o.want(o.heddle("", "run", file, "--replace", "--no-wait"), exitDone, "end is new in the file")
-	id = o.id(file)
+	id = o.id(o.write("news.yaml", asking("race", "old")+"  end: {after: mails, signal: end}\n"))
 	o.write("news.yaml", asking("race", "new"))
 	terminal := &typist{Reader: strings.NewReader("yes\n"), before: func() {
 		o.heddle("", "approve", id+"/ok")

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/heddle-io/heddle/engine/access"
 )
 
 func TestAnAttachmentForEachRow(t *testing.T) {
@@ -80,4 +82,16 @@ func TestTheSameRowsResult(t *testing.T) {
 	for person, code := range map[string]string{"ada": "ADA", "bob": "BOB", "eve": "none", "nobody": "none"} {
 		o.wantIn(mails, person, code+" of 4.")
 	}
+}
+
+func TestTokensReadTheResultsOfRows(t *testing.T) {
+	o, secrets := guardedOffice(t)
+	url, operator := couponServer(t), secrets[access.Operator]
+	readyWorker(t, "--engine", o.url, "--token", secrets[access.Worker])
+	o.write("people.csv", people("ada", "bob"))
+	file := o.write("codes.yaml", "name: codes\nonce: codes\njobs:\n"+coupons(url, "")+
+		"  again: {after: coupon, each: {file: people.csv, id: email}, kind: http, args: {url: '"+url+"/?to=${coupon.json.code}'}}\n")
+	ran := o.heddle("", "run", file, "-q", "--token", operator)
+	o.want(ran, exitDone)
+	o.want(o.heddle("", "export", strings.TrimSpace(ran.out)+"/again", "--results", "--token", operator), exitDone, "==ADA", "==BOB")
 }

@@ -97,6 +97,14 @@ func (g *Graph) add(n *heddlev1.NodeSpec) (number int32) {
 	return int32(g.Nodes)
 }
 
+// LargestArgs returns the size of the largest arguments of a single job or a template.
+func (g *Graph) LargestArgs() (size int) {
+	for _, p := range g.parts {
+		size = max(size, len(p.node.GetJob().GetArgs()))
+	}
+	return size
+}
+
 func (g *Graph) link(parent, child int32, on uint32) {
 	g.edges = append(g.edges, &heddlev1.Edge{Parent: parent, Child: child, On: on})
 }
