@@ -129,7 +129,7 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*changes, erro
 		c.unknown = append(c.unknown, "cannot compare options, after, sleeps, questions and the arguments of jobs without rows: the run does not say what its file had, as is usual for a run of an earlier release")
 	}
 	c.outline, c.edits = outline, r.file.Differences(outline)
-	c.notes = append(c.notes, r.readerNotes(run)...)
+	r.describeReaders(c, run)
 	c.needsReplace = len(c.edits) > 0
 	for _, e := range r.file.Lists() {
 		l := lists[e.Name]
@@ -209,19 +209,18 @@ func (g *rowGroup) wayToDrop() string {
 	return "the run keeps them, unless --drop-rows leaves out the " + number(g.unsent) + " not yet done"
 }
 
-// readerNotes says what becomes of the files that the run's jobs read. They are not compared.
-func (r *fileRun) readerNotes(run *account.Run) (notes []string) {
+// describeReaders says what becomes of the files that the run's jobs read. They are not compared.
+func (r *fileRun) describeReaders(c *changes, run *account.Run) {
 	for _, reader := range run.Readers {
 		entry, job := reader.Batch.GetPath(), reader.Job
 		switch {
 		case job.GetState() == heddlev1.State_STATE_SUCCEEDED:
 			readAt := when.Show(job.GetStartedAt().AsTime(), r.now)
-			notes = append(notes, fmt.Sprintf("%s has read %s (%s), and keeps it and its lists as they were then; they are not compared", entry, job.GetName(), readAt))
+			c.unknown = append(c.unknown, fmt.Sprintf("%s has read %s (%s), and keeps it and its lists as they were then; they are not compared", entry, job.GetName(), readAt))
 		case !hasEnded(run.Workflow.GetState()):
-			notes = append(notes, fmt.Sprintf("%s has not read %s yet, and will read it and its lists as they are then", entry, job.GetName()))
+			c.notes = append(c.notes, fmt.Sprintf("%s has not read %s yet, and will read it and its lists as they are then", entry, job.GetName()))
 		}
 	}
-	return notes
 }
 
 // limitNotes says how the file's limits differ from the engine's. They belong to no run.

@@ -76,7 +76,10 @@ func (r *fileRun) checkReplacement(ctx context.Context, run *account.Run) error 
 		return usage("a job would have %s bytes of arguments, with its files, and engines take %s by default; make it smaller or, if yours takes more, cancel and delete the run by hand",
 			number(size), number(most))
 	}
-	if _, _, err := r.missingLimits(ctx, r.e, r.file.Limits); err != nil {
+	if err := r.checkReaders(ctx, r.e, r.file); err != nil {
+		return err
+	}
+	if _, _, err := r.missingLimits(ctx, r.e, r.file.AllLimits()); err != nil {
 		return err
 	}
 	return r.mayForget(ctx, run)
@@ -85,7 +88,7 @@ func (r *fileRun) checkReplacement(ctx context.Context, run *account.Run) error 
 // replaceRun deletes a run that has sent nothing, and submits the file. The old run holds the key until it is
 // deleted, so there are never two. After a crash it is paused, cancelled or gone, and the same command continues.
 func (r *fileRun) replaceRun(ctx context.Context, run *account.Run) (id string, err error) {
-	if err := r.createLimits(ctx, r.e, r.file.Limits); err != nil {
+	if err := r.createLimits(ctx, r.e, r.file.AllLimits()); err != nil {
 		return "", err
 	}
 	// Another command may have deleted the run. Then both submit, and the second joins the first.

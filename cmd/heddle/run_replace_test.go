@@ -61,7 +61,7 @@ func TestRunningAgainSaysWhatHasChanged(t *testing.T) {
 }
 
 func TestReplacingARunLosesNothing(t *testing.T) {
-	o := newOffice(t)
+	o := chainOffice(t)
 	o.write("left.csv", "email\n")
 	edited := func(once string) (file, id string) {
 		o.write("people.csv", people("ada"))
@@ -93,6 +93,15 @@ func TestReplacingARunLosesNothing(t *testing.T) {
 		t.Errorf("the run does not go on: %v", got)
 	}
 	o.wantMails("ada")
+
+	// A job that has only read a file has sent nothing. The new run reads it again, and has its limits.
+	o.write("news.yaml", asking("inner", "old"))
+	file = o.write("chain.yaml", "name: chain\nonce: chain\njobs: {next: {run: news.yaml}}")
+	o.want(o.heddle("", "watch", o.id(file)+"/next/news.yaml"), exitDone)
+	o.write("news.yaml", asking("inner", "new")+"limits: {smtp/a: {running: 2}}\n")
+	o.want(o.heddle("", "run", file, "--dry-run"), exitDone, "not from the run that exists", "next has read news.yaml", "they are not compared")
+	o.want(o.heddle("yes\n", "run", file, "--replace"), exitDone, "created the limit smtp/a", "deleted the run")
+	o.wantIn(o.wantMails("ada"), "ada", "Subject: new")
 
 	// A crash leaves the run paused, cancelled or deleted.
 	steps := []string{"pause", "cancel", "delete"}
