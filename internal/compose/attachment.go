@@ -31,8 +31,11 @@ type Attachment struct {
 // nameLimit is the longest name that file systems take, in bytes.
 const nameLimit = 255
 
-// files returns the parts for the inline images and for the other attachments.
+// files returns the parts for the inline images and for the other attachments. It finds all that can be wrong with a body.
 func (l Letter) files() (inline, attached []Part, err error) {
+	if l.Text == "" && l.HTML == "" {
+		return nil, nil, errors.New("text and html: both are empty; set at least one of them")
+	}
 	for i, a := range l.Attachments {
 		p, err := a.part()
 		switch {

@@ -3,7 +3,6 @@ package compose
 import (
 	"bytes"
 	"crypto/rand"
-	"errors"
 	"maps"
 	"mime/quotedprintable"
 	"net/textproto"
@@ -20,9 +19,6 @@ type Part struct {
 //
 //	mixed(alternative(text, related(html, images)), attachments)
 func (l Letter) Content() (Part, error) {
-	if l.Text == "" && l.HTML == "" {
-		return Part{}, errors.New("text and html: both are empty; set at least one of them")
-	}
 	inline, attached, err := l.files()
 	if err != nil {
 		return Part{}, err

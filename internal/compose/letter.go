@@ -25,10 +25,10 @@ type Letter struct {
 	Only Addresses `json:"only,omitempty"`
 }
 
-// Check builds the mail, and returns the error with which every worker would refuse it. The sender may be missing,
+// Check builds all parts of the mail that can be wrong, and returns the error with which every worker would refuse it. The sender may be missing,
 // because a worker can have a default.
 func (l Letter) Check() error {
-	if _, err := l.Content(); err != nil {
+	if _, _, err := l.files(); err != nil {
 		return err
 	}
 	if _, err := (Defaults{From: "worker@localhost"}).Envelope(l); err != nil {

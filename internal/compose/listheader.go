@@ -30,6 +30,9 @@ func links(name, value string) (string, error) {
 	if name == "List-Post" && strings.HasPrefix(value, "NO") && printable(value) {
 		return value, nil
 	}
+	if isPlainLink(value) {
+		return value, nil
+	}
 	var out strings.Builder
 	found := false
 	for rest := value; rest != ""; {
@@ -58,6 +61,13 @@ func links(name, value string) (string, error) {
 		return "", fmt.Errorf("%q is not a list of URLs such as <https://example.com/leave/7>, <mailto:leave@example.com>", textcut.Excerpt(value))
 	}
 	return out.String()[1:], nil
+}
+
+// isPlainLink reports whether a value is one link that needs no change. The check of a list asks that for every row.
+func isPlainLink(value string) bool {
+	rest, begins := strings.CutPrefix(value, "<https://")
+	rest, ends := strings.CutSuffix(rest, ">")
+	return begins && ends && !strings.ContainsFunc(rest, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == '<' || r == '>' })
 }
 
 // plainURL writes a URL in ASCII, and without spaces (RFC 3987, 3.1).

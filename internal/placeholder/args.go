@@ -217,6 +217,10 @@ func (v *value) fillItems(values Values) ([]byte, error) {
 
 // JSON encodes a value that has a JSON form. Unlike json.Marshal, it does not make six bytes of each < of a letter.
 func JSON(v any) []byte {
+	needsEscape := func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }
+	if text, isText := v.(string); isText && !strings.ContainsFunc(text, needsEscape) { // as most keys and cells are
+		return []byte(`"` + text + `"`)
+	}
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)

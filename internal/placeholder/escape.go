@@ -161,6 +161,8 @@ func Percent(s string) string {
 	return strings.ReplaceAll(url.QueryEscape(s), "+", "%20")
 }
 
+var inQuotes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
 // fillAddress fills "NAME <ADDRESS>" or "ADDRESS". No value can add a recipient.
 func (t Text) fillAddress(values Values) (string, error) {
 	name, rest := t.cutName()
@@ -183,7 +185,7 @@ func (t Text) fillAddress(values Values) (string, error) {
 	if slices.ContainsFunc(name.Refs(), func(r *Ref) bool { return r.Raw }) {
 		return shown + " " + addr, nil
 	}
-	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(shown) + `" ` + addr, nil
+	return `"` + inQuotes.Replace(shown) + `" ` + addr, nil
 }
 
 // cutName returns what stands before the < of an address, without quotes around it, and the rest.

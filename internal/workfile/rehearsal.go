@@ -163,8 +163,12 @@ func (r *rehearsal) reduceMail(args map[string]any) {
 		return ""
 	})
 	attachments, _ := args["attachments"].([]any)
+	for len(attachments) > 0 && r.skips(attachments[len(attachments)-1]) {
+		attachments = attachments[:len(attachments)-1]
+	}
+	args["attachments"] = attachments
 	for i, attachment := range attachments {
-		if r.skips(attachment) { // The others keep their numbers.
+		if r.skips(attachment) { // Those behind it keep their numbers.
 			attachments[i] = map[string]any{"name": anyText, "text": anyText, "type": "text/plain"}
 			continue
 		}
