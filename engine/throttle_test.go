@@ -98,7 +98,7 @@ func TestThrottled(t *testing.T) {
 	}})
 	first := c.Put(mailTo("a"))[0]
 	text := explained(t, c, first)
-	if !strings.HasPrefix(text, "smtp/a is closed until ") || !strings.HasSuffix(text, "; then jobs start one by one") {
+	if !strings.HasPrefix(text, "smtp/a is closed until ") || !strings.HasSuffix(text, "; then jobs start one by one; the cause: 429") {
 		t.Errorf("explained: %s", text)
 	}
 	second := c.Put(mailTo("a"))[0]
