@@ -17,9 +17,9 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/ids"
 	"github.com/heddle-io/heddle/engine/internal/flows"
+	"github.com/heddle-io/heddle/engine/internal/profiles"
 	"github.com/heddle-io/heddle/engine/owners"
 	"github.com/heddle-io/heddle/internal/port"
-	"github.com/heddle-io/heddle/internal/profiles"
 )
 
 const (
