@@ -133,7 +133,8 @@ func sideBySide(ctx context.Context, dsn string, statements []string) error {
 	for i := range errs {
 		wg.Go(func() {
 			for sql := range todo {
-				if errs[i] = onOne(ctx, dsn, sql); errs[i] != nil {
+				errs[i] = onOne(ctx, dsn, sql)
+				if errs[i] != nil {
 					return
 				}
 			}

@@ -49,7 +49,8 @@ var (
 )
 
 func (s *heddleSystem) open(ctx context.Context, dsn string, o options) (err error) {
-	if s.dir, err = os.MkdirTemp("", "heddle-bench-engine-"); err != nil {
+	s.dir, err = os.MkdirTemp("", "heddle-bench-engine-")
+	if err != nil {
 		return err
 	}
 	if s.discover {
@@ -65,7 +66,8 @@ func (s *heddleSystem) open(ctx context.Context, dsn string, o options) (err err
 			args = append(args, "--pprof", profiled)
 		}
 		var n *node
-		if n, err = startNode(o, dsn, s.dir, args...); err == nil {
+		n, err = startNode(o, dsn, s.dir, args...)
+		if err == nil {
 			s.engines = []*node{n}
 		}
 	}
@@ -81,7 +83,8 @@ func (s *heddleSystem) open(ctx context.Context, dsn string, o options) (err err
 		go func() { defer close(closed); watchPages(ctx, s.urls[0], s.pages) }()
 		s.unwatch = func() { cancel(); <-closed }
 	}
-	if s.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: s.urls}); err != nil {
+	s.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: s.urls})
+	if err != nil {
 		return err
 	}
 	cfg, err := pgxpool.ParseConfig(dsn)

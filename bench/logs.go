@@ -54,7 +54,8 @@ func logs(ctx context.Context, s system, o options, r *Result) error {
 		return err
 	}
 	r.CPU.Talker = w.cpu().perJob(w.before, r.Jobs).Worker
-	if w.stop(); h.silent {
+	w.stop()
+	if h.silent {
 		return nil
 	}
 	return allStored(ctx, run)
@@ -102,7 +103,8 @@ func talkWorker(silent bool) func(context.Context, string, *recorder) error {
 		var running atomic.Int64
 		all := make(chan struct{})
 		talkKind.Do(w, func(ctx context.Context, t talk) error {
-			if rec.noop(); running.Add(1) == talkers {
+			rec.noop()
+			if running.Add(1) == talkers {
 				close(all)
 			}
 			<-all

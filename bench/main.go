@@ -115,7 +115,8 @@ func run(ctx context.Context, args []string) error {
 		}
 	}
 	var err error
-	if o.past.days, err = parseDays(*history); err != nil {
+	o.past.days, err = parseDays(*history)
+	if err != nil {
 		return err
 	}
 	if ages := o.past != (past{}); ages != slices.Contains(o.peers, aged) {
@@ -146,7 +147,8 @@ func inTurns(ctx context.Context, o options) error {
 			return err
 		}
 		defer os.RemoveAll(dir)
-		if o.engine, err = buildEngine(ctx, dir); err != nil {
+		o.engine, err = buildEngine(ctx, dir)
+		if err != nil {
 			return err
 		}
 	}
@@ -175,7 +177,8 @@ func compare(ctx context.Context, o options, round func(context.Context, string,
 	for _, w := range o.workloads {
 		for i := range o.runs {
 			runs, err := round(ctx, w, o)
-			if err = cmp.Or(ctx.Err(), err); err != nil {
+			err = cmp.Or(ctx.Err(), err)
+			if err != nil {
 				return err
 			}
 			for _, r := range runs {
@@ -213,7 +216,8 @@ func once(ctx context.Context, pg *postgres, peer, workload string, o options) R
 	defer drop()
 	if o.away > 0 {
 		var stop func()
-		if dsn, stop, err = farAway(dsn, o.away); err != nil {
+		dsn, stop, err = farAway(dsn, o.away)
+		if err != nil {
 			return fail(err)
 		}
 		defer stop()
@@ -221,7 +225,8 @@ func once(ctx context.Context, pg *postgres, peer, workload string, o options) R
 	if s, isShort := shapes[workload]; isShort {
 		c := callers[peer]()
 		defer c.close()
-		if err = c.open(ctx, dsn, o); err == nil {
+		err = c.open(ctx, dsn, o)
+		if err == nil {
 			err = short(ctx, pg, c, s, o, &r)
 		}
 		if err != nil {

@@ -70,7 +70,8 @@ func (p *postgres) database(ctx context.Context, from string) (dsn string, drop 
 	if err := p.exec(ctx, create); err != nil {
 		return "", nil, err
 	}
-	if dsn, err = p.dsn(name); err != nil {
+	dsn, err = p.dsn(name)
+	if err != nil {
 		return "", nil, err
 	}
 	return dsn, func() {

@@ -51,7 +51,8 @@ func (riverFinal) Kind() string { return "final" }
 
 func (s *riverSystem) open(ctx context.Context, dsn string, _ options) (err error) {
 	s.dsn = dsn
-	if s.pool, err = riverPool(ctx, dsn, 70); err != nil {
+	s.pool, err = riverPool(ctx, dsn, 70)
+	if err != nil {
 		return err
 	}
 	m, err := rivermigrate.New(riverpgxv5.New(s.pool), nil)

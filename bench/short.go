@@ -63,7 +63,8 @@ func short(ctx context.Context, pg *postgres, c caller, s shape, o options, r *R
 			one, err := oneCall(ctx, c, s, i)
 			for err == nil && !over.Load() {
 				began := time.Now()
-				if err = one(); measuring.Load() {
+				err = one()
+				if measuring.Load() {
 					times[i] = append(times[i], time.Since(began))
 				}
 			}

@@ -16,7 +16,8 @@ type dbosCaller struct {
 }
 
 func (d *dbosCaller) open(ctx context.Context, dsn string, _ options) (err error) {
-	if d.ctx, err = dbos.NewContext(ctx, dbos.Config{AppName: "bench", DatabaseURL: dsn, Logger: slog.New(slog.DiscardHandler)}); err != nil {
+	d.ctx, err = dbos.NewContext(ctx, dbos.Config{AppName: "bench", DatabaseURL: dsn, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
 		return err
 	}
 	dbos.RegisterWorkflow(d.ctx, dbosSteps)

@@ -51,7 +51,8 @@ func together(ctx context.Context, workload string, o options) ([]Result, error)
 		}
 		pids[i] = strconv.Itoa(cmd.Process.Pid)
 		wg.Go(func() {
-			if errs[i] = cmd.Wait(); errs[i] == nil {
+			errs[i] = cmd.Wait()
+			if errs[i] == nil {
 				errs[i] = json.NewDecoder(&out).Decode(&results[i])
 			}
 		})

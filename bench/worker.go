@@ -157,7 +157,8 @@ func startWorker(ctx context.Context, s system, o options) (*worker, error) {
 	}
 	w := &worker{cmd: exec.CommandContext(ctx, self, args...), change: make(chan struct{}, 1), ended: make(chan struct{}), processes: processes{postgres: o.postgres, engines: s.enginePids()}}
 	w.cmd.Stderr = os.Stderr
-	if w.stdin, err = w.cmd.StdinPipe(); err != nil {
+	w.stdin, err = w.cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	out, err := w.cmd.StdoutPipe()

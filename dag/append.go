@@ -130,7 +130,8 @@ func (d *decider) addNodes(b int32, news []Node) error {
 		at := b
 		if n.Batch != target {
 			var ok bool
-			if at, ok = d.index[n.Batch]; !ok || n.Batch < first || n.Batch >= n.ID || !d.nodes[at].IsBatch {
+			at, ok = d.index[n.Batch]
+			if !ok || n.Batch < first || n.Batch >= n.ID || !d.nodes[at].IsBatch {
 				return invalid("new node %d must be in batch %d or in a new batch before it, not in %d", n.ID, target, n.Batch)
 			}
 		}

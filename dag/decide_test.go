@@ -123,7 +123,8 @@ func TestChangesSayWhatHappened(t *testing.T) {
 		}
 		_, ids := parse(t, c.graph)
 		d, err := sim.Apply(c.last)
-		if got = changed(d, ids); err != nil || got != c.want {
+		got = changed(d, ids)
+		if err != nil || got != c.want {
 			t.Errorf("%s, %s, %+v:\n%s %v\nnot\n%s", c.graph, c.events, c.last, got, err, c.want)
 		}
 	}

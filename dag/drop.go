@@ -15,7 +15,8 @@ func (d *decider) drop(ids []ID) {
 		if n.LeftOut && !n.passed() {
 			d.touch(s).LeftOut = false // or its edges would take the skip for a success
 		}
-		if gone = append(gone, s); n.State == Ended && n.Outcome != Skipped {
+		gone = append(gone, s)
+		if n.State == Ended && n.Outcome != Skipped {
 			d.reset(s, false)
 		}
 	}

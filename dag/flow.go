@@ -109,7 +109,8 @@ func (d *decider) park(e *Event) error {
 		if d.nodes[m].Batch != e.Node {
 			return invalid("%s is not a call of flow %d", noun(&d.nodes[m]), e.Node)
 		}
-		if happened = happened || d.nodes[m].State == Ended; awaits == 0 {
+		happened = happened || d.nodes[m].State == Ended
+		if awaits == 0 {
 			awaits = id
 		} else {
 			awaits = AnyCall
@@ -186,7 +187,8 @@ func (d *decider) settled(s int32) (refusal error) {
 		if !ok || !d.nodes[c].Call || c != s && d.nodes[c].State != Ended {
 			return refusal
 		}
-		if at, ok = d.find(d.nodes[c].Batch); !ok {
+		at, ok = d.find(d.nodes[c].Batch)
+		if !ok {
 			return refusal
 		}
 		call, flow := &d.nodes[c], &d.nodes[at]

@@ -148,7 +148,8 @@ func flowMove(intn intn, sim *dagtest.Sim, log *[]string) error {
 	if err != nil {
 		return err
 	}
-	if *log = append(*log, logged(e, start)); start != 0 {
+	*log = append(*log, logged(e, start))
+	if start != 0 {
 		return sim.Start(start)
 	}
 	was := slices.Clone(sim.Nodes())
@@ -248,7 +249,8 @@ func moveBoth(intn intn, slow, whole *dagtest.Sim, log *[]string) error {
 	if len(slow.Cascades()) > 0 && (start != 0 || e.Kind != dag.Report || slow.Node(e.Node).Flow) {
 		return drain(slow, log)
 	}
-	if *log = append(*log, logged(e, start)); start != 0 {
+	*log = append(*log, logged(e, start))
+	if start != 0 {
 		return errors.Join(slow.Start(start), whole.Start(start))
 	}
 	_, err = applyRound(slow, e)

@@ -91,7 +91,8 @@ func (p *flowCase) command(verb string, names []string) error {
 	if !ok {
 		return fmt.Errorf("no event %q", verb)
 	}
-	switch e.Node = p.id(names[0]); e.Kind {
+	e.Node = p.id(names[0])
+	switch e.Kind {
 	case dag.Use:
 		e.Node, e.Members = p.sim.Node(e.Node).Batch, []dag.ID{e.Node}
 	case dag.Park:

@@ -75,7 +75,8 @@ func (m *model) tally(id dag.ID) (fired, dead, k int) {
 			dead++
 		}
 	}
-	if k = int(m.nodes[id].def.Join); k == 0 {
+	k = int(m.nodes[id].def.Join)
+	if k == 0 {
 		k = n
 	}
 	if n-dead < k {
@@ -248,7 +249,8 @@ func (m *model) apply(e dag.Event) bool {
 	ok := true
 	switch e.Kind {
 	case dag.Report:
-		if ok = !n.def.IsBatch && n.released && n.outcome == dag.None; ok {
+		ok = !n.def.IsBatch && n.released && n.outcome == dag.None
+		if ok {
 			n.outcome = e.Outcome
 			if n.cancelled && e.Outcome == dag.Failed {
 				n.outcome = dag.Cancelled
@@ -268,7 +270,8 @@ func (m *model) apply(e dag.Event) bool {
 		ok = m.retry(e.Node, e.Downstream)
 	case dag.Dismiss:
 		n.dismissed = true
-		if ok = !n.def.IsBatch && m.retry(e.Node, false); ok {
+		ok = !n.def.IsBatch && m.retry(e.Node, false)
+		if ok {
 			n.outcome = dag.Succeeded
 		}
 		n.dismissed = false
@@ -281,7 +284,8 @@ func (m *model) apply(e dag.Event) bool {
 		ok = n.def.Hold
 		n.def.Hold = false
 	case dag.Seal:
-		if ok = n.def.IsBatch; ok {
+		ok = n.def.IsBatch
+		if ok {
 			n.def.Open = false
 		}
 	}

@@ -177,7 +177,8 @@ func complete(t *testing.T, page string, line int, code string) string {
 	file, err := parser.ParseFile(token.NewFileSet(), "", head+code, 0)
 	if err != nil {
 		code = "func _() error {\n" + code + "return nil\n}\n"
-		if file, err = parser.ParseFile(token.NewFileSet(), "", head+code, 0); err != nil {
+		file, err = parser.ParseFile(token.NewFileSet(), "", head+code, 0)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

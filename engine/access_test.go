@@ -93,7 +93,8 @@ func authors(t testing.TB, dsn string) (all []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if all, err = pgx.CollectRows(rows, pgx.RowTo[string]); err != nil {
+	all, err = pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
 		t.Fatal(err)
 	}
 	return all

@@ -202,7 +202,8 @@ func (s scheduler) Name(session uint64) string {
 	s.Forget()
 	names.mu.RLock()
 	defer names.mu.RUnlock()
-	if worker, ok = names.worker[session]; !ok {
+	worker, ok = names.worker[session]
+	if !ok {
 		return "unknown"
 	}
 	return worker

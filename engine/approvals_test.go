@@ -161,7 +161,8 @@ func TestApprovalList(t *testing.T) {
 				t.Errorf("%s until %v", a.GetName(), a.GetUntil())
 			}
 		}
-		if token = res.Msg.GetNextPageToken(); token == "" {
+		token = res.Msg.GetNextPageToken()
+		if token == "" {
 			break
 		}
 	}

@@ -189,7 +189,8 @@ func cutable(t *testing.T, dsn string) (*wires, string) {
 		t.Fatal(err)
 	}
 	w := &wires{to: u.Host}
-	if w.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	w.listener, err = net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
 		t.Fatal(err)
 	}
 	u.Host = w.listener.Addr().String()

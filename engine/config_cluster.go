@@ -164,7 +164,8 @@ func splitAddr(addr string) (host string, port int, err error) {
 	if err != nil {
 		return "", 0, err
 	}
-	if port, err = strconv.Atoi(p); err != nil || port < 0 || port > 65535 {
+	port, err = strconv.Atoi(p)
+	if err != nil || port < 0 || port > 65535 {
 		return "", 0, fmt.Errorf("%q: the port %q is not between 0 and 65535", addr, p)
 	}
 	return host, port, nil
@@ -202,12 +203,14 @@ func (e *Engine) openCluster() error {
 	}
 	var err error
 	if e.cfg.Discover {
-		if e.link, err = link.New(); err != nil {
+		e.link, err = link.New()
+		if err != nil {
 			return err
 		}
 		c.Link = e.link
 	}
-	if e.cluster, err = cluster.New(c); err != nil {
+	e.cluster, err = cluster.New(c)
+	if err != nil {
 		return fmt.Errorf("%s: %w", fields, err)
 	}
 	return nil

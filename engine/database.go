@@ -59,7 +59,8 @@ func (e *Engine) tryStore(ctx context.Context) error {
 	}
 	if room := e.room(ctx, d.pg, most); room < most {
 		d.close()
-		if d, err = e.connect(ctx, room); err != nil {
+		d, err = e.connect(ctx, room)
+		if err != nil {
 			return err
 		}
 	}

@@ -225,7 +225,8 @@ func TestPostgresDownAtStart(t *testing.T) {
 		t.Fatalf("start without a database: %v, want the deadline", err)
 	}
 	// A stop breaks off a start that waits.
-	if e, err = New(testConfig(t, server.DSN())); err != nil {
+	e, err = New(testConfig(t, server.DSN()))
+	if err != nil {
 		t.Fatal(err)
 	}
 	broken := make(chan error, 1)
@@ -234,7 +235,8 @@ func TestPostgresDownAtStart(t *testing.T) {
 	if err := <-broken; err == nil {
 		t.Error("an engine that was stopped has started")
 	}
-	if e, err = New(testConfig(t, server.DSN())); err != nil {
+	e, err = New(testConfig(t, server.DSN()))
+	if err != nil {
 		t.Fatal(err)
 	}
 	result := make(chan error, 1)
@@ -325,14 +327,16 @@ func TestStartRefusals(t *testing.T) {
 	}
 	other := testConfig(t, dsn)
 	other.Listen = e.Addr()
-	if second, err = New(other); err != nil {
+	second, err = New(other)
+	if err != nil {
 		t.Fatal(err)
 	}
 	if err := second.Start(t.Context()); err == nil {
 		t.Error("a second engine on the same address starts")
 	}
 	missing := testConfig(t, strings.Replace(dsn, "/test_", "/missing_", 1))
-	if second, err = New(missing); err != nil {
+	second, err = New(missing)
+	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)

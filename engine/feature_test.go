@@ -30,7 +30,8 @@ func startFails(t *testing.T, c Config) string {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	if err = e.Start(ctx); err == nil {
+	err = e.Start(ctx)
+	if err == nil {
 		stopEngine(t, e)
 		t.Fatal("it starts")
 	}

@@ -38,7 +38,8 @@ func TestFlowsWithAnOldMember(t *testing.T) {
 	errs := map[string]error{}
 	for name, sub := range map[string]*heddlev1.Submission{"alone": alone, "in a graph": graph} {
 		res, err := workflows.Submit(t.Context(), connect.NewRequest(&heddlev1.SubmitRequest{Submissions: []*heddlev1.Submission{sub}}))
-		if errs["submit "+name] = err; err == nil {
+		errs["submit "+name] = err
+		if err == nil {
 			errs["submit "+name] = errors.New(res.Msg.String())
 		}
 		_, errs["schedule "+name] = schedules.Put(t.Context(), connect.NewRequest(&heddlev1.ScheduleServicePutRequest{Schedule: &heddlev1.Schedule{Name: "s", Cron: "@daily", Work: sub}}))

@@ -82,10 +82,12 @@ func (m *workMeters) start() { m.backlog = live.Share(m.e.pages, time.Second, m.
 
 func (m *workMeters) read(ctx context.Context) (b *backlog, err error) {
 	b = &backlog{at: looks{m.e}.Now()}
-	if b.transaction, err = m.e.views.OldestTransaction(ctx); err != nil {
+	b.transaction, err = m.e.views.OldestTransaction(ctx)
+	if err != nil {
 		return nil, err
 	}
-	if b.schedules, err = m.e.views.ActiveSchedules(ctx, mostLabels/2); err != nil {
+	b.schedules, err = m.e.views.ActiveSchedules(ctx, mostLabels/2)
+	if err != nil {
 		return nil, err
 	}
 	b.queues, err = m.e.views.QueuesUpTo(ctx, backlogCounted)
@@ -178,7 +180,8 @@ func (m *workMeters) waiting(b *backlog, out chan<- prometheus.Metric) {
 	type sum struct{ jobs, longest, paused float64 }
 	sums := map[string]sum{}
 	for _, q := range b.queues {
-		if m.queues.expect(q.GetName()); q.GetAvailable() == 0 && !m.queues[q.GetName()] {
+		m.queues.expect(q.GetName())
+		if q.GetAvailable() == 0 && !m.queues[q.GetName()] {
 			continue
 		}
 		label := m.queues.of(q.GetName())

@@ -23,7 +23,8 @@ func TestLeaderLooksAgainAfterANotification(t *testing.T) {
 	var conns [2]*pgx.Conn
 	for i := range conns {
 		var err error
-		if conns[i], err = pgx.Connect(ctx, dsn); err != nil {
+		conns[i], err = pgx.Connect(ctx, dsn)
+		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { conns[i].Close(context.Background()) })

@@ -43,7 +43,8 @@ func (e *Engine) teller() (teller *problems.Teller, err error) {
 		teller = &problems.Teller{Store: e.store, Pool: e.pg.Read, Find: func(ctx context.Context) (*model.Problems, error) {
 			return e.views.Problems(ctx, model.ProblemSearch{Serves: looks{e}.Serves, WithoutKey: problems.Key})
 		}}
-		if teller.Job, err = e.cfg.problemJob(); err == nil {
+		teller.Job, err = e.cfg.problemJob()
+		if err == nil {
 			teller.Job.Page = cmp.Or(e.cfg.PublicURL, e.URL()+e.cfg.Prefix)
 		}
 	}

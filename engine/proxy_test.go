@@ -125,7 +125,8 @@ func useSDK(t *testing.T, at string, conf *tls.Config) {
 	long := strings.Repeat("x", 1<<20-2) // as JSON it is at the engine's limit
 	echo := heddle.NewWorkflow("echo")
 	echo.Add(proxied.Job(long, heddle.JobOptions{Name: "long"}))
-	if run, err = c.Submit(ctx, echo); err != nil {
+	run, err = c.Submit(ctx, echo)
+	if err != nil {
 		t.Fatal(err)
 	}
 	if o, err := run.Wait(ctx, "long"); err != nil || o != heddle.Succeeded {

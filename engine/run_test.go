@@ -54,7 +54,8 @@ func TestRunStopsTheEngineLast(t *testing.T) {
 		for n := range jobs {
 			wf.Add(mail.Job(n))
 		}
-		if run, err = c.Submit(ctx, wf); err != nil {
+		run, err = c.Submit(ctx, wf)
+		if err != nil {
 			return err
 		}
 		for range slots {

@@ -80,7 +80,8 @@ func (f *front) listen() error {
 		}
 	}
 	if a := f.e.cfg.Pprof; a != "" {
-		if f.profiles, err = net.Listen("tcp", a); err != nil {
+		f.profiles, err = net.Listen("tcp", a)
+		if err != nil {
 			return fmt.Errorf("listen for pprof: %w", err)
 		}
 		f.serve(f.profiles, profiles.Handler(), access.Remember)
@@ -217,7 +218,8 @@ func (f *front) enter() bool {
 func (f *front) leave() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.active--; f.active == 0 && f.draining {
+	f.active--
+	if f.active == 0 && f.draining {
 		close(f.idle)
 	}
 }
@@ -290,7 +292,8 @@ func stopped(ctx context.Context, err error) error {
 func (stopping) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, req)
-		if err = stopped(ctx, err); err != nil {
+		err = stopped(ctx, err)
+		if err != nil {
 			return nil, err
 		}
 		return res, nil

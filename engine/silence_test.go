@@ -42,7 +42,8 @@ func newMute(t *testing.T) (m *mute, dsn string) {
 	}
 	m = &mute{target: u.Host, heard: make(chan struct{})}
 	close(m.heard)
-	if m.l, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	m.l, err = net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
 		t.Fatal(err)
 	}
 	m.work.Go(m.accept)

@@ -145,7 +145,8 @@ func TestThrottledForADay(t *testing.T) {
 	defer conn.Close(t.Context())
 	tries := 0
 	c.Work(1, map[string]enginetest.Handler{"mail": func(ctx context.Context, _ *heddlev1.Lease) *heddlev1.AttemptReport {
-		if tries++; tries%5 == 0 {
+		tries++
+		if tries%5 == 0 {
 			if _, err := conn.Exec(ctx, `UPDATE heddle.attempts SET finished_at = finished_at - interval '25 hours'`); err != nil {
 				t.Error(err)
 			}

@@ -51,7 +51,8 @@ func TestUnservedJobsAreLogged(t *testing.T) {
 	if _, err := c.Queues.Pause(t.Context(), connect.NewRequest(&heddlev1.QueueServicePauseRequest{Queue: "default"})); err != nil {
 		t.Fatal(err)
 	}
-	if looks = e.work.LookUnserved(t.Context(), nil); len(looks) != 0 {
+	looks = e.work.LookUnserved(t.Context(), nil)
+	if len(looks) != 0 {
 		t.Errorf("in a paused queue: %v", looks)
 	}
 }

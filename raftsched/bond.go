@@ -67,7 +67,8 @@ func decodeBond(in []byte) (b bond, err error) {
 	count, ok := number()
 	for ; ok && count > 0; count-- {
 		var size int
-		if size, ok = number(); ok {
+		size, ok = number()
+		if ok {
 			b.founding = append(b.founding, string(in[:size]))
 			in = in[size:]
 		}
@@ -92,7 +93,8 @@ func openBonds(stable raft.StableStore) (*bonds, error) {
 		return nil, fmt.Errorf("read which cluster this node belongs to: %w", err)
 	}
 	if saved != nil {
-		if b.now, err = decodeBond(saved); err != nil {
+		b.now, err = decodeBond(saved)
+		if err != nil {
 			return nil, err
 		}
 	}

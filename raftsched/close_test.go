@@ -130,7 +130,8 @@ func outcomeAfterClose(t *testing.T, w *world, inFlight bool) {
 	var got []Grant
 	wg.Go(func() {
 		for range 100 { // a poll may be answered with nothing
-			if got = third.poll(1, 5*time.Second); len(got) > 0 {
+			got = third.poll(1, 5*time.Second)
+			if len(got) > 0 {
 				return
 			}
 		}

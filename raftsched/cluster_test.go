@@ -100,7 +100,8 @@ func (r resident) Join(ctx context.Context, addr string, req JoinRequest) (uid.W
 	}
 	id, err := n.Join(ctx, req)
 	if leader, known := n.LeaderHint(); errors.Is(err, ErrNotLeader) && known && leader.RaftAddr != addr {
-		if n, err = r.town.call(ctx, r.addr, leader.RaftAddr); err == nil {
+		n, err = r.town.call(ctx, r.addr, leader.RaftAddr)
+		if err == nil {
 			id, err = n.Join(ctx, req)
 		}
 	}

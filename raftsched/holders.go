@@ -25,7 +25,8 @@ func (n *Node) Holders(resource string, most int) ([]Holder, error) {
 			if !slices.Contains(l.d.Places(job), resource) {
 				continue
 			}
-			if all = append(all, l.holder(job, a)); len(all) == most {
+			all = append(all, l.holder(job, a))
+			if len(all) == most {
 				break
 			}
 		}

@@ -59,7 +59,8 @@ func (n *Node) Resources(ctx context.Context, prefix string, limit int) ([]dispa
 	}
 	s := dispatch.NewSurvey(prefix)
 	for over := false; !over; s.Sum() {
-		if over, err = ask(ctx, r, func(l *loop) bool { return l.d.Look(s) }); err != nil {
+		over, err = ask(ctx, r, func(l *loop) bool { return l.d.Look(s) })
+		if err != nil {
 			return nil, err
 		}
 	}

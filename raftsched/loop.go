@@ -229,7 +229,8 @@ func (l *loop) stop(job uid.Job) {
 }
 
 func (l *loop) uncount(a *attempt) {
-	if l.counts[a.route]--; l.counts[a.route] == 0 {
+	l.counts[a.route]--
+	if l.counts[a.route] == 0 {
 		delete(l.counts, a.route)
 	}
 	if a.deadline != 0 {

@@ -328,7 +328,8 @@ func (n *Node) enter(ctx context.Context, in []Introduction, faults error) error
 			n.cfg.Logger.Info("joined cluster", "cluster", id)
 			return nil
 		}
-		if err = alsoUnlessSaid(err, joined); ctx.Err() != nil {
+		err = alsoUnlessSaid(err, joined)
+		if ctx.Err() != nil {
 			return nil
 		}
 	}

@@ -96,7 +96,8 @@ func (n *Node) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if n.bonds, err = openBonds(d.Stable); err != nil {
+	n.bonds, err = openBonds(d.Stable)
+	if err != nil {
 		return errors.Join(err, d.Close())
 	}
 	addr, wire, closeWire := transport.Open(transport.Config{

@@ -307,7 +307,8 @@ func TestTimeoutCountsFromTheAnswer(t *testing.T) {
 		for range got {
 			for _, e := range <-w.ends {
 				late := time.Since(got[e.Lease.Job])
-				if delete(got, e.Lease.Job); late < 30*time.Second || late > 33*time.Second {
+				delete(got, e.Lease.Job)
+				if late < 30*time.Second || late > 33*time.Second {
 					t.Errorf("job %v ended %v after its worker got it", e.Lease.Job, late)
 				}
 			}

@@ -225,7 +225,8 @@ func (r *reign) introduce() (uid.Workflow, error) {
 	case cfg.Cluster != uid.Workflow{}:
 		want = cfg.Cluster
 	case cluster == uid.Workflow{}:
-		if want = r.n.bonds.get().cluster; want == (uid.Workflow{}) {
+		want = r.n.bonds.get().cluster
+		if want == (uid.Workflow{}) {
 			want = newCluster()
 		}
 	}
@@ -277,13 +278,16 @@ func (r *reign) learnRules() error {
 	var closed []dispatch.Closed
 	var lost dispatch.Lost
 	if store, ok := r.n.store.(LimitStore); ok {
-		if limits, err = store.Limits(r.ctx); err != nil {
+		limits, err = store.Limits(r.ctx)
+		if err != nil {
 			return fmt.Errorf("read limits: %w", err)
 		}
-		if closed, err = store.Closed(r.ctx); err != nil {
+		closed, err = store.Closed(r.ctx)
+		if err != nil {
 			return fmt.Errorf("read closed resources: %w", err)
 		}
-		if lost, err = store.Lost(r.ctx); err != nil {
+		lost, err = store.Lost(r.ctx)
+		if err != nil {
 			return fmt.Errorf("read the starts of a lost log: %w", err)
 		}
 	}

@@ -210,7 +210,8 @@ var errBroken = errors.New("connection was given up")
 func (p *process) statement(ctx context.Context, takes time.Duration) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.waiting++; p.waiting == 1 {
+	p.waiting++
+	if p.waiting == 1 {
 		p.since = time.Now()
 	}
 	defer func() { p.waiting-- }()

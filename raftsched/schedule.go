@@ -244,7 +244,8 @@ func (l *loop) answer(f *flight, res *fsm.Result) {
 			f.args.waiting = append(f.args.waiting, func() {
 				fill(grants, late, from, f.args)
 				key := pollKey{session, poll}
-				if l.schedule.fetching[key]--; l.schedule.fetching[key] == 0 {
+				l.schedule.fetching[key]--
+				if l.schedule.fetching[key] == 0 {
 					delete(l.schedule.fetching, key)
 				}
 				l.count(grants, true)

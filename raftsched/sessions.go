@@ -177,7 +177,8 @@ func (l *loop) heartbeat(hb *Heartbeat, w *waitingBeat) {
 	if s.waiting != nil {
 		l.answerBeat(s)
 	}
-	if s.astray = s.astray || hb.CommandsSeen > s.issued; !s.astray {
+	s.astray = s.astray || hb.CommandsSeen > s.issued
+	if !s.astray {
 		s.seen = max(s.seen, hb.CommandsSeen)
 	}
 	for n := range s.polls {

@@ -74,7 +74,8 @@ func (n *Node) elsewhere(ctx context.Context) (heir raft.Server, own, others err
 	defer cancel()
 	var asking sync.WaitGroup
 	asking.Go(func() {
-		if own = n.store.Answers(ctx); own == nil {
+		own = n.store.Answers(ctx)
+		if own == nil {
 			cancel() // then it does not matter
 		}
 	})
@@ -92,7 +93,8 @@ func (n *Node) heir(ctx context.Context) (raft.Server, error) {
 	if err != nil {
 		return raft.Server{}, err
 	}
-	if others = n.reaching(ctx, others); len(others) == 0 {
+	others = n.reaching(ctx, others)
+	if len(others) == 0 {
 		return raft.Server{}, errNobodyReaches
 	}
 	return n.furthest(others), nil

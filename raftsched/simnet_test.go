@@ -219,7 +219,8 @@ func (p *simPipe) read(b []byte) (int, error) {
 		case p.net.isCut(p.from, p.to):
 		case len(p.queue) > 0 && !time.Now().Before(p.queue[0].at):
 			n := copy(b, p.queue[0].data)
-			if p.queue[0].data = p.queue[0].data[n:]; len(p.queue[0].data) == 0 {
+			p.queue[0].data = p.queue[0].data[n:]
+			if len(p.queue[0].data) == 0 {
 				p.queue = p.queue[1:]
 			}
 			return n, nil

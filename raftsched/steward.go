@@ -106,7 +106,8 @@ func (r *reign) raiseFeatures() error {
 	})
 	if n.cfg.Agree != nil && len(raise) > 0 {
 		var err error
-		if raise, err = n.cfg.Agree(r.ctx, raise); err != nil {
+		raise, err = n.cfg.Agree(r.ctx, raise)
+		if err != nil {
 			return err
 		}
 	}

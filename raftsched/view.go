@@ -92,7 +92,8 @@ func (n *Node) Leased(id uid.Workflow) (out []fsm.Lease) {
 // LeaseOf tells a job's lease and the worker that holds it.
 func (n *Node) LeaseOf(job uid.Job) (l fsm.Lease, worker string, ok bool) {
 	n.replica.read(func(s *fsm.State) {
-		if l, ok = s.Lease(job); ok {
+		l, ok = s.Lease(job)
+		if ok {
 			se, _ := s.Session(l.Session)
 			worker = se.Worker
 		}

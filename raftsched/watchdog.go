@@ -121,7 +121,8 @@ func (p *proposer) watch(n *Node) {
 			seen, still, told = done, 0, false
 			continue
 		}
-		if still++; still <= stallTicks {
+		still++
+		if still <= stallTicks {
 			continue
 		}
 		still = 0

@@ -56,10 +56,12 @@ func PreviewDown(ctx context.Context, dsn, schema string, n int) (Preview, error
 	var p Preview
 	err := inTx(ctx, target{address: dsn, schema: schema}, false, func(tx pgx.Tx, steps []Migration, applied int) (err error) {
 		p = Preview{Steps: newest(steps[:applied], n)}
-		if p.Losses, err = losses(ctx, tx, p.Steps); err != nil {
+		p.Losses, err = losses(ctx, tx, p.Steps)
+		if err != nil {
 			return err
 		}
-		if p.Forbidden, err = forbidden(ctx, tx, p.Steps); err != nil {
+		p.Forbidden, err = forbidden(ctx, tx, p.Steps)
+		if err != nil {
 			return err
 		}
 		p.Connections, err = connections(ctx, tx, schema)
@@ -84,7 +86,8 @@ func DownWithoutLoss(ctx context.Context, dsn, schema string, n int) ([]Migratio
 func down(ctx context.Context, at target, n int, mayLose bool) ([]Migration, error) {
 	var back []Migration
 	err := inTx(ctx, at, false, func(tx pgx.Tx, steps []Migration, applied int) error {
-		if back = newest(steps[:applied], n); len(back) == 0 {
+		back = newest(steps[:applied], n)
+		if len(back) == 0 {
 			return nil
 		}
 		if err := errors.Join(unused(ctx, tx, at.schema), asOwner(ctx, tx)); err != nil {

@@ -314,7 +314,8 @@ func migrate(ctx context.Context, conn *pgx.Conn, schema string, steps []Migrati
 		switch {
 		case hasTable:
 			var err error
-			if applied, err = readVersion(ctx, tx); err != nil {
+			applied, err = readVersion(ctx, tx)
+			if err != nil {
 				return err
 			}
 		case create:

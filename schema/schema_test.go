@@ -117,7 +117,8 @@ func TestUpDownStatus(t *testing.T) {
 		if err := schema.Check(ctx, conn); !errors.Is(err, schema.ErrOlder) {
 			t.Errorf("check of an old schema: %v", err)
 		}
-		if down, err = schema.Down(ctx, dsn, "other", 100); err != nil || len(down) != len(all)-1 {
+		down, err = schema.Down(ctx, dsn, "other", 100)
+		if err != nil || len(down) != len(all)-1 {
 			t.Fatalf("down to nothing: %v, %v", down, err)
 		}
 		left := value[int64](t, conn, `SELECT count(*) FROM pg_class WHERE relnamespace = 'other'::regnamespace AND relkind IN ('r', 'p', 'v')`)

@@ -52,7 +52,8 @@ func among(t *testing.T, addrs []int, setup, body func(k *cluster)) {
 		k.nets = nets
 		k.lead(0)
 		var err error
-		if k.c, err = NewClient(cfg); err != nil {
+		k.c, err = NewClient(cfg)
+		if err != nil {
 			t.Fatal(err)
 		}
 		k.w = NewWorker(k.c, WorkerConfig{Slots: 4})

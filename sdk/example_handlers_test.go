@@ -83,7 +83,8 @@ func ExampleStep() {
 		if err != nil {
 			return "", err
 		}
-		if tries++; tries < 3 {
+		tries++
+		if tries < 3 {
 			return "", errors.New("the mail server is away")
 		}
 		fmt.Println("mail sent for", paid.Number)
@@ -229,7 +230,8 @@ func ExampleSnooze() {
 
 	e := sdktest.New(t)
 	export.Handle(e, func(_ context.Context, id string) (string, error) {
-		if looks++; looks < 3 {
+		looks++
+		if looks < 3 {
 			return "", heddle.Snooze(10 * time.Minute)
 		}
 		return "export " + id, nil

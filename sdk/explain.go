@@ -123,7 +123,8 @@ func (c *Client) withHolds(ctx context.Context, w *heddlev1.Workflow, path strin
 func withoutJobs(w *heddlev1.Workflow, path string) []Reason {
 	what, state, inside := "the workflow", stateOf(w.GetState()), w.GetBatches()
 	if path != "" {
-		if inside = within(inside, path); len(inside) == 0 {
+		inside = within(inside, path)
+		if len(inside) == 0 {
 			return nil // a job that is about to start
 		}
 		what, state = fmt.Sprintf("the batch %q", path), stateOf(inside[0].GetState())
@@ -169,7 +170,8 @@ func (c *Client) explained(ctx context.Context, w *heddlev1.Workflow, path strin
 	}
 	inside := []*heddlev1.Batch{{Members: w.GetJobs()}} // the root stands for all jobs of the workflow
 	if path != "" {
-		if inside = within(w.GetBatches(), path); len(inside) == 0 {
+		inside = within(w.GetBatches(), path)
+		if len(inside) == 0 {
 			id, err := c.named(ctx, "explain", w, path)
 			return []string{id}, err
 		}
@@ -257,7 +259,8 @@ func (c *Client) namedJob(ctx context.Context, op string, w *heddlev1.Workflow, 
 		case len(res.GetJobs()) > 0:
 			return res.GetJobs()[0], nil
 		}
-		if token = res.GetNextPageToken(); token == "" {
+		token = res.GetNextPageToken()
+		if token == "" {
 			return nil, nil
 		}
 	}

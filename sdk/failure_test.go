@@ -35,7 +35,8 @@ func (l *log) lines(text string) (found []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for line := range strings.Lines(l.text.String()) {
-		if _, line, _ = strings.Cut(strings.TrimSpace(line), " "); strings.Contains(line, text) {
+		_, line, _ = strings.Cut(strings.TrimSpace(line), " ")
+		if strings.Contains(line, text) {
 			found = append(found, line)
 		}
 	}

@@ -65,7 +65,8 @@ func (r *Run) Failures(ctx context.Context) iter.Seq2[JobFailure, error] {
 					return
 				}
 			}
-			if req.PageToken = res.GetNextPageToken(); req.PageToken == "" {
+			req.PageToken = res.GetNextPageToken()
+			if req.PageToken == "" {
 				filters = filters[1:]
 			}
 		}

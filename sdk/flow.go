@@ -163,7 +163,8 @@ func (k FlowKind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R,
 	var zero R
 	body, err := result[json.RawMessage](ctx, run, "")
 	if _, continued := flow.ContinuedBy(body); continued {
-		if run, err = run.last(ctx); err == nil {
+		run, err = run.last(ctx)
+		if err == nil {
 			return k.kind.ResultOf(ctx, run, "")
 		}
 	}

@@ -88,12 +88,14 @@ func sendBatch(top *Group, add func(*heddlev1.Graph, *int32) error) error {
 	var walk func(g *Group)
 	walk = func(g *Group) {
 		for _, it := range g.items {
-			if place++; err != nil || it.node.group == nil {
+			place++
+			if err != nil || it.node.group == nil {
 				continue
 			}
 			into := place
 			e := &encoder{chunk: &heddlev1.Graph{}, sign: -1, headers: top.b.headers, most: callChunk, emit: func(chunk *heddlev1.Graph, _ bool) error { return add(chunk, &into) }}
-			if err = e.group(sequences[it.node], 0); err == nil && len(e.chunk.Nodes) > 0 {
+			err = e.group(sequences[it.node], 0)
+			if err == nil && len(e.chunk.Nodes) > 0 {
 				err = add(e.chunk, &into)
 			}
 			walk(it.node.group)
@@ -126,7 +128,8 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 		g.AddAll(func(yield func(Job) bool) {
 			for _, a := range args {
 				j := job(a)
-				if j.opts, j.named = &nameless, false; !yield(j) {
+				j.opts, j.named = &nameless, false
+				if !yield(j) {
 					return
 				}
 			}

@@ -155,7 +155,8 @@ func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decisio
 	return &Future[Decision]{c: c, read: func(c *round.Call) (Decision, error) {
 		d, err := answerOf[Decision](c)
 		if failure := (*callError)(nil); errors.As(err, &failure) && failure.end.Outcome == Failed {
-			if failure.is = ErrRejected; failure.end.Message == ErrUndecided.Error() {
+			failure.is = ErrRejected
+			if failure.end.Message == ErrUndecided.Error() {
 				failure.is = ErrUndecided
 			}
 		}

@@ -147,10 +147,12 @@ func (s Signal[T]) post(ctx context.Context, c *Client, req *heddlev1.PostReques
 		o = opts[len(opts)-1]
 	}
 	op := "post " + s.name
-	if req.Value, err = encode(value); err != nil {
+	req.Value, err = encode(value)
+	if err != nil {
 		return nil, invalid(fmt.Errorf("%s: %w", op, err))
 	}
-	if req.Signal, req.Id, req.Path = s.name, o.ID, o.Path; o.ID == "" {
+	req.Signal, req.Id, req.Path = s.name, o.ID, o.Path
+	if o.ID == "" {
 		req.Id = uuid.NewString()
 	}
 	if o.Reply != nil {
@@ -169,7 +171,8 @@ func (s Signal[T]) post(ctx context.Context, c *Client, req *heddlev1.PostReques
 			return res, err
 		}
 		next.Started = next.GetStarted() || res.GetStarted()
-		if res = next; o.Reply == nil {
+		res = next
+		if o.Reply == nil {
 			return res, nil
 		}
 		if done, err := readReply(res, o.Reply); done {
@@ -213,7 +216,8 @@ func checkPointer(what string, v any) error {
 // was submitted alone. It needs no worker, and returns ErrNoResult if there is nothing yet.
 func (r *Run) Published(ctx context.Context, path string, into any) error {
 	c, err := r.client()
-	if err = errors.Join(err, checkPointer("into", into)); err != nil {
+	err = errors.Join(err, checkPointer("into", into))
+	if err != nil {
 		return err
 	}
 	res, err := call(ctx, c, "published", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.PublishedResponse, error) {

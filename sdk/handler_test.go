@@ -169,7 +169,8 @@ func TestResultsInHandlers(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				if members = append(members, m); len(members) == 2 {
+				members = append(members, m)
+				if len(members) == 2 {
 					break
 				}
 			}

@@ -139,7 +139,8 @@ func (c *Client) Jobs(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, er
 					return
 				}
 			}
-			if req.PageToken = res.GetNextPageToken(); req.PageToken == "" {
+			req.PageToken = res.GetNextPageToken()
+			if req.PageToken == "" {
 				return
 			}
 		}

@@ -78,7 +78,8 @@ func (k Kind[A, R]) Job(args A, opts ...JobOptions) Job {
 		o.UniqueByArgs = o.UniqueByArgs || j.opts.UniqueByArgs && o.Unique == ""
 		j.opts = &o
 	}
-	if j.args, j.err = encode(args); j.err != nil {
+	j.args, j.err = encode(args)
+	if j.err != nil {
 		j.err = fmt.Errorf("arguments of kind %q: %w", k.name, j.err)
 	}
 	if d := k.defaults; d != nil && (d.Unique != "" || !d.UniqueByArgs && d.once() != (once{})) {

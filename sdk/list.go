@@ -66,7 +66,8 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*Status, error] {
 					return
 				}
 			}
-			if req.PageToken = res.GetNextPageToken(); req.PageToken == "" {
+			req.PageToken = res.GetNextPageToken()
+			if req.PageToken == "" {
 				return
 			}
 		}

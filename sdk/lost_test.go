@@ -146,7 +146,8 @@ type slowWait struct {
 func (s *slowWait) Wait(_ context.Context, req *connect.Request[heddlev1.WaitRequest]) (*connect.Response[heddlev1.WaitResponse], error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.asked = append(s.asked, req.Msg.GetTimeout().AsDuration()); len(s.asked) == 1 {
+	s.asked = append(s.asked, req.Msg.GetTimeout().AsDuration())
+	if len(s.asked) == 1 {
 		time.Sleep(20 * time.Second)
 		return nil, unavailable()
 	}

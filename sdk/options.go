@@ -320,7 +320,8 @@ func retryOf(p *heddlev1.RetryPolicy) Retry {
 	for _, d := range p.GetDelays() {
 		r.Delays = append(r.Delays, d.AsDuration())
 	}
-	if r.Jitter = p.GetJitter(); p.Jitter != nil && r.Jitter == 0 {
+	r.Jitter = p.GetJitter()
+	if p.Jitter != nil && r.Jitter == 0 {
 		r.Jitter = -1
 	}
 	return r

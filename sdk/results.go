@@ -63,7 +63,8 @@ func (c *Client) results(ctx context.Context, req *heddlev1.ResultsRequest, each
 		defer stream.Close()
 		for stream.Receive() {
 			started = true
-			if stop = each(stream.Msg()); stop != nil {
+			stop = each(stream.Msg())
+			if stop != nil {
 				cancel() // Close waits for what is still to come
 				return struct{}{}, nil
 			}
@@ -109,7 +110,8 @@ func result[R any](ctx context.Context, from source, path string) (R, error) {
 		batch bool
 	)
 	first := func(res *heddlev1.ResultsResponse) error {
-		if batch = res.GetBatch(); batch {
+		batch = res.GetBatch()
+		if batch {
 			return errNoMore
 		}
 		if len(res.GetResults()) > 0 {
@@ -120,7 +122,8 @@ func result[R any](ctx context.Context, from source, path string) (R, error) {
 	}
 	err := from.results(ctx, path, first)
 	if batch && path == "" { // a single job may have become a workflow
-		if err = from.results(ctx, attempt.SingleJob, first); errors.Is(err, ErrNotFound) {
+		err = from.results(ctx, attempt.SingleJob, first)
+		if errors.Is(err, ErrNotFound) {
 			err = nil // an engine of an earlier release
 		}
 	}

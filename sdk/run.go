@@ -289,7 +289,8 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 					seen = true
 					s := statusOf(stream.Msg().GetWorkflow())
 					ended = s.Outcome() != 0
-					if more = yield(s, nil); !more || ended {
+					more = yield(s, nil)
+					if !more || ended {
 						return struct{}{}, nil
 					}
 				}
@@ -416,7 +417,8 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 	var body []byte
 	if result != nil {
 		var err error
-		if body, err = encode(result); err != nil {
+		body, err = encode(result)
+		if err != nil {
 			return invalid(fmt.Errorf("result: %w", err))
 		}
 	}

@@ -209,7 +209,8 @@ func (c *Client) Schedules(ctx context.Context) iter.Seq2[*ScheduleStatus, error
 					return
 				}
 			}
-			if req.PageToken = res.GetNextPageToken(); req.PageToken == "" {
+			req.PageToken = res.GetNextPageToken()
+			if req.PageToken == "" {
 				return
 			}
 		}

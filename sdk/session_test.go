@@ -129,13 +129,15 @@ func TestHeartbeatIsASnapshot(t *testing.T) {
 		}
 		close(acknowledge)
 		synctest.Wait()
-		if b = r.beatAfter(r.beats()); len(b.GetHeld()) != 1 {
+		b = r.beatAfter(r.beats())
+		if len(b.GetHeld()) != 1 {
 			t.Errorf("held after the acknowledgement: %v", b.GetHeld())
 		}
 		close(release)
 		r.reported(2)
 		synctest.Wait()
-		if b = r.beatAfter(r.beats()); len(b.GetHeld()) != 0 {
+		b = r.beatAfter(r.beats())
+		if len(b.GetHeld()) != 0 {
 			t.Errorf("held at the end: %v", b.GetHeld())
 		}
 	})
@@ -200,7 +202,8 @@ func TestFirstRefusalEndsRun(t *testing.T) {
 		p := newPeer()
 		tries := 0
 		p.onOpen = func(context.Context, *heddlev1.OpenSessionRequest) (*heddlev1.OpenSessionResponse, error) {
-			if tries++; tries < 3 {
+			tries++
+			if tries < 3 {
 				return nil, unavailable()
 			}
 			return nil, connect.NewError(connect.CodeUnauthenticated, errors.New("who are you"))

@@ -61,7 +61,8 @@ func Step[T any](ctx context.Context, name string, do func(ctx context.Context) 
 			return nil, err
 		}
 		ran = true
-		if sent, err = encode(v); err == nil {
+		sent, err = encode(v)
+		if err == nil {
 			value, err = decode[T](sent)
 		}
 		if err != nil {
@@ -76,7 +77,8 @@ func Step[T any](ctx context.Context, name string, do func(ctx context.Context) 
 	if ran && bytes.Equal(stored, sent) {
 		return value, nil
 	}
-	if value, err = decode[T](stored); err == nil {
+	value, err = decode[T](stored)
+	if err == nil {
 		err = renamed(stored, reflect.TypeFor[T]())
 	}
 	if err != nil {

@@ -93,7 +93,8 @@ func withPath(paths []string, path string) []string {
 }
 
 func (f *fit) compare(value any, t reflect.Type, path string) {
-	if t = pointedAt(t); reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
+	t = pointedAt(t)
+	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return // it reads what it likes
 	}
 	switch value := value.(type) {

@@ -65,7 +65,8 @@ func TestStepWithAnOldEngine(t *testing.T) {
 func TestStepIsSentAgain(t *testing.T) {
 	tries := 0
 	charging(t, WorkerConfig{}, func(*heddlev1.StepResult) (heddlev1.ReportStatus, error) {
-		switch tries++; tries {
+		tries++
+		switch tries {
 		case 1:
 			return heddlev1.ReportStatus_REPORT_STATUS_RETRY, nil
 		case 2:

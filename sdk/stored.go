@@ -37,7 +37,8 @@ func (r *Run) Steps(ctx context.Context, path string) ([]StoredStep, error) {
 		if err != nil {
 			return nil, err
 		}
-		if id, err = c.named(ctx, "steps", w, path); err != nil {
+		id, err = c.named(ctx, "steps", w, path)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -191,7 +191,8 @@ func (c *Client) pack(ctx context.Context, w Work, msg *heddlev1.Submission, who
 			return streaming.send(chunk, last)
 		})
 		if streaming != nil {
-			if err = streaming.finish(err); err == nil {
+			err = streaming.finish(err)
+			if err == nil {
 				s.taken = true
 				close(s.done)
 				return s, nil
@@ -203,7 +204,8 @@ func (c *Client) pack(ctx context.Context, w Work, msg *heddlev1.Submission, who
 				if !errors.Is(err, rpc.ErrNarrow) {
 					c.leave(e, err)
 				}
-				if err = c.restream(ctx, wf, s); err == nil {
+				err = c.restream(ctx, wf, s)
+				if err == nil {
 					s.taken = true
 					close(s.done)
 					return s, nil
@@ -383,7 +385,8 @@ func (q *submitter) send(group []*submission) {
 			}
 			s.answer(results[i])
 		}
-		if left = later; len(left) > 0 {
+		left = later
+		if len(left) > 0 {
 			return struct{}{}, connect.NewError(connect.CodeUnavailable, errors.New("the engine did not accept some of the submissions"))
 		}
 		return struct{}{}, nil
@@ -399,7 +402,8 @@ func (q *submitter) send(group []*submission) {
 		return
 	}
 	for _, s := range left {
-		if s.err = err; callerr.TooLarge(err) {
+		s.err = err
+		if callerr.TooLarge(err) {
 			s.err = fmt.Errorf("%w: %s", err, s.largest())
 		}
 		close(s.done)

@@ -91,7 +91,8 @@ func (s *submitStream) finish(err error) error {
 		return err
 	}
 	got := res.Msg.GetId()
-	if s.of.how = res.Msg.GetSubmitted(); s.of.how == "" && got != s.of.id {
+	s.of.how = res.Msg.GetSubmitted()
+	if s.of.how == "" && got != s.of.id {
 		return connect.NewError(connect.CodeInternal, fmt.Errorf("answered for workflow %q instead of %q", got, s.of.id))
 	}
 	s.of.id = got
@@ -114,10 +115,12 @@ func (c *Client) restream(ctx context.Context, wf *Workflow, s *submission) erro
 		streaming := openStream(ctx, e, wf, s, true)
 		defer streaming.cancel()
 		err := wf.Group.encode(streaming.send)
-		if mistake = nil; faulty(err) {
+		mistake = nil
+		if faulty(err) {
 			mistake = err
 		}
-		if err = streaming.finish(err); mistake != nil {
+		err = streaming.finish(err)
+		if mistake != nil {
 			err = errFaulty
 		}
 		return struct{}{}, err

@@ -192,7 +192,8 @@ func TestNoEngineIsUnavailable(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), "submit: context deadline exceeded: last try: unavailable: http://") {
 			t.Errorf("with a deadline: %v", err)
 		}
-		if _, err = c.Run("w").Get(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(err.Error(), "get workflow: context deadline exceeded") {
+		_, err = c.Run("w").Get(ctx)
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(err.Error(), "get workflow: context deadline exceeded") {
 			t.Errorf("after the deadline: %v", err)
 		}
 		time.Sleep(20 * time.Second) // the flight of the second Submit ends

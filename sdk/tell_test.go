@@ -76,7 +76,8 @@ func TestLogAtTheStop(t *testing.T) {
 	tries := 0
 	bubble(t, WorkerConfig{Logger: printing()}, func(r *rig) {
 		r.p.onTell = func(m *heddlev1.TellRequest) error {
-			if tries++; tries < 3 {
+			tries++
+			if tries < 3 {
 				return connect.NewError(connect.CodeUnavailable, errors.New("no leader"))
 			}
 			stored = append(stored, m.GetNews()...)

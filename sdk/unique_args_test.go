@@ -65,7 +65,8 @@ func TestUniqueByArgsOptions(t *testing.T) {
 	} {
 		_, body, err := Encode(t.Context(), nil, job)
 		var s heddlev1.Submission
-		if err = errors.Join(err, proto.Unmarshal(body, &s)); err != nil || s.GetUnique() != want || job.UniqueKey() != want ||
+		err = errors.Join(err, proto.Unmarshal(body, &s))
+		if err != nil || s.GetUnique() != want || job.UniqueKey() != want ||
 			s.GetUniqueFor().AsDuration() != time.Hour || s.GetOnConflict() != heddlev1.OnConflict_ON_CONFLICT_REFUSE || !s.GetFreeOnFailure() {
 			t.Errorf("%v, %v, want the key %s with the kind's options", &s, err, want)
 		}

@@ -42,7 +42,8 @@ func (b *builder) graph() *dag.Graph {
 				def.Name = n.name
 			}
 			if n.join == joinAny || n.join == joinAtLeast {
-				if def.Join = int32(n.k); n.waitsForExisting() {
+				def.Join = int32(n.k)
+				if n.waitsForExisting() {
 					def.Join = 0 // the rules see only part of its edges here
 				}
 			}

@@ -62,8 +62,10 @@ func (q *waiter) wait(ctx context.Context, r *Run, limit time.Duration) (end *he
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if w.gone = true; w.flight != nil {
-		if w.flight.left--; w.flight.left == 0 {
+	w.gone = true
+	if w.flight != nil {
+		w.flight.left--
+		if w.flight.left == 0 {
 			w.flight.cancel()
 		}
 	}
@@ -72,7 +74,8 @@ func (q *waiter) wait(ctx context.Context, r *Run, limit time.Duration) (end *he
 
 // add queues callers, and makes sure that a flight takes them (q.mu is held).
 func (q *waiter) add(c *Client, all ...*waiting) {
-	if q.queue = append(q.queue, all...); len(q.queue) > 0 && !q.boarding {
+	q.queue = append(q.queue, all...)
+	if len(q.queue) > 0 && !q.boarding {
 		q.boarding = true
 		go q.fly(c)
 	}

@@ -268,7 +268,8 @@ func (w *Worker) start(ctx context.Context) error {
 func (w *Worker) wrapped(kind string) (HandlerFunc, error) {
 	h := w.handlers[kind]
 	for i, wrap := range slices.Backward(w.cfg.Middleware) {
-		if h = wrap(h); h == nil {
+		h = wrap(h)
+		if h == nil {
 			return nil, fmt.Errorf("worker: middleware[%d]: returned nil for the handler of kind %q", i, kind)
 		}
 	}

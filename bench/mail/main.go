@@ -54,7 +54,8 @@ func compare(ctx context.Context) error {
 	for range *rounds {
 		var rates [2]float64
 		for i, program := range []string{*peer, *worker} {
-			if rates[i], err = measure(ctx, client, program); err != nil {
+			rates[i], err = measure(ctx, client, program)
+			if err != nil {
 				return fmt.Errorf("%s: %w", program, err)
 			}
 		}

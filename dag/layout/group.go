@@ -227,7 +227,8 @@ func edges(out *adjacency, of []int32) []Edge {
 			}
 			if pair != last || at < 0 {
 				var ok bool
-				if at, ok = place[pair]; !ok {
+				at, ok = place[pair]
+				if !ok {
 					at = int32(len(sum))
 					place[pair] = at
 					sum = append(sum, Edge{From: pair[0], To: pair[1]})

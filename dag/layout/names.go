@@ -138,10 +138,12 @@ func (c *common) add(name string) {
 		a, b := c.first, name
 		for i := range 64 {
 			var x, y string
-			if x, a = number(a); x == "" {
+			x, a = number(a)
+			if x == "" {
 				return
 			}
-			if y, b = number(b); x != y {
+			y, b = number(b)
+			if x != y {
 				c.differs |= 1 << i
 			}
 		}
@@ -183,7 +185,8 @@ func (c *common) text() string {
 	}
 	text := b.String() + rest
 	if short := strings.TrimRight(text, " .,:;#/()[]_-"); strings.HasSuffix(short, "…") {
-		if short = strings.TrimRight(short, "… .,:;#/()[]_-"); short != "" {
+		short = strings.TrimRight(short, "… .,:;#/()[]_-")
+		if short != "" {
 			return short
 		}
 	}

@@ -34,7 +34,8 @@ func (p *Picture) Place() {
 	for sweep := range sweeps {
 		l.wish(sweep%2 == 0)
 		if !l.arrange() {
-			if same++; same == 2 { // neither neighbours before nor behind change the order
+			same++
+			if same == 2 { // neither neighbours before nor behind change the order
 				break
 			}
 			continue

@@ -131,7 +131,8 @@ func TestTokensReload(t *testing.T) {
 		}
 		known := func(secret string) bool { _, ok := tokens.find(secret); return ok }
 		write("broken")
-		if time.Sleep(2 * reloadEvery); !known(secrets[Admin]) {
+		time.Sleep(2 * reloadEvery)
+		if !known(secrets[Admin]) {
 			t.Error("a broken file takes the tokens away")
 		}
 		secret, line, err := NewToken("new", Viewer)
@@ -139,7 +140,8 @@ func TestTokensReload(t *testing.T) {
 			t.Fatal(err)
 		}
 		write(line)
-		if time.Sleep(2 * reloadEvery); !known(secret) || known(secrets[Admin]) {
+		time.Sleep(2 * reloadEvery)
+		if !known(secret) || known(secrets[Admin]) {
 			t.Errorf("new %t, old %t", known(secret), known(secrets[Admin]))
 		}
 	})
@@ -362,7 +364,8 @@ func TestRequire(t *testing.T) {
 			r.Header.Set("Authorization", "Bearer "+token)
 		}
 		w := httptest.NewRecorder()
-		if h.ServeHTTP(w, r); w.Code != want {
+		h.ServeHTTP(w, r)
+		if w.Code != want {
 			t.Errorf("%q: %d, want %d", token, w.Code, want)
 		}
 	}

@@ -148,7 +148,8 @@ func among(closed map[string]process, uid uint32) error {
 		if p.uid != uid || masters[pid] {
 			continue
 		}
-		if found = true; relays[p.name] {
+		found = true
+		if relays[p.name] {
 			return refusal(errSuspect, "the caller runs as user %d, and so does %s (process %s), whose connections the engine may not see", uid, p.name, pid)
 		}
 	}

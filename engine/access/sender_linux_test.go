@@ -73,7 +73,8 @@ func connect(t *testing.T, listen string, family int, uid int) pair {
 	}
 	t.Cleanup(func() { c.Close() })
 	for to, from := range map[*netip.AddrPort]net.Addr{&p.local: c.LocalAddr(), &p.there: c.RemoteAddr()} {
-		if *to, err = addressed(from.String()); err != nil {
+		*to, err = addressed(from.String())
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -93,7 +93,8 @@ func parseToken(fields []string) (t token, err error) {
 	if err := checkName(t.name); err != nil {
 		return t, err
 	}
-	if t.role, err = ParseRole(fields[1]); err != nil {
+	t.role, err = ParseRole(fields[1])
+	if err != nil {
 		return t, fmt.Errorf("role %w", err)
 	}
 	digits, ok := strings.CutPrefix(fields[2], hashPrefix)

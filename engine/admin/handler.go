@@ -192,7 +192,8 @@ func (f *asset) serve(w http.ResponseWriter, r *http.Request) {
 	tag = strconv.Quote(tag)
 	h.Set("ETag", tag)
 	for _, known := range strings.Split(r.Header.Get("If-None-Match"), ",") {
-		if known = strings.TrimPrefix(strings.TrimSpace(known), "W/"); known == tag || known == "*" {
+		known = strings.TrimPrefix(strings.TrimSpace(known), "W/")
+		if known == tag || known == "*" {
 			h.Del("Content-Encoding")
 			w.WriteHeader(http.StatusNotModified)
 			return

@@ -96,7 +96,8 @@ func (s *approvals) decide(ctx context.Context, job uid.Job, d *heddlev1.Decisio
 		return model.Signalled{}, err
 	}
 	yes := approval.Decision{By: access.From(ctx).Name, At: time.Now().UTC().Truncate(time.Millisecond), Note: d.GetNote()}
-	if yes.Values, err = approval.Values(q, d.GetValuesJson()); err != nil {
+	yes.Values, err = approval.Values(q, d.GetValuesJson())
+	if err != nil {
 		return model.Signalled{}, wire.Question("decision", err)
 	}
 	value, err := json.Marshal(yes)

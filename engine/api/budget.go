@@ -56,7 +56,8 @@ func (s *share) await(ctx context.Context, bytes int) error {
 }
 
 func (s *share) hold(n int64) {
-	if s.held.Add(n); s.ended.Load() {
+	s.held.Add(n)
+	if s.ended.Load() {
 		s.release()
 	}
 }

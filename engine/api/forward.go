@@ -123,7 +123,8 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		case place.Elsewhere() != "":
 			if !held {
-				if body, held = holdBody(r, f.most); !held {
+				body, held = holdBody(r, f.most)
+				if !held {
 					f.next.ServeHTTP(w, r) // it says what is wrong with it
 					return
 				}
@@ -231,7 +232,8 @@ func (f *forwarder) answered(res *http.Response) error {
 // failed answers a call whose passage failed before the answer began.
 func (f *forwarder) failed(w http.ResponseWriter, r *http.Request, err error) {
 	p := r.Context().Value(passageKey{}).(*passage)
-	if p.old = errors.Is(err, errOld); p.old {
+	p.old = errors.Is(err, errOld)
+	if p.old {
 		return
 	}
 	switch cause := context.Cause(p.r.Context()); {
@@ -242,7 +244,8 @@ func (f *forwarder) failed(w http.ResponseWriter, r *http.Request, err error) {
 		f.unavailable(w, p.r, p.place, cause, true)
 		return
 	}
-	if p.unsent = unsent(p, err); !p.unsent {
+	p.unsent = unsent(p, err)
+	if !p.unsent {
 		f.unavailable(w, p.r, p.place, errCut, true)
 	}
 }
@@ -296,7 +299,8 @@ func (t *waiter) wait(ctx context.Context, changed <-chan struct{}) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if n = max(n, t.f.waiting.Load()); n > herd {
+	n = max(n, t.f.waiting.Load())
+	if n > herd {
 		return sleep(ctx, rand.N(min(time.Duration(n)*herdGap, herdMost)))
 	}
 	return nil

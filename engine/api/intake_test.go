@@ -179,7 +179,8 @@ func TestMemoryOfAllRequests(t *testing.T) {
 					t.Fatalf("%s, want %s", got, what)
 				}
 			}
-			if synctest.Wait(); len(entered) > 0 {
+			synctest.Wait()
+			if len(entered) > 0 {
 				t.Fatalf("%s after %d times %s", <-entered, times, what)
 			}
 		}

@@ -75,7 +75,8 @@ func (s *jobs) RetryWith(ctx context.Context, req *connect.Request[heddlev1.JobS
 	if len(args) == 0 {
 		return nil, wire.Invalid("args_json", "is empty; give the new arguments, or use WorkflowService/Retry to keep the old ones")
 	}
-	if ctx, err = noted(ctx, m); err != nil {
+	ctx, err = noted(ctx, m)
+	if err != nil {
 		return nil, err
 	}
 	if j, err := s.reader.Job(ctx, id); err == nil && j.GetQueue() == "" {
@@ -88,7 +89,8 @@ func (s *jobs) RetryWith(ctx context.Context, req *connect.Request[heddlev1.JobS
 func (s *jobs) List(ctx context.Context, req *connect.Request[heddlev1.JobServiceListRequest]) (*connect.Response[heddlev1.JobServiceListResponse], error) {
 	m := req.Msg
 	var err error
-	if m.PageSize, err = page(m.GetPageSize()); err != nil {
+	m.PageSize, err = page(m.GetPageSize())
+	if err != nil {
 		return nil, err
 	}
 	if err := filter(m.GetStates()); err != nil {

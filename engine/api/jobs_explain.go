@@ -33,7 +33,8 @@ func (w *waiters) enter(job uid.Job, awaited uid.Workflow) (leave func()) {
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.calls[job][awaited]--; w.calls[job][awaited] == 0 {
+		w.calls[job][awaited]--
+		if w.calls[job][awaited] == 0 {
 			delete(w.calls[job], awaited)
 		}
 		if len(w.calls[job]) == 0 {
@@ -62,7 +63,8 @@ func (s *jobs) explainHolders(id uid.Job, r dispatch.Resource, add func(code, fo
 	var late, parent string
 	for _, h := range holders {
 		if h.Overdue {
-			if overdue++; overdue == 1 {
+			overdue++
+			if overdue == 1 {
 				late = fmt.Sprintf("job %s on worker %q", h.Job, h.Worker)
 			}
 		}

@@ -35,7 +35,8 @@ func (s *flowService) DropMessages(ctx context.Context, req *connect.Request[hed
 func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request[heddlev1.FlowServiceRedirectMessagesRequest]) (*connect.Response[heddlev1.FlowServiceRedirectMessagesResponse], error) {
 	m := req.Msg
 	ctx, err := noted(ctx, m)
-	if err = errors.Join(err, wire.Key("to_signal", m.GetToSignal())); err != nil {
+	err = errors.Join(err, wire.Key("to_signal", m.GetToSignal()))
+	if err != nil {
 		return nil, err
 	}
 	if m.GetToId() == "" && m.GetToSignal() == "" {
@@ -47,7 +48,8 @@ func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request
 	}
 	to := move.From
 	if m.GetToId() != "" {
-		if to, err = wire.JobID("to_id", m.GetToId()); err != nil {
+		to, err = wire.JobID("to_id", m.GetToId())
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -125,7 +125,8 @@ func (s *operations) Get(ctx context.Context, req *connect.Request[heddlev1.Oper
 // List pages through operations.
 func (s *operations) List(ctx context.Context, req *connect.Request[heddlev1.OperationServiceListRequest]) (*connect.Response[heddlev1.OperationServiceListResponse], error) {
 	var err error
-	if req.Msg.PageSize, err = page(req.Msg.GetPageSize()); err != nil {
+	req.Msg.PageSize, err = page(req.Msg.GetPageSize())
+	if err != nil {
 		return nil, err
 	}
 	res, err := s.operations.List(ctx, req.Msg)

@@ -193,7 +193,8 @@ func (k *keptParts) Read(p []byte) (int, error) {
 		case body == nil:
 			k.err = connect.NewError(connect.CodeUnavailable, errPartsGone)
 		default:
-			if k.err = k.memory.await(k.ctx, len(body)); k.err != nil {
+			k.err = k.memory.await(k.ctx, len(body))
+			if k.err != nil {
 				body = nil
 			}
 		}

@@ -141,7 +141,8 @@ func (s *progress) Get(ctx context.Context, req *connect.Request[heddlev1.Progre
 	if visits && !visitor.timed {
 		root := seen
 		if node != dag.Root {
-			if root, err = s.look(ctx, id, dag.Root, time.Time{}); err != nil {
+			root, err = s.look(ctx, id, dag.Root, time.Time{})
+			if err != nil {
 				return nil, err
 			}
 		}

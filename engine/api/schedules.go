@@ -67,7 +67,8 @@ func (s *schedules) Get(ctx context.Context, req *connect.Request[heddlev1.Sched
 // List pages through schedules.
 func (s *schedules) List(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceListRequest]) (*connect.Response[heddlev1.ScheduleServiceListResponse], error) {
 	var err error
-	if req.Msg.PageSize, err = page(req.Msg.GetPageSize()); err != nil {
+	req.Msg.PageSize, err = page(req.Msg.GetPageSize())
+	if err != nil {
 		return nil, err
 	}
 	return reply(s.schedules.List(ctx, req.Msg))
@@ -79,7 +80,8 @@ func (s *schedules) Runs(ctx context.Context, req *connect.Request[heddlev1.Sche
 		return nil, err
 	}
 	var err error
-	if req.Msg.PageSize, err = page(req.Msg.GetPageSize()); err != nil {
+	req.Msg.PageSize, err = page(req.Msg.GetPageSize())
+	if err != nil {
 		return nil, err
 	}
 	return reply(s.schedules.Runs(ctx, req.Msg))

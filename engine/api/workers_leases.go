@@ -44,7 +44,8 @@ func leasesOf(grants []raftsched.Grant, now int64) ([]*heddlev1.Lease, error) {
 		l.Kind, l.Queue, l.Name = g.Route.Kind, g.Route.Queue, row.Name
 		l.Attempt, l.MaxAttempts = int32(row.Attempt)+1, int32(row.MaxAttempts)
 		l.Args, l.Priority = row.Args, int32(row.Priority)
-		if l.Lone = row.Batch < 0; !l.Lone {
+		l.Lone = row.Batch < 0
+		if !l.Lone {
 			l.Batch = row.Batch
 		}
 		if resource.Packed(row.Lane.Key) {
@@ -52,7 +53,8 @@ func leasesOf(grants []raftsched.Grant, now int64) ([]*heddlev1.Lease, error) {
 		}
 		l.CreatedUs, l.RunAtUs = created(row.Job.Workflow), row.RunAt
 		l.First = row.Flags&(model.FlagNew|model.FlagBegun) == model.FlagNew // the run that Again starts has a state to read
-		if l.Flow = row.Flags&model.FlagFlow != 0; row.DeadlineAt != 0 && !l.Flow {
+		l.Flow = row.Flags&model.FlagFlow != 0
+		if row.DeadlineAt != 0 && !l.Flow {
 			l.DeadlineIn = durationpb.New(time.Duration(max(row.DeadlineAt-now, 0)) * time.Microsecond)
 		}
 		out[i] = l

@@ -78,7 +78,8 @@ func (s *workflows) Get(ctx context.Context, req *connect.Request[heddlev1.GetRe
 func (s *workflows) List(ctx context.Context, req *connect.Request[heddlev1.ListRequest]) (*connect.Response[heddlev1.ListResponse], error) {
 	m := req.Msg
 	var err error
-	if m.PageSize, err = page(m.GetPageSize()); err != nil {
+	m.PageSize, err = page(m.GetPageSize())
+	if err != nil {
 		return nil, err
 	}
 	if err := filter(m.GetStates()); err != nil {
@@ -121,7 +122,8 @@ func (s *workflows) Nodes(ctx context.Context, req *connect.Request[heddlev1.Nod
 	if err != nil {
 		return nil, err
 	}
-	if m.PageSize, err = page(m.GetPageSize()); err != nil {
+	m.PageSize, err = page(m.GetPageSize())
+	if err != nil {
 		return nil, err
 	}
 	if err := filter(m.GetStates()); err != nil {
@@ -129,7 +131,8 @@ func (s *workflows) Nodes(ctx context.Context, req *connect.Request[heddlev1.Nod
 	}
 	batch := dag.NoBatch
 	if m.GetBatch() != "" {
-		if batch, err = s.batch(ctx, id, "batch", m.GetBatch()); err != nil {
+		batch, err = s.batch(ctx, id, "batch", m.GetBatch())
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -140,7 +140,8 @@ func (s *workflows) Dismiss(ctx context.Context, req *connect.Request[heddlev1.D
 	if err := wire.Key("step", m.GetStep()); err != nil {
 		return nil, err
 	}
-	if ctx, err = noted(ctx, m); err != nil {
+	ctx, err = noted(ctx, m)
+	if err != nil {
 		return nil, err
 	}
 	id, node, err := s.target(ctx, m)

@@ -160,7 +160,8 @@ func (s *workflows) Post(ctx context.Context, req *connect.Request[heddlev1.Post
 	res := &heddlev1.PostResponse{WorkflowId: posted.Run.String()}
 	if p.Wait > 0 {
 		beginsToWait(ctx)
-		if res, err = s.awaitReply(ctx, &p, posted); err != nil {
+		res, err = s.awaitReply(ctx, &p, posted)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -183,10 +184,12 @@ func (s *workflows) showAwaitedAt(ctx context.Context, outer uid.Job, signal str
 // post checks and converts a message.
 func (s *workflows) post(ctx context.Context, m *heddlev1.PostRequest) (p model.Post, err error) {
 	p = model.Post{Key: m.GetUnique(), Signal: m.GetSignal(), ID: m.GetId(), By: access.From(ctx).Name}
-	if p.Value, err = s.limits.Value(m.GetValue(), m.GetValueJson()); err != nil {
+	p.Value, err = s.limits.Value(m.GetValue(), m.GetValueJson())
+	if err != nil {
 		return p, err
 	}
-	if p.Wait, err = wire.Duration("wait", m.GetWait(), maxWait); err != nil {
+	p.Wait, err = wire.Duration("wait", m.GetWait(), maxWait)
+	if err != nil {
 		return p, err
 	}
 	if err := errors.Join(wire.Known(m), wire.Text("signal", p.Signal), wire.Key("id", p.ID), wire.Key("unique", p.Key)); err != nil {
@@ -251,7 +254,8 @@ func (s *workflows) awaitReply(ctx context.Context, p *model.Post, posted model.
 			return res, err
 		}
 		if res.GetWorkflowId() != run.String() { // it has moved to the next run
-			if run, err = wire.WorkflowID("workflow_id", res.GetWorkflowId()); err != nil {
+			run, err = wire.WorkflowID("workflow_id", res.GetWorkflowId())
+			if err != nil {
 				return nil, err
 			}
 			sub.Stop()

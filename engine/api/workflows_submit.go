@@ -98,7 +98,8 @@ func (s *workflows) SubmitStream(ctx context.Context, stream *connect.ClientStre
 			return nil, io.EOF
 		}
 		var chunk *model.Chunk
-		if chunk, fault = nextChunk(stream, parts); fault != nil {
+		chunk, fault = nextChunk(stream, parts)
+		if fault != nil {
 			return nil, fault
 		}
 		last = stream.Msg().GetLast()

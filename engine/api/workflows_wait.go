@@ -51,7 +51,8 @@ func (s *workflows) Wait(ctx context.Context, req *connect.Request[heddlev1.Wait
 		if err := wire.Path("path", m.GetPath()); err != nil {
 			return nil, err
 		}
-		if node, isBatch, err = s.reader.Resolve(ctx, id, dag.Root, m.GetPath()); err != nil {
+		node, isBatch, err = s.reader.Resolve(ctx, id, dag.Root, m.GetPath())
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -93,7 +93,8 @@ func New(cfg Config) (*Cluster, error) {
 	c := &Cluster{cfg: cfg, log: cfg.Logger}
 	if cfg.Files != nil {
 		var err error
-		if c.identity, err = port.LoadIdentity(cfg.Node, *cfg.Files, c.log); err != nil {
+		c.identity, err = port.LoadIdentity(cfg.Node, *cfg.Files, c.log)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -111,7 +112,8 @@ func New(cfg Config) (*Cluster, error) {
 
 // Listens notes the host:port by which others reach this node; "": they cannot.
 func (c *Cluster) Listens(address string) {
-	if c.address = address; address != "" {
+	c.address = address
+	if address != "" {
 		c.api = c.peers.scheme + address
 	}
 }

@@ -78,7 +78,8 @@ func (f *foreign) settle(ctx context.Context, err error) (again bool) {
 		f.over(false) // the mistake is this node's, and not its cluster's
 		return false
 	}
-	if again = pace.Wait(ctx, nil, look); !again {
+	again = pace.Wait(ctx, nil, look)
+	if !again {
 		f.over(false)
 	}
 	return again

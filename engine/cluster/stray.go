@@ -87,7 +87,8 @@ func (s *stray) look(ctx context.Context, place *api.Place) (settled bool) {
 // found another database than the leader's. One look may have met a leader that
 // takes over anew, or a database that fails over.
 func (s *stray) found(lost bool, leader string) {
-	if s.seen++; s.seen < 2 {
+	s.seen++
+	if s.seen < 2 {
 		return
 	}
 	why := fmt.Errorf("this node does not use the same database as the leader, %q; start all nodes with the same --postgres and --schema", leader)

@@ -154,7 +154,8 @@ func (c *reportCall) answer(i int, r model.Reported) {
 		return
 	}
 	c.results[i] = r
-	if c.left--; c.left == 0 {
+	c.left--
+	if c.left == 0 {
 		close(c.done)
 	}
 }
@@ -445,7 +446,8 @@ func (c *Completer) withoutOverrun(ends []raftsched.End) (rest []raftsched.End, 
 	for _, e := range ends {
 		stays := false
 		if e.Reason == raftsched.EndTimeout {
-			if stays, err = c.cfg.HasPlace(c.ctx, e.Lease.Job); err != nil {
+			stays, err = c.cfg.HasPlace(c.ctx, e.Lease.Job)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -453,7 +455,8 @@ func (c *Completer) withoutOverrun(ends []raftsched.End) (rest []raftsched.End, 
 			rest = append(rest, e)
 			continue
 		}
-		if c.held.overran(e.Lease); c.overrun.News(e.Worker) {
+		c.held.overran(e.Lease)
+		if c.overrun.News(e.Worker) {
 			c.cfg.Logger.Warn("a handler has overrun its time limit, and keeps other jobs from starting until it returns", "worker", e.Worker, "job", e.Lease.Job.String())
 		}
 	}

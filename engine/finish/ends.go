@@ -78,7 +78,8 @@ func decide(f *model.Finish, e attemptEnd, j heldJob, now int64, rnd float64) {
 		Counts: !e.Ending.Uncounted(), After: e.After, Error: e.Error, Before: int(j.attempt), Most: int(j.maxAttempts), Retry: options.Retry,
 		Left: time.Duration(j.deadlineAt-now) * time.Microsecond, HasDeadline: j.deadlineAt != 0,
 	}, rnd)
-	if f.Again, f.Delay, f.Error = next.Again, next.Delay, next.Error; next.Again {
+	f.Again, f.Delay, f.Error = next.Again, next.Delay, next.Error
+	if next.Again {
 		f.Wait = options.Wait
 	}
 }

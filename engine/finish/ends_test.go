@@ -120,7 +120,8 @@ func TestWaitBeginsAnew(t *testing.T) {
 		{model.Report{Ending: model.EndFailed, Final: true}, 0}, {model.Report{Ending: model.EndSucceeded}, 0}, {model.Report{Ending: model.EndCancelled}, 0},
 	} {
 		var f model.Finish
-		if decide(&f, attemptEnd{Report: c.end}, heldJob{maxAttempts: 3, opts: opts}, 0, 0); f.Wait != c.want {
+		decide(&f, attemptEnd{Report: c.end}, heldJob{maxAttempts: 3, opts: opts}, 0, 0)
+		if f.Wait != c.want {
 			t.Errorf("%+v: waits %s, want %s", c.end, f.Wait, c.want)
 		}
 	}

@@ -43,7 +43,8 @@ func (f *flusher) push(items []*item) {
 		it.call.answer(it.index, again("too many reports are waiting"))
 	}
 	if cap(f.pending) != size { // it has moved; a huge one is not kept
-		if f.buffer = f.pending[:0]; cap(f.buffer) > 4*flushLimit {
+		f.buffer = f.pending[:0]
+		if cap(f.buffer) > 4*flushLimit {
 			f.buffer = nil
 		}
 	}

@@ -20,7 +20,8 @@ func (c *Completer) throttle(ctx context.Context, it *item) error {
 	if err != nil {
 		return fmt.Errorf("cannot close %s yet: %w", e.Throttled, err)
 	}
-	if e.Ending = model.EndThrottled; used {
+	e.Ending = model.EndThrottled
+	if used {
 		e.After = new(time.Duration)
 	}
 	if it.lease.Turn < retry.ThrottledTimes-1 { // each time has raised it

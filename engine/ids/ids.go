@@ -71,7 +71,8 @@ func between(prefix string) (first, before uid.Workflow, err error) {
 	before = first
 	step := byte(1) << (len(digits) % 2 * 4) // of the last digit
 	for i := (len(digits) - 1) / 2; i >= 0; i-- {
-		if before[i] += step; before[i] >= step {
+		before[i] += step
+		if before[i] >= step {
 			return first, before, nil
 		}
 		step = 1

@@ -122,7 +122,8 @@ func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, for
 
 // Retry implements api.Commander.
 func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, downstream, fresh bool) (jobs int, err error) {
-	if id, err = c.w.runOf(ctx, id, node); err != nil {
+	id, err = c.w.runOf(ctx, id, node)
+	if err != nil {
 		return 0, err
 	}
 	err = c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
@@ -143,7 +144,8 @@ func (c commander) RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID
 
 // RetryWith implements api.Commander.
 func (c commander) RetryWith(ctx context.Context, job uid.Job, args []byte, fresh bool) (err error) {
-	if job.Workflow, err = c.w.runOf(ctx, job.Workflow, dag.ID(job.Node)); err != nil {
+	job.Workflow, err = c.w.runOf(ctx, job.Workflow, dag.ID(job.Node))
+	if err != nil {
 		return err
 	}
 	return c.w.command(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
@@ -154,7 +156,8 @@ func (c commander) RetryWith(ctx context.Context, job uid.Job, args []byte, fres
 // Dismiss implements api.Commander.
 func (c commander) Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, inside string, result []byte) (err error) {
 	if inside == "" { // the name of a step is that of one run's step
-		if id, err = c.w.runOf(ctx, id, node); err != nil {
+		id, err = c.w.runOf(ctx, id, node)
+		if err != nil {
 			return err
 		}
 	}
@@ -232,7 +235,8 @@ func (c commander) SetQueuePaused(ctx context.Context, queue string, paused bool
 
 // RunNow implements api.Commander.
 func (c commander) RunNow(ctx context.Context, job uid.Job) (err error) {
-	if job.Workflow, err = c.w.runOf(ctx, job.Workflow, dag.ID(job.Node)); err != nil {
+	job.Workflow, err = c.w.runOf(ctx, job.Workflow, dag.ID(job.Node))
+	if err != nil {
 		return err
 	}
 	return c.w.command(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {

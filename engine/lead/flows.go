@@ -120,7 +120,8 @@ func (c commander) Post(ctx context.Context, p model.Post) model.Posted {
 		switch {
 		case errors.Is(a.Err, model.ErrNotFound) && !imported: // it may lie in the inbox
 			imported = true
-			if a.Err = w.importFor(ctx, a.Run); a.Err != nil {
+			a.Err = w.importFor(ctx, a.Run)
+			if a.Err != nil {
 				return a
 			}
 		case !errors.Is(a.Err, model.ErrKeyBusy) && !errors.Is(a.Err, model.ErrFlowLocked) || try >= postTries || !pause.Sleep(ctx.Done()):
@@ -168,7 +169,8 @@ func (w *Work) writePosts(list []model.Post) ([]model.Posted, error) {
 	defer cancel()
 	mark := w.node.Begin()
 	out, eff, err := w.store.Post(ctx, reign, list)
-	if w.settle(mark, &eff, err); err != nil {
+	w.settle(mark, &eff, err)
+	if err != nil {
 		return nil, w.repeatable(reign, err)
 	}
 	mark = w.node.Begin()

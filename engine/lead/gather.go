@@ -72,7 +72,8 @@ func writeGroup[Q, A any](group []*groupMember[Q, A], write func([]Q) ([]A, erro
 		return
 	}
 	for i, g := range group {
-		if g.err = err; err == nil {
+		g.err = err
+		if err == nil {
 			g.answer = out[i]
 		}
 		close(g.done)

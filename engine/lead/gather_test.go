@@ -17,7 +17,8 @@ func TestGatheringSharesWrites(t *testing.T) {
 			writes, slow := 0, make(chan struct{})
 			write := func(asked []int) (answers []int, err error) {
 				writes++
-				if <-slow; slices.Contains(asked, c.bad) {
+				<-slow
+				if slices.Contains(asked, c.bad) {
 					return nil, &pgconn.PgError{Code: "22021"}
 				}
 				for _, n := range asked {
@@ -35,7 +36,8 @@ func TestGatheringSharesWrites(t *testing.T) {
 				synctest.Wait()
 			}
 			close(slow)
-			if callers.Wait(); writes != c.writes {
+			callers.Wait()
+			if writes != c.writes {
 				t.Errorf("%d writes, want %d", writes, c.writes)
 			}
 		})

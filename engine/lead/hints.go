@@ -122,7 +122,8 @@ func (h *hints) send(ctx context.Context, leader string, changed <-chan struct{}
 		select {
 		case <-changed:
 			var place *api.Place
-			if place, changed = h.leadership.Leader(); !leads(place, leader) {
+			place, changed = h.leadership.Leader()
+			if !leads(place, leader) {
 				cancel()
 			}
 		case err := <-told:

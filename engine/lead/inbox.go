@@ -72,7 +72,8 @@ func (w *Work) importInbox(ctx context.Context) {
 		if stop {
 			return
 		}
-		if pause = min(2*pause, InboxPoll); w.wakes.notified.Swap(false) || n > 0 {
+		pause = min(2*pause, InboxPoll)
+		if w.wakes.notified.Swap(false) || n > 0 {
 			pause = inboxSoon
 		}
 		if !again && n < inboxLimit && !pace.Wait(ctx, w.wakes.inbox, pause) {
@@ -167,7 +168,8 @@ func Find[T any](ctx context.Context, w *Work, id uid.Workflow, read func() (T, 
 	if err := w.ImportFor(ctx, id); err != nil {
 		return v, err
 	}
-	if v, err = read(); !errors.Is(err, model.ErrNotFound) {
+	v, err = read()
+	if !errors.Is(err, model.ErrNotFound) {
 		return v, err
 	}
 	switch other := w.store.Keys.RunOf(ctx, id); {

@@ -254,7 +254,8 @@ func (w *Work) retain(ctx context.Context) {
 func oneVersion(members []raftsched.MemberStatus) bool {
 	version := ""
 	for _, m := range members {
-		if version = cmp.Or(version, m.Version); m.Version != "" && m.Version != version {
+		version = cmp.Or(version, m.Version)
+		if m.Version != "" && m.Version != version {
 			return false
 		}
 	}

@@ -17,7 +17,8 @@ func (c commander) MoveUnread(ctx context.Context, move model.UnreadMove) (moved
 		return 0, err
 	}
 	for range postTries {
-		if moved, err = c.w.moveUnreadOfLiveRuns(ctx, move); !errors.Is(err, model.ErrKeyBusy) {
+		moved, err = c.w.moveUnreadOfLiveRuns(ctx, move)
+		if !errors.Is(err, model.ErrKeyBusy) {
 			break
 		}
 	}

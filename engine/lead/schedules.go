@@ -174,8 +174,10 @@ func (l *lookout) look(ctx context.Context, now time.Time) error {
 		if len(done.Submitted) > 0 {
 			nextLate = l.dropLate(ctx, reign, now)
 		}
-		if next = now; !done.More {
-			if next, err = w.schedules.NextDue(ctx); err != nil {
+		next = now
+		if !done.More {
+			next, err = w.schedules.NextDue(ctx)
+			if err != nil {
 				return err
 			}
 			if next.Before(now.Add(-time.Second)) {

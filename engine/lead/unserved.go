@@ -33,7 +33,8 @@ func (w *Work) LookUnserved(ctx context.Context, before map[int32]int) map[int32
 		if served.Kind {
 			continue
 		}
-		if looks[r.ID] = before[r.ID] + 1; looks[r.ID] != 2 {
+		looks[r.ID] = before[r.ID] + 1
+		if looks[r.ID] != 2 {
 			continue
 		}
 		missing := "queue"

@@ -12,7 +12,8 @@ func TestOneVersion(t *testing.T) {
 	if !oneVersion(members) {
 		t.Error("members that have not told their version count as another one")
 	}
-	if members[2].Version = "1"; oneVersion(members) {
+	members[2].Version = "1"
+	if oneVersion(members) {
 		t.Error("an upgrade is not noticed")
 	}
 }

@@ -23,7 +23,8 @@ const signalPoll = time.Minute
 func (c commander) Signal(ctx context.Context, job uid.Job, s model.Signal) (a model.Signalled, err error) {
 	if s.Reject == "" && !s.Decided && s.Link == nil {
 		first := store.FirstSignal{Job: job, Name: s.Name, By: access.From(ctx).Name, Value: s.Value}
-		if a.State, err = c.w.signals.do(first, len(s.Value), c.w.writeSignals); err != nil || a.State != heddlev1.State_STATE_UNSPECIFIED {
+		a.State, err = c.w.signals.do(first, len(s.Value), c.w.writeSignals)
+		if err != nil || a.State != heddlev1.State_STATE_UNSPECIFIED {
 			return a, err
 		}
 	}
@@ -99,7 +100,8 @@ func (w *Work) takeSignals(ctx context.Context) {
 	var looked time.Time // at all: an earlier leader may have released waits and told nobody
 	for {
 		in, all := w.waiting.next()
-		if all = all || time.Since(looked) >= signalPoll; all {
+		all = all || time.Since(looked) >= signalPoll
+		if all {
 			in = nil
 		}
 		began := time.Now()

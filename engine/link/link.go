@@ -159,7 +159,8 @@ func race(ctx context.Context, addresses []string, try func(context.Context, str
 		select {
 		case <-silent:
 		case r := <-results:
-			switch running--; {
+			running--
+			switch {
 			case r.err != nil:
 				errs = append(errs, r.err)
 			case found == nil:

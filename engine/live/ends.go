@@ -110,7 +110,8 @@ func (e *Ends) Await(ctx context.Context, runs []uid.Workflow, submitted []time.
 	wake := make(chan struct{}, 1)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.asked = time.Now(); e.since.IsZero() {
+	e.asked = time.Now()
+	if e.since.IsZero() {
 		e.since, e.newSince, e.new = e.asked, e.asked, map[uid.Workflow]end{}
 	}
 	ends := e.look(runs, submitted)

@@ -210,7 +210,8 @@ func (p *Pages) readSlowest(ctx context.Context) ([]*heddlev1.Queue, error) {
 func (p *Pages) overview(ctx context.Context) (*heddlev1.Overview, error) {
 	o := &heddlev1.Overview{Rates: p.node.Rates()}
 	var err error
-	if o.Minutes, err = p.minutes.Recent(ctx); err != nil {
+	o.Minutes, err = p.minutes.Recent(ctx)
+	if err != nil {
 		return nil, err
 	}
 	problems, err := p.Problems(ctx)
@@ -220,10 +221,12 @@ func (p *Pages) overview(ctx context.Context) (*heddlev1.Overview, error) {
 	o.Failures = problems.Failures[:min(len(problems.Failures), overviewFailures)]
 	o.Problems = shownProblems(problems.All)
 	o.MoreProblems = int32(len(problems.All) - len(o.Problems))
-	if o.Slowest, err = p.slowest.Recent(ctx); err != nil {
+	o.Slowest, err = p.slowest.Recent(ctx)
+	if err != nil {
 		return nil, err
 	}
-	if o.Running, err = p.running.Recent(ctx); err != nil {
+	o.Running, err = p.running.Recent(ctx)
+	if err != nil {
 		return nil, err
 	}
 	p.mu.Lock()
@@ -241,11 +244,13 @@ func (p *Pages) Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight,
 func (p *Pages) look(ctx context.Context, view *heddlev1.View, since time.Time) (*heddlev1.Sight, error) {
 	s := &heddlev1.Sight{Health: p.node.Health()}
 	var err error
-	if s.Totals, err = p.totals.Recent(ctx); err != nil {
+	s.Totals, err = p.totals.Recent(ctx)
+	if err != nil {
 		return nil, err
 	}
 	if view.GetOverview() {
-		if s.Overview, err = p.overview(ctx); err != nil {
+		s.Overview, err = p.overview(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -254,7 +259,8 @@ func (p *Pages) look(ctx context.Context, view *heddlev1.View, since time.Time) 
 		if err != nil {
 			return nil, err
 		}
-		if s.Workflow, s.Cursor, err = p.sightOf(id, int(view.GetMaxCards())).look(ctx, view.GetSince(), since); err != nil {
+		s.Workflow, s.Cursor, err = p.sightOf(id, int(view.GetMaxCards())).look(ctx, view.GetSince(), since)
+		if err != nil {
 			return nil, err
 		}
 	}

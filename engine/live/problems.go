@@ -30,11 +30,13 @@ func shownProblems(all []*heddlev1.Problem) (shown []*heddlev1.Problem) {
 	small := map[string]int{}
 	for _, p := range all {
 		if p.GetFailures() != nil && p.GetCount().GetN() < largeCause {
-			if small[p.GetSubject()]++; small[p.GetSubject()] > smallCauses {
+			small[p.GetSubject()]++
+			if small[p.GetSubject()] > smallCauses {
 				continue
 			}
 		}
-		if shown = append(shown, p); len(shown) == overviewProblems {
+		shown = append(shown, p)
+		if len(shown) == overviewProblems {
 			break
 		}
 	}

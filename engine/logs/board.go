@@ -129,7 +129,8 @@ func (b *board) quiet(since int64, most int) []row {
 	for id, run := range b.runs {
 		for node, t := range run {
 			if t.at < since {
-				if rows = append(rows, row{uid.Job{Workflow: id, Node: node}, t}); len(rows) == most {
+				rows = append(rows, row{uid.Job{Workflow: id, Node: node}, t})
+				if len(rows) == most {
 					return rows
 				}
 			}

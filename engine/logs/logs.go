@@ -98,7 +98,8 @@ func (l *Logs) Tell(ctx context.Context, news []model.News) error {
 	}
 	l.board.tell(news, l.cfg.Now())
 	defer l.cfg.Told(ids)
-	if c.news = pieces(last); len(c.news) == 0 {
+	c.news = pieces(last)
+	if len(c.news) == 0 {
 		return nil
 	}
 	if err := l.push(c); err != nil {

@@ -107,7 +107,8 @@ func (p *place) lines(node int32, after int64) (all []*heddlev1.LogLine, next in
 	for more := true; more; {
 		var lines []*heddlev1.LogLine
 		var err error
-		if lines, after, more, err = p.Lines(p.t.Context(), p.job.Workflow, node, after); err != nil {
+		lines, after, more, err = p.Lines(p.t.Context(), p.job.Workflow, node, after)
+		if err != nil {
 			p.t.Fatal(err)
 		}
 		all = append(all, lines...)
@@ -314,7 +315,8 @@ func TestJobsFromBeforeTheUpgrade(t *testing.T) {
 		p.tells(n)
 	}
 	p.now.Add(time.Minute.Microseconds())
-	if p.settle(t.Context()); len(p.board.runs) != 0 {
+	p.settle(t.Context())
+	if len(p.board.runs) != 0 {
 		t.Errorf("%d workflows stay in memory", len(p.board.runs))
 	}
 	for id, done := range want {

@@ -72,7 +72,8 @@ func (l *Logs) sum(ctx context.Context, p db.SumProgressParams, news []row) (*he
 	q := db.New(l.cfg.Read)
 	if !p.Whole && p.Hi > p.Lo {
 		var err error
-		if p.Callers, err = q.CallersInside(ctx, db.CallersInsideParams{WorkflowID: p.WorkflowID, Node: p.Node, Batches: p.Batches}); err != nil {
+		p.Callers, err = q.CallersInside(ctx, db.CallersInsideParams{WorkflowID: p.WorkflowID, Node: p.Node, Batches: p.Batches})
+		if err != nil {
 			return nil, fmt.Errorf("progress of workflow %s: %w", p.WorkflowID, err)
 		}
 	}
@@ -130,7 +131,8 @@ func (l *Logs) rows(ctx context.Context, id uid.Workflow, node int32, batch bool
 		rows, err = q.ReadLogs(ctx, db.ReadLogsParams{WorkflowID: id, After: after, MaxRows: answerRows})
 	default:
 		p := db.ReadBatchLogsParams{WorkflowID: id, Node: node, After: after, MaxRows: answerRows}
-		if p.Callers, err = q.CallersInside(ctx, db.CallersInsideParams{WorkflowID: id, Node: node, Logs: true, After: after}); err != nil {
+		p.Callers, err = q.CallersInside(ctx, db.CallersInsideParams{WorkflowID: id, Node: node, Logs: true, After: after})
+		if err != nil {
 			return nil, err
 		}
 		var found []db.ReadBatchLogsRow

@@ -26,7 +26,8 @@ func sift[T any](ctx context.Context, l *Logs, items []T, jobOf func(T) uid.Job,
 	}
 	// A day from before the upgrade that added these tables has no partitions for them yet.
 	job := jobOf(items[0])
-	if err = db.New(l.cfg.Write).CompletePartitions(ctx, pgtype.Date{Time: uid.Time(job.Workflow).UTC(), Valid: true}); err == nil {
+	err = db.New(l.cfg.Write).CompletePartitions(ctx, pgtype.Date{Time: uid.Time(job.Workflow).UTC(), Valid: true})
+	if err == nil {
 		err = write(items)
 	}
 	if !refused(err) {

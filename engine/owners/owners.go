@@ -163,7 +163,8 @@ func (o *Owners) Worked(ctx context.Context, caller string, jobs []uid.Job) ([]b
 		for _, id := range ids {
 			found[id] = true
 		}
-		if ids, err = o.workedIn(ctx, asked, open); err != nil {
+		ids, err = o.workedIn(ctx, asked, open)
+		if err != nil {
 			return nil, err
 		}
 		unclaimed = append(unclaimed, ids...)

@@ -43,15 +43,18 @@ func TestTrouble(t *testing.T) {
 func TestTroubleOfConnecting(t *testing.T) {
 	var c complaint
 	for _, refused := range []*pgconn.PgError{{Code: "25006"}, {Code: "28P01", Severity: "FATAL"}} {
-		if c.hear(refused); c.last() != refused {
+		c.hear(refused)
+		if c.last() != refused {
 			t.Errorf("%s was not heard", refused.Code)
 		}
-		if c.connected(); c.last() != nil {
+		c.connected()
+		if c.last() != nil {
 			t.Errorf("%s counts although a connection was made", refused.Code)
 		}
 	}
 	c.hear(&pgconn.PgError{Code: "42501"})
-	if c.connected(); c.last() == nil {
+	c.connected()
+	if c.last() == nil {
 		t.Error("a connection has mended a missing right")
 	}
 }

@@ -98,7 +98,8 @@ func (l *line) dial(ctx context.Context, dial pgconn.DialFunc, network, addr str
 
 // ask notes that something waits for the server. l.mu is held.
 func (l *line) ask() {
-	if l.waiting++; l.waiting == 1 && !l.gone {
+	l.waiting++
+	if l.waiting == 1 && !l.gone {
 		l.since = time.Now()
 	}
 }

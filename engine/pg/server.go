@@ -108,7 +108,8 @@ func Open(ctx context.Context, config Config) (*Server, error) {
 	}
 	s := &Server{config: config, line: newLine(), log: config.Logger}
 	var err error
-	if s.source, err = dsn.NewSource(config.DSN, s.beforeConnect); err != nil {
+	s.source, err = dsn.NewSource(config.DSN, s.beforeConnect)
+	if err != nil {
 		return nil, err
 	}
 	for _, p := range []struct {
@@ -122,7 +123,8 @@ func Open(ctx context.Context, config Config) (*Server, error) {
 		{&s.Flush, config.FlushConns, 4, flushSettings()},
 		{&s.Read, config.ReadConns, 1, readSettings(config.ReadTimeout)},
 	} {
-		if *p.pool, err = s.openPool(ctx, p.conns, p.needs, p.settings); err != nil {
+		*p.pool, err = s.openPool(ctx, p.conns, p.needs, p.settings)
+		if err != nil {
 			s.closePools()
 			return nil, err
 		}
@@ -161,7 +163,8 @@ func (s *Server) openPool(ctx context.Context, conns, needs int32, settings map[
 		return nil
 	}
 	k := newStock(c, needs)
-	if pool, err = pgxpool.NewWithConfig(ctx, c); err != nil {
+	pool, err = pgxpool.NewWithConfig(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	k.pool, s.stocks = pool, append(s.stocks, k)

@@ -112,7 +112,8 @@ func TestOldConnectionInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Release()
-	if s.renew(t.Context(), false); logins.Load() != 1 {
+	s.renew(t.Context(), false)
+	if logins.Load() != 1 {
 		t.Errorf("%d logins", logins.Load())
 	}
 }

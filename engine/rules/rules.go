@@ -142,7 +142,8 @@ func (r *Rules) change(ctx context.Context, reign model.Reign, action, note stri
 		if err != nil || n == 0 {
 			return err
 		}
-		if all, err = list(ctx, q); err != nil {
+		all, err = list(ctx, q)
+		if err != nil {
 			return err
 		}
 		if len(all) > maxRules {

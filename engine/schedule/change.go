@@ -51,7 +51,8 @@ func (k *Keeper) prepare(s *heddlev1.Schedule, now time.Time) (*put, error) {
 		return nil, wire.Within("work", err)
 	}
 	p := &put{name: s.GetName(), nodes: int32(nodes), onCreate: rules.OnCreate()}
-	if p.spec, p.work, err = encode(s); err != nil {
+	p.spec, p.work, err = encode(s)
+	if err != nil {
 		return nil, err
 	}
 	sum := sha256.New()
@@ -153,7 +154,8 @@ func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req 
 			return c.insert(ctx, p, "", digest)
 		}
 		differs := p.differs(&rows[0], overwrite)
-		if changed = differs || back[p.name]; !differs {
+		changed = differs || back[p.name]
+		if !differs {
 			return nil
 		}
 		if err := isStill(&rows[0], want); err != nil {
@@ -262,7 +264,8 @@ func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, ow
 	var out *Applied
 	created := map[string]time.Time{}
 	done, err := k.change(ctx, reign, now, func(c *change) (err error) {
-		if out, err = c.apply(ctx, owner, names, puts, created); err == nil && dry {
+		out, err = c.apply(ctx, owner, names, puts, created)
+		if err == nil && dry {
 			err = errDry
 		}
 		return err

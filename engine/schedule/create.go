@@ -66,7 +66,8 @@ func (t *turn) create(ctx context.Context, tx pgx.Tx, all []decided) error {
 	var timely db.AddTimelyRunsParams
 	for i, b := range creation.Each() {
 		s := of[i]
-		switch s.Run = b.Run; {
+		s.Run = b.Run
+		switch {
 		case b.Moving: // it may go on in a moment
 			s.Fate, s.Run, s.Reason = heddlev1.Fate_FATE_WAITING, uid.Workflow{}, "its unique key was just changing hands"
 		case errors.Is(b.Err, model.ErrKeyTaken) && s.Asked != recur.ByClock:

@@ -70,7 +70,8 @@ func (l *leader) succeed() {
 		l.t.Fatal(err)
 	}
 	var err error
-	if l.reign.Timeline, err = l.store.Timeline(l.ctx); err != nil {
+	l.reign.Timeline, err = l.store.Timeline(l.ctx)
+	if err != nil {
 		l.t.Fatal(err)
 	}
 }
@@ -352,7 +353,8 @@ func TestManyAtOnce(t *testing.T) {
 		t.Errorf("%d of %d schedules were created", len(applied.Created), n)
 	}
 	t.Logf("%d schedules put in %v", n, time.Since(begin))
-	if applied, done, err = l.Apply(l.ctx, l.reign, l.now, "test", list, false); len(l.must(done, err).Submitted)+len(applied.Changed)+len(applied.Created)+len(applied.Deleted) != 0 {
+	applied, done, err = l.Apply(l.ctx, l.reign, l.now, "test", list, false)
+	if len(l.must(done, err).Submitted)+len(applied.Changed)+len(applied.Created)+len(applied.Deleted) != 0 {
 		t.Errorf("the same schedules again changed %d", len(applied.Changed))
 	}
 	l.at(clock(1, 0)) // decides that nothing is due

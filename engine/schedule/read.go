@@ -170,7 +170,8 @@ func view(r *db.ListSchedulesRow, now time.Time, next int) (*heddlev1.ScheduleVi
 		v.PauseNote = *r.PauseNote
 	}
 	rules, err := recur.New(s, r.CreatedAt.Time)
-	if err = cmp.Or(damaged(damage), err); err != nil { // of an earlier version, or a zone that is gone: it is shown all the same
+	err = cmp.Or(damaged(damage), err)
+	if err != nil { // of an earlier version, or a zone that is gone: it is shown all the same
 		v.Words = err.Error()
 		return v, nil
 	}

@@ -32,10 +32,12 @@ func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now time.Time) 
 	})
 	for after := int64(0); err == nil; {
 		var rows []db.SchedulesAfterRow
-		if rows, err = k.read.SchedulesAfter(ctx, db.SchedulesAfterParams{After: after, MaxRows: refreshPage}); err != nil {
+		rows, err = k.read.SchedulesAfter(ctx, db.SchedulesAfterParams{After: after, MaxRows: refreshPage})
+		if err != nil {
 			break
 		}
-		if err = k.setDue(ctx, reign, now, rows); err != nil || len(rows) < refreshPage {
+		err = k.setDue(ctx, reign, now, rows)
+		if err != nil || len(rows) < refreshPage {
 			break
 		}
 		after = rows[len(rows)-1].ID

@@ -45,7 +45,8 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 			return err
 		}
 		sub.ID = id
-		if c.creation, err = k.store.CreateWithin(ctx, c.tx, []model.Submission{sub}); err != nil {
+		c.creation, err = k.store.CreateWithin(ctx, c.tx, []model.Submission{sub})
+		if err != nil {
 			return err
 		}
 		became := c.creation.Each()[0]
@@ -104,7 +105,8 @@ func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time,
 	}
 	done, err = k.change(ctx, reign, now, func(c *change) error {
 		times, row, err := c.missing(ctx, req.GetName(), from, to)
-		if n = len(times); err != nil || n == 0 || req.GetDryRun() {
+		n = len(times)
+		if err != nil || n == 0 || req.GetDryRun() {
 			return err
 		}
 		fills := db.FillFiresParams{Schedule: row.ID, FireAts: timestamps(times), Now: tables.Timestamp(now), Filled: int16(how)}

@@ -87,7 +87,8 @@ func TestRemovedScheduleReturns(t *testing.T) {
 	if _, err := l.Delete(l.ctx, l.reign, l.now, "slow"); !errors.Is(err, model.ErrNotFound) {
 		t.Errorf("deleted twice: %v", err)
 	}
-	if l.apply(slow); l.get("slow").GetPausedAt() != nil {
+	l.apply(slow)
+	if l.get("slow").GetPausedAt() != nil {
 		t.Error("a removed schedule that was deleted has its pause again")
 	}
 }

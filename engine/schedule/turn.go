@@ -230,7 +230,8 @@ func (t *turn) look(ctx context.Context, tx pgx.Tx, due []locked) ([]*recur.Situ
 	for i := range due {
 		l := &due[i]
 		s := &recur.Situation{DecidedTo: l.decidedTo, Now: t.now}
-		if s.Rules, l.fault = l.rules(); l.fault == nil && t.atOnce {
+		s.Rules, l.fault = l.rules()
+		if l.fault == nil && t.atOnce {
 			s.Rules.AtOnce()
 		}
 		for _, id := range l.runs {

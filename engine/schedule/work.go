@@ -36,7 +36,8 @@ func checkWork(work *heddlev1.Submission) (nodes int, err error) {
 	case work.GetOnConflict() == heddlev1.OnConflict_ON_CONFLICT_REPLACE, work.GetOnConflict() == heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN:
 		return 0, wire.Invalid("work.on_conflict", "replace and run again are not for schedules; use the schedule's overlap")
 	}
-	if nodes = len(work.GetGraph().GetNodes()); nodes > maxWork {
+	nodes = len(work.GetGraph().GetNodes())
+	if nodes > maxWork {
 		return 0, wire.Invalid("work.graph", "%d nodes are over the limit of %d; let a job of the run add the others", nodes, maxWork)
 	}
 	if at := flow.Spec(work).GetRunAt(); at != nil {
@@ -55,7 +56,8 @@ func encode(s *heddlev1.Schedule) (spec, work []byte, err error) {
 	short := proto.CloneOf(s)
 	short.Work = nil
 	o := proto.MarshalOptions{Deterministic: true}
-	if spec, err = o.Marshal(short); err != nil {
+	spec, err = o.Marshal(short)
+	if err != nil {
 		return nil, nil, err
 	}
 	work, err = o.Marshal(s.GetWork())

@@ -51,7 +51,8 @@ var (
 func openLog(ctx context.Context, server *pg.Server, term int64, timeline int32, failed func(error)) (*raftsched.Disk, error) {
 	l := &log{InmemStore: raft.NewInmemStore(), server: server, term: term, timeline: timeline, failed: failed}
 	var err error
-	if l.conn, err = server.Flush.Acquire(ctx); err != nil {
+	l.conn, err = server.Flush.Acquire(ctx)
+	if err != nil {
 		return nil, err
 	}
 	if err := l.read(ctx); err != nil {
@@ -72,7 +73,8 @@ func (l *log) read(ctx context.Context) error {
 	}
 	var last, term uint64
 	if len(bodies) > 0 {
-		if l.snapshot, err = decodeSnapshot(bodies[0]); err != nil {
+		l.snapshot, err = decodeSnapshot(bodies[0])
+		if err != nil {
 			return err
 		}
 		last, term = l.snapshot.meta.Index, l.snapshot.meta.Term

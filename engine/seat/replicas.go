@@ -174,7 +174,8 @@ func (s *Seat) Find(ctx context.Context, name string) (addresses []string, key [
 		if err := s.readRows(ctx); err != nil {
 			return nil, nil, err
 		}
-		if r, known = s.replica(name); !known {
+		r, known = s.replica(name)
+		if !known {
 			return nil, nil, fmt.Errorf("there is no replica %s any more", name)
 		}
 	}

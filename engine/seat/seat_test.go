@@ -343,7 +343,8 @@ func TestNewerLogs(t *testing.T) {
 	old.cut["a"] = true
 	old.looks(3 * staleLooks)
 	var st raftsched.Status
-	if old.Describe(&st); old.leads() || !strings.Contains(st.Trouble, "upgrade") {
+	old.Describe(&st)
+	if old.leads() || !strings.Contains(st.Trouble, "upgrade") {
 		t.Errorf("an old version leads over a newer log, or says nothing: %q", st.Trouble)
 	}
 	newer := join(t, server, "newer", map[string]uint64{"x": 3, "y": 1})
@@ -446,11 +447,13 @@ func TestUnreachableLeader(t *testing.T) {
 		}
 	}
 	b.cut["a"], b.cut["c"], b.cut["d"] = true, true, true
-	if try(b, c, d); b.leads() || !a.leads() {
+	try(b, c, d)
+	if b.leads() || !a.leads() {
 		t.Fatal("one that is cut off takes the seat")
 	}
 	b.cut = map[string]bool{"a": true}
-	if try(b, c, d); b.leads() {
+	try(b, c, d)
+	if b.leads() {
 		t.Fatal("one replica of four takes the seat")
 	}
 	c.cut["a"], d.cut["a"] = true, true

@@ -91,7 +91,8 @@ func (s *Steps) may(ctx context.Context, session uint64, step *model.Step) (leas
 		t = total{lease: step.Lease}
 		s.used.put(step.Job, t)
 	} else if !known {
-		if t, err = s.total(ctx, step.Job, step.Lease); err != nil {
+		t, err = s.total(ctx, step.Job, step.Lease)
+		if err != nil {
 			return lease, 0, err
 		}
 	}

@@ -99,7 +99,8 @@ func (g *graph) appendAs(s *Store, now time.Time, batch dag.ID, chunk *model.Chu
 		priority = b.Priority
 	}
 	limits := s.bounds()
-	if limits.Nodes = heir.most; int(g.nextNode)-1+len(chunk.Nodes) > heir.most {
+	limits.Nodes = heir.most
+	if int(g.nextNode)-1+len(chunk.Nodes) > heir.most {
 		return dag.Event{}, tables.Invalid("the workflow would have more than %d nodes; submit another one, or start the engine with a larger --max-nodes", heir.most)
 	}
 	structure := chunkGraph(chunk, batch)

@@ -167,7 +167,8 @@ func exportedQueries(t *testing.T) map[string]string {
 		if !ok {
 			t.Fatalf("db.%s is not the text of a query", name)
 		}
-		if queries[name], err = strconv.Unquote(text.Value); err != nil {
+		queries[name], err = strconv.Unquote(text.Value)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -33,7 +33,8 @@ func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.
 		if err != nil {
 			return err
 		}
-		if removed, err = forgetAll(ctx, tx, runs); err != nil || !last {
+		removed, err = forgetAll(ctx, tx, runs)
+		if err != nil || !last {
 			return err
 		}
 		if len(removed) == 0 {

@@ -27,7 +27,8 @@ func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, a
 			return fmt.Errorf("%w: %s", model.ErrRefused, why)
 		}
 		inRow := args
-		if row.flags = tables.WithoutArgsFlags(row.flags); len(args) > tables.PayloadThreshold {
+		row.flags = tables.WithoutArgsFlags(row.flags)
+		if len(args) > tables.PayloadThreshold {
 			inRow, row.flags = nil, row.flags|tables.ArgsFlags(len(args))
 		}
 		h.g.rows[h.node] = row

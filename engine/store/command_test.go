@@ -96,7 +96,8 @@ func TestCancelManySmallBatches(t *testing.T) {
 	}
 	for more := true; more; steps++ {
 		var err error
-		if _, more, err = s.Step(t.Context(), reign, none); err != nil {
+		_, more, err = s.Step(t.Context(), reign, none)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -158,7 +159,8 @@ func TestCommandsOnLoneJobs(t *testing.T) {
 	if err != nil || len(eff.Gone) != 1 || eff.Gone[0] != (dispatch.JobTurn{Job: row.Job}) || len(eff.Ended) != 1 {
 		t.Fatalf("cancel: %+v, %v", eff, err)
 	}
-	if eff, err = s.Cancel(ctx, reign, sub.ID, 1, true, nil); err != nil || len(eff.Gone) != 0 {
+	eff, err = s.Cancel(ctx, reign, sub.ID, 1, true, nil)
+	if err != nil || len(eff.Gone) != 0 {
 		t.Errorf("cancel of an ended job: %+v, %v", eff, err)
 	}
 	n, eff, err := s.Retry(ctx, reign, sub.ID, 0, false, false, nil)

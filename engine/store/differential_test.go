@@ -231,7 +231,8 @@ func (tw *twin) report(intn func(int) int) {
 			if err == nil {
 				_, err = tw.sim.Decide(events...)
 			}
-			if refused = err != nil; !refused {
+			refused = err != nil
+			if !refused {
 				thens = append(thens, events...)
 			}
 		default:
@@ -392,7 +393,8 @@ func (tw *twin) compare(after string) {
 	for i := range want {
 		w := normal(want[i])
 		g, ok := got[dag.ID(i)]
-		if g = normal(g); !ok || g != w {
+		g = normal(g)
+		if !ok || g != w {
 			tw.t.Fatalf("node %d after %s (found %v):\n got %+v\nwant %+v\nevents %v", i, after, ok, g, w, tw.log)
 		}
 	}

@@ -61,7 +61,8 @@ func (s *Store) Wake(ctx context.Context, reign model.Reign, jobs []uid.Job) (ef
 	}
 	gs := s.newGraphs()
 	gs.lockFlows(w, flows)
-	if err = w.send(ctx); err == nil {
+	err = w.send(ctx)
+	if err == nil {
 		for _, j := range jobs {
 			if g := gs.get(j.Workflow); g.flows[dag.ID(j.Node)] != nil {
 				g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: dag.ID(j.Node)})
@@ -113,7 +114,8 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 	if err != nil {
 		return nil, eff, err
 	}
-	if todo, err = s.lockedRuns.leaveOut(ctx, w, out, todo); err != nil {
+	todo, err = s.lockedRuns.leaveOut(ctx, w, out, todo)
+	if err != nil {
 		return nil, eff, err
 	}
 	gs := s.newGraphs()
@@ -292,7 +294,8 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 		if !errors.Is(out[i].Err, model.ErrNotStarted) {
 			continue
 		}
-		if out[i].Err = model.ErrKeyBusy; !asked[posts[i].Key] {
+		out[i].Err = model.ErrKeyBusy
+		if !asked[posts[i].Key] {
 			asked[posts[i].Key] = true
 			subs, at = append(subs, *posts[i].Start), append(at, i)
 		}
@@ -302,7 +305,8 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 	}
 	var made *Creation
 	err := s.Within(ctx, reign, func(tx pgx.Tx) (err error) {
-		if made, err = s.CreateWithin(ctx, tx, subs); err != nil {
+		made, err = s.CreateWithin(ctx, tx, subs)
+		if err != nil {
 			return err
 		}
 		var put messageRows

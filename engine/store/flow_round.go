@@ -427,7 +427,8 @@ func (t *turn) end(n *dag.Node, action flow.Action) error {
 	g.ended[t.id] = outcomeOf(item.Ending)
 	if t.row.lone {
 		t.wr.keys.Ended(g.id, row.flags)
-		if t.wr.eff.Ended = append(t.wr.eff.Ended, g.id); item.Ending == model.EndSucceeded {
+		t.wr.eff.Ended = append(t.wr.eff.Ended, g.id)
+		if item.Ending == model.EndSucceeded {
 			t.wr.eff.Succeeded = append(t.wr.eff.Succeeded, model.Success{Run: g.id, HasResult: true, Result: item.Result})
 		}
 		return err

@@ -91,7 +91,8 @@ func (f *flush) writePlain(ctx context.Context, todo []int) (left []int, err err
 	}
 	f.committed = true
 	for _, i := range stepping {
-		if f.answers[i].Round = stored[i]; stored[i] == nil {
+		f.answers[i].Round = stored[i]
+		if stored[i] == nil {
 			left = append(left, i)
 		} else {
 			f.eff.Touched = append(f.eff.Touched, f.items[i].Job.Workflow)

@@ -234,7 +234,8 @@ func TestRoundsMeetOtherEvents(t *testing.T) {
 		"a worker without a name is lost": func(t *testing.T, f *playedFlow) {
 			f.store(oneCall())
 			lost := again(f.lease, model.EndLost)
-			if lost.Worker = ""; f.flush(lost).Stale {
+			lost.Worker = ""
+			if f.flush(lost).Stale {
 				t.Error("the loss was not recorded")
 			}
 		},
@@ -271,7 +272,8 @@ func TestRoundsMeetOtherEvents(t *testing.T) {
 			f.store(oneCall())
 			f.cancel(dag.Root, false, 1)
 			fail()
-			if f.lease = f.due(1); f.lease.Flags&tables.FlagStopping == 0 {
+			f.lease = f.due(1)
+			if f.lease.Flags&tables.FlagStopping == 0 {
 				t.Fatal("the flow is not stopping")
 			}
 			fail()

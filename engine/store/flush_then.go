@@ -56,7 +56,8 @@ func (f *flush) knowThens(ctx context.Context, todo []int) (ok []int, err error)
 // know prepares for the nodes that an item adds, and for the run that may follow a flow.
 func (f *flush) know(ctx context.Context, item *model.Finish) (err error) {
 	if f.now.IsZero() {
-		if f.now, err = f.s.clock.Now(ctx); err != nil {
+		f.now, err = f.s.clock.Now(ctx)
+		if err != nil {
 			return err
 		}
 	}

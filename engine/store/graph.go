@@ -155,7 +155,8 @@ func (g *graph) putNode(r tables.Raw) dag.ID {
 	setRuleFlags(&n, flags)
 	switch kind {
 	case rowOpen:
-		if n.Total = r.Int4(15); n.Parked { // to the rules it is released
+		n.Total = r.Int4(15)
+		if n.Parked { // to the rules it is released
 			n.State, n.Awaits, n.Need = dag.Released, dag.ID(n.Need), 0
 		}
 		n.Released = n.State == dag.Released

@@ -150,7 +150,8 @@ func (s *Store) loadSteps(ctx context.Context, w *work, g *graph, steps []*casca
 	}
 	var nodes []int32
 	for _, c := range steps {
-		if c.last = len(c.members) <= int(chunk); !c.last {
+		c.last = len(c.members) <= int(chunk)
+		if !c.last {
 			c.members = c.members[:chunk]
 		}
 		for _, m := range c.members {

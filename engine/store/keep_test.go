@@ -113,7 +113,8 @@ func newSevered(t *testing.T, dsn string) *severed {
 		t.Fatal(err)
 	}
 	w := &severed{whole: true}
-	if w.l, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	w.l, err = net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
 		t.Fatal(err)
 	}
 	target := u.Host

@@ -47,7 +47,8 @@ func (m *keyModel) submit(id uid.Workflow, how heddlev1.OnConflict) (run uid.Wor
 	if m.next == none {
 		m.next = uid.Workflow{1} // the engine chooses its id
 	}
-	if run = m.next; how == replaces {
+	run = m.next
+	if how == replaces {
 		m.runs[m.holder].cancelled = true
 		m.end(m.holder)
 		return run, model.HowReplaced

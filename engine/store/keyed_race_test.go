@@ -166,7 +166,8 @@ func TestOneRunAtEveryCommit(t *testing.T) {
 	for open := true; open; {
 		importAll(t, s)
 		run, _ := running(nil)
-		if open = run != (uid.Workflow{}); open {
+		open = run != (uid.Workflow{})
+		if open {
 			if _, err := s.Cancel(ctx, reign, run, dag.Root, true, nil); err != nil {
 				t.Fatal(err)
 			}

@@ -53,7 +53,8 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 	}
 	row := db.AddOperationParams{ID: id, CreatedAt: moment.At, Seen: moment.Seen, Request: body, Author: author, Empty: none}
 	if !none {
-		if row.Total, row.More, err = selector.CountSelected(ctx, req.GetAction(), sel); err != nil {
+		row.Total, row.More, err = selector.CountSelected(ctx, req.GetAction(), sel)
+		if err != nil {
 			return fail(err)
 		}
 	}
@@ -84,7 +85,8 @@ func (s *Store) StopOperation(ctx context.Context, id uid.Workflow, author strin
 	n, err := s.db.StopOperation(ctx, db.StopOperationParams{ID: id, Author: &author})
 	if err == nil && n == 0 {
 		var known []db.Operation
-		if known, err = s.db.GetOperation(ctx, id); err == nil && len(known) == 0 { // else it has ended
+		known, err = s.db.GetOperation(ctx, id)
+		if err == nil && len(known) == 0 { // else it has ended
 			err = fmt.Errorf("operation %s: %w", id, model.ErrNotFound)
 		}
 	}

@@ -115,7 +115,8 @@ func (s *Store) mergeable(ctx context.Context, all []period) (int, error) {
 			weight, err = q.WeighRows(ctx, db.WeighRowsParams{First: p.first.First(), Last: (p.last + 1).First(), MaxRows: room + 1})
 			return err
 		})
-		if room -= weight; err != nil || room < 0 {
+		room -= weight
+		if err != nil || room < 0 {
 			return i, err
 		}
 	}

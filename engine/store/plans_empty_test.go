@@ -74,7 +74,8 @@ func genericPlan(t *testing.T, pool *pgxpool.Pool, sql string) string {
 		if err != nil {
 			return err
 		}
-		if plan, err = pgx.CollectRows(rows, pgx.RowTo[string]); err != nil {
+		plan, err = pgx.CollectRows(rows, pgx.RowTo[string])
+		if err != nil {
 			return err
 		}
 		_, err = tx.Exec(ctx, `DEALLOCATE looked_at`)

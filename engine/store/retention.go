@@ -58,7 +58,8 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 		}
 	}
 	n, err := s.retainMerged(ctx, cutoff)
-	if removed += n; err != nil {
+	removed += n
+	if err != nil {
 		return removed, err
 	}
 	err = errors.Join(s.db.RemoveOperations(ctx, tables.Timestamp(cutoff)), s.db.RemoveOldAudit(ctx, tables.Timestamp(cutoff)), s.Keys.Retain(ctx, tables.DayOf(cutoff).First()))
@@ -102,7 +103,8 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 			}
 		}
 		if !attached {
-			if attached, err = s.dropDetached(ctx, p.parent, p.day); err != nil {
+			attached, err = s.dropDetached(ctx, p.parent, p.day)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -139,7 +141,8 @@ func (s *Store) retainDay(ctx context.Context, d tables.Day, cutoff time.Time) (
 	if _, err := s.removeEnded(ctx, span, removeStructureOnly); err != nil {
 		return 0, err
 	}
-	if pinned, err = s.db.DayPinned(ctx, span); err != nil || pinned {
+	pinned, err = s.db.DayPinned(ctx, span)
+	if err != nil || pinned {
 		return 0, err
 	}
 	removed, err = s.db.CountFinished(ctx, db.CountFinishedParams{First: span.First, Last: span.Last})

@@ -66,7 +66,8 @@ func TestRetainDropsWholeDays(t *testing.T) {
 			t.Error("a young workflow is gone")
 		}
 	}
-	if removed, err = s.Retain(ctx, 3*24*time.Hour); err != nil || removed != 0 {
+	removed, err = s.Retain(ctx, 3*24*time.Hour)
+	if err != nil || removed != 0 {
 		t.Errorf("again: removed %d, %v", removed, err)
 	}
 	if _, err := s.Retain(ctx, time.Hour); !errors.Is(err, model.ErrInvalid) {

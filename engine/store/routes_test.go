@@ -50,7 +50,8 @@ func submitAgain(t *testing.T, s *opened, sub model.Submission) {
 	t.Helper()
 	var err error
 	for range 20 {
-		if err = s.Submit(t.Context(), []model.Submission{sub})[0].Err; err == nil {
+		err = s.Submit(t.Context(), []model.Submission{sub})[0].Err
+		if err == nil {
 			return
 		}
 		if !Transient(err) {

@@ -28,7 +28,8 @@ func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan
 	if err != nil || len(won)+len(again) == 0 {
 		return nil, nil, err
 	}
-	if made, effects, err = s.writeMissing(ctx, tx, append(won, again...)); err != nil {
+	made, effects, err = s.writeMissing(ctx, tx, append(won, again...))
+	if err != nil {
 		return nil, nil, err
 	}
 	isNew := make(map[uid.Workflow]bool, len(made))
@@ -73,7 +74,8 @@ func (s *Store) keyStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, hea
 		ends.Queue(batch)
 		return model.Submitted{Run: plan.ID}, tx.SendBatch(ctx, batch).Close()
 	}
-	if err = errors.Join(err, tx.Rollback(ctx)); err != nil {
+	err = errors.Join(err, tx.Rollback(ctx))
+	if err != nil {
 		return done, err
 	}
 	out := []model.Submitted{plan.Out}
@@ -87,7 +89,8 @@ func (s *Store) keyStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, hea
 	if errors.As(s.Keys.RunOf(ctx, plan.ID), &before) {
 		return out[0], nil
 	}
-	if done, err = s.Keys.Join(ctx, header, out[0].Run); errors.Is(err, unique.ErrMoved) {
+	done, err = s.Keys.Join(ctx, header, out[0].Run)
+	if errors.Is(err, unique.ErrMoved) {
 		err = model.ErrKeyBusy
 	}
 	return done, err

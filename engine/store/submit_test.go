@@ -223,7 +223,8 @@ func TestSubmitRefusedByTheServer(t *testing.T) {
 	for _, graphs := range []bool{false, true} {
 		subs := make([]model.Submission, 100)
 		for i := range subs {
-			if subs[i] = lone("mail"); graphs && i%2 == 0 {
+			subs[i] = lone("mail")
+			if graphs && i%2 == 0 {
 				subs[i] = graphOf([]model.NewNode{job("mail")})
 			}
 			if i == 42 || i == 43 {

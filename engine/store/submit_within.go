@@ -84,7 +84,8 @@ func (s *Store) CreateWithin(ctx context.Context, tx pgx.Tx, subs []model.Submis
 		}
 	}
 	if len(plain) > 0 {
-		if c.effects, err = s.insertRest(ctx, tx, graphs, lone); err != nil {
+		c.effects, err = s.insertRest(ctx, tx, graphs, lone)
+		if err != nil {
 			return nil, fmt.Errorf("create workflows: %w", err)
 		}
 	}

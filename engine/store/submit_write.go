@@ -158,7 +158,8 @@ func (s *Store) writeMissing(ctx context.Context, tx pgx.Tx, group []*create.Pla
 		}
 	}
 	newGraphs, newLone := graphsAndLone(made)
-	if effects, err = s.insertRest(ctx, tx, newGraphs, nil); err != nil {
+	effects, err = s.insertRest(ctx, tx, newGraphs, nil)
+	if err != nil {
 		return nil, nil, err
 	}
 	rest := create.Of(newLone)

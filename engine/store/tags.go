@@ -22,7 +22,8 @@ func (s *Store) IndexTags(ctx context.Context) (complete bool, err error) {
 			return err
 		}
 		from := paging.Key{ID: at[0].WorkflowID, Node: at[0].Node}
-		if complete = from == (paging.Key{}); complete {
+		complete = from == (paging.Key{})
+		if complete {
 			return nil
 		}
 		open, err1 := q.OpenJobsBound(ctx, db.OpenJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: indexedAtOnce})

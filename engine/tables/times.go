@@ -71,7 +71,8 @@ func (t Times) Percentile(percent int64) (ran, waited time.Duration) {
 	rank := (t.Count()*percent + 99) / 100
 	from := func(first uint16) time.Duration {
 		for step, seen := uint16(0), int64(0); rank > 0 && step < waitSteps; step++ {
-			if seen += t[first+step]; seen >= rank {
+			seen += t[first+step]
+			if seen >= rank {
 				return middle(step)
 			}
 		}

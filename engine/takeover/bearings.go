@@ -106,9 +106,10 @@ func (s *Reader) takeBearings(ctx context.Context, reign model.Reign, own Noted)
 	back, jobs := row.SeenAt.Valid && was.Sub(now) > clockSlack, int64(0)
 	if back {
 		until := was.Add(margin)
-		if jobs, err = q.TakeBackJobs(ctx, db.TakeBackJobsParams{
+		jobs, err = q.TakeBackJobs(ctx, db.TakeBackJobsParams{
 			Was: tables.Timestamp(until), TrulyWas: tables.Timestamp(until.Add(-own.ahead)), SeenAt: row.SeenAt, SeenXid: row.SeenXid,
-		}); err != nil {
+		})
+		if err != nil {
 			return b, err
 		}
 		if err := q.TakeBackReplicas(ctx); err != nil {

@@ -104,7 +104,8 @@ func (k *Keys) replaceUnborn(ctx context.Context, sub *model.Submission, holder 
 			return cmp.Or(err, ErrMoved)
 		}
 		n, err := q.RewriteUnborn(ctx, db.RewriteUnbornParams{Holder: holder, Body: body})
-		if done = n > 0; !done || err != nil {
+		done = n > 0
+		if !done || err != nil {
 			return err
 		}
 		if next := locked[0].NextID; next != nil { // it is older than this submission
@@ -248,7 +249,8 @@ func bodyOfNext(u *model.Unique, holder, run uid.Workflow) ([]byte, error) {
 	}
 	// When its turn comes, the key is its own.
 	s.Id, s.OnConflict = run.String(), heddlev1.OnConflict_ON_CONFLICT_JOIN
-	if header.TakeOrigin(s); u.From == holder {
+	header.TakeOrigin(s)
+	if u.From == holder {
 		header.PutOrigin(s, holder.String())
 	}
 	return proto.Marshal(s)

@@ -22,7 +22,8 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 	}
 	at := paging.EndKey{At: time.Unix(0, 0)}
 	if req.GetPageToken() != "" {
-		if at, err = paging.ReadEndToken(req.GetPageToken()); err != nil {
+		at, err = paging.ReadEndToken(req.GetPageToken())
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -44,11 +45,13 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 		}
 		args := r.Args
 		if r.Flags&tables.FlagArgsInPayloads != 0 {
-			if args, _, err = v.bodies(ctx, uid.Job{Workflow: r.WorkflowID, Node: r.Node}, r.Flags); err != nil {
+			args, _, err = v.bodies(ctx, uid.Job{Workflow: r.WorkflowID, Node: r.Node}, r.Flags)
+			if err != nil {
 				return nil, fmt.Errorf("list approvals: %w", err)
 			}
 		}
-		if a.Question, err = approval.Read(args); err != nil {
+		a.Question, err = approval.Read(args)
+		if err != nil {
 			return nil, fmt.Errorf("list approvals: %w", err)
 		}
 		resp.Approvals = append(resp.Approvals, a)

@@ -46,7 +46,8 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 		}
 		for _, r := range rows {
 			same := sameDeed(&last, &r)
-			if read++; read > auditRead || !same && len(res.Deeds) == int(size) {
+			read++
+			if read > auditRead || !same && len(res.Deeds) == int(size) {
 				next := paging.EndKey{At: at}
 				binary.BigEndian.PutUint64(next.ID[:], uint64(id))
 				res.NextPageToken = paging.EndToken(next)
@@ -54,7 +55,8 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 			}
 			if same {
 				d := res.Deeds[len(res.Deeds)-1]
-				if d.Nodes, d.Node = d.Nodes+1, 0; r.WorkflowID != last.WorkflowID {
+				d.Nodes, d.Node = d.Nodes+1, 0
+				if r.WorkflowID != last.WorkflowID {
 					d.WorkflowId = ""
 				}
 			} else {

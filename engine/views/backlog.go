@@ -149,7 +149,8 @@ func (v *Views) Due(ctx context.Context) (*forecast.Due, error) {
 		}
 		lane := resource.Unpack(s.Key)
 		for _, name := range append(lane.Names(), resource.Queue+route.Queue, resource.Kind+route.Kind) {
-			if due.Jobs[name] += s.Due; s.Due == counted {
+			due.Jobs[name] += s.Due
+			if s.Due == counted {
 				due.More[name] = true
 			}
 		}

@@ -67,7 +67,8 @@ func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListReque
 			resp.SearchedBackTo = tables.At(uid.Time(next.ID))
 		}
 	}
-	if resp.Batches, err = v.viewBatches(ctx, found); err != nil {
+	resp.Batches, err = v.viewBatches(ctx, found)
+	if err != nil {
 		return nil, fmt.Errorf("list batches: %w", err)
 	}
 	return resp, nil

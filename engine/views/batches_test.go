@@ -67,7 +67,8 @@ func TestBatches(t *testing.T) {
 					got = append(got, fmt.Sprint(b.GetWorkflowId(), b.GetBatch().GetNode()))
 					checkBatch(t, s, b)
 				}
-				if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+				req.PageToken = page.GetNextPageToken()
+				if req.PageToken == "" {
 					break
 				}
 			}
@@ -85,10 +86,12 @@ func TestBatches(t *testing.T) {
 		len(got.GetAfter()) != 1 || len(got.GetBlockers()) != 3 || got.GetBlockers()[0].GetNode() != 4 {
 		t.Errorf("batch %v, %v", got, err)
 	}
-	if got, err = s.Batch(ctx, id, 3); err != nil || got.GetBatch().GetBatch().GetPath() != "emails/first" || got.GetRate() == 0 || got.GetLeft() == nil {
+	got, err = s.Batch(ctx, id, 3)
+	if err != nil || got.GetBatch().GetBatch().GetPath() != "emails/first" || got.GetRate() == 0 || got.GetLeft() == nil {
 		t.Errorf("nested batch %v, %v", got, err)
 	}
-	if got, err = s.Batch(ctx, id, 0); err != nil || got.GetBatch().GetBatch().GetMembers().GetTotal() != 3 || got.GetBatch().GetBatch().GetMembers().GetRunning() != 1 {
+	got, err = s.Batch(ctx, id, 0)
+	if err != nil || got.GetBatch().GetBatch().GetMembers().GetTotal() != 3 || got.GetBatch().GetBatch().GetMembers().GetRunning() != 1 {
 		t.Errorf("root %v, %v", got, err)
 	}
 	for _, c := range []struct {

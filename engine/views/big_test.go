@@ -54,7 +54,8 @@ func openBig(b *testing.B) *big {
 			b.Fatal(err)
 		}
 		var err error
-		if s, err = openAt(ctx, pg.Config{DSN: *bigDSN}); err != nil {
+		s, err = openAt(ctx, pg.Config{DSN: *bigDSN})
+		if err != nil {
 			b.Fatal(err)
 		}
 		b.Cleanup(s.Close)
@@ -168,7 +169,8 @@ func BenchmarkReads(b *testing.B) {
 			for range b.N {
 				began := time.Now()
 				var err error
-				if rows, err = r.read(context.Background()); err != nil {
+				rows, err = r.read(context.Background())
+				if err != nil {
 					b.Fatal(err)
 				}
 				took = append(took, time.Since(began))

@@ -55,7 +55,8 @@ func (v *Views) FlowRuns(ctx context.Context, id uid.Workflow, req *heddlev1.Flo
 	if len(rows) == 0 && req.GetPageToken() == "" {
 		return nil, fmt.Errorf("%w: there is no flow %s that was submitted alone", model.ErrNotFound, id)
 	}
-	if res.Runs, err = v.viewWorkflows(ctx, rows); err != nil {
+	res.Runs, err = v.viewWorkflows(ctx, rows)
+	if err != nil {
 		return nil, fmt.Errorf("runs of flow %s: %w", id, err)
 	}
 	return res, nil
@@ -83,7 +84,8 @@ func (v *Views) runRows(ctx context.Context, ids []uid.Workflow) ([]db.Workflow,
 	for i, id := range ids {
 		row, job := byID[id], jobs[paging.Key{ID: id, Node: 1}]
 		if job != nil && job.Batch < 0 && job.Flags&tables.FlagFlow != 0 {
-			if row, err = v.impliedRow(ctx, job); err != nil {
+			row, err = v.impliedRow(ctx, job)
+			if err != nil {
 				return nil, err
 			}
 		}

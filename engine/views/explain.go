@@ -59,14 +59,16 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 		return resp, err
 	case row.Flags&tables.FlagParked != 0:
 		var wait *flowWait
-		if wait, err = v.flowWait(ctx, row, now); err == nil {
+		wait, err = v.flowWait(ctx, row, now)
+		if err == nil {
 			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "flow", Text: wait.text, Nodes: wait.nodes})
 		}
 	case row.State == tables.StateBlocked:
 		resp.Reasons, err = v.explainBlocked(ctx, row)
 	case row.Route < 0:
 		var reason *heddlev1.Reason
-		if reason, err = v.explainWait(ctx, row, now); err == nil {
+		reason, err = v.explainWait(ctx, row, now)
+		if err == nil {
 			resp.Reasons = append(resp.Reasons, reason)
 		}
 	case len(troubles) > 0 && troubles[0].GetCode() == "stuck": // it says what the last round ended with

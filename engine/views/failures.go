@@ -338,7 +338,8 @@ func (v *Views) eachOfGroups(ctx context.Context, f *jobFilter, add func(*viewRo
 				return back, err
 			}
 		}
-		if token = found.token; token == "" {
+		token = found.token
+		if token == "" {
 			return back, nil
 		}
 		if read >= groupedRows || !time.Now().Before(f.until) {

@@ -68,7 +68,8 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 		TotalCalls: head.Calls, Unreached: int32(len(head.Unreached)), Unread: head.Unread,
 		Published: head.Published != nil, State: head.Published, Args: head.Args, FirstRun: head.Origin, NextRun: head.ContinuedBy,
 	}
-	if resp.Job, err = v.viewJob(ctx, row, now); err != nil {
+	resp.Job, err = v.viewJob(ctx, row, now)
+	if err != nil {
 		return nil, err
 	}
 	if err := v.showTroubles(ctx, resp.Job); err != nil {
@@ -87,18 +88,21 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 	if err := v.flowMessages(ctx, id, req, head.Passed, resp); err != nil {
 		return nil, err
 	}
-	if resp.UnreadSignals, err = v.unreadSignals(ctx, id); err != nil {
+	resp.UnreadSignals, err = v.unreadSignals(ctx, id)
+	if err != nil {
 		return nil, err
 	}
 	if err := v.nameWorkflows(ctx, []viewRow{*row}, []*heddlev1.Job{resp.Job}); err != nil {
 		return nil, fmt.Errorf("flow %s: %w", id, err)
 	}
 	resp.LastRun = resp.Job.GetLiveRun()
-	if resp.PreviousRun, err = v.previousRun(ctx, id.Workflow, resp.FirstRun); err != nil {
+	resp.PreviousRun, err = v.previousRun(ctx, id.Workflow, resp.FirstRun)
+	if err != nil {
 		return nil, fmt.Errorf("run before flow %s: %w", id, err)
 	}
 	if row.State != tables.StateEnded && row.Batch >= 0 {
-		if resp.InnerFlows, err = v.innerFlows(ctx, id, []byte{}); err != nil {
+		resp.InnerFlows, err = v.innerFlows(ctx, id, []byte{})
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -140,7 +144,8 @@ func (v *Views) flowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowSer
 			return fmt.Errorf("calls of flow %s: %w", id, err)
 		}
 		c := viewCall(stored, resp, bytes)
-		if c.Node = r.Child; c.Node != 0 && !stored.GetUnfilled() {
+		c.Node = r.Child
+		if c.Node != 0 && !stored.GetUnfilled() {
 			c.Result, c.ResultSize, c.Error = r.Result, r.Size, strings.ToValidUTF8(r.Error, "")
 			c.MayHaveRun = r.Flags&tables.FlagFlow == 0 && (r.Flags&tables.FlagCutOff != 0 || namesLostWorker(r.Error))
 			nodes, byNode[c.Node] = append(nodes, c.Node), c

@@ -88,7 +88,8 @@ func (v *Views) pictureWithCalls(ctx context.Context, id uid.Workflow, maxCards 
 		}
 	}
 	if p == nil {
-		if p, err = v.ownPicture(ctx, id, maxCards, behind); err != nil {
+		p, err = v.ownPicture(ctx, id, maxCards, behind)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -167,10 +168,12 @@ func (v *Views) readSpans(ctx context.Context, id uid.Workflow, spans []db.Membe
 	var links []db.EdgesOfSpansRow
 	var additions []db.AdditionsRow
 	err := v.snapshot(ctx, func(q *db.Queries) (err error) {
-		if rows, err = q.NodesOfSpans(ctx, db.NodesOfSpansParams{WorkflowID: id, Los: los, His: his}); err != nil {
+		rows, err = q.NodesOfSpans(ctx, db.NodesOfSpansParams{WorkflowID: id, Los: los, His: his})
+		if err != nil {
 			return err
 		}
-		if additions, err = q.Additions(ctx, db.AdditionsParams{ID: id}); err != nil {
+		additions, err = q.Additions(ctx, db.AdditionsParams{ID: id})
+		if err != nil {
 			return err
 		}
 		links, err = q.EdgesOfSpans(ctx, db.EdgesOfSpansParams{WorkflowID: id, Los: los, His: his, MaxRows: layoutEdges + 1})

@@ -114,7 +114,8 @@ func (v *Views) readOpenFlows(ctx context.Context, f *jobFilter, found *foundJob
 	found.cut(f, len(states))
 	jobs := make([]*heddlev1.Job, len(states))
 	for i := range jobs {
-		if jobs[i], err = v.viewJob(ctx, &found.rows[i], f.now); err != nil {
+		jobs[i], err = v.viewJob(ctx, &found.rows[i], f.now)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -72,10 +72,12 @@ func (v *Views) readCards(ctx context.Context, id uid.Workflow) (ranges []db.Gro
 	var groups []db.Group
 	var edges []db.ListGroupEdgesRow
 	err = v.snapshot(ctx, func(q *db.Queries) error {
-		if ranges, err = q.GetGroupRanges(ctx, id); err != nil {
+		ranges, err = q.GetGroupRanges(ctx, id)
+		if err != nil {
 			return err
 		}
-		if groups, err = q.ListGroups(ctx, id); err != nil {
+		groups, err = q.ListGroups(ctx, id)
+		if err != nil {
 			return err
 		}
 		edges, err = q.ListGroupEdges(ctx, id)

@@ -92,7 +92,8 @@ func (v *Views) picture(ctx context.Context, id uid.Workflow, maxCards int, node
 		if err := v.layOutAgain(ctx, id, nodes, len(ranges) > 0); err != nil {
 			return nil, err
 		}
-		if ranges, stored, err = v.readCards(ctx, id); err != nil {
+		ranges, stored, err = v.readCards(ctx, id)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -66,7 +66,8 @@ func (p *pathWalk) back(ctx context.Context) error {
 	for node != 0 && !p.more {
 		if p.seen[node] {
 			// Its batch, from whose end the walk came in: on to what released that.
-			if node, err = p.before(ctx, node); err != nil {
+			node, err = p.before(ctx, node)
+			if err != nil {
 				return err
 			}
 			continue
@@ -102,7 +103,8 @@ func (p *pathWalk) back(ctx context.Context) error {
 				continue
 			}
 		}
-		if node, err = p.before(ctx, node); err != nil {
+		node, err = p.before(ctx, node)
+		if err != nil {
 			return err
 		}
 	}

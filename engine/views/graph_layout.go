@@ -78,10 +78,12 @@ func (v *Views) readStructure(ctx context.Context, id uid.Workflow, n int32) (*s
 	var nodes []db.NodesOfGraphRow
 	var additions []db.AdditionsRow
 	err := v.snapshot(ctx, func(q *db.Queries) (err error) {
-		if nodes, err = q.NodesOfGraph(ctx, db.NodesOfGraphParams{WorkflowID: id, MaxRows: layoutNodes + 1}); err != nil {
+		nodes, err = q.NodesOfGraph(ctx, db.NodesOfGraphParams{WorkflowID: id, MaxRows: layoutNodes + 1})
+		if err != nil {
 			return err
 		}
-		if additions, err = q.Additions(ctx, db.AdditionsParams{ID: id}); err != nil {
+		additions, err = q.Additions(ctx, db.AdditionsParams{ID: id})
+		if err != nil {
 			return err
 		}
 		edges, err = q.EdgesOfGraph(ctx, db.EdgesOfGraphParams{WorkflowID: id, MaxRows: layoutEdges + 1})
@@ -116,7 +118,8 @@ func (v *Views) newStructure(ctx context.Context, nodes []db.NodesOfGraphRow, ed
 			if err != nil {
 				return nil, err
 			}
-			if kind, known = number[name.Kind]; !known {
+			kind, known = number[name.Kind]
+			if !known {
 				kind = int32(len(g.kinds))
 				g.kinds, number[name.Kind] = append(g.kinds, name.Kind), kind
 			}

@@ -88,7 +88,8 @@ func (l *lineage) build(ctx context.Context, node int32) error {
 	for d := int32(1); len(up)+len(down) > 0 && !l.more; d++ {
 		var err error
 		if len(up) > 0 {
-			if up, err = l.ring(ctx, up, -d); err != nil {
+			up, err = l.ring(ctx, up, -d)
+			if err != nil {
 				return err
 			}
 		}
@@ -96,7 +97,8 @@ func (l *lineage) build(ctx context.Context, node int32) error {
 		down = append(down, l.around...)
 		l.around = nil
 		if len(down) > 0 {
-			if down, err = l.ring(ctx, down, d); err != nil {
+			down, err = l.ring(ctx, down, d)
+			if err != nil {
 				return err
 			}
 		}

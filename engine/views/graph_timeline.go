@@ -73,7 +73,8 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 		if next != 0 {
 			resp.NextPageToken = paging.Token(paging.Key{ID: id, Node: next})
 		}
-		if resp.Jobs, err = v.spans(ctx, shown, nodes); err != nil {
+		resp.Jobs, err = v.spans(ctx, shown, nodes)
+		if err != nil {
 			return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)
 		}
 		return resp, nil

@@ -233,7 +233,8 @@ func TestActionsAroundJobs(t *testing.T) {
 	if err != nil || first != 3 {
 		t.Fatalf("append: %d, %v", first, err)
 	}
-	if _, _, _, _, err = s.Append(by("eve"), store.AppendRequest{Reign: &reign, ID: out.ID, Chunk: model.Chunk{Nodes: []model.NewNode{job("e")}}}); err != nil {
+	_, _, _, _, err = s.Append(by("eve"), store.AppendRequest{Reign: &reign, ID: out.ID, Chunk: model.Chunk{Nodes: []model.NewNode{job("e")}}})
+	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Cancel(by("ada"), reign, out.ID, 0, false, nil); err != nil {

@@ -55,7 +55,8 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 	if err := errors.Join(keys.show(ctx, v.rdb), v.showLiveRuns(ctx, []viewRow{*row}, []*heddlev1.Job{job})); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
-	if job.Args, job.Result, err = v.bodies(ctx, id, row.Flags); err != nil {
+	job.Args, job.Result, err = v.bodies(ctx, id, row.Flags)
+	if err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
 	attempts, err := v.rdb.JobAttempts(ctx, db.JobAttemptsParams{WorkflowID: id.Workflow, Node: id.Node})
@@ -68,7 +69,8 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 			StartedAt: tables.Stamp(a.StartedAt), FinishedAt: tables.Stamp(a.FinishedAt), UndoneAt: tables.Stamp(a.UndoneAt),
 		})
 	}
-	if job.Actions, err = v.actions(ctx, id, job); err != nil {
+	job.Actions, err = v.actions(ctx, id, job)
+	if err != nil {
 		return nil, fmt.Errorf("actions on job %s: %w", id, err)
 	}
 	job.FormerArgs, err = v.formerArgs(ctx, id, job.Actions)

@@ -68,7 +68,8 @@ func newLaneFilter(m *heddlev1.JobFilter) laneFilter {
 	}
 	f := laneFilter{resources: lane.Names()}
 	for _, name := range f.resources {
-		if name = name[strings.IndexByte(name, '/')+1:]; len(name) > len(f.laneHint) {
+		name = name[strings.IndexByte(name, '/')+1:]
+		if len(name) > len(f.laneHint) {
 			f.laneHint = name
 		}
 	}

@@ -91,7 +91,8 @@ func (v *Views) readArgs(ctx context.Context, p db.ArgsOfJobsParams) ([][]byte, 
 func fitArgs(rows []viewRow) int {
 	size := 0
 	for i := range rows {
-		if size += int(tables.ArgsElsewhere(rows[i].Flags)); size > argsOfPage && i > 0 {
+		size += int(tables.ArgsElsewhere(rows[i].Flags))
+		if size > argsOfPage && i > 0 {
 			return i
 		}
 	}
@@ -120,7 +121,8 @@ func (v *Views) showArgs(ctx context.Context, jobs []*heddlev1.Job, whole bool) 
 	}
 	args, err := v.readArgs(ctx, p)
 	for i, all := range args {
-		if jobs[i].ArgsStart = startOf(all); whole {
+		jobs[i].ArgsStart = startOf(all)
+		if whole {
 			jobs[i].Args = all
 		}
 	}

@@ -24,7 +24,8 @@ func allPages(t *testing.T, s *opened, f *heddlev1.JobFilter, size int32) (jobs 
 			t.Fatalf("%v: %d jobs, %v", f, len(res.GetJobs()), err)
 		}
 		jobs = append(jobs, res.GetJobs()...)
-		if req.PageToken = res.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = res.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return jobs
 		}
 	}
@@ -132,7 +133,8 @@ func TestTagsOfAnEarlierRelease(t *testing.T) {
 	for complete := false; !complete; parts++ {
 		check(fmt.Sprintf("after %d parts", parts))
 		var err error
-		if complete, err = s.IndexTags(ctx); err != nil {
+		complete, err = s.IndexTags(ctx)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -197,7 +199,8 @@ func TestWorkflowsByTagAndStartOfName(t *testing.T) {
 		res, err := s.Workflows(t.Context(), req)
 		got := ""
 		for _, w := range res.GetWorkflows() {
-			if got += w.GetName() + " "; len(w.GetTags()) != 1 {
+			got += w.GetName() + " "
+			if len(w.GetTags()) != 1 {
 				t.Errorf("%s has the tags %q", w.GetName(), w.GetTags())
 			}
 		}

@@ -471,7 +471,8 @@ func (v *Views) JobsByID(ctx context.Context, ids []uid.Job) (map[uid.Job]*heddl
 		return nil, fmt.Errorf("read jobs: %w", err)
 	}
 	for k, row := range rows {
-		if jobs[uid.Job{Workflow: k.ID, Node: k.Node}], err = v.viewJob(ctx, row, now); err != nil {
+		jobs[uid.Job{Workflow: k.ID, Node: k.Node}], err = v.viewJob(ctx, row, now)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -30,7 +30,8 @@ func (v *Views) findByDue(ctx context.Context, f *jobFilter, token string, size 
 			return nil, nil
 		}
 		var err error
-		if after, err = paging.ReadEndToken(token); err != nil {
+		after, err = paging.ReadEndToken(token)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -111,7 +111,8 @@ func pages(t testing.TB, s *opened, req *heddlev1.JobServiceListRequest) (jobs [
 			t.Fatalf("%v: %d jobs on a page", req, len(page.GetJobs()))
 		}
 		jobs = append(jobs, page.GetJobs()...)
-		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+		req.PageToken = page.GetNextPageToken()
+		if req.PageToken == "" {
 			return jobs
 		}
 	}
@@ -290,7 +291,8 @@ func TestJobPagesWhileJobsMove(t *testing.T) {
 		for _, j := range page.GetJobs() {
 			seen[j.GetId()]++
 		}
-		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+		req.PageToken = page.GetNextPageToken()
+		if req.PageToken == "" {
 			break
 		}
 		sub := lone("new")

@@ -72,7 +72,8 @@ func kindStats(kind string, rows [3]*db.KindPeriodsRow) *heddlev1.KindStats {
 			continue
 		}
 		p := &heddlev1.KindPeriod{From: tables.Stamp(r.Began), Succeeded: r.Succeeded, Failed: r.Failed, Retried: r.Retried, Cancelled: r.Cancelled}
-		if periods[i], times[i] = p, tables.UnpackTimes(r.Times); len(r.Times) > 0 {
+		periods[i], times[i] = p, tables.UnpackTimes(r.Times)
+		if len(r.Times) > 0 {
 			ran, waited := times[i].Percentile(50)
 			p.RunP50, p.WaitP50 = durationpb.New(ran), durationpb.New(waited)
 			ran, waited = times[i].Percentile(95)

@@ -56,7 +56,8 @@ func manyGraphs(t testing.TB, s *opened, rng *rand.Rand) (workflows, batches []s
 		workflows = append(workflows, w)
 		for n := range int32(2) {
 			b := someBatch{workflow: w.workflow, number: 1 + 2*n, name: names[1+rng.IntN(len(names)-1)]}
-			if b.state = roll(); rng.IntN(5) == 0 {
+			b.state = roll()
+			if rng.IntN(5) == 0 {
 				b.state = heddlev1.State_STATE_BLOCKED
 			}
 			if w.state != heddlev1.State_STATE_RUNNING && b.state == heddlev1.State_STATE_RUNNING {

@@ -37,7 +37,8 @@ func (m *meanwhile) TraceQueryEnd(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQ
 	if ctx.Value(m) == nil {
 		return
 	}
-	if m.seen++; m.seen == m.after {
+	m.seen++
+	if m.seen == m.after {
 		m.do()
 	}
 }

@@ -91,7 +91,8 @@ func namesRuns(sel *heddlev1.Selection) bool {
 // pageOfWholeFlows is operationPage for operations that see a chain as one flow.
 func (v *Views) pageOfWholeFlows(ctx context.Context, op *RunningOperation) (page *model.OperationPage, err error) {
 	// Ids are resolved anew for each page. The record keeps those that the caller has given.
-	if op.Request.Selection, err = v.selectionFor(ctx, op.Request.GetAction(), op.Request.GetSelection()); err != nil {
+	op.Request.Selection, err = v.selectionFor(ctx, op.Request.GetAction(), op.Request.GetSelection())
+	if err != nil {
 		return nil, err
 	}
 	page, err = v.operationPage(ctx, op)
@@ -178,7 +179,8 @@ func (v *Views) otherRunsToDelete(ctx context.Context, sel *heddlev1.Selection, 
 	if len(inChains) == 0 {
 		return nil, nil, nil
 	}
-	if open, err = v.rdb.InOpenChains(ctx, inChains); err != nil {
+	open, err = v.rdb.InOpenChains(ctx, inChains)
+	if err != nil {
 		return nil, nil, err
 	}
 	rows, err := v.rdb.OtherRunsOfEndedChains(ctx, db.OtherRunsOfEndedChainsParams{Ids: onePerChain, MaxRows: limit + int32(len(selected))})

@@ -45,7 +45,8 @@ func (c *operationCheck) changed(ctx context.Context, rows []viewRow) ([]viewRow
 	rows = withoutInapplicable(action, rows, func(r *viewRow, why string) { c.plan.PassOver(jobOf(r), why, why) })
 	if action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_DISMISS {
 		var err error
-		if rows, err = c.withoutSettledCalls(ctx, rows); err != nil {
+		rows, err = c.withoutSettledCalls(ctx, rows)
+		if err != nil {
 			return nil, err
 		}
 	}

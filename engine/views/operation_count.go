@@ -42,7 +42,8 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 	var n selected
 	check := v.newCheck(req, planner)
 	if !none {
-		if n, err = v.countSelected(ctx, req, frozen, check); err != nil {
+		n, err = v.countSelected(ctx, req, frozen, check)
+		if err != nil {
 			return nil, fmt.Errorf("count jobs: %w", err)
 		}
 	}
@@ -79,7 +80,8 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 		if check != nil {
 			matching := len(rows)
 			var err error
-			if rows, err = check.changed(ctx, rows); err != nil {
+			rows, err = check.changed(ctx, rows)
+			if err != nil {
 				return err
 			}
 			n.passedOver += int64(matching - len(rows))
@@ -156,7 +158,8 @@ func (v *Views) eachMatching(ctx context.Context, filter *heddlev1.JobFilter, un
 			return false, err
 		}
 		read += len(found.rows)
-		if token = found.token; token == "" {
+		token = found.token
+		if token == "" {
 			return false, nil
 		}
 		if time.Now().After(until) {

@@ -36,7 +36,8 @@ func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []
 			rows = append(rows, *r)
 		}
 	}
-	if rows, err = v.matchedThen(ctx, op, rows); err != nil {
+	rows, err = v.matchedThen(ctx, op, rows)
+	if err != nil {
 		return fail(err)
 	}
 	matching := make([]model.OperationJob, len(rows))

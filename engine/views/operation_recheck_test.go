@@ -40,7 +40,8 @@ func takenBy(t testing.TB, s *opened, id string) (jobs []uid.Job) {
 			for _, j := range page.Jobs {
 				jobs = append(jobs, j.ID)
 			}
-			if op.Cursor = page.Cursor; page.Last {
+			op.Cursor = page.Cursor
+			if page.Last {
 				return inOrder(jobs)
 			}
 		}
@@ -240,7 +241,8 @@ func TestOperationLooksAgain(t *testing.T) {
 	if err != nil || len(ops) != 2 || ops[1].ID.String() != retry.GetId() {
 		t.Fatal(ops, err)
 	}
-	if page, err = s.OperationPage(ctx, ops[1]); err != nil || len(page.Jobs) != 1 {
+	page, err = s.OperationPage(ctx, ops[1])
+	if err != nil || len(page.Jobs) != 1 {
 		t.Fatal(page, err)
 	}
 	_, eff, err := s.Retry(ctx, reign, twice.ID, 1, false, false, nil)

@@ -441,25 +441,31 @@ func TestRunNow(t *testing.T) {
 	if n := queryInt(t, s, `SELECT count(*) FROM audit WHERE workflow_id = $1 AND node = 1 AND action = 'run now' AND author = 'ada'`, out.ID); n != 1 {
 		t.Error("no audit")
 	}
-	if eff, err = s.RunNow(ctx, reign, job, nil); err != nil || len(eff.Ready) != 0 {
+	eff, err = s.RunNow(ctx, reign, job, nil)
+	if err != nil || len(eff.Ready) != 0 {
 		t.Errorf("a job that is due: %+v, %v", eff, err)
 	}
-	if _, err = s.RunNow(ctx, reign, job, store.Leases{{Job: job, Turn: eff0(t, s, job).Turn}}); !errors.Is(err, model.ErrRefused) {
+	_, err = s.RunNow(ctx, reign, job, store.Leases{{Job: job, Turn: eff0(t, s, job).Turn}})
+	if !errors.Is(err, model.ErrRefused) {
 		t.Errorf("a job that runs: %v", err)
 	}
 	mustFlush(t, s, reign, finish(eff0(t, s, job), model.EndSucceeded))
-	if _, err = s.RunNow(ctx, reign, job, nil); !errors.Is(err, model.ErrRefused) {
+	_, err = s.RunNow(ctx, reign, job, nil)
+	if !errors.Is(err, model.ErrRefused) {
 		t.Errorf("a job that has ended: %v", err)
 	}
-	if _, err = s.RunNow(ctx, reign, uid.Job{Workflow: newID(), Node: 1}, nil); !errors.Is(err, model.ErrNotFound) {
+	_, err = s.RunNow(ctx, reign, uid.Job{Workflow: newID(), Node: 1}, nil)
+	if !errors.Is(err, model.ErrNotFound) {
 		t.Errorf("no job: %v", err)
 	}
 	g := submitOne(t, s, graphOf([]model.NewNode{named("x", model.NewNode{Job: &model.Job{Kind: "k", Queue: "q", MaxAttempts: 3}}), batch("b"), in(2, model.NewNode{Job: &model.Job{Kind: "k", Queue: "q", MaxAttempts: 3}})},
 		dag.Edge{Parent: 1, Child: 2}))
-	if _, err = s.RunNow(ctx, reign, uid.Job{Workflow: g.ID, Node: 3}, nil); !errors.Is(err, model.ErrRefused) {
+	_, err = s.RunNow(ctx, reign, uid.Job{Workflow: g.ID, Node: 3}, nil)
+	if !errors.Is(err, model.ErrRefused) {
 		t.Errorf("a blocked job: %v", err)
 	}
-	if _, err = s.RunNow(ctx, reign, uid.Job{Workflow: g.ID, Node: 2}, nil); !errors.Is(err, model.ErrRefused) && !errors.Is(err, model.ErrNotFound) {
+	_, err = s.RunNow(ctx, reign, uid.Job{Workflow: g.ID, Node: 2}, nil)
+	if !errors.Is(err, model.ErrRefused) && !errors.Is(err, model.ErrNotFound) {
 		t.Errorf("a batch: %v", err)
 	}
 

@@ -81,7 +81,8 @@ func allStates(t testing.TB, s *opened, id uid.Workflow) map[int32]heddlev1.Stat
 		for _, b := range page.GetBatches() {
 			states[b.GetNode()] = b.GetState()
 		}
-		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+		req.PageToken = page.GetNextPageToken()
+		if req.PageToken == "" {
 			return states
 		}
 	}
@@ -215,7 +216,8 @@ func checkCard(t *testing.T, s *opened, id uid.Workflow, maxCards int32, card *h
 			}
 			slices.Sort(some)
 			got = append(got, some...)
-			if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+			req.PageToken = page.GetNextPageToken()
+			if req.PageToken == "" {
 				break
 			}
 		}
@@ -374,7 +376,8 @@ func checkSpans(t *testing.T, s *opened, id uid.Workflow, g *heddlev1.GraphRespo
 					t.Errorf("node %d runs: %v", j.GetNode(), j.GetSpans())
 				}
 			}
-			if req.PageToken = resp.GetNextPageToken(); req.PageToken == "" {
+			req.PageToken = resp.GetNextPageToken()
+			if req.PageToken == "" {
 				break
 			}
 		}
@@ -444,7 +447,8 @@ func TestEventsPages(t *testing.T) {
 				t.Fatal(err)
 			}
 			all = append(all, page.GetEvents()...)
-			if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+			req.PageToken = page.GetNextPageToken()
+			if req.PageToken == "" {
 				break
 			}
 		}

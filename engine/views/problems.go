@@ -81,7 +81,8 @@ func (v *Views) failing(ctx context.Context, search model.ProblemSearch, found *
 			Type: heddlev1.ProblemType_PROBLEM_TYPE_FAILURES, Subject: c.Kind, Title: c.Kind + " fails", Cause: c.Error, Count: c.Jobs,
 			First: tables.At(c.began), Last: c.Last, Ongoing: c.Retrying > 0 || c.owed || since < stillFailing, Path: failuresPath(c.FailureGroup), Failures: c.FailureGroup,
 		}
-		if found.All = append(found.All, p); !p.Ongoing && since < stillBroken {
+		found.All = append(found.All, p)
+		if !p.Ongoing && since < stillBroken {
 			quiet = append(quiet, p)
 		}
 	}

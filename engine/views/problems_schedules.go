@@ -66,7 +66,8 @@ func (v *Views) judgeSchedules(ctx context.Context, all []db.ActiveSchedulesRow,
 	fires := map[int64][]db.ScheduleFire{}
 	var runs []uid.Workflow
 	for _, f := range rows {
-		if fires[f.Schedule] = append(fires[f.Schedule], f); f.Run != nil {
+		fires[f.Schedule] = append(fires[f.Schedule], f)
+		if f.Run != nil {
 			runs = append(runs, *f.Run)
 		}
 	}

@@ -97,7 +97,8 @@ func (v *Views) waitingByRoute(ctx context.Context, p db.QueuesWaitingParams, up
 	share := func() int64 { return min(upTo, max(countedAtLeast, allCounted/int64(max(1, len(p.Routes))))) }
 	most = share()
 	p.MaxRows = int32(most)
-	if rows, err = v.rdb.QueuesWaiting(ctx, p); err != nil {
+	rows, err = v.rdb.QueuesWaiting(ctx, p)
+	if err != nil {
 		return nil, 0, err
 	}
 	full := func(r db.QueuesWaitingRow) bool { return r.Jobs >= most }

@@ -50,7 +50,8 @@ func (v *Views) Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path 
 			continue
 		}
 		for _, name := range names[1:] {
-			if node, isBatch, found, err = v.member(ctx, id, node, name); err != nil {
+			node, isBatch, found, err = v.member(ctx, id, node, name)
+			if err != nil {
 				return 0, false, err
 			}
 			if !found {
@@ -119,12 +120,14 @@ func (v *Views) member(ctx context.Context, id uid.Workflow, batch dag.ID, name 
 func (v *Views) Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, send func([]*heddlev1.Result) error) (isBatch bool, err error) {
 	node, isBatch := dag.Root, true
 	if path != pathOfSingleJob {
-		if node, isBatch, err = v.Resolve(ctx, id, from, path); err != nil {
+		node, isBatch, err = v.Resolve(ctx, id, from, path)
+		if err != nil {
 			return false, err
 		}
 	}
 	if node == dag.Root {
-		if node, isBatch, err = v.whole(ctx, id, path == pathOfSingleJob); err != nil {
+		node, isBatch, err = v.whole(ctx, id, path == pathOfSingleJob)
+		if err != nil {
 			return false, err
 		}
 	}
@@ -306,7 +309,8 @@ func (v *Views) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 	}
 	out := &heddlev1.WaitResponse{State: jobState(r, now), Error: r.Error, Ended: r.State == tables.StateEnded, Refused: r.Flags&tables.FlagRefused != 0}
 	if out.Ended {
-		if _, out.Result, err = v.bodies(ctx, job, r.Flags); err != nil {
+		_, out.Result, err = v.bodies(ctx, job, r.Flags)
+		if err != nil {
 			return nil, fmt.Errorf("result of job %s: %w", job, err)
 		}
 	}

@@ -49,11 +49,13 @@ func TestWorkflowCounts(t *testing.T) {
 	}
 	alone := lone("mail")
 	submitOne(t, s, alone)
-	if w, err = s.Workflow(ctx, alone.ID); err != nil || w.State != heddlev1.State_STATE_RUNNING || w.Jobs.Available != 1 || w.Nodes != 1 {
+	w, err = s.Workflow(ctx, alone.ID)
+	if err != nil || w.State != heddlev1.State_STATE_RUNNING || w.Jobs.Available != 1 || w.Nodes != 1 {
 		t.Errorf("lone job: %v, %v", w, err)
 	}
 	end(t, s, alone.ID, 1, dag.Failed, "")
-	if w, err = s.Workflow(ctx, alone.ID); err != nil || w.State != heddlev1.State_STATE_FAILED || w.Jobs.Failed != 1 || w.FinishedAt == nil {
+	w, err = s.Workflow(ctx, alone.ID)
+	if err != nil || w.State != heddlev1.State_STATE_FAILED || w.Jobs.Failed != 1 || w.FinishedAt == nil {
 		t.Errorf("ended lone job: %v, %v", w, err)
 	}
 	if _, err := s.Workflow(ctx, newID()); !errors.Is(err, model.ErrNotFound) {
@@ -102,7 +104,8 @@ func TestWorkflowsPages(t *testing.T) {
 		for _, w := range page.Workflows {
 			got = append(got, w.Id)
 		}
-		if req.PageToken = page.NextPageToken; req.PageToken == "" {
+		req.PageToken = page.NextPageToken
+		if req.PageToken == "" {
 			break
 		}
 	}
@@ -142,7 +145,8 @@ func TestNodesPages(t *testing.T) {
 			slices.Sort(some)
 			nodes = append(nodes, some...)
 			edges += len(page.Edges)
-			if req.PageToken = page.NextPageToken; req.PageToken == "" {
+			req.PageToken = page.NextPageToken
+			if req.PageToken == "" {
 				return nodes, edges
 			}
 		}
@@ -198,7 +202,8 @@ func TestJob(t *testing.T) {
 		t.Errorf("attempts %v", got.Attempts)
 	}
 	end(t, s, sub.ID, 1, dag.Succeeded, `"done"`)
-	if got, err = s.Job(ctx, id); err != nil || string(got.Result) != `"done"` || len(got.Args) != 2000 || got.State != heddlev1.State_STATE_SUCCEEDED || got.Worker != "w1" {
+	got, err = s.Job(ctx, id)
+	if err != nil || string(got.Result) != `"done"` || len(got.Args) != 2000 || got.State != heddlev1.State_STATE_SUCCEEDED || got.Worker != "w1" {
 		t.Errorf("ended job %v, %v", got, err)
 	}
 	if _, err := s.Job(ctx, uid.Job{Workflow: sub.ID, Node: 2}); !errors.Is(err, model.ErrNotFound) {
@@ -255,7 +260,8 @@ func TestJobsPages(t *testing.T) {
 					t.Errorf("job %s is in the workflow %q, want %q", j.Id, j.Workflow, want)
 				}
 			}
-			if req.PageToken = page.NextPageToken; req.PageToken == "" {
+			req.PageToken = page.NextPageToken
+			if req.PageToken == "" {
 				return ids
 			}
 		}
@@ -484,12 +490,14 @@ func TestGraphCards(t *testing.T) {
 	}
 	exec(t, s, `INSERT INTO jobs (workflow_id, run_at, node, route, state, priority, max_attempts, batch) VALUES ($1, now() - interval '1 minute', 8, 1, 1, 2, 10, 0)`, id)
 	exec(t, s, `UPDATE workflows SET next_node = $2, total = total + 1 WHERE id = $1`, id, layoutNodes+2) // too large for another layout
-	if g, err = s.Graph(ctx, id, 0); err != nil || g.Cards[len(g.Cards)-1].Label != "appended" || g.Cards[len(g.Cards)-1].Counts.Available != 1 {
+	g, err = s.Graph(ctx, id, 0)
+	if err != nil || g.Cards[len(g.Cards)-1].Label != "appended" || g.Cards[len(g.Cards)-1].Counts.Available != 1 {
 		t.Errorf("appended: %v, %v", g, err)
 	}
 	alone := lone("mail")
 	submitOne(t, s, alone)
-	if g, err = s.Graph(ctx, alone.ID, 0); err != nil || len(g.Cards) != 1 || g.Cards[0].State != heddlev1.State_STATE_AVAILABLE || g.Cards[0].Counts.Total != 1 {
+	g, err = s.Graph(ctx, alone.ID, 0)
+	if err != nil || len(g.Cards) != 1 || g.Cards[0].State != heddlev1.State_STATE_AVAILABLE || g.Cards[0].Counts.Total != 1 {
 		t.Errorf("lone job: %v, %v", g, err)
 	}
 	if _, err := s.Graph(ctx, id, 3000); !errors.Is(err, model.ErrInvalid) {

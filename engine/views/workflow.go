@@ -155,7 +155,8 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 		Id: id.String(), Name: rows[0].Name, State: heddlev1.State_STATE_RUNNING, CreatedAt: tables.At(uid.Time(id)),
 		FinishedAt: tables.Stamp(rows[0].FinishedAt), Tags: tagsIn(rows[0].Opts), Nodes: 1, Jobs: &heddlev1.Counts{Total: 1}, Members: &heddlev1.Counts{Total: 1},
 	}
-	if w.Flow = rows[0].Flags&tables.FlagFlow != 0; w.Flow {
+	w.Flow = rows[0].Flags&tables.FlagFlow != 0
+	if w.Flow {
 		route, err := v.writer.Route(ctx, rows[0].Route)
 		if err != nil {
 			return nil, err
@@ -204,7 +205,8 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}
 	resp := &heddlev1.ListResponse{}
-	if resp.Workflows, err = v.viewWorkflows(ctx, found); err != nil {
+	resp.Workflows, err = v.viewWorkflows(ctx, found)
+	if err != nil {
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}
 	if next != nil {
@@ -257,7 +259,8 @@ func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at
 		walks := searchesOfWorkflows(q, req, filter)
 		if req.GetWholeFlows() {
 			var err error
-			if walks, err = v.wholeFlowWalks(ctx, req, filter, walks); err != nil {
+			walks, err = v.wholeFlowWalks(ctx, req, filter, walks)
+			if err != nil {
 				return err
 			}
 		}

@@ -113,7 +113,8 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	if list, err = list.decideHidden(out, o.hidden); err != nil {
+	list, err = list.decideHidden(out, o.hidden)
+	if err != nil {
 		return err
 	}
 	if err := list.check(out, o.skipBadRows); err != nil {

@@ -97,7 +97,8 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client, a *audience, b
 	waiting.SetLimit(slots)
 	for i, run := range runs {
 		waiting.Go(func() (err error) {
-			if _, err = run.Wait(ctx); err == nil {
+			_, err = run.Wait(ctx)
+			if err == nil {
 				results[i], err = seriesKind.ResultOf(ctx, run, "")
 			}
 			return err

@@ -57,7 +57,8 @@ func (a *audience) read(ctx context.Context, c *heddle.Client, to, subject strin
 	r, arrived := a.byAddress[to], time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mails = append(r.mails, subject); len(r.mails) > 1 || len(r.does) == 0 {
+	r.mails = append(r.mails, subject)
+	if len(r.mails) > 1 || len(r.does) == 0 {
 		return
 	}
 	a.reacting.Go(func() {

@@ -70,7 +70,8 @@ func open(ctx context.Context, dir string, discover bool) (c *cluster, err error
 			err = errors.Join(err, c.close())
 		}
 	}()
-	if c.postgres, err = local.Postgres(ctx); err != nil {
+	c.postgres, err = local.Postgres(ctx)
+	if err != nil {
 		return c, err
 	}
 	for _, id := range []string{"node1", "node2", "node3"} {

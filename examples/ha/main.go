@@ -92,7 +92,8 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		return err
 	}
 	if o.dir == "" {
-		if o.dir, err = os.MkdirTemp("", "heddle-ha-"); err != nil {
+		o.dir, err = os.MkdirTemp("", "heddle-ha-")
+		if err != nil {
 			return err
 		}
 		defer os.RemoveAll(o.dir)

@@ -71,7 +71,8 @@ func follow(ctx context.Context, c *heddle.Client) error {
 	fmt.Println(text)
 	// Not before half a second from now.
 	start := time.Now()
-	if text, err = greet.Call(ctx, c, "later", heddle.JobOptions{Delay: 500 * time.Millisecond}); err != nil {
+	text, err = greet.Call(ctx, c, "later", heddle.JobOptions{Delay: 500 * time.Millisecond})
+	if err != nil {
 		return err
 	}
 	fmt.Printf("%s (on time: %v)\n", text, time.Since(start) >= 500*time.Millisecond)

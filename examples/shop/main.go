@@ -110,7 +110,8 @@ func two(ctx context.Context) (err error) {
 			}
 		})
 	}
-	if replicas.Wait(); ctx.Err() == nil {
+	replicas.Wait()
+	if ctx.Err() == nil {
 		return errors.New("both replicas have ended")
 	}
 	return nil

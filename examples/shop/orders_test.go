@@ -35,7 +35,8 @@ func TestOrderSubmitsItsJobs(t *testing.T) {
 	for form, want := range map[string]int{"item=Scarf": http.StatusSeeOther, "item=+": http.StatusBadRequest} {
 		req, res := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/orders", strings.NewReader(form)), httptest.NewRecorder()
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		if s.routes().ServeHTTP(res, req); res.Code != want {
+		s.routes().ServeHTTP(res, req)
+		if res.Code != want {
 			t.Errorf("%s: status %d, want %d", form, res.Code, want)
 		}
 	}

@@ -84,7 +84,8 @@ func follow(ctx context.Context, c *heddle.Client, mended *atomic.Bool) error {
 	if _, err := r.Retry(ctx, heddle.RetryOptions{Path: "release/test"}); err != nil {
 		return err
 	}
-	if outcome, err = r.Wait(ctx); err != nil {
+	outcome, err = r.Wait(ctx)
+	if err != nil {
 		return err
 	}
 	fmt.Println("after the retry:", outcome)

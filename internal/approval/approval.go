@@ -156,7 +156,8 @@ func Values(q *heddlev1.Question, text string) (map[string]any, error) {
 			v = nil
 		} else {
 			var err error
-			if v, err = answer(f, v); err != nil {
+			v, err = answer(f, v)
+			if err != nil {
 				return nil, within("values_json."+f.GetName(), err)
 			}
 		}
@@ -188,7 +189,8 @@ func answer(f *heddlev1.Field, v any) (any, error) {
 		if n, ok := v.(json.Number); ok {
 			return n, nil
 		}
-		if s = strings.TrimSpace(s); isText && json.Valid([]byte(s)) && strings.Trim(s, "+-0123456789.eE") == "" {
+		s = strings.TrimSpace(s)
+		if isText && json.Valid([]byte(s)) && strings.Trim(s, "+-0123456789.eE") == "" {
 			return json.Number(s), nil
 		}
 		return nil, invalid("", "%v is not a number", quoted(v))

@@ -123,7 +123,8 @@ func parseFields(expr string, text [6]string) (Spec, error) {
 	}
 	for i, f := range fields {
 		var err error
-		if sets[i], _, err = f.parse(text[i], &m); err != nil {
+		sets[i], _, err = f.parse(text[i], &m)
+		if err != nil {
 			return Spec{}, fmt.Errorf("%s %q: %w", f.name, text[i], err)
 		}
 	}

@@ -67,7 +67,8 @@ func (m *moving) takeWeekday(f *field, item string) error {
 	if found := nthWeekday.FindStringSubmatch(item); found != nil {
 		day, week := f.number(found[1]), lastWeek
 		if found[2] != "" {
-			if week = f.number(found[2]); week < 1 || week > 5 {
+			week = f.number(found[2])
+			if week < 1 || week > 5 {
 				return fmt.Errorf("the number after # must be from 1 to 5; for the last one of the month, write %sL", found[1])
 			}
 		}

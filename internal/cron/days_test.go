@@ -52,7 +52,8 @@ func TestMovingDays(t *testing.T) {
 		s, got, count := mustParse(t, expr), first.Add(-time.Second), 0
 		for _, month := range months {
 			for _, want := range model(month) {
-				if got, count = s.Next(time.UTC, first, got), count+1; !got.Equal(want) {
+				got, count = s.Next(time.UTC, first, got), count+1
+				if !got.Equal(want) {
 					t.Fatalf("%q: %s, want %s", expr, got, want)
 				}
 			}

@@ -24,7 +24,8 @@ func (s set) has(n int) bool { return s>>uint(n)&1 != 0 }
 
 // from returns the first value that is n or more, or -1.
 func (s set) from(n int) int {
-	if s >>= uint(n); s == 0 {
+	s >>= uint(n)
+	if s == 0 {
 		return -1
 	}
 	return n + bits.TrailingZeros64(uint64(s))

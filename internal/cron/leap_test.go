@@ -44,7 +44,8 @@ func TestTheEndOfALeapYear(t *testing.T) {
 				at := from
 				for day := range 6 {
 					want := time.Date(year, 12, 29+day, 12, 30, 0, 0, zone)
-					if at = daily.Next(zone, from, at); !at.Equal(want) {
+					at = daily.Next(zone, from, at)
+					if !at.Equal(want) {
 						t.Fatalf("%s: the next time is %v, want %v", name, at, want)
 					}
 				}

@@ -209,7 +209,8 @@ func (c *clockModel) compare(t *testing.T, s Spec, text string, want []fate, r *
 	at := func(i int) time.Time { return time.Unix((c.from+int64(i))*60, 0) }
 	var begin time.Time
 	for i, n := 0, 0; i < last; i++ {
-		if n++; n > 3000 && rounds.Of(true, false) {
+		n++
+		if n > 3000 && rounds.Of(true, false) {
 			i, n = i+r.Intn(40*24*60), 0
 		}
 		from := i

@@ -33,7 +33,8 @@ func onDay(t *testing.T, expr, name, date string) []string {
 	}
 	var got []string
 	for at := noon.Add(-16 * time.Hour); at.Before(noon.Add(16 * time.Hour)); {
-		if at = s.Next(zone, time.Time{}, at); at.Day() == noon.Day() {
+		at = s.Next(zone, time.Time{}, at)
+		if at.Day() == noon.Day() {
 			text := at.Format("15:04-07")
 			if s.Moved(zone, at) {
 				text += "*"

@@ -136,7 +136,8 @@ func TestErrorsOfPoolersGetTheirCodes(t *testing.T) {
 		{"invalid message format", "pq_getmsgend", "08P01"},
 	} {
 		err := &pgconn.PgError{Severity: "FATAL", Code: "08P01", Message: c.message, Routine: c.routine}
-		if keeps(nil, err); err.Code != c.want {
+		keeps(nil, err)
+		if err.Code != c.want {
 			t.Errorf("%q has the code %s, want %s", c.message, err.Code, c.want)
 		}
 	}

@@ -30,7 +30,8 @@ func TestFew(t *testing.T) {
 		say("a", Turn{Say: true, Left: 2})
 		say("a", Turn{Say: true})
 		for i := range 3 * most {
-			if f.Say(fmt.Sprint(i)); len(f.kinds) > most {
+			f.Say(fmt.Sprint(i))
+			if len(f.kinds) > most {
 				t.Fatalf("%d kinds are remembered", len(f.kinds))
 			}
 		}

@@ -111,10 +111,12 @@ func (s *Server) start(ctx context.Context) (err error) {
 		cache = os.TempDir()
 	}
 	s.cache = filepath.Join(cache, "heddle")
-	if s.bin, err = binaries(ctx, s.cache, s.data()); err != nil {
+	s.bin, err = binaries(ctx, s.cache, s.data())
+	if err != nil {
 		return err
 	}
-	if s.cred, err = unprivileged(s.cfg.Dir); err != nil {
+	s.cred, err = unprivileged(s.cfg.Dir)
+	if err != nil {
 		return err
 	}
 	if err := s.stopOrphan(ctx); err != nil {

@@ -118,7 +118,8 @@ func runsIn(ctx context.Context, pid int, data string) bool {
 	}
 	line, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline") // root in a container may read only this
 	if _, noProc := os.Stat("/proc/self"); noProc != nil {
-		if line, err = exec.CommandContext(context.WithoutCancel(ctx), "ps", "-ww", "-o", "command=", "-p", strconv.Itoa(pid)).Output(); err != nil {
+		line, err = exec.CommandContext(context.WithoutCancel(ctx), "ps", "-ww", "-o", "command=", "-p", strconv.Itoa(pid)).Output()
+		if err != nil {
 			return syscall.Kill(pid, 0) == nil
 		}
 	}

@@ -35,8 +35,10 @@ func Standby(ctx context.Context, cfg Config, of *Server) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, lock: lock, port: cfg.Port, pick: freePort, bin: of.bin, password: of.password}
-	if s.cred, err = unprivileged(dir); err == nil {
-		if err = s.copy(ctx, of); err == nil {
+	s.cred, err = unprivileged(dir)
+	if err == nil {
+		err = s.copy(ctx, of)
+		if err == nil {
 			err = s.Launch(ctx)
 		}
 	}

@@ -62,7 +62,8 @@ func LoadIdentity(node string, f Files, log *slog.Logger) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	if i.now, err = f.load(node, stamp); err != nil {
+	i.now, err = f.load(node, stamp)
+	if err != nil {
 		return nil, err
 	}
 	return i, nil

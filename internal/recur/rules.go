@@ -64,10 +64,12 @@ func New(s *heddlev1.Schedule, created time.Time) (*Rules, error) {
 	}
 	r.onCreate = s.GetRunOnCreate()
 	var err error
-	if r.Spec, err = cron.Parse(s.GetCron()); err != nil {
+	r.Spec, err = cron.Parse(s.GetCron())
+	if err != nil {
 		return nil, fault("cron", "%v", err)
 	}
-	if r.Zone, err = cron.Zone(s.GetZone()); err != nil {
+	r.Zone, err = cron.Zone(s.GetZone())
+	if err != nil {
 		return nil, fault("zone", "%v", err)
 	}
 	if err := r.between(s.GetStart(), s.GetEnd()); err != nil {
@@ -77,10 +79,12 @@ func New(s *heddlev1.Schedule, created time.Time) (*Rules, error) {
 	if r.anchor.IsZero() {
 		r.anchor = created.Truncate(time.Second)
 	}
-	if r.jitter, err = span("jitter", s.GetJitter()); err != nil {
+	r.jitter, err = span("jitter", s.GetJitter())
+	if err != nil {
 		return nil, err
 	}
-	if r.within, err = span("start_within", s.GetStartWithin()); err != nil {
+	r.within, err = span("start_within", s.GetStartWithin())
+	if err != nil {
 		return nil, err
 	}
 	return r, r.settle()

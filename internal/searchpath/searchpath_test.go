@@ -118,7 +118,8 @@ func TestTablesAmongTheEngines(t *testing.T) {
 		run(t, dsn, s.Move, "SELECT 0")
 	}
 	want := []string{role + `."Orders"`, role + ".good", role + ".mood", role + ".pair", role + ".two()"}
-	if slices.Sort(names); p.Mixed || !slices.Equal(names, want) {
+	slices.Sort(names)
+	if p.Mixed || !slices.Equal(names, want) {
 		t.Errorf("%+v, want %q", p, want)
 	}
 	keepApart(t, dsn, role)

@@ -65,7 +65,8 @@ func (d *Dispatcher) makeRoom(s *stream) bool {
 			d.leave(d.apart[i])
 			return true
 		}
-		if counts[r]++; counts[r] > counts[most] {
+		counts[r]++
+		if counts[r] > counts[most] {
 			most = r
 		}
 	}

@@ -190,7 +190,8 @@ func TestAnswersAreBoundedBySize(t *testing.T) {
 	r := newRig(t, Config{})
 	rows := r.rows(1, 200)
 	for i := range rows {
-		if rows[i].ArgsElsewhere = 1 << 20; i%2 == 0 {
+		rows[i].ArgsElsewhere = 1 << 20
+		if i%2 == 0 {
 			rows[i].ArgsElsewhere, rows[i].Args = 0, make([]byte, 1<<20)
 		}
 	}
@@ -204,7 +205,8 @@ func TestAnswersAreBoundedBySize(t *testing.T) {
 		for s := range uint64(100) {
 			r.wait(s+2, 1000)
 		}
-		if got = r.take(1000); len(got) != want {
+		got = r.take(1000)
+		if len(got) != want {
 			t.Errorf("a match gave %d jobs, want %d", len(got), want)
 		}
 		if wake, ok := r.d.Next(r.now); want == 64 && (!ok || wake > r.now) {

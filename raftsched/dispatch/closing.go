@@ -35,7 +35,8 @@ func (c *closing) ended(started int64, never bool) {
 	}
 	c.since = max(c.since-1, 0)
 	if !never {
-		if c.allow++; c.allow > trials {
+		c.allow++
+		if c.allow > trials {
 			c.allow = 0
 		}
 	}

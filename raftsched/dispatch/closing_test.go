@@ -22,7 +22,8 @@ func TestClosedResource(t *testing.T) {
 			if l == other {
 				return second
 			}
-			if taken++; taken <= 100 {
+			taken++
+			if taken <= 100 {
 				done++
 				return second
 			}
@@ -52,7 +53,8 @@ func TestClosedResource(t *testing.T) {
 		}
 		w.pass(w.now)
 	}
-	if t.Logf("%d done, %d refused", done, refused); done < 2000 || refused > done/2 || others != 1 {
+	t.Logf("%d done, %d refused", done, refused)
+	if done < 2000 || refused > done/2 || others != 1 {
 		t.Errorf("%d done, %d refused, %d others", done, refused, others)
 	}
 }

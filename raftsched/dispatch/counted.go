@@ -10,7 +10,8 @@ const crowdedFor = 10_000_000
 // The log forgets what is over only with an entry that has starts: if it is full, it gets
 // one.
 func (d *Dispatcher) SetCounted(n int) {
-	if d.counted = n; n >= d.config.MaxCounted && d.elapsed >= d.cleared+lookEvery {
+	d.counted = n
+	if n >= d.config.MaxCounted && d.elapsed >= d.cleared+lookEvery {
 		d.cleared = d.elapsed
 		d.starts = append(d.starts, fsm.Starts{Per: 1, At: d.elapsed})
 	}

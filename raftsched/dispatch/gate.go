@@ -50,7 +50,8 @@ func (d *Dispatcher) rule(g *gate) {
 func (d *Dispatcher) useOf(match string) *LimitUse {
 	u := d.uses[match]
 	if u == nil {
-		if u = (&LimitUse{Match: match}); match != "" {
+		u = (&LimitUse{Match: match})
+		if match != "" {
 			d.uses[match] = u
 		}
 	}
@@ -67,7 +68,8 @@ func (g *gate) count(running, ready int) {
 
 // leaveGate forgets one that no lane uses. Starts that count are remembered, and closings.
 func (d *Dispatcher) leaveGate(g *gate) {
-	if g.lanes--; g.lanes == 0 && d.gates[g.name] == g {
+	g.lanes--
+	if g.lanes == 0 && d.gates[g.name] == g {
 		over := g.closing.until
 		if g.rate > 0 {
 			over = max(over, g.window.Last()+g.per)
@@ -76,7 +78,8 @@ func (d *Dispatcher) leaveGate(g *gate) {
 			d.wakeGate(g, over)
 			return
 		}
-		if delete(d.gates, g.name); g.shut {
+		delete(d.gates, g.name)
+		if g.shut {
 			g.under.Full--
 		}
 		g.under = &LimitUse{} // a timer may still know it
@@ -116,7 +119,8 @@ func (d *Dispatcher) swing(g *gate) {
 	}
 	shut, tight := !room, g.kept != nil && g.most > 0 && g.running >= g.most-1
 	if g.shut != shut {
-		if g.under.Full++; !shut {
+		g.under.Full++
+		if !shut {
 			g.under.Full -= 2
 		}
 	}

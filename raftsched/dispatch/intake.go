@@ -186,7 +186,8 @@ func (d *Dispatcher) Commit(m Mark, ended []fsm.Lease, gone []JobTurn, ready []R
 func (d *Dispatcher) admit(id LanePriority, row *Row, e entry) {
 	s := d.find(id)
 	if s == nil {
-		if s = d.create(id); s == nil {
+		s = d.create(id)
+		if s == nil {
 			return
 		}
 		s.end = !d.partial // unknown streams have nothing in the database

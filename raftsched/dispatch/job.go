@@ -136,7 +136,8 @@ func (d *Dispatcher) link(j *job) {
 	}
 	g := d.latestGraph
 	if g == nil || g.id != id {
-		if g = d.graphs[id]; g == nil {
+		g = d.graphs[id]
+		if g == nil {
 			g = &graph{id: id}
 			d.graphs[id] = g
 		}

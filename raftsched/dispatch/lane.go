@@ -130,7 +130,8 @@ func (d *Dispatcher) adopt(j *job, ln *lane, at int64) {
 	for _, g := range ln.gates {
 		g.running++
 		g.under.Running++
-		if g.closing.began(at); !g.roomy() {
+		g.closing.began(at)
+		if !g.roomy() {
 			d.swing(g)
 		}
 	}
@@ -148,7 +149,8 @@ func (d *Dispatcher) vacate(j *job) {
 	for _, g := range ln.gates {
 		g.running--
 		g.under.Running--
-		if g.closing.ended(j.started, j.never); g.shut || g.tight {
+		g.closing.ended(j.started, j.never)
+		if g.shut || g.tight {
 			d.swing(g)
 		}
 	}

@@ -29,7 +29,8 @@ func (d *Dispatcher) SetLimits(limits []Limit) {
 	old := d.gates
 	d.gates, d.uses = map[string]*gate{}, map[string]*LimitUse{}
 	for name, g := range old {
-		if d.rule(g); g.most <= 0 && g.rate <= 0 && !g.closing.going(d.elapsed) {
+		d.rule(g)
+		if g.most <= 0 && g.rate <= 0 && !g.closing.going(d.elapsed) {
 			g.under = &LimitUse{}
 			continue
 		}
@@ -138,7 +139,8 @@ func (d *Dispatcher) describe(name string) Resource {
 		Match: cmp.Or(match, rate.Match), Running: int32(most), Rate: rate.Rate, Per: rate.Per, Smooth: rate.Smooth, Weight: d.limits.weight(name),
 	}}
 	if g := d.gates[name]; g != nil {
-		if r.By = match; !g.crowded() {
+		r.By = match
+		if !g.crowded() {
 			r.By = rate.Match
 		}
 		room, opens := d.room(g)
@@ -146,7 +148,8 @@ func (d *Dispatcher) describe(name string) Resource {
 		if opens > 0 {
 			r.OpensIn = opens - d.elapsed
 		}
-		if r.Closed = d.elapsed < g.closing.until; r.Closed {
+		r.Closed = d.elapsed < g.closing.until
+		if r.Closed {
 			r.OpensIn = g.closing.until - d.elapsed // also if it is full besides
 		}
 		r.Crowded, r.Trial = d.crowded(g), g.closing.allow

@@ -164,7 +164,8 @@ func TestJobsWithTwoBusyResources(t *testing.T) {
 				}
 				w.pass(to)
 			}
-			if t.Logf("%d of 12 started, and %d others", started, others); started < 11 || others < 2000 {
+			t.Logf("%d of 12 started, and %d others", started, others)
+			if started < 11 || others < 2000 {
 				t.Errorf("%d of 12 started, and %d others", started, others)
 			}
 		})

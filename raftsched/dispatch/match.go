@@ -193,7 +193,8 @@ func (d *Dispatcher) pick(c *class) (*classQueue, *stream) {
 func (d *Dispatcher) pickWeighted(c *class) (best *classQueue, first *stream) {
 	for i := range c.queues {
 		q := &c.queues[i]
-		if q.offers = false; q.weight == 0 {
+		q.offers = false
+		if q.weight == 0 {
 			continue
 		}
 		s := d.pickIn(c, q)

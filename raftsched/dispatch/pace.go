@@ -51,7 +51,8 @@ func (d *Dispatcher) setPace(g *gate, l Limit) {
 		return
 	}
 	g.window = d.windows(g.name)
-	if d.lost.add(&g.window, g.name, l); g.window.Last() > 0 {
+	d.lost.add(&g.window, g.name, l)
+	if g.window.Last() > 0 {
 		d.keepLater(g) // an earlier leader may not have come to it
 	}
 }
@@ -74,7 +75,8 @@ func (d *Dispatcher) start(g *gate) {
 	}
 	d.starts = append(d.starts, fsm.Starts{Resource: g.name, Per: g.per, At: at, N: 1})
 	g.noted = len(d.starts)
-	if d.keepLater(g); !counts {
+	d.keepLater(g)
+	if !counts {
 		d.counted++
 	}
 }
@@ -115,7 +117,8 @@ func (d *Dispatcher) Tick(now, doubt int64) {
 			continue
 		}
 		t.gate.timer = 0
-		if d.swing(t.gate); t.gate.lanes == 0 && d.gates[t.gate.name] == t.gate {
+		d.swing(t.gate)
+		if t.gate.lanes == 0 && d.gates[t.gate.name] == t.gate {
 			t.gate.lanes++
 			d.leaveGate(t.gate)
 		}

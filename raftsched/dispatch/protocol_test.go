@@ -393,7 +393,8 @@ func TestUnknownRoute(t *testing.T) {
 	if !w.Routes {
 		t.Fatal("the dictionary is not wanted")
 	}
-	if w = r.d.Wants(r.now); w.Routes {
+	w = r.d.Wants(r.now)
+	if w.Routes {
 		t.Fatal("the dictionary is wanted twice")
 	}
 	r.routes[77] = Route{ID: 77, Queue: "a", Kind: "x"}

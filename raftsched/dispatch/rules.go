@@ -33,7 +33,8 @@ func newRules(limits []Limit) rules {
 	for _, l := range limits {
 		prefix, star := strings.CutSuffix(l.Match, "*")
 		r.weights = r.weights || l.Weight > 0
-		if r.concern(l.Match); !star {
+		r.concern(l.Match)
+		if !star {
 			r.exact[l.Match] = l
 			continue
 		}

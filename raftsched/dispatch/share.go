@@ -115,7 +115,8 @@ func (d *Dispatcher) beginShare(s *share) {
 
 // leave forgets a share that no lane is in.
 func (a *share) leave() {
-	if a.lanes--; a.lanes == 0 {
+	a.lanes--
+	if a.lanes == 0 {
 		delete(a.in.parts, a.name)
 	}
 }
@@ -142,7 +143,8 @@ func (d *Dispatcher) behind(s *stream) bool {
 		if sh == nil {
 			continue
 		}
-		if sh.claim(d.elapsed); d.rank(sh) {
+		sh.claim(d.elapsed)
+		if d.rank(sh) {
 			return true
 		}
 	}

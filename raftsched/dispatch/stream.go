@@ -51,7 +51,8 @@ type reading struct {
 
 // miss notes that a row at pos was left in the database.
 func (r *reading) miss(pos Cursor) {
-	if pos = pos.before(); r.asked && (!r.missed || pos.Compare(r.missedAt) < 0) {
+	pos = pos.before()
+	if r.asked && (!r.missed || pos.Compare(r.missedAt) < 0) {
 		r.missed, r.missedAt = true, pos
 	}
 }
@@ -203,7 +204,8 @@ func (d *Dispatcher) place(s *stream) {
 	due := has && s.window.front().pos.RunAt <= d.now
 	if s.ready != due {
 		n := 1
-		if s.ready = due; !due {
+		s.ready = due
+		if !due {
 			n = -1
 		}
 		s.lane.ready += n

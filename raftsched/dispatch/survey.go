@@ -109,7 +109,8 @@ func (s *Survey) first(most int) []*use {
 		if last != nil && u.compare(last) > 0 {
 			continue
 		}
-		if first = append(first, u); len(first) == 2*most {
+		first = append(first, u)
+		if len(first) == 2*most {
 			slices.SortFunc(first, (*use).compare)
 			first, last = first[:most], first[most-1]
 		}

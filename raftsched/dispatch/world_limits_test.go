@@ -117,7 +117,8 @@ func (d *Dispatcher) inOrder() error {
 	prefix := []string{"", "k", "smtp/", "key/k"}[len(d.lanes)%4]
 	shown := 0
 	for _, r := range d.Resources(prefix, 1_000_000) {
-		if shown++; r.Running != runs[r.Name] || r.Waiting != waits[r.Name] || r.Running+r.Waiting == 0 {
+		shown++
+		if r.Running != runs[r.Name] || r.Waiting != waits[r.Name] || r.Running+r.Waiting == 0 {
 			return fmt.Errorf("%s: %d run and %d wait, shown as %+v", r.Name, runs[r.Name], waits[r.Name], r)
 		}
 	}
@@ -132,7 +133,8 @@ func (d *Dispatcher) inOrder() error {
 	byMatch := map[string]LimitUse{}
 	for name, g := range d.gates {
 		u := byMatch[g.under.Match]
-		if u.Running, u.Waiting = u.Running+g.running, u.Waiting+g.ready; g.shut {
+		u.Running, u.Waiting = u.Running+g.running, u.Waiting+g.ready
+		if g.shut {
 			u.Full++
 		}
 		byMatch[g.under.Match] = u
@@ -142,7 +144,8 @@ func (d *Dispatcher) inOrder() error {
 	}
 	for _, u := range d.Limited() {
 		got := u
-		if got.Match = ""; got != byMatch[u.Match] {
+		got.Match = ""
+		if got != byMatch[u.Match] {
 			return fmt.Errorf("under %s: %+v, shown as %+v", u.Match, byMatch[u.Match], u)
 		}
 		delete(byMatch, u.Match)

@@ -214,7 +214,8 @@ func (c *Schedule) Append(b []byte) []byte {
 // decode reads what Append wrote after the code, into the slices c has.
 func (c *Schedule) decode(code byte, r *reader) {
 	c.decodeLeases(r)
-	if c.Starts = c.Starts[:0]; code == codeSchedule2 && r.err == nil {
+	c.Starts = c.Starts[:0]
+	if code == codeSchedule2 && r.err == nil {
 		c.Starts = r.starts(c.Starts)
 	}
 }

@@ -338,7 +338,8 @@ func (s *State) drop(i int32) {
 	}
 	e := s.entries[v.lease.ID]
 	e.find(v.ordinal).slot = none
-	if e.live--; e.live == 0 {
+	e.live--
+	if e.live == 0 {
 		delete(s.entries, v.lease.ID)
 	} else {
 		e.thin()

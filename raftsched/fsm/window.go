@@ -98,7 +98,8 @@ func (w *Window) drop(now int64) {
 func (w *Window) Back(at int64) bool {
 	for i := range w.runs {
 		if r := &w.runs[i]; r.last == at {
-			if r.n--; r.n == 0 {
+			r.n--
+			if r.n == 0 {
 				w.runs = slices.Delete(w.runs, i, i+1)
 			}
 			return true
@@ -115,7 +116,8 @@ func (w *Window) Next(now, rate, per int64) int64 {
 	}
 	for _, r := range w.runs {
 		if r.last+per > now {
-			if n -= r.n; n < rate {
+			n -= r.n
+			if n < rate {
 				return r.last + per
 			}
 		}

@@ -48,7 +48,8 @@ func (p *producer) wrap(next heddle.SubmitFunc) heddle.SubmitFunc {
 		ctx, span, attrs := p.start(ctx, w)
 		defer span.End() // also if a sequence of jobs panics
 
-		if run, err = next(ctx, w); err != nil {
+		run, err = next(ctx, w)
+		if err != nil {
 			kind := submitError(err)
 			attrs = append(attrs, kind)
 			span.SetAttributes(kind)

@@ -21,7 +21,8 @@ func (s *sizes) add(id trace.TraceID) int {
 	defer s.mu.Unlock()
 	n, ok := s.now[id]
 	if !ok {
-		if n = s.before[id]; s.now == nil || len(s.now) >= generation {
+		n = s.before[id]
+		if s.now == nil || len(s.now) >= generation {
 			s.now, s.before = map[trace.TraceID]int{}, s.now
 		}
 	}

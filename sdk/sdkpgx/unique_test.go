@@ -61,7 +61,8 @@ func TestHundredCallersOneRun(t *testing.T) {
 		})
 		direct.Go(func() {
 			var err error
-			if runs[half+i], err = client.Submit(ctx, work()); err != nil {
+			runs[half+i], err = client.Submit(ctx, work())
+			if err != nil {
 				t.Error(err)
 			}
 		})
@@ -185,7 +186,8 @@ func TestSuccessorInATransaction(t *testing.T) {
 		}
 		var next *heddle.Run
 		err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) (err error) {
-			if next, err = Submit(from, tx, job(turn{at.Chain, at.N + 1}), Options{Client: client}); err != nil {
+			next, err = Submit(from, tx, job(turn{at.Chain, at.N + 1}), Options{Client: client})
+			if err != nil {
 				return err
 			}
 			return Done(ctx, tx, nil)

@@ -83,7 +83,8 @@ func TestManyJobsInOneStatement(t *testing.T) {
 		}
 	}
 	e := sdktest.New(t)
-	if sdktest.ImportSQL(e, db, o.Schema); len(sdktest.Submitted(e, note)) != 0 {
+	sdktest.ImportSQL(e, db, o.Schema)
+	if len(sdktest.Submitted(e, note)) != 0 {
 		t.Error("jobs are visible before the commit")
 	}
 	if err := tx.Commit(); err != nil {
@@ -136,7 +137,8 @@ func TestOneMistakeWritesNothing(t *testing.T) {
 	}
 
 	e := sdktest.New(t)
-	if sdktest.ImportSQL(e, tx.tx, o.Schema); len(sdktest.Submitted(e, note)) != 2 {
+	sdktest.ImportSQL(e, tx.tx, o.Schema)
+	if len(sdktest.Submitted(e, note)) != 2 {
 		t.Errorf("%d jobs were written, want 2", len(sdktest.Submitted(e, note)))
 	}
 }

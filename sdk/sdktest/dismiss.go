@@ -25,7 +25,8 @@ func (r *Run) Dismiss(path string, result any) {
 	var body []byte
 	if _, none := result.(heddle.None); result != nil && !none {
 		var err error
-		if body, err = json.Marshal(result); err != nil {
+		body, err = json.Marshal(result)
+		if err != nil {
 			r.e.t.Fatalf("sdktest: dismiss %q: the result: %v", path, err)
 		}
 	}

@@ -25,7 +25,8 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 	final := end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY
 	if !u.Counts && end.Throttled != "" {
 		due, failure := r.throttled(id, end)
-		if end.After = due.Sub(e.now); failure != "" {
+		end.After = due.Sub(e.now)
+		if failure != "" {
 			u.Error, final = failure, true
 		}
 	}
@@ -39,7 +40,8 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 	if u.Counts || !next.Again {
 		j.attempt, j.tries, j.refused = j.attempt+1, j.tries+1, 0
 	}
-	if j.err = next.Error; !next.Again {
+	j.err = next.Error
+	if !next.Again {
 		r.end(id, dag.Failed)
 		return
 	}
@@ -67,7 +69,8 @@ func (r *Run) expired(id dag.ID) bool {
 	if j.expires.IsZero() || r.e.now.Before(j.expires) {
 		return false
 	}
-	if j.err = retry.PastWait; j.expires.Equal(j.deadline) {
+	j.err = retry.PastWait
+	if j.expires.Equal(j.deadline) {
 		j.err = retry.PastDeadline
 	}
 	if j.flow != nil && j.expires.Equal(j.deadline) { // as after a cancel, its messages start no other run

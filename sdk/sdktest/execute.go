@@ -185,7 +185,8 @@ func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, scope idempotency.Scope, end
 	for _, j := range r.jobs[before:] {
 		j.addedBy = job.ID
 	}
-	if _, err = r.apply(events...); err != nil {
+	_, err = r.apply(events...)
+	if err != nil {
 		r.unrecord(graph, batch, first)
 	}
 	return err

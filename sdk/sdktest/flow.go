@@ -98,7 +98,8 @@ func (r *Run) flowChanged(c *dag.Change) {
 			m.stayHere()
 		}
 	}
-	if f.stopping = n.Stopping; n.Stopping || n.Cancelled {
+	f.stopping = n.Stopping
+	if n.Stopping || n.Cancelled {
 		j.deadline, j.expires = time.Time{}, time.Time{}
 	}
 	if n.Cancelled && n.Parked {
@@ -233,7 +234,8 @@ func (r *Run) parkFor(id dag.ID, a *heddlev1.Awaited, nodes map[int32]int32) {
 	for _, place := range a.GetPlaces() {
 		f.awaits = append(f.awaits, dag.ID(nodes[place]))
 	}
-	if f.listens = a.GetSignals(); a.GetUntilUs() != 0 {
+	f.listens = a.GetSignals()
+	if a.GetUntilUs() != 0 {
 		f.until = time.UnixMicro(a.GetUntilUs())
 	}
 	r.park(id, false, f.awaits...)

@@ -27,7 +27,8 @@ func (r *Run) beginAgain(id dag.ID, args []byte, with *heddlev1.JobSpec) {
 	if !f.lapsAt.Equal(e.now) || slices.ContainsFunc(f.calls, func(c *heddlev1.Call) bool { return c.GetMessage() != 0 }) {
 		f.laps, f.lapsAt = 0, e.now
 	}
-	if f.laps++; f.laps >= maxLaps {
+	f.laps++
+	if f.laps >= maxLaps {
 		e.t.Fatalf("sdktest: %s has returned Again %d times without waiting for a time or a message; let it sleep, or give its loop an end", r.calledFlow(id), f.laps)
 	}
 	if with != nil {

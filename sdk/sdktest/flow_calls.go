@@ -75,7 +75,8 @@ func (b backend) readState() *heddlev1.FlowState {
 // same time. The round would choose that one, but on an engine's clock it would be later.
 func (f *flowState) breakTie(state *heddlev1.FlowState) {
 	first, winner := f.openFirst(), f.wokenBy
-	if f.wokenBy = ""; first == nil || winner == "" || state.GetStopping() {
+	f.wokenBy = ""
+	if first == nil || winner == "" || state.GetStopping() {
 		return
 	}
 	at := map[string]int64{}
@@ -118,7 +119,8 @@ func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
 	bytes := 0
 	for _, member := range r.sim.Members(id) {
 		m := r.result(member)
-		if bytes += len(m.GetArgs()) + len(m.GetResult()) + len(m.GetError()); bytes > flow.Bytes {
+		bytes += len(m.GetArgs()) + len(m.GetResult()) + len(m.GetError())
+		if bytes > flow.Bytes {
 			break
 		}
 		c.Members = append(c.Members, &heddlev1.CallMember{Outcome: m.GetOutcome(), Args: m.GetArgs(), Result: m.GetResult(), Error: m.GetError(), MayHaveRun: r.mayHaveRun(member)})
@@ -196,7 +198,8 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	}
 	for _, reply := range round.GetReplies() {
 		m := f.message(reply.GetMessage())
-		if m.reply = reply; !m.taken { // it does not fit its type
+		m.reply = reply
+		if !m.taken { // it does not fit its type
 			m.taken, m.takenBy = true, -1
 			m.stayHere()
 		}

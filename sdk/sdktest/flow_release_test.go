@@ -398,7 +398,8 @@ func TestFlowsKeepTheirWordThroughReleases(t *testing.T) {
 			d.isStuck("has rejected the message", "")
 			d.account(nothingBefore, func(f *heddle.Flow) int { return map[bool]int{true: 500, false: 100}[f.Since("change")] }, 2)
 			// The flow was waiting for the second message, but had not got to the line after it.
-			if d.hasDone("pay400"); !slices.Equal(sdktest.Calls(d.Engine, d.kind), []int{0, 400}) {
+			d.hasDone("pay400")
+			if !slices.Equal(sdktest.Calls(d.Engine, d.kind), []int{0, 400}) {
 				d.t.Errorf("the runs have begun with %v", sdktest.Calls(d.Engine, d.kind))
 			}
 		},

@@ -36,7 +36,8 @@ func TestAnUnreadMessageRespectsUniqueFor(t *testing.T) {
 	}{"paid": {received: 1}, "paid, and freed on failure": {false, true, 1}, "failed": {true, false, 1}, "failed and freed": {true, true, 2}} {
 		e, received := sdktest.New(t), map[int]bool{}
 		checkout.Do(e, func(f *heddle.Flow, fails bool) error {
-			if received[payment.Receive(f)] = true; fails {
+			received[payment.Receive(f)] = true
+			if fails {
 				return errors.New("declined")
 			}
 			return nil

@@ -151,7 +151,8 @@ func (r *Run) count(id dag.ID, n int) {
 // the others, if it is not the only one to wait. Or it tells why the job fails.
 func (r *Run) throttled(id dag.ID, end attempt.End) (due time.Time, failure string) {
 	e, j := r.e, r.jobs[id]
-	if j.refused++; j.refused == 1 {
+	j.refused++
+	if j.refused == 1 {
 		j.since = e.now
 	}
 	if failure, fails := retry.Throttled(end.Throttled, j.refused, j.since, e.now, end.Error); fails {

@@ -99,7 +99,8 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 		unique: &heddlev1.Submission{Unique: s.GetUnique(), UniqueFor: s.GetUniqueFor(), FreeOnFailure: s.GetFreeOnFailure()},
 	}}
 	wire := s.GetGraph()
-	if r.lone = flow.Spec(s) != nil; r.lone {
+	r.lone = flow.Spec(s) != nil
+	if r.lone {
 		wire = &heddlev1.Graph{Nodes: nodesOf(s)}
 	}
 	graph, err := r.graph(wire, dag.Root)
@@ -109,7 +110,8 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 	graph.Tolerance = dag.Tolerance{Count: s.GetRoot().GetToleranceCount(), Percent: s.GetRoot().GetTolerancePercent()}
 	graph.Open = s.GetRoot().GetOpen()
 	// No cascades: in memory every event is carried out at once.
-	if r.sim, err = dagtest.New(graph, math.MaxInt32); err != nil {
+	r.sim, err = dagtest.New(graph, math.MaxInt32)
+	if err != nil {
 		return nil, err
 	}
 	r.record(wire, graph, 1)

@@ -47,7 +47,8 @@ func TestTimeoutsOfAttempts(t *testing.T) {
 				})
 				run := e.Submit(number.Job(7, c.opts))
 				e.Drain()
-				if at = append(at, e.Now().Sub(start)); run.Outcome("") != c.want || run.Error("") != c.text || !slices.Equal(at, c.times) {
+				at = append(at, e.Now().Sub(start))
+				if run.Outcome("") != c.want || run.Error("") != c.text || !slices.Equal(at, c.times) {
 					t.Errorf("%v %q at %v, want %v %q at %v", run.Outcome(""), run.Error(""), at, c.want, c.text, c.times)
 				}
 			})

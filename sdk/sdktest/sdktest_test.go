@@ -168,7 +168,8 @@ func TestGrowingGraph(t *testing.T) {
 		if err := heddle.AddNow(ctx, fmt.Sprint("once ", heddle.JobInfo(ctx).Node), func(g *heddle.Group) { g.Add(number.Job(depth)) }); err != nil {
 			return 0, err
 		}
-		if fails--; fails >= 0 {
+		fails--
+		if fails >= 0 {
 			return 0, errors.New("the first attempt leaves nothing but what AddNow added")
 		}
 		return depth, nil

@@ -29,7 +29,8 @@ func TestStepsOverAttempts(t *testing.T) {
 		if err != nil {
 			return 0, err
 		}
-		if tries++; tries < 3 {
+		tries++
+		if tries < 3 {
 			return 0, errors.New("no mail")
 		}
 		return n, nil

@@ -68,7 +68,8 @@ func (e *Engine) WantSubmitted(want heddle.Job) *Run {
 		wf := heddle.NewWorkflow("want")
 		wf.Add(want)
 		var inGraph error
-		if _, body, inGraph = heddle.Encode(e.t.Context(), nil, wf); inGraph == nil {
+		_, body, inGraph = heddle.Encode(e.t.Context(), nil, wf)
+		if inGraph == nil {
 			err = nil
 		}
 	}

@@ -45,7 +45,8 @@ func TestADeadlineBeforeTheFirstRoundStartsNoRun(t *testing.T) {
 	var run *sdktest.Run
 	for i := range 2 {
 		var err error
-		if run, err = sdktest.PostOrStart(e, item, flow.Job(0, heddle.JobOptions{Unique: "key", Deadline: time.Hour}), i); err != nil {
+		run, err = sdktest.PostOrStart(e, item, flow.Job(0, heddle.JobOptions{Unique: "key", Deadline: time.Hour}), i)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

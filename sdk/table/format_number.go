@@ -175,7 +175,8 @@ func showFraction(above, below []token, n *big.Rat, grouped bool) (string, bool)
 	suffix := fillDigits(below[end:], "", false)
 	if countDigits(above[:start]) > 0 {
 		whole = strconv.FormatInt(numerator/int64(denominator), 10)
-		if numerator %= int64(denominator); numerator == 0 {
+		numerator %= int64(denominator)
+		if numerator == 0 {
 			return strings.TrimRight(fillDigits(above[:start], whole, grouped), " ") + suffix, true
 		}
 	}

@@ -28,7 +28,8 @@ func openJSON(in io.Reader, o Options) iter.Seq2[Row, error] {
 				return
 			}
 			held = append(held, row)
-			if missing = row.header.lacks(missing); len(missing) > 0 {
+			missing = row.header.lacks(missing)
+			if len(missing) > 0 {
 				if len(held) < headRows {
 					continue
 				}

@@ -44,7 +44,8 @@ func TestMergedCellsKeepTheirDetails(t *testing.T) {
 	sheet := grid("a|b|c") + `<row><c s="6"><v>3</v></c><c><f>1</f></c><c><v>1</v></c></row><row><c r="C3"><v>2</v></c></row>merged:A2:A3 B2:B3`
 	rows := 0
 	for row, err := range table.ReadFrom(strings.NewReader(workbook(t, "", sheet)), table.Options{AllowCellErrors: true}) {
-		if rows++; err != nil || row.Shown("a") != "3.00 days" || row.CellError("b") == nil {
+		rows++
+		if err != nil || row.Shown("a") != "3.00 days" || row.CellError("b") == nil {
 			t.Errorf("%s: %q, %v, %v", row.Where(), row.Shown("a"), row.CellError("b"), err)
 		}
 	}

@@ -101,7 +101,8 @@ func (s *sheet) records(yield func(record, error) bool) {
 					}
 				}
 			case "c":
-				if column, err = s.add(&r, column, d, t); err != nil {
+				column, err = s.add(&r, column, d, t)
+				if err != nil {
 					yield(r, err)
 					return
 				}

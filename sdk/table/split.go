@@ -102,7 +102,8 @@ func (s *splitter) quoted(column int) (string, end, error) {
 			continue
 		}
 		// A second mark stands for one in the text; a single one ends it.
-		if c, end, err = s.read(); err == nil && end == more && c == '"' {
+		c, end, err = s.read()
+		if err == nil && end == more && c == '"' {
 			s.cell = append(s.cell, '"')
 			continue
 		}
@@ -127,7 +128,8 @@ func (s *splitter) read() (c byte, end end, err error) {
 	if err != nil {
 		return 0, atFile, err
 	}
-	if s.size++; s.size > maxRow {
+	s.size++
+	if s.size > maxRow {
 		return 0, atFile, fmt.Errorf("line %d: %w: more than %d MiB", s.line, errLong, maxRow>>20)
 	}
 	if c != '\r' && c != '\n' {

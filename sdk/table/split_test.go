@@ -25,7 +25,8 @@ func FuzzSplit(f *testing.F) {
 		var gotErr error
 		last := 0
 		for r, err := range split(bufio.NewReader(strings.NewReader(text)), delimiter, 1) {
-			if gotErr = err; err != nil {
+			gotErr = err
+			if err != nil {
 				break
 			}
 			if r.number <= last || r.number > 1+strings.Count(text, "\n")+strings.Count(text, "\r") {

@@ -152,7 +152,8 @@ func (r Row) find(column string) (cell int, known bool) {
 	if r.header == nil {
 		return 0, false
 	}
-	if cell, known = r.header.index[column]; !known {
+	cell, known = r.header.index[column]
+	if !known {
 		cell, known = r.header.index[plain(column)]
 	}
 	return cell, known

@@ -88,7 +88,8 @@ func decode(in *bufio.Reader, name string) (*bufio.Reader, error) {
 	case bytes.HasPrefix(start, []byte("\xFF\xFE")), bytes.HasPrefix(start, []byte("\xFE\xFF")):
 		from = unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM)
 	case name != "":
-		if from, err = htmlindex.Get(name); err != nil {
+		from, err = htmlindex.Get(name)
+		if err != nil {
 			return nil, fmt.Errorf("%q is not an encoding; use a name such as utf-8, windows-1252 or shift_jis", name)
 		}
 		if from == unicode.UTF8 {
@@ -216,7 +217,8 @@ func sampleHeader(sample []byte, delimiter byte, line int, whole bool, o Options
 	var head []record
 	var broken error
 	for r, err := range split(bufio.NewReader(bytes.NewReader(sample)), delimiter, line) {
-		if broken = err; err != nil || len(head) == headRows {
+		broken = err
+		if err != nil || len(head) == headRows {
 			break
 		}
 		head = append(head, r)

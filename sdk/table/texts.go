@@ -70,13 +70,15 @@ func (b *workbook) readTexts(part string) error {
 		if start, ok := token.(xml.StartElement); !ok || start.Name.Local != "si" {
 			continue
 		}
-		if all, err = appendText(all, d, "si"); err != nil {
+		all, err = appendText(all, d, "si")
+		if err != nil {
 			return fmt.Errorf("%s: %w", part, err)
 		}
 		if b.texts.bytes+len(all) > maxTexts {
 			return fmt.Errorf("it has more than %d MiB of text; save the sheet as CSV", maxTexts>>20)
 		}
-		if ends = append(ends, int32(len(all))); len(ends) == pageTexts {
+		ends = append(ends, int32(len(all)))
+		if len(ends) == pageTexts {
 			turn()
 		}
 	}
@@ -100,7 +102,8 @@ func appendText(to []byte, d *xml.Decoder, element string) ([]byte, error) {
 				to = append(to, t...)
 			}
 		case xml.EndElement:
-			switch inText = false; t.Name.Local {
+			inText = false
+			switch t.Name.Local {
 			case "rPh":
 				inGuide = false
 			case element:

@@ -177,7 +177,8 @@ func (b *workbook) part(name string) (io.ReadCloser, error) {
 	if m := declaration.FindSubmatch(start); m != nil && !bytes.HasPrefix(bytes.ToLower(m[1]), []byte("utf")) {
 		encoding = string(m[1])
 	}
-	if in, err = decode(in, encoding); err != nil {
+	in, err = decode(in, encoding)
+	if err != nil {
 		file.Close()
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}

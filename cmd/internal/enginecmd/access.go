@@ -23,7 +23,8 @@ func accessFlags(fs *flag.FlagSet, c *engine.Config) {
 	fs.Func("allow-origins", "comma-separated `sites` whose pages may show progress with a read token, such as https://shop.example.com", func(list string) error {
 		c.AllowOrigins = nil
 		for _, origin := range strings.Split(list, ",") {
-			if origin = strings.TrimSpace(origin); origin != "" {
+			origin = strings.TrimSpace(origin)
+			if origin != "" {
 				c.AllowOrigins = append(c.AllowOrigins, origin)
 			}
 		}
@@ -53,7 +54,8 @@ func (p program) token(args []string) error {
 	if err := p.parse(fs, args); err != nil {
 		return err
 	}
-	if words = append(words, fs.Args()...); len(words) != 2 {
+	words = append(words, fs.Args()...)
+	if len(words) != 2 {
 		fmt.Fprintln(p.err, "engine token: needs a name and a role, such as: engine token ada operator")
 		fs.Usage()
 		return errUsage
@@ -75,7 +77,8 @@ func (p program) token(args []string) error {
 
 // CreateToken returns a new token and its line in a token file. If file is not empty, it appends the line to it.
 func CreateToken(name string, role access.Role, file string) (secret, line string, err error) {
-	if secret, line, err = engine.NewToken(name, role); err == nil && file != "" {
+	secret, line, err = engine.NewToken(name, role)
+	if err == nil && file != "" {
 		err = addToken(file, line)
 	}
 	return secret, line, err

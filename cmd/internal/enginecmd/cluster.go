@@ -81,7 +81,8 @@ func (p program) clusterArgs(fs *flag.FlagSet, args []string) (action, name stri
 		if err := p.parse(fs, args); err != nil {
 			return "", "", err
 		}
-		if args = fs.Args(); len(args) == 0 {
+		args = fs.Args()
+		if len(args) == 0 {
 			break
 		}
 	}

@@ -52,7 +52,8 @@ func (p program) dev(ctx context.Context, args []string) error {
 		return err
 	}
 	if *ephemeral {
-		if *dir, err = os.MkdirTemp("", "heddle-dev-"); err != nil {
+		*dir, err = os.MkdirTemp("", "heddle-dev-")
+		if err != nil {
 			return err
 		}
 		defer os.RemoveAll(*dir)
@@ -74,7 +75,8 @@ func (p program) dev(ctx context.Context, args []string) error {
 	// The demo's worker has no token, and its jobs cannot be submitted to an
 	// engine that takes no changes.
 	if c.Tokens == "" && !c.ReadOnly {
-		if c.Demo, err = demo(); err != nil {
+		c.Demo, err = demo()
+		if err != nil {
 			return err
 		}
 	}

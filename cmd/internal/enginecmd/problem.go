@@ -31,17 +31,20 @@ func readProblemJob(value string) (job *engine.ProblemJob, err error) {
 		return job, nil
 	}
 	if text[0] != '{' {
-		if text, err = os.ReadFile(value); err != nil {
+		text, err = os.ReadFile(value)
+		if err != nil {
 			return nil, fmt.Errorf("%w; name a file, or %s", err, example)
 		}
-		if text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text); err != nil {
+		text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text)
+		if err != nil {
 			return nil, err
 		}
 	}
 	job = &engine.ProblemJob{}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
-	if err = d.Decode(job); err == nil && len(bytes.TrimSpace(text[d.InputOffset():])) > 0 {
+	err = d.Decode(job)
+	if err == nil && len(bytes.TrimSpace(text[d.InputOffset():])) > 0 {
 		err = errors.New("there is more text after the job")
 	}
 	if err != nil {

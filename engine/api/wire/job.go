@@ -171,13 +171,16 @@ func options(o *heddlev1.JobOptions, d *defaults, out *model.Job) error {
 		return err
 	}
 	var err error
-	if out.WaitTimeout, err = Duration("wait_timeout", o.GetWaitTimeout(), maxDuration); err != nil {
+	out.WaitTimeout, err = Duration("wait_timeout", o.GetWaitTimeout(), maxDuration)
+	if err != nil {
 		return err
 	}
-	if out.Deadline, err = Duration("deadline", o.GetDeadline(), maxDuration); err != nil {
+	out.Deadline, err = Duration("deadline", o.GetDeadline(), maxDuration)
+	if err != nil {
 		return err
 	}
-	if out.Delay, err = Duration("delay", o.GetDelay(), maxDuration); err != nil {
+	out.Delay, err = Duration("delay", o.GetDelay(), maxDuration)
+	if err != nil {
 		return err
 	}
 	if err := checkHeaders(o.GetHeaders()); err != nil {

@@ -88,7 +88,8 @@ func (l Limits) ReportIn(r *heddlev1.AttemptReport, existing func(id uid.Workflo
 		if r.GetThen() != nil {
 			return model.Report{}, invalid("then", "is set, but so is round; a flow adds nodes with its calls")
 		}
-		if out.Round, err = l.Round(r.GetRound()); err != nil {
+		out.Round, err = l.Round(r.GetRound())
+		if err != nil {
 			return model.Report{}, Within("round", err)
 		}
 	}

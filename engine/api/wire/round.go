@@ -165,7 +165,8 @@ func (l Limits) callNodes(n *heddlev1.CallNodes, c *heddlev1.Call, opened bool) 
 	case n.Into != nil && (n.GetInto() < 0 || !opened && c.GetNode() <= 0):
 		return out, invalid("into", "%d does not lead to a batch of call %d", n.GetInto(), n.GetPlace())
 	case n.Into != nil:
-		if out.Into = n.GetInto(); len(n.GetGraph().GetNodes()) == 0 {
+		out.Into = n.GetInto()
+		if len(n.GetGraph().GetNodes()) == 0 {
 			return out, nil
 		}
 	}

@@ -43,7 +43,8 @@ func (s *Stream) Chunk(g *heddlev1.Graph) (*model.Chunk, error) {
 	}
 	edges := make([]dag.Edge, len(g.GetEdges()))
 	for i, e := range g.GetEdges() {
-		if edges[i], err = edge(e, 1, int32(s.nodes)); err != nil {
+		edges[i], err = edge(e, 1, int32(s.nodes))
+		if err != nil {
 			return nil, withinItem("edges", s.edges, err)
 		}
 		s.edges++

@@ -55,22 +55,26 @@ func (l Limits) header(s *heddlev1.Submission) (model.Submission, defaults, erro
 	if err := name("name", s.GetName()); err != nil {
 		return sub, defaults{}, err
 	}
-	if sub.Unique, err = unique(s, id.String()); err != nil { // it takes its header out
+	sub.Unique, err = unique(s, id.String())
+	if err != nil { // it takes its header out
 		return sub, defaults{}, err
 	}
 	d, err := newDefaults(s.GetHeaders())
 	if err != nil {
 		return sub, d, err
 	}
-	if d.runAt, err = moment("run_at", s.GetRunAt()); err != nil {
+	d.runAt, err = moment("run_at", s.GetRunAt())
+	if err != nil {
 		return sub, d, err
 	}
 	sub.Headers = d.encoded
-	if sub.Tagged = len(s.GetTags()) > 0; sub.Tagged {
+	sub.Tagged = len(s.GetTags()) > 0
+	if sub.Tagged {
 		if err := checkTags(s.GetTags()); err != nil {
 			return sub, d, err
 		}
-		if sub.Headers, err = encoding.Marshal(&heddlev1.JobOptions{Headers: s.GetHeaders(), Tags: s.GetTags()}); err != nil {
+		sub.Headers, err = encoding.Marshal(&heddlev1.JobOptions{Headers: s.GetHeaders(), Tags: s.GetTags()})
+		if err != nil {
 			return sub, d, caused("tags", err)
 		}
 	}

@@ -40,7 +40,8 @@ func unique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 	}
 	u := &model.Unique{Key: s.GetUnique(), Work: "workflow " + s.GetName(), For: period, Conflict: how, FreeOnFailure: s.GetFreeOnFailure()}
 	if from != "" {
-		if u.From, err = WorkflowID("headers["+header.Origin+"]", from); err != nil {
+		u.From, err = WorkflowID("headers["+header.Origin+"]", from)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -59,7 +60,8 @@ func unique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 		return nil, invalid("on_conflict", "the graph has %d nodes, but one that may have to wait for another run can have at most %d; join the run instead, or divide the graph", n, maxWaiting)
 	}
 	s.Id = id // the engine may have chosen it
-	if u.Body, err = proto.Marshal(s); err != nil {
+	u.Body, err = proto.Marshal(s)
+	if err != nil {
 		return nil, invalid("", "cannot be encoded: %v", err)
 	}
 	return u, nil

@@ -65,7 +65,8 @@ func wait(spec *heddlev1.WaitSpec, d *defaults, out *model.Job) error {
 	if length > 0 {
 		o.Delay = durationpb.New(length)
 	}
-	if out.Opts, err = encoding.Marshal(o); err != nil {
+	out.Opts, err = encoding.Marshal(o)
+	if err != nil {
 		return caused("", err)
 	}
 	return nil

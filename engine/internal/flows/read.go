@@ -93,7 +93,8 @@ func queueRead(b *pgx.Batch, job uid.Job, from int32) func() (*heddlev1.FlowStat
 		last, count := map[string]*heddlev1.Mail{}, map[string]int{}
 		return tables.EachRow(rows, func(row tables.Raw) {
 			signal := row.Text(1)
-			if count[signal]++; row[3] == nil || count[signal] > mailOfSignal {
+			count[signal]++
+			if row[3] == nil || count[signal] > mailOfSignal {
 				last[signal].More = true
 				return
 			}
@@ -137,7 +138,8 @@ func callOf(row tables.Raw, life int32) (*heddlev1.Call, error) {
 	if err != nil {
 		return c, err
 	}
-	if c.Node = row.Int4(0); c.Node == 0 || c.Unfilled {
+	c.Node = row.Int4(0)
+	if c.Node == 0 || c.Unfilled {
 		return c, nil
 	}
 	flags := row.Int4(2)

@@ -28,7 +28,8 @@ func ReadMany(ctx context.Context, tx pgx.Tx, jobs []uid.Job, maxBytes int) ([]*
 		if err != nil {
 			return nil, err
 		}
-		if part, err = readMembers(ctx, tx, jobs, part, maxBytes); err != nil {
+		part, err = readMembers(ctx, tx, jobs, part, maxBytes)
+		if err != nil {
 			return nil, err
 		}
 		for _, state := range part {

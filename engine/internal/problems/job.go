@@ -43,7 +43,8 @@ func NewJob(kind, queue string, args []byte, limits wire.Limits) (*Job, error) {
 		return nil, errors.New("args is not JSON")
 	case len(args) > 0:
 		var err error
-		if j.args, err = placeholder.ParseArgs(kind, args); err != nil {
+		j.args, err = placeholder.ParseArgs(kind, args)
+		if err != nil {
 			return nil, fmt.Errorf("args: %w", err)
 		}
 		j.args.Each(func(path []string, r *placeholder.Ref) { err = cmp.Or(err, checkPlace(kind, path, r)) })
@@ -83,7 +84,8 @@ func (j *Job) submission(m message) (model.Submission, error) {
 	args := placeholder.JSON(values)
 	if j.args != nil {
 		var err error
-		if args, err = j.args.Fill(func(r *placeholder.Ref) (any, error) { return values[r.Field], nil }); err != nil {
+		args, err = j.args.Fill(func(r *placeholder.Ref) (any, error) { return values[r.Field], nil })
+		if err != nil {
 			return model.Submission{}, fmt.Errorf("args: %w", err)
 		}
 	}

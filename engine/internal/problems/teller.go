@@ -78,7 +78,8 @@ func (t *Teller) submit(ctx context.Context, tx pgx.Tx, messages []message) (*st
 	subs := make([]model.Submission, len(messages))
 	for i, m := range messages {
 		var err error
-		if subs[i], err = t.Job.submission(m); err != nil {
+		subs[i], err = t.Job.submission(m)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -54,7 +54,8 @@ func recording(seconds float64, start func(io.Writer) error, stop func()) http.H
 		seconds := seconds
 		if text := r.FormValue("seconds"); text != "" {
 			var err error
-			if seconds, err = strconv.ParseFloat(text, 64); err != nil || !(seconds > 0 && seconds <= maxSeconds) {
+			seconds, err = strconv.ParseFloat(text, 64)
+			if err != nil || !(seconds > 0 && seconds <= maxSeconds) {
 				refuse(w, http.StatusBadRequest, "seconds: %q is not a number above 0 and up to %d", text, maxSeconds)
 				return
 			}

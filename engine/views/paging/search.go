@@ -43,18 +43,21 @@ func (q *Search[R, K]) Back(ctx context.Context, from K, want int, until time.Ti
 				if q.Keep != nil && !q.Keep(&rows[i]) {
 					continue
 				}
-				if found = append(found, rows[i]); len(found) == want {
+				found = append(found, rows[i])
+				if len(found) == want {
 					return found, &from, nil
 				}
 			}
-			if rest = len(rows) == limit; rest && over() {
+			rest = len(rows) == limit
+			if rest && over() {
 				return found, &from, nil
 			}
 		}
 		if !more {
 			return found, nil, nil
 		}
-		if from = low; over() {
+		from = low
+		if over() {
 			return found, &from, nil
 		}
 		took := time.Since(began)

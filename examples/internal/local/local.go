@@ -38,14 +38,17 @@ func Postgres(ctx context.Context) (l *Local, err error) {
 			l = nil
 		}
 	}()
-	if l.dir, err = os.MkdirTemp("", "heddle-example-"); err != nil {
+	l.dir, err = os.MkdirTemp("", "heddle-example-")
+	if err != nil {
 		return l, err
 	}
 	// Run by root, the server belongs to another user, who must get in.
-	if err = os.Chmod(l.dir, 0o755); err != nil {
+	err = os.Chmod(l.dir, 0o755)
+	if err != nil {
 		return l, err
 	}
-	if l.postgres, err = pgembed.Start(ctx, pgembed.Config{Dir: filepath.Join(l.dir, "postgres"), Cached: true, Logger: quiet()}); err != nil {
+	l.postgres, err = pgembed.Start(ctx, pgembed.Config{Dir: filepath.Join(l.dir, "postgres"), Cached: true, Logger: quiet()})
+	if err != nil {
 		return l, err
 	}
 	l.DSN = l.postgres.DSN()
@@ -56,7 +59,8 @@ func Postgres(ctx context.Context) (l *Local, err error) {
 // is silent for ttl is lost; 0: the default. origins are the sites whose pages may show
 // progress.
 func Start(ctx context.Context, listen string, ttl time.Duration, origins ...string) (l *Local, err error) {
-	if l, err = Postgres(ctx); err != nil {
+	l, err = Postgres(ctx)
+	if err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -75,7 +79,8 @@ func Start(ctx context.Context, listen string, ttl time.Duration, origins ...str
 	if err != nil {
 		return l, err
 	}
-	if err = e.Start(ctx); err != nil {
+	err = e.Start(ctx)
+	if err != nil {
 		return l, err
 	}
 	l.engine, l.URL = e, "http://"+e.Addr()

@@ -51,7 +51,8 @@ func (s *Sender) Send(ctx context.Context, bounce, to string, body []byte) error
 	select {
 	case c = <-s.idle:
 	default:
-		if c, err = smtp.Dial(s.addr); err != nil {
+		c, err = smtp.Dial(s.addr)
+		if err != nil {
 			return err
 		}
 	}

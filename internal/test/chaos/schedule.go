@@ -52,7 +52,8 @@ func draw(r *rand.Rand, faults []fault) fault {
 	}
 	n := r.IntN(total)
 	for _, f := range faults {
-		if n -= f.weight; n < 0 {
+		n -= f.weight
+		if n < 0 {
 			return f
 		}
 	}

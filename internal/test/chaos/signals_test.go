@@ -60,7 +60,8 @@ func TestSignalsWhileLeadersDie(t *testing.T) {
 			sent++
 		}
 	}
-	if t.Logf("%d waits, %d leaders killed", sent, killed); sent == 0 {
+	t.Logf("%d waits, %d leaders killed", sent, killed)
+	if sent == 0 {
 		t.Error("no signal was sent")
 	}
 	w.judge(t, 2*time.Minute)

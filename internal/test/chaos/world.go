@@ -71,42 +71,52 @@ func Create(ctx context.Context, s Setup) (w *World, err error) {
 			w = nil
 		}
 	}()
-	if err = os.MkdirAll(w.Logs(), 0o755); err != nil {
+	err = os.MkdirAll(w.Logs(), 0o755)
+	if err != nil {
 		return w, err
 	}
 	w.tail = oracle.NewTail(w.Logs())
-	if w.Boss, err = oracle.OpenJournal(filepath.Join(w.Logs(), "boss.jsonl"), "boss"); err != nil {
+	w.Boss, err = oracle.OpenJournal(filepath.Join(w.Logs(), "boss.jsonl"), "boss")
+	if err != nil {
 		return w, err
 	}
-	if w.Postgres, err = rig.StartPostgres(ctx, s.Dir, w.Net, s.Standby); err != nil {
+	w.Postgres, err = rig.StartPostgres(ctx, s.Dir, w.Net, s.Standby)
+	if err != nil {
 		return w, err
 	}
 	if s.Clock {
-		if err = pgtest.TurnableClock(w.Postgres.Direct()); err != nil {
+		err = pgtest.TurnableClock(w.Postgres.Direct())
+		if err != nil {
 			return w, err
 		}
 	}
-	if err = schema.Migrate(ctx, w.Postgres.Direct(), "heddle"); err != nil {
+	err = schema.Migrate(ctx, w.Postgres.Direct(), "heddle")
+	if err != nil {
 		return w, err
 	}
-	if err = oracle.WatchFence(ctx, w.Postgres.Direct(), "heddle"); err != nil {
+	err = oracle.WatchFence(ctx, w.Postgres.Direct(), "heddle")
+	if err != nil {
 		return w, err
 	}
 	w.Cluster = &rig.Cluster{Dir: s.Dir, Postgres: w.Postgres.DSN(), Net: w.Net, TTL: s.TTL, Discover: s.Discover}
-	if err = w.Cluster.Found(3); err != nil {
+	err = w.Cluster.Found(3)
+	if err != nil {
 		return w, err
 	}
 	start, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if _, err = w.Cluster.StartAll(start); err != nil {
+	_, err = w.Cluster.StartAll(start)
+	if err != nil {
 		return w, err
 	}
 	for range s.Workers {
-		if _, err = w.Hire(); err != nil {
+		_, err = w.Hire()
+		if err != nil {
 			return w, err
 		}
 	}
-	if err = w.Submit(); err != nil {
+	err = w.Submit()
+	if err != nil {
 		return w, err
 	}
 	return w, w.AwaitStarts(start, 10)

@@ -30,7 +30,8 @@ func newEvents(t testing.TB) *events {
 	v := &events{t: t, dir: t.TempDir()}
 	v.tail = oracle.NewTail(v.dir)
 	var err error
-	if v.boss, err = oracle.OpenJournal(v.path("boss"), "boss"); err != nil {
+	v.boss, err = oracle.OpenJournal(v.path("boss"), "boss")
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { v.boss.Close() })

@@ -143,7 +143,8 @@ func (l *load) begin(rounds int) {
 	go func() {
 		defer close(l.done)
 		for i := 0; i < rounds && l.err == nil; i++ {
-			if l.err = l.lone(ctx, 20); l.err == nil {
+			l.err = l.lone(ctx, 20)
+			if l.err == nil {
 				l.err = l.graph(ctx, 10)
 			}
 		}

@@ -165,7 +165,8 @@ func settle(t testing.TB, dsn string, within time.Duration) {
 		case <-late.C:
 			s, shown := readTables(t, dsn), 0
 			for j, text := range s.open {
-				if shown++; shown <= 10 {
+				shown++
+				if shown <= 10 {
 					t.Logf("open: %v: %s", j, text)
 				}
 			}

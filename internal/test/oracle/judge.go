@@ -69,7 +69,8 @@ func Judge(ctx context.Context, c Case) (*Verdict, error) {
 	}
 	v.add(found...)
 	if c.Fence {
-		if found, err = checkFence(ctx, tx); err != nil {
+		found, err = checkFence(ctx, tx)
+		if err != nil {
 			return nil, fmt.Errorf("judge: %w", err)
 		}
 		v.add(found...)

@@ -126,7 +126,8 @@ func (s *story) judged(of int) *Verdict {
 func (s *story) find(id uuid.UUID, node int32, what What, n int) int {
 	for i, e := range s.events {
 		if e.Workflow == id.String() && e.Node == node && e.What == what {
-			if n--; n < 0 {
+			n--
+			if n < 0 {
 				return i
 			}
 		}

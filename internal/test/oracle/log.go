@@ -124,7 +124,8 @@ func (t *Tail) Read() ([]Event, error) {
 	}
 	var all []Event
 	for _, path := range paths {
-		if all, err = t.readFile(path, all); err != nil {
+		all, err = t.readFile(path, all)
+		if err != nil {
 			return nil, err
 		}
 	}

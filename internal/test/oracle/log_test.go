@@ -19,7 +19,8 @@ func TestJournalsAreMerged(t *testing.T) {
 	journals := make([]*Journal, 3)
 	for i, name := range []string{"a", "b", "c"} {
 		var err error
-		if journals[i], err = OpenJournal(filepath.Join(dir, name+".jsonl"), name); err != nil {
+		journals[i], err = OpenJournal(filepath.Join(dir, name+".jsonl"), name)
+		if err != nil {
 			t.Fatal(err)
 		}
 		defer journals[i].Close()

@@ -77,7 +77,8 @@ func (s *share) read(ctx context.Context, db Queryer) error {
 		return err
 	}
 	// A flow cancels its calls and counts its attempts anew, as commands do.
-	if err = s.each(ctx, db, readFlows, []any{&id}, func() { s.flow(id).commanded = true }); err != nil {
+	err = s.each(ctx, db, readFlows, []any{&id}, func() { s.flow(id).commanded = true })
+	if err != nil {
 		return err
 	}
 	err = s.each(ctx, db, readRoots, []any{&id, &outcome}, func() {

@@ -44,7 +44,8 @@ func TestLogin(t *testing.T) {
 	}
 	s := newSite(t, func(c *engine.Config) { c.Tokens, c.HidePayloads = file, true })
 	var err error
-	if s.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{s.url}, Token: secrets[engine.RoleOperator]}); err != nil {
+	s.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{s.url}, Token: secrets[engine.RoleOperator]})
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.client.Close)
@@ -223,7 +224,8 @@ func TestNothingThatIsRefused(t *testing.T) {
 	}
 	s := newSite(t, func(c *engine.Config) { c.Tokens = file })
 	var err error
-	if s.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{s.url}, Token: secrets[engine.RoleOperator]}); err != nil {
+	s.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{s.url}, Token: secrets[engine.RoleOperator]})
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.client.Close)

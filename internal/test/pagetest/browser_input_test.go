@@ -102,7 +102,8 @@ func (p *page) rest(element string, late <-chan time.Time) (x, y float64) {
 			p.fail(fmt.Errorf("%s does not come to rest where it can be clicked (%v, free: %t)", element, at, free))
 		}
 		before := at
-		if at, free = p.middle(element); free && slices.Equal(at, before) {
+		at, free = p.middle(element)
+		if free && slices.Equal(at, before) {
 			return at[0], at[1]
 		}
 	}

@@ -62,7 +62,8 @@ func browser(t *testing.T) context.Context {
 	chromium.once.Do(func() {
 		path := ""
 		for _, name := range []string{"chromium-headless-shell", "chromium", "chromium-browser", "google-chrome", "google-chrome-stable"} {
-			if path, _ = exec.LookPath(name); path != "" {
+			path, _ = exec.LookPath(name)
+			if path != "" {
 				break
 			}
 		}
@@ -399,7 +400,8 @@ func (p *page) screenshot(name string) {
 	defer cancel()
 	png, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())
 	if err == nil {
-		if err = os.MkdirAll(screenshots(), 0o755); err == nil {
+		err = os.MkdirAll(screenshots(), 0o755)
+		if err == nil {
 			err = os.WriteFile(filepath.Join(screenshots(), name+".png"), png, 0o644)
 		}
 	}

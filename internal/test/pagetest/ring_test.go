@@ -54,11 +54,13 @@ func newRing(t *testing.T) *site {
 		t.Cleanup(func() { s.stop(id) })
 	}
 	var err error
-	if s.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: urls}); err != nil {
+	s.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: urls})
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.client.Close)
-	if s.db, err = pgxpool.New(t.Context(), dsn); err != nil {
+	s.db, err = pgxpool.New(t.Context(), dsn)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.db.Close)

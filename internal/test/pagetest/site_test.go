@@ -53,11 +53,13 @@ func newSite(t testing.TB, change ...func(*engine.Config)) *site {
 		}
 	})
 	s := &site{t: t, engine: e, url: "http://" + e.Addr()}
-	if s.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{s.url}}); err != nil {
+	s.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{s.url}})
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.client.Close)
-	if s.db, err = pgxpool.New(ctx, c.Postgres); err != nil {
+	s.db, err = pgxpool.New(ctx, c.Postgres)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.db.Close)

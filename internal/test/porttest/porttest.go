@@ -41,7 +41,8 @@ func New(t testing.TB) *Authority {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a.Cert, err = x509.ParseCertificate(der); err != nil {
+	a.Cert, err = x509.ParseCertificate(der)
+	if err != nil {
 		t.Fatal(err)
 	}
 	writePEM(t, a.File, "CERTIFICATE", der)

@@ -71,7 +71,8 @@ func (c *Cluster) Found(nodes int) error {
 		if disk, err := NewDisk(); err == nil {
 			n.Disk = disk
 		}
-		if n.proxy, err = c.Net.Proxy(n.ID, listen); err != nil {
+		n.proxy, err = c.Net.Proxy(n.ID, listen)
+		if err != nil {
 			return err
 		}
 		c.Nodes = append(c.Nodes, n)

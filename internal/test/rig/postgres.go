@@ -37,15 +37,18 @@ func StartPostgres(ctx context.Context, dir string, n *Network, standby bool) (p
 		return nil, fmt.Errorf("start postgres: %w", err)
 	}
 	p = &Postgres{dir: dir, net: n}
-	if p.primary, err = pgembed.Start(ctx, p.config()); err != nil {
+	p.primary, err = pgembed.Start(ctx, p.config())
+	if err != nil {
 		return nil, err
 	}
 	if standby {
-		if err = p.AddStandby(ctx); err != nil {
+		err = p.AddStandby(ctx)
+		if err != nil {
 			return nil, errors.Join(err, p.Close(ctx))
 		}
 	}
-	if p.proxy, err = n.Proxy(PostgresName, p.primary.Addr()); err != nil {
+	p.proxy, err = n.Proxy(PostgresName, p.primary.Addr())
+	if err != nil {
 		return nil, errors.Join(err, p.Close(ctx))
 	}
 	return p, nil

@@ -55,7 +55,8 @@ func Start(p Program) (*Process, error) {
 	path, args, env := p.Path, p.Args, append(os.Environ(), p.Env...)
 	var handover *os.File
 	if p.Disk != nil {
-		if path, args, env, handover, err = p.Disk.wrap(path, args, env); err != nil {
+		path, args, env, handover, err = p.Disk.wrap(path, args, env)
+		if err != nil {
 			log.Close()
 			return nil, fmt.Errorf("start %s: %w", p.Name, err)
 		}

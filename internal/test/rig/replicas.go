@@ -29,7 +29,8 @@ func (c *Cluster) leadReplicas(ctx context.Context) error {
 		return fmt.Errorf("lead replicas through proxies: %w", err)
 	}
 	for _, n := range c.Nodes {
-		if n.members, err = FreeAddr(); err != nil {
+		n.members, err = FreeAddr()
+		if err != nil {
 			return err
 		}
 		way, err := c.Net.Proxy(n.ID, n.members)

@@ -340,7 +340,8 @@ func (f *fair) settle() {
 			}
 		}
 	}
-	if f.t.Logf("%d runs: %v", len(f.runs), ended); ended[heddle.Succeeded] == 0 {
+	f.t.Logf("%d runs: %v", len(f.runs), ended)
+	if ended[heddle.Succeeded] == 0 {
 		f.t.Error("nothing has succeeded")
 	}
 }
@@ -417,7 +418,8 @@ func (y *tally) enter(ctx context.Context, scarce string, most int) (leave func(
 	return func() {
 		y.mu.Lock()
 		defer y.mu.Unlock()
-		if y.inside[scarce][job]--; y.inside[scarce][job] == 0 {
+		y.inside[scarce][job]--
+		if y.inside[scarce][job] == 0 {
 			delete(y.inside[scarce], job)
 		}
 	}

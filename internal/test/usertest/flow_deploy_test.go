@@ -39,7 +39,8 @@ func TestDeploysInTheMiddleOfFlows(t *testing.T) {
 				return nil
 			})
 			s.deploy(run)
-			if s.endsWith(run, heddle.Succeeded, "a b removed old added new"); len(s.logged.with("level=WARN", "[removed old]")) != 1 {
+			s.endsWith(run, heddle.Succeeded, "a b removed old added new")
+			if len(s.logged.with("level=WARN", "[removed old]")) != 1 {
 				s.t.Errorf("the log: %s", s.logged.String())
 			}
 		},
@@ -70,7 +71,8 @@ func TestDeploysInTheMiddleOfFlows(t *testing.T) {
 		},
 		"a name is used twice": func(s *scene) {
 			mended(s, "twice", "a", func(f *heddle.Flow, wrong bool) {
-				if s.begin(f, "a"); wrong {
+				s.begin(f, "a")
+				if wrong {
 					s.begin(f, "a")
 				}
 			})

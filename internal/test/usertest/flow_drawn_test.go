@@ -48,7 +48,8 @@ func TestDrawnFlowsOnAnEngine(t *testing.T) {
 					for seed := first + next.Add(1) - 1; seed < min(first+drawnPerEngine, end); seed = first + next.Add(1) - 1 {
 						s := &engineStage{place: p, db: db, prefix: fmt.Sprint("case", seed, ".")}
 						err := drawn.Play(s, seed, s.prefix, time.Now())
-						if err = errors.Join(err, s.close()); err != nil {
+						err = errors.Join(err, s.close())
+						if err != nil {
 							t.Error(err)
 						}
 					}

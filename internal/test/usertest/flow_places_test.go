@@ -51,7 +51,8 @@ func TestMessagesAndAgain(t *testing.T) {
 				must(item.PostOrStart(s.ctx, s.c, keyed(s, 0), ""))
 			}
 			s.serve(func(*heddle.Flow, int) (int, error) { return 0, nil })
-			if rests(s); runs(s) != 3 {
+			rests(s)
+			if runs(s) != 3 {
 				s.t.Errorf("%d runs", runs(s))
 			}
 		},
@@ -79,7 +80,8 @@ func TestMessagesAndAgain(t *testing.T) {
 					}
 				}
 			})
-			if s.ends(run, heddle.Succeeded); must(s.flow.ResultOf(s.ctx, run, "")) != 130 {
+			s.ends(run, heddle.Succeeded)
+			if must(s.flow.ResultOf(s.ctx, run, "")) != 130 {
 				s.t.Errorf("%d messages came in order", must(s.flow.ResultOf(s.ctx, run, "")))
 			}
 		},
@@ -100,7 +102,8 @@ func TestMessagesAndAgain(t *testing.T) {
 		"a cancel follows Again, with the key and the deadline": func(s *scene) {
 			s.serve(func(f *heddle.Flow, n int) (int, error) {
 				f.Undo(func() error { return s.step(f, fmt.Sprint("undo", n)) })
-				if must(0, s.do(f, fmt.Sprint(n))); n == 2 {
+				must(0, s.do(f, fmt.Sprint(n)))
+				if n == 2 {
 					f.Reply(item.Receive(f), nil)
 					leave.Receive(f)
 				}
@@ -160,7 +163,8 @@ func TestMessagesAndAgain(t *testing.T) {
 		},
 		"Fresh takes back an Again of a flow without calls": func(s *scene) {
 			s.serve(func(_ *heddle.Flow, n int) (int, error) {
-				if s.note(fmt.Sprint(n)); n == 0 {
+				s.note(fmt.Sprint(n))
+				if n == 0 {
 					return 0, s.flow.Again(1)
 				}
 				return 0, s.broken()
@@ -233,7 +237,8 @@ func TestFlowsInEveryPlace(t *testing.T) {
 		"a schedule does not overlap a flow that has begun anew": func(s *scene) {
 			last := make(chan string, 1)
 			s.serve(func(f *heddle.Flow, n int) (int, error) {
-				if must(0, s.do(f, fmt.Sprint(n))); n < 2 {
+				must(0, s.do(f, fmt.Sprint(n)))
+				if n < 2 {
 					return 0, s.flow.Again(n + 1)
 				}
 				select {
@@ -291,13 +296,15 @@ func TestFlowsInEveryPlace(t *testing.T) {
 			run := must(s.c.Find(s.ctx, s.name))
 			call("Published", fmt.Sprintf(`{"unique": %q}`, s.name), run.ID())
 			call("Post", fmt.Sprintf(`{"unique": %q, "signal": "item", "valueJson": "\"abc\""}`, s.name), `"posted"`)
-			if s.endsWith(run, heddle.Succeeded, "begin4"); must(s.flow.ResultOf(s.ctx, run, "")) != 3 {
+			s.endsWith(run, heddle.Succeeded, "begin4")
+			if must(s.flow.ResultOf(s.ctx, run, "")) != 3 {
 				s.t.Error("the flow has not got the value")
 			}
 		},
 		"Delete removes all that a flow has stored": func(s *scene) {
 			s.serve(func(f *heddle.Flow, children int) (int, error) {
-				if f.Publish(item.Receive(f)); children == 1 {
+				f.Publish(item.Receive(f))
+				if children == 1 {
 					return 0, s.do(f, "child")
 				}
 				return 0, nil

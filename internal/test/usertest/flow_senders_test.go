@@ -52,14 +52,16 @@ func TestAnUnreadMessageRespectsUniqueFor(t *testing.T) {
 		job := checkout.Job(c.fails, heddle.JobOptions{Unique: key, UniqueFor: limit, FreeOnFailure: c.frees})
 		for range 2 {
 			run, err := item.PostOrStart(p.ctx, p.c, job, "pay")
-			if runs[key] = run; err != nil {
+			runs[key] = run
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
 		checkout.Do(w, func(f *heddle.Flow, fails bool) error {
-			if item.Receive(f); fails {
+			item.Receive(f)
+			if fails {
 				return errors.New("declined")
 			}
 			return nil

@@ -56,7 +56,8 @@ func TestFailuresInFlows(t *testing.T) {
 					return errors.New("shipped")
 				}
 				return try(f, "refund", func(ctx context.Context) error {
-					if s.note("refund"); s.release.Add(1) > 1 {
+					s.note("refund")
+					if s.release.Add(1) > 1 {
 						return nil
 					}
 					err := s.own(ctx).ForceCancel(s.ctx)
@@ -73,7 +74,8 @@ func TestFailuresInFlows(t *testing.T) {
 			run := s.start(func(f *heddle.Flow) error {
 				must(0, s.step(f, "a"))
 				return try(f, "b", func(ctx context.Context) error {
-					if keys[heddle.StepKey(ctx)]++; keys[heddle.StepKey(ctx)] < 6 {
+					keys[heddle.StepKey(ctx)]++
+					if keys[heddle.StepKey(ctx)] < 6 {
 						return errors.New("not yet")
 					}
 					return nil
@@ -97,7 +99,8 @@ func TestFailuresInFlows(t *testing.T) {
 			s.release.Add(1)
 			s.refuses(heddle.ErrRefused, errorOf(run.Retry(s.ctx, heddle.RetryOptions{Path: "ship", Downstream: true})))
 			s.retry(run, heddle.RetryOptions{Fresh: true})
-			if s.endsWith(run, heddle.Succeeded, "pay refund pay ship"); len(keys) != 2 {
+			s.endsWith(run, heddle.Succeeded, "pay refund pay ship")
+			if len(keys) != 2 {
 				s.t.Errorf("the keys of the step: %v", keys)
 			}
 		},
@@ -150,7 +153,8 @@ func TestFailuresInFlows(t *testing.T) {
 			run := s.start(func(f *heddle.Flow) error {
 				defer s.step(f, "unlock") //nolint:errcheck // the diary shows it
 				f.Undo(func() error { return s.do(f, "refund") })
-				if must(0, s.do(f, "pay")); s.release.Load() == 0 {
+				must(0, s.do(f, "pay"))
+				if s.release.Load() == 0 {
 					panic("crash")
 				}
 				return s.do(f, "ship")
@@ -215,7 +219,8 @@ func TestFailuresInFlows(t *testing.T) {
 		"a success waits for its children, whatever their outcome": func(s *scene) {
 			parked := make(chan struct{})
 			s.inJob = func(_ context.Context, what string) error {
-				if <-parked; what == "fax" {
+				<-parked
+				if what == "fax" {
 					return s.broken()
 				}
 				return nil
@@ -231,7 +236,8 @@ func TestFailuresInFlows(t *testing.T) {
 			polls := 0
 			run := s.start(func(f *heddle.Flow) error {
 				must(0, try(f, "poll", func(context.Context) error {
-					if polls++; polls < 6 {
+					polls++
+					if polls < 6 {
 						return heddle.Snooze(time.Millisecond)
 					}
 					return nil

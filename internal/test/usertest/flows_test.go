@@ -95,14 +95,16 @@ func TestAFlowMakesEveryKindOfCall(t *testing.T) {
 		})
 		outer.Handle(w, func(f *heddle.Flow, n int) (out []int, err error) {
 			out = append(out, must(heddle.RunStep(f, "flaky", func(context.Context) (int, error) {
-				if tries++; tries < 3 {
+				tries++
+				if tries < 3 {
 					return 0, errors.New("not yet")
 				}
 				return tries, nil
 			})))
 			a, b := double.Start(f, n), inner.Start(f, n)
 			before := f.Now()
-			if f.Sleep("nap", 20*time.Millisecond); f.Now().Sub(before) < 20*time.Millisecond {
+			f.Sleep("nap", 20*time.Millisecond)
+			if f.Now().Sub(before) < 20*time.Millisecond {
 				return nil, fmt.Errorf("slept from %v to %v", before, f.Now())
 			}
 			out = append(out, must(a.Get()), must(b.Get()))

@@ -191,7 +191,8 @@ func TestGraphsThatGrow(t *testing.T) {
 			cancel, want := (*heddle.Run).Cancel, int32(1)
 			if how != "single job" {
 				wf := heddle.NewWorkflow("order")
-				if work = wf; how == "force" {
+				work = wf
+				if how == "force" {
 					wf.Add(job).Cleanup()
 					cancel, want = (*heddle.Run).ForceCancel, 0
 				} else {
@@ -233,7 +234,8 @@ func TestGraphsThatGrow(t *testing.T) {
 			s.ends(run, heddle.Succeeded)
 			s.must(run.Append(s.ctx, "", func(g *heddle.Group) { g.Add(scripted.Job(show)) }))
 			got := []string{<-seen, <-seen, <-seen, <-seen}
-			if slices.Sort(got); !slices.Equal(got, []string{"acme child", "acme t1", "acme t1", "own child"}) {
+			slices.Sort(got)
+			if !slices.Equal(got, []string{"acme child", "acme t1", "acme t1", "own child"}) {
 				t.Errorf("%T: %q", work, got)
 			}
 		}
@@ -300,7 +302,8 @@ func TestGraphsThatGrow(t *testing.T) {
 			plan := s.job("plan", func(ctx context.Context) (int, error) {
 				cents, err := amount.Result(ctx, "amount")
 				pay := s.job("pay", func(context.Context) (int, error) {
-					if paid <- cents; cents > 50 {
+					paid <- cents
+					if cents > 50 {
 						return 0, heddle.NoRetry(errors.New("too much"))
 					}
 					return 0, nil
@@ -390,7 +393,8 @@ func TestGraphsThatGrow(t *testing.T) {
 				s.must(err)
 				results[m.Name] += m.Value
 			}
-			if delete(results, "price"); !maps.Equal(results, map[string]int{"render": 200, "bill": 200, "copy": 200}) {
+			delete(results, "price")
+			if !maps.Equal(results, map[string]int{"render": 200, "bill": 200, "copy": 200}) {
 				t.Errorf("results: %v", results)
 			}
 		})

@@ -375,7 +375,8 @@ func TestARunThatAMessageStartsHasItsOwnKeys(t *testing.T) {
 	case <-p.ctx.Done():
 		t.Fatal("the second message has not started a run")
 	}
-	if l.distinct(t); len(l.keys) != 3 {
+	l.distinct(t)
+	if len(l.keys) != 3 {
 		t.Errorf("keys: %v", l.keys)
 	}
 }

@@ -123,7 +123,8 @@ func TestWorkerKilledAmongSteps(t *testing.T) {
 			case what == "runs":
 				ran++
 			}
-			if lines--; lines == 0 {
+			lines--
+			if lines == 0 {
 				_ = w.Process.Kill()
 			}
 		}

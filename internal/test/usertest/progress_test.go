@@ -27,7 +27,8 @@ func TestLogsOfAttempts(t *testing.T) {
 	p.work(heddle.WorkerConfig{Logger: p.log.logger()}, func(w *heddle.Worker) {
 		load.Handle(w, func(ctx context.Context, _ int) (string, error) {
 			log := heddle.Logger(ctx)
-			if tries++; tries == 1 {
+			tries++
+			if tries == 1 {
 				log.With("file", "a b.csv").WithGroup("at").Error("cannot read", "line", 7, slog.Group("column", "name", "price"))
 				log.Debug("the worker's logger does not print this")
 				heddle.Progress(ctx, 7, 10, "reading")

@@ -97,7 +97,8 @@ func TestRetrySomeFirst(t *testing.T) {
 	var ran, failing atomic.Int32
 	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
 		send.Do(w, func(context.Context, int) error {
-			if ran.Add(1); failing.Add(-1) >= 0 {
+			ran.Add(1)
+			if failing.Add(-1) >= 0 {
 				return heddle.NoRetry(errors.New("still busy"))
 			}
 			return nil

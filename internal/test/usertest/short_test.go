@@ -83,7 +83,8 @@ func TestWaitingTogether(t *testing.T) {
 	held, twice := heddle.NewKind[heddle.None, heddle.None]("short.held"), heddle.NewFlowKind[heddle.None, heddle.None]("short.twice")
 	p.work(heddle.WorkerConfig{Slots: 50}, func(w *heddle.Worker) {
 		held.Do(w, func(context.Context, heddle.None) error {
-			if <-gate; again.Load() {
+			<-gate
+			if again.Load() {
 				return heddle.NoRetry(errors.New("not twice"))
 			}
 			return nil
@@ -136,7 +137,8 @@ func TestSignalsAtOnce(t *testing.T) {
 	var counted [waits * rivals]bool
 	atOnce(len(counted), func(i int) {
 		var err error
-		if counted[i], err = vote.Offer(p.ctx, run, strconv.Itoa(i/rivals), i); err != nil {
+		counted[i], err = vote.Offer(p.ctx, run, strconv.Itoa(i/rivals), i)
+		if err != nil {
 			t.Error(err)
 		}
 	})

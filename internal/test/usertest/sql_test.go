@@ -139,7 +139,8 @@ func TestSQLWithoutAnEngine(t *testing.T) {
 	sdktest.Stub(e, remind, heddle.None{})
 	e.Advance(23 * time.Hour)
 	early := len(sdktest.Calls(e, remind))
-	if e.Advance(2 * time.Hour); early != 0 || len(sdktest.Calls(e, remind)) != 200 {
+	e.Advance(2 * time.Hour)
+	if early != 0 || len(sdktest.Calls(e, remind)) != 200 {
 		t.Errorf("%d reminders before their time, %d in all", early, len(sdktest.Calls(e, remind)))
 	}
 }
@@ -341,11 +342,13 @@ func TestSQLKnowsTheFieldsOfTheAPI(t *testing.T) {
 			if enum := f.Enum(); enum != nil {
 				var values []string
 				ask(enum.Name(), &values)
-				if want = string(enum.Name()); len(values) != enum.Values().Len() || slices.ContainsFunc(values, func(v string) bool { return enum.Values().ByName(protoreflect.Name(v)) == nil }) {
+				want = string(enum.Name())
+				if len(values) != enum.Values().Len() || slices.ContainsFunc(values, func(v string) bool { return enum.Values().ByName(protoreflect.Name(v)) == nil }) {
 					t.Errorf("%s has the values %v", want, values)
 				}
 			} else if f.Message() != nil {
-				if want = string(f.Message().Name()); shapes[want] == nil {
+				want = string(f.Message().Name())
+				if shapes[want] == nil {
 					compare(f.Message())
 				}
 			}

@@ -181,7 +181,8 @@ func TestProgressIsNeitherOldNorEarly(t *testing.T) {
 			}))
 			run := s.submit(wf)
 			reaches(run, "file", heddle.JobProgress{Done: 90, Total: 100})
-			if close(seen); name == "retry" {
+			close(seen)
+			if name == "retry" {
 				s.ends(run, heddle.Cancelled)
 				_, err := run.Retry(s.ctx, heddle.RetryOptions{})
 				s.must(err)

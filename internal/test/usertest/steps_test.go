@@ -88,7 +88,8 @@ func TestStepRunsOnce(t *testing.T) {
 	if paid, err := charge.ResultOf(p.ctx, run, ""); err != nil || paid.Number != 2 {
 		t.Errorf("result: %v, %v", paid, err)
 	}
-	if steps, err = run.Steps(p.ctx, ""); err != nil || len(steps) != 1 || len(steps[0].Result) > 0 || steps[0].StoredAt.IsZero() {
+	steps, err = run.Steps(p.ctx, "")
+	if err != nil || len(steps) != 1 || len(steps[0].Result) > 0 || steps[0].StoredAt.IsZero() {
 		t.Errorf("what people see of a job that succeeded: %+v, %v", steps, err)
 	}
 }

@@ -201,7 +201,8 @@ func TestSuccessorGivesWay(t *testing.T) {
 				ctx = handler.ctx
 			}
 			var err error
-			if run, err = p.c.Submit(ctx, job(fmt.Sprint(who, i), key)); err != nil {
+			run, err = p.c.Submit(ctx, job(fmt.Sprint(who, i), key))
+			if err != nil {
 				t.Fatal(err)
 			}
 			answers = append(answers, run.Submitted())

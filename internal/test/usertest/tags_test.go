@@ -87,19 +87,22 @@ func TestTagsAreFoundOnEveryWay(t *testing.T) {
 	} {
 		res, err := jobs.List(p.ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: &heddlev1.JobFilter{Tag: &name}, PageSize: 100}))
 		must(err)
-		if rows += want; len(res.Msg.GetJobs()) != min(want, 100) {
+		rows += want
+		if len(res.Msg.GetJobs()) != min(want, 100) {
 			t.Errorf("%d jobs have the tag %s, want %d", len(res.Msg.GetJobs()), name, want)
 		}
 	}
 	for _, name := range []string{"stream", "copy", "small", "open", "schedule"} {
 		res, err := workflows.List(p.ctx, connect.NewRequest(&heddlev1.ListRequest{Tag: name}))
 		must(err)
-		if rows++; len(res.Msg.GetWorkflows()) != 1 || res.Msg.GetWorkflows()[0].GetName() != name {
+		rows++
+		if len(res.Msg.GetWorkflows()) != 1 || res.Msg.GetWorkflows()[0].GetName() != name {
 			t.Errorf("the tag %s finds %v", name, res.Msg)
 		}
 	}
 	var stored int
-	if must(conn.QueryRow(p.ctx, `SELECT count(*) FROM heddle.tags`).Scan(&stored)); stored != rows {
+	must(conn.QueryRow(p.ctx, `SELECT count(*) FROM heddle.tags`).Scan(&stored))
+	if stored != rows {
 		t.Errorf("the index has %d rows, want %d", stored, rows)
 	}
 }

@@ -32,7 +32,8 @@ func TestReadTokens(t *testing.T) {
 		dsn = c.Postgres
 		c.Tokens, c.HidePayloads, c.AllowOrigins = tokens, true, []string{"https://Shop.example"}
 	})
-	if p.c, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{p.addr}, Token: secret}); err != nil {
+	p.c, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{p.addr}, Token: secret})
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(p.c.Close)
@@ -45,7 +46,8 @@ func TestReadTokens(t *testing.T) {
 	run, other := p.submit(load.Job(7)), p.submit(load.Job(8))
 	p.ends(run, heddle.Succeeded)
 	for told := (heddle.JobProgress{}); told.Done != 7; { // it comes a moment later
-		if told, err = run.Progress(p.ctx, ""); err != nil {
+		told, err = run.Progress(p.ctx, "")
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

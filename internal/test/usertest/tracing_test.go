@@ -46,7 +46,8 @@ func (p *place) trace(t *testing.T, opts sdkotel.Options, register func(*heddle.
 	opts.MeterProvider = sdkmetric.NewMeterProvider(sdkmetric.WithReader(x.metrics))
 	x.tracer = opts.TracerProvider.Tracer("test")
 	var err error
-	if x.c, err = heddle.NewClient(sdkotel.Client(heddle.ClientConfig{Addrs: []string{p.addr}, Logger: p.log.logger()}, opts)); err != nil {
+	x.c, err = heddle.NewClient(sdkotel.Client(heddle.ClientConfig{Addrs: []string{p.addr}, Logger: p.log.logger()}, opts))
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(x.c.Close)

@@ -186,7 +186,8 @@ var twiceFlowCases = []twiceCase{
 		"= 0 | a#1/3 default 3 [] v"},
 	{"a child that uses Then", single(inTurn([]string{"then"}, nil), nil), "failed: cannot add nodes with Then | first job#1/3"},
 	{"a flow inside a flow", single(func(f *heddle.Flow, a *actor, n int) (int, error) {
-		if a.say(f, "%q", f.Path()); n == 2 {
+		a.say(f, "%q", f.Path())
+		if n == 2 {
 			return 1, nil
 		}
 		got, err := a.flow.Run(f, n+1, heddle.JobOptions{Name: "inner"})
@@ -462,7 +463,8 @@ var twiceFlowCases = []twiceCase{
 	{"a flow on a schedule", func(s stage, a *actor) []string {
 		a.deploy(func(f *heddle.Flow, a *actor, n int) (int, error) {
 			a.say(f, "%d", n)
-			if f.Sleep("nap", 1500*time.Millisecond); n < 2 {
+			f.Sleep("nap", 1500*time.Millisecond)
+			if n < 2 {
 				return 0, a.flow.Again(n + 1)
 			}
 			return bell.Receive(f), nil // no other run may overlap

@@ -172,7 +172,8 @@ func (r engineRun) end(path string) string {
 	r.must(err)
 	text := ""
 	for f, err := range r.run.Failures(r.ctx) {
-		if r.must(err); f.Path == path || path == "" && text == "" {
+		r.must(err)
+		if f.Path == path || path == "" && text == "" {
 			text = f.Error
 		}
 	}
@@ -279,7 +280,8 @@ func TestSdktestAgreesWithTheEngine(t *testing.T) {
 				got := strings.Join(c.play(s, a), ", ")
 				a.mu.Lock()
 				defer a.mu.Unlock()
-				if got += " | " + strings.Join(a.calls, " "); got != c.want {
+				got += " | " + strings.Join(a.calls, " ")
+				if got != c.want {
 					t.Errorf("%s:\n got %s\nwant %s", where, got, c.want)
 				}
 			}

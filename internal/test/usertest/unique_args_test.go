@@ -57,7 +57,8 @@ func TestUniqueByArgs(t *testing.T) {
 
 	for range 2 {
 		run := p.submit(refresh.Job(map[string]int{"fail": 1}))
-		if p.ends(run, heddle.Failed); run.Submitted() != "created" {
+		p.ends(run, heddle.Failed)
+		if run.Submitted() != "created" {
 			t.Errorf("a job whose key is free: %s", run.Submitted())
 		}
 	}

@@ -138,7 +138,8 @@ func (a *Attempt) Logger() *slog.Logger {
 // left of the deadline over all attempts. over is the cause of its end then, an
 // ErrTimeout. Zero: no limit.
 func Limit(l *heddlev1.Lease) (limit time.Duration, over error) {
-	if limit = l.GetOptions().GetTimeout().AsDuration(); limit > 0 {
+	limit = l.GetOptions().GetTimeout().AsDuration()
+	if limit > 0 {
 		over = &overrun{what: "timeout", limit: limit}
 	}
 	if d := l.GetDeadlineIn(); d != nil {

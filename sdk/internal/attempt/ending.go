@@ -187,7 +187,8 @@ func (a *Attempt) Run(ctx context.Context, handler func(context.Context, []byte)
 	if err != nil {
 		answer.Err = err
 	} else if answer.Result = result; a.Then != nil {
-		if answer.Then, err = a.Then(); err != nil {
+		answer.Then, err = a.Then()
+		if err != nil {
 			answer = Answer{Err: Final(err)} // the next attempt would make the same mistake
 		}
 	}

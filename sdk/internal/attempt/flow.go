@@ -62,7 +62,8 @@ func (a *Attempt) End(answer *Answer, cause error) (End, *heddlev1.Round) {
 		return end, left.Round
 	default:
 		own := Classify(left.Err, cause)
-		if answer.Result = nil; answer.Err == nil {
+		answer.Result = nil
+		if answer.Err == nil {
 			answer.Err = left.Err
 		} else {
 			own.Error = end.Error

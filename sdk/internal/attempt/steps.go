@@ -94,7 +94,8 @@ func (m *memory) begin(ctx context.Context, from Backend, name string) (result [
 	if err := m.learn(ctx, from); err != nil {
 		return nil, false, err
 	}
-	if result, stored = m.stored.Steps[name]; stored {
+	result, stored = m.stored.Steps[name]
+	if stored {
 		m.used[name] = struct{}{}
 		return result, true, nil
 	}
@@ -157,7 +158,8 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 		return nil, a.failed(ctx, name, err, time.Since(start))
 	}
 	returned = true
-	if result, err = a.Backend.StoreStep(ctx, name, result, time.Since(start)); err != nil {
+	result, err = a.Backend.StoreStep(ctx, name, result, time.Since(start))
+	if err != nil {
 		return nil, fmt.Errorf("step %q has run, but its result is not stored: %w", name, err)
 	}
 	m.keep(len(result))

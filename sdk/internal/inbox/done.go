@@ -21,7 +21,8 @@ func Done(ctx context.Context, tx Tx, result any, o Options) error {
 	var body []byte
 	if _, none := result.(heddle.None); result != nil && !none {
 		var err error
-		if body, err = json.Marshal(result); err != nil {
+		body, err = json.Marshal(result)
+		if err != nil {
 			return fmt.Errorf("finish the job in a transaction: %w: result: %w", heddle.ErrInvalid, err)
 		}
 	}

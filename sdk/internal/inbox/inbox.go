@@ -67,7 +67,8 @@ func SubmitAll[W heddle.Work](ctx context.Context, tx Tx, all []W, o Options) ([
 	works, runs := make([]work, len(all)), make([]*heddle.Run, len(all))
 	first := make(map[string]int, len(all))
 	err := numbered(len(all), func(i int) (err error) {
-		if works[i], err = encode(ctx, o.Client, all[i]); err != nil {
+		works[i], err = encode(ctx, o.Client, all[i])
+		if err != nil {
 			return err
 		}
 		id := works[i].id
@@ -108,7 +109,8 @@ func encode(ctx context.Context, c *heddle.Client, w heddle.Work) (work, error) 
 	if err != nil {
 		return work{}, err
 	}
-	if body, err = fromHandler(ctx, body); err != nil {
+	body, err = fromHandler(ctx, body)
+	if err != nil {
 		return work{}, fmt.Errorf("submit in a transaction: %w", err)
 	}
 	parsed, err := uuid.Parse(id)

@@ -72,7 +72,8 @@ func (l *lines) pop() (number int64, size int) {
 	line, size := protowire.ConsumeBytes(l.body[l.from+1:])
 	n, _ := protowire.ConsumeVarint(line[1:])
 	l.from += 1 + size
-	if l.n--; l.n == 0 {
+	l.n--
+	if l.n == 0 {
 		l.from, l.body = 0, l.body[:0]
 		if cap(l.body) > keptBytes {
 			l.body = nil

@@ -68,7 +68,8 @@ func (o *Outbox) Run(ctx context.Context, send func(context.Context, *heddlev1.T
 		}
 		for more := pause == 0 || pace.Wait(ctx, o.hurry, pause); more && ctx.Err() == nil; {
 			var req *heddlev1.TellRequest
-			if req, more = o.take(); len(req.News) > 0 {
+			req, more = o.take()
+			if len(req.News) > 0 {
 				send(ctx, req)
 			}
 			o.sent()
@@ -137,7 +138,8 @@ func (o *Outbox) take() (req *heddlev1.TellRequest, more bool) {
 		if n := j.news(&o.text, &room); n != nil {
 			req.News = append(req.News, n)
 		}
-		if j.queued = j.hasLines(); j.queued {
+		j.queued = j.hasLines()
+		if j.queued {
 			cut = j
 		}
 		return true

@@ -58,11 +58,13 @@ func (r *Round) Batch(n Named, fill Fill) *Call {
 	err := r.filling(func(ctx context.Context) error {
 		return fill(ctx, name, r.undoing, func(graph *heddlev1.Graph, into *int32) error {
 			held = append(held, &heddlev1.CallNodes{Graph: graph, Into: into})
-			if size += proto.Size(graph) + writeBytes/writeNodes*len(graph.GetNodes()); size+r.out.bytes < writeBytes {
+			size += proto.Size(graph) + writeBytes/writeNodes*len(graph.GetNodes())
+			if size+r.out.bytes < writeBytes {
 				return nil
 			}
 			hand()
-			if left, parts = r.write(), true; left != nil {
+			left, parts = r.write(), true
+			if left != nil {
 				return errLeft
 			}
 			return nil
@@ -93,7 +95,8 @@ func (r *Round) filling(fill func(context.Context) error) error {
 func (r *Round) unfilled(c *Call, err error) {
 	r.failedWork(c, err)
 	outcome := c.GetOutcome()
-	if c.Outcome = 0; c.Running() {
+	c.Outcome = 0
+	if c.Running() {
 		r.leaveIf(r.cancel(c))
 	}
 	m := c.edit()

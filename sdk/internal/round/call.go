@@ -105,7 +105,8 @@ type Named struct {
 // find gives a call its name, and returns what is stored under that, or nil.
 func (r *Round) find(n Named) (name string, stored *Call) {
 	r.enter()
-	switch name = n.Name; {
+	name = n.Name
+	switch {
 	case name == "":
 		r.Misfit("%s has no name; later rounds find its answer by the name", words[n.Type])
 	case len(name) > bounds.Text || !utf8.ValidString(name) || strings.ContainsRune(name, 0):
@@ -143,7 +144,8 @@ func (r *Round) find(n Named) (name string, stored *Call) {
 
 // caughtUp counts something that an earlier round has done before.
 func (r *Round) caughtUp() {
-	if r.old--; r.old == 0 {
+	r.old--
+	if r.old == 0 {
 		r.live.Store(true)
 	}
 }
@@ -175,7 +177,8 @@ func (r *Round) add(name string, t heddlev1.CallType) *Call {
 	if len(r.calls) == 0 {
 		c.FlowBeganUs = r.began
 	}
-	if r.calls, r.read = append(r.calls, c), nil; t != heddlev1.CallType_CALL_TYPE_UNDO {
+	r.calls, r.read = append(r.calls, c), nil
+	if t != heddlev1.CallType_CALL_TYPE_UNDO {
 		r.byName[name] = c
 	}
 	c.edit()
@@ -267,7 +270,8 @@ func (r *Round) Start(ch Child) *Call {
 		}
 		return c
 	}
-	if r.room(); r.halted() {
+	r.room()
+	if r.halted() {
 		return r.unmade(name)
 	}
 	if len(ch.Args) > r.MaxBody() {

@@ -129,7 +129,8 @@ func Run(ctx context.Context, strict bool, fn func(*Round) ([]byte, error)) ([]b
 	unread := state != nil
 	if !unread {
 		var err error
-		if state, err = engine.ReadCalls(ctx); err != nil {
+		state, err = engine.ReadCalls(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -186,7 +187,8 @@ func begin(ctx context.Context, a *attempt.Attempt, engine attempt.Flows, state 
 		if c.GetUndo() {
 			r.indexUndoCall(&all[i])
 		}
-		if r.old++; c.GetAwaited() {
+		r.old++
+		if c.GetAwaited() {
 			r.old++
 		}
 	}

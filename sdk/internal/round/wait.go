@@ -127,7 +127,8 @@ func (r *Round) Wait(n Named, events []Event) (winner int, c *Call) {
 		}
 		// The time stays as it was stored, unless a release has added or removed the limit.
 		if has := timer >= 0; has != (c.GetDueUs() != 0) {
-			if c.edit().DueUs = 0; has {
+			c.edit().DueUs = 0
+			if has {
 				c.DueUs = events[timer].due(c.GetAtUs())
 			}
 		}
@@ -136,7 +137,8 @@ func (r *Round) Wait(n Named, events []Event) (winner int, c *Call) {
 		}
 		r.decide(c, events, keys, timer)
 	}
-	if winner = slices.Index(keys, c.GetWinner()); winner < 0 {
+	winner = slices.Index(keys, c.GetWinner())
+	if winner < 0 {
 		r.Misfit("the call %q has ended by %s, which it no longer waits for; keep that event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
 	}
 	r.answer(c)
@@ -153,7 +155,8 @@ func (r *Round) decide(c *Call, events []Event, keys []string, timer int) {
 	var signals []string
 	winner, at, unknown := -1, int64(0), false
 	happened := func(i int, t int64) {
-		if t = max(t, c.GetAtUs()); winner < 0 || t < at || t == at && i < winner {
+		t = max(t, c.GetAtUs())
+		if winner < 0 || t < at || t == at && i < winner {
 			winner, at = i, t
 		}
 	}

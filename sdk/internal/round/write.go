@@ -143,7 +143,8 @@ func (r *Round) write() *exit {
 		r.calls[place].Node, r.calls[place].adding = node, false
 	}
 	r.clock = max(r.clock, r.engine.Now())
-	if r.paused = res.GetPaused(); res.GetStopping() && !r.stopping {
+	r.paused = res.GetPaused()
+	if res.GetStopping() && !r.stopping {
 		return &exit{how: parked} // the next round sees what the cancel has done
 	}
 	return nil
@@ -213,7 +214,8 @@ func (r *Round) park(calls []*Call, signals []string, until int64) *exit {
 // report adds what has gathered to an exit, and names the stored calls that the round has not made.
 func (r *Round) report(x *exit) *exit {
 	var err error
-	if x.round, err = r.take(); err != nil {
+	x.round, err = r.take()
+	if err != nil {
 		return &exit{how: stuck, err: err}
 	}
 	var places []int32

@@ -153,7 +153,8 @@ func (n *Network) greet(addr string) *greeting {
 		g = &greeting{done: make(chan struct{})}
 		n.heard[addr] = g
 		go func() {
-			if g.http2, g.err = speaksHTTP2(n.clear2.DialContext, addr); g.err != nil {
+			g.http2, g.err = speaksHTTP2(n.clear2.DialContext, addr)
+			if g.err != nil {
 				n.forget(addr, g)
 			}
 			close(g.done)
@@ -196,7 +197,8 @@ func speaksHTTP2(dial func(ctx context.Context, network, addr string) (net.Conn,
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(DialTimeout)) // without one the read below fails too, later
 	var head [9]byte
-	if _, err = io.WriteString(conn, prefaceHTTP2); err == nil {
+	_, err = io.WriteString(conn, prefaceHTTP2)
+	if err == nil {
 		_, err = io.ReadFull(conn, head[:])
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {

@@ -54,7 +54,8 @@ func (c *Carrier) send(req *http.Request) (*http.Response, error) {
 	if req.GetBody == nil {
 		return nil, ErrNarrow // its sender makes the stream anew
 	}
-	if req.Body, err = req.GetBody(); err != nil {
+	req.Body, err = req.GetBody()
+	if err != nil {
 		return nil, err
 	}
 	return c.inParts(req, w)

@@ -26,11 +26,13 @@ func (w *worker) attemptFailed(j *job, end attempt.End, err, cause error) {
 	now := time.Now()
 	var f Failure
 	text := end.Error
-	if f.Stack, f.Err = end.Cause(err, cause); f.Stack != "" {
+	f.Stack, f.Err = end.Cause(err, cause)
+	if f.Stack != "" {
 		text = f.Err.Error()
 	}
 	delay, again := nextAttempt(j.Lease, end, now.Sub(j.start))
-	if f.Final = !again; again {
+	f.Final = !again
+	if again {
 		f.NextAt = now.Add(delay)
 	}
 	w.logFailure(j, f, delay, text)

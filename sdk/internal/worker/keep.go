@@ -136,7 +136,8 @@ func aboutSteps[T any](ctx context.Context, w *worker, op string, do func(contex
 		case rpc.TooOld(err):
 			return nil, fmt.Errorf("%w: the engine does not support steps; upgrade it", dag.ErrRefused)
 		}
-		if err = rpc.NotOurs(ctx, err); !rpc.Again(err, rpc.Repeatable) {
+		err = rpc.NotOurs(ctx, err)
+		if !rpc.Again(err, rpc.Repeatable) {
 			return nil, callerr.FromConnect(op, err)
 		}
 		w.failed(e, err)

@@ -115,7 +115,8 @@ func cutGroup(list *[]*job) []*job {
 		bytes += j.size
 		n++
 	}
-	if *list = jobs[n:]; len(*list) == 0 {
+	*list = jobs[n:]
+	if len(*list) == 0 {
 		*list = nil
 	}
 	return jobs[:n:n]
@@ -199,7 +200,8 @@ func (w *worker) retryLoop(ctx context.Context) {
 		for len(round) > 0 {
 			left = append(left, w.deliver(ctx, cutGroup(&round))...)
 		}
-		if rounds++; len(left) < sent || sent == 0 {
+		rounds++
+		if len(left) < sent || sent == 0 {
 			pause.Reset()
 			rounds = 0
 		} else if rounds == patientRounds {

@@ -44,7 +44,8 @@ func (w *worker) next(started bool) *job {
 	for len(r.waiting) > 0 {
 		j := r.waiting[0]
 		r.waiting[0] = nil
-		if r.waiting = r.waiting[1:]; len(r.waiting) == 0 {
+		r.waiting = r.waiting[1:]
+		if len(r.waiting) == 0 {
 			r.waiting = nil
 		}
 		if j.running { // else given back before it began

@@ -40,7 +40,8 @@ func (t *together[Q, A]) do(ctx context.Context, s *session, asked Q, size int) 
 	}
 	p := &part[Q, A]{session: s.id, size: size, asked: asked, done: make(chan struct{})}
 	t.mu.Lock()
-	if t.pending = append(t.pending, p); !t.flying {
+	t.pending = append(t.pending, p)
+	if !t.flying {
 		t.flying = true
 		go t.fly(s.w)
 	}
@@ -65,7 +66,8 @@ func (t *together[Q, A]) take() []*part[Q, A] {
 	}
 	n, bytes := 0, 0
 	for ; n < min(len(t.pending), ReportCount) && t.pending[n].session == t.pending[0].session; n++ {
-		if bytes += t.pending[n].size; bytes > reportBytes {
+		bytes += t.pending[n].size
+		if bytes > reportBytes {
 			break
 		}
 	}
@@ -94,7 +96,8 @@ func (t *together[Q, A]) fly(w *worker) {
 		answers, err := t.send(ctx, w.endpoint(), group[0].session, asked)
 		cancel()
 		for i, p := range group {
-			if p.answered = err == nil && len(answers) == len(group); p.answered {
+			p.answered = err == nil && len(answers) == len(group)
+			if p.answered {
 				p.answer = answers[i]
 			}
 			close(p.done)
