@@ -15,7 +15,7 @@ import (
 type flowReader struct {
 	*flows.Reader
 	store *store.Store
-	work  *lead.Work
+	work  *lead.Leader
 }
 
 var _ api.Flows = flowReader{}

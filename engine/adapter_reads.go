@@ -28,7 +28,7 @@ type reader struct {
 	*views.Views
 	store *store.Store
 	read  *pgxpool.Pool
-	work  *lead.Work
+	work  *lead.Leader
 }
 
 var _ api.Reader = reader{}

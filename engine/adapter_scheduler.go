@@ -97,7 +97,7 @@ func (s scheduler) Poll(ctx context.Context, req raftsched.PollRequest) ([]rafts
 	for i := range grants {
 		touched[i] = grants[i].Lease.Job.Workflow
 	}
-	s.e.watchers.Tell(touched, nil)
+	s.e.watchers.Notify(touched, nil)
 	s.e.tally.Started(s.e.clock.now(), len(grants))
 	return grants, epoch, s.known(ctx, err)
 }

@@ -66,7 +66,7 @@ type Engine struct {
 	watchers  *live.Watchers
 	clock     *dbClock
 	sessions  sessionNames
-	work      *lead.Work
+	work      *lead.Leader
 	tally     live.Tally
 	pages     *live.Pages
 	front     front
@@ -201,11 +201,11 @@ func (e *Engine) start(ctx context.Context) error {
 	e.rules = rules.New(e.store, e.pg)
 	e.completer = finish.New(finish.Config{
 		Store: measured{e.store, e.meters}, Reign: e.cluster.Reign, Now: e.clock.now,
-		Worker:   func(session uint64) string { return e.scheduler().Name(session) },
-		KeptBack: func(lane dispatch.LanePriority) string { return e.scheduler().fullFor(lane) },
-		Done:     func(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) { return e.steps.Done(ctx, jobs) },
-		HasPlace: func(ctx context.Context, job uid.Job) (bool, error) { return e.scheduler().hasPlace(ctx, job) },
-		Wait:     e.cfg.ReportWait, Logger: e.log,
+		Worker:       func(session uint64) string { return e.scheduler().Name(session) },
+		KeptBack:     func(lane dispatch.LanePriority) string { return e.scheduler().fullFor(lane) },
+		Done:         func(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) { return e.steps.Done(ctx, jobs) },
+		BlocksOthers: func(ctx context.Context, job uid.Job) (bool, error) { return e.scheduler().hasPlace(ctx, job) },
+		Wait:         e.cfg.ReportWait, Logger: e.log,
 		Written: func(finishes []model.Finish, flushed []model.Flushed) {
 			e.tally.Ended(e.clock.now(), finishes, flushed)
 		},
@@ -234,7 +234,7 @@ func (e *Engine) start(ctx context.Context) error {
 	})
 	e.news = live.NewWatchers(e.log, e.leads, nil) // nothing else touches them: Run is not needed
 	e.logs = logs.New(logs.Config{
-		Write: e.pg.Main, Read: e.pg.Read, Reign: e.cluster.Reign, Now: e.clock.now, Logger: e.log, Told: func(ids []uid.Workflow) { e.news.Tell(ids, nil) },
+		Write: e.pg.Main, Read: e.pg.Read, Reign: e.cluster.Reign, Now: e.clock.now, Logger: e.log, Told: func(ids []uid.Workflow) { e.news.Notify(ids, nil) },
 		Leased: node.Leased,
 		LeaseOf: func(job uid.Job) (uint64, bool) {
 			lease, _, leased := node.LeaseOf(job)

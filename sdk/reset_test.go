@@ -55,7 +55,7 @@ func TestResetConnection(t *testing.T) {
 		t.Errorf("submit without repeats over a connection that was reset: %v", err)
 	}
 	reset := connect.NewError(connect.CodeCanceled, &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET})
-	if rpc.Again(reset, rpc.OnceOnly) {
+	if rpc.CanRetry(reset, rpc.OnceOnly) {
 		t.Error("a call that may have happened is repeated, though it must happen once only")
 	}
 }

@@ -48,9 +48,9 @@ func call[T any](ctx context.Context, c *Client, op string, s rpc.Safety, do fun
 		}
 		lasts := time.Since(since)
 		switch {
-		case ctx.Err() != nil && (rpc.Again(err, s) || !connect.IsWireError(err)):
+		case ctx.Err() != nil && (rpc.CanRetry(err, s) || !connect.IsWireError(err)):
 			return zero, callerr.GaveUp(ctx, op, err)
-		case !rpc.Again(err, s) || c.cfg.RetryFor < 0 || lasts >= c.cfg.RetryFor,
+		case !rpc.CanRetry(err, s) || c.cfg.RetryFor < 0 || lasts >= c.cfg.RetryFor,
 			rpc.Hopeless(err) && try+1 >= c.engines.Number():
 			return zero, callerr.FromConnect(op, err)
 		}
@@ -77,7 +77,7 @@ func removal[T any](do func(context.Context, *rpc.Engine) (*connect.Response[T],
 		if mayBeDone && connect.CodeOf(err) == connect.CodeNotFound {
 			return connect.NewResponse(new(T)), nil
 		}
-		if err != nil && !errors.Is(err, rpc.ErrNarrow) && !rpc.Again(err, rpc.OnceOnly) {
+		if err != nil && !errors.Is(err, rpc.ErrNarrow) && !rpc.CanRetry(err, rpc.OnceOnly) {
 			mayBeDone = true
 		}
 		return res, err

@@ -196,7 +196,7 @@ func TestOnlySafeCallsAreRepeated(t *testing.T) {
 		connect.NewError(connect.CodeUnavailable, errors.New("connection lost")): false, // by the transport: who knows
 		connect.NewError(connect.CodeInternal, errors.New("broken")):             false,
 	} {
-		if got := rpc.Again(err, rpc.OnceOnly); got != want {
+		if got := rpc.CanRetry(err, rpc.OnceOnly); got != want {
 			t.Errorf("%v: repeated %v", err, got)
 		}
 	}

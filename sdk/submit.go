@@ -200,7 +200,7 @@ func (c *Client) pack(ctx context.Context, w Work, msg *heddlev1.Submission, who
 			if faulty(err) {
 				return nil, err
 			}
-			if errors.Is(err, rpc.ErrNarrow) || rpc.Again(rpc.NotOurs(ctx, err), rpc.Repeatable) && ctx.Err() == nil && c.cfg.RetryFor > 0 {
+			if errors.Is(err, rpc.ErrNarrow) || rpc.CanRetry(rpc.NotOurs(ctx, err), rpc.Repeatable) && ctx.Err() == nil && c.cfg.RetryFor > 0 {
 				if !errors.Is(err, rpc.ErrNarrow) {
 					c.leave(e, err)
 				}

@@ -75,15 +75,15 @@ func (s *share) release() {
 	}
 }
 
-// lane is the memory of one sort of calls, so that no sort starves another. A message first
+// memoryPool is the memory of one sort of calls, so that no sort starves another. A message first
 // takes from reading and then from decoded, and never the other way round.
-type lane struct {
+type memoryPool struct {
 	reading *budget // for messages as they were sent, until they are decoded
 	decoded *budget // for what is made of them, until the call ends
 	// unpacking has a value for each message that is being decompressed to be weighed.
 	unpacking chan struct{}
 }
 
-func newLane(reading, decoded int) *lane {
-	return &lane{reading: newBudget(reading), decoded: newBudget(decoded), unpacking: make(chan struct{}, 2)}
+func newLane(reading, decoded int) *memoryPool {
+	return &memoryPool{reading: newBudget(reading), decoded: newBudget(decoded), unpacking: make(chan struct{}, 2)}
 }

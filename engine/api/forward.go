@@ -150,7 +150,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // here has this node answer as the leader.
-func (f *forwarder) here(w http.ResponseWriter, r *http.Request, how route, place *Place) {
+func (f *forwarder) here(w http.ResponseWriter, r *http.Request, how servedBy, place *LeaderLocation) {
 	if how == ofWorker && place.Members != "" {
 		w.Header().Set(header.Members, place.Members)
 	}
@@ -161,7 +161,7 @@ func (f *forwarder) here(w http.ResponseWriter, r *http.Request, how route, plac
 type passage struct {
 	r      *http.Request
 	target *url.URL
-	place  *Place
+	place  *LeaderLocation
 	body   *watchedBody
 	unsent bool // the leader surely got nothing of it, and the caller neither
 	old    bool // the leader is of an earlier release and does not know the method
@@ -172,7 +172,7 @@ type passageKey struct{}
 
 // pass passes a call on; false: the leader surely got nothing of it, and it may
 // be passed on to another one.
-func (f *forwarder) pass(w http.ResponseWriter, r *http.Request, body []byte, how route, place *Place) bool {
+func (f *forwarder) pass(w http.ResponseWriter, r *http.Request, body []byte, how servedBy, place *LeaderLocation) bool {
 	to := f.target.Load()
 	if at := place.Elsewhere(); to == nil || to.text != at {
 		u, err := url.Parse(at)
@@ -261,7 +261,7 @@ func unsent(p *passage, err error) bool {
 }
 
 // unavailable refuses a call in its own protocol.
-func (f *forwarder) unavailable(w http.ResponseWriter, r *http.Request, place *Place, why error, doubt bool) {
+func (f *forwarder) unavailable(w http.ResponseWriter, r *http.Request, place *LeaderLocation, why error, doubt bool) {
 	if place.API != "" {
 		w.Header().Set(header.Leader, place.API)
 	}

@@ -66,7 +66,7 @@ func TestWithoutALeader(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				_, c := lonely(t, newLeads(Place{}), nil, opts...)
+				_, c := lonely(t, newLeads(LeaderLocation{}), nil, opts...)
 				began := time.Now()
 				var wg sync.WaitGroup
 				took := make([]time.Duration, 20)
@@ -104,7 +104,7 @@ func TestWithoutALeader(t *testing.T) {
 // the others when it dispatches. A crowd does not come all at once.
 func TestWaitingCallsGoOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLeads(Place{})
+		l := newLeads(LeaderLocation{})
 		_, c := lonely(t, l, nil)
 		began := time.Now()
 		var wg sync.WaitGroup
@@ -125,9 +125,9 @@ func TestWaitingCallsGoOn(t *testing.T) {
 			})
 		}
 		time.Sleep(300 * time.Millisecond)
-		l.set(Place{Leads: true})
+		l.set(LeaderLocation{Leads: true})
 		time.Sleep(400 * time.Millisecond)
-		l.set(Place{Leads: true, Ready: true})
+		l.set(LeaderLocation{Leads: true, Ready: true})
 		wg.Wait()
 		if beat < 300*time.Millisecond || beat > 350*time.Millisecond {
 			t.Errorf("heartbeat after %v", beat)
@@ -143,7 +143,7 @@ func TestWaitingCallsGoOn(t *testing.T) {
 // next one.
 func TestNextLeaderGetsWhatTheDeadOneDidNot(t *testing.T) {
 	follower, leader := pair(t, nil)
-	follower.set(Place{API: "http://127.0.0.1:1"})
+	follower.set(LeaderLocation{API: "http://127.0.0.1:1"})
 	follower.leads.mu.Lock()
 	follower.leads.asked = make(chan struct{}, 10)
 	follower.leads.mu.Unlock()
@@ -153,7 +153,7 @@ func TestNextLeaderGetsWhatTheDeadOneDidNot(t *testing.T) {
 		answer <- err
 	}()
 	<-follower.leads.asked
-	follower.set(Place{API: leader.URL})
+	follower.set(LeaderLocation{API: leader.URL})
 	if err := <-answer; err != nil {
 		t.Error(err)
 	}
@@ -165,7 +165,7 @@ func TestNextLeaderGetsWhatTheDeadOneDidNot(t *testing.T) {
 // A leader that has become mute keeps only calls that must not be made twice.
 func TestDeposedLeaderIsLeft(t *testing.T) {
 	release := make(chan struct{})
-	old := newNode(t, "c", Place{Leads: true, Ready: true}, nil)
+	old := newNode(t, "c", LeaderLocation{Leads: true, Ready: true}, nil)
 	arrived := make(chan string, 10)
 	old.hold = func(r *http.Request) {
 		arrived <- r.URL.Path
@@ -175,7 +175,7 @@ func TestDeposedLeaderIsLeft(t *testing.T) {
 		}
 	}
 	follower, leader := pair(t, nil)
-	follower.set(Place{API: old.URL})
+	follower.set(LeaderLocation{API: old.URL})
 	c := dial(t, follower.URL)
 	polled, cancelled := make(chan error, 1), make(chan error, 1)
 	go func() { _, err := c.workers.Poll(t.Context(), poll()); polled <- err }()
@@ -185,13 +185,13 @@ func TestDeposedLeaderIsLeft(t *testing.T) {
 	}()
 	<-arrived
 	<-arrived
-	follower.set(Place{}) // it may be the same again
+	follower.set(LeaderLocation{}) // it may be the same again
 	select {
 	case err := <-polled:
 		t.Fatalf("cut although nobody else leads: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
-	follower.set(Place{API: leader.URL})
+	follower.set(LeaderLocation{API: leader.URL})
 	if err := <-polled; connect.CodeOf(err) != connect.CodeUnavailable {
 		t.Errorf("poll: %v", err)
 	}

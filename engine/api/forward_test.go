@@ -28,20 +28,20 @@ import (
 // leads is a Leadership of which the test says who leads.
 type leads struct {
 	mu      sync.Mutex
-	place   *Place
+	place   *LeaderLocation
 	changed chan struct{}
 	end     context.CancelFunc
 	asked   chan struct{} // nil, or receives at each look
 }
 
-func newLeads(p Place) *leads {
+func newLeads(p LeaderLocation) *leads {
 	l := &leads{changed: make(chan struct{})}
 	l.set(p)
 	return l
 }
 
 // set names another leader, or another state of this node.
-func (l *leads) set(p Place) {
+func (l *leads) set(p LeaderLocation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.place == nil || p.API != "" && p.API != l.place.API || p.Leads {
@@ -57,7 +57,7 @@ func (l *leads) set(p Place) {
 	l.changed = make(chan struct{})
 }
 
-func (l *leads) Leader() (*Place, <-chan struct{}) {
+func (l *leads) Leader() (*LeaderLocation, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.asked != nil {
@@ -96,7 +96,7 @@ func h2c() *http.Transport {
 }
 
 // newNode runs a node with this place.
-func newNode(t testing.TB, id string, p Place, change func(*node, *http.Server)) *node {
+func newNode(t testing.TB, id string, p LeaderLocation, change func(*node, *http.Server)) *node {
 	t.Helper()
 	n := &node{fake: &fake{
 		grants: []raftsched.Grant{grant(3)}, workflow: ended, graph: &heddlev1.GraphResponse{Groups: 3},
@@ -142,10 +142,10 @@ func newNode(t testing.TB, id string, p Place, change func(*node, *http.Server))
 // pair is a leader and another node.
 func pair(t testing.TB, change func(leader *node, s *http.Server)) (follower, leader *node) {
 	t.Helper()
-	leader = newNode(t, "b", Place{Leads: true, Ready: true}, change)
+	leader = newNode(t, "b", LeaderLocation{Leads: true, Ready: true}, change)
 	members := "http://a,http://b"
-	leader.set(Place{Leads: true, Ready: true, Self: leader.URL, Members: members})
-	return newNode(t, "a", Place{API: leader.URL, Members: members}, nil), leader
+	leader.set(LeaderLocation{Leads: true, Ready: true, Self: leader.URL, Members: members})
+	return newNode(t, "a", LeaderLocation{API: leader.URL, Members: members}, nil), leader
 }
 
 var protocols = map[string][]connect.ClientOption{
@@ -296,7 +296,7 @@ func TestLeaderDiesInTheMiddle(t *testing.T) {
 // other: none hangs because its caller has ceased to send.
 func TestRefusedEarly(t *testing.T) {
 	follower, leader := pair(t, nil)
-	leader.set(Place{API: follower.URL})
+	leader.set(LeaderLocation{API: follower.URL})
 	c := dial(t, follower.URL)
 	for range 500 {
 		if _, err := c.workers.Poll(t.Context(), poll()); err == nil || !strings.Contains(err.Error(), errElsewhere.Error()) {
@@ -322,7 +322,7 @@ func TestTooLargeToPassOn(t *testing.T) {
 func TestNoLoops(t *testing.T) {
 	follower, leader := pair(t, nil)
 	follower.fake.workflow = nil
-	leader.set(Place{API: follower.URL}) // each takes the other for the leader
+	leader.set(LeaderLocation{API: follower.URL}) // each takes the other for the leader
 	c := dial(t, follower.URL)
 	_, err := c.workers.Poll(t.Context(), poll())
 	var e *connect.Error

@@ -32,7 +32,7 @@ const (
 
 // method is what the intake knows of one.
 type method struct {
-	lane   *lane
+	lane   *memoryPool
 	most   int   // bytes of a message
 	shape  shape // of a message
 	stream bool  // the caller sends many messages
@@ -57,7 +57,7 @@ type intake struct {
 func newIntake(next http.Handler, config Config) *intake {
 	const mib = 1 << 20
 	// Where large messages are usual, a few of the largest fit.
-	large := func(reading, decoded int) *lane {
+	large := func(reading, decoded int) *memoryPool {
 		return newLane(max(reading, 2*config.MaxRequest), max(decoded, 4*config.MaxRequest))
 	}
 	var (

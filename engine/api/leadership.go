@@ -5,9 +5,9 @@ import (
 	"context"
 )
 
-// Place says where the leader is, as one node knows it at one moment. It is not
+// LeaderLocation says where the leader is, as one node knows it at one moment. It is not
 // changed once it was handed out.
-type Place struct {
+type LeaderLocation struct {
 	// Leads: this node leads. It takes heartbeats from then on, and everything
 	// else once it is Ready.
 	Leads, Ready bool
@@ -29,10 +29,10 @@ type Place struct {
 }
 
 // Elsewhere is the URL under which this node calls the leader, if another one leads.
-func (p *Place) Elsewhere() string { return cmp.Or(p.Way, p.API) }
+func (p *LeaderLocation) Elsewhere() string { return cmp.Or(p.Way, p.API) }
 
 // Leadership knows where the leader is.
 type Leadership interface {
 	// Leader gives the present place. changed is closed when there is another.
-	Leader() (place *Place, changed <-chan struct{})
+	Leader() (place *LeaderLocation, changed <-chan struct{})
 }

@@ -154,7 +154,7 @@ var methods = map[string]row{
 // row is what the engine knows of a method beyond its definition.
 type row struct {
 	need  need
-	route route
+	route servedBy
 	lasts span
 	scope scope
 }
@@ -183,12 +183,12 @@ var (
 	forOperatorsAndHandlers = need{role: access.Operator, worker: true, changes: true}
 )
 
-// route says which node answers a call.
-type route uint8
+// servedBy says which node answers a call.
+type servedBy uint8
 
 const (
 	// anyNode: the node that receives the call answers it.
-	anyNode route = iota
+	anyNode servedBy = iota
 	// showsJobs: the answer depends on which jobs run. The route is preferLeader if only the
 	// leader knows that (Routing.Blind), and anyNode otherwise.
 	showsJobs

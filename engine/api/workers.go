@@ -241,7 +241,7 @@ func (s *worker) Report(ctx context.Context, req *connect.Request[heddlev1.Repor
 var verdicts = [...]heddlev1.ReportStatus{
 	model.Written: heddlev1.ReportStatus_REPORT_STATUS_DONE,
 	model.Stale:   heddlev1.ReportStatus_REPORT_STATUS_STALE,
-	model.Again:   heddlev1.ReportStatus_REPORT_STATUS_RETRY,
+	model.Resend:  heddlev1.ReportStatus_REPORT_STATUS_RETRY,
 	model.Invalid: heddlev1.ReportStatus_REPORT_STATUS_INVALID,
 }
 

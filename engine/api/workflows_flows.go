@@ -28,8 +28,8 @@ type Flows interface {
 	Path(ctx context.Context, lease LeaseRef) (*string, error)
 	// Published returns the state of a flow, or nil. Node 0 is one that was submitted alone.
 	Published(ctx context.Context, flow uid.Job) ([]byte, error)
-	// Fate says what has become of a message.
-	Fate(ctx context.Context, scope, signal, id string) (*heddlev1.PostResponse, error)
+	// MessageState says what has become of a message.
+	MessageState(ctx context.Context, scope, signal, id string) (*heddlev1.PostResponse, error)
 	// LastRun returns the last of the runs that Again has started from a run, or else that run.
 	LastRun(ctx context.Context, id uid.Workflow) (uid.Workflow, error)
 }
@@ -121,7 +121,7 @@ func (s *worker) StoreCalls(ctx context.Context, req *connect.Request[heddlev1.S
 	for k, r := range s.completer.Report(ctx, m.GetSession(), sound) {
 		a := &heddlev1.StoredRound{Status: verdicts[r.Verdict], Reason: r.Reason}
 		if r.Round != nil {
-			a.Outdated, a.Nodes, a.Stopping, a.Paused = r.Round.Outdated, r.Round.Nodes, r.Round.Stopping, r.Round.Paused
+			a.Outdated, a.Nodes, a.Stopping, a.Paused = r.Round.MustStop, r.Round.Nodes, r.Round.Stopping, r.Round.Paused
 		}
 		answers[places[k]] = a
 	}
@@ -249,7 +249,7 @@ func (s *workflows) awaitReply(ctx context.Context, p *model.Post, posted model.
 	sub := s.watcher.Subscribe(run)
 	defer func() { sub.Stop() }()
 	for last := false; ; {
-		res, err := s.flows.Fate(ctx, posted.Scope, p.Signal, p.ID)
+		res, err := s.flows.MessageState(ctx, posted.Scope, p.Signal, p.ID)
 		if err != nil || last || res.GetState() > heddlev1.MessageState_MESSAGE_STATE_RECEIVED {
 			return res, err
 		}

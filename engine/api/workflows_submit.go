@@ -87,7 +87,7 @@ func (s *workflows) SubmitStream(ctx context.Context, stream *connect.ClientStre
 	if !ok {
 		return nil, wire.Invalid("header", "is missing: it must be the first message")
 	}
-	parts, header, err := s.limits.Stream(first.Header)
+	parts, header, err := s.limits.DecodeSubmission(first.Header)
 	if err != nil {
 		return nil, wire.Within("header", err)
 	}
@@ -124,7 +124,7 @@ func (s *workflows) SubmitStream(ctx context.Context, stream *connect.ClientStre
 // nextChunk receives and converts the next part of a stream. A stream that ends
 // here was cut off by something between its sender and us: what came of it must
 // not pass for the whole (I8).
-func nextChunk(stream *connect.ClientStream[heddlev1.SubmitStreamRequest], parts *wire.Stream) (*model.Chunk, error) {
+func nextChunk(stream *connect.ClientStream[heddlev1.SubmitStreamRequest], parts *wire.SubmissionDecoder) (*model.Chunk, error) {
 	if !stream.Receive() {
 		if err := stream.Err(); err != nil {
 			return nil, err

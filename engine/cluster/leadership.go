@@ -15,10 +15,10 @@ type leadership struct {
 	c *Cluster
 
 	mu      sync.Mutex
-	place   *api.Place
-	taking  *api.Place    // the same while this node takes over
-	changed chan struct{} // closed when place is replaced
-	leader  string        // id of who led last
+	place   *api.LeaderLocation
+	taking  *api.LeaderLocation // the same while this node takes over
+	changed chan struct{}       // closed when place is replaced
+	leader  string              // id of who led last
 	end     context.CancelFunc
 }
 
@@ -26,14 +26,14 @@ var _ api.Leadership = (*leadership)(nil)
 
 func (l *leadership) init(c *Cluster) {
 	l.c, l.changed = c, make(chan struct{})
-	l.place = &api.Place{}
+	l.place = &api.LeaderLocation{}
 	l.place.Term, l.end = context.WithCancel(context.Background())
 	l.taking = l.place
 }
 
 // Leader implements api.Leadership. The start of a takeover is no news by
 // itself: it is looked for.
-func (l *leadership) Leader() (*api.Place, <-chan struct{}) {
+func (l *leadership) Leader() (*api.LeaderLocation, <-chan struct{}) {
 	l.mu.Lock()
 	place, taking, changed := l.place, l.taking, l.changed
 	l.mu.Unlock()
@@ -62,7 +62,7 @@ func (l *leadership) run(ctx context.Context) {
 func (l *leadership) look() {
 	own := l.c.cfg.Node
 	leader, known := l.c.node.LeaderHint()
-	p := api.Place{Self: l.c.api}
+	p := api.LeaderLocation{Self: l.c.api}
 	switch _, ready := l.c.node.Leader(); {
 	case ready:
 		p.Leads, p.Ready, leader.ID = true, true, own

@@ -56,7 +56,7 @@ func (s *stray) run(ctx context.Context) {
 
 // look tells whether there is nothing more to find out before another node leads.
 // A leader that dispatches has written its epoch into its database.
-func (s *stray) look(ctx context.Context, place *api.Place) (settled bool) {
+func (s *stray) look(ctx context.Context, place *api.LeaderLocation) (settled bool) {
 	if !place.Ready && place.Elsewhere() == "" {
 		return true
 	}

@@ -78,9 +78,9 @@ type Config struct {
 	// Done returns the results of those jobs that a handler has finished in a transaction
 	// of its own.
 	Done func(context.Context, []uid.Job) (map[uid.Job][]byte, error)
-	// HasPlace reports whether a running job keeps others from starting: by a limit, a unique
+	// BlocksOthers reports whether a running job keeps others from starting: by a limit, a unique
 	// key or the overlap of a schedule.
-	HasPlace func(context.Context, uid.Job) (bool, error)
+	BlocksOthers func(context.Context, uid.Job) (bool, error)
 	// WakeFlows makes parked flows due, and StopOverdue cancels a flow whose deadline is over.
 	WakeFlows   func(context.Context, []uid.Job) error
 	StopOverdue func(context.Context, uid.Job) error
@@ -182,7 +182,7 @@ func (c *reportCall) abandoned() bool {
 	return c.over
 }
 
-func again(why string) model.Reported { return model.Reported{Verdict: model.Again, Reason: why} }
+func again(why string) model.Reported { return model.Reported{Verdict: model.Resend, Reason: why} }
 
 func invalid(why string) model.Reported {
 	return model.Reported{Verdict: model.Invalid, Reason: why}
@@ -389,7 +389,7 @@ func (c *Completer) push(items []*item) {
 	}
 	parts := make([][]*item, len(c.flushers))
 	for _, it := range items {
-		k := c.lane(it.lease.Job.Workflow)
+		k := c.flusherFor(it.lease.Job.Workflow)
 		parts[k] = append(parts[k], it)
 	}
 	for k, part := range parts {
@@ -399,7 +399,7 @@ func (c *Completer) push(items []*item) {
 	}
 }
 
-func (c *Completer) lane(id uid.Workflow) int {
+func (c *Completer) flusherFor(id uid.Workflow) int {
 	return int(maphash.Bytes(c.seed, id[:]) % uint64(len(c.flushers)))
 }
 
@@ -446,7 +446,7 @@ func (c *Completer) withoutOverrun(ends []raftsched.End) (rest []raftsched.End, 
 	for _, e := range ends {
 		stays := false
 		if e.Reason == raftsched.EndTimeout {
-			stays, err = c.cfg.HasPlace(c.ctx, e.Lease.Job)
+			stays, err = c.cfg.BlocksOthers(c.ctx, e.Lease.Job)
 			if err != nil {
 				return nil, err
 			}

@@ -94,7 +94,7 @@ func TestDoubtIsRepeated(t *testing.T) {
 			t.Fatalf("%d flushes, want 4", len(groups))
 		}
 		for i, g := range groups {
-			if g[0].Delay != groups[0][0].Delay || !g[0].Again {
+			if g[0].Delay != groups[0][0].Delay || !g[0].WillRetry {
 				t.Errorf("flush %d is another one: %+v, first %+v", i, g[0], groups[0][0])
 			}
 		}
@@ -214,7 +214,7 @@ func TestSinkWritesLostJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, facts, keeper := testCompleter(t, func(_ int, group []model.Finish) ([]model.Flushed, model.Effects, error) {
 			for _, f := range group {
-				if f.Job == jobID(2) && f.Again {
+				if f.Job == jobID(2) && f.WillRetry {
 					return nil, model.Effects{}, errors.New("no such policy")
 				}
 			}
@@ -258,8 +258,8 @@ func TestReportOfAGrantedJobReadsNothing(t *testing.T) {
 			t.Errorf("%d reads, want one: of the job another start granted", facts.reads)
 		}
 		groups := facts.calls()
-		if groups[0][0].Again || !groups[1][0].Again {
-			t.Errorf("again: %t and %t, want the second only", groups[0][0].Again, groups[1][0].Again)
+		if groups[0][0].WillRetry || !groups[1][0].WillRetry {
+			t.Errorf("again: %t and %t, want the second only", groups[0][0].WillRetry, groups[1][0].WillRetry)
 		}
 		if c.held.jobs.Len() != 0 {
 			t.Errorf("%d rows are kept after their end", c.held.jobs.Len())

@@ -20,7 +20,7 @@ func (f *flusher) acceptDone(group []*item, finishes []model.Finish) error {
 	var jobs []uid.Job
 	for i := range finishes {
 		e := &finishes[i]
-		if e.Round == nil && (group[i].end.Done || e.Ending == model.EndLost || !e.Again && e.Ending != model.EndSucceeded) {
+		if e.Round == nil && (group[i].end.Done || e.Ending == model.EndLost || !e.WillRetry && e.Ending != model.EndSucceeded) {
 			jobs = append(jobs, e.Job)
 		}
 	}
@@ -34,7 +34,7 @@ func (f *flusher) acceptDone(group []*item, finishes []model.Finish) error {
 	for i := range finishes {
 		e := &finishes[i]
 		if result, ok := done[e.Job]; ok {
-			e.Ending, e.Again, e.Result, e.Error, e.Delay, e.Wait = model.EndSucceeded, false, result, "", 0, 0
+			e.Ending, e.WillRetry, e.Result, e.Error, e.Delay, e.Wait = model.EndSucceeded, false, result, "", 0, 0
 		}
 	}
 	return nil

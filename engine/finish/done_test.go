@@ -48,7 +48,7 @@ func TestDoneJobsHaveSucceeded(t *testing.T) {
 			}
 		}
 		for n, want := range map[int]model.Ending{1: succeeded, 2: failed, 3: succeeded, 4: succeeded, 5: model.EndLost, 6: succeeded} {
-			if f := ends[jobID(n)]; f.Ending != want || want == succeeded && (f.Again || f.Error != "") {
+			if f := ends[jobID(n)]; f.Ending != want || want == succeeded && (f.WillRetry || f.Error != "") {
 				t.Errorf("job %d ends as %+v, want %v", n, f, want)
 			}
 		}

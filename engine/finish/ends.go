@@ -49,7 +49,7 @@ func decide(f *model.Finish, e attemptEnd, j heldJob, now int64, rnd float64) {
 	}
 	f.Batch, f.Flags = j.batch, j.flags
 	f.Ending, f.Error, f.Ran, f.Ago = e.Ending, e.Error, e.Ran, e.Ago
-	f.Again, f.Delay, f.Wait = false, 0, 0 // an earlier try may have decided otherwise
+	f.WillRetry, f.Delay, f.Wait = false, 0, 0 // an earlier try may have decided otherwise
 	f.CutOff = e.CutOff || e.Ending == model.EndLost || e.Ending == model.EndTimeout
 	if e.found != 0 {
 		f.Ago = time.Duration(max(now-e.found, 0)) * time.Microsecond
@@ -71,14 +71,14 @@ func decide(f *model.Finish, e attemptEnd, j heldJob, now int64, rnd float64) {
 	}
 	options := retry.Decode(j.opts)
 	if e.Ending == model.EndReleased {
-		f.Again, f.Wait = true, options.Wait
+		f.WillRetry, f.Wait = true, options.Wait
 		return
 	}
 	next := retry.Follow(retry.Unfinished{
 		Counts: !e.Ending.Uncounted(), After: e.After, Error: e.Error, Before: int(j.attempt), Most: int(j.maxAttempts), Retry: options.Retry,
 		Left: time.Duration(j.deadlineAt-now) * time.Microsecond, HasDeadline: j.deadlineAt != 0,
 	}, rnd)
-	f.Again, f.Delay, f.Error = next.Again, next.Delay, next.Error
+	f.WillRetry, f.Delay, f.Error = next.Again, next.Delay, next.Error
 	if next.Again {
 		f.Wait = options.Wait
 	}

@@ -72,10 +72,10 @@ func TestDecide(t *testing.T) {
 		{name: "deadline before not retryable", end: told(model.Report{Ending: model.EndFailed, Final: true, Error: "boom"}), job: job(func(j *heldJob) { j.deadlineAt = 1 }), want: model.EndFailed, text: "boom"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := model.Finish{Ending: model.EndFailed, Again: true, Delay: hour} // of an earlier try
+			f := model.Finish{Ending: model.EndFailed, WillRetry: true, Delay: hour} // of an earlier try
 			decide(&f, c.end, c.job, now, 0.5)
-			if f.Ending != c.want || f.Again != c.again || f.Delay != c.delay {
-				t.Errorf("ending %d, again %t, delay %s; want %d, %t, %s", f.Ending, f.Again, f.Delay, c.want, c.again, c.delay)
+			if f.Ending != c.want || f.WillRetry != c.again || f.Delay != c.delay {
+				t.Errorf("ending %d, again %t, delay %s; want %d, %t, %s", f.Ending, f.WillRetry, f.Delay, c.want, c.again, c.delay)
 			}
 			if !strings.Contains(f.Error, c.text) {
 				t.Errorf("error %q does not say %q", f.Error, c.text)

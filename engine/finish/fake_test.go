@@ -159,11 +159,11 @@ func newTestCompleter(facts Store) *Completer {
 		Store: facts, Logger: slog.New(slog.DiscardHandler),
 		Reign: func() (model.Reign, bool) { return model.Reign{Epoch: 7}, true },
 		Now:   func() int64 { return 0 }, Worker: func(uint64) string { return "w" },
-		KeptBack: func(dispatch.LanePriority) string { return "" },
-		Done:     func(context.Context, []uid.Job) (map[uid.Job][]byte, error) { return nil, nil },
-		HasPlace: func(context.Context, uid.Job) (bool, error) { return false, nil },
-		Wait:     10 * time.Second,
-		Written:  func([]model.Finish, []model.Flushed) {}, Effects: func(*model.Effects) {},
+		KeptBack:     func(dispatch.LanePriority) string { return "" },
+		Done:         func(context.Context, []uid.Job) (map[uid.Job][]byte, error) { return nil, nil },
+		BlocksOthers: func(context.Context, uid.Job) (bool, error) { return false, nil },
+		Wait:         10 * time.Second,
+		Written:      func([]model.Finish, []model.Flushed) {}, Effects: func(*model.Effects) {},
 	})
 }
 
@@ -179,7 +179,7 @@ func report(n int, lease uint64, ending model.Ending) model.Report {
 func statuses(results []model.Reported) string {
 	text := ""
 	for _, r := range results {
-		text += map[model.Verdict]string{model.Written: "D", model.Stale: "S", model.Again: "R", model.Invalid: "I"}[r.Verdict]
+		text += map[model.Verdict]string{model.Written: "D", model.Stale: "S", model.Resend: "R", model.Invalid: "I"}[r.Verdict]
 	}
 	return text
 }

@@ -20,12 +20,12 @@ func ofFlow(e *attemptEnd, j *heldJob) bool {
 // decideFlow is decide for a flow. Only its function ends it: panics and lost workers would leave
 // its work half done, so it is tried again for as long as it takes. The store sees to cancels.
 func decideFlow(f *model.Finish, e *attemptEnd, j *heldJob, rnd float64) {
-	f.Round, f.Again = e.Round, true
+	f.Round, f.WillRetry = e.Round, true
 	switch {
 	case e.Ending == model.EndSucceeded:
-		f.Again, f.Result = false, e.Result
+		f.WillRetry, f.Result = false, e.Result
 	case e.Round != nil && (e.Final || e.Ending == model.EndCancelled):
-		f.Again = false
+		f.WillRetry = false
 	case e.Ending == model.EndStored, e.Ending == model.EndParked, e.Ending == model.EndReleased:
 	case e.After != nil && (e.Ending != model.EndLost || j.attempt == 0):
 		f.Delay = max(*e.After-e.Ago, 0)

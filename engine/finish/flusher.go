@@ -257,7 +257,7 @@ func (f *flusher) poison(it *item, err error) {
 	}
 	it.raw = true
 	it.size = 0
-	it.finish.Ending, it.finish.Again, it.finish.Error, it.finish.Result, it.finish.Then = model.EndFailed, false, "the attempt was lost, and how it ended could not be recorded", nil, nil
+	it.finish.Ending, it.finish.WillRetry, it.finish.Error, it.finish.Result, it.finish.Then = model.EndFailed, false, "the attempt was lost, and how it ended could not be recorded", nil, nil
 	f.push([]*item{it})
 }
 

@@ -56,7 +56,7 @@ func TestGatherBoundsBytes(t *testing.T) {
 	f.push(items)
 	turnedAway := 0
 	for _, r := range call.results {
-		if r.Verdict == model.Again {
+		if r.Verdict == model.Resend {
 			turnedAway++
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 // moveCascades hands down to the members of huge batches what their batch has
 // met, a chunk per transaction.
-func (w *Work) moveCascades(ctx context.Context) {
+func (w *Leader) moveCascades(ctx context.Context) {
 	loop := w.begin(ctx, "cascade")
 	for {
 		var more bool
@@ -32,7 +32,7 @@ func (w *Work) moveCascades(ctx context.Context) {
 
 // stepCascade moves one chunk. The workflow is held while its leased jobs are
 // told apart from the others, so that no grant slips in between.
-func (w *Work) stepCascade(ctx context.Context) (more bool, err error) {
+func (w *Leader) stepCascade(ctx context.Context) (more bool, err error) {
 	reign, leading := w.cfg.Reign()
 	if !leading {
 		return false, ctx.Err()
@@ -53,7 +53,7 @@ func (w *Work) stepCascade(ctx context.Context) (more bool, err error) {
 	}
 	mark := w.node.Begin()
 	// Not ctx: a COMMIT must not be cut, and the fence ends what comes too late.
-	eff, more, err := w.store.Step(context.WithoutCancel(ctx), reign, leased)
+	eff, more, err := w.store.AdvanceCascades(context.WithoutCancel(ctx), reign, leased)
 	w.settle(mark, &eff, err)
 	if errors.Is(err, model.ErrDoubt) {
 		w.node.Fenced(reign.Epoch)

@@ -24,7 +24,7 @@ const commandTime = 30 * time.Second
 // commander carries out what people ask for. Commands run on the leader: the
 // workflow is held, so that nothing of it is granted meanwhile, what is leased
 // is told, and the rest is changed in one fenced transaction.
-type commander struct{ w *Work }
+type commander struct{ w *Leader }
 
 var _ api.Commander = commander{}
 
@@ -33,14 +33,14 @@ func done(mark raftsched.Mark, eff *model.Effects) raftsched.Done {
 }
 
 // command runs one fenced transaction under a hold of the workflow.
-func (w *Work) command(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
+func (w *Leader) command(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
 	defer cancel()
 	_, err := Find(ctx, w, id, func() (none struct{}, err error) { return none, w.tryCommand(ctx, id, run) })
 	return err
 }
 
-func (w *Work) tryCommand(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
+func (w *Leader) tryCommand(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
 	if model.PlanOf(ctx) != nil { // it writes nothing, so it needs no reign and no hold
 		_, err := run(ctx, model.Reign{}, w.node.Leased(id))
 		return err
@@ -61,7 +61,7 @@ func (w *Work) tryCommand(ctx context.Context, id uid.Workflow, run func(ctx con
 }
 
 // commandError gives a failed transaction its name for the API.
-func (w *Work) commandError(reign model.Reign, err error) error {
+func (w *Leader) commandError(reign model.Reign, err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -178,7 +178,7 @@ func (c commander) DismissMark(ctx context.Context, id uid.Workflow, node dag.ID
 }
 
 // runOf returns the run that has a node. A flow that was submitted alone goes on in the last run that Again has started.
-func (w *Work) runOf(ctx context.Context, id uid.Workflow, node dag.ID) (uid.Workflow, error) {
+func (w *Leader) runOf(ctx context.Context, id uid.Workflow, node dag.ID) (uid.Workflow, error) {
 	if node > 1 {
 		return id, nil
 	}
@@ -296,7 +296,7 @@ func (c commander) DeleteFlow(ctx context.Context, id uid.Workflow) (runs int, e
 
 // settle tells everyone what a transaction of the leader changed, if it
 // committed, and ends its mark.
-func (w *Work) settle(mark raftsched.Mark, eff *model.Effects, err error) {
+func (w *Leader) settle(mark raftsched.Mark, eff *model.Effects, err error) {
 	if err != nil {
 		w.node.End(mark)
 		return
@@ -307,19 +307,19 @@ func (w *Work) settle(mark raftsched.Mark, eff *model.Effects, err error) {
 
 // Effects hands on what a committed transaction changed beyond what the
 // scheduler was told in its Done.
-func (w *Work) Effects(eff *model.Effects) {
+func (w *Leader) Effects(eff *model.Effects) {
 	if len(eff.Lanes) > 0 {
 		w.node.Hint(eff.Lanes)
 	}
-	if len(eff.Tell) > 0 {
-		w.cfg.Completer.Told(eff.Tell)
-		w.node.Tell(eff.Tell)
+	if len(eff.CancelRequests) > 0 {
+		w.cfg.Completer.Told(eff.CancelRequests)
+		w.node.Tell(eff.CancelRequests)
 	}
 	for _, id := range eff.Resumed {
 		w.node.SetWorkflowPaused(id, false)
 	}
 	if len(eff.Touched)+len(eff.Ended) > 0 {
-		w.cfg.Watchers.Tell(eff.Touched, eff.Ended)
+		w.cfg.Watchers.Notify(eff.Touched, eff.Ended)
 	}
 	w.ends.Note(eff)
 	w.awaited.end(eff.Ended)

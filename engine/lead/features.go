@@ -51,7 +51,7 @@ func (f *features) newer(sub *model.Submission) bool {
 }
 
 // may answers nil if the cluster uses what a submission has.
-func (w *Work) may(ctx context.Context, sub *model.Submission) error {
+func (w *Leader) may(ctx context.Context, sub *model.Submission) error {
 	if sub.Unique != nil {
 		if err := w.uses(ctx, &w.features.unique); err != nil {
 			return err
@@ -71,7 +71,7 @@ func (w *Work) may(ctx context.Context, sub *model.Submission) error {
 }
 
 // mayAdd answers nil if the cluster uses what nodes have.
-func (w *Work) mayAdd(ctx context.Context, nodes []model.NewNode) error {
+func (w *Leader) mayAdd(ctx context.Context, nodes []model.NewNode) error {
 	if !w.features.newerNodes(nodes) {
 		return nil
 	}
@@ -92,7 +92,7 @@ func (w *Work) mayAdd(ctx context.Context, nodes []model.NewNode) error {
 }
 
 // MaySteps answers nil if the cluster uses steps.
-func (w *Work) MaySteps(ctx context.Context) error { return w.uses(ctx, &w.features.steps) }
+func (w *Leader) MaySteps(ctx context.Context) error { return w.uses(ctx, &w.features.steps) }
 
 func (f *features) newerNodes(nodes []model.NewNode) bool {
 	return !f.limits.used.Load() && slices.ContainsFunc(nodes, limited) || !f.waits.used.Load() && slices.ContainsFunc(nodes, isWait) ||
@@ -107,7 +107,7 @@ func isWait(n model.NewNode) bool { return n.Job != nil && n.Job.Queue == model.
 func isFlow(n model.NewNode) bool { return n.Job != nil && n.Job.Flow }
 
 // mayFlows answers nil if every leader will run flows, with whatever those may call.
-func (w *Work) mayFlows(ctx context.Context) error {
+func (w *Leader) mayFlows(ctx context.Context) error {
 	if err := w.mayUse(ctx, fsm.AbilitiesFlows, "flows"); err != nil {
 		return err
 	}
@@ -123,10 +123,10 @@ func (w *Work) mayFlows(ctx context.Context) error {
 
 // KeepsFlowNotes reports whether workers may send the notes of flows, which an earlier release refuses. It is true once
 // no such release can lead, and does no I/O.
-func (w *Work) KeepsFlowNotes() bool { return w.cfg.Abilities.InUse() >= fsm.AbilitiesFlowNotes }
+func (w *Leader) KeepsFlowNotes() bool { return w.cfg.Abilities.InUse() >= fsm.AbilitiesFlowNotes }
 
 // uses answers nil if the cluster uses a feature.
-func (w *Work) uses(ctx context.Context, f *feature) error {
+func (w *Leader) uses(ctx context.Context, f *feature) error {
 	for until := time.Now().Add(raiseTime); !f.used.Load(); {
 		status := w.node.Status()
 		if status.Features[f.name] > 0 {
@@ -146,10 +146,10 @@ func (w *Work) uses(ctx context.Context, f *feature) error {
 }
 
 // allCan answers nil if no engine that cannot do what will lead. It is for what is stored for whoever leads later.
-func (w *Work) allCan(ctx context.Context, what string) error { return w.mayUse(ctx, 1, what) }
+func (w *Leader) allCan(ctx context.Context, what string) error { return w.mayUse(ctx, 1, what) }
 
 // mayUse answers nil once the database refuses leaders below a level of fsm.Abilities.
-func (w *Work) mayUse(ctx context.Context, level uint64, what string) error {
+func (w *Leader) mayUse(ctx context.Context, level uint64, what string) error {
 	abilities := w.cfg.Abilities
 	for until := time.Now().Add(raiseTime); abilities.InUse() < level; {
 		if err := abilities.Refresh(ctx); err != nil {
@@ -170,7 +170,7 @@ func (w *Work) mayUse(ctx context.Context, level uint64, what string) error {
 
 // allHave answers nil if no member is known to be below a level of fsm.Abilities. One may come later, so work that
 // needs the level asks mayUse.
-func (w *Work) allHave(level uint64, what string) error {
+func (w *Leader) allHave(level uint64, what string) error {
 	for _, m := range w.node.Status().Members {
 		if m.Below(level) {
 			return fmt.Errorf("%w: engine %s (version %s) does not support %s; upgrade it", model.ErrRefused, m.ID, m.Version, what)

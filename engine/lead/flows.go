@@ -20,7 +20,7 @@ import (
 )
 
 // Admit returns a lease that is valid, or says why nothing may be done under it.
-func (w *Work) Admit(ref api.LeaseRef) (fsm.Lease, error) {
+func (w *Leader) Admit(ref api.LeaseRef) (fsm.Lease, error) {
 	admissions, leases := w.node.Admit(ref.Session, []raftsched.HeldLease{{Job: ref.Job, ID: ref.ID}})
 	switch admissions[0] {
 	case raftsched.Admitted:
@@ -52,7 +52,7 @@ func (c commander) RetryFrom(ctx context.Context, id uid.Workflow, node dag.ID, 
 }
 
 // StopOverdue cancels a flow whose deadline is over.
-func (w *Work) StopOverdue(ctx context.Context, job uid.Job) error {
+func (w *Leader) StopOverdue(ctx context.Context, job uid.Job) error {
 	err := w.command(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
 		return w.store.StopOverdue(ctx, reign, job, leased)
 	})
@@ -63,7 +63,7 @@ func (w *Work) StopOverdue(ctx context.Context, job uid.Job) error {
 }
 
 // WakeFlows makes parked flows due. It needs no hold: none of them can be granted meanwhile.
-func (w *Work) WakeFlows(ctx context.Context, jobs []uid.Job) error {
+func (w *Leader) WakeFlows(ctx context.Context, jobs []uid.Job) error {
 	reign, leading := w.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
@@ -76,7 +76,7 @@ func (w *Work) WakeFlows(ctx context.Context, jobs []uid.Job) error {
 
 // repeatable is commandError for a transaction that only makes jobs ready, and may be run again.
 // If it was in doubt, the scheduler finds those jobs by itself.
-func (w *Work) repeatable(reign model.Reign, err error) error {
+func (w *Leader) repeatable(reign model.Reign, err error) error {
 	if errors.Is(err, model.ErrDoubt) && !errors.Is(err, takeover.ErrFenced) {
 		return fmt.Errorf("%w: the call may or may not have taken effect: %w", api.ErrUnavailable, err)
 	}
@@ -85,7 +85,7 @@ func (w *Work) repeatable(reign model.Reign, err error) error {
 
 // onLastRun carries out a command for the last run of a chain, and again for each run that Again has started from it
 // meanwhile. A run that Again has ended takes no harm from it.
-func (w *Work) onLastRun(ctx context.Context, id uid.Workflow, do func(uid.Workflow) error) error {
+func (w *Leader) onLastRun(ctx context.Context, id uid.Workflow, do func(uid.Workflow) error) error {
 	id, err := w.store.LastRun(ctx, id)
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func (c commander) Post(ctx context.Context, p model.Post) model.Posted {
 }
 
 // importFor takes a run out of the inbox, or all that is there if the run is not known.
-func (w *Work) importFor(ctx context.Context, id uid.Workflow) error {
+func (w *Leader) importFor(ctx context.Context, id uid.Workflow) error {
 	if id == (uid.Workflow{}) {
 		_, err := w.Import(ctx)
 		return err
@@ -144,7 +144,7 @@ func (w *Work) importFor(ctx context.Context, id uid.Workflow) error {
 }
 
 // post writes one message with whatever others there are.
-func (w *Work) post(p model.Post) model.Posted {
+func (w *Leader) post(p model.Post) model.Posted {
 	if p.Start != nil { // an id that has joined a run could never start one
 		id, err := uuid.NewV7()
 		if err != nil {
@@ -160,7 +160,7 @@ func (w *Work) post(p model.Post) model.Posted {
 	return a
 }
 
-func (w *Work) writePosts(list []model.Post) ([]model.Posted, error) {
+func (w *Leader) writePosts(list []model.Post) ([]model.Posted, error) {
 	reign, leading := w.cfg.Reign()
 	if !leading {
 		return nil, api.ErrNotLeader

@@ -24,7 +24,7 @@ const (
 // watchMailWorkers ends the wait of mails that are held back when a worker for mails starts, or leaves others behind.
 // Its settings may have been the cause, and its token does not let it open a resource. If the trouble lasts, the
 // next mail finds that out.
-func (w *Work) watchMailWorkers(ctx context.Context) {
+func (w *Leader) watchMailWorkers(ctx context.Context) {
 	loop := w.loop("release of held mails")
 	known := map[uint64]time.Time{}
 	for pace.Wait(ctx, nil, mailWorkersPace) {
@@ -43,7 +43,7 @@ func (w *Work) watchMailWorkers(ctx context.Context) {
 }
 
 // mailWorkers returns the sessions that take mails, with the times at which they were opened.
-func (w *Work) mailWorkers() map[uint64]time.Time {
+func (w *Leader) mailWorkers() map[uint64]time.Time {
 	opened := map[uint64]time.Time{}
 	for _, s := range w.node.Sessions() {
 		if !s.Closing && slices.Contains(s.Kinds, retry.MailKind) {
@@ -70,7 +70,7 @@ func lastChange(known, present map[uint64]time.Time, now time.Time) (changed tim
 
 // releaseMails opens the resources that workers for mails have closed before a time, and makes the mails due that
 // they have put off.
-func (w *Work) releaseMails(ctx context.Context, before time.Time, progress func()) error {
+func (w *Leader) releaseMails(ctx context.Context, before time.Time, progress func()) error {
 	closings, err := w.views.Closings(ctx)
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (w *Work) releaseMails(ctx context.Context, before time.Time, progress func
 }
 
 // makeDue makes scheduled jobs due, and returns how many were not due yet.
-func (w *Work) makeDue(ctx context.Context, jobs []model.OperationJob) (int, error) {
+func (w *Leader) makeDue(ctx context.Context, jobs []model.OperationJob) (int, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
 	defer cancel()
 	reign, leading := w.cfg.Reign()

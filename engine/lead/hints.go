@@ -121,7 +121,7 @@ func (h *hints) send(ctx context.Context, leader string, changed <-chan struct{}
 	for {
 		select {
 		case <-changed:
-			var place *api.Place
+			var place *api.LeaderLocation
 			place, changed = h.leadership.Leader()
 			if !leads(place, leader) {
 				cancel()
@@ -141,10 +141,12 @@ func (h *hints) send(ctx context.Context, leader string, changed <-chan struct{}
 }
 
 // leads: the node at this address is still taken for the leader.
-func leads(place *api.Place, leader string) bool { return !place.Leads && place.Elsewhere() == leader }
+func leads(place *api.LeaderLocation, leader string) bool {
+	return !place.Leads && place.Elsewhere() == leader
+}
 
 // Hint takes a hint of another node, as the leader.
-func (w *Work) Hint(hint api.Hint) {
+func (w *Leader) Hint(hint api.Hint) {
 	w.node.Hint(hint.Lanes)
 	if hint.Cascades {
 		pace.Wake(w.wakes.cascades)

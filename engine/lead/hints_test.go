@@ -16,18 +16,18 @@ import (
 // placed is a Leadership of which the test says who leads.
 type placed struct {
 	mu      sync.Mutex
-	place   api.Place
+	place   api.LeaderLocation
 	changed chan struct{}
 }
 
-func (p *placed) Leader() (*api.Place, <-chan struct{}) {
+func (p *placed) Leader() (*api.LeaderLocation, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	place := p.place
 	return &place, p.changed
 }
 
-func (p *placed) set(place api.Place) {
+func (p *placed) set(place api.LeaderLocation) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.place = place
@@ -76,7 +76,7 @@ func TestHintsAreGathered(t *testing.T) {
 		if len(got) != 0 {
 			t.Fatalf("told without a leader: %v", got)
 		}
-		p.set(api.Place{API: "http://a"})
+		p.set(api.LeaderLocation{API: "http://a"})
 		synctest.Wait()
 		for i := range int32(100) {
 			h.add(api.Hint{Lanes: laneOf(i % 3), Cascades: i == 7, Expires: int64(1000 - i)})
@@ -89,7 +89,7 @@ func TestHintsAreGathered(t *testing.T) {
 		}
 		// A leader that hangs does not pile up memory here, and when another one
 		// leads that one is told at once, also of what the first was asked to hear.
-		p.set(api.Place{API: "http://mute"})
+		p.set(api.LeaderLocation{API: "http://mute"})
 		h.add(api.Hint{Lanes: laneOf(3 * hintLanes)})
 		synctest.Wait()
 		for i := range int32(2 * hintLanes) {
@@ -98,13 +98,13 @@ func TestHintsAreGathered(t *testing.T) {
 		if n := len(h.take().Lanes); n != hintLanes {
 			t.Fatalf("%d lanes are kept for the next hint, want %d", n, hintLanes)
 		}
-		p.set(api.Place{API: "http://b"})
+		p.set(api.LeaderLocation{API: "http://b"})
 		synctest.Wait()
 		if len(got) != 4 || got[3].leader != "http://b" || len(got[3].hint.Lanes) != 1 || got[3].after != got[2].after {
 			t.Fatalf("told %d hints, the last %+v", len(got), got[len(got)-1])
 		}
 		time.Sleep(2 * time.Second)
-		p.set(api.Place{Leads: true})
+		p.set(api.LeaderLocation{Leads: true})
 		h.add(api.Hint{Lanes: laneOf(5)})
 		synctest.Wait()
 		if len(own) != 1 || len(own[0].Lanes) != 1 || len(got) != 4 {

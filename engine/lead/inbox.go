@@ -26,7 +26,7 @@ const (
 // answers how many have left the inbox; none with the error of one that has to
 // wait. One import runs at a time: who comes second finds the rows of the first
 // one committed.
-func (w *Work) Import(ctx context.Context) (n int, err error) {
+func (w *Leader) Import(ctx context.Context) (n int, err error) {
 	w.importing.Lock()
 	defer w.importing.Unlock()
 	mark := w.node.Begin()
@@ -61,7 +61,7 @@ func (w *Work) Import(ctx context.Context) (n int, err error) {
 
 // importInbox imports after each notification, and now and then without one. Transactions
 // that commit beside the one that notifies stay silent, so it looks again at growing pauses.
-func (w *Work) importInbox(ctx context.Context) {
+func (w *Leader) importInbox(ctx context.Context) {
 	loop := w.begin(ctx, inboxLoop)
 	for pause := InboxPoll; ; {
 		var n int
@@ -83,7 +83,7 @@ func (w *Work) importInbox(ctx context.Context) {
 }
 
 // listenInbox waits for notifications; its connection may break.
-func (w *Work) listenInbox(ctx context.Context) {
+func (w *Leader) listenInbox(ctx context.Context) {
 	pause := pace.NewBackoff(200*time.Millisecond, 10*time.Second)
 	for {
 		begin := time.Now()
@@ -110,7 +110,7 @@ func (w *Work) listenInbox(ctx context.Context) {
 // ImportFor takes a workflow out of the inbox, if it lies there, before somebody
 // is told that it does not exist. It may have been there a moment ago: who did
 // not find it looks again.
-func (w *Work) ImportFor(ctx context.Context, id uid.Workflow) error {
+func (w *Leader) ImportFor(ctx context.Context, id uid.Workflow) error {
 	for {
 		n, failed := w.Import(ctx)
 		waits, err := w.store.Submitted(ctx, id)
@@ -125,7 +125,7 @@ func (w *Work) ImportFor(ctx context.Context, id uid.Workflow) error {
 
 // FollowFilter makes the workflow of a filter the run that does its work, as calls about one workflow do. It reports
 // whether the filter may find something now that it has not found before.
-func (w *Work) FollowFilter(ctx context.Context, f *heddlev1.JobFilter) (changed bool, err error) {
+func (w *Leader) FollowFilter(ctx context.Context, f *heddlev1.JobFilter) (changed bool, err error) {
 	id, err := wire.WorkflowID("filter.workflow_id", f.GetWorkflowId())
 	if err != nil {
 		return false, nil //nolint:nilerr // it has none, or whoever reads the filter says what is wrong
@@ -150,7 +150,7 @@ func (w *Work) FollowFilter(ctx context.Context, f *heddlev1.JobFilter) (changed
 const catchUpTime = 5 * time.Second
 
 // catchUp imports what has been committed, so that an operation finds it.
-func (w *Work) catchUp(ctx context.Context) {
+func (w *Leader) catchUp(ctx context.Context) {
 	for until := time.Now().Add(catchUpTime); time.Now().Before(until); {
 		// A submission that cannot be imported must not keep anybody from a repair. The loop of the inbox tells of it.
 		if n, _ := w.Import(ctx); n < inboxLimit {
@@ -160,7 +160,7 @@ func (w *Work) catchUp(ctx context.Context) {
 }
 
 // Find runs a read, and once more, behind the inbox, if it finds nothing.
-func Find[T any](ctx context.Context, w *Work, id uid.Workflow, read func() (T, error)) (T, error) {
+func Find[T any](ctx context.Context, w *Leader, id uid.Workflow, read func() (T, error)) (T, error) {
 	v, err := read()
 	if !errors.Is(err, model.ErrNotFound) {
 		return v, err

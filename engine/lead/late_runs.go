@@ -17,7 +17,7 @@ import (
 // dropLateRuns cancels the runs of schedules of which no job has begun within start_within,
 // and returns when to look again. A new leader has taken all that were overdue for paused,
 // so that no worker gets one first; that ends here.
-func (w *Work) dropLateRuns(ctx context.Context, reign model.Reign, now time.Time) (next time.Time, err error) {
+func (w *Leader) dropLateRuns(ctx context.Context, reign model.Reign, now time.Time) (next time.Time, err error) {
 	overdue, next, err := w.schedules.Overdue(ctx, now)
 	var looked []uid.Workflow
 	for _, o := range overdue {
@@ -43,7 +43,7 @@ func (w *Work) dropLateRuns(ctx context.Context, reign model.Reign, now time.Tim
 	return next, err
 }
 
-func (w *Work) dropLate(ctx context.Context, o schedule.Overdue) error {
+func (w *Leader) dropLate(ctx context.Context, o schedule.Overdue) error {
 	if o.Begun {
 		return nil
 	}

@@ -100,8 +100,8 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// Work is the part of one node.
-type Work struct {
+// Leader is the part of one node.
+type Leader struct {
 	cfg   Config
 	store *store.Store
 	views *views.Views
@@ -128,8 +128,8 @@ type Work struct {
 }
 
 // New makes the work of a node that has not started yet.
-func New(cfg Config) *Work {
-	w := &Work{cfg: cfg, store: cfg.Store, views: cfg.Views, node: cfg.Node, log: cfg.Logger, wakes: newWakes(), schedules: cfg.Schedules, awaited: newAwaited(), waiting: waiting{wake: make(chan struct{}, 1)}, turn: make(chan struct{}, 1), closed: map[string]int64{}}
+func New(cfg Config) *Leader {
+	w := &Leader{cfg: cfg, store: cfg.Store, views: cfg.Views, node: cfg.Node, log: cfg.Logger, wakes: newWakes(), schedules: cfg.Schedules, awaited: newAwaited(), waiting: waiting{wake: make(chan struct{}, 1)}, turn: make(chan struct{}, 1), closed: map[string]int64{}}
 	w.store.Keys.Replace = w.replace
 	w.features.init()
 	w.hints = &hints{leadership: cfg.Leadership, tell: cfg.Tell, own: w.Hint, log: cfg.Logger, wake: make(chan struct{}, 1)}
@@ -138,29 +138,29 @@ func New(cfg Config) *Work {
 
 // Run tells the leader what this node has committed while another one leads,
 // until ctx ends.
-func (w *Work) Run(ctx context.Context) { w.hints.run(ctx) }
+func (w *Leader) Run(ctx context.Context) { w.hints.run(ctx) }
 
 // Submitter writes workflows.
-func (w *Work) Submitter() api.Submitter { return submitter{w} }
+func (w *Leader) Submitter() api.Submitter { return submitter{w} }
 
 // Commander carries out what people ask for.
-func (w *Work) Commander() api.Commander { return commander{w} }
+func (w *Leader) Commander() api.Commander { return commander{w} }
 
 // Ends knows how runs have ended lately.
-func (w *Work) Ends() api.Ends { return &w.ends }
+func (w *Leader) Ends() api.Ends { return &w.ends }
 
 // Operations do one thing to many jobs.
-func (w *Work) Operations() api.Operations { return operations{w} }
+func (w *Leader) Operations() api.Operations { return operations{w} }
 
 // Schedules starts recurring work.
-func (w *Work) Schedules() api.Schedules { return schedules{w} }
+func (w *Leader) Schedules() api.Schedules { return schedules{w} }
 
 // Limits are the rules about what jobs use together.
-func (w *Work) Limits() api.Limits { return limitRules{w} }
+func (w *Leader) Limits() api.Limits { return limitRules{w} }
 
 // Lead does the work of this node's reign. It returns when ctx has ended and all
 // of it has stopped.
-func (w *Work) Lead(ctx context.Context, epoch uint64) {
+func (w *Leader) Lead(ctx context.Context, epoch uint64) {
 	w.log.Info("leading", "epoch", epoch)
 	w.cfg.Watchers.TellAll() // an earlier reign may have committed without telling
 	w.ends.Forget()
@@ -182,7 +182,7 @@ func (w *Work) Lead(ctx context.Context, epoch uint64) {
 }
 
 // expireJobs fails the jobs whose wait in the queue or deadline is over.
-func (w *Work) expireJobs(ctx context.Context) {
+func (w *Leader) expireJobs(ctx context.Context) {
 	loop := w.begin(ctx, "expiry of jobs")
 	for {
 		w.wakes.heard()
@@ -220,7 +220,7 @@ func (w *Work) expireJobs(ctx context.Context) {
 }
 
 // makePartitions creates the partitions of the coming days.
-func (w *Work) makePartitions(ctx context.Context) {
+func (w *Leader) makePartitions(ctx context.Context) {
 	every(ctx, w.begin(ctx, "creation of partitions").asChore(), partitionPoll, w.store.EnsurePartitions)
 }
 
@@ -228,7 +228,7 @@ func (w *Work) makePartitions(ctx context.Context) {
 const retainAfter = 5 * time.Second
 
 // retain removes what ended long ago, and statistics older still.
-func (w *Work) retain(ctx context.Context) {
+func (w *Leader) retain(ctx context.Context) {
 	if !pace.Wait(ctx, nil, retainAfter) {
 		return
 	}
@@ -278,7 +278,7 @@ func every(ctx context.Context, loop *loop, every time.Duration, work func(conte
 
 // vacuum keeps the hot table small under load: the server's own pace is too
 // slow for it.
-func (w *Work) vacuum(ctx context.Context) {
+func (w *Leader) vacuum(ctx context.Context) {
 	loop := w.loop("vacuum of jobs").asChore()
 	done, last := w.cfg.Completer.Finished(), time.Now()
 	for pace.Wait(ctx, nil, vacuumCheck) {
@@ -299,7 +299,7 @@ func (w *Work) vacuum(ctx context.Context) {
 
 // sweepHeld forgets the rows of leases that ended without a report, and the
 // names of sessions that are gone.
-func (w *Work) sweepHeld(ctx context.Context) {
+func (w *Leader) sweepHeld(ctx context.Context) {
 	for pace.Wait(ctx, nil, heldSweep) {
 		w.cfg.Completer.Sweep()
 		w.cfg.Workers.Forget()

@@ -18,7 +18,7 @@ import (
 )
 
 // limitRules changes and shows the limits.
-type limitRules struct{ w *Work }
+type limitRules struct{ w *Leader }
 
 var _ api.Limits = limitRules{}
 
@@ -117,7 +117,7 @@ func (l limitRules) command(ctx context.Context, do func(ctx context.Context, re
 
 // Throttled closes a resource that turned a job away, for as long as wait. It returns false if
 // the job, whose lane is given, does not use the resource.
-func (w *Work) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane, name string, wait time.Duration) (bool, error) {
+func (w *Leader) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane, name string, wait time.Duration) (bool, error) {
 	route, err := w.store.Route(ctx, lane.Route)
 	if err != nil {
 		return false, err
@@ -153,7 +153,7 @@ func (w *Work) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane, n
 const closingSlack = 1_000_000
 
 // mayRecur answers nil if the cluster uses what the schedules and their work have.
-func (w *Work) mayRecur(ctx context.Context, all ...*heddlev1.Schedule) error {
+func (w *Leader) mayRecur(ctx context.Context, all ...*heddlev1.Schedule) error {
 	limited := func(j *heddlev1.JobSpec) bool { return j.GetTenant() != "" || len(j.GetUses()) > 0 }
 	for _, s := range all {
 		if cron.Newer(s.GetCron()) {

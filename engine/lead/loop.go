@@ -36,7 +36,7 @@ const (
 // loop is a work that the leader does again and again. It paces the tries, and knows
 // whether they make progress. One goroutine tries.
 type loop struct {
-	w     *Work
+	w     *Leader
 	what  string
 	pause *pace.Backoff
 	tried func() // after the first try; nil: nobody waits for it
@@ -58,7 +58,7 @@ type loops struct {
 }
 
 // loop adds a loop to the reign.
-func (w *Work) loop(what string) *loop {
+func (w *Leader) loop(what string) *loop {
 	l := &loop{w: w, what: what, pause: pace.NewBackoff(firstPause, longestPause)}
 	w.loops.mu.Lock()
 	defer w.loops.mu.Unlock()
@@ -68,7 +68,7 @@ func (w *Work) loop(what string) *loop {
 
 // begin adds a loop that tries at once. With a reign many begin. They take turns: all at
 // the same moment, each would open a connection that nobody needs afterwards.
-func (w *Work) begin(ctx context.Context, what string) *loop {
+func (w *Leader) begin(ctx context.Context, what string) *loop {
 	l := w.loop(what)
 	late := time.NewTimer(turnTime)
 	defer late.Stop()
@@ -174,7 +174,7 @@ func (l *loop) stuck() (since time.Time, how string) {
 
 // Trouble returns a sentence that names the leader's loop that has made no progress for the
 // longest time. It returns "" if all is well, and on a node that does not lead. It does no I/O.
-func (w *Work) Trouble() string {
+func (w *Leader) Trouble() string {
 	w.loops.mu.Lock()
 	defer w.loops.mu.Unlock()
 	var first time.Time
@@ -189,7 +189,7 @@ func (w *Work) Trouble() string {
 }
 
 // watchLoops logs once that a loop is stuck, and once that it no longer is.
-func (w *Work) watchLoops(ctx context.Context) {
+func (w *Leader) watchLoops(ctx context.Context) {
 	for pace.Wait(ctx, nil, loopCheck) {
 		w.loops.mu.Lock()
 		all := slices.Clone(w.loops.all)

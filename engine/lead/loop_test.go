@@ -18,10 +18,10 @@ import (
 )
 
 // watched runs a loop in simulated time, as Lead does.
-func watched(t *testing.T, chore bool, work func(ctx context.Context, l *loop) error) (*Work, *logtest.Log) {
+func watched(t *testing.T, chore bool, work func(ctx context.Context, l *loop) error) (*Leader, *logtest.Log) {
 	t.Helper()
 	log := &logtest.Log{}
-	w := &Work{log: slog.New(slog.NewTextHandler(log, nil))}
+	w := &Leader{log: slog.New(slog.NewTextHandler(log, nil))}
 	l := w.loop("cascade")
 	if chore {
 		l.asChore()

@@ -25,7 +25,7 @@ func (c commander) MoveUnread(ctx context.Context, move model.UnreadMove) (moved
 	return moved, err
 }
 
-func (w *Work) moveUnreadOfLiveRuns(ctx context.Context, move model.UnreadMove) (int, error) {
+func (w *Leader) moveUnreadOfLiveRuns(ctx context.Context, move model.UnreadMove) (int, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
 	defer cancel()
 	reign, leading := w.cfg.Reign()

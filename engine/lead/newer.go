@@ -11,7 +11,7 @@ import (
 
 // refuseNewer answers the submissions with what the cluster does not use yet, and
 // returns the others with their places.
-func (w *Work) refuseNewer(ctx context.Context, subs []model.Submission, out []model.Submitted) (rest []model.Submission, at []int) {
+func (w *Leader) refuseNewer(ctx context.Context, subs []model.Submission, out []model.Submitted) (rest []model.Submission, at []int) {
 	for i := range subs {
 		if err := w.may(ctx, &subs[i]); err != nil {
 			out[i] = model.Submitted{ID: subs[i].ID, Err: err}
@@ -24,7 +24,7 @@ func (w *Work) refuseNewer(ctx context.Context, subs []model.Submission, out []m
 
 // allowNewer lets programs that submit in their own transactions know what all engines
 // understand.
-func (w *Work) allowNewer(ctx context.Context) {
+func (w *Leader) allowNewer(ctx context.Context) {
 	loop := w.loop("announcement of features")
 	said := bounds.Engine{MaxBody: w.cfg.Limits.MaxBody, MaxNodes: w.cfg.Limits.MaxNodes, LooksAgain: true}
 	used := func(f *feature) func() error { return func() error { return w.uses(ctx, f) } }

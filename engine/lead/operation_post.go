@@ -13,7 +13,7 @@ import (
 
 // postToAll posts the message of an operation to flows, and then moves its record on. If the leader changes in between,
 // the next one posts again. The id of the message is that of the operation, so each flow gets it once.
-func (w *Work) postToAll(ctx context.Context, reign model.Reign, op *views.RunningOperation, jobs []model.OperationJob, step store.OperationStep) error {
+func (w *Leader) postToAll(ctx context.Context, reign model.Reign, op *views.RunningOperation, jobs []model.OperationJob, step store.OperationStep) error {
 	matching, err := w.views.StillMatching(ctx, op, jobs)
 	if err != nil {
 		return err

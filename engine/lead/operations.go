@@ -33,7 +33,7 @@ const (
 )
 
 // operations starts and shows what is done to many jobs.
-type operations struct{ w *Work }
+type operations struct{ w *Leader }
 
 var _ api.Operations = operations{}
 
@@ -99,7 +99,7 @@ func (o operations) Stop(ctx context.Context, id uid.Workflow) error {
 }
 
 // workOff works operations off, a part of each in turn.
-func (w *Work) workOff(ctx context.Context) {
+func (w *Leader) workOff(ctx context.Context) {
 	loop := w.begin(ctx, "work on operations")
 	for {
 		var more bool
@@ -118,7 +118,7 @@ func (w *Work) workOff(ctx context.Context) {
 }
 
 // operationsRest is how long to wait when no operation can go on. Those that have not ended are waiting for their first jobs.
-func (w *Work) operationsRest(ctx context.Context) time.Duration {
+func (w *Leader) operationsRest(ctx context.Context) time.Duration {
 	running, err := w.views.Operations(ctx, &heddlev1.OperationServiceListRequest{Running: true, PageSize: 1})
 	if err == nil && len(running.GetOperations()) > 0 {
 		return trialPoll
@@ -126,7 +126,7 @@ func (w *Work) operationsRest(ctx context.Context) time.Duration {
 	return operationPoll
 }
 
-func (w *Work) workOffParts(ctx context.Context) (more bool, err error) {
+func (w *Leader) workOffParts(ctx context.Context) (more bool, err error) {
 	ops, err := w.views.RunningOperations(ctx, operationsAtOnce)
 	if err != nil {
 		return false, err
@@ -141,7 +141,7 @@ func (w *Work) workOffParts(ctx context.Context) (more bool, err error) {
 }
 
 // workOffPage does the next page of an operation, or ends it.
-func (w *Work) workOffPage(ctx context.Context, op *views.RunningOperation) error {
+func (w *Leader) workOffPage(ctx context.Context, op *views.RunningOperation) error {
 	if op.Stop {
 		return w.operate(ctx, op, nil, nil)
 	}
@@ -187,7 +187,7 @@ func partsOf(jobs []model.OperationJob) [][]model.OperationJob {
 
 // workOffPart does a part of a page. Where some data of it are at fault, it goes
 // on by halves, until the job at fault is alone and is counted as failed.
-func (w *Work) workOffPart(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
+func (w *Leader) workOffPart(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
 	err := w.operate(ctx, op, jobs, step)
 	pace.Progress(ctx)
 	switch {
@@ -214,7 +214,7 @@ func passes(err error) bool {
 
 // operate runs one transaction of an operation, under holds of what it may
 // change. Without a step it ends the operation.
-func (w *Work) operate(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
+func (w *Leader) operate(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
 	defer cancel()
 	reign, leading := w.cfg.Reign()
@@ -249,7 +249,7 @@ func (w *Work) operate(ctx context.Context, op *views.RunningOperation, jobs []m
 }
 
 // planStep is a views.Planner.
-func (w *Work) planStep(ctx context.Context, plan *model.Plan, req *heddlev1.OperationServiceStartRequest, jobs []uid.Job) ([]uid.Job, error) {
+func (w *Leader) planStep(ctx context.Context, plan *model.Plan, req *heddlev1.OperationServiceStartRequest, jobs []uid.Job) ([]uid.Job, error) {
 	step := &store.OperationStep{Jobs: jobs, Leased: map[uid.Workflow]store.Leases{}}
 	for _, j := range jobs {
 		if _, known := step.Leased[j.Workflow]; !known {
@@ -269,7 +269,7 @@ type holdings struct {
 
 // holdJobs holds graphs as a whole, and lone jobs. Each hold waits for the entry
 // in flight, so they are put side by side.
-func (w *Work) holdJobs(ctx context.Context, jobs []model.OperationJob) *holdings {
+func (w *Leader) holdJobs(ctx context.Context, jobs []model.OperationJob) *holdings {
 	h := &holdings{leased: make(map[uid.Workflow]store.Leases)}
 	var wg sync.WaitGroup
 	held := map[uid.Workflow]bool{}

@@ -13,7 +13,7 @@ import (
 const problemPace = 10 * time.Second
 
 // tellProblems submits a job when a problem begins or ends, if the configuration names one.
-func (w *Work) tellProblems(ctx context.Context) {
+func (w *Leader) tellProblems(ctx context.Context) {
 	if w.cfg.Problems == nil || !pace.Wait(ctx, nil, problemPace) {
 		return
 	}
@@ -22,7 +22,7 @@ func (w *Work) tellProblems(ctx context.Context) {
 }
 
 // TellProblems looks once.
-func (w *Work) TellProblems(ctx context.Context, watch *problems.Watch) error {
+func (w *Leader) TellProblems(ctx context.Context, watch *problems.Watch) error {
 	reign, leading := w.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader

@@ -32,7 +32,7 @@ const (
 )
 
 // schedules starts recurring work, and changes and shows its schedules.
-type schedules struct{ w *Work }
+type schedules struct{ w *Leader }
 
 var _ api.Schedules = schedules{}
 
@@ -95,10 +95,10 @@ func (a *awaited) forget() {
 }
 
 // now is the database's clock.
-func (w *Work) now() time.Time { return time.UnixMicro(w.cfg.Now()).UTC() }
+func (w *Leader) now() time.Time { return time.UnixMicro(w.cfg.Now()).UTC() }
 
 // keepSchedules starts what is due, and sleeps until something is.
-func (w *Work) keepSchedules(ctx context.Context) {
+func (w *Leader) keepSchedules(ctx context.Context) {
 	loop := w.begin(ctx, "schedules")
 	loop.pause = pace.NewBackoff(firstPause, scheduleRetry)
 	w.awaited.forget()
@@ -120,7 +120,7 @@ func (w *Work) keepSchedules(ctx context.Context) {
 // lookout knows when the leader has to look at schedules again. What others change
 // wakes it: only the leader changes schedules.
 type lookout struct {
-	w      *Work
+	w      *Leader
 	loop   *loop
 	held   *loop     // fails while a look leaves behind what is due
 	late   *loop     // fails while a run that is too late cannot be dropped
@@ -212,7 +212,7 @@ func (l *lookout) dropLate(ctx context.Context, reign model.Reign, now time.Time
 
 // turned runs transactions about schedules, and hands on what they have started, also
 // if some of them failed.
-func (w *Work) turned(reign model.Reign, run func() (*schedule.Turned, error)) (*schedule.Turned, error) {
+func (w *Leader) turned(reign model.Reign, run func() (*schedule.Turned, error)) (*schedule.Turned, error) {
 	mark := w.node.Begin()
 	done, err := run()
 	if done == nil {
@@ -235,7 +235,7 @@ func (w *Work) turned(reign model.Reign, run func() (*schedule.Turned, error)) (
 
 // cancelFor cancels runs that stand in the way of a newer time. It waits for their
 // end, and the tables say so: a run that is not cancelled now is at the next look.
-func (w *Work) cancelFor(ctx context.Context, runs []uid.Workflow) {
+func (w *Leader) cancelFor(ctx context.Context, runs []uid.Workflow) {
 	for _, id := range runs {
 		if err := (commander{w}).Cancel(ctx, id, dag.Root, false); err != nil && ctx.Err() == nil {
 			w.log.Warn("a run that a newer one of its schedule replaces was not cancelled", "workflow", id.String(), "error", err)

@@ -19,7 +19,7 @@ const (
 )
 
 // workOutStandings stores where the flows stand that engines of earlier releases have parked.
-func (w *Work) workOutStandings(ctx context.Context) {
+func (w *Leader) workOutStandings(ctx context.Context) {
 	loop := w.begin(ctx, "work out where flows stand").asChore()
 	for {
 		pause := standingsCheck
@@ -38,7 +38,7 @@ func (w *Work) workOutStandings(ctx context.Context) {
 
 // mayKeepFilter answers nil if every leader will know the conditions of an operation's filter. One that does not could
 // not go on with the operation, or would change too many jobs.
-func (w *Work) mayKeepFilter(ctx context.Context, f *heddlev1.JobFilter) error {
+func (w *Leader) mayKeepFilter(ctx context.Context, f *heddlev1.JobFilter) error {
 	if !flow.FilterNeedsWholeFlows(f) {
 		return nil
 	}

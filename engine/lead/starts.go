@@ -20,7 +20,7 @@ type unkept struct {
 }
 
 // keepStarts writes the starts that long rates count beside the log, as long as there are any.
-func (w *Work) keepStarts(ctx context.Context) {
+func (w *Leader) keepStarts(ctx context.Context) {
 	w.unkept.mu.Lock()
 	clear(w.unkept.windows) // others may have led meanwhile
 	w.unkept.mu.Unlock()
@@ -28,7 +28,7 @@ func (w *Work) keepStarts(ctx context.Context) {
 }
 
 // KeepStarts writes those since the last call.
-func (w *Work) KeepStarts(ctx context.Context) error {
+func (w *Leader) KeepStarts(ctx context.Context) error {
 	u := &w.unkept
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 
 // submitter writes workflows and hands what can start to the dispatcher, here or
 // on the node that leads, which would find it by itself a second later.
-type submitter struct{ w *Work }
+type submitter struct{ w *Leader }
 
 var _ api.Submitter = submitter{}
 
@@ -60,7 +60,7 @@ func (s submitter) SubmitStream(ctx context.Context, header model.Submission, ne
 }
 
 // submitted hands the rows of committed submissions to the dispatcher.
-func (w *Work) submitted(mark raftsched.Mark, done []model.Submitted) {
+func (w *Leader) submitted(mark raftsched.Mark, done []model.Submitted) {
 	var ready []dispatch.Row
 	var lanes []dispatch.LanePriority
 	touched, cascades := false, false

@@ -16,13 +16,13 @@ const (
 )
 
 // mayTag answers nil if every leader will know the tags of workflows.
-func (w *Work) mayTag(ctx context.Context) error {
+func (w *Leader) mayTag(ctx context.Context) error {
 	return w.mayUse(ctx, fsm.AbilitiesTags, "tags of workflows")
 }
 
 // indexTags adds the jobs that engines of earlier releases have stored to the index of tags. It begins again whenever such
 // an engine has been a member.
-func (w *Work) indexTags(ctx context.Context) {
+func (w *Leader) indexTags(ctx context.Context) {
 	loop := w.begin(ctx, "index of tags").asChore()
 	for complete, distrusted := false, false; ; {
 		pause := tagsCheck

@@ -16,7 +16,7 @@ import (
 
 // replace lets a submission take the place of a run that has not started, or has the
 // leader do it.
-func (w *Work) replace(ctx context.Context, holder uid.Workflow, sub *model.Submission) (run uid.Workflow, err error) {
+func (w *Leader) replace(ctx context.Context, holder uid.Workflow, sub *model.Submission) (run uid.Workflow, err error) {
 	if _, leading := w.cfg.Reign(); !leading {
 		place, _ := w.cfg.Leadership.Leader()
 		if place.Elsewhere() == "" {

@@ -13,7 +13,7 @@ const unservedPace = 10 * time.Second
 
 // watchUnserved warns of due jobs whose queue or kind no connected worker serves,
 // once until there was one.
-func (w *Work) watchUnserved(ctx context.Context) {
+func (w *Leader) watchUnserved(ctx context.Context) {
 	var looks map[int32]int
 	for pace.Wait(ctx, nil, unservedPace) {
 		looks = w.LookUnserved(ctx, looks)
@@ -22,7 +22,7 @@ func (w *Work) watchUnserved(ctx context.Context) {
 
 // LookUnserved looks once. It takes and gives how many looks in a row found jobs
 // of a route without a worker.
-func (w *Work) LookUnserved(ctx context.Context, before map[int32]int) map[int32]int {
+func (w *Leader) LookUnserved(ctx context.Context, before map[int32]int) map[int32]int {
 	due, err := w.views.DueRoutes(ctx)
 	if err != nil {
 		return before // the next look will tell

@@ -35,7 +35,7 @@ func (c commander) Signal(ctx context.Context, job uid.Job, s model.Signal) (a m
 	return a, err
 }
 
-func (w *Work) writeSignals(signals []store.FirstSignal) ([]heddlev1.State, error) {
+func (w *Leader) writeSignals(signals []store.FirstSignal) ([]heddlev1.State, error) {
 	reign, leading := w.cfg.Reign()
 	if !leading {
 		return nil, api.ErrNotLeader
@@ -95,7 +95,7 @@ func (l *waiting) next() (in []uid.Workflow, all bool) {
 }
 
 // takeSignals ends nodes that have begun to wait by the signals that came before.
-func (w *Work) takeSignals(ctx context.Context) {
+func (w *Leader) takeSignals(ctx context.Context) {
 	loop := w.begin(ctx, "delivery of kept signals")
 	var looked time.Time // at all: an earlier leader may have released waits and told nobody
 	for {
@@ -121,7 +121,7 @@ func (w *Work) takeSignals(ctx context.Context) {
 	}
 }
 
-func (w *Work) takeKept(ctx context.Context, loop *loop, in []uid.Workflow, all bool) error {
+func (w *Leader) takeKept(ctx context.Context, loop *loop, in []uid.Workflow, all bool) error {
 	if len(in) == 0 && !all {
 		return nil
 	}

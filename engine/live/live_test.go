@@ -92,7 +92,7 @@ func (f *fakePage) touch(card int) {
 	f.mu.Lock()
 	f.counts[card].Succeeded++
 	f.mu.Unlock()
-	f.hub.Tell([]uid.Workflow{{}}, nil)
+	f.hub.Notify([]uid.Workflow{{}}, nil)
 }
 
 func (f *fakePage) read() (totals, workflows int) {

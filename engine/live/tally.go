@@ -95,9 +95,9 @@ func (t *Tally) Ended(now int64, finishes []model.Finish, flushed []model.Flushe
 			sum, all = t.sum(tallyKey{minute, f.Route}), t.route(f.Route)
 		}
 		switch {
-		case f.Again && f.Ending.Uncounted():
+		case f.WillRetry && f.Ending.Uncounted():
 			continue // it did not end
-		case f.Again:
+		case f.WillRetry:
 			rate.retried++
 			sum.Retried++
 			all.Retried++

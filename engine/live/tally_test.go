@@ -18,7 +18,7 @@ func TestTally(t *testing.T) {
 		return model.Finish{Ending: ending, Ran: ran, Route: route, Waited: waited}
 	}
 	again := func(f model.Finish) model.Finish {
-		f.Again = true
+		f.WillRetry = true
 		return f
 	}
 	group := []model.Finish{
@@ -125,8 +125,8 @@ func TestTallyOfTimes(t *testing.T) {
 	var tl Tally
 	group := []model.Finish{
 		{Route: 1, Ending: model.EndSucceeded, Worker: "w", Ran: time.Second},
-		{Route: 1, Ending: model.EndFailed, Again: true, Worker: "w", Ran: time.Second},
-		{Route: 1, Ending: model.EndSnoozed, Again: true, Worker: "w"},
+		{Route: 1, Ending: model.EndFailed, WillRetry: true, Worker: "w", Ran: time.Second},
+		{Route: 1, Ending: model.EndSnoozed, WillRetry: true, Worker: "w"},
 		{Route: 1, Ending: model.EndFailed}, // it expired in its queue
 	}
 	tl.Ended(60e6, group, make([]model.Flushed, len(group)))

@@ -68,8 +68,8 @@ func (w *Watchers) stop(id uid.Workflow, s *subscriber) {
 	}
 }
 
-// Tell wakes the subscribers of workflows that were touched or have ended.
-func (w *Watchers) Tell(touched, ended []uid.Workflow) {
+// Notify wakes the subscribers of workflows that were touched or have ended.
+func (w *Watchers) Notify(touched, ended []uid.Workflow) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.subs) == 0 {
@@ -144,7 +144,7 @@ func (w *Watchers) poll(ctx context.Context) bool {
 		}
 		last = time.Now()
 		if !leading {
-			w.Tell(ids, nil)
+			w.Notify(ids, nil)
 		}
 		for len(ids) > 0 {
 			n := min(len(ids), watchBatch)
@@ -161,7 +161,7 @@ func (w *Watchers) poll(ctx context.Context) bool {
 			for id := range ended {
 				over = append(over, id)
 			}
-			w.Tell(nil, over)
+			w.Notify(nil, over)
 			ids = ids[n:]
 		}
 	}

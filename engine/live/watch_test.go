@@ -44,11 +44,11 @@ func TestWatchHub(t *testing.T) {
 		}
 		a, b := uid.Workflow{1}, uid.Workflow{2}
 		first, second, other := h.Subscribe(a), h.Subscribe(a), h.Subscribe(b)
-		h.Tell([]uid.Workflow{a}, nil)
+		h.Notify([]uid.Workflow{a}, nil)
 		if !has(first.Touched) || !has(second.Touched) || has(other.Touched) || has(first.Ended) {
 			t.Error("a touch reaches the watchers of its workflow, and them only")
 		}
-		h.Tell(nil, []uid.Workflow{a, a})
+		h.Notify(nil, []uid.Workflow{a, a})
 		if !has(first.Ended) || !has(first.Touched) || !has(second.Ended) || has(other.Ended) {
 			t.Error("an end reaches the watchers of its workflow, and them only")
 		}

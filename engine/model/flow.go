@@ -14,20 +14,20 @@ import (
 
 // Round is what a round of a flow stores: see heddle.v1.Round.
 type Round struct {
-	Writes    int32
-	Calls     []Call
-	Nodes     []CallNodes
-	Abandoned []dag.ID
-	Replies   []*heddlev1.Reply
-	Published []byte           // nil: as before
-	Unreached *heddlev1.Places // nil: as before
-	Stopping  bool
-	Awaited   *heddlev1.Awaited // nil: nothing
-	Again     []byte            // nil: the flow does not begin anew
-	AgainWith *Job              // the options that change with Again, where an empty queue stays too; nil: none
-	Undos     *heddlev1.Undos   // nil: as before
-	Undoing   *heddlev1.Undoing // nil: the round does not end the flow, or its worker takes no notes
-	Size      int               // about how many bytes it keeps
+	Writes          int32
+	Calls           []Call
+	Nodes           []CallNodes
+	Abandoned       []dag.ID
+	Replies         []*heddlev1.Reply
+	Published       []byte           // nil: as before
+	Unreached       *heddlev1.Places // nil: as before
+	Stopping        bool
+	Awaited         *heddlev1.Awaited // nil: nothing
+	ContinueArgs    []byte            // nil: the flow does not begin anew
+	ContinueOptions *Job              // the options that change with Again, where an empty queue stays too; nil: none
+	Undos           *heddlev1.Undos   // nil: as before
+	Undoing         *heddlev1.Undoing // nil: the round does not end the flow, or its worker takes no notes
+	Size            int               // about how many bytes it keeps
 }
 
 // Call is a new or changed call.
@@ -79,9 +79,9 @@ type CallNodes struct {
 
 // StoredRound is what has become of a Round.
 type StoredRound struct {
-	// Outdated: the round must not go on. Either it does not know all writes of its flow, and nothing
+	// MustStop: the round must not go on. Either it does not know all writes of its flow, and nothing
 	// was stored, or the flow was cancelled with force.
-	Outdated bool
+	MustStop bool
 	// Nodes are those that calls have got, by their places.
 	Nodes            map[int32]int32
 	Stopping, Paused bool

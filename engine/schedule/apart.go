@@ -64,14 +64,14 @@ func (k *Keeper) oneByOne(ctx context.Context, reign model.Reign, now time.Time,
 // that can be written, it is set aside.
 func (k *Keeper) alone(ctx context.Context, reign model.Reign, now time.Time, id int64, name string) (*Turned, error) {
 	own := func(err error) bool { return err != nil && !final(ctx, err) && !store.Transient(err) }
-	done, err := k.turn(ctx, reign, &turn{k: k, now: now}, []int64{id}, 0)
+	done, err := k.turn(ctx, reign, &tick{k: k, now: now}, []int64{id}, 0)
 	if own(err) || store.OfData(err) {
-		done, err = k.turn(ctx, reign, &turn{k: k, now: now, fault: err}, []int64{id}, 0)
+		done, err = k.turn(ctx, reign, &tick{k: k, now: now, fault: err}, []int64{id}, 0)
 	}
 	if !own(err) {
 		return done, err
 	}
-	t, l := &turn{k: k, now: now}, &locked{id: id, name: name, fault: err}
+	t, l := &tick{k: k, now: now}, &locked{id: id, name: name, fault: err}
 	if err := k.store.Within(ctx, reign, func(tx pgx.Tx) error { return t.setAside(ctx, tx, l) }); err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func final(ctx context.Context, err error) bool {
 }
 
 // setAside puts off a schedule that has a fault, and says why among its fates.
-func (t *turn) setAside(ctx context.Context, tx pgx.Tx, l *locked) error {
+func (t *tick) setAside(ctx context.Context, tx pgx.Tx, l *locked) error {
 	n, err := db.New(tx).SetScheduleAside(ctx, db.SetScheduleAsideParams{
 		ID: l.id, Now: tables.Timestamp(t.now), Until: tables.Timestamp(t.now.Add(asidePause)), Reason: reason(l.fault),
 	})

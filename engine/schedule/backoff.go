@@ -52,7 +52,7 @@ func (b backoff) costsTimes(v *heddlev1.ScheduleView) bool {
 
 // explainSkips says so where a time is skipped or waits because of a run in backoff, which can
 // last for hours and looks like one that is at work.
-func (t *turn) explainSkips(ctx context.Context, q *db.Queries, all []decided) error {
+func (t *tick) explainSkips(ctx context.Context, q *db.Queries, all []decided) error {
 	held := func(f heddlev1.Fate) bool { return f == heddlev1.Fate_FATE_SKIPPED || f == heddlev1.Fate_FATE_WAITING }
 	var runs []uid.Workflow
 	for _, d := range all {

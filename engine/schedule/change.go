@@ -65,15 +65,15 @@ func (k *Keeper) prepare(s *heddlev1.Schedule, now time.Time) (*put, error) {
 // change is a transaction that changes schedules. What is due of them is decided
 // first, as they were, or it would never have a fate.
 type change struct {
-	*turn
+	*tick
 	tx pgx.Tx
 	q  *db.Queries
 }
 
 func (k *Keeper) change(ctx context.Context, reign model.Reign, now time.Time, do func(c *change) error) (*Turned, error) {
-	t := &turn{k: k, now: now}
+	t := &tick{k: k, now: now}
 	err := k.store.Within(ctx, reign, func(tx pgx.Tx) error {
-		return do(&change{turn: t, tx: tx, q: db.New(tx)})
+		return do(&change{tick: t, tx: tx, q: db.New(tx)})
 	})
 	if err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ type starting struct {
 }
 
 // create writes the runs that start. Who is at fault gets the fate failed.
-func (t *turn) create(ctx context.Context, tx pgx.Tx, all []decided) error {
+func (t *tick) create(ctx context.Context, tx pgx.Tx, all []decided) error {
 	var starts []*starting
 	for _, d := range all {
 		for i := range d.out.Fires {

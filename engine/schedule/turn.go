@@ -75,14 +75,14 @@ type Turned struct {
 // and looks at those that were woken. If some of them fail, the others are decided all
 // the same: then Turn returns what it has done together with an error.
 func (k *Keeper) Turn(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
-	done, err := k.turn(ctx, reign, &turn{k: k, now: now}, woken, schedulesPerTurn)
+	done, err := k.turn(ctx, reign, &tick{k: k, now: now}, woken, schedulesPerTurn)
 	if err == nil || final(ctx, err) {
 		return done, err
 	}
 	return k.oneByOne(ctx, reign, now, woken)
 }
 
-func (k *Keeper) turn(ctx context.Context, reign model.Reign, t *turn, woken []int64, limit int32) (*Turned, error) {
+func (k *Keeper) turn(ctx context.Context, reign model.Reign, t *tick, woken []int64, limit int32) (*Turned, error) {
 	ctx, cancel := context.WithTimeout(ctx, turnTime)
 	defer cancel()
 	if woken == nil {
@@ -128,8 +128,8 @@ func (l *locked) rules() (*recur.Rules, error) {
 	return recur.New(&s, l.created)
 }
 
-// turn is one transaction that decides about locked schedules.
-type turn struct {
+// tick is one transaction that decides about locked schedules.
+type tick struct {
 	k     *Keeper
 	now   time.Time
 	fault error // why the runs of the one schedule could not be created; nil: nothing failed yet
@@ -149,7 +149,7 @@ type turn struct {
 	blocked  map[string]string
 }
 
-func (t *turn) done() *Turned {
+func (t *tick) done() *Turned {
 	d := &Turned{Cancel: t.cancel, Awaited: t.awaited, Waits: t.waits, More: t.more, Fates: t.fates, Skipped: t.skipped, Late: t.late, Aside: t.aside, Blocked: t.blocked}
 	if t.creation != nil {
 		d.Submitted = t.creation.Committed()
@@ -158,7 +158,7 @@ func (t *turn) done() *Turned {
 }
 
 // decide what is due of the schedules, create the runs and write every fate.
-func (t *turn) decide(ctx context.Context, tx pgx.Tx, due []locked) error {
+func (t *tick) decide(ctx context.Context, tx pgx.Tx, due []locked) error {
 	if len(due) == 0 {
 		return nil
 	}
@@ -206,7 +206,7 @@ func (t *turn) decide(ctx context.Context, tx pgx.Tx, due []locked) error {
 }
 
 // look reads what the decisions rest on, behind the locks.
-func (t *turn) look(ctx context.Context, tx pgx.Tx, due []locked) ([]*recur.Situation, error) {
+func (t *tick) look(ctx context.Context, tx pgx.Tx, due []locked) ([]*recur.Situation, error) {
 	q := db.New(tx)
 	ids := make([]int64, len(due))
 	place := make(map[int64]int, len(due))
@@ -280,7 +280,7 @@ func goOn(ctx context.Context, q *db.Queries, due []locked) (map[uid.Workflow]db
 }
 
 // settle notes which runs go on now, and who waits for them.
-func (t *turn) settle(all []decided) {
+func (t *tick) settle(all []decided) {
 	for i := range all {
 		d := &all[i]
 		for _, r := range d.in.Going {
@@ -308,7 +308,7 @@ func (t *turn) settle(all []decided) {
 	}
 }
 
-func (t *turn) count(name string, rules *recur.Rules, f *recur.Fire) {
+func (t *tick) count(name string, rules *recur.Rules, f *recur.Fire) {
 	if t.fates == nil {
 		t.fates, t.skipped = map[heddlev1.Fate]int64{}, map[string]int64{}
 	}

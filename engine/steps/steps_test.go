@@ -153,7 +153,7 @@ func (l *leader) stores(lease fsm.Lease, name, result string) model.StoredStep {
 
 // ended is the end of an attempt, after which the job may wait again.
 func ended(job uid.Job, turn int32, how model.Ending, again bool) model.Finish {
-	return model.Finish{Job: job, Turn: turn, Ending: how, Again: again, Worker: "w", Batch: -1}
+	return model.Finish{Job: job, Turn: turn, Ending: how, WillRetry: again, Worker: "w", Batch: -1}
 }
 
 // A step waits to be written when its attempt is given up, and is written after the next

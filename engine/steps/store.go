@@ -62,7 +62,7 @@ func (s *Steps) Store(ctx context.Context, session uint64, steps []model.Step) [
 			answers[i].Reported = refusal(err)
 			continue
 		}
-		answers[i].Reported = model.Reported{Verdict: model.Again, Reason: "not yet durable"}
+		answers[i].Reported = model.Reported{Verdict: model.Resend, Reason: "not yet durable"}
 		items = append(items, &item{Step: step, session: session, lease: lease, renewal: renewal, place: i, to: to})
 	}
 	s.push(items)
@@ -100,7 +100,7 @@ func (s *Steps) may(ctx context.Context, session uint64, step *model.Step) (leas
 }
 
 func refusal(err error) model.Reported {
-	verdict := model.Again
+	verdict := model.Resend
 	switch {
 	case errors.Is(err, raftsched.ErrStaleLease):
 		verdict = model.Stale
@@ -133,7 +133,7 @@ func (s *Steps) push(items []*item) {
 	defer s.mu.Unlock()
 	for _, it := range items {
 		if s.bytes+len(it.Result) > pendingBytes {
-			it.end(model.Again, "too many steps are waiting")
+			it.end(model.Resend, "too many steps are waiting")
 			continue
 		}
 		s.bytes += len(it.Result)
@@ -236,7 +236,7 @@ func (s *Steps) write(group []*item) {
 
 func (s *Steps) again(group []*item, why string) {
 	for _, it := range group {
-		it.end(model.Again, why)
+		it.end(model.Resend, why)
 	}
 }
 
@@ -279,7 +279,7 @@ func (s *Steps) explain(ctx context.Context, group []*item) {
 		case r.Result != nil && !slices.Equal(r.Result, it.Result):
 			it.to <- answered{it.place, model.StoredStep{Reported: model.Reported{Verdict: model.Written}, Earlier: r.Result}}
 		default:
-			it.end(model.Again, "the job is being changed")
+			it.end(model.Resend, "the job is being changed")
 		}
 	}
 }

@@ -76,7 +76,7 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(fmt.Errorf("%w: %s", model.ErrStale, req.Lease.Job))
 	case look.n > 0:
 		return look.first, look.n, false, model.Effects{}, nil
-	case g.single(1) && batch == dag.Root:
+	case g.isTopLevelFlow(1) && batch == dag.Root:
 		return fail(fmt.Errorf("%w: the run is a flow, and only its function can add nodes to it; post it a message", model.ErrRefused))
 	case !found:
 		return fail(fmt.Errorf("%w: batch %d", model.ErrNotFound, batch))
@@ -94,7 +94,7 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	}
 	if lone != nil {
 		g.added.adopt = lone
-		g.alone = false
+		g.rootImplied = false
 	}
 	g.events = []dag.Event{event}
 	refused, err := gs.decide(ctx, w, nil)
@@ -140,7 +140,7 @@ type appendLook struct {
 
 // lookAppend queues what an append has to know: whether its key is taken, what
 // its batch lies in, which of its names are taken, and the job that appends.
-func (s *Store) lookAppend(w *work, gs *graphs, req *AppendRequest, batch dag.ID, graph bool) *appendLook {
+func (s *Store) lookAppend(w *pipelinedTx, gs *graphs, req *AppendRequest, batch dag.ID, graph bool) *appendLook {
 	look := &appendLook{}
 	taken := func(r tables.Raw) { look.first, look.n = dag.ID(r.Int4(0)), r.Int4(1) }
 	switch {

@@ -15,7 +15,7 @@ import (
 )
 
 // readHeaders queues the read of the workflow's headers, once.
-func (g *graph) readHeaders(w *work) {
+func (g *graph) readHeaders(w *pipelinedTx) {
 	if !g.headersAsked {
 		g.headersAsked = true
 		w.each(func(r tables.Raw) { g.headers = r.Bytes(0) }, db.HeadersOfWorkflowSQL, g.id)

@@ -35,7 +35,7 @@ type keyFacts struct {
 }
 
 // readEarlierGraphs queues the read of how many graphs these jobs have added in earlier lives.
-func (gs *graphs) readEarlierGraphs(w *work, jobs jobList) {
+func (gs *graphs) readEarlierGraphs(w *pipelinedTx, jobs jobList) {
 	if len(jobs.ids) == 0 {
 		return
 	}
@@ -50,7 +50,7 @@ func (gs *graphs) readEarlierGraphs(w *work, jobs jobList) {
 
 // readCallFacts queues the reads for the keys of the nodes that rounds add: what their flows have forgotten, and
 // the batches that they go on filling.
-func (f *flush) readCallFacts(w *work, gs *graphs, p *roundsPlan) {
+func (f *flush) readCallFacts(w *pipelinedTx, gs *graphs, p *roundsPlan) {
 	var flows, batches jobList
 	for _, r := range p.list {
 		item := &f.items[r.item]

@@ -21,7 +21,7 @@ import (
 type addition struct {
 	now   time.Time
 	first int32 // the workflow's next number before
-	adopt *lonely
+	adopt *promotedJob
 
 	jobs    map[dag.ID]*newJob
 	batches map[dag.ID]*create.BatchRow
@@ -246,7 +246,7 @@ func (a *addition) drop(event *dag.Event) {
 }
 
 // queue queues the inserts of a graph's addition.
-func (a *addition) queue(w *work, g *graph) error {
+func (a *addition) queue(w *pipelinedTx, g *graph) error {
 	if a == nil {
 		return nil
 	}
@@ -275,8 +275,8 @@ func (a *addition) queue(w *work, g *graph) error {
 	return err
 }
 
-// lonely is a lone job that becomes node 1 of a graph.
-type lonely struct {
+// promotedJob is a lone job that becomes node 1 of a graph.
+type promotedJob struct {
 	kind    int16
 	outcome dag.Outcome
 	name    string
@@ -285,8 +285,8 @@ type lonely struct {
 
 // putLone puts a lone job's row, of LockLone or LockFinishedLone, as node 1 of
 // a graph that is only implied.
-func (g *graph) putLone(r tables.Raw) *lonely {
-	l := &lonely{kind: r.Int2(0), outcome: dag.Outcome(r.Int2(3)), name: r.Text(8)}
+func (g *graph) putLone(r tables.Raw) *promotedJob {
+	l := &promotedJob{kind: r.Int2(0), outcome: dag.Outcome(r.Int2(3)), name: r.Text(8)}
 	flags := r.Int4(4)
 	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(r.Int2(2)), Outcome: l.outcome, Hi: -1}
 	setRuleFlags(&job, flags)
@@ -308,7 +308,7 @@ func (g *graph) putLone(r tables.Raw) *lonely {
 }
 
 // implyRoot puts the root that a lone job with these flags would have in a graph.
-func (g *graph) implyRoot(l *lonely, flags int32) {
+func (g *graph) implyRoot(l *promotedJob, flags int32) {
 	l.marks = tables.FlagReleased | flags&(tables.FlagUnique|tables.FlagFlow)
 	root := dag.Node{ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, State: dag.Released, Released: true, Lo: 1, Hi: 1, Total: 1}
 	if l.kind == rowFinished {
@@ -328,7 +328,7 @@ func (g *graph) implyRoot(l *lonely, flags int32) {
 }
 
 // queue queues the birth of the workflow's row and the job's entry into it.
-func (l *lonely) queue(w *work, id uid.Workflow) {
+func (l *promotedJob) queue(w *pipelinedTx, id uid.Workflow) {
 	one := func(o dag.Outcome) int32 {
 		if l.outcome == o {
 			return 1

@@ -12,7 +12,7 @@ import (
 // that it has added before must not run again as well. The rules are not shown them, if they have succeeded.
 
 // readAdditions queues the read of what jobs have added, if a retry with downstream is being decided.
-func (g *graph) readAdditions(w *work) {
+func (g *graph) readAdditions(w *pipelinedTx) {
 	if g.additionsAsked || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream }) {
 		return
 	}

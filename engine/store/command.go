@@ -21,7 +21,7 @@ import (
 func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, force bool, leased Leases) (model.Effects, error) {
 	c := command{
 		name: nameCancel, id: id, node: node, leased: leased, forced: force,
-		plan: func(h *held) error {
+		plan: func(h *lockedCommand) error {
 			h.resume()
 			h.g.events = []dag.Event{{Kind: dag.Cancel, Node: h.node, Force: force}}
 			return nil
@@ -38,7 +38,7 @@ func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, 
 func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased Leases) (jobs int, eff model.Effects, err error) {
 	c := command{
 		name: nameRetry, id: id, node: node, leased: leased, fresh: fresh,
-		plan: func(h *held) error { return h.retry(downstream, fresh) },
+		plan: func(h *lockedCommand) error { return h.retry(downstream, fresh) },
 	}
 	eff, jobs, err = s.run(ctx, reign, &c)
 	return jobs, eff, err
@@ -47,7 +47,7 @@ func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, n
 // RetryExcept retries a batch, 0 being the workflow, and cancels some of its jobs again before they can start.
 func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leased Leases) (jobs int, eff model.Effects, err error) {
 	c := command{name: nameRetry, id: id, node: node, leased: leased}
-	c.plan = func(h *held) error {
+	c.plan = func(h *lockedCommand) error {
 		if err := h.load(except...); err != nil {
 			return err
 		}
@@ -95,11 +95,11 @@ type command struct {
 	// forced: somebody has asked for a cancel with force, which the audit records.
 	forced bool
 	events func(node dag.ID) []dag.Event
-	plan   func(h *held) error // in place of events, if they depend on what is stored
+	plan   func(h *lockedCommand) error // in place of events, if they depend on what is stored
 	// unaudited: the engine or a flow does it, not a person.
 	unaudited bool
-	before    func(w *work) error        // refuses it, behind the locks
-	after     func(w *work, node dag.ID) // queues more behind the rules' changes
+	before    func(w *pipelinedTx) error        // refuses it, behind the locks
+	after     func(w *pipelinedTx, node dag.ID) // queues more behind the rules' changes
 }
 
 // lockTries bounds how often a lone job that an append makes a graph meanwhile
@@ -109,7 +109,7 @@ const lockTries = 3
 // hold begins a transaction and locks a workflow in it: the row of a graph, or
 // that of a lone job, which is then put as node 1 of a graph that is only
 // implied.
-func (s *Store) hold(ctx context.Context, reign *model.Reign, id uid.Workflow) (*work, *graphs, *lonely, error) {
+func (s *Store) hold(ctx context.Context, reign *model.Reign, id uid.Workflow) (*pipelinedTx, *graphs, *promotedJob, error) {
 	for try := 1; ; try++ {
 		w, err := s.begin(ctx, reign)
 		if err != nil {
@@ -128,7 +128,7 @@ func (s *Store) hold(ctx context.Context, reign *model.Reign, id uid.Workflow) (
 		// No graph. A lone job's row that an append changes while it is waited
 		// for comes back as nothing, yet stays locked: then this transaction
 		// must be given up before the workflow's row is asked for.
-		var lone *lonely
+		var lone *promotedJob
 		put := func(r tables.Raw) { lone = g.putLone(r) }
 		w.each(put, db.LockLoneSQL, id)
 		w.each(put, db.LockFinishedLoneSQL, id)
@@ -137,7 +137,7 @@ func (s *Store) hold(ctx context.Context, reign *model.Reign, id uid.Workflow) (
 			return nil, nil, nil, err
 		}
 		if lone != nil {
-			g.alone = true
+			g.rootImplied = true
 			return w, gs, lone, nil
 		}
 		w.end()
@@ -169,7 +169,7 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 		node = 1
 	}
 	g := gs.get(c.id)
-	if node == dag.Root && g.single(1) {
+	if node == dag.Root && g.isTopLevelFlow(1) {
 		node = 1
 	}
 	if c.before != nil {
@@ -178,7 +178,7 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 		}
 	}
 	wr := &writer{fresh: c.fresh}
-	h := &held{ctx: ctx, w: w, gs: gs, g: g, wr: wr, node: node, lone: lone, leased: c.leased}
+	h := &lockedCommand{ctx: ctx, w: w, gs: gs, g: g, wr: wr, node: node, lone: lone, leased: c.leased}
 	if w.plan != nil {
 		*w.plan = model.Plan{} // it may be about an earlier run of a chain
 	}
@@ -215,7 +215,7 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 }
 
 // decide has the rules decide about a command, and gives their decision to the writer.
-func (h *held) decide(c *command) error {
+func (h *lockedCommand) decide(c *command) error {
 	if c.plan == nil {
 		h.g.events = c.events(h.node)
 	} else if err := c.plan(h); err != nil {
@@ -240,8 +240,8 @@ func (h *held) decide(c *command) error {
 }
 
 // mayGoOn completes the decisions of retries, and returns the runs that must not go on again.
-func (gs *graphs) mayGoOn(ctx context.Context, w *work, leased func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
-	if err := gs.dropOutdated(ctx, w, leased); err != nil {
+func (gs *graphs) mayGoOn(ctx context.Context, w *pipelinedTx, leased func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
+	if err := gs.dropReplacedNodes(ctx, w, leased); err != nil {
 		return nil, err
 	}
 	refused, err = rejoinSchedules(ctx, w, gs.sorted()...)
@@ -292,7 +292,7 @@ func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflo
 }
 
 // restartWaits lets the waits in the queue begin at the later of run_at and now.
-func (s *Store) restartWaits(ctx context.Context, w *work, id uid.Workflow) error {
+func (s *Store) restartWaits(ctx context.Context, w *pipelinedTx, id uid.Workflow) error {
 	var nodes []int32
 	var waits []int64
 	w.each(func(r tables.Raw) {

@@ -33,8 +33,8 @@ func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Wor
 		return eff, tables.Invalid("the result has %d bytes, the limit is %d", len(result), s.config.MaxBody)
 	}
 	c := command{name: "dismiss", id: id, node: node, leased: leased, unaudited: true}
-	c.plan = func(h *held) error {
-		d := &dismissal{held: h, result: result, action: "dismiss", note: access.Note(ctx)}
+	c.plan = func(h *lockedCommand) error {
+		d := &dismissal{lockedCommand: h, result: result, action: "dismiss", note: access.Note(ctx)}
 		c.after = d.queue
 		return d.plan(name)
 	}
@@ -44,10 +44,10 @@ func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Wor
 
 // dismissal is a Dismiss behind its locks.
 type dismissal struct {
-	*held
+	*lockedCommand
 	result []byte
 	// write queues what changes beyond the rules.
-	write func(w *work)
+	write func(w *pipelinedTx)
 	// action and note go into the audit.
 	action, note string
 }
@@ -67,7 +67,7 @@ func (d *dismissal) plan(name string) error {
 	return d.dismissJob()
 }
 
-func (d *dismissal) queue(w *work, _ dag.ID) {
+func (d *dismissal) queue(w *pipelinedTx, _ dag.ID) {
 	d.write(w)
 	w.queue(db.AddAuditSQL, d.g.id, int32(d.node), d.action, d.note, access.From(d.ctx).Name)
 }
@@ -86,7 +86,7 @@ func (d *dismissal) dismissJob() error {
 			return fmt.Errorf("%w: %w", model.ErrRefused, flow.ErrWaived)
 		}
 	}
-	d.write = func(w *work) { w.setResult(id, d.result) }
+	d.write = func(w *pipelinedTx) { w.setResult(id, d.result) }
 	d.g.events = []dag.Event{{Kind: dag.Dismiss, Node: d.node}}
 	if job.IsBatch || job.Outcome != dag.Succeeded {
 		return nil
@@ -113,7 +113,7 @@ func (d *dismissal) dismissJob() error {
 }
 
 // waivedFlows returns those of the jobs that are flows whose undo functions somebody has waived.
-func waivedFlows(ctx context.Context, w *work, jobs []uid.Job) (map[uid.Job]bool, error) {
+func waivedFlows(ctx context.Context, w *pipelinedTx, jobs []uid.Job) (map[uid.Job]bool, error) {
 	var ask jobList
 	for _, j := range jobs {
 		ask.add(j.Workflow, dag.ID(j.Node))
@@ -161,7 +161,7 @@ func (d *dismissal) replaceStep(name string) error {
 	before := proto.Size(step)
 	step.Result = d.result
 	body, err := proto.Marshal(step)
-	d.write = func(w *work) {
+	d.write = func(w *pipelinedTx) {
 		w.queue(db.ReplaceCallSQL, body, d.g.id, int32(d.node), step.GetPlace(), int32(len(body)-before))
 	}
 	d.action = "replace answer"
@@ -208,7 +208,7 @@ func (d *dismissal) waive() error {
 		return fmt.Errorf("%w: %w", model.ErrRefused, err)
 	}
 	d.g.events = []dag.Event{{Kind: dag.Wake, Node: d.node, Force: true}}
-	d.write = func(w *work) { w.queue(db.WaiveSQL, d.g.id, int32(d.node)) }
+	d.write = func(w *pipelinedTx) { w.queue(db.WaiveSQL, d.g.id, int32(d.node)) }
 	d.action = "waive undo"
 	return nil
 }
@@ -216,7 +216,7 @@ func (d *dismissal) waive() error {
 // DismissMark says that somebody has dealt with the mark of a flow. A repeat changes nothing.
 func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (model.Effects, error) {
 	c := command{name: nameDismissMark, id: id, node: node}
-	c.plan = func(h *held) error {
+	c.plan = func(h *lockedCommand) error {
 		if err := h.load(h.node); err != nil {
 			return err
 		}
@@ -244,7 +244,7 @@ func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workf
 }
 
 // dismissMarks closes the open marks of the jobs of an operation's step.
-func dismissMarks(ctx context.Context, w *work, step *OperationStep, done *operated) (model.Effects, error) {
+func dismissMarks(ctx context.Context, w *pipelinedTx, step *OperationStep, done *operated) (model.Effects, error) {
 	var jobs jobList
 	for _, j := range step.Jobs {
 		jobs.add(j.Workflow, dag.ID(j.Node))

@@ -22,7 +22,7 @@ import (
 func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow, req model.LeaveOut, leased Leases) (model.LeftOut, model.Effects, error) {
 	var answer model.LeftOut
 	c := command{name: "leave out jobs of", id: id, leased: leased, unaudited: true}
-	c.plan = func(h *held) (err error) {
+	c.plan = func(h *lockedCommand) (err error) {
 		h.adopt()
 		h.remember(req.Keys)
 		answer, err = h.leaveOut(req.Jobs, req.Reason)
@@ -41,14 +41,14 @@ func (s *Store) LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string)
 }
 
 // adopt makes a lone job a graph. Only the members of a graph can be skipped, and keys are removed with its row.
-func (h *held) adopt() {
+func (h *lockedCommand) adopt() {
 	if h.lone != nil {
 		h.lone.queue(h.w, h.g.id)
-		h.g.alone = false
+		h.g.rootImplied = false
 	}
 }
 
-func (h *held) remember(keys []string) {
+func (h *lockedCommand) remember(keys []string) {
 	if len(keys) == 0 {
 		return
 	}
@@ -56,7 +56,7 @@ func (h *held) remember(keys []string) {
 	h.w.queue(db.AddAuditSQL, h.g.id, int32(dag.Root), "leave out later", access.Note(h.ctx), access.From(h.ctx).Name)
 }
 
-func (h *held) leaveOut(jobs []dag.ID, reason string) (answer model.LeftOut, err error) {
+func (h *lockedCommand) leaveOut(jobs []dag.ID, reason string) (answer model.LeftOut, err error) {
 	if err := h.load(jobs...); err != nil {
 		return answer, err
 	}
@@ -96,7 +96,7 @@ func leaveOutKeys(n *model.NewNode) []string {
 }
 
 // readLeftOut queues the read of those keys of a chunk that the workflow remembers. A chunk without keys costs nothing.
-func (g *graph) readLeftOut(w *work, chunk *model.Chunk) {
+func (g *graph) readLeftOut(w *pipelinedTx, chunk *model.Chunk) {
 	var keys []string
 	for i := range chunk.Nodes {
 		keys = append(keys, leaveOutKeys(&chunk.Nodes[i])...)

@@ -15,7 +15,7 @@ import (
 // RetryWith retries a job that has failed or was cancelled, with other arguments. The audit keeps the old ones.
 func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, args []byte, fresh bool, leased Leases) (model.Effects, error) {
 	c := command{name: nameRetry, id: job.Workflow, node: dag.ID(job.Node), leased: leased, fresh: fresh}
-	c.plan = func(h *held) error {
+	c.plan = func(h *lockedCommand) error {
 		if err := h.load(h.node); err != nil {
 			return err
 		}

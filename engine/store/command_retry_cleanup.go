@@ -10,9 +10,9 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// anew lists the jobs that begin a new life, by what they forget of the last one. Log lines
+// retryCleanup lists the jobs that begin a new life, by what they forget of the last one. Log lines
 // and attempts stay: they say which attempt they belong to. Rows of done_jobs name their life.
-type anew struct{ progress, failedSteps, steps, additions jobList }
+type retryCleanup struct{ progress, failedSteps, steps, additions jobList }
 
 // jobList is jobs as the arguments of a statement.
 type jobList struct {
@@ -24,14 +24,14 @@ func (l *jobList) add(id uid.Workflow, node dag.ID) {
 	l.ids, l.nodes = append(l.ids, id), append(l.nodes, int32(node))
 }
 
-func (l *jobList) queue(w *work, sql string) {
+func (l *jobList) queue(w *pipelinedTx, sql string) {
 	if len(l.ids) > 0 {
 		w.queue(sql, l.ids, l.nodes)
 	}
 }
 
 // add takes a job that was reset.
-func (a *anew) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh bool) {
+func (a *retryCleanup) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh bool) {
 	n := &c.Node
 	if n.Outcome == dag.Succeeded { // dismissed
 		return
@@ -48,16 +48,16 @@ func (a *anew) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh bool) {
 	}
 }
 
-func (a *anew) queue(w *work) {
+func (a *retryCleanup) queue(w *pipelinedTx) {
 	a.progress.queue(w, db.ForgetProgressSQL)
 	a.failedSteps.queue(w, db.ForgetFailedStepsSQL)
 	a.steps.queue(w, db.ForgetStepsSQL)
 	a.additions.queue(w, db.ReplaceAdditionsSQL)
 }
 
-// dropOutdated decides a retry with downstream once more, with the end of the nodes that the jobs
+// dropReplacedNodes decides a retry with downstream once more, with the end of the nodes that the jobs
 // which run again had added. Otherwise those would do their work beside the new ones.
-func (gs *graphs) dropOutdated(ctx context.Context, w *work, leased func(uid.Workflow) (Leases, error)) error {
+func (gs *graphs) dropReplacedNodes(ctx context.Context, w *pipelinedTx, leased func(uid.Workflow) (Leases, error)) error {
 	asked := map[*graph][]dag.Event{} // callers count these
 	for _, g := range gs.sorted() {
 		if !g.decided || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream }) {

@@ -8,7 +8,7 @@ import (
 // dropKept queues the end of what was stored for the last life of the waits that a decision
 // gives a new one: their kept signals, and the links to a question that was asked about
 // results which are now made again.
-func (g *graph) dropKept(w *work) {
+func (g *graph) dropKept(w *pipelinedTx) {
 	var renewed, unasked []int32
 	for i := range g.decision.Changes {
 		n := &g.decision.Changes[i].Node

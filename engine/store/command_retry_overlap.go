@@ -26,7 +26,7 @@ func (g *graph) goesOnAgain() bool {
 // rejoinSchedules counts runs that go on again among those of their schedules, so that the
 // clock starts none beside them. It returns the runs that would overlap another one, which
 // must stay as they are. Runs are locked before schedules, and schedules before unique keys.
-func rejoinSchedules(ctx context.Context, w *work, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
+func rejoinSchedules(ctx context.Context, w *pipelinedTx, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
 		if g.goesOnAgain() {
@@ -98,7 +98,7 @@ func (s *Store) DropLateRun(ctx context.Context, reign model.Reign, id uid.Workf
 	c := command{
 		name: "cancel", id: id,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
-		before: func(w *work) error {
+		before: func(w *pipelinedTx) error {
 			started, err := db.New(w.conn).HasStarted(ctx, id)
 			if err == nil && started {
 				err = errStarted

@@ -47,7 +47,7 @@ func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leas
 	}
 }
 
-func (s *Store) runOneNow(ctx context.Context, w *work, job uid.Job, leased Leases) (eff model.Effects, err error) {
+func (s *Store) runOneNow(ctx context.Context, w *pipelinedTx, job uid.Job, leased Leases) (eff model.Effects, err error) {
 	gs, lost, err := s.holdAll(ctx, w, []uid.Job{job})
 	if err != nil {
 		return eff, err
@@ -110,7 +110,7 @@ func (s *Store) MakeDue(ctx context.Context, reign model.Reign, step *OperationS
 }
 
 // runNow makes scheduled and retryable jobs due, and the failing jobs inside parked flows.
-func (s *Store) runNow(ctx context.Context, w *work, gs *graphs, step *OperationStep, done *operated) (model.Effects, error) {
+func (s *Store) runNow(ctx context.Context, w *pipelinedTx, gs *graphs, step *OperationStep, done *operated) (model.Effects, error) {
 	awaited, err := gs.notYetDue(ctx, w, step)
 	if err != nil {
 		return model.Effects{}, err
@@ -163,7 +163,7 @@ const mostFailingInside = 20_000
 
 // notYetDue returns for each job of a step what is to become due: the job itself, or the failing jobs inside a parked flow.
 // It loads the rows of those.
-func (gs *graphs) notYetDue(ctx context.Context, w *work, step *OperationStep) (map[uid.Job][]uid.Job, error) {
+func (gs *graphs) notYetDue(ctx context.Context, w *pipelinedTx, step *OperationStep) (map[uid.Job][]uid.Job, error) {
 	var released, parked, inside jobList
 	for _, j := range step.Jobs {
 		g := gs.byID[j.Workflow]

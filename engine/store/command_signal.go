@@ -71,7 +71,7 @@ func (s *Store) FirstSignals(ctx context.Context, reign model.Reign, signals []F
 }
 
 // lockWaits queues the locks, and a read that fills in the state which each node will have after its first signal.
-func (gs *graphs) lockWaits(w *work, signals []FirstSignal, states []heddlev1.State) {
+func (gs *graphs) lockWaits(w *pipelinedTx, signals []FirstSignal, states []heddlev1.State) {
 	var p db.UnsignalledNodesParams
 	seen := make(map[uid.Job]bool, len(signals))
 	for i, sent := range signals {
@@ -94,7 +94,7 @@ func (gs *graphs) lockWaits(w *work, signals []FirstSignal, states []heddlev1.St
 }
 
 // setResult queues the result of a node that has succeeded without running.
-func (w *work) setResult(job uid.Job, result []byte) {
+func (w *pipelinedTx) setResult(job uid.Job, result []byte) {
 	flags := int32(0)
 	if len(result) > tables.PayloadThreshold {
 		w.queue(db.PutResultSQL, job.Workflow, job.Node, result)

@@ -41,7 +41,7 @@ func TestCancelHugeBatch(t *testing.T) {
 	var tell []uid.Job
 	gone, steps := 0, 0
 	for {
-		eff, more, err := s.Step(ctx, reign, func(uid.Workflow) (Leases, error) { return leasesOf(2, 15_000), nil })
+		eff, more, err := s.AdvanceCascades(ctx, reign, func(uid.Workflow) (Leases, error) { return leasesOf(2, 15_000), nil })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,7 +49,7 @@ func TestCancelHugeBatch(t *testing.T) {
 			break
 		}
 		steps++
-		tell = append(tell, eff.Tell...)
+		tell = append(tell, eff.CancelRequests...)
 		gone += len(eff.Gone)
 		if n := queryInt(t, s, `SELECT cancelled - (SELECT count(*) FROM finished_jobs WHERE outcome = 4) FROM batches WHERE node = 1`); n != 0 {
 			t.Fatalf("the counter is %d off after step %d", n, steps)
@@ -96,7 +96,7 @@ func TestCancelManySmallBatches(t *testing.T) {
 	}
 	for more := true; more; steps++ {
 		var err error
-		_, more, err = s.Step(t.Context(), reign, none)
+		_, more, err = s.AdvanceCascades(t.Context(), reign, none)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -132,7 +132,7 @@ func TestStartHugeBatch(t *testing.T) {
 	}
 	next := int32(3)
 	for _, want := range []int{20, 20, 10} {
-		eff, more, err := s.Step(ctx, reign, nil)
+		eff, more, err := s.AdvanceCascades(ctx, reign, nil)
 		if err != nil || !more || len(eff.Ready) != want {
 			t.Fatalf("%d rows, more %v, %v", len(eff.Ready), more, err)
 		}
@@ -143,7 +143,7 @@ func TestStartHugeBatch(t *testing.T) {
 			next++
 		}
 	}
-	if _, more, err := s.Step(ctx, reign, nil); more || err != nil {
+	if _, more, err := s.AdvanceCascades(ctx, reign, nil); more || err != nil {
 		t.Errorf("more %v, %v", more, err)
 	}
 }

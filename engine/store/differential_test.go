@@ -236,7 +236,7 @@ func (tw *twin) report(intn func(int) int) {
 				thens = append(thens, events...)
 			}
 		default:
-			f.Ending, f.Again = model.EndFailed, true
+			f.Ending, f.WillRetry = model.EndFailed, true
 			if what == 9 {
 				f.Ending = model.EndSnoozed
 			}
@@ -287,7 +287,7 @@ func (tw *twin) report(intn func(int) int) {
 // late tells whether an end is written by a second transaction of its flush.
 func (tw *twin) late(items []model.Finish, e dag.Event) int {
 	for _, f := range items {
-		if dag.ID(f.Job.Node) == e.Node && f.Again {
+		if dag.ID(f.Job.Node) == e.Node && f.WillRetry {
 			return 1
 		}
 	}
@@ -329,7 +329,7 @@ func (tw *twin) repeat(items []model.Finish, refused []bool) {
 			tw.t.Fatalf("repeated flush of %+v: answered %+v; after %v", again[i], a, tw.log)
 		}
 	}
-	if len(eff.Ready)+len(eff.Gone)+len(eff.Tell) > 0 {
+	if len(eff.Ready)+len(eff.Gone)+len(eff.CancelRequests) > 0 {
 		tw.t.Fatalf("repeated flush: %+v", eff)
 	}
 	tw.compare("repeated flush")

@@ -13,7 +13,7 @@ import (
 // The store checks what a round writes against what its flow has stored, because any program may be a worker.
 
 // queueHistories queues the read of the stored calls that the rounds would replace, or whose names they would repeat.
-func (f *flush) queueHistories(w *work, p *roundsPlan) {
+func (f *flush) queueHistories(w *pipelinedTx, p *roundsPlan) {
 	var q db.CallsInTheWayParams
 	for k := range p.list {
 		item := &f.items[p.list[k].item]

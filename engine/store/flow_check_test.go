@@ -53,7 +53,7 @@ func TestRoundsAreCheckedAgainstTheirHistory(t *testing.T) {
 				t.Errorf("%+v, %v; want a refusal with %q", answers, err, c.refusal)
 			}
 			// Nothing of it was stored, so the round can go on.
-			if stored := f.store(roundOf(t, 1, endedStep(0, "pay", "1"), endedStep(1, "ship", "1"))); stored.Outdated {
+			if stored := f.store(roundOf(t, 1, endedStep(0, "pay", "1"), endedStep(1, "ship", "1"))); stored.MustStop {
 				t.Errorf("after %q, the next write is outdated", c.refusal)
 			}
 			f.has(storedCalls, 2)
@@ -73,7 +73,7 @@ func TestProgressForgetsLosses(t *testing.T) {
 			f := playFlow(t, s, reign)
 			for range 2 {
 				lost := finish(f.lease, model.EndLost)
-				lost.Again, lost.CutOff = true, true
+				lost.WillRetry, lost.CutOff = true, true
 				f.flush(lost)
 				f.lease = f.due(1)
 			}

@@ -24,7 +24,7 @@ import (
 func (s *Store) CancelCalls(ctx context.Context, reign model.Reign, lease fsm.Lease, calls []dag.ID, leased Leases) (model.Effects, error) {
 	flow := dag.ID(lease.Job.Node)
 	c := command{name: "cancel", id: lease.Job.Workflow, node: flow, leased: leased, unaudited: true}
-	c.plan = func(h *held) error {
+	c.plan = func(h *lockedCommand) error {
 		if err := h.load(append([]dag.ID{flow}, calls...)...); err != nil {
 			return err
 		}
@@ -46,13 +46,13 @@ func (s *Store) CancelCalls(ctx context.Context, reign model.Reign, lease fsm.Le
 // StopOverdue cancels a flow whose deadline is over. Unless it succeeds after all, it ends as failed.
 func (s *Store) StopOverdue(ctx context.Context, reign model.Reign, job uid.Job, leased Leases) (model.Effects, error) {
 	c := command{name: "cancel", id: job.Workflow, node: dag.ID(job.Node), leased: leased, unaudited: true}
-	c.plan = func(h *held) error {
+	c.plan = func(h *lockedCommand) error {
 		if err := h.load(h.node); err != nil {
 			return err
 		}
 		if n := h.g.rows[h.node].was; n.State == dag.Released && !n.Stopping && (n.Begun || h.g.runs(leased, job.Node)) {
 			h.g.events = []dag.Event{{Kind: dag.Cancel, Node: h.node}}
-			c.after = func(w *work, node dag.ID) { w.queue(db.MarkOverdueSQL, job.Workflow, int32(node)) }
+			c.after = func(w *pipelinedTx, node dag.ID) { w.queue(db.MarkOverdueSQL, job.Workflow, int32(node)) }
 		}
 		return nil
 	}
@@ -68,7 +68,7 @@ func overdueUnbegun(item *model.Finish) bool {
 // RetryFrom lets a flow forget a call and all later ones, and run again. It answers how many jobs run again.
 func (s *Store) RetryFrom(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, from model.Rewind, leased Leases) (jobs int, eff model.Effects, err error) {
 	c := command{name: nameRetry, id: id, node: node, leased: leased}
-	c.plan = func(h *held) error {
+	c.plan = func(h *lockedCommand) error {
 		return h.rewind(rewinding{Rewind: from, flow: h.node, find: func(calls []*heddlev1.Call) int {
 			return slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return c.GetName() == from.Call })
 		}})
@@ -82,25 +82,25 @@ func noteFromCall(call, note string) string {
 	return strings.TrimSuffix(fmt.Sprintf("from the call %q: %s", call, note), ": ")
 }
 
-// held is a command behind its locks, before the rules decide.
-type held struct {
+// lockedCommand is a command behind its locks, before the rules decide.
+type lockedCommand struct {
 	ctx    context.Context
-	w      *work
+	w      *pipelinedTx
 	gs     *graphs
 	g      *graph
 	wr     *writer
 	node   dag.ID
-	lone   *lonely // nil: the run is a graph
+	lone   *promotedJob // nil: the run is a graph
 	leased Leases
 	// verify, if a plan sets it, may refuse what the rules have decided.
 	verify func() error
 }
 
 // load reads nodes.
-func (h *held) load(nodes ...dag.ID) error {
+func (h *lockedCommand) load(nodes ...dag.ID) error {
 	var ask jobList
 	for _, id := range nodes {
-		if _, known := h.g.rows[id]; !known && !h.g.alone {
+		if _, known := h.g.rows[id]; !known && !h.g.rootImplied {
 			ask.add(h.g.id, id)
 		}
 	}
@@ -111,7 +111,7 @@ func (h *held) load(nodes ...dag.ID) error {
 }
 
 // calls reads the calls of a flow.
-func (h *held) calls(flow dag.ID) ([]*heddlev1.Call, error) {
+func (h *lockedCommand) calls(flow dag.ID) ([]*heddlev1.Call, error) {
 	rows, err := db.New(h.w.conn).CallsOf(h.ctx, db.CallsOfParams{ID: h.g.id, Node: int32(flow)})
 	if err != nil {
 		return nil, err
@@ -136,7 +136,7 @@ type rewinding struct {
 }
 
 // rewind adds the events of such a retry to those of the graph.
-func (h *held) rewind(r rewinding) error {
+func (h *lockedCommand) rewind(r rewinding) error {
 	if err := h.load(r.flow); err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (h *held) rewind(r rewinding) error {
 }
 
 // refuseAfterUndoing refuses a retry from a call of a flow that has begun to undo its work. child is the node of that call, or 0.
-func (h *held) refuseAfterUndoing(name string, child int32) error {
+func (h *lockedCommand) refuseAfterUndoing(name string, child int32) error {
 	marks, err := db.New(h.w.conn).OpenMarksOf(h.ctx, h.g.id)
 	if err != nil {
 		return err
@@ -198,7 +198,7 @@ func (h *held) refuseAfterUndoing(name string, child int32) error {
 }
 
 // retry plans a retry. That of a call with downstream runs its flow again from there.
-func (h *held) retry(downstream, fresh bool) error {
+func (h *lockedCommand) retry(downstream, fresh bool) error {
 	if err := h.load(h.node); err != nil {
 		return err
 	}
@@ -213,9 +213,9 @@ func (h *held) retry(downstream, fresh bool) error {
 }
 
 // resume lifts the pause of a flow that was submitted alone, as a cancel of any other workflow does.
-func (h *held) resume() {
+func (h *lockedCommand) resume() {
 	root := h.g.rows[dag.Root]
-	if !h.g.single(h.node) || root.flags&tables.FlagPaused == 0 {
+	if !h.g.isTopLevelFlow(h.node) || root.flags&tables.FlagPaused == 0 {
 		return
 	}
 	root.flags &^= tables.FlagPaused

@@ -76,7 +76,7 @@ func (n *nextRuns) add(now time.Time, g *graph, run *nextRun) (uid.Workflow, err
 }
 
 // queue comes before the old runs end: their rows are read, and their keys must not become free.
-func (n *nextRuns) queue(w *work, eff *effects) {
+func (n *nextRuns) queue(w *pipelinedTx, eff *effects) {
 	p := &n.runs
 	if len(p.Ids) == 0 {
 		return
@@ -96,7 +96,7 @@ func (n *nextRuns) queue(w *work, eff *effects) {
 	w.queue(db.MoveKeysSQL, p.Ids, p.Nexts)
 }
 
-func queueTags(w *work, tags *create.Tags) {
+func queueTags(w *pipelinedTx, tags *create.Tags) {
 	pipe := &create.Pipe{}
 	_ = tags.Insert(context.Background(), db.New(pipe)) // a pipe does not fail
 	w.batch.QueuedQueries = append(w.batch.QueuedQueries, pipe.QueuedQueries...)
@@ -117,16 +117,16 @@ func (h *handOvers) add(from, to uid.Workflow, what handOver) {
 func (h *handOvers) args() []any { return []any{h.Ids, h.Nexts, h.Everything, h.Starts, h.Followers} }
 
 // againAsNewRun plans the run that continues a flow which was submitted alone, and returns its id.
-func (t *turn) againAsNewRun() (uid.Workflow, error) {
+func (t *roundPlanner) againAsNewRun() (uid.Workflow, error) {
 	settings, err := t.settingsAfterAgain()
 	if err != nil {
 		return uid.Workflow{}, err
 	}
-	return t.p.next.add(t.f.now, t.g, &nextRun{args: t.item.Round.Again, settings: settings})
+	return t.p.next.add(t.f.now, t.g, &nextRun{args: t.item.Round.ContinueArgs, settings: settings})
 }
 
 // startForMessage plans the run that an unread message starts.
-func (t *turn) startForMessage(succeeded bool) error {
+func (t *roundPlanner) startForMessage(succeeded bool) error {
 	run := t.round.started
 	run.settings = *cmp.Or(t.round.senderSettings, new(t.settings()))
 	run.afterSuccess = succeeded
@@ -135,15 +135,15 @@ func (t *turn) startForMessage(succeeded bool) error {
 }
 
 // againInPlace lets a flow inside a larger graph forget its calls, and begin with other arguments.
-func (t *turn) againInPlace() error {
+func (t *roundPlanner) againInPlace() error {
 	id, node, in := t.g.id, int32(t.id), t.item.Round
-	t.p.more = append(t.p.more, func(w *work) { w.queue(db.SetArgsSQL, id, node, in.Again) })
-	if in.AgainWith != nil {
+	t.p.more = append(t.p.more, func(w *pipelinedTx) { w.queue(db.SetArgsSQL, id, node, in.ContinueArgs) })
+	if in.ContinueOptions != nil {
 		settings, err := t.settingsAfterAgain()
 		if err != nil {
 			return err
 		}
-		t.p.more = append(t.p.more, func(w *work) {
+		t.p.more = append(t.p.more, func(w *pipelinedTx) {
 			w.queue(db.SetFlowJobSQL, settings.route, settings.priority, settings.maxAttempts, settings.key, settings.opts, id, node)
 			var tags create.Tags
 			tags.Add(id, node, settings.opts)

@@ -19,7 +19,7 @@ const postLockWait = 250 * time.Millisecond
 type lockedRuns map[uid.Workflow]bool
 
 // leaveOut answers the messages to runs that are still locked with model.ErrFlowLocked, and returns the other ones of todo.
-func (l lockedRuns) leaveOut(ctx context.Context, w *work, out []model.Posted, todo []int) ([]int, error) {
+func (l lockedRuns) leaveOut(ctx context.Context, w *pipelinedTx, out []model.Posted, todo []int) ([]int, error) {
 	var suspects []uid.Workflow
 	for _, i := range todo {
 		if l[out[i].Run] {

@@ -14,7 +14,7 @@ import (
 )
 
 // readMailboxes queues the read of what some flows have not received. The flows must be locked by then.
-func readMailboxes(w *work, flows jobList) map[uid.Job]flow.Mailbox {
+func readMailboxes(w *pipelinedTx, flows jobList) map[uid.Job]flow.Mailbox {
 	boxes := make(map[uid.Job]flow.Mailbox, len(flows.ids))
 	for i, id := range flows.ids {
 		boxes[uid.Job{Workflow: id, Node: flows.nodes[i]}] = flow.Mailbox{}
@@ -124,7 +124,7 @@ func admitRedirected(gs *graphs, box flow.Mailbox, move *model.UnreadMove, messa
 }
 
 // queueUnreadMove queues the change of the messages, and its record.
-func queueUnreadMove(ctx context.Context, w *work, move *model.UnreadMove, messages []db.PickUnreadRow) {
+func queueUnreadMove(ctx context.Context, w *pipelinedTx, move *model.UnreadMove, messages []db.PickUnreadRow) {
 	numbers := make([]int64, len(messages))
 	for i, m := range messages {
 		numbers[i] = m.Number

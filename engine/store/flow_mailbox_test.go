@@ -18,7 +18,7 @@ func shareMailboxes(t *testing.T, s *opened) {
 // again lets the flow begin anew, and plays its next run from then on.
 func (f *playedFlow) again() {
 	f.t.Helper()
-	f.flush(f.item(model.EndSucceeded, model.Round{Again: []byte(`1`)}))
+	f.flush(f.item(model.EndSucceeded, model.Round{ContinueArgs: []byte(`1`)}))
 	next, err := f.s.LastRun(f.t.Context(), f.id)
 	if err != nil || next == f.id {
 		f.t.Fatalf("the next run of %s: %s, %v", f.id, next, err)

@@ -18,14 +18,14 @@ import (
 
 // noteCutOff sets FlagCutOff if a step of the flow may have run without being stored, and clears it once the flow
 // has got further. A flow that was cut off has begun, so that a cancel lets it undo its work.
-func (t *turn) noteCutOff(n *dag.Node) {
+func (t *roundPlanner) noteCutOff(n *dag.Node) {
 	row, in := t.g.rows[t.id], t.item.Round
 	startedAfterStop := t.item.Flags&tables.FlagStopping != 0 // so the function could not run a step
 	switch {
 	case t.item.CutOff && !startedAfterStop:
 		row.flags |= tables.FlagCutOff
 		n.Begun = true
-	case in != nil && !t.stored.Outdated && !in.Stopping && flow.GetsPastLostWork(in.CallMessages(), in.Awaited != nil):
+	case in != nil && !t.stored.MustStop && !in.Stopping && flow.GetsPastLostWork(in.CallMessages(), in.Awaited != nil):
 		row.flags &^= tables.FlagCutOff
 	}
 	t.g.rows[t.id] = row
@@ -33,7 +33,7 @@ func (t *turn) noteCutOff(n *dag.Node) {
 
 // notesOf returns the encoded notes of a call. The call that begins the undoing records FlagCutOff, which the
 // undo functions then set and clear like any other work.
-func (t *turn) notesOf(c *model.Call) ([]byte, error) {
+func (t *roundPlanner) notesOf(c *model.Call) ([]byte, error) {
 	if c.GetType() != heddlev1.CallType_CALL_TYPE_UNDO || t.g.rows[t.id].flags&tables.FlagCutOff == 0 {
 		return c.EncodedNotes, nil
 	}
@@ -41,10 +41,10 @@ func (t *turn) notesOf(c *model.Call) ([]byte, error) {
 }
 
 // remains returns what the report says of a flow that ends without success.
-func (t *turn) remains(n *dag.Node) flow.Remains {
+func (t *roundPlanner) remains(n *dag.Node) flow.Remains {
 	r := flow.Remains{CutOff: t.item.CutOff, Error: t.item.Error}
 	// A force that comes after the undo functions have finished skips nothing.
-	if in := t.item.Round; in != nil && !t.stored.Outdated && (!n.Cancelled || in.Undoing != nil) {
+	if in := t.item.Round; in != nil && !t.stored.MustStop && (!n.Cancelled || in.Undoing != nil) {
 		r.ByFunction, r.Undoing = true, in.Undoing
 	}
 	return r
@@ -64,7 +64,7 @@ func (m *flowMarks) add(id uid.Workflow, node dag.ID, remains flow.Remains) {
 }
 
 // queue lets the transaction mark the ends last, when the calls and the children are as it leaves them.
-func (m *flowMarks) queue(w *work) {
+func (m *flowMarks) queue(w *pipelinedTx) {
 	m.revived.queue(w, db.ClearMarksSQL)
 	if len(m.remains) == 0 {
 		return
@@ -79,7 +79,7 @@ func (m *flowMarks) queue(w *work) {
 }
 
 // read completes the remains from the tables.
-func (m *flowMarks) read(ctx context.Context, w *work) error {
+func (m *flowMarks) read(ctx context.Context, w *pipelinedTx) error {
 	ords := make([]int32, len(m.remains))
 	for i := range ords {
 		ords[i] = int32(i)
@@ -101,7 +101,7 @@ func (m *flowMarks) read(ctx context.Context, w *work) error {
 	return w.send(ctx)
 }
 
-func (m *flowMarks) write(w *work) {
+func (m *flowMarks) write(w *pipelinedTx) {
 	var q db.SetMarksParams
 	for i := range m.remains {
 		v := m.remains[i].Verdict()

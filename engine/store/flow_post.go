@@ -20,7 +20,7 @@ import (
 )
 
 // lockFlows queues the locks and the reads of flows.
-func (gs *graphs) lockFlows(w *work, flows jobList) {
+func (gs *graphs) lockFlows(w *pipelinedTx, flows jobList) {
 	ids := slices.Clone(flows.ids)
 	slices.SortFunc(ids, uid.Compare)
 	ids = slices.Compact(ids)
@@ -30,7 +30,7 @@ func (gs *graphs) lockFlows(w *work, flows jobList) {
 }
 
 // wakeFlows has the rules decide the events of graphs, and commits.
-func (gs *graphs) wakeFlows(ctx context.Context, w *work, wr *writer) (model.Effects, error) {
+func (gs *graphs) wakeFlows(ctx context.Context, w *pipelinedTx, wr *writer) (model.Effects, error) {
 	refused, err := gs.decide(ctx, w, nil)
 	for _, why := range refused {
 		err = errors.Join(err, why)
@@ -173,7 +173,7 @@ func addressees(posts []model.Post, out []model.Posted, todo []int) (flows jobLi
 }
 
 // lockAddressees locks and reads flows, and returns their mailboxes.
-func (s *Store) lockAddressees(ctx context.Context, w *work, gs *graphs, flows jobList) (map[uid.Job]flow.Mailbox, error) {
+func (s *Store) lockAddressees(ctx context.Context, w *pipelinedTx, gs *graphs, flows jobList) (map[uid.Job]flow.Mailbox, error) {
 	if len(flows.ids) == 0 {
 		return nil, nil
 	}
@@ -202,7 +202,7 @@ func (g *graph) refuseMessage(id dag.ID, box flow.Mailbox, p *model.Post) error 
 }
 
 // address finds the flows that messages are for. It answers those that need no lock, and lists the others.
-func address(ctx context.Context, w *work, posts []model.Post) (out []model.Posted, todo []int, err error) {
+func address(ctx context.Context, w *pipelinedTx, posts []model.Post) (out []model.Posted, todo []int, err error) {
 	var ask db.FindAddresseesParams
 	for i, p := range posts {
 		ask.Ords, ask.Ids, ask.Nodes = append(ask.Ords, int32(i)), append(ask.Ids, p.To.Workflow), append(ask.Nodes, p.To.Node)

@@ -16,7 +16,7 @@ import (
 
 // rewindOpen plans that an open flow forgets calls, and runs again from the first of them. Those that are open are
 // cancelled. The flow itself does not end, so nothing around it notices.
-func (h *held) rewindOpen(node dag.ID, forgotten []*heddlev1.Call) error {
+func (h *lockedCommand) rewindOpen(node dag.ID, forgotten []*heddlev1.Call) error {
 	n := h.g.rows[node].was
 	switch {
 	case n.Stopping || n.Cancelled:
@@ -67,17 +67,17 @@ func lastCallNamed(calls []*heddlev1.Call, name string) int {
 
 // rewindFlows lets each flow of an operation's step run again from a call. The rules decide about one flow after the
 // other, since the events of one must be dropped together.
-func rewindFlows(ctx context.Context, w *work, gs *graphs, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
+func rewindFlows(ctx context.Context, w *pipelinedTx, gs *graphs, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
 	from := model.Rewind{Call: op.Request.GetFromCall(), Downstream: op.Request.GetDownstream(), EvenOpen: true}
 	leased := func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil }
-	accepted := map[uid.Workflow][]*held{}
+	accepted := map[uid.Workflow][]*lockedCommand{}
 	for _, j := range step.Jobs {
 		g := gs.byID[j.Workflow]
 		if g == nil {
 			done.passedOver++
 			continue
 		}
-		h := &held{ctx: ctx, w: w, gs: gs, g: g, wr: &writer{}, node: dag.ID(j.Node), leased: step.Leased[j.Workflow]}
+		h := &lockedCommand{ctx: ctx, w: w, gs: gs, g: g, wr: &writer{}, node: dag.ID(j.Node), leased: step.Leased[j.Workflow]}
 		err := h.tryRewind(rewinding{
 			Rewind: from, flow: h.node,
 			find: func(calls []*heddlev1.Call) int { return lastCallNamed(calls, from.Call) },
@@ -114,7 +114,7 @@ func rewindFlows(ctx context.Context, w *work, gs *graphs, op *model.Operation, 
 }
 
 // tryRewind adds the events of one flow to those of its graph, unless they are refused.
-func (h *held) tryRewind(r rewinding) error {
+func (h *lockedCommand) tryRewind(r rewinding) error {
 	g := h.g
 	before := g.events
 	node, known := g.region.Node(r.flow)
@@ -138,7 +138,7 @@ func (h *held) tryRewind(r rewinding) error {
 }
 
 // advise replaces the advice of a refusal where the rules cannot know that it would be refused as well.
-func (h *held) advise(refusal error) error {
+func (h *lockedCommand) advise(refusal error) error {
 	var goneOn *dag.GoneOnError
 	if !errors.As(refusal, &goneOn) {
 		return refusal

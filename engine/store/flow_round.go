@@ -47,7 +47,7 @@ type roundsPlan struct {
 	big         db.PutResultsParams
 	requeue     requeued
 	next        nextRuns
-	more        []func(*work)
+	more        []func(*pipelinedTx)
 }
 
 // ofFlow reports whether an item comes this way.
@@ -56,7 +56,7 @@ func ofFlow(item *model.Finish) bool {
 }
 
 // queueRounds queues the reads of the flows and their mailboxes.
-func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
+func (f *flush) queueRounds(w *pipelinedTx, gs *graphs, p *roundsPlan) {
 	var flows, holders jobList
 	var mail db.HaveMailParams
 	var starts db.FirstStartsParams
@@ -69,7 +69,7 @@ func (f *flush) queueRounds(w *work, gs *graphs, p *roundsPlan) {
 		if item.Batch > 0 {
 			holders.add(id, dag.ID(item.Batch))
 		}
-		if !item.Again && item.Flags&tables.FlagUnique != 0 && !overdueUnbegun(item) {
+		if !item.WillRetry && item.Flags&tables.FlagUnique != 0 && !overdueUnbegun(item) {
 			starts.Ords, starts.Ids = append(starts.Ords, int32(k)), append(starts.Ids, id)
 		}
 		if item.Round == nil {
@@ -130,14 +130,14 @@ func (f *flush) planRounds(gs *graphs, wr *writer, p *roundsPlan) (left []int, e
 			left = append(left, r.item)
 		case !row.was.Flow:
 			f.answers[r.item].Err = tables.Invalid("job %s is not a flow, so it has no rounds", item.Job)
-		case item.Worker == "" && !item.Again && item.Round == nil && row.was.Begun: // its wait in the queue was over, but it has begun after all
+		case item.Worker == "" && !item.WillRetry && item.Round == nil && row.was.Begun: // its wait in the queue was over, but it has begun after all
 			f.answers[r.item].Stale = true
 		default:
 			f.answers[r.item].Err = r.checkWrite(item.Round, fr, row.was.Life)
 			if f.answers[r.item].Err != nil {
 				continue
 			}
-			t := turn{f: f, p: p, wr: wr, g: g, id: id, row: fr, round: r, item: *item, answer: &f.answers[r.item]}
+			t := roundPlanner{f: f, p: p, wr: wr, g: g, id: id, row: fr, round: r, item: *item, answer: &f.answers[r.item]}
 			if err := t.plan(); err != nil {
 				return nil, fmt.Errorf("flow %s: %w", item.Job, err)
 			}
@@ -146,8 +146,8 @@ func (f *flush) planRounds(gs *graphs, wr *writer, p *roundsPlan) (left []int, e
 	return left, nil
 }
 
-// turn plans one item whose flow is as it says.
-type turn struct {
+// roundPlanner plans one item whose flow is as it says.
+type roundPlanner struct {
 	f      *flush
 	p      *roundsPlan
 	wr     *writer
@@ -160,17 +160,17 @@ type turn struct {
 	stored model.StoredRound
 }
 
-func (t *turn) plan() error {
+func (t *roundPlanner) plan() error {
 	g, item, in := t.g, &t.item, t.item.Round
 	n := g.rows[t.id].was
 	n.Running = true
 	t.row.round = &roundMark{}
 	t.stored = model.StoredRound{
-		Outdated: in != nil && (in.Writes != t.row.writes || t.round.dropped), Stopping: n.Stopping || n.Cancelled, Paused: g.rows[dag.Root].flags&tables.FlagPaused != 0,
+		MustStop: in != nil && (in.Writes != t.row.writes || t.round.dropped), Stopping: n.Stopping || n.Cancelled, Paused: g.rows[dag.Root].flags&tables.FlagPaused != 0,
 	}
 	*t.answer = model.Flushed{Round: &t.stored}
-	if in != nil && !t.stored.Outdated {
-		n.Begun = n.Begun || len(in.Calls) > 0 || in.Published != nil || in.Undos != nil || in.Again != nil && !g.single(t.id)
+	if in != nil && !t.stored.MustStop {
+		n.Begun = n.Begun || len(in.Calls) > 0 || in.Published != nil || in.Undos != nil || in.ContinueArgs != nil && !g.isTopLevelFlow(t.id)
 		if err := t.write(in); err != nil {
 			return err
 		}
@@ -202,15 +202,15 @@ func (t *turn) plan() error {
 }
 
 // roundEnd gathers what decides the future of the flow.
-func (t *turn) roundEnd(n *dag.Node) flow.RoundEnd {
+func (t *roundPlanner) roundEnd(n *dag.Node) flow.RoundEnd {
 	end := flow.RoundEnd{
-		Ending: roundEnding(&t.item), Outdated: t.stored.Outdated, HasAwaitedMail: t.round.mail,
+		Ending: roundEnding(&t.item), Outdated: t.stored.MustStop, HasAwaitedMail: t.round.mail,
 		KnowsOfStop:  t.item.Flags&tables.FlagStopping != 0, // by its lease, if the round stores nothing
-		HasOpenCalls: n.Total > 0 || len(t.stored.Nodes) > 0, TopLevel: t.g.single(t.id),
+		HasOpenCalls: n.Total > 0 || len(t.stored.Nodes) > 0, TopLevel: t.g.isTopLevelFlow(t.id),
 		Paused: t.stored.Paused, Stopping: n.Stopping, Overdue: t.g.rows[t.id].flags&tables.FlagOverdue != 0, ForceCancelled: n.Cancelled,
 	}
 	if in := t.item.Round; in != nil {
-		end.Continues, end.NamesEvents, end.KnowsOfStop = in.Again != nil, in.Awaited != nil, in.Stopping
+		end.Continues, end.NamesEvents, end.KnowsOfStop = in.ContinueArgs != nil, in.Awaited != nil, in.Stopping
 	}
 	return end
 }
@@ -221,7 +221,7 @@ func roundEnding(item *model.Finish) flow.Ending {
 		return flow.Stored
 	case item.Ending == model.EndParked:
 		return flow.Parked
-	case item.Again:
+	case item.WillRetry:
 		return flow.Interrupted
 	case item.Ending == model.EndSucceeded:
 		return flow.Succeeded
@@ -232,17 +232,17 @@ func roundEnding(item *model.Finish) flow.Ending {
 }
 
 // keepRunning answers a write in the middle of a round.
-func (t *turn) keepRunning(n *dag.Node) {
+func (t *roundPlanner) keepRunning(n *dag.Node) {
 	t.row.round.advanced = true
-	if t.stored.Outdated {
+	if t.stored.MustStop {
 		t.row.round = nil
 	}
 	// After a cancel with force, the round must not go on to its undo functions.
-	t.stored.Outdated = t.stored.Outdated || n.Cancelled
+	t.stored.MustStop = t.stored.MustStop || n.Cancelled
 }
 
 // requeue lets the flow wait for its next attempt.
-func (t *turn) requeue(n *dag.Node) {
+func (t *roundPlanner) requeue(n *dag.Node) {
 	item := &t.item
 	item.Batch = -1
 	if !t.row.lone || len(t.stored.Nodes) > 0 {
@@ -262,12 +262,12 @@ func (t *turn) requeue(n *dag.Node) {
 }
 
 // write plans what the round has gathered.
-func (t *turn) write(in *model.Round) error {
+func (t *roundPlanner) write(in *model.Round) error {
 	g, p, id, node := t.g, t.p, t.g.id, int32(t.id)
 	t.row.round.wrote = true
 	use := dag.Event{Kind: dag.Use, Node: t.id, Members: slices.Clone(in.Abandoned)}
 	for _, batch := range in.Abandoned {
-		p.more = append(p.more, func(w *work) { w.queue(db.AbandonBatchSQL, id, int32(batch)) })
+		p.more = append(p.more, func(w *pipelinedTx) { w.queue(db.AbandonBatchSQL, id, int32(batch)) })
 	}
 	filled, err := t.addNodes(in)
 	if err != nil {
@@ -306,17 +306,17 @@ func (t *turn) write(in *model.Round) error {
 		q.Ids, q.Nodes, q.Bodies = append(q.Ids, id), append(q.Nodes, node), append(q.Bodies, in.Published)
 	}
 	if in.Unreached != nil {
-		p.more = append(p.more, func(w *work) { w.queue(db.SetUnreachedSQL, id, node, in.Unreached.GetPlaces()) })
+		p.more = append(p.more, func(w *pipelinedTx) { w.queue(db.SetUnreachedSQL, id, node, in.Unreached.GetPlaces()) })
 	}
 	if in.Undos != nil {
-		p.more = append(p.more, func(w *work) { w.queue(db.SetUndosSQL, id, node, in.Undos.GetCount(), in.Undos.GetPositions()) })
+		p.more = append(p.more, func(w *pipelinedTx) { w.queue(db.SetUndosSQL, id, node, in.Undos.GetCount(), in.Undos.GetPositions()) })
 	}
 	t.wr.eff.Touched = append(t.wr.eff.Touched, id)
 	return nil
 }
 
 // nodeOf returns the node of a call, which it may have got just now; 0: it has none.
-func (t *turn) nodeOf(c *model.Call) dag.ID {
+func (t *roundPlanner) nodeOf(c *model.Call) dag.ID {
 	if node, ok := t.stored.Nodes[c.Place]; ok {
 		return dag.ID(node)
 	}
@@ -324,7 +324,7 @@ func (t *turn) nodeOf(c *model.Call) dag.ID {
 }
 
 // addNodes plans the nodes of calls. It returns the events for the batches that are complete with them.
-func (t *turn) addNodes(in *model.Round) (filled []dag.Event, err error) {
+func (t *roundPlanner) addNodes(in *model.Round) (filled []dag.Event, err error) {
 	if len(in.Nodes) == 0 {
 		return nil, nil
 	}
@@ -373,13 +373,13 @@ func (t *turn) addNodes(in *model.Round) (filled []dag.Event, err error) {
 		}
 	}
 	if t.row.lone {
-		g.added.adopt, g.alone = &lonely{kind: rowOpen, marks: g.rows[dag.Root].flags}, false
+		g.added.adopt, g.rootImplied = &promotedJob{kind: rowOpen, marks: g.rows[dag.Root].flags}, false
 	}
 	return filled, nil
 }
 
 // await parks the flow for what its round has named.
-func (t *turn) await(events *heddlev1.Awaited) {
+func (t *roundPlanner) await(events *heddlev1.Awaited) {
 	var calls []dag.ID
 	for _, node := range events.GetNodes() {
 		calls = append(calls, dag.ID(node))
@@ -391,16 +391,16 @@ func (t *turn) await(events *heddlev1.Awaited) {
 	t.park(false, calls...)
 }
 
-func (t *turn) park(due bool, calls ...dag.ID) {
+func (t *roundPlanner) park(due bool, calls ...dag.ID) {
 	t.row.round.parks, t.row.round.advanced, t.answer.Parked = true, true, true
 	t.g.events = append(t.g.events, dag.Event{Kind: dag.Park, Node: t.id, Force: due, Members: calls})
 }
 
 // end moves the flow to the history.
-func (t *turn) end(n *dag.Node, action flow.Action) error {
+func (t *roundPlanner) end(n *dag.Node, action flow.Action) error {
 	g, item, row := t.g, &t.item, t.g.rows[t.id]
 	if action == flow.EndCancelled {
-		item.Ending, item.Again, item.Result = model.EndCancelled, false, nil
+		item.Ending, item.WillRetry, item.Result = model.EndCancelled, false, nil
 	}
 	item.CutOff = row.flags&tables.FlagCutOff != 0
 	if item.Ending != model.EndSucceeded && n.Begun {
@@ -408,7 +408,7 @@ func (t *turn) end(n *dag.Node, action flow.Action) error {
 	}
 	var err error
 	switch {
-	case !g.single(t.id) || n.Cancelled:
+	case !g.isTopLevelFlow(t.id) || n.Cancelled:
 	case action == flow.ContinueAsNewRun:
 		var next uid.Workflow
 		next, err = t.againAsNewRun()
@@ -433,7 +433,7 @@ func (t *turn) end(n *dag.Node, action flow.Action) error {
 		}
 		return err
 	}
-	if g.single(t.id) {
+	if g.isTopLevelFlow(t.id) {
 		g.result = append([]byte{}, item.Result...)
 	}
 	// As the move will leave the flags; a change beyond them is written after.
@@ -444,7 +444,7 @@ func (t *turn) end(n *dag.Node, action flow.Action) error {
 }
 
 // queue queues what the rounds have gathered, and the ends of their flows. The rules' changes follow.
-func (p *roundsPlan) queue(w *work, eff *effects) {
+func (p *roundsPlan) queue(w *pipelinedTx, eff *effects) {
 	if q := &p.calls; len(q.Ids) > 0 {
 		w.queue(db.PutCallsSQL, q.Ids, q.Nodes, q.Places, q.Children, q.Bodies, q.Names, q.Notes)
 	}
@@ -477,7 +477,7 @@ func (p *roundsPlan) queue(w *work, eff *effects) {
 }
 
 // queueAgain comes after the rules' changes: it lets the flows wait whose attempts have failed.
-func (p *roundsPlan) queueAgain(w *work, eff *effects) {
+func (p *roundsPlan) queueAgain(w *pipelinedTx, eff *effects) {
 	if len(p.requeue.Ids) > 0 {
 		w.each(func(r tables.Raw) {
 			row := r.Ready()

@@ -24,7 +24,7 @@ func onlyStep(item *model.Finish) bool {
 // onlyEnd reports whether an item is the success of a flow that has no other node and no unique key, and nothing more to store.
 func onlyEnd(item *model.Finish) bool {
 	in := item.Round
-	return item.Ending == model.EndSucceeded && in != nil && onlyCalls(in) && len(in.Calls) == 0 && in.Again == nil && item.Then == nil &&
+	return item.Ending == model.EndSucceeded && in != nil && onlyCalls(in) && len(in.Calls) == 0 && in.ContinueArgs == nil && item.Then == nil &&
 		item.Batch < 0 && item.Flags&(tables.FlagFlow|tables.FlagUnique) == tables.FlagFlow && len(item.Result) <= tables.PayloadThreshold
 }
 
@@ -76,7 +76,7 @@ func (f *flush) writePlain(ctx context.Context, todo []int) (left []int, err err
 		w.each(func(r tables.Raw) {
 			i := int(r.Int4(0))
 			forced := r.Int4(1)&tables.FlagCancelled != 0
-			stored[i] = &model.StoredRound{Outdated: forced, Stopping: forced || r.Int4(1)&tables.FlagStopping != 0, Paused: paused[f.items[i].Job.Workflow]}
+			stored[i] = &model.StoredRound{MustStop: forced, Stopping: forced || r.Int4(1)&tables.FlagStopping != 0, Paused: paused[f.items[i].Job.Workflow]}
 		}, db.StoreStepCallsSQL, flow.StoredBytes, p.Ords, p.Ids, p.Nodes, p.Turns, p.Writes, p.Lone, p.Places, p.Bodies, p.Names, p.Notes)
 	}
 	var moved int64

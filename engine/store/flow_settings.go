@@ -60,14 +60,14 @@ func (s *Store) senderSettings(job *model.Job) (flowSettings, error) {
 }
 
 // settings returns those that the flow has now.
-func (t *turn) settings() flowSettings {
+func (t *roundPlanner) settings() flowSettings {
 	row := t.g.rows[t.id]
 	return flowSettings{route: t.row.route, priority: row.priority, maxAttempts: t.row.maxAttempts, key: t.row.key, opts: row.opts}
 }
 
 // settingsAfterAgain returns the flow's settings, with those in their place that its round has set.
-func (t *turn) settingsAfterAgain() (flowSettings, error) {
-	settings, with := t.settings(), t.item.Round.AgainWith
+func (t *roundPlanner) settingsAfterAgain() (flowSettings, error) {
+	settings, with := t.settings(), t.item.Round.ContinueOptions
 	if with == nil {
 		return settings, nil
 	}

@@ -30,7 +30,7 @@ func reported(item *model.Finish) ([]*heddlev1.Call, *heddlev1.Awaited) {
 
 // queueCallsToStandAt queues the read of stored calls for the flows that go on, and whose reports do not show where
 // they stand. Most reports do, because they bring the call that they wait at.
-func (f *flush) queueCallsToStandAt(w *work, p *roundsPlan) {
+func (f *flush) queueCallsToStandAt(w *pipelinedTx, p *roundsPlan) {
 	var q db.CallsToStandAtParams
 	for k := range p.list {
 		item := &f.items[p.list[k].item]
@@ -69,10 +69,10 @@ func appendStoredCall(calls []*heddlev1.Call, child int32, body []byte) []*heddl
 
 // standing returns where the flow stands after this item. It is nil if the row is to keep what it has, which
 // counts only as long as no round has written since.
-func (t *turn) standing() *flows.Standing {
+func (t *roundPlanner) standing() *flows.Standing {
 	calls, awaited := reported(&t.item)
 	switch ending := roundEnding(&t.item); {
-	case t.stored.Outdated:
+	case t.stored.MustStop:
 		return nil
 	case ending == flow.Stored:
 		// To store each call in the middle of a round would cost new entries in all indexes of the row.

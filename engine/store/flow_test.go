@@ -58,7 +58,7 @@ func (f *playedFlow) has(sql string, want int64) {
 
 func (f *playedFlow) item(ending model.Ending, r model.Round) model.Finish {
 	item := finish(f.lease, ending)
-	item.Round, item.Again = &r, ending != model.EndSucceeded
+	item.Round, item.WillRetry = &r, ending != model.EndSucceeded
 	return item
 }
 
@@ -171,11 +171,11 @@ func TestRoundsMeetOtherEvents(t *testing.T) {
 			f.cancel(dag.Root, true, 1)
 			r := oneCall()
 			r.Stopping = true
-			if !f.store(r).Outdated {
+			if !f.store(r).MustStop {
 				t.Error("the round may run its undo functions")
 			}
 			r.Writes, r.Published = 1, []byte(`1`) // more than a step
-			if !f.store(r).Outdated {
+			if !f.store(r).MustStop {
 				t.Error("the round may go on after a larger write")
 			}
 			f.has(storedCalls, 1)
@@ -204,7 +204,7 @@ func TestRoundsMeetOtherEvents(t *testing.T) {
 			f.has(`SELECT count(*) FROM messages WHERE taken_by = 0`, 1)
 		},
 		"two rounds under one turn add the same call": func(t *testing.T, f *playedFlow) {
-			if f.store(oneChild()).Outdated || !f.store(oneChild()).Outdated {
+			if f.store(oneChild()).MustStop || !f.store(oneChild()).MustStop {
 				t.Error("the second write was not the outdated one")
 			}
 			f.park(oneChild(), &heddlev1.Awaited{Places: []int32{0}})
@@ -259,7 +259,7 @@ func TestRoundsMeetOtherEvents(t *testing.T) {
 		},
 		"a cancel comes before Again": func(_ *testing.T, f *playedFlow) {
 			f.cancel(dag.Root, false, 1)
-			f.flush(f.item(model.EndSucceeded, model.Round{Again: []byte(`1`)}))
+			f.flush(f.item(model.EndSucceeded, model.Round{ContinueArgs: []byte(`1`)}))
 			f.due(1)
 			f.has(`SELECT count(*) FROM flows WHERE continued_by IS NOT NULL`, 0)
 		},

@@ -69,7 +69,7 @@ func (f *flowRow) hears(signal string) bool {
 
 // readFlows queues the read of open jobs that should be flows. Their workflows are locked, or
 // they are lone jobs and locked themselves. One that became part of a graph in between is left out.
-func (gs *graphs) readFlows(w *work, jobs jobList) {
+func (gs *graphs) readFlows(w *pipelinedTx, jobs jobList) {
 	w.each(func(r tables.Raw) {
 		g := gs.get(r.ID(1))
 		_, locked := g.rows[dag.Root]
@@ -86,14 +86,14 @@ func (gs *graphs) readFlows(w *work, jobs jobList) {
 			route: r.Int4(30), maxAttempts: r.Int2(31),
 		}
 		if lone && !locked {
-			g.alone = true
-			g.implyRoot(&lonely{kind: rowOpen}, g.rows[id].flags)
+			g.rootImplied = true
+			g.implyRoot(&promotedJob{kind: rowOpen}, g.rows[id].flags)
 		}
 	}, db.FlowRowsSQL, jobs.ids, jobs.nodes)
 }
 
-// single reports whether a node is a flow that was submitted alone.
-func (g *graph) single(id dag.ID) bool {
+// isTopLevelFlow reports whether a node is a flow that was submitted alone.
+func (g *graph) isTopLevelFlow(id dag.ID) bool {
 	return id == 1 && g.rows[dag.Root].flags&tables.FlagFlow != 0
 }
 
@@ -173,7 +173,7 @@ func (fw *flowWrites) rewind(id uid.Workflow, n dag.Node, place int32) {
 }
 
 // queue comes after the statements for other nodes: it changes flows that those have revived.
-func (fw *flowWrites) queue(w *work, eff *effects) {
+func (fw *flowWrites) queue(w *pipelinedTx, eff *effects) {
 	if p := &fw.rewound; len(p.Ids) > 0 {
 		w.queue(db.RewindOpenFlowsSQL, p.Ids, p.Nodes, p.Places)
 	}

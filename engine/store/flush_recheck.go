@@ -67,7 +67,7 @@ func (f *flush) examine(ctx context.Context, items []int) (again []int, err erro
 	return again, nil
 }
 
-func (f *flush) find(ctx context.Context, w *work, items []int) ([]found, error) {
+func (f *flush) find(ctx context.Context, w *pipelinedTx, items []int) ([]found, error) {
 	var ords, nodes, turns []int32
 	var ids []uid.Workflow
 	for k, i := range items {
@@ -94,7 +94,7 @@ func (x *found) holds(item *model.Finish) bool {
 	if item.Ending == model.EndStored {
 		return false
 	}
-	if item.Again && x.how == int16(item.Ending) {
+	if item.WillRetry && x.how == int16(item.Ending) {
 		return true
 	}
 	if !x.finished || x.finishedTurn != item.Turn+1 {
@@ -105,7 +105,7 @@ func (x *found) holds(item *model.Finish) bool {
 		// A cancel request, of the job or of a batch around it, came first.
 		return true
 	}
-	return !item.Again && x.outcome == outcomeOf(item.Ending)
+	return !item.WillRetry && x.outcome == outcomeOf(item.Ending)
 }
 
 // correct makes the item what the open row asks for. False: the item is stale.
@@ -114,8 +114,8 @@ func (x *found) correct(item *model.Finish) bool {
 		return false
 	}
 	item.Batch, item.Flags = x.batch, x.flags
-	if item.Again && x.flags&tables.FlagCancelled != 0 && !ofFlow(item) {
-		item.Ending, item.Again = model.EndCancelled, false
+	if item.WillRetry && x.flags&tables.FlagCancelled != 0 && !ofFlow(item) {
+		item.Ending, item.WillRetry = model.EndCancelled, false
 	}
 	return true
 }

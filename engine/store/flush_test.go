@@ -210,7 +210,7 @@ func TestCommandsBehindAFailedAttempt(t *testing.T) {
 		if eff, err := s.RunNow(t.Context(), reign, row.Job, leased); err != nil || len(eff.Ready) != 1 {
 			t.Errorf("lone %v: run now: %+v, %v", sub.Lone, eff, err)
 		}
-		if eff, err := s.Cancel(t.Context(), reign, sub.ID, 1, false, leased); err != nil || len(eff.Tell) != 0 || len(eff.Gone) != 1 {
+		if eff, err := s.Cancel(t.Context(), reign, sub.ID, 1, false, leased); err != nil || len(eff.CancelRequests) != 0 || len(eff.Gone) != 1 {
 			t.Errorf("lone %v: cancel: %+v, %v", sub.Lone, eff, err)
 		}
 		if n := queryInt(t, s, `SELECT count(*) FROM finished_jobs WHERE workflow_id = $1 AND outcome = 4`, sub.ID); n != 1 {
@@ -227,7 +227,7 @@ func TestFlushRetryOfCancelledEnds(t *testing.T) {
 	for _, sub := range []model.Submission{lone("a"), graphOf([]model.NewNode{job("a"), job("b")}, dag.Edge{Parent: 1, Child: 2, On: dag.Cancelled})} {
 		row := submitOne(t, s, sub).Ready[0]
 		eff, err := s.Cancel(ctx, reign, sub.ID, 1, false, leasesOf(1))
-		if err != nil || len(eff.Tell) != 1 || eff.Tell[0] != row.Job || len(eff.Gone) != 0 {
+		if err != nil || len(eff.CancelRequests) != 1 || eff.CancelRequests[0] != row.Job || len(eff.Gone) != 0 {
 			t.Fatalf("cancel of a running job: %+v, %v", eff, err)
 		}
 		f := again(row, model.EndFailed)

@@ -20,7 +20,7 @@ import (
 type then struct {
 	item   int
 	taken  []string // names of its graph that its batch has already
-	adopt  *lonely
+	adopt  *promotedJob
 	append int // positions of its events
 }
 
@@ -40,7 +40,7 @@ func (f *flush) knowThens(ctx context.Context, todo []int) (ok []int, err error)
 			f.items[i].Then = nil
 			item = &f.items[i]
 		}
-		if returns(item) || item.Round != nil || ofFlow(item) && !item.Again {
+		if returns(item) || item.Round != nil || ofFlow(item) && !item.WillRetry {
 			if err := f.know(ctx, item); isInput(err) {
 				f.answers[i].Err = err
 				continue
@@ -71,11 +71,11 @@ func (f *flush) know(ctx context.Context, item *model.Finish) (err error) {
 			}
 		}
 	}
-	if item.Again {
+	if item.WillRetry {
 		return nil
 	}
 	if item.Round != nil {
-		if err := f.s.knowRoute(ctx, item.Round.AgainWith); err != nil {
+		if err := f.s.knowRoute(ctx, item.Round.ContinueOptions); err != nil {
 			return err
 		}
 	}
@@ -84,7 +84,7 @@ func (f *flush) know(ctx context.Context, item *model.Finish) (err error) {
 
 // queueThens queues the reads of what the returned graphs go into. Lone jobs
 // are locked by their own rows, in the order of their workflows.
-func (f *flush) queueThens(w *work, gs *graphs, p *flushPlan) {
+func (f *flush) queueThens(w *pipelinedTx, gs *graphs, p *flushPlan) {
 	var nodes db.NodesByNumberParams
 	var batches db.BatchesUpParams
 	var repeated jobList // those that have run before
@@ -121,7 +121,7 @@ func (f *flush) queueThens(w *work, gs *graphs, p *flushPlan) {
 // decide adds the events of the returned graphs and has the rules decide
 // everything. It answers with the items whose rows are not as they say, and
 // with those that must be tried apart from the others of their workflow.
-func (f *flush) decide(ctx context.Context, w *work, gs *graphs, p *flushPlan) (left []int, err error) {
+func (f *flush) decide(ctx context.Context, w *pipelinedTx, gs *graphs, p *flushPlan) (left []int, err error) {
 	byGraph := map[uid.Workflow][]*then{}
 	for k := range p.thens {
 		t := &p.thens[k]
@@ -221,7 +221,7 @@ func (g *graph) withdraw(t *then, node int32) {
 }
 
 // queueThenEnds queues the moves of the jobs whose graphs are added.
-func (f *flush) queueThenEnds(w *work, p *flushPlan) {
+func (f *flush) queueThenEnds(w *pipelinedTx, p *flushPlan) {
 	if len(p.thenEnds.Ids) == 0 {
 		return
 	}

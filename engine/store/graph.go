@@ -61,11 +61,11 @@ type graph struct {
 	// ended are the jobs whose rows the reports themselves have moved, with
 	// the outcome that was written.
 	ended map[dag.ID]dag.Outcome
-	// alone: a lone job; its root is only implied and has no row.
-	alone    bool
-	decision dag.Decision
-	decided  bool
-	added    *addition // what an append writes
+	// rootImplied: a lone job; its root is only implied and has no row.
+	rootImplied bool
+	decision    dag.Decision
+	decided     bool
+	added       *addition // what an append writes
 	// flows are the open ones that readFlows has read.
 	flows map[dag.ID]*flowRow
 	// keyFacts is for the idempotency keys of the nodes that are added.
@@ -117,7 +117,7 @@ func (gs *graphs) sorted() []*graph {
 
 // lock queues the locks of workflows, in the order of their ids, and puts
 // their roots.
-func (gs *graphs) lock(w *work, ids []uid.Workflow) {
+func (gs *graphs) lock(w *pipelinedTx, ids []uid.Workflow) {
 	w.each(func(r tables.Raw) { gs.get(r.ID(0)).putRoot(r) }, db.LockWorkflowsSQL, ids)
 }
 
@@ -256,7 +256,7 @@ func (g *graph) markRunning(leased Leases) {
 // decide has the rules decide the events of every graph, and loads what they
 // ask for until nothing is missing. leased, if given, tells which jobs of a
 // workflow are leased; it is asked once. Errors are those of the graph of that id.
-func (gs *graphs) decide(ctx context.Context, w *work, leased func(uid.Workflow) (Leases, error)) (map[uid.Workflow]error, error) {
+func (gs *graphs) decide(ctx context.Context, w *pipelinedTx, leased func(uid.Workflow) (Leases, error)) (map[uid.Workflow]error, error) {
 	refused := map[uid.Workflow]error{}
 	running := map[uid.Workflow]Leases{}
 	for round := 0; ; round++ {
@@ -385,7 +385,7 @@ func (l *missing) batch(g *graph, id dag.ID, troubled bool) {
 // load reads what is missing: edges and members first, then the nodes at their
 // other ends that are not known yet. It answers with the graphs that lack a
 // node that was asked for.
-func (gs *graphs) load(ctx context.Context, w *work, l *missing) (map[uid.Workflow]error, error) {
+func (gs *graphs) load(ctx context.Context, w *pipelinedTx, l *missing) (map[uid.Workflow]error, error) {
 	type end struct {
 		id   uid.Workflow
 		node dag.ID

@@ -20,12 +20,12 @@ const (
 	cascadesAtOnce = 1_000
 )
 
-// Step hands the cascade that waits longest down to the next members of its
+// AdvanceCascades hands the cascade that waits longest down to the next members of its
 // batch, and with it those behind it of the same workflow whose members fit into
 // the step. leased tells which jobs of a workflow a session holds, or may hold:
 // they are told of a cancel instead of ended. If it cannot tell, nothing is
 // done. more says that cascades are left.
-func (s *Store) Step(ctx context.Context, reign model.Reign, leased func(uid.Workflow) (Leases, error)) (eff model.Effects, more bool, err error) {
+func (s *Store) AdvanceCascades(ctx context.Context, reign model.Reign, leased func(uid.Workflow) (Leases, error)) (eff model.Effects, more bool, err error) {
 	oldest, err := s.fdb.OldestCascades(ctx, cascadesAtOnce)
 	if err == nil && len(oldest) == 0 {
 		return eff, false, nil
@@ -139,7 +139,7 @@ func (g *graph) cascadeSteps(nodes []int32, cursors map[dag.ID]int32, room int32
 }
 
 // loadSteps reads the next members of the batches of steps.
-func (s *Store) loadSteps(ctx context.Context, w *work, g *graph, steps []*cascadeStep) error {
+func (s *Store) loadSteps(ctx context.Context, w *pipelinedTx, g *graph, steps []*cascadeStep) error {
 	chunk := s.cascadeChunkOr()
 	for _, c := range steps {
 		batch, _ := g.region.Node(c.node)

@@ -33,7 +33,7 @@ type writer struct {
 	cascades  db.PutCascadesParams
 	over      db.DropCascadesParams
 	keys      unique.Ends
-	anew      anew
+	anew      retryCleanup
 	flows     flowWrites
 
 	fresh   bool // jobs that are taken back forget their steps
@@ -110,7 +110,7 @@ func (wr *writer) batch(g *graph, c *dag.Change, row *nodeRow) {
 			wr.keys.Again(g.id, row.flags)
 		}
 	}
-	if n.ID == dag.Root && g.alone {
+	if n.ID == dag.Root && g.rootImplied {
 		return
 	}
 	if n.ID == dag.Root {
@@ -179,7 +179,7 @@ func (wr *writer) openJob(g *graph, c *dag.Change, row *nodeRow) {
 		return
 	}
 	if c.Told {
-		wr.eff.Tell = append(wr.eff.Tell, uid.Job{Workflow: g.id, Node: int32(n.ID)})
+		wr.eff.CancelRequests = append(wr.eff.CancelRequests, uid.Job{Workflow: g.id, Node: int32(n.ID)})
 	}
 	was := row.was.State
 	switch {
@@ -306,7 +306,7 @@ func micros(d *durationpb.Duration) int64 {
 }
 
 // queue queues the statements for all that was added.
-func (wr *writer) queue(w *work) {
+func (wr *writer) queue(w *pipelinedTx) {
 	ready := func(r tables.Raw) { wr.eff.ready(r.Ready()) }
 	if p := &wr.keep; len(p.Ids) > 0 {
 		w.queue(db.KeepEndsSQL, p.Ids, p.Nodes)

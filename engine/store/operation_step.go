@@ -132,7 +132,7 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 
 // holdAll locks the workflows of jobs, graphs before lone jobs and both by their
 // ids, and reads the jobs. lost are those of which there is neither.
-func (s *Store) holdAll(ctx context.Context, w *work, jobs []uid.Job) (gs *graphs, lost []uid.Workflow, err error) {
+func (s *Store) holdAll(ctx context.Context, w *pipelinedTx, jobs []uid.Job) (gs *graphs, lost []uid.Workflow, err error) {
 	gs = s.newGraphs()
 	var ids []uid.Workflow
 	var nodes db.NodesByNumberParams
@@ -156,13 +156,13 @@ func (s *Store) holdAll(ctx context.Context, w *work, jobs []uid.Job) (gs *graph
 		}
 		put := func(r tables.Raw) {
 			g.putLone(r)
-			g.alone = true
+			g.rootImplied = true
 		}
 		w.each(put, db.LockLoneSQL, id)
 		w.each(put, db.LockFinishedLoneSQL, id)
 	}
 	w.each(func(r tables.Raw) {
-		if g := gs.get(r.ID(1)); !g.alone {
+		if g := gs.get(r.ID(1)); !g.rootImplied {
 			g.putNode(r)
 		}
 	}, db.NodesByNumberSQL, nodes.Ids, nodes.Nodes)
@@ -179,7 +179,7 @@ func (s *Store) holdAll(ctx context.Context, w *work, jobs []uid.Job) (gs *graph
 }
 
 // operateRules has the rules decide about the jobs, each workflow's together.
-func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
+func (s *Store) operateRules(ctx context.Context, w *pipelinedTx, gs *graphs, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
 	futile, err := gs.futile(ctx, w, op, step.Jobs)
 	if err != nil {
 		return model.Effects{}, err
@@ -202,7 +202,7 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 		}
 		g.events = append(g.events, eventOf(op, dag.ID(j.Node)))
 		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL {
-			(&held{w: w, g: g, wr: wr, node: dag.ID(j.Node)}).resume()
+			(&lockedCommand{w: w, g: g, wr: wr, node: dag.ID(j.Node)}).resume()
 		}
 		if row.was.Batch > dag.Root {
 			batches.Ids, batches.Nodes = append(batches.Ids, j.Workflow), append(batches.Nodes, int32(row.was.Batch))
@@ -252,7 +252,7 @@ func (s *Store) operateRules(ctx context.Context, w *work, gs *graphs, op *model
 }
 
 // futile returns the jobs for which the rules would allow an operation that is of no use, with the reasons.
-func (gs *graphs) futile(ctx context.Context, w *work, op *model.Operation, jobs []uid.Job) (map[uid.Job]error, error) {
+func (gs *graphs) futile(ctx context.Context, w *pipelinedTx, op *model.Operation, jobs []uid.Job) (map[uid.Job]error, error) {
 	reasons := map[uid.Job]error{}
 	var flows jobList
 	for _, j := range jobs {
@@ -265,7 +265,7 @@ func (gs *graphs) futile(ctx context.Context, w *work, op *model.Operation, jobs
 			flows.add(j.Workflow, n.ID)
 		}
 		cancelled := n.Cancelled || n.Stopping && !op.Request.GetForce()
-		liftsPause := g.single(n.ID) && g.rows[dag.Root].flags&tables.FlagPaused != 0
+		liftsPause := g.isTopLevelFlow(n.ID) && g.rows[dag.Root].flags&tables.FlagPaused != 0
 		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && cancelled && !liftsPause {
 			reasons[j] = errors.New("it has already been cancelled, and has yet to end")
 		}
@@ -290,7 +290,7 @@ func (gs *graphs) futile(ctx context.Context, w *work, op *model.Operation, jobs
 }
 
 // writeStep writes the decisions of the graphs that have events. A plan describes them instead.
-func (gs *graphs) writeStep(ctx context.Context, w *work, wr *writer) (model.Effects, error) {
+func (gs *graphs) writeStep(ctx context.Context, w *pipelinedTx, wr *writer) (model.Effects, error) {
 	changed := withEvents(gs.sorted())
 	for _, g := range changed {
 		wr.add(g)
@@ -308,7 +308,7 @@ func (gs *graphs) writeStep(ctx context.Context, w *work, wr *writer) (model.Eff
 
 // dropRefused takes the first event that the rules refuse out of a graph's: the
 // last one of the shortest run that is refused. refusal is that of all of them.
-func dropRefused(ctx context.Context, w *work, g *graph, limit int32, leased func(uid.Workflow) (Leases, error), refusal error) (leftAlone, error) {
+func dropRefused(ctx context.Context, w *pipelinedTx, g *graph, limit int32, leased func(uid.Workflow) (Leases, error), refusal error) (leftAlone, error) {
 	alone := &graphs{byID: map[uid.Workflow]*graph{g.id: g}, limit: limit}
 	all := g.events
 	var fault error
@@ -357,7 +357,7 @@ var auditWords = map[heddlev1.Action]string{
 
 // record queues what is kept of a step: in the audit of the workflows, and in
 // the operation's record.
-func (s *Store) record(w *work, op *model.Operation, step *OperationStep, done *operated) {
+func (s *Store) record(w *pipelinedTx, op *model.Operation, step *OperationStep, done *operated) {
 	action := auditWords[op.Request.GetAction()]
 	if action == nameCancel && op.Request.GetForce() {
 		action = tables.ActionForceCancel

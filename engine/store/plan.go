@@ -34,12 +34,12 @@ const codeQueryCanceled = "57014"
 var errTooLargeToPlan = fmt.Errorf("the work is too large to plan: %w", context.DeadlineExceeded)
 
 // beginPlan is begin for a plan.
-func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*work, error) {
+func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*pipelinedTx, error) {
 	conn, err := s.server.Read.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w := &work{conn: conn, to: conn, batch: &pgx.Batch{}, plan: plan, planUntil: time.Now().Add(planTime)}
+	w := &pipelinedTx{conn: conn, to: conn, batch: &pgx.Batch{}, plan: plan, planUntil: time.Now().Add(planTime)}
 	w.batch.Queue(beginPlanSQL)
 	w.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(planTime))
 	return w, nil
@@ -52,7 +52,7 @@ func forPlan(sql string) string {
 }
 
 // withinPlan turns the outcome of a round trip into errTooLargeToPlan if a plan has passed its bounds.
-func (w *work) withinPlan(err error) error {
+func (w *pipelinedTx) withinPlan(err error) error {
 	if pg.Code(err) == codeQueryCanceled || err == nil && (w.read > planRows || time.Now().After(w.planUntil)) {
 		return errTooLargeToPlan
 	}
@@ -60,7 +60,7 @@ func (w *work) withinPlan(err error) error {
 }
 
 // queries returns the queries of the transaction. In a plan they take no locks, and statements without rows are left out.
-func (w *work) queries() *db.Queries {
+func (w *pipelinedTx) queries() *db.Queries {
 	if w.plan != nil {
 		return db.New(planConn{w.conn})
 	}

@@ -27,7 +27,7 @@ const (
 const undoneAlready = "the flow has undone its work, so a retry would only end it as before; to start it over, retry it with fresh, or from its first call"
 
 // describeCommand fills in the plan of a command that the rules have decided.
-func (h *held) describeCommand(c *command) error {
+func (h *lockedCommand) describeCommand(c *command) error {
 	plan := h.w.plan
 	d := description{w: h.w, wr: h.wr, named: h.node}
 	if err := d.describe(h.ctx, h.g); err != nil {
@@ -63,7 +63,7 @@ func (h *held) describeCommand(c *command) error {
 }
 
 // describeTooLarge fills in the plan of a command whose work could not be read. It counts the jobs that were.
-func (h *held) describeTooLarge(c *command) {
+func (h *lockedCommand) describeTooLarge(c *command) {
 	plan := h.w.plan
 	*plan = model.Plan{More: true, SkipsUnseen: h.g.forces()}
 	for _, row := range h.g.rows {
@@ -82,7 +82,7 @@ func (g *graph) forces() bool {
 
 // takenKeys returns the runs that cannot go on again, because another one holds their unique key. A transaction that
 // commits learns this by trying to take the key.
-func takenKeys(ctx context.Context, w *work, graphs ...*graph) (map[uid.Workflow]error, error) {
+func takenKeys(ctx context.Context, w *pipelinedTx, graphs ...*graph) (map[uid.Workflow]error, error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
 		if g.goesOnAgain() && g.rows[dag.Root].flags&tables.FlagUnique != 0 {
@@ -102,7 +102,7 @@ func takenKeys(ctx context.Context, w *work, graphs ...*graph) (map[uid.Workflow
 
 // description adds to the plan of a transaction what its decisions mean for people.
 type description struct {
-	w  *work
+	w  *pipelinedTx
 	wr *writer
 	// named is the node that a command names. A cancel reaches it even if it cleans up.
 	named dag.ID
@@ -236,7 +236,7 @@ func (d *description) readRevived(ctx context.Context) error {
 }
 
 // marksOf returns the marks of flows, without those that are left from before a retry.
-func marksOf(ctx context.Context, w *work, jobs jobList) (map[uid.Job]heddlev1.Mark, error) {
+func marksOf(ctx context.Context, w *pipelinedTx, jobs jobList) (map[uid.Job]heddlev1.Mark, error) {
 	if len(jobs.ids) == 0 {
 		return nil, nil
 	}
@@ -291,7 +291,7 @@ func (d *description) readSteps(ctx context.Context) error {
 }
 
 // describeStep adds to the plan what becomes of the jobs of an operation's step.
-func (w *work) describeStep(done *operated) {
+func (w *pipelinedTx) describeStep(done *operated) {
 	for i, id := range done.ids {
 		w.plan.Changed = append(w.plan.Changed, uid.Job{Workflow: id, Node: done.nodes[i]})
 	}
@@ -308,7 +308,7 @@ func withEvents(graphs []*graph) []*graph {
 
 // describePosts finds the flows of a step that would get the message of an operation. A step that is carried out has no
 // jobs, since its messages go through Post.
-func describePosts(ctx context.Context, w *work, gs *graphs, op *model.Operation, step *OperationStep, done *operated) error {
+func describePosts(ctx context.Context, w *pipelinedTx, gs *graphs, op *model.Operation, step *OperationStep, done *operated) error {
 	if len(step.Jobs) == 0 {
 		return nil
 	}

@@ -109,7 +109,7 @@ func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workf
 	c := command{
 		name: "cancel", id: holder,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
-		before: func(w *work) error {
+		before: func(w *pipelinedTx) error {
 			started, err := db.New(w.conn).HasStarted(ctx, holder)
 			if err == nil && !started { // their senders were told that the flow has them
 				started, err = db.New(w.conn).HasMessages(ctx, holder)

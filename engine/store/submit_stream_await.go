@@ -20,7 +20,7 @@ const (
 )
 
 // await the sender's next chunk, and what else of it needs other connections.
-func (st *stream) await(ctx context.Context, next func() (*model.Chunk, error)) (*model.Chunk, error) {
+func (st *streamedSubmission) await(ctx context.Context, next func() (*model.Chunk, error)) (*model.Chunk, error) {
 	if st.copying != nil && st.copying.sent.Load() {
 		if err := st.copied(); err != nil {
 			return nil, err

@@ -113,8 +113,8 @@ func (s *Store) CreateWithin(ctx context.Context, tx pgx.Tx, subs []model.Submis
 
 // heldBy tells who holds the key of a plan, and may end at any time; nil: the plan is
 // answered.
-func heldBy(p *create.Plan) *unique.Held {
-	var held *unique.Held
+func heldBy(p *create.Plan) *unique.KeyTakenError {
+	var held *unique.KeyTakenError
 	errors.As(p.Out.Err, &held)
 	return held
 }

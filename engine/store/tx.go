@@ -24,10 +24,10 @@ const (
 	rollbackSQL = "ROLLBACK"
 )
 
-// work is a transaction whose statements are queued and sent together: one
+// pipelinedTx is a transaction whose statements are queued and sent together: one
 // round trip for each send. Behind the fence, if it is given a reign: the
 // fence raises, so that nothing queued behind it runs (C10).
-type work struct {
+type pipelinedTx struct {
 	conn  *pgxpool.Conn // nil in somebody else's transaction
 	to    sender
 	batch *pgx.Batch
@@ -55,11 +55,11 @@ type sender interface {
 
 // inside is work that is a part of another transaction. It must be brought back
 // before that goes on.
-func inside(tx pgx.Tx) *work { return &work{to: tx, batch: &pgx.Batch{}} }
+func inside(tx pgx.Tx) *pipelinedTx { return &pipelinedTx{to: tx, batch: &pgx.Batch{}} }
 
 // begin takes a connection and queues the head of the transaction; nothing is
 // sent yet.
-func (s *Store) begin(ctx context.Context, reign *model.Reign) (*work, error) {
+func (s *Store) begin(ctx context.Context, reign *model.Reign) (*pipelinedTx, error) {
 	if plan := model.PlanOf(ctx); plan != nil {
 		return s.beginPlan(ctx, plan)
 	}
@@ -67,7 +67,7 @@ func (s *Store) begin(ctx context.Context, reign *model.Reign) (*work, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &work{conn: conn, to: conn, batch: &pgx.Batch{}}
+	w := &pipelinedTx{conn: conn, to: conn, batch: &pgx.Batch{}}
 	w.batch.Queue(beginSQL)
 	if reign != nil {
 		w.batch.Queue(db.FenceSQL, int64(reign.Epoch), reign.Timeline)
@@ -75,7 +75,7 @@ func (s *Store) begin(ctx context.Context, reign *model.Reign) (*work, error) {
 	return w, nil
 }
 
-func (w *work) queue(sql string, args ...any) *pgx.QueuedQuery {
+func (w *pipelinedTx) queue(sql string, args ...any) *pgx.QueuedQuery {
 	if w.plan != nil { // it only writes or locks
 		return &pgx.QueuedQuery{}
 	}
@@ -83,7 +83,7 @@ func (w *work) queue(sql string, args ...any) *pgx.QueuedQuery {
 }
 
 // each queues a query and has its rows read by f.
-func (w *work) each(f func(tables.Raw), sql string, args ...any) {
+func (w *pipelinedTx) each(f func(tables.Raw), sql string, args ...any) {
 	if w.plan != nil {
 		sql = forPlan(sql)
 	}
@@ -96,7 +96,7 @@ func (w *work) each(f func(tables.Raw), sql string, args ...any) {
 }
 
 // send runs what is queued and reads its answers.
-func (w *work) send(ctx context.Context) error {
+func (w *pipelinedTx) send(ctx context.Context) error {
 	if w.batch.Len() > 0 && w.large() {
 		w.queue(db.SetIdleTimeoutSQL, pg.Millis(pg.UnkeptFor)) // as before
 	}
@@ -107,17 +107,17 @@ func (w *work) send(ctx context.Context) error {
 	return err
 }
 
-func (w *work) large() bool { return w.read >= muchRead }
+func (w *pipelinedTx) large() bool { return w.read >= muchRead }
 
 // bring the connection back from who keeps it.
-func (w *work) bring() {
+func (w *pipelinedTx) bring() {
 	if w.back != nil {
 		w.back()
 		w.back = nil
 	}
 }
 
-func (w *work) roundTrip(ctx context.Context) error {
+func (w *pipelinedTx) roundTrip(ctx context.Context) error {
 	w.bring()
 	if w.batch.Len() == 0 {
 		return nil
@@ -139,7 +139,7 @@ func (w *work) roundTrip(ctx context.Context) error {
 // commit runs what is queued and commits, in one round trip. It does not
 // listen to ctx's end. model.ErrDoubt leaves open whether the transaction is
 // durable; after any other error nothing has happened.
-func (w *work) commit(ctx context.Context) error {
+func (w *pipelinedTx) commit(ctx context.Context) error {
 	if err := w.runLastSteps(ctx); err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func (w *work) commit(ctx context.Context) error {
 	return pg.CommitOutcome(conn, err)
 }
 
-func (w *work) runLastSteps(ctx context.Context) error {
+func (w *pipelinedTx) runLastSteps(ctx context.Context) error {
 	for _, step := range w.lastSteps {
 		if err := step(ctx); err != nil {
 			return err
@@ -178,7 +178,7 @@ func (w *work) runLastSteps(ctx context.Context) error {
 }
 
 // end gives the connection back; a transaction that is still open is undone.
-func (w *work) end() {
+func (w *pipelinedTx) end() {
 	w.bring()
 	if conn := w.conn.Conn().PgConn(); !conn.IsClosed() && conn.TxStatus() != 'I' {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)

@@ -13,7 +13,7 @@ import (
 
 // readMuch has a transaction lock a workflow and read so much that it gives signs
 // of life while it is decided about.
-func readMuch(t *testing.T, w *work, id uid.Workflow) {
+func readMuch(t *testing.T, w *pipelinedTx, id uid.Workflow) {
 	t.Helper()
 	rows := 0
 	w.queue(db.LockWorkflowsSQL, []uid.Workflow{id})

@@ -32,7 +32,7 @@ func (k *Keys) Settle(ctx context.Context, subs []model.Submission, out []model.
 		var left []model.Submission
 		var at []int
 		for i := range out {
-			var held *Held
+			var held *KeyTakenError
 			if out[i].Err == nil || !errors.As(out[i].Err, &held) {
 				continue
 			}
@@ -65,7 +65,7 @@ func (k *Keys) Settle(ctx context.Context, subs []model.Submission, out []model.
 
 // settle does what a submission asks for beside a holder. ErrMoved: it is to be
 // submitted again.
-func (k *Keys) settle(ctx context.Context, sub *model.Submission, held *Held) (model.Submitted, error) {
+func (k *Keys) settle(ctx context.Context, sub *model.Submission, held *KeyTakenError) (model.Submitted, error) {
 	none := model.Submitted{ID: sub.ID}
 	switch {
 	case held.Over:

@@ -13,16 +13,16 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Held is the error of a submission that is neither created nor joined yet:
+// KeyTakenError is the error of a submission that is neither created nor joined yet:
 // Settle goes on with it once the transaction has committed.
-type Held struct {
+type KeyTakenError struct {
 	// Holder of the key; none: it has ended just now.
 	Holder uid.Workflow
 	// Over: the holder has ended, and the time for which it kept the key is over.
 	Over bool
 }
 
-func (h *Held) Error() string {
+func (h *KeyTakenError) Error() string {
 	return fmt.Sprintf("workflow %s holds the unique key, and may end at any time", h.Holder)
 }
 
@@ -126,15 +126,15 @@ func freeOnFailure(ctx context.Context, q *db.Queries, plans []*create.Plan) err
 func meet(p *create.Plan, h *db.KeyHoldersRow) (joined uid.Workflow) {
 	switch {
 	case h == nil, h.WorkflowID == p.ID:
-		p.Out = model.Submitted{ID: p.ID, Err: &Held{}}
+		p.Out = model.Submitted{ID: p.ID, Err: &KeyTakenError{}}
 	case h.Over:
-		p.Out = model.Submitted{ID: p.ID, Err: &Held{Holder: h.WorkflowID, Over: true}}
+		p.Out = model.Submitted{ID: p.ID, Err: &KeyTakenError{Holder: h.WorkflowID, Over: true}}
 	case h.WorkflowID == p.Unique.From:
-		p.Out = model.Submitted{ID: p.ID, Err: &Held{Holder: h.WorkflowID}}
+		p.Out = model.Submitted{ID: p.ID, Err: &KeyTakenError{Holder: h.WorkflowID}}
 	case h.Work != p.Unique.Work, p.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REFUSE:
 		p.Out = model.Submitted{ID: p.ID, Err: fmt.Errorf("%w: %s (%s) holds the unique key %q", model.ErrKeyTaken, h.WorkflowID, h.Work, p.Unique.Key)}
 	case p.Unique.Body != nil, h.Leaving:
-		p.Out = model.Submitted{ID: p.ID, Err: &Held{Holder: h.WorkflowID}}
+		p.Out = model.Submitted{ID: p.ID, Err: &KeyTakenError{Holder: h.WorkflowID}}
 	default:
 		p.Out = answer(p, h.WorkflowID, model.HowJoined)
 		return h.WorkflowID

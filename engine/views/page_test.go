@@ -52,7 +52,7 @@ func played(t testing.TB, s *opened, reign model.Reign, rng *rand.Rand, shape da
 		case 0:
 			f.Ending, f.Error = model.EndFailed, "failed"
 		case 1:
-			f.Ending, f.Again, f.Error = model.EndFailed, true, "once more"
+			f.Ending, f.WillRetry, f.Error = model.EndFailed, true, "once more"
 		case 2:
 			if len(leases) < 3 {
 				leases[row.Job] = fsm.Lease{Job: row.Job, ID: 1, GrantedAt: time.Now().UnixMicro()}

@@ -38,7 +38,7 @@ func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
 	}
 	out := &model.Round{
 		Writes: r.GetWrites(), Replies: r.GetReplies(), Published: r.Published, Unreached: r.GetUnreached(),
-		Stopping: r.GetStopping(), Awaited: r.GetAwaited(), Again: r.Again, Undos: r.GetUndos(), Undoing: r.GetUndoing(), Size: proto.Size(r),
+		Stopping: r.GetStopping(), Awaited: r.GetAwaited(), ContinueArgs: r.Again, Undos: r.GetUndos(), Undoing: r.GetUndoing(), Size: proto.Size(r),
 	}
 	if err := listsOfRound(r); err != nil {
 		return nil, err
@@ -77,11 +77,11 @@ func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
 		return nil, err
 	}
 	if spec := r.GetAgainWith(); spec != nil {
-		out.AgainWith = &model.Job{}
-		if err := l.flow(spec, &defaults{}, out.AgainWith); err != nil {
+		out.ContinueOptions = &model.Job{}
+		if err := l.flow(spec, &defaults{}, out.ContinueOptions); err != nil {
 			return nil, Within("again_with", err)
 		}
-		out.AgainWith.Queue = spec.GetQueue()
+		out.ContinueOptions.Queue = spec.GetQueue()
 	}
 	return out, l.body("again", len(r.Again))
 }

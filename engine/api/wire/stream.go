@@ -6,12 +6,12 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Stream converts a workflow that arrives in parts: nodes first, depth first,
+// SubmissionDecoder converts a workflow that arrives in parts: nodes first, depth first,
 // then edges. It checks each part by itself; whether the whole graph is sound,
 // and has the edges that its nodes announce, is for whoever writes it. It keeps
 // only counters and the batches that enclose the present place, and is for one
 // goroutine.
-type Stream struct {
+type SubmissionDecoder struct {
 	limits  Limits
 	d       defaults
 	nesting nesting
@@ -19,8 +19,8 @@ type Stream struct {
 	edges   int
 }
 
-// Stream begins with the header, which holds no work.
-func (l Limits) Stream(header *heddlev1.Submission) (*Stream, model.Submission, error) {
+// DecodeSubmission begins with the header, which holds no work.
+func (l Limits) DecodeSubmission(header *heddlev1.Submission) (*SubmissionDecoder, model.Submission, error) {
 	sub, d, err := l.header(header)
 	if err != nil {
 		return nil, sub, err
@@ -28,15 +28,15 @@ func (l Limits) Stream(header *heddlev1.Submission) (*Stream, model.Submission, 
 	if header.GetWork() != nil {
 		return nil, sub, invalid("", "has a job or a graph; in a stream, send the graph in the chunks that follow")
 	}
-	return &Stream{limits: l, d: d}, sub, nil
+	return &SubmissionDecoder{limits: l, d: d}, sub, nil
 }
 
 // Nodes is the number of nodes so far.
-func (s *Stream) Nodes() int { return s.nodes }
+func (s *SubmissionDecoder) Nodes() int { return s.nodes }
 
 // Chunk converts the next part. Errors count nodes and edges over the whole
 // stream.
-func (s *Stream) Chunk(g *heddlev1.Graph) (*model.Chunk, error) {
+func (s *SubmissionDecoder) Chunk(g *heddlev1.Graph) (*model.Chunk, error) {
 	nodes, err := s.addNodes(g.GetNodes())
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (s *Stream) Chunk(g *heddlev1.Graph) (*model.Chunk, error) {
 }
 
 // addNodes converts the nodes of a chunk.
-func (s *Stream) addNodes(specs []*heddlev1.NodeSpec) ([]model.NewNode, error) {
+func (s *SubmissionDecoder) addNodes(specs []*heddlev1.NodeSpec) ([]model.NewNode, error) {
 	if len(specs) == 0 {
 		return nil, nil
 	}
@@ -75,7 +75,7 @@ func (s *Stream) addNodes(specs []*heddlev1.NodeSpec) ([]model.NewNode, error) {
 }
 
 // addNode converts one node and its place.
-func (s *Stream) addNode(spec *heddlev1.NodeSpec, job *model.Job, out *model.NewNode) error {
+func (s *SubmissionDecoder) addNode(spec *heddlev1.NodeSpec, job *model.Job, out *model.NewNode) error {
 	if spec.GetIn() != "" {
 		return invalid("in", "%q is set; in a stream, set container to the number of the batch instead", clip(spec.GetIn()))
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestStream(t *testing.T) {
-	s, sub, err := DefaultLimits().Stream(parse(t, `{"name":"n","headers":{"h":"1"},"root":{"open":true}}`))
+	s, sub, err := DefaultLimits().DecodeSubmission(parse(t, `{"name":"n","headers":{"h":"1"},"root":{"open":true}}`))
 	if err != nil || sub.Name != "n" || !sub.Root.Open || len(sub.Headers) == 0 {
 		t.Fatalf("got %+v, %v", sub, err)
 	}
@@ -33,7 +33,7 @@ func TestStream(t *testing.T) {
 }
 
 func TestStreamRefuses(t *testing.T) {
-	if _, _, err := DefaultLimits().Stream(parse(t, `{"job":{"kind":"k"}}`)); err == nil || err.Error() != "has a job or a graph; in a stream, send the graph in the chunks that follow" {
+	if _, _, err := DefaultLimits().DecodeSubmission(parse(t, `{"job":{"kind":"k"}}`)); err == nil || err.Error() != "has a job or a graph; in a stream, send the graph in the chunks that follow" {
 		t.Errorf("got %v", err)
 	}
 	for _, c := range []struct{ in, want string }{
@@ -47,7 +47,7 @@ func TestStreamRefuses(t *testing.T) {
 		{`{"nodes":[{"job":{"kind":"a"}},{"job":{"kind":"a"}},{"job":{"kind":"a"}}]}`, `nodes: 6 nodes are over the limit of 5; divide the workflow, or start the engine with a larger --max-nodes`},
 		{`{"edges":[{"parent":1,"child":2},{"parent":1,"child":9}]}`, `edges[1].child: 9 is not a node of the graph (1 to 3)`},
 	} {
-		s, _, err := Limits{MaxBody: 10, MaxNodes: 5}.Stream(&heddlev1.Submission{})
+		s, _, err := Limits{MaxBody: 10, MaxNodes: 5}.DecodeSubmission(&heddlev1.Submission{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -234,8 +234,8 @@ func (r *Reader) Published(ctx context.Context, job uid.Job) ([]byte, error) {
 	return rows[0].Published, nil
 }
 
-// Fate says what has become of a message.
-func (r *Reader) Fate(ctx context.Context, scope, signal, id string) (*heddlev1.PostResponse, error) {
+// MessageState says what has become of a message.
+func (r *Reader) MessageState(ctx context.Context, scope, signal, id string) (*heddlev1.PostResponse, error) {
 	rows, err := r.db.MessageFate(ctx, db.MessageFateParams{Scope: scope, Signal: signal, ID: id})
 	switch {
 	case err != nil:

@@ -78,7 +78,7 @@ func Finish(row dispatch.Row, ending model.Ending) model.Finish {
 // Again ends an attempt after which the job waits again.
 func Again(row dispatch.Row, ending model.Ending) model.Finish {
 	f := Finish(row, ending)
-	f.Again = true
+	f.WillRetry = true
 	return f
 }
 

@@ -48,8 +48,8 @@ func Hopeless(err error) bool {
 	return errors.Is(err, ErrNoAPI) || errors.Is(err, http.ErrSchemeMismatch) || errors.As(err, &unknown)
 }
 
-// Again says whether the call may be repeated after err.
-func Again(err error, s Safety) bool {
+// CanRetry says whether the call may be repeated after err.
+func CanRetry(err error, s Safety) bool {
 	if Hopeless(err) {
 		return true // no engine has seen it
 	}

@@ -137,7 +137,7 @@ func aboutSteps[T any](ctx context.Context, w *worker, op string, do func(contex
 			return nil, fmt.Errorf("%w: the engine does not support steps; upgrade it", dag.ErrRefused)
 		}
 		err = rpc.NotOurs(ctx, err)
-		if !rpc.Again(err, rpc.Repeatable) {
+		if !rpc.CanRetry(err, rpc.Repeatable) {
 			return nil, callerr.FromConnect(op, err)
 		}
 		w.failed(e, err)
