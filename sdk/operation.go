@@ -13,6 +13,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -164,7 +165,7 @@ func (o *Operation) Wait(ctx context.Context) (*OperationStatus, error) {
 		if err != nil || !s.FinishedAt.IsZero() {
 			return s, err
 		}
-		if rpc.Sleep(ctx, pause) != nil {
+		if pace.Sleep(ctx, pause) != nil {
 			return nil, fmt.Errorf("wait for operation %s: %w", o.id, ctx.Err())
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
@@ -57,11 +58,11 @@ func call[T any](ctx context.Context, c *Client, op string, s rpc.Safety, do fun
 		c.leave(e, err)
 		// The other engines are asked without delay, then all of them with one.
 		if (try+1)%c.engines.Number() == 0 || connect.CodeOf(err) == connect.CodeResourceExhausted {
-			d := min(max(wait.Delay(), rpc.Pause(err)), max(c.cfg.RetryFor-lasts, 0))
+			d := min(max(wait.Next(), rpc.Pause(err)), max(c.cfg.RetryFor-lasts, 0))
 			if lasts+d >= tellAfter {
 				c.outage.Failed(e, err, d)
 			}
-			if rpc.Sleep(ctx, d) != nil {
+			if pace.Sleep(ctx, d) != nil {
 				return zero, callerr.GaveUp(ctx, op, err)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
@@ -309,7 +310,7 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 				yield(nil, fmt.Errorf("watch: %w", ctx.Err()))
 				return
 			}
-			if rpc.Sleep(ctx, rpc.NewBackoff().Delay()) != nil {
+			if pace.Sleep(ctx, rpc.NewBackoff().Next()) != nil {
 				yield(nil, fmt.Errorf("watch: %w", ctx.Err()))
 				return
 			}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -82,7 +83,7 @@ func (d *desk) Watch(ctx context.Context, r *connect.Request[heddlev1.WatchReque
 		if err := d.note("watch", r.Msg); err != nil {
 			return err
 		}
-		if err := rpc.Sleep(ctx, 250*time.Millisecond); err != nil {
+		if err := pace.Sleep(ctx, 250*time.Millisecond); err != nil {
 			return err
 		}
 		w := d.workflow(r.Msg.GetWorkflowId())

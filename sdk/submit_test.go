@@ -395,13 +395,13 @@ func TestBackoffDoublesWithinBounds(t *testing.T) {
 	b := rpc.NewBackoff()
 	want := 50 * time.Millisecond
 	for range 12 {
-		if d := b.Delay(); d < want/2 || d > want {
+		if d := b.Next(); d < want/2 || d > want {
 			t.Errorf("delay %v, want %v to %v", d, want/2, want)
 		}
 		want = min(2*want, 5*time.Second)
 	}
 	b.Reset()
-	if d := b.Delay(); d > 50*time.Millisecond {
+	if d := b.Next(); d > 50*time.Millisecond {
 		t.Errorf("after reset: %v", d)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/textcut"
 )
 
 // UniqueKey returns the unique key of the job, for [Client.Find], [Signal.PostTo] and [JobFilter]: the one
@@ -29,7 +29,7 @@ func (j Job) UniqueKey() string {
 	kind := j.Kind()
 	sum := sha256.Sum256(append([]byte(kind+"\x00"), canonical(j.args)...))
 	hash := ":" + hex.EncodeToString(sum[:16])
-	return strings.ToValidUTF8(kind[:min(len(kind), bounds.Text-len(hash))], "") + hash
+	return textcut.Prefix(kind, bounds.Text-len(hash)) + hash
 }
 
 // canonical returns JSON without white space, with sorted keys, and with one spelling for each text. It does not

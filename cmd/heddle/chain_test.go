@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/pace"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -73,7 +74,7 @@ func TestAFlowIsOneThingInTheTerminal(t *testing.T) {
 			return got, got.code == s.code && regexp.MustCompile(s.says).MatchString(got.out+got.err)
 		}
 		got, ok := run()
-		for tries := 0; !ok && s.until && tries < 600 && pause(t.Context(), firstLook) == nil; tries++ {
+		for tries := 0; !ok && s.until && tries < 600 && pace.Sleep(t.Context(), firstLook) == nil; tries++ {
 			got, ok = run()
 		}
 		if !ok {

@@ -20,6 +20,7 @@ import (
 	"github.com/heddle-io/heddle/internal/cli/search"
 	"github.com/heddle-io/heddle/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 )
 
 // change is one run of a command that changes work, which is named by ids or by search words.
@@ -362,7 +363,7 @@ func (c *change) await(ctx context.Context, op *heddlev1.Operation) (*heddlev1.O
 			text += "; waiting until these have ended"
 		}
 		line.Show(text)
-		if err := pause(ctx, wait); err != nil {
+		if err := pace.Sleep(ctx, wait); err != nil {
 			return nil, err
 		}
 		res, err := c.e.Operations.Get(ctx, connect.NewRequest(&heddlev1.OperationServiceGetRequest{Id: op.GetId()}))

@@ -24,6 +24,7 @@ import (
 	"github.com/heddle-io/heddle/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/mailcatch"
+	"github.com/heddle-io/heddle/internal/pace"
 )
 
 // Work with caught mails and work with real ones have databases of their own, in these directories. In one
@@ -173,7 +174,7 @@ func (c *catcher) report(out io.Writer, engineURL string) error {
 	c.closers = append(c.closers, cancel)
 	c.running.Go(func() {
 		told, warned := c.store.Count(), map[string]bool{}
-		for pause(ctx, reportEvery) == nil {
+		for pace.Sleep(ctx, reportEvery) == nil {
 			if n := c.store.Count(); n != told {
 				fmt.Fprintf(out, "%s caught so far, none sent: %s\n", howMany(n, "mail"), c.page)
 				told = n

@@ -18,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 )
 
 // The pause between two looks grows from the first of these to the second.
@@ -118,16 +119,7 @@ func (o *outage) again(ctx context.Context, line *output.Progress, err error) bo
 		line.Say("the engine answers again")
 	}
 	o.lost = lost
-	return lost && pause(ctx, reconnectEvery) == nil
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return lost && pace.Sleep(ctx, reconnectEvery) == nil
 }
 
 // follower is one call of follow.
@@ -181,7 +173,7 @@ func look(ctx context.Context, e *dial.Engine, n node, wait time.Duration) (sigh
 	if n.number <= 0 {
 		return lookAtWorkflow(ctx, e, n.workflow, wait)
 	}
-	if err := pause(ctx, wait); err != nil {
+	if err := pace.Sleep(ctx, wait); err != nil {
 		return sight{}, err
 	}
 	job, batch, err := jobOrBatch(ctx, e, n)

@@ -16,6 +16,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/workfile"
 )
 
@@ -31,7 +32,7 @@ func (p *program) patiently(ctx context.Context, call func(repeat bool) error) e
 	line := p.progressLine()
 	for repeat := false; ; repeat = true {
 		err := call(repeat)
-		if connect.CodeOf(err) == connect.CodeResourceExhausted && hasRetryAfter(err) && pause(ctx, reconnectEvery) == nil {
+		if connect.CodeOf(err) == connect.CodeResourceExhausted && hasRetryAfter(err) && pace.Sleep(ctx, reconnectEvery) == nil {
 			continue
 		}
 		if !o.again(ctx, line, err) {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Wake leaves a value in a channel of one, unless one is there: whoever waits at
-// the channel looks once, however often it was woken meanwhile.
+// Wake puts a value into a channel with a buffer of one, unless one is there already. It never
+// blocks. The receiver wakes once, however often Wake was called while it was busy.
 func Wake(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -14,8 +14,16 @@ func Wake(c chan struct{}) {
 	}
 }
 
-// Wait waits for a wake-up, at most d; false says that ctx has ended. A nil wake
-// never comes.
+// Sleep waits for d. If ctx ends before that, it returns the error of ctx.
+func Sleep(ctx context.Context, d time.Duration) error {
+	if !Wait(ctx, nil, d) {
+		return ctx.Err()
+	}
+	return nil
+}
+
+// Wait waits until wake has a value or d has passed. It returns false if ctx ends before that.
+// wake may be nil.
 func Wait(ctx context.Context, wake <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

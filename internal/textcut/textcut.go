@@ -1,4 +1,4 @@
-// Package textcut shortens texts for messages.
+// Package textcut shortens texts, and makes them fit for Postgres and for messages.
 package textcut
 
 import (
@@ -18,4 +18,16 @@ func Excerpt(text string) string {
 		cut--
 	}
 	return text[:cut] + "…"
+}
+
+// Prefix returns the first maxBytes bytes of a text, or all of it if it is shorter. It leaves out
+// bytes that are not UTF-8, such as those of a character that the cut divides.
+func Prefix(text string, maxBytes int) string {
+	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "")
+}
+
+// ForPostgres replaces what a text column refuses, zero bytes and bytes that are not UTF-8, with
+// the replacement character U+FFFD. A string field of protobuf refuses the latter too.
+func ForPostgres(text string) string {
+	return strings.ReplaceAll(strings.ToValidUTF8(text, "\uFFFD"), "\x00", "\uFFFD")
 }

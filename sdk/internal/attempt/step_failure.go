@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/heddle-io/heddle/internal/failedstep"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/textcut"
 )
 
 // So much is stored of the error of a step: bytes of each text, and errors that it wraps.
@@ -34,8 +34,7 @@ func (f *storedFailure) Is(target error) bool {
 }
 
 func shortText(err error) string {
-	text := textOf(err)
-	return strings.ToValidUTF8(text[:min(len(text), failureText)], "")
+	return textcut.Prefix(textOf(err), failureText)
 }
 
 // note adds the texts of an error and of those that it wraps.

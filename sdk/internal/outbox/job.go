@@ -2,12 +2,12 @@ package outbox
 
 import (
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/textcut"
 )
 
 // Job is what one attempt has told and the engine does not have yet.
@@ -155,9 +155,5 @@ func (j *Job) news(text *[]byte, room *int) *heddlev1.JobNews {
 
 // noteText makes a note that the wire and the database take.
 func noteText(note string) string {
-	note = strings.ReplaceAll(strings.ToValidUTF8(note, "\uFFFD"), "\x00", "\uFFFD")
-	if len(note) <= bounds.Note {
-		return note
-	}
-	return strings.ToValidUTF8(note[:bounds.Note], "")
+	return textcut.Prefix(textcut.ForPostgres(note), bounds.Note)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/textcut"
 )
 
 // Call is a stored or new call of a round.
@@ -63,10 +64,7 @@ func (r *Round) number(name string) string {
 
 // shortened cuts a name that would leave no room for its number.
 func shortened(name string) string {
-	if len(name) > longestName {
-		return strings.ToValidUTF8(name[:longestName], "")
-	}
-	return name
+	return textcut.Prefix(name, longestName)
 }
 
 // withoutNumber returns "pay" for "pay#2", and reports whether the name had a number.

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"time"
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/idempotency"
 	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/textcut"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
@@ -25,8 +25,8 @@ const (
 
 // errorText returns a text of an error that can be stored, or otherwise if that would be empty.
 func errorText(err error, otherwise string) string {
-	text := attempt.TextOf(err)
-	return cmp.Or(strings.ReplaceAll(strings.ToValidUTF8(text[:min(len(text), errorBytes)], ""), "\x00", "\uFFFD"), otherwise)
+	text := textcut.Prefix(attempt.TextOf(err), errorBytes)
+	return cmp.Or(textcut.ForPostgres(text), otherwise)
 }
 
 // Step returns the call of a step once it has ended. If it has not, do runs, and its result is stored first.

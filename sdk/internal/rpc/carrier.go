@@ -15,6 +15,8 @@ import (
 	"syscall"
 
 	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/internal/textcut"
 )
 
 // Carrier takes the calls to the engines through whatever lies between. It tells
@@ -142,7 +144,7 @@ func firstLine(res *http.Response) string {
 		return ""
 	}
 	line, _, _ := strings.Cut(strings.TrimSpace(string(head)), "\n")
-	return strings.ToValidUTF8(strings.ReplaceAll(line, "\x00", "\uFFFD"), "\uFFFD")
+	return textcut.ForPostgres(line)
 }
 
 // procedure is the end of a path that names what is called: "/service/method".

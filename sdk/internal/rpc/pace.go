@@ -1,68 +1,44 @@
 package rpc
 
 import (
-	"context"
-	"math/rand/v2"
 	"time"
 
 	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/internal/pace"
 )
 
-// Backoff spreads repeated calls: delays double from first to most, each cut at
-// random to between a half and the whole of it.
-type Backoff struct {
-	First, Most time.Duration
-	next        time.Duration
-}
+// NewBackoff returns the usual pauses between the tries of a call.
+func NewBackoff() *pace.Backoff { return pace.NewClientBackoff(50*time.Millisecond, 5*time.Second) }
 
-func NewBackoff() *Backoff { return &Backoff{First: 50 * time.Millisecond, Most: 5 * time.Second} }
-
-// reset starts again with the first delay.
-func (b *Backoff) Reset() { b.next = 0 }
-
-// Delay gives the next delay.
-func (b *Backoff) Delay() time.Duration {
-	if b.next == 0 {
-		b.next = b.First
-	}
-	d := b.next
-	b.next = min(2*b.next, b.Most)
-	return d/2 + rand.N(d/2+1)
-}
-
-func Sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// Attempts paces the calls of a loop that goes on until one is answered. After a
-// failure it turns to another engine at once, and pauses when each has been
-// asked; even a single one is asked again without a pause the first time. An
-// engine that is overloaded is left alone.
+// Attempts paces a loop that repeats a call until an engine responds. After a failure, the next engine is
+// asked at once, and a pause follows only when each engine has been asked. The first failure is not followed
+// by a pause even if there is only one engine. An engine that says it is overloaded always gets a pause.
 type Attempts struct {
-	failed int // in a row
-	Backoff
+	failuresInARow int
+	backoff        pace.Backoff
 }
 
-func NewAttempts() *Attempts { return &Attempts{Backoff: *NewBackoff()} }
+// NewAttempts returns one with the usual pauses.
+func NewAttempts() *Attempts { return NewAttemptsWith(NewBackoff()) }
 
-// reset is for after an answer.
+// NewAttemptsWith returns one with other pauses.
+func NewAttemptsWith(backoff *pace.Backoff) *Attempts { return &Attempts{backoff: *backoff} }
+
+// Reset forgets the failures. Call it when an engine has responded.
 func (a *Attempts) Reset() {
-	a.failed = 0
-	a.Backoff.Reset()
+	a.failuresInARow = 0
+	a.backoff.Reset()
 }
 
-// Pause gives the time before the next try, after one that failed with err.
+// Pause counts a try that has failed with err, and returns how long to wait before the next one.
+// engines is how many engines are known.
 func (a *Attempts) Pause(engines int, err error) time.Duration {
-	a.failed++
-	if (a.failed == 1 || a.failed%engines != 0) && connect.CodeOf(err) != connect.CodeResourceExhausted {
+	a.failuresInARow++
+	allWereAsked := a.failuresInARow > 1 && a.failuresInARow%engines == 0
+	overloaded := connect.CodeOf(err) == connect.CodeResourceExhausted
+	if !allWereAsked && !overloaded {
 		return 0
 	}
-	return max(a.Delay(), Pause(err))
+	return max(a.backoff.Next(), Pause(err))
 }

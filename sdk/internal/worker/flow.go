@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
@@ -102,7 +103,7 @@ func (j *job) StoreCalls(ctx context.Context, round *heddlev1.Round) (*heddlev1.
 		case heddlev1.ReportStatus_REPORT_STATUS_INVALID:
 			return nil, why
 		}
-		if rpc.Sleep(ctx, pause.Delay()) != nil {
+		if pace.Sleep(ctx, pause.Next()) != nil {
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), why)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
@@ -79,7 +80,7 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 		case heddlev1.ReportStatus_REPORT_STATUS_INVALID:
 			return nil, &attempt.Control{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: why} // the next attempt would do the work again, for nothing
 		}
-		if rpc.Sleep(ctx, pause.Delay()) != nil {
+		if pace.Sleep(ctx, pause.Next()) != nil {
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), why)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/textcut"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
@@ -69,12 +70,7 @@ func (r *reports) add(j *job) {
 	}
 }
 
-func (r *reports) signal() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
-}
+func (r *reports) signal() { pace.Wake(r.wake) }
 
 // full: the engine is behind with acknowledging.
 func (r *reports) full(slots int) bool {
@@ -188,7 +184,7 @@ func (w *worker) retryLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if w.rest(ctx, pause.Delay(), w.whenMended()) != nil {
+		if w.rest(ctx, pause.Next(), w.whenMended()) != nil {
 			return
 		}
 		w.mu.Lock()
@@ -324,7 +320,7 @@ func cut(text string, n int) string {
 	if len(text) <= n {
 		return text
 	}
-	return text[:n] + "..."
+	return textcut.Prefix(text, n) + "..."
 }
 
 // send makes one call and gives the reports that must be sent again.

@@ -11,6 +11,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
@@ -123,7 +124,7 @@ func (w *worker) open(ctx context.Context, first bool) (*session, error) {
 		w.failed(e, err)
 		d := tries.Pause(w.cfg.Engines.Number(), err)
 		w.outage.Failed(e, err, d)
-		if rpc.Sleep(ctx, d) != nil {
+		if pace.Sleep(ctx, d) != nil {
 			return nil, nil
 		}
 	}
@@ -177,7 +178,7 @@ func (s *session) beatLoop(ctx context.Context) {
 		s.w.mu.Unlock()
 		// An engine that has nothing new and does not wait either, as while it
 		// drains the worker, is not asked all the time.
-		if !news && time.Since(start) < beatGap && rpc.Sleep(ctx, beatGap) != nil {
+		if !news && time.Since(start) < beatGap && pace.Sleep(ctx, beatGap) != nil {
 			return
 		}
 	}
@@ -185,7 +186,7 @@ func (s *session) beatLoop(ctx context.Context) {
 
 // beatAttempts pace heartbeats, on which everything else waits.
 func beatAttempts() *rpc.Attempts {
-	return &rpc.Attempts{Backoff: rpc.Backoff{First: 50 * time.Millisecond, Most: time.Second}}
+	return rpc.NewAttemptsWith(pace.NewClientBackoff(50*time.Millisecond, time.Second))
 }
 
 // beatGap is the least time between regular heartbeats.
@@ -250,7 +251,7 @@ func (s *session) beat(ctx context.Context, hold time.Duration, tries *rpc.Attem
 		w.mu.Lock()
 		s.mute = true
 		w.mu.Unlock()
-		_ = rpc.Sleep(ctx, d)
+		_ = pace.Sleep(ctx, d)
 		return false
 	}
 	s.heard(e, sent, res.Msg)
@@ -430,20 +431,10 @@ func (s *session) abandon() {
 }
 
 // beatNow asks for a heartbeat at once.
-func (s *session) beatNow() {
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
-}
+func (s *session) beatNow() { pace.Wake(s.kick) }
 
 // signal wakes the poll loop.
-func (s *session) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *session) signal() { pace.Wake(s.wake) }
 
 // close ends the session at the engine. It asks one engine after the other: one
 // that is gone without a word must not use up the time.
@@ -470,7 +461,7 @@ func (s *session) close(ctx context.Context) error {
 			return fmt.Errorf("close session: %w", err)
 		}
 		w.failed(e, err)
-		if rpc.Sleep(ctx, tries.Pause(w.cfg.Engines.Number(), nil)) != nil {
+		if pace.Sleep(ctx, tries.Pause(w.cfg.Engines.Number(), nil)) != nil {
 			return fmt.Errorf("close session: %w", err)
 		}
 	}
