@@ -62,8 +62,8 @@ type Client struct {
 	submitter *submitter
 	waiter    waiter
 	submit    SubmitFunc
-	own       *rpc.Network // nil with a transport of the user's
-	outage    rpc.Outage
+	own       *rpc.Transports // nil with a transport of the user's
+	outage    rpc.OutageLog
 	idle      logthrottle.Log // kinds and queues without a worker, that were logged
 	keys      atomic.Bool     // all engines know unique keys
 }
@@ -96,14 +96,14 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	c := &Client{cfg: cfg}
 	c.outage.Log = cfg.Logger
 	if cfg.HTTPClient == nil {
-		c.own = rpc.NewNetwork(cfg.TLS, len(cfg.Addrs))
+		c.own = rpc.NewTransports(cfg.TLS, len(cfg.Addrs))
 		c.cfg.HTTPClient = &http.Client{
 			Transport: c.own,
 			// After a redirect the call would arrive without its body.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}
 	}
-	c.cfg.HTTPClient = &rpc.Carrier{Next: c.cfg.HTTPClient}
+	c.cfg.HTTPClient = &rpc.HTTPClient{Next: c.cfg.HTTPClient}
 	c.engines = rpc.NewEngines(cfg.Addrs, c.endpoint)
 	c.submitter = &submitter{c: c}
 	c.submit = c.submitOne

@@ -400,15 +400,15 @@ func TestLeaderBehindAHole(t *testing.T) {
 		k.nets[0].mu.Lock()
 		k.nets[0].hole = false
 		k.nets[0].mu.Unlock()
-		time.Sleep(2 * rpc.ShunMost)
+		time.Sleep(2 * rpc.MaxAvoidTime)
 		k.works(0, time.Second)
 	})
 }
 
 func TestAddresses(t *testing.T) {
 	list := func(a *rpc.Engines) (out []string) {
-		e := a.Given[0]
-		for range a.Number() {
+		e := a.Configured[0]
+		for range a.Count() {
 			out = append(out, e.Addr)
 			e = a.Next(e)
 		}
@@ -431,31 +431,31 @@ func TestAddresses(t *testing.T) {
 	} {
 		a := rpc.NewEngines(test.given, func(addr string) *rpc.Engine { return &rpc.Engine{Addr: addr} })
 		for _, text := range test.told {
-			a.Learn(members(text))
+			a.LearnMembers(members(text))
 		}
 		if got := fmt.Sprint(list(a)); got != test.want {
 			t.Errorf("%s: %s, want %s", test.name, got, test.want)
 		}
 	}
 	a := rpc.NewEngines([]string{"https://a"}, func(addr string) *rpc.Engine { return &rpc.Engine{Addr: addr} })
-	if a.Leader("http://b") != nil || a.Leader("") != nil || a.Leader("https://b/") != a.At("https://b") {
+	if a.UsableLeader("http://b") != nil || a.UsableLeader("") != nil || a.UsableLeader("https://b/") != a.ByAddress("https://b") {
 		t.Error("the wrong leader")
 	}
-	a.At("https://b").Shun(context.DeadlineExceeded)
-	if a.Leader("https://b") != nil {
+	a.ByAddress("https://b").Avoid(context.DeadlineExceeded)
+	if a.UsableLeader("https://b") != nil {
 		t.Error("sent to an engine that could not be reached")
 	}
 	b := rpc.NewEngines([]string{"http://a", "http://b", "http://c"}, func(addr string) *rpc.Engine { return &rpc.Engine{Addr: addr} })
-	b.At("http://b").Shun(context.DeadlineExceeded)
-	if e := b.Next(b.At("http://a")); e.Addr != "http://c" {
+	b.ByAddress("http://b").Avoid(context.DeadlineExceeded)
+	if e := b.Next(b.ByAddress("http://a")); e.Addr != "http://c" {
 		t.Errorf("after a, while b cannot be reached: %s", e.Addr)
 	}
-	b.At("http://a").Shun(context.DeadlineExceeded)
-	b.At("http://c").Shun(context.DeadlineExceeded)
-	if e := b.Next(b.At("http://a")); e.Addr != "http://b" {
+	b.ByAddress("http://a").Avoid(context.DeadlineExceeded)
+	b.ByAddress("http://c").Avoid(context.DeadlineExceeded)
+	if e := b.Next(b.ByAddress("http://a")); e.Addr != "http://b" {
 		t.Errorf("after a, while none can be reached: %s", e.Addr)
 	}
-	if e := a.Next(a.At("https://stranger")); e.Addr != "https://a" {
+	if e := a.Next(a.ByAddress("https://stranger")); e.Addr != "https://a" {
 		t.Errorf("after a stranger: %s", e.Addr)
 	}
 }
@@ -476,18 +476,18 @@ func TestRestartedEngineIsTurnedTo(t *testing.T) {
 			why  error
 			away time.Duration
 		}{
-			{"a program that has ended", connect.NewError(connect.CodeUnavailable, refused), rpc.ShunBrief},
-			{"a machine that is silent", context.DeadlineExceeded, rpc.ShunFirst},
+			{"a program that has ended", connect.NewError(connect.CodeUnavailable, refused), rpc.AvoidAfterRefusal},
+			{"a machine that is silent", context.DeadlineExceeded, rpc.AvoidAfterSilence},
 		} {
-			b := a.At("http://b")
-			b.Reached()
-			b.Shun(test.why)
+			b := a.ByAddress("http://b")
+			b.NoteReached()
+			b.Avoid(test.why)
 			time.Sleep(test.away - time.Nanosecond)
-			if e := a.Next(a.At("http://a")); e == b {
+			if e := a.Next(a.ByAddress("http://a")); e == b {
 				t.Errorf("%s: turned to within %v", test.name, test.away)
 			}
 			time.Sleep(time.Nanosecond)
-			if e := a.Next(a.At("http://a")); e != b {
+			if e := a.Next(a.ByAddress("http://a")); e != b {
 				t.Errorf("%s: not turned to after %v", test.name, test.away)
 			}
 		}

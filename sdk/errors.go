@@ -90,7 +90,7 @@ func NoRetry(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &attempt.Control{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: err}
+	return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: err}
 }
 
 // RetryAfter wraps err so that the next attempt starts after d, not after the
@@ -100,14 +100,14 @@ func RetryAfter(err error, d time.Duration) error {
 	if err == nil {
 		return nil
 	}
-	return &attempt.Control{Ending: heddlev1.Ending_ENDING_FAILED, After: max(d, time.Microsecond), Err: err}
+	return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED, Delay: max(d, time.Microsecond), Err: err}
 }
 
 // Snooze returns an error that ends the attempt and lets the job run again
 // after d. The attempt is not counted, but the deadline over all attempts keeps
 // running. A negative d is treated as zero.
 func Snooze(d time.Duration) error {
-	return &attempt.Control{Ending: heddlev1.Ending_ENDING_SNOOZED, After: max(d, 0), Err: fmt.Errorf("snoozed for %v", max(d, 0))}
+	return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: max(d, 0), Err: fmt.Errorf("snoozed for %v", max(d, 0))}
 }
 
 // Throttled returns an error for a provider that turns requests away, as with "429 Too
@@ -120,7 +120,7 @@ func Throttled(name string, d time.Duration) error {
 	if d <= 0 {
 		d = time.Minute
 	}
-	return &attempt.Control{Ending: heddlev1.Ending_ENDING_SNOOZED, After: d, Throttled: name, Err: fmt.Errorf("%s is throttled for %v", name, d)}
+	return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: d, Throttled: name, Err: fmt.Errorf("%s is throttled for %v", name, d)}
 }
 
 // CancelSelf returns an error that ends the job as cancelled, with this reason.
@@ -128,5 +128,5 @@ func CancelSelf(reason string) error {
 	if reason == "" {
 		reason = "cancelled by its handler"
 	}
-	return &attempt.Control{Ending: heddlev1.Ending_ENDING_CANCELLED, Err: errors.New(reason)}
+	return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_CANCELLED, Err: errors.New(reason)}
 }

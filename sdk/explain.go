@@ -95,7 +95,7 @@ func (c *Client) withHolds(ctx context.Context, w *heddlev1.Workflow, path strin
 	}
 	res, err := call(ctx, c, "explain", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.BatchServiceForecastResponse, error) {
 		res, err := message(rpc.API(e).Batches.Forecast(ctx, connect.NewRequest(req)))
-		if rpc.TooOld(err) {
+		if rpc.IsUnknownMethod(err) {
 			return &heddlev1.BatchServiceForecastResponse{}, nil
 		}
 		return res, err

@@ -102,7 +102,7 @@ func (k FlowKind[A, R]) register(w Registry, fn func(f *Flow, args A) ([]byte, e
 		return round.Run(ctx, k.strict, func(r *round.Round) ([]byte, error) {
 			args, err := decode[A](r.Args(raw))
 			if err != nil {
-				r.Misfit("%v", k.kind.misfit(withoutValues(err)))
+				r.ExitStuck("%v", k.kind.misfit(withoutValues(err)))
 			}
 			r.CheckArgs(gapsOf[A](r.Args(raw)))
 			return fn(&Flow{r: r}, args)
@@ -119,7 +119,7 @@ func (k FlowKind[A, R]) register(w Registry, fn func(f *Flow, args A) ([]byte, e
 // engine keeps the old one; after that, use [Client.Find]. In a graph, a flow begins anew in its place.
 func (k FlowKind[A, R]) Again(args A) error {
 	body, err := encode(args)
-	return &round.Again{Kind: k.kind.name, Args: body, Err: err}
+	return &round.AgainError{Kind: k.kind.name, Args: body, ArgsErr: err}
 }
 
 // AgainWith is [FlowKind.Again] with other options. Again keeps those of the flow. AgainWith replaces them by the
@@ -129,14 +129,14 @@ func (k FlowKind[A, R]) Again(args A) error {
 // unique key belong to the whole flow, so the flow is stuck if opts set one of them.
 func (k FlowKind[A, R]) AgainWith(args A, opts ...JobOptions) error {
 	job := k.Job(args, opts...)
-	again := &round.Again{Kind: k.kind.name, Args: job.args, OptionsErr: errors.Join(job.err, job.opts.check())}
+	again := &round.AgainError{Kind: k.kind.name, Args: job.args, OptionsErr: errors.Join(job.err, job.opts.check())}
 	for _, o := range opts {
 		if o.Name != "" || !o.RunAt.IsZero() || o.Delay != 0 || o.WaitTimeout != 0 || o.Deadline != 0 || o.once() != (once{}) {
 			again.OptionsErr = errors.New("Name, RunAt, Delay, WaitTimeout, Deadline and the unique key stay as they were submitted; leave them out")
 		}
 	}
-	again.With = job.spec(job.opts.proto())
-	again.With.Args = nil
+	again.Options = job.spec(job.opts.proto())
+	again.Options.Args = nil
 	return again
 }
 
@@ -242,7 +242,7 @@ func (f *Flow) Reply(v any, err error) {
 // Now returns the time of the newest answer that the function has read or, before the first
 // one, the start of the flow. It is the same in every round, so it may lag behind the clock.
 // A step or child that a release has added above the flow's place does not move it.
-func (f *Flow) Now() time.Time { return time.UnixMicro(f.r.Now()).UTC() }
+func (f *Flow) Now() time.Time { return time.UnixMicro(f.r.NowUs()).UTC() }
 
 // ID returns that of the flow's run.
 func (f *Flow) ID() string { return attempt.From(f.r.Context()).WorkflowID() }
@@ -267,7 +267,7 @@ type whenLive struct {
 }
 
 func (h whenLive) Enabled(ctx context.Context, level slog.Level) bool {
-	return h.r.Live() && h.Handler.Enabled(ctx, level)
+	return h.r.IsPastReplay() && h.Handler.Enabled(ctx, level)
 }
 
 func (h whenLive) WithAttrs(attrs []slog.Attr) slog.Handler {

@@ -21,9 +21,9 @@ const callChunk = 2000
 // [Kind.Results] at the future's Path inside a step.
 func (f *Flow) Batch(name string, fill func(ctx context.Context, g *Group), opts ...BatchOptions) *Future[Counts] {
 	if fill == nil {
-		f.r.Misfit("batch %q: the function is nil", name)
+		f.r.ExitStuck("batch %q: the function is nil", name)
 	}
-	c := f.r.Batch(round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_BATCH}, filler(f, fill, opts))
+	c := f.r.Batch(round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_BATCH}, filler(f, fill, opts))
 	return &Future[Counts]{c: c, read: func(c *round.Call) (Counts, error) {
 		counts := countsOf(c.GetCounts())
 		if c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED {
@@ -50,8 +50,8 @@ func filler(f *Flow, fill func(context.Context, *Group), opts []BatchOptions) ro
 		}
 		checked := func(graph *heddlev1.Graph, into *int32) error {
 			for _, n := range graph.GetNodes() {
-				if spec := flow.Spec(n); len(spec.GetArgs()) > f.r.MaxBody() {
-					return invalid(fmt.Errorf("a job of kind %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", spec.GetKind(), len(spec.GetArgs()), f.r.MaxBody()))
+				if spec := flow.Spec(n); len(spec.GetArgs()) > f.r.MaxBodyBytes() {
+					return invalid(fmt.Errorf("a job of kind %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", spec.GetKind(), len(spec.GetArgs()), f.r.MaxBodyBytes()))
 				}
 			}
 			return add(graph, into)
@@ -120,7 +120,7 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 	first := job(args[0], opts...)
 	named := namedAs(f, &first, heddlev1.CallType_CALL_TYPE_MAP)
 	if len(args) > flow.Calls {
-		f.r.TooLarge("the call %q has %d arguments, but Map takes at most %d; use Flow.Batch", named.Name, len(args), flow.Calls)
+		f.r.ExitTooLarge("the call %q has %d arguments, but Map takes at most %d; use Flow.Batch", named.Name, len(args), flow.Calls)
 	}
 	nameless := *first.opts
 	nameless.Name = ""
@@ -135,7 +135,7 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 			}
 		})
 	}, nil))
-	c.Get()
+	c.Await()
 	if c.Guessed() {
 		return make([]R, len(args)), nil
 	}
@@ -144,17 +144,17 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 	case c.GetCounts() == nil || total < len(args) && c.GetOutcome() == heddlev1.Outcome_OUTCOME_CANCELLED:
 		return nil, errorOf(c, c.GetName(), c.GetOutcome(), c.GetError())
 	case total != len(args):
-		f.r.Misfit("the call %q was started with %d arguments, but now has %d; take what changes from a step", c.GetName(), total, len(args))
+		f.r.ExitStuck("the call %q was started with %d arguments, but now has %d; take what changes from a step", c.GetName(), total, len(args))
 	case len(members) < total:
-		f.r.TooLarge("the arguments and results of the call %q have more than %d MiB; use Flow.Batch, and read the results inside a step", c.GetName(), flow.Bytes>>20)
+		f.r.ExitTooLarge("the arguments and results of the call %q have more than %d MiB; use Flow.Batch, and read the results inside a step", c.GetName(), flow.Bytes>>20)
 	}
 	encoded := make([][]byte, len(args))
 	for i, a := range args {
 		encoded[i] = job(a).args
 	}
 	i, difference := firstOtherArgs[A](members, encoded)
-	if difference != "" && !named.Exact {
-		f.r.Misfit("job %d of the call %q was started with other arguments than it has now: %s; restore the old code, take clocks and random numbers from a step, and sort the keys of a map",
+	if difference != "" && !named.IsExact {
+		f.r.ExitStuck("job %d of the call %q was started with other arguments than it has now: %s; restore the old code, take clocks and random numbers from a step, and sort the keys of a map",
 			i+1, c.GetName(), difference)
 	}
 	if difference != "" {

@@ -27,7 +27,7 @@ type Future[R any] struct {
 // the handler's error, but not its type. An answer that the flow has to tell apart, such as a
 // declined card, belongs in the result.
 func (x *Future[R]) Get() (R, error) {
-	x.c.Get()
+	x.c.Await()
 	return x.read(x.c)
 }
 
@@ -99,18 +99,18 @@ func fitting[R any](c *round.Call, stored []byte) R {
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP {
 			what = "step"
 		}
-		c.Round().Misfit("the answer of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a result that fits, if no later call depends on it",
+		c.Round().ExitStuck("the answer of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a result that fits, if no later call depends on it",
 			c.GetName(), reflect.TypeFor[R](), withoutValues(err), what)
 	}
 	return v
 }
 
 // namedAs returns how the call of a job is found.
-func namedAs(f *Flow, job *Job, t heddlev1.CallType) round.Named {
+func namedAs(f *Flow, job *Job, t heddlev1.CallType) round.CallKey {
 	if err := job.check(); err != nil {
-		f.r.Misfit("%v", err)
+		f.r.ExitStuck("%v", err)
 	}
-	n := round.Named{Name: cmp.Or(job.opts.Name, strings.ReplaceAll(job.kind, "/", "-")), Exact: job.named, Type: t, Kind: job.kind}
+	n := round.CallKey{Name: cmp.Or(job.opts.Name, strings.ReplaceAll(job.kind, "/", "-")), IsExact: job.named, Type: t, Kind: job.kind}
 	if job.flow {
 		n.Kind = flow.Prefix + job.kind
 	}
@@ -139,7 +139,7 @@ func (k Kind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
 
 func start[A, R any](f *Flow, job Job) *Future[R] {
 	difference := func(stored []byte) string { return argsDifference[A](stored, job.args) }
-	c := f.r.Start(round.Child{Named: namedAs(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), Args: job.args, Difference: difference, Node: nodeOf(f, job)})
+	c := f.r.Start(round.ChildSpec{CallKey: namedAs(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), Args: job.args, Difference: difference, BuildNode: nodeOf(f, job)})
 	return &Future[R]{c: c, read: answerOf[R]}
 }
 
@@ -151,7 +151,7 @@ func (k Kind[A, R]) Run(f *Flow, args A, opts ...JobOptions) (R, error) {
 // Ask puts the question to people. As in [Approval.Wait], a limit of 0 waits for ever. The error
 // of Get wraps [ErrRejected] or [ErrUndecided]. A question that is open when the flow ends is withdrawn.
 func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decision] {
-	c := f.r.Start(round.Child{Named: round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_APPROVAL}, Node: nodeOf(f, a.Wait(limit))})
+	c := f.r.Start(round.ChildSpec{CallKey: round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_APPROVAL}, BuildNode: nodeOf(f, a.Wait(limit))})
 	return &Future[Decision]{c: c, read: func(c *round.Call) (Decision, error) {
 		d, err := answerOf[Decision](c)
 		if failure := (*callError)(nil); errors.As(err, &failure) && failure.end.Outcome == Failed {
@@ -172,7 +172,7 @@ func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decisio
 // on another machine. A cancel of the flow lets a running step finish.
 func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error)) (T, error) {
 	if do == nil {
-		f.r.Misfit("step %q: the function is nil", name)
+		f.r.ExitStuck("step %q: the function is nil", name)
 	}
 	return answerOf[T](f.r.Step(name, func(ctx context.Context) ([]byte, error) {
 		v, err := do(ctx)
@@ -190,7 +190,7 @@ func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error
 // DoStep is [RunStep] for work without a result.
 func DoStep(f *Flow, name string, do func(ctx context.Context) error) error {
 	if do == nil {
-		f.r.Misfit("step %q: the function is nil", name)
+		f.r.ExitStuck("step %q: the function is nil", name)
 	}
 	_, err := RunStep(f, name, func(ctx context.Context) (None, error) { return None{}, do(ctx) })
 	return err
@@ -214,7 +214,7 @@ func (x *Future[R]) event() round.Event {
 }
 
 func (s Signal[T]) event() round.Event {
-	return round.Event{Signal: s.name, IsSignal: true, Fits: func(value []byte) error {
+	return round.Event{Signal: s.name, IsSignal: true, CheckValue: func(value []byte) error {
 		_, err := decode[T](value)
 		return err
 	}}
@@ -235,11 +235,11 @@ func (f *Flow) First(name string, of ...Event) Event {
 	events := make([]round.Event, len(of))
 	for i, e := range of {
 		if e == nil {
-			f.r.Misfit("the call %q waits for a nil event", name)
+			f.r.ExitStuck("the call %q waits for a nil event", name)
 		}
 		events[i] = e.event()
 	}
-	winner, _ := f.r.Wait(round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_FIRST}, events)
+	winner, _ := f.r.Wait(round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_FIRST}, events)
 	return of[winner]
 }
 
@@ -250,7 +250,7 @@ func (f *Flow) Sleep(name string, d time.Duration) { f.sleep(name, For(d)) }
 func (f *Flow) SleepUntil(name string, t time.Time) { f.sleep(name, Until(t)) }
 
 func (f *Flow) sleep(name string, e Event) {
-	f.r.Wait(round.Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_SLEEP}, []round.Event{e.event()})
+	f.r.Wait(round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_SLEEP}, []round.Event{e.event()})
 }
 
 // Receive takes the oldest message of this signal from the flow's mailbox, and waits for as long as there
@@ -267,13 +267,13 @@ func (s Signal[T]) ReceiveWithin(f *Flow, d time.Duration) (T, bool) {
 }
 
 func (s Signal[T]) receive(f *Flow, events ...round.Event) (v T, ok bool) {
-	winner, c := f.r.Wait(round.Named{Name: s.name, Type: heddlev1.CallType_CALL_TYPE_RECEIVE, Kind: s.name}, events)
+	winner, c := f.r.Wait(round.CallKey{Name: s.name, Type: heddlev1.CallType_CALL_TYPE_RECEIVE, Kind: s.name}, events)
 	if winner != 0 {
 		return v, false
 	}
 	v, err := decode[T](c.GetResult())
 	if err != nil {
-		f.r.Misfit("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), withoutValues(err))
+		f.r.ExitStuck("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), withoutValues(err))
 	}
 	f.r.CheckMessage(c, gapsOf[T](c.GetResult()))
 	return v, true

@@ -76,7 +76,7 @@ func JobInfo(ctx context.Context) Info {
 // Outside a handler Logger returns [slog.Default].
 func Logger(ctx context.Context) *slog.Logger {
 	a := attempt.From(ctx)
-	if a == nil || a.Log == nil {
+	if a == nil || a.BaseLogger == nil {
 		return slog.Default()
 	}
 	return a.Logger()
@@ -96,11 +96,11 @@ func Progress(ctx context.Context, done, total int64, note string) {
 	if a == nil {
 		return
 	}
-	if a.Progress != nil {
-		a.Progress(done, total, note)
+	if a.OnProgress != nil {
+		a.OnProgress(done, total, note)
 	}
 	if a.Backend != nil {
-		a.Backend.Told(done, total, note)
+		a.Backend.RecordProgress(done, total, note)
 	}
 }
 
@@ -125,13 +125,13 @@ func Then(ctx context.Context) *Group {
 	if a.Lease.GetFlow() {
 		panic("heddle.Then: " + attempt.ErrInFlow.Error())
 	}
-	if a.Finished() {
+	if a.TriedToFinishInTx() {
 		panic("heddle.Then: the handler has finished the job with Done; submit what follows with Submit of sdkpgx or sdksql, in the same transaction")
 	}
 	if a.ThenGroup == nil {
 		g := &Group{b: &builder{paths: true, headers: handedOn(ctx)}}
 		a.ThenGroup = g
-		a.Then = func() (*heddlev1.Graph, error) {
+		a.ThenGraph = func() (*heddlev1.Graph, error) {
 			graph, err := g.whole()
 			if err != nil {
 				return nil, fmt.Errorf("nodes added with Then: %w", err)
@@ -143,7 +143,7 @@ func Then(ctx context.Context) *Group {
 		}
 	}
 	g := a.ThenGroup.(*Group)
-	g.b.may = func() error { return a.MayContinue(ctx) }
+	g.b.may = func() error { return a.CheckThenOutsideStep(ctx) }
 	return g
 }
 

@@ -22,11 +22,11 @@ func RetryDelay(err error) (time.Duration, bool) {
 	if c == nil || c.Ending != heddlev1.Ending_ENDING_FAILED {
 		return 0, false
 	}
-	return c.After, true
+	return c.Delay, true
 }
 
-func control(err error) *attempt.Control {
-	var c *attempt.Control
+func control(err error) *attempt.ControlError {
+	var c *attempt.ControlError
 	if !errors.As(err, &c) {
 		return nil
 	}

@@ -116,7 +116,7 @@ func (c *Client) OpenResource(ctx context.Context, name string) error {
 func onLimits[T any](ctx context.Context, c *Client, what string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
 	return call(ctx, c, what, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*T, error) {
 		msg, err := message(do(ctx, e))
-		if rpc.TooOld(err) {
+		if rpc.IsUnknownMethod(err) {
 			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support limits; upgrade it"))
 		}
 		return msg, err

@@ -15,7 +15,7 @@ type HandlerFunc func(ctx context.Context, args []byte) (result []byte, err erro
 // flow that has succeeded does. Call it in the middleware of a worker, after the handler has returned.
 func Parked(ctx context.Context) bool {
 	a := attempt.From(ctx)
-	return a != nil && a.Left != nil && a.Left.Parked
+	return a != nil && a.RoundResult != nil && a.RoundResult.Parked
 }
 
 // Registry is where [Kind.Handle] and [Kind.Do] register handlers: a [Worker]

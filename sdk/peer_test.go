@@ -366,7 +366,7 @@ func serveAll(t testing.TB, cfg ClientConfig, peers ...services) (*Client, []*pi
 		cfg.Addrs = append(cfg.Addrs, "http://"+host)
 		wg.Go(func() { _ = srv.Serve(l) })
 	}
-	transport := rpc.NewTransport(nil, len(cfg.Addrs))
+	transport := rpc.NewHTTP2Transport(nil, len(cfg.Addrs))
 	transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if nets[addr] == nil {
 			return nil, &net.OpError{Op: "dial", Net: "pipe", Err: errors.New("nobody is at " + addr)}

@@ -45,7 +45,7 @@ func TestReportsGatherWhileOneIsUnderWay(t *testing.T) {
 	}, func(r *rig) {
 		r.p.add(1, "test.noop")
 		synctest.Wait()
-		r.p.add(worker.ReportGather-1, "test.noop") // too few for a second call
+		r.p.add(worker.MinReportsForSecondRequest-1, "test.noop") // too few for a second call
 		synctest.Wait()
 		time.Sleep(time.Second)
 		if n := calls.Load(); n != 1 {
@@ -64,9 +64,9 @@ func TestReportsGatherWhileOneIsUnderWay(t *testing.T) {
 		}
 		close(first)
 		close(second)
-		r.reported(3000 + worker.ReportGather + 1)
+		r.reported(3000 + worker.MinReportsForSecondRequest + 1)
 		for _, n := range r.p.groups {
-			if n > worker.ReportCount {
+			if n > worker.MaxReportsPerRequest {
 				t.Errorf("%d reports in one call", n)
 			}
 		}
@@ -213,13 +213,13 @@ func TestNoMoreJobsWhileReportsPileUp(t *testing.T) {
 			return r.p.accept(m)
 		}
 	}, func(r *rig) {
-		r.p.add(2*worker.BacklogCount, "test.noop")
+		r.p.add(2*worker.MaxUnacknowledgedReports, "test.noop")
 		time.Sleep(time.Second)
-		if n := ran.Load(); n < worker.BacklogCount || n > worker.BacklogCount+200 {
+		if n := ran.Load(); n < worker.MaxUnacknowledgedReports || n > worker.MaxUnacknowledgedReports+200 {
 			t.Errorf("%d ran before anything was acknowledged", n)
 		}
 		close(open)
-		r.reported(2 * worker.BacklogCount)
+		r.reported(2 * worker.MaxUnacknowledgedReports)
 	})
 }
 

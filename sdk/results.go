@@ -122,7 +122,7 @@ func result[R any](ctx context.Context, from source, path string) (R, error) {
 	}
 	err := from.results(ctx, path, first)
 	if batch && path == "" { // a single job may have become a workflow
-		err = from.results(ctx, attempt.SingleJob, first)
+		err = from.results(ctx, attempt.LoneJobPath, first)
 		if errors.Is(err, ErrNotFound) {
 			err = nil // an engine of an earlier release
 		}

@@ -36,34 +36,34 @@ func call[T any](ctx context.Context, c *Client, op string, s rpc.Safety, do fun
 		e := c.engines.Current.Load()
 		v, err := do(ctx, e, try)
 		if err == nil {
-			e.Reached()
-			c.outage.Answered(e)
+			e.NoteReached()
+			c.outage.NoteResponse(e)
 			return v, nil
 		}
-		if errors.Is(err, rpc.ErrNarrow) {
+		if errors.Is(err, rpc.ErrResendInParts) {
 			continue // the way is known now
 		}
-		err = e.Named(rpc.NotOurs(ctx, err))
+		err = e.WithAddress(rpc.TimeoutAsUnavailable(ctx, err))
 		if since.IsZero() {
 			since = time.Now()
 		}
 		lasts := time.Since(since)
 		switch {
 		case ctx.Err() != nil && (rpc.CanRetry(err, s) || !connect.IsWireError(err)):
-			return zero, callerr.GaveUp(ctx, op, err)
+			return zero, callerr.ContextEnded(ctx, op, err)
 		case !rpc.CanRetry(err, s) || c.cfg.RetryFor < 0 || lasts >= c.cfg.RetryFor,
-			rpc.Hopeless(err) && try+1 >= c.engines.Number():
+			rpc.IsMisconfigured(err) && try+1 >= c.engines.Count():
 			return zero, callerr.FromConnect(op, err)
 		}
 		c.leave(e, err)
 		// The other engines are asked without delay, then all of them with one.
-		if (try+1)%c.engines.Number() == 0 || connect.CodeOf(err) == connect.CodeResourceExhausted {
-			d := min(max(wait.Next(), rpc.Pause(err)), max(c.cfg.RetryFor-lasts, 0))
+		if (try+1)%c.engines.Count() == 0 || connect.CodeOf(err) == connect.CodeResourceExhausted {
+			d := min(max(wait.Next(), rpc.RetryAfter(err)), max(c.cfg.RetryFor-lasts, 0))
 			if lasts+d >= tellAfter {
-				c.outage.Failed(e, err, d)
+				c.outage.NoteFailure(e, err, d)
 			}
 			if pace.Sleep(ctx, d) != nil {
-				return zero, callerr.GaveUp(ctx, op, err)
+				return zero, callerr.ContextEnded(ctx, op, err)
 			}
 		}
 	}
@@ -78,7 +78,7 @@ func removal[T any](do func(context.Context, *rpc.Engine) (*connect.Response[T],
 		if mayBeDone && connect.CodeOf(err) == connect.CodeNotFound {
 			return connect.NewResponse(new(T)), nil
 		}
-		if err != nil && !errors.Is(err, rpc.ErrNarrow) && !rpc.CanRetry(err, rpc.OnceOnly) {
+		if err != nil && !errors.Is(err, rpc.ErrResendInParts) && !rpc.CanRetry(err, rpc.OnceOnly) {
 			mayBeDone = true
 		}
 		return res, err
@@ -88,15 +88,15 @@ func removal[T any](do func(context.Context, *rpc.Engine) (*connect.Response[T],
 // needs makes sure that all engines have a level of abilities. Others would drop the field that needs it.
 func (c *Client) needs(ctx context.Context, op string, level uint64, what string) error {
 	_, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
-		return struct{}{}, e.Able(ctx, level, what)
+		return struct{}{}, e.CheckAbility(ctx, level, what)
 	})
 	return err
 }
 
 // leave turns calls away from an engine that did not answer, for the reason err.
 func (c *Client) leave(e *rpc.Engine, err error) {
-	c.engines.Blame(e, err)
-	c.engines.Leave(e)
+	c.engines.AvoidUnreached(e, err)
+	c.engines.SwitchFrom(e)
 }
 
 var errNoContext = errors.New("context: nil")

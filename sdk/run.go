@@ -225,7 +225,7 @@ func (r *Run) wait(ctx context.Context, path string, withResult bool) (*heddlev1
 	}
 	req := &heddlev1.WaitRequest{WorkflowId: r.id, Path: path}
 	if a := attempt.From(ctx); a != nil {
-		req.Lease = a.Ref()
+		req.Lease = a.LeaseRef()
 	}
 	why := doubt{run: r, path: path}
 	defer why.stop()

@@ -246,7 +246,7 @@ func scheduleStatus(v *heddlev1.ScheduleView) *ScheduleStatus {
 func onSchedules[T any](ctx context.Context, c *Client, what string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
 	return call(ctx, c, what, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*T, error) {
 		msg, err := message(do(ctx, e))
-		if rpc.TooOld(err) {
+		if rpc.IsUnknownMethod(err) {
 			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support schedules; upgrade it"))
 		}
 		return msg, err

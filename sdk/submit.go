@@ -200,8 +200,8 @@ func (c *Client) pack(ctx context.Context, w Work, msg *heddlev1.Submission, who
 			if faulty(err) {
 				return nil, err
 			}
-			if errors.Is(err, rpc.ErrNarrow) || rpc.CanRetry(rpc.NotOurs(ctx, err), rpc.Repeatable) && ctx.Err() == nil && c.cfg.RetryFor > 0 {
-				if !errors.Is(err, rpc.ErrNarrow) {
+			if errors.Is(err, rpc.ErrResendInParts) || rpc.CanRetry(rpc.TimeoutAsUnavailable(ctx, err), rpc.Repeatable) && ctx.Err() == nil && c.cfg.RetryFor > 0 {
+				if !errors.Is(err, rpc.ErrResendInParts) {
 					c.leave(e, err)
 				}
 				err = c.restream(ctx, wf, s)
@@ -212,7 +212,7 @@ func (c *Client) pack(ctx context.Context, w Work, msg *heddlev1.Submission, who
 				}
 				return nil, err
 			}
-			return nil, fromStream(e.Named(err))
+			return nil, fromStream(e.WithAddress(err))
 		}
 		if err != nil {
 			return nil, err
@@ -275,7 +275,7 @@ func (q *submitter) wait(ctx context.Context, s *submission) error {
 	}
 	q.mu.Unlock()
 	if tried := s.tried.Load(); tried != nil {
-		return callerr.GaveUp(ctx, "submit", *tried)
+		return callerr.ContextEnded(ctx, "submit", *tried)
 	}
 	return fmt.Errorf("submit: %w", ctx.Err())
 }
@@ -350,7 +350,7 @@ func (q *submitter) send(group []*submission) {
 	_, err := call(context.Background(), q.c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (none struct{}, err error) {
 		defer func() {
 			if err != nil {
-				tried := e.Named(err)
+				tried := e.WithAddress(err)
 				for _, s := range left {
 					s.tried.Store(&tried)
 				}
@@ -403,7 +403,7 @@ func (q *submitter) send(group []*submission) {
 	}
 	for _, s := range left {
 		s.err = err
-		if callerr.TooLarge(err) {
+		if callerr.IsTooLarge(err) {
 			s.err = fmt.Errorf("%w: %s", err, s.largest())
 		}
 		close(s.done)

@@ -30,7 +30,7 @@ func openStream(ctx context.Context, e *rpc.Engine, wf *Workflow, of *submission
 	ctx, cancel := context.WithCancel(ctx)
 	s, head := &submitStream{cancel: cancel, of: of}, of.msg
 	s.nodes.Store(int64(len(wf.b.nodes))) // without the jobs of sequences
-	s.stream = rpc.API(e).Workflows.SubmitStream(rpc.WithNodes(ctx, &s.nodes))
+	s.stream = rpc.API(e).Workflows.SubmitStream(rpc.WithNodeCount(ctx, &s.nodes))
 	s.stream.RequestHeader().Set(header.Nodes, strconv.Itoa(len(wf.b.nodes)))
 	h := &heddlev1.Submission{
 		Id: head.GetId(), Name: head.GetName(), Root: head.GetRoot(), Headers: head.GetHeaders(), Tags: head.GetTags(), Repeat: repeat,

@@ -122,7 +122,7 @@ func (c *Client) askKeys(ctx context.Context, s *heddlev1.Submission) error {
 		return nil
 	}
 	_, err := call(ctx, c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
-		return struct{}{}, e.Supports(ctx, "unique", "unique keys")
+		return struct{}{}, e.CheckFeature(ctx, "unique", "unique keys")
 	})
 	if err == nil {
 		c.keys.Store(true)

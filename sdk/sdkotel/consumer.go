@@ -57,8 +57,8 @@ func (c *consumer) wrap(next heddle.HandlerFunc) heddle.HandlerFunc {
 		c.consumed.Add(ctx, 1, metric.WithAttributes(attrs...))
 		return observe(func() ([]byte, error) { return next(ctx, args) }, func(err error) {
 			cause := context.Cause(ctx)
-			answer := attempt.Answer{Err: err}
-			end, _ := a.End(&answer, cause)
+			answer := attempt.Output{Err: err}
+			end, _ := a.EndOf(&answer, cause)
 			attrs = append(attrs, finish(span, end, answer.Err, cause)...)
 			c.took.Record(ctx, time.Since(began).Seconds(), metric.WithAttributes(attrs...))
 		})
@@ -139,7 +139,7 @@ func observe(do func() ([]byte, error), ended func(error)) (result []byte, err e
 			return
 		}
 		p := recover()
-		ended(attempt.Recovered(p))
+		ended(attempt.NewPanicError(p))
 		if p != nil {
 			panic(p)
 		}
@@ -159,7 +159,7 @@ var endings = map[heddlev1.Ending]string{
 // a failure is an error. cause is that of the context.
 func finish(span trace.Span, end attempt.End, err, cause error) []attribute.KeyValue {
 	ending := endings[end.Ending]
-	if end.Drop {
+	if end.LeaseLost {
 		ending = "lease_lost"
 	}
 	attrs := []attribute.KeyValue{endingKey.String(ending)}

@@ -45,7 +45,7 @@ func (r *Run) dismiss(path string, result []byte) error {
 	}
 	id, isMember := r.numberedMember(path)
 	if !isMember {
-		id = r.find(cmp.Or(path, attempt.SingleJob))
+		id = r.find(cmp.Or(path, attempt.LoneJobPath))
 	}
 	switch n := r.sim.Node(id); {
 	case n.Flow && n.State == dag.Released:

@@ -25,13 +25,13 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 	final := end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY
 	if !u.Counts && end.Throttled != "" {
 		due, failure := r.throttled(id, end)
-		end.After = due.Sub(e.now)
+		end.Delay = due.Sub(e.now)
 		if failure != "" {
 			u.Error, final = failure, true
 		}
 	}
-	if end.After > 0 {
-		u.After = &end.After
+	if end.Delay > 0 {
+		u.After = &end.Delay
 	}
 	next := retry.Next{Error: u.Error}
 	if !final {

@@ -48,8 +48,8 @@ func (r *Run) execute(id dag.ID) {
 	if args, first := j.called(); first {
 		e.calls[j.spec.GetKind()] = append(e.calls[j.spec.GetKind()], slices.Clone(args))
 	}
-	a := &attempt.Attempt{Lease: r.lease(id), Backend: backend{r, id}, Log: e.log}
-	limit, over := attempt.Limit(a.Lease)
+	a := &attempt.Attempt{Lease: r.lease(id), Backend: backend{r, id}, BaseLogger: e.log}
+	limit, over := attempt.TimeLimit(a.Lease)
 	if j.flow != nil { // the round applies the limit to each step
 		limit = 0
 	}
@@ -57,7 +57,7 @@ func (r *Run) execute(id dag.ID) {
 	defer run.stop()
 	j.running = run
 	e.mu.Unlock()
-	a.Run(run, h, func(answer attempt.Answer) {
+	a.Run(run, h, func(answer attempt.Output) {
 		cause, forgot := run.ended(answer.Err)
 		e.mu.Lock()
 		j.running = nil
@@ -110,24 +110,24 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 }
 
 // ended decides what becomes of a job after an attempt.
-func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Answer, cause error) {
+func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Output, cause error) {
 	j := r.jobs[id]
 	end := attempt.Classify(answer.Err, cause)
 	switch {
 	case attempt.Is(answer.Err, ErrWorkerLost):
 		j.cutOff = true
-		end = attempt.End{Ending: heddlev1.Ending_ENDING_FAILED, Error: end.Error, After: time.Microsecond} // the job is not to blame
+		end = attempt.End{Ending: heddlev1.Ending_ENDING_FAILED, Error: end.Error, Delay: time.Microsecond} // the job is not to blame
 	case end.Ending == heddlev1.Ending_ENDING_TIMEOUT:
 		j.cutOff = true
 	}
 	if end.Ending == heddlev1.Ending_ENDING_SUCCEEDED {
 		j.attempt++
 		j.tries++
-		if n := len(answer.Result); n > attempt.MaxResult {
-			answer.Result = attempt.LostResult(fmt.Sprintf("result: %d bytes are over the limit of %d", n, attempt.MaxResult))
+		if n := len(answer.Result); n > attempt.DefaultMaxResultBytes {
+			answer.Result = attempt.LostResult(fmt.Sprintf("result: %d bytes are over the limit of %d", n, attempt.DefaultMaxResultBytes))
 		}
 		j.result, j.err = answer.Result, ""
-		if a.Finished() {
+		if a.TriedToFinishInTx() {
 			j.result = j.done
 		}
 		err := r.succeeded(id, answer.Then)
@@ -139,7 +139,7 @@ func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Answer, cause 
 		j.attempt--
 		j.tries--
 		j.result = nil
-		end = attempt.Classify(attempt.Final(err), nil)
+		end = attempt.Classify(attempt.NoRetry(err), nil)
 	}
 	r.unfinished(id, end)
 }

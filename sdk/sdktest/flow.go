@@ -136,10 +136,10 @@ func (f *flowState) happened(event string, now time.Time) {
 }
 
 // roundEnded stores the end of a round, and does with the flow what follows from it.
-func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Answer, cause error) {
+func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Output, cause error) {
 	r.e.t.Helper()
 	j := r.jobs[id]
-	end, round := a.End(&answer, cause)
+	end, round := a.EndOf(&answer, cause)
 	lost := round == nil && attempt.Is(answer.Err, ErrWorkerLost)
 	var nodes map[int32]int32
 	if round != nil {
@@ -149,7 +149,7 @@ func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Answer, c
 			end, round = attempt.End{Ending: heddlev1.Ending_ENDING_FAILED, Error: err.Error()}, nil
 		}
 	}
-	if round == nil && a.Left != nil && a.Left.CutOff && !j.flow.leasedStopping {
+	if round == nil && a.RoundResult != nil && a.RoundResult.CutOff && !j.flow.leasedStopping {
 		j.cutOff = true
 		r.sim.Begin(id)
 	}
@@ -162,11 +162,11 @@ func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Answer, c
 		r.park(id, false, dag.AnyCall)
 	case flow.Requeue, flow.RequeueNow:
 		if round == nil && !lost {
-			r.stuck(id, end.Error, a.Left, action == flow.RequeueNow)
+			r.stuck(id, end.Error, a.RoundResult, action == flow.RequeueNow)
 			return
 		}
 		if action == flow.RequeueNow {
-			end.After = 0
+			end.Delay = 0
 		}
 		r.repeatStep(id, end)
 	case flow.ContinueInPlace, flow.ContinueAsNewRun:
@@ -221,7 +221,7 @@ func (r *Run) repeatStep(id dag.ID, end attempt.End) {
 	}
 	j.err = end.Error
 	r.sim.Stop(id)
-	r.await(q, id, r.e.now.Add(end.After))
+	r.await(q, id, r.e.now.Add(end.Delay))
 }
 
 // parkFor parks a flow for what its round has named. nodes are those that the round has just added, by place.

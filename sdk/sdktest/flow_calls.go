@@ -15,10 +15,10 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-var _ attempt.Flows = backend{}
+var _ attempt.FlowBackend = backend{}
 
-// Now is the engine's clock.
-func (b backend) Now() int64 { return b.r.e.Now().UnixMicro() }
+// NowUs is the engine's clock.
+func (b backend) NowUs() int64 { return b.r.e.Now().UnixMicro() }
 
 // Jitter puts the delay between the attempts of a step in the middle of its range.
 func (backend) Jitter() float64 { return 0.5 }
@@ -43,7 +43,7 @@ func (b backend) readState() *heddlev1.FlowState {
 	f, n := r.jobs[b.id].flow, r.sim.Node(b.id)
 	state := &heddlev1.FlowState{
 		NowUs: r.e.now.UnixMicro(), Life: n.Life, Era: f.era, Stopping: n.Stopping || n.Cancelled, Overdue: f.overdue,
-		Unreached: f.unreached, MaxBody: attempt.MaxResult, Again: f.again, Calls: make([]*heddlev1.Call, len(f.calls)),
+		Unreached: f.unreached, MaxBody: attempt.DefaultMaxResultBytes, Again: f.again, Calls: make([]*heddlev1.Call, len(f.calls)),
 		KeepsNotes: true, CutOff: r.jobs[b.id].cutOff, Undos: f.owed.undos, Waived: f.owed.waived, Continued: f.again != nil || r.isSingle(b.id) && r.origin != r.id,
 	}
 	state.CountedEras, state.Forgotten = f.era-f.history.Laps, f.history.Forgotten

@@ -76,7 +76,7 @@ type stuckFlow struct {
 }
 
 // stuck lets a flow wait for other code, or ends the test. With now, a cancel has come during the round, so another one follows.
-func (r *Run) stuck(id dag.ID, why string, left *attempt.Left, now bool) {
+func (r *Run) stuck(id dag.ID, why string, left *attempt.RoundResult, now bool) {
 	e, j := r.e, r.jobs[id]
 	e.t.Helper()
 	r.sim.Stop(id)

@@ -45,7 +45,7 @@ func (e *Engine) importFrom(schemas []string, ask func(query string, into *strin
 	err := ask(`with taken as (delete from `+table+` returning workflow_id, part, body)
 		select coalesce(json_agg(encode(whole, 'base64') order by workflow_id), '[]')::text
 		  from (select workflow_id, string_agg(body, '' order by part) as whole from taken group by workflow_id) s`, &text)
-	if inbox.Failed(err, inbox.UndefinedTable) {
+	if inbox.HasSQLState(err, inbox.UndefinedTable) {
 		e.t.Fatalf("sdktest: import: this database has no table %s; create the tables with schema.Migrate", table)
 	}
 	var bodies [][]byte

@@ -158,7 +158,7 @@ func (r *Run) throttled(id dag.ID, end attempt.End) (due time.Time, failure stri
 	if failure, fails := retry.Throttled(end.Throttled, j.refused, j.since, e.now, end.Error); fails {
 		return e.now, failure
 	}
-	opens := e.now.Add(end.After)
+	opens := e.now.Add(end.Delay)
 	for _, name := range r.uses(id) {
 		if name == end.Throttled {
 			u := e.limits.used[name]

@@ -9,15 +9,15 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// Told notes how far the handler is.
-func (b backend) Told(done, total int64, note string) {
+// RecordProgress notes how far the handler is.
+func (b backend) RecordProgress(done, total int64, note string) {
 	defer b.r.e.lock()()
 	j := b.r.jobs[b.id]
 	j.told, j.toldIn = heddle.JobProgress{Done: done, Total: total, Note: note}, j.attempt+1
 }
 
-// Log notes a line that the handler has logged.
-func (b backend) Log(_ time.Time, level slog.Level, text []byte) {
+// RecordLogLine notes a line that the handler has logged.
+func (b backend) RecordLogLine(_ time.Time, level slog.Level, text []byte) {
 	defer b.r.e.lock()()
 	j := b.r.jobs[b.id]
 	j.lines = append(j.lines, heddle.LogLine{Node: int(b.id), Attempt: j.attempt + 1, Time: b.r.e.now, Level: level, Text: string(text)})

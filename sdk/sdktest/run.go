@@ -132,8 +132,8 @@ func (r *Run) start() {
 func (r *Run) graph(wire *heddlev1.Graph, batch dag.ID) (*dag.Graph, error) {
 	g := &dag.Graph{}
 	for i, spec := range wire.GetNodes() {
-		if n := len(flow.Spec(spec).GetArgs()); n > attempt.MaxResult {
-			return nil, fmt.Errorf("%w: args: %d bytes are over the limit of %d", heddle.ErrInvalid, n, attempt.MaxResult)
+		if n := len(flow.Spec(spec).GetArgs()); n > attempt.DefaultMaxResultBytes {
+			return nil, fmt.Errorf("%w: args: %d bytes are over the limit of %d", heddle.ErrInvalid, n, attempt.DefaultMaxResultBytes)
 		}
 		def := dag.Def{
 			Name: spec.GetName(), Kind: flow.Spec(spec).GetKind(), Flow: spec.GetFlow() != nil, Batch: dag.ID(spec.GetContainer()), IsBatch: spec.GetBatch() != nil,
@@ -198,7 +198,7 @@ func (r *Run) resolve(scope dag.ID, path string) (dag.ID, error) {
 		}
 		return dag.Root, nil
 	}
-	if path == attempt.SingleJob {
+	if path == attempt.LoneJobPath {
 		if r.lone {
 			return 1, nil
 		}
@@ -359,7 +359,7 @@ func (r *Run) find(path string) dag.ID {
 // findJob is find for what only jobs have: a single job stays the empty path when nodes are added to it.
 func (r *Run) findJob(path string) dag.ID {
 	r.e.t.Helper()
-	return r.find(cmp.Or(path, attempt.SingleJob))
+	return r.find(cmp.Or(path, attempt.LoneJobPath))
 }
 
 // alone reports whether the run is a single job, to which nothing was added.
@@ -491,8 +491,8 @@ func (r *Run) command(event dag.Event) error {
 func Result[A, R any](r *Run, k AnyKind[A, R], path string) R {
 	r.e.t.Helper()
 	defer r.e.lock()()
-	if o := r.outcome(cmp.Or(path, attempt.SingleJob)); o != heddle.Succeeded {
-		r.e.t.Fatalf("sdktest: result of %q: it %s", path, strings.TrimSuffix(word(o)+": "+r.why(cmp.Or(path, attempt.SingleJob)), ": "))
+	if o := r.outcome(cmp.Or(path, attempt.LoneJobPath)); o != heddle.Succeeded {
+		r.e.t.Fatalf("sdktest: result of %q: it %s", path, strings.TrimSuffix(word(o)+": "+r.why(cmp.Or(path, attempt.LoneJobPath)), ": "))
 	}
 	var v R
 	if raw := r.jobs[r.findJob(path)].result; len(raw) > 0 {

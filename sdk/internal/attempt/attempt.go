@@ -15,9 +15,9 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// SingleJob is the path, in Results, of the job of a run that was submitted as a single job, also after nodes were
+// LoneJobPath is the path, in Results, of the job of a run that was submitted as a single job, also after nodes were
 // added to it. In other runs it is the workflow.
-const SingleJob = "/"
+const LoneJobPath = "/"
 
 // Backend is what a running handler may ask of the engine.
 type Backend interface {
@@ -27,16 +27,16 @@ type Backend interface {
 	// Append adds nodes to the job's own batch, once per key.
 	Append(ctx context.Context, key string, graph *heddlev1.Graph) error
 	// ReadSteps reads what earlier attempts have stored.
-	ReadSteps(ctx context.Context) (Stored, error)
+	ReadSteps(ctx context.Context) (StoredSteps, error)
 	// StoreStep stores the result of a step, and returns the one that counts.
 	StoreStep(ctx context.Context, name string, result []byte, ran time.Duration) ([]byte, error)
-	// Finish is told that the handler finishes the job in its own transaction. write
+	// FinishInTx is told that the handler finishes the job in its own transaction. write
 	// does so in the database of the engines.
-	Finish(result []byte, write func() error) error
-	// Told is how far the handler is.
-	Told(done, total int64, note string)
-	// Log is told each line that the handler's logger prints. It may not keep the text.
-	Log(at time.Time, level slog.Level, text []byte)
+	FinishInTx(result []byte, write func() error) error
+	// RecordProgress is how far the handler is.
+	RecordProgress(done, total int64, note string)
+	// RecordLogLine is told each line that the handler's logger prints. It may not keep the text.
+	RecordLogLine(at time.Time, level slog.Level, text []byte)
 }
 
 // Attempt is one run of a handler.
@@ -44,23 +44,23 @@ type Attempt struct {
 	Lease   *heddlev1.Lease
 	Session uint64
 	Backend Backend
-	// Log is the logger of whoever runs the attempt; Logger adds the job to it.
-	Log *slog.Logger
-	// Then makes the graph that continues the workflow; nil: none. ThenGroup is
+	// BaseLogger is the logger of whoever runs the attempt; Logger adds the job to it.
+	BaseLogger *slog.Logger
+	// ThenGraph makes the graph that continues the workflow; nil: none. ThenGroup is
 	// the group the handler fills, of a type of the SDK.
-	Then      func() (*heddlev1.Graph, error)
+	ThenGraph func() (*heddlev1.Graph, error)
 	ThenGroup any
-	// Progress is called by a handler that is alive; nil: nobody wants to know.
-	Progress func(done, total int64, note string)
+	// OnProgress is called by a handler that is alive; nil: nobody wants to know.
+	OnProgress func(done, total int64, note string)
 	// WrapStep wraps the work of each step that runs, in a job or a flow. It may be nil.
 	WrapStep func(name string, do StepFunc) StepFunc
 
-	// Left is how the round of a flow has ended; nil: none has.
-	Left *Left
-	// Silent: what the handler logs is only printed.
-	Silent bool
-	// Replace rewrites the attributes of lines for the Backend. It may be nil.
-	Replace func(groups []string, a slog.Attr) slog.Attr
+	// RoundResult is how the round of a flow has ended; nil: none has.
+	RoundResult *RoundResult
+	// NoJobLogs: what the handler logs is only printed.
+	NoJobLogs bool
+	// ReplaceLogAttr rewrites the attributes of lines for the Backend. It may be nil.
+	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 
 	steps  atomic.Pointer[memory]      // nil: it has not asked for steps
 	logger atomic.Pointer[slog.Logger] // nil: nor for its logger
@@ -69,8 +69,8 @@ type Attempt struct {
 // StepFunc is the work of a step.
 type StepFunc = func(context.Context) ([]byte, error)
 
-// Wrapped returns the work of a step with WrapStep around it.
-func (a *Attempt) Wrapped(name string, do StepFunc) StepFunc {
+// WrappedStep returns the work of a step with WrapStep around it.
+func (a *Attempt) WrappedStep(name string, do StepFunc) StepFunc {
 	if a.WrapStep == nil {
 		return do
 	}
@@ -79,17 +79,17 @@ func (a *Attempt) Wrapped(name string, do StepFunc) StepFunc {
 
 type key struct{}
 
-// Key is the context key under which From finds an Attempt.
-var Key any = key{}
+// ContextKey is the context key under which From finds an Attempt.
+var ContextKey any = key{}
 
 // With returns a context that carries a.
 func With(ctx context.Context, a *Attempt) context.Context {
-	return context.WithValue(ctx, Key, a)
+	return context.WithValue(ctx, ContextKey, a)
 }
 
 // From returns the attempt of a handler's context; nil outside handlers.
 func From(ctx context.Context) *Attempt {
-	a, _ := ctx.Value(Key).(*Attempt)
+	a, _ := ctx.Value(ContextKey).(*Attempt)
 	return a
 }
 
@@ -102,8 +102,8 @@ func (a *Attempt) WorkflowID() string {
 	return id.String()
 }
 
-// Ref names the lease under which the attempt runs.
-func (a *Attempt) Ref() *heddlev1.LeaseRef {
+// LeaseRef names the lease under which the attempt runs.
+func (a *Attempt) LeaseRef() *heddlev1.LeaseRef {
 	return &heddlev1.LeaseRef{
 		WorkflowId: a.Lease.GetWorkflowId(),
 		Node:       a.Lease.GetNode(),
@@ -126,18 +126,18 @@ func (a *Attempt) Logger() *slog.Logger {
 	if name := a.Lease.GetName(); name != "" {
 		attrs = append(attrs, slog.String("name", name))
 	}
-	l := a.Log.With(attrs...)
-	if a.Backend != nil && !a.Silent {
+	l := a.BaseLogger.With(attrs...)
+	if a.Backend != nil && !a.NoJobLogs {
 		l = newTee(l.Handler(), a)
 	}
 	a.logger.Store(l)
 	return l
 }
 
-// Limit is how long the attempt may run: the shorter of its timeout and what is
+// TimeLimit is how long the attempt may run: the shorter of its timeout and what is
 // left of the deadline over all attempts. over is the cause of its end then, an
 // ErrTimeout. Zero: no limit.
-func Limit(l *heddlev1.Lease) (limit time.Duration, over error) {
+func TimeLimit(l *heddlev1.Lease) (limit time.Duration, over error) {
 	limit = l.GetOptions().GetTimeout().AsDuration()
 	if limit > 0 {
 		over = &overrun{what: "timeout", limit: limit}

@@ -64,8 +64,8 @@ func (c *Context) Err() error {
 // that Cause and contexts derived from c find the real one.
 func (c *Context) Value(key any) any { return c.real().Value(key) }
 
-// Why is the cause of the end, nil before.
-func (c *Context) Why() error {
+// Cause is the cause of the end, nil before.
+func (c *Context) Cause() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.asked != nil {

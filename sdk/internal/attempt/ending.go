@@ -23,42 +23,42 @@ var (
 // ErrPanic is wrapped by the error of a handler that panicked.
 var ErrPanic = errors.New("panic")
 
-// Panicked is the error of a handler that panicked, apart from its stack.
-type Panicked struct {
+// PanicError is the error of a handler that panicked, apart from its stack.
+type PanicError struct {
 	Err   error
 	Stack string
 }
 
 // Error is the text of the panic, with the stack.
-func (p *Panicked) Error() string { return p.Err.Error() + "\n\n" + p.Stack }
+func (p *PanicError) Error() string { return p.Err.Error() + "\n\n" + p.Stack }
 
 // Unwrap gives the error without the stack.
-func (p *Panicked) Unwrap() error { return p.Err }
+func (p *PanicError) Unwrap() error { return p.Err }
 
-// Control is an error by which a handler says more than that it failed.
-type Control struct {
+// ControlError is an error by which a handler says more than that it failed.
+type ControlError struct {
 	Ending heddlev1.Ending
-	After  time.Duration
+	Delay  time.Duration
 	// Throttled is a resource that turned the job away.
 	Throttled string
 	Err       error
 }
 
 // Error is the text of the error within.
-func (c *Control) Error() string { return c.Err.Error() }
+func (c *ControlError) Error() string { return c.Err.Error() }
 
 // Unwrap gives the error within.
-func (c *Control) Unwrap() error { return c.Err }
+func (c *ControlError) Unwrap() error { return c.Err }
 
 // End is how an attempt ended, ready to be reported.
 type End struct {
 	Ending heddlev1.Ending
 	Error  string
-	After  time.Duration
+	Delay  time.Duration
 	// Throttled is a resource that turned the job away.
 	Throttled string
-	// Drop: the lease is lost, nobody wants to hear of this end.
-	Drop bool
+	// LeaseLost: the lease is lost, nobody wants to hear of this end.
+	LeaseLost bool
 }
 
 // Cause gives the reason of a failed attempt as an error, with the stack if it
@@ -70,7 +70,7 @@ func (e End) Cause(err, cause error) (stack string, why error) {
 		}
 	}()
 	_ = err.Error()
-	var p *Panicked
+	var p *PanicError
 	switch {
 	case errors.As(err, &p):
 		return p.Stack, p.Err
@@ -96,7 +96,7 @@ func (e End) Failed() bool {
 func Classify(err, cause error) End {
 	switch {
 	case errors.Is(cause, ErrLeaseLost):
-		return End{Drop: true}
+		return End{LeaseLost: true}
 	case err == nil, is(err, ErrDone):
 		return End{Ending: heddlev1.Ending_ENDING_SUCCEEDED}
 	}
@@ -107,11 +107,11 @@ func Classify(err, cause error) End {
 	case errors.Is(cause, ErrCancelled):
 		return End{Ending: heddlev1.Ending_ENDING_CANCELLED, Error: text}
 	case controlled && c.Ending != heddlev1.Ending_ENDING_FAILED:
-		return End{Ending: c.Ending, Error: text, After: c.After, Throttled: c.Throttled}
+		return End{Ending: c.Ending, Error: text, Delay: c.Delay, Throttled: c.Throttled}
 	case errors.Is(cause, ErrShutdown):
 		return End{Ending: heddlev1.Ending_ENDING_RELEASED, Error: text}
 	case controlled:
-		return End{Ending: c.Ending, Error: text, After: c.After}
+		return End{Ending: c.Ending, Error: text, Delay: c.Delay}
 	case errors.Is(cause, ErrTimeout):
 		if !is(err, ErrTimeout) {
 			text = cause.Error() + ": " + text
@@ -144,7 +144,7 @@ func is(err, target error) (yes bool) {
 }
 
 // controlOf finds the Control in an error; nil: there is none.
-func controlOf(err error) (c *Control) {
+func controlOf(err error) (c *ControlError) {
 	defer func() { _ = recover() }()
 	errors.As(err, &c)
 	return c
@@ -162,8 +162,8 @@ func (o *overrun) Error() string {
 
 func (o *overrun) Unwrap() error { return ErrTimeout }
 
-// Answer is what an attempt came to.
-type Answer struct {
+// Output is what an attempt came to.
+type Output struct {
 	Result []byte
 	Then   *heddlev1.Graph // continues the workflow; nil: nothing does
 	Err    error
@@ -172,32 +172,32 @@ type Answer struct {
 // Run calls a handler and reads the nodes that it added with Then, whose
 // sequences are its code as well. A panic in either, or a goroutine that one of
 // them ends, becomes an error with the stack. done is called once, always.
-func (a *Attempt) Run(ctx context.Context, handler func(context.Context, []byte) ([]byte, error), done func(Answer)) {
+func (a *Attempt) Run(ctx context.Context, handler func(context.Context, []byte) ([]byte, error), done func(Output)) {
 	var (
-		answer   Answer
+		answer   Output
 		returned bool
 	)
 	defer func() {
 		if !returned {
-			answer = Answer{Err: panicked(recover())}
+			answer = Output{Err: panicked(recover())}
 		}
 		done(answer)
 	}()
 	result, err := handler(ctx, a.Lease.GetArgs())
 	if err != nil {
 		answer.Err = err
-	} else if answer.Result = result; a.Then != nil {
-		answer.Then, err = a.Then()
+	} else if answer.Result = result; a.ThenGraph != nil {
+		answer.Then, err = a.ThenGraph()
 		if err != nil {
-			answer = Answer{Err: Final(err)} // the next attempt would make the same mistake
+			answer = Output{Err: NoRetry(err)} // the next attempt would make the same mistake
 		}
 	}
 	returned = true
 }
 
-// Final makes an error after which the job is not tried again.
-func Final(err error) error {
-	return &Control{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: err}
+// NoRetry makes an error after which the job is not tried again.
+func NoRetry(err error) error {
+	return &ControlError{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: err}
 }
 
 // panicked is the error of a panic, with its stack; nil: the goroutine ended
@@ -207,9 +207,9 @@ func panicked(p any) error {
 		p = "the handler ended its goroutine"
 	}
 	if e, ok := p.(error); ok {
-		return &Panicked{Err: fmt.Errorf("%w: %w", ErrPanic, e), Stack: stack()}
+		return &PanicError{Err: fmt.Errorf("%w: %w", ErrPanic, e), Stack: stack()}
 	}
-	return &Panicked{Err: fmt.Errorf("%w: %v", ErrPanic, p), Stack: stack()}
+	return &PanicError{Err: fmt.Errorf("%w: %v", ErrPanic, p), Stack: stack()}
 }
 
 // stack is the stack of the panic, without the frames of recovering it.

@@ -9,8 +9,8 @@ import (
 	"github.com/heddle-io/heddle/internal/idempotency"
 )
 
-// Flows is what a round of a flow may ask of the engine. A Backend that runs flows is one.
-type Flows interface {
+// FlowBackend is what a round of a flow may ask of the engine. A Backend that runs flows is one.
+type FlowBackend interface {
 	// ReadCalls returns all calls of the flow, and its mail. The caller must not change them.
 	ReadCalls(ctx context.Context) (*heddlev1.FlowState, error)
 	// StoreCalls stores what the round has gathered. Its answer is never one to send it again.
@@ -19,8 +19,8 @@ type Flows interface {
 	CancelCalls(ctx context.Context, nodes []int32) error
 	// Path returns that of the flow, or nil if it has none.
 	Path(ctx context.Context) (*string, error)
-	// Now is the engine's clock in microseconds, once ReadCalls has been called.
-	Now() int64
+	// NowUs is the engine's clock in microseconds, once ReadCalls has been called.
+	NowUs() int64
 }
 
 // ErrInFlow refuses what would act for a whole flow.
@@ -29,8 +29,8 @@ var ErrInFlow = errors.New("the job is a flow, and this would act for all of it;
 // ErrWorkerLost is returned by a handler or a step in sdktest, to play a worker that dies at that point.
 var ErrWorkerLost = errors.New("the worker was lost")
 
-// Left is how a round has ended.
-type Left struct {
+// RoundResult is how a round has ended.
+type RoundResult struct {
 	Round  *heddlev1.Round // nil: it stores nothing
 	Parked bool
 	Err    error // what the handler of the flow has returned
@@ -40,15 +40,15 @@ type Left struct {
 	Undos *int32
 }
 
-// End turns what a handler returned into an end, as Classify does, and returns what the round
+// EndOf turns what a handler returned into an end, as Classify does, and returns what the round
 // of a flow stores with it. Middleware can fail a round, and change the text of its error. It cannot
 // end a flow or make a failure a success: that would skip work, or its undoing.
-func (a *Attempt) End(answer *Answer, cause error) (End, *heddlev1.Round) {
+func (a *Attempt) EndOf(answer *Output, cause error) (End, *heddlev1.Round) {
 	end := Classify(answer.Err, cause)
-	if !a.Lease.GetFlow() || end.Drop {
+	if !a.Lease.GetFlow() || end.LeaseLost {
 		return end, nil
 	}
-	switch left := a.Left; {
+	switch left := a.RoundResult; {
 	case left == nil || left.Err == nil && answer.Err != nil:
 		if end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY {
 			end.Ending = heddlev1.Ending_ENDING_FAILED
@@ -78,11 +78,11 @@ func (a *Attempt) WithStep(ctx context.Context, era int32, name string, key func
 	return context.WithValue(ctx, stepKey{}, stepKeys{numbered: a.stepKey(strconv.Itoa(int(era)) + "/" + name), idempotency: key(a.jobKey())})
 }
 
-// Recovered is the error of a panic, with its stack. Call it from the deferred function that has recovered.
-func Recovered(p any) error { return panicked(p) }
+// NewPanicError is the error of a panic, with its stack. Call it from the deferred function that has recovered.
+func NewPanicError(p any) error { return panicked(p) }
 
 // ControlOf finds the Control in an error; nil: there is none.
-func ControlOf(err error) *Control { return controlOf(err) }
+func ControlOf(err error) *ControlError { return controlOf(err) }
 
 // TextOf is the text of an error, even if its methods panic.
 func TextOf(err error) string { return textOf(err) }

@@ -64,7 +64,7 @@ func (t *tee) pass(r *slog.Record) {
 		text = t.appendAttr(text, t.groups, a)
 		return len(text) <= bounds.LogBytes // the rest is cut anyway
 	})
-	t.of.Backend.Log(at, r.Level, text)
+	t.of.Backend.RecordLogLine(at, r.Level, text)
 	if cap(text) <= 2*bounds.LogBytes {
 		*room = text
 	}
@@ -97,7 +97,7 @@ func (t *tee) appendAttr(text []byte, groups []string, a slog.Attr) []byte {
 		v = v.Resolve()
 		kind = v.Kind()
 	}
-	if replace := t.of.Replace; replace != nil && kind != slog.KindGroup {
+	if replace := t.of.ReplaceLogAttr; replace != nil && kind != slog.KindGroup {
 		a = replace(groups, slog.Attr{Key: a.Key, Value: v})
 		v = a.Value.Resolve()
 		kind = v.Kind()

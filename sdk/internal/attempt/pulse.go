@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Pulse ends a handler that is silent for too long.
-type Pulse struct {
+// Watchdog ends a handler that is silent for too long.
+type Watchdog struct {
 	limit time.Duration
 	timer *time.Timer
 
@@ -16,9 +16,9 @@ type Pulse struct {
 	last string
 }
 
-// NewPulse begins with a handler.
-func NewPulse(limit time.Duration, cancel context.CancelCauseFunc) *Pulse {
-	p := &Pulse{limit: limit}
+// NewWatchdog begins with a handler.
+func NewWatchdog(limit time.Duration, cancel context.CancelCauseFunc) *Watchdog {
+	p := &Watchdog{limit: limit}
 	p.timer = time.AfterFunc(limit, func() {
 		p.mu.Lock()
 		last := p.last
@@ -32,7 +32,7 @@ func NewPulse(limit time.Duration, cancel context.CancelCauseFunc) *Pulse {
 }
 
 // Progress is the sign of life of a handler.
-func (p *Pulse) Progress(done, total int64, note string) {
+func (p *Watchdog) Progress(done, total int64, note string) {
 	text := fmt.Sprintf("%d of %d", done, total)
 	if total <= 0 {
 		text = fmt.Sprint(done)
@@ -47,4 +47,4 @@ func (p *Pulse) Progress(done, total int64, note string) {
 }
 
 // Stop ends the watch.
-func (p *Pulse) Stop() { p.timer.Stop() }
+func (p *Watchdog) Stop() { p.timer.Stop() }

@@ -2,9 +2,9 @@ package attempt
 
 import "encoding/json"
 
-// MaxResult is how many bytes an engine takes as a result unless it was started
+// DefaultMaxResultBytes is how many bytes an engine takes as a result unless it was started
 // with another limit. The SDK does not enforce it; sdktest does.
-const MaxResult = 1 << 20
+const DefaultMaxResultBytes = 1 << 20
 
 // lostResult stands where the result of a job would be that has succeeded, but
 // whose result could not be kept. People see it as it is.

@@ -16,14 +16,14 @@ func (m *memory) run(ctx context.Context, do func(context.Context) ([]byte, erro
 	defer m.running.Add(-1)
 	result, err := do(ctx)
 	if m.thenInStep.Load() {
-		return nil, Final(errThenInStep)
+		return nil, NoRetry(errThenInStep)
 	}
 	return result, err
 }
 
-// MayContinue returns an error if the caller, who adds nodes with Then, is inside a step. That step then fails for
+// CheckThenOutsideStep returns an error if the caller, who adds nodes with Then, is inside a step. That step then fails for
 // good. A step may use the handler's context, or a group from before, so the stack counts as well as ctx.
-func (a *Attempt) MayContinue(ctx context.Context) error {
+func (a *Attempt) CheckThenOutsideStep(ctx context.Context) error {
 	m := a.steps.Load()
 	if m == nil || m.running.Load() == 0 || StepKey(ctx) == "" && !calledByStep() {
 		return nil

@@ -14,8 +14,8 @@ import (
 	"github.com/heddle-io/heddle/internal/failedstep"
 )
 
-// Stored is what earlier attempts have stored of their work.
-type Stored struct {
+// StoredSteps is what earlier attempts have stored of their work.
+type StoredSteps struct {
 	Steps map[string][]byte
 	// Life counts how often the job has begun anew.
 	Life int32
@@ -32,7 +32,7 @@ type memory struct {
 
 	mu     sync.Mutex
 	read   bool
-	stored Stored
+	stored StoredSteps
 	used   map[string]struct{} // names, by this attempt
 	count  int
 	bytes  int
@@ -50,12 +50,12 @@ func (a *Attempt) memory() *memory {
 	return a.steps.Load()
 }
 
-// Stepped reports whether the attempt has asked for steps.
-func (a *Attempt) Stepped() bool { return a.steps.Load() != nil }
+// UsedSteps reports whether the attempt has asked for steps.
+func (a *Attempt) UsedSteps() bool { return a.steps.Load() != nil }
 
-// Finished reports whether the attempt has tried to finish the job in a transaction of its
+// TriedToFinishInTx reports whether the attempt has tried to finish the job in a transaction of its
 // own.
-func (a *Attempt) Finished() bool {
+func (a *Attempt) TriedToFinishInTx() bool {
 	m := a.steps.Load()
 	if m == nil {
 		return false
@@ -134,12 +134,12 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 		return nil, context.Cause(ctx)
 	}
 	if a.Lease.GetFlow() {
-		return nil, Final(fmt.Errorf("step %q: %w", name, ErrInFlow))
+		return nil, NoRetry(fmt.Errorf("step %q: %w", name, ErrInFlow))
 	}
 	m := a.memory()
 	result, stored, err := m.begin(ctx, a.Backend, name)
 	if failure := (*storedFailure)(nil); errors.As(err, &failure) {
-		return nil, Final(failure)
+		return nil, NoRetry(failure)
 	} else if err != nil {
 		return nil, fmt.Errorf("step %q: %w", name, err)
 	}
@@ -153,7 +153,7 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 		}
 	}()
 	start := time.Now()
-	result, err = m.run(context.WithValue(ctx, stepKey{}, stepKeys{a.stepKey(name), a.jobKey().Step(name)}), a.Wrapped(name, do))
+	result, err = m.run(context.WithValue(ctx, stepKey{}, stepKeys{a.stepKey(name), a.jobKey().Step(name)}), a.WrappedStep(name, do))
 	if err != nil {
 		return nil, a.failed(ctx, name, err, time.Since(start))
 	}
@@ -181,20 +181,20 @@ func StepKey(ctx context.Context) string {
 	return keys.numbered
 }
 
-// Finish lets a handler finish its job in a transaction of its own: write inserts a row
+// FinishInTx lets a handler finish its job in a transaction of its own: write inserts a row
 // under the life of the job. It may be called again, for a transaction that is tried again.
-func (a *Attempt) Finish(ctx context.Context, result []byte, write func(life int32) error) error {
+func (a *Attempt) FinishInTx(ctx context.Context, result []byte, write func(life int32) error) error {
 	if a.Lease.GetFlow() {
-		return Final(ErrInFlow)
+		return NoRetry(ErrInFlow)
 	}
-	if a.Then != nil {
+	if a.ThenGraph != nil {
 		return errors.New("nodes added with Then are not part of the transaction; submit what follows with Submit of sdkpgx or sdksql, in the same transaction")
 	}
 	life, err := a.memory().finish(ctx, a.Backend)
 	if err != nil {
 		return err
 	}
-	return a.Backend.Finish(result, func() error { return write(life) })
+	return a.Backend.FinishInTx(result, func() error { return write(life) })
 }
 
 func (m *memory) finish(ctx context.Context, from Backend) (life int32, err error) {

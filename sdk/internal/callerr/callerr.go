@@ -83,35 +83,35 @@ func FromConnect(op string, err error) error {
 		return &answerError{op: op, sentinel: ErrUnavailable, message: ce.Message(), cause: err}
 	}
 	sentinel := sentinels[ce.Code()]
-	message := inGo(ce.Code(), Own(ce.Message()))
+	message := inGo(ce.Code(), TrimGroupIndex(ce.Message()))
 	switch {
 	case errors.Is(err, rpc.ErrNoAPI):
 	case sentinel == nil:
 		message = ce.Code().String() + ": " + message
-	case TooLarge(err):
+	case IsTooLarge(err):
 		sentinel = dag.ErrInvalid
 	}
 	return &answerError{op: op, sentinel: sentinel, message: message, cause: err}
 }
 
-// GaveUp is the error of a call whose context has ended: err is what the last
+// ContextEnded is the error of a call whose context has ended: err is what the last
 // try came to.
-func GaveUp(ctx context.Context, op string, err error) error {
+func ContextEnded(ctx context.Context, op string, err error) error {
 	if errors.Is(err, ctx.Err()) {
 		return FromConnect(op, err)
 	}
 	return fmt.Errorf("%s: %w: %w", op, ctx.Err(), FromConnect("last try", err))
 }
 
-// TooLarge reports whether the engine does not even read such a request. One that has too
+// IsTooLarge reports whether the engine does not even read such a request. One that has too
 // much to do says for how long.
-func TooLarge(err error) bool {
-	return connect.CodeOf(err) == connect.CodeResourceExhausted && connect.IsWireError(err) && rpc.Pause(err) == 0
+func IsTooLarge(err error) bool {
+	return connect.CodeOf(err) == connect.CodeResourceExhausted && connect.IsWireError(err) && rpc.RetryAfter(err) == 0
 }
 
-// Own takes away the place among others that travelled in the same request, as in
+// TrimGroupIndex takes away the place among others that travelled in the same request, as in
 // "submissions[3].job.args": callers know only of their own.
-func Own(message string) string {
+func TrimGroupIndex(message string) string {
 	for _, field := range []string{"submissions[", "reports[", "steps["} {
 		if rest, found := strings.CutPrefix(message, field); found {
 			if _, after, found := strings.Cut(rest, "]."); found {

@@ -26,7 +26,7 @@ func Done(ctx context.Context, tx Tx, result any, o Options) error {
 			return fmt.Errorf("finish the job in a transaction: %w: result: %w", heddle.ErrInvalid, err)
 		}
 	}
-	err := a.Finish(ctx, body, func(life int32) error { return finish(ctx, tx, o.Schema, a, life, body) })
+	err := a.FinishInTx(ctx, body, func(life int32) error { return finish(ctx, tx, o.Schema, a, life, body) })
 	if err != nil {
 		return fmt.Errorf("finish the job in a transaction: %w", err)
 	}
@@ -44,7 +44,7 @@ func finish(ctx context.Context, tx Tx, schema string, a *attempt.Attempt, life 
 	}
 	insert := `insert into ` + Table(schema, "done_jobs") + ` (workflow_id, node, life, result) values ($1::uuid, $2::int4, $3::int4, nullif($4::bytea, '')) returning 1`
 	err = tx(ctx, insert, []any{a.WorkflowID(), int64(a.Lease.GetNode()), int64(life), result}, new(int))
-	if Failed(err, uniqueViolation) {
+	if HasSQLState(err, uniqueViolation) {
 		return attempt.ErrDone
 	}
 	return err

@@ -134,9 +134,9 @@ func fromHandler(ctx context.Context, body []byte) ([]byte, error) {
 	return proto.Marshal(&s)
 }
 
-// Failed reports whether Postgres has answered with an SQLSTATE. The errors of pgx and lib/pq
+// HasSQLState reports whether Postgres has answered with an SQLSTATE. The errors of pgx and lib/pq
 // have the first of these methods, and those of bun's driver the second.
-func Failed(err error, state string) bool {
+func HasSQLState(err error, state string) bool {
 	var coded interface{ SQLState() string }
 	var fields interface{ Field(byte) string }
 	return errors.As(err, &coded) && coded.SQLState() == state || errors.As(err, &fields) && fields.Field('C') == state

@@ -70,7 +70,7 @@ func insert(ctx context.Context, tx Tx, table string, works []work, b *engineBou
 	for r := range statements(works) {
 		args := append(r.args(), b.notify(), guessed, table, b.said, from, until)
 		if err := tx(ctx, sql, args, &done, new(string)); err != nil {
-			if Failed(err, UndefinedTable) {
+			if HasSQLState(err, UndefinedTable) {
 				published.Delete(table)
 				err = NoTable(table)
 			}

@@ -10,8 +10,8 @@ import (
 	"github.com/heddle-io/heddle/internal/textcut"
 )
 
-// Job is what one attempt has told and the engine does not have yet.
-type Job struct {
+// JobBuffer is what one attempt has told and the engine does not have yet.
+type JobBuffer struct {
 	box *Outbox
 
 	// mu guards the rest. With one mutex for all jobs, thousands of handlers would queue up
@@ -41,9 +41,9 @@ type message struct {
 	list     [2]*heddlev1.LogChunk
 }
 
-// Job returns a place for the news of an attempt.
-func (o *Outbox) Job(l *heddlev1.Lease) *Job {
-	j := &Job{box: o}
+// NewJobBuffer returns a place for the news of an attempt.
+func (o *Outbox) NewJobBuffer(l *heddlev1.Lease) *JobBuffer {
+	j := &JobBuffer{box: o}
 	j.message.lease = heddlev1.HeldLease{WorkflowId: l.GetWorkflowId(), Node: l.GetNode(), Lease: l.GetLease()}
 	j.message.news = heddlev1.JobNews{
 		Lease: &j.message.lease, Batch: l.GetBatch(), Attempt: l.GetAttempt(),
@@ -53,7 +53,7 @@ func (o *Outbox) Job(l *heddlev1.Lease) *Job {
 }
 
 // Progress notes how far the handler is.
-func (j *Job) Progress(done, total int64, note string) {
+func (j *JobBuffer) Progress(done, total int64, note string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.told && !j.changed && j.done == done && j.total == total && j.note == note {
@@ -65,7 +65,7 @@ func (j *Job) Progress(done, total int64, note string) {
 
 // Log notes a line. Of lines that are neither among the first nor among the last ones, or
 // that find no room, only the numbers remain.
-func (j *Job) Log(at time.Time, level slog.Level, text []byte) {
+func (j *JobBuffer) Log(at time.Time, level slog.Level, text []byte) {
 	o := j.box
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -89,15 +89,15 @@ func (j *Job) Log(at time.Time, level slog.Level, text []byte) {
 }
 
 // End notes that the handler has returned.
-func (j *Job) End() {
+func (j *JobBuffer) End() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.ended = true
 	j.queue()
 }
 
-// Repeat sends the progress of a running job again, for a new leader.
-func (j *Job) Repeat() {
+// ResendProgress sends the progress of a running job again, for a new leader.
+func (j *JobBuffer) ResendProgress() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.told && !j.ended {
@@ -109,7 +109,7 @@ func (j *Job) Repeat() {
 // The rest is called with j.mu held.
 
 // queue notes that the job has news.
-func (j *Job) queue() {
+func (j *JobBuffer) queue() {
 	if !j.queued && !j.box.isMuted() {
 		j.queued, j.since = true, time.Now()
 		j.box.queue(j)
@@ -117,16 +117,16 @@ func (j *Job) queue() {
 }
 
 // isDue reports whether the news is to be sent although many other jobs have some.
-func (j *Job) isDue(old time.Time, followed map[string]bool) bool {
+func (j *JobBuffer) isDue(old time.Time, followed map[string]bool) bool {
 	return j.ended || !j.since.After(old) || j.head.size()+j.tail.size() >= manyBytes ||
 		len(followed) > 0 && followed[string(j.message.lease.WorkflowId)]
 }
 
-func (j *Job) hasLines() bool { return j.head.n+j.tail.n > 0 }
+func (j *JobBuffer) hasLines() bool { return j.head.n+j.tail.n > 0 }
 
 // news takes out what is new, as far as there is room, or returns nil if nothing is. The lines
 // are appended to text. The result is good until the next call.
-func (j *Job) news(text *[]byte, room *int) *heddlev1.JobNews {
+func (j *JobBuffer) news(text *[]byte, room *int) *heddlev1.JobNews {
 	m := &j.message
 	n := &m.news
 	n.Chunks, n.Progress = m.list[:0], nil

@@ -39,8 +39,8 @@ type Outbox struct {
 	wake, hurry  chan struct{}
 	text         []byte // the lines of the request that Run is sending
 
-	mu       sync.Mutex // is taken after that of a job, and only for a moment
-	jobs     []*Job     // with news
+	mu       sync.Mutex   // is taken after that of a job, and only for a moment
+	jobs     []*JobBuffer // with news
 	sending  bool
 	stopping bool
 	followed map[string]bool // ids of workflows; replaced, never changed
@@ -88,8 +88,8 @@ func (o *Outbox) Flush() <-chan struct{} {
 	return c
 }
 
-// Follow notes which workflows somebody follows.
-func (o *Outbox) Follow(ids [][]byte) {
+// SetFollowed notes which workflows somebody follows.
+func (o *Outbox) SetFollowed(ids [][]byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.followed = make(map[string]bool, len(ids))
@@ -98,8 +98,8 @@ func (o *Outbox) Follow(ids [][]byte) {
 	}
 }
 
-// Mute discards what jobs tell until a time. The zero time ends that.
-func (o *Outbox) Mute(until time.Time) { o.muted.Store(&until) }
+// MuteUntil discards what jobs tell until a time. The zero time ends that.
+func (o *Outbox) MuteUntil(until time.Time) { o.muted.Store(&until) }
 
 // pause returns how long news waits for more, if there is some.
 func (o *Outbox) pause() (d time.Duration, some bool) {
@@ -125,8 +125,8 @@ func (o *Outbox) take() (req *heddlev1.TellRequest, more bool) {
 
 	old, room := time.Now().Add(-manyWait), o.requestBytes
 	req = &heddlev1.TellRequest{}
-	var cut *Job
-	jobs = slices.DeleteFunc(jobs, func(j *Job) bool {
+	var cut *JobBuffer
+	jobs = slices.DeleteFunc(jobs, func(j *JobBuffer) bool {
 		if room <= 0 {
 			return false
 		}
@@ -165,7 +165,7 @@ func (o *Outbox) sent() {
 }
 
 // queue adds a job to those that have news.
-func (o *Outbox) queue(j *Job) {
+func (o *Outbox) queue(j *JobBuffer) {
 	o.mu.Lock()
 	o.jobs = append(o.jobs, j)
 	o.mu.Unlock()

@@ -79,9 +79,9 @@ func TestFloodLosesNothing(t *testing.T) {
 				}
 			})
 		})
-		all := make([]*Job, jobs)
+		all := make([]*JobBuffer, jobs)
 		for i := range all {
-			all[i] = o.Job(&heddlev1.Lease{Node: int32(i)})
+			all[i] = o.NewJobBuffer(&heddlev1.Lease{Node: int32(i)})
 		}
 		text := make([]byte, 3*MaxBytes/2/jobs/each)
 		for range each {
@@ -102,7 +102,7 @@ func TestFloodLosesNothing(t *testing.T) {
 // A job that logs faster than the engine stores does not hold up the news of another.
 func TestLoudJobLetsOthersSpeak(t *testing.T) {
 	o := New(10_000)
-	loud, quiet := o.Job(&heddlev1.Lease{Node: 1}), o.Job(&heddlev1.Lease{Node: 2})
+	loud, quiet := o.NewJobBuffer(&heddlev1.Lease{Node: 1}), o.NewJobBuffer(&heddlev1.Lease{Node: 2})
 	for range 100 {
 		loud.Log(time.Now(), slog.LevelInfo, make([]byte, 1000))
 	}
@@ -118,7 +118,7 @@ func TestLoudJobLetsOthersSpeak(t *testing.T) {
 // A job whose news is waiting already needs nothing that the sender or another job may hold.
 func TestJobsDoNotWaitForEachOther(t *testing.T) {
 	o := New(10_000)
-	j := o.Job(&heddlev1.Lease{Node: 1})
+	j := o.NewJobBuffer(&heddlev1.Lease{Node: 1})
 	j.Progress(1, 2, "")
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -163,7 +163,7 @@ func TestJobsTellWhileNewsIsTaken(t *testing.T) {
 	})
 	for node := range int32(jobs) {
 		handlers.Go(func() {
-			j := o.Job(&heddlev1.Lease{Node: node})
+			j := o.NewJobBuffer(&heddlev1.Lease{Node: node})
 			defer j.End()
 			for i := range int64(each) {
 				j.Log(time.Now(), slog.LevelInfo, []byte("a line"))

@@ -18,7 +18,7 @@ var errLeft = errors.New("the round of the flow is over")
 
 // Batch makes a call whose node is a batch. Large ones are stored in parts, and start after the last.
 // If an earlier round has left one unfinished, it is cancelled and filled anew. An error of fill counts as that of a step.
-func (r *Round) Batch(n Named, fill Fill) *Call {
+func (r *Round) Batch(n CallKey, fill Fill) *Call {
 	name, c := r.find(n)
 	refill := c != nil && (c.GetFilling() || c.GetUnfilled() && c.forgiven())
 	if c == nil {

@@ -91,27 +91,27 @@ func describe(t heddlev1.CallType, kind string) string {
 	return fmt.Sprintf("%s of %q", words[t], kind)
 }
 
-// Named is how a call is found.
-type Named struct {
+// CallKey is how a call is found.
+type CallKey struct {
 	Name string
-	// Exact: the name is not numbered, and may be used once.
-	Exact bool
-	Type  heddlev1.CallType
-	Kind  string
+	// IsExact: the name is not numbered, and may be used once.
+	IsExact bool
+	Type    heddlev1.CallType
+	Kind    string
 }
 
 // find gives a call its name, and returns what is stored under that, or nil.
-func (r *Round) find(n Named) (name string, stored *Call) {
+func (r *Round) find(n CallKey) (name string, stored *Call) {
 	r.enter()
 	name = n.Name
 	switch {
 	case name == "":
-		r.Misfit("%s has no name; later rounds find its answer by the name", words[n.Type])
+		r.ExitStuck("%s has no name; later rounds find its answer by the name", words[n.Type])
 	case len(name) > bounds.Text || !utf8.ValidString(name) || strings.ContainsRune(name, 0):
-		r.Misfit("the name %.220q of %s must be UTF-8 without zero bytes, and have at most %d bytes", name, words[n.Type], bounds.Text)
+		r.ExitStuck("the name %.220q of %s must be UTF-8 without zero bytes, and have at most %d bytes", name, words[n.Type], bounds.Text)
 	case flow.HasNode(n.Type) && strings.Contains(name, "/"):
-		r.Misfit(`the name %q of %s must not contain "/", because it is part of a path`, name, words[n.Type])
-	case n.Exact:
+		r.ExitStuck(`the name %q of %s must not contain "/", because it is part of a path`, name, words[n.Type])
+	case n.IsExact:
 	case r.undoing && flow.UndosHaveOwnAnswers.Applies():
 		name = r.numberInUndo(name)
 	default:
@@ -124,11 +124,11 @@ func (r *Round) find(n Named) (name string, stored *Call) {
 	case c.GetUndo() && !r.undoing && flow.UndosHaveOwnAnswers.Applies():
 		return name, nil // the function is halted, so it makes no call of that name
 	case !c.GetUndo() && r.undoing && flow.UndosHaveOwnAnswers.Applies():
-		r.Misfit("an undo function has used the name %q, which a call of the flow's function has; give each call a name of its own, or none", name)
+		r.ExitStuck("an undo function has used the name %q, which a call of the flow's function has; give each call a name of its own, or none", name)
 	case c.GetType() != n.Type || c.GetKind() != n.Kind:
-		r.Misfit("the call %q is stored as %s, but is now %s; give one of them another name", name, describe(c.GetType(), c.GetKind()), describe(n.Type, n.Kind))
+		r.ExitStuck("the call %q is stored as %s, but is now %s; give one of them another name", name, describe(c.GetType(), c.GetKind()), describe(n.Type, n.Kind))
 	case c.reached:
-		r.Misfit("the flow has used the name %q twice; give each call a name of its own, or none", name)
+		r.ExitStuck("the flow has used the name %q twice; give each call a name of its own, or none", name)
 	}
 	c.reached, r.read = true, r.read[:0]
 	if c.GetUndo() {
@@ -156,14 +156,14 @@ func (r *Round) room() {
 	}
 	switch {
 	case len(r.calls) >= calls:
-		r.TooLarge("the flow has made %d calls, and more are not allowed; return Again after some hundred turns of a loop, and use Map or Batch for many jobs", calls)
+		r.ExitTooLarge("the flow has made %d calls, and more are not allowed; return Again after some hundred turns of a loop, and use Map or Batch for many jobs", calls)
 	case r.bytes > bytes:
-		r.TooLarge("the arguments and answers of the flow's calls have more than %d MiB; return Again earlier, or keep large values elsewhere and pass a key", bytes>>20)
+		r.ExitTooLarge("the arguments and answers of the flow's calls have more than %d MiB; return Again earlier, or keep large values elsewhere and pass a key", bytes>>20)
 	}
 }
 
-// TooLarge ends the function as if it had returned this error. It does not return.
-func (r *Round) TooLarge(format string, args ...any) {
+// ExitTooLarge ends the function as if it had returned this error. It does not return.
+func (r *Round) ExitTooLarge(format string, args ...any) {
 	r.leave(&exit{how: returned, err: fmt.Errorf(format, args...)})
 }
 
@@ -191,7 +191,7 @@ func (r *Round) add(name string, t heddlev1.CallType) *Call {
 }
 
 // make is add for the function: it stops there if the flow may make no new calls.
-func (r *Round) make(name string, n Named) *Call {
+func (r *Round) make(name string, n CallKey) *Call {
 	r.room()
 	r.admit(name)
 	c := r.add(name, n.Type)
@@ -236,18 +236,18 @@ func (r *Round) answer(c *Call) {
 	}
 }
 
-// Child is a call of one job, flow or approval.
-type Child struct {
-	Named
+// ChildSpec is a call of one job, flow or approval.
+type ChildSpec struct {
+	CallKey
 	Args []byte
 	// Difference says how stored arguments differ from Args, or returns "" if they mean the same. It may be nil.
 	Difference func(stored []byte) string
-	// Node makes the graph of the one node. cleanup: an undo function makes the call.
-	Node func(name string, cleanup bool) (*heddlev1.Graph, error)
+	// BuildNode makes the graph of the one node. cleanup: an undo function makes the call.
+	BuildNode func(name string, cleanup bool) (*heddlev1.Graph, error)
 }
 
 // differenceFrom says how the arguments of a stored call differ, or returns "".
-func (ch *Child) differenceFrom(c *Call) string {
+func (ch *ChildSpec) differenceFrom(c *Call) string {
 	if ch.Difference == nil || string(c.GetArgs()) == string(ch.Args) {
 		return ""
 	}
@@ -256,15 +256,15 @@ func (ch *Child) differenceFrom(c *Call) string {
 
 // Start makes a call with a node, and never waits: a cancel must not stop the function above the
 // Undo that belongs to the call.
-func (r *Round) Start(ch Child) *Call {
-	name, c := r.find(ch.Named)
+func (r *Round) Start(ch ChildSpec) *Call {
+	name, c := r.find(ch.CallKey)
 	r.bytes += len(ch.Args)
-	if c != nil && ch.Exact {
+	if c != nil && ch.IsExact {
 		return c
 	}
 	if c != nil {
 		if difference := ch.differenceFrom(c); difference != "" {
-			r.Misfit("the call %q was started with other arguments than it has now: %s; restore the old code, take clocks and random numbers from a step, and sort the keys of a map", name, difference)
+			r.ExitStuck("the call %q was started with other arguments than it has now: %s; restore the old code, take clocks and random numbers from a step, and sort the keys of a map", name, difference)
 		}
 		return c
 	}
@@ -272,15 +272,15 @@ func (r *Round) Start(ch Child) *Call {
 	if r.halted() {
 		return r.unmade(name)
 	}
-	if len(ch.Args) > r.MaxBody() {
-		r.TooLarge("the call %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", name, len(ch.Args), r.MaxBody())
+	if len(ch.Args) > r.MaxBodyBytes() {
+		r.ExitTooLarge("the call %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", name, len(ch.Args), r.MaxBodyBytes())
 	}
 	r.checkRenamed(name, &ch)
-	graph, err := ch.Node(name, r.undoing)
+	graph, err := ch.BuildNode(name, r.undoing)
 	if err != nil {
-		r.Misfit("the call %q: %v", name, err)
+		r.ExitStuck("the call %q: %v", name, err)
 	}
-	c = r.make(name, ch.Named)
+	c = r.make(name, ch.CallKey)
 	r.addNodes(c, &heddlev1.CallNodes{Graph: graph})
 	if r.out.bytes >= writeBytes {
 		r.leaveIf(r.write())
@@ -293,13 +293,13 @@ func (r *Round) unmade(name string) *Call {
 }
 
 // checkRenamed fails the attempt if a new child looks like a stored one that has got another name.
-func (r *Round) checkRenamed(name string, ch *Child) {
+func (r *Round) checkRenamed(name string, ch *ChildSpec) {
 	if r.old <= 0 || ch.Difference == nil {
 		return
 	}
 	for _, c := range r.calls {
 		if !c.reached && c.GetUndo() == r.undoing && c.GetType() == ch.Type && c.GetKind() == ch.Kind && ch.differenceFrom(c) == "" {
-			r.Misfit("the new call %q has the kind and the arguments of the stored call %q, which the function has not made in this round; if it was renamed, keep the old name until its flows have ended",
+			r.ExitStuck("the new call %q has the kind and the arguments of the stored call %q, which the function has not made in this round; if it was renamed, keep the old name until its flows have ended",
 				name, c.GetName())
 		}
 	}
@@ -308,12 +308,12 @@ func (r *Round) checkRenamed(name string, ch *Child) {
 // mine checks that a call with a node belongs to this round.
 func (r *Round) mine(c *Call) {
 	if c == nil || c.r != r {
-		r.Misfit("a Future is nil, or comes from another flow or an earlier round; keep futures in local variables of the function")
+		r.ExitStuck("a Future is nil, or comes from another flow or an earlier round; keep futures in local variables of the function")
 	}
 }
 
-// Get returns when the call has ended.
-func (c *Call) Get() {
+// Await returns when the call has ended.
+func (c *Call) Await() {
 	r := c.r
 	r.enter()
 	switch {

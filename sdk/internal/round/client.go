@@ -65,9 +65,9 @@ func NoticeClientCall() {
 		r.preview.find(NotPlayed, fmt.Sprintf("cannot be previewed: the function uses a client at %s; move that into a step", line))
 		r.leave(&exit{how: parked})
 	case r.checks:
-		r.Misfit("the function uses a client at %s, so it does that again in every round; move the call into a step, or start a child", line)
+		r.ExitStuck("the function uses a client at %s, so it does that again in every round; move the call into a step, or start a child", line)
 	}
-	if _, warned := warnedLines.LoadOrStore(line, true); !warned && r.a.Log != nil {
+	if _, warned := warnedLines.LoadOrStore(line, true); !warned && r.a.BaseLogger != nil {
 		r.a.Logger().Warn("the function of a flow uses a client, so it does that again in every round; move the call into a step, or start a child", "line", line)
 	}
 }

@@ -9,23 +9,23 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// Again is the error by which a function begins anew.
-type Again struct {
-	Kind string
-	Args []byte
-	Err  error // the arguments cannot be encoded
-	// With has the options that change, or is nil. OptionsErr says what is wrong with them.
-	With       *heddlev1.JobSpec
+// AgainError is the error by which a function begins anew.
+type AgainError struct {
+	Kind    string
+	Args    []byte
+	ArgsErr error // the arguments cannot be encoded
+	// Options has the options that change, or is nil. OptionsErr says what is wrong with them.
+	Options    *heddlev1.JobSpec
 	OptionsErr error
 }
 
-func (a *Again) Error() string { return fmt.Sprintf("the flow %q is to begin anew", a.Kind) }
+func (a *AgainError) Error() string { return fmt.Sprintf("the flow %q is to begin anew", a.Kind) }
 
 // fault returns why a flow of this kind cannot begin anew with it, or nil.
-func (a *Again) fault(kind string, maxBytes int) error {
+func (a *AgainError) fault(kind string, maxBytes int) error {
 	switch {
-	case a.Err != nil:
-		return fmt.Errorf("the arguments for Again cannot be encoded: %v", a.Err)
+	case a.ArgsErr != nil:
+		return fmt.Errorf("the arguments for Again cannot be encoded: %v", a.ArgsErr)
 	case a.OptionsErr != nil:
 		return fmt.Errorf("AgainWith: %v", a.OptionsErr)
 	case len(a.Args) > maxBytes:
@@ -39,7 +39,7 @@ func (a *Again) fault(kind string, maxBytes int) error {
 // finish turns the end of the function into that of the round.
 func (r *Round) finish(x *exit) *exit {
 	r.foundReturn(x)
-	var again *Again
+	var again *AgainError
 	if x.how == returned && (x.err == nil || errors.As(x.err, &again)) {
 		x = r.afterSuccess(x, again)
 	}
@@ -55,14 +55,14 @@ func (r *Round) finish(x *exit) *exit {
 }
 
 // afterSuccess returns what it means for the flow that its function has returned nil, or Again.
-func (r *Round) afterSuccess(x *exit, again *Again) *exit {
+func (r *Round) afterSuccess(x *exit, again *AgainError) *exit {
 	// A flow that is past this line has not finished its work before the cancel, whatever today's code says.
 	if r.undone || r.stopping && (again != nil || r.at.isBehind()) {
 		return &exit{how: stopped}
 	}
 	err := r.refusal("returns")
 	if err == nil && again != nil {
-		err = again.fault(r.a.Lease.GetKind(), r.MaxBody())
+		err = again.fault(r.a.Lease.GetKind(), r.MaxBodyBytes())
 	}
 	if err != nil {
 		return &exit{how: stuck, err: err}
@@ -77,19 +77,19 @@ func (r *Round) stopsWhereCodeFails() bool {
 }
 
 // succeed ends the flow once its children have.
-func (r *Round) succeed(result []byte, again *Again) *exit {
+func (r *Round) succeed(result []byte, again *AgainError) *exit {
 	if wait := r.settle(isEndless); wait != nil {
 		return wait
 	}
-	if len(result) > r.MaxBody() {
-		result = attempt.LostResult(fmt.Sprintf("the result has %d bytes, but at most %d are allowed", len(result), r.MaxBody()))
+	if len(result) > r.MaxBodyBytes() {
+		result = attempt.LostResult(fmt.Sprintf("the result has %d bytes, but at most %d are allowed", len(result), r.MaxBodyBytes()))
 	}
 	if again == nil {
 		r.out.undosWritten = len(r.undos) // a flow that has succeeded owes nothing
 	}
 	x := r.report(&exit{result: result})
 	if again != nil && x.how == returned {
-		x.round.Again, x.round.AgainWith = append([]byte{}, again.Args...), again.With
+		x.round.Again, x.round.AgainWith = append([]byte{}, again.Args...), again.Options
 	}
 	return x
 }
@@ -118,7 +118,7 @@ func (r *Round) giveUp(x *exit) *exit {
 			return u
 		case u.err != nil:
 			undoFailed = true
-			why = &attempt.Control{Ending: why.Ending, Err: fmt.Errorf("%w%s%s", why.Err, flow.UndoFailedText, attempt.TextOf(u.err))}
+			why = &attempt.ControlError{Ending: why.Ending, Err: fmt.Errorf("%w%s%s", why.Err, flow.UndoFailedText, attempt.TextOf(u.err))}
 		}
 		if wait := r.settle(isEndless); wait != nil {
 			return wait
@@ -132,7 +132,7 @@ func (r *Round) giveUp(x *exit) *exit {
 }
 
 // reason is the error with which a flow ends that has not succeeded.
-func (r *Round) reason(x *exit) *attempt.Control {
+func (r *Round) reason(x *exit) *attempt.ControlError {
 	ending, text := heddlev1.Ending_ENDING_FAILED_NO_RETRY, x.err
 	switch c := attempt.ControlOf(x.err); {
 	case r.state.GetOverdue():
@@ -149,7 +149,7 @@ func (r *Round) reason(x *exit) *attempt.Control {
 	case c != nil && c.Ending == heddlev1.Ending_ENDING_CANCELLED:
 		ending = c.Ending
 	}
-	return &attempt.Control{Ending: ending, Err: text}
+	return &attempt.ControlError{Ending: ending, Err: text}
 }
 
 // isEndless reports whether a call may never end once the function has: a question, or a batch that nobody fills any more.

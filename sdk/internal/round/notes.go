@@ -47,7 +47,7 @@ func (r *Round) CheckArgs(gaps Gaps) {
 	if first == nil {
 		first = r.firstRead(gaps, "the arguments")
 	} else if err := renamed(gaps, first); err != nil {
-		r.Misfit("the arguments of the flow no longer fit their type: %v; %s", err, renameCure)
+		r.ExitStuck("the arguments of the flow no longer fit their type: %v; %s", err, renameCure)
 	}
 	r.argsGaps = first
 }
@@ -63,7 +63,7 @@ func (r *Round) CheckMessage(c *Call, gaps Gaps) {
 			r.gathers(proto.Size(c.Call))
 		}
 	} else if err := renamed(gaps, first); err != nil {
-		r.Misfit("the message of the call %q no longer fits its type: %v; %s", c.GetName(), err, renameCure)
+		r.ExitStuck("the message of the call %q no longer fits its type: %v; %s", c.GetName(), err, renameCure)
 	}
 }
 
@@ -86,7 +86,7 @@ func (r *Round) firstRead(gaps Gaps, what string) *heddlev1.FieldGaps {
 	}
 	if r.preview != nil {
 		r.preview.find(ReadsZero, fmt.Sprintf("would read zero for %q in %s, and ignore %q", all.GetMissing()[0], what, all.GetExtra()[0]))
-	} else if r.a.Log != nil && r.state.GetKeepsNotes() {
+	} else if r.a.BaseLogger != nil && r.state.GetKeepsNotes() {
 		r.a.Logger().Warn("the flow reads zero for one field and ignores another; a release may have renamed it", "in", what, "zero", all.GetMissing()[0], "ignored", all.GetExtra()[0])
 	}
 	return all

@@ -153,7 +153,7 @@ func (r *Round) admit(name string) {
 
 // Since reports whether the flow takes the new branch of a change. It never stops the function.
 func (r *Round) Since(name string) bool {
-	n := Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_SINCE}
+	n := CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_SINCE}
 	if name != "" {
 		n.Name = "since " + name
 	}
@@ -165,7 +165,7 @@ func (r *Round) Since(name string) bool {
 	case r.isPastThisLine():
 		return false
 	case !r.state.GetKeepsNotes():
-		r.Misfit("the call %q needs engines that know f.Since; upgrade all engines of the cluster", name)
+		r.ExitStuck("the call %q needs engines that know f.Since; upgrade all engines of the cluster", name)
 	}
 	r.room()
 	r.mayAct()

@@ -96,22 +96,22 @@ type preview struct {
 	hasLateCall bool
 }
 
-var _ attempt.Flows = (*preview)(nil)
+var _ attempt.FlowBackend = (*preview)(nil)
 
 func (p *preview) play(ctx context.Context, handler func(context.Context, []byte) ([]byte, error), lease *heddlev1.Lease) {
 	p.state.KeepsNotes = true // it will be so when the release runs
 	if p.state.GetMaxBody() == 0 {
-		p.state.MaxBody = attempt.MaxResult
+		p.state.MaxBody = attempt.DefaultMaxResultBytes
 	}
-	a := &attempt.Attempt{Lease: proto.CloneOf(lease), Backend: p, Log: slog.New(slog.DiscardHandler), Silent: true}
+	a := &attempt.Attempt{Lease: proto.CloneOf(lease), Backend: p, BaseLogger: slog.New(slog.DiscardHandler), NoJobLogs: true}
 	a.Lease.Flow = true
-	a.Run(attempt.With(ctx, a), handler, func(attempt.Answer) {})
+	a.Run(attempt.With(ctx, a), handler, func(attempt.Output) {})
 }
 
 func (p *preview) ReadCalls(context.Context) (*heddlev1.FlowState, error) { return p.state, nil }
 func (p *preview) CancelCalls(context.Context, []int32) error             { return nil }
 func (p *preview) Path(context.Context) (*string, error)                  { return p.path, nil }
-func (p *preview) Now() int64                                             { return p.state.GetNowUs() }
+func (p *preview) NowUs() int64                                           { return p.state.GetNowUs() }
 
 // StoreCalls stores nothing. The new calls stay without nodes, and so they stay open.
 func (p *preview) StoreCalls(context.Context, *heddlev1.Round) (*heddlev1.StoredRound, error) {
@@ -186,7 +186,7 @@ func (r *Round) foundReturn(x *exit) {
 		return
 	}
 	verb := "fail"
-	if x.err == nil || errors.As(x.err, new(*Again)) {
+	if x.err == nil || errors.As(x.err, new(*AgainError)) {
 		verb = "return"
 	}
 	name, _ := withoutNumber(r.nextAhead())

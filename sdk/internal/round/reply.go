@@ -43,7 +43,7 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 	r.enter()
 	c := r.received
 	if c == nil {
-		r.Misfit("Reply was called before the flow had received a message")
+		r.ExitStuck("Reply was called before the flow had received a message")
 	}
 	if r.hasReplied {
 		return
@@ -61,8 +61,8 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 	if rejection != nil {
 		reply.Error = errorText(rejection, "rejected")
 	} else if reply.Value, err = encode(); err != nil {
-		r.Misfit("the reply to %q cannot be encoded: %v", c.GetName(), err)
-	} else if len(reply.Value) > r.MaxBody() {
+		r.ExitStuck("the reply to %q cannot be encoded: %v", c.GetName(), err)
+	} else if len(reply.Value) > r.MaxBodyBytes() {
 		reply.Value = attempt.LostResult("the reply has " + strconv.Itoa(len(reply.Value)) + " bytes, which is more than the engine allows")
 	}
 	r.mayAct()
@@ -78,11 +78,11 @@ func (r *Round) checkReply(c *Call, rejects bool) {
 	switch {
 	case r.undoing:
 	case r.owedRejection != nil && !rejects:
-		r.Misfit("the flow has rejected the message of the call %q, but its code now accepts it; %s", c.GetName(), cure)
+		r.ExitStuck("the flow has rejected the message of the call %q, but its code now accepts it; %s", c.GetName(), cure)
 	case !rejects || !flow.AcceptancesStand.Applies():
 	case r.isBoundBy(c) && !r.hasRejected(c):
-		r.Misfit("the flow has accepted the message of the call %q, but its code now rejects it; %s", c.GetName(), cure)
+		r.ExitStuck("the flow has accepted the message of the call %q, but its code now rejects it; %s", c.GetName(), cure)
 	case !c.GetReplied() && r.at.hasWorkAhead():
-		r.Misfit("the flow has gone on to %q after the message of the call %q, but its code now rejects that message; %s", r.nextAhead(), c.GetName(), cure)
+		r.ExitStuck("the flow has gone on to %q after the message of the call %q, but its code now rejects that message; %s", r.nextAhead(), c.GetName(), cure)
 	}
 }

@@ -25,7 +25,7 @@ import (
 type Round struct {
 	ctx    context.Context
 	a      *attempt.Attempt
-	engine attempt.Flows
+	engine attempt.FlowBackend
 	state  *heddlev1.FlowState
 
 	calls  []*Call // by place
@@ -85,7 +85,7 @@ type Round struct {
 	inStep atomic.Bool // or in the function that fills a batch
 	left   atomic.Pointer[exit]
 	stray  chan error // a call from another goroutine
-	pulse  atomic.Pointer[attempt.Pulse]
+	pulse  atomic.Pointer[attempt.Watchdog]
 	path   func() (*string, error)
 }
 
@@ -118,7 +118,7 @@ func Run(ctx context.Context, strict bool, fn func(*Round) ([]byte, error)) ([]b
 	if a == nil || !a.Lease.GetFlow() {
 		return nil, notLeasedAsFlow(a)
 	}
-	engine, ok := a.Backend.(attempt.Flows)
+	engine, ok := a.Backend.(attempt.FlowBackend)
 	if !ok {
 		return nil, errors.New("flows cannot run here")
 	}
@@ -140,11 +140,11 @@ func Run(ctx context.Context, strict bool, fn func(*Round) ([]byte, error)) ([]b
 	if r.preview != nil {
 		r.foundExit(x)
 	}
-	a.Left = &attempt.Left{Round: x.round, Parked: x.how == parked, Err: x.err}
+	a.RoundResult = &attempt.RoundResult{Round: x.round, Parked: x.how == parked, Err: x.err}
 	if !r.abandoned { // else the function may still be running
-		a.Left.CutOff = r.stepNotStored
+		a.RoundResult.CutOff = r.stepNotStored
 		if state.GetKeepsNotes() {
-			a.Left.Undos = new(int32(len(r.undos)))
+			a.RoundResult.Undos = new(int32(len(r.undos)))
 		}
 	}
 	return x.result, x.err
@@ -155,13 +155,13 @@ func Run(ctx context.Context, strict bool, fn func(*Round) ([]byte, error)) ([]b
 func notLeasedAsFlow(a *attempt.Attempt) error {
 	if a != nil {
 		if engine, ok := a.Backend.(interface{ KnowsFlows() bool }); ok && !engine.KnowsFlows() {
-			return &attempt.Control{Ending: heddlev1.Ending_ENDING_SNOOZED, After: earlierEngineDelay, Err: errors.New("the leader does not know flows; upgrade all engines")}
+			return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: earlierEngineDelay, Err: errors.New("the leader does not know flows; upgrade all engines")}
 		}
 	}
-	return attempt.Final(errors.New("the kind is that of a flow, but the job was not submitted as one; submit it with FlowKind.Job, or as flow instead of job"))
+	return attempt.NoRetry(errors.New("the kind is that of a flow, but the job was not submitted as one; submit it with FlowKind.Job, or as flow instead of job"))
 }
 
-func begin(ctx context.Context, a *attempt.Attempt, engine attempt.Flows, state *heddlev1.FlowState) *Round {
+func begin(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBackend, state *heddlev1.FlowState) *Round {
 	stored := state.GetCalls()
 	r := &Round{
 		ctx: ctx, a: a, engine: engine, state: state, stopping: state.GetStopping(), stray: make(chan error, 1),
@@ -200,7 +200,7 @@ func begin(ctx context.Context, a *attempt.Attempt, engine attempt.Flows, state 
 	r.live.Store(r.old == 0)
 	r.sortMail()
 	if a.Lease.GetOptions().GetHeartbeatTimeout().AsDuration() > 0 {
-		a.Progress = func(done, total int64, note string) {
+		a.OnProgress = func(done, total int64, note string) {
 			if p := r.pulse.Load(); p != nil {
 				p.Progress(done, total, note)
 			}
@@ -221,7 +221,7 @@ func (r *Round) run(fn func() ([]byte, error)) *exit {
 			if left := r.left.Load(); left != nil { // whatever deferred functions have done since
 				x = left
 			} else if x == nil {
-				x = &exit{how: stuck, err: attempt.Recovered(p)}
+				x = &exit{how: stuck, err: attempt.NewPanicError(p)}
 			}
 			r.left.Store(x)
 			done <- x
@@ -268,7 +268,7 @@ func (r *Round) enter() {
 	}
 	if misuse != nil {
 		select {
-		case r.stray <- attempt.Recovered(misuse):
+		case r.stray <- attempt.NewPanicError(misuse):
 		default:
 		}
 		runtime.Goexit()
@@ -290,7 +290,7 @@ func callers(pcs []uintptr) []uintptr {
 func (r *Round) mayAct() {
 	for _, pc := range callers(make([]uintptr, 32)) {
 		if f := runtime.FuncForPC(pc - 1); f != nil && f.Name() == "runtime.gopanic" {
-			r.leave(&exit{how: stuck, err: attempt.Recovered("the function of the flow has panicked, and a deferred function has then made a call")})
+			r.leave(&exit{how: stuck, err: attempt.NewPanicError("the function of the flow has panicked, and a deferred function has then made a call")})
 		}
 	}
 }
@@ -308,9 +308,9 @@ func (r *Round) leaveIf(x *exit) {
 	}
 }
 
-// Misfit makes the flow stuck: the attempt fails and stores nothing, and the code has to be changed. The text
+// ExitStuck makes the flow stuck: the attempt fails and stores nothing, and the code has to be changed. The text
 // must not quote arguments or results. Misfit does not return.
-func (r *Round) Misfit(format string, args ...any) {
+func (r *Round) ExitStuck(format string, args ...any) {
 	// Only the text is kept. An error among the arguments, such as Snooze, must not decide how the attempt ends.
 	text := fmt.Sprintf(format, args...)
 	r.leave(&exit{how: stuck, err: errors.New(text)})
@@ -322,8 +322,8 @@ func (r *Round) stopAt(newCall string) { r.leave(&exit{how: stopped, newCall: ne
 // halted reports whether the function may only read what is stored.
 func (r *Round) halted() bool { return (r.stopping || r.undone) && !r.undoing }
 
-// Now is the time of the newest answer that the function has read, in microseconds.
-func (r *Round) Now() int64 { return r.now }
+// NowUs is the time of the newest answer that the function has read, in microseconds.
+func (r *Round) NowUs() int64 { return r.now }
 
 // Args returns the arguments of the function. first are those of the job.
 func (r *Round) Args(first []byte) []byte {
@@ -336,11 +336,11 @@ func (r *Round) Args(first []byte) []byte {
 // Context is that of the handler.
 func (r *Round) Context() context.Context { return r.ctx }
 
-// MaxBody is the most bytes that the engine takes as arguments or a result.
-func (r *Round) MaxBody() int { return int(r.state.GetMaxBody()) }
+// MaxBodyBytes is the most bytes that the engine takes as arguments or a result.
+func (r *Round) MaxBodyBytes() int { return int(r.state.GetMaxBody()) }
 
-// Live reports whether the function has come further than any round before.
-func (r *Round) Live() bool { return r.live.Load() }
+// IsPastReplay reports whether the function has come further than any round before.
+func (r *Round) IsPastReplay() bool { return r.live.Load() }
 
 // Path returns that of the flow in its run.
 func (r *Round) Path() string {

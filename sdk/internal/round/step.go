@@ -31,7 +31,7 @@ func errorText(err error, otherwise string) string {
 
 // Step returns the call of a step once it has ended. If it has not, do runs, and its result is stored first.
 func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Call {
-	n := Named{Name: name, Type: heddlev1.CallType_CALL_TYPE_STEP}
+	n := CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_STEP}
 	name, c := r.find(n)
 	if c != nil && (c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED || c.failed() && !c.forgiven()) {
 		r.answer(c)
@@ -51,14 +51,14 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 		return c
 	}
 	r.stepNotStored = true
-	result, err := r.limited(r.stepContext(n.Name, name), r.a.Wrapped(name, do))
-	if err == nil && len(result) > r.MaxBody() {
-		result = attempt.LostResult(fmt.Sprintf("it has %d bytes, but at most %d are allowed", len(result), r.MaxBody()))
+	result, err := r.limited(r.stepContext(n.Name, name), r.a.WrappedStep(name, do))
+	if err == nil && len(result) > r.MaxBodyBytes() {
+		result = attempt.LostResult(fmt.Sprintf("it has %d bytes, but at most %d are allowed", len(result), r.MaxBodyBytes()))
 	}
 	if c == nil {
 		c = r.add(name, n.Type)
 	}
-	r.clock = max(r.clock, r.engine.Now())
+	r.clock = max(r.clock, r.engine.NowUs())
 	r.noteCutOff(c, err)
 	if err != nil {
 		r.failedWork(c, err)
@@ -120,7 +120,7 @@ func (r *Round) beginWork() {
 
 // failedWork counts the error of such work. It returns only if that is final, and has then ended the call.
 func (r *Round) failedWork(c *Call, err error) {
-	var panicked *attempt.Panicked
+	var panicked *attempt.PanicError
 	if r.ctx.Err() != nil || errors.As(err, &panicked) || attempt.Is(err, attempt.ErrWorkerLost) {
 		r.leave(&exit{how: failed, err: err})
 	}
@@ -130,9 +130,9 @@ func (r *Round) failedWork(c *Call, err error) {
 		m.Life, m.Tries = r.state.GetLife(), 0
 	}
 	m.Outcome, m.EndedUs, m.Error = 0, 0, errorText(err, "it has failed")
-	next := attempt.Control{Ending: heddlev1.Ending_ENDING_FAILED}
+	next := attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED}
 	if own := attempt.ControlOf(err); own != nil {
-		next.Ending, next.After = own.Ending, own.After
+		next.Ending, next.Delay = own.Ending, own.Delay
 	}
 	if next.Ending != heddlev1.Ending_ENDING_SNOOZED {
 		m.Tries++
@@ -144,10 +144,10 @@ func (r *Round) failedWork(c *Call, err error) {
 	case next.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY, next.Ending == heddlev1.Ending_ENDING_FAILED && int(m.Tries) >= retry.Attempts(policy):
 		m.Outcome, m.EndedUs = heddlev1.Outcome_OUTCOME_FAILED, r.clock
 		return
-	case next.Ending == heddlev1.Ending_ENDING_FAILED && next.After == 0:
-		next.After = retry.DelayOfAll(policy, int(m.Tries), retry.Attempts(policy), r.jitter())
+	case next.Ending == heddlev1.Ending_ENDING_FAILED && next.Delay == 0:
+		next.Delay = retry.DelayOfAll(policy, int(m.Tries), retry.Attempts(policy), r.jitter())
 	}
-	next.After, next.Err = max(next.After, time.Microsecond), &workError{m.GetName(), err}
+	next.Delay, next.Err = max(next.Delay, time.Microsecond), &workError{m.GetName(), err}
 	r.leave(r.report(&exit{how: failed, err: &next}))
 }
 
@@ -173,7 +173,7 @@ func (r *Round) limited(ctx context.Context, do func(context.Context) ([]byte, e
 	r.inStep.Store(true)
 	defer r.inStep.Store(false)
 	// Not the deadline: that cancels the flow, which lets a step finish and runs those of Undo.
-	limit, over := attempt.Limit(&heddlev1.Lease{Options: r.a.Lease.GetOptions()})
+	limit, over := attempt.TimeLimit(&heddlev1.Lease{Options: r.a.Lease.GetOptions()})
 	silence := r.a.Lease.GetOptions().GetHeartbeatTimeout().AsDuration()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -181,7 +181,7 @@ func (r *Round) limited(ctx context.Context, do func(context.Context) ([]byte, e
 		return do(ctx)
 	}
 	if silence > 0 {
-		pulse := attempt.NewPulse(silence, cancel)
+		pulse := attempt.NewWatchdog(silence, cancel)
 		defer pulse.Stop()
 		r.pulse.Store(pulse)
 	}
@@ -190,9 +190,9 @@ func (r *Round) limited(ctx context.Context, do func(context.Context) ([]byte, e
 		ctx, stop = context.WithTimeoutCause(ctx, limit, over)
 		defer stop()
 	}
-	done := make(chan attempt.Answer, 1)
-	go (&attempt.Attempt{}).Run(ctx, func(ctx context.Context, _ []byte) ([]byte, error) { return do(ctx) }, func(a attempt.Answer) { done <- a })
-	var a attempt.Answer
+	done := make(chan attempt.Output, 1)
+	go (&attempt.Attempt{}).Run(ctx, func(ctx context.Context, _ []byte) ([]byte, error) { return do(ctx) }, func(a attempt.Output) { done <- a })
+	var a attempt.Output
 	select {
 	case a = <-done:
 	case <-ctx.Done():

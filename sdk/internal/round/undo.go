@@ -22,9 +22,9 @@ func (r *Round) Undo(fn func() error) {
 	r.enter()
 	switch {
 	case fn == nil:
-		r.Misfit("Undo: the function is nil")
+		r.ExitStuck("Undo: the function is nil")
 	case r.undoing:
-		r.Misfit("Undo was called by an undo function; register all of them in the function of the flow")
+		r.ExitStuck("Undo was called by an undo function; register all of them in the function of the flow")
 	}
 	r.undos = append(r.undos, undoFunction{run: fn, position: r.at.previous + 1})
 	if len(r.undos) > int(r.owed.GetCount()) && r.state.GetKeepsNotes() {

@@ -56,8 +56,8 @@ type Event struct {
 	Signal string
 	// IsSignal is set with Signal, which a mistake may leave empty.
 	IsSignal bool
-	// Fits says whether the function can read a message of Signal.
-	Fits func(value []byte) error
+	// CheckValue says whether the function can read a message of Signal.
+	CheckValue func(value []byte) error
 	// At is the time if IsAt is set. Otherwise it comes when the wait has lasted for After.
 	At    time.Time
 	IsAt  bool
@@ -90,7 +90,7 @@ func (r *Round) keys(events []Event, from int64) (keys []string, timer int) {
 			keys = append(keys, "call:"+e.Call.GetName())
 		case e.IsSignal:
 			if e.Signal == "" || len(e.Signal) > bounds.Text {
-				r.Misfit("the name of the signal %.220q must have 1 to %d bytes; give NewSignal one", e.Signal, bounds.Text)
+				r.ExitStuck("the name of the signal %.220q must have 1 to %d bytes; give NewSignal one", e.Signal, bounds.Text)
 			}
 			keys = append(keys, "signal:"+e.Signal)
 		default:
@@ -106,10 +106,10 @@ func (r *Round) keys(events []Event, from int64) (keys []string, timer int) {
 
 // Wait waits for the first of some events and returns its index. A Receive takes the message, and
 // returns it with the call.
-func (r *Round) Wait(n Named, events []Event) (winner int, c *Call) {
+func (r *Round) Wait(n CallKey, events []Event) (winner int, c *Call) {
 	name, c := r.find(n)
 	if len(events) == 0 || len(events) > flow.Events {
-		r.Misfit("the call %q waits for %d events, but 1 to %d are allowed; for more, make each job and what follows it a flow, and Map that", name, len(events), flow.Events)
+		r.ExitStuck("the call %q waits for %d events, but 1 to %d are allowed; for more, make each job and what follows it a flow, and Map that", name, len(events), flow.Events)
 	}
 	if n.Type == heddlev1.CallType_CALL_TYPE_RECEIVE && r.owedRejection != nil && !r.undoing {
 		r.leave(&exit{how: stuck, err: r.refusal("receives the next one")})
@@ -139,7 +139,7 @@ func (r *Round) Wait(n Named, events []Event) (winner int, c *Call) {
 	}
 	winner = slices.Index(keys, c.GetWinner())
 	if winner < 0 {
-		r.Misfit("the call %q has ended by %s, which it no longer waits for; keep that event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
+		r.ExitStuck("the call %q has ended by %s, which it no longer waits for; keep that event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
 	}
 	r.answer(c)
 	if c.GetMessage() != 0 || c.guessed && n.Type == heddlev1.CallType_CALL_TYPE_RECEIVE {
@@ -203,12 +203,12 @@ func (r *Round) decide(c *Call, events []Event, keys []string, timer int) {
 func (r *Round) readable(e *Event) *mailbox {
 	box := r.mail[e.Signal]
 	for box != nil && len(box.mail) > 0 {
-		err := e.Fits(box.mail[0].GetValue())
+		err := e.CheckValue(box.mail[0].GetValue())
 		if err == nil {
 			break
 		}
 		why := errorText(fmt.Errorf("the message does not fit the Go type of the signal %q: %w", e.Signal, err), "rejected")
-		if r.a.Log != nil {
+		if r.a.BaseLogger != nil {
 			r.a.Logger().Warn("the flow has rejected a message", "error", why)
 		}
 		r.out.replies, box.mail = append(r.out.replies, &heddlev1.Reply{Message: box.mail[0].GetNumber(), Error: why}), box.mail[1:]

@@ -95,8 +95,8 @@ func (r *Round) publishedState() ([]byte, error) {
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the published state cannot be encoded: %v", err)
-	case len(state) > r.MaxBody():
-		return nil, fmt.Errorf("the published state has %d bytes, but at most %d are allowed; publish a summary", len(state), r.MaxBody())
+	case len(state) > r.MaxBodyBytes():
+		return nil, fmt.Errorf("the published state has %d bytes, but at most %d are allowed; publish a summary", len(state), r.MaxBodyBytes())
 	}
 	return state, nil
 }
@@ -105,7 +105,7 @@ func (r *Round) publishedState() ([]byte, error) {
 func encodeState(v any) (state []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = attempt.Recovered(p)
+			err = attempt.NewPanicError(p)
 		}
 	}()
 	return json.Marshal(v)
@@ -142,7 +142,7 @@ func (r *Round) write() *exit {
 	for place, node := range res.GetNodes() {
 		r.calls[place].Node, r.calls[place].adding = node, false
 	}
-	r.clock = max(r.clock, r.engine.Now())
+	r.clock = max(r.clock, r.engine.NowUs())
 	r.paused = res.GetPaused()
 	if res.GetStopping() && !r.stopping {
 		return &exit{how: parked} // the next round sees what the cancel has done
@@ -227,7 +227,7 @@ func (r *Round) report(x *exit) *exit {
 	}
 	if !slices.Equal(places, r.state.GetUnreached()) {
 		x.round.Unreached = &heddlev1.Places{Places: places}
-		if len(names) > 0 && r.a.Log != nil {
+		if len(names) > 0 && r.a.BaseLogger != nil {
 			r.a.Logger().Warn("the flow has not made some of its stored calls again; a release may have removed, renamed or moved them", "calls", names[:min(len(names), 20)])
 		}
 	}

@@ -26,10 +26,10 @@ const (
 	OnceOnly
 )
 
-// NotOurs gives the end of a time limit that the caller did not set, but one try or
+// TimeoutAsUnavailable gives the end of a time limit that the caller did not set, but one try or
 // the engine did, as what it is to the caller: nobody answered. A limit of the
 // caller's is known to the engine too, which may be the first to say so.
-func NotOurs(ctx context.Context, err error) error {
+func TimeoutAsUnavailable(ctx context.Context, err error) error {
 	_, limited := ctx.Deadline()
 	if connect.CodeOf(err) != connect.CodeDeadlineExceeded || ctx.Err() != nil || limited && connect.IsWireError(err) {
 		return err
@@ -41,16 +41,16 @@ func NotOurs(ctx context.Context, err error) error {
 	return connect.NewError(connect.CodeUnavailable, errors.New(text))
 }
 
-// Hopeless: the address is at fault, or the configuration of this side. Another
+// IsMisconfigured: the address is at fault, or the configuration of this side. Another
 // engine may answer, but to ask the same one again is in vain.
-func Hopeless(err error) bool {
+func IsMisconfigured(err error) bool {
 	var unknown *tls.CertificateVerificationError
 	return errors.Is(err, ErrNoAPI) || errors.Is(err, http.ErrSchemeMismatch) || errors.As(err, &unknown)
 }
 
 // CanRetry says whether the call may be repeated after err.
 func CanRetry(err error, s Safety) bool {
-	if Hopeless(err) {
+	if IsMisconfigured(err) {
 		return true // no engine has seen it
 	}
 	switch connect.CodeOf(err) {
@@ -58,7 +58,7 @@ func CanRetry(err error, s Safety) bool {
 		return s == Repeatable || connect.IsWireError(err) && !doubtful(err) || neverSent(err)
 	case connect.CodeResourceExhausted:
 		// Without a delay it is the request that is too large.
-		return Pause(err) > 0
+		return RetryAfter(err) > 0
 	case connect.CodeUnknown, connect.CodeInternal, connect.CodeCanceled:
 		// A connection that broke in the middle, told by the transport.
 		return s == Repeatable && !connect.IsWireError(err) && broken(err)
@@ -95,10 +95,10 @@ func broken(err error) bool {
 	return strings.Contains(text, "stream error: stream ID") || strings.Contains(text, "http2: client connection")
 }
 
-// Pause is how long an engine that is overloaded asks callers to stay away. One
+// RetryAfter is how long an engine that is overloaded asks callers to stay away. One
 // that is unavailable may name a time as well, for those who know no other engine:
 // here the growing delay does, since another one may lead in a moment.
-func Pause(err error) time.Duration {
+func RetryAfter(err error) time.Duration {
 	var ce *connect.Error
 	if !errors.As(err, &ce) || ce.Code() != connect.CodeResourceExhausted {
 		return 0

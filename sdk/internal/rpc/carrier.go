@@ -19,16 +19,16 @@ import (
 	"github.com/heddle-io/heddle/internal/textcut"
 )
 
-// Carrier takes the calls to the engines through whatever lies between. It tells
+// HTTPClient takes the calls to the engines through whatever lies between. It tells
 // apart what the engine says, what somebody on the way says, and what only this
 // side knows of, since callers branch on that. It may stand on any HTTP client.
-type Carrier struct {
+type HTTPClient struct {
 	Next connect.HTTPClient
 	ways sync.Map // of *way, by the host of the URL
 }
 
 // Do implements connect.HTTPClient.
-func (c *Carrier) Do(req *http.Request) (*http.Response, error) {
+func (c *HTTPClient) Do(req *http.Request) (*http.Response, error) {
 	res, err := c.send(req)
 	switch {
 	case err != nil && req.Context().Err() != nil:

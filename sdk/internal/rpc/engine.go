@@ -16,9 +16,9 @@ import (
 
 // Engine is one engine.
 type Engine struct {
-	Addr   string
-	until  atomic.Int64 // shunned until then, in Unix nanoseconds
-	Missed atomic.Int32 // how often it was, since it was reached
+	Addr         string
+	until        atomic.Int64 // shunned until then, in Unix nanoseconds
+	TimesAvoided atomic.Int32 // how often it was, since it was reached
 	// services is a *Services. If its type stood here, or in a method, each package that uses
 	// the SDK would compile some 1,400 generic methods of connect again.
 	services any
@@ -61,12 +61,12 @@ func NewEngine(client connect.HTTPClient, addr string, opts ...connect.ClientOpt
 // API returns the services of an engine.
 func API(e *Engine) *Services { return e.services.(*Services) }
 
-// Supports answers nil if all engines of the cluster use a feature. what names it for
+// CheckFeature answers nil if all engines of the cluster use a feature. what names it for
 // people.
-func (e *Engine) Supports(ctx context.Context, feature, what string) error {
+func (e *Engine) CheckFeature(ctx context.Context, feature, what string) error {
 	res, err := API(e).Cluster.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
 	switch {
-	case TooOld(err):
+	case IsUnknownMethod(err):
 		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the engine does not support %s; upgrade it", what))
 	case err != nil:
 		return err
@@ -88,12 +88,12 @@ const (
 	AbilityWholeFlows  = 5
 )
 
-// Able returns nil unless an engine of the cluster is known to be below a level of abilities. what names the
+// CheckAbility returns nil unless an engine of the cluster is known to be below a level of abilities. what names the
 // ability for people.
-func (e *Engine) Able(ctx context.Context, level uint64, what string) error {
+func (e *Engine) CheckAbility(ctx context.Context, level uint64, what string) error {
 	res, err := API(e).Cluster.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
 	switch {
-	case TooOld(err):
+	case IsUnknownMethod(err):
 		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the engine does not support %s; upgrade it", what))
 	case err != nil:
 		return err
@@ -106,8 +106,8 @@ func (e *Engine) Able(ctx context.Context, level uint64, what string) error {
 	return nil
 }
 
-// Named adds the engine's address to an error that is none of its answers.
-func (e *Engine) Named(err error) error {
+// WithAddress adds the engine's address to an error that is none of its answers.
+func (e *Engine) WithAddress(err error) error {
 	var ce *connect.Error
 	if !errors.As(err, &ce) || connect.IsWireError(err) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err

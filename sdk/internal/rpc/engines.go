@@ -21,8 +21,8 @@ import (
 // that engines have told of since. Any of them takes any call, so that one
 // address that works is enough to find the others, and to outlive it.
 type Engines struct {
-	make  func(addr string) *Engine
-	Given []*Engine
+	make       func(addr string) *Engine
+	Configured []*Engine
 	// Current is the engine that calls go to which do not need the leader.
 	Current atomic.Pointer[Engine]
 
@@ -37,9 +37,9 @@ type Engines struct {
 // reach. One whose machine refuses the connection costs no time to try, and is
 // often there again in a moment: ShunBrief.
 const (
-	ShunBrief = 250 * time.Millisecond
-	ShunFirst = 5 * time.Second
-	ShunMost  = time.Minute
+	AvoidAfterRefusal = 250 * time.Millisecond
+	AvoidAfterSilence = 5 * time.Second
+	MaxAvoidTime      = time.Minute
 )
 
 // NewEngines begins with the addresses that were given, at least one. engineAt makes
@@ -47,16 +47,16 @@ const (
 func NewEngines(given []string, engineAt func(addr string) *Engine) *Engines {
 	a := &Engines{make: engineAt, all: make(map[string]*Engine)}
 	for _, addr := range given {
-		if e := a.At(addr); !slices.Contains(a.Given, e) {
-			a.Given = append(a.Given, e)
+		if e := a.ByAddress(addr); !slices.Contains(a.Configured, e) {
+			a.Configured = append(a.Configured, e)
 		}
 	}
-	a.Current.Store(a.Given[0])
+	a.Current.Store(a.Configured[0])
 	return a
 }
 
-// At gives the engine at an address.
-func (a *Engines) At(addr string) *Engine {
+// ByAddress gives the engine at an address.
+func (a *Engines) ByAddress(addr string) *Engine {
 	addr = strings.TrimRight(addr, "/")
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -68,11 +68,11 @@ func (a *Engines) At(addr string) *Engine {
 	return e
 }
 
-// Number of engines that are known.
-func (a *Engines) Number() int {
+// Count of engines that are known.
+func (a *Engines) Count() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return len(a.Given) + len(a.told)
+	return len(a.Configured) + len(a.told)
 }
 
 // Next is the engine to turn to after e: one that could be reached lately, if
@@ -80,34 +80,34 @@ func (a *Engines) Number() int {
 func (a *Engines) Next(e *Engine) *Engine {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	list := append(a.Given[:len(a.Given):len(a.Given)], a.told...)
+	list := append(a.Configured[:len(a.Configured):len(a.Configured)], a.told...)
 	at := slices.Index(list, e) // -1: a stranger, after whom comes the first
 	for i := 1; i <= len(list); i++ {
-		if n := list[(at+i)%len(list)]; !n.Shunned() {
+		if n := list[(at+i)%len(list)]; !n.IsAvoided() {
 			return n
 		}
 	}
 	return list[(at+1)%len(list)]
 }
 
-// Leave turns calls away from an engine that did not answer.
-func (a *Engines) Leave(e *Engine) { a.Current.CompareAndSwap(e, a.Next(e)) }
+// SwitchFrom turns calls away from an engine that did not answer.
+func (a *Engines) SwitchFrom(e *Engine) { a.Current.CompareAndSwap(e, a.Next(e)) }
 
-// Blame shuns the engine that a failed call did not get through to: e, or the leader to which e
+// AvoidUnreached shuns the engine that a failed call did not get through to: e, or the leader to which e
 // has passed it on. That one may hang, and to find out again would take more than a second.
-func (a *Engines) Blame(e *Engine, err error) {
+func (a *Engines) AvoidUnreached(e *Engine, err error) {
 	var ce *connect.Error
 	if !connect.IsWireError(err) {
-		e.Shun(err)
+		e.Avoid(err)
 	} else if errors.As(err, &ce) && ce.Meta().Get(header.Doubt) != "" {
-		if leader := a.Leader(ce.Meta().Get(header.Leader)); leader != nil {
-			leader.Shun(err)
+		if leader := a.UsableLeader(ce.Meta().Get(header.Leader)); leader != nil {
+			leader.Avoid(err)
 		}
 	}
 }
 
-// Learn takes note of the engines an answer names.
-func (a *Engines) Learn(h http.Header) {
+// LearnMembers takes note of the engines an answer names.
+func (a *Engines) LearnMembers(h http.Header) {
 	text := h.Get(header.Members)
 	if text == "" {
 		return
@@ -124,7 +124,7 @@ func (a *Engines) Learn(h http.Header) {
 		if !a.trusted(addr) {
 			continue
 		}
-		if e := a.At(addr); !slices.Contains(a.Given, e) && !slices.Contains(told, e) {
+		if e := a.ByAddress(addr); !slices.Contains(a.Configured, e) && !slices.Contains(told, e) {
 			told = append(told, e)
 		}
 	}
@@ -133,13 +133,13 @@ func (a *Engines) Learn(h http.Header) {
 	a.mu.Unlock()
 }
 
-// Leader gives the engine that leads according to an answer; nil: the one that
+// UsableLeader gives the engine that leads according to an answer; nil: the one that
 // answered, or none that can be used.
-func (a *Engines) Leader(addr string) *Engine {
+func (a *Engines) UsableLeader(addr string) *Engine {
 	if addr == "" || !a.trusted(addr) {
 		return nil
 	}
-	if e := a.At(addr); !e.Shunned() {
+	if e := a.ByAddress(addr); !e.IsAvoided() {
 		return e
 	}
 	return nil
@@ -152,20 +152,20 @@ func (a *Engines) trusted(addr string) bool {
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return false
 	}
-	return u.Scheme == "https" || !slices.ContainsFunc(a.Given, func(e *Engine) bool { return strings.HasPrefix(e.Addr, "https:") })
+	return u.Scheme == "https" || !slices.ContainsFunc(a.Configured, func(e *Engine) bool { return strings.HasPrefix(e.Addr, "https:") })
 }
 
-// Shun marks an engine that could not be reached, for the reason err.
-func (e *Engine) Shun(err error) {
-	if e.Shunned() {
+// Avoid marks an engine that could not be reached, for the reason err.
+func (e *Engine) Avoid(err error) {
+	if e.IsAvoided() {
 		return
 	}
-	first := ShunFirst
+	first := AvoidAfterSilence
 	if prompt(err) {
-		first = ShunBrief
+		first = AvoidAfterRefusal
 	}
-	d := first << min(e.Missed.Add(1)-1, 10)
-	e.until.Store(time.Now().Add(min(d, ShunMost)).UnixNano())
+	d := first << min(e.TimesAvoided.Add(1)-1, 10)
+	e.until.Store(time.Now().Add(min(d, MaxAvoidTime)).UnixNano())
 }
 
 // prompt: the engine refused, or the machine it runs on did for it.
@@ -181,11 +181,11 @@ func prompt(err error) bool {
 	return false
 }
 
-func (e *Engine) Shunned() bool { return time.Now().UnixNano() < e.until.Load() }
+func (e *Engine) IsAvoided() bool { return time.Now().UnixNano() < e.until.Load() }
 
-// Reached takes note that it can be.
-func (e *Engine) Reached() {
-	if e.Missed.Load() != 0 {
-		e.Missed.Store(0)
+// NoteReached takes note that it can be.
+func (e *Engine) NoteReached() {
+	if e.TimesAvoided.Load() != 0 {
+		e.TimesAvoided.Store(0)
 	}
 }

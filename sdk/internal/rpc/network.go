@@ -29,11 +29,11 @@ const (
 	idleConns = 64
 )
 
-// Network is the client's own transport. It speaks HTTP/2 wherever that is spoken,
+// Transports is the client's own transport. It speaks HTTP/2 wherever that is spoken,
 // else HTTP/1.1, as many proxies and plain servers do. TLS agrees on one of them by
 // itself. In clear text nobody says which one it speaks: the first connection to an
 // address finds out, before the first call.
-type Network struct {
+type Transports struct {
 	secure *http.Transport // both, over TLS
 	clear2 *http.Transport // HTTP/2 in clear text
 	clear1 *http.Transport // HTTP/1.1 in clear text
@@ -57,25 +57,25 @@ var dialer = net.Dialer{
 	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3},
 }
 
-// NewNetwork returns the transport of a client that was given so many addresses.
-func NewNetwork(conf *tls.Config, addrs int) *Network {
+// NewTransports returns the transport of a client that was given so many addresses.
+func NewTransports(conf *tls.Config, addrs int) *Transports {
 	var both, clear1 http.Protocols
 	both.SetHTTP1(true)
 	both.SetHTTP2(true)
 	clear1.SetHTTP1(true)
-	n := &Network{
-		secure: NewTransport(conf, addrs), clear2: NewTransport(conf, addrs), clear1: NewTransport(conf, addrs),
+	n := &Transports{
+		secure: NewHTTP2Transport(conf, addrs), clear2: NewHTTP2Transport(conf, addrs), clear1: NewHTTP2Transport(conf, addrs),
 		heard: make(map[string]*greeting),
 	}
 	n.secure.Protocols, n.clear1.Protocols = &both, &clear1
 	n.clear1.ResponseHeaderTimeout = silence
-	n.slow = NewTransport(conf.Clone(), addrs)
+	n.slow = NewHTTP2Transport(conf.Clone(), addrs)
 	n.slow.Protocols, n.slow.DialContext, n.slow.TLSHandshakeTimeout = &clear1, (&net.Dialer{Timeout: silence}).DialContext, silence
 	return n
 }
 
-// NewTransport speaks HTTP/2 only: over TLS for https, in clear text for http.
-func NewTransport(conf *tls.Config, addrs int) *http.Transport {
+// NewHTTP2Transport speaks HTTP/2 only: over TLS for https, in clear text for http.
+func NewHTTP2Transport(conf *tls.Config, addrs int) *http.Transport {
 	quiet := pingOne
 	if addrs > 1 {
 		quiet = pingSeveral
@@ -101,12 +101,14 @@ func NewTransport(conf *tls.Config, addrs int) *http.Transport {
 
 type patientKey struct{}
 
-// Patient returns a context for the calls of a process that is short of CPU time. It notices
+// WithLongTimeouts returns a context for the calls of a process that is short of CPU time. It notices
 // new connections and the answers to pings so late that it would take every engine for dead.
-func Patient(ctx context.Context) context.Context { return context.WithValue(ctx, patientKey{}, true) }
+func WithLongTimeouts(ctx context.Context) context.Context {
+	return context.WithValue(ctx, patientKey{}, true)
+}
 
 // RoundTrip implements http.RoundTripper.
-func (n *Network) RoundTrip(req *http.Request) (*http.Response, error) {
+func (n *Transports) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.Context().Value(patientKey{}) != nil {
 		return n.slow.RoundTrip(req)
 	}
@@ -145,7 +147,7 @@ func (n *Network) RoundTrip(req *http.Request) (*http.Response, error) {
 
 // greet gives what is known of an address. Who asks while somebody finds out shares
 // the answer: a machine that is gone costs all of them the same two seconds.
-func (n *Network) greet(addr string) *greeting {
+func (n *Transports) greet(addr string) *greeting {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	g := n.heard[addr]
@@ -163,7 +165,7 @@ func (n *Network) greet(addr string) *greeting {
 	return g
 }
 
-func (n *Network) forget(addr string, g *greeting) {
+func (n *Transports) forget(addr string, g *greeting) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.heard[addr] == g {
@@ -171,7 +173,7 @@ func (n *Network) forget(addr string, g *greeting) {
 	}
 }
 
-func (n *Network) CloseIdle() {
+func (n *Transports) CloseIdle() {
 	for _, t := range []*http.Transport{n.secure, n.clear2, n.clear1, n.slow} {
 		t.CloseIdleConnections()
 	}

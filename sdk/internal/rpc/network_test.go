@@ -19,9 +19,9 @@ func TestPatientCallsSpeakHTTP1(t *testing.T) {
 	defer server.Close()
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
-	n := NewNetwork(&tls.Config{RootCAs: roots}, 1)
+	n := NewTransports(&tls.Config{RootCAs: roots}, 1)
 	defer n.CloseIdle()
-	for i, ctx := range []context.Context{t.Context(), Patient(t.Context()), t.Context()} {
+	for i, ctx := range []context.Context{t.Context(), WithLongTimeouts(t.Context()), t.Context()} {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, server.URL, nil)
 		if err != nil {
 			t.Fatal(err)

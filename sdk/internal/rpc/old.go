@@ -2,8 +2,8 @@ package rpc
 
 import "connectrpc.com/connect"
 
-// TooOld reports whether an engine has answered that it does not know a method. A 404
+// IsUnknownMethod reports whether an engine has answered that it does not know a method. A 404
 // from a proxy or for a wrong path has the same code, but says nothing about the engine.
-func TooOld(err error) bool {
+func IsUnknownMethod(err error) bool {
 	return connect.IsWireError(err) && connect.CodeOf(err) == connect.CodeUnimplemented
 }

@@ -9,10 +9,10 @@ import (
 	"connectrpc.com/connect"
 )
 
-// Outage is a time without an engine. It is logged when every engine has been
+// OutageLog is a time without an engine. It is logged when every engine has been
 // asked in vain, and when it ends, however many calls fail in between: that a
 // call finds another engine at once is no news.
-type Outage struct {
+type OutageLog struct {
 	Log  *slog.Logger
 	lies atomic.Bool // one is under way
 
@@ -27,8 +27,8 @@ type Outage struct {
 // within five seconds, and is refused after two or three.
 const idleFor = 9 * time.Second
 
-// Polled takes note of the end of a poll.
-func (o *Outage) Polled(err error) {
+// NotePoll takes note of the end of a poll.
+func (o *OutageLog) NotePoll(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
@@ -43,8 +43,8 @@ func (o *Outage) Polled(err error) {
 // different each time.
 const toldMost = 5
 
-// Failed takes note of a call that failed and will be repeated after a pause.
-func (o *Outage) Failed(e *Engine, err error, pause time.Duration) {
+// NoteFailure takes note of a call that failed and will be repeated after a pause.
+func (o *OutageLog) NoteFailure(e *Engine, err error, pause time.Duration) {
 	if pause <= 0 {
 		return
 	}
@@ -64,8 +64,8 @@ func (o *Outage) Failed(e *Engine, err error, pause time.Duration) {
 	}
 }
 
-// Answered takes note of a call that an engine answered.
-func (o *Outage) Answered(e *Engine) {
+// NoteResponse takes note of a call that an engine answered.
+func (o *OutageLog) NoteResponse(e *Engine) {
 	if !o.lies.Load() {
 		return
 	}

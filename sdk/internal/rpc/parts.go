@@ -30,7 +30,7 @@ type way struct {
 
 // send sends a request, in parts if it is long and the way may be too narrow for
 // it. The engine puts them together: to it and to the caller it is one call.
-func (c *Carrier) send(req *http.Request) (*http.Response, error) {
+func (c *HTTPClient) send(req *http.Request) (*http.Response, error) {
 	found, _ := c.ways.LoadOrStore(req.URL.Host, new(way))
 	w := found.(*way)
 	if req.ContentLength >= 0 && req.ContentLength <= PartBytes {
@@ -52,7 +52,7 @@ func (c *Carrier) send(req *http.Request) (*http.Response, error) {
 	w.narrow.Store(true)
 	res.Body.Close()
 	if req.GetBody == nil {
-		return nil, ErrNarrow // its sender makes the stream anew
+		return nil, ErrResendInParts // its sender makes the stream anew
 	}
 	req.Body, err = req.GetBody()
 	if err != nil {
@@ -61,8 +61,8 @@ func (c *Carrier) send(req *http.Request) (*http.Response, error) {
 	return c.inParts(req, w)
 }
 
-// ErrNarrow: a long request did not get through, and will in parts.
-var ErrNarrow = errors.New("a proxy before the engine refused the request as too large; sending it in parts")
+// ErrResendInParts: a long request did not get through, and will in parts.
+var ErrResendInParts = errors.New("a proxy before the engine refused the request as too large; sending it in parts")
 
 // took takes note of how an answer came.
 func (w *way) took(res *http.Response) {
@@ -79,7 +79,7 @@ func (w *way) heard(res *http.Response, err error) (*http.Response, error) {
 }
 
 // knock makes a small request where none has been made yet.
-func (c *Carrier) knock(req *http.Request, w *way) error {
+func (c *HTTPClient) knock(req *http.Request, w *way) error {
 	u := *req.URL
 	u.Path = strings.TrimSuffix(u.Path, procedure(u.Path)) + "/healthz"
 	small, err := http.NewRequestWithContext(req.Context(), http.MethodGet, u.String(), http.NoBody)
@@ -96,15 +96,15 @@ func (c *Carrier) knock(req *http.Request, w *way) error {
 
 type nodesKey struct{}
 
-// WithNodes returns the context for a stream whose sender counts how many nodes it has at least.
+// WithNodeCount returns the context for a stream whose sender counts how many nodes it has at least.
 // The engine looks into parts only when it has all of them, so each one tells it that number.
-func WithNodes(ctx context.Context, nodes *atomic.Int64) context.Context {
+func WithNodeCount(ctx context.Context, nodes *atomic.Int64) context.Context {
 	return context.WithValue(ctx, nodesKey{}, nodes)
 }
 
 // inParts sends a request in parts. Each one is acknowledged before the next is
 // sent, so that balancers may lead them to any engine of the cluster.
-func (c *Carrier) inParts(req *http.Request, w *way) (*http.Response, error) {
+func (c *HTTPClient) inParts(req *http.Request, w *way) (*http.Response, error) {
 	defer req.Body.Close()
 	// Whoever writes the body ceases to when the call is cancelled.
 	defer context.AfterFunc(req.Context(), func() { req.Body.Close() })()

@@ -57,7 +57,7 @@ func nextAttempt(l *heddlev1.Lease, end attempt.End, took time.Duration) (time.D
 	if end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY || l.GetAttempt() >= l.GetMaxAttempts() && !l.GetFlow() {
 		return 0, false
 	}
-	delay := end.After
+	delay := end.Delay
 	if delay == 0 {
 		delay = retry.DelayOfAll(l.GetOptions().GetRetry(), int(min(l.GetAttempt(), l.GetMaxAttempts())), int(l.GetMaxAttempts()), 0.5)
 	}

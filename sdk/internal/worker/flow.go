@@ -18,7 +18,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-var _ attempt.Flows = (*job)(nil)
+var _ attempt.FlowBackend = (*job)(nil)
 
 // ReadCalls reads what the flow has stored, apart from the calls that this worker knows.
 func (j *job) ReadCalls(ctx context.Context) (*heddlev1.FlowState, error) {
@@ -80,8 +80,8 @@ func (j *job) Path(ctx context.Context) (*string, error) {
 	return res.Path, nil
 }
 
-// Now is the engine's clock.
-func (j *job) Now() int64 { return j.read + time.Since(j.readAt).Microseconds() }
+// NowUs is the engine's clock.
+func (j *job) NowUs() int64 { return j.read + time.Since(j.readAt).Microseconds() }
 
 // StoreCalls stores what a round has gathered.
 func (j *job) StoreCalls(ctx context.Context, round *heddlev1.Round) (*heddlev1.StoredRound, error) {
@@ -93,7 +93,7 @@ func (j *job) StoreCalls(ctx context.Context, round *heddlev1.Round) (*heddlev1.
 		if err != nil {
 			return nil, err
 		}
-		why := errors.New(callerr.Own(stored.GetReason()))
+		why := errors.New(callerr.TrimGroupIndex(stored.GetReason()))
 		switch stored.GetStatus() {
 		case heddlev1.ReportStatus_REPORT_STATUS_DONE:
 			return stored, nil

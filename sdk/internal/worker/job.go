@@ -25,7 +25,7 @@ const maxError = 32 << 10
 // allocations: it carries the attempt and the values of Run's context.
 type job struct {
 	attempt.Attempt
-	told atomic.Pointer[outbox.Job] // nil: the handler has told nothing
+	told atomic.Pointer[outbox.JobBuffer] // nil: the handler has told nothing
 	attempt.Context
 	s     *session
 	key   leaseKey
@@ -33,7 +33,7 @@ type job struct {
 
 	limited context.Context    // the context with the timeout; nil: none
 	stop    context.CancelFunc // of the timeout
-	pulse   *attempt.Pulse     // of the heartbeat timeout; nil: none
+	pulse   *attempt.Watchdog  // of the heartbeat timeout; nil: none
 
 	// Of a flow: the engine's clock when the round read its calls, and the worker's.
 	read       int64
@@ -60,7 +60,7 @@ func (j *job) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // Value gives the attempt, else what the context of Run carries.
 func (j *job) Value(key any) any {
-	if key == attempt.Key {
+	if key == attempt.ContextKey {
 		return &j.Attempt
 	}
 	if key == ownrun.Key {
@@ -72,17 +72,17 @@ func (j *job) Value(key any) any {
 // newJob makes the job of a lease (w.mu is held).
 func newJob(s *session, l *heddlev1.Lease, now time.Time) *job {
 	j := &job{s: s, key: keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease()), start: now, running: true}
-	j.Attempt = attempt.Attempt{Lease: l, Session: s.id, Backend: j, Log: s.w.log, Silent: s.w.cfg.NoJobLogs, Replace: s.w.cfg.ReplaceLogAttr}
+	j.Attempt = attempt.Attempt{Lease: l, Session: s.id, Backend: j, BaseLogger: s.w.log, NoJobLogs: s.w.cfg.NoJobLogs, ReplaceLogAttr: s.w.cfg.ReplaceLogAttr}
 	j.Base = s.w.base
 	if l.GetFlow() { // its limits apply to each step
 		return j
 	}
-	if limit, over := attempt.Limit(l); limit > 0 {
+	if limit, over := attempt.TimeLimit(l); limit > 0 {
 		j.limited, j.stop = context.WithTimeoutCause(j, limit, over)
 	}
 	if d := l.GetOptions().GetHeartbeatTimeout().AsDuration(); d > 0 {
-		j.pulse = attempt.NewPulse(d, j.Cancel)
-		j.Progress = j.pulse.Progress
+		j.pulse = attempt.NewWatchdog(d, j.Cancel)
+		j.OnProgress = j.pulse.Progress
 	}
 	return j
 }
@@ -92,7 +92,7 @@ func (j *job) run() {
 	w := j.s.w
 	h := w.cfg.Handlers[j.Lease.GetKind()]
 	if h == nil {
-		j.done(attempt.Answer{Err: fmt.Errorf("no handler for kind %q on worker %q", j.Lease.GetKind(), w.cfg.Name)})
+		j.done(attempt.Output{Err: fmt.Errorf("no handler for kind %q on worker %q", j.Lease.GetKind(), w.cfg.Name)})
 		return
 	}
 	ctx := j.limited
@@ -103,12 +103,12 @@ func (j *job) run() {
 }
 
 // done takes in what the attempt came to.
-func (j *job) done(answer attempt.Answer) {
-	cause := j.Why()
+func (j *job) done(answer attempt.Output) {
+	cause := j.Cause()
 	if j.limited != nil {
 		cause = context.Cause(j.limited)
 	}
-	end, round := j.End(&answer, cause)
+	end, round := j.EndOf(&answer, cause)
 	if j.pulse != nil {
 		j.pulse.Stop()
 	}
@@ -120,18 +120,18 @@ func (j *job) done(answer attempt.Answer) {
 	}
 	j.Cancel(nil)
 	var r *heddlev1.AttemptReport
-	if !end.Drop {
+	if !end.LeaseLost {
 		r = &j.first
 		r.WorkflowId, r.Node, r.Lease = j.Lease.GetWorkflowId(), j.Lease.GetNode(), j.Lease.GetLease()
 		r.Ending, r.Result, r.Error, r.Then = end.Ending, answer.Result, errorText(end.Error), answer.Then
-		r.Steps, r.Done, r.Round = j.Stepped(), j.Finished(), round
-		if left := j.Left; left != nil && round == nil {
+		r.Steps, r.Done, r.Round = j.UsedSteps(), j.TriedToFinishInTx(), round
+		if left := j.RoundResult; left != nil && round == nil {
 			r.CutOff, r.Undos = left.CutOff, left.Undos
 		} else if !j.Lease.GetFlow() {
 			r.CutOff = end.Ending == heddlev1.Ending_ENDING_RELEASED // the stop has interrupted it somewhere
 		}
-		if end.After > 0 {
-			r.After = durationpb.New(end.After)
+		if end.Delay > 0 {
+			r.After = durationpb.New(end.Delay)
 			r.Throttled = end.Throttled
 		}
 	}
@@ -212,17 +212,17 @@ func (j *job) Results(ctx context.Context, path string, each func(*heddlev1.Resu
 
 // Append adds nodes to the job's batch under its lease.
 func (j *job) Append(ctx context.Context, key string, graph *heddlev1.Graph) error {
-	return j.s.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Graph: graph, Key: key, Lease: j.Ref()})
+	return j.s.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Graph: graph, Key: key, Lease: j.LeaseRef()})
 }
 
 // AppendTo implements ownrun.Job.
 func (j *job) AppendTo(ctx context.Context, batch, key string, graph *heddlev1.Graph) error {
-	return j.s.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Batch: batch, Graph: graph, Key: key, Lease: j.Ref()})
+	return j.s.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Batch: batch, Graph: graph, Key: key, Lease: j.LeaseRef()})
 }
 
 // ContinueWith implements ownrun.Job.
 func (j *job) ContinueWith(graph *heddlev1.Graph) {
-	j.Then = func() (*heddlev1.Graph, error) { return graph, nil }
+	j.ThenGraph = func() (*heddlev1.Graph, error) { return graph, nil }
 }
 
 // errorText makes a text that the wire and the database take.

@@ -40,7 +40,7 @@ func TestHandlerContext(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				j := &job{Context: attempt.Context{Base: context.WithValue(context.Background(), key{}, 7)}}
 				ask(j)
-				if j.Err() != nil || context.Cause(j) != nil || j.Why() != nil || j.Value(key{}) != 7 {
+				if j.Err() != nil || context.Cause(j) != nil || j.Cause() != nil || j.Value(key{}) != 7 {
 					t.Errorf("before: %v, %v, %v", j.Err(), context.Cause(j), j.Value(key{}))
 				}
 			})
@@ -49,8 +49,8 @@ func TestHandlerContext(t *testing.T) {
 				ask(j)
 				j.Cancel(boom)
 				j.Cancel(nil) // the first cause stays
-				if !errors.Is(j.Err(), context.Canceled) || !errors.Is(j.Why(), boom) || !errors.Is(context.Cause(j), boom) {
-					t.Errorf("after: %v, %v, %v", j.Err(), j.Why(), context.Cause(j))
+				if !errors.Is(j.Err(), context.Canceled) || !errors.Is(j.Cause(), boom) || !errors.Is(context.Cause(j), boom) {
+					t.Errorf("after: %v, %v, %v", j.Err(), j.Cause(), context.Cause(j))
 				}
 				select {
 				case <-j.Done():

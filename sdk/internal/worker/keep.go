@@ -25,8 +25,8 @@ const (
 )
 
 // ReadSteps reads what earlier attempts have stored.
-func (j *job) ReadSteps(ctx context.Context) (attempt.Stored, error) {
-	stored := attempt.Stored{Steps: make(map[string][]byte)}
+func (j *job) ReadSteps(ctx context.Context) (attempt.StoredSteps, error) {
+	stored := attempt.StoredSteps{Steps: make(map[string][]byte)}
 	if j.Lease.GetFirst() {
 		return stored, nil
 	}
@@ -67,7 +67,7 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 		}
 		why := errors.New("the engine did not say why")
 		for _, r := range res.GetReasons() {
-			why = errors.New(callerr.Own(r.GetText()))
+			why = errors.New(callerr.TrimGroupIndex(r.GetText()))
 		}
 		switch status(res) {
 		case heddlev1.ReportStatus_REPORT_STATUS_DONE:
@@ -78,7 +78,7 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 		case heddlev1.ReportStatus_REPORT_STATUS_STALE:
 			return nil, fmt.Errorf("%w: %w", attempt.ErrLeaseLost, why)
 		case heddlev1.ReportStatus_REPORT_STATUS_INVALID:
-			return nil, &attempt.Control{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: why} // the next attempt would do the work again, for nothing
+			return nil, &attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: why} // the next attempt would do the work again, for nothing
 		}
 		if pace.Sleep(ctx, pause.Next()) != nil {
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), why)
@@ -94,8 +94,8 @@ func status(res *heddlev1.StoreStepsResponse) heddlev1.ReportStatus {
 	return res.GetStatuses()[0]
 }
 
-// Finish has the handler write that its job is done.
-func (j *job) Finish(_ []byte, write func() error) error { return write() }
+// FinishInTx has the handler write that its job is done.
+func (j *job) FinishInTx(_ []byte, write func() error) error { return write() }
 
 func (j *job) held() *heddlev1.HeldLease {
 	return &heddlev1.HeldLease{WorkflowId: j.Lease.GetWorkflowId(), Node: j.Lease.GetNode(), Lease: j.Lease.GetLease()}
@@ -121,7 +121,7 @@ func (j *job) lingering(ctx context.Context) (context.Context, context.CancelFun
 
 // aboutSteps calls one engine after the other, until one answers for good or ctx ends.
 func aboutSteps[T any](ctx context.Context, w *worker, op string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
-	tries := rpc.NewAttempts()
+	tries := rpc.NewRetries()
 	for {
 		mended := w.whenMended()
 		e := w.endpoint()
@@ -133,17 +133,17 @@ func aboutSteps[T any](ctx context.Context, w *worker, op string, do func(contex
 			w.answered(e, res.Header())
 			return res.Msg, nil
 		case ctx.Err() != nil:
-			return nil, callerr.GaveUp(ctx, op, err)
-		case rpc.TooOld(err):
+			return nil, callerr.ContextEnded(ctx, op, err)
+		case rpc.IsUnknownMethod(err):
 			return nil, fmt.Errorf("%w: the engine does not support steps; upgrade it", dag.ErrRefused)
 		}
-		err = rpc.NotOurs(ctx, err)
+		err = rpc.TimeoutAsUnavailable(ctx, err)
 		if !rpc.CanRetry(err, rpc.Repeatable) {
 			return nil, callerr.FromConnect(op, err)
 		}
 		w.failed(e, err)
-		if w.rest(ctx, tries.Pause(w.cfg.Engines.Number(), err), mended) != nil {
-			return nil, callerr.GaveUp(ctx, op, err)
+		if w.rest(ctx, tries.NextPause(w.cfg.Engines.Count(), err), mended) != nil {
+			return nil, callerr.ContextEnded(ctx, op, err)
 		}
 	}
 }

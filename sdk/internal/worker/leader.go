@@ -18,7 +18,7 @@ func (w *worker) endpoint() *rpc.Engine {
 
 // failed turns to the next engine if e is the one in use.
 func (w *worker) failed(e *rpc.Engine, err error) {
-	w.cfg.Engines.Blame(e, err)
+	w.cfg.Engines.AvoidUnreached(e, err)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.at == e {
@@ -30,14 +30,14 @@ func (w *worker) failed(e *rpc.Engine, err error) {
 // better go straight to its leader. One that could not be reached before is
 // given back, to be tried.
 func (w *worker) answered(e *rpc.Engine, h http.Header) (untried *rpc.Engine) {
-	w.outage.Answered(e)
-	e.Reached()
-	w.cfg.Engines.Learn(h)
-	leader := w.cfg.Engines.Leader(h.Get(header.Leader))
+	w.outage.NoteResponse(e)
+	e.NoteReached()
+	w.cfg.Engines.LearnMembers(h)
+	leader := w.cfg.Engines.UsableLeader(h.Get(header.Leader))
 	switch {
 	case leader == nil:
 		return nil
-	case leader.Missed.Load() > 0:
+	case leader.TimesAvoided.Load() > 0:
 		return leader
 	}
 	w.turn(e, leader)

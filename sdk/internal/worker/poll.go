@@ -119,7 +119,7 @@ func (s *session) poll(ctx, pctx context.Context, p *poll, at *rpc.Engine) {
 	res, err := rpc.API(at).Workers.Poll(pctx, connect.NewRequest(&heddlev1.PollRequest{
 		Session: s.id, Poll: p.number, MaxJobs: int32(p.max), Queues: w.cfg.Queues, Kinds: w.kinds, Wait: durationpb.New(pollWait),
 	}))
-	w.outage.Polled(err)
+	w.outage.NotePoll(err)
 	if err != nil {
 		s.pollFailed(ctx, p, at, err)
 		return
@@ -189,14 +189,14 @@ func (s *session) pollFailed(ctx context.Context, p *poll, at *rpc.Engine, err e
 	}
 	var d time.Duration
 	if !p.sent.Before(s.broke) { // else it broke with the one before
-		d = s.pollTries.Pause(w.cfg.Engines.Number(), err)
+		d = s.pollTries.NextPause(w.cfg.Engines.Count(), err)
 		s.broke = time.Now()
 		s.resume = s.broke.Add(d)
 	}
 	s.beatNow()
 	w.mu.Unlock()
 	if ctx.Err() == nil {
-		w.outage.Failed(at, err, d)
+		w.outage.NoteFailure(at, err, d)
 		w.failed(at, err)
 	}
 	s.signal() // when it is known where to

@@ -19,15 +19,15 @@ import (
 // How reports are sent. The tests of package sdk use the exported bounds.
 const (
 	// Bounds of one Report call.
-	ReportCount = 2000
-	reportBytes = rpc.PartBytes - 16<<10 // one request, also through a proxy
+	MaxReportsPerRequest = 2000
+	reportBytes          = rpc.PartBytes - 16<<10 // one request, also through a proxy
 	// reportFlights is how many are under way at most; a second one starts only
 	// with ReportGather reports.
-	reportFlights = 2
-	ReportGather  = 500
+	reportFlights              = 2
+	MinReportsForSecondRequest = 500
 	// Above these, no more jobs are taken until the engine has acknowledged.
-	BacklogCount = 4000
-	backlogBytes = 64 << 20
+	MaxUnacknowledgedReports = 4000
+	backlogBytes             = 64 << 20
 	// reportLimit is how long one call may take.
 	reportLimit = 30 * time.Second
 	// patientRounds of sending reports again pass without a word in the log.
@@ -65,7 +65,7 @@ func (r *reports) add(j *job) {
 	r.pending = append(r.pending, j)
 	r.bytes += j.size
 	r.count++
-	if r.flights == 0 || len(r.pending) >= ReportGather {
+	if r.flights == 0 || len(r.pending) >= MinReportsForSecondRequest {
 		r.signal()
 	}
 }
@@ -74,7 +74,7 @@ func (r *reports) signal() { pace.Wake(r.wake) }
 
 // full: the engine is behind with acknowledging.
 func (r *reports) full(slots int) bool {
-	return r.count >= max(BacklogCount, 4*slots) || r.bytes >= backlogBytes
+	return r.count >= max(MaxUnacknowledgedReports, 4*slots) || r.bytes >= backlogBytes
 }
 
 // done takes acknowledged or dropped reports out.
@@ -92,7 +92,7 @@ func (r *reports) done(j *job) {
 // take gives the next group, all of one session; none: nothing waits, or too
 // many calls are under way.
 func (r *reports) take() []*job {
-	if len(r.pending) == 0 || r.flights >= reportFlights || r.flights > 0 && len(r.pending) < ReportGather {
+	if len(r.pending) == 0 || r.flights >= reportFlights || r.flights > 0 && len(r.pending) < MinReportsForSecondRequest {
 		return nil
 	}
 	r.flights++
@@ -103,7 +103,7 @@ func (r *reports) take() []*job {
 func cutGroup(list *[]*job) []*job {
 	jobs := *list
 	n, bytes := 0, 0
-	for n < len(jobs) && n < ReportCount {
+	for n < len(jobs) && n < MaxReportsPerRequest {
 		j := jobs[n]
 		if n > 0 && (bytes+j.size > reportBytes || j.s != jobs[0].s) {
 			break
@@ -210,7 +210,7 @@ func (w *worker) retryLoop(ctx context.Context) {
 // deliver sends a group until an engine has answered. It returns the reports that
 // have to be sent again.
 func (w *worker) deliver(ctx context.Context, group []*job) (again []*job) {
-	tries, told := rpc.NewAttempts(), false
+	tries, told := rpc.NewRetries(), false
 	for len(group) > 0 {
 		mended := w.whenMended()
 		e := w.endpoint()
@@ -231,7 +231,7 @@ func (w *worker) deliver(ctx context.Context, group []*job) (again []*job) {
 			continue
 		}
 		w.failed(e, err)
-		d := tries.Pause(w.cfg.Engines.Number(), err)
+		d := tries.NextPause(w.cfg.Engines.Count(), err)
 		if d > 0 && mayBeTheirs(err) {
 			for _, j := range group {
 				j.putOff = err.Error()
@@ -265,7 +265,7 @@ func refused(err error) bool {
 	case connect.CodeInvalidArgument, connect.CodeOutOfRange:
 		return true
 	case connect.CodeResourceExhausted:
-		return rpc.Pause(err) == 0
+		return rpc.RetryAfter(err) == 0
 	}
 	return false
 }
@@ -285,7 +285,7 @@ func (w *worker) refuse(j *job, why error) []*job {
 	if errors.As(why, &ce) {
 		text = ce.Message()
 	}
-	text = callerr.Own(text)
+	text = callerr.TrimGroupIndex(text)
 	r := &heddlev1.AttemptReport{WorkflowId: old.GetWorkflowId(), Node: old.GetNode(), Lease: old.GetLease(), RanUs: old.GetRanUs()}
 	_, lost := attempt.WhyLost(old.GetResult())
 	switch {
@@ -293,8 +293,8 @@ func (w *worker) refuse(j *job, why error) []*job {
 		w.log.Error("the engine refused the round of a flow", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
 		j.faulty = true
 		r.Ending, r.Error = heddlev1.Ending_ENDING_FAILED, errorText(text)
-		if j.Left != nil {
-			r.Undos = j.Left.Undos
+		if j.RoundResult != nil {
+			r.Undos = j.RoundResult.Undos
 		}
 	case old.GetEnding() == heddlev1.Ending_ENDING_SUCCEEDED && len(old.GetResult()) > 0 && !lost:
 		w.log.Warn("job succeeded, but the engine refused its result", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)

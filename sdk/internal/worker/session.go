@@ -53,9 +53,9 @@ type session struct {
 	ended    bool   // gone is closed
 	drained  bool   // drain is closed
 
-	pollTries rpc.Attempts // the poll loop's
-	refusals  int          // of polls, in a row
-	broke     time.Time    // when a poll broke last
+	pollTries rpc.Retries // the poll loop's
+	refusals  int         // of polls, in a row
+	broke     time.Time   // when a poll broke last
 }
 
 // leaseKey names a lease.
@@ -89,12 +89,12 @@ func refuses(err error) bool {
 
 // refusedAlways: so many refusals in a row are more than one engine's mistake. A
 // new token, for example, reaches the engines one after the other.
-func (w *worker) refusedAlways(refusals int) bool { return refusals > 2*w.cfg.Engines.Number() }
+func (w *worker) refusedAlways(refusals int) bool { return refusals > 2*w.cfg.Engines.Count() }
 
 // open opens a session, trying one engine after the other until one answers. It
 // gives nil when ctx ends first. The first time a single refusal is an error.
 func (w *worker) open(ctx context.Context, first bool) (*session, error) {
-	tries, refusals := rpc.NewAttempts(), 0
+	tries, refusals := rpc.NewRetries(), 0
 	for try := 1; ; try++ {
 		e := w.endpoint()
 		sent := time.Now()
@@ -118,12 +118,12 @@ func (w *worker) open(ctx context.Context, first bool) (*session, error) {
 		} else {
 			refusals = 0
 		}
-		if first && (refusals > 0 || rpc.Hopeless(err) && try >= w.cfg.Engines.Number()) || w.refusedAlways(refusals) {
-			return nil, callerr.FromConnect("open session", e.Named(err))
+		if first && (refusals > 0 || rpc.IsMisconfigured(err) && try >= w.cfg.Engines.Count()) || w.refusedAlways(refusals) {
+			return nil, callerr.FromConnect("open session", e.WithAddress(err))
 		}
 		w.failed(e, err)
-		d := tries.Pause(w.cfg.Engines.Number(), err)
-		w.outage.Failed(e, err, d)
+		d := tries.NextPause(w.cfg.Engines.Count(), err)
+		w.outage.NoteFailure(e, err, d)
 		if pace.Sleep(ctx, d) != nil {
 			return nil, nil
 		}
@@ -134,7 +134,7 @@ func (w *worker) opened(res *heddlev1.OpenSessionResponse, sent time.Time) *sess
 	s := &session{
 		w: w, id: res.GetSession(), epoch: res.GetEpoch(), ttl: ttlOf(res.GetTtl()), lastBeat: sent,
 		gone: make(chan struct{}), drain: make(chan struct{}), refused: make(chan error, 1), kick: make(chan struct{}, 1), wake: make(chan struct{}, 1),
-		polls: make(map[uint64]*poll), held: make(map[leaseKey]*job), pollTries: *rpc.NewAttempts(),
+		polls: make(map[uint64]*poll), held: make(map[leaseKey]*job), pollTries: *rpc.NewRetries(),
 	}
 	w.mu.Lock()
 	w.session = s
@@ -185,8 +185,8 @@ func (s *session) beatLoop(ctx context.Context) {
 }
 
 // beatAttempts pace heartbeats, on which everything else waits.
-func beatAttempts() *rpc.Attempts {
-	return rpc.NewAttemptsWith(pace.NewClientBackoff(50*time.Millisecond, time.Second))
+func beatAttempts() *rpc.Retries {
+	return rpc.NewRetriesWith(pace.NewClientBackoff(50*time.Millisecond, time.Second))
 }
 
 // beatGap is the least time between regular heartbeats.
@@ -219,7 +219,7 @@ func overdue(ttl time.Duration) time.Duration {
 
 // beat sends one heartbeat and carries out its answer; false: there was none, and
 // the next one may be sent now.
-func (s *session) beat(ctx context.Context, hold time.Duration, tries *rpc.Attempts) bool {
+func (s *session) beat(ctx context.Context, hold time.Duration, tries *rpc.Retries) bool {
 	w := s.w
 	w.mu.Lock()
 	e := w.at
@@ -246,8 +246,8 @@ func (s *session) beat(ctx context.Context, hold time.Duration, tries *rpc.Attem
 			return false // the engine is not to blame
 		}
 		w.failed(e, err)
-		d := tries.Pause(w.cfg.Engines.Number(), err)
-		w.outage.Failed(e, err, d)
+		d := tries.NextPause(w.cfg.Engines.Count(), err)
+		w.outage.NoteFailure(e, err, d)
 		w.mu.Lock()
 		s.mute = true
 		w.mu.Unlock()
@@ -300,10 +300,10 @@ func (s *session) probe(ctx context.Context, leader, now *rpc.Engine) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if _, err := rpc.API(leader).Workers.Heartbeat(ctx, connect.NewRequest(req)); err != nil {
-		leader.Shun(err)
+		leader.Avoid(err)
 		return
 	}
-	leader.Reached()
+	leader.NoteReached()
 	w.turn(now, leader)
 }
 
@@ -448,7 +448,7 @@ func (s *session) close(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.Stop.Close)
 	defer cancel()
-	tries := rpc.NewAttempts()
+	tries := rpc.NewRetries()
 	for {
 		e := w.endpoint()
 		tctx, cancel := context.WithTimeout(ctx, w.cfg.Stop.Close/2)
@@ -461,7 +461,7 @@ func (s *session) close(ctx context.Context) error {
 			return fmt.Errorf("close session: %w", err)
 		}
 		w.failed(e, err)
-		if pace.Sleep(ctx, tries.Pause(w.cfg.Engines.Number(), nil)) != nil {
+		if pace.Sleep(ctx, tries.NextPause(w.cfg.Engines.Count(), nil)) != nil {
 			return fmt.Errorf("close session: %w", err)
 		}
 	}

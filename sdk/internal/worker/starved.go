@@ -45,7 +45,7 @@ func (s *session) noticeStarving() bool {
 // held).
 func (s *session) beatContext(ctx context.Context, hold time.Duration) (context.Context, context.CancelFunc) {
 	if s.starved {
-		return context.WithTimeout(rpc.Patient(ctx), s.ttl/2)
+		return context.WithTimeout(rpc.WithLongTimeouts(ctx), s.ttl/2)
 	}
 	return context.WithTimeout(ctx, hold+overdue(s.ttl))
 }

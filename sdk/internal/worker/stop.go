@@ -105,7 +105,7 @@ func (w *worker) stopHandlers(ctx context.Context, s *session, drain bool) (stuc
 		w.put(j, &heddlev1.AttemptReport{
 			WorkflowId: j.Lease.GetWorkflowId(), Node: j.Lease.GetNode(), Lease: j.Lease.GetLease(),
 			Ending: heddlev1.Ending_ENDING_RELEASED, Error: errGivenUp.Error(),
-			Done: j.Finished(), CutOff: true,
+			Done: j.TriedToFinishInTx(), CutOff: true,
 		})
 	}
 	return stuck

@@ -19,33 +19,35 @@ const (
 	muteTime = time.Minute
 )
 
-// Told notes how far the handler is.
-func (j *job) Told(done, total int64, note string) { j.news().Progress(done, total, note) }
+// RecordProgress notes how far the handler is.
+func (j *job) RecordProgress(done, total int64, note string) { j.news().Progress(done, total, note) }
 
-// Log notes a line that the handler has logged.
-func (j *job) Log(at time.Time, level slog.Level, text []byte) { j.news().Log(at, level, text) }
+// RecordLogLine notes a line that the handler has logged.
+func (j *job) RecordLogLine(at time.Time, level slog.Level, text []byte) {
+	j.news().Log(at, level, text)
+}
 
 // news returns the job's place in the outbox. Most jobs never need one.
-func (j *job) news() *outbox.Job {
+func (j *job) news() *outbox.JobBuffer {
 	if j.told.Load() == nil {
-		j.told.CompareAndSwap(nil, j.s.w.outbox.Job(j.Lease))
+		j.told.CompareAndSwap(nil, j.s.w.outbox.NewJobBuffer(j.Lease))
 	}
 	return j.told.Load()
 }
 
 // tellAgain tells a new leader how far the running jobs are (w.mu is held).
 func (s *session) tellAgain() {
-	s.w.outbox.Mute(time.Time{}) // it may be of another release
+	s.w.outbox.MuteUntil(time.Time{}) // it may be of another release
 	for _, j := range s.held {
 		if told := j.told.Load(); told != nil {
-			told.Repeat()
+			told.ResendProgress()
 		}
 	}
 }
 
 // tell sends a request until an engine has stored it or refuses it for good, or ctx ends.
 func (w *worker) tell(ctx context.Context, req *heddlev1.TellRequest) {
-	for tries := rpc.NewAttempts(); ; {
+	for tries := rpc.NewRetries(); ; {
 		mended := w.whenMended()
 		e := w.endpoint()
 		rctx, cancel := context.WithTimeout(ctx, reportLimit)
@@ -54,19 +56,19 @@ func (w *worker) tell(ctx context.Context, req *heddlev1.TellRequest) {
 		switch {
 		case err == nil:
 			w.answered(e, res.Header())
-			w.outbox.Follow(res.Msg.GetFollowed())
+			w.outbox.SetFollowed(res.Msg.GetFollowed())
 			return
 		case ctx.Err() != nil:
 			return
 		case connect.IsWireError(err) && connect.CodeOf(err) == connect.CodeUnimplemented: // an engine of an earlier release
-			w.outbox.Mute(time.Now().Add(muteTime))
+			w.outbox.MuteUntil(time.Now().Add(muteTime))
 			return
 		case refuses(err), refused(err):
 			w.log.Warn("the engine refuses what jobs have logged", "jobs", len(req.GetNews()), "error", err)
 			return
 		}
 		w.failed(e, err)
-		if w.rest(ctx, tries.Pause(w.cfg.Engines.Number(), err), mended) != nil {
+		if w.rest(ctx, tries.NextPause(w.cfg.Engines.Count(), err), mended) != nil {
 			return
 		}
 	}

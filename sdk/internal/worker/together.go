@@ -58,14 +58,14 @@ func (t *together[Q, A]) do(ctx context.Context, s *session, asked Q, size int) 
 func (t *together[Q, A]) take() []*part[Q, A] {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for before := -1; len(t.pending) > before && before < ReportCount; {
+	for before := -1; len(t.pending) > before && before < MaxReportsPerRequest; {
 		before = len(t.pending)
 		t.mu.Unlock()
 		runtime.Gosched()
 		t.mu.Lock()
 	}
 	n, bytes := 0, 0
-	for ; n < min(len(t.pending), ReportCount) && t.pending[n].session == t.pending[0].session; n++ {
+	for ; n < min(len(t.pending), MaxReportsPerRequest) && t.pending[n].session == t.pending[0].session; n++ {
 		bytes += t.pending[n].size
 		if bytes > reportBytes {
 			break

@@ -67,7 +67,7 @@ type worker struct {
 	rounds  together[*heddlev1.LeasedRound, *heddlev1.StoredRound]
 	life    context.Context // of the worker's own calls
 	outbox  *outbox.Outbox
-	outage  rpc.Outage
+	outage  rpc.OutageLog
 	told    logthrottle.Few // failed attempts
 	said    logthrottle.Log
 }
@@ -76,8 +76,8 @@ type worker struct {
 func Run(ctx context.Context, cfg Config) error {
 	w := &worker{
 		cfg: cfg, log: cfg.Logger, process: process.ID() + "/" + uuid.NewString(), kinds: slices.Sorted(maps.Keys(cfg.Handlers)),
-		at: cfg.Engines.Given[0], mended: make(chan struct{}), base: context.WithoutCancel(ctx),
-		outbox: outbox.New(tellBytes), outage: rpc.Outage{Log: cfg.Logger},
+		at: cfg.Engines.Configured[0], mended: make(chan struct{}), base: context.WithoutCancel(ctx),
+		outbox: outbox.New(tellBytes), outage: rpc.OutageLog{Log: cfg.Logger},
 	}
 	w.reports.init()
 	// The worker's own calls go on until it has stopped.
