@@ -58,11 +58,12 @@ lint: ## golangci-lint, with the rules of .golangci.yml, and oxlint on the admin
 tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
 	cd tools && GOGC=400 CGO_CFLAGS=-O0 $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o $(BIN)/ \
 		github.com/sqlc-dev/sqlc/cmd/sqlc github.com/bufbuild/buf/cmd/buf \
-		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen ./apicheck
+		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen ./rowgen ./apicheck
 
 generate: tools ## regenerate internal/gen from proto/, schema/ and queries/
 	cd proto && PATH=$(BIN):$$PATH $(BIN)/buf generate
 	$(BIN)/sqlc generate
+	$(BIN)/rowgen internal/gen/db
 
 ui: ## build the admin page into engine/admin/dist (needs Node 20 and npm)
 	cd engine/admin/ui && npm ci && npm run build && npm test

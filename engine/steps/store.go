@@ -9,7 +9,6 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/pace"
@@ -208,10 +207,8 @@ func (s *Steps) write(group []*item) {
 	stored := make(map[key]bool, len(group))
 	p := params(group)
 	err := s.cfg.Pipeline(ctx, reign, func(b *pgx.Batch) {
-		b.Queue(db.StoreStepsSQL, p.StepJobs, p.Names, p.Rans, p.Results, p.Jobs, p.Ids, p.Nodes, p.Turns).Query(func(rows pgx.Rows) error {
-			return tables.EachRow(rows, func(r tables.Raw) {
-				stored[key{uid.Job{Workflow: r.ID(0), Node: r.Int4(1)}, r.Text(2)}] = true
-			})
+		db.StoreStepsQuery.Queue(b, p.StepJobs, p.Names, p.Rans, p.Results, p.Jobs, p.Ids, p.Nodes, p.Turns).ForEach(func(r db.StoreStepsView) {
+			stored[key{uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}, r.Name()}] = true
 		})
 		if r := renewals(group); len(r.Ids) > 0 {
 			b.Queue(db.RenewAttemptsSQL, r.Ids, r.Nodes, r.Turns, r.Mosts)

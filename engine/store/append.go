@@ -142,14 +142,14 @@ type appendLook struct {
 // its batch lies in, which of its names are taken, and the job that appends.
 func (s *Store) lookAppend(w *pipelinedTx, gs *graphs, req *AppendRequest, batch dag.ID, graph bool) *appendLook {
 	look := &appendLook{}
-	taken := func(r tables.Raw) { look.first, look.n = dag.ID(r.Int4(0)), r.Int4(1) }
+	taken := func(r db.NodeRangeView) { look.first, look.n = dag.ID(r.FirstNode()), r.Nodes() }
 	switch {
 	case req.Key == "":
 	case req.Lease != nil:
-		w.each(taken, db.AdditionOfJobSQL, req.ID, req.Lease.Job.Node, req.Key)
+		queueQuery(w, db.AdditionOfJobQuery, req.ID, req.Lease.Job.Node, req.Key).forEach(taken)
 		gs.readEarlierGraphs(w, jobList{ids: []uid.Workflow{req.ID}, nodes: []int32{req.Lease.Job.Node}})
 	default:
-		w.each(taken, db.AppendOfKeySQL, req.ID, req.Key)
+		queueQuery(w, db.AppendOfKeyQuery, req.ID, req.Key).forEach(taken)
 	}
 	if !graph {
 		return look
@@ -157,14 +157,14 @@ func (s *Store) lookAppend(w *pipelinedTx, gs *graphs, req *AppendRequest, batch
 	gs.get(req.ID).readHeaders(w)
 	gs.get(req.ID).readLeftOut(w, &req.Chunk)
 	if batch != dag.Root {
-		w.each(gs.put, db.NodesByNumberSQL, []uid.Workflow{req.ID}, []int32{int32(batch)}) // it may be a flow
-		w.each(gs.put, db.BatchesUpSQL, []uid.Workflow{req.ID}, []int32{int32(batch)})
+		queueQuery(w, db.NodesByNumberQuery, []uid.Workflow{req.ID}, []int32{int32(batch)}).forEach(gs.put) // it may be a flow
+		queueQuery(w, db.BatchesUpQuery, []uid.Workflow{req.ID}, []int32{int32(batch)}).forEach(gs.put)
 	}
 	if names := outerNames(&req.Chunk); len(names) > 0 {
-		w.each(func(r tables.Raw) { look.taken = append(look.taken, r.Text(0)) }, db.TakenNamesSQL, req.ID, int32(batch), names)
+		queueQuery(w, db.TakenNamesQuery, req.ID, int32(batch), names).forEach(func(r db.TakenNamesView) { look.taken = append(look.taken, r.Name()) })
 	}
 	if req.Lease != nil {
-		w.each(gs.put, db.NodesByNumberSQL, []uid.Workflow{req.ID}, []int32{req.Lease.Job.Node})
+		queueQuery(w, db.NodesByNumberQuery, []uid.Workflow{req.ID}, []int32{req.Lease.Job.Node}).forEach(gs.put)
 	}
 	return look
 }

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/resource"
 )
@@ -18,7 +17,7 @@ import (
 func (g *graph) readHeaders(w *pipelinedTx) {
 	if !g.headersAsked {
 		g.headersAsked = true
-		w.each(func(r tables.Raw) { g.headers = r.Bytes(0) }, db.HeadersOfWorkflowSQL, g.id)
+		queueQuery(w, db.HeadersOfWorkflowQuery, g.id).forEach(func(r db.HeadersOfWorkflowView) { g.headers = r.Headers() })
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/idempotency"
@@ -39,13 +38,13 @@ func (gs *graphs) readEarlierGraphs(w *pipelinedTx, jobs jobList) {
 	if len(jobs.ids) == 0 {
 		return
 	}
-	w.each(func(r tables.Raw) {
-		facts := &gs.get(r.ID(0)).keyFacts
+	queueQuery(w, db.EarlierGraphsQuery, jobs.ids, jobs.nodes).forEach(func(r db.EarlierGraphsView) {
+		facts := &gs.get(r.ID()).keyFacts
 		if facts.earlierGraphs == nil {
 			facts.earlierGraphs = map[dag.ID]int32{}
 		}
-		facts.earlierGraphs[dag.ID(r.Int4(1))] = r.Int4(2)
-	}, db.EarlierGraphsSQL, jobs.ids, jobs.nodes)
+		facts.earlierGraphs[dag.ID(r.Node())] = r.Graphs()
+	})
 }
 
 // readCallFacts queues the reads for the keys of the nodes that rounds add: what their flows have forgotten, and
@@ -69,18 +68,18 @@ func (f *flush) readCallFacts(w *pipelinedTx, gs *graphs, p *roundsPlan) {
 		}
 	}
 	if len(batches.ids) > 0 {
-		w.each(gs.put, db.BatchesUpSQL, batches.ids, batches.nodes)
+		queueQuery(w, db.BatchesUpQuery, batches.ids, batches.nodes).forEach(gs.put)
 	}
 	if len(flows.ids) == 0 {
 		return
 	}
-	w.each(func(r tables.Raw) {
-		facts, id := &gs.get(r.ID(0)).keyFacts, dag.ID(r.Int4(1))
+	queueQuery(w, db.FlowHistoriesQuery, flows.ids, flows.nodes).forEach(func(r db.FlowHistoriesView) {
+		facts, id := &gs.get(r.WorkflowID()).keyFacts, dag.ID(r.Node())
 		if facts.laps == nil {
 			facts.laps, facts.forgotten = map[dag.ID]int32{}, map[dag.ID][]byte{}
 		}
-		facts.laps[id], facts.forgotten[id] = r.Int4(2), []byte(r.Text(3))
-	}, db.FlowHistoriesSQL, flows.ids, flows.nodes)
+		facts.laps[id], facts.forgotten[id] = r.Laps(), []byte(r.Forgotten())
+	})
 }
 
 // keyOf returns the idempotency key of a job whose row is loaded.

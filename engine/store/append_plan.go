@@ -285,14 +285,14 @@ type promotedJob struct {
 
 // putLone puts a lone job's row, of LockLone or LockFinishedLone, as node 1 of
 // a graph that is only implied.
-func (g *graph) putLone(r tables.Raw) *promotedJob {
-	l := &promotedJob{kind: r.Int2(0), outcome: dag.Outcome(r.Int2(3)), name: r.Text(8)}
-	flags := r.Int4(4)
-	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(r.Int2(2)), Outcome: l.outcome, Hi: -1}
+func (g *graph) putLone(r db.LoneJobView) *promotedJob {
+	l := &promotedJob{kind: r.Kind(), outcome: dag.Outcome(r.Outcome()), name: r.Name()}
+	flags := r.Flags()
+	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(r.State()), Outcome: l.outcome, Hi: -1}
 	setRuleFlags(&job, flags)
 	job.Released = true
 	if job.Flow {
-		job.Life = r.Int4(9)
+		job.Life = r.Life()
 	}
 	if job.Parked {
 		job.State = dag.Released
@@ -300,9 +300,9 @@ func (g *graph) putLone(r tables.Raw) *promotedJob {
 	if l.kind == rowFinished {
 		flags |= tables.FlagReleased
 	}
-	g.headers = r.Bytes(7)
+	g.headers = r.Opts()
 	g.region.Put(job)
-	g.rows[1] = nodeRow{kind: l.kind, flags: flags, turn: r.Int4(1), attempt: r.Int2(5), priority: r.Int2(6), opts: r.Bytes(7), was: job}
+	g.rows[1] = nodeRow{kind: l.kind, flags: flags, turn: r.Turn(), attempt: r.Attempt(), priority: r.Priority(), opts: r.Opts(), was: job}
 	g.implyRoot(l, flags)
 	return l
 }

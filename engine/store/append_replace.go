@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
@@ -17,9 +16,9 @@ func (g *graph) readAdditions(w *pipelinedTx) {
 		return
 	}
 	g.additionsAsked = true
-	w.each(func(r tables.Raw) {
-		g.additions = append(g.additions, db.AdditionsRow{FirstNode: r.Int4(0), Nodes: r.Int4(1), ByNode: r.Int4(2)})
-	}, db.AdditionsSQL, g.id, false)
+	queueQuery(w, db.AdditionsQuery, g.id, false).forEach(func(r db.AdditionsView) {
+		g.additions = append(g.additions, db.AdditionsRow{FirstNode: r.FirstNode(), Nodes: r.Nodes(), ByNode: r.ByNode()})
+	})
 }
 
 // withoutAdded leaves those members out that one of the others has added, and that are done with.

@@ -129,9 +129,9 @@ func (s *Store) hold(ctx context.Context, reign *model.Reign, id uid.Workflow) (
 		// for comes back as nothing, yet stays locked: then this transaction
 		// must be given up before the workflow's row is asked for.
 		var lone *promotedJob
-		put := func(r tables.Raw) { lone = g.putLone(r) }
-		w.each(put, db.LockLoneSQL, id)
-		w.each(put, db.LockFinishedLoneSQL, id)
+		put := func(r db.LoneJobView) { lone = g.putLone(r) }
+		queueQuery(w, db.LockLoneQuery, id).forEach(put)
+		queueQuery(w, db.LockFinishedLoneQuery, id).forEach(put)
 		if err := w.send(ctx); err != nil {
 			w.end()
 			return nil, nil, nil, err
@@ -295,11 +295,11 @@ func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflo
 func (s *Store) restartWaits(ctx context.Context, w *pipelinedTx, id uid.Workflow) error {
 	var nodes []int32
 	var waits []int64
-	w.each(func(r tables.Raw) {
-		if wait := micros(jobOptions(r.Bytes(3)).GetWaitTimeout()); wait > 0 {
-			nodes, waits = append(nodes, r.Int4(0)), append(waits, wait)
+	queueQuery(w, db.WaitingJobsQuery, id).forEach(func(r db.WaitingJobsView) {
+		if wait := micros(jobOptions(r.Opts()).GetWaitTimeout()); wait > 0 {
+			nodes, waits = append(nodes, r.Node()), append(waits, wait)
 		}
-	}, db.WaitingJobsSQL, id)
+	})
 	if err := w.send(ctx); err != nil || len(nodes) == 0 {
 		return err
 	}

@@ -119,7 +119,7 @@ func waivedFlows(ctx context.Context, w *pipelinedTx, jobs []uid.Job) (map[uid.J
 		ask.add(j.Workflow, dag.ID(j.Node))
 	}
 	waived := map[uid.Job]bool{}
-	w.each(func(r tables.Raw) { waived[uid.Job{Workflow: r.ID(0), Node: r.Int4(1)}] = true }, db.WaivedFlowsSQL, ask.ids, ask.nodes)
+	queueQuery(w, db.WaivedFlowsQuery, ask.ids, ask.nodes).forEach(func(r db.WaivedFlowsView) { waived[uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}] = true })
 	return waived, w.send(ctx)
 }
 
@@ -249,7 +249,7 @@ func dismissMarks(ctx context.Context, w *pipelinedTx, step *OperationStep, done
 	for _, j := range step.Jobs {
 		jobs.add(j.Workflow, dag.ID(j.Node))
 	}
-	w.each(func(r tables.Raw) { done.change(r.ID(0), r.Int4(1)) }, db.CloseMarksSQL, jobs.ids, jobs.nodes)
+	queueQuery(w, db.CloseMarksQuery, jobs.ids, jobs.nodes).forEach(func(r db.CloseMarksView) { done.change(r.WorkflowID(), r.Node()) })
 	if err := w.send(ctx); err != nil {
 		return model.Effects{}, err
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/leftout"
@@ -107,7 +106,7 @@ func (g *graph) readLeftOut(w *pipelinedTx, chunk *model.Chunk) {
 	if g.leftOut == nil {
 		g.leftOut = map[string]bool{}
 	}
-	w.each(func(r tables.Raw) { g.leftOut[r.Text(0)] = true }, db.LeftOutAmongSQL, g.id, keys)
+	queueQuery(w, db.LeftOutAmongQuery, g.id, keys).forEach(func(r db.LeftOutAmongView) { g.leftOut[r.Key()] = true })
 }
 
 // leavesOut reports whether a new node has a key that readLeftOut has found.

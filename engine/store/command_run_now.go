@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -144,12 +144,12 @@ func (s *Store) runNow(ctx context.Context, w *pipelinedTx, gs *graphs, step *Op
 		return model.Effects{}, nil
 	}
 	eff := effects{}
-	w.each(func(r tables.Raw) {
-		row := r.Ready()
+	queueQuery(w, db.RunJobsNowQuery, p.Ids, p.Nodes, p.Waits, p.Deadlines).forEach(func(r db.ReadyView) {
+		row := takeover.ReadyRow(r)
 		eff.Gone = append(eff.Gone, dispatch.JobTurn{Job: row.Job, Turn: row.Turn - 1})
 		eff.ready(row)
 		eff.Touched = append(eff.Touched, row.Job.Workflow)
-	}, db.RunJobsNowSQL, p.Ids, p.Nodes, p.Waits, p.Deadlines)
+	})
 	if err := w.send(ctx); err != nil {
 		return model.Effects{}, err
 	}
@@ -200,6 +200,6 @@ func (gs *graphs) notYetDue(ctx context.Context, w *pipelinedTx, step *Operation
 		awaited[flow] = append(awaited[flow], uid.Job{Workflow: r.ID, Node: r.Node})
 		inside.add(r.ID, dag.ID(r.Node))
 	}
-	w.each(gs.put, db.NodesByNumberSQL, inside.ids, inside.nodes)
+	queueQuery(w, db.NodesByNumberQuery, inside.ids, inside.nodes).forEach(gs.put)
 	return awaited, w.send(ctx)
 }

@@ -81,16 +81,16 @@ func (gs *graphs) lockWaits(w *pipelinedTx, signals []FirstSignal, states []hedd
 		}
 	}
 	gs.lock(w, slices.Compact(slices.SortedFunc(slices.Values(p.Ids), uid.Compare)))
-	w.each(func(r tables.Raw) {
-		i, name := r.Int4(0), ""
+	queueQuery(w, db.UnsignalledNodesQuery, p.Ords, p.Ids, p.Nodes).forEach(func(r db.UnsignalledNodesView) {
+		i, name := r.Ord(), ""
 		switch {
-		case json.Unmarshal(r.Bytes(2), &name) != nil, signals[i].Name != "" && signals[i].Name != name:
-		case r.Int2(1) == tables.StateBlocked:
+		case json.Unmarshal(r.Args(), &name) != nil, signals[i].Name != "" && signals[i].Name != name:
+		case r.State() == tables.StateBlocked:
 			states[i] = heddlev1.State_STATE_BLOCKED
 		default:
 			states[i] = heddlev1.State_STATE_SUCCEEDED
 		}
-	}, db.UnsignalledNodesSQL, p.Ords, p.Ids, p.Nodes)
+	})
 }
 
 // setResult queues the result of a node that has succeeded without running.

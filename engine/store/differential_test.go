@@ -14,7 +14,6 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/dag/dagtest"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -452,7 +451,7 @@ func readGraph(s *opened, id uid.Workflow) (map[dag.ID]dag.Node, error) {
 	gs.lock(w, []uid.Workflow{id})
 	var twice error
 	seen := map[dag.ID]bool{}
-	put := func(r tables.Raw) {
+	put := func(r db.NodeView) {
 		node := gs.get(id).putNode(r)
 		if seen[node] {
 			twice = fmt.Errorf("node %d has two rows", node)
@@ -464,7 +463,7 @@ func readGraph(s *opened, id uid.Workflow) (map[dag.ID]dag.Node, error) {
 	for i := range int32(200) {
 		numbers, ids = append(numbers, i), append(ids, id)
 	}
-	w.each(put, db.NodesByNumberSQL, ids, numbers)
+	queueQuery(w, db.NodesByNumberQuery, ids, numbers).forEach(put)
 	if err := errors.Join(w.send(ctx), twice); err != nil {
 		return nil, err
 	}

@@ -27,14 +27,14 @@ func (f *flush) queueHistories(w *pipelinedTx, p *roundsPlan) {
 		}
 	}
 	if len(q.Ords) > 0 {
-		w.each(func(row tables.Raw) { p.list[row.Int4(0)].readHistory(row) }, db.CallsInTheWaySQL, q.Ords, q.Ids, q.Nodes, q.Places, q.Names)
+		queueQuery(w, db.CallsInTheWayQuery, q.Ords, q.Ids, q.Nodes, q.Places, q.Names).forEach(func(row db.CallsInTheWayView) { p.list[row.Ord()].readHistory(row) })
 	}
 }
 
 // readHistory takes a row of CallsInTheWay.
-func (r *round) readHistory(row tables.Raw) {
-	place, name, child, body, placeOfName := row.Int4(1), row.Text(2), row.Int4(3), row[4], row.Int4(5)
-	r.history.Count = row.Int4(6)
+func (r *round) readHistory(row db.CallsInTheWayView) {
+	place, name, child, body, placeOfName := row.Place(), row.Name(), row.Child(), row.BodyNoCopy(), row.PlaceOfName()
+	r.history.Count = row.Calls()
 	if placeOfName >= 0 {
 		r.history.PlaceOf[name] = placeOfName
 	}

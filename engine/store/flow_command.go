@@ -105,7 +105,7 @@ func (h *lockedCommand) load(nodes ...dag.ID) error {
 		}
 	}
 	if len(ask.ids) > 0 {
-		h.w.each(h.gs.put, tables.OfOneDay(db.NodesByNumberSQL, ask.ids), ask.ids, ask.nodes)
+		queueQuery(h.w, tables.OfOneDay(db.NodesByNumberQuery, ask.ids), ask.ids, ask.nodes).forEach(h.gs.put)
 	}
 	return h.w.send(h.ctx)
 }

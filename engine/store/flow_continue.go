@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -84,8 +85,8 @@ func (n *nextRuns) queue(w *pipelinedTx, eff *effects) {
 	for _, b := range n.big {
 		w.queue(db.PutArgsSQL, b.ID, b.Node, b.Body)
 	}
-	w.each(func(r tables.Raw) { eff.ready(r.Ready()) }, db.StartNextRunsSQL,
-		p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Routes, p.Priorities, p.Attempts, p.Keys, p.Opts, p.RunAts, p.ExpiresAts, p.DeadlineAts)
+	queueQuery(w, db.StartNextRunsQuery,
+		p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Routes, p.Priorities, p.Attempts, p.Keys, p.Opts, p.RunAts, p.ExpiresAts, p.DeadlineAts).forEach(func(r db.ReadyView) { eff.ready(takeover.ReadyRow(r)) })
 	w.queue(db.HandOverMailboxesSQL, n.mailboxes.args()...)
 	if len(n.spent.Ids) > 0 {
 		w.queue(db.SpendStartsSQL, n.spent.Ids, n.spent.Numbers)

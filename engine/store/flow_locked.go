@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -30,7 +29,7 @@ func (l lockedRuns) leaveOut(ctx context.Context, w *pipelinedTx, out []model.Po
 	if len(suspects) == 0 {
 		return todo, nil
 	}
-	w.each(func(r tables.Raw) { l[r.ID(0)] = true }, db.LockedRunsSQL, suspects)
+	queueQuery(w, db.LockedRunsQuery, suspects).forEach(func(r db.LockedRunsView) { l[r.ID()] = true })
 	if err := w.send(ctx); err != nil {
 		return nil, err
 	}

@@ -19,10 +19,10 @@ func readMailboxes(w *pipelinedTx, flows jobList) map[uid.Job]flow.Mailbox {
 	for i, id := range flows.ids {
 		boxes[uid.Job{Workflow: id, Node: flows.nodes[i]}] = flow.Mailbox{}
 	}
-	w.each(func(r tables.Raw) {
-		job, signal := uid.Job{Workflow: r.ID(0), Node: r.Int4(1)}, r.Text(2)
-		boxes[job][signal] = flow.Unread{Messages: int(r.Int4(3)), Bytes: int(r.Int8(4))}
-	}, db.MailboxSizesSQL, flows.ids, flows.nodes)
+	queueQuery(w, db.MailboxSizesQuery, flows.ids, flows.nodes).forEach(func(r db.MailboxSizesView) {
+		job, signal := uid.Job{Workflow: r.ID(), Node: r.Node()}, r.Signal()
+		boxes[job][signal] = flow.Unread{Messages: int(r.Messages()), Bytes: int(r.Bytes())}
+	})
 	return boxes
 }
 

@@ -92,12 +92,12 @@ func (m *flowMarks) read(ctx context.Context, w *pipelinedTx) error {
 		}
 		return err
 	})
-	w.each(func(row tables.Raw) {
-		c, _ := tables.DecodeCall(row[1], row[2]) // a damaged call must not keep force from ending its flow
-		c.Result, c.MayHaveRun = nil, row.Bool(3)
-		r := &m.remains[row.Int4(0)]
+	queueQuery(w, db.CallsOfEndedFlowsQuery, ords, m.ended.ids, m.ended.nodes).forEach(func(row db.CallsOfEndedFlowsView) {
+		c, _ := tables.DecodeCall(row.BodyNoCopy(), row.NotesNoCopy()) // a damaged call must not keep force from ending its flow
+		c.Result, c.MayHaveRun = nil, row.CutOff()
+		r := &m.remains[row.Ord()]
 		r.Calls = append(r.Calls, c)
-	}, db.CallsOfEndedFlowsSQL, ords, m.ended.ids, m.ended.nodes)
+	})
 	return w.send(ctx)
 }
 

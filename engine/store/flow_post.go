@@ -209,14 +209,14 @@ func address(ctx context.Context, w *pipelinedTx, posts []model.Post) (out []mod
 		ask.Keys, ask.Signals, ask.Messages = append(ask.Keys, p.Key), append(ask.Signals, p.Signal), append(ask.Messages, p.ID)
 	}
 	out = make([]model.Posted, len(posts))
-	w.each(func(r tables.Raw) {
-		i := int(r.Int4(0))
+	queueQuery(w, db.FindAddresseesQuery, ask.Ords, ask.Ids, ask.Nodes, ask.Keys, ask.Signals, ask.Messages).forEach(func(r db.FindAddresseesView) {
+		i := int(r.Ord())
 		p, a := &posts[i], &out[i]
-		a.Run, a.Scope = r.ID(1), r.Text(2)
-		work, holds, flags, open, ended, graph, graphFlags := r.Text(3), r.Bool(4), r.Int4(5), r.Bool(6), r.Bool(7), r.Bool(8), r.Int4(9)
+		a.Run, a.Scope = r.Run(), r.Scope()
+		work, holds, flags, open, ended, graph, graphFlags := r.Work(), r.Holds(), r.Flags(), r.Open(), r.Ended(), r.Graph(), r.GraphFlags()
 		switch {
-		case r[10] != nil:
-			a.Run = r.ID(10)
+		case !r.PostedToIsNull():
+			a.Run = r.PostedTo()
 		case p.Start != nil && !holds:
 			a.Err = model.ErrNotStarted
 		case p.Start != nil && work != p.Start.Unique.Work:
@@ -234,7 +234,7 @@ func address(ctx context.Context, w *pipelinedTx, posts []model.Post) (out []mod
 		default:
 			todo = append(todo, i)
 		}
-	}, db.FindAddresseesSQL, ask.Ords, ask.Ids, ask.Nodes, ask.Keys, ask.Signals, ask.Messages)
+	})
 	err = w.send(ctx)
 	slices.Sort(todo)
 	return out, todo, err

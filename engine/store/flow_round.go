@@ -7,6 +7,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -95,25 +96,25 @@ func (f *flush) queueRounds(w *pipelinedTx, gs *graphs, p *roundsPlan) {
 	f.queueHistories(w, p)
 	f.queueCallsToStandAt(w, p)
 	if len(holders.ids) > 0 {
-		w.each(gs.put, db.BatchesUpSQL, holders.ids, holders.nodes)
+		queueQuery(w, db.BatchesUpQuery, holders.ids, holders.nodes).forEach(gs.put)
 	}
 	if len(mail.Ords) > 0 {
-		w.each(func(r tables.Raw) { p.list[r.Int4(0)].mail = true }, db.HaveMailSQL, mail.Ords, mail.Ids, mail.Nodes, mail.Signals, taken)
+		queueQuery(w, db.HaveMailQuery, mail.Ords, mail.Ids, mail.Nodes, mail.Signals, taken).forEach(func(r db.HaveMailView) { p.list[r.Ord()].mail = true })
 	}
 	if len(received.Ords) > 0 {
-		w.each(func(r tables.Raw) { p.list[r.Int4(0)].dropped = true }, db.DroppedMessagesSQL, received.Ords, received.Ids, received.Nodes, received.Numbers)
+		queueQuery(w, db.DroppedMessagesQuery, received.Ords, received.Ids, received.Nodes, received.Numbers).forEach(func(r db.DroppedMessagesView) { p.list[r.Ord()].dropped = true })
 	}
 	if len(starts.Ords) > 0 {
-		w.each(func(r tables.Raw) { p.list[r.Int4(0)].readFirstStart(r) }, db.FirstStartsSQL, starts.Ords, starts.Ids, taken)
+		queueQuery(w, db.FirstStartsQuery, starts.Ords, starts.Ids, taken).forEach(func(r db.FirstStartsView) { p.list[r.Ord()].readFirstStart(r) })
 	}
 }
 
 // readFirstStart takes a row of FirstStarts.
-func (r *round) readFirstStart(row tables.Raw) {
-	r.started = nextRun{message: row.Int8(1), args: row.Bytes(2)}
-	r.held, r.frees = row.Bool(3), row.Bool(4)
-	if route := row.Int4(5); route != 0 {
-		r.senderSettings = &flowSettings{route: route, priority: row.Int2(6), maxAttempts: row.Int2(7), runAt: row.Micros(8), key: row.Text(9), opts: row.Bytes(10)}
+func (r *round) readFirstStart(row db.FirstStartsView) {
+	r.started = nextRun{message: row.Number(), args: row.Start()}
+	r.held, r.frees = row.Held(), row.Frees()
+	if route := row.StartRoute(); route != 0 {
+		r.senderSettings = &flowSettings{route: route, priority: row.StartPriority(), maxAttempts: row.StartAttempts(), runAt: row.StartAt(), key: row.StartKey(), opts: row.StartOpts()}
 	}
 }
 
@@ -479,10 +480,10 @@ func (p *roundsPlan) queue(w *pipelinedTx, eff *effects) {
 // queueAgain comes after the rules' changes: it lets the flows wait whose attempts have failed.
 func (p *roundsPlan) queueAgain(w *pipelinedTx, eff *effects) {
 	if len(p.requeue.Ids) > 0 {
-		w.each(func(r tables.Raw) {
-			row := r.Ready()
+		queueQuery(w, db.RequeueJobsQuery, p.requeue.args()...).forEach(func(r db.ReadyView) {
+			row := takeover.ReadyRow(r)
 			eff.ready(row)
 			eff.Touched = append(eff.Touched, row.Job.Workflow)
-		}, db.RequeueJobsSQL, p.requeue.args()...)
+		})
 	}
 }

@@ -66,18 +66,18 @@ func (f *flush) writePlain(ctx context.Context, todo []int) (left []int, err err
 	defer w.end()
 	paused := map[uid.Workflow]bool{}
 	if len(graphs) > 0 {
-		w.each(func(r tables.Raw) { paused[r.ID(0)] = r.Int4(3)&tables.FlagPaused != 0 }, db.LockWorkflowsSQL, slices.Compact(graphs))
+		queueQuery(w, db.LockWorkflowsQuery, slices.Compact(graphs)).forEach(func(r db.LockWorkflowsView) { paused[r.ID()] = r.Flags()&tables.FlagPaused != 0 })
 	}
 	if len(lone) > 1 {
 		w.queue(db.LockLoneJobsSQL, lone)
 	}
 	stored := make(map[int]*model.StoredRound, len(stepping))
 	if len(stepping) > 0 {
-		w.each(func(r tables.Raw) {
-			i := int(r.Int4(0))
-			forced := r.Int4(1)&tables.FlagCancelled != 0
-			stored[i] = &model.StoredRound{MustStop: forced, Stopping: forced || r.Int4(1)&tables.FlagStopping != 0, Paused: paused[f.items[i].Job.Workflow]}
-		}, db.StoreStepCallsSQL, flow.StoredBytes, p.Ords, p.Ids, p.Nodes, p.Turns, p.Writes, p.Lone, p.Places, p.Bodies, p.Names, p.Notes)
+		queueQuery(w, db.StoreStepCallsQuery, flow.StoredBytes, p.Ords, p.Ids, p.Nodes, p.Turns, p.Writes, p.Lone, p.Places, p.Bodies, p.Names, p.Notes).forEach(func(r db.StoreStepCallsView) {
+			i := int(r.Ord())
+			forced := r.Flags()&tables.FlagCancelled != 0
+			stored[i] = &model.StoredRound{MustStop: forced, Stopping: forced || r.Flags()&tables.FlagStopping != 0, Paused: paused[f.items[i].Job.Workflow]}
+		})
 	}
 	var moved int64
 	if len(ending) > 0 {

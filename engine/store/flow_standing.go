@@ -51,10 +51,10 @@ func (f *flush) queueCallsToStandAt(w *pipelinedTx, p *roundsPlan) {
 	if len(q.Ords) == 0 {
 		return
 	}
-	w.each(func(r tables.Raw) {
-		round := &p.list[r.Int4(0)]
-		round.callsToStandAt = appendStoredCall(round.callsToStandAt, r.Int4(1), r[2])
-	}, db.CallsToStandAtSQL, q.Ords, q.Ids, q.Nodes, q.Children)
+	queueQuery(w, db.CallsToStandAtQuery, q.Ords, q.Ids, q.Nodes, q.Children).forEach(func(r db.CallsToStandAtView) {
+		round := &p.list[r.Ord()]
+		round.callsToStandAt = appendStoredCall(round.callsToStandAt, r.Child(), r.BodyNoCopy())
+	})
 }
 
 // appendStoredCall leaves out a call that cannot be decoded, because the next round reports that.

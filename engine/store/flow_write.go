@@ -7,6 +7,7 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -70,26 +71,26 @@ func (f *flowRow) hears(signal string) bool {
 // readFlows queues the read of open jobs that should be flows. Their workflows are locked, or
 // they are lone jobs and locked themselves. One that became part of a graph in between is left out.
 func (gs *graphs) readFlows(w *pipelinedTx, jobs jobList) {
-	w.each(func(r tables.Raw) {
-		g := gs.get(r.ID(1))
+	queueQuery(w, db.FlowRowsQuery, jobs.ids, jobs.nodes).forEach(func(r db.FlowRowsView) {
+		g := gs.get(r.WorkflowID())
 		_, locked := g.rows[dag.Root]
-		lone := r[3] == nil
+		lone := r.BatchIsNull()
 		if !lone && !locked {
 			return
 		}
-		id := g.putNode(r)
+		id := g.putNode(r.NodeView())
 		if g.flows == nil {
 			g.flows = map[dag.ID]*flowRow{}
 		}
 		g.flows[id] = &flowRow{
-			writes: r.Int4(25), key: r.Text(26), listens: r.Bytes(27), lone: lone, callBytes: r.Int4(28), hasStanding: r.Bool(29),
-			route: r.Int4(30), maxAttempts: r.Int2(31),
+			writes: r.Writes(), key: r.Key(), listens: r.Listens(), lone: lone, callBytes: r.CallBytes(), hasStanding: r.HasStanding(),
+			route: r.Route(), maxAttempts: r.MaxAttempts(),
 		}
 		if lone && !locked {
 			g.rootImplied = true
 			g.implyRoot(&promotedJob{kind: rowOpen}, g.rows[id].flags)
 		}
-	}, db.FlowRowsSQL, jobs.ids, jobs.nodes)
+	})
 }
 
 // isTopLevelFlow reports whether a node is a flow that was submitted alone.
@@ -178,14 +179,14 @@ func (fw *flowWrites) queue(w *pipelinedTx, eff *effects) {
 		w.queue(db.RewindOpenFlowsSQL, p.Ids, p.Nodes, p.Places)
 	}
 	if p := &fw.set; len(p.Ids) > 0 {
-		w.each(func(r tables.Raw) {
-			if row := r.Ready(); row.Flags&tables.FlagParked == 0 {
+		queueQuery(w, db.SetFlowsQuery, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils, p.Listens, p.Stuck, p.Grown,
+			p.StandCalls, p.StandFors, p.StandUndoing, p.StandSince).forEach(func(r db.ReadyView) {
+			if row := takeover.ReadyRow(r); row.Flags&tables.FlagParked == 0 {
 				eff.ready(row)
 			} else {
 				eff.Expect(row.ExpiresAt)
 			}
-		}, db.SetFlowsSQL, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils, p.Listens, p.Stuck, p.Grown,
-			p.StandCalls, p.StandFors, p.StandUndoing, p.StandSince)
+		})
 	}
 	fw.stopped.queue(w, db.DropStartsSQL)
 	if p := &fw.forget; len(p.Ids) > 0 {

@@ -76,16 +76,16 @@ func (f *flush) find(ctx context.Context, w *pipelinedTx, items []int) ([]found,
 		turns = append(turns, item.Turn+1)
 	}
 	facts := make([]found, len(items))
-	w.each(func(r tables.Raw) {
-		fact := &facts[r.Int4(0)]
-		fact.open, fact.turn, fact.state, fact.batch, fact.flags = true, r.Int4(1), r.Int2(2), r.Int4Or(3, -1), r.Int4(4)
-	}, db.FindOpenSQL, ords, ids, nodes)
-	w.each(func(r tables.Raw) {
-		fact := &facts[r.Int4(0)]
-		fact.finished, fact.finishedTurn, fact.outcome, fact.endFlags = true, r.Int4(1), dag.Outcome(r.Int2(2)), r.Int4(3)
-		fact.endBatch = r.Int4Or(4, -1)
-	}, tables.OfOneDay(db.FindFinishedSQL, ids), ords, ids, nodes)
-	w.each(func(r tables.Raw) { facts[r.Int4(0)].how = r.Int2(1) }, tables.OfOneDay(db.FindAttemptsSQL, ids), ords, ids, nodes, turns)
+	queueQuery(w, db.FindOpenQuery, ords, ids, nodes).forEach(func(r db.FindOpenView) {
+		fact := &facts[r.Ord()]
+		fact.open, fact.turn, fact.state, fact.batch, fact.flags = true, r.Turn(), r.State(), r.BatchOr(-1), r.Flags()
+	})
+	queueQuery(w, tables.OfOneDay(db.FindFinishedQuery, ids), ords, ids, nodes).forEach(func(r db.FindFinishedView) {
+		fact := &facts[r.Ord()]
+		fact.finished, fact.finishedTurn, fact.outcome, fact.endFlags = true, r.Turn(), dag.Outcome(r.Outcome()), r.Flags()
+		fact.endBatch = r.BatchOr(-1)
+	})
+	queueQuery(w, tables.OfOneDay(db.FindAttemptsQuery, ids), ords, ids, nodes, turns).forEach(func(r db.FindAttemptsView) { facts[r.Ord()].how = r.How() })
 	return facts, w.send(ctx)
 }
 

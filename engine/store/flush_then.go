@@ -93,7 +93,7 @@ func (f *flush) queueThens(w *pipelinedTx, gs *graphs, p *flushPlan) {
 		item := &f.items[t.item]
 		id := item.Job.Workflow
 		if item.Batch < 0 {
-			w.each(func(r tables.Raw) { t.adopt = gs.get(id).putLone(r) }, db.LockLoneSQL, id)
+			queueQuery(w, db.LockLoneQuery, id).forEach(func(r db.LoneJobView) { t.adopt = gs.get(id).putLone(r) })
 		} else {
 			gs.get(id).readHeaders(w)
 			gs.get(id).readLeftOut(w, item.Then)
@@ -106,15 +106,15 @@ func (f *flush) queueThens(w *pipelinedTx, gs *graphs, p *flushPlan) {
 			batches.Ids, batches.Nodes = append(batches.Ids, id), append(batches.Nodes, item.Batch)
 		}
 		if names := outerNames(item.Then); item.Batch >= 0 && len(names) > 0 {
-			w.each(func(r tables.Raw) { t.taken = append(t.taken, r.Text(0)) }, db.TakenNamesSQL, id, item.Batch, names)
+			queueQuery(w, db.TakenNamesQuery, id, item.Batch, names).forEach(func(r db.TakenNamesView) { t.taken = append(t.taken, r.Name()) })
 		}
 	}
 	gs.readEarlierGraphs(w, repeated)
 	if len(nodes.Ids) > 0 {
-		w.each(gs.put, tables.OfOneDay(db.NodesByNumberSQL, nodes.Ids), nodes.Ids, nodes.Nodes)
+		queueQuery(w, tables.OfOneDay(db.NodesByNumberQuery, nodes.Ids), nodes.Ids, nodes.Nodes).forEach(gs.put)
 	}
 	if len(batches.Ids) > 0 {
-		w.each(gs.put, db.BatchesUpSQL, batches.Ids, batches.Nodes)
+		queueQuery(w, db.BatchesUpQuery, batches.Ids, batches.Nodes).forEach(gs.put)
 	}
 }
 

@@ -118,18 +118,18 @@ func (gs *graphs) sorted() []*graph {
 // lock queues the locks of workflows, in the order of their ids, and puts
 // their roots.
 func (gs *graphs) lock(w *pipelinedTx, ids []uid.Workflow) {
-	w.each(func(r tables.Raw) { gs.get(r.ID(0)).putRoot(r) }, db.LockWorkflowsSQL, ids)
+	queueQuery(w, db.LockWorkflowsQuery, ids).forEach(func(r db.LockWorkflowsView) { gs.get(r.ID()).putRoot(r) })
 }
 
 // putRoot takes a row of LockWorkflows.
-func (g *graph) putRoot(r tables.Raw) {
-	flags := r.Int4(3)
-	g.nextNode, g.priority = r.Int4(12), r.Int2(13)
+func (g *graph) putRoot(r db.LockWorkflowsView) {
+	flags := r.Flags()
+	g.nextNode, g.priority = r.NextNode(), r.Priority()
 	n := dag.Node{
 		ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, Lo: 1, Hi: dag.ID(g.nextNode - 1),
-		State: dag.State(r.Int2(1)), Outcome: dag.Outcome(r.Int2(2)), Life: r.Int4(4), Total: r.Int4(5),
-		NumSucceeded: r.Int4(6), NumFailed: r.Int4(7), NumCancelled: r.Int4(8), NumSkipped: r.Int4(9),
-		Tolerance: dag.Tolerance{Count: r.Int4(10), Percent: r.Float8(11)},
+		State: dag.State(r.State()), Outcome: dag.Outcome(r.Outcome()), Life: r.Life(), Total: r.Total(),
+		NumSucceeded: r.Succeeded(), NumFailed: r.Failed(), NumCancelled: r.Cancelled(), NumSkipped: r.Skipped(),
+		Tolerance: dag.Tolerance{Count: r.ToleranceCount(), Percent: r.TolerancePercent()},
 	}
 	setRuleFlags(&n, flags)
 	n.Released = true
@@ -138,35 +138,35 @@ func (g *graph) putRoot(r tables.Raw) {
 }
 
 // put takes a row in the shape of the queries of nodes.
-func (gs *graphs) put(r tables.Raw) { gs.get(r.ID(1)).putNode(r) }
+func (gs *graphs) put(r db.NodeView) { gs.get(r.WorkflowID()).putNode(r) }
 
-func (g *graph) putNode(r tables.Raw) dag.ID {
-	id := dag.ID(r.Int4(2))
+func (g *graph) putNode(r db.NodeView) dag.ID {
+	id := dag.ID(r.Node())
 	if _, known := g.rows[id]; known {
 		return id
 	}
-	kind, flags := r.Int2(0), r.Int4(6)&^flagWait
+	kind, flags := r.Kind(), r.Flags()&^flagWait
 	n := dag.Node{
-		ID: id, Batch: dag.ID(r.Int4(3)), IsBatch: kind == rowBatch,
-		State: dag.State(r.Int2(4)), Outcome: dag.Outcome(r.Int2(5)),
-		Need: r.Int4(7), Slack: r.Int4(8), Join: r.Int4(9), Life: r.Int4(10), ReleasedBy: dag.ID(r.Int4(11)),
-		Hi: -1, Wait: r.Int4(6)&flagWait != 0,
+		ID: id, Batch: dag.ID(r.Batch()), IsBatch: kind == rowBatch,
+		State: dag.State(r.State()), Outcome: dag.Outcome(r.Outcome()),
+		Need: r.Need(), Slack: r.Slack(), Join: r.JoinK(), Life: r.Life(), ReleasedBy: dag.ID(r.ReleasedBy()),
+		Hi: -1, Wait: r.Flags()&flagWait != 0,
 	}
 	setRuleFlags(&n, flags)
 	switch kind {
 	case rowOpen:
-		n.Total = r.Int4(15)
+		n.Total = r.Total()
 		if n.Parked { // to the rules it is released
 			n.State, n.Awaits, n.Need = dag.Released, dag.ID(n.Need), 0
 		}
 		n.Released = n.State == dag.Released
 	case rowBatch:
-		n.Lo, n.Hi, n.Total = dag.ID(r.Int4(13)), dag.ID(r.Int4(14)), r.Int4(15)
-		n.NumSucceeded, n.NumFailed, n.NumCancelled, n.NumSkipped = r.Int4(16), r.Int4(17), r.Int4(18), r.Int4(19)
-		n.Tolerance = dag.Tolerance{Count: r.Int4(20), Percent: r.Float8(21)}
+		n.Lo, n.Hi, n.Total = dag.ID(r.Lo()), dag.ID(r.Hi()), r.Total()
+		n.NumSucceeded, n.NumFailed, n.NumCancelled, n.NumSkipped = r.Succeeded(), r.Failed(), r.Cancelled(), r.Skipped()
+		n.Tolerance = dag.Tolerance{Count: r.ToleranceCount(), Percent: r.TolerancePercent()}
 	}
 	g.region.Put(n)
-	g.rows[id] = nodeRow{kind: kind, flags: flags, turn: r.Int4(12), priority: r.Int2(22), opts: r.Bytes(23), attempt: r.Int2(24), was: n}
+	g.rows[id] = nodeRow{kind: kind, flags: flags, turn: r.Turn(), priority: r.Priority(), opts: r.Opts(), attempt: r.Attempt(), was: n}
 	return id
 }
 
@@ -393,37 +393,37 @@ func (gs *graphs) load(ctx context.Context, w *pipelinedTx, l *missing) (map[uid
 	out, in, member := map[end][]dag.Edge{}, map[end][]dag.Edge{}, map[end][]dag.ID{}
 	var ends []end
 	if len(l.outs) > 0 {
-		w.each(func(r tables.Raw) {
+		queueQuery(w, tables.OfOneDay(db.EdgesOutQuery, l.outIDs), l.outIDs, l.outs).forEach(func(r db.EdgeView) {
 			e := edgeOf(r)
-			parent := end{r.ID(0), e.Parent}
+			parent := end{r.WorkflowID(), e.Parent}
 			out[parent] = append(out[parent], e)
-			ends = append(ends, end{r.ID(0), e.Child})
-		}, tables.OfOneDay(db.EdgesOutSQL, l.outIDs), l.outIDs, l.outs)
+			ends = append(ends, end{r.WorkflowID(), e.Child})
+		})
 	}
 	if len(l.ins) > 0 {
-		w.each(func(r tables.Raw) {
+		queueQuery(w, tables.OfOneDay(db.EdgesInQuery, l.inIDs), l.inIDs, l.ins).forEach(func(r db.EdgeView) {
 			e := edgeOf(r)
-			child := end{r.ID(0), e.Child}
+			child := end{r.WorkflowID(), e.Child}
 			in[child] = append(in[child], e)
-			ends = append(ends, end{r.ID(0), e.Parent})
-		}, tables.OfOneDay(db.EdgesInSQL, l.inIDs), l.inIDs, l.ins)
+			ends = append(ends, end{r.WorkflowID(), e.Parent})
+		})
 	}
-	putMember := func(r tables.Raw) {
-		id := gs.get(r.ID(1)).putNode(r)
-		batch := end{r.ID(1), dag.ID(r.Int4(3))}
+	putMember := func(r db.NodeView) {
+		id := gs.get(r.WorkflowID()).putNode(r)
+		batch := end{r.WorkflowID(), dag.ID(r.Batch())}
 		member[batch] = append(member[batch], id)
 	}
 	if p := &l.calls; len(p.Ids) > 0 {
-		w.each(putMember, tables.OfOneDay(db.CallNodesSQL, p.Ids), p.Ids, p.Flows, p.Troubled)
+		queueQuery(w, tables.OfOneDay(db.CallNodesQuery, p.Ids), p.Ids, p.Flows, p.Troubled).forEach(putMember)
 	}
 	if len(l.members) > 0 {
 		for _, m := range l.graphs {
 			m.g.readAdditions(w)
 		}
-		w.each(putMember, tables.OfOneDay(db.MembersOfSQL, l.memberIDs), l.memberIDs, l.members, l.los, l.hi, l.troubled)
+		queueQuery(w, tables.OfOneDay(db.MembersOfQuery, l.memberIDs), l.memberIDs, l.members, l.los, l.hi, l.troubled).forEach(putMember)
 	}
 	if len(l.nodes) > 0 {
-		w.each(gs.put, tables.OfOneDay(db.NodesByNumberSQL, l.nodeIDs), l.nodeIDs, l.nodes)
+		queueQuery(w, tables.OfOneDay(db.NodesByNumberQuery, l.nodeIDs), l.nodeIDs, l.nodes).forEach(gs.put)
 	}
 	if err := w.send(ctx); err != nil {
 		return nil, err
@@ -458,14 +458,14 @@ func (gs *graphs) load(ctx context.Context, w *pipelinedTx, l *missing) (map[uid
 		}
 	}
 	if len(rest.nodes) > 0 {
-		w.each(gs.put, tables.OfOneDay(db.NodesByNumberSQL, rest.nodeIDs), rest.nodeIDs, rest.nodes)
+		queueQuery(w, tables.OfOneDay(db.NodesByNumberQuery, rest.nodeIDs), rest.nodeIDs, rest.nodes).forEach(gs.put)
 	}
 	return lacking, w.send(ctx)
 }
 
 // edgeOf reads a row of the queries of edges.
-func edgeOf(r tables.Raw) dag.Edge {
-	return dag.Edge{Parent: dag.ID(r.Int4(1)), Child: dag.ID(r.Int4(2)), On: dag.Outcome(r.Int2(3))}
+func edgeOf(r db.EdgeView) dag.Edge {
+	return dag.Edge{Parent: dag.ID(r.Parent()), Child: dag.ID(r.Child()), On: dag.Outcome(r.OnSet())}
 }
 
 // jobOptions decodes a row's options; faulty or absent ones read as none.

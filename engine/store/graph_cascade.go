@@ -7,7 +7,6 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -66,8 +65,8 @@ func (s *Store) step(ctx context.Context, reign model.Reign, id uid.Workflow, no
 	gs := s.newGraphs()
 	gs.lock(w, []uid.Workflow{id})
 	cursors := map[dag.ID]int32{}
-	w.each(func(r tables.Raw) { cursors[dag.ID(r.Int4(0))] = r.Int4(1) }, db.CascadesSQL, id, nodes)
-	w.each(gs.put, db.BatchesUpSQL, slices.Repeat([]uid.Workflow{id}, len(nodes)), nodes)
+	queueQuery(w, db.CascadesQuery, id, nodes).forEach(func(r db.CascadesView) { cursors[dag.ID(r.Node())] = r.Cursor() })
+	queueQuery(w, db.BatchesUpQuery, slices.Repeat([]uid.Workflow{id}, len(nodes)), nodes).forEach(gs.put)
 	if err := w.send(ctx); err != nil {
 		return eff, nil, err
 	}
@@ -143,7 +142,7 @@ func (s *Store) loadSteps(ctx context.Context, w *pipelinedTx, g *graph, steps [
 	chunk := s.cascadeChunkOr()
 	for _, c := range steps {
 		batch, _ := g.region.Node(c.node)
-		w.each(func(r tables.Raw) { c.members = append(c.members, dag.ID(r.Int4(0))) }, db.OpenMembersSQL, g.id, c.cursor, int32(batch.Hi), int32(c.node), chunk+1)
+		queueQuery(w, db.OpenMembersQuery, g.id, c.cursor, int32(batch.Hi), int32(c.node), chunk+1).forEach(func(r db.OpenMembersView) { c.members = append(c.members, dag.ID(r.Node())) })
 	}
 	if err := w.send(ctx); err != nil {
 		return err
@@ -159,7 +158,7 @@ func (s *Store) loadSteps(ctx context.Context, w *pipelinedTx, g *graph, steps [
 		}
 	}
 	if len(nodes) > 0 {
-		w.each(func(r tables.Raw) { g.putNode(r) }, db.NodesByNumberSQL, slices.Repeat([]uid.Workflow{g.id}, len(nodes)), nodes)
+		queueQuery(w, db.NodesByNumberQuery, slices.Repeat([]uid.Workflow{g.id}, len(nodes)), nodes).forEach(func(r db.NodeView) { g.putNode(r) })
 	}
 	return w.send(ctx)
 }

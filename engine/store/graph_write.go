@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/engine/unique"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -307,18 +308,18 @@ func micros(d *durationpb.Duration) int64 {
 
 // queue queues the statements for all that was added.
 func (wr *writer) queue(w *pipelinedTx) {
-	ready := func(r tables.Raw) { wr.eff.ready(r.Ready()) }
+	ready := func(r db.ReadyView) { wr.eff.ready(takeover.ReadyRow(r)) }
 	if p := &wr.keep; len(p.Ids) > 0 {
 		w.queue(db.KeepEndsSQL, p.Ids, p.Nodes)
 	}
 	if p := &wr.revive; len(p.Ids) > 0 {
-		w.each(ready, db.ReviveJobsSQL, p.Ids, p.Nodes, p.States, p.Needs, p.Slacks, p.Flags, p.Lives, p.ReleasedBys, p.Budgets, p.Delays, p.Waits, p.Deadlines)
+		queueQuery(w, db.ReviveJobsQuery, p.Ids, p.Nodes, p.States, p.Needs, p.Slacks, p.Flags, p.Lives, p.ReleasedBys, p.Budgets, p.Delays, p.Waits, p.Deadlines).forEach(ready)
 	}
 	if p := &wr.set; len(p.Ids) > 0 {
 		w.queue(db.SetJobsSQL, p.Ids, p.Nodes, p.States, p.Needs, p.Slacks, p.Flags, p.Lives, p.ReleasedBys)
 	}
 	if p := &wr.release; len(p.Ids) > 0 {
-		w.each(ready, db.ReleaseJobsSQL, p.Ids, p.Nodes, p.ReleasedBys, p.Flags, p.Lives, p.Delays, p.Waits, p.Deadlines)
+		queueQuery(w, db.ReleaseJobsQuery, p.Ids, p.Nodes, p.ReleasedBys, p.Flags, p.Lives, p.Delays, p.Waits, p.Deadlines).forEach(ready)
 	}
 	if p := &wr.end; len(p.Ids) > 0 {
 		w.queue(db.EndJobsSQL, p.Ids, p.Nodes, p.Outcomes, p.Flags, p.Lives, p.ReleasedBys)

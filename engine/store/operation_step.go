@@ -154,18 +154,18 @@ func (s *Store) holdAll(ctx context.Context, w *pipelinedTx, jobs []uid.Job) (gs
 		if _, locked := g.region.Node(dag.Root); locked {
 			continue
 		}
-		put := func(r tables.Raw) {
+		put := func(r db.LoneJobView) {
 			g.putLone(r)
 			g.rootImplied = true
 		}
-		w.each(put, db.LockLoneSQL, id)
-		w.each(put, db.LockFinishedLoneSQL, id)
+		queueQuery(w, db.LockLoneQuery, id).forEach(put)
+		queueQuery(w, db.LockFinishedLoneQuery, id).forEach(put)
 	}
-	w.each(func(r tables.Raw) {
-		if g := gs.get(r.ID(1)); !g.rootImplied {
+	queueQuery(w, db.NodesByNumberQuery, nodes.Ids, nodes.Nodes).forEach(func(r db.NodeView) {
+		if g := gs.get(r.WorkflowID()); !g.rootImplied {
 			g.putNode(r)
 		}
-	}, db.NodesByNumberSQL, nodes.Ids, nodes.Nodes)
+	})
 	if err := w.send(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -209,7 +209,7 @@ func (s *Store) operateRules(ctx context.Context, w *pipelinedTx, gs *graphs, op
 		}
 	}
 	if len(batches.Ids) > 0 {
-		w.each(gs.put, db.BatchesUpSQL, batches.Ids, batches.Nodes)
+		queueQuery(w, db.BatchesUpQuery, batches.Ids, batches.Nodes).forEach(gs.put)
 	}
 	leased := func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil }
 	for {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
@@ -82,15 +81,28 @@ func (w *pipelinedTx) queue(sql string, args ...any) *pgx.QueuedQuery {
 	return w.batch.Queue(sql, args...)
 }
 
-// each queues a query and has its rows read by f.
-func (w *pipelinedTx) each(f func(tables.Raw), sql string, args ...any) {
+// queueQuery queues a query whose rows are read. Call forEach on the result. It is not a method of pipelinedTx,
+// because methods cannot have type parameters.
+func queueQuery[V db.View](w *pipelinedTx, query db.Query[V], args ...any) queuedQuery[V] {
 	if w.plan != nil {
-		sql = forPlan(sql)
+		query = db.Query[V](forPlan(string(query)))
 	}
-	w.batch.Queue(sql, args...).Query(func(rows pgx.Rows) error {
-		return tables.EachRow(rows, func(r tables.Raw) {
-			w.read++
-			f(r)
+	return queuedQuery[V]{tx: w, queued: w.batch.Queue(string(query), args...), query: query}
+}
+
+// queuedQuery is a query of a pipelinedTx that has not been sent yet.
+type queuedQuery[V db.View] struct {
+	tx     *pipelinedTx
+	query  db.Query[V]
+	queued *pgx.QueuedQuery
+}
+
+// forEach arranges that read is called with each row. That happens during the next send or commit.
+func (q queuedQuery[V]) forEach(read func(V)) {
+	q.queued.Query(func(rows pgx.Rows) error {
+		return q.query.ReadRows(rows, func(row V) {
+			q.tx.read++
+			read(row)
 		})
 	})
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -17,7 +16,8 @@ func readMuch(t *testing.T, w *pipelinedTx, id uid.Workflow) {
 	t.Helper()
 	rows := 0
 	w.queue(db.LockWorkflowsSQL, []uid.Workflow{id})
-	w.each(func(tables.Raw) { rows++ }, `SELECT generate_series(1, $1::int4)`, int32(muchRead))
+	const numbers db.Query[db.OpenMembersView] = `SELECT generate_series(1, $1::int4)`
+	queueQuery(w, numbers, int32(muchRead)).forEach(func(db.OpenMembersView) { rows++ })
 	if err := w.send(context.Background()); err != nil || rows != muchRead {
 		t.Fatalf("%d rows, %v", rows, err)
 	}
@@ -46,7 +46,8 @@ func TestTimeToThink(t *testing.T) {
 		begun := lastSign(t, s)
 		until(t, "a sign of life", func() bool { return lastSign(t, s) > begun })
 		most := ""
-		w.each(func(r tables.Raw) { most = r.Text(0) }, `SELECT current_setting('idle_in_transaction_session_timeout')`)
+		const setting db.Query[db.TakenNamesView] = `SELECT current_setting('idle_in_transaction_session_timeout')`
+		queueQuery(w, setting).forEach(func(r db.TakenNamesView) { most = r.Name() })
 		if err := w.send(ctx); err != nil || most != writeTime.String() {
 			t.Fatalf("%v to put a write together, %v", most, err)
 		}

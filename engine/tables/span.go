@@ -34,7 +34,7 @@ func SpanOf(ids []uid.Workflow) Span {
 // all of its workflows are of yesterday, today or tomorrow, as most are. Those
 // partitions are there: retention keeps at least 48 hours. Through the whole table,
 // Postgres would lock every day that there is, for each statement.
-func OfOneDay(sql string, lists ...[]uid.Workflow) string {
+func OfOneDay[SQL ~string](sql SQL, lists ...[]uid.Workflow) SQL {
 	var d Day
 	var first, next uid.Workflow
 	for _, ids := range lists {
@@ -51,9 +51,9 @@ func OfOneDay(sql string, lists ...[]uid.Workflow) string {
 	if today := DayOf(time.Now()); d < today-1 || d > today+1 {
 		return sql
 	}
-	return strings.NewReplacer(
+	return SQL(strings.NewReplacer(
 		" finished_jobs f", " finished_jobs"+d.Suffix()+" f",
 		" attempts a", " attempts"+d.Suffix()+" a",
 		" edges e", " edges"+d.Suffix()+" e",
-	).Replace(sql)
+	).Replace(string(sql)))
 }

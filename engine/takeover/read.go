@@ -59,15 +59,13 @@ func (s *Reader) Load(ctx context.Context, loads []dispatch.Load) ([]dispatch.Lo
 	var now int64
 	batch := &pgx.Batch{}
 	s.clock.Ask(batch, func(t time.Time) { now = t.UnixMicro() })
-	batch.Queue(db.LoadReadySQL, p.Ords, p.Routes, p.Keys, p.Priorities, p.RunAts, p.Ids, p.Nodes, p.Lims).Query(func(rows pgx.Rows) error {
-		return tables.EachRow(rows, func(r tables.Raw) {
-			i := r.Int4(0)
-			l := &loaded[i]
-			if len(l.Rows) == manyRows {
-				l.Rows = slices.Grow(l.Rows, max(loads[i].Limit-manyRows, 0))
-			}
-			l.Rows = append(l.Rows, r.Ready())
-		})
+	db.LoadReadyQuery.Queue(batch, p.Ords, p.Routes, p.Keys, p.Priorities, p.RunAts, p.Ids, p.Nodes, p.Lims).ForEach(func(r db.ReadyView) {
+		i := r.Ord()
+		l := &loaded[i]
+		if len(l.Rows) == manyRows {
+			l.Rows = slices.Grow(l.Rows, max(loads[i].Limit-manyRows, 0))
+		}
+		l.Rows = append(l.Rows, ReadyRow(r))
 	})
 	if err := s.flush.SendBatch(ctx, batch).Close(); err != nil {
 		return nil, fmt.Errorf("load windows: %w", err)
@@ -104,20 +102,18 @@ func (s *Reader) Walk(ctx context.Context, after dispatch.LanePriority, first bo
 		after = beforeAll
 	}
 	chunk := max(min(walkChunk, limit), perLane+1)
-	streams := func() (string, []any) {
-		return db.WalkStreamsSQL, []any{after.Route, after.Key, after.Priority, int32(chunk)}
+	streams := func() (db.Query[db.ReadyView], []any) {
+		return db.WalkStreamsQuery, []any{after.Route, after.Key, after.Priority, int32(chunk)}
 	}
-	sql, args := streams()
+	query, args := streams()
 	for {
 		var now int64
 		read := 0
 		batch := &pgx.Batch{}
 		s.clock.Ask(batch, func(t time.Time) { now = t.UnixMicro() })
-		batch.Queue(sql, args...).Query(func(rows pgx.Rows) error {
-			return tables.EachRow(rows, func(r tables.Raw) {
-				read++
-				w.row(r, now)
-			})
+		query.Queue(batch, args...).ForEach(func(r db.ReadyView) {
+			read++
+			w.row(r, now)
 		})
 		if err := s.flush.SendBatch(ctx, batch).Close(); err != nil {
 			return nil, false, fmt.Errorf("walk the ready jobs: %w", err)
@@ -132,14 +128,14 @@ func (s *Reader) Walk(ctx context.Context, after dispatch.LanePriority, first bo
 		last := &w.loaded[len(w.loaded)-1]
 		if len(last.Rows) < perLane {
 			r := &last.Rows[len(last.Rows)-1]
-			sql, args = db.WalkRowsSQL, []any{r.Lane.Route, r.Lane.Key, r.Priority, cursorTime(r.RunAt), r.Job.Workflow, r.Job.Node, int32(chunk)}
+			query, args = db.WalkRowsQuery, []any{r.Lane.Route, r.Lane.Key, r.Priority, cursorTime(r.RunAt), r.Job.Workflow, r.Job.Node, int32(chunk)}
 			continue
 		}
 		if w.total >= limit {
 			return w.loaded, true, nil
 		}
 		after = last.Lane
-		sql, args = streams()
+		query, args = streams()
 	}
 }
 
@@ -151,11 +147,11 @@ type walk struct {
 	done           bool // the limit is reached; the last stream is complete
 }
 
-func (w *walk) row(r tables.Raw, now int64) {
+func (w *walk) row(r db.ReadyView, now int64) {
 	if w.done {
 		return
 	}
-	lane := dispatch.LanePriority{Lane: dispatch.Lane{Route: r.Int4(3), Key: r.Text(4)}, Priority: r.Int2(5)}
+	lane := dispatch.LanePriority{Lane: dispatch.Lane{Route: r.Route(), Key: r.Key()}, Priority: r.Priority()}
 	if n := len(w.loaded); n == 0 || w.loaded[n-1].Lane != lane {
 		w.end()
 		if w.total >= w.limit {
@@ -166,7 +162,7 @@ func (w *walk) row(r tables.Raw, now int64) {
 	}
 	last := &w.loaded[len(w.loaded)-1]
 	if len(last.Rows) < w.perLane {
-		last.Rows = append(last.Rows, r.Ready())
+		last.Rows = append(last.Rows, ReadyRow(r))
 		w.total++
 	} else {
 		last.End = false
@@ -209,11 +205,11 @@ func (s *Reader) Leases(ctx context.Context, leases []fsm.Lease) ([]LeaseFact, e
 			p.Nodes = append(p.Nodes, l.Job.Node)
 			facts[start+i].Lease = l
 		}
-		rows, err := s.flush.Query(ctx, db.LeasedRowsSQL, p.Ords, p.Ids, p.Nodes)
+		rows, err := s.flush.Query(ctx, string(db.LeasedRowsQuery), p.Ords, p.Ids, p.Nodes)
 		if err == nil {
-			err = tables.EachRow(rows, func(r tables.Raw) {
-				row := r.Ready()
-				f := &facts[r.Int4(0)]
+			err = db.LeasedRowsQuery.ReadRows(rows, func(r db.ReadyView) {
+				row := ReadyRow(r)
+				f := &facts[r.Ord()]
 				f.Row = &row
 				f.Held = row.Turn == f.Lease.Turn
 			})

@@ -43,18 +43,16 @@ func (e *Ends) Queue(b *pgx.Batch) {
 	if len(e.again) > 0 {
 		b.Queue(db.KeepKeysSQL, e.again)
 		b.Queue(db.TakeKeysAgainSQL, e.again)
-		b.Queue(db.LostKeysSQL, e.again).Query(func(rows pgx.Rows) error {
-			return tables.EachRow(rows, func(r tables.Raw) { e.lost = lost(r) })
-		})
+		db.LostKeysQuery.Queue(b, e.again).ForEach(func(r db.LostKeysView) { e.lost = lost(r) })
 	}
 }
 
 // lost is the refusal of a run whose key another one has taken.
-func lost(r tables.Raw) error {
-	if r[1] == nil {
-		return fmt.Errorf("%w: another workflow has just held its unique key %q; try again", model.ErrRefused, r.Text(0))
+func lost(r db.LostKeysView) error {
+	if r.HolderIsNull() {
+		return fmt.Errorf("%w: another workflow has just held its unique key %q; try again", model.ErrRefused, r.Key())
 	}
-	return fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that one, or wait until it ends", model.ErrRefused, r.ID(1), r.Text(0))
+	return fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that one, or wait until it ends", model.ErrRefused, r.Holder(), r.Key())
 }
 
 // Uncertain reports whether the transaction may commit only after Lost is known.

@@ -67,9 +67,7 @@ func queueRead(b *pgx.Batch, job uid.Job, from int32) func() (*heddlev1.FlowStat
 	var damaged error
 	b.Queue(db.FlowHeadSQL, job.Workflow, job.Node).Query(func(rows pgx.Rows) error {
 		if rows.Next() {
-			var head db.FlowHeadRow
-			err := rows.Scan(&head.Writes, &head.Life, &head.Flags, &head.Now, &head.Era, &head.PublishedSum, &head.Unreached, &head.Args, &head.CountedEras, &head.Forgotten,
-				&head.Undos, &head.UndoPositions, &head.Waived, &head.Continued, &head.Rejected, &head.Unbound)
+			head, err := pgx.RowToStructByPos[db.FlowHeadRow](rows)
 			if err != nil {
 				return err
 			}
@@ -80,27 +78,23 @@ func queueRead(b *pgx.Batch, job uid.Job, from int32) func() (*heddlev1.FlowStat
 		}
 		return rows.Err()
 	})
-	b.Queue(db.ReadCallsSQL, job.Workflow, job.Node, from, pageBytes).Query(func(rows pgx.Rows) error {
-		return tables.EachRow(rows, func(row tables.Raw) {
-			c, err := callOf(row, state.GetLife())
-			if err != nil {
-				damaged = err
-			}
-			calls, bytes = append(calls, c), row.Int8(13)
-		})
+	db.ReadCallsQuery.Queue(b, job.Workflow, job.Node, from, pageBytes).ForEach(func(row db.ReadCallsView) {
+		c, err := callOf(row, state.GetLife())
+		if err != nil {
+			damaged = err
+		}
+		calls, bytes = append(calls, c), row.Bytes()
 	})
-	b.Queue(db.ReadMailSQL, pageBytes, mailOfSignal+1, job.Workflow, job.Node).Query(func(rows pgx.Rows) error {
-		last, count := map[string]*heddlev1.Mail{}, map[string]int{}
-		return tables.EachRow(rows, func(row tables.Raw) {
-			signal := row.Text(1)
-			count[signal]++
-			if row[3] == nil || count[signal] > mailOfSignal {
-				last[signal].More = true
-				return
-			}
-			last[signal] = &heddlev1.Mail{Number: row.Int8(0), Signal: signal, SentUs: row.Micros(2), Value: row.Bytes(3)}
-			mail = append(mail, last[signal])
-		})
+	last, count := map[string]*heddlev1.Mail{}, map[string]int{}
+	db.ReadMailQuery.Queue(b, pageBytes, mailOfSignal+1, job.Workflow, job.Node).ForEach(func(row db.ReadMailView) {
+		signal := row.Signal()
+		count[signal]++
+		if row.BodyIsNull() || count[signal] > mailOfSignal {
+			last[signal].More = true
+			return
+		}
+		last[signal] = &heddlev1.Mail{Number: row.Number(), Signal: signal, SentUs: row.SentAt(), Value: row.Body()}
+		mail = append(mail, last[signal])
 	})
 	return func() (*heddlev1.FlowState, error) {
 		switch {
@@ -133,24 +127,24 @@ func orZero(n *int32) int32 {
 }
 
 // callOf reads a row of ReadCalls. life is that of the flow.
-func callOf(row tables.Raw, life int32) (*heddlev1.Call, error) {
-	c, err := tables.DecodeCall(row[1], row[14])
+func callOf(row db.ReadCallsView, life int32) (*heddlev1.Call, error) {
+	c, err := tables.DecodeCall(row.BodyNoCopy(), row.NotesNoCopy())
 	if err != nil {
 		return c, err
 	}
-	c.Node = row.Int4(0)
+	c.Node = row.Child()
 	if c.Node == 0 || c.Unfilled {
 		return c, nil
 	}
-	flags := row.Int4(2)
-	c.Outcome, c.EndedUs, c.Args, c.Result, c.Error = heddlev1.Outcome(row.Int2(3)), row.Micros(4), row.Bytes(5), row.Bytes(6), row.Text(7)
-	c.MayHaveRun = row.Bool(15)
+	flags := row.Flags()
+	c.Outcome, c.EndedUs, c.Args, c.Result, c.Error = heddlev1.Outcome(row.Outcome()), row.EndedAt(), row.Args(), row.Result(), row.Error()
+	c.MayHaveRun = row.MayHaveRun()
 	c.CancelRequested = flags&(tables.FlagCancelled|tables.FlagStopping) != 0
 	// A batch that was cancelled before it was complete is filled anew after a retry.
 	c.Filling = c.Filling || flags&tables.FlagFilling != 0 && c.Life < life && !c.Used
-	if row[8] != nil && c.Outcome != 0 {
+	if !row.TotalIsNull() && c.Outcome != 0 {
 		c.Counts = &heddlev1.Counts{
-			Total: int64(row.Int4(8)), Succeeded: int64(row.Int4(9)), Failed: int64(row.Int4(10)), Cancelled: int64(row.Int4(11)), Skipped: int64(row.Int4(12)),
+			Total: int64(row.Total()), Succeeded: int64(row.Succeeded()), Failed: int64(row.Failed()), Cancelled: int64(row.Cancelled()), Skipped: int64(row.Skipped()),
 		}
 	}
 	return c, nil

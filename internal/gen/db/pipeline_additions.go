@@ -4,12 +4,9 @@ import "sort"
 
 // The SQL text of what jobs add to their workflows, and of what goes when a job begins anew.
 const (
-	AdditionOfJobSQL     = additionOfJob
 	PutAdditionOfJobSQL  = putAdditionOfJob
 	PutReturnedGraphsSQL = putReturnedGraphs
-	AdditionsSQL         = additions
 	ReplaceAdditionsSQL  = replaceAdditions
-	HeadersOfWorkflowSQL = headersOfWorkflow
 	ForgetProgressSQL    = forgetProgress
 )
 

@@ -39,8 +39,6 @@ const (
 	HaveMailSQL             = haveMail
 	FirstStartsSQL          = firstStarts
 	SetFlowJobSQL           = setFlowJob
-	LockedRunsSQL           = lockedRuns
-	DroppedMessagesSQL      = droppedMessages
 	HandOverMailboxesSQL    = handOverMailboxes
 	SpendStartsSQL          = spendStarts
 	RejectUnreadSQL         = rejectUnread

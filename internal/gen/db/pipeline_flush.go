@@ -1,17 +1,14 @@
 package db
 
 // The SQL text of queries that travel in pipelines with others. The queries
-// themselves live in queries/; what comes back is read by engine/store from
-// the binary rows, in the order of their columns.
+// themselves live in queries/. Those whose rows are read through a view
+// have their constants in row_views.go.
 const (
 	FenceSQL             = fence
 	WriteCommitRecordSQL = writeCommitRecord
 	SetIdleTimeoutSQL    = setIdleTimeout
 
-	LoadReadySQL   = loadReady
-	WalkStreamsSQL = walkStreams
-	WalkRowsSQL    = walkRows
-	LeasedRowsSQL  = leasedRows
+	LeasedRowsSQL = leasedRows
 
 	LockLoneJobsSQL  = lockLoneJobs
 	FinishLoneSQL    = finishLone
@@ -24,43 +21,33 @@ const (
 	FindAttemptsSQL  = findAttempts
 
 	EdgesOfEndsSQL   = edgesOfEnds
-	BatchesUpSQL     = batchesUp
 	NodesByNumberSQL = nodesByNumber
 	EdgesOutSQL      = edgesOut
 	EdgesInSQL       = edgesIn
 	MembersOfSQL     = membersOf
 
-	ReleaseJobsSQL      = releaseJobs
-	SetJobsSQL          = setJobs
-	EndJobsSQL          = endJobs
-	KeepEndsSQL         = keepEnds
-	ReviveJobsSQL       = reviveJobs
-	SetFinishedSQL      = setFinished
-	SetResultSQL        = setResult
-	KeepSignalSQL       = keepSignal
-	UnsignalledNodesSQL = unsignalledNodes
-	PutResultSQL        = putResult
-	SetBatchesSQL       = setBatches
-	SetWorkflowsSQL     = setWorkflows
-	AddAuditSQL         = addAudit
-	AddAuditsSQL        = addAudits
-	ChangeArgsSQL       = changeArgs
-	NoteTriedSQL        = noteTried
-	PutCascadesSQL      = putCascades
-	DropCascadesSQL     = dropCascades
-	MoveCascadeSQL      = moveCascade
-	CascadesSQL         = cascades
-	OpenMembersSQL      = openMembers
+	ReleaseJobsSQL  = releaseJobs
+	SetJobsSQL      = setJobs
+	EndJobsSQL      = endJobs
+	KeepEndsSQL     = keepEnds
+	SetFinishedSQL  = setFinished
+	SetResultSQL    = setResult
+	KeepSignalSQL   = keepSignal
+	PutResultSQL    = putResult
+	SetBatchesSQL   = setBatches
+	SetWorkflowsSQL = setWorkflows
+	AddAuditSQL     = addAudit
+	AddAuditsSQL    = addAudits
+	ChangeArgsSQL   = changeArgs
+	NoteTriedSQL    = noteTried
+	PutCascadesSQL  = putCascades
+	DropCascadesSQL = dropCascades
+	MoveCascadeSQL  = moveCascade
 
-	LockLoneSQL         = lockLone
-	LockFinishedLoneSQL = lockFinishedLone
 	AdoptWorkflowSQL    = adoptWorkflow
 	AdoptJobSQL         = adoptJob
 	AdoptFinishedJobSQL = adoptFinishedJob
-	TakenNamesSQL       = takenNames
-	AppendOfKeySQL      = appendOfKey
 	PutAppendKeySQL     = putAppendKey
-	WaitingJobsSQL      = waitingJobs
 	SetWaitsSQL         = setWaits
 	SetWorkflowFlagsSQL = setWorkflowFlags
 

@@ -3,6 +3,5 @@ package db
 // The statements about jobs that are left out, which travel in pipelines.
 const (
 	RememberLeftOutSQL = rememberLeftOut
-	LeftOutAmongSQL    = leftOutAmong
 	NoteLeftOutSQL     = noteLeftOut
 )

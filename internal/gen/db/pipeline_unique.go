@@ -7,5 +7,4 @@ const (
 	FreeKeysSQL      = freeKeys
 	KeepKeysSQL      = keepKeys
 	TakeKeysAgainSQL = takeKeysAgain
-	LostKeysSQL      = lostKeys
 )

@@ -1,0 +1,56 @@
+package main
+
+// view describes a type to generate. The type is called nameView, and each of its queries gets a constant called
+// after the query, such as LoadReadyQuery.
+type view struct {
+	name string
+	// queries must all return the same columns. If nil, the view is for the one query that has its name.
+	queries []string
+	// beginsWith names a view further up whose columns come first in this one. It may be empty.
+	beginsWith string
+}
+
+// views lists the queries that are read through views. After you add one, run make generate.
+var views = []view{
+	{name: "Ready", queries: []string{
+		"LoadReady", "WalkStreams", "WalkRows", "LeasedRows", "RequeueJobs", "ReleaseJobs", "ReviveJobs", "RunJobsNow", "SetFlows", "StartNextRuns",
+	}},
+	{name: "Node", queries: []string{"NodesByNumber", "BatchesUp", "MembersOf", "CallNodes"}},
+	{name: "EdgesOfEnds", beginsWith: "Node"},
+	{name: "FlowRows", beginsWith: "Node"},
+	{name: "LoneJob", queries: []string{"LockLone", "LockFinishedLone"}},
+	{name: "Edge", queries: []string{"EdgesOut", "EdgesIn"}},
+	{name: "NodeRange", queries: []string{"AdditionOfJob", "AppendOfKey"}},
+
+	{name: "Additions"},
+	{name: "CallsInTheWay"},
+	{name: "CallsOfEndedFlows"},
+	{name: "CallsToStandAt"},
+	{name: "Cascades"},
+	{name: "CloseMarks"},
+	{name: "DroppedMessages"},
+	{name: "EarlierGraphs"},
+	{name: "FindAddressees"},
+	{name: "FindAttempts"},
+	{name: "FindFinished"},
+	{name: "FindOpen"},
+	{name: "FinishNodes"},
+	{name: "FirstStarts"},
+	{name: "FlowHistories"},
+	{name: "HaveMail"},
+	{name: "HeadersOfWorkflow"},
+	{name: "LeftOutAmong"},
+	{name: "LockedRuns"},
+	{name: "LockWorkflows"},
+	{name: "LostKeys"},
+	{name: "MailboxSizes"},
+	{name: "OpenMembers"},
+	{name: "ReadCalls"},
+	{name: "ReadMail"},
+	{name: "StoreStepCalls"},
+	{name: "StoreSteps"},
+	{name: "TakenNames"},
+	{name: "UnsignalledNodes"},
+	{name: "WaitingJobs"},
+	{name: "WaivedFlows"},
+}
