@@ -42,7 +42,7 @@ type AppendRequest struct {
 // the first, how many there are, and whether this call has added them. It
 // locks the workflow, or the lone job, before it looks at anything: parents
 // that end meanwhile do so before or after, never in between (C8).
-func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n int32, created bool, eff model.Effects, err error) {
+func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n int32, created bool, effects model.Effects, err error) {
 	fail := func(err error) (dag.ID, int32, bool, model.Effects, error) {
 		return 0, 0, false, model.Effects{}, fmt.Errorf("append to workflow %s: %w", req.ID, err)
 	}
@@ -60,16 +60,16 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(err)
 	}
 	batch := max(req.Batch, dag.Root)
-	w, gs, lone, err := s.hold(ctx, req.Reign, req.ID)
+	tx, graphs, lone, err := s.hold(ctx, req.Reign, req.ID)
 	if err != nil {
 		return fail(err)
 	}
-	defer w.end()
-	look := s.lookAppend(w, gs, &req, batch, lone == nil)
-	if err := w.send(ctx); err != nil {
+	defer tx.close()
+	look := s.lookAppend(tx, graphs, &req, batch, lone == nil)
+	if err := tx.send(ctx); err != nil {
 		return fail(err)
 	}
-	g := gs.get(req.ID)
+	g := graphs.get(req.ID)
 	_, found := g.rows[batch]
 	switch {
 	case req.Lease != nil && !look.leased(g, req.Lease):
@@ -89,46 +89,46 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(err)
 	}
 	g.stampKeys(&event, g.appendScope(&req).Nodes(keyNodes(&req.Chunk)))
-	if l := req.Lease; l != nil && g.rows[dag.ID(l.Job.Node)].was.Batch == batch {
+	if l := req.Lease; l != nil && g.rows[dag.ID(l.Job.Node)].before.Batch == batch {
 		event = g.addedBy(dag.ID(l.Job.Node), lone != nil, false, event)
 	}
 	if lone != nil {
-		g.added.adopt = lone
+		g.addition.adopt = lone
 		g.rootImplied = false
 	}
 	g.events = []dag.Event{event}
-	refused, err := gs.decide(ctx, w, nil)
+	refused, err := graphs.decide(ctx, tx, nil)
 	if err == nil {
 		err = refused[req.ID]
 	}
 	if err == nil {
-		refused, err = rejoinSchedules(ctx, w, g)
+		refused, err = rejoinSchedules(ctx, tx, g)
 		err = cmp.Or(err, refused[req.ID])
 	}
 	if err != nil {
 		return fail(err)
 	}
 	first, n = event.New[0].ID, int32(len(event.New))
-	wr := &writer{}
-	wr.add(g)
-	if err := g.added.queue(w, g); err != nil {
+	writer := &decisionWriter{}
+	writer.addDecision(g)
+	if err := g.addition.queue(tx, g); err != nil {
 		return fail(err)
 	}
-	wr.queue(w)
+	writer.queue(tx)
 	switch {
 	case req.Key == "":
 	case req.Lease != nil:
-		w.queue(db.PutAdditionOfJobSQL, req.ID, req.Lease.Job.Node, req.Key, int32(first), n)
+		tx.queue(db.PutAdditionOfJobSQL, req.ID, req.Lease.Job.Node, req.Key, int32(first), n)
 	default:
-		w.queue(db.PutAppendKeySQL, req.ID, req.Key, int32(first), n)
+		tx.queue(db.PutAppendKeySQL, req.ID, req.Key, int32(first), n)
 	}
 	if req.Lease == nil { // what running jobs add, they are the authors of
-		w.queue(db.AddAuditSQL, req.ID, int32(first), "append", fmt.Sprintf(tables.AppendNote, n), access.From(ctx).Name)
+		tx.queue(db.AddAuditSQL, req.ID, int32(first), "append", fmt.Sprintf(tables.AppendNote, n), access.From(ctx).Name)
 	}
-	if err := w.commit(ctx); err != nil {
+	if err := tx.commit(ctx); err != nil {
 		return fail(err)
 	}
-	return first, n, true, wr.eff.list(), nil
+	return first, n, true, writer.effects.build(), nil
 }
 
 // appendLook is what an append finds behind the lock.
@@ -140,31 +140,31 @@ type appendLook struct {
 
 // lookAppend queues what an append has to know: whether its key is taken, what
 // its batch lies in, which of its names are taken, and the job that appends.
-func (s *Store) lookAppend(w *pipelinedTx, gs *graphs, req *AppendRequest, batch dag.ID, graph bool) *appendLook {
+func (s *Store) lookAppend(tx *pipelinedTx, graphs *graphSet, req *AppendRequest, batch dag.ID, graph bool) *appendLook {
 	look := &appendLook{}
 	taken := func(r db.NodeRangeView) { look.first, look.n = dag.ID(r.FirstNode()), r.Nodes() }
 	switch {
 	case req.Key == "":
 	case req.Lease != nil:
-		queueQuery(w, db.AdditionOfJobQuery, req.ID, req.Lease.Job.Node, req.Key).forEach(taken)
-		gs.readEarlierGraphs(w, jobList{ids: []uid.Workflow{req.ID}, nodes: []int32{req.Lease.Job.Node}})
+		queueQuery(tx, db.AdditionOfJobQuery, req.ID, req.Lease.Job.Node, req.Key).forEach(taken)
+		graphs.readEarlierGraphs(tx, jobList{ids: []uid.Workflow{req.ID}, nodes: []int32{req.Lease.Job.Node}})
 	default:
-		queueQuery(w, db.AppendOfKeyQuery, req.ID, req.Key).forEach(taken)
+		queueQuery(tx, db.AppendOfKeyQuery, req.ID, req.Key).forEach(taken)
 	}
 	if !graph {
 		return look
 	}
-	gs.get(req.ID).readHeaders(w)
-	gs.get(req.ID).readLeftOut(w, &req.Chunk)
+	graphs.get(req.ID).readHeaders(tx)
+	graphs.get(req.ID).readLeftOut(tx, &req.Chunk)
 	if batch != dag.Root {
-		queueQuery(w, db.NodesByNumberQuery, []uid.Workflow{req.ID}, []int32{int32(batch)}).forEach(gs.put) // it may be a flow
-		queueQuery(w, db.BatchesUpQuery, []uid.Workflow{req.ID}, []int32{int32(batch)}).forEach(gs.put)
+		queueQuery(tx, db.NodesByNumberQuery, []uid.Workflow{req.ID}, []int32{int32(batch)}).forEach(graphs.putNode) // it may be a flow
+		queueQuery(tx, db.BatchesUpQuery, []uid.Workflow{req.ID}, []int32{int32(batch)}).forEach(graphs.putNode)
 	}
 	if names := outerNames(&req.Chunk); len(names) > 0 {
-		queueQuery(w, db.TakenNamesQuery, req.ID, int32(batch), names).forEach(func(r db.TakenNamesView) { look.taken = append(look.taken, r.Name()) })
+		queueQuery(tx, db.TakenNamesQuery, req.ID, int32(batch), names).forEach(func(r db.TakenNamesView) { look.taken = append(look.taken, r.Name()) })
 	}
 	if req.Lease != nil {
-		queueQuery(w, db.NodesByNumberQuery, []uid.Workflow{req.ID}, []int32{req.Lease.Job.Node}).forEach(gs.put)
+		queueQuery(tx, db.NodesByNumberQuery, []uid.Workflow{req.ID}, []int32{req.Lease.Job.Node}).forEach(graphs.putNode)
 	}
 	return look
 }
@@ -172,5 +172,5 @@ func (s *Store) lookAppend(w *pipelinedTx, gs *graphs, req *AppendRequest, batch
 // leased tells whether the lease under which the append comes still holds.
 func (l *appendLook) leased(g *graph, lease *fsm.Lease) bool {
 	row, ok := g.rows[dag.ID(lease.Job.Node)]
-	return ok && lease.Job.Workflow == g.id && row.kind == rowOpen && row.turn == lease.Turn && row.was.State == dag.Released
+	return ok && lease.Job.Workflow == g.id && row.kind == rowOpen && row.turn == lease.Turn && row.before.State == dag.Released
 }

@@ -14,10 +14,10 @@ import (
 )
 
 // readHeaders queues the read of the workflow's headers, once.
-func (g *graph) readHeaders(w *pipelinedTx) {
-	if !g.headersAsked {
-		g.headersAsked = true
-		queueQuery(w, db.HeadersOfWorkflowQuery, g.id).forEach(func(r db.HeadersOfWorkflowView) { g.headers = r.Headers() })
+func (g *graph) readHeaders(tx *pipelinedTx) {
+	if !g.headersQueued {
+		g.headersQueued = true
+		queueQuery(tx, db.HeadersOfWorkflowQuery, g.id).forEach(func(r db.HeadersOfWorkflowView) { g.headers = r.Headers() })
 	}
 }
 
@@ -47,7 +47,7 @@ func (h *inheritance) give(n *model.NewNode) (*model.NewNode, error) {
 		return &node, nil
 	}
 	if h.merged == nil || !bytes.Equal(h.own, n.Job.Opts) {
-		o, all := jobOptions(n.Job.Opts), maps.Clone(h.headers)
+		o, all := decodeJobOptions(n.Job.Opts), maps.Clone(h.headers)
 		maps.Copy(all, o.GetHeaders())
 		o.Headers = all
 		merged, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)

@@ -34,12 +34,12 @@ type keyFacts struct {
 }
 
 // readEarlierGraphs queues the read of how many graphs these jobs have added in earlier lives.
-func (gs *graphs) readEarlierGraphs(w *pipelinedTx, jobs jobList) {
+func (graphs *graphSet) readEarlierGraphs(tx *pipelinedTx, jobs jobList) {
 	if len(jobs.ids) == 0 {
 		return
 	}
-	queueQuery(w, db.EarlierGraphsQuery, jobs.ids, jobs.nodes).forEach(func(r db.EarlierGraphsView) {
-		facts := &gs.get(r.ID()).keyFacts
+	queueQuery(tx, db.EarlierGraphsQuery, jobs.ids, jobs.nodes).forEach(func(r db.EarlierGraphsView) {
+		facts := &graphs.get(r.ID()).keyFacts
 		if facts.earlierGraphs == nil {
 			facts.earlierGraphs = map[dag.ID]int32{}
 		}
@@ -49,10 +49,10 @@ func (gs *graphs) readEarlierGraphs(w *pipelinedTx, jobs jobList) {
 
 // readCallFacts queues the reads for the keys of the nodes that rounds add: what their flows have forgotten, and
 // the batches that they go on filling.
-func (f *flush) readCallFacts(w *pipelinedTx, gs *graphs, p *roundsPlan) {
+func (f *flush) readCallFacts(tx *pipelinedTx, graphs *graphSet, p *roundsPlan) {
 	var flows, batches jobList
-	for _, r := range p.list {
-		item := &f.items[r.item]
+	for _, r := range p.items {
+		item := &f.items[r.index]
 		if item.Round == nil || len(item.Round.Nodes) == 0 {
 			continue
 		}
@@ -68,13 +68,13 @@ func (f *flush) readCallFacts(w *pipelinedTx, gs *graphs, p *roundsPlan) {
 		}
 	}
 	if len(batches.ids) > 0 {
-		queueQuery(w, db.BatchesUpQuery, batches.ids, batches.nodes).forEach(gs.put)
+		queueQuery(tx, db.BatchesUpQuery, batches.ids, batches.nodes).forEach(graphs.putNode)
 	}
 	if len(flows.ids) == 0 {
 		return
 	}
-	queueQuery(w, db.FlowHistoriesQuery, flows.ids, flows.nodes).forEach(func(r db.FlowHistoriesView) {
-		facts, id := &gs.get(r.WorkflowID()).keyFacts, dag.ID(r.Node())
+	queueQuery(tx, db.FlowHistoriesQuery, flows.ids, flows.nodes).forEach(func(r db.FlowHistoriesView) {
+		facts, id := &graphs.get(r.WorkflowID()).keyFacts, dag.ID(r.Node())
 		if facts.laps == nil {
 			facts.laps, facts.forgotten = map[dag.ID]int32{}, map[dag.ID][]byte{}
 		}
@@ -84,7 +84,7 @@ func (f *flush) readCallFacts(w *pipelinedTx, gs *graphs, p *roundsPlan) {
 
 // keyOf returns the idempotency key of a job whose row is loaded.
 func (g *graph) keyOf(job dag.ID) idempotency.Key {
-	return idempotency.OfJob(g.id, int32(job), jobOptions(g.rows[job].opts).GetKeyStamp())
+	return idempotency.OfJob(g.id, int32(job), decodeJobOptions(g.rows[job].opts).GetKeyStamp())
 }
 
 // thenScope returns the scope of the graph that a job returns.
@@ -128,7 +128,7 @@ func (k *callKeys) stamp(name string, add *model.CallNodes, event *dag.Event) {
 	if add.Into < 0 {
 		k.g.stampKeys(event, call.CallNodes(nodes))
 	} else {
-		before := k.g.rows[event.Node].was.Total + k.added[event.Node]
+		before := k.g.rows[event.Node].before.Total + k.added[event.Node]
 		k.g.stampKeys(event, call.Sequence(add.Into, before).Nodes(nodes))
 	}
 	for i := range event.New {
@@ -155,7 +155,7 @@ func keyNodes(chunk *model.Chunk) []idempotency.Node {
 func (g *graph) stampKeys(event *dag.Event, keys []idempotency.Key) {
 	tag := protowire.AppendTag(nil, stampField, protowire.BytesType)
 	for i := range event.New {
-		job := g.added.jobs[event.New[i].ID]
+		job := g.addition.jobs[event.New[i].ID]
 		if job == nil || job.job.Queue == model.WaitQueue {
 			continue
 		}
@@ -166,7 +166,7 @@ func (g *graph) stampKeys(event *dag.Event, keys []idempotency.Key) {
 // nextRunOptions returns the options of the run that follows a flow which was submitted alone. After Again, its
 // key follows from that of the flow. A run that a message starts is new work, and is known by its own id.
 func (g *graph) nextRunOptions(next uid.Workflow, opts []byte, again bool) ([]byte, error) {
-	options := jobOptions(opts)
+	options := decodeJobOptions(opts)
 	options.KeyStamp = nil
 	if again {
 		options.KeyStamp = g.keyOf(1).NextRun().Stamp(next)

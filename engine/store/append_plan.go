@@ -83,19 +83,19 @@ func (s *Store) knowChunk(ctx context.Context, chunk *model.Chunk) error {
 // gives the event that adds them to batch. They inherit its priority, and the
 // headers of the workflow. Taken are the names among theirs that the batch has.
 func (g *graph) append(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, taken []string) (dag.Event, error) {
-	return g.appendAs(s, now, batch, chunk, taken, &inheritance{headers: jobOptions(g.headers).GetHeaders(), most: s.config.MaxNodes})
+	return g.appendAs(s, now, batch, chunk, taken, &inheritance{headers: decodeJobOptions(g.headers).GetHeaders(), most: s.config.MaxNodes})
 }
 
 // appendAs is append for nodes that inherit something else.
 func (g *graph) appendAs(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, taken []string, heir *inheritance) (dag.Event, error) {
-	if g.added == nil {
-		g.added = newAddition(now)
-		g.added.first = g.nextNode
+	if g.addition == nil {
+		g.addition = newAddition(now)
+		g.addition.first = g.nextNode
 	}
 	priority := heir.priority
 	if row, ok := g.rows[batch]; ok {
 		priority = row.priority
-	} else if b, ok := g.added.batches[batch]; ok {
+	} else if b, ok := g.addition.batches[batch]; ok {
 		priority = b.Priority
 	}
 	limits := s.bounds()
@@ -105,7 +105,7 @@ func (g *graph) appendAs(s *Store, now time.Time, batch dag.ID, chunk *model.Chu
 	}
 	structure := chunkGraph(chunk, batch)
 	nodes, edges, err := structure.Grow(dag.Into{Batch: batch, First: dag.ID(g.nextNode), Taken: func(name string) bool {
-		return g.added.names[batchName{batch, name}] || slices.Contains(taken, name)
+		return g.addition.names[batchName{batch, name}] || slices.Contains(taken, name)
 	}}, limits)
 	if err != nil {
 		return dag.Event{}, create.AsInvalid(err)
@@ -142,7 +142,7 @@ func (g *graph) appendAs(s *Store, now time.Time, batch dag.ID, chunk *model.Chu
 		a.order = append(a.order, node.ID)
 	}
 	a.edges = edges
-	g.added.merge(a)
+	g.addition.merge(a)
 	g.nextNode += int32(len(nodes))
 	return dag.Event{Kind: dag.Append, Node: batch, New: nodes, Edges: edges}, nil
 }
@@ -150,7 +150,7 @@ func (g *graph) appendAs(s *Store, now time.Time, batch dag.ID, chunk *model.Chu
 // addedBy makes an event that of a job of its batch. The cancel of a lone job was
 // meant for the whole run, and so for what the job adds.
 func (g *graph) addedBy(job dag.ID, lone, returned bool, event dag.Event) dag.Event {
-	by := g.rows[job].was
+	by := g.rows[job].before
 	if lone && by.Cancelled {
 		root, _ := g.region.Node(dag.Root)
 		root.Cancelled = true
@@ -202,25 +202,25 @@ func outerNames(chunk *model.Chunk) []string {
 }
 
 // settle takes what the rules say of a new node.
-func (a *addition) settle(wr *writer, g *graph, c *dag.Change) {
+func (a *addition) settle(writer *decisionWriter, g *graph, c *dag.Change) {
 	n := &c.Node
 	if b, ok := a.batches[n.ID]; ok {
-		b.Flags = flagsOf(n, 0)
-		wr.batch(g, c, &nodeRow{kind: rowBatch, priority: b.Priority})
+		b.Flags = withRuleFlags(n, 0)
+		writer.addBatchChange(g, c, &nodeRow{kind: rowBatch, priority: b.Priority})
 		return
 	}
 	j := a.jobs[n.ID]
 	row := &j.row
-	row.Flags = flagsOf(n, row.Flags)
+	row.Flags = withRuleFlags(n, row.Flags)
 	if n.State == dag.Ended {
 		row.Flags &^= tables.FlagReleased
-		wr.openJob(g, c, &nodeRow{kind: rowOpen, flags: row.Flags})
+		writer.addOpenJobChange(g, c, &nodeRow{kind: rowOpen, flags: row.Flags})
 		return
 	}
-	row.Need, row.Slack = counters(n)
+	row.Need, row.Slack = blockedCounters(n)
 	if n.ReleasedBy != 0 {
 		// The insert of a submission knows no parent that has ended.
-		wr.setJob(g.id, n, row.Flags)
+		writer.addOpenJobUpdate(g.id, n, row.Flags)
 	}
 	if n.State != dag.Released {
 		return
@@ -229,7 +229,7 @@ func (a *addition) settle(wr *writer, g *graph, c *dag.Change) {
 	row.State = tables.StateReleased
 	row.RunAt = max(row.RunAt, now+j.job.Delay.Microseconds())
 	row.DeadlineAt, row.ExpiresAt = create.Clocks(row.RunAt, now, j.job.WaitTimeout, j.job.Deadline)
-	wr.eff.ready(row.Ready(g.id))
+	writer.effects.addReady(row.Ready(g.id))
 }
 
 // drop forgets a graph that is not added after all. Its numbers are used again,
@@ -246,12 +246,12 @@ func (a *addition) drop(event *dag.Event) {
 }
 
 // queue queues the inserts of a graph's addition.
-func (a *addition) queue(w *pipelinedTx, g *graph) error {
+func (a *addition) queue(tx *pipelinedTx, g *graph) error {
 	if a == nil {
 		return nil
 	}
 	if a.adopt != nil {
-		a.adopt.queue(w, g.id)
+		a.adopt.queue(tx, g.id)
 	}
 	var c create.Rows
 	next := a.first
@@ -271,7 +271,7 @@ func (a *addition) queue(w *pipelinedTx, g *graph) error {
 	pipe := &create.Pipe{}
 	q, ctx := db.New(pipe), context.Background()
 	err := errors.Join(c.Queue(ctx, q), q.SetNextNode(ctx, db.SetNextNodeParams{ID: g.id, NextNode: next}))
-	w.batch.QueuedQueries = append(w.batch.QueuedQueries, pipe.QueuedQueries...)
+	tx.batch.QueuedQueries = append(tx.batch.QueuedQueries, pipe.QueuedQueries...)
 	return err
 }
 
@@ -289,7 +289,7 @@ func (g *graph) putLone(r db.LoneJobView) *promotedJob {
 	l := &promotedJob{kind: r.Kind(), outcome: dag.Outcome(r.Outcome()), name: r.Name()}
 	flags := r.Flags()
 	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(r.State()), Outcome: l.outcome, Hi: -1}
-	setRuleFlags(&job, flags)
+	applyRuleFlags(&job, flags)
 	job.Released = true
 	if job.Flow {
 		job.Life = r.Life()
@@ -302,7 +302,7 @@ func (g *graph) putLone(r db.LoneJobView) *promotedJob {
 	}
 	g.headers = r.Opts()
 	g.region.Put(job)
-	g.rows[1] = nodeRow{kind: l.kind, flags: flags, turn: r.Turn(), attempt: r.Attempt(), priority: r.Priority(), opts: r.Opts(), was: job}
+	g.rows[1] = nodeRow{kind: l.kind, flags: flags, turn: r.Turn(), attempt: r.Attempt(), priority: r.Priority(), opts: r.Opts(), before: job}
 	g.implyRoot(l, flags)
 	return l
 }
@@ -324,11 +324,11 @@ func (g *graph) implyRoot(l *promotedJob, flags int32) {
 	}
 	g.nextNode = 2
 	g.region.Put(root)
-	g.rows[dag.Root] = nodeRow{kind: rowBatch, flags: l.marks, was: root}
+	g.rows[dag.Root] = nodeRow{kind: rowBatch, flags: l.marks, before: root}
 }
 
 // queue queues the birth of the workflow's row and the job's entry into it.
-func (l *promotedJob) queue(w *pipelinedTx, id uid.Workflow) {
+func (l *promotedJob) queue(tx *pipelinedTx, id uid.Workflow) {
 	one := func(o dag.Outcome) int32 {
 		if l.outcome == o {
 			return 1
@@ -339,10 +339,10 @@ func (l *promotedJob) queue(w *pipelinedTx, id uid.Workflow) {
 	if l.kind == rowFinished {
 		state = tables.StateEnded
 	}
-	w.queue(db.AdoptWorkflowSQL, id, create.Micros(uid.Time(id).UnixMicro()), state, l.marks, one(dag.Succeeded), one(dag.Failed), one(dag.Cancelled), int16(l.outcome))
+	tx.queue(db.AdoptWorkflowSQL, id, create.Micros(uid.Time(id).UnixMicro()), state, l.marks, one(dag.Succeeded), one(dag.Failed), one(dag.Cancelled), int16(l.outcome))
 	if l.kind == rowFinished {
-		w.queue(db.AdoptFinishedJobSQL, id)
+		tx.queue(db.AdoptFinishedJobSQL, id)
 	} else {
-		w.queue(db.AdoptJobSQL, id)
+		tx.queue(db.AdoptJobSQL, id)
 	}
 }

@@ -11,25 +11,25 @@ import (
 // that it has added before must not run again as well. The rules are not shown them, if they have succeeded.
 
 // readAdditions queues the read of what jobs have added, if a retry with downstream is being decided.
-func (g *graph) readAdditions(w *pipelinedTx) {
-	if g.additionsAsked || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream }) {
+func (g *graph) readAdditions(tx *pipelinedTx) {
+	if g.additionsQueued || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream }) {
 		return
 	}
-	g.additionsAsked = true
-	queueQuery(w, db.AdditionsQuery, g.id, false).forEach(func(r db.AdditionsView) {
-		g.additions = append(g.additions, db.AdditionsRow{FirstNode: r.FirstNode(), Nodes: r.Nodes(), ByNode: r.ByNode()})
+	g.additionsQueued = true
+	queueQuery(tx, db.AdditionsQuery, g.id, false).forEach(func(r db.AdditionsView) {
+		g.storedAdditions = append(g.storedAdditions, db.AdditionsRow{FirstNode: r.FirstNode(), Nodes: r.Nodes(), ByNode: r.ByNode()})
 	})
 }
 
 // withoutAdded leaves those members out that one of the others has added, and that are done with.
 func (g *graph) withoutAdded(members []dag.ID) []dag.ID {
 	return slices.DeleteFunc(members, func(id dag.ID) bool {
-		a, added := db.AdditionOf(g.additions, int32(id))
+		a, added := db.AdditionOf(g.storedAdditions, int32(id))
 		if !added {
 			return false
 		}
-		n := g.rows[id].was
+		n := g.rows[id].before
 		by, known := g.rows[dag.ID(a.ByNode)]
-		return known && by.was.Batch == n.Batch && n.Outcome == dag.Succeeded && n.NumFailed+n.NumCancelled == 0
+		return known && by.before.Batch == n.Batch && n.Outcome == dag.Succeeded && n.NumFailed+n.NumCancelled == 0
 	})
 }

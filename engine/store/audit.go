@@ -11,7 +11,7 @@ import (
 // Audit notes what somebody did that belongs to no workflow, or to one that is
 // gone: it stands under the nil id, until the retention takes it.
 func (s *Store) Audit(ctx context.Context, action, note string) error {
-	if err := audit(ctx, s.db, action, note); err != nil {
+	if err := audit(ctx, s.queries, action, note); err != nil {
 		return fmt.Errorf("audit of %q: %w", action, err)
 	}
 	return nil

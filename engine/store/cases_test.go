@@ -91,7 +91,7 @@ func (e *storeEngine) Apply(events ...dag.Event) (dag.Decision, error) {
 func (e *storeEngine) report(v dag.Event) error {
 	ending := map[dag.Outcome]model.Ending{dag.Succeeded: model.EndSucceeded, dag.Failed: model.EndFailed, dag.Cancelled: model.EndCancelled}
 	f := model.Finish{Job: uid.Job{Workflow: e.id, Node: int32(v.Node)}, Ending: ending[v.Outcome], Worker: "w"}
-	row := e.s.main.QueryRow(context.Background(), `SELECT turn, batch, coalesce(flags, 0) FROM jobs WHERE workflow_id = $1 AND node = $2 AND state = 1`, e.id, f.Job.Node)
+	row := e.s.mainPool.QueryRow(context.Background(), `SELECT turn, batch, coalesce(flags, 0) FROM jobs WHERE workflow_id = $1 AND node = $2 AND state = 1`, e.id, f.Job.Node)
 	if err := row.Scan(&f.Turn, &f.Batch, &f.Flags); err != nil {
 		return fmt.Errorf("job %d: %w", v.Node, err)
 	}

@@ -21,67 +21,67 @@ import (
 func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, force bool, leased Leases) (model.Effects, error) {
 	c := command{
 		name: nameCancel, id: id, node: node, leased: leased, forced: force,
-		plan: func(h *lockedCommand) error {
-			h.resume()
-			h.g.events = []dag.Event{{Kind: dag.Cancel, Node: h.node, Force: force}}
+		plan: func(cmd *lockedCommand) error {
+			cmd.liftFlowPause()
+			cmd.graph.events = []dag.Event{{Kind: dag.Cancel, Node: cmd.node, Force: force}}
 			return nil
 		},
 	}
-	eff, _, err := s.run(ctx, reign, &c)
-	return eff, err
+	effects, _, err := s.run(ctx, reign, &c)
+	return effects, err
 }
 
 // Retry takes the outcome of a node back: of a job that failed or was
 // cancelled, or of all such jobs below a batch; node 0 is the workflow. With
 // downstream also what ran after it. Fresh jobs forget their steps, as those do that run
 // again because of downstream. It answers how many jobs run again.
-func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased Leases) (jobs int, eff model.Effects, err error) {
+func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased Leases) (jobs int, effects model.Effects, err error) {
 	c := command{
 		name: nameRetry, id: id, node: node, leased: leased, fresh: fresh,
-		plan: func(h *lockedCommand) error { return h.retry(downstream, fresh) },
+		plan: func(cmd *lockedCommand) error { return cmd.planRetry(downstream, fresh) },
 	}
-	eff, jobs, err = s.run(ctx, reign, &c)
-	return jobs, eff, err
+	effects, jobs, err = s.run(ctx, reign, &c)
+	return jobs, effects, err
 }
 
 // RetryExcept retries a batch, 0 being the workflow, and cancels some of its jobs again before they can start.
-func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leased Leases) (jobs int, eff model.Effects, err error) {
+func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leased Leases) (jobs int, effects model.Effects, err error) {
 	c := command{name: nameRetry, id: id, node: node, leased: leased}
-	c.plan = func(h *lockedCommand) error {
-		if err := h.load(except...); err != nil {
+	c.plan = func(cmd *lockedCommand) error {
+		if err := cmd.loadNodes(except...); err != nil {
 			return err
 		}
-		h.g.events = []dag.Event{{Kind: dag.Retry, Node: h.node}}
+		cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node}}
 		for _, job := range except {
-			if n := h.g.rows[job].was; n.IsBatch || n.Call || n.Outcome&(dag.Failed|dag.Cancelled) == 0 {
+			if n := cmd.graph.rows[job].before; n.IsBatch || n.Call || n.Outcome&(dag.Failed|dag.Cancelled) == 0 {
 				return fmt.Errorf("%w: except: node %d is not a job that has failed or was cancelled, or it is a call of a flow", model.ErrRefused, job)
 			}
-			h.g.events = append(h.g.events, dag.Event{Kind: dag.Cancel, Node: job, Force: true})
+			cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.Cancel, Node: job, Force: true})
 		}
 		return nil
 	}
-	eff, jobs, err = s.run(ctx, reign, &c)
-	return jobs, eff, err
+	effects, jobs, err = s.run(ctx, reign, &c)
+	return jobs, effects, err
 }
 
 // GiveUp ends the hold of a node: the edges that its failure left open die.
-func (s *Store) GiveUp(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (eff model.Effects, err error) {
+func (s *Store) GiveUp(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (effects model.Effects, err error) {
 	c := command{
 		name: "give up", id: id, node: node,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.GiveUp, Node: node}} },
 	}
-	eff, _, err = s.run(ctx, reign, &c)
-	return eff, err
+	effects, _, err = s.run(ctx, reign, &c)
+	return effects, err
 }
 
 // Seal closes an open batch; node 0 is the workflow.
-func (s *Store) Seal(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (eff model.Effects, err error) {
+func (s *Store) Seal(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (effects model.Effects, err error) {
 	c := command{
 		name: "seal", id: id, node: node,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Seal, Node: node}} },
 	}
-	eff, _, err = s.run(ctx, reign, &c)
-	return eff, err
+	effects, _, err = s.run(ctx, reign, &c)
+	return effects, err
 }
 
 // command is something done to one node by hand. Its name goes into the audit, with
@@ -109,38 +109,38 @@ const lockTries = 3
 // hold begins a transaction and locks a workflow in it: the row of a graph, or
 // that of a lone job, which is then put as node 1 of a graph that is only
 // implied.
-func (s *Store) hold(ctx context.Context, reign *model.Reign, id uid.Workflow) (*pipelinedTx, *graphs, *promotedJob, error) {
+func (s *Store) hold(ctx context.Context, reign *model.Reign, id uid.Workflow) (*pipelinedTx, *graphSet, *promotedJob, error) {
 	for try := 1; ; try++ {
-		w, err := s.begin(ctx, reign)
+		tx, err := s.begin(ctx, reign)
 		if err != nil {
 			return nil, nil, nil, err
 		}
-		gs := s.newGraphs()
-		gs.lock(w, []uid.Workflow{id})
-		if err := w.send(ctx); err != nil {
-			w.end()
+		graphs := s.newGraphSet()
+		graphs.queueLocks(tx, []uid.Workflow{id})
+		if err := tx.send(ctx); err != nil {
+			tx.close()
 			return nil, nil, nil, err
 		}
-		g := gs.get(id)
+		g := graphs.get(id)
 		if _, locked := g.region.Node(dag.Root); locked {
-			return w, gs, nil, nil
+			return tx, graphs, nil, nil
 		}
 		// No graph. A lone job's row that an append changes while it is waited
 		// for comes back as nothing, yet stays locked: then this transaction
 		// must be given up before the workflow's row is asked for.
 		var lone *promotedJob
 		put := func(r db.LoneJobView) { lone = g.putLone(r) }
-		queueQuery(w, db.LockLoneQuery, id).forEach(put)
-		queueQuery(w, db.LockFinishedLoneQuery, id).forEach(put)
-		if err := w.send(ctx); err != nil {
-			w.end()
+		queueQuery(tx, db.LockLoneQuery, id).forEach(put)
+		queueQuery(tx, db.LockFinishedLoneQuery, id).forEach(put)
+		if err := tx.send(ctx); err != nil {
+			tx.close()
 			return nil, nil, nil, err
 		}
 		if lone != nil {
 			g.rootImplied = true
-			return w, gs, lone, nil
+			return tx, graphs, lone, nil
 		}
-		w.end()
+		tx.close()
 		if try == lockTries {
 			return nil, nil, nil, model.ErrNotFound // of what, the caller says
 		}
@@ -156,11 +156,11 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 		}
 		return model.Effects{}, 0, fmt.Errorf("%s %s: %w", c.name, what, err)
 	}
-	w, gs, lone, err := s.hold(ctx, &reign, c.id)
+	tx, graphs, lone, err := s.hold(ctx, &reign, c.id)
 	if err != nil {
 		return fail(err)
 	}
-	defer w.end()
+	defer tx.close()
 	node := c.node
 	if lone != nil {
 		if node > 1 {
@@ -168,94 +168,94 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 		}
 		node = 1
 	}
-	g := gs.get(c.id)
+	g := graphs.get(c.id)
 	if node == dag.Root && g.isTopLevelFlow(1) {
 		node = 1
 	}
 	if c.before != nil {
-		if err := c.before(w); err != nil {
+		if err := c.before(tx); err != nil {
 			return fail(err)
 		}
 	}
-	wr := &writer{fresh: c.fresh}
-	h := &lockedCommand{ctx: ctx, w: w, gs: gs, g: g, wr: wr, node: node, lone: lone, leased: c.leased}
-	if w.plan != nil {
-		*w.plan = model.Plan{} // it may be about an earlier run of a chain
+	writer := &decisionWriter{forgetSteps: c.fresh}
+	cmd := &lockedCommand{ctx: ctx, tx: tx, graphs: graphs, graph: g, writer: writer, node: node, lone: lone, leases: c.leased}
+	if tx.plan != nil {
+		*tx.plan = model.Plan{} // it may be about an earlier run of a chain
 	}
-	err = h.decide(c)
-	if err == nil && w.plan != nil {
-		err = h.describeCommand(c)
+	err = cmd.decide(c)
+	if err == nil && tx.plan != nil {
+		err = cmd.describeCommand(c)
 	}
-	if w.plan != nil && tooLargeToPlan(err) {
-		h.describeTooLarge(c)
+	if tx.plan != nil && tooLargeToPlan(err) {
+		cmd.describeTooLarge(c)
 		err = nil
 	}
 	if err != nil {
 		return fail(err)
 	}
-	if w.plan != nil {
+	if tx.plan != nil {
 		return model.Effects{}, 0, nil
 	}
-	wr.queue(w)
-	g.dropKept(w)
+	writer.queue(tx)
+	g.dropKept(tx)
 	if c.after != nil {
-		c.after(w, node)
+		c.after(tx, node)
 	}
 	action := c.name
 	if c.forced && len(g.decision.Changes) > 0 {
 		action = tables.ActionForceCancel
 	}
 	if !c.unaudited {
-		w.queue(db.AddAuditSQL, c.id, int32(node), action, access.Note(ctx), access.From(ctx).Name)
+		tx.queue(db.AddAuditSQL, c.id, int32(node), action, access.Note(ctx), access.From(ctx).Name)
 	}
-	if err := w.commit(ctx); err != nil {
+	if err := tx.commit(ctx); err != nil {
 		return fail(err)
 	}
-	return wr.eff.list(), wr.revived, nil
+	return writer.effects.build(), writer.revivedJobs, nil
 }
 
 // decide has the rules decide about a command, and gives their decision to the writer.
-func (h *lockedCommand) decide(c *command) error {
+func (cmd *lockedCommand) decide(c *command) error {
 	if c.plan == nil {
-		h.g.events = c.events(h.node)
-	} else if err := c.plan(h); err != nil {
+		cmd.graph.events = c.events(cmd.node)
+	} else if err := c.plan(cmd); err != nil {
 		return err
 	}
 	leased := func(uid.Workflow) (Leases, error) { return c.leased, nil }
-	refused, err := h.gs.decide(h.ctx, h.w, leased)
+	refused, err := cmd.graphs.decide(cmd.ctx, cmd.tx, leased)
 	if err == nil {
-		err = h.advise(refused[c.id])
+		err = cmd.correctAdvice(refused[c.id])
 	}
-	if err == nil && h.verify != nil {
-		err = h.verify()
+	if err == nil && cmd.checkDecision != nil {
+		err = cmd.checkDecision()
 	}
 	if err == nil {
-		refused, err = h.gs.mayGoOn(h.ctx, h.w, leased)
+		refused, err = cmd.graphs.mayGoOn(cmd.ctx, cmd.tx, leased)
 		err = cmp.Or(err, refused[c.id])
 	}
 	if err == nil {
-		h.wr.add(h.g)
+		cmd.writer.addDecision(cmd.graph)
 	}
 	return err
 }
 
 // mayGoOn completes the decisions of retries, and returns the runs that must not go on again.
-func (gs *graphs) mayGoOn(ctx context.Context, w *pipelinedTx, leased func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
-	if err := gs.dropReplacedNodes(ctx, w, leased); err != nil {
+func (graphs *graphSet) mayGoOn(ctx context.Context, tx *pipelinedTx, leased func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
+	if err := graphs.dropReplacedNodes(ctx, tx, leased); err != nil {
 		return nil, err
 	}
-	refused, err = rejoinSchedules(ctx, w, gs.sorted()...)
-	if err != nil || w.plan == nil {
+	refused, err = rejoinSchedules(ctx, tx, graphs.sorted()...)
+	if err != nil || tx.plan == nil {
 		return refused, err
 	}
-	taken, err := takenKeys(ctx, w, gs.sorted()...)
+	taken, err := takenKeys(ctx, tx, graphs.sorted()...)
 	maps.Copy(taken, refused)
 	return taken, err
 }
 
 // SetPaused pauses a workflow, or resumes it: then the waits of its jobs in
 // their queues begin anew. A lone job gets a row in workflows for it.
-func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflow, paused bool) (eff model.Effects, err error) {
+func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflow, paused bool) (effects model.Effects, err error) {
 	name := "resume"
 	if paused {
 		name = "pause"
@@ -263,46 +263,46 @@ func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflo
 	fail := func(err error) (model.Effects, error) {
 		return model.Effects{}, fmt.Errorf("%s workflow %s: %w", name, id, err)
 	}
-	w, gs, lone, err := s.hold(ctx, &reign, id)
+	tx, graphs, lone, err := s.hold(ctx, &reign, id)
 	if err != nil {
 		return fail(err)
 	}
-	defer w.end()
-	root := gs.get(id).rows[dag.Root]
+	defer tx.close()
+	root := graphs.get(id).rows[dag.Root]
 	switch {
-	case root.was.State == dag.Ended:
+	case root.before.State == dag.Ended:
 		return fail(fmt.Errorf("%w: the workflow has ended", model.ErrRefused))
 	case (root.flags&tables.FlagPaused != 0) == paused:
 		return model.Effects{}, nil
 	}
 	if lone != nil {
-		lone.queue(w, id)
+		lone.queue(tx, id)
 	}
-	w.queue(db.SetWorkflowFlagsSQL, root.flags^tables.FlagPaused, id)
-	w.queue(db.AddAuditSQL, id, int32(dag.Root), name, "", access.From(ctx).Name)
+	tx.queue(db.SetWorkflowFlagsSQL, root.flags^tables.FlagPaused, id)
+	tx.queue(db.AddAuditSQL, id, int32(dag.Root), name, "", access.From(ctx).Name)
 	if !paused {
-		if err := s.restartWaits(ctx, w, id); err != nil {
+		if err := s.restartWaits(ctx, tx, id); err != nil {
 			return fail(err)
 		}
 	}
-	if err := w.commit(ctx); err != nil {
+	if err := tx.commit(ctx); err != nil {
 		return fail(err)
 	}
 	return model.Effects{Touched: []uid.Workflow{id}}, nil
 }
 
 // restartWaits lets the waits in the queue begin at the later of run_at and now.
-func (s *Store) restartWaits(ctx context.Context, w *pipelinedTx, id uid.Workflow) error {
+func (s *Store) restartWaits(ctx context.Context, tx *pipelinedTx, id uid.Workflow) error {
 	var nodes []int32
 	var waits []int64
-	queueQuery(w, db.WaitingJobsQuery, id).forEach(func(r db.WaitingJobsView) {
-		if wait := micros(jobOptions(r.Opts()).GetWaitTimeout()); wait > 0 {
+	queueQuery(tx, db.WaitingJobsQuery, id).forEach(func(r db.WaitingJobsView) {
+		if wait := durationMicros(decodeJobOptions(r.Opts()).GetWaitTimeout()); wait > 0 {
 			nodes, waits = append(nodes, r.Node()), append(waits, wait)
 		}
 	})
-	if err := w.send(ctx); err != nil || len(nodes) == 0 {
+	if err := tx.send(ctx); err != nil || len(nodes) == 0 {
 		return err
 	}
-	w.queue(db.SetWaitsSQL, id, nodes, waits)
+	tx.queue(db.SetWaitsSQL, id, nodes, waits)
 	return nil
 }

@@ -23,7 +23,7 @@ var errNotEnded = fmt.Errorf("%w: it has not ended yet; cancel it, or wait until
 // Delete removes one ended workflow or lone job with all that belongs to it.
 // model.ErrNotFound if there is none, model.ErrRefused if it has not ended.
 func (s *Store) Delete(ctx context.Context, id uid.Workflow) error {
-	err := pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+	err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		if _, err := forget(ctx, tx, id, access.From(ctx).Name); err != nil {
 			return err
 		}

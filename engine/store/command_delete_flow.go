@@ -23,7 +23,7 @@ const runsDeletedAtOnce = 100
 // DeleteRuns removes some runs of the chain that a run is in, and reports whether none is left. The named run and the last
 // one go at the end, so a delete that was interrupted can be repeated by the same id or key. Errors are those of Delete.
 func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.Workflow, done bool, err error) {
-	err = pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+	err = pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		runs, last, err := nextRunsToDelete(ctx, q, id)
 		if err != nil {
@@ -162,7 +162,7 @@ func eraseSearchWords(ctx context.Context, q *db.Queries, words *heddlev1.JobFil
 // ErasePostedValue takes the message out of the record of a post to many flows that has finished. Otherwise it would
 // outlast the flows that got it.
 func (s *Store) ErasePostedValue(ctx context.Context, id uid.Workflow) error {
-	records, err := s.db.GetOperation(ctx, id)
+	records, err := s.queries.GetOperation(ctx, id)
 	if err != nil || len(records) == 0 || !records[0].FinishedAt.Valid {
 		return err
 	}
@@ -175,7 +175,7 @@ func (s *Store) ErasePostedValue(ctx context.Context, id uid.Workflow) error {
 	if err != nil {
 		return err
 	}
-	return s.db.SetOperationRequest(ctx, db.SetOperationRequestParams{ID: id, Request: body})
+	return s.queries.SetOperationRequest(ctx, db.SetOperationRequestParams{ID: id, Request: body})
 }
 
 // eraseIn erases words in a request, and reports whether it had any of them.

@@ -28,18 +28,18 @@ func (s *Store) Dismiss(ctx context.Context, reign model.Reign, id uid.Workflow,
 
 // DismissInside is Dismiss for what has no path of its own: the step of a flow that has this name, or the job of a Map
 // that has this number. An empty name stands for the node itself.
-func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, name string, result []byte, leased Leases) (eff model.Effects, err error) {
+func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, name string, result []byte, leased Leases) (effects model.Effects, err error) {
 	if len(result) > s.config.MaxBody {
-		return eff, tables.Invalid("the result has %d bytes, the limit is %d", len(result), s.config.MaxBody)
+		return effects, tables.Invalid("the result has %d bytes, the limit is %d", len(result), s.config.MaxBody)
 	}
 	c := command{name: "dismiss", id: id, node: node, leased: leased, unaudited: true}
-	c.plan = func(h *lockedCommand) error {
-		d := &dismissal{lockedCommand: h, result: result, action: "dismiss", note: access.Note(ctx)}
+	c.plan = func(cmd *lockedCommand) error {
+		d := &dismissal{lockedCommand: cmd, result: result, action: "dismiss", note: access.Note(ctx)}
 		c.after = d.queue
 		return d.plan(name)
 	}
-	eff, _, err = s.run(ctx, reign, &c)
-	return eff, err
+	effects, _, err = s.run(ctx, reign, &c)
+	return effects, err
 }
 
 // dismissal is a Dismiss behind its locks.
@@ -53,10 +53,10 @@ type dismissal struct {
 }
 
 func (d *dismissal) plan(name string) error {
-	if err := d.load(d.node); err != nil {
+	if err := d.loadNodes(d.node); err != nil {
 		return err
 	}
-	switch n := d.g.rows[d.node].was; {
+	switch n := d.graph.rows[d.node].before; {
 	case name != "" && n.Flow:
 		return d.replaceStep(name)
 	case name != "":
@@ -67,18 +67,18 @@ func (d *dismissal) plan(name string) error {
 	return d.dismissJob()
 }
 
-func (d *dismissal) queue(w *pipelinedTx, _ dag.ID) {
-	d.write(w)
-	w.queue(db.AddAuditSQL, d.g.id, int32(d.node), d.action, d.note, access.From(d.ctx).Name)
+func (d *dismissal) queue(tx *pipelinedTx, _ dag.ID) {
+	d.write(tx)
+	tx.queue(db.AddAuditSQL, d.graph.id, int32(d.node), d.action, d.note, access.From(d.ctx).Name)
 }
 
 // dismissJob declares the job succeeded, or replaces its result if it has succeeded and a flow reads that.
 // A flow keeps its mark.
 func (d *dismissal) dismissJob() error {
-	job := d.g.rows[d.node].was
-	id := uid.Job{Workflow: d.g.id, Node: int32(d.node)}
+	job := d.graph.rows[d.node].before
+	id := uid.Job{Workflow: d.graph.id, Node: int32(d.node)}
 	if job.Flow && job.Outcome != dag.Succeeded {
-		waived, err := waivedFlows(d.ctx, d.w, []uid.Job{id})
+		waived, err := waivedFlows(d.ctx, d.tx, []uid.Job{id})
 		if err != nil {
 			return err
 		}
@@ -86,22 +86,22 @@ func (d *dismissal) dismissJob() error {
 			return fmt.Errorf("%w: %w", model.ErrRefused, flow.ErrWaived)
 		}
 	}
-	d.write = func(w *pipelinedTx) { w.setResult(id, d.result) }
-	d.g.events = []dag.Event{{Kind: dag.Dismiss, Node: d.node}}
+	d.write = func(tx *pipelinedTx) { tx.setResult(id, d.result) }
+	d.graph.events = []dag.Event{{Kind: dag.Dismiss, Node: d.node}}
 	if job.IsBatch || job.Outcome != dag.Succeeded {
 		return nil
 	}
 	call := job
 	if !job.Call {
-		if err := d.load(job.Batch); err != nil {
+		if err := d.loadNodes(job.Batch); err != nil {
 			return err
 		}
-		call = d.g.rows[job.Batch].was
+		call = d.graph.rows[job.Batch].before
 	}
 	if !call.Call {
 		return nil // the rules refuse it
 	}
-	calls, err := d.calls(call.Batch)
+	calls, err := d.readCalls(call.Batch)
 	if err != nil {
 		return err
 	}
@@ -113,24 +113,24 @@ func (d *dismissal) dismissJob() error {
 }
 
 // waivedFlows returns those of the jobs that are flows whose undo functions somebody has waived.
-func waivedFlows(ctx context.Context, w *pipelinedTx, jobs []uid.Job) (map[uid.Job]bool, error) {
+func waivedFlows(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (map[uid.Job]bool, error) {
 	var ask jobList
 	for _, j := range jobs {
 		ask.add(j.Workflow, dag.ID(j.Node))
 	}
 	waived := map[uid.Job]bool{}
-	queueQuery(w, db.WaivedFlowsQuery, ask.ids, ask.nodes).forEach(func(r db.WaivedFlowsView) { waived[uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}] = true })
-	return waived, w.send(ctx)
+	queueQuery(tx, db.WaivedFlowsQuery, ask.ids, ask.nodes).forEach(func(r db.WaivedFlowsView) { waived[uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}] = true })
+	return waived, tx.send(ctx)
 }
 
 // replaceMember replaces the result of a job of a Map. Its number counts from 1.
 func (d *dismissal) replaceMember(number string) error {
 	missing := fmt.Errorf("%w: nothing in it has the name or the number %q", model.ErrNotFound, number)
 	n, err := strconv.ParseInt(number, 10, 32)
-	if batch := d.g.rows[d.node].was; err != nil || n < 1 || !batch.IsBatch || !batch.Call {
+	if batch := d.graph.rows[d.node].before; err != nil || n < 1 || !batch.IsBatch || !batch.Call {
 		return missing
 	}
-	members, err := db.New(d.w.conn).NthMember(d.ctx, db.NthMemberParams{ID: d.g.id, Node: int32(d.node), Others: int32(n - 1)})
+	members, err := db.New(d.tx.conn).NthMember(d.ctx, db.NthMemberParams{ID: d.graph.id, Node: int32(d.node), Others: int32(n - 1)})
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (d *dismissal) replaceMember(number string) error {
 
 // replaceStep replaces the result of a step that has succeeded.
 func (d *dismissal) replaceStep(name string) error {
-	calls, err := d.calls(d.node)
+	calls, err := d.readCalls(d.node)
 	if err != nil {
 		return err
 	}
@@ -161,8 +161,8 @@ func (d *dismissal) replaceStep(name string) error {
 	before := proto.Size(step)
 	step.Result = d.result
 	body, err := proto.Marshal(step)
-	d.write = func(w *pipelinedTx) {
-		w.queue(db.ReplaceCallSQL, body, d.g.id, int32(d.node), step.GetPlace(), int32(len(body)-before))
+	d.write = func(tx *pipelinedTx) {
+		tx.queue(db.ReplaceCallSQL, body, d.graph.id, int32(d.node), step.GetPlace(), int32(len(body)-before))
 	}
 	d.action = "replace answer"
 	if d.note == "" {
@@ -175,28 +175,28 @@ func (d *dismissal) replaceStep(name string) error {
 
 // readAgain wakes a flow so that it reads the answer of one of its calls anew. It refuses if that answer may not change.
 func (d *dismissal) readAgain(node dag.ID, calls []*heddlev1.Call, place int) error {
-	if err := d.load(node); err != nil {
+	if err := d.loadNodes(node); err != nil {
 		return err
 	}
-	reader := d.g.rows[node].was
+	reader := d.graph.rows[node].before
 	switch {
 	case reader.State != dag.Released:
 		return fmt.Errorf("%w: the call has succeeded, and its flow has ended", model.ErrRefused)
-	case d.g.runs(d.leased, int32(node)):
+	case d.graph.isRunning(d.leases, int32(node)):
 		return fmt.Errorf("%w: the flow is running right now; try again in a moment", model.ErrRefused)
 	}
 	if err := flow.CheckUnread(calls, int32(place)); err != nil {
 		return fmt.Errorf("%w: %w", model.ErrRefused, err)
 	}
 	reader.Life++ // workers drop what they have cached
-	d.g.region.Put(reader)
-	d.g.events = []dag.Event{{Kind: dag.Wake, Node: node, Force: true}}
+	d.graph.region.Put(reader)
+	d.graph.events = []dag.Event{{Kind: dag.Wake, Node: node, Force: true}}
 	return nil
 }
 
 // waive lets a flow that is stuck on its undo functions go on with those that it has.
 func (d *dismissal) waive() error {
-	rows, err := db.New(d.w.conn).FlowTroubles(d.ctx, db.FlowTroublesParams{Ids: []uid.Workflow{d.g.id}, Nodes: []int32{int32(d.node)}})
+	rows, err := db.New(d.tx.conn).FlowTroubles(d.ctx, db.FlowTroublesParams{Ids: []uid.Workflow{d.graph.id}, Nodes: []int32{int32(d.node)}})
 	if err != nil {
 		return err
 	}
@@ -207,8 +207,8 @@ func (d *dismissal) waive() error {
 	if err := flow.CheckDismissal(stuck, d.result); err != nil {
 		return fmt.Errorf("%w: %w", model.ErrRefused, err)
 	}
-	d.g.events = []dag.Event{{Kind: dag.Wake, Node: d.node, Force: true}}
-	d.write = func(w *pipelinedTx) { w.queue(db.WaiveSQL, d.g.id, int32(d.node)) }
+	d.graph.events = []dag.Event{{Kind: dag.Wake, Node: d.node, Force: true}}
+	d.write = func(tx *pipelinedTx) { tx.queue(db.WaiveSQL, d.graph.id, int32(d.node)) }
 	d.action = "waive undo"
 	return nil
 }
@@ -216,18 +216,18 @@ func (d *dismissal) waive() error {
 // DismissMark says that somebody has dealt with the mark of a flow. A repeat changes nothing.
 func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (model.Effects, error) {
 	c := command{name: nameDismissMark, id: id, node: node}
-	c.plan = func(h *lockedCommand) error {
-		if err := h.load(h.node); err != nil {
+	c.plan = func(cmd *lockedCommand) error {
+		if err := cmd.loadNodes(cmd.node); err != nil {
 			return err
 		}
-		switch row, known := h.g.rows[h.node]; {
+		switch row, known := cmd.graph.rows[cmd.node]; {
 		case !known:
 			return model.ErrNotFound
-		case !row.was.Flow:
+		case !row.before.Flow:
 			return fmt.Errorf("%w: this is not a flow, so it has no mark; name the path of a flow", model.ErrRefused)
 		}
-		ids, nodes := []uid.Workflow{id}, []int32{int32(h.node)}
-		rows, err := db.New(h.w.conn).FlowTroubles(ctx, db.FlowTroublesParams{Ids: ids, Nodes: nodes})
+		ids, nodes := []uid.Workflow{id}, []int32{int32(cmd.node)}
+		rows, err := db.New(cmd.tx.conn).FlowTroubles(ctx, db.FlowTroublesParams{Ids: ids, Nodes: nodes})
 		switch {
 		case err != nil:
 			return err
@@ -235,22 +235,22 @@ func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workf
 			return fmt.Errorf("%w: the flow has no mark", model.ErrRefused)
 		}
 		c.unaudited = !rows[0].MarkOpen
-		h.w.queue(db.CloseMarksSQL, ids, nodes)
-		h.wr.eff.Touched = append(h.wr.eff.Touched, id)
+		cmd.tx.queue(db.CloseMarksSQL, ids, nodes)
+		cmd.writer.effects.Touched = append(cmd.writer.effects.Touched, id)
 		return nil
 	}
-	eff, _, err := s.run(ctx, reign, &c)
-	return eff, err
+	effects, _, err := s.run(ctx, reign, &c)
+	return effects, err
 }
 
 // dismissMarks closes the open marks of the jobs of an operation's step.
-func dismissMarks(ctx context.Context, w *pipelinedTx, step *OperationStep, done *operated) (model.Effects, error) {
+func dismissMarks(ctx context.Context, tx *pipelinedTx, step *OperationStep, done *operated) (model.Effects, error) {
 	var jobs jobList
 	for _, j := range step.Jobs {
 		jobs.add(j.Workflow, dag.ID(j.Node))
 	}
-	queueQuery(w, db.CloseMarksQuery, jobs.ids, jobs.nodes).forEach(func(r db.CloseMarksView) { done.change(r.WorkflowID(), r.Node()) })
-	if err := w.send(ctx); err != nil {
+	queueQuery(tx, db.CloseMarksQuery, jobs.ids, jobs.nodes).forEach(func(r db.CloseMarksView) { done.change(r.WorkflowID(), r.Node()) })
+	if err := tx.send(ctx); err != nil {
 		return model.Effects{}, err
 	}
 	done.passedOver += int64(len(step.Jobs) - len(done.ids))

@@ -21,59 +21,59 @@ import (
 func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow, req model.LeaveOut, leased Leases) (model.LeftOut, model.Effects, error) {
 	var answer model.LeftOut
 	c := command{name: "leave out jobs of", id: id, leased: leased, unaudited: true}
-	c.plan = func(h *lockedCommand) (err error) {
-		h.adopt()
-		h.remember(req.Keys)
-		answer, err = h.leaveOut(req.Jobs, req.Reason)
+	c.plan = func(cmd *lockedCommand) (err error) {
+		cmd.adopt()
+		cmd.remember(req.Keys)
+		answer, err = cmd.leaveOut(req.Jobs, req.Reason)
 		return err
 	}
-	eff, _, err := s.run(ctx, reign, &c)
-	return answer, eff, err
+	effects, _, err := s.run(ctx, reign, &c)
+	return answer, effects, err
 }
 
 // LeftOutKeys returns those of the keys that a workflow remembers or, without keys, any one.
 func (s *Store) LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string) ([]string, error) {
 	if len(keys) == 0 {
-		return db.New(s.main).AnyLeftOut(ctx, id)
+		return db.New(s.mainPool).AnyLeftOut(ctx, id)
 	}
-	return db.New(s.main).LeftOutAmong(ctx, db.LeftOutAmongParams{ID: id, Keys: keys})
+	return db.New(s.mainPool).LeftOutAmong(ctx, db.LeftOutAmongParams{ID: id, Keys: keys})
 }
 
 // adopt makes a lone job a graph. Only the members of a graph can be skipped, and keys are removed with its row.
-func (h *lockedCommand) adopt() {
-	if h.lone != nil {
-		h.lone.queue(h.w, h.g.id)
-		h.g.rootImplied = false
+func (cmd *lockedCommand) adopt() {
+	if cmd.lone != nil {
+		cmd.lone.queue(cmd.tx, cmd.graph.id)
+		cmd.graph.rootImplied = false
 	}
 }
 
-func (h *lockedCommand) remember(keys []string) {
+func (cmd *lockedCommand) remember(keys []string) {
 	if len(keys) == 0 {
 		return
 	}
-	h.w.queue(db.RememberLeftOutSQL, h.g.id, keys)
-	h.w.queue(db.AddAuditSQL, h.g.id, int32(dag.Root), "leave out later", access.Note(h.ctx), access.From(h.ctx).Name)
+	cmd.tx.queue(db.RememberLeftOutSQL, cmd.graph.id, keys)
+	cmd.tx.queue(db.AddAuditSQL, cmd.graph.id, int32(dag.Root), "leave out later", access.Note(cmd.ctx), access.From(cmd.ctx).Name)
 }
 
-func (h *lockedCommand) leaveOut(jobs []dag.ID, reason string) (answer model.LeftOut, err error) {
-	if err := h.load(jobs...); err != nil {
+func (cmd *lockedCommand) leaveOut(jobs []dag.ID, reason string) (answer model.LeftOut, err error) {
+	if err := cmd.loadNodes(jobs...); err != nil {
 		return answer, err
 	}
 	var marked []int32
 	for _, id := range jobs {
-		row, known := h.g.rows[id]
+		row, known := cmd.graph.rows[id]
 		switch {
 		case !known:
 			return answer, fmt.Errorf("%w: node %d", model.ErrNotFound, id)
-		case row.was.Outcome == dag.Succeeded:
+		case row.before.Outcome == dag.Succeeded:
 			answer.Succeeded = append(answer.Succeeded, int32(id))
-		case row.was.State == dag.Released && h.g.runs(h.leased, int32(id)):
+		case row.before.State == dag.Released && cmd.graph.isRunning(cmd.leases, int32(id)):
 			answer.Running = append(answer.Running, int32(id))
 		}
-		if !row.was.LeftOut {
+		if !row.before.LeftOut {
 			marked = append(marked, int32(id))
 		}
-		h.g.events = append(h.g.events, dag.Event{Kind: dag.LeaveOut, Node: id})
+		cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.LeaveOut, Node: id})
 	}
 	if len(marked) == 0 {
 		return answer, nil
@@ -82,7 +82,7 @@ func (h *lockedCommand) leaveOut(jobs []dag.ID, reason string) (answer model.Lef
 	if reason != "" {
 		header, err = proto.Marshal(&heddlev1.JobOptions{Headers: map[string]string{leftout.ReasonHeader: reason}})
 	}
-	h.w.queue(db.NoteLeftOutSQL, h.g.id, marked, access.Note(h.ctx), access.From(h.ctx).Name, header)
+	cmd.tx.queue(db.NoteLeftOutSQL, cmd.graph.id, marked, access.Note(cmd.ctx), access.From(cmd.ctx).Name, header)
 	return answer, err
 }
 
@@ -91,11 +91,11 @@ func leaveOutKeys(n *model.NewNode) []string {
 	if n.Job == nil || n.Job.Flow || n.Job.Queue == model.WaitQueue || !bytes.Contains(n.Job.Opts, []byte(leftout.KeysHeader)) {
 		return nil
 	}
-	return leftout.Keys(jobOptions(n.Job.Opts).GetHeaders())
+	return leftout.Keys(decodeJobOptions(n.Job.Opts).GetHeaders())
 }
 
 // readLeftOut queues the read of those keys of a chunk that the workflow remembers. A chunk without keys costs nothing.
-func (g *graph) readLeftOut(w *pipelinedTx, chunk *model.Chunk) {
+func (g *graph) readLeftOut(tx *pipelinedTx, chunk *model.Chunk) {
 	var keys []string
 	for i := range chunk.Nodes {
 		keys = append(keys, leaveOutKeys(&chunk.Nodes[i])...)
@@ -106,7 +106,7 @@ func (g *graph) readLeftOut(w *pipelinedTx, chunk *model.Chunk) {
 	if g.leftOut == nil {
 		g.leftOut = map[string]bool{}
 	}
-	queueQuery(w, db.LeftOutAmongQuery, g.id, keys).forEach(func(r db.LeftOutAmongView) { g.leftOut[r.Key()] = true })
+	queueQuery(tx, db.LeftOutAmongQuery, g.id, keys).forEach(func(r db.LeftOutAmongView) { g.leftOut[r.Key()] = true })
 }
 
 // leavesOut reports whether a new node has a key that readLeftOut has found.

@@ -25,12 +25,12 @@ func (s *Store) SetQueuePaused(ctx context.Context, reign model.Reign, queue str
 	if paused {
 		set, name = db.PauseQueueSQL, "pause queue"
 	}
-	w, err := s.begin(ctx, &reign)
+	tx, err := s.begin(ctx, &reign)
 	if err == nil {
-		defer w.end()
-		w.queue(set, queue)
-		w.queue(db.AddAuditSQL, uid.Workflow{}, nil, name, queue, access.From(ctx).Name)
-		err = w.commit(ctx)
+		defer tx.close()
+		tx.queue(set, queue)
+		tx.queue(db.AddAuditSQL, uid.Workflow{}, nil, name, queue, access.From(ctx).Name)
+		err = tx.commit(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("%s %q: %w", name, queue, err)

@@ -15,11 +15,11 @@ import (
 // RetryWith retries a job that has failed or was cancelled, with other arguments. The audit keeps the old ones.
 func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, args []byte, fresh bool, leased Leases) (model.Effects, error) {
 	c := command{name: nameRetry, id: job.Workflow, node: dag.ID(job.Node), leased: leased, fresh: fresh}
-	c.plan = func(h *lockedCommand) error {
-		if err := h.load(h.node); err != nil {
+	c.plan = func(cmd *lockedCommand) error {
+		if err := cmd.loadNodes(cmd.node); err != nil {
 			return err
 		}
-		row, known := h.g.rows[h.node]
+		row, known := cmd.graph.rows[cmd.node]
 		if !known {
 			return model.ErrNotFound
 		}
@@ -31,20 +31,20 @@ func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, a
 		if len(args) > tables.PayloadThreshold {
 			inRow, row.flags = nil, row.flags|tables.ArgsFlags(len(args))
 		}
-		h.g.rows[h.node] = row
-		h.w.queue(db.ChangeArgsSQL, inRow, row.flags, job.Workflow, job.Node, access.Note(ctx), access.From(ctx).Name)
+		cmd.graph.rows[cmd.node] = row
+		cmd.tx.queue(db.ChangeArgsSQL, inRow, row.flags, job.Workflow, job.Node, access.Note(ctx), access.From(ctx).Name)
 		if len(args) > tables.PayloadThreshold {
-			h.w.queue(db.PutArgsSQL, job.Workflow, job.Node, args)
+			cmd.tx.queue(db.PutArgsSQL, job.Workflow, job.Node, args)
 		}
-		return h.retry(false, fresh)
+		return cmd.planRetry(false, fresh)
 	}
-	eff, _, err := s.run(ctx, reign, &c)
-	return eff, err
+	effects, _, err := s.run(ctx, reign, &c)
+	return effects, err
 }
 
 // keepsItsArgs says why a node cannot be retried with other arguments; empty: it can.
 func keepsItsArgs(row *nodeRow, fresh bool) string {
-	switch n := &row.was; {
+	switch n := &row.before; {
 	case n.IsBatch:
 		return "a batch has no arguments; name one of its jobs"
 	case row.flags&tables.FlagRefused != 0:

@@ -24,9 +24,9 @@ func (l *jobList) add(id uid.Workflow, node dag.ID) {
 	l.ids, l.nodes = append(l.ids, id), append(l.nodes, int32(node))
 }
 
-func (l *jobList) queue(w *pipelinedTx, sql string) {
+func (l *jobList) queue(tx *pipelinedTx, sql string) {
 	if len(l.ids) > 0 {
-		w.queue(sql, l.ids, l.nodes)
+		tx.queue(sql, l.ids, l.nodes)
 	}
 }
 
@@ -37,7 +37,7 @@ func (a *retryCleanup) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh b
 		return
 	}
 	a.progress.add(id, n.ID)
-	otherInputs := c.OtherInputs(&row.was)
+	otherInputs := c.OtherInputs(&row.before)
 	if otherInputs {
 		a.additions.add(id, n.ID)
 	}
@@ -48,32 +48,32 @@ func (a *retryCleanup) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh b
 	}
 }
 
-func (a *retryCleanup) queue(w *pipelinedTx) {
-	a.progress.queue(w, db.ForgetProgressSQL)
-	a.failedSteps.queue(w, db.ForgetFailedStepsSQL)
-	a.steps.queue(w, db.ForgetStepsSQL)
-	a.additions.queue(w, db.ReplaceAdditionsSQL)
+func (a *retryCleanup) queue(tx *pipelinedTx) {
+	a.progress.queue(tx, db.ForgetProgressSQL)
+	a.failedSteps.queue(tx, db.ForgetFailedStepsSQL)
+	a.steps.queue(tx, db.ForgetStepsSQL)
+	a.additions.queue(tx, db.ReplaceAdditionsSQL)
 }
 
 // dropReplacedNodes decides a retry with downstream once more, with the end of the nodes that the jobs
 // which run again had added. Otherwise those would do their work beside the new ones.
-func (gs *graphs) dropReplacedNodes(ctx context.Context, w *pipelinedTx, leased func(uid.Workflow) (Leases, error)) error {
+func (graphs *graphSet) dropReplacedNodes(ctx context.Context, tx *pipelinedTx, leased func(uid.Workflow) (Leases, error)) error {
 	asked := map[*graph][]dag.Event{} // callers count these
-	for _, g := range gs.sorted() {
+	for _, g := range graphs.sorted() {
 		if !g.decided || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream }) {
 			continue
 		}
 		var again []int32
 		for i := range g.decision.Changes {
 			c := &g.decision.Changes[i]
-			if row := g.rows[c.Node.ID]; !c.Node.IsBatch && c.OtherInputs(&row.was) {
+			if row := g.rows[c.Node.ID]; !c.Node.IsBatch && c.OtherInputs(&row.before) {
 				again = append(again, int32(c.Node.ID))
 			}
 		}
-		if err := w.send(ctx); err != nil {
+		if err := tx.send(ctx); err != nil {
 			return err
 		}
-		nodes, err := db.New(w.conn).OutdatedAdditions(ctx, db.OutdatedAdditionsParams{ID: g.id, Nodes: again})
+		nodes, err := db.New(tx.conn).OutdatedAdditions(ctx, db.OutdatedAdditionsParams{ID: g.id, Nodes: again})
 		if err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func (gs *graphs) dropReplacedNodes(ctx context.Context, w *pipelinedTx, leased 
 			g.events, g.decision, g.decided = append(g.events, drop), dag.Decision{}, false
 		}
 	}
-	refused, err := gs.decide(ctx, w, leased)
+	refused, err := graphs.decide(ctx, tx, leased)
 	for g, events := range asked {
 		g.events, err = events, cmp.Or(err, refused[g.id])
 	}

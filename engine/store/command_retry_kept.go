@@ -8,14 +8,14 @@ import (
 // dropKept queues the end of what was stored for the last life of the waits that a decision
 // gives a new one: their kept signals, and the links to a question that was asked about
 // results which are now made again.
-func (g *graph) dropKept(w *pipelinedTx) {
+func (g *graph) dropKept(tx *pipelinedTx) {
 	var renewed, unasked []int32
 	for i := range g.decision.Changes {
 		n := &g.decision.Changes[i].Node
 		if !n.Wait {
 			continue
 		}
-		if was := g.rows[n.ID].was; n.Life != was.Life {
+		if was := g.rows[n.ID].before; n.Life != was.Life {
 			renewed = append(renewed, int32(n.ID))
 			if was.Released && n.State == dag.Blocked {
 				unasked = append(unasked, int32(n.ID))
@@ -23,9 +23,9 @@ func (g *graph) dropKept(w *pipelinedTx) {
 		}
 	}
 	if len(renewed) > 0 {
-		w.queue(db.DropSignalsSQL, g.id, renewed)
+		tx.queue(db.DropSignalsSQL, g.id, renewed)
 	}
 	if len(unasked) > 0 {
-		w.queue(db.DropLinksSQL, g.id, unasked)
+		tx.queue(db.DropLinksSQL, g.id, unasked)
 	}
 }

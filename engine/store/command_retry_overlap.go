@@ -18,7 +18,7 @@ import (
 
 // goesOnAgain reports whether the decision brings a run back that had ended.
 func (g *graph) goesOnAgain() bool {
-	return g.decided && g.rows[dag.Root].was.State == dag.Ended && slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool {
+	return g.decided && g.rows[dag.Root].before.State == dag.Ended && slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool {
 		return c.Node.ID == dag.Root && c.Node.State != dag.Ended
 	})
 }
@@ -26,7 +26,7 @@ func (g *graph) goesOnAgain() bool {
 // rejoinSchedules counts runs that go on again among those of their schedules, so that the
 // clock starts none beside them. It returns the runs that would overlap another one, which
 // must stay as they are. Runs are locked before schedules, and schedules before unique keys.
-func rejoinSchedules(ctx context.Context, w *pipelinedTx, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
+func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
 		if g.goesOnAgain() {
@@ -36,10 +36,10 @@ func rejoinSchedules(ctx context.Context, w *pipelinedTx, graphs ...*graph) (ref
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	if err := w.send(ctx); err != nil {
+	if err := tx.send(ctx); err != nil {
 		return nil, err
 	}
-	q := w.queries()
+	q := tx.queries()
 	runs, err := q.SchedulesOfRuns(ctx, ids)
 	if err != nil || len(runs) == 0 {
 		return nil, err
@@ -91,27 +91,27 @@ func exclusive(ctx context.Context, q *db.Queries, ids []int64) (map[int64]strin
 
 // DropLateRun cancels a run of a schedule unless one of its jobs has begun, and gives its time
 // the fate missed. Nothing has happened that a job would have to clean up.
-func (s *Store) DropLateRun(ctx context.Context, reign model.Reign, id uid.Workflow, leased Leases) (dropped bool, eff model.Effects, err error) {
+func (s *Store) DropLateRun(ctx context.Context, reign model.Reign, id uid.Workflow, leased Leases) (dropped bool, effects model.Effects, err error) {
 	if len(leased) > 0 {
-		return false, eff, nil
+		return false, effects, nil
 	}
 	c := command{
 		name: "cancel", id: id,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
-		before: func(w *pipelinedTx) error {
-			started, err := db.New(w.conn).HasStarted(ctx, id)
+		before: func(tx *pipelinedTx) error {
+			started, err := db.New(tx.conn).HasStarted(ctx, id)
 			if err == nil && started {
 				err = errStarted
 			}
 			if err == nil {
-				err = db.New(w.conn).MissLateRun(ctx, id)
+				err = db.New(tx.conn).MissLateRun(ctx, id)
 			}
 			return err
 		},
 	}
-	eff, _, err = s.run(ctx, reign, &c)
+	effects, _, err = s.run(ctx, reign, &c)
 	if errors.Is(err, errStarted) || errors.Is(err, model.ErrNotFound) {
-		return false, eff, nil
+		return false, effects, nil
 	}
-	return err == nil, eff, err
+	return err == nil, effects, err
 }

@@ -175,8 +175,8 @@ func TestSubmitOnReadOnlySessions(t *testing.T) {
 	ctx := context.Background()
 	submitOne(t, s, lone("mail"))
 	var sessions []*pgxpool.Conn
-	for range s.flush.Config().MaxConns {
-		conn, err := s.flush.Acquire(ctx)
+	for range s.flushPool.Config().MaxConns {
+		conn, err := s.flushPool.Acquire(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}

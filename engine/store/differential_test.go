@@ -179,7 +179,7 @@ func (tw *twin) start(id dag.ID) {
 		tw.t.Fatal(err)
 	}
 	f := model.Finish{Job: uid.Job{Workflow: tw.id, Node: int32(id)}, Worker: "w"}
-	row := tw.s.main.QueryRow(context.Background(), `SELECT turn, coalesce(batch, -1), coalesce(flags, 0) FROM jobs WHERE workflow_id = $1 AND node = $2 AND state = 1`, tw.id, int32(id))
+	row := tw.s.mainPool.QueryRow(context.Background(), `SELECT turn, coalesce(batch, -1), coalesce(flags, 0) FROM jobs WHERE workflow_id = $1 AND node = $2 AND state = 1`, tw.id, int32(id))
 	if err := row.Scan(&f.Turn, &f.Batch, &f.Flags); err != nil {
 		tw.t.Fatalf("the row of job %d: %v", id, err)
 	}
@@ -345,7 +345,7 @@ func (tw *twin) agree(what string, simErr, err error) {
 	if (simErr == nil) != (err == nil) {
 		tw.t.Fatalf("%s: the rules say %v, the store says %v; after %v", what, simErr, err, tw.log)
 	}
-	if err != nil && !isInput(err) {
+	if err != nil && !isCallersFault(err) {
 		tw.t.Fatalf("%s: %v", what, err)
 	}
 	tw.compare(what)
@@ -362,7 +362,7 @@ func (tw *twin) step(alone bool) {
 	if alone {
 		nodes = nodes[:1]
 	}
-	_, stepped, err := tw.s.step(context.Background(), tw.reign, tw.id, nodes, func(uid.Workflow) (Leases, error) { return leasesOf(tw.leased()...), nil })
+	_, stepped, err := tw.s.advanceCascadesOf(context.Background(), tw.reign, tw.id, nodes, func(uid.Workflow) (Leases, error) { return leasesOf(tw.leased()...), nil })
 	if err != nil {
 		tw.t.Fatalf("step: %v", err)
 	}
@@ -374,7 +374,7 @@ func (tw *twin) step(alone bool) {
 		if i < 0 {
 			continue // its batch has ended with another's
 		}
-		if err := tw.sim.Step(i, int(tw.s.cascadeChunkOr())); err != nil {
+		if err := tw.sim.Step(i, int(tw.s.cascadeChunkSize())); err != nil {
 			tw.t.Fatal(err)
 		}
 	}
@@ -401,7 +401,7 @@ func (tw *twin) compare(after string) {
 		tw.t.Fatalf("%d rows of %d nodes after %s", len(got), len(want), after)
 	}
 	since := map[dag.ID]time.Time{}
-	rows, _ := tw.s.main.Query(context.Background(), `SELECT node, created_at FROM cascades WHERE workflow_id = $1`, tw.id)
+	rows, _ := tw.s.mainPool.Query(context.Background(), `SELECT node, created_at FROM cascades WHERE workflow_id = $1`, tw.id)
 	for rows.Next() {
 		var id int32
 		var at time.Time
@@ -441,18 +441,18 @@ func normal(n dag.Node) dag.Node {
 // readGraph reads all rows of a graph back as nodes.
 func readGraph(s *opened, id uid.Workflow) (map[dag.ID]dag.Node, error) {
 	ctx := context.Background()
-	tx, err := s.flush.Begin(ctx)
+	tx, err := s.flushPool.Begin(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer tx.Rollback(ctx)
-	w := inside(tx)
-	gs := &graphs{byID: map[uid.Workflow]*graph{}}
-	gs.lock(w, []uid.Workflow{id})
+	w := joinTx(tx)
+	graphs := &graphSet{byID: map[uid.Workflow]*graph{}}
+	graphs.queueLocks(w, []uid.Workflow{id})
 	var twice error
 	seen := map[dag.ID]bool{}
 	put := func(r db.NodeView) {
-		node := gs.get(id).putNode(r)
+		node := graphs.get(id).putNode(r)
 		if seen[node] {
 			twice = fmt.Errorf("node %d has two rows", node)
 		}
@@ -468,8 +468,8 @@ func readGraph(s *opened, id uid.Workflow) (map[dag.ID]dag.Node, error) {
 		return nil, err
 	}
 	nodes := map[dag.ID]dag.Node{}
-	for node, row := range gs.get(id).rows {
-		nodes[node] = row.was
+	for node, row := range graphs.get(id).rows {
+		nodes[node] = row.before
 	}
 	return nodes, nil
 }

@@ -31,7 +31,7 @@ func TestTransient(t *testing.T) {
 		{&pgconn.PgError{Code: "XX002"}, false},
 		{fmt.Errorf("flush: %w", io.ErrUnexpectedEOF), true},
 		{context.Canceled, true},
-		{fmt.Errorf("flush: %w", errMoving), true},
+		{fmt.Errorf("flush: %w", errRowsKeepChanging), true},
 		{errors.New("decide: no such node"), false},
 	} {
 		if got := Transient(c.err); got != c.want {
@@ -82,7 +82,7 @@ func TestFlushOfMovingRowsIsTriedAgain(t *testing.T) {
 	row := submitOne(t, s, lone("mail")).Ready[0]
 	refuse(t, s, row.Job.Workflow, `RETURN NULL;`)
 	answers, _, err := s.Flush(t.Context(), reign, []model.Finish{finish(row, model.EndSucceeded)})
-	if !errors.Is(err, errMoving) || !errors.Is(err, model.ErrDoubt) {
+	if !errors.Is(err, errRowsKeepChanging) || !errors.Is(err, model.ErrDoubt) {
 		t.Fatalf("flush: %+v, %v", answers, err)
 	}
 	exec(t, s, `DROP TRIGGER refuse ON jobs`)

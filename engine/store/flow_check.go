@@ -13,26 +13,26 @@ import (
 // The store checks what a round writes against what its flow has stored, because any program may be a worker.
 
 // queueHistories queues the read of the stored calls that the rounds would replace, or whose names they would repeat.
-func (f *flush) queueHistories(w *pipelinedTx, p *roundsPlan) {
+func (f *flush) queueHistories(tx *pipelinedTx, p *roundsPlan) {
 	var q db.CallsInTheWayParams
-	for k := range p.list {
-		item := &f.items[p.list[k].item]
+	for k := range p.items {
+		item := &f.items[p.items[k].index]
 		if item.Round == nil || len(item.Round.Calls) == 0 {
 			continue
 		}
-		p.list[k].history = flow.History{AtPlace: map[int32]*heddlev1.Call{}, PlaceOf: map[string]int32{}}
+		p.items[k].history = flow.History{AtPlace: map[int32]*heddlev1.Call{}, PlaceOf: map[string]int32{}}
 		for _, c := range item.Round.Calls {
 			q.Ords, q.Ids, q.Nodes = append(q.Ords, int32(k)), append(q.Ids, item.Job.Workflow), append(q.Nodes, item.Job.Node)
 			q.Places, q.Names = append(q.Places, c.Place), append(q.Names, c.UniqueName())
 		}
 	}
 	if len(q.Ords) > 0 {
-		queueQuery(w, db.CallsInTheWayQuery, q.Ords, q.Ids, q.Nodes, q.Places, q.Names).forEach(func(row db.CallsInTheWayView) { p.list[row.Ord()].readHistory(row) })
+		queueQuery(tx, db.CallsInTheWayQuery, q.Ords, q.Ids, q.Nodes, q.Places, q.Names).forEach(func(row db.CallsInTheWayView) { p.items[row.Ord()].readHistory(row) })
 	}
 }
 
 // readHistory takes a row of CallsInTheWay.
-func (r *round) readHistory(row db.CallsInTheWayView) {
+func (r *flowItem) readHistory(row db.CallsInTheWayView) {
 	place, name, child, body, placeOfName := row.Place(), row.Name(), row.Child(), row.BodyNoCopy(), row.PlaceOfName()
 	r.history.Count = row.Calls()
 	if placeOfName >= 0 {
@@ -49,7 +49,7 @@ func (r *round) readHistory(row db.CallsInTheWayView) {
 }
 
 // checkWrite returns why a round may not be stored, or nil. An outdated round passes, since nothing of it is stored.
-func (r *round) checkWrite(in *model.Round, row *flowRow, life int32) error {
+func (r *flowItem) checkWrite(in *model.Round, row *flowRow, life int32) error {
 	if in == nil || len(in.Calls) == 0 || in.Writes != row.writes {
 		return nil
 	}

@@ -77,30 +77,30 @@ func (n *nextRuns) add(now time.Time, g *graph, run *nextRun) (uid.Workflow, err
 }
 
 // queue comes before the old runs end: their rows are read, and their keys must not become free.
-func (n *nextRuns) queue(w *pipelinedTx, eff *effects) {
+func (n *nextRuns) queue(tx *pipelinedTx, effects *effectsBuilder) {
 	p := &n.runs
 	if len(p.Ids) == 0 {
 		return
 	}
 	for _, b := range n.big {
-		w.queue(db.PutArgsSQL, b.ID, b.Node, b.Body)
+		tx.queue(db.PutArgsSQL, b.ID, b.Node, b.Body)
 	}
-	queueQuery(w, db.StartNextRunsQuery,
-		p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Routes, p.Priorities, p.Attempts, p.Keys, p.Opts, p.RunAts, p.ExpiresAts, p.DeadlineAts).forEach(func(r db.ReadyView) { eff.ready(takeover.ReadyRow(r)) })
-	w.queue(db.HandOverMailboxesSQL, n.mailboxes.args()...)
+	queueQuery(tx, db.StartNextRunsQuery,
+		p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Routes, p.Priorities, p.Attempts, p.Keys, p.Opts, p.RunAts, p.ExpiresAts, p.DeadlineAts).forEach(func(r db.ReadyView) { effects.addReady(takeover.ReadyRow(r)) })
+	tx.queue(db.HandOverMailboxesSQL, n.mailboxes.args()...)
 	if len(n.spent.Ids) > 0 {
-		w.queue(db.SpendStartsSQL, n.spent.Ids, n.spent.Numbers)
+		tx.queue(db.SpendStartsSQL, n.spent.Ids, n.spent.Numbers)
 	}
-	queueTags(w, &n.tags)
-	w.queue(db.MoveScheduledRunsSQL, p.Nexts, p.Ids)
-	w.queue(db.LockKeysSQL, p.Ids)
-	w.queue(db.MoveKeysSQL, p.Ids, p.Nexts)
+	queueTags(tx, &n.tags)
+	tx.queue(db.MoveScheduledRunsSQL, p.Nexts, p.Ids)
+	tx.queue(db.LockKeysSQL, p.Ids)
+	tx.queue(db.MoveKeysSQL, p.Ids, p.Nexts)
 }
 
-func queueTags(w *pipelinedTx, tags *create.Tags) {
+func queueTags(tx *pipelinedTx, tags *create.Tags) {
 	pipe := &create.Pipe{}
 	_ = tags.Insert(context.Background(), db.New(pipe)) // a pipe does not fail
-	w.batch.QueuedQueries = append(w.batch.QueuedQueries, pipe.QueuedQueries...)
+	tx.batch.QueuedQueries = append(tx.batch.QueuedQueries, pipe.QueuedQueries...)
 }
 
 // handOver says which unread messages a run leaves to the next one: everything, or those that ask for a start, or
@@ -138,17 +138,17 @@ func (t *roundPlanner) startForMessage(succeeded bool) error {
 // againInPlace lets a flow inside a larger graph forget its calls, and begin with other arguments.
 func (t *roundPlanner) againInPlace() error {
 	id, node, in := t.g.id, int32(t.id), t.item.Round
-	t.p.more = append(t.p.more, func(w *pipelinedTx) { w.queue(db.SetArgsSQL, id, node, in.ContinueArgs) })
+	t.p.more = append(t.p.more, func(tx *pipelinedTx) { tx.queue(db.SetArgsSQL, id, node, in.ContinueArgs) })
 	if in.ContinueOptions != nil {
 		settings, err := t.settingsAfterAgain()
 		if err != nil {
 			return err
 		}
-		t.p.more = append(t.p.more, func(w *pipelinedTx) {
-			w.queue(db.SetFlowJobSQL, settings.route, settings.priority, settings.maxAttempts, settings.key, settings.opts, id, node)
+		t.p.more = append(t.p.more, func(tx *pipelinedTx) {
+			tx.queue(db.SetFlowJobSQL, settings.route, settings.priority, settings.maxAttempts, settings.key, settings.opts, id, node)
 			var tags create.Tags
 			tags.Add(id, node, settings.opts)
-			queueTags(w, &tags)
+			queueTags(tx, &tags)
 		})
 	}
 	t.wr.flows.forgetCalls(id, t.id, 0, true)
@@ -158,6 +158,6 @@ func (t *roundPlanner) againInPlace() error {
 
 // LastRun returns the last of the runs that Again has started from a run, or else that run.
 func (s *Store) LastRun(ctx context.Context, id uid.Workflow) (uid.Workflow, error) {
-	chain, err := flows.Resolve(ctx, s.db, id)
+	chain, err := flows.Resolve(ctx, s.queries, id)
 	return chain.Live, err
 }

@@ -18,7 +18,7 @@ const postLockWait = 250 * time.Millisecond
 type lockedRuns map[uid.Workflow]bool
 
 // leaveOut answers the messages to runs that are still locked with model.ErrFlowLocked, and returns the other ones of todo.
-func (l lockedRuns) leaveOut(ctx context.Context, w *pipelinedTx, out []model.Posted, todo []int) ([]int, error) {
+func (l lockedRuns) leaveOut(ctx context.Context, tx *pipelinedTx, out []model.Posted, todo []int) ([]int, error) {
 	var suspects []uid.Workflow
 	for _, i := range todo {
 		if l[out[i].Run] {
@@ -29,8 +29,8 @@ func (l lockedRuns) leaveOut(ctx context.Context, w *pipelinedTx, out []model.Po
 	if len(suspects) == 0 {
 		return todo, nil
 	}
-	queueQuery(w, db.LockedRunsQuery, suspects).forEach(func(r db.LockedRunsView) { l[r.ID()] = true })
-	if err := w.send(ctx); err != nil {
+	queueQuery(tx, db.LockedRunsQuery, suspects).forEach(func(r db.LockedRunsView) { l[r.ID()] = true })
+	if err := tx.send(ctx); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(todo, func(i int) bool {

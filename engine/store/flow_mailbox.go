@@ -13,13 +13,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// readMailboxes queues the read of what some flows have not received. The flows must be locked by then.
-func readMailboxes(w *pipelinedTx, flows jobList) map[uid.Job]flow.Mailbox {
+// queueMailboxReads queues the read of what some flows have not received. The flows must be locked by then.
+func queueMailboxReads(tx *pipelinedTx, flows jobList) map[uid.Job]flow.Mailbox {
 	boxes := make(map[uid.Job]flow.Mailbox, len(flows.ids))
 	for i, id := range flows.ids {
 		boxes[uid.Job{Workflow: id, Node: flows.nodes[i]}] = flow.Mailbox{}
 	}
-	queueQuery(w, db.MailboxSizesQuery, flows.ids, flows.nodes).forEach(func(r db.MailboxSizesView) {
+	queueQuery(tx, db.MailboxSizesQuery, flows.ids, flows.nodes).forEach(func(r db.MailboxSizesView) {
 		job, signal := uid.Job{Workflow: r.ID(), Node: r.Node()}, r.Signal()
 		boxes[job][signal] = flow.Unread{Messages: int(r.Messages()), Bytes: int(r.Bytes())}
 	})
@@ -30,37 +30,37 @@ func readMailboxes(w *pipelinedTx, flows jobList) map[uid.Job]flow.Mailbox {
 // has begun anew meanwhile.
 //
 // A round may have read such a message already. If it receives it, its write counts as outdated, so it starts again.
-func (s *Store) MoveUnread(ctx context.Context, reign model.Reign, move *model.UnreadMove) (moved int, eff model.Effects, err error) {
-	w, err := s.begin(ctx, &reign)
+func (s *Store) MoveUnread(ctx context.Context, reign model.Reign, move *model.UnreadMove) (moved int, effects model.Effects, err error) {
+	tx, err := s.begin(ctx, &reign)
 	if err != nil {
-		return 0, eff, err
+		return 0, effects, err
 	}
-	defer w.end()
+	defer tx.close()
 	var flows jobList
 	flows.add(move.From.Workflow, dag.ID(move.From.Node))
 	if move.To != nil && *move.To != move.From {
 		flows.add(move.To.Workflow, dag.ID(move.To.Node))
 	}
-	gs := s.newGraphs()
-	gs.lockFlows(w, flows)
-	boxes := readMailboxes(w, flows)
-	if err := w.send(ctx); err != nil {
-		return 0, eff, err
+	graphs := s.newGraphSet()
+	graphs.queueFlowLocks(tx, flows)
+	boxes := queueMailboxReads(tx, flows)
+	if err := tx.send(ctx); err != nil {
+		return 0, effects, err
 	}
-	messages, err := pickUnread(ctx, db.New(w.conn), move, flows)
+	messages, err := pickUnread(ctx, db.New(tx.conn), move, flows)
 	if err != nil {
-		return 0, eff, err
+		return 0, effects, err
 	}
 	if move.To != nil {
-		if err := admitRedirected(gs, boxes[*move.To], move, messages); err != nil {
-			return 0, eff, err
+		if err := admitRedirected(graphs, boxes[*move.To], move, messages); err != nil {
+			return 0, effects, err
 		}
 	}
-	queueUnreadMove(ctx, w, move, messages)
-	wr := &writer{}
-	wr.eff.Touched = append(wr.eff.Touched, flows.ids...)
-	eff, err = gs.wakeFlows(ctx, w, wr)
-	return len(messages), eff, err
+	queueUnreadMove(ctx, tx, move, messages)
+	writer := &decisionWriter{}
+	writer.effects.Touched = append(writer.effects.Touched, flows.ids...)
+	effects, err = graphs.decideAndCommit(ctx, tx, writer)
+	return len(messages), effects, err
 }
 
 // pickUnread reads and locks the messages of a move. It refuses the move unless all that it names are unread.
@@ -95,11 +95,11 @@ func pickUnread(ctx context.Context, q *db.Queries, move *model.UnreadMove, flow
 }
 
 // admitRedirected refuses a move unless its target can take all messages, and wakes the target if it is waiting for one.
-func admitRedirected(gs *graphs, box flow.Mailbox, move *model.UnreadMove, messages []db.PickUnreadRow) error {
+func admitRedirected(graphs *graphSet, box flow.Mailbox, move *model.UnreadMove, messages []db.PickUnreadRow) error {
 	to := *move.To
-	g := gs.get(to.Workflow)
+	g := graphs.get(to.Workflow)
 	row := g.flows[dag.ID(to.Node)]
-	if row == nil || !g.rows[dag.ID(to.Node)].was.Flow {
+	if row == nil || !g.rows[dag.ID(to.Node)].before.Flow {
 		return fmt.Errorf("%w: %s is not an open flow, so it would not receive the messages; name one that is", model.ErrRefused, to)
 	}
 	wakes := false
@@ -111,11 +111,11 @@ func admitRedirected(gs *graphs, box flow.Mailbox, move *model.UnreadMove, messa
 		if to == move.From && m.PostedTwice {
 			return fmt.Errorf("%w: the sender of message %d has posted it as %q too, so the flow would receive it twice; drop it instead", model.ErrRefused, m.Number, signal)
 		}
-		if why := box.Refusal(signal, int(m.Size), row.hears(signal)); why != "" {
+		if why := box.Refusal(signal, int(m.Size), row.listensFor(signal)); why != "" {
 			return fmt.Errorf("%w: flow %s has no room for all of them: it then %s; redirect fewer at a time", model.ErrRefused, to, why)
 		}
 		box.Add(signal, int(m.Size))
-		wakes = wakes || row.hears(signal)
+		wakes = wakes || row.listensFor(signal)
 	}
 	if wakes {
 		g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: dag.ID(to.Node)})
@@ -124,7 +124,7 @@ func admitRedirected(gs *graphs, box flow.Mailbox, move *model.UnreadMove, messa
 }
 
 // queueUnreadMove queues the change of the messages, and its record.
-func queueUnreadMove(ctx context.Context, w *pipelinedTx, move *model.UnreadMove, messages []db.PickUnreadRow) {
+func queueUnreadMove(ctx context.Context, tx *pipelinedTx, move *model.UnreadMove, messages []db.PickUnreadRow) {
 	numbers := make([]int64, len(messages))
 	for i, m := range messages {
 		numbers[i] = m.Number
@@ -147,10 +147,10 @@ func queueUnreadMove(ctx context.Context, w *pipelinedTx, move *model.UnreadMove
 		what += ": " + note
 	}
 	from := move.From
-	w.queue(db.RejectUnreadSQL, toRun, toNode, move.ToSignal, from.Workflow, from.Node, numbers, []byte("the message was "+what))
+	tx.queue(db.RejectUnreadSQL, toRun, toNode, move.ToSignal, from.Workflow, from.Node, numbers, []byte("the message was "+what))
 	which := fmt.Sprint(len(messages))
 	if move.Signal != "" {
 		which += fmt.Sprintf(" of the signal %q", move.Signal)
 	}
-	w.queue(db.AddAuditSQL, from.Workflow, from.Node, action, which+" "+what, author)
+	tx.queue(db.AddAuditSQL, from.Workflow, from.Node, action, which+" "+what, author)
 }

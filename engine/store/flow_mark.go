@@ -58,33 +58,33 @@ type flowMarks struct {
 	revived jobList
 }
 
-func (m *flowMarks) add(id uid.Workflow, node dag.ID, remains flow.Remains) {
+func (m *flowMarks) addEnded(id uid.Workflow, node dag.ID, remains flow.Remains) {
 	m.ended.add(id, node)
 	m.remains = append(m.remains, remains)
 }
 
 // queue lets the transaction mark the ends last, when the calls and the children are as it leaves them.
-func (m *flowMarks) queue(w *pipelinedTx) {
-	m.revived.queue(w, db.ClearMarksSQL)
+func (m *flowMarks) queue(tx *pipelinedTx) {
+	m.revived.queue(tx, db.ClearMarksSQL)
 	if len(m.remains) == 0 {
 		return
 	}
-	w.lastSteps = append(w.lastSteps, func(ctx context.Context) error {
-		if err := m.read(ctx, w); err != nil {
+	tx.beforeCommit = append(tx.beforeCommit, func(ctx context.Context) error {
+		if err := m.read(ctx, tx); err != nil {
 			return fmt.Errorf("read what flows leave behind: %w", err)
 		}
-		m.write(w)
+		m.write(tx)
 		return nil
 	})
 }
 
 // read completes the remains from the tables.
-func (m *flowMarks) read(ctx context.Context, w *pipelinedTx) error {
+func (m *flowMarks) read(ctx context.Context, tx *pipelinedTx) error {
 	ords := make([]int32, len(m.remains))
 	for i := range ords {
 		ords[i] = int32(i)
 	}
-	w.queue(db.EndedFlowsSQL, ords, m.ended.ids, m.ended.nodes).Query(func(rows pgx.Rows) error {
+	tx.queue(db.EndedFlowsSQL, ords, m.ended.ids, m.ended.nodes).Query(func(rows pgx.Rows) error {
 		heads, err := pgx.CollectRows(rows, pgx.RowToStructByPos[db.EndedFlowsRow])
 		for _, head := range heads {
 			r := &m.remains[head.Ord]
@@ -92,16 +92,16 @@ func (m *flowMarks) read(ctx context.Context, w *pipelinedTx) error {
 		}
 		return err
 	})
-	queueQuery(w, db.CallsOfEndedFlowsQuery, ords, m.ended.ids, m.ended.nodes).forEach(func(row db.CallsOfEndedFlowsView) {
+	queueQuery(tx, db.CallsOfEndedFlowsQuery, ords, m.ended.ids, m.ended.nodes).forEach(func(row db.CallsOfEndedFlowsView) {
 		c, _ := tables.DecodeCall(row.BodyNoCopy(), row.NotesNoCopy()) // a damaged call must not keep force from ending its flow
 		c.Result, c.MayHaveRun = nil, row.CutOff()
 		r := &m.remains[row.Ord()]
 		r.Calls = append(r.Calls, c)
 	})
-	return w.send(ctx)
+	return tx.send(ctx)
 }
 
-func (m *flowMarks) write(w *pipelinedTx) {
+func (m *flowMarks) write(tx *pipelinedTx) {
 	var q db.SetMarksParams
 	for i := range m.remains {
 		v := m.remains[i].Verdict()
@@ -116,6 +116,6 @@ func (m *flowMarks) write(w *pipelinedTx) {
 		q.Reasons, q.Problems, q.Notes = append(q.Reasons, v.Reason), append(q.Problems, v.Problem), append(q.Notes, note)
 	}
 	if len(q.Ids) > 0 {
-		w.queue(db.SetMarksSQL, q.Ids, q.Nodes, q.Marks, q.Reasons, q.Problems, q.Notes)
+		tx.queue(db.SetMarksSQL, q.Ids, q.Nodes, q.Marks, q.Reasons, q.Problems, q.Notes)
 	}
 }

@@ -24,7 +24,7 @@ func TestPlansOfFlows(t *testing.T) {
 		db.FlowHeadSQL, db.ReadCallsSQL, db.FindAddresseesSQL, db.MailboxSizesSQL,
 		db.TakeMessagesSQL, db.PutRepliesSQL, db.DropStartsSQL, db.HaveMailSQL, db.FirstStartsSQL, db.ReadMailSQL,
 	} {
-		for _, found := range scan.FindAllStringSubmatch(genericPlan(t, s.flush, sql), -1) {
+		for _, found := range scan.FindAllStringSubmatch(genericPlan(t, s.flushPool, sql), -1) {
 			// Only a flow that was submitted alone has a next run, so there the workflow is the flow.
 			if !byKey.MatchString(found[2]) && (sql != db.StartNextRunsSQL || !strings.Contains(found[2], "Cond: (workflow_id = ")) {
 				t.Errorf("%s: %s", sql[:strings.IndexByte(sql, '\n')], found[0])

@@ -19,61 +19,61 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// lockFlows queues the locks and the reads of flows.
-func (gs *graphs) lockFlows(w *pipelinedTx, flows jobList) {
+// queueFlowLocks queues the locks and the reads of flows.
+func (graphs *graphSet) queueFlowLocks(tx *pipelinedTx, flows jobList) {
 	ids := slices.Clone(flows.ids)
 	slices.SortFunc(ids, uid.Compare)
 	ids = slices.Compact(ids)
-	gs.lock(w, ids)
-	w.queue(db.LockLoneJobsSQL, ids)
-	gs.readFlows(w, flows)
+	graphs.queueLocks(tx, ids)
+	tx.queue(db.LockLoneJobsSQL, ids)
+	graphs.queueFlowReads(tx, flows)
 }
 
-// wakeFlows has the rules decide the events of graphs, and commits.
-func (gs *graphs) wakeFlows(ctx context.Context, w *pipelinedTx, wr *writer) (model.Effects, error) {
-	refused, err := gs.decide(ctx, w, nil)
+// decideAndCommit has the rules decide the events of graphs, and commits.
+func (graphs *graphSet) decideAndCommit(ctx context.Context, tx *pipelinedTx, writer *decisionWriter) (model.Effects, error) {
+	refused, err := graphs.decide(ctx, tx, nil)
 	for _, why := range refused {
 		err = errors.Join(err, why)
 	}
 	if err != nil {
 		return model.Effects{}, err
 	}
-	for _, g := range gs.sorted() {
-		wr.add(g)
+	for _, g := range graphs.sorted() {
+		writer.addDecision(g)
 	}
-	wr.queue(w)
-	if err := w.commit(ctx); err != nil {
+	writer.queue(tx)
+	if err := tx.commit(ctx); err != nil {
 		return model.Effects{}, err
 	}
-	return wr.eff.list(), nil
+	return writer.effects.build(), nil
 }
 
 // Wake makes those of some flows due that are parked. A round that finds nothing new parks again.
-func (s *Store) Wake(ctx context.Context, reign model.Reign, jobs []uid.Job) (eff model.Effects, err error) {
-	w, err := s.begin(ctx, &reign)
+func (s *Store) Wake(ctx context.Context, reign model.Reign, jobs []uid.Job) (effects model.Effects, err error) {
+	tx, err := s.begin(ctx, &reign)
 	if err != nil {
-		return eff, err
+		return effects, err
 	}
-	defer w.end()
+	defer tx.close()
 	var flows jobList
 	for _, j := range jobs {
 		flows.add(j.Workflow, dag.ID(j.Node))
 	}
-	gs := s.newGraphs()
-	gs.lockFlows(w, flows)
-	err = w.send(ctx)
+	graphs := s.newGraphSet()
+	graphs.queueFlowLocks(tx, flows)
+	err = tx.send(ctx)
 	if err == nil {
 		for _, j := range jobs {
-			if g := gs.get(j.Workflow); g.flows[dag.ID(j.Node)] != nil {
+			if g := graphs.get(j.Workflow); g.flows[dag.ID(j.Node)] != nil {
 				g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: dag.ID(j.Node)})
 			}
 		}
-		eff, err = gs.wakeFlows(ctx, w, &writer{})
+		effects, err = graphs.decideAndCommit(ctx, tx, &decisionWriter{})
 	}
 	if err != nil {
-		return eff, fmt.Errorf("wake %d flows: %w", len(jobs), err)
+		return effects, fmt.Errorf("wake %d flows: %w", len(jobs), err)
 	}
-	return eff, nil
+	return effects, nil
 }
 
 // messageKey is what makes a message count once.
@@ -84,15 +84,15 @@ type messageKey struct{ scope, signal, id string }
 // that the flow has changed meanwhile. After that and after model.ErrFlowLocked, the message is to be posted again.
 func (s *Store) Post(ctx context.Context, reign model.Reign, posts []model.Post) ([]model.Posted, model.Effects, error) {
 	for i := range posts {
-		if err := s.knowRoute(ctx, startedJob(&posts[i])); err != nil {
+		if err := s.ensureRoute(ctx, startedJob(&posts[i])); err != nil {
 			return nil, model.Effects{}, err
 		}
 	}
-	out, eff, err := s.tryPost(ctx, reign, posts)
+	out, effects, err := s.tryPost(ctx, reign, posts)
 	if errors.Is(err, model.ErrFlowLocked) { // the second try leaves out the flows that are still locked
 		return s.tryPost(ctx, reign, posts)
 	}
-	return out, eff, err
+	return out, effects, err
 }
 
 // startedJob returns the flow that a message asks to start, or nil.
@@ -104,59 +104,59 @@ func startedJob(p *model.Post) *model.Job {
 }
 
 // tryPost is one transaction of Post. It returns model.ErrFlowLocked if it has waited in vain for a lock.
-func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Post) (out []model.Posted, eff model.Effects, err error) {
-	w, err := s.begin(ctx, &reign)
+func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Post) (out []model.Posted, effects model.Effects, err error) {
+	tx, err := s.begin(ctx, &reign)
 	if err != nil {
-		return nil, eff, err
+		return nil, effects, err
 	}
-	defer w.end()
-	out, todo, err := address(ctx, w, posts)
+	defer tx.close()
+	out, todo, err := address(ctx, tx, posts)
 	if err != nil {
-		return nil, eff, err
+		return nil, effects, err
 	}
-	todo, err = s.lockedRuns.leaveOut(ctx, w, out, todo)
+	todo, err = s.lockedRuns.leaveOut(ctx, tx, out, todo)
 	if err != nil {
-		return nil, eff, err
+		return nil, effects, err
 	}
-	gs := s.newGraphs()
-	boxes, err := s.lockAddressees(ctx, w, gs, addressees(posts, out, todo))
+	graphs := s.newGraphSet()
+	boxes, err := s.lockAddressees(ctx, tx, graphs, addressees(posts, out, todo))
 	if err != nil {
-		return nil, eff, err
+		return nil, effects, err
 	}
 	var put messageRows
-	wr, seen := &writer{}, map[messageKey]bool{}
+	writer, seen := &decisionWriter{}, map[messageKey]bool{}
 	for _, i := range todo {
 		p, a := &posts[i], &out[i]
 		key := messageKey{a.Scope, p.Signal, p.ID}
 		if seen[key] {
 			continue
 		}
-		g, id := gs.get(a.Run), dag.ID(max(p.To.Node, 1))
+		g, id := graphs.get(a.Run), dag.ID(max(p.To.Node, 1))
 		box := boxes[uid.Job{Workflow: a.Run, Node: int32(id)}]
 		a.Err = g.refuseMessage(id, box, p)
 		if a.Err != nil {
 			continue
 		}
-		message, err := s.newMessage(p, g.rows[id].was)
+		message, err := s.newMessage(p, g.rows[id].before)
 		if err != nil {
-			return nil, eff, err
+			return nil, effects, err
 		}
 		seen[key], a.Stored = true, true
 		box.Add(p.Signal, len(p.Value))
 		put.add(&message, a, id)
-		wr.eff.Touched = append(wr.eff.Touched, a.Run)
-		a.Unheard = g.rows[id].was.Total > 0 && !g.flows[id].hears(p.Signal)
-		if g.flows[id].hears(p.Signal) {
+		writer.effects.Touched = append(writer.effects.Touched, a.Run)
+		a.Unheard = g.rows[id].before.Total > 0 && !g.flows[id].listensFor(p.Signal)
+		if g.flows[id].listensFor(p.Signal) {
 			g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
 		}
 	}
 	if len(put.Ids) > 0 {
-		w.queue(db.PutMessagesSQL, put.args()...)
+		tx.queue(db.PutMessagesSQL, put.args()...)
 	} else {
-		w.queue(db.WriteCommitRecordSQL) // a repeat is answered only when the first one is durable (C11)
+		tx.queue(db.WriteCommitRecordSQL) // a repeat is answered only when the first one is durable (C11)
 	}
-	eff, err = gs.wakeFlows(ctx, w, wr)
-	return out, eff, err
+	effects, err = graphs.decideAndCommit(ctx, tx, writer)
+	return out, effects, err
 }
 
 // addressees returns the flows that the messages of todo are for, each once.
@@ -173,15 +173,15 @@ func addressees(posts []model.Post, out []model.Posted, todo []int) (flows jobLi
 }
 
 // lockAddressees locks and reads flows, and returns their mailboxes.
-func (s *Store) lockAddressees(ctx context.Context, w *pipelinedTx, gs *graphs, flows jobList) (map[uid.Job]flow.Mailbox, error) {
+func (s *Store) lockAddressees(ctx context.Context, tx *pipelinedTx, graphs *graphSet, flows jobList) (map[uid.Job]flow.Mailbox, error) {
 	if len(flows.ids) == 0 {
 		return nil, nil
 	}
-	w.queue(db.SetLockTimeoutSQL, pg.Millis(postLockWait))
-	gs.lockFlows(w, flows)
-	w.queue(db.SetLockTimeoutSQL, dsn.LockTimeout)
-	boxes := readMailboxes(w, flows)
-	err := w.send(ctx)
+	tx.queue(db.SetLockTimeoutSQL, pg.Millis(postLockWait))
+	graphs.queueFlowLocks(tx, flows)
+	tx.queue(db.SetLockTimeoutSQL, dsn.LockTimeout)
+	boxes := queueMailboxReads(tx, flows)
+	err := tx.send(ctx)
 	if pg.Code(err) == pg.CodeLockTimeout {
 		s.lockedRuns.suspect(flows.ids)
 		return nil, model.ErrFlowLocked
@@ -192,24 +192,24 @@ func (s *Store) lockAddressees(ctx context.Context, w *pipelinedTx, gs *graphs, 
 // refuseMessage returns why a flow that is locked cannot take a message now, or nil.
 func (g *graph) refuseMessage(id dag.ID, box flow.Mailbox, p *model.Post) error {
 	row := g.flows[id]
-	if row == nil || g.rows[id].was.Cancelled && p.Start != nil {
+	if row == nil || g.rows[id].before.Cancelled && p.Start != nil {
 		return model.ErrKeyBusy
 	}
-	if why := box.Refusal(p.Signal, len(p.Value), row.hears(p.Signal)); why != "" {
+	if why := box.Refusal(p.Signal, len(p.Value), row.listensFor(p.Signal)); why != "" {
 		return fmt.Errorf("%w: flow %s %s; post again when it has received some, or drop them with \"heddle mailbox drop\"", model.ErrMailboxFull, g.id, why)
 	}
 	return nil
 }
 
 // address finds the flows that messages are for. It answers those that need no lock, and lists the others.
-func address(ctx context.Context, w *pipelinedTx, posts []model.Post) (out []model.Posted, todo []int, err error) {
+func address(ctx context.Context, tx *pipelinedTx, posts []model.Post) (out []model.Posted, todo []int, err error) {
 	var ask db.FindAddresseesParams
 	for i, p := range posts {
 		ask.Ords, ask.Ids, ask.Nodes = append(ask.Ords, int32(i)), append(ask.Ids, p.To.Workflow), append(ask.Nodes, p.To.Node)
 		ask.Keys, ask.Signals, ask.Messages = append(ask.Keys, p.Key), append(ask.Signals, p.Signal), append(ask.Messages, p.ID)
 	}
 	out = make([]model.Posted, len(posts))
-	queueQuery(w, db.FindAddresseesQuery, ask.Ords, ask.Ids, ask.Nodes, ask.Keys, ask.Signals, ask.Messages).forEach(func(r db.FindAddresseesView) {
+	queueQuery(tx, db.FindAddresseesQuery, ask.Ords, ask.Ids, ask.Nodes, ask.Keys, ask.Signals, ask.Messages).forEach(func(r db.FindAddresseesView) {
 		i := int(r.Ord())
 		p, a := &posts[i], &out[i]
 		a.Run, a.Scope = r.Run(), r.Scope()
@@ -235,7 +235,7 @@ func address(ctx context.Context, w *pipelinedTx, posts []model.Post) (out []mod
 			todo = append(todo, i)
 		}
 	})
-	err = w.send(ctx)
+	err = tx.send(ctx)
 	slices.Sort(todo)
 	return out, todo, err
 }

@@ -14,31 +14,31 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// rewindOpen plans that an open flow forgets calls, and runs again from the first of them. Those that are open are
+// planOpenRewind plans that an open flow forgets calls, and runs again from the first of them. Those that are open are
 // cancelled. The flow itself does not end, so nothing around it notices.
-func (h *lockedCommand) rewindOpen(node dag.ID, forgotten []*heddlev1.Call) error {
-	n := h.g.rows[node].was
+func (cmd *lockedCommand) planOpenRewind(node dag.ID, forgotten []*heddlev1.Call) error {
+	n := cmd.graph.rows[node].before
 	switch {
 	case n.Stopping || n.Cancelled:
 		return fmt.Errorf("%w: the flow is stopping; wait until it has ended", model.ErrRefused)
-	case h.g.runs(h.leased, int32(node)):
+	case cmd.graph.isRunning(cmd.leases, int32(node)):
 		return fmt.Errorf("%w: the flow is running right now; try again in a moment", model.ErrRefused)
 	}
 	var open []*heddlev1.Call
 	for _, c := range forgotten {
-		if child := dag.ID(c.GetNode()); child != 0 && h.g.rows[child].was.State != dag.Ended {
-			h.g.events = append(h.g.events, dag.Event{Kind: dag.Cancel, Node: child})
+		if child := dag.ID(c.GetNode()); child != 0 && cmd.graph.rows[child].before.State != dag.Ended {
+			cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.Cancel, Node: child})
 			open = append(open, c)
 		}
 	}
 	n.Life++ // workers drop what they have cached
-	h.g.region.Put(n)
-	h.g.events = append(h.g.events, dag.Event{Kind: dag.Wake, Node: node, Force: true})
-	h.wr.revived++
-	h.verify = func() error {
+	cmd.graph.region.Put(n)
+	cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.Wake, Node: node, Force: true})
+	cmd.writer.revivedJobs++
+	cmd.checkDecision = func() error {
 		// A call that outlived the cancel would do its work beside the new one.
 		for _, c := range open {
-			if !h.g.ends(dag.ID(c.GetNode())) {
+			if !cmd.graph.decisionEnds(dag.ID(c.GetNode())) {
 				return fmt.Errorf("%w: its call %q cannot end at once, because it is running, is large, or may have work to undo; wait until that call has ended, or cancel the call first",
 					model.ErrRefused, c.GetName())
 			}
@@ -48,8 +48,8 @@ func (h *lockedCommand) rewindOpen(node dag.ID, forgotten []*heddlev1.Call) erro
 	return nil
 }
 
-// ends reports whether the decision ends a node.
-func (g *graph) ends(id dag.ID) bool {
+// decisionEnds reports whether the decision ends a node.
+func (g *graph) decisionEnds(id dag.ID) bool {
 	return slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool { return c.Node.ID == id && c.Node.State == dag.Ended })
 }
 
@@ -67,66 +67,66 @@ func lastCallNamed(calls []*heddlev1.Call, name string) int {
 
 // rewindFlows lets each flow of an operation's step run again from a call. The rules decide about one flow after the
 // other, since the events of one must be dropped together.
-func rewindFlows(ctx context.Context, w *pipelinedTx, gs *graphs, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
+func rewindFlows(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
 	from := model.Rewind{Call: op.Request.GetFromCall(), Downstream: op.Request.GetDownstream(), EvenOpen: true}
 	leased := func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil }
 	accepted := map[uid.Workflow][]*lockedCommand{}
 	for _, j := range step.Jobs {
-		g := gs.byID[j.Workflow]
+		g := graphs.byID[j.Workflow]
 		if g == nil {
 			done.passedOver++
 			continue
 		}
-		h := &lockedCommand{ctx: ctx, w: w, gs: gs, g: g, wr: &writer{}, node: dag.ID(j.Node), leased: step.Leased[j.Workflow]}
-		err := h.tryRewind(rewinding{
-			Rewind: from, flow: h.node,
-			find: func(calls []*heddlev1.Call) int { return lastCallNamed(calls, from.Call) },
+		cmd := &lockedCommand{ctx: ctx, tx: tx, graphs: graphs, graph: g, writer: &decisionWriter{}, node: dag.ID(j.Node), leases: step.Leased[j.Workflow]}
+		err := cmd.tryRewind(rewindRequest{
+			Rewind: from, flow: cmd.node,
+			findCall: func(calls []*heddlev1.Call) int { return lastCallNamed(calls, from.Call) },
 		})
 		switch {
-		case isInput(err):
+		case isCallersFault(err):
 			done.passOver(j, err)
 		case err != nil:
 			return model.Effects{}, err
 		default:
-			accepted[g.id] = append(accepted[g.id], h)
+			accepted[g.id] = append(accepted[g.id], cmd)
 		}
 	}
-	if _, err := gs.decide(ctx, w, leased); err != nil { // anew, where the last flow of a graph was refused
+	if _, err := graphs.decide(ctx, tx, leased); err != nil { // anew, where the last flow of a graph was refused
 		return model.Effects{}, err
 	}
-	refused, err := gs.mayGoOn(ctx, w, leased)
+	refused, err := graphs.mayGoOn(ctx, tx, leased)
 	if err != nil {
 		return model.Effects{}, err
 	}
-	wr := &writer{}
-	for _, g := range withEvents(gs.sorted()) {
-		for _, h := range accepted[g.id] {
+	writer := &decisionWriter{}
+	for _, g := range withEvents(graphs.sorted()) {
+		for _, cmd := range accepted[g.id] {
 			if why := refused[g.id]; why != nil {
 				g.events = nil
-				done.passOver(uid.Job{Workflow: g.id, Node: int32(h.node)}, why)
+				done.passOver(uid.Job{Workflow: g.id, Node: int32(cmd.node)}, why)
 				continue
 			}
-			wr.flows.rewind(g.id, g.rows[h.node].was, h.wr.flows.forget.Places[0])
-			done.change(g.id, int32(h.node))
+			writer.flows.rewind(g.id, g.rows[cmd.node].before, cmd.writer.flows.forgottenCalls.Places[0])
+			done.change(g.id, int32(cmd.node))
 		}
 	}
-	return gs.writeStep(ctx, w, wr)
+	return graphs.writeStep(ctx, tx, writer)
 }
 
 // tryRewind adds the events of one flow to those of its graph, unless they are refused.
-func (h *lockedCommand) tryRewind(r rewinding) error {
-	g := h.g
+func (cmd *lockedCommand) tryRewind(r rewindRequest) error {
+	g := cmd.graph
 	before := g.events
 	node, known := g.region.Node(r.flow)
-	err := h.rewind(r)
+	err := cmd.planRewind(r)
 	if err == nil {
 		g.decision, g.decided = dag.Decision{}, false
-		alone := &graphs{byID: map[uid.Workflow]*graph{g.id: g}, limit: h.gs.limit}
-		refused, failed := alone.decide(h.ctx, h.w, func(uid.Workflow) (Leases, error) { return h.leased, nil })
-		err = errors.Join(failed, h.advise(refused[g.id]))
+		alone := &graphSet{byID: map[uid.Workflow]*graph{g.id: g}, cascadeLimit: cmd.graphs.cascadeLimit}
+		refused, failed := alone.decide(cmd.ctx, cmd.tx, func(uid.Workflow) (Leases, error) { return cmd.leases, nil })
+		err = errors.Join(failed, cmd.correctAdvice(refused[g.id]))
 	}
-	if err == nil && h.verify != nil {
-		err = h.verify()
+	if err == nil && cmd.checkDecision != nil {
+		err = cmd.checkDecision()
 	}
 	if err != nil {
 		g.events, g.decision, g.decided = before, dag.Decision{}, false
@@ -137,21 +137,21 @@ func (h *lockedCommand) tryRewind(r rewinding) error {
 	return err
 }
 
-// advise replaces the advice of a refusal where the rules cannot know that it would be refused as well.
-func (h *lockedCommand) advise(refusal error) error {
+// correctAdvice replaces the advice of a refusal where the rules cannot know that it would be refused as well.
+func (cmd *lockedCommand) correctAdvice(refusal error) error {
 	var goneOn *dag.GoneOnError
 	if !errors.As(refusal, &goneOn) {
 		return refusal
 	}
-	calls, err := h.calls(goneOn.Flow)
+	calls, err := cmd.readCalls(goneOn.Flow)
 	if err != nil {
 		return err
 	}
-	last, err := db.New(h.w.conn).LastRun(h.ctx, h.g.id)
+	last, err := db.New(cmd.tx.conn).LastRun(cmd.ctx, cmd.graph.id)
 	if err != nil {
 		return err
 	}
-	marks, err := db.New(h.w.conn).OpenMarksOf(h.ctx, h.g.id)
+	marks, err := db.New(cmd.tx.conn).OpenMarksOf(cmd.ctx, cmd.graph.id)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (h *lockedCommand) advise(refusal error) error {
 	case slices.ContainsFunc(marks, func(m db.OpenMarksOfRow) bool { return dag.ID(m.Node) == goneOn.Call }):
 		// To start over would leave the work of that call behind, and do it again.
 		return fmt.Errorf("%w: flow %d is a call of flow %d, which has gone on after it; it has a mark, so %s", model.ErrRefused, goneOn.Call, goneOn.Flow, flow.UndoByHand)
-	case last != h.g.id:
+	case last != cmd.graph.id:
 		advice = fmt.Sprintf("the flow has begun anew as run %s, so nothing of this run can be repeated", last)
 	case place < 0:
 		advice = "the flow has forgotten this call, so there is nothing left to repeat"

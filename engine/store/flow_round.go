@@ -17,10 +17,10 @@ import (
 // All items of flows come this way. What becomes of one is known only behind the lock: its round
 // may be outdated, what it waits for may have happened, and a cancel may have come in between.
 
-// round is such an item within a transaction.
-type round struct {
-	item int
-	mail bool // a message is there for which it would wait
+// flowItem is such an item within a transaction.
+type flowItem struct {
+	index int
+	mail  bool // a message is there for which it would wait
 	// dropped: the round receives a message that somebody has dropped or redirected since it read it.
 	dropped bool
 	// started is the run that the first unread message asks for, if any does. senderSettings is nil if an earlier release has stored that message.
@@ -38,7 +38,7 @@ type round struct {
 
 // roundsPlan is what the rounds of a transaction write beyond the rules.
 type roundsPlan struct {
-	list        []round
+	items       []flowItem
 	calls       db.PutCallsParams
 	taken       db.TakeMessagesParams
 	replies     db.PutRepliesParams
@@ -51,20 +51,20 @@ type roundsPlan struct {
 	more        []func(*pipelinedTx)
 }
 
-// ofFlow reports whether an item comes this way.
-func ofFlow(item *model.Finish) bool {
+// isFlowItem reports whether an item comes this way.
+func isFlowItem(item *model.Finish) bool {
 	return item.Round != nil || item.Ending == model.EndParked || item.Flags&tables.FlagFlow != 0
 }
 
 // queueRounds queues the reads of the flows and their mailboxes.
-func (f *flush) queueRounds(w *pipelinedTx, gs *graphs, p *roundsPlan) {
+func (f *flush) queueRounds(tx *pipelinedTx, graphs *graphSet, p *roundsPlan) {
 	var flows, holders jobList
 	var mail db.HaveMailParams
 	var starts db.FirstStartsParams
 	var received db.DroppedMessagesParams
 	taken := []int64{}
-	for k, r := range p.list {
-		item := &f.items[r.item]
+	for k, r := range p.items {
+		item := &f.items[r.index]
 		id := item.Job.Workflow
 		flows.add(id, dag.ID(item.Job.Node))
 		if item.Batch > 0 {
@@ -91,26 +91,26 @@ func (f *flush) queueRounds(w *pipelinedTx, gs *graphs, p *roundsPlan) {
 			mail.Nodes, mail.Signals = append(mail.Nodes, item.Job.Node), append(mail.Signals, signal)
 		}
 	}
-	gs.readFlows(w, flows)
-	f.readCallFacts(w, gs, p)
-	f.queueHistories(w, p)
-	f.queueCallsToStandAt(w, p)
+	graphs.queueFlowReads(tx, flows)
+	f.readCallFacts(tx, graphs, p)
+	f.queueHistories(tx, p)
+	f.queueCallsToStandAt(tx, p)
 	if len(holders.ids) > 0 {
-		queueQuery(w, db.BatchesUpQuery, holders.ids, holders.nodes).forEach(gs.put)
+		queueQuery(tx, db.BatchesUpQuery, holders.ids, holders.nodes).forEach(graphs.putNode)
 	}
 	if len(mail.Ords) > 0 {
-		queueQuery(w, db.HaveMailQuery, mail.Ords, mail.Ids, mail.Nodes, mail.Signals, taken).forEach(func(r db.HaveMailView) { p.list[r.Ord()].mail = true })
+		queueQuery(tx, db.HaveMailQuery, mail.Ords, mail.Ids, mail.Nodes, mail.Signals, taken).forEach(func(r db.HaveMailView) { p.items[r.Ord()].mail = true })
 	}
 	if len(received.Ords) > 0 {
-		queueQuery(w, db.DroppedMessagesQuery, received.Ords, received.Ids, received.Nodes, received.Numbers).forEach(func(r db.DroppedMessagesView) { p.list[r.Ord()].dropped = true })
+		queueQuery(tx, db.DroppedMessagesQuery, received.Ords, received.Ids, received.Nodes, received.Numbers).forEach(func(r db.DroppedMessagesView) { p.items[r.Ord()].dropped = true })
 	}
 	if len(starts.Ords) > 0 {
-		queueQuery(w, db.FirstStartsQuery, starts.Ords, starts.Ids, taken).forEach(func(r db.FirstStartsView) { p.list[r.Ord()].readFirstStart(r) })
+		queueQuery(tx, db.FirstStartsQuery, starts.Ords, starts.Ids, taken).forEach(func(r db.FirstStartsView) { p.items[r.Ord()].readFirstStart(r) })
 	}
 }
 
 // readFirstStart takes a row of FirstStarts.
-func (r *round) readFirstStart(row db.FirstStartsView) {
+func (r *flowItem) readFirstStart(row db.FirstStartsView) {
 	r.started = nextRun{message: row.Number(), args: row.Start()}
 	r.held, r.frees = row.Held(), row.Frees()
 	if route := row.StartRoute(); route != 0 {
@@ -120,25 +120,25 @@ func (r *round) readFirstStart(row db.FirstStartsView) {
 
 // planRounds adds the events of all rounds. It returns the items whose rows are not as they say.
 // An error is the fault of one item.
-func (f *flush) planRounds(gs *graphs, wr *writer, p *roundsPlan) (left []int, err error) {
-	for k := range p.list {
-		r := &p.list[k]
-		item := &f.items[r.item]
-		g, id := gs.get(item.Job.Workflow), dag.ID(item.Job.Node)
+func (f *flush) planRounds(graphs *graphSet, writer *decisionWriter, p *roundsPlan) (left []int, err error) {
+	for k := range p.items {
+		r := &p.items[k]
+		item := &f.items[r.index]
+		g, id := graphs.get(item.Job.Workflow), dag.ID(item.Job.Node)
 		fr, row := g.flows[id], g.rows[id]
 		switch {
-		case fr == nil || row.turn != item.Turn || row.was.State != dag.Released || row.was.Parked:
-			left = append(left, r.item)
-		case !row.was.Flow:
-			f.answers[r.item].Err = tables.Invalid("job %s is not a flow, so it has no rounds", item.Job)
-		case item.Worker == "" && !item.WillRetry && item.Round == nil && row.was.Begun: // its wait in the queue was over, but it has begun after all
-			f.answers[r.item].Stale = true
+		case fr == nil || row.turn != item.Turn || row.before.State != dag.Released || row.before.Parked:
+			left = append(left, r.index)
+		case !row.before.Flow:
+			f.flushed[r.index].Err = tables.Invalid("job %s is not a flow, so it has no rounds", item.Job)
+		case item.Worker == "" && !item.WillRetry && item.Round == nil && row.before.Begun: // its wait in the queue was over, but it has begun after all
+			f.flushed[r.index].Stale = true
 		default:
-			f.answers[r.item].Err = r.checkWrite(item.Round, fr, row.was.Life)
-			if f.answers[r.item].Err != nil {
+			f.flushed[r.index].Err = r.checkWrite(item.Round, fr, row.before.Life)
+			if f.flushed[r.index].Err != nil {
 				continue
 			}
-			t := roundPlanner{f: f, p: p, wr: wr, g: g, id: id, row: fr, round: r, item: *item, answer: &f.answers[r.item]}
+			t := roundPlanner{f: f, p: p, wr: writer, g: g, id: id, row: fr, round: r, item: *item, answer: &f.flushed[r.index]}
 			if err := t.plan(); err != nil {
 				return nil, fmt.Errorf("flow %s: %w", item.Job, err)
 			}
@@ -151,11 +151,11 @@ func (f *flush) planRounds(gs *graphs, wr *writer, p *roundsPlan) (left []int, e
 type roundPlanner struct {
 	f      *flush
 	p      *roundsPlan
-	wr     *writer
+	wr     *decisionWriter
 	g      *graph
 	id     dag.ID
 	row    *flowRow
-	round  *round
+	round  *flowItem
 	item   model.Finish // a copy
 	answer *model.Flushed
 	stored model.StoredRound
@@ -163,7 +163,7 @@ type roundPlanner struct {
 
 func (t *roundPlanner) plan() error {
 	g, item, in := t.g, &t.item, t.item.Round
-	n := g.rows[t.id].was
+	n := g.rows[t.id].before
 	n.Running = true
 	t.row.round = &roundMark{}
 	t.stored = model.StoredRound{
@@ -268,7 +268,7 @@ func (t *roundPlanner) write(in *model.Round) error {
 	t.row.round.wrote = true
 	use := dag.Event{Kind: dag.Use, Node: t.id, Members: slices.Clone(in.Abandoned)}
 	for _, batch := range in.Abandoned {
-		p.more = append(p.more, func(w *pipelinedTx) { w.queue(db.AbandonBatchSQL, id, int32(batch)) })
+		p.more = append(p.more, func(tx *pipelinedTx) { tx.queue(db.AbandonBatchSQL, id, int32(batch)) })
 	}
 	filled, err := t.addNodes(in)
 	if err != nil {
@@ -307,12 +307,14 @@ func (t *roundPlanner) write(in *model.Round) error {
 		q.Ids, q.Nodes, q.Bodies = append(q.Ids, id), append(q.Nodes, node), append(q.Bodies, in.Published)
 	}
 	if in.Unreached != nil {
-		p.more = append(p.more, func(w *pipelinedTx) { w.queue(db.SetUnreachedSQL, id, node, in.Unreached.GetPlaces()) })
+		p.more = append(p.more, func(tx *pipelinedTx) { tx.queue(db.SetUnreachedSQL, id, node, in.Unreached.GetPlaces()) })
 	}
 	if in.Undos != nil {
-		p.more = append(p.more, func(w *pipelinedTx) { w.queue(db.SetUndosSQL, id, node, in.Undos.GetCount(), in.Undos.GetPositions()) })
+		p.more = append(p.more, func(tx *pipelinedTx) {
+			tx.queue(db.SetUndosSQL, id, node, in.Undos.GetCount(), in.Undos.GetPositions())
+		})
 	}
-	t.wr.eff.Touched = append(t.wr.eff.Touched, id)
+	t.wr.effects.Touched = append(t.wr.effects.Touched, id)
 	return nil
 }
 
@@ -339,7 +341,7 @@ func (t *roundPlanner) addNodes(in *model.Round) (filled []dag.Event, err error)
 	for _, add := range in.Nodes {
 		growing[add.Place] = growing[add.Place] || add.Into >= 0
 	}
-	heir := &inheritance{headers: jobOptions(own.opts).GetHeaders(), key: t.row.key, priority: own.priority}
+	heir := &inheritance{headers: decodeJobOptions(own.opts).GetHeaders(), key: t.row.key, priority: own.priority}
 	keys, err := g.newCallKeys(t.id)
 	if err != nil {
 		return nil, err
@@ -347,14 +349,14 @@ func (t *roundPlanner) addNodes(in *model.Round) (filled []dag.Event, err error)
 	for i := range in.Nodes {
 		add, into := &in.Nodes[i], t.id
 		c := calls[add.Place]
-		heir.most = flow.Growth * t.f.s.config.MaxNodes
+		heir.most = flow.Growth * t.f.store.config.MaxNodes
 		if c.Undo { // a flow that has reached the limit can still undo its work
 			heir.most *= 2
 		}
 		if add.Into >= 0 {
 			into = t.nodeOf(c) + dag.ID(add.Into)
 		}
-		event, err := g.appendAs(t.f.s, t.f.now, into, &add.Chunk, nil, heir)
+		event, err := g.appendAs(t.f.store, t.f.now, into, &add.Chunk, nil, heir)
 		if err != nil {
 			return nil, err
 		}
@@ -374,7 +376,7 @@ func (t *roundPlanner) addNodes(in *model.Round) (filled []dag.Event, err error)
 		}
 	}
 	if t.row.lone {
-		g.added.adopt, g.rootImplied = &promotedJob{kind: rowOpen, marks: g.rows[dag.Root].flags}, false
+		g.addition.adopt, g.rootImplied = &promotedJob{kind: rowOpen, marks: g.rows[dag.Root].flags}, false
 	}
 	return filled, nil
 }
@@ -388,7 +390,7 @@ func (t *roundPlanner) await(events *heddlev1.Awaited) {
 	for _, place := range events.GetPlaces() {
 		calls = append(calls, dag.ID(t.stored.Nodes[place]))
 	}
-	t.row.round.until, t.row.round.listens = events.GetUntilUs(), listening(events.GetSignals())
+	t.row.round.until, t.row.round.listens = events.GetUntilUs(), encodeListens(events.GetSignals())
 	t.park(false, calls...)
 }
 
@@ -405,7 +407,7 @@ func (t *roundPlanner) end(n *dag.Node, action flow.Action) error {
 	}
 	item.CutOff = row.flags&tables.FlagCutOff != 0
 	if item.Ending != model.EndSucceeded && n.Begun {
-		t.wr.flows.marks.add(g.id, t.id, t.remains(n))
+		t.wr.flows.marks.addEnded(g.id, t.id, t.remains(n))
 	}
 	var err error
 	switch {
@@ -425,65 +427,65 @@ func (t *roundPlanner) end(n *dag.Node, action flow.Action) error {
 	if n.Begun {
 		to.Flags[len(to.Flags)-1] |= tables.FlagBegun
 	}
-	g.ended[t.id] = outcomeOf(item.Ending)
+	g.reportedEnds[t.id] = outcomeOf(item.Ending)
 	if t.row.lone {
-		t.wr.keys.Ended(g.id, row.flags)
-		t.wr.eff.Ended = append(t.wr.eff.Ended, g.id)
+		t.wr.uniqueKeys.Ended(g.id, row.flags)
+		t.wr.effects.Ended = append(t.wr.effects.Ended, g.id)
 		if item.Ending == model.EndSucceeded {
-			t.wr.eff.Succeeded = append(t.wr.eff.Succeeded, model.Success{Run: g.id, HasResult: true, Result: item.Result})
+			t.wr.effects.Succeeded = append(t.wr.effects.Succeeded, model.Success{Run: g.id, HasResult: true, Result: item.Result})
 		}
 		return err
 	}
 	if g.isTopLevelFlow(t.id) {
-		g.result = append([]byte{}, item.Result...)
+		g.flowResult = append([]byte{}, item.Result...)
 	}
 	// As the move will leave the flags; a change beyond them is written after.
 	row.flags |= tables.FlagReleased | to.Flags[len(to.Flags)-1]
 	g.rows[t.id] = row
-	g.events = append(g.events, dag.Event{Kind: dag.Report, Node: t.id, Outcome: g.ended[t.id]})
+	g.events = append(g.events, dag.Event{Kind: dag.Report, Node: t.id, Outcome: g.reportedEnds[t.id]})
 	return err
 }
 
 // queue queues what the rounds have gathered, and the ends of their flows. The rules' changes follow.
-func (p *roundsPlan) queue(w *pipelinedTx, eff *effects) {
+func (p *roundsPlan) queue(tx *pipelinedTx, effects *effectsBuilder) {
 	if q := &p.calls; len(q.Ids) > 0 {
-		w.queue(db.PutCallsSQL, q.Ids, q.Nodes, q.Places, q.Children, q.Bodies, q.Names, q.Notes)
+		tx.queue(db.PutCallsSQL, q.Ids, q.Nodes, q.Places, q.Children, q.Bodies, q.Names, q.Notes)
 	}
 	if q := &p.taken; len(q.Ids) > 0 {
-		w.queue(db.TakeMessagesSQL, q.Ids, q.Nodes, q.Numbers, q.Places)
+		tx.queue(db.TakeMessagesSQL, q.Ids, q.Nodes, q.Numbers, q.Places)
 	}
 	if q := &p.replies; len(q.Ids) > 0 {
-		w.queue(db.PutRepliesSQL, q.Ids, q.Nodes, q.Numbers, q.Replies, q.Rejected, q.Calls)
+		tx.queue(db.PutRepliesSQL, q.Ids, q.Nodes, q.Numbers, q.Replies, q.Rejected, q.Calls)
 	}
 	if q := &p.published; len(q.Ids) > 0 {
-		w.queue(db.PublishSQL, q.Ids, q.Nodes, q.Bodies)
+		tx.queue(db.PublishSQL, q.Ids, q.Nodes, q.Bodies)
 	}
 	if q := &p.failed; len(q.Ids) > 0 {
-		w.queue(db.SetUndosAtFailureSQL, q.Ids, q.Nodes, q.Undos)
-		w.queue(db.DropRepeatedFailuresSQL, q.Ids, q.Nodes)
+		tx.queue(db.SetUndosAtFailureSQL, q.Ids, q.Nodes, q.Undos)
+		tx.queue(db.DropRepeatedFailuresSQL, q.Ids, q.Nodes)
 	}
 	for _, queue := range p.more {
-		queue(w)
+		queue(tx)
 	}
-	p.next.queue(w, eff)
+	p.next.queue(tx, effects)
 	if len(p.lone.Ids) > 0 {
-		w.queue(db.FinishLoneSQL, p.lone.alone(nil)...)
+		tx.queue(db.FinishLoneSQL, p.lone.alone(nil)...)
 	}
 	if len(p.nodes.Ids) > 0 {
-		w.queue(db.FinishNodesSQL, p.nodes.args()...)
+		tx.queue(db.FinishNodesSQL, p.nodes.args()...)
 	}
 	if q := &p.big; len(q.Ids) > 0 {
-		w.queue(tables.OfOneDay(db.PutResultsSQL, q.Ids), q.Ids, q.Nodes, q.Turns, q.Bodies)
+		tx.queue(tables.OfOneDay(db.PutResultsSQL, q.Ids), q.Ids, q.Nodes, q.Turns, q.Bodies)
 	}
 }
 
 // queueAgain comes after the rules' changes: it lets the flows wait whose attempts have failed.
-func (p *roundsPlan) queueAgain(w *pipelinedTx, eff *effects) {
+func (p *roundsPlan) queueAgain(tx *pipelinedTx, effects *effectsBuilder) {
 	if len(p.requeue.Ids) > 0 {
-		queueQuery(w, db.RequeueJobsQuery, p.requeue.args()...).forEach(func(r db.ReadyView) {
+		queueQuery(tx, db.RequeueJobsQuery, p.requeue.args()...).forEach(func(r db.ReadyView) {
 			row := takeover.ReadyRow(r)
-			eff.ready(row)
-			eff.Touched = append(eff.Touched, row.Job.Workflow)
+			effects.addReady(row)
+			effects.Touched = append(effects.Touched, row.Job.Workflow)
 		})
 	}
 }

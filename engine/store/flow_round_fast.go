@@ -59,21 +59,21 @@ func (f *flush) writePlain(ctx context.Context, todo []int) (left []int, err err
 		p.Names, p.Notes = append(p.Names, step.Name), append(p.Notes, step.EncodedNotes)
 		p.Lone = append(p.Lone, item.Batch < 0)
 	}
-	w, err := f.s.begin(ctx, &f.reign)
+	tx, err := f.store.begin(ctx, &f.reign)
 	if err != nil {
 		return nil, err
 	}
-	defer w.end()
+	defer tx.close()
 	paused := map[uid.Workflow]bool{}
 	if len(graphs) > 0 {
-		queueQuery(w, db.LockWorkflowsQuery, slices.Compact(graphs)).forEach(func(r db.LockWorkflowsView) { paused[r.ID()] = r.Flags()&tables.FlagPaused != 0 })
+		queueQuery(tx, db.LockWorkflowsQuery, slices.Compact(graphs)).forEach(func(r db.LockWorkflowsView) { paused[r.ID()] = r.Flags()&tables.FlagPaused != 0 })
 	}
 	if len(lone) > 1 {
-		w.queue(db.LockLoneJobsSQL, lone)
+		tx.queue(db.LockLoneJobsSQL, lone)
 	}
 	stored := make(map[int]*model.StoredRound, len(stepping))
 	if len(stepping) > 0 {
-		queueQuery(w, db.StoreStepCallsQuery, flow.StoredBytes, p.Ords, p.Ids, p.Nodes, p.Turns, p.Writes, p.Lone, p.Places, p.Bodies, p.Names, p.Notes).forEach(func(r db.StoreStepCallsView) {
+		queueQuery(tx, db.StoreStepCallsQuery, flow.StoredBytes, p.Ords, p.Ids, p.Nodes, p.Turns, p.Writes, p.Lone, p.Places, p.Bodies, p.Names, p.Notes).forEach(func(r db.StoreStepCallsView) {
 			i := int(r.Ord())
 			forced := r.Flags()&tables.FlagCancelled != 0
 			stored[i] = &model.StoredRound{MustStop: forced, Stopping: forced || r.Flags()&tables.FlagStopping != 0, Paused: paused[f.items[i].Job.Workflow]}
@@ -81,21 +81,21 @@ func (f *flush) writePlain(ctx context.Context, todo []int) (left []int, err err
 	}
 	var moved int64
 	if len(ending) > 0 {
-		w.queue(db.FinishLoneSQL, last.alone(writes)...).Exec(func(tag commandTag) error {
+		tx.queue(db.FinishLoneSQL, last.alone(writes)...).Exec(func(tag commandTag) error {
 			moved = tag.RowsAffected()
 			return nil
 		})
 	}
-	if err := w.commit(ctx); err != nil {
+	if err := tx.commit(ctx); err != nil {
 		return nil, err
 	}
 	f.committed = true
 	for _, i := range stepping {
-		f.answers[i].Round = stored[i]
+		f.flushed[i].Round = stored[i]
 		if stored[i] == nil {
 			left = append(left, i)
 		} else {
-			f.eff.Touched = append(f.eff.Touched, f.items[i].Job.Workflow)
+			f.effects.Touched = append(f.effects.Touched, f.items[i].Job.Workflow)
 		}
 	}
 	if moved < int64(len(ending)) { // only their number is known

@@ -27,17 +27,17 @@ type flowSettings struct {
 
 // clocks returns the times of a run with these settings that is created now. runAt is 0 if it starts at once.
 func (s *flowSettings) clocks(now time.Time) (runAt, deadlineAt, expiresAt int64) {
-	options := jobOptions(s.opts)
+	options := decodeJobOptions(s.opts)
 	runAt = s.runAt
-	if delay := micros(options.GetDelay()); delay > 0 {
+	if delay := durationMicros(options.GetDelay()); delay > 0 {
 		runAt = max(runAt, now.UnixMicro()+delay)
 	}
 	deadlineAt, expiresAt = create.Clocks(runAt, now.UnixMicro(), options.GetWaitTimeout().AsDuration(), options.GetDeadline().AsDuration())
 	return runAt, deadlineAt, expiresAt
 }
 
-// knowRoute adds the route of a flow to the dictionary, unless the flow names no queue. It runs before the transaction.
-func (s *Store) knowRoute(ctx context.Context, job *model.Job) error {
+// ensureRoute adds the route of a flow to the dictionary, unless the flow names no queue. It runs before the transaction.
+func (s *Store) ensureRoute(ctx context.Context, job *model.Job) error {
 	if job == nil || job.Queue == "" {
 		return nil
 	}
@@ -72,11 +72,11 @@ func (t *roundPlanner) settingsAfterAgain() (flowSettings, error) {
 		return settings, nil
 	}
 	if with.Queue != "" {
-		own, _ := t.f.s.routes.Name(settings.route)
+		own, _ := t.f.store.routes.Name(settings.route)
 		if own.Kind != with.Kind {
 			return settings, tables.Invalid("round: again_with: the kind is %q, but a flow can only begin anew as its own kind, %q", with.Kind, own.Kind)
 		}
-		route, known := t.f.s.RouteID(with.Queue, with.Kind)
+		route, known := t.f.store.RouteID(with.Queue, with.Kind)
 		if !known {
 			return settings, model.ErrOutdated
 		}
@@ -88,11 +88,11 @@ func (t *roundPlanner) settingsAfterAgain() (flowSettings, error) {
 	lane.Key, lane.Tenant = cmp.Or(newLane.Key, lane.Key), cmp.Or(newLane.Tenant, lane.Tenant)
 	settings.key = lane.Pack()
 
-	newOptions := jobOptions(with.Opts)
+	newOptions := decodeJobOptions(with.Opts)
 	if newOptions.GetRetry() != nil {
 		settings.maxAttempts = with.MaxAttempts
 	}
-	opts, err := proto.MarshalOptions{Deterministic: true}.Marshal(flow.OptionsAfterAgain(jobOptions(settings.opts), newOptions))
+	opts, err := proto.MarshalOptions{Deterministic: true}.Marshal(flow.OptionsAfterAgain(decodeJobOptions(settings.opts), newOptions))
 	if err != nil {
 		return settings, fmt.Errorf("encode the options after Again: %w", err)
 	}

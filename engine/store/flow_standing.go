@@ -17,8 +17,8 @@ import (
 // With each report, the row of a flow stores where it stands. The store works that out from the round and the stored
 // calls, so workers of every release have it.
 
-// placedAtOnce is how many flows one call of WorkOutStandings reads.
-const placedAtOnce = 1000
+// standingsBatchSize is how many flows one call of WorkOutStandings reads.
+const standingsBatchSize = 1000
 
 // reported returns the calls of an item's round and what it waits for. Both are nil if it has no round.
 func reported(item *model.Finish) ([]*heddlev1.Call, *heddlev1.Awaited) {
@@ -30,10 +30,10 @@ func reported(item *model.Finish) ([]*heddlev1.Call, *heddlev1.Awaited) {
 
 // queueCallsToStandAt queues the read of stored calls for the flows that go on, and whose reports do not show where
 // they stand. Most reports do, because they bring the call that they wait at.
-func (f *flush) queueCallsToStandAt(w *pipelinedTx, p *roundsPlan) {
+func (f *flush) queueCallsToStandAt(tx *pipelinedTx, p *roundsPlan) {
 	var q db.CallsToStandAtParams
-	for k := range p.list {
-		item := &f.items[p.list[k].item]
+	for k := range p.items {
+		item := &f.items[p.items[k].index]
 		if ending := roundEnding(item); ending != flow.Parked && ending != flow.Interrupted {
 			continue
 		}
@@ -51,8 +51,8 @@ func (f *flush) queueCallsToStandAt(w *pipelinedTx, p *roundsPlan) {
 	if len(q.Ords) == 0 {
 		return
 	}
-	queueQuery(w, db.CallsToStandAtQuery, q.Ords, q.Ids, q.Nodes, q.Children).forEach(func(r db.CallsToStandAtView) {
-		round := &p.list[r.Ord()]
+	queueQuery(tx, db.CallsToStandAtQuery, q.Ords, q.Ids, q.Nodes, q.Children).forEach(func(r db.CallsToStandAtView) {
+		round := &p.items[r.Ord()]
 		round.callsToStandAt = appendStoredCall(round.callsToStandAt, r.Child(), r.BodyNoCopy())
 	})
 }
@@ -105,8 +105,8 @@ func putStanding(p *db.SetFlowsParams, standing *flows.Standing) {
 // WorkOutStandings stores where some flows stand that an engine of an earlier release has parked, or has seen fail.
 // It reports whether there may be more.
 func (s *Store) WorkOutStandings(ctx context.Context) (more bool, err error) {
-	q := db.New(s.main)
-	rows, err := q.FlowsWithoutStanding(ctx, placedAtOnce)
+	q := db.New(s.mainPool)
+	rows, err := q.FlowsWithoutStanding(ctx, standingsBatchSize)
 	if err != nil {
 		return false, fmt.Errorf("find flows without a standing: %w", err)
 	}
@@ -136,7 +136,7 @@ func (s *Store) WorkOutStandings(ctx context.Context) (more bool, err error) {
 	if _, err := q.PutStandings(ctx, put); err != nil {
 		return false, fmt.Errorf("store where flows stand: %w", err)
 	}
-	return len(rows) == placedAtOnce, nil
+	return len(rows) == standingsBatchSize, nil
 }
 
 // awaitedInRow returns what a flow has reported that it waits for, as far as its row keeps that.

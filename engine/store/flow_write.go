@@ -49,8 +49,8 @@ const (
 	flowDue
 )
 
-// listening returns the column listens for signals.
-func listening(signals []string) []byte {
+// encodeListens returns the column listens for signals.
+func encodeListens(signals []string) []byte {
 	var all []byte
 	for _, s := range signals {
 		all = append(append(all, s...), 0)
@@ -58,8 +58,8 @@ func listening(signals []string) []byte {
 	return all
 }
 
-// hears reports whether a message of a signal wakes the flow.
-func (f *flowRow) hears(signal string) bool {
+// listensFor reports whether a message of a signal wakes the flow.
+func (f *flowRow) listensFor(signal string) bool {
 	for name := range bytes.SplitSeq(f.listens, []byte{0}) {
 		if string(name) == signal {
 			return true
@@ -68,11 +68,11 @@ func (f *flowRow) hears(signal string) bool {
 	return false
 }
 
-// readFlows queues the read of open jobs that should be flows. Their workflows are locked, or
+// queueFlowReads queues the read of open jobs that should be flows. Their workflows are locked, or
 // they are lone jobs and locked themselves. One that became part of a graph in between is left out.
-func (gs *graphs) readFlows(w *pipelinedTx, jobs jobList) {
-	queueQuery(w, db.FlowRowsQuery, jobs.ids, jobs.nodes).forEach(func(r db.FlowRowsView) {
-		g := gs.get(r.WorkflowID())
+func (graphs *graphSet) queueFlowReads(tx *pipelinedTx, jobs jobList) {
+	queueQuery(tx, db.FlowRowsQuery, jobs.ids, jobs.nodes).forEach(func(r db.FlowRowsView) {
+		g := graphs.get(r.WorkflowID())
 		_, locked := g.rows[dag.Root]
 		lone := r.BatchIsNull()
 		if !lone && !locked {
@@ -100,15 +100,15 @@ func (g *graph) isTopLevelFlow(id dag.ID) bool {
 
 // flowWrites are the rows of released flows that a transaction changes.
 type flowWrites struct {
-	set     db.SetFlowsParams
-	stopped jobList
-	forget  db.ForgetCallsParams
-	rewound db.RewindOpenFlowsParams
-	marks   flowMarks
+	setFlows       db.SetFlowsParams
+	newlyStopping  jobList
+	forgottenCalls db.ForgetCallsParams
+	rewoundOpen    db.RewindOpenFlowsParams
+	marks          flowMarks
 }
 
-// add takes a flow that is released, and was so before.
-func (fw *flowWrites) add(wr *writer, g *graph, c *dag.Change, row *nodeRow) {
+// addChange takes a flow that is released, and was so before.
+func (fw *flowWrites) addChange(writer *decisionWriter, g *graph, c *dag.Change, row *nodeRow) {
 	n, mark := &c.Node, roundMark{}
 	if f := g.flows[n.ID]; f != nil && f.round != nil {
 		mark, f.round = *f.round, nil
@@ -123,22 +123,22 @@ func (fw *flowWrites) add(wr *writer, g *graph, c *dag.Change, row *nodeRow) {
 	switch {
 	case mark.parks:
 		turns = 1
-	case !row.was.Parked && (c.Woken || n.Parked): // the dispatcher may have it, for another time
+	case !row.before.Parked && (c.Woken || n.Parked): // the dispatcher may have it, for another time
 		turns = 1
-		wr.eff.Gone = append(wr.eff.Gone, dispatch.JobTurn{Job: uid.Job{Workflow: g.id, Node: int32(n.ID)}, Turn: row.turn})
+		writer.effects.Gone = append(writer.effects.Gone, dispatch.JobTurn{Job: uid.Job{Workflow: g.id, Node: int32(n.ID)}, Turn: row.turn})
 	}
-	if n.Stopping && !row.was.Stopping {
-		fw.stopped.add(g.id, n.ID)
+	if n.Stopping && !row.before.Stopping {
+		fw.newlyStopping.add(g.id, n.ID)
 	}
-	fw.put(g.id, n, flagsOf(n, row.flags), mark, how, turns)
+	fw.addUpdate(g.id, n, withRuleFlags(n, row.flags), mark, how, turns)
 }
 
-func (fw *flowWrites) put(id uid.Workflow, n *dag.Node, flags int32, mark roundMark, how int16, turns int32) {
+func (fw *flowWrites) addUpdate(id uid.Workflow, n *dag.Node, flags int32, mark roundMark, how int16, turns int32) {
 	writes := int32(0)
 	if mark.wrote {
 		writes = 1
 	}
-	p := &fw.set
+	p := &fw.setFlows
 	p.Ids, p.Nodes, p.Flags, p.Lives = append(p.Ids, id), append(p.Nodes, int32(n.ID)), append(p.Flags, flags), append(p.Lives, n.Life)
 	p.Awaits, p.Members = append(p.Awaits, int32(n.Awaits)), append(p.Members, n.Total)
 	p.Writes, p.Turns, p.Advanced = append(p.Writes, writes), append(p.Turns, turns), append(p.Advanced, mark.advanced)
@@ -147,13 +147,13 @@ func (fw *flowWrites) put(id uid.Workflow, n *dag.Node, flags int32, mark roundM
 	putStanding(p, mark.standing)
 }
 
-// unchanged takes the flows of a graph that a round has written to, and the rules have left as they were.
-func (fw *flowWrites) unchanged(wr *writer, g *graph) {
+// addRoundsWithoutChange takes the flows of a graph that a round has written to, and the rules have left as they were.
+func (fw *flowWrites) addRoundsWithoutChange(writer *decisionWriter, g *graph) {
 	for id, f := range g.flows {
-		if _, ends := g.ended[id]; f.round != nil && !ends {
+		if _, ends := g.reportedEnds[id]; f.round != nil && !ends {
 			n, _ := g.region.Node(id)
 			row := g.rows[id]
-			fw.add(wr, g, &dag.Change{Node: n}, &row)
+			fw.addChange(writer, g, &dag.Change{Node: n}, &row)
 		}
 	}
 }
@@ -161,37 +161,37 @@ func (fw *flowWrites) unchanged(wr *writer, g *graph) {
 // forgetCalls lets a flow forget its calls from a place on; -1 also takes back every Again.
 // With keep, their messages stay received.
 func (fw *flowWrites) forgetCalls(id uid.Workflow, node dag.ID, place int32, keep bool) {
-	p := &fw.forget
+	p := &fw.forgottenCalls
 	p.Ids, p.Nodes, p.Places, p.Keeps = append(p.Ids, id), append(p.Nodes, int32(node)), append(p.Places, place), append(p.Keeps, keep)
 }
 
 // rewind lets a flow that somebody runs again from a call forget the calls from that place on.
 func (fw *flowWrites) rewind(id uid.Workflow, n dag.Node, place int32) {
 	fw.forgetCalls(id, n.ID, place, false)
-	if p := &fw.rewound; n.State != dag.Ended {
+	if p := &fw.rewoundOpen; n.State != dag.Ended {
 		p.Ids, p.Nodes, p.Places = append(p.Ids, id), append(p.Nodes, int32(n.ID)), append(p.Places, place)
 	}
 }
 
 // queue comes after the statements for other nodes: it changes flows that those have revived.
-func (fw *flowWrites) queue(w *pipelinedTx, eff *effects) {
-	if p := &fw.rewound; len(p.Ids) > 0 {
-		w.queue(db.RewindOpenFlowsSQL, p.Ids, p.Nodes, p.Places)
+func (fw *flowWrites) queue(tx *pipelinedTx, effects *effectsBuilder) {
+	if p := &fw.rewoundOpen; len(p.Ids) > 0 {
+		tx.queue(db.RewindOpenFlowsSQL, p.Ids, p.Nodes, p.Places)
 	}
-	if p := &fw.set; len(p.Ids) > 0 {
-		queueQuery(w, db.SetFlowsQuery, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils, p.Listens, p.Stuck, p.Grown,
+	if p := &fw.setFlows; len(p.Ids) > 0 {
+		queueQuery(tx, db.SetFlowsQuery, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils, p.Listens, p.Stuck, p.Grown,
 			p.StandCalls, p.StandFors, p.StandUndoing, p.StandSince).forEach(func(r db.ReadyView) {
 			if row := takeover.ReadyRow(r); row.Flags&tables.FlagParked == 0 {
-				eff.ready(row)
+				effects.addReady(row)
 			} else {
-				eff.Expect(row.ExpiresAt)
+				effects.Expect(row.ExpiresAt)
 			}
 		})
 	}
-	fw.stopped.queue(w, db.DropStartsSQL)
-	if p := &fw.forget; len(p.Ids) > 0 {
-		w.queue(db.CountForgottenCallsSQL, p.Ids, p.Nodes, p.Places, p.Keeps)
-		w.queue(db.ForgetCallsSQL, p.Ids, p.Nodes, p.Places, p.Keeps)
+	fw.newlyStopping.queue(tx, db.DropStartsSQL)
+	if p := &fw.forgottenCalls; len(p.Ids) > 0 {
+		tx.queue(db.CountForgottenCallsSQL, p.Ids, p.Nodes, p.Places, p.Keeps)
+		tx.queue(db.ForgetCallsSQL, p.Ids, p.Nodes, p.Places, p.Keeps)
 	}
-	fw.marks.queue(w)
+	fw.marks.queue(tx)
 }

@@ -34,17 +34,17 @@ type found struct {
 // own: a COMMIT that only reads would not wait for the standby, and what it
 // saw could be lost with the server (C11).
 func (f *flush) examine(ctx context.Context, items []int) (again []int, err error) {
-	w, err := f.s.begin(ctx, &f.reign)
+	tx, err := f.store.begin(ctx, &f.reign)
 	if err != nil {
 		return nil, err
 	}
-	defer w.end()
-	facts, err := f.find(ctx, w, items)
+	defer tx.close()
+	facts, err := f.find(ctx, tx, items)
 	if err != nil {
 		return nil, err
 	}
-	w.queue(db.WriteCommitRecordSQL)
-	if err := w.commit(ctx); err != nil {
+	tx.queue(db.WriteCommitRecordSQL)
+	if err := tx.commit(ctx); err != nil {
 		return nil, err
 	}
 	f.committed = true
@@ -54,20 +54,20 @@ func (f *flush) examine(ctx context.Context, items []int) (again []int, err erro
 		switch {
 		case fact.holds(item):
 			if fact.finished && fact.endBatch < 0 {
-				f.eff.Ended = append(f.eff.Ended, item.Job.Workflow)
+				f.effects.Ended = append(f.effects.Ended, item.Job.Workflow)
 			} else {
-				f.eff.Touched = append(f.eff.Touched, item.Job.Workflow)
+				f.effects.Touched = append(f.effects.Touched, item.Job.Workflow)
 			}
 		case fact.correct(item):
 			again = append(again, i)
 		default:
-			f.answers[i].Stale = true
+			f.flushed[i].Stale = true
 		}
 	}
 	return again, nil
 }
 
-func (f *flush) find(ctx context.Context, w *pipelinedTx, items []int) ([]found, error) {
+func (f *flush) find(ctx context.Context, tx *pipelinedTx, items []int) ([]found, error) {
 	var ords, nodes, turns []int32
 	var ids []uid.Workflow
 	for k, i := range items {
@@ -76,17 +76,17 @@ func (f *flush) find(ctx context.Context, w *pipelinedTx, items []int) ([]found,
 		turns = append(turns, item.Turn+1)
 	}
 	facts := make([]found, len(items))
-	queueQuery(w, db.FindOpenQuery, ords, ids, nodes).forEach(func(r db.FindOpenView) {
+	queueQuery(tx, db.FindOpenQuery, ords, ids, nodes).forEach(func(r db.FindOpenView) {
 		fact := &facts[r.Ord()]
 		fact.open, fact.turn, fact.state, fact.batch, fact.flags = true, r.Turn(), r.State(), r.BatchOr(-1), r.Flags()
 	})
-	queueQuery(w, tables.OfOneDay(db.FindFinishedQuery, ids), ords, ids, nodes).forEach(func(r db.FindFinishedView) {
+	queueQuery(tx, tables.OfOneDay(db.FindFinishedQuery, ids), ords, ids, nodes).forEach(func(r db.FindFinishedView) {
 		fact := &facts[r.Ord()]
 		fact.finished, fact.finishedTurn, fact.outcome, fact.endFlags = true, r.Turn(), dag.Outcome(r.Outcome()), r.Flags()
 		fact.endBatch = r.BatchOr(-1)
 	})
-	queueQuery(w, tables.OfOneDay(db.FindAttemptsQuery, ids), ords, ids, nodes, turns).forEach(func(r db.FindAttemptsView) { facts[r.Ord()].how = r.How() })
-	return facts, w.send(ctx)
+	queueQuery(tx, tables.OfOneDay(db.FindAttemptsQuery, ids), ords, ids, nodes, turns).forEach(func(r db.FindAttemptsView) { facts[r.Ord()].how = r.How() })
+	return facts, tx.send(ctx)
 }
 
 // holds tells whether the tables hold the item's end.
@@ -114,7 +114,7 @@ func (x *found) correct(item *model.Finish) bool {
 		return false
 	}
 	item.Batch, item.Flags = x.batch, x.flags
-	if item.WillRetry && x.flags&tables.FlagCancelled != 0 && !ofFlow(item) {
+	if item.WillRetry && x.flags&tables.FlagCancelled != 0 && !isFlowItem(item) {
 		item.Ending, item.WillRetry = model.EndCancelled, false
 	}
 	return true

@@ -46,99 +46,99 @@ type nodeRow struct {
 	attempt  int16
 	priority int16
 	opts     []byte
-	was      dag.Node
+	before   dag.Node
 }
 
 // graph is the part of one workflow that a transaction has loaded behind the
 // workflow's lock, with the events that it decides.
 type graph struct {
-	id       uid.Workflow
-	region   *dag.Region
-	rows     map[dag.ID]nodeRow
-	nextNode int32
-	priority int16 // of the root
-	events   []dag.Event
-	// ended are the jobs whose rows the reports themselves have moved, with
+	id           uid.Workflow
+	region       *dag.Region
+	rows         map[dag.ID]nodeRow
+	nextNode     int32
+	rootPriority int16 // of the root
+	events       []dag.Event
+	// reportedEnds are the jobs whose rows the reports themselves have moved, with
 	// the outcome that was written.
-	ended map[dag.ID]dag.Outcome
+	reportedEnds map[dag.ID]dag.Outcome
 	// rootImplied: a lone job; its root is only implied and has no row.
 	rootImplied bool
 	decision    dag.Decision
 	decided     bool
-	added       *addition // what an append writes
+	addition    *addition // what an append writes
 	// flows are the open ones that readFlows has read.
 	flows map[dag.ID]*flowRow
 	// keyFacts is for the idempotency keys of the nodes that are added.
 	keyFacts keyFacts
-	// result is that of a flow which was submitted alone, and succeeds in this transaction.
-	result []byte
+	// flowResult is that of a flow which was submitted alone, and succeeds in this transaction.
+	flowResult []byte
 
 	// Read only for the events that need them.
-	headers                      []byte // JobOptions that have those of the workflow
-	additions                    []db.AdditionsRow
-	leftOut                      map[string]bool // keys that the workflow remembers
-	headersAsked, additionsAsked bool
+	headers                        []byte // JobOptions that have those of the workflow
+	storedAdditions                []db.AdditionsRow
+	leftOut                        map[string]bool // keys that the workflow remembers
+	headersQueued, additionsQueued bool
 }
 
 func newGraph(id uid.Workflow) *graph {
-	return &graph{id: id, region: dag.NewRegion(), rows: map[dag.ID]nodeRow{}, ended: map[dag.ID]dag.Outcome{}}
+	return &graph{id: id, region: dag.NewRegion(), rows: map[dag.ID]nodeRow{}, reportedEnds: map[dag.ID]dag.Outcome{}}
 }
 
-// graphs are the loaded parts of several workflows, by id. limit replaces
+// graphSet are the loaded parts of several workflows, by id. limit replaces
 // dag.CascadeLimit in all of them when it is positive.
-type graphs struct {
-	byID  map[uid.Workflow]*graph
-	limit int32
+type graphSet struct {
+	byID         map[uid.Workflow]*graph
+	cascadeLimit int32
 }
 
-func (s *Store) newGraphs() *graphs {
-	return &graphs{byID: map[uid.Workflow]*graph{}, limit: s.cascadeLimit}
+func (s *Store) newGraphSet() *graphSet {
+	return &graphSet{byID: map[uid.Workflow]*graph{}, cascadeLimit: s.cascadeLimit}
 }
 
-func (gs *graphs) get(id uid.Workflow) *graph {
-	g, ok := gs.byID[id]
+func (graphs *graphSet) get(id uid.Workflow) *graph {
+	g, ok := graphs.byID[id]
 	if !ok {
 		g = newGraph(id)
-		g.region.CascadeLimit = gs.limit
-		gs.byID[id] = g
+		g.region.CascadeLimit = graphs.cascadeLimit
+		graphs.byID[id] = g
 	}
 	return g
 }
 
 // sorted gives the graphs in the order of their ids.
-func (gs *graphs) sorted() []*graph {
-	list := make([]*graph, 0, len(gs.byID))
-	for _, g := range gs.byID {
+func (graphs *graphSet) sorted() []*graph {
+	list := make([]*graph, 0, len(graphs.byID))
+	for _, g := range graphs.byID {
 		list = append(list, g)
 	}
 	slices.SortFunc(list, func(a, b *graph) int { return uid.Compare(a.id, b.id) })
 	return list
 }
 
-// lock queues the locks of workflows, in the order of their ids, and puts
+// queueLocks queues the locks of workflows, in the order of their ids, and puts
 // their roots.
-func (gs *graphs) lock(w *pipelinedTx, ids []uid.Workflow) {
-	queueQuery(w, db.LockWorkflowsQuery, ids).forEach(func(r db.LockWorkflowsView) { gs.get(r.ID()).putRoot(r) })
+func (graphs *graphSet) queueLocks(tx *pipelinedTx, ids []uid.Workflow) {
+	queueQuery(tx, db.LockWorkflowsQuery, ids).forEach(func(r db.LockWorkflowsView) { graphs.get(r.ID()).putRoot(r) })
 }
 
 // putRoot takes a row of LockWorkflows.
 func (g *graph) putRoot(r db.LockWorkflowsView) {
 	flags := r.Flags()
-	g.nextNode, g.priority = r.NextNode(), r.Priority()
+	g.nextNode, g.rootPriority = r.NextNode(), r.Priority()
 	n := dag.Node{
 		ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, Lo: 1, Hi: dag.ID(g.nextNode - 1),
 		State: dag.State(r.State()), Outcome: dag.Outcome(r.Outcome()), Life: r.Life(), Total: r.Total(),
 		NumSucceeded: r.Succeeded(), NumFailed: r.Failed(), NumCancelled: r.Cancelled(), NumSkipped: r.Skipped(),
 		Tolerance: dag.Tolerance{Count: r.ToleranceCount(), Percent: r.TolerancePercent()},
 	}
-	setRuleFlags(&n, flags)
+	applyRuleFlags(&n, flags)
 	n.Released = true
 	g.region.Put(n)
-	g.rows[dag.Root] = nodeRow{kind: rowBatch, flags: flags, priority: g.priority, was: n}
+	g.rows[dag.Root] = nodeRow{kind: rowBatch, flags: flags, priority: g.rootPriority, before: n}
 }
 
-// put takes a row in the shape of the queries of nodes.
-func (gs *graphs) put(r db.NodeView) { gs.get(r.WorkflowID()).putNode(r) }
+// putNode takes a row in the shape of the queries of nodes.
+func (graphs *graphSet) putNode(r db.NodeView) { graphs.get(r.WorkflowID()).putNode(r) }
 
 func (g *graph) putNode(r db.NodeView) dag.ID {
 	id := dag.ID(r.Node())
@@ -152,7 +152,7 @@ func (g *graph) putNode(r db.NodeView) dag.ID {
 		Need: r.Need(), Slack: r.Slack(), Join: r.JoinK(), Life: r.Life(), ReleasedBy: dag.ID(r.ReleasedBy()),
 		Hi: -1, Wait: r.Flags()&flagWait != 0,
 	}
-	setRuleFlags(&n, flags)
+	applyRuleFlags(&n, flags)
 	switch kind {
 	case rowOpen:
 		n.Total = r.Total()
@@ -166,12 +166,12 @@ func (g *graph) putNode(r db.NodeView) dag.ID {
 		n.Tolerance = dag.Tolerance{Count: r.ToleranceCount(), Percent: r.TolerancePercent()}
 	}
 	g.region.Put(n)
-	g.rows[id] = nodeRow{kind: kind, flags: flags, turn: r.Turn(), priority: r.Priority(), opts: r.Opts(), attempt: r.Attempt(), was: n}
+	g.rows[id] = nodeRow{kind: kind, flags: flags, turn: r.Turn(), priority: r.Priority(), opts: r.Opts(), attempt: r.Attempt(), before: n}
 	return id
 }
 
-// setRuleFlags reads the bits that the rules own.
-func setRuleFlags(n *dag.Node, flags int32) {
+// applyRuleFlags reads the bits that the rules own.
+func applyRuleFlags(n *dag.Node, flags int32) {
 	n.HasChildren = flags&tables.FlagChildren != 0
 	n.Hold = flags&tables.FlagHold != 0
 	n.Cleanup = flags&tables.FlagCleanup != 0
@@ -186,9 +186,9 @@ func setRuleFlags(n *dag.Node, flags int32) {
 	n.Call, n.Used, n.Filling = flags&tables.FlagCall != 0, flags&tables.FlagUsed != 0, flags&tables.FlagFilling != 0
 }
 
-// flagsOf writes the bits that the rules own over those of a row. Open jobs
+// withRuleFlags writes the bits that the rules own over those of a row. Open jobs
 // have no bit for being released: their state says it.
-func flagsOf(n *dag.Node, row int32) int32 {
+func withRuleFlags(n *dag.Node, row int32) int32 {
 	flags := row&^ruleFlags | create.NodeFlags(n) | int32(n.Cascade)<<cascadeShift
 	if n.Cancelled {
 		flags |= tables.FlagCancelled
@@ -205,13 +205,13 @@ func flagsOf(n *dag.Node, row int32) int32 {
 		flags |= tables.FlagReleased
 	}
 	if n.Flow || n.Call {
-		flags = flowFlags(n, flags)
+		flags = withFlowFlags(n, flags)
 	}
 	return flags
 }
 
-// flowFlags adds the bits of flows and their calls.
-func flowFlags(n *dag.Node, flags int32) int32 {
+// withFlowFlags adds the bits of flows and their calls.
+func withFlowFlags(n *dag.Node, flags int32) int32 {
 	set := func(bit int32, is bool) {
 		if is {
 			flags |= bit
@@ -232,13 +232,13 @@ func flowFlags(n *dag.Node, flags int32) int32 {
 // Leases are those that sessions hold, or may hold, of the jobs of one workflow.
 type Leases []fsm.Lease
 
-// runs reports whether a node is running. A lease leaves the log only after the end of its attempt is written. Such a
+// isRunning reports whether a node is running. A lease leaves the log only after the end of its attempt is written. Such a
 // lease no longer counts: no report will come that could see what happens to the job now.
-func (g *graph) runs(leased Leases, node int32) bool {
-	return slices.ContainsFunc(leased, func(l fsm.Lease) bool { return l.Job.Node == node && g.current(l) })
+func (g *graph) isRunning(leased Leases, node int32) bool {
+	return slices.ContainsFunc(leased, func(l fsm.Lease) bool { return l.Job.Node == node && g.leaseIsCurrent(l) })
 }
 
-func (g *graph) current(l fsm.Lease) bool {
+func (g *graph) leaseIsCurrent(l fsm.Lease) bool {
 	row, known := g.rows[dag.ID(l.Job.Node)]
 	return known && row.turn <= l.Turn
 }
@@ -246,7 +246,7 @@ func (g *graph) current(l fsm.Lease) bool {
 // markRunning says which of the loaded jobs are running.
 func (g *graph) markRunning(leased Leases) {
 	for _, l := range leased {
-		if n, ok := g.region.Node(dag.ID(l.Job.Node)); ok && n.State == dag.Released && !n.Running && !n.Parked && g.current(l) {
+		if n, ok := g.region.Node(dag.ID(l.Job.Node)); ok && n.State == dag.Released && !n.Running && !n.Parked && g.leaseIsCurrent(l) {
 			n.Running = true
 			g.region.Put(n)
 		}
@@ -256,12 +256,12 @@ func (g *graph) markRunning(leased Leases) {
 // decide has the rules decide the events of every graph, and loads what they
 // ask for until nothing is missing. leased, if given, tells which jobs of a
 // workflow are leased; it is asked once. Errors are those of the graph of that id.
-func (gs *graphs) decide(ctx context.Context, w *pipelinedTx, leased func(uid.Workflow) (Leases, error)) (map[uid.Workflow]error, error) {
+func (graphs *graphSet) decide(ctx context.Context, tx *pipelinedTx, leased func(uid.Workflow) (Leases, error)) (map[uid.Workflow]error, error) {
 	refused := map[uid.Workflow]error{}
 	running := map[uid.Workflow]Leases{}
 	for round := 0; ; round++ {
 		var load missing
-		for _, g := range gs.sorted() {
+		for _, g := range graphs.sorted() {
 			if g.decided || len(g.events) == 0 {
 				continue
 			}
@@ -283,7 +283,7 @@ func (gs *graphs) decide(ctx context.Context, w *pipelinedTx, leased func(uid.Wo
 			decision, err := g.region.Decide(g.events...)
 			switch {
 			case err != nil:
-				refused[g.id] = ruleError(g.id, err)
+				refused[g.id] = toModelError(g.id, err)
 				g.decided = true
 			case decision.Missing.Empty():
 				g.decision, g.decided = decision, true
@@ -294,31 +294,31 @@ func (gs *graphs) decide(ctx context.Context, w *pipelinedTx, leased func(uid.Wo
 		if len(load.graphs) == 0 {
 			return refused, nil
 		}
-		if round == maxRounds {
+		if round == maxDecideLoads {
 			return nil, fmt.Errorf("workflow %s: the rules ask for more after %d rounds", load.graphs[0].g.id, round)
 		}
-		lacking, err := gs.load(ctx, w, &load)
+		lacking, err := graphs.loadMissing(ctx, tx, &load)
 		if err != nil {
 			return nil, err
 		}
 		for id, err := range lacking {
 			refused[id] = err
-			gs.byID[id].decided = true
+			graphs.byID[id].decided = true
 		}
 	}
 }
 
-// maxRounds bounds how often the rules may ask for more: a graph can be as
+// maxDecideLoads bounds how often the rules may ask for more: a graph can be as
 // deep as it has nodes, but each round answers all that was asked.
-const maxRounds = 100_000
+const maxDecideLoads = 100_000
 
-// isInput tells errors that are the caller's fault from the database's.
-func isInput(err error) bool {
+// isCallersFault tells errors that are the caller's fault from the database's.
+func isCallersFault(err error) bool {
 	return errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrRefused) || errors.Is(err, model.ErrNotFound)
 }
 
-// ruleError gives what the rules refuse the words of the model.
-func ruleError(id uid.Workflow, err error) error {
+// toModelError gives what the rules refuse the words of the model.
+func toModelError(id uid.Workflow, err error) error {
 	var cycle *dag.CycleError
 	switch {
 	case errors.Is(err, dag.ErrInvalid), errors.As(err, &cycle):
@@ -382,10 +382,10 @@ func (l *missing) batch(g *graph, id dag.ID, troubled bool) {
 	l.troubled = append(l.troubled, troubled)
 }
 
-// load reads what is missing: edges and members first, then the nodes at their
+// loadMissing reads what is missing: edges and members first, then the nodes at their
 // other ends that are not known yet. It answers with the graphs that lack a
 // node that was asked for.
-func (gs *graphs) load(ctx context.Context, w *pipelinedTx, l *missing) (map[uid.Workflow]error, error) {
+func (graphs *graphSet) loadMissing(ctx context.Context, tx *pipelinedTx, l *missing) (map[uid.Workflow]error, error) {
 	type end struct {
 		id   uid.Workflow
 		node dag.ID
@@ -393,7 +393,7 @@ func (gs *graphs) load(ctx context.Context, w *pipelinedTx, l *missing) (map[uid
 	out, in, member := map[end][]dag.Edge{}, map[end][]dag.Edge{}, map[end][]dag.ID{}
 	var ends []end
 	if len(l.outs) > 0 {
-		queueQuery(w, tables.OfOneDay(db.EdgesOutQuery, l.outIDs), l.outIDs, l.outs).forEach(func(r db.EdgeView) {
+		queueQuery(tx, tables.OfOneDay(db.EdgesOutQuery, l.outIDs), l.outIDs, l.outs).forEach(func(r db.EdgeView) {
 			e := edgeOf(r)
 			parent := end{r.WorkflowID(), e.Parent}
 			out[parent] = append(out[parent], e)
@@ -401,7 +401,7 @@ func (gs *graphs) load(ctx context.Context, w *pipelinedTx, l *missing) (map[uid
 		})
 	}
 	if len(l.ins) > 0 {
-		queueQuery(w, tables.OfOneDay(db.EdgesInQuery, l.inIDs), l.inIDs, l.ins).forEach(func(r db.EdgeView) {
+		queueQuery(tx, tables.OfOneDay(db.EdgesInQuery, l.inIDs), l.inIDs, l.ins).forEach(func(r db.EdgeView) {
 			e := edgeOf(r)
 			child := end{r.WorkflowID(), e.Child}
 			in[child] = append(in[child], e)
@@ -409,23 +409,23 @@ func (gs *graphs) load(ctx context.Context, w *pipelinedTx, l *missing) (map[uid
 		})
 	}
 	putMember := func(r db.NodeView) {
-		id := gs.get(r.WorkflowID()).putNode(r)
+		id := graphs.get(r.WorkflowID()).putNode(r)
 		batch := end{r.WorkflowID(), dag.ID(r.Batch())}
 		member[batch] = append(member[batch], id)
 	}
 	if p := &l.calls; len(p.Ids) > 0 {
-		queueQuery(w, tables.OfOneDay(db.CallNodesQuery, p.Ids), p.Ids, p.Flows, p.Troubled).forEach(putMember)
+		queueQuery(tx, tables.OfOneDay(db.CallNodesQuery, p.Ids), p.Ids, p.Flows, p.Troubled).forEach(putMember)
 	}
 	if len(l.members) > 0 {
 		for _, m := range l.graphs {
-			m.g.readAdditions(w)
+			m.g.readAdditions(tx)
 		}
-		queueQuery(w, tables.OfOneDay(db.MembersOfQuery, l.memberIDs), l.memberIDs, l.members, l.los, l.hi, l.troubled).forEach(putMember)
+		queueQuery(tx, tables.OfOneDay(db.MembersOfQuery, l.memberIDs), l.memberIDs, l.members, l.los, l.hi, l.troubled).forEach(putMember)
 	}
 	if len(l.nodes) > 0 {
-		queueQuery(w, tables.OfOneDay(db.NodesByNumberQuery, l.nodeIDs), l.nodeIDs, l.nodes).forEach(gs.put)
+		queueQuery(tx, tables.OfOneDay(db.NodesByNumberQuery, l.nodeIDs), l.nodeIDs, l.nodes).forEach(graphs.putNode)
 	}
-	if err := w.send(ctx); err != nil {
+	if err := tx.send(ctx); err != nil {
 		return nil, err
 	}
 	lacking := map[uid.Workflow]error{}
@@ -451,16 +451,16 @@ func (gs *graphs) load(ctx context.Context, w *pipelinedTx, l *missing) (map[uid
 	var rest missing
 	asked := map[end]bool{}
 	for _, e := range ends {
-		g := gs.get(e.id)
+		g := graphs.get(e.id)
 		if _, known := g.rows[e.node]; !known && !asked[e] {
 			asked[e] = true
 			rest.node(g, e.node)
 		}
 	}
 	if len(rest.nodes) > 0 {
-		queueQuery(w, tables.OfOneDay(db.NodesByNumberQuery, rest.nodeIDs), rest.nodeIDs, rest.nodes).forEach(gs.put)
+		queueQuery(tx, tables.OfOneDay(db.NodesByNumberQuery, rest.nodeIDs), rest.nodeIDs, rest.nodes).forEach(graphs.putNode)
 	}
-	return lacking, w.send(ctx)
+	return lacking, tx.send(ctx)
 }
 
 // edgeOf reads a row of the queries of edges.
@@ -468,8 +468,8 @@ func edgeOf(r db.EdgeView) dag.Edge {
 	return dag.Edge{Parent: dag.ID(r.Parent()), Child: dag.ID(r.Child()), On: dag.Outcome(r.OnSet())}
 }
 
-// jobOptions decodes a row's options; faulty or absent ones read as none.
-func jobOptions(opts []byte) *heddlev1.JobOptions {
+// decodeJobOptions decodes a row's options; faulty or absent ones read as none.
+func decodeJobOptions(opts []byte) *heddlev1.JobOptions {
 	o := &heddlev1.JobOptions{}
 	if len(opts) > 0 && proto.Unmarshal(opts, o) != nil {
 		return &heddlev1.JobOptions{}

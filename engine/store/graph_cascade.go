@@ -15,8 +15,8 @@ import (
 // some 60 ms. The cascades of many small batches of one workflow, at most
 // cascadesAtOnce, take a step together.
 const (
-	cascadeChunk   = 10_000
-	cascadesAtOnce = 1_000
+	defaultCascadeChunk = 10_000
+	maxCascadesPerTx    = 1_000
 )
 
 // AdvanceCascades hands the cascade that waits longest down to the next members of its
@@ -24,10 +24,10 @@ const (
 // the step. leased tells which jobs of a workflow a session holds, or may hold:
 // they are told of a cancel instead of ended. If it cannot tell, nothing is
 // done. more says that cascades are left.
-func (s *Store) AdvanceCascades(ctx context.Context, reign model.Reign, leased func(uid.Workflow) (Leases, error)) (eff model.Effects, more bool, err error) {
-	oldest, err := s.fdb.OldestCascades(ctx, cascadesAtOnce)
+func (s *Store) AdvanceCascades(ctx context.Context, reign model.Reign, leased func(uid.Workflow) (Leases, error)) (effects model.Effects, more bool, err error) {
+	oldest, err := s.flushQueries.OldestCascades(ctx, maxCascadesPerTx)
 	if err == nil && len(oldest) == 0 {
-		return eff, false, nil
+		return effects, false, nil
 	}
 	if err == nil {
 		id := oldest[0].WorkflowID
@@ -38,12 +38,12 @@ func (s *Store) AdvanceCascades(ctx context.Context, reign model.Reign, leased f
 			}
 			nodes = append(nodes, c.Node)
 		}
-		eff, _, err = s.step(ctx, reign, id, nodes, leased)
+		effects, _, err = s.advanceCascadesOf(ctx, reign, id, nodes, leased)
 	}
 	if err != nil {
 		return model.Effects{}, false, fmt.Errorf("step of a cascade: %w", err)
 	}
-	return eff, true, nil
+	return effects, true, nil
 }
 
 // cascadeStep is what a transaction does of one cascade.
@@ -54,53 +54,53 @@ type cascadeStep struct {
 	last    bool
 }
 
-// step takes a step with the first of these batches of a workflow, and with as
+// advanceCascadesOf takes a step with the first of these batches of a workflow, and with as
 // many of the others as its bound allows, and answers which these are.
-func (s *Store) step(ctx context.Context, reign model.Reign, id uid.Workflow, nodes []int32, leased func(uid.Workflow) (Leases, error)) (eff model.Effects, stepped []dag.ID, err error) {
-	w, err := s.begin(ctx, &reign)
+func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid.Workflow, nodes []int32, leased func(uid.Workflow) (Leases, error)) (effects model.Effects, stepped []dag.ID, err error) {
+	tx, err := s.begin(ctx, &reign)
 	if err != nil {
-		return eff, nil, err
+		return effects, nil, err
 	}
-	defer w.end()
-	gs := s.newGraphs()
-	gs.lock(w, []uid.Workflow{id})
+	defer tx.close()
+	graphs := s.newGraphSet()
+	graphs.queueLocks(tx, []uid.Workflow{id})
 	cursors := map[dag.ID]int32{}
-	queueQuery(w, db.CascadesQuery, id, nodes).forEach(func(r db.CascadesView) { cursors[dag.ID(r.Node())] = r.Cursor() })
-	queueQuery(w, db.BatchesUpQuery, slices.Repeat([]uid.Workflow{id}, len(nodes)), nodes).forEach(gs.put)
-	if err := w.send(ctx); err != nil {
-		return eff, nil, err
+	queueQuery(tx, db.CascadesQuery, id, nodes).forEach(func(r db.CascadesView) { cursors[dag.ID(r.Node())] = r.Cursor() })
+	queueQuery(tx, db.BatchesUpQuery, slices.Repeat([]uid.Workflow{id}, len(nodes)), nodes).forEach(graphs.putNode)
+	if err := tx.send(ctx); err != nil {
+		return effects, nil, err
 	}
-	g := gs.get(id)
-	steps, leftovers := g.cascadeSteps(nodes, cursors, s.cascadeChunkOr())
+	g := graphs.get(id)
+	steps, leftovers := g.cascadeSteps(nodes, cursors, s.cascadeChunkSize())
 	if len(leftovers) > 0 {
-		w.queue(db.DropCascadesSQL, slices.Repeat([]uid.Workflow{id}, len(leftovers)), leftovers)
+		tx.queue(db.DropCascadesSQL, slices.Repeat([]uid.Workflow{id}, len(leftovers)), leftovers)
 	}
-	if err := s.loadSteps(ctx, w, g, steps); err != nil {
-		return eff, nil, err
+	if err := s.loadCascadeMembers(ctx, tx, g, steps); err != nil {
+		return effects, nil, err
 	}
 	for _, c := range steps {
 		stepped = append(stepped, c.node)
 		g.events = append(g.events, dag.Event{Kind: dag.Step, Node: c.node, Members: c.members, Last: c.last})
 	}
-	refused, err := gs.decide(ctx, w, leased)
+	refused, err := graphs.decide(ctx, tx, leased)
 	if err == nil {
 		err = refused[id]
 	}
 	if err != nil {
-		return eff, nil, err
+		return effects, nil, err
 	}
-	wr := &writer{}
-	wr.add(g)
+	writer := &decisionWriter{}
+	writer.addDecision(g)
 	for _, c := range steps {
 		if !c.last {
-			w.queue(db.MoveCascadeSQL, int32(c.members[len(c.members)-1])+1, id, int32(c.node))
+			tx.queue(db.MoveCascadeSQL, int32(c.members[len(c.members)-1])+1, id, int32(c.node))
 		}
 	}
-	wr.queue(w)
-	if err := w.commit(ctx); err != nil {
-		return eff, nil, err
+	writer.queue(tx)
+	if err := tx.commit(ctx); err != nil {
+		return effects, nil, err
 	}
-	return wr.eff.list(), stepped, nil
+	return writer.effects.build(), stepped, nil
 }
 
 // cascadeSteps chooses the cascades of a step, the first one anyway. One that
@@ -121,7 +121,7 @@ func (g *graph) cascadeSteps(nodes []int32, cursors map[dag.ID]int32, room int32
 		}
 		open := batch.Total - batch.NumSucceeded - batch.NumFailed - batch.NumCancelled - batch.NumSkipped
 		within := false
-		for up := batch.Batch; up != dag.NoBatch; up = g.rows[up].was.Batch {
+		for up := batch.Batch; up != dag.NoBatch; up = g.rows[up].before.Batch {
 			if len(steps) == 0 {
 				around[up] = true
 			}
@@ -137,14 +137,14 @@ func (g *graph) cascadeSteps(nodes []int32, cursors map[dag.ID]int32, room int32
 	return steps, leftovers
 }
 
-// loadSteps reads the next members of the batches of steps.
-func (s *Store) loadSteps(ctx context.Context, w *pipelinedTx, g *graph, steps []*cascadeStep) error {
-	chunk := s.cascadeChunkOr()
+// loadCascadeMembers reads the next members of the batches of steps.
+func (s *Store) loadCascadeMembers(ctx context.Context, tx *pipelinedTx, g *graph, steps []*cascadeStep) error {
+	chunk := s.cascadeChunkSize()
 	for _, c := range steps {
 		batch, _ := g.region.Node(c.node)
-		queueQuery(w, db.OpenMembersQuery, g.id, c.cursor, int32(batch.Hi), int32(c.node), chunk+1).forEach(func(r db.OpenMembersView) { c.members = append(c.members, dag.ID(r.Node())) })
+		queueQuery(tx, db.OpenMembersQuery, g.id, c.cursor, int32(batch.Hi), int32(c.node), chunk+1).forEach(func(r db.OpenMembersView) { c.members = append(c.members, dag.ID(r.Node())) })
 	}
-	if err := w.send(ctx); err != nil {
+	if err := tx.send(ctx); err != nil {
 		return err
 	}
 	var nodes []int32
@@ -158,14 +158,14 @@ func (s *Store) loadSteps(ctx context.Context, w *pipelinedTx, g *graph, steps [
 		}
 	}
 	if len(nodes) > 0 {
-		queueQuery(w, db.NodesByNumberQuery, slices.Repeat([]uid.Workflow{g.id}, len(nodes)), nodes).forEach(func(r db.NodeView) { g.putNode(r) })
+		queueQuery(tx, db.NodesByNumberQuery, slices.Repeat([]uid.Workflow{g.id}, len(nodes)), nodes).forEach(func(r db.NodeView) { g.putNode(r) })
 	}
-	return w.send(ctx)
+	return tx.send(ctx)
 }
 
-func (s *Store) cascadeChunkOr() int32 {
+func (s *Store) cascadeChunkSize() int32 {
 	if s.cascadeChunk > 0 {
 		return s.cascadeChunk
 	}
-	return cascadeChunk
+	return defaultCascadeChunk
 }

@@ -16,7 +16,7 @@ import (
 // unless somebody else has done it.
 func (s *Store) LayOut(ctx context.Context, id uid.Workflow, g layout.Structure) error {
 	p := &create.Plan{ID: id, Cards: create.LayOut(g)}
-	return pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+	return pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		if there, err := q.LockWorkflow(ctx, id); err != nil || len(there) == 0 {
 			return err

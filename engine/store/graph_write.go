@@ -20,61 +20,61 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// writer turns decisions into statements over sets of rows, whatever number of
+// decisionWriter turns decisions into statements over sets of rows, whatever number of
 // workflows they are about, and sums up their effects.
-type writer struct {
-	release   db.ReleaseJobsParams
-	set       db.SetJobsParams
-	end       db.EndJobsParams
-	keep      db.KeepEndsParams
-	revive    db.ReviveJobsParams
-	finished  db.SetFinishedParams
-	batches   db.SetBatchesParams
-	workflows db.SetWorkflowsParams
-	cascades  db.PutCascadesParams
-	over      db.DropCascadesParams
-	keys      unique.Ends
-	anew      retryCleanup
-	flows     flowWrites
+type decisionWriter struct {
+	releaseJobs  db.ReleaseJobsParams
+	setJobs      db.SetJobsParams
+	endJobs      db.EndJobsParams
+	keepEnds     db.KeepEndsParams
+	reviveJobs   db.ReviveJobsParams
+	setFinished  db.SetFinishedParams
+	setBatches   db.SetBatchesParams
+	setWorkflows db.SetWorkflowsParams
+	putCascades  db.PutCascadesParams
+	dropCascades db.DropCascadesParams
+	uniqueKeys   unique.Ends
+	retryCleanup retryCleanup
+	flows        flowWrites
 
-	fresh   bool // jobs that are taken back forget their steps
-	revived int  // jobs that were taken back
-	eff     effects
+	forgetSteps bool // jobs that are taken back forget their steps
+	revivedJobs int  // jobs that were taken back
+	effects     effectsBuilder
 }
 
-// effects collects model.Effects within their bounds.
-type effects struct {
+// effectsBuilder collects model.Effects within their bounds.
+type effectsBuilder struct {
 	model.Effects
-	lanes create.Lanes
+	overflow create.Lanes
 }
 
-func (e *effects) ready(row dispatch.Row) {
+func (e *effectsBuilder) addReady(row dispatch.Row) {
 	if len(e.Ready) < model.ReadyLimit {
 		e.Ready = append(e.Ready, row)
 		return
 	}
-	e.lanes.Add(&row)
+	e.overflow.Add(&row)
 }
 
-func (e *effects) list() model.Effects {
-	if len(e.lanes) > 0 {
-		e.Lanes = append(e.Lanes, e.lanes.List()...)
-		e.lanes = nil
+func (e *effectsBuilder) build() model.Effects {
+	if len(e.overflow) > 0 {
+		e.Lanes = append(e.Lanes, e.overflow.List()...)
+		e.overflow = nil
 	}
 	return e.Effects
 }
 
-// add takes the decision of one graph.
-func (wr *writer) add(g *graph) {
-	defer wr.flows.unchanged(wr, g)
+// addDecision takes the decision of one graph.
+func (writer *decisionWriter) addDecision(g *graph) {
+	defer writer.flows.addRoundsWithoutChange(writer, g)
 	if !g.decided {
 		return
 	}
 	if len(g.events) > 0 {
-		wr.eff.Touched = append(wr.eff.Touched, g.id)
+		writer.effects.Touched = append(writer.effects.Touched, g.id)
 	}
 	for _, i := range g.decision.Dropped {
-		g.added.drop(&g.events[i])
+		g.addition.drop(&g.events[i])
 	}
 	for i := range g.decision.Changes {
 		c := &g.decision.Changes[i]
@@ -83,42 +83,42 @@ func (wr *writer) add(g *graph) {
 		case c.New || !known:
 			// The row is written by the append, in its last state but for the
 			// end of a job.
-			g.added.settle(wr, g, c)
+			g.addition.settle(writer, g, c)
 		case row.kind == rowBatch:
-			wr.batch(g, c, &row)
+			writer.addBatchChange(g, c, &row)
 		case row.kind == rowFinished:
-			wr.finishedJob(g, c, &row)
+			writer.addFinishedJobChange(g, c, &row)
 		default:
-			wr.openJob(g, c, &row)
+			writer.addOpenJobChange(g, c, &row)
 		}
 	}
 }
 
-func (wr *writer) batch(g *graph, c *dag.Change, row *nodeRow) {
+func (writer *decisionWriter) addBatchChange(g *graph, c *dag.Change, row *nodeRow) {
 	n := &c.Node
-	flags := flagsOf(n, row.flags)
+	flags := withRuleFlags(n, row.flags)
 	if n.ID == dag.Root && c.Ended {
-		wr.eff.Ended = append(wr.eff.Ended, g.id)
-		if n.Outcome == dag.Succeeded && (g.result != nil || row.flags&tables.FlagFlow == 0) {
-			wr.eff.Succeeded = append(wr.eff.Succeeded, model.Success{Run: g.id, HasResult: g.result != nil, Result: g.result})
+		writer.effects.Ended = append(writer.effects.Ended, g.id)
+		if n.Outcome == dag.Succeeded && (g.flowResult != nil || row.flags&tables.FlagFlow == 0) {
+			writer.effects.Succeeded = append(writer.effects.Succeeded, model.Success{Run: g.id, HasResult: g.flowResult != nil, Result: g.flowResult})
 		}
 	}
 	if n.ID == dag.Root {
 		switch ended := n.State == dag.Ended; {
-		case ended && (c.Ended || row.was.State != dag.Ended):
-			wr.keys.Ended(g.id, row.flags)
-		case !ended && row.was.State == dag.Ended:
-			wr.keys.Again(g.id, row.flags)
+		case ended && (c.Ended || row.before.State != dag.Ended):
+			writer.uniqueKeys.Ended(g.id, row.flags)
+		case !ended && row.before.State == dag.Ended:
+			writer.uniqueKeys.Again(g.id, row.flags)
 		}
 	}
 	if n.ID == dag.Root && g.rootImplied {
 		return
 	}
 	if n.ID == dag.Root {
-		p := &wr.workflows
-		if n.Cancelled && !row.was.Cancelled && flags&tables.FlagPaused != 0 {
+		p := &writer.setWorkflows
+		if n.Cancelled && !row.before.Cancelled && flags&tables.FlagPaused != 0 {
 			flags &^= tables.FlagPaused // a cancel lifts the pause
-			wr.eff.Resumed = append(wr.eff.Resumed, g.id)
+			writer.effects.Resumed = append(writer.effects.Resumed, g.id)
 		}
 		p.Ids = append(p.Ids, g.id)
 		p.States = append(p.States, int16(n.State))
@@ -131,7 +131,7 @@ func (wr *writer) batch(g *graph, c *dag.Change, row *nodeRow) {
 		p.Cancelled = append(p.Cancelled, n.NumCancelled)
 		p.Skipped = append(p.Skipped, n.NumSkipped)
 	} else {
-		p := &wr.batches
+		p := &writer.setBatches
 		p.Ids = append(p.Ids, g.id)
 		p.Nodes = append(p.Nodes, int32(n.ID))
 		p.States = append(p.States, int16(n.State))
@@ -150,45 +150,45 @@ func (wr *writer) batch(g *graph, c *dag.Change, row *nodeRow) {
 		p.Skipped = append(p.Skipped, n.NumSkipped)
 	}
 	switch {
-	case n.Cascade != dag.NoCascade && (c.Cascade || n.Cascade != row.was.Cascade):
-		wr.cascade(g.id, n)
-	case n.Cascade == dag.NoCascade && row.was.Cascade != dag.NoCascade:
-		wr.over.Ids = append(wr.over.Ids, g.id)
-		wr.over.Nodes = append(wr.over.Nodes, int32(n.ID))
+	case n.Cascade != dag.NoCascade && (c.Cascade || n.Cascade != row.before.Cascade):
+		writer.addCascade(g.id, n)
+	case n.Cascade == dag.NoCascade && row.before.Cascade != dag.NoCascade:
+		writer.dropCascades.Ids = append(writer.dropCascades.Ids, g.id)
+		writer.dropCascades.Nodes = append(writer.dropCascades.Nodes, int32(n.ID))
 	}
 }
 
-// cascade writes down that an event goes on down the members of a batch.
-func (wr *writer) cascade(id uid.Workflow, n *dag.Node) {
-	p := &wr.cascades
+// addCascade writes down that an event goes on down the members of a batch.
+func (writer *decisionWriter) addCascade(id uid.Workflow, n *dag.Node) {
+	p := &writer.putCascades
 	p.Ids = append(p.Ids, id)
 	p.Nodes = append(p.Nodes, int32(n.ID))
 	p.Kinds = append(p.Kinds, int16(n.Cascade))
 	p.Cursors = append(p.Cursors, int32(n.Lo))
-	wr.eff.Cascades = true
+	writer.effects.Cascades = true
 }
 
-// openJob writes a change of a job that has not ended, or that the event's own
+// addOpenJobChange writes a change of a job that has not ended, or that the event's own
 // report has moved to the history.
-func (wr *writer) openJob(g *graph, c *dag.Change, row *nodeRow) {
+func (writer *decisionWriter) addOpenJobChange(g *graph, c *dag.Change, row *nodeRow) {
 	n := &c.Node
-	flags := flagsOf(n, row.flags)
-	if outcome, moved := g.ended[n.ID]; moved {
+	flags := withRuleFlags(n, row.flags)
+	if outcome, moved := g.reportedEnds[n.ID]; moved {
 		if n.Outcome != outcome || flags != row.flags {
-			wr.finishedRow(g.id, n, flags, 0)
+			writer.addFinishedJobUpdate(g.id, n, flags, 0)
 		}
 		return
 	}
 	if c.Told {
-		wr.eff.CancelRequests = append(wr.eff.CancelRequests, uid.Job{Workflow: g.id, Node: int32(n.ID)})
+		writer.effects.CancelRequests = append(writer.effects.CancelRequests, uid.Job{Workflow: g.id, Node: int32(n.ID)})
 	}
-	was := row.was.State
+	was := row.before.State
 	switch {
 	case n.State == dag.Ended:
 		if n.Flow && n.Begun {
-			wr.flows.marks.add(g.id, n.ID, flow.Remains{CutOff: flags&tables.FlagCutOff != 0})
+			writer.flows.marks.addEnded(g.id, n.ID, flow.Remains{CutOff: flags&tables.FlagCutOff != 0})
 		}
-		p := &wr.end
+		p := &writer.endJobs
 		p.Ids = append(p.Ids, g.id)
 		p.Nodes = append(p.Nodes, int32(n.ID))
 		p.Outcomes = append(p.Outcomes, int16(n.Outcome))
@@ -196,29 +196,29 @@ func (wr *writer) openJob(g *graph, c *dag.Change, row *nodeRow) {
 		p.Lives = append(p.Lives, n.Life)
 		p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
 	case n.Flow && n.State == dag.Released && was == dag.Released:
-		wr.flows.add(wr, g, c, row)
+		writer.flows.addChange(writer, g, c, row)
 	case n.State == dag.Released && was != dag.Released:
-		o := jobOptions(row.opts)
-		p := &wr.release
+		o := decodeJobOptions(row.opts)
+		p := &writer.releaseJobs
 		p.Ids = append(p.Ids, g.id)
 		p.Nodes = append(p.Nodes, int32(n.ID))
 		p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
 		p.Flags = append(p.Flags, flags)
 		p.Lives = append(p.Lives, n.Life)
-		p.Delays = append(p.Delays, micros(o.GetDelay()))
-		p.Waits = append(p.Waits, waitOf(n, o))
-		p.Deadlines = append(p.Deadlines, micros(o.GetDeadline()))
+		p.Delays = append(p.Delays, durationMicros(o.GetDelay()))
+		p.Waits = append(p.Waits, waitTimeoutMicros(n, o))
+		p.Deadlines = append(p.Deadlines, durationMicros(o.GetDeadline()))
 	default:
-		wr.setJob(g.id, n, flags)
+		writer.addOpenJobUpdate(g.id, n, flags)
 	}
 	if was == dag.Released && n.State != dag.Released {
-		wr.eff.Gone = append(wr.eff.Gone, dispatch.JobTurn{Job: uid.Job{Workflow: g.id, Node: int32(n.ID)}, Turn: row.turn})
+		writer.effects.Gone = append(writer.effects.Gone, dispatch.JobTurn{Job: uid.Job{Workflow: g.id, Node: int32(n.ID)}, Turn: row.turn})
 	}
 }
 
-func (wr *writer) setJob(id uid.Workflow, n *dag.Node, flags int32) {
-	need, slack := counters(n)
-	p := &wr.set
+func (writer *decisionWriter) addOpenJobUpdate(id uid.Workflow, n *dag.Node, flags int32) {
+	need, slack := blockedCounters(n)
+	p := &writer.setJobs
 	p.Ids = append(p.Ids, id)
 	p.Nodes = append(p.Nodes, int32(n.ID))
 	p.States = append(p.States, int16(n.State))
@@ -229,37 +229,37 @@ func (wr *writer) setJob(id uid.Workflow, n *dag.Node, flags int32) {
 	p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
 }
 
-// counters of a node that is not blocked mean nothing and are not kept.
-func counters(n *dag.Node) (need, slack int32) {
+// blockedCounters of a node that is not blocked mean nothing and are not kept.
+func blockedCounters(n *dag.Node) (need, slack int32) {
 	if n.State != dag.Blocked {
 		return 0, 0
 	}
 	return n.Need, n.Slack
 }
 
-// finishedJob writes a change of a job that has ended before.
-func (wr *writer) finishedJob(g *graph, c *dag.Change, row *nodeRow) {
+// addFinishedJobChange writes a change of a job that has ended before.
+func (writer *decisionWriter) addFinishedJobChange(g *graph, c *dag.Change, row *nodeRow) {
 	n := &c.Node
-	flags := flagsOf(n, row.flags)
-	if c.Reset && row.was.Outcome != dag.Skipped {
-		wr.anew.add(g.id, c, row, wr.fresh)
-		if n.Begun && n.Total == 0 && n.Outcome != dag.Succeeded && (wr.fresh || c.OtherInputs(&row.was) && !g.rewinds(n.ID)) {
-			wr.flows.forgetCalls(g.id, n.ID, -1, false)
+	flags := withRuleFlags(n, row.flags)
+	if c.Reset && row.before.Outcome != dag.Skipped {
+		writer.retryCleanup.add(g.id, c, row, writer.forgetSteps)
+		if n.Begun && n.Total == 0 && n.Outcome != dag.Succeeded && (writer.forgetSteps || c.OtherInputs(&row.before) && !g.retriesFromCall(n.ID)) {
+			writer.flows.forgetCalls(g.id, n.ID, -1, false)
 		}
-		wr.keep.Ids = append(wr.keep.Ids, g.id)
-		wr.keep.Nodes = append(wr.keep.Nodes, int32(n.ID))
+		writer.keepEnds.Ids = append(writer.keepEnds.Ids, g.id)
+		writer.keepEnds.Nodes = append(writer.keepEnds.Nodes, int32(n.ID))
 	}
 	if n.State == dag.Ended {
 		ended := int32(0)
 		if c.Reset {
 			ended = 1
 		}
-		wr.finishedRow(g.id, n, flags, ended)
+		writer.addFinishedJobUpdate(g.id, n, flags, ended)
 		return
 	}
-	o := jobOptions(row.opts)
-	need, slack := counters(n)
-	p := &wr.revive
+	o := decodeJobOptions(row.opts)
+	need, slack := blockedCounters(n)
+	p := &writer.reviveJobs
 	p.Ids = append(p.Ids, g.id)
 	p.Nodes = append(p.Nodes, int32(n.ID))
 	p.States = append(p.States, int16(n.State))
@@ -269,22 +269,22 @@ func (wr *writer) finishedJob(g *graph, c *dag.Change, row *nodeRow) {
 	p.Lives = append(p.Lives, n.Life)
 	p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
 	p.Budgets = append(p.Budgets, int32(retry.Attempts(o.GetRetry())))
-	p.Delays = append(p.Delays, micros(o.GetDelay()))
-	p.Waits = append(p.Waits, waitOf(n, o))
-	p.Deadlines = append(p.Deadlines, micros(o.GetDeadline()))
+	p.Delays = append(p.Delays, durationMicros(o.GetDelay()))
+	p.Waits = append(p.Waits, waitTimeoutMicros(n, o))
+	p.Deadlines = append(p.Deadlines, durationMicros(o.GetDeadline()))
 	if n.Flow && n.Begun {
-		wr.flows.marks.revived.add(g.id, n.ID)
+		writer.flows.marks.revived.add(g.id, n.ID)
 	}
 	if n.Total > 0 { // a flow whose calls run again
-		wr.flows.put(g.id, n, flags&^tables.FlagResultInPayloads, roundMark{}, flowStays, 0)
+		writer.flows.addUpdate(g.id, n, flags&^tables.FlagResultInPayloads, roundMark{}, flowStays, 0)
 	}
-	if row.was.Outcome != dag.Skipped { // what never ran waits again, no more
-		wr.revived++
+	if row.before.Outcome != dag.Skipped { // what never ran waits again, no more
+		writer.revivedJobs++
 	}
 }
 
-func (wr *writer) finishedRow(id uid.Workflow, n *dag.Node, flags, ended int32) {
-	p := &wr.finished
+func (writer *decisionWriter) addFinishedJobUpdate(id uid.Workflow, n *dag.Node, flags, ended int32) {
+	p := &writer.setFinished
 	p.Ids = append(p.Ids, id)
 	p.Nodes = append(p.Nodes, int32(n.ID))
 	p.Outcomes = append(p.Outcomes, int16(n.Outcome))
@@ -293,88 +293,88 @@ func (wr *writer) finishedRow(id uid.Workflow, n *dag.Node, flags, ended int32) 
 	p.Ended = append(p.Ended, ended)
 }
 
-// waitOf returns the wait timeout of a job in microseconds. A flow that has begun has none.
-func waitOf(n *dag.Node, o *heddlev1.JobOptions) int64 {
+// waitTimeoutMicros returns the wait timeout of a job in microseconds. A flow that has begun has none.
+func waitTimeoutMicros(n *dag.Node, o *heddlev1.JobOptions) int64 {
 	if n.Begun {
 		return 0
 	}
-	return micros(o.GetWaitTimeout())
+	return durationMicros(o.GetWaitTimeout())
 }
 
-// micros gives a duration in microseconds; none, or a negative one, is 0.
-func micros(d *durationpb.Duration) int64 {
+// durationMicros gives a duration in microseconds; none, or a negative one, is 0.
+func durationMicros(d *durationpb.Duration) int64 {
 	return max(0, d.AsDuration().Microseconds())
 }
 
 // queue queues the statements for all that was added.
-func (wr *writer) queue(w *pipelinedTx) {
-	ready := func(r db.ReadyView) { wr.eff.ready(takeover.ReadyRow(r)) }
-	if p := &wr.keep; len(p.Ids) > 0 {
+func (writer *decisionWriter) queue(w *pipelinedTx) {
+	ready := func(r db.ReadyView) { writer.effects.addReady(takeover.ReadyRow(r)) }
+	if p := &writer.keepEnds; len(p.Ids) > 0 {
 		w.queue(db.KeepEndsSQL, p.Ids, p.Nodes)
 	}
-	if p := &wr.revive; len(p.Ids) > 0 {
+	if p := &writer.reviveJobs; len(p.Ids) > 0 {
 		queueQuery(w, db.ReviveJobsQuery, p.Ids, p.Nodes, p.States, p.Needs, p.Slacks, p.Flags, p.Lives, p.ReleasedBys, p.Budgets, p.Delays, p.Waits, p.Deadlines).forEach(ready)
 	}
-	if p := &wr.set; len(p.Ids) > 0 {
+	if p := &writer.setJobs; len(p.Ids) > 0 {
 		w.queue(db.SetJobsSQL, p.Ids, p.Nodes, p.States, p.Needs, p.Slacks, p.Flags, p.Lives, p.ReleasedBys)
 	}
-	if p := &wr.release; len(p.Ids) > 0 {
+	if p := &writer.releaseJobs; len(p.Ids) > 0 {
 		queueQuery(w, db.ReleaseJobsQuery, p.Ids, p.Nodes, p.ReleasedBys, p.Flags, p.Lives, p.Delays, p.Waits, p.Deadlines).forEach(ready)
 	}
-	if p := &wr.end; len(p.Ids) > 0 {
+	if p := &writer.endJobs; len(p.Ids) > 0 {
 		w.queue(db.EndJobsSQL, p.Ids, p.Nodes, p.Outcomes, p.Flags, p.Lives, p.ReleasedBys)
 	}
-	if p := &wr.finished; len(p.Ids) > 0 {
+	if p := &writer.setFinished; len(p.Ids) > 0 {
 		w.queue(db.SetFinishedSQL, p.Ids, p.Nodes, p.Outcomes, p.Flags, p.Lives, p.Ended)
 	}
-	if p := &wr.batches; len(p.Ids) > 0 {
+	if p := &writer.setBatches; len(p.Ids) > 0 {
 		w.queue(db.SetBatchesSQL, p.Ids, p.Nodes, p.States, p.Outcomes, p.Flags, p.Needs, p.Slacks, p.Lives, p.ReleasedBys, p.Los, p.His,
 			p.Totals, p.Succeeded, p.Failed, p.Cancelled, p.Skipped)
 	}
-	if p := &wr.workflows; len(p.Ids) > 0 {
+	if p := &writer.setWorkflows; len(p.Ids) > 0 {
 		w.queue(db.SetWorkflowsSQL, p.Ids, p.States, p.Outcomes, p.Flags, p.Lives, p.Totals, p.Succeeded, p.Failed, p.Cancelled, p.Skipped)
 	}
-	if p := &wr.over; len(p.Ids) > 0 {
+	if p := &writer.dropCascades; len(p.Ids) > 0 {
 		w.queue(db.DropCascadesSQL, p.Ids, p.Nodes)
 	}
-	if p := &wr.cascades; len(p.Ids) > 0 {
+	if p := &writer.putCascades; len(p.Ids) > 0 {
 		w.queue(db.PutCascadesSQL, p.Ids, p.Nodes, p.Kinds, p.Cursors)
 	}
-	wr.flows.queue(w, &wr.eff)
-	wr.anew.queue(w)
-	wr.keys.Queue(w.batch)
-	if wr.keys.Uncertain() {
-		w.checks = append(w.checks, wr.keys.Lost)
+	writer.flows.queue(w, &writer.effects)
+	writer.retryCleanup.queue(w)
+	writer.uniqueKeys.Queue(w.batch)
+	if writer.uniqueKeys.Uncertain() {
+		w.commitChecks = append(w.commitChecks, writer.uniqueKeys.Lost)
 	}
 }
 
 // Decide has the rules decide events of one workflow inside a transaction that
 // holds it, and writes what they answer.
 func (s *Store) Decide(ctx context.Context, tx pgx.Tx, id uid.Workflow, events ...dag.Event) (model.Effects, error) {
-	w := inside(tx)
-	defer w.bring()
-	gs := s.newGraphs()
-	gs.lock(w, []uid.Workflow{id})
+	w := joinTx(tx)
+	defer w.endKeepAlive()
+	graphs := s.newGraphSet()
+	graphs.queueLocks(w, []uid.Workflow{id})
 	if err := w.send(ctx); err != nil {
 		return model.Effects{}, err
 	}
-	g := gs.get(id)
+	g := graphs.get(id)
 	g.events = events
-	refused, err := gs.decide(ctx, w, nil)
+	refused, err := graphs.decide(ctx, w, nil)
 	if err == nil {
 		err = refused[id]
 	}
 	if err != nil {
 		return model.Effects{}, err
 	}
-	wr := &writer{}
-	wr.add(g)
-	wr.queue(w)
-	if err := w.runLastSteps(ctx); err != nil {
+	writer := &decisionWriter{}
+	writer.addDecision(g)
+	writer.queue(w)
+	if err := w.runBeforeCommit(ctx); err != nil {
 		return model.Effects{}, err
 	}
 	if err := w.send(ctx); err != nil {
 		return model.Effects{}, err
 	}
-	return wr.eff.list(), nil
+	return writer.effects.build(), nil
 }

@@ -32,7 +32,7 @@ const importBytes = 32 << 20
 // wrong with a single submission, which is removed all the same and kept as a
 // refusal; the error is the database's.
 func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Submission, error), limit int) ([]model.Submitted, error) {
-	tx, err := s.main.Begin(ctx)
+	tx, err := s.mainPool.Begin(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("import submissions: %w", err)
 	}
@@ -131,8 +131,8 @@ func (s *Store) PublishLimits(ctx context.Context, l bounds.Engine) error {
 		}
 		return err
 	}
-	err := publish(s.fdb, func(string) error {
-		return pgx.BeginFunc(ctx, s.flush, func(tx pgx.Tx) error {
+	err := publish(s.flushQueries, func(string) error {
+		return pgx.BeginFunc(ctx, s.flushPool, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, "LOCK TABLE submissions IN SHARE UPDATE EXCLUSIVE MODE"); err != nil { // as a comment does
 				return err
 			}
@@ -152,7 +152,7 @@ func (s *Store) PublishLimits(ctx context.Context, l bounds.Engine) error {
 // Submitted reports whether a submission is in the table still. Who is importing
 // it is waited for.
 func (s *Store) Submitted(ctx context.Context, id uid.Workflow) (bool, error) {
-	_, err := s.db.AwaitSubmission(ctx, id)
+	_, err := s.queries.AwaitSubmission(ctx, id)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return false, nil
 	}

@@ -74,7 +74,7 @@ func (s *Store) replaceRefusals(ctx context.Context, subs []model.Submission, ou
 	if len(taken) == 0 {
 		return
 	}
-	free, err := s.db.ForgetRefusals(ctx, taken)
+	free, err := s.queries.ForgetRefusals(ctx, taken)
 	if err != nil || len(free) == 0 {
 		return // they exist already, as far as anybody knows
 	}

@@ -44,14 +44,14 @@ func TestImportOfALongQueue(t *testing.T) {
 	exec(t, s, `INSERT INTO submissions (workflow_id, part, parts, body)
 		SELECT (lpad(to_hex((extract(epoch FROM now()) * 1000)::int8 + g), 12, '0') || '70008000' || lpad(to_hex(g), 12, '0'))::uuid, 0, 1, 'x' FROM generate_series(1, 20000) g`)
 	e := &storetest.Explainer{T: t}
-	config := s.main.Config()
+	config := s.mainPool.Config()
 	config.ConnConfig.Tracer = e
 	pool, err := pgxpool.NewWithConfig(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	s.main, s.db = pool, db.New(pool)
+	s.mainPool, s.queries = pool, db.New(pool)
 	for _, analyzed := range []bool{false, true} {
 		if analyzed {
 			exec(t, s, `ANALYZE submissions`)
@@ -86,7 +86,7 @@ func TestLimitsPublishedAtOnce(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if said, err := s.db.SubmissionLimits(t.Context()); err != nil || said != all.String() {
+		if said, err := s.queries.SubmissionLimits(t.Context()); err != nil || said != all.String() {
 			t.Fatalf("%q, %v", said, err)
 		}
 	}

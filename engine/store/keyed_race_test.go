@@ -45,7 +45,7 @@ func TestOneRunAtEveryCommit(t *testing.T) {
 	reign := newReign(t, s)
 	submitOne(t, s, keyedJob(t, "first", joins)) // its routes
 	exec(t, s, everyCommit)
-	if _, err := s.main.Exec(t.Context(), `DELETE FROM unique_keys`); err == nil {
+	if _, err := s.mainPool.Exec(t.Context(), `DELETE FROM unique_keys`); err == nil {
 		t.Fatal("nobody minds that a run has lost its key")
 	}
 	s.Keys.Replace = func(ctx context.Context, holder uid.Workflow, sub *model.Submission) (uid.Workflow, error) {
@@ -57,7 +57,7 @@ func TestOneRunAtEveryCommit(t *testing.T) {
 	}
 	ctx := t.Context()
 	wrong := func(what string, err error) {
-		if err != nil && !isInput(err) && !Transient(err) {
+		if err != nil && !isCallersFault(err) && !Transient(err) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -91,7 +91,7 @@ func TestOneRunAtEveryCommit(t *testing.T) {
 		if r.IntN(3) == 0 { // in a transaction of their own
 			for _, sub := range subs {
 				if body := sub.Unique.Body; body != nil {
-					_, err := s.main.Exec(ctx, `INSERT INTO submissions (workflow_id, part, parts, body) VALUES ($1, 0, 1, $2)`, sub.ID, body)
+					_, err := s.mainPool.Exec(ctx, `INSERT INTO submissions (workflow_id, part, parts, body) VALUES ($1, 0, 1, $2)`, sub.ID, body)
 					wrong("write into the inbox", err)
 				}
 			}
@@ -110,7 +110,7 @@ func TestOneRunAtEveryCommit(t *testing.T) {
 		}
 	})
 	running := func(r *rand.Rand) (run uid.Workflow, items []model.Finish) {
-		rows, err := s.main.Query(ctx, `SELECT workflow_id, turn, coalesce(batch, -1), coalesce(flags, 0) FROM jobs WHERE state = 1 ORDER BY random() LIMIT 1`)
+		rows, err := s.mainPool.Query(ctx, `SELECT workflow_id, turn, coalesce(batch, -1), coalesce(flags, 0) FROM jobs WHERE state = 1 ORDER BY random() LIMIT 1`)
 		if err == nil {
 			var item model.Finish
 			_, err = pgx.ForEachRow(rows, []any{&item.Job.Workflow, &item.Turn, &item.Batch, &item.Flags}, func() error {
@@ -137,7 +137,7 @@ func TestOneRunAtEveryCommit(t *testing.T) {
 	})
 	several(1, func(r *rand.Rand) {
 		var run uid.Workflow
-		err := s.main.QueryRow(ctx, `SELECT workflow_id FROM finished_jobs ORDER BY random() LIMIT 1`).Scan(&run)
+		err := s.mainPool.QueryRow(ctx, `SELECT workflow_id FROM finished_jobs ORDER BY random() LIMIT 1`).Scan(&run)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return
 		}
@@ -148,7 +148,7 @@ func TestOneRunAtEveryCommit(t *testing.T) {
 		case 1:
 			_, _, _, _, err = s.Append(ctx, AppendRequest{Reign: &reign, ID: run, Chunk: model.Chunk{Nodes: []model.NewNode{job("a")}}})
 		default:
-			_, err = s.main.Exec(ctx, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid() ORDER BY random() LIMIT 1`)
+			_, err = s.mainPool.Exec(ctx, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid() ORDER BY random() LIMIT 1`)
 		}
 		wrong("bring back", err)
 	})
@@ -191,7 +191,7 @@ func TestNextWhileHolderEnds(t *testing.T) {
 	reign := newReign(t, s)
 	holder := submitOne(t, s, keyedJob(t, "k", joins))
 	next := keyedJob(t, "k", runAgain)
-	tx, err := s.main.Begin(t.Context())
+	tx, err := s.mainPool.Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -41,13 +41,13 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 	if err != nil {
 		return fail(err)
 	}
-	if known, err := s.db.GetOperation(ctx, id); err != nil {
+	if known, err := s.queries.GetOperation(ctx, id); err != nil {
 		return fail(err)
 	} else if len(known) > 0 {
 		return id, sameOperation(&known[0], body)
 	}
 	// Before the count: what comes while it is made was not asked for.
-	moment, err := s.db.Moment(ctx)
+	moment, err := s.queries.Moment(ctx)
 	if err != nil {
 		return fail(err)
 	}
@@ -58,10 +58,10 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 			return fail(err)
 		}
 	}
-	if err := s.db.AddOperation(ctx, row); err != nil {
+	if err := s.queries.AddOperation(ctx, row); err != nil {
 		return fail(err)
 	}
-	rows, err := s.db.GetOperation(ctx, id)
+	rows, err := s.queries.GetOperation(ctx, id)
 	if err != nil {
 		return fail(err)
 	}
@@ -82,10 +82,10 @@ func sameOperation(row *db.Operation, body []byte) error {
 // StopOperation asks for the end of an operation. One that has ended stays as
 // it is.
 func (s *Store) StopOperation(ctx context.Context, id uid.Workflow, author string) error {
-	n, err := s.db.StopOperation(ctx, db.StopOperationParams{ID: id, Author: &author})
+	n, err := s.queries.StopOperation(ctx, db.StopOperationParams{ID: id, Author: &author})
 	if err == nil && n == 0 {
 		var known []db.Operation
-		known, err = s.db.GetOperation(ctx, id)
+		known, err = s.queries.GetOperation(ctx, id)
 		if err == nil && len(known) == 0 { // else it has ended
 			err = fmt.Errorf("operation %s: %w", id, model.ErrNotFound)
 		}
@@ -98,7 +98,7 @@ func (s *Store) StopOperation(ctx context.Context, id uid.Workflow, author strin
 
 // FailTrial stops a retry whose first jobs have not succeeded.
 func (s *Store) FailTrial(ctx context.Context, id uid.Workflow, why string) error {
-	if err := s.db.FailTrial(ctx, db.FailTrialParams{ID: id, Why: why}); err != nil {
+	if err := s.queries.FailTrial(ctx, db.FailTrialParams{ID: id, Why: why}); err != nil {
 		return fmt.Errorf("stop operation %s: %w", id, err)
 	}
 	return nil

@@ -67,12 +67,12 @@ var errMoved = errors.New("a lone job became a graph meanwhile")
 // Operate carries out a step, and moves the operation's record on, in one
 // transaction. Jobs to which the action does not apply any more are passed over
 // and counted.
-func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep) (eff model.Effects, err error) {
+func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep) (effects model.Effects, err error) {
 	for try := 1; ; try++ {
 		if op.Request.GetAction() == heddlev1.Action_ACTION_DELETE {
-			eff, err = s.operateDelete(ctx, reign, op, step)
+			effects, err = s.operateDelete(ctx, reign, op, step)
 		} else {
-			eff, err = s.operate(ctx, reign, op, step, try == lockTries)
+			effects, err = s.operate(ctx, reign, op, step, try == lockTries)
 		}
 		if errors.Is(err, errMoved) {
 			continue
@@ -85,17 +85,17 @@ func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operat
 	if step.Page != nil {
 		op.Cursor = step.Page.Cursor
 	}
-	return eff, nil
+	return effects, nil
 }
 
 func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep, last bool) (model.Effects, error) {
 	fail := func(err error) (model.Effects, error) { return model.Effects{}, err }
-	w, err := s.begin(ctx, &reign)
+	tx, err := s.begin(ctx, &reign)
 	if err != nil {
 		return fail(err)
 	}
-	defer w.end()
-	gs, lost, err := s.holdAll(ctx, w, step.Jobs)
+	defer tx.close()
+	graphs, lost, err := s.holdAll(ctx, tx, step.Jobs)
 	if err != nil {
 		return fail(err)
 	}
@@ -103,37 +103,37 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 		return fail(errMoved)
 	}
 	var done operated
-	var eff model.Effects
+	var effects model.Effects
 	switch op.Request.GetAction() {
 	case heddlev1.Action_ACTION_RUN_NOW:
-		eff, err = s.runNow(ctx, w, gs, step, &done)
+		effects, err = s.runNow(ctx, tx, graphs, step, &done)
 	case heddlev1.Action_ACTION_DISMISS_MARK:
-		eff, err = dismissMarks(ctx, w, step, &done)
+		effects, err = dismissMarks(ctx, tx, step, &done)
 	case heddlev1.Action_ACTION_RETRY_FROM:
-		eff, err = rewindFlows(ctx, w, gs, op, step, &done)
+		effects, err = rewindFlows(ctx, tx, graphs, op, step, &done)
 	case heddlev1.Action_ACTION_POST:
-		err = describePosts(ctx, w, gs, op, step, &done)
+		err = describePosts(ctx, tx, graphs, op, step, &done)
 	default:
-		eff, err = s.operateRules(ctx, w, gs, op, step, &done)
+		effects, err = s.operateRules(ctx, tx, graphs, op, step, &done)
 	}
 	if err != nil {
 		return fail(err)
 	}
-	if w.plan != nil {
-		w.describeStep(&done)
+	if tx.plan != nil {
+		tx.describeStep(&done)
 		return model.Effects{}, nil
 	}
-	s.record(w, op, step, &done)
-	if err := w.commit(ctx); err != nil {
+	s.record(tx, op, step, &done)
+	if err := tx.commit(ctx); err != nil {
 		return fail(err)
 	}
-	return eff, nil
+	return effects, nil
 }
 
 // holdAll locks the workflows of jobs, graphs before lone jobs and both by their
 // ids, and reads the jobs. lost are those of which there is neither.
-func (s *Store) holdAll(ctx context.Context, w *pipelinedTx, jobs []uid.Job) (gs *graphs, lost []uid.Workflow, err error) {
-	gs = s.newGraphs()
+func (s *Store) holdAll(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (graphs *graphSet, lost []uid.Workflow, err error) {
+	graphs = s.newGraphSet()
 	var ids []uid.Workflow
 	var nodes db.NodesByNumberParams
 	for _, j := range jobs {
@@ -143,14 +143,14 @@ func (s *Store) holdAll(ctx context.Context, w *pipelinedTx, jobs []uid.Job) (gs
 	slices.SortFunc(ids, uid.Compare)
 	ids = slices.Compact(ids)
 	if len(ids) == 0 {
-		return gs, nil, w.send(ctx)
+		return graphs, nil, tx.send(ctx)
 	}
-	gs.lock(w, ids)
-	if err := w.send(ctx); err != nil {
+	graphs.queueLocks(tx, ids)
+	if err := tx.send(ctx); err != nil {
 		return nil, nil, err
 	}
 	for _, id := range ids {
-		g := gs.get(id)
+		g := graphs.get(id)
 		if _, locked := g.region.Node(dag.Root); locked {
 			continue
 		}
@@ -158,35 +158,35 @@ func (s *Store) holdAll(ctx context.Context, w *pipelinedTx, jobs []uid.Job) (gs
 			g.putLone(r)
 			g.rootImplied = true
 		}
-		queueQuery(w, db.LockLoneQuery, id).forEach(put)
-		queueQuery(w, db.LockFinishedLoneQuery, id).forEach(put)
+		queueQuery(tx, db.LockLoneQuery, id).forEach(put)
+		queueQuery(tx, db.LockFinishedLoneQuery, id).forEach(put)
 	}
-	queueQuery(w, db.NodesByNumberQuery, nodes.Ids, nodes.Nodes).forEach(func(r db.NodeView) {
-		if g := gs.get(r.WorkflowID()); !g.rootImplied {
+	queueQuery(tx, db.NodesByNumberQuery, nodes.Ids, nodes.Nodes).forEach(func(r db.NodeView) {
+		if g := graphs.get(r.WorkflowID()); !g.rootImplied {
 			g.putNode(r)
 		}
 	})
-	if err := w.send(ctx); err != nil {
+	if err := tx.send(ctx); err != nil {
 		return nil, nil, err
 	}
 	for _, id := range ids {
-		if _, locked := gs.get(id).region.Node(dag.Root); !locked {
+		if _, locked := graphs.get(id).region.Node(dag.Root); !locked {
 			lost = append(lost, id)
-			delete(gs.byID, id)
+			delete(graphs.byID, id)
 		}
 	}
-	return gs, lost, nil
+	return graphs, lost, nil
 }
 
 // operateRules has the rules decide about the jobs, each workflow's together.
-func (s *Store) operateRules(ctx context.Context, w *pipelinedTx, gs *graphs, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
-	futile, err := gs.futile(ctx, w, op, step.Jobs)
+func (s *Store) operateRules(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
+	futile, err := graphs.futile(ctx, tx, op, step.Jobs)
 	if err != nil {
 		return model.Effects{}, err
 	}
-	batches, wr := db.BatchesUpParams{}, &writer{}
+	batches, writer := db.BatchesUpParams{}, &decisionWriter{}
 	for _, j := range step.Jobs {
-		g := gs.byID[j.Workflow]
+		g := graphs.byID[j.Workflow]
 		if g == nil {
 			done.passedOver++
 			continue
@@ -202,18 +202,18 @@ func (s *Store) operateRules(ctx context.Context, w *pipelinedTx, gs *graphs, op
 		}
 		g.events = append(g.events, eventOf(op, dag.ID(j.Node)))
 		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL {
-			(&lockedCommand{w: w, g: g, wr: wr, node: dag.ID(j.Node)}).resume()
+			(&lockedCommand{tx: tx, graph: g, writer: writer, node: dag.ID(j.Node)}).liftFlowPause()
 		}
-		if row.was.Batch > dag.Root {
-			batches.Ids, batches.Nodes = append(batches.Ids, j.Workflow), append(batches.Nodes, int32(row.was.Batch))
+		if row.before.Batch > dag.Root {
+			batches.Ids, batches.Nodes = append(batches.Ids, j.Workflow), append(batches.Nodes, int32(row.before.Batch))
 		}
 	}
 	if len(batches.Ids) > 0 {
-		queueQuery(w, db.BatchesUpQuery, batches.Ids, batches.Nodes).forEach(gs.put)
+		queueQuery(tx, db.BatchesUpQuery, batches.Ids, batches.Nodes).forEach(graphs.putNode)
 	}
 	leased := func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil }
 	for {
-		refused, err := gs.decide(ctx, w, leased)
+		refused, err := graphs.decide(ctx, tx, leased)
 		if err != nil {
 			return model.Effects{}, err
 		}
@@ -221,18 +221,18 @@ func (s *Store) operateRules(ctx context.Context, w *pipelinedTx, gs *graphs, op
 			break
 		}
 		for id := range refused {
-			dropped, err := dropRefused(ctx, w, gs.byID[id], gs.limit, leased, refused[id])
+			dropped, err := dropRefused(ctx, tx, graphs.byID[id], graphs.cascadeLimit, leased, refused[id])
 			if err != nil {
 				return model.Effects{}, err
 			}
 			done.passOver(dropped.job, dropped.why)
 		}
 	}
-	refused, err := gs.mayGoOn(ctx, w, leased)
+	refused, err := graphs.mayGoOn(ctx, tx, leased)
 	if err != nil {
 		return model.Effects{}, err
 	}
-	for _, g := range gs.sorted() {
+	for _, g := range graphs.sorted() {
 		for _, e := range g.events {
 			if why := refused[g.id]; why != nil {
 				g.events = nil
@@ -242,25 +242,25 @@ func (s *Store) operateRules(ctx context.Context, w *pipelinedTx, gs *graphs, op
 			}
 		}
 	}
-	eff, err := gs.writeStep(ctx, w, wr)
+	effects, err := graphs.writeStep(ctx, tx, writer)
 	if op.Request.GetAction() == heddlev1.Action_ACTION_DISMISS {
 		for i, id := range done.ids {
-			w.queue(db.SetResultSQL, []byte(nil), int32(0), id, done.nodes[i])
+			tx.queue(db.SetResultSQL, []byte(nil), int32(0), id, done.nodes[i])
 		}
 	}
-	return eff, err
+	return effects, err
 }
 
 // futile returns the jobs for which the rules would allow an operation that is of no use, with the reasons.
-func (gs *graphs) futile(ctx context.Context, w *pipelinedTx, op *model.Operation, jobs []uid.Job) (map[uid.Job]error, error) {
+func (graphs *graphSet) futile(ctx context.Context, tx *pipelinedTx, op *model.Operation, jobs []uid.Job) (map[uid.Job]error, error) {
 	reasons := map[uid.Job]error{}
 	var flows jobList
 	for _, j := range jobs {
-		g := gs.byID[j.Workflow]
+		g := graphs.byID[j.Workflow]
 		if g == nil {
 			continue
 		}
-		n := g.rows[dag.ID(j.Node)].was
+		n := g.rows[dag.ID(j.Node)].before
 		if n.Flow {
 			flows.add(j.Workflow, n.ID)
 		}
@@ -272,13 +272,13 @@ func (gs *graphs) futile(ctx context.Context, w *pipelinedTx, op *model.Operatio
 	}
 	switch op.Request.GetAction() {
 	case heddlev1.Action_ACTION_DISMISS:
-		waived, err := waivedFlows(ctx, w, jobs)
+		waived, err := waivedFlows(ctx, tx, jobs)
 		for j := range waived {
 			reasons[j] = flow.ErrWaived
 		}
 		return reasons, err
 	case heddlev1.Action_ACTION_RETRY:
-		marks, err := marksOf(ctx, w, flows)
+		marks, err := marksOf(ctx, tx, flows)
 		for j, mark := range marks {
 			if mark == heddlev1.Mark_MARK_UNDONE {
 				reasons[j] = errors.New(undoneAlready)
@@ -290,26 +290,26 @@ func (gs *graphs) futile(ctx context.Context, w *pipelinedTx, op *model.Operatio
 }
 
 // writeStep writes the decisions of the graphs that have events. A plan describes them instead.
-func (gs *graphs) writeStep(ctx context.Context, w *pipelinedTx, wr *writer) (model.Effects, error) {
-	changed := withEvents(gs.sorted())
+func (graphs *graphSet) writeStep(ctx context.Context, tx *pipelinedTx, writer *decisionWriter) (model.Effects, error) {
+	changed := withEvents(graphs.sorted())
 	for _, g := range changed {
-		wr.add(g)
-		g.dropKept(w)
+		writer.addDecision(g)
+		g.dropKept(tx)
 	}
-	if w.plan != nil {
-		return model.Effects{}, (&description{w: w, wr: wr}).describe(ctx, changed...)
+	if tx.plan != nil {
+		return model.Effects{}, (&description{w: tx, wr: writer}).describe(ctx, changed...)
 	}
-	wr.queue(w)
-	if err := w.send(ctx); err != nil { // the rows it makes ready come back with it
+	writer.queue(tx)
+	if err := tx.send(ctx); err != nil { // the rows it makes ready come back with it
 		return model.Effects{}, err
 	}
-	return wr.eff.list(), nil
+	return writer.effects.build(), nil
 }
 
 // dropRefused takes the first event that the rules refuse out of a graph's: the
 // last one of the shortest run that is refused. refusal is that of all of them.
-func dropRefused(ctx context.Context, w *pipelinedTx, g *graph, limit int32, leased func(uid.Workflow) (Leases, error), refusal error) (leftAlone, error) {
-	alone := &graphs{byID: map[uid.Workflow]*graph{g.id: g}, limit: limit}
+func dropRefused(ctx context.Context, tx *pipelinedTx, g *graph, limit int32, leased func(uid.Workflow) (Leases, error), refusal error) (leftAlone, error) {
+	alone := &graphSet{byID: map[uid.Workflow]*graph{g.id: g}, cascadeLimit: limit}
 	all := g.events
 	var fault error
 	n := sort.Search(len(all)-1, func(i int) bool {
@@ -317,7 +317,7 @@ func dropRefused(ctx context.Context, w *pipelinedTx, g *graph, limit int32, lea
 			return true
 		}
 		g.events, g.decided = all[:i+1], false
-		refused, err := alone.decide(ctx, w, leased)
+		refused, err := alone.decide(ctx, tx, leased)
 		fault, refusal = err, cmp.Or(refused[g.id], refusal)
 		return len(refused) > 0
 	})
@@ -335,7 +335,7 @@ func applies(action heddlev1.Action, row *nodeRow) bool {
 	case action == heddlev1.Action_ACTION_CANCEL:
 		return row.kind == rowOpen
 	}
-	return row.kind == rowFinished && row.was.Outcome&(dag.Failed|dag.Cancelled) != 0
+	return row.kind == rowFinished && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0
 }
 
 func eventOf(op *model.Operation, node dag.ID) dag.Event {
@@ -357,7 +357,7 @@ var auditWords = map[heddlev1.Action]string{
 
 // record queues what is kept of a step: in the audit of the workflows, and in
 // the operation's record.
-func (s *Store) record(w *pipelinedTx, op *model.Operation, step *OperationStep, done *operated) {
+func (s *Store) record(tx *pipelinedTx, op *model.Operation, step *OperationStep, done *operated) {
 	action := auditWords[op.Request.GetAction()]
 	if action == nameCancel && op.Request.GetForce() {
 		action = tables.ActionForceCancel
@@ -367,13 +367,13 @@ func (s *Store) record(w *pipelinedTx, op *model.Operation, step *OperationStep,
 		note = noteFromCall(op.Request.GetFromCall(), note)
 	}
 	if len(done.ids) > 0 {
-		w.queue(db.AddAuditsSQL, action, note, op.Author, done.ids, done.nodes)
+		tx.queue(db.AddAuditsSQL, action, note, op.Author, done.ids, done.nodes)
 	}
 	if step.Trying && len(done.ids) > 0 {
-		w.queue(db.NoteTriedSQL, done.ids, done.nodes, op.ID)
+		tx.queue(db.NoteTriedSQL, done.ids, done.nodes, op.ID)
 	}
 	p := advance(op, step, int64(len(done.ids))+step.Posted, done.passedOver)
-	w.queue(db.AdvanceOperationSQL, p.LookedAt, p.Changed, p.PassedOver, p.Failed, p.Fault, p.Cursor, p.Finished, p.ID)
+	tx.queue(db.AdvanceOperationSQL, p.LookedAt, p.Changed, p.PassedOver, p.Failed, p.Fault, p.Cursor, p.Finished, p.ID)
 }
 
 func advance(op *model.Operation, step *OperationStep, changed, passedOver int64) db.AdvanceOperationParams {
@@ -390,10 +390,10 @@ func advance(op *model.Operation, step *OperationStep, changed, passedOver int64
 
 // operateDelete removes the workflows of jobs that have ended as a whole, and
 // counts all of their jobs.
-func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep) (eff model.Effects, err error) {
-	tx, err := s.main.Begin(ctx)
+func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep) (effects model.Effects, err error) {
+	tx, err := s.mainPool.Begin(ctx)
 	if err != nil {
-		return eff, err
+		return effects, err
 	}
 	defer func() {
 		if err != nil {
@@ -402,10 +402,10 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 	}()
 	q := db.New(tx)
 	if err := q.Fence(ctx, db.FenceParams{Epoch: int64(reign.Epoch), Timeline: reign.Timeline}); err != nil {
-		return eff, fencedError(err)
+		return effects, wrapIfFenced(err)
 	}
 	if err := q.SetIdleTimeout(ctx, pg.Millis(pg.UnkeptFor)); err != nil { // a takeover waits for it
-		return eff, err
+		return effects, err
 	}
 	jobs := slices.Clone(step.Jobs)
 	slices.SortFunc(jobs, func(a, b uid.Job) int {
@@ -422,33 +422,33 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 		switch removed, err := forget(ctx, tx, id, op.Author); {
 		case err == nil:
 			changed += removed
-			eff.Touched = append(eff.Touched, id)
+			effects.Touched = append(effects.Touched, id)
 		case errors.Is(err, model.ErrNotFound), errors.Is(err, model.ErrRefused):
 			passedOver += int64(n)
 		default:
-			return eff, err
+			return effects, err
 		}
 	}
 	if err := q.AdvanceOperation(ctx, advance(op, step, changed, passedOver)); err != nil {
-		return eff, err
+		return effects, err
 	}
 	if step.Page != nil && step.Page.Last {
 		if err := eraseWordsOf(ctx, q, op); err != nil {
-			return eff, err
+			return effects, err
 		}
 	}
-	return eff, pg.Commit(ctx, tx)
+	return effects, pg.Commit(ctx, tx)
 }
 
 // EndOperation ends an operation as it is.
 func (s *Store) EndOperation(ctx context.Context, reign model.Reign, op *model.Operation) error {
-	w, err := s.begin(ctx, &reign)
+	tx, err := s.begin(ctx, &reign)
 	if err != nil {
 		return err
 	}
-	defer w.end()
-	w.queue(db.AdvanceOperationSQL, int64(0), int64(0), int64(0), int64(0), "", op.Cursor, true, op.ID)
-	if err := w.commit(ctx); err != nil {
+	defer tx.close()
+	tx.queue(db.AdvanceOperationSQL, int64(0), int64(0), int64(0), int64(0), "", op.Cursor, true, op.ID)
+	if err := tx.commit(ctx); err != nil {
 		return fmt.Errorf("end operation %s: %w", op.ID, err)
 	}
 	return nil

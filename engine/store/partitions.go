@@ -68,7 +68,7 @@ func (s *Store) EnsurePartitions(ctx context.Context) error {
 }
 
 func (s *Store) ensureDay(ctx context.Context, d tables.Day) error {
-	if s.days.has(d) {
+	if s.knownDays.has(d) {
 		return nil
 	}
 	return s.ensureDays(ctx, d, d)
@@ -77,11 +77,11 @@ func (s *Store) ensureDay(ctx context.Context, d tables.Day) error {
 func dateOf(d tables.Day) pgtype.Date { return pgtype.Date{Time: d.Time(), Valid: true} }
 
 func (s *Store) ensureDays(ctx context.Context, from, to tables.Day) error {
-	made, err := s.fdb.EnsurePartitions(ctx, db.EnsurePartitionsParams{First: dateOf(from), Last: dateOf(to)})
+	made, err := s.flushQueries.EnsurePartitions(ctx, db.EnsurePartitionsParams{First: dateOf(from), Last: dateOf(to)})
 	if err != nil {
 		return fmt.Errorf("partitions of %s to %s: %w", from.Time().Format(time.DateOnly), to.Time().Format(time.DateOnly), err)
 	}
-	s.days.add(from, to)
+	s.knownDays.add(from, to)
 	if made > 0 {
 		s.log.InfoContext(ctx, "partitions created", "from", from.Time().Format(time.DateOnly), "to", to.Time().Format(time.DateOnly), "tables", made)
 	}

@@ -53,7 +53,7 @@ func (p period) String() string {
 
 // periodsUntil lists the partitions of a table that begin on a day or before it, in order.
 func (s *Store) periodsUntil(ctx context.Context, parent string, d tables.Day) ([]period, error) {
-	rows, err := s.db.ListPartitions(ctx, db.ListPartitionsParams{Parent: parent, Day: dateOf(d)})
+	rows, err := s.queries.ListPartitions(ctx, db.ListPartitionsParams{Parent: parent, Day: dateOf(d)})
 	all := make([]period, len(rows))
 	for i, r := range rows {
 		all[i] = period{tables.DayOf(r.FirstDay.Time), tables.DayOf(r.LastDay.Time), r.Merged}
@@ -126,7 +126,7 @@ func (s *Store) mergeable(ctx context.Context, all []period) (int, error) {
 // pruned runs reads that lock only the partitions of their ids. A generic plan would lock
 // every partition, and those of six tables may not fit into the lock table of Postgres.
 func (s *Store) pruned(ctx context.Context, read func(*db.Queries) error) error {
-	return pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+	return pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		if err := q.PlanForValues(ctx); err != nil {
 			return err
@@ -148,7 +148,7 @@ func (s *Store) merge(ctx context.Context, p period) error {
 
 func (s *Store) mergeTable(ctx context.Context, parent string, p period) error {
 	what := db.MergeParams{Parent: parent, First: dateOf(p.first), Last: dateOf(p.last)}
-	return pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+	return pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		if err := q.PrepareMerge(ctx, db.PrepareMergeParams(what)); err != nil {
 			return err

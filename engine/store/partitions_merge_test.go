@@ -140,7 +140,7 @@ func TestLongRunsShareOnePartition(t *testing.T) {
 	wantContents(t, s, before)
 
 	// A submission that was imported late asks for the partitions of its day.
-	s.days.clear()
+	s.knownDays.clear()
 	if err := s.ensureDay(t.Context(), tables.DayOf(daysAgo(longAgo+1))); err != nil {
 		t.Fatal(err)
 	}
@@ -203,7 +203,7 @@ func TestMergeGoesOn(t *testing.T) {
 			before := contents(t, s)
 			late := endedLone(t, s, longAgo-1)
 			exec(t, s, `UPDATE finished_jobs SET finished_at = now() WHERE workflow_id = $1`, late)
-			err := pgx.BeginFunc(t.Context(), s.main, func(dump pgx.Tx) error {
+			err := pgx.BeginFunc(t.Context(), s.mainPool, func(dump pgx.Tx) error {
 				_, err := dump.Exec(t.Context(), `SELECT FROM `+blocked)
 				tidy(t, s, keep)
 				return err
@@ -252,7 +252,7 @@ func TestMergeDoesNotReadWhatStays(t *testing.T) {
 		t.Fatal(err)
 	}
 	oid := queryInt(t, s, `SELECT child::regclass::oid::int8 FROM heddle_merged('edges')`)
-	err := pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+	err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		var scans [2]int64
 		for i, call := range []string{"heddle_prepare_merge", "heddle_merge"} {
 			if _, err := tx.Exec(ctx, `SELECT `+call+`('edges', $1, $2)`, dateOf(first), dateOf(first+1)); err != nil {
@@ -302,7 +302,7 @@ func TestMergeBesideWork(t *testing.T) {
 	failures := int64(0)
 	beside(func(id uid.Workflow) error {
 		row := mails[id]
-		if err := s.main.QueryRow(ctx, `SELECT turn FROM jobs WHERE workflow_id = $1 AND node = 4`, id).Scan(&row.Turn); err != nil {
+		if err := s.mainPool.QueryRow(ctx, `SELECT turn FROM jobs WHERE workflow_id = $1 AND node = 4`, id).Scan(&row.Turn); err != nil {
 			return err
 		}
 		answers, _, err := s.Flush(ctx, reign, []model.Finish{finish(row, model.EndFailed)})

@@ -39,10 +39,10 @@ func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*pipelinedTx, 
 	if err != nil {
 		return nil, err
 	}
-	w := &pipelinedTx{conn: conn, to: conn, batch: &pgx.Batch{}, plan: plan, planUntil: time.Now().Add(planTime)}
-	w.batch.Queue(beginPlanSQL)
-	w.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(planTime))
-	return w, nil
+	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}, plan: plan, planDeadline: time.Now().Add(planTime)}
+	tx.batch.Queue(beginPlanSQL)
+	tx.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(planTime))
+	return tx, nil
 }
 
 // forPlan returns a query without its lock, and with a bound on its rows. A plan has to read with the command's own
@@ -52,19 +52,19 @@ func forPlan(sql string) string {
 }
 
 // withinPlan turns the outcome of a round trip into errTooLargeToPlan if a plan has passed its bounds.
-func (w *pipelinedTx) withinPlan(err error) error {
-	if pg.Code(err) == codeQueryCanceled || err == nil && (w.read > planRows || time.Now().After(w.planUntil)) {
+func (tx *pipelinedTx) withinPlan(err error) error {
+	if pg.Code(err) == codeQueryCanceled || err == nil && (tx.rowsRead > planRows || time.Now().After(tx.planDeadline)) {
 		return errTooLargeToPlan
 	}
 	return err
 }
 
 // queries returns the queries of the transaction. In a plan they take no locks, and statements without rows are left out.
-func (w *pipelinedTx) queries() *db.Queries {
-	if w.plan != nil {
-		return db.New(planConn{w.conn})
+func (tx *pipelinedTx) queries() *db.Queries {
+	if tx.plan != nil {
+		return db.New(planConn{tx.conn})
 	}
-	return db.New(w.conn)
+	return db.New(tx.conn)
 }
 
 type planConn struct{ db.DBTX }

@@ -27,26 +27,26 @@ const (
 const undoneAlready = "the flow has undone its work, so a retry would only end it as before; to start it over, retry it with fresh, or from its first call"
 
 // describeCommand fills in the plan of a command that the rules have decided.
-func (h *lockedCommand) describeCommand(c *command) error {
-	plan := h.w.plan
-	d := description{w: h.w, wr: h.wr, named: h.node}
-	if err := d.describe(h.ctx, h.g); err != nil {
+func (cmd *lockedCommand) describeCommand(c *command) error {
+	plan := cmd.tx.plan
+	d := description{w: cmd.tx, wr: cmd.writer, named: cmd.node}
+	if err := d.describe(cmd.ctx, cmd.graph); err != nil {
 		return err
 	}
 	switch c.name {
 	case nameCancel:
 		plan.Jobs = d.cancelled
 		switch {
-		case len(h.g.decision.Changes) > 0:
-		case len(h.wr.eff.Resumed) > 0: // the flow was paused after an earlier cancel
+		case len(cmd.graph.decision.Changes) > 0:
+		case len(cmd.writer.effects.Resumed) > 0: // the flow was paused after an earlier cancel
 			plan.Jobs = 1
-		case h.g.rows[h.node].was.State == dag.Ended:
+		case cmd.graph.rows[cmd.node].before.State == dag.Ended:
 			plan.Futile = "it has already ended"
 		default:
 			plan.Futile = "it has already been cancelled, and ends when its running jobs, its cleanup jobs and its undo functions have"
 		}
 	case nameRetry:
-		plan.Jobs = int64(h.wr.revived)
+		plan.Jobs = int64(cmd.writer.revivedJobs)
 		if plan.Undone > 0 && plan.Undone == plan.Jobs {
 			*plan = model.Plan{Futile: undoneAlready}
 		}
@@ -63,12 +63,12 @@ func (h *lockedCommand) describeCommand(c *command) error {
 }
 
 // describeTooLarge fills in the plan of a command whose work could not be read. It counts the jobs that were.
-func (h *lockedCommand) describeTooLarge(c *command) {
-	plan := h.w.plan
-	*plan = model.Plan{More: true, SkipsUnseen: h.g.forces()}
-	for _, row := range h.g.rows {
-		open := row.kind == rowOpen && !row.was.Cleanup
-		troubled := row.kind == rowFinished && row.was.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.was.Used
+func (cmd *lockedCommand) describeTooLarge(c *command) {
+	plan := cmd.tx.plan
+	*plan = model.Plan{More: true, SkipsUnseen: cmd.graph.forces()}
+	for _, row := range cmd.graph.rows {
+		open := row.kind == rowOpen && !row.before.Cleanup
+		troubled := row.kind == rowFinished && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
 		if c.name == nameCancel && open || c.name == nameRetry && troubled {
 			plan.Jobs++
 		}
@@ -82,7 +82,7 @@ func (g *graph) forces() bool {
 
 // takenKeys returns the runs that cannot go on again, because another one holds their unique key. A transaction that
 // commits learns this by trying to take the key.
-func takenKeys(ctx context.Context, w *pipelinedTx, graphs ...*graph) (map[uid.Workflow]error, error) {
+func takenKeys(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (map[uid.Workflow]error, error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
 		if g.goesOnAgain() && g.rows[dag.Root].flags&tables.FlagUnique != 0 {
@@ -93,7 +93,7 @@ func takenKeys(ctx context.Context, w *pipelinedTx, graphs ...*graph) (map[uid.W
 	if len(ids) == 0 {
 		return taken, nil
 	}
-	rows, err := w.queries().KeysTakenFrom(ctx, ids)
+	rows, err := tx.queries().KeysTakenFrom(ctx, ids)
 	for _, r := range rows {
 		taken[r.Run] = fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that one, or wait until it ends", model.ErrRefused, r.Holder, r.Key)
 	}
@@ -103,7 +103,7 @@ func takenKeys(ctx context.Context, w *pipelinedTx, graphs ...*graph) (map[uid.W
 // description adds to the plan of a transaction what its decisions mean for people.
 type description struct {
 	w  *pipelinedTx
-	wr *writer
+	wr *decisionWriter
 	// named is the node that a command names. A cancel reaches it even if it cleans up.
 	named dag.ID
 
@@ -131,7 +131,7 @@ func (d *description) describe(ctx context.Context, graphs ...*graph) error {
 }
 
 func (d *description) change(g *graph, c *dag.Change) {
-	plan, n, was := d.w.plan, &c.Node, g.rows[c.Node.ID].was
+	plan, n, was := d.w.plan, &c.Node, g.rows[c.Node.ID].before
 	job := uid.Job{Workflow: g.id, Node: int32(n.ID)}
 	if plan.Reached != nil && (c.Reset || c.Ended) {
 		plan.Reached[job] = true
@@ -146,7 +146,7 @@ func (d *description) change(g *graph, c *dag.Change) {
 		}
 	case n.LeftOut && c.Reset: // it never runs
 	case c.Reset:
-		if was.Outcome == dag.Cancelled && n.State != dag.Ended && jobOptions(g.rows[n.ID].opts).GetHeaders()[leftout.RowHeader] != "" {
+		if was.Outcome == dag.Cancelled && n.State != dag.Ended && decodeJobOptions(g.rows[n.ID].opts).GetHeaders()[leftout.RowHeader] != "" {
 			plan.CancelledRows++
 		}
 		if was.Outcome == dag.Succeeded && !n.Wait && !n.Flow { // a flow repeats only the calls that it forgets
@@ -166,8 +166,8 @@ func (d *description) change(g *graph, c *dag.Change) {
 
 // cleansUp reports whether a node cleans up, or lies in one that does. The search ends before the node top.
 func (g *graph) cleansUp(id, top dag.ID) bool {
-	for ; id > dag.Root && id != top; id = g.rows[id].was.Batch {
-		if g.rows[id].was.Cleanup {
+	for ; id > dag.Root && id != top; id = g.rows[id].before.Batch {
+		if g.rows[id].before.Cleanup {
 			return true
 		}
 	}
@@ -219,8 +219,8 @@ func (d *description) readStopped(ctx context.Context) error {
 // readRevived finds the flows that a retry would bring back after they have begun to undo their work.
 func (d *description) readRevived(ctx context.Context) error {
 	forgets := map[uid.Job]bool{}
-	for i, id := range d.wr.flows.forget.Ids {
-		forgets[uid.Job{Workflow: id, Node: d.wr.flows.forget.Nodes[i]}] = true
+	for i, id := range d.wr.flows.forgottenCalls.Ids {
+		forgets[uid.Job{Workflow: id, Node: d.wr.flows.forgottenCalls.Nodes[i]}] = true
 	}
 	marks, err := marksOf(ctx, d.w, d.wr.flows.marks.revived)
 	for job, mark := range marks {
@@ -236,11 +236,11 @@ func (d *description) readRevived(ctx context.Context) error {
 }
 
 // marksOf returns the marks of flows, without those that are left from before a retry.
-func marksOf(ctx context.Context, w *pipelinedTx, jobs jobList) (map[uid.Job]heddlev1.Mark, error) {
+func marksOf(ctx context.Context, tx *pipelinedTx, jobs jobList) (map[uid.Job]heddlev1.Mark, error) {
 	if len(jobs.ids) == 0 {
 		return nil, nil
 	}
-	rows, err := w.queries().FlowTroubles(ctx, db.FlowTroublesParams{Ids: jobs.ids, Nodes: jobs.nodes})
+	rows, err := tx.queries().FlowTroubles(ctx, db.FlowTroublesParams{Ids: jobs.ids, Nodes: jobs.nodes})
 	marks := map[uid.Job]heddlev1.Mark{}
 	for _, r := range rows {
 		if !r.MarkIsEarlier {
@@ -252,7 +252,7 @@ func marksOf(ctx context.Context, w *pipelinedTx, jobs jobList) (map[uid.Job]hed
 
 // readForgotten names the calls that flows would forget after they have done their work.
 func (d *description) readForgotten(ctx context.Context) error {
-	forget := &d.wr.flows.forget
+	forget := &d.wr.flows.forgottenCalls
 	if len(forget.Ids) == 0 {
 		return nil
 	}
@@ -281,7 +281,7 @@ func (d *description) readForgotten(ctx context.Context) error {
 
 // readSteps counts the stored steps that jobs would forget.
 func (d *description) readSteps(ctx context.Context) error {
-	jobs := &d.wr.anew.steps
+	jobs := &d.wr.retryCleanup.steps
 	if len(jobs.ids) == 0 {
 		return nil
 	}
@@ -291,13 +291,13 @@ func (d *description) readSteps(ctx context.Context) error {
 }
 
 // describeStep adds to the plan what becomes of the jobs of an operation's step.
-func (w *pipelinedTx) describeStep(done *operated) {
+func (tx *pipelinedTx) describeStep(done *operated) {
 	for i, id := range done.ids {
-		w.plan.Changed = append(w.plan.Changed, uid.Job{Workflow: id, Node: done.nodes[i]})
+		tx.plan.Changed = append(tx.plan.Changed, uid.Job{Workflow: id, Node: done.nodes[i]})
 	}
 	for _, left := range done.reasons {
 		why := model.Reason(left.why)
-		w.plan.PassOver(left.job, tables.ErrorGroup(why), why)
+		tx.plan.PassOver(left.job, tables.ErrorGroup(why), why)
 	}
 }
 
@@ -308,7 +308,7 @@ func withEvents(graphs []*graph) []*graph {
 
 // describePosts finds the flows of a step that would get the message of an operation. A step that is carried out has no
 // jobs, since its messages go through Post.
-func describePosts(ctx context.Context, w *pipelinedTx, gs *graphs, op *model.Operation, step *OperationStep, done *operated) error {
+func describePosts(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, done *operated) error {
 	if len(step.Jobs) == 0 {
 		return nil
 	}
@@ -316,18 +316,18 @@ func describePosts(ctx context.Context, w *pipelinedTx, gs *graphs, op *model.Op
 	for _, j := range step.Jobs {
 		jobs.add(j.Workflow, dag.ID(j.Node))
 	}
-	gs.readFlows(w, jobs)
-	if err := w.send(ctx); err != nil {
+	graphs.queueFlowReads(tx, jobs)
+	if err := tx.send(ctx); err != nil {
 		return err
 	}
 	for _, j := range step.Jobs {
-		row := gs.get(j.Workflow).flows[dag.ID(j.Node)]
+		row := graphs.get(j.Workflow).flows[dag.ID(j.Node)]
 		if row == nil {
 			continue
 		}
 		done.change(j.Workflow, j.Node)
-		if signal := op.Request.GetSignal(); signal != "" && !row.hears(signal) {
-			w.plan.NotListening++
+		if signal := op.Request.GetSignal(); signal != "" && !row.listensFor(signal) {
+			tx.plan.NotListening++
 		}
 	}
 	return nil

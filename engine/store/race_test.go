@@ -333,13 +333,13 @@ func TestFenceFunction(t *testing.T) {
 	defer s.Close()
 	reign := newReign(t, s)
 	var isolation string
-	if err := s.flush.QueryRow(ctx, `SHOW transaction_isolation`).Scan(&isolation); err != nil || isolation != "read committed" {
+	if err := s.flushPool.QueryRow(ctx, `SHOW transaction_isolation`).Scan(&isolation); err != nil || isolation != "read committed" {
 		t.Errorf("the pool is %s, %v", isolation, err)
 	}
 	row := submitOne(t, s, lone("a")).Ready[0]
 
 	// C9: a fence that waited for a takeover reads the epoch of after it.
-	tx, err := s.main.Begin(ctx)
+	tx, err := s.mainPool.Begin(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

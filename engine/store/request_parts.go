@@ -15,11 +15,11 @@ import (
 // hour. The first one of a request sweeps out what others have left.
 func (s *Store) KeepPart(ctx context.Context, request [16]byte, part int, body []byte) error {
 	if part == 0 {
-		if err := s.db.RemoveStaleParts(ctx); err != nil {
+		if err := s.queries.RemoveStaleParts(ctx); err != nil {
 			return fmt.Errorf("remove old parts of requests: %w", err)
 		}
 	}
-	err := s.db.KeepPart(ctx, db.KeepPartParams{Request: uid.Workflow(request), Part: int32(part), Body: body})
+	err := s.queries.KeepPart(ctx, db.KeepPartParams{Request: uid.Workflow(request), Part: int32(part), Body: body})
 	if err != nil {
 		return fmt.Errorf("keep part %d of a request: %w", part, err)
 	}
@@ -28,7 +28,7 @@ func (s *Store) KeepPart(ctx context.Context, request [16]byte, part int, body [
 
 // CountParts counts the parts that are kept of a request.
 func (s *Store) CountParts(ctx context.Context, request [16]byte) (int, error) {
-	n, err := s.db.CountParts(ctx, uid.Workflow(request))
+	n, err := s.queries.CountParts(ctx, uid.Workflow(request))
 	if err != nil {
 		return 0, fmt.Errorf("count the parts of a request: %w", err)
 	}
@@ -37,7 +37,7 @@ func (s *Store) CountParts(ctx context.Context, request [16]byte) (int, error) {
 
 // Part reads a part of a request; nil: it is gone.
 func (s *Store) Part(ctx context.Context, request [16]byte, part int) ([]byte, error) {
-	body, err := s.db.ReadPart(ctx, db.ReadPartParams{Request: uid.Workflow(request), Part: int32(part)})
+	body, err := s.queries.ReadPart(ctx, db.ReadPartParams{Request: uid.Workflow(request), Part: int32(part)})
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}
@@ -49,7 +49,7 @@ func (s *Store) Part(ctx context.Context, request [16]byte, part int) ([]byte, e
 
 // DropParts forgets a request.
 func (s *Store) DropParts(ctx context.Context, request [16]byte) error {
-	if err := s.db.RemoveParts(ctx, uid.Workflow(request)); err != nil {
+	if err := s.queries.RemoveParts(ctx, uid.Workflow(request)); err != nil {
 		return fmt.Errorf("remove the parts of a request: %w", err)
 	}
 	return nil

@@ -62,7 +62,7 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 	if err != nil {
 		return removed, err
 	}
-	err = errors.Join(s.db.RemoveOperations(ctx, tables.Timestamp(cutoff)), s.db.RemoveOldAudit(ctx, tables.Timestamp(cutoff)), s.Keys.Retain(ctx, tables.DayOf(cutoff).First()))
+	err = errors.Join(s.queries.RemoveOperations(ctx, tables.Timestamp(cutoff)), s.queries.RemoveOldAudit(ctx, tables.Timestamp(cutoff)), s.Keys.Retain(ctx, tables.DayOf(cutoff).First()))
 	if err != nil {
 		return removed, fmt.Errorf("retention of operations: %w", err)
 	}
@@ -78,7 +78,7 @@ const history = "finished_jobs"
 // daysOfHistory lists the days that have partitions, in order, after it has
 // finished what an interrupted retention has left.
 func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
-	names, err := s.db.PartitionTables(ctx)
+	names, err := s.queries.PartitionTables(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 
 func (s *Store) retainDay(ctx context.Context, d tables.Day, cutoff time.Time) (removed int64, err error) {
 	span := db.DayPinnedParams{First: d.First(), Last: (d + 1).First(), Cutoff: tables.Timestamp(cutoff)}
-	pinned, err := s.db.DayPinned(ctx, span)
+	pinned, err := s.queries.DayPinned(ctx, span)
 	if err != nil {
 		return 0, err
 	}
@@ -141,18 +141,18 @@ func (s *Store) retainDay(ctx context.Context, d tables.Day, cutoff time.Time) (
 	if _, err := s.removeEnded(ctx, span, removeStructureOnly); err != nil {
 		return 0, err
 	}
-	pinned, err = s.db.DayPinned(ctx, span)
+	pinned, err = s.queries.DayPinned(ctx, span)
 	if err != nil || pinned {
 		return 0, err
 	}
-	removed, err = s.db.CountFinished(ctx, db.CountFinishedParams{First: span.First, Last: span.Last})
+	removed, err = s.queries.CountFinished(ctx, db.CountFinishedParams{First: span.First, Last: span.Last})
 	if err != nil {
 		return 0, err
 	}
-	err = errors.Join(s.db.RemoveAuditOfDay(ctx, db.RemoveAuditOfDayParams{First: span.First, Last: span.Last}),
-		s.db.RemoveStepsOfDay(ctx, db.RemoveStepsOfDayParams{First: span.First, Last: span.Last}),
-		s.db.ForgetKeyedOfDay(ctx, db.ForgetKeyedOfDayParams{First: span.First, Last: span.Last}),
-		s.db.RemoveReadTokensOfDay(ctx, db.RemoveReadTokensOfDayParams{First: span.First, Last: span.Last}))
+	err = errors.Join(s.queries.RemoveAuditOfDay(ctx, db.RemoveAuditOfDayParams{First: span.First, Last: span.Last}),
+		s.queries.RemoveStepsOfDay(ctx, db.RemoveStepsOfDayParams{First: span.First, Last: span.Last}),
+		s.queries.ForgetKeyedOfDay(ctx, db.ForgetKeyedOfDayParams{First: span.First, Last: span.Last}),
+		s.queries.RemoveReadTokensOfDay(ctx, db.RemoveReadTokensOfDayParams{First: span.First, Last: span.Last}))
 	if err != nil {
 		return 0, err
 	}
@@ -161,7 +161,7 @@ func (s *Store) retainDay(ctx context.Context, d tables.Day, cutoff time.Time) (
 	if err := s.detach(ctx, history, d); err != nil {
 		return 0, err
 	}
-	s.days.drop(d)
+	s.knownDays.drop(d)
 	for _, parent := range partitioned {
 		if parent == history {
 			continue
@@ -197,7 +197,7 @@ func (s *Store) detach(ctx context.Context, parent string, d tables.Day) error {
 // put back, and the answer is true.
 func (s *Store) dropDetached(ctx context.Context, parent string, d tables.Day) (back bool, err error) {
 	if parent == history {
-		open, err := s.db.DayOpen(ctx, db.DayOpenParams{First: d.First(), Last: (d + 1).First()})
+		open, err := s.queries.DayOpen(ctx, db.DayOpenParams{First: d.First(), Last: (d + 1).First()})
 		if err != nil {
 			return false, err
 		}
@@ -222,7 +222,7 @@ func (s *Store) retainRows(ctx context.Context, span db.DayPinnedParams) (int64,
 	}
 	for {
 		n := int64(0)
-		err := pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+		err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 			ids, err := db.New(tx).TakeEndedLoneJobs(ctx, db.TakeEndedLoneJobsParams{
 				First: span.First, Last: span.Last, Cutoff: span.Cutoff, MaxRows: retainLone,
 			})
@@ -275,7 +275,7 @@ func (s *Store) removeLeftovers(ctx context.Context, first, last uid.Workflow) e
 		return err
 	}
 	for ids := range slices.Chunk(all, retainWorkflows) {
-		err := pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+		err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 			_, err := removeHistory(ctx, tx, ids)
 			return err
 		})
@@ -295,7 +295,7 @@ func (s *Store) removeEnded(ctx context.Context, span db.DayPinnedParams, remove
 	begin := span.First
 	for {
 		more := false
-		err := pgx.BeginFunc(ctx, s.main, func(tx pgx.Tx) error {
+		err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 			taken, err := db.New(tx).TakeEndedWorkflows(ctx, db.TakeEndedWorkflowsParams{
 				First: span.First, Last: span.Last, Cutoff: span.Cutoff, MaxRows: retainWorkflows,
 			})
@@ -311,11 +311,11 @@ func (s *Store) removeEnded(ctx context.Context, span db.DayPinnedParams, remove
 			more = true
 			var ids []uid.Workflow
 			nodes := int32(0)
-			for _, w := range taken {
+			for _, tx := range taken {
 				if nodes >= retainNodes {
 					break
 				}
-				ids, nodes = append(ids, w.ID), nodes+w.NextNode
+				ids, nodes = append(ids, tx.ID), nodes+tx.NextNode
 			}
 			span.First = ids[len(ids)-1]
 			n, err := remove(ctx, tx, ids)

@@ -88,7 +88,7 @@ func TestRetainOfLargeWorkflows(t *testing.T) {
 	}
 	locked := endedGraph(t, s, 5)
 	age(t, s, campaign(t, s), 5) // pins the day
-	tx, err := s.main.Begin(ctx)
+	tx, err := s.mainPool.Begin(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

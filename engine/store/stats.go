@@ -43,7 +43,7 @@ func (s *Store) AddMinutes(ctx context.Context, sums []MinuteSum) error {
 		p.WaitUs = append(p.WaitUs, m.WaitUs)
 		p.Times = append(p.Times, arrayText.Replace(fmt.Sprint(m.Times.Pack())))
 	}
-	if err := s.db.AddMinutes(ctx, p); err != nil {
+	if err := s.queries.AddMinutes(ctx, p); err != nil {
 		return fmt.Errorf("add statistics: %w", err)
 	}
 	return nil
@@ -58,12 +58,12 @@ func (s *Store) RetainMinutes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.db.RemoveMinutes(ctx, tables.Timestamp(now.Add(-statsKept))); err != nil {
+	if _, err := s.queries.RemoveMinutes(ctx, tables.Timestamp(now.Add(-statsKept))); err != nil {
 		return fmt.Errorf("remove old statistics: %w", err)
 	}
 	before := now.Add(-tables.StatsFine).Truncate(time.Hour)
 	for {
-		oldest, err := s.db.OldestMinute(ctx, tables.Timestamp(before))
+		oldest, err := s.queries.OldestMinute(ctx, tables.Timestamp(before))
 		if err != nil {
 			return fmt.Errorf("sum up old statistics: %w", err)
 		}
@@ -75,7 +75,7 @@ func (s *Store) RetainMinutes(ctx context.Context) error {
 		if to.After(before) {
 			to = before
 		}
-		if err := s.db.SumHours(ctx, db.SumHoursParams{FromAt: tables.Timestamp(from), ToAt: tables.Timestamp(to)}); err != nil {
+		if err := s.queries.SumHours(ctx, db.SumHoursParams{FromAt: tables.Timestamp(from), ToAt: tables.Timestamp(to)}); err != nil {
 			return fmt.Errorf("sum up the statistics of %s: %w", from.Format(time.RFC3339), err)
 		}
 	}

@@ -46,41 +46,41 @@ type Config struct {
 type Store struct {
 	*takeover.Reader // what the scheduler reads, and the takeover
 
-	config Config
-	server *pg.Server
-	main   *pgxpool.Pool
-	flush  *pgxpool.Pool
-	db     *db.Queries // over main
-	fdb    *db.Queries // over flush
-	clock  *pg.Clock
-	log    *slog.Logger
+	config       Config
+	server       *pg.Server
+	mainPool     *pgxpool.Pool
+	flushPool    *pgxpool.Pool
+	queries      *db.Queries // over main
+	flushQueries *db.Queries // over flush
+	clock        *pg.Clock
+	log          *slog.Logger
 
 	routes *routes.Dictionary
 	// lockedRuns belongs to the call of Post that is under way.
 	lockedRuns lockedRuns
-	days       dayCache
+	knownDays  dayCache
 
 	// Keys of work that exists only once.
 	Keys *unique.Keys
 
-	streams   chan struct{} // holds one for each stream that has a connection
-	group     submitQueue
-	keyed     submitQueue     // those with unique keys: nobody else waits for a key
-	life      context.Context // ends when Close begins
-	endLife   context.CancelFunc
-	committer sync.WaitGroup
+	streamSemaphore chan struct{} // holds one for each stream that has a connection
+	plainSubmits    submitQueue
+	keyedSubmits    submitQueue     // those with unique keys: nobody else waits for a key
+	openCtx         context.Context // ends when Close begins
+	cancelOpenCtx   context.CancelFunc
+	committers      sync.WaitGroup
 
 	cascadeLimit int32 // replaces dag.CascadeLimit when positive
 	cascadeChunk int32 // replaces the constant of that name when positive
 }
 
-// notForStreams is the number of connections that streams of nodes leave to what
+// connsReservedFromStreams is the number of connections that streams of nodes leave to what
 // is short: what they need themselves while they hold one, new routes, and the
 // leader's work. They stay open for as long as their senders take.
-const notForStreams = 3
+const connsReservedFromStreams = 3
 
-// committers is the number of groups of submissions that commit side by side.
-const committers = 2
+// plainCommitters is the number of groups of submissions that commit side by side.
+const plainCommitters = 2
 
 // Open checks the version of the schema on a server. It does not migrate. The
 // server is closed after the store.
@@ -97,37 +97,37 @@ func Open(ctx context.Context, server *pg.Server, config Config) (*Store, error)
 	s := &Store{
 		Reader: takeover.NewReader(server, config.Logger),
 		config: config, server: server, clock: server.Clock, log: config.Logger,
-		main: server.Main, flush: server.Flush,
-		db: db.New(server.Main), fdb: db.New(server.Flush),
+		mainPool: server.Main, flushPool: server.Flush,
+		queries: db.New(server.Main), flushQueries: db.New(server.Flush),
 	}
-	s.routes = routes.New(s.db, s.fdb)
+	s.routes = routes.New(s.queries, s.flushQueries)
 	s.lockedRuns = lockedRuns{}
-	server.Greet(s.verify)
-	if err := schema.Check(ctx, s.flush); err != nil {
+	server.Greet(s.checkNotGoneBack)
+	if err := schema.Check(ctx, s.flushPool); err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
 	if _, err := s.clock.Read(ctx); err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
-	s.Keys = unique.New(s.flush)
-	s.group.init()
-	s.keyed.init()
-	s.streams = make(chan struct{}, max(int(s.main.Config().MaxConns)-notForStreams, 1))
-	s.life, s.endLife = context.WithCancel(context.WithoutCancel(ctx))
-	for range committers {
-		s.committer.Go(func() { s.commitGroups(&s.group) })
+	s.Keys = unique.New(s.flushPool)
+	s.plainSubmits.init()
+	s.keyedSubmits.init()
+	s.streamSemaphore = make(chan struct{}, max(int(s.mainPool.Config().MaxConns)-connsReservedFromStreams, 1))
+	s.openCtx, s.cancelOpenCtx = context.WithCancel(context.WithoutCancel(ctx))
+	for range plainCommitters {
+		s.committers.Go(func() { s.commitGroups(&s.plainSubmits) })
 	}
-	s.committer.Go(func() { s.commitGroups(&s.keyed) })
+	s.committers.Go(func() { s.commitGroups(&s.keyedSubmits) })
 	return s, nil
 }
 
-// verify, on a new connection, that the database has not gone back.
-func (s *Store) verify(ctx context.Context, conn *pgx.Conn) error {
+// checkNotGoneBack, on a new connection, that the database has not gone back.
+func (s *Store) checkNotGoneBack(ctx context.Context, conn *pgx.Conn) error {
 	lost, err := s.routes.Verify(ctx, conn)
 	if err != nil || lost == 0 {
 		return err
 	}
-	s.days.clear()
+	s.knownDays.clear()
 	s.log.Warn("the database has gone back to an earlier state", "routes_lost", lost)
 	if s.config.WentBack != nil {
 		s.config.WentBack()
@@ -150,8 +150,8 @@ func (s *Store) Routes(ctx context.Context) ([]dispatch.Route, error) { return s
 
 // Close ends the groups in flight.
 func (s *Store) Close() {
-	s.endLife()
-	s.group.close()
-	s.keyed.close()
-	s.committer.Wait()
+	s.cancelOpenCtx()
+	s.plainSubmits.close()
+	s.keyedSubmits.close()
+	s.committers.Wait()
 }

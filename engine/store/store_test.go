@@ -24,7 +24,7 @@ type opened struct {
 }
 
 // Pool has the connections that the tests use.
-func (o *opened) Pool() *pgxpool.Pool { return o.main }
+func (o *opened) Pool() *pgxpool.Pool { return o.mainPool }
 
 // Close closes both.
 func (o *opened) Close() {

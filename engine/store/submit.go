@@ -145,7 +145,7 @@ func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, written
 	if slices.ContainsFunc(plans, func(p *create.Plan) bool { return p.Unique != nil }) {
 		keyed, others = byKey(plans)
 	}
-	if !s.group.put(others) || !s.keyed.put(keyed) {
+	if !s.plainSubmits.put(others) || !s.keyedSubmits.put(keyed) {
 		return failAll(out, errClosed)
 	}
 	select {

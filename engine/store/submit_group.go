@@ -38,7 +38,7 @@ func (s *Store) commitGroups(queue *submitQueue) {
 // all were new; whatever speaks against that, it asks again with the same ids,
 // in the form that finds out what is there already.
 func (s *Store) commitGroup(group []*create.Plan) {
-	ctx := context.WithoutCancel(s.life) // a closing store finishes what it has begun
+	ctx := context.WithoutCancel(s.openCtx) // a closing store finishes what it has begun
 	write, rewrite := s.writeNew, s.writeAgain
 	if group[0].Unique != nil { // so have all
 		write, rewrite = s.writeKeyed, s.writeKeyed
@@ -102,7 +102,7 @@ func (s *Store) pause(try int) bool {
 	select {
 	case <-timer.C:
 		return true
-	case <-s.life.Done():
+	case <-s.openCtx.Done():
 		return false
 	}
 }

@@ -102,35 +102,35 @@ var errStarted = errors.New("the run has started")
 // Replace cancels a run that has not started, and lets a submission follow it that
 // wants its unique key. It answers with the run that does the work: the holder itself
 // if that has started.
-func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workflow, sub *model.Submission, leased Leases) (run uid.Workflow, eff model.Effects, err error) {
+func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workflow, sub *model.Submission, leased Leases) (run uid.Workflow, effects model.Effects, err error) {
 	if len(leased) > 0 {
-		return holder, eff, nil
+		return holder, effects, nil
 	}
 	c := command{
 		name: "cancel", id: holder,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
-		before: func(w *pipelinedTx) error {
-			started, err := db.New(w.conn).HasStarted(ctx, holder)
+		before: func(tx *pipelinedTx) error {
+			started, err := db.New(tx.conn).HasStarted(ctx, holder)
 			if err == nil && !started { // their senders were told that the flow has them
-				started, err = db.New(w.conn).HasMessages(ctx, holder)
+				started, err = db.New(tx.conn).HasMessages(ctx, holder)
 			}
 			if err == nil && started {
 				err = errStarted
 			}
 			if err == nil {
-				run, err = unique.Succeed(ctx, w.conn, sub, holder)
+				run, err = unique.Succeed(ctx, tx.conn, sub, holder)
 			}
 			return err
 		},
 	}
-	eff, _, err = s.run(ctx, reign, &c)
+	effects, _, err = s.run(ctx, reign, &c)
 	switch {
 	case errors.Is(err, errStarted):
-		return holder, eff, nil
+		return holder, effects, nil
 	case pg.Code(err) == pg.CodeUnique: // the submission was counted before, and is only repeated
-		return run, eff, unique.ErrMoved
+		return run, effects, unique.ErrMoved
 	}
-	return run, eff, err
+	return run, effects, err
 }
 
 // byKey divides plans into those with a unique key and the others.

@@ -78,7 +78,7 @@ const dump = `SELECT COALESCE(string_agg(x::text, E'\n' ORDER BY x::text), '') F
 func dumpOf(t testing.TB, s *opened, sub model.Submission) string {
 	t.Helper()
 	var text string
-	if err := s.main.QueryRow(context.Background(), dump, sub.ID).Scan(&text); err != nil {
+	if err := s.mainPool.QueryRow(context.Background(), dump, sub.ID).Scan(&text); err != nil {
 		t.Fatal(err)
 	}
 	return text
@@ -177,7 +177,7 @@ func TestStreamsLeaveConnections(t *testing.T) {
 	var begun atomic.Int32
 	send := make(chan struct{})
 	var wg sync.WaitGroup
-	for i := range 2 * s.main.Config().MaxConns {
+	for i := range 2 * s.mainPool.Config().MaxConns {
 		wg.Go(func() {
 			// Kinds that nobody knows yet take another connection for a moment.
 			next := chunks([]model.NewNode{job(fmt.Sprint("kind", i)), job("a")}, nil, 2, io.EOF)
@@ -191,18 +191,18 @@ func TestStreamsLeaveConnections(t *testing.T) {
 			}
 		})
 	}
-	until(t, "streams to begin", func() bool { return begun.Load() >= s.main.Config().MaxConns-notForStreams })
+	until(t, "streams to begin", func() bool { return begun.Load() >= s.mainPool.Config().MaxConns-connsReservedFromStreams })
 	for range 20 {
 		if err := s.server.Ping(ctx); err != nil {
 			t.Errorf("ping: %v", err)
 		}
 	}
-	if n := begun.Load(); n != s.main.Config().MaxConns-notForStreams {
+	if n := begun.Load(); n != s.mainPool.Config().MaxConns-connsReservedFromStreams {
 		t.Errorf("%d streams have begun", n)
 	}
 	close(send)
 	wg.Wait()
-	if n := queryInt(t, s, `SELECT count(*) FROM workflows`); n != int64(2*s.main.Config().MaxConns) {
+	if n := queryInt(t, s, `SELECT count(*) FROM workflows`); n != int64(2*s.mainPool.Config().MaxConns) {
 		t.Errorf("%d workflows", n)
 	}
 }

@@ -361,7 +361,7 @@ func TestSubmitWhileItFinishes(t *testing.T) {
 	race := func(t *testing.T, insert func(sub model.Submission)) (open, ended int64) {
 		sub := lone("mail")
 		submitOne(t, s, sub)
-		tx, err := s.main.Begin(ctx)
+		tx, err := s.mainPool.Begin(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -391,7 +391,7 @@ func TestSubmitWhileItFinishes(t *testing.T) {
 		}
 	}
 	open, ended := race(t, func(sub model.Submission) {
-		_, err := s.main.Exec(ctx, `INSERT INTO jobs (workflow_id, run_at, node, route, state, priority, max_attempts)
+		_, err := s.mainPool.Exec(ctx, `INSERT INTO jobs (workflow_id, run_at, node, route, state, priority, max_attempts)
 			SELECT $1::uuid, now(), 1, 1, 1, 2, 10 WHERE NOT EXISTS (SELECT FROM finished_jobs WHERE workflow_id = $1::uuid AND node = 1)
 			ON CONFLICT DO NOTHING`, sub.ID)
 		if err != nil {
@@ -474,7 +474,7 @@ func TestSubmitBehindAnAbandonedTransaction(t *testing.T) {
 	s := openStore(t)
 	ctx := context.Background()
 	sub := graphOf([]model.NewNode{job("a")})
-	cutOff, err := s.flush.Begin(ctx)
+	cutOff, err := s.flushPool.Begin(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,13 +19,13 @@ import (
 // Within runs one transaction of the leader behind the fence. model.ErrDoubt leaves
 // open whether it is durable; after any other error nothing has happened.
 func (s *Store) Within(ctx context.Context, reign model.Reign, do func(tx pgx.Tx) error) error {
-	tx, err := s.flush.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
+	tx, err := s.flushPool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
 	if err != nil {
 		return err
 	}
 	defer tx.Rollback(context.WithoutCancel(ctx))
 	if _, err := tx.Exec(ctx, db.FenceSQL, int64(reign.Epoch), reign.Timeline); err != nil {
-		return fencedError(err)
+		return wrapIfFenced(err)
 	}
 	if err := do(tx); err != nil {
 		return err
@@ -36,13 +36,13 @@ func (s *Store) Within(ctx context.Context, reign model.Reign, do func(tx pgx.Tx
 // Pipeline is Within for statements that do not depend on each other's answers: all of it
 // takes one round trip.
 func (s *Store) Pipeline(ctx context.Context, reign model.Reign, queue func(b *pgx.Batch)) error {
-	w, err := s.begin(ctx, &reign)
+	tx, err := s.begin(ctx, &reign)
 	if err != nil {
 		return err
 	}
-	defer w.end()
-	queue(w.batch)
-	return w.commit(ctx)
+	defer tx.close()
+	queue(tx.batch)
+	return tx.commit(ctx)
 }
 
 // Creation is what CreateWithin has written.

@@ -28,7 +28,7 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	if len(graphs) == 0 && len(lone) < create.CopyFrom {
 		return s.writeLone(ctx, lone)
 	}
-	tx, err := s.flush.Begin(ctx)
+	tx, err := s.flushPool.Begin(ctx)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 // writeLone writes a few lone jobs in one round trip and one implicit
 // transaction.
 func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
-	conn, err := s.flush.Acquire(ctx)
+	conn, err := s.flushPool.Acquire(ctx)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 		}
 	}
 	conn.Release() // the next question has a connection of its own
-	return s.answerRepeats(ctx, s.fdb, repeats)
+	return s.answerRepeats(ctx, s.flushQueries, repeats)
 }
 
 // writeAgain writes what of a group is not there yet, and compares the rest
@@ -113,7 +113,7 @@ func (s *Store) writeAgain(ctx context.Context, group []*create.Plan) error {
 
 // writeIn writes a group in a transaction. write answers with the plans that are new.
 func (s *Store) writeIn(ctx context.Context, group []*create.Plan, write func(context.Context, pgx.Tx, []*create.Plan) ([]*create.Plan, []settled, error)) error {
-	tx, err := s.flush.Begin(ctx)
+	tx, err := s.flushPool.Begin(ctx)
 	if err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func (s *Store) IndexTags(ctx context.Context) (complete bool, err error) {
 // DistrustTags notes that any job may be missing from the index of tags. Searches then read the jobs themselves, until
 // IndexTags has been through them again.
 func (s *Store) DistrustTags(ctx context.Context) error {
-	if err := s.db.DistrustTagIndex(ctx); err != nil {
+	if err := s.queries.DistrustTagIndex(ctx); err != nil {
 		return fmt.Errorf("index tags: %w", err)
 	}
 	return nil

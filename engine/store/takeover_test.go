@@ -20,7 +20,7 @@ import (
 func TestForeignTakeoverHurtsNobody(t *testing.T) {
 	s, ctx := openStore(t), context.Background()
 	reign := newReign(t, s)
-	tx, err := s.flush.Begin(ctx)
+	tx, err := s.flushPool.Begin(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestTakeoverFromAnotherRole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer w.end()
+	defer w.close()
 	if err := w.send(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -27,34 +27,34 @@ const (
 // round trip for each send. Behind the fence, if it is given a reign: the
 // fence raises, so that nothing queued behind it runs (C10).
 type pipelinedTx struct {
-	conn  *pgxpool.Conn // nil in somebody else's transaction
-	to    sender
-	batch *pgx.Batch
-	read  int // rows, so far
-	// checks are why the transaction may not commit, once all of it has been sent.
-	checks []func() error
-	// lastSteps read what the transaction has written, and queue more. They run before the checks.
-	lastSteps []func(context.Context) error
-	back      func() // ends the signs of life between two pipelines; nil: there are none
+	conn     *pgxpool.Conn // nil in somebody else's transaction
+	sender   batchSender
+	batch    *pgx.Batch
+	rowsRead int // rows, so far
+	// commitChecks are why the transaction may not commit, once all of it has been sent.
+	commitChecks []func() error
+	// beforeCommit read what the transaction has written, and queue more. They run before the checks.
+	beforeCommit  []func(context.Context) error
+	stopKeepAlive func() // ends the signs of life between two pipelines; nil: there are none
 	// plan is set if the transaction only describes its work, which it has to do by planUntil. See plan.go.
-	plan      *model.Plan
-	planUntil time.Time
+	plan         *model.Plan
+	planDeadline time.Time
 }
 
 // From muchRead rows on, a transaction gives signs of life while it is decided
 // about them: the server would end it as idle, every time it is tried. A million
 // rows take seconds.
-const muchRead = 20_000
+const keepAliveFromRows = 20_000
 
-// sender runs pipelines: a connection, or a transaction on one.
-type sender interface {
+// batchSender runs pipelines: a connection, or a transaction on one.
+type batchSender interface {
 	SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults
 	Conn() *pgx.Conn
 }
 
-// inside is work that is a part of another transaction. It must be brought back
+// joinTx is work that is a part of another transaction. It must be brought back
 // before that goes on.
-func inside(tx pgx.Tx) *pipelinedTx { return &pipelinedTx{to: tx, batch: &pgx.Batch{}} }
+func joinTx(tx pgx.Tx) *pipelinedTx { return &pipelinedTx{sender: tx, batch: &pgx.Batch{}} }
 
 // begin takes a connection and queues the head of the transaction; nothing is
 // sent yet.
@@ -62,32 +62,32 @@ func (s *Store) begin(ctx context.Context, reign *model.Reign) (*pipelinedTx, er
 	if plan := model.PlanOf(ctx); plan != nil {
 		return s.beginPlan(ctx, plan)
 	}
-	conn, err := s.flush.Acquire(ctx)
+	conn, err := s.flushPool.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w := &pipelinedTx{conn: conn, to: conn, batch: &pgx.Batch{}}
-	w.batch.Queue(beginSQL)
+	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}}
+	tx.batch.Queue(beginSQL)
 	if reign != nil {
-		w.batch.Queue(db.FenceSQL, int64(reign.Epoch), reign.Timeline)
+		tx.batch.Queue(db.FenceSQL, int64(reign.Epoch), reign.Timeline)
 	}
-	return w, nil
+	return tx, nil
 }
 
-func (w *pipelinedTx) queue(sql string, args ...any) *pgx.QueuedQuery {
-	if w.plan != nil { // it only writes or locks
+func (tx *pipelinedTx) queue(sql string, args ...any) *pgx.QueuedQuery {
+	if tx.plan != nil { // it only writes or locks
 		return &pgx.QueuedQuery{}
 	}
-	return w.batch.Queue(sql, args...)
+	return tx.batch.Queue(sql, args...)
 }
 
 // queueQuery queues a query whose rows are read. Call forEach on the result. It is not a method of pipelinedTx,
 // because methods cannot have type parameters.
-func queueQuery[V db.View](w *pipelinedTx, query db.Query[V], args ...any) queuedQuery[V] {
-	if w.plan != nil {
+func queueQuery[V db.View](tx *pipelinedTx, query db.Query[V], args ...any) queuedQuery[V] {
+	if tx.plan != nil {
 		query = db.Query[V](forPlan(string(query)))
 	}
-	return queuedQuery[V]{tx: w, queued: w.batch.Queue(string(query), args...), query: query}
+	return queuedQuery[V]{tx: tx, queued: tx.batch.Queue(string(query), args...), query: query}
 }
 
 // queuedQuery is a query of a pipelinedTx that has not been sent yet.
@@ -101,49 +101,49 @@ type queuedQuery[V db.View] struct {
 func (q queuedQuery[V]) forEach(read func(V)) {
 	q.queued.Query(func(rows pgx.Rows) error {
 		return q.query.ReadRows(rows, func(row V) {
-			q.tx.read++
+			q.tx.rowsRead++
 			read(row)
 		})
 	})
 }
 
 // send runs what is queued and reads its answers.
-func (w *pipelinedTx) send(ctx context.Context) error {
-	if w.batch.Len() > 0 && w.large() {
-		w.queue(db.SetIdleTimeoutSQL, pg.Millis(pg.UnkeptFor)) // as before
+func (tx *pipelinedTx) send(ctx context.Context) error {
+	if tx.batch.Len() > 0 && tx.needsKeepAlive() {
+		tx.queue(db.SetIdleTimeoutSQL, pg.Millis(pg.UnkeptFor)) // as before
 	}
-	err := w.roundTrip(ctx)
-	if err == nil && w.large() {
-		w.back = pg.Keep(context.WithoutCancel(ctx), w.to.Conn(), thinkTime)
+	err := tx.roundTrip(ctx)
+	if err == nil && tx.needsKeepAlive() {
+		tx.stopKeepAlive = pg.Keep(context.WithoutCancel(ctx), tx.sender.Conn(), thinkTime)
 	}
 	return err
 }
 
-func (w *pipelinedTx) large() bool { return w.read >= muchRead }
+func (tx *pipelinedTx) needsKeepAlive() bool { return tx.rowsRead >= keepAliveFromRows }
 
-// bring the connection back from who keeps it.
-func (w *pipelinedTx) bring() {
-	if w.back != nil {
-		w.back()
-		w.back = nil
+// endKeepAlive the connection back from who keeps it.
+func (tx *pipelinedTx) endKeepAlive() {
+	if tx.stopKeepAlive != nil {
+		tx.stopKeepAlive()
+		tx.stopKeepAlive = nil
 	}
 }
 
-func (w *pipelinedTx) roundTrip(ctx context.Context) error {
-	w.bring()
-	if w.batch.Len() == 0 {
+func (tx *pipelinedTx) roundTrip(ctx context.Context) error {
+	tx.endKeepAlive()
+	if tx.batch.Len() == 0 {
 		return nil
 	}
-	if w.large() {
-		if _, err := w.to.Conn().Exec(ctx, db.SetIdleTimeoutSQL, pg.Millis(writeTime)); err != nil {
+	if tx.needsKeepAlive() {
+		if _, err := tx.sender.Conn().Exec(ctx, db.SetIdleTimeoutSQL, pg.Millis(writeTime)); err != nil {
 			return err
 		}
 	}
-	batch := w.batch
-	w.batch = &pgx.Batch{}
-	err := fencedError(w.to.SendBatch(ctx, batch).Close())
-	if w.plan != nil {
-		return w.withinPlan(err)
+	batch := tx.batch
+	tx.batch = &pgx.Batch{}
+	err := wrapIfFenced(tx.sender.SendBatch(ctx, batch).Close())
+	if tx.plan != nil {
+		return tx.withinPlan(err)
 	}
 	return err
 }
@@ -151,37 +151,37 @@ func (w *pipelinedTx) roundTrip(ctx context.Context) error {
 // commit runs what is queued and commits, in one round trip. It does not
 // listen to ctx's end. model.ErrDoubt leaves open whether the transaction is
 // durable; after any other error nothing has happened.
-func (w *pipelinedTx) commit(ctx context.Context) error {
-	if err := w.runLastSteps(ctx); err != nil {
+func (tx *pipelinedTx) commit(ctx context.Context) error {
+	if err := tx.runBeforeCommit(ctx); err != nil {
 		return err
 	}
-	if len(w.checks) > 0 {
-		if err := w.roundTrip(ctx); err != nil {
+	if len(tx.commitChecks) > 0 {
+		if err := tx.roundTrip(ctx); err != nil {
 			return err
 		}
-		for _, check := range w.checks {
+		for _, check := range tx.commitChecks {
 			if err := check(); err != nil {
 				return err
 			}
 		}
 	}
 	var tag pgconn.CommandTag
-	w.batch.Queue(commitSQL).Exec(func(t pgconn.CommandTag) error {
+	tx.batch.Queue(commitSQL).Exec(func(t pgconn.CommandTag) error {
 		tag = t
 		return nil
 	})
-	w.bring()
-	conn := w.conn.Conn().PgConn()
+	tx.endKeepAlive()
+	conn := tx.conn.Conn().PgConn()
 	pg.TakeWarning(conn)
-	err := w.roundTrip(context.WithoutCancel(ctx))
+	err := tx.roundTrip(context.WithoutCancel(ctx))
 	if err == nil && tag.String() != commitSQL {
 		return fmt.Errorf("commit answered %q", tag)
 	}
 	return pg.CommitOutcome(conn, err)
 }
 
-func (w *pipelinedTx) runLastSteps(ctx context.Context) error {
-	for _, step := range w.lastSteps {
+func (tx *pipelinedTx) runBeforeCommit(ctx context.Context) error {
+	for _, step := range tx.beforeCommit {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -189,20 +189,20 @@ func (w *pipelinedTx) runLastSteps(ctx context.Context) error {
 	return nil
 }
 
-// end gives the connection back; a transaction that is still open is undone.
-func (w *pipelinedTx) end() {
-	w.bring()
-	if conn := w.conn.Conn().PgConn(); !conn.IsClosed() && conn.TxStatus() != 'I' {
+// close gives the connection back; a transaction that is still open is undone.
+func (tx *pipelinedTx) close() {
+	tx.endKeepAlive()
+	if conn := tx.conn.Conn().PgConn(); !conn.IsClosed() && conn.TxStatus() != 'I' {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		// A connection on which this goes wrong is not taken back by the pool.
 		_, _ = conn.Exec(ctx, rollbackSQL).ReadAll()
 	}
-	w.conn.Release()
+	tx.conn.Release()
 }
 
-// fencedError makes the fence's error one to branch on.
-func fencedError(err error) error {
+// wrapIfFenced makes the fence's error one to branch on.
+func wrapIfFenced(err error) error {
 	if pg.Code(err) == takeover.CodeFenced {
 		return fmt.Errorf("%w: %w", takeover.ErrFenced, err)
 	}

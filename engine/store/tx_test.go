@@ -12,13 +12,13 @@ import (
 
 // readMuch has a transaction lock a workflow and read so much that it gives signs
 // of life while it is decided about.
-func readMuch(t *testing.T, w *pipelinedTx, id uid.Workflow) {
+func readMuch(t *testing.T, tx *pipelinedTx, id uid.Workflow) {
 	t.Helper()
 	rows := 0
-	w.queue(db.LockWorkflowsSQL, []uid.Workflow{id})
+	tx.queue(db.LockWorkflowsSQL, []uid.Workflow{id})
 	const numbers db.Query[db.OpenMembersView] = `SELECT generate_series(1, $1::int4)`
-	queueQuery(w, numbers, int32(muchRead)).forEach(func(db.OpenMembersView) { rows++ })
-	if err := w.send(context.Background()); err != nil || rows != muchRead {
+	queueQuery(tx, numbers, int32(keepAliveFromRows)).forEach(func(db.OpenMembersView) { rows++ })
+	if err := tx.send(context.Background()); err != nil || rows != keepAliveFromRows {
 		t.Fatalf("%d rows, %v", rows, err)
 	}
 }
@@ -36,23 +36,23 @@ func TestTimeToThink(t *testing.T) {
 	s := openStore(t)
 	ctx := context.Background()
 	out := submitOne(t, s, graphOf([]model.NewNode{job("a"), job("b")}))
-	w, err := s.begin(ctx, nil)
+	tx, err := s.begin(ctx, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer w.end()
-	readMuch(t, w, out.ID)
+	defer tx.close()
+	readMuch(t, tx, out.ID)
 	for range 2 {
 		begun := lastSign(t, s)
 		until(t, "a sign of life", func() bool { return lastSign(t, s) > begun })
 		most := ""
 		const setting db.Query[db.TakenNamesView] = `SELECT current_setting('idle_in_transaction_session_timeout')`
-		queueQuery(w, setting).forEach(func(r db.TakenNamesView) { most = r.Name() })
-		if err := w.send(ctx); err != nil || most != writeTime.String() {
+		queueQuery(tx, setting).forEach(func(r db.TakenNamesView) { most = r.Name() })
+		if err := tx.send(ctx); err != nil || most != writeTime.String() {
 			t.Fatalf("%v to put a write together, %v", most, err)
 		}
 	}
-	if err := w.commit(ctx); err != nil {
+	if err := tx.commit(ctx); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -68,18 +68,18 @@ func TestThoughtsOfANodeThatHasGone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := gone.begin(t.Context(), nil)
+	tx, err := gone.begin(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // the second time it has been large already
-		readMuch(t, w, out.ID)
+		readMuch(t, tx, out.ID)
 	}
 	way.cut()
 	if _, err := s.Cancel(t.Context(), reign, out.ID, 0, false, nil); err != nil {
 		t.Errorf("a command that waits for it: %v", err)
 	}
 	way.close()
-	w.end()
+	tx.close()
 	gone.Close()
 }

@@ -22,7 +22,7 @@ func (s *Store) VacuumJobs(ctx context.Context) error {
 
 // utility runs a statement that must not be part of a transaction or pipeline.
 func (s *Store) utility(ctx context.Context, sql string) error {
-	conn, err := s.main.Acquire(ctx)
+	conn, err := s.mainPool.Acquire(ctx)
 	if err != nil {
 		return err
 	}
