@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/takeover"
@@ -40,28 +39,6 @@ type decisionWriter struct {
 	forgetSteps bool // jobs that are taken back forget their steps
 	revivedJobs int  // jobs that were taken back
 	effects     effectsBuilder
-}
-
-// effectsBuilder collects model.Effects within their bounds.
-type effectsBuilder struct {
-	model.Effects
-	overflow create.Lanes
-}
-
-func (e *effectsBuilder) addReady(row dispatch.Row) {
-	if len(e.Ready) < model.ReadyLimit {
-		e.Ready = append(e.Ready, row)
-		return
-	}
-	e.overflow.Add(&row)
-}
-
-func (e *effectsBuilder) build() model.Effects {
-	if len(e.overflow) > 0 {
-		e.Lanes = append(e.Lanes, e.overflow.List()...)
-		e.overflow = nil
-	}
-	return e.Effects
 }
 
 // addDecision takes the decision of one graph.

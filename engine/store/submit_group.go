@@ -75,22 +75,6 @@ func (s *Store) commitGroup(group []*create.Plan) {
 	}
 }
 
-// OfData tells the errors of the database that a submission may cause by what it
-// holds.
-func OfData(err error) bool {
-	code := pg.Code(err)
-	return code != "" && ofData(code)
-}
-
-// ofData tells their SQLSTATEs.
-func ofData(code string) bool {
-	switch code[:2] {
-	case "22", "23", "42", "54":
-		return true
-	}
-	return false
-}
-
 // pause waits longer with each try; false when the store closes, or the server is
 // silent: then the callers had better try another node.
 func (s *Store) pause(try int) bool {

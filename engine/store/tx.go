@@ -11,7 +11,6 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
-	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
@@ -199,12 +198,4 @@ func (tx *pipelinedTx) close() {
 		_, _ = conn.Exec(ctx, rollbackSQL).ReadAll()
 	}
 	tx.conn.Release()
-}
-
-// wrapIfFenced makes the fence's error one to branch on.
-func wrapIfFenced(err error) error {
-	if pg.Code(err) == takeover.CodeFenced {
-		return fmt.Errorf("%w: %w", takeover.ErrFenced, err)
-	}
-	return err
 }
