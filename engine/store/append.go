@@ -172,5 +172,5 @@ func (s *Store) lookAppend(tx *pipelinedTx, graphs *graphSet, req *AppendRequest
 // leased tells whether the lease under which the append comes still holds.
 func (l *appendLook) leased(g *graph, lease *fsm.Lease) bool {
 	row, ok := g.rows[dag.ID(lease.Job.Node)]
-	return ok && lease.Job.Workflow == g.id && row.kind == rowOpen && row.turn == lease.Turn && row.before.State == dag.Released
+	return ok && lease.Job.Workflow == g.id && row.kind == kindOpenJob && row.turn == lease.Turn && row.before.State == dag.Released
 }

@@ -206,7 +206,7 @@ func (a *addition) settle(writer *decisionWriter, g *graph, c *dag.Change) {
 	n := &c.Node
 	if b, ok := a.batches[n.ID]; ok {
 		b.Flags = withRuleFlags(n, 0)
-		writer.addBatchChange(g, c, &nodeRow{kind: rowBatch, priority: b.Priority})
+		writer.addBatchChange(g, c, &nodeRow{kind: kindBatch, priority: b.Priority})
 		return
 	}
 	j := a.jobs[n.ID]
@@ -214,7 +214,7 @@ func (a *addition) settle(writer *decisionWriter, g *graph, c *dag.Change) {
 	row.Flags = withRuleFlags(n, row.Flags)
 	if n.State == dag.Ended {
 		row.Flags &^= tables.FlagReleased
-		writer.addOpenJobChange(g, c, &nodeRow{kind: rowOpen, flags: row.Flags})
+		writer.addOpenJobChange(g, c, &nodeRow{kind: kindOpenJob, flags: row.Flags})
 		return
 	}
 	row.Need, row.Slack = blockedCounters(n)
@@ -297,7 +297,7 @@ func (g *graph) putLone(r db.LoneJobView) *promotedJob {
 	if job.Parked {
 		job.State = dag.Released
 	}
-	if l.kind == rowFinished {
+	if l.kind == kindFinishedJob {
 		flags |= tables.FlagReleased
 	}
 	g.headers = r.Opts()
@@ -311,7 +311,7 @@ func (g *graph) putLone(r db.LoneJobView) *promotedJob {
 func (g *graph) implyRoot(l *promotedJob, flags int32) {
 	l.marks = tables.FlagReleased | flags&(tables.FlagUnique|tables.FlagFlow)
 	root := dag.Node{ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, State: dag.Released, Released: true, Lo: 1, Hi: 1, Total: 1}
-	if l.kind == rowFinished {
+	if l.kind == kindFinishedJob {
 		root.State, root.Outcome = dag.Ended, l.outcome
 		switch l.outcome {
 		case dag.Succeeded:
@@ -324,7 +324,7 @@ func (g *graph) implyRoot(l *promotedJob, flags int32) {
 	}
 	g.nextNode = 2
 	g.region.Put(root)
-	g.rows[dag.Root] = nodeRow{kind: rowBatch, flags: l.marks, before: root}
+	g.rows[dag.Root] = nodeRow{kind: kindBatch, flags: l.marks, before: root}
 }
 
 // queue queues the birth of the workflow's row and the job's entry into it.
@@ -336,11 +336,11 @@ func (l *promotedJob) queue(tx *pipelinedTx, id uid.Workflow) {
 		return 0
 	}
 	state := tables.StateReleased
-	if l.kind == rowFinished {
+	if l.kind == kindFinishedJob {
 		state = tables.StateEnded
 	}
 	tx.queue(db.AdoptWorkflowSQL, id, create.Micros(uid.Time(id).UnixMicro()), state, l.marks, one(dag.Succeeded), one(dag.Failed), one(dag.Cancelled), int16(l.outcome))
-	if l.kind == rowFinished {
+	if l.kind == kindFinishedJob {
 		tx.queue(db.AdoptFinishedJobSQL, id)
 	} else {
 		tx.queue(db.AdoptJobSQL, id)

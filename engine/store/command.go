@@ -98,8 +98,8 @@ type command struct {
 	plan   func(h *lockedCommand) error // in place of events, if they depend on what is stored
 	// unaudited: the engine or a flow does it, not a person.
 	unaudited bool
-	before    func(w *pipelinedTx) error        // refuses it, behind the locks
-	after     func(w *pipelinedTx, node dag.ID) // queues more behind the rules' changes
+	before    func(tx *pipelinedTx) error        // refuses it, behind the locks
+	after     func(tx *pipelinedTx, node dag.ID) // queues more behind the rules' changes
 }
 
 // lockTries bounds how often a lone job that an append makes a graph meanwhile

@@ -47,7 +47,7 @@ type dismissal struct {
 	*lockedCommand
 	result []byte
 	// write queues what changes beyond the rules.
-	write func(w *pipelinedTx)
+	write func(tx *pipelinedTx)
 	// action and note go into the audit.
 	action, note string
 }

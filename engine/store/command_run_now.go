@@ -59,9 +59,9 @@ func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 	switch {
 	case !known:
 		return effects, model.ErrNotFound
-	case row.kind == rowBatch:
+	case row.kind == kindBatch:
 		return effects, fmt.Errorf("%w: node %d is a batch", model.ErrRefused, job.Node)
-	case row.kind == rowFinished:
+	case row.kind == kindFinishedJob:
 		return effects, fmt.Errorf("%w: the job has ended", model.ErrRefused)
 	case row.before.State == dag.Blocked:
 		return effects, fmt.Errorf("%w: the job is waiting for other jobs, not for a time", model.ErrRefused)
@@ -171,7 +171,7 @@ func (graphs *graphSet) notYetDue(ctx context.Context, tx *pipelinedTx, step *Op
 			continue
 		}
 		switch row, known := g.rows[dag.ID(j.Node)]; {
-		case !known || row.kind != rowOpen || row.before.State != dag.Released:
+		case !known || row.kind != kindOpenJob || row.before.State != dag.Released:
 		case row.before.Parked:
 			parked.add(j.Workflow, dag.ID(j.Node))
 		case !g.isRunning(step.Leased[j.Workflow], j.Node):

@@ -26,7 +26,7 @@ func (s *Store) CancelCalls(ctx context.Context, reign model.Reign, lease fsm.Le
 		if err := cmd.loadNodes(append([]dag.ID{flow}, calls...)...); err != nil {
 			return err
 		}
-		if row, ok := cmd.graph.rows[flow]; !ok || row.kind != rowOpen || row.turn != lease.Turn {
+		if row, ok := cmd.graph.rows[flow]; !ok || row.kind != kindOpenJob || row.turn != lease.Turn {
 			return fmt.Errorf("%w: %s", model.ErrStale, lease.Job)
 		}
 		for _, id := range calls {

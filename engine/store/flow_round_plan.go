@@ -241,7 +241,7 @@ func (t *roundPlanner) addNodes(in *model.Round) (filled []dag.Event, err error)
 		}
 	}
 	if t.row.lone {
-		g.addition.adopt, g.rootImplied = &promotedJob{kind: rowOpen, marks: g.rows[dag.Root].flags}, false
+		g.addition.adopt, g.rootImplied = &promotedJob{kind: kindOpenJob, marks: g.rows[dag.Root].flags}, false
 	}
 	return filled, nil
 }

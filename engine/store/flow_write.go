@@ -88,7 +88,7 @@ func (graphs *graphSet) queueFlowReads(tx *pipelinedTx, jobs jobList) {
 		}
 		if lone && !locked {
 			g.rootImplied = true
-			g.implyRoot(&promotedJob{kind: rowOpen}, g.rows[id].flags)
+			g.implyRoot(&promotedJob{kind: kindOpenJob}, g.rows[id].flags)
 		}
 	})
 }

@@ -177,7 +177,7 @@ func (f *flush) planThen(graphs *graphSet, t *then) (planned, stale bool) {
 	g := graphs.get(item.Job.Workflow)
 	id := dag.ID(item.Job.Node)
 	row, ok := g.rows[id]
-	if _, twice := g.reportedEnds[id]; twice || !ok || row.kind != rowOpen || row.turn != item.Turn || row.before.State != dag.Released || (item.Batch < 0) != (t.adopt != nil) {
+	if _, twice := g.reportedEnds[id]; twice || !ok || row.kind != kindOpenJob || row.turn != item.Turn || row.before.State != dag.Released || (item.Batch < 0) != (t.adopt != nil) {
 		return false, true
 	}
 	if row.before.Call {

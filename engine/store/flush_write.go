@@ -249,7 +249,7 @@ func (g *graph) putReportedEnd(n finishedNode) {
 	applyRuleFlags(&node, n.flags)
 	node.Released = true
 	g.region.Put(node)
-	g.rows[id] = nodeRow{kind: rowOpen, flags: n.flags, turn: n.turn, before: node}
+	g.rows[id] = nodeRow{kind: kindOpenJob, flags: n.flags, turn: n.turn, before: node}
 	g.reportedEnds[id] = n.outcome
 	g.events = append(g.events, dag.Event{Kind: dag.Report, Node: id, Outcome: n.outcome})
 }

@@ -14,9 +14,9 @@ import (
 
 // Kinds of rows in which nodes are read.
 const (
-	rowOpen int16 = iota
-	rowFinished
-	rowBatch
+	kindOpenJob int16 = iota
+	kindFinishedJob
+	kindBatch
 )
 
 // nodeRow is what a row says of a node beyond the rules.
@@ -115,7 +115,7 @@ func (g *graph) putRoot(r db.LockWorkflowsView) {
 	applyRuleFlags(&n, flags)
 	n.Released = true
 	g.region.Put(n)
-	g.rows[dag.Root] = nodeRow{kind: rowBatch, flags: flags, priority: g.rootPriority, before: n}
+	g.rows[dag.Root] = nodeRow{kind: kindBatch, flags: flags, priority: g.rootPriority, before: n}
 }
 
 // putNode takes a row in the shape of the queries of nodes.
@@ -128,20 +128,20 @@ func (g *graph) putNode(r db.NodeView) dag.ID {
 	}
 	kind, flags := r.Kind(), r.Flags()&^flagWait
 	n := dag.Node{
-		ID: id, Batch: dag.ID(r.Batch()), IsBatch: kind == rowBatch,
+		ID: id, Batch: dag.ID(r.Batch()), IsBatch: kind == kindBatch,
 		State: dag.State(r.State()), Outcome: dag.Outcome(r.Outcome()),
 		Need: r.Need(), Slack: r.Slack(), Join: r.JoinK(), Life: r.Life(), ReleasedBy: dag.ID(r.ReleasedBy()),
 		Hi: -1, Wait: r.Flags()&flagWait != 0,
 	}
 	applyRuleFlags(&n, flags)
 	switch kind {
-	case rowOpen:
+	case kindOpenJob:
 		n.Total = r.Total()
 		if n.Parked { // to the rules it is released
 			n.State, n.Awaits, n.Need = dag.Released, dag.ID(n.Need), 0
 		}
 		n.Released = n.State == dag.Released
-	case rowBatch:
+	case kindBatch:
 		n.Lo, n.Hi, n.Total = dag.ID(r.Lo()), dag.ID(r.Hi()), r.Total()
 		n.NumSucceeded, n.NumFailed, n.NumCancelled, n.NumSkipped = r.Succeeded(), r.Failed(), r.Cancelled(), r.Skipped()
 		n.Tolerance = dag.Tolerance{Count: r.ToleranceCount(), Percent: r.TolerancePercent()}

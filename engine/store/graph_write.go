@@ -61,9 +61,9 @@ func (writer *decisionWriter) addDecision(g *graph) {
 			// The row is written by the append, in its last state but for the
 			// end of a job.
 			g.addition.settle(writer, g, c)
-		case row.kind == rowBatch:
+		case row.kind == kindBatch:
 			writer.addBatchChange(g, c, &row)
-		case row.kind == rowFinished:
+		case row.kind == kindFinishedJob:
 			writer.addFinishedJobChange(g, c, &row)
 		default:
 			writer.addOpenJobChange(g, c, &row)

@@ -297,7 +297,7 @@ func (graphs *graphSet) writeStep(ctx context.Context, tx *pipelinedTx, writer *
 		g.dropKept(tx)
 	}
 	if tx.plan != nil {
-		return model.Effects{}, (&description{w: tx, wr: writer}).describe(ctx, changed...)
+		return model.Effects{}, (&description{tx: tx, writer: writer}).describe(ctx, changed...)
 	}
 	writer.queue(tx)
 	if err := tx.send(ctx); err != nil { // the rows it makes ready come back with it
@@ -330,12 +330,12 @@ func dropRefused(ctx context.Context, tx *pipelinedTx, g *graph, limit int32, le
 // be done, the rules say.
 func applies(action heddlev1.Action, row *nodeRow) bool {
 	switch {
-	case row.kind == rowBatch:
+	case row.kind == kindBatch:
 		return false
 	case action == heddlev1.Action_ACTION_CANCEL:
-		return row.kind == rowOpen
+		return row.kind == kindOpenJob
 	}
-	return row.kind == rowFinished && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0
+	return row.kind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0
 }
 
 func eventOf(op *model.Operation, node dag.ID) dag.Event {

@@ -29,7 +29,7 @@ const undoneAlready = "the flow has undone its work, so a retry would only end i
 // describeCommand fills in the plan of a command that the rules have decided.
 func (cmd *lockedCommand) describeCommand(c *command) error {
 	plan := cmd.tx.plan
-	d := description{w: cmd.tx, wr: cmd.writer, named: cmd.node}
+	d := description{tx: cmd.tx, writer: cmd.writer, named: cmd.node}
 	if err := d.describe(cmd.ctx, cmd.graph); err != nil {
 		return err
 	}
@@ -67,8 +67,8 @@ func (cmd *lockedCommand) describeTooLarge(c *command) {
 	plan := cmd.tx.plan
 	*plan = model.Plan{More: true, SkipsUnseen: cmd.graph.forces()}
 	for _, row := range cmd.graph.rows {
-		open := row.kind == rowOpen && !row.before.Cleanup
-		troubled := row.kind == rowFinished && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
+		open := row.kind == kindOpenJob && !row.before.Cleanup
+		troubled := row.kind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
 		if c.name == nameCancel && open || c.name == nameRetry && troubled {
 			plan.Jobs++
 		}
@@ -102,8 +102,8 @@ func takenKeys(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (map[uid.
 
 // description adds to the plan of a transaction what its decisions mean for people.
 type description struct {
-	w  *pipelinedTx
-	wr *decisionWriter
+	tx     *pipelinedTx
+	writer *decisionWriter
 	// named is the node that a command names. A cancel reaches it even if it cleans up.
 	named dag.ID
 
@@ -131,7 +131,7 @@ func (d *description) describe(ctx context.Context, graphs ...*graph) error {
 }
 
 func (d *description) change(g *graph, c *dag.Change) {
-	plan, n, was := d.w.plan, &c.Node, g.rows[c.Node.ID].before
+	plan, n, was := d.tx.plan, &c.Node, g.rows[c.Node.ID].before
 	job := uid.Job{Workflow: g.id, Node: int32(n.ID)}
 	if plan.Reached != nil && (c.Reset || c.Ended) {
 		plan.Reached[job] = true
@@ -180,9 +180,9 @@ func (d *description) readCascades(ctx context.Context) error {
 		return nil
 	}
 	d.cascades.MaxRows = planRows
-	n, err := d.w.queries().CountCancelledMembers(ctx, d.cascades)
+	n, err := d.tx.queries().CountCancelledMembers(ctx, d.cascades)
 	d.cancelled += n
-	d.w.plan.More = true
+	d.tx.plan.More = true
 	return err
 }
 
@@ -191,7 +191,7 @@ func (d *description) readStopped(ctx context.Context) error {
 	if len(d.stopped.ids) == 0 {
 		return nil
 	}
-	plan, q := d.w.plan, d.w.queries()
+	plan, q := d.tx.plan, d.tx.queries()
 	owing, err := q.FlowsWithUndos(ctx, db.FlowsWithUndosParams{Ids: d.stopped.ids, Nodes: d.stopped.nodes})
 	if err != nil {
 		return err
@@ -219,17 +219,17 @@ func (d *description) readStopped(ctx context.Context) error {
 // readRevived finds the flows that a retry would bring back after they have begun to undo their work.
 func (d *description) readRevived(ctx context.Context) error {
 	forgets := map[uid.Job]bool{}
-	for i, id := range d.wr.flows.forgottenCalls.Ids {
-		forgets[uid.Job{Workflow: id, Node: d.wr.flows.forgottenCalls.Nodes[i]}] = true
+	for i, id := range d.writer.flows.forgottenCalls.Ids {
+		forgets[uid.Job{Workflow: id, Node: d.writer.flows.forgottenCalls.Nodes[i]}] = true
 	}
-	marks, err := marksOf(ctx, d.w, d.wr.flows.marks.revived)
+	marks, err := marksOf(ctx, d.tx, d.writer.flows.marks.revived)
 	for job, mark := range marks {
 		switch {
 		case forgets[job]:
 		case mark == heddlev1.Mark_MARK_UNDONE:
-			d.w.plan.Undone++
+			d.tx.plan.Undone++
 		case mark == heddlev1.Mark_MARK_UNDO_FAILED:
-			d.w.plan.Undoing++
+			d.tx.plan.Undoing++
 		}
 	}
 	return err
@@ -252,28 +252,28 @@ func marksOf(ctx context.Context, tx *pipelinedTx, jobs jobList) (map[uid.Job]he
 
 // readForgotten names the calls that flows would forget after they have done their work.
 func (d *description) readForgotten(ctx context.Context) error {
-	forget := &d.wr.flows.forgottenCalls
+	forget := &d.writer.flows.forgottenCalls
 	if len(forget.Ids) == 0 {
 		return nil
 	}
 	from := db.CallsFromParams{Ids: forget.Ids, Nodes: forget.Nodes, Places: forget.Places}
-	owing, err := d.w.queries().CountFlowsForgettingUndos(ctx, db.CountFlowsForgettingUndosParams(from))
+	owing, err := d.tx.queries().CountFlowsForgettingUndos(ctx, db.CountFlowsForgettingUndosParams(from))
 	if err != nil {
 		return err
 	}
-	d.w.plan.ForgottenUndos += owing
-	rows, err := d.w.queries().CallsFrom(ctx, from)
-	d.w.plan.RepeatsUnseen = d.w.plan.RepeatsUnseen || len(rows) > planRows
+	d.tx.plan.ForgottenUndos += owing
+	rows, err := d.tx.queries().CallsFrom(ctx, from)
+	d.tx.plan.RepeatsUnseen = d.tx.plan.RepeatsUnseen || len(rows) > planRows
 	for _, r := range rows {
 		c, _ := tables.DecodeCall(r.Body, nil) // a damaged call is forgotten like any other
 		switch {
 		case r.Body == nil: // only an answer is so large
-			d.w.plan.RepeatCall(flow.WithoutNumber(r.Name))
+			d.tx.plan.RepeatCall(flow.WithoutNumber(r.Name))
 		case c.GetMessage() != 0:
-			d.w.plan.ReceivedAgain++
+			d.tx.plan.ReceivedAgain++
 		case c.GetUndo() || !flow.IsWork(c.GetType()):
 		case r.ChildHasWorked || !flow.HasNode(c.GetType()) && c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED:
-			d.w.plan.RepeatCall(flow.WithoutNumber(c.GetName()))
+			d.tx.plan.RepeatCall(flow.WithoutNumber(c.GetName()))
 		}
 	}
 	return err
@@ -281,12 +281,12 @@ func (d *description) readForgotten(ctx context.Context) error {
 
 // readSteps counts the stored steps that jobs would forget.
 func (d *description) readSteps(ctx context.Context) error {
-	jobs := &d.wr.retryCleanup.steps
+	jobs := &d.writer.retryCleanup.steps
 	if len(jobs.ids) == 0 {
 		return nil
 	}
-	n, err := d.w.queries().CountStoredSteps(ctx, db.CountStoredStepsParams{Ids: jobs.ids, Nodes: jobs.nodes, MaxRows: planRows})
-	d.w.plan.RepeatedSteps += n
+	n, err := d.tx.queries().CountStoredSteps(ctx, db.CountStoredStepsParams{Ids: jobs.ids, Nodes: jobs.nodes, MaxRows: planRows})
+	d.tx.plan.RepeatedSteps += n
 	return err
 }
 
