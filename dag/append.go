@@ -1,236 +1,264 @@
 package dag
 
-// append adds nodes to a batch. Edges lead into new nodes only, and come from
-// new nodes or from inside the batch: a parent outside could wait for the very
-// batch its new child keeps from ending, and no state would show it.
-func (d *decider) append(i int, e *Event) error {
-	b, ok := d.find(e.Node)
-	if !ok {
+// applyAppend adds nodes to a batch.
+func (d *decider) applyAppend(eventIndex int, e *Event) error {
+	batch, loaded := d.require(e.Node)
+	if !loaded {
 		return nil
 	}
-	if d.nodes[b].Flow {
-		return refused("only the function of %s can add nodes to it; start a job that adds nodes inside Flow.Batch", noun(&d.nodes[b]))
+	if d.nodes[batch].Flow {
+		return refused("only the function of %s can add nodes to it; start a job that adds nodes inside Flow.Batch", label(&d.nodes[batch]))
 	}
-	if !d.nodes[b].IsBatch {
-		return invalid("%s is not a batch; nodes can only be appended to a batch", noun(&d.nodes[b]))
+	if !d.nodes[batch].IsBatch {
+		return invalid("%s is not a batch; nodes can only be appended to a batch", label(&d.nodes[batch]))
 	}
-	fits, err := d.accepts(b, e)
-	if err != nil || !fits {
-		if err == nil && d.missing.Empty() {
-			d.dropped = append(d.dropped, i)
-		}
+	accepted, err := d.acceptsAppend(batch, e)
+	if err != nil {
 		return err
+	}
+	if !accepted {
+		if d.missing.Empty() {
+			d.droppedEvents = append(d.droppedEvents, eventIndex)
+		}
+		return nil
 	}
 	if len(e.New) == 0 {
 		return nil
 	}
-	first := len(d.nodes)
-	if err := d.grow(b, e); err != nil {
+	firstNew := nodeIndex(len(d.nodes))
+	if err := d.addGraph(batch, e); err != nil {
 		return err
 	}
 	if e.Force {
-		if err := d.cancelAdded(b, first, e.Inside); err != nil {
+		if err := d.applyCancelToAdded(batch, firstNew, e.Inside); err != nil {
 			return err
 		}
 	}
-	if d.nodes[b].State == Ended { // only the root comes here
-		d.reset(b, false)
-		d.reopen = d.reopen[:0]
+	if d.nodes[batch].State == Ended { // acceptsAppend allows this only for the root
+		d.reset(batch)
+		d.reopened = d.reopened[:0] // nothing depends on the root
 	}
-	d.push(b)
+	d.enqueue(batch)
 	return nil
 }
 
-// grow puts the nodes and edges of an event into a batch or flow.
-func (d *decider) grow(b int32, e *Event) error {
-	if len(e.New) == 0 {
-		return nil
-	}
-	first := len(d.nodes)
-	if err := d.addNodes(b, e.New); err != nil {
-		return err
-	}
-	if err := d.addEdges(b, first, e.Edges); err != nil {
-		return err
-	}
-	return d.addCounters(first)
-}
-
-// cancelAdded hands a cancel of the batches around them down to the nodes that a job has added: see AddedBy.
-func (d *decider) cancelAdded(b int32, first int, returned bool) error {
-	for s := int32(first); int(s) < len(d.nodes); s++ {
-		if d.nodes[s].Batch != d.nodes[b].ID {
-			continue
-		}
-		shut, ok := d.shut(s)
-		switch {
-		case !ok || !shut:
-		case returned:
-			d.bringDown(s, d.nodes[s].Cleanup)
-		default:
-			return refused("%s is cancelled; only nodes that clean up can be added to it", noun(&d.nodes[b]))
-		}
-	}
-	return nil
-}
-
-// accepts tells whether nodes may go into a batch. An outsider is refused when
-// they may not; the graph of a job inside is dropped, unless it comes from AddedBy.
-func (d *decider) accepts(b int32, e *Event) (bool, error) {
-	n := &d.nodes[b]
-	fate, ok := d.fate(b)
-	if !ok {
+// acceptsAppend reports whether the nodes of an Append event may go into a batch. If they may not,
+// the event is refused with an error. The exception is the graph that a job of a cancelled batch
+// has added (Event.Inside): it is dropped without one.
+func (d *decider) acceptsAppend(batch nodeIndex, e *Event) (bool, error) {
+	n := &d.nodes[batch]
+	inherited, loaded := d.inheritedOutcome(batch)
+	if !loaded {
 		return false, nil
 	}
 	cancelled := n.Cancelled
 	for id := n.Batch; id != NoBatch; {
-		a, ok := d.find(id)
-		if !ok {
+		outer, loaded := d.require(id)
+		if !loaded {
 			return false, nil
 		}
-		cancelled = cancelled || d.nodes[a].Cancelled
-		id = d.nodes[a].Batch
+		cancelled = cancelled || d.nodes[outer].Cancelled
+		id = d.nodes[outer].Batch
 	}
 	switch {
 	case cancelled && e.Force && n.State == Released:
-		return true, nil
+		return true, nil // applyCancelToAdded decides about each node
 	case cancelled && e.Inside:
 		return false, nil
 	case cancelled:
-		return false, refused("%s is cancelled; nothing can be appended to it", noun(n))
+		return false, refused("%s is cancelled; nothing can be appended to it", label(n))
 	case n.ID == Root:
 		return true, nil
 	case n.State == Ended:
-		return false, refused("%s has already ended (%s); append to the workflow instead", noun(n), n.Outcome)
-	case d.doomed(b) || fate == fateSkip:
-		return false, refused("%s has already ended (%s); append to the workflow instead", noun(n), Skipped)
+		return false, refused("%s has already ended (%s); append to the workflow instead", label(n), n.Outcome)
+	case d.isBeingSkipped(batch) || inherited == Skipped:
+		return false, refused("%s has already ended (%s); append to the workflow instead", label(n), Skipped)
 	}
 	return true, nil
 }
 
-// addNodes brings new nodes in, in their depth-first order, and counts them in
-// their batches.
-func (d *decider) addNodes(b int32, news []Node) error {
-	if d.index == nil {
-		d.index = make(map[ID]int32, len(news))
-		d.members = make(map[ID][]ID)
-		d.in = make(map[ID][]Edge)
-		d.out = make(map[ID][]Edge)
-	}
-	target := d.nodes[b].ID
-	first, last := news[0].ID, news[len(news)-1].ID
-	for i := range news {
-		n := news[i]
-		if n.ID != first+ID(i) {
-			return invalid("new nodes must be numbered without gaps: %d follows %d", n.ID, first+ID(i)-1)
+// applyCancelToAdded treats the nodes that a job has added as if they had been there when a batch
+// around them was cancelled; see AddedBy. returned says that the job returned them with its success.
+func (d *decider) applyCancelToAdded(batch, firstNew nodeIndex, returned bool) error {
+	for node := firstNew; int(node) < len(d.nodes); node++ {
+		if d.nodes[node].Batch != d.nodes[batch].ID {
+			continue // a cancel reaches it through the new batch that it is in
 		}
-		if _, ok := d.known(n.ID); ok {
+		covered, loaded := d.isCoveredByCancel(node)
+		if !loaded || !covered {
+			continue
+		}
+		if !returned {
+			return refused("%s is cancelled; only nodes that clean up can be added to it", label(&d.nodes[batch]))
+		}
+		force := d.nodes[node].Cleanup // a cancel that covers a cleanup node spares none inside it either
+		d.cancelTree(node, force)
+	}
+	return nil
+}
+
+// addGraph puts the nodes and edges of an event into a batch or flow.
+func (d *decider) addGraph(target nodeIndex, e *Event) error {
+	if len(e.New) == 0 {
+		return nil
+	}
+	firstNew := nodeIndex(len(d.nodes))
+	if err := d.addNodes(target, e.New); err != nil {
+		return err
+	}
+	d.extendRanges(d.nodes[target].ID, e.New[0].ID, e.New[len(e.New)-1].ID)
+	if err := d.addEdges(target, firstNew, e.Edges); err != nil {
+		return err
+	}
+	return d.countEdgesOfNew(firstNew)
+}
+
+// addNodes adds nodes, which come in depth-first order, and counts them in their batches.
+func (d *decider) addNodes(target nodeIndex, nodes []Node) error {
+	if d.added.indexOf == nil {
+		d.added = addedGraph{
+			indexOf: make(map[ID]nodeIndex, len(nodes)),
+			members: make(map[ID][]ID),
+			in:      make(map[ID][]Edge),
+			out:     make(map[ID][]Edge),
+		}
+	}
+	targetID := d.nodes[target].ID
+	firstID := nodes[0].ID
+	for i := range nodes {
+		n := nodes[i]
+		if n.ID != firstID+ID(i) {
+			return invalid("new nodes must be numbered without gaps: %d follows %d", n.ID, firstID+ID(i)-1)
+		}
+		if _, exists := d.lookup(n.ID); exists {
 			return invalid("node %d already exists", n.ID)
 		}
-		at := b
-		if n.Batch != target {
-			var ok bool
-			at, ok = d.index[n.Batch]
-			if !ok || n.Batch < first || n.Batch >= n.ID || !d.nodes[at].IsBatch {
-				return invalid("new node %d must be in batch %d or in a new batch before it, not in %d", n.ID, target, n.Batch)
+		batch := target
+		if n.Batch != targetID {
+			var isAdded bool
+			batch, isAdded = d.added.indexOf[n.Batch]
+			if !isAdded || n.Batch < firstID || n.Batch >= n.ID || !d.nodes[batch].IsBatch {
+				return invalid("new node %d must be in batch %d or in a new batch before it, not in %d", n.ID, targetID, n.Batch)
 			}
 		}
-		n.State, n.Outcome, n.Released, n.Cancelled, n.Running = Blocked, None, false, false, false
-		n.Cascade, n.ReleasedBy, n.HasChildren, n.Life = NoCascade, 0, false, 0
-		n.Total, n.NumSucceeded, n.NumFailed, n.NumCancelled, n.NumSkipped = 0, 0, 0, 0, 0
-		n.Lo, n.Hi, n.Call = 0, -1, d.nodes[at].Flow
-		if n.IsBatch {
-			n.Lo, n.Hi = n.ID+1, n.ID
-		}
-		s := int32(len(d.nodes))
+		n.initAsNew()
+		n.Call = d.nodes[batch].Flow
+
+		node := nodeIndex(len(d.nodes))
 		d.nodes = append(d.nodes, n)
 		d.marks = append(d.marks, markNew)
-		d.index[n.ID] = s
-		d.members[n.Batch] = append(d.members[n.Batch], n.ID)
-		d.touch(s)
-		d.touch(at).Total++
-		for ; at != b; at = d.index[d.nodes[at].Batch] {
-			d.nodes[at].Hi = n.ID
-			if d.nodes[at].Batch == target {
+		d.added.indexOf[n.ID] = node
+		d.added.members[n.Batch] = append(d.added.members[n.Batch], n.ID)
+		d.edit(node)
+		d.edit(batch).Total++
+
+		// The node is now the last one in the range of each new batch around it.
+		for ; batch != target; batch = d.added.indexOf[d.nodes[batch].Batch] {
+			d.nodes[batch].Hi = n.ID
+			if d.nodes[batch].Batch == targetID {
 				break
 			}
 		}
 	}
-	// The range of an older batch covers its new members; other nodes may lie
-	// in it too. The calls of a flow are in no range outside it.
-	for id := target; id != NoBatch; {
-		a, ok := d.find(id)
-		if !ok || d.nodes[a].Flow {
-			return nil
-		}
-		n := d.touch(a)
-		if n.Hi < n.Lo {
-			n.Lo = first
-		}
-		n.Hi = max(n.Hi, last)
-		id = n.Batch
-	}
 	return nil
 }
 
-// addEdges checks the edges and hangs them in.
-func (d *decider) addEdges(b int32, first int, edges []Edge) error {
-	target := d.nodes[b].ID
-	for _, e := range edges {
-		c, ok := d.index[e.Child]
-		if !ok || int(c) < first {
-			return invalid("an appended edge must lead to a new node (%d after %d)", e.Child, e.Parent)
+// initAsNew makes n a blocked node without members or children, whatever the event said about these.
+func (n *Node) initAsNew() {
+	n.State = Blocked
+	n.Outcome = None
+	n.Released = false
+	n.Cancelled = false
+	n.Running = false
+	n.Cascade = NoCascade
+	n.ReleasedBy = 0
+	n.HasChildren = false
+	n.Life = 0
+	n.Total = 0
+	n.NumSucceeded, n.NumFailed, n.NumCancelled, n.NumSkipped = 0, 0, 0, 0
+	n.Lo, n.Hi = 0, -1
+	if n.IsBatch {
+		n.Lo, n.Hi = n.ID+1, n.ID
+	}
+}
+
+// extendRanges makes the ranges of an older batch, and of those around it, cover new nodes.
+// Such a range may then include nodes of other batches too. It stops at a flow, whose calls
+// are in no range outside it.
+func (d *decider) extendRanges(innermost, firstNew, lastNew ID) {
+	for id := innermost; id != NoBatch; {
+		batch, loaded := d.require(id)
+		if !loaded || d.nodes[batch].Flow {
+			return
 		}
-		if e.On == None || e.On&^Always != 0 {
-			return invalid("the edge from %d to %d has the condition %d", e.Parent, e.Child, e.On)
+		b := d.edit(batch)
+		if b.Hi < b.Lo {
+			b.Lo = firstNew
 		}
-		if e.Parent == Root {
-			return invalid("the workflow itself cannot be a parent (of node %d)", e.Child)
+		b.Hi = max(b.Hi, lastNew)
+		id = b.Batch
+	}
+}
+
+// addEdges checks and adds the edges of new nodes. An edge must lead to a new node, and come from
+// a new node or from inside the target. A parent outside could wait for the very batch that its
+// new child keeps from ending, and nothing would show that cycle.
+func (d *decider) addEdges(target, firstNew nodeIndex, edges []Edge) error {
+	targetID := d.nodes[target].ID
+	for _, edge := range edges {
+		child, isAdded := d.added.indexOf[edge.Child]
+		if !isAdded || child < firstNew {
+			return invalid("an appended edge must lead to a new node (%d after %d)", edge.Child, edge.Parent)
 		}
-		p, ok := d.find(e.Parent)
-		if !ok {
+		if !edge.On.isCondition() {
+			return invalid("the edge from %d to %d has the condition %d", edge.Parent, edge.Child, edge.On)
+		}
+		if edge.Parent == Root {
+			return invalid("the workflow itself cannot be a parent (of node %d)", edge.Child)
+		}
+		parent, loaded := d.require(edge.Parent)
+		if !loaded {
 			continue
 		}
-		if int(p) < first && target != Root && !faulty(faultParentOutside) {
-			inside, ok := d.inside(p, target)
-			if ok && !inside {
-				return refused("%s is outside batch %d; a node in that batch can only wait for nodes inside it", noun(&d.nodes[p]), target)
+		if parent < firstNew && targetID != Root && !faulty(faultOutsideParentAllowed) {
+			inside, loaded := d.isInside(parent, targetID)
+			if loaded && !inside {
+				return refused("%s is outside batch %d; a node in that batch can only wait for nodes inside it", label(&d.nodes[parent]), targetID)
 			}
 		}
-		if !d.nodes[p].HasChildren {
-			d.touch(p).HasChildren = true
+		if !d.nodes[parent].HasChildren {
+			d.edit(parent).HasChildren = true
 		}
-		d.out[e.Parent] = append(d.out[e.Parent], e)
-		d.in[e.Child] = append(d.in[e.Child], e)
+		d.added.out[edge.Parent] = append(d.added.out[edge.Parent], edge)
+		d.added.in[edge.Child] = append(d.added.in[edge.Child], edge)
 	}
 	return nil
 }
 
-// inside tells whether a node lies in a batch, at any depth.
-func (d *decider) inside(s int32, batch ID) (inside, ok bool) {
-	for id := d.nodes[s].Batch; id != NoBatch; {
+// isInside reports whether a node lies in a batch, at any depth.
+func (d *decider) isInside(node nodeIndex, batch ID) (inside, loaded bool) {
+	for id := d.nodes[node].Batch; id != NoBatch; {
 		if id == batch {
 			return true, true
 		}
-		b, ok := d.find(id)
-		if !ok {
+		outer, loaded := d.require(id)
+		if !loaded {
 			return false, false
 		}
-		id = d.nodes[b].Batch
+		id = d.nodes[outer].Batch
 	}
 	return false, true
 }
 
-// addCounters gives the new nodes their counters: parents that have ended
-// decide at once.
-func (d *decider) addCounters(first int) error {
-	for s := first; s < len(d.nodes); s++ {
-		n := &d.nodes[s]
-		edges := int32(len(d.in[n.ID]))
-		if n.Join < 0 || n.Join > edges {
-			return invalid("node %d is to start after %d of %d parents", n.ID, n.Join, edges)
+// countEdgesOfNew sets Need and Slack of the new nodes. An edge from a parent that has ended fires or dies at once.
+func (d *decider) countEdgesOfNew(firstNew nodeIndex) error {
+	for node := firstNew; int(node) < len(d.nodes); node++ {
+		n := &d.nodes[node]
+		parents := int32(len(d.added.in[n.ID]))
+		if n.Join < 0 || n.Join > parents {
+			return invalid("node %d is to start after %d of %d parents", n.ID, n.Join, parents)
 		}
-		d.countEdges(int32(s))
+		d.recountEdges(node)
 	}
 	return nil
 }

@@ -3,201 +3,225 @@ package dag
 import (
 	"errors"
 	"hash/maphash"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-// mistakesReported bounds the joined error of a graph.
-const mistakesReported = 20
+// maxMistakes is how many mistakes the error of a graph names.
+const maxMistakes = 20
 
-// Builder checks a graph that arrives node by node, all nodes before all edges,
-// and says at once how each node is to be written. It keeps some tens of bytes a
-// node, so that a stream of a million needs no Graph in memory.
+// maxNameBytesInError is where an error message cuts off the name of a node.
+const maxNameBytesInError = 80
+
+// Builder checks a graph that arrives node by node, with all nodes before all edges, and returns
+// each node at once as it is to be written. It keeps some tens of bytes for each node, so a
+// submission of a million nodes needs no Graph in memory.
 //
-// A Builder belongs to one goroutine.
+// A Builder is not safe for concurrent use.
 type Builder struct {
 	limits Limits
 
-	// Of nodes 0 (the root) to n.
-	batch []int32
-	flags []uint8
-	join  []int32
-	given []int32 // parents, as announced or counted
-	kids  []int32 // children, likewise
-	names []byte
-	ends  []int   // of the name of a node in names
-	kind  []int32 // place in kinds
+	// These slices have an element for each node, by its number. The root is 0.
+	batchOf     []int32
+	flags       []builderFlags
+	numParents  []int32 // as announced in Def, or as counted in a Graph
+	numChildren []int32 // likewise
+	nameEnd     []int   // where the node's name ends in names; it begins where the one before ends
+	kindOf      []int32 // an index into kinds
 
-	kinds   []string
-	kindsAt map[string]int32
+	names     []byte // the names of all nodes, one after the other
+	usedNames nameSet
 
-	// Edges.
-	parent, child []int32
-	on            []Outcome
-	outside       []int32 // appended graphs: the children of edges out of older nodes
+	kinds     []string
+	kindIndex map[string]int32
 
-	open    []int32 // the batch of the next node and those around it, the root first
-	batches []Node  // in ascending order, the root first
-	place   map[int32]int
-	seen    nameSet
+	// These slices have an element for each edge.
+	edgeParent, edgeChild []int32
+	edgeOn                []Outcome
 
-	mistakes []error
-	left     int // mistakes not reported
+	// childrenOfExisting has the child of each edge that comes from an older node. Only Graph.Grow has such edges.
+	childrenOfExisting []int32
+
+	openBatches []int32       // the batches that the next node may be in, from the root inwards
+	batches     []Node        // all batches in ascending order, with the root first
+	batchIndex  map[int32]int // the position in batches, by number
+
+	mistakes        []error
+	omittedMistakes int // those beyond maxMistakes
 }
 
+// builderFlags is a set of facts about a node.
+type builderFlags uint8
+
 const (
-	builtBatch uint8 = 1 << iota
-	builtReleased
-	builtMisplaced
+	flagBatch builderFlags = 1 << iota
+	flagReleased
 )
 
-// NewBuilder begins a graph. Zero limits take the values of DefaultLimits.
+// NewBuilder begins a graph whose root has the options tolerance and open.
+// Zero limits take the values of DefaultLimits.
 func NewBuilder(limits Limits, tolerance Tolerance, open bool) *Builder {
-	b := &Builder{limits: limits.withDefaults(), place: make(map[int32]int), open: []int32{0}}
-	b.seen.seed = maphash.MakeSeed()
-	b.batch = append(b.batch, int32(NoBatch))
-	b.flags = append(b.flags, builtBatch|builtReleased)
-	b.join = append(b.join, 0)
-	b.given = append(b.given, 0)
-	b.kids = append(b.kids, 0)
-	b.ends = append(b.ends, 0)
-	b.kinds, b.kindsAt = []string{""}, map[string]int32{"": 0}
-	b.kind = append(b.kind, 0)
-	b.batches = append(b.batches, Node{
+	root := Node{
 		ID: Root, Batch: NoBatch, IsBatch: true, Open: open, Tolerance: tolerance,
 		State: Released, Released: true, Lo: 1, Hi: 0,
-	})
-	b.place[0] = 0
+	}
+	b := &Builder{
+		limits:      limits.withDefaults(),
+		batchOf:     beginColumn(int32(NoBatch)),
+		flags:       beginColumn(flagBatch | flagReleased),
+		numParents:  beginColumn[int32](0),
+		numChildren: beginColumn[int32](0),
+		nameEnd:     beginColumn(0),
+		kindOf:      beginColumn[int32](0),
+		usedNames:   nameSet{seed: maphash.MakeSeed()},
+		kinds:       []string{""},
+		kindIndex:   map[string]int32{"": 0},
+		openBatches: []int32{0},
+		batches:     []Node{root},
+		batchIndex:  map[int32]int{0: 0},
+	}
 	b.checkTolerance(0, tolerance)
 	return b
 }
 
-// newBuilder counts the edges of a graph, so that its nodes can be added.
-func newBuilder(g *Graph) *Builder {
+// beginColumn returns a slice with the root's element, and with capacity for a small graph.
+func beginColumn[T any](root T) []T { return append(make([]T, 0, 4), root) }
+
+// newBuilderFor returns a Builder that has memory for all of g, and has counted the parents and
+// children of its nodes. The caller adds the nodes with addNode.
+func newBuilderFor(g *Graph) *Builder {
 	b := NewBuilder(Limits{}, g.Tolerance, g.Open)
 	n := len(g.Nodes)
-	b.batch = append(make([]int32, 0, n+1), b.batch...)
-	b.flags = append(make([]uint8, 0, n+1), b.flags...)
-	b.join = append(make([]int32, 0, n+1), b.join...)
-	b.ends = append(make([]int, 0, n+1), b.ends...)
-	b.kind = append(make([]int32, 0, n+1), b.kind...)
-	b.given = make([]int32, n+1)
-	b.kids = make([]int32, n+1)
-	b.parent = make([]int32, 0, len(g.Edges))
-	b.child = make([]int32, 0, len(g.Edges))
-	b.on = make([]Outcome, 0, len(g.Edges))
+	b.batchOf = append(make([]int32, 0, n+1), b.batchOf...)
+	b.flags = append(make([]builderFlags, 0, n+1), b.flags...)
+	b.nameEnd = append(make([]int, 0, n+1), b.nameEnd...)
+	b.kindOf = append(make([]int32, 0, n+1), b.kindOf...)
+	b.numParents = make([]int32, n+1)
+	b.numChildren = make([]int32, n+1)
+	b.edgeParent = make([]int32, 0, len(g.Edges))
+	b.edgeChild = make([]int32, 0, len(g.Edges))
+	b.edgeOn = make([]Outcome, 0, len(g.Edges))
 	for _, e := range g.Edges {
 		if e.Child > 0 && int(e.Child) <= n {
-			b.given[e.Child]++
+			b.numParents[e.Child]++
 		}
 		if e.Parent > 0 && int(e.Parent) <= n {
-			b.kids[e.Parent]++
+			b.numChildren[e.Parent]++
 		}
 	}
 	return b
 }
 
-// Add takes the next node in depth-first order, numbers it, and gives it as it
-// is to be written, but for the ranges and counters of batches, which are known
-// after the last node (Batches). Mistakes are kept for Finish.
+// Add numbers the next node in depth-first order, and returns it as it is to be written. The range
+// and the number of members of a batch are known only after the last node; see Batches.
+// Finish reports the mistakes.
 func (b *Builder) Add(def Def) Node {
-	if !b.room(len(b.batch)) {
+	if !b.checkNodeLimit(len(b.batchOf)) {
 		return Node{}
 	}
-	b.given = append(b.given, def.Parents)
-	b.kids = append(b.kids, def.Children)
-	return b.add(&def)
+	b.numParents = append(b.numParents, def.Parents)
+	b.numChildren = append(b.numChildren, def.Children)
+	return b.addNode(&def)
 }
 
-func (b *Builder) room(nodes int) bool {
+// checkNodeLimit reports whether so many nodes are allowed. If not, it notes that, unless there is a mistake already.
+func (b *Builder) checkNodeLimit(nodes int) bool {
 	if nodes <= b.limits.Nodes {
 		return true
 	}
-	if b.left == 0 && len(b.mistakes) == 0 {
-		b.mistake("the graph has more than %d nodes", b.limits.Nodes)
+	if b.omittedMistakes == 0 && len(b.mistakes) == 0 {
+		b.addMistake("the graph has more than %d nodes", b.limits.Nodes)
 	}
 	return false
 }
 
-func (b *Builder) roomForEdges(edges int) bool {
+// checkEdgeLimit does for edges what checkNodeLimit does for nodes.
+func (b *Builder) checkEdgeLimit(edges int) bool {
 	if edges <= b.limits.Edges {
 		return true
 	}
-	if b.left == 0 && len(b.mistakes) == 0 {
-		b.mistake("the graph has more than %d edges", b.limits.Edges)
+	if b.omittedMistakes == 0 && len(b.mistakes) == 0 {
+		b.addMistake("the graph has more than %d edges", b.limits.Edges)
 	}
 	return false
 }
 
-func (b *Builder) add(def *Def) Node {
-	id := int32(len(b.batch))
-	b.batch = append(b.batch, int32(def.Batch))
-	b.join = append(b.join, def.Join)
+// addNode checks and adds a node whose numbers of parents and children are already noted.
+func (b *Builder) addNode(def *Def) Node {
+	id := int32(len(b.batchOf))
+	b.batchOf = append(b.batchOf, int32(def.Batch))
 	b.names = append(b.names, def.Name...)
-	b.ends = append(b.ends, len(b.names))
-	b.kind = append(b.kind, b.intern(def.Kind))
+	b.nameEnd = append(b.nameEnd, len(b.names))
+	b.kindOf = append(b.kindOf, b.internKind(def.Kind))
 	b.flags = append(b.flags, 0)
 
 	b.checkName(id, def.Name)
-	b.enter(id, int32(def.Batch))
-	parents, children := b.given[id], b.kids[id]
+	b.enterBatch(id, int32(def.Batch))
+	parents, children := b.numParents[id], b.numChildren[id]
 	if def.Join < 0 || def.Join > parents {
-		b.mistake("%s is to start after %d of %d parents", b.node(id), def.Join, parents)
+		b.addMistake("%s is to start after %d of %d parents", b.label(id), def.Join, parents)
 	}
 
 	n := Node{
-		ID: ID(id), Batch: ID(b.batch[id]), IsBatch: def.IsBatch,
+		ID: ID(id), Batch: ID(b.batchOf[id]), IsBatch: def.IsBatch,
 		Hold: def.Hold, Cleanup: def.Cleanup, Wait: def.Wait && !def.IsBatch, Flow: def.Flow && !def.IsBatch,
 		Join: def.Join, HasChildren: children > 0,
 	}
-	n.Need = n.required(parents)
+	n.Need = n.requiredEdges(parents)
 	n.Slack = parents - n.Need
-	if parents == 0 && b.flags[b.batch[id]]&builtReleased != 0 {
-		n.State, n.Released = Released, true
-		b.flags[id] |= builtReleased
+	if parents == 0 && b.flags[b.batchOf[id]]&flagReleased != 0 {
+		n.State = Released
+		n.Released = true
+		b.flags[id] |= flagReleased
 	}
-	at := b.place[b.batch[id]]
-	b.batches[at].Total++
+	b.batches[b.batchIndex[b.batchOf[id]]].Total++
 	if def.IsBatch {
-		n.Open, n.Tolerance = def.Open, def.Tolerance
-		n.Lo, n.Hi = n.ID+1, n.ID
-		b.checkTolerance(id, def.Tolerance)
-		b.flags[id] |= builtBatch
-		b.place[id] = len(b.batches)
-		b.batches = append(b.batches, n)
-		b.open = append(b.open, id)
-		if len(b.open)-1 > b.limits.Depth {
-			b.mistake("%s is nested more than %d deep", b.node(id), b.limits.Depth)
-		}
+		n.Open = def.Open
+		n.Tolerance = def.Tolerance
+		n.Lo, n.Hi = n.ID+1, n.ID // the range is empty so far
+		b.openBatch(&n)
 	} else if def.Open || def.Tolerance != (Tolerance{}) {
-		b.mistake("%s is a job and cannot be open or have a tolerance", b.node(id))
+		b.addMistake("%s is a job and cannot be open or have a tolerance", b.label(id))
 	}
 	return n
 }
 
-// enter closes the batches that end before node id. A node that does not lie in
-// an open batch is put into the root, so that one mistake does not hide others.
-func (b *Builder) enter(id, batch int32) {
-	for i := len(b.open) - 1; i >= 0; i-- {
-		if b.open[i] == batch {
-			for _, closed := range b.open[i+1:] {
-				b.batches[b.place[closed]].Hi = ID(id - 1)
+// openBatch notes a new batch, which the next nodes may be in.
+func (b *Builder) openBatch(n *Node) {
+	id := int32(n.ID)
+	b.checkTolerance(id, n.Tolerance)
+	b.flags[id] |= flagBatch
+	b.batchIndex[id] = len(b.batches)
+	b.batches = append(b.batches, *n)
+	b.openBatches = append(b.openBatches, id)
+	if len(b.openBatches)-1 > b.limits.Depth {
+		b.addMistake("%s is nested more than %d deep", b.label(id), b.limits.Depth)
+	}
+}
+
+// enterBatch closes the open batches inside batch, since the new node id is not in them. If batch is
+// not open, it notes a mistake and puts the node into the root, so that one mistake does not hide others.
+func (b *Builder) enterBatch(id, batch int32) {
+	for i := len(b.openBatches) - 1; i >= 0; i-- {
+		if b.openBatches[i] == batch {
+			for _, closed := range b.openBatches[i+1:] {
+				b.batches[b.batchIndex[closed]].Hi = ID(id - 1)
 			}
-			b.open = b.open[:i+1]
+			b.openBatches = b.openBatches[:i+1]
 			return
 		}
 	}
-	b.batch[id] = 0
-	b.flags[id] |= builtMisplaced
+	b.batchOf[id] = 0
 	switch {
 	case batch < 0 || batch >= id:
-		b.mistake("%s names %d as its batch; a batch comes before its members", b.node(id), batch)
-	case b.flags[batch]&builtBatch == 0:
-		b.mistake("%s names %s as its batch, which is a job", b.node(id), b.node(batch))
+		b.addMistake("%s names %d as its batch; a batch comes before its members", b.label(id), batch)
+	case b.flags[batch]&flagBatch == 0:
+		b.addMistake("%s names %s as its batch, which is a job", b.label(id), b.label(batch))
 	default:
-		b.mistake("%s is not in depth-first order: the members of %s must follow it directly", b.node(id), b.node(batch))
+		b.addMistake("%s is not in depth-first order: the members of %s must follow it directly", b.label(id), b.label(batch))
 	}
-	b.enter(id, 0)
+	b.enterBatch(id, 0)
 }
 
 func (b *Builder) checkName(id int32, name string) {
@@ -205,93 +229,90 @@ func (b *Builder) checkName(id int32, name string) {
 	case name == "":
 		return
 	case len(name) > b.limits.NameBytes:
-		b.mistake("the name of node %d has %d bytes; %d are allowed (%.40q...)", id, len(name), b.limits.NameBytes, name)
+		b.addMistake("the name of node %d has %d bytes; %d are allowed (%.40q...)", id, len(name), b.limits.NameBytes, name)
 	case strings.IndexByte(name, '/') >= 0:
-		b.mistake("the name of node %d contains a slash: %q", id, name)
+		b.addMistake("the name of node %d contains a slash: %q", id, name)
 	}
-	if twin, ok := b.seen.add(b, id, name); ok {
-		b.mistake("nodes %d and %d of %s are both named %q", twin, id, b.scope(b.batch[id]), name)
+	if first, taken := b.usedNames.add(b, id); taken {
+		b.addMistake("nodes %d and %d of %s are both named %q", first, id, b.batchLabel(b.batchOf[id]), name)
 	}
 }
 
-func (b *Builder) scope(batch int32) string {
+// batchLabel is label for a number that may be out of range.
+func (b *Builder) batchLabel(batch int32) string {
 	if batch <= 0 || int(batch) >= len(b.flags) {
 		return "the workflow"
 	}
-	return b.node(batch)
+	return b.label(batch)
 }
 
 func (b *Builder) checkTolerance(id int32, t Tolerance) {
 	switch {
 	case t.Count < 0:
-		b.mistake("the tolerance of %s is negative: %d", b.node(id), t.Count)
+		b.addMistake("the tolerance of %s is negative: %d", b.label(id), t.Count)
 	case !(t.Percent >= 0 && t.Percent <= 100):
-		b.mistake("the tolerance of %s is %v percent; 0 to 100 are allowed", b.node(id), t.Percent)
+		b.addMistake("the tolerance of %s is %v percent; 0 to 100 are allowed", b.label(id), t.Percent)
 	case t.Count > 0 && t.Percent > 0:
-		b.mistake("the tolerance of %s is both a count and a percentage; set only one of them", b.node(id))
+		b.addMistake("the tolerance of %s is both a count and a percentage; set only one of them", b.label(id))
 	}
 }
 
-// Connect takes an edge, after the last node.
+// Connect adds an edge. All nodes must have been added.
 func (b *Builder) Connect(e Edge) {
-	if !b.roomForEdges(len(b.parent) + 1) {
+	if !b.checkEdgeLimit(len(b.edgeParent) + 1) {
 		return
 	}
-	nodes := int32(len(b.batch))
+	nodes := int32(len(b.batchOf))
 	p, c := int32(e.Parent), int32(e.Child)
 	switch {
-	case p < 0 || p >= nodes || c < 0 || c >= nodes:
-		b.mistake("there is no node %d (edge from %d to %d)", pick(p < 0 || p >= nodes, p, c), p, c)
+	case p < 0 || p >= nodes:
+		b.addMistake("there is no node %d (edge from %d to %d)", p, p, c)
+		return
+	case c < 0 || c >= nodes:
+		b.addMistake("there is no node %d (edge from %d to %d)", c, p, c)
 		return
 	case p == 0:
-		b.mistake("the workflow itself cannot be a parent (of %s)", b.node(c))
+		b.addMistake("the workflow itself cannot be a parent (of %s)", b.label(c))
 		return
 	case c == 0:
-		b.mistake("the workflow itself cannot wait (for %s)", b.node(p))
+		b.addMistake("the workflow itself cannot wait (for %s)", b.label(p))
 		return
-	case e.On == None || e.On&^Always != 0:
-		b.mistake("the edge from %s to %s has the condition %d; it is a sum of 1, 2, 4 and 8", b.node(p), b.node(c), uint8(e.On))
+	case !e.On.isCondition():
+		b.addMistake("the edge from %s to %s has the condition %d; it is a sum of 1, 2, 4 and 8", b.label(p), b.label(c), uint8(e.On))
 	}
-	b.parent = append(b.parent, p)
-	b.child = append(b.child, c)
-	b.on = append(b.on, e.On)
+	b.edgeParent = append(b.edgeParent, p)
+	b.edgeChild = append(b.edgeChild, c)
+	b.edgeOn = append(b.edgeOn, e.On)
 }
 
-func pick[T any](first bool, a, b T) T {
-	if first {
-		return a
-	}
-	return b
-}
-
-// Finish checks what only the whole graph shows: announced edges, doubled
-// edges, cycles. It reports up to 20 mistakes joined.
+// Finish checks what only the whole graph shows: the announced numbers of edges, duplicate edges
+// and cycles. It returns a *CycleError, or up to 20 mistakes in one joined error.
 func (b *Builder) Finish() error {
-	b.closeRanges()
-	out := index(b.parent, b.child, len(b.batch))
+	b.closeOpenBatches()
+	out := newAdjacency(b.edgeParent, b.edgeChild, len(b.batchOf))
 	b.checkEdges(out)
 	if len(b.mistakes) == 0 {
-		if cycle := b.cycle(out); cycle != nil {
+		if cycle := b.findCycle(out); cycle != nil {
 			return cycle
 		}
 		return nil
 	}
-	if b.left > 0 {
-		b.mistakes = append(b.mistakes, invalid("and %d more mistakes", b.left))
-		b.left = 0
+	if b.omittedMistakes > 0 {
+		b.mistakes = append(b.mistakes, invalid("and %d more mistakes", b.omittedMistakes))
+		b.omittedMistakes = 0
 	}
 	return errors.Join(b.mistakes...)
 }
 
-// closeRanges gives the batches that are still open their last member.
-func (b *Builder) closeRanges() {
-	for _, id := range b.open {
-		b.batches[b.place[id]].Hi = ID(len(b.batch) - 1)
+// closeOpenBatches ends the ranges of the batches that are still open at the last node.
+func (b *Builder) closeOpenBatches() {
+	for _, id := range b.openBatches {
+		b.batches[b.batchIndex[id]].Hi = ID(len(b.batchOf) - 1)
 	}
 }
 
-// Batches gives the root and all batches in ascending order, with ranges and
-// numbers of members, after the last node.
+// Batches returns the root and all batches in ascending order, with their ranges and numbers of
+// members. Call it after Finish.
 func (b *Builder) Batches() []Node { return b.batches }
 
 // Empty lists the batches that are released and have no members, in ascending
@@ -306,39 +327,40 @@ func (b *Builder) Empty() []ID {
 	return ids
 }
 
-// Len is the number of nodes, the root not counted.
-func (b *Builder) Len() int { return len(b.batch) - 1 }
+// Len returns the number of nodes, not counting the root.
+func (b *Builder) Len() int { return len(b.batchOf) - 1 }
 
-// Batch gives the container of a node.
-func (b *Builder) Batch(id ID) ID { return ID(b.batch[id]) }
+// Batch returns the batch that a node is in.
+func (b *Builder) Batch(id ID) ID { return ID(b.batchOf[id]) }
 
-// IsBatch tells whether a node is a batch.
-func (b *Builder) IsBatch(id ID) bool { return b.flags[id]&builtBatch != 0 }
+// IsBatch reports whether a node is a batch.
+func (b *Builder) IsBatch(id ID) bool { return b.flags[id]&flagBatch != 0 }
 
-// Name gives the name of a node; empty: none.
-func (b *Builder) Name(id ID) string { return string(b.names[b.ends[id-1]:b.ends[id]]) }
+// Name returns the name of a node, which may be empty.
+func (b *Builder) Name(id ID) string { return string(b.nameBytes(int32(id))) }
 
-// Kind gives a number that is the same for nodes of one kind.
-func (b *Builder) Kind(id ID) int32 { return b.kind[id] }
+// Kind returns a number that is the same for all nodes of one kind.
+func (b *Builder) Kind(id ID) int32 { return b.kindOf[id] }
 
-// KindName gives the kind back by its number.
+// KindName returns the name of the kind for a number from Kind.
 func (b *Builder) KindName(kind int32) string { return b.kinds[kind] }
 
-// NumEdges is the number of edges.
-func (b *Builder) NumEdges() int { return len(b.parent) }
+// NumEdges returns the number of edges.
+func (b *Builder) NumEdges() int { return len(b.edgeParent) }
 
-// Edge gives the edges by place, in the order in which they came.
+// Edge returns the edge that was added as the i-th, counted from 0.
 func (b *Builder) Edge(i int) Edge {
-	return Edge{Parent: ID(b.parent[i]), Child: ID(b.child[i]), On: b.on[i]}
+	return Edge{Parent: ID(b.edgeParent[i]), Child: ID(b.edgeChild[i]), On: b.edgeOn[i]}
 }
 
-func (b *Builder) intern(kind string) int32 {
-	n, ok := b.kindsAt[kind]
+// internKind returns the index of a kind in b.kinds, and adds the kind if it is new.
+func (b *Builder) internKind(kind string) int32 {
+	n, ok := b.kindIndex[kind]
 	if !ok {
 		kind = strings.Clone(kind)
 		n = int32(len(b.kinds))
 		b.kinds = append(b.kinds, kind)
-		b.kindsAt[kind] = n
+		b.kindIndex[kind] = n
 	}
 	return n
 }
@@ -346,46 +368,46 @@ func (b *Builder) intern(kind string) int32 {
 // checkEdges compares the edges with what was announced and finds pairs of
 // nodes that have more than one.
 func (b *Builder) checkEdges(out adjacency) {
-	parents := make([]int32, len(b.batch))
-	for _, c := range b.child {
+	parents := make([]int32, len(b.batchOf))
+	for _, c := range b.edgeChild {
 		parents[c]++
 	}
-	for _, c := range b.outside {
+	for _, c := range b.childrenOfExisting {
 		parents[c]++
 	}
-	last := make([]int32, len(b.batch)) // the last parent that named a child, plus 1
-	for id := int32(1); int(id) < len(b.batch); id++ {
-		if parents[id] != b.given[id] {
-			b.mistake("%s was announced with %d parents and has %d", b.node(id), b.given[id], parents[id])
+	lastParent := make([]int32, len(b.batchOf)) // by child; 0 until an edge to it was seen
+	for id := int32(1); int(id) < len(b.batchOf); id++ {
+		if parents[id] != b.numParents[id] {
+			b.addMistake("%s was announced with %d parents and has %d", b.label(id), b.numParents[id], parents[id])
 		}
 		children := out.of(id)
-		if int32(len(children)) != b.kids[id] {
-			b.mistake("%s was announced with %d children and has %d", b.node(id), b.kids[id], len(children))
+		if int32(len(children)) != b.numChildren[id] {
+			b.addMistake("%s was announced with %d children and has %d", b.label(id), b.numChildren[id], len(children))
 		}
 		for _, c := range children {
-			if last[c] == id+1 {
-				b.mistake("two edges from %s to %s; give one edge with both conditions", b.node(id), b.node(c))
+			if lastParent[c] == id {
+				b.addMistake("two edges from %s to %s; give one edge with both conditions", b.label(id), b.label(c))
 			}
-			last[c] = id + 1
+			lastParent[c] = id
 		}
 	}
 }
 
-func (b *Builder) mistake(format string, args ...any) {
-	if len(b.mistakes) == mistakesReported {
-		b.left++
+func (b *Builder) addMistake(format string, args ...any) {
+	if len(b.mistakes) == maxMistakes {
+		b.omittedMistakes++
 		return
 	}
 	b.mistakes = append(b.mistakes, invalid(format, args...))
 }
 
-// node names a node by its path and number.
-func (b *Builder) node(id int32) string {
+// label returns how an error message refers to a node: by its path and its number.
+func (b *Builder) label(id int32) string {
 	if id == 0 {
 		return "the workflow"
 	}
 	word := "job "
-	if b.flags[id]&builtBatch != 0 {
+	if b.flags[id]&flagBatch != 0 {
 		word = "batch "
 	}
 	if path := b.path(id); path != "" {
@@ -397,75 +419,29 @@ func (b *Builder) node(id int32) string {
 // path joins the names from the outermost batch to the node; nameless nodes are
 // given as their numbers. It is empty if the node itself has no name.
 func (b *Builder) path(id int32) string {
-	if b.name(id) == "" {
+	if b.shortName(id) == "" {
 		return ""
 	}
 	var parts []string
-	for ; id > 0; id = b.batch[id] {
-		part := b.name(id)
+	for ; id > 0; id = b.batchOf[id] {
+		part := b.shortName(id)
 		if part == "" {
 			part = strconv.Itoa(int(id))
 		}
 		parts = append(parts, part)
 	}
-	for i, j := 0, len(parts)-1; i < j; i, j = i+1, j-1 {
-		parts[i], parts[j] = parts[j], parts[i]
-	}
+	slices.Reverse(parts)
 	return strings.Join(parts, "/")
 }
 
-func (b *Builder) name(id int32) string {
-	if id <= 0 || int(id) >= len(b.ends) {
+// shortName returns the name of a node for an error message.
+func (b *Builder) shortName(id int32) string {
+	if id <= 0 || int(id) >= len(b.nameEnd) {
 		return ""
 	}
-	name := b.names[b.ends[id-1]:b.ends[id]]
-	return string(name[:min(len(name), 80)])
+	name := b.nameBytes(id)
+	return string(name[:min(len(name), maxNameBytesInError)])
 }
 
-// nameSet finds names given twice in a batch: a table of node numbers, hashed
-// by batch and name.
-type nameSet struct {
-	seed  maphash.Seed
-	table []int32
-	used  int
-}
-
-func (s *nameSet) hash(batch int32, name []byte) uint64 {
-	return maphash.Bytes(s.seed, name) ^ uint64(uint32(batch)+1)*0x9e3779b97f4a7c15
-}
-
-// add notes the name of a node, or gives the node that has it already.
-func (s *nameSet) add(b *Builder, id int32, name string) (twin int32, ok bool) {
-	if s.used*2 >= len(s.table) {
-		s.grow(b)
-	}
-	own := b.names[b.ends[id-1]:b.ends[id]]
-	mask := uint64(len(s.table) - 1)
-	for at := s.hash(b.batch[id], own) & mask; ; at = (at + 1) & mask {
-		other := s.table[at]
-		if other == 0 {
-			s.table[at] = id
-			s.used++
-			return 0, false
-		}
-		if b.batch[other] == b.batch[id] && string(b.names[b.ends[other-1]:b.ends[other]]) == name {
-			return other, true
-		}
-	}
-}
-
-func (s *nameSet) grow(b *Builder) {
-	old := s.table
-	s.table = make([]int32, max(64, 2*len(old)))
-	mask := uint64(len(s.table) - 1)
-	for _, id := range old {
-		if id == 0 {
-			continue
-		}
-		at := s.hash(b.batch[id], b.names[b.ends[id-1]:b.ends[id]]) & mask
-		for s.table[at] != 0 {
-			at = (at + 1) & mask
-		}
-		s.table[at] = id
-	}
-}
+// nameBytes returns the name of a node without copying it.
+func (b *Builder) nameBytes(id int32) []byte { return b.names[b.nameEnd[id-1]:b.nameEnd[id]] }

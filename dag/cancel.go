@@ -1,200 +1,146 @@
 package dag
 
-// cancel ends or marks a node and what is inside it. Nothing happens to a node
-// that has ended, except that one which holds on its failure gives up.
-func (d *decider) cancel(e *Event) error {
-	s, ok := d.find(e.Node)
-	if !ok {
-		return nil
+// withoutForce is the argument for a cancel that spares cleanup nodes, and lets flows undo their work.
+const withoutForce = false
+
+// applyCancel cancels a node with everything inside it. A node that has ended stays as it is,
+// except that it gives up a hold on its failure.
+func (d *decider) applyCancel(e *Event) {
+	node, loaded := d.require(e.Node)
+	if !loaded {
+		return
 	}
-	if d.nodes[s].State == Ended {
-		d.letGo(s)
-		return nil
+	if d.nodes[node].State == Ended {
+		d.giveUpHold(node)
+		return
 	}
-	fate, ok := d.fate(s)
-	switch {
-	case !ok:
-	case fate == fateSkip:
-		d.skip(s)
-	default:
-		d.bringDown(s, e.Force)
+	inherited, loaded := d.inheritedOutcome(node)
+	if !loaded {
+		return
 	}
-	return nil
+	if inherited == Skipped { // the skip came first, and has only not reached the node yet
+		d.skipTree(node)
+		return
+	}
+	d.cancelTree(node, e.Force)
 }
 
-// bringDown cancels a node: first everything inside it, then the queue decides
-// what that sets free. A batch below the limit is done at once, a larger one
-// gets a cascade.
-func (d *decider) bringDown(s int32, force bool) {
-	d.stack = append(d.stack[:0], s)
+// cancelTree cancels a node with everything inside it. Jobs that do not run end at once, and
+// running ones are asked to stop. What follows from these ends is left to settle.
+func (d *decider) cancelTree(top nodeIndex, force bool) {
+	d.stack = append(d.stack[:0], top)
 	for len(d.stack) > 0 {
-		s := d.stack[len(d.stack)-1]
-		d.stack = d.stack[:len(d.stack)-1]
-		n := &d.nodes[s]
+		node := pop(&d.stack)
+		n := &d.nodes[node]
 		switch {
 		case n.State == Ended:
 		case n.IsBatch:
-			d.bringDownBatch(s, force)
+			d.beginCancelOfBatch(node, force)
 		case n.Flow && n.State == Released && (n.Begun || n.Running):
-			d.stopFlow(s, force)
+			d.beginCancelOfFlow(node, force)
 		case n.Running:
 			if !n.Cancelled {
-				d.touch(s).Cancelled = true
-				d.marks[s] |= markTold
+				d.edit(node).Cancelled = true
+				d.marks[node] |= markCancelRequest
 			}
-		case n.mustPass():
-			d.pass(s)
+		case n.mustSkipAsLeftOut():
+			d.skipLeftOut(node)
 		default:
-			d.endByRule(s, Cancelled)
+			d.endByRule(node, Cancelled)
 		}
 	}
 }
 
-// bringDownBatch marks a batch and puts its members on the stack.
-func (d *decider) bringDownBatch(s int32, force bool) {
-	n := &d.nodes[s]
+// beginCancelOfBatch marks a batch as cancelled. It puts the members on the stack of cancelTree,
+// or starts a cascade that cancels them.
+func (d *decider) beginCancelOfBatch(batch nodeIndex, force bool) {
+	n := &d.nodes[batch]
 	blocked := n.State == Blocked
 	switch {
-	case blocked && (n.Cancelled || d.doomed(s)):
-		return // all inside has its fate
+	case blocked && (n.Cancelled || d.isBeingSkipped(batch)):
+		return // the outcome of everything inside it is decided
 	case n.Cancelled && (!force || n.Cascade == CascadeForceCancel):
-		return
+		return // this cancel adds nothing to the earlier one
 	}
-	n = d.touch(s)
-	n.Cancelled = true
-	d.push(s)
-	if n.unended() == 0 {
+	d.edit(batch).Cancelled = true
+	d.enqueue(batch)
+	if n.unendedMembers() == 0 {
 		n.Cascade = NoCascade
 		return
 	}
-	if !d.inline(s) {
-		if force || blocked {
-			d.cascade(s, CascadeForceCancel)
+	force = force || blocked // a batch that was never released has nothing to clean up
+	if !d.reserveInline(batch) {
+		if force {
+			d.startCascade(batch, CascadeForceCancel)
 		} else {
-			d.cascade(s, CascadeCancel)
+			d.startCascade(batch, CascadeCancel)
 		}
 		return
 	}
 	n.Cascade = NoCascade
-	stored, appended := d.membersOf(s)
-	for _, list := range [...][]ID{stored, appended} {
-		for _, id := range list {
-			if m, ok := d.find(id); ok {
-				d.bringDownMember(m, force || blocked)
-			}
-		}
-	}
+	d.stackMembersForCancel(batch, force)
 }
 
-// bringDownMember puts a member of a cancelled batch on the stack, unless it
-// cleans up: then it goes on following its edges.
-func (d *decider) bringDownMember(m int32, force bool) {
-	if d.nodes[m].Cleanup && !force && !faulty(faultCleanupCancelled) {
-		d.push(m)
-		return
-	}
-	d.stack = append(d.stack, m)
-}
-
-// giveUp ends a hold on request.
-func (d *decider) giveUp(e *Event) error {
-	s, ok := d.find(e.Node)
-	if !ok {
-		return nil
-	}
-	n := &d.nodes[s]
-	if !n.Hold {
-		return refused("%s does not hold its edges when it fails, so there is nothing to give up", noun(n))
-	}
-	if n.State == Ended {
-		d.letGo(s)
-		return nil
-	}
-	d.touch(s).Hold = false
-	return nil
-}
-
-// letGo lets the edges die that an ended node held open.
-func (d *decider) letGo(s int32) {
-	n := &d.nodes[s]
-	if !n.Hold {
-		return
-	}
-	d.touch(s).Hold = false
-	if n.Outcome != Failed {
-		return
-	}
-	stored, appended := d.outOf(s)
-	for _, list := range [...][]Edge{stored, appended} {
-		for _, e := range list {
-			if e.On&Failed != 0 {
-				continue
-			}
-			if c, ok := d.find(e.Child); ok && d.nodes[c].State == Blocked {
-				d.tell(c, e.Parent, false)
-			}
-		}
-	}
-}
-
-// seal closes an open batch; sealing twice does nothing.
-func (d *decider) seal(e *Event) error {
-	s, ok := d.find(e.Node)
-	if !ok {
-		return nil
-	}
-	n := &d.nodes[s]
-	if !n.IsBatch {
-		return invalid("%s is not a batch; only batches can be sealed", noun(n))
-	}
-	if n.Open {
-		d.touch(s).Open = false
-		d.push(s)
-	}
-	return nil
-}
-
-// step hands a cascade down to some of the direct members of a batch.
-func (d *decider) step(e *Event) error {
-	s, ok := d.find(e.Node)
-	if !ok {
-		return nil
-	}
-	n := &d.nodes[s]
-	if !n.IsBatch {
-		return invalid("%s is not a batch and has no cascade", noun(n))
-	}
-	cascade, blocked := n.Cascade, n.State == Blocked
-	if cascade == NoCascade {
-		return nil
-	}
-	for _, id := range e.Members {
-		m, ok := d.find(id)
-		if !ok {
+// stackMembersForCancel puts the members of a cancelled batch or flow on the stack of cancelTree.
+// Without force, cleanup nodes are spared, and go on following their edges.
+func (d *decider) stackMembersForCancel(batch nodeIndex, force bool) {
+	for id := range concat(d.membersOf(batch)) {
+		member, loaded := d.require(id)
+		if !loaded {
 			continue
 		}
-		switch cascade {
-		case CascadeStart:
-			if d.nodes[m].State == Blocked {
-				d.startMember(m)
-			}
-		case CascadeSkip:
-			d.skip(m)
-		case CascadeCancel, CascadeForceCancel:
-			d.stepCancel(m, cascade == CascadeForceCancel || blocked)
+		if d.nodes[member].Cleanup && !force && !faulty(faultCleanupCancelled) {
+			d.enqueue(member)
+		} else {
+			d.stack = append(d.stack, member)
 		}
 	}
-	if e.Last {
-		d.touch(s).Cascade = NoCascade
-	}
-	d.push(s)
-	return nil
 }
 
-func (d *decider) stepCancel(m int32, force bool) {
-	if d.nodes[m].Cleanup && !force {
-		d.push(m)
-		return
+// sparesFromOuterCancel reports whether a node inside the batch n is spared when a batch around n
+// is cancelled. sparedInside says whether a cancel of n itself would spare the node.
+//
+// A cleanup batch protects all that is in it. Any other batch protects its cleanup nodes only
+// once it has been released.
+func (n *Node) sparesFromOuterCancel(sparedInside bool) bool {
+	return n.Cleanup || sparedInside && n.Released
+}
+
+// isCoveredByCancel reports whether a batch around a node is cancelled, and does not spare the node.
+func (d *decider) isCoveredByCancel(node nodeIndex) (covered, loaded bool) {
+	spared := d.nodes[node].Cleanup
+	for id := d.nodes[node].Batch; id != NoBatch; {
+		batch, loaded := d.require(id)
+		if !loaded {
+			return false, false
+		}
+		b := &d.nodes[batch]
+		if b.Cancelled && (!spared || !b.Released || b.Cascade == CascadeForceCancel) {
+			return true, true
+		}
+		spared = b.sparesFromOuterCancel(spared)
+		id = b.Batch
 	}
-	d.bringDown(m, force)
+	return false, true
+}
+
+// checkNotInCancelledBatch returns a refusal if a batch around a node is cancelled. The refusal
+// names the outermost such batch, since that is the one to retry.
+func (d *decider) checkNotInCancelledBatch(node nodeIndex) error {
+	var outermost *Node
+	for id := d.nodes[node].Batch; id != NoBatch; {
+		batch, loaded := d.require(id)
+		if !loaded {
+			return nil
+		}
+		b := &d.nodes[batch]
+		if b.Cancelled {
+			outermost = b
+		}
+		id = b.Batch
+	}
+	if outermost != nil {
+		return refused("%s is in %s, which was cancelled; retry %s instead", label(&d.nodes[node]), label(outermost), label(outermost))
+	}
+	return nil
 }

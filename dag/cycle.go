@@ -16,11 +16,11 @@ type CycleError struct {
 type CycleStep struct {
 	Node ID
 	Path string // names joined by "/"; empty for nodes without a name
-	Kind string // of a job
-	Ends bool   // its end, else its start
+	Kind string // empty unless the node is a job
+	Ends bool   // the step is the node's end, and not its start
 }
 
-// String gives the step in words.
+// String returns the step in words.
 func (s CycleStep) String() string {
 	name := s.Path
 	if name == "" {
@@ -35,18 +35,20 @@ func (s CycleStep) String() string {
 	return name + " starts"
 }
 
-// shownSteps bounds the sentence of a long cycle.
-const shownSteps = 24
+// maxStepsInError is how many steps the message of a long cycle names: its first and last ones.
+const maxStepsInError = 24
 
 // Error names the cycle node by node.
 func (e *CycleError) Error() string {
 	var text strings.Builder
 	text.WriteString("these wait for each other in a cycle: ")
+	const firstOmitted = maxStepsInError / 2
+	omitted := len(e.Steps) - maxStepsInError
 	for i, step := range e.Steps {
-		if i == shownSteps/2 && len(e.Steps) > shownSteps {
-			text.WriteString("... (" + strconv.Itoa(len(e.Steps)-shownSteps) + " more) -> ")
+		if i == firstOmitted && omitted > 0 {
+			text.WriteString("... (" + strconv.Itoa(omitted) + " more) -> ")
 		}
-		if i >= shownSteps/2 && i < len(e.Steps)-shownSteps/2 && len(e.Steps) > shownSteps {
+		if i >= firstOmitted && i < firstOmitted+omitted {
 			continue
 		}
 		text.WriteString(step.String() + " -> ")
@@ -60,126 +62,140 @@ func (e *CycleError) Error() string {
 // Is makes a cycle a case of ErrInvalid.
 func (e *CycleError) Is(target error) bool { return target == ErrInvalid }
 
-// adjacency is a compressed list of the neighbours of each node.
+// adjacency holds the neighbours of all nodes in one slice, in the form of compressed sparse rows.
 type adjacency struct {
-	first []int32
-	to    []int32
+	offsets    []int32 // where the neighbours of each node begin, followed by the length of neighbours
+	neighbours []int32
 }
 
-func (a adjacency) of(id int32) []int32 { return a.to[a.first[id]:a.first[id+1]] }
+func (a adjacency) of(id int32) []int32 { return a.neighbours[a.offsets[id]:a.offsets[id+1]] }
 
-// index sorts pairs by their key, keeping the order of equal ones.
-func index(keys, values []int32, n int) adjacency {
-	a := adjacency{first: make([]int32, n+1), to: make([]int32, len(keys))}
-	for _, k := range keys {
-		a.first[k+1]++
+// newAdjacency makes to[i] a neighbour of from[i]. The neighbours of a node keep their order.
+func newAdjacency(from, to []int32, numNodes int) adjacency {
+	a := adjacency{offsets: make([]int32, numNodes+1), neighbours: make([]int32, len(from))}
+	for _, id := range from {
+		a.offsets[id+1]++
 	}
-	for i := 1; i <= n; i++ {
-		a.first[i] += a.first[i-1]
+	for i := 1; i <= numNodes; i++ {
+		a.offsets[i] += a.offsets[i-1]
 	}
-	next := make([]int32, n)
-	copy(next, a.first)
-	for i, k := range keys {
-		a.to[next[k]] = values[i]
-		next[k]++
+	next := make([]int32, numNodes)
+	copy(next, a.offsets)
+	for i, id := range from {
+		a.neighbours[next[id]] = to[i]
+		next[id]++
 	}
 	return a
 }
 
-// cycle looks for a cycle among events: every node has a start and an end. A
-// node's start comes before its end; a batch's start before the starts of its
-// members, and their ends before its end; a parent's end before its child's
-// start. Event 2n is the start of node n, 2n+1 its end.
-func (b *Builder) cycle(out adjacency) *CycleError {
-	n := int32(len(b.batch))
+// vertex is the start or the end of a node. The search for cycles tells them apart, because
+// a batch starts before its members but ends after them.
+type vertex int32
+
+func startOf(id int32) vertex { return vertex(2 * id) }
+func endOf(id int32) vertex   { return vertex(2*id + 1) }
+
+func (v vertex) node() int32 { return int32(v / 2) }
+func (v vertex) isEnd() bool { return v%2 == 1 }
+
+// findCycle returns a cycle that would keep the graph from ending, or nil. It runs Kahn's algorithm
+// over these orders:
+//
+//   - A node starts before it ends.
+//   - A batch starts before its members start, and ends after they have ended.
+//   - A parent ends before its child starts.
+func (b *Builder) findCycle(children adjacency) *CycleError {
+	n := int32(len(b.batchOf))
 	ids := make([]int32, n-1)
 	for i := range ids {
 		ids[i] = int32(i) + 1
 	}
-	members := index(b.batch[1:], ids, int(n))
-	waits := make([]int32, 2*n)
-	for id := int32(0); id < n; id++ {
+	members := newAdjacency(b.batchOf[1:], ids, int(n))
+
+	waitsFor := make([]int32, 2*n) // by vertex, how many of its predecessors have not been reached
+	for id := range n {
 		if id > 0 {
-			waits[2*id] = 1 // for the start of its batch
+			waitsFor[startOf(id)] = 1 // the start of its batch
 		}
-		waits[2*id+1] = 1 + int32(len(members.of(id)))
+		waitsFor[endOf(id)] = 1 + int32(len(members.of(id)))
 	}
-	for _, c := range b.child {
-		waits[2*c]++
+	for _, child := range b.edgeChild {
+		waitsFor[startOf(child)]++
 	}
-	queue := make([]int32, 1, 2*n)
-	happens := func(event int32) {
-		waits[event]--
-		if waits[event] == 0 {
-			queue = append(queue, event)
+
+	reached := append(make([]vertex, 0, 2*n), startOf(int32(Root)))
+	countDown := func(v vertex) {
+		waitsFor[v]--
+		if waitsFor[v] == 0 {
+			reached = append(reached, v)
 		}
 	}
-	for head := 0; head < len(queue); head++ {
-		event := queue[head]
-		id := event / 2
-		if event%2 == 0 {
-			happens(event + 1)
-			for _, m := range members.of(id) {
-				happens(2 * m)
+	for i := 0; i < len(reached); i++ {
+		id := reached[i].node()
+		if !reached[i].isEnd() {
+			countDown(endOf(id))
+			for _, member := range members.of(id) {
+				countDown(startOf(member))
 			}
 			continue
 		}
 		if id > 0 {
-			happens(2*b.batch[id] + 1)
+			countDown(endOf(b.batchOf[id]))
 		}
-		for _, c := range out.of(id) {
-			happens(2 * c)
+		for _, child := range children.of(id) {
+			countDown(startOf(child))
 		}
 	}
-	if len(queue) == int(2*n) || faulty(faultPlainCycles) && members.first[n] > members.first[1] {
+	hasNestedNodes := members.offsets[n] > members.offsets[1]
+	if len(reached) == int(2*n) || faulty(faultCyclesIgnored) && hasNestedNodes {
 		return nil
 	}
-	return b.describe(waits, members)
+	return b.traceCycle(waitsFor, members)
 }
 
-// describe walks back from an event that never happens through others that
-// never happen until it comes upon one again.
-func (b *Builder) describe(waits []int32, members adjacency) *CycleError {
-	in := index(b.child, b.parent, len(b.batch))
-	at := int32(0)
-	for waits[at] == 0 {
-		at++
+// traceCycle walks backwards through the vertices that findCycle did not reach, until it comes to
+// one for the second time. The vertices in between are a cycle.
+func (b *Builder) traceCycle(waitsFor []int32, members adjacency) *CycleError {
+	parents := newAdjacency(b.edgeChild, b.edgeParent, len(b.batchOf))
+	var v vertex
+	for waitsFor[v] == 0 {
+		v++
 	}
-	place := make(map[int32]int)
-	var path []int32
+	indexInPath := make(map[vertex]int)
+	var path []vertex
 	for {
-		if from, ok := place[at]; ok {
-			path = path[from:]
+		if first, visited := indexInPath[v]; visited {
+			path = path[first:]
 			break
 		}
-		place[at] = len(path)
-		path = append(path, at)
-		at = b.stuckBefore(at, waits, members, in)
+		indexInPath[v] = len(path)
+		path = append(path, v)
+		v = b.unreachedPredecessor(v, waitsFor, members, parents)
 	}
 	cycle := &CycleError{Steps: make([]CycleStep, len(path))}
-	for i, event := range path {
-		id := event / 2
-		cycle.Steps[len(path)-1-i] = CycleStep{Node: ID(id), Path: b.path(id), Kind: b.KindName(b.kind[id]), Ends: event%2 == 1}
+	for i, v := range path {
+		id := v.node()
+		cycle.Steps[len(path)-1-i] = CycleStep{Node: ID(id), Path: b.path(id), Kind: b.KindName(b.kindOf[id]), Ends: v.isEnd()}
 	}
 	return cycle
 }
 
-// stuckBefore gives an event that must come before another and never happens.
-// An end prefers its members over its own start: the cycle is the shorter.
-func (b *Builder) stuckBefore(event int32, waits []int32, members, in adjacency) int32 {
-	id := event / 2
-	if event%2 == 1 {
-		for _, m := range members.of(id) {
-			if waits[2*m+1] > 0 {
-				return 2*m + 1
+// unreachedPredecessor returns a vertex that must come before v, and that findCycle did not reach.
+// For an end, it prefers the end of a member to the node's own start, since that makes the cycle shorter.
+func (b *Builder) unreachedPredecessor(v vertex, waitsFor []int32, members, parents adjacency) vertex {
+	id := v.node()
+	if v.isEnd() {
+		for _, member := range members.of(id) {
+			if waitsFor[endOf(member)] > 0 {
+				return endOf(member)
 			}
 		}
-		return event - 1
+		return startOf(id)
 	}
-	for _, p := range in.of(id) {
-		if waits[2*p+1] > 0 {
-			return 2*p + 1
+	for _, parent := range parents.of(id) {
+		if waitsFor[endOf(parent)] > 0 {
+			return endOf(parent)
 		}
 	}
-	return 2 * b.batch[id]
+	return startOf(b.batchOf[id])
 }

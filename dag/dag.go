@@ -1,9 +1,9 @@
-// Package dag holds the rules of graphs as pure values: what may be built, what
-// an ended node sets free, when a batch ends and how, what a cancel, a retry or
-// an append changes. It knows no database, no clock and no context; it starts
-// no goroutine. The engine's store loads the part of a graph that an event
-// touches into a Region, asks Decide, and writes what it answers; the tests
-// of users run whole graphs through the same rules.
+// Package dag holds the rules of graphs: which graphs are valid, which nodes an end releases or
+// skips, when and how a batch ends, and what a cancel, a retry or an append changes.
+//
+// The rules are pure functions. They use no database, clock or context, and start no goroutine.
+// The engine's store loads the part of a graph that an event touches into a Region, calls Decide,
+// and writes the changes. Users' tests run whole graphs through the same rules.
 package dag
 
 // ID is the number of a node in its workflow. The root batch, which is the
@@ -16,7 +16,7 @@ const Root ID = 0
 // NoBatch is the container of the root.
 const NoBatch ID = -1
 
-// Outcome is how a node ended, and, added up, a set of outcomes.
+// Outcome is how a node ended. A sum of outcomes is a set of them.
 type Outcome uint8
 
 // The outcomes. They are bits: an edge's condition is a sum of them.
@@ -35,7 +35,10 @@ const (
 	NotSucceeded = Failed | Cancelled | Skipped
 )
 
-// State of a node in its present life.
+// isCondition reports whether o is valid as the condition of an edge.
+func (o Outcome) isCondition() bool { return o != None && o&^Always == 0 }
+
+// State is how far a node has come in its present life. Each retry gives it a new life.
 type State uint8
 
 const (
@@ -48,24 +51,25 @@ const (
 	Ended
 )
 
-// Tolerance is how many direct members of a batch may fail (or be cancelled).
+// Tolerance is how many direct members of a batch may fail or be cancelled.
 // The zero value tolerates none. At most one field is set.
 type Tolerance struct {
 	Count   int32
 	Percent float64 // of all direct members, 0 to 100
 }
 
-// Edge is a continuation: Child waits for Parent. It fires when the parent
-// ends in an outcome of On, else it dies.
+// Edge makes Child wait for Parent. The edge fires if the parent ends with one of the
+// outcomes in On. Otherwise it dies.
 type Edge struct {
 	Parent, Child ID
 	On            Outcome
 }
 
-// Cascade is what a batch with many members has still to hand down to them, in
-// chunks, from a durable cursor.
+// Cascade is a start, skip or cancel that a large batch has yet to pass on to its members.
+// The caller keeps a cursor over the members, and sends them in chunks, as Step events.
 type Cascade uint8
 
+// The cascades. CascadeCancel spares cleanup nodes, and CascadeForceCancel does not.
 const (
 	NoCascade Cascade = iota
 	CascadeStart
@@ -77,48 +81,60 @@ const (
 // Node is what the rules know of one node.
 type Node struct {
 	ID      ID
-	Batch   ID // container; NoBatch for the root
+	Batch   ID // the batch or flow that the node is in; NoBatch for the root
 	IsBatch bool
 
-	Hold    bool // edges that would die by its failure stay open
-	Cleanup bool // follows its edges even inside a cancelled batch
-	Open    bool // batch: does not end until sealed
-	Wait    bool // job: waits for a signal, a decision or a time, and no worker runs it
-	Flow    bool // job: it holds nodes of its own, and waits for them without a worker
-	Call    bool // it lies directly in a flow
-	Filling bool // batch: does not start until its flow has added all of it
+	Hold    bool // if the node fails, the edges that would die stay open
+	Cleanup bool // the node follows its edges even inside a cancelled batch
+	Open    bool // the batch does not end until it is sealed
+	Wait    bool // the job waits for a signal, a decision or a time, and no worker runs it
+	Flow    bool // the job holds nodes of its own, and waits for them without a worker
+	Call    bool // the node lies directly in a flow
+	Filling bool // the batch does not start until its flow has added all of its members
 
-	State     State
-	Outcome   Outcome // of an ended node
-	Released  bool    // was released in this life (also of ended nodes)
-	Cancelled bool    // batch: marked cancelled; job: its running attempt was told
-	Running   bool    // job: a session holds, or may hold, a lease
-	Withdrawn bool    // wait: skipped, as its children went on without it; it counts as never released
-	LeftOut   bool    // job: it never starts again; batch other than the root: a member was skipped for that reason
-	Life      int32   // raised by each reset of a retry
+	State   State
+	Outcome Outcome // None until the node has ended
+	// Released says that the node was released in this life. It stays set when the node ends.
+	Released bool
+	// Cancelled says of a batch that it was cancelled, of a running job that it was asked to
+	// stop, and of a flow that it was cancelled with force. The node may not have ended yet.
+	Cancelled bool
+	// Running says that a session holds, or may hold, a lease on the job.
+	Running bool
+	// Withdrawn says that the wait was skipped because its children went on without it.
+	// It then counts as never released.
+	Withdrawn bool
+	// LeftOut says of a job that it never starts again. Of a batch other than the root, it
+	// says that a member was skipped for that reason.
+	LeftOut bool
+	// Life rises each time a retry resets the node.
+	Life int32
 
-	Begun    bool // flow: a round has stored something, so there may be work to undo
-	Stopping bool // flow: it was cancelled, and has to undo its work
-	Parked   bool // flow: it is released, but not due until something wakes it
-	Awaits   ID   // parked flow: the call whose end wakes it, or AnyCall; 0: none
-	Used     bool // call: its flow has acted on its outcome, which a retry therefore leaves alone
+	Begun    bool // a round of the flow has stored something, so there may be work to undo
+	Stopping bool // the flow was cancelled without force, and has to undo its work
+	Parked   bool // the flow is released, but not due until something wakes it
+	Awaits   ID   // the call whose end wakes the parked flow, or AnyCall, or 0 if no call does
+	Used     bool // the flow has acted on the outcome of this call, so a retry leaves it alone
 
-	// Need and Slack mean something only while the node is blocked: edges that
-	// must still fire, and edges that may still die (I2).
+	// Need is how many edges must still fire, and Slack how many may still die (I2).
+	// They mean something only while the node is blocked.
 	Need, Slack int32
-	// Join is k of "at least k of n"; 0 means all. It stays over all lives.
+	// Join is how many of the edges into the node must fire. If it is 0, all must. A retry keeps it.
 	Join int32
 	// HasChildren is false only if no edge leaves the node.
 	HasChildren bool
-	// ReleasedBy is the parent whose end released it; 0: none.
+	// ReleasedBy is the parent whose end released the node, or 0 if no parent did.
 	ReleasedBy ID
 
-	// Of batches: the range of the numbers of all members, nested ones inside
-	// (empty: Hi < Lo), direct members in all, and by outcome (I3). Of a flow, Total
-	// counts the calls that have not ended.
-	Lo, Hi                                            ID
-	Total                                             int32
+	// Lo and Hi are the first and the last number of the nodes in a batch, at any depth.
+	// If the batch is empty, Hi is less than Lo.
+	Lo, Hi ID
+	// Total is the number of a batch's direct members, or of a flow's calls that have not ended.
+	Total int32
+	// These count a batch's direct members by their outcomes (I3).
 	NumSucceeded, NumFailed, NumCancelled, NumSkipped int32
-	Tolerance                                         Tolerance
-	Cascade                                           Cascade // pending on this batch
+
+	Tolerance Tolerance
+	// Cascade is what the batch has yet to pass on to its members.
+	Cascade Cascade
 }

@@ -1,38 +1,40 @@
 package dag
 
-// drop ends all of the nodes before anything settles, so that none of them releases another.
-func (d *decider) drop(ids []ID) {
-	var gone []int32
-	for _, id := range ids {
-		s, ok := d.find(id)
-		if !ok {
+// applyDrop skips the jobs and waits that are no longer wanted. It ends all of them before
+// anything settles, so that none of them releases another.
+func (d *decider) applyDrop(e *Event) {
+	var dropped []nodeIndex
+	for _, id := range e.Members {
+		node, loaded := d.require(id)
+		if !loaded {
 			continue
 		}
-		n := &d.nodes[s]
-		if n.IsBatch || n.Running || n.State == Ended && n.Outcome == Succeeded || d.enclosed(s) != nil {
+		n := &d.nodes[node]
+		succeeded := n.State == Ended && n.Outcome == Succeeded
+		if n.IsBatch || n.Running || succeeded || d.checkNotInCancelledBatch(node) != nil {
 			continue
 		}
-		if n.LeftOut && !n.passed() {
-			d.touch(s).LeftOut = false // or its edges would take the skip for a success
+		if n.LeftOut && !n.skippedAsLeftOut() {
+			d.edit(node).LeftOut = false // or its edges would take the skip for a success
 		}
-		gone = append(gone, s)
+		dropped = append(dropped, node)
 		if n.State == Ended && n.Outcome != Skipped {
-			d.reset(s, false)
+			d.reset(node)
 		}
 	}
-	d.closeOver()
-	for _, s := range gone {
-		if d.nodes[s].State != Ended {
-			d.marks[s] &^= markReleased
-			d.endByRule(s, Skipped)
+	d.reopenDependents()
+	for _, node := range dropped {
+		if d.nodes[node].State != Ended {
+			d.marks[node] &^= markReleased
+			d.endByRule(node, Skipped)
 		}
-		if !d.nodes[s].Released {
-			d.touch(s).Released = true // or a retry of its parent would take the skip back
+		if !d.nodes[node].Released {
+			d.edit(node).Released = true // or a retry of its parent would take the skip back
 		}
 	}
 }
 
-// dropped reports whether a node was skipped by Drop.
-func (n *Node) dropped() bool {
+// skippedByDrop reports whether a node was skipped by a Drop event.
+func (n *Node) skippedByDrop() bool {
 	return n.Outcome == Skipped && n.Released && !n.IsBatch && !n.LeftOut
 }

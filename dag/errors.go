@@ -6,17 +6,17 @@ import (
 )
 
 var (
-	// ErrRefused: the state of the graph does not allow the event. Nothing has
-	// changed.
+	// ErrRefused means that the state of the graph does not allow the event. Nothing has changed.
 	ErrRefused = errors.New("refused")
-	// ErrInvalid: the event or the graph is at fault, whatever the state.
+	// ErrInvalid means that the event or the graph is wrong, whatever the state.
 	ErrInvalid = errors.New("invalid")
 )
 
-// GoneOnError refuses to take back the outcome of a call, because its flow has gone on after it and has ended. It wraps ErrRefused.
+// GoneOnError refuses to take back the outcome of a call, because its flow has acted on that outcome
+// and has ended since. It wraps ErrRefused.
 type GoneOnError struct {
 	Call, Flow ID
-	// Fact is the text of the error up to its last advice, for callers that know a better one.
+	// Fact is the text of the error without its last advice, so that a caller can add other advice.
 	Fact string
 }
 
@@ -36,8 +36,8 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }
 
-// noun names a node for a sentence.
-func noun(n *Node) string {
+// label returns how an error message refers to a node, such as "batch 7".
+func label(n *Node) string {
 	switch {
 	case n.ID == Root && n.IsBatch:
 		return "the workflow"
@@ -49,7 +49,7 @@ func noun(n *Node) string {
 	return fmt.Sprintf("job %d", n.ID)
 }
 
-// String gives the outcome in words; sets are joined by "|".
+// String returns the outcome in words; sets are joined by "|".
 func (o Outcome) String() string {
 	if o == None {
 		return "none"
@@ -66,7 +66,7 @@ func (o Outcome) String() string {
 	return text
 }
 
-// String gives the state in a word.
+// String returns the state in a word.
 func (s State) String() string {
 	switch s {
 	case Blocked:

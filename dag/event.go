@@ -1,117 +1,145 @@
 package dag
 
-// CascadeLimit is the number of members from which a batch hands an event down
-// in chunks instead of in the deciding transaction.
-const CascadeLimit = 2000
-
-// Kind of an Event.
+// Kind says what an Event does. The comments of the kinds name the fields of Event that they use.
 type Kind uint8
 
 const (
-	// Report ends a released job with Outcome.
+	// Report ends the released job Node with Outcome.
 	Report Kind = iota
-	// Cancel ends or marks Node and what is inside it. Force: cleanup nodes too.
+	// Cancel cancels Node and what is inside it. With Force, cleanup nodes are cancelled too,
+	// and flows get no round to undo their work.
 	Cancel
-	// Retry takes the outcome of Node back. Downstream: also what ran after it,
-	// and Node may be a wait that has succeeded.
+	// Retry takes the outcome of Node back. With Downstream, it also takes back what ran after
+	// Node, and Node may be a wait that has succeeded. With Force, Node may be a flow that has succeeded.
 	Retry
-	// Dismiss declares a failed or cancelled job succeeded.
+	// Dismiss declares the failed or cancelled job Node succeeded.
 	Dismiss
-	// GiveUp ends the hold of Node.
+	// GiveUp ends the hold of Node, so that its failure lets its edges die.
 	GiveUp
-	// Seal closes an open batch.
+	// Seal closes the open batch Node, so that it can end.
 	Seal
-	// Append adds New nodes with their Edges to batch Node.
+	// Append adds the nodes New, with their Edges, to the batch Node. AddedBy sets Force.
 	Append
-	// Step goes on with the cascade of batch Node for the direct members listed
-	// in Members; those that have ended may be left out. Last says that none are
-	// left after them.
+	// Step advances the cascade of the batch Node over the direct members in Members. Those that
+	// have ended may be omitted. It has nothing to do with the steps of handlers and flows.
 	Step
-	// Settle looks at Node again: an empty batch that was released at submit, a
-	// blocked node whose counters allow its release.
+	// Settle starts or ends Node if it is ready for that, such as an empty batch that was
+	// released at submit, or a blocked node whose counters allow its release.
 	Settle
 	// Drop skips the jobs and waits in Members that are no longer wanted, also those
 	// that have failed or were cancelled. What has succeeded or is running stays, and so
 	// does what lies in a cancelled batch. Only a Retry with Downstream brings them back.
 	Drop
-	// Call adds New nodes with their Edges for the running flow Flow. Node is that flow, or a
+	// Call adds the nodes New, with their Edges, for the running flow Flow. Node is that flow, or a
 	// batch that it is filling.
 	Call
 	// Filled lets the batch Node start, which was added with Filling.
 	Filled
-	// Use marks the calls Members of the flow Node as used.
+	// Use says that the flow Node has acted on the outcomes of the calls in Members.
 	Use
-	// Park ends a round of the flow Node, which then waits for one of the calls Members; AnyCall
+	// Park ends a round of the flow Node, which then waits for one of the calls in Members; AnyCall
 	// may be among them. With Force, the next round is due at once.
 	Park
 	// Wake makes the flow Node due if it is parked. With Force, it does so for any flow that is
 	// not Running.
 	Wake
-	// LeaveOut marks the job Node for good. It is skipped instead of started, and a running one is told to stop.
+	// LeaveOut marks the job Node for good. It is skipped instead of started, and a running one is asked to stop.
 	LeaveOut
 )
 
 // Event is something that happened to a graph.
 type Event struct {
-	Kind       Kind
-	Node       ID
-	Outcome    Outcome // Report
-	Force      bool    // Cancel; Append: see AddedBy; Retry: also a flow that has succeeded
-	Fresh      bool    // Retry: flows are to forget their calls, so those are not taken back
-	Flow       ID      // Call
-	Downstream bool    // Retry
-	New        []Node  // Append: ID, Batch, IsBatch, options, Join, Lo/Hi/Total; numbered from the workflow's next number
-	Edges      []Edge  // Append: only into new nodes
-	Inside     bool    // Append by a running job of the batch (returned graph, AddNow): without Force dropped, not refused, if the batch is cancelled
-	Members    []ID    // Step, Drop, Use, Park
-	Last       bool    // Step
+	Kind Kind
+	// Node is the node that the event is about.
+	Node ID
+	// Outcome is the outcome of a Report.
+	Outcome Outcome
+	// Force has a meaning for Cancel, Retry, Append, Park and Wake; see these kinds.
+	Force bool
+	// Fresh makes a Retry leave the calls of flows as they are, because the flows are to forget them.
+	Fresh bool
+	// Flow is the flow that makes a Call.
+	Flow ID
+	// Downstream makes a Retry take back what ran after Node too.
+	Downstream bool
+	// New are the nodes of an Append or Call, in depth-first order, and numbered from the
+	// workflow's next number. Graph.Grow makes them.
+	New []Node
+	// Edges are the edges of an Append or Call. They all lead to nodes in New.
+	Edges []Edge
+	// Inside says that an Append comes from a running job of the batch. If the batch is
+	// cancelled, the event is dropped instead of refused. With Force, see AddedBy.
+	Inside bool
+	// Members are the nodes of a Step, Drop, Use or Park.
+	Members []ID
+	// Last says that no members are left after those of this Step.
+	Last bool
 }
 
-// OtherInputs reports whether a job that had been released begins anew from its edges: it waits
-// for its parents again, or they have released it anew. was is the job before the decision.
-func (c *Change) OtherInputs(was *Node) bool {
-	return c.Reset && was.Outcome != Skipped && c.Node.Outcome != Succeeded &&
-		(was.Outcome == Succeeded || was.Released && (!c.Node.Released || c.Released))
+// Decision is the answer of the rules to events.
+type Decision struct {
+	// Changes has each changed node once, in ascending order of their numbers. It is empty while
+	// something is missing.
+	//
+	// A change without a flag only has new values in its Node, which may have ended long ago.
+	// Reset with an ended Node means that the row in the history gets another outcome, as after
+	// a dismissal, or for a retried node that ends at once.
+	// A pending cascade is over when Node.Cascade is NoCascade.
+	Changes []Change
+	Missing Missing
+	// Dropped are the positions of the Append and Call events whose nodes were not added,
+	// because the batch that they were to go into is cancelled.
+	Dropped []int
 }
 
 // Change is what a Decision does to one node.
 type Change struct {
-	Node     Node // as it is now
-	New      bool // appended by this decision
-	Released bool // released by this decision: a job becomes available, a batch runs
-	Ended    bool // ended by this decision, by the rules (not the Report itself): skipped, cancelled, or a batch's outcome
-	Reset    bool // a retry took it back: a job that had ended moves from the history to the open jobs
-	Told     bool // a running job that is to be told to cancel
-	Woken    bool // a released flow is due now
-	Cascade  bool // Node.Cascade was started by this decision: its cursor begins at the first member, also if one of that kind was pending
+	// Node is the node after the decision.
+	Node Node
+	// New says that the decision has added the node.
+	New bool
+	// Released says that the decision has released the node: a job becomes available, a batch runs.
+	Released bool
+	// Ended says that the rules have ended the node: it was skipped or cancelled, or is a batch
+	// whose members have ended. It is not set for the job of a Report.
+	Ended bool
+	// Reset says that a retry took the node back. A job that had ended moves from the history to the open jobs.
+	Reset bool
+	// Told says that the job is running, and that its worker must be asked to cancel it.
+	Told bool
+	// Woken says that the node is a released flow whose next round is due now.
+	Woken bool
+	// Cascade says that the decision has started Node.Cascade. Its cursor begins at the first
+	// member, even if a cascade of that kind was pending.
+	Cascade bool
+}
+
+// OtherInputs reports whether a job that had been released may now get other results from its parents:
+// it waits for them again, or they have released it again. was is the job before the decision.
+func (c *Change) OtherInputs(was *Node) bool {
+	if !c.Reset || was.Outcome == Skipped || c.Node.Outcome == Succeeded {
+		return false
+	}
+	blockedAgain := !c.Node.Released
+	return was.Outcome == Succeeded || was.Released && (blockedAgain || c.Released)
 }
 
 // Missing is what has to be loaded before an event can be decided.
 type Missing struct {
-	Nodes    []ID // these nodes
-	Out      []ID // all edges out of these nodes, and their children as nodes
-	In       []ID // all edges into these nodes, and their parents as nodes
-	Members  []ID // all direct members of these batches, as nodes; of a flow, the calls that have not ended will do
-	Troubled []ID // the direct members of these batches that are batches, or ended other than succeeded
+	// Nodes need Region.Put.
+	Nodes []ID
+	// Out are nodes that need Region.PutOut, and Put for their children.
+	Out []ID
+	// In are nodes that need Region.PutIn, and Put for their parents.
+	In []ID
+	// Members are batches and flows that need Region.PutMembers, and Put for those members.
+	// Of a flow, the calls that have not ended are enough.
+	Members []ID
+	// Troubled are batches and flows that need Region.PutTroubled, and Put for those members.
+	Troubled []ID
 }
 
 // Empty reports whether nothing is missing.
 func (m Missing) Empty() bool {
 	return len(m.Nodes)+len(m.Out)+len(m.In)+len(m.Members)+len(m.Troubled) == 0
-}
-
-// Decision is the answer of the rules to events.
-type Decision struct {
-	// Changes, each node once, in ascending order of their numbers. Empty while
-	// something is missing.
-	//
-	// A change without a flag carries new counters or marks only, of an ended
-	// node too. Reset with an ended Node means that the row in the history
-	// takes another outcome in place (dismiss; a retried node that ends at once).
-	// A pending cascade is over when Node.Cascade is NoCascade.
-	Changes []Change
-	Missing Missing
-	// Dropped are the positions of Append events whose graph was dropped,
-	// because the batch they were to go into is cancelled.
-	Dropped []int
 }

@@ -1,13 +1,13 @@
 package dag
 
-// fault is a rule broken on purpose. The mutation test sets one at a time to
-// prove that cases and properties notice each of them; otherwise none is set.
+// fault names a way to break one rule on purpose. The mutation test plants one fault at a time,
+// to prove that the other tests notice each. Outside that test, none is planted.
 type fault uint8
 
 const (
 	faultNone fault = iota
-	faultGateIgnored
-	faultHopelessWaits
+	faultBatchReleaseIgnored
+	faultNegativeSlackIgnored
 	faultAllSkippedSucceeds
 	faultFailedBeatsCancel
 	faultToleranceFailedOnly
@@ -17,21 +17,22 @@ const (
 	faultHoldIgnored
 	faultOpenIgnored
 	faultNoUnskip
-	faultNoReopen
+	faultBatchNotReopened
 	faultNoRecount
-	faultNoUnskipInside
-	faultDownstreamKeeps
-	faultParentOutside
-	faultSettleBetween
+	faultMembersNotReopened
+	faultDownstreamNotReset
+	faultOutsideParentAllowed
+	faultSettleDuringReopen
 	faultJoinAllIsAny
-	faultPlainCycles
-	faultSkipsOverlooked
-	faultFateOverlooked
-	faultLoserWaits
-	faultLoserStaysOut
-	faults // how many
+	faultCyclesIgnored
+	faultDeadEdgeIntoBatchIgnored
+	faultInheritedOutcomeIgnored
+	faultLoserNotWithdrawn
+	faultLoserNotReopened
+	numFaults
 )
 
-var planted fault
+var plantedFault fault
 
-func faulty(f fault) bool { return planted == f }
+// faulty reports whether the mutation test has planted f.
+func faulty(f fault) bool { return plantedFault == f }

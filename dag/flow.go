@@ -6,230 +6,285 @@ package dag
 // AnyCall, in Node.Awaits, is the end of whichever call comes first.
 const AnyCall ID = -1
 
-// call adds the nodes of a flow's calls, or more nodes to a batch that the flow is filling.
-// If the flow has been cancelled, so are those that do not clean up.
-func (d *decider) call(i int, e *Event) error {
-	f, ok := d.find(e.Flow)
-	b, found := d.find(e.Node)
-	if !ok || !found {
+// applyCall adds the nodes of a flow's calls, or more nodes to a batch that the flow is filling.
+func (d *decider) applyCall(eventIndex int, e *Event) error {
+	flow, flowLoaded := d.require(e.Flow)
+	target, targetLoaded := d.require(e.Node)
+	if !flowLoaded || !targetLoaded {
 		return nil
 	}
-	if err := d.runningFlow(f); err != nil {
+	if err := checkFlowIsInRound(&d.nodes[flow]); err != nil {
 		return err
 	}
-	if b != f {
-		c, ok := d.callAround(b)
-		switch n := &d.nodes[c]; {
-		case !ok:
-			return nil
-		case !d.nodes[b].IsBatch || n.Batch != e.Flow || !n.Filling:
-			return refused("%s is not a batch that %s is filling", noun(&d.nodes[b]), noun(&d.nodes[f]))
-		case n.Cancelled || d.nodes[b].Cancelled:
-			d.dropped = append(d.dropped, i)
-			return nil
-		}
+	if target != flow {
+		return d.fillBatch(flow, target, eventIndex, e)
 	}
-	first := len(d.nodes)
-	if err := d.grow(b, e); err != nil || b != f {
+	firstNew := nodeIndex(len(d.nodes))
+	if err := d.addGraph(flow, e); err != nil {
 		return err
 	}
-	for s := int32(first); int(s) < len(d.nodes); s++ {
-		if flow, n := &d.nodes[f], &d.nodes[s]; n.Call && (flow.Cancelled || flow.Stopping && !n.Cleanup) {
-			d.bringDown(s, flow.Cancelled)
+	// A call that comes after a cancel is added and cancelled at once, so that the next round
+	// finds an answer for it. Only a cancel with force also reaches the calls that clean up.
+	f := &d.nodes[flow]
+	for node := firstNew; int(node) < len(d.nodes); node++ {
+		n := &d.nodes[node]
+		force := f.Cancelled
+		if n.Call && (force || f.Stopping && !n.Cleanup) {
+			d.cancelTree(node, force)
 		}
 	}
 	return nil
 }
 
-// runningFlow refuses what only a round of a flow can ask for.
-func (d *decider) runningFlow(s int32) error {
-	switch n := &d.nodes[s]; {
+// fillBatch adds the nodes of a Call event to a batch that a flow is filling, or to a batch inside
+// that one. If it has been cancelled meanwhile, the event is dropped.
+func (d *decider) fillBatch(flow, batch nodeIndex, eventIndex int, e *Event) error {
+	call, loaded := d.enclosingCall(batch)
+	if !loaded {
+		return nil
+	}
+	c := &d.nodes[call]
+	b := &d.nodes[batch]
+	if !b.IsBatch || c.Batch != e.Flow || !c.Filling {
+		return refused("%s is not a batch that %s is filling", label(b), label(&d.nodes[flow]))
+	}
+	if c.Cancelled || b.Cancelled {
+		d.droppedEvents = append(d.droppedEvents, eventIndex)
+		return nil
+	}
+	return d.addGraph(batch, e)
+}
+
+// checkFlowIsInRound returns an error unless n is a flow that is released and not parked.
+func checkFlowIsInRound(n *Node) error {
+	switch {
 	case !n.Flow:
-		return invalid("%s is not a flow", noun(n))
+		return invalid("%s is not a flow", label(n))
 	case n.State != Released || n.Parked:
-		return refused("%s is not running", noun(n))
+		return refused("%s is not running", label(n))
 	}
 	return nil
 }
 
-// callAround returns the nearest call that is or holds a node, or else the root.
-func (d *decider) callAround(s int32) (int32, bool) {
-	for !d.nodes[s].Call && d.nodes[s].Batch != NoBatch {
-		b, ok := d.find(d.nodes[s].Batch)
-		if !ok {
-			return s, false
+// enclosingCall returns the nearest call that is or holds a node. If there is none, it returns the root.
+func (d *decider) enclosingCall(node nodeIndex) (call nodeIndex, loaded bool) {
+	for !d.nodes[node].Call && d.nodes[node].Batch != NoBatch {
+		batch, loaded := d.require(d.nodes[node].Batch)
+		if !loaded {
+			return node, false
 		}
-		s = b
+		node = batch
 	}
-	return s, true
+	return node, true
 }
 
-// filled lets a batch start that its flow has filled.
-func (d *decider) filled(e *Event) {
-	if s, ok := d.find(e.Node); ok && d.nodes[s].Filling && !d.nodes[s].Cancelled {
-		d.touch(s).Filling = false
-		d.push(s)
+// applyFilled lets a batch start, now that its flow has added all of its members.
+func (d *decider) applyFilled(e *Event) {
+	batch, loaded := d.require(e.Node)
+	if loaded && d.nodes[batch].Filling && !d.nodes[batch].Cancelled {
+		d.edit(batch).Filling = false
+		d.enqueue(batch)
 	}
 }
 
-// use marks calls on whose outcome their flow has acted.
-func (d *decider) use(e *Event) error {
+// applyUse marks the calls on whose outcome a flow has acted.
+func (d *decider) applyUse(e *Event) error {
 	for _, id := range e.Members {
-		s, ok := d.find(id)
-		switch {
-		case !ok:
-		case d.nodes[s].Batch != e.Node || !d.nodes[s].Call:
-			return invalid("%s is not a call of flow %d", noun(&d.nodes[s]), e.Node)
-		case !d.nodes[s].Used:
-			d.touch(s).Used = true
+		call, loaded := d.require(id)
+		if !loaded {
+			continue
+		}
+		c := &d.nodes[call]
+		if c.Batch != e.Node || !c.Call {
+			return invalid("%s is not a call of flow %d", label(c), e.Node)
+		}
+		if !c.Used {
+			d.edit(call).Used = true
 		}
 	}
 	return nil
 }
 
-// park ends a round. The flow waits, unless what it would wait for has happened.
-func (d *decider) park(e *Event) error {
-	s, ok := d.find(e.Node)
-	if !ok {
+// applyPark ends a round. The flow then waits, unless a call that it would wait for has already ended.
+func (d *decider) applyPark(e *Event) error {
+	flow, loaded := d.require(e.Node)
+	if !loaded {
 		return nil
 	}
-	if err := d.runningFlow(s); err != nil {
+	if err := checkFlowIsInRound(&d.nodes[flow]); err != nil {
 		return err
 	}
-	awaits, happened := ID(0), e.Force
-	for _, id := range e.Members {
+	awaits, alreadyEnded, err := d.awaitedCall(flow, e.Members)
+	if err != nil {
+		return err
+	}
+	f := d.edit(flow)
+	f.Running = false
+	f.Parked = true
+	if f.Cancelled { // it gets no further round, and only waits for all of its calls to end
+		f.Awaits = 0
+		d.enqueue(flow)
+		return nil
+	}
+	f.Awaits = awaits
+	if alreadyEnded || e.Force {
+		d.wakeFlow(flow)
+	}
+	return nil
+}
+
+// awaitedCall returns the value of Node.Awaits for a flow that waits for one of the calls, and
+// whether one of them has already ended. Several calls become AnyCall: a round too many does no harm.
+func (d *decider) awaitedCall(flow nodeIndex, calls []ID) (awaits ID, alreadyEnded bool, err error) {
+	f := &d.nodes[flow]
+	for _, id := range calls {
 		if id == AnyCall {
-			awaits, happened = AnyCall, happened || d.nodes[s].Total == 0
+			awaits = AnyCall
+			alreadyEnded = alreadyEnded || f.Total == 0
 			continue
 		}
-		m, ok := d.find(id)
-		if !ok {
+		call, loaded := d.require(id)
+		if !loaded {
 			continue
 		}
-		if d.nodes[m].Batch != e.Node {
-			return invalid("%s is not a call of flow %d", noun(&d.nodes[m]), e.Node)
+		c := &d.nodes[call]
+		if c.Batch != f.ID {
+			return 0, false, invalid("%s is not a call of flow %d", label(c), f.ID)
 		}
-		happened = happened || d.nodes[m].State == Ended
+		alreadyEnded = alreadyEnded || c.State == Ended
 		if awaits == 0 {
 			awaits = id
 		} else {
 			awaits = AnyCall
 		}
 	}
-	n := d.touch(s)
-	n.Running, n.Parked, n.Awaits = false, true, awaits
-	if n.Cancelled { // it only waits for all of its calls to end
-		n.Awaits = 0
-		d.push(s)
-	} else if happened {
-		d.wake(s)
-	}
-	return nil
+	return awaits, alreadyEnded, nil
 }
 
-// wake makes a flow due for its next round, if it is not in one.
-func (d *decider) wake(s int32) {
-	if n := &d.nodes[s]; !n.Flow || n.State != Released || n.Running || n.Cancelled {
+func (d *decider) applyWake(e *Event) {
+	if flow, loaded := d.require(e.Node); loaded && (e.Force || d.nodes[flow].Parked) {
+		d.wakeFlow(flow)
+	}
+}
+
+// wakeFlow makes a flow due for its next round, unless it is in one or was cancelled with force.
+func (d *decider) wakeFlow(flow nodeIndex) {
+	if n := &d.nodes[flow]; !n.Flow || n.State != Released || n.Running || n.Cancelled {
 		return
 	}
-	n := d.touch(s)
-	n.Parked, n.Awaits = false, 0
-	d.marks[s] |= markWoken
+	f := d.edit(flow)
+	f.Parked = false
+	f.Awaits = 0
+	d.marks[flow] |= markWoken
 }
 
-// callEnded counts the end of a call in its flow.
-func (d *decider) callEnded(f int32, call ID) {
-	n := d.touch(f)
-	n.Total--
+// countEndOfCall counts the end of a call in its flow, and wakes the flow if it waits for that call.
+func (d *decider) countEndOfCall(flow nodeIndex, call ID) {
+	f := d.edit(flow)
+	f.Total--
 	switch {
-	case n.Cancelled:
-		d.push(f)
-	case n.Parked && (n.Awaits == call || n.Awaits == AnyCall):
-		d.wake(f)
+	case f.Cancelled:
+		d.enqueue(flow) // it ends with its last call
+	case f.Parked && (f.Awaits == call || f.Awaits == AnyCall):
+		d.wakeFlow(flow)
 	}
 }
 
-// stopFlow cancels the calls of a flow that has begun. The flow then gets a round to undo its
-// work. With force it gets none, and ends when its calls have.
-func (d *decider) stopFlow(s int32, force bool) {
-	if n := &d.nodes[s]; n.Cancelled || n.Stopping && !force {
+// beginCancelOfFlow puts the calls of a flow that has begun on the stack of cancelTree. The flow then
+// gets a round to undo its work. With force it gets none, and ends when its calls have.
+func (d *decider) beginCancelOfFlow(flow nodeIndex, force bool) {
+	if n := &d.nodes[flow]; n.Cancelled || n.Stopping && !force {
 		return
 	}
-	n := d.touch(s)
+	f := d.edit(flow)
 	switch {
 	case !force:
-		n.Stopping = true
-		d.wake(s)
-	case n.Running:
-		n.Cancelled = true
-		d.marks[s] |= markTold
+		f.Stopping = true
+		d.wakeFlow(flow)
+	case f.Running:
+		f.Cancelled = true
+		d.marks[flow] |= markCancelRequest
 	default:
-		n.Cancelled, n.Parked, n.Awaits = true, true, 0
-		d.marks[s] &^= markWoken
-		d.push(s)
+		f.Cancelled = true
+		f.Parked = true
+		f.Awaits = 0
+		d.marks[flow] &^= markWoken
+		d.enqueue(flow)
 	}
-	stored, appended := d.membersOf(s)
-	for _, list := range [...][]ID{stored, appended} {
-		for _, id := range list {
-			if m, ok := d.find(id); ok {
-				d.bringDownMember(m, force)
-			}
+	d.stackMembersForCancel(flow, force)
+}
+
+// checkNoFlowHasActedOn refuses to take back an outcome on which a flow may have acted: that of a
+// call, or of a node in a call that has ended. It allows it if the flow has ended because of that failure.
+//
+// The refusal is about the outermost flow that objects, since that flow would also refuse what a
+// refusal about an inner one advises.
+func (d *decider) checkNoFlowHasActedOn(node nodeIndex) error {
+	var refusal error
+	for inner := node; ; {
+		call, loaded := d.enclosingCall(inner)
+		if !loaded || !d.nodes[call].Call {
+			return refusal
 		}
+		c := &d.nodes[call]
+		if call != node && c.State != Ended {
+			return refusal // no flow has seen an outcome that depends on the node
+		}
+		flow, loaded := d.require(c.Batch)
+		if !loaded {
+			return refusal
+		}
+		if err := checkFlowHasNotActed(&d.nodes[flow], c, &d.nodes[node]); err != nil {
+			refusal = err
+		}
+		inner = flow
 	}
 }
 
-// settled refuses to take back an outcome on which a flow may have acted: that of a call, or of a
-// node in a call that has ended. It is allowed if the flow has ended because of that failure.
-// The refusal is about the outermost such flow, since that one would refuse any advice about the others.
-func (d *decider) settled(s int32) (refusal error) {
-	for at := s; ; {
-		c, ok := d.callAround(at)
-		if !ok || !d.nodes[c].Call || c != s && d.nodes[c].State != Ended {
-			return refusal
-		}
-		at, ok = d.find(d.nodes[c].Batch)
-		if !ok {
-			return refusal
-		}
-		call, flow := &d.nodes[c], &d.nodes[at]
-		beforeAdvice := ";"
-		if call.Outcome != Succeeded && (call.Flow || d.nodes[s].Flow) {
-			beforeAdvice = "; if it has a mark, undo its work by hand and then dismiss the mark; otherwise"
-		}
-		switch {
-		case flow.State != Ended:
-			refusal = refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it ends",
-				noun(call), noun(flow), beforeAdvice)
-		case call.Used || flow.Outcome&(Failed|Cancelled) == 0 || !flow.Released || call.Outcome == Succeeded:
-			refusal = &GoneOnError{Call: call.ID, Flow: flow.ID, Fact: noun(call) + " is a call of " + noun(flow) + ", which has gone on after it" + beforeAdvice}
-		}
+// checkFlowHasNotActed returns a refusal unless a flow has ended because of the failure or cancel
+// of this call. retried is the node that the command names: the call, or a node inside it.
+func checkFlowHasNotActed(flow, call, retried *Node) error {
+	beforeAdvice := ";"
+	if call.Outcome != Succeeded && (call.Flow || retried.Flow) {
+		beforeAdvice = "; if it has a mark, undo its work by hand and then dismiss the mark; otherwise"
 	}
+	if flow.State != Ended {
+		return refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it ends",
+			label(call), label(flow), beforeAdvice)
+	}
+	endedByThisCall := flow.failedOrCancelled() && flow.Released && !call.Used && call.Outcome != Succeeded
+	if !endedByThisCall {
+		fact := label(call) + " is a call of " + label(flow) + ", which has gone on after it" + beforeAdvice
+		return &GoneOnError{Call: call.ID, Flow: flow.ID, Fact: fact}
+	}
+	return nil
 }
 
 // reopenCalls takes back the failed and cancelled calls of the flows that a retry has reset,
 // except those on which they have acted.
 func (d *decider) reopenCalls() {
-	for len(d.flows) > 0 {
-		f := d.flows[len(d.flows)-1]
-		d.flows = d.flows[:len(d.flows)-1]
-		if n := &d.nodes[f]; n.State != Released || !n.Begun || n.Running {
-			continue
+	for len(d.resetFlows) > 0 {
+		flow := pop(&d.resetFlows)
+		if f := &d.nodes[flow]; f.State != Released || !f.Begun || f.Running {
+			continue // it waits for its parents again, has no calls, or is being dismissed
 		}
-		stored, _ := d.troubledOf(f)
-		for _, id := range stored {
-			m, ok := d.find(id)
-			if !ok {
+		calls, _ := d.retryCandidatesOf(flow)
+		for _, id := range calls {
+			call, loaded := d.require(id)
+			if !loaded {
 				continue
 			}
-			switch n := &d.nodes[m]; {
-			case n.Used || n.Filling || n.State != Ended || n.Outcome&(Failed|Cancelled) == 0:
-			case n.IsBatch:
-				d.resetTroubled(m)
-			default:
-				d.reset(m, false)
+			c := &d.nodes[call]
+			if c.Used || c.Filling || !c.failedOrCancelled() {
+				continue
+			}
+			if c.IsBatch {
+				d.resetFailuresIn(call)
+			} else {
+				d.reset(call)
 			}
 		}
-		d.unskipPassed()
-		d.closeOver()
+		d.unskipPending()
+		d.reopenDependents()
 	}
 }

@@ -2,29 +2,29 @@ package dag
 
 // Def describes a node of a graph that is to be submitted or appended.
 type Def struct {
-	Name    string // unique in its batch; empty: none
-	Kind    string // for the layout only
-	Batch   ID     // container; Root or a batch with a smaller number
+	Name    string // unique in its batch, unless it is empty
+	Kind    string // used only for the layout and in errors
+	Batch   ID     // the batch that it is in: Root, or a batch with a smaller number
 	IsBatch bool
 
-	Join    int32 // k of "at least k of n" edges; 0: all
-	Hold    bool
-	Cleanup bool
-	Wait    bool // jobs only: see Node.Wait
-	Flow    bool // jobs only: see Node.Flow
+	Join    int32 // see Node.Join
+	Hold    bool  // see Node.Hold
+	Cleanup bool  // see Node.Cleanup
+	Wait    bool  // jobs only: see Node.Wait
+	Flow    bool  // jobs only: see Node.Flow
 
 	Open      bool      // batches only
 	Tolerance Tolerance // batches only
 
-	// Parents and Children are the numbers of edges into and out of the node,
-	// as announced in a stream, in which edges follow all nodes. A Graph, which
-	// has its edges at hand, counts them itself and ignores both.
+	// Parents and Children are the numbers of edges into and out of the node.
+	// Builder.Add needs them, because the edges arrive only after all nodes.
+	// A Graph counts its edges itself, and ignores both.
 	Parents, Children int32
 }
 
-// Graph is the structure of a workflow before it runs. Nodes[i] is number i+1,
-// in depth-first order: the members of a batch, nested ones inside, follow it
-// directly. The root is only implied; Tolerance and Open are its options.
+// Graph is the structure of a workflow before it runs. Nodes[i] has the number i+1. The order
+// is depth first: everything that is in a batch follows it directly. The root is not among
+// the nodes; Tolerance and Open are its options.
 type Graph struct {
 	Nodes []Def
 	Edges []Edge
@@ -37,7 +37,7 @@ type Graph struct {
 type Limits struct {
 	Nodes     int // jobs and batches
 	Edges     int
-	Depth     int // batches around a node, the root not counted
+	Depth     int // how many batches may be around a node, not counting the root
 	NameBytes int
 }
 
@@ -60,25 +60,23 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Validate checks everything that can be checked before a graph runs. It
-// reports up to 20 mistakes in one joined error, every one wrapping ErrInvalid
-// or being a *CycleError.
+// Validate checks everything that can be checked before a graph runs. It returns a *CycleError,
+// or up to 20 mistakes in one joined error, each of which wraps ErrInvalid.
 func (g *Graph) Validate(limits Limits) error {
 	_, err := g.Build(limits)
 	return err
 }
 
-// Initial gives the nodes as a submit writes them, the root first: counters,
-// which nodes are released from the start, the ranges of batches. The second
-// result lists batches that are released and have no members, in ascending
-// order; they need a Settle event. The graph must be valid.
+// Initial returns the nodes as a submit writes them, with the root first. They have their counters
+// and ranges, and those that wait for nothing are released. The second result lists the batches that
+// are released and have no members, in ascending order; they need a Settle event. The graph must be valid.
 func (g *Graph) Initial() ([]Node, []ID) {
-	b := newBuilder(g)
+	b := newBuilderFor(g)
 	nodes := make([]Node, len(g.Nodes)+1)
 	for i := range g.Nodes {
-		nodes[i+1] = b.add(&g.Nodes[i])
+		nodes[i+1] = b.addNode(&g.Nodes[i])
 	}
-	b.closeRanges()
+	b.closeOpenBatches()
 	var empty []ID
 	for _, batch := range b.Batches() {
 		nodes[batch.ID] = batch
@@ -89,19 +87,19 @@ func (g *Graph) Initial() ([]Node, []ID) {
 	return nodes, empty
 }
 
-// Build runs a whole graph through a Builder and finishes it. The Builder is
-// good for what it knows about the structure also when there is an error.
+// Build passes the whole graph to a Builder, and finishes it. The Builder can be asked about
+// the structure even if there is an error.
 func (g *Graph) Build(limits Limits) (*Builder, error) {
-	b := newBuilder(g)
+	b := newBuilderFor(g)
 	b.limits = limits.withDefaults()
 	for i := range g.Nodes {
-		if !b.room(len(g.Nodes)) {
+		if !b.checkNodeLimit(len(g.Nodes)) {
 			break
 		}
-		b.add(&g.Nodes[i])
+		b.addNode(&g.Nodes[i])
 	}
 	for _, e := range g.Edges {
-		if !b.roomForEdges(len(g.Edges)) {
+		if !b.checkEdgeLimit(len(g.Edges)) {
 			break
 		}
 		b.Connect(e)

@@ -2,105 +2,150 @@ package dag
 
 // Into says where an appended graph goes.
 type Into struct {
-	Batch ID // the batch it is put into
-	First ID // the workflow's next number, which the first new node takes
-	// Taken tells whether a direct member of Batch has this name already. Nil:
-	// none has.
+	Batch ID // the batch that it is put into
+	First ID // the workflow's next number, which the first new node gets
+	// Taken reports whether a direct member of Batch already has this name. If nil, none has.
 	Taken func(name string) bool
 }
 
-// Grow checks a graph that is to be appended and gives it as an Append event
-// takes it. In such a graph the new nodes are -1, -2, ... in order, in Batch and
-// in Edges; numbers from 0 are existing nodes, which may only be Into.Batch as a
-// container and parents of edges. Whether existing parents lie inside the batch
-// is for Decide to judge, which can load them.
+// Grow checks a graph that is to be appended, and returns its nodes and edges for an Append event.
+//
+// In Def.Batch and in the edges of such a graph, the new nodes have the numbers -1, -2 and so on.
+// Numbers from 0 are existing nodes. These can be parents, and Into.Batch can be the batch of a node.
+// Grow does not check that existing parents lie inside the batch. Decide does, since it can load them.
 func (g *Graph) Grow(into Into, limits Limits) ([]Node, []Edge, error) {
 	limits = limits.withDefaults()
-	if room := limits.Nodes - int(into.First) + 1; len(g.Nodes) > room {
+	existing := int(into.First) - 1
+	if existing+len(g.Nodes) > limits.Nodes {
 		return nil, nil, invalid("the workflow would have more than %d nodes", limits.Nodes)
 	}
-	b := NewBuilder(limits, Tolerance{}, false)
-	n := ID(len(g.Nodes))
-	b.given = append(b.given, make([]int32, n)...)
-	b.kids = append(b.kids, make([]int32, n)...)
-	local := func(id ID) ID { // -1, -2, ... to 1, 2, ...; anything else out of range
-		if id < 0 && id >= -n {
-			return -id
-		}
-		return n + 1
+	c := appendChecker{graph: g, into: into, builder: NewBuilder(limits, Tolerance{}, false)}
+	c.countEdges()
+	nodes := c.addNodes()
+	edges := c.addEdges()
+	if err := c.builder.Finish(); err != nil {
+		return nil, nil, err
 	}
-	for _, e := range g.Edges {
-		if c := local(e.Child); c <= n {
-			b.given[c]++
+	c.renumber(nodes)
+	return nodes, edges, nil
+}
+
+// appendChecker passes a graph that is to be appended to a Builder, as if it were a workflow of its
+// own with Into.Batch as its root. So a new node has three numbers: a negative one in the graph,
+// a local one from 1 in the Builder, and its final one in the workflow.
+type appendChecker struct {
+	graph   *Graph
+	into    Into
+	builder *Builder
+}
+
+// localID returns the Builder's number for a number in the graph. If that is not a new node, the
+// result is out of range, so that the Builder reports it.
+func (c *appendChecker) localID(id ID) (local ID, isNew bool) {
+	n := ID(len(c.graph.Nodes))
+	if id < 0 && id >= -n {
+		return -id, true
+	}
+	return n + 1, false
+}
+
+// finalID returns the workflow's number for a number of the Builder.
+func (c *appendChecker) finalID(local ID) ID { return local + c.into.First - 1 }
+
+// countEdges tells the Builder how many parents and children each new node has.
+func (c *appendChecker) countEdges() {
+	b := c.builder
+	b.numParents = append(b.numParents, make([]int32, len(c.graph.Nodes))...)
+	b.numChildren = append(b.numChildren, make([]int32, len(c.graph.Nodes))...)
+	for _, e := range c.graph.Edges {
+		if child, isNew := c.localID(e.Child); isNew {
+			b.numParents[child]++
 		}
-		if p := local(e.Parent); p <= n {
-			b.kids[p]++
+		if parent, isNew := c.localID(e.Parent); isNew {
+			b.numChildren[parent]++
 		}
 	}
-	nodes := make([]Node, 0, n)
-	for i := range g.Nodes {
-		def := g.Nodes[i]
+}
+
+// addNodes passes the nodes to the Builder, and returns them with their local numbers.
+func (c *appendChecker) addNodes() []Node {
+	b, into := c.builder, c.into
+	nodes := make([]Node, 0, len(c.graph.Nodes))
+	for i, def := range c.graph.Nodes {
 		if def.Batch == into.Batch {
 			def.Batch = Root
 			if def.Name != "" && into.Taken != nil && into.Taken(def.Name) {
-				b.mistake("batch %d already has a member named %q", into.Batch, def.Name)
+				b.addMistake("batch %d already has a member named %q", into.Batch, def.Name)
 			}
 		} else {
 			if def.Batch >= 0 {
-				b.mistake("node %d names batch %d; it must be in batch %d or in a new batch", i+1, def.Batch, into.Batch)
+				b.addMistake("node %d names batch %d; it must be in batch %d or in a new batch", i+1, def.Batch, into.Batch)
 			}
-			def.Batch = local(def.Batch)
+			def.Batch, _ = c.localID(def.Batch)
 		}
-		nodes = append(nodes, b.add(&def))
+		nodes = append(nodes, b.addNode(&def))
 	}
-	edges := make([]Edge, len(g.Edges))
-	old := make(map[[2]ID]struct{})
-	shift := func(id ID) ID { return id + into.First - 1 }
-	for i, e := range g.Edges {
-		c := local(e.Child)
-		if c > n {
-			b.mistake("an edge from %d leads to %d; appended edges must lead to new nodes", e.Parent, e.Child)
+	return nodes
+}
+
+// addEdges checks the edges, and returns them with their final numbers. The Builder gets those
+// between new nodes. It does not know the existing nodes, so their edges are checked here.
+func (c *appendChecker) addEdges() []Edge {
+	b := c.builder
+	edges := make([]Edge, len(c.graph.Edges))
+	seen := make(map[[2]ID]struct{})
+	for i, e := range c.graph.Edges {
+		child, isNew := c.localID(e.Child)
+		if !isNew {
+			b.addMistake("an edge from %d leads to %d; appended edges must lead to new nodes", e.Parent, e.Child)
 			continue
 		}
 		if e.Parent < 0 {
-			b.Connect(Edge{Parent: local(e.Parent), Child: c, On: e.On})
-			edges[i] = Edge{Parent: shift(local(e.Parent)), Child: shift(c), On: e.On}
+			parent, _ := c.localID(e.Parent)
+			b.Connect(Edge{Parent: parent, Child: child, On: e.On})
+			edges[i] = Edge{Parent: c.finalID(parent), Child: c.finalID(child), On: e.On}
 			continue
 		}
-		_, twice := old[[2]ID{e.Parent, e.Child}]
+		pair := [2]ID{e.Parent, e.Child}
+		_, duplicate := seen[pair]
 		switch {
 		case e.Parent == Root:
-			b.mistake("the workflow itself cannot be a parent (of %s)", b.node(int32(c)))
-		case e.Parent >= into.First:
-			b.mistake("there is no node %d (edge to %s)", e.Parent, b.node(int32(c)))
-		case e.On == None || e.On&^Always != 0:
-			b.mistake("the edge from node %d to %s has the condition %d; it is a sum of 1, 2, 4 and 8", e.Parent, b.node(int32(c)), uint8(e.On))
-		case twice:
-			b.mistake("two edges from node %d to %s; give one edge with both conditions", e.Parent, b.node(int32(c)))
+			b.addMistake("the workflow itself cannot be a parent (of %s)", b.label(int32(child)))
+		case e.Parent >= c.into.First:
+			b.addMistake("there is no node %d (edge to %s)", e.Parent, b.label(int32(child)))
+		case !e.On.isCondition():
+			b.addMistake("the edge from node %d to %s has the condition %d; it is a sum of 1, 2, 4 and 8", e.Parent, b.label(int32(child)), uint8(e.On))
+		case duplicate:
+			b.addMistake("two edges from node %d to %s; give one edge with both conditions", e.Parent, b.label(int32(child)))
 		}
-		old[[2]ID{e.Parent, e.Child}] = struct{}{}
-		b.outside = append(b.outside, int32(c))
-		edges[i] = Edge{Parent: e.Parent, Child: shift(c), On: e.On}
+		seen[pair] = struct{}{}
+		b.childrenOfExisting = append(b.childrenOfExisting, int32(child))
+		edges[i] = Edge{Parent: e.Parent, Child: c.finalID(child), On: e.On}
 	}
-	if err := b.Finish(); err != nil {
-		return nil, nil, err
-	}
-	batches := b.Batches()[1:]
+	return edges
+}
+
+// renumber gives the nodes their final numbers, and the batches among them their ranges.
+// It blocks all of them, because only Decide knows whether Into.Batch has started.
+func (c *appendChecker) renumber(nodes []Node) {
+	batches := c.builder.Batches()[1:]
 	for i := range nodes {
 		n := &nodes[i]
 		if n.IsBatch {
-			*n, batches = batches[0], batches[1:]
-			n.Lo, n.Hi = shift(n.Lo), shift(n.Hi)
+			*n = batches[0]
+			batches = batches[1:]
+			n.Lo = c.finalID(n.Lo)
+			n.Hi = c.finalID(n.Hi)
 		}
-		n.ID = shift(n.ID)
+		n.ID = c.finalID(n.ID)
 		if n.Batch == Root {
-			n.Batch = into.Batch
+			n.Batch = c.into.Batch
 		} else {
-			n.Batch = shift(n.Batch)
+			n.Batch = c.finalID(n.Batch)
 		}
-		n.State, n.Released = Blocked, false
+		n.State = Blocked
+		n.Released = false
 	}
-	return nodes, edges, nil
 }
 
 // AddedBy returns the Append event for nodes that a running job adds to its own batch. If the job cleans up, so do

@@ -1,71 +1,80 @@
 package dag
 
-// outrun notes that a node no longer needs the waits among its parents.
-func (d *decider) outrun(s int32) {
-	edges, _ := d.into(s)
-	for _, e := range edges {
-		if p, ok := d.find(e.Parent); ok {
-			d.race(p)
+// A node that needs only some of its parents lets them race, such as an approval and a sleep.
+// A wait whose children have all gone on without it has lost, and is withdrawn. Otherwise it
+// would keep its workflow from ending.
+
+// noteRacingParents notes the waits among the parents of a node that no longer needs them.
+func (d *decider) noteRacingParents(child nodeIndex) {
+	edges, _ := d.edgesIn(child)
+	for _, edge := range edges {
+		if parent, loaded := d.require(edge.Parent); loaded {
+			d.noteRacingWait(parent)
 		}
 	}
 }
 
-// race notes a wait that may have lost its race.
-func (d *decider) race(s int32) {
-	if n := &d.nodes[s]; n.Wait && n.State != Ended && d.marks[s]&markRacing == 0 {
-		d.marks[s] |= markRacing
-		d.racing = append(d.racing, s)
+// noteRacingWait makes withdrawLosingWaits examine a node, if it is a wait that has not ended.
+func (d *decider) noteRacingWait(node nodeIndex) {
+	if n := &d.nodes[node]; n.Wait && n.State != Ended && !d.hasMark(node, markRacing) {
+		d.marks[node] |= markRacing
+		d.racingWaits = append(d.racingWaits, node)
 	}
 }
 
-// withdrawLosers ends the waits that nothing needs any more, and reports whether there were any.
-func (d *decider) withdrawLosers() bool {
-	var losers []int32
-	for _, s := range d.racing {
-		d.marks[s] &^= markRacing
-		if d.lost(s) && !faulty(faultLoserWaits) {
-			losers = append(losers, s)
+// withdrawLosingWaits skips the waits that nothing needs any more, and reports whether there were any.
+// It finds all of them before it ends one, so that their order does not matter.
+func (d *decider) withdrawLosingWaits() bool {
+	var losers []nodeIndex
+	for _, wait := range d.racingWaits {
+		d.marks[wait] &^= markRacing
+		if d.hasLostRace(wait) && !faulty(faultLoserNotWithdrawn) {
+			losers = append(losers, wait)
 		}
 	}
-	d.racing = d.racing[:0]
-	for _, s := range losers {
-		n := d.touch(s)
-		n.Withdrawn, n.Released, n.ReleasedBy = true, false, 0
-		d.marks[s] &^= markReleased
-		d.endByRule(s, Skipped)
-		d.outrun(s)
+	d.racingWaits = d.racingWaits[:0]
+	for _, wait := range losers {
+		n := d.edit(wait)
+		n.Withdrawn = true
+		n.Released = false
+		n.ReleasedBy = 0
+		d.marks[wait] &^= markReleased
+		d.endByRule(wait, Skipped)
+		d.noteRacingParents(wait)
 	}
 	return len(losers) > 0
 }
 
-// lost tells whether a wait has children, and all of them were released without it, or are
-// waits that were withdrawn. A child that needs all its parents was not released without it,
-// nor was one that is dropped.
-func (d *decider) lost(s int32) bool {
-	if n := &d.nodes[s]; n.State == Ended || n.Running {
+// hasLostRace reports whether a wait has children, and each of them was released without it or is withdrawn.
+func (d *decider) hasLostRace(wait nodeIndex) bool {
+	if n := &d.nodes[wait]; n.State == Ended || n.Running {
 		return false
 	}
-	stored, appended := d.outOf(s)
-	for _, list := range [...][]Edge{stored, appended} {
-		for _, e := range list {
-			c, ok := d.find(e.Child)
-			if !ok {
-				return false
-			}
-			if n := &d.nodes[c]; !n.Withdrawn && (!n.Released || n.Join == 0 || n.dropped()) {
-				return false
-			}
+	hasChildren := false
+	for edge := range concat(d.edgesOut(wait)) {
+		child, loaded := d.require(edge.Child)
+		if !loaded {
+			return false
 		}
+		c := &d.nodes[child]
+		// A child that needs all of its parents cannot have started without this one.
+		// A dropped child only counts as released.
+		startedWithout := c.Released && c.Join != 0 && !c.skippedByDrop()
+		if !startedWithout && !c.Withdrawn {
+			return false
+		}
+		hasChildren = true
 	}
-	return len(stored)+len(appended) > 0
+	return hasChildren
 }
 
-// reopenLosers takes back that waits were withdrawn, for a child that waits again.
-func (d *decider) reopenLosers(s int32) {
-	edges, _ := d.into(s)
-	for _, e := range edges {
-		if p, ok := d.find(e.Parent); ok && d.nodes[p].Withdrawn && !faulty(faultLoserStaysOut) {
-			d.unskip(p)
+// reopenWithdrawnParents lets the withdrawn waits go on that a node needs, now that it is blocked again.
+func (d *decider) reopenWithdrawnParents(child nodeIndex) {
+	edges, _ := d.edgesIn(child)
+	for _, edge := range edges {
+		parent, loaded := d.require(edge.Parent)
+		if loaded && d.nodes[parent].Withdrawn && !faulty(faultLoserNotReopened) {
+			d.unskip(parent)
 		}
 	}
 }

@@ -1,42 +1,49 @@
 package dag
 
-// Region is the part of one graph that has been loaded to decide an event. It
-// grows by Put; Decide never changes what was put. A Region belongs to one
-// goroutine. Slices that are put are kept, not copied.
+// Region is the part of one graph that has been loaded to decide an event. The Put methods add to
+// it, and Decide never changes it. It keeps the slices that it is given, and does not copy them.
+//
+// A Region is not safe for concurrent use.
 type Region struct {
 	// CascadeLimit replaces the constant of that name when it is positive.
 	CascadeLimit int32
 
-	index map[ID]int32
-	slots []slot
+	indexOf map[ID]nodeIndex // the position in slots
+	slots   []slot
 }
 
-// slot is what was put about one node.
+// slot holds what has been loaded about one node.
 type slot struct {
 	node     Node
-	have     uint8
+	parts    slotParts // which of the other fields have been loaded
 	out, in  []Edge
 	members  []ID
 	troubled []ID
 }
 
+// slotParts is a set of the fields of a slot.
+type slotParts uint8
+
 const (
-	haveNode uint8 = 1 << iota
-	haveOut
-	haveIn
-	haveMembers
-	haveTroubled
+	partNode slotParts = 1 << iota
+	partOut
+	partIn
+	partMembers
+	partTroubled
 )
 
-// NewRegion gives an empty region.
+func (s *slot) has(part slotParts) bool { return s.parts&part != 0 }
+
+// NewRegion returns an empty region.
 func NewRegion() *Region {
-	return &Region{index: make(map[ID]int32), slots: make([]slot, 0, 3)} // a root, a job and its continuation
+	const usualNodes = 3 // a root, a job and its continuation
+	return &Region{indexOf: make(map[ID]nodeIndex), slots: make([]slot, 0, usualNodes)}
 }
 
-// Grow makes room for n more nodes.
+// Grow reserves memory for n more nodes.
 func (r *Region) Grow(n int) {
-	if len(r.index) == 0 {
-		r.index = make(map[ID]int32, n)
+	if len(r.indexOf) == 0 {
+		r.indexOf = make(map[ID]nodeIndex, n)
 	}
 	if need := len(r.slots) + n; need > cap(r.slots) {
 		slots := make([]slot, len(r.slots), need)
@@ -45,104 +52,106 @@ func (r *Region) Grow(n int) {
 	}
 }
 
-func (r *Region) at(id ID) *slot {
-	s, ok := r.index[id]
+// slotFor returns the slot of a node, which it creates if there is none.
+func (r *Region) slotFor(id ID) *slot {
+	i, ok := r.indexOf[id]
 	if !ok {
-		s = int32(len(r.slots))
-		r.index[id] = s
+		i = nodeIndex(len(r.slots))
+		r.indexOf[id] = i
 		r.slots = append(r.slots, slot{})
 	}
-	return &r.slots[s]
+	return &r.slots[i]
 }
 
-func (r *Region) find(id ID, have uint8) *slot {
-	if s, ok := r.index[id]; ok && r.slots[s].have&have != 0 {
-		return &r.slots[s]
+// slotWith returns the slot of a node if this part of it has been loaded, and otherwise nil.
+func (r *Region) slotWith(id ID, part slotParts) *slot {
+	if i, ok := r.indexOf[id]; ok && r.slots[i].has(part) {
+		return &r.slots[i]
 	}
 	return nil
 }
 
 // Put adds a node, or replaces it.
 func (r *Region) Put(n Node) {
-	s := r.at(n.ID)
+	s := r.slotFor(n.ID)
 	s.node = n
-	s.have |= haveNode
+	s.parts |= partNode
 }
 
 // PutOut adds all edges out of parent.
 func (r *Region) PutOut(parent ID, edges []Edge) {
-	s := r.at(parent)
+	s := r.slotFor(parent)
 	s.out = edges
-	s.have |= haveOut
+	s.parts |= partOut
 }
 
 // PutIn adds all edges into child.
 func (r *Region) PutIn(child ID, edges []Edge) {
-	s := r.at(child)
+	s := r.slotFor(child)
 	s.in = edges
-	s.have |= haveIn
+	s.parts |= partIn
 }
 
 // PutMembers adds the numbers of all direct members of batch.
 func (r *Region) PutMembers(batch ID, members []ID) {
-	s := r.at(batch)
+	s := r.slotFor(batch)
 	s.members = members
-	s.have |= haveMembers
+	s.parts |= partMembers
 }
 
-// PutTroubled adds the numbers of the direct members of batch that are batches
-// themselves or have ended other than succeeded.
+// PutTroubled adds the numbers of the direct members of batch that a retry has to examine: those that
+// are batches themselves, and those that have ended without success.
 func (r *Region) PutTroubled(batch ID, members []ID) {
-	s := r.at(batch)
+	s := r.slotFor(batch)
 	s.troubled = members
-	s.have |= haveTroubled
+	s.parts |= partTroubled
 }
 
-// Node gives a node as it was put.
+// Node returns a node as it was put.
 func (r *Region) Node(id ID) (Node, bool) {
-	if s := r.find(id, haveNode); s != nil {
+	if s := r.slotWith(id, partNode); s != nil {
 		return s.node, true
 	}
 	return Node{}, false
 }
 
-// Out gives the edges out of a node, and whether they were put.
+// Out returns the edges out of a node, and whether they were put.
 func (r *Region) Out(parent ID) ([]Edge, bool) {
-	if s := r.find(parent, haveOut); s != nil {
+	if s := r.slotWith(parent, partOut); s != nil {
 		return s.out, true
 	}
 	return nil, false
 }
 
-// In gives the edges into a node, and whether they were put.
+// In returns the edges into a node, and whether they were put.
 func (r *Region) In(child ID) ([]Edge, bool) {
-	if s := r.find(child, haveIn); s != nil {
+	if s := r.slotWith(child, partIn); s != nil {
 		return s.in, true
 	}
 	return nil, false
 }
 
-// Members gives the direct members of a batch, and whether they were put.
+// Members returns the direct members of a batch, and whether they were put.
 func (r *Region) Members(batch ID) ([]ID, bool) {
-	if s := r.find(batch, haveMembers); s != nil {
+	if s := r.slotWith(batch, partMembers); s != nil {
 		return s.members, true
 	}
 	return nil, false
 }
 
-// Troubled gives what PutTroubled put, and whether it did.
+// Troubled returns the members that PutTroubled was given for a batch, and whether it was called.
 func (r *Region) Troubled(batch ID) ([]ID, bool) {
-	if s := r.find(batch, haveTroubled); s != nil {
+	if s := r.slotWith(batch, partTroubled); s != nil {
 		return s.troubled, true
 	}
 	return nil, false
 }
 
-// Len is the number of nodes that were put.
+// Len returns the number of nodes that were put.
 func (r *Region) Len() int {
 	n := 0
 	for i := range r.slots {
-		if r.slots[i].have&haveNode != 0 {
+		if r.slots[i].has(partNode) {
 			n++
 		}
 	}

@@ -1,371 +1,275 @@
 package dag
 
-// settle looks at queued nodes until none is left. Every step only ends or
-// releases nodes, so that the order makes no difference to the end. Waits are
-// withdrawn only when nothing else is left to do, for the same reason.
+// settle starts and ends everything that follows from an event: it evaluates queued nodes until
+// none is left. An evaluation only ends or releases nodes, so the order does not change the result.
+// To keep it that way, waits are withdrawn only when the queue is empty.
 func (d *decider) settle() {
-	for more := true; more; more = d.withdrawLosers() {
-		for d.head < len(d.queue) {
-			s := d.queue[d.head]
-			d.head++
-			d.marks[s] &^= markQueued
-			d.look(s)
+	for {
+		for d.queueHead < len(d.queue) {
+			node := d.queue[d.queueHead]
+			d.queueHead++
+			d.marks[node] &^= markQueued
+			d.evaluate(node)
 		}
-		d.queue, d.head = d.queue[:0], 0
+		d.queue = d.queue[:0]
+		d.queueHead = 0
+		if !d.withdrawLosingWaits() {
+			return
+		}
 	}
 }
 
-// look applies the equations to one node.
-func (d *decider) look(s int32) {
-	n := &d.nodes[s]
-	if n.mustPass() {
-		d.pass(s)
+// evaluate releases or ends a node, if its counters and the batches around it call for that.
+func (d *decider) evaluate(node nodeIndex) {
+	n := &d.nodes[node]
+	if n.mustSkipAsLeftOut() {
+		d.skipLeftOut(node)
 		return
 	}
 	switch n.State {
 	case Blocked:
-		d.lookBlocked(s)
+		d.evaluateBlocked(node)
 	case Released:
-		if n.IsBatch && n.unended() == 0 {
-			d.endReleased(s)
+		if n.IsBatch && n.unendedMembers() == 0 {
+			d.endReleasedBatch(node)
 		} else if n.Flow && n.Parked && n.Cancelled && n.Total == 0 {
-			d.endByRule(s, Cancelled)
+			d.endByRule(node, Cancelled) // it was cancelled with force, and its last call has ended
 		}
 	}
 }
 
-func (d *decider) lookBlocked(s int32) {
-	n := &d.nodes[s]
+// evaluateBlocked releases, skips or cancels a blocked node, or lets it go on waiting.
+func (d *decider) evaluateBlocked(node nodeIndex) {
+	n := &d.nodes[node]
+
+	// A batch whose outcome is decided only waits for its members to end.
 	if n.IsBatch && n.Cancelled {
-		if n.unended() == 0 {
-			d.endByRule(s, Cancelled)
+		if n.unendedMembers() == 0 {
+			d.endByRule(node, Cancelled)
 		}
 		return
 	}
-	if d.doomed(s) {
-		if n.unended() == 0 {
-			d.endByRule(s, Skipped)
+	if d.isBeingSkipped(node) {
+		if n.unendedMembers() == 0 {
+			d.endByRule(node, Skipped)
 		}
 		return
 	}
-	doomed := n.Slack < 0
+
+	canNeverStart := n.Slack < 0
 	ready := n.Need <= 0 && !n.Filling
-	if !doomed && ready && !faulty(faultGateIgnored) {
-		open, ok := d.gateOpen(n)
-		if !ok {
+	if !canNeverStart && ready && !faulty(faultBatchReleaseIgnored) {
+		batchReleased, loaded := d.isBatchReleased(n.Batch)
+		if !loaded {
 			return
 		}
-		ready = open
+		ready = batchReleased
 	}
-	// A node that was taken back, or a batch whose last member has ended, may
-	// lie in a batch that is on its way to be skipped.
-	within := d.marks[s]&(markReset|markUndoomed) != 0 || n.IsBatch && n.Total > 0 && n.unended() == 0
-	if !doomed && !ready && !within {
+	// A node that a retry took back, or a batch whose last member has ended, may lie in a
+	// batch that is being skipped. It then has to end, whatever its own edges say.
+	takenBack := d.hasMark(node, markReset|markSkipStopped)
+	lastMemberEnded := n.IsBatch && n.Total > 0 && n.unendedMembers() == 0
+	if !canNeverStart && !ready && !takenBack && !lastMemberEnded {
 		return
 	}
-	fate, ok := d.fate(s)
+	inherited, loaded := d.inheritedOutcome(node)
+	if !loaded {
+		return
+	}
 	switch {
-	case !ok:
-	case fate == fateCancel:
-		d.bringDown(s, false)
-	case fate == fateSkip || doomed:
-		d.skip(s)
+	case inherited == Cancelled:
+		d.cancelTree(node, withoutForce)
+	case inherited == Skipped || canNeverStart:
+		d.skipTree(node)
 	case ready:
-		d.release(s)
+		d.release(node)
 	}
 }
 
-// gateOpen tells whether the batch of a node has been released in this life.
-func (d *decider) gateOpen(n *Node) (open, ok bool) {
-	if n.Batch == NoBatch {
+// isBatchReleased reports whether a batch has been released in this life, so that its members
+// may start. NoBatch counts as released.
+func (d *decider) isBatchReleased(id ID) (released, loaded bool) {
+	if id == NoBatch {
 		return true, true
 	}
-	b, ok := d.find(n.Batch)
-	if !ok {
+	batch, loaded := d.require(id)
+	if !loaded {
 		return false, false
 	}
-	return d.nodes[b].Released, true
+	return d.nodes[batch].Released, true
 }
 
-// fate is what the batches around a node have already decided about it,
-// although a cascade has not yet reached it.
-type fate uint8
-
-const (
-	fateNone fate = iota
-	fateSkip
-	fateCancel
-)
-
-// fate walks outwards through the batches around a node. The innermost that
-// decides was the first to decide: a node that an outer batch decides about
-// takes that outcome before any of its own is looked at.
-func (d *decider) fate(s int32) (fate, bool) {
-	n := &d.nodes[s]
-	cleanup := n.Cleanup
-	if faulty(faultFateOverlooked) {
-		return fateNone, true
-	}
-	for id := n.Batch; id != NoBatch; {
-		b, ok := d.find(id)
-		if !ok {
-			return fateNone, false
-		}
-		n := &d.nodes[b]
-		switch {
-		case n.State == Blocked && n.Cancelled:
-			return fateCancel, true
-		case d.doomed(b):
-			return fateSkip, true
-		case n.State == Ended && !n.Released && n.Outcome == Cancelled:
-			return fateCancel, true
-		case n.State == Ended && !n.Released:
-			return fateSkip, true
-		case n.Cascade == CascadeForceCancel, n.Cascade == CascadeCancel && !cleanup:
-			return fateCancel, true
-		}
-		cleanup = n.follows(cleanup)
-		id = n.Batch
-	}
-	return fateNone, true
-}
-
-// doomed tells that a blocked batch is on its way to be skipped: its slack was
-// below zero when it was put, or this decision has begun to skip it. It ends
-// once the last large batch inside it has.
-func (d *decider) doomed(s int32) bool {
-	n, marks := &d.nodes[s], d.marks[s]
-	switch {
-	case !n.IsBatch || n.State != Blocked || n.Cancelled:
-		return false
-	case marks&markDoomed != 0 || n.Cascade == CascadeSkip:
-		return true
-	case marks&(markUndoomed|markReset|markNew) != 0:
-		return false
-	}
-	was := &d.r.slots[s].node
-	return was.State == Blocked && was.Slack < 0 && !was.Cancelled
-}
-
-// follows tells whether something inside a batch is left alone when a batch
-// around that one is cancelled, given whether it, or a batch around it, cleans
-// up: of a batch that has not been released nothing inside is.
-func (n *Node) follows(cleanup bool) bool {
-	return n.Cleanup || cleanup && n.Released
-}
-
-// release sets a blocked node free, once in its life.
-func (d *decider) release(s int32) {
-	n := d.touch(s)
+// release lets a blocked node start. That happens at most once in each of its lives (I4).
+func (d *decider) release(node nodeIndex) {
+	n := d.edit(node)
 	n.State = Released
 	n.Released = true
-	d.marks[s] |= markReleased
+	d.marks[node] |= markReleased
 	if n.Join > 0 && n.Need+n.Slack > 0 { // some of its edges are still open
-		d.outrun(s)
+		d.noteRacingParents(node)
 	}
 	if n.IsBatch {
-		d.start(s)
+		d.startMembers(node)
 	} else if n.LeftOut {
-		d.pass(s)
+		d.skipLeftOut(node)
 	}
 }
 
-// start opens the gate for the members of a batch.
-func (d *decider) start(s int32) {
-	if d.nodes[s].unended() == 0 {
-		d.push(s)
+// startMembers queues the blocked members of a released batch, or starts a cascade that will.
+func (d *decider) startMembers(batch nodeIndex) {
+	if d.nodes[batch].unendedMembers() == 0 {
+		d.enqueue(batch)
 		return
 	}
-	if !d.inline(s) {
-		d.cascade(s, CascadeStart)
+	if !d.reserveInline(batch) {
+		d.startCascade(batch, CascadeStart)
 		return
 	}
-	stored, appended := d.membersOf(s)
-	for _, list := range [...][]ID{stored, appended} {
-		for _, id := range list {
-			if m, ok := d.find(id); ok && d.nodes[m].State == Blocked {
-				d.startMember(m)
-			}
+	for id := range concat(d.membersOf(batch)) {
+		if member, loaded := d.require(id); loaded && d.nodes[member].State == Blocked {
+			d.startMember(member)
 		}
 	}
 }
 
-// startMember looks at a member whose gate has opened. What releases it now is
-// its batch, not the parent that ended last.
-func (d *decider) startMember(m int32) {
-	if d.nodes[m].ReleasedBy != 0 {
-		d.touch(m).ReleasedBy = 0
+// startMember queues a blocked member of a batch that has just been released. If the member
+// starts now, it is the batch that releases it, and not the parent that ended last.
+func (d *decider) startMember(member nodeIndex) {
+	if d.nodes[member].ReleasedBy != 0 {
+		d.edit(member).ReleasedBy = 0
 	}
-	d.push(m)
+	d.enqueue(member)
 }
 
-func (d *decider) cascade(s int32, c Cascade) {
-	d.touch(s).Cascade = c
-	d.marks[s] |= markCascade
-}
-
-// skip ends a blocked node that can never start; of a batch everything inside
-// first, from the bottom up: the batch ends when its last member has.
-func (d *decider) skip(s int32) {
-	d.stack = append(d.stack[:0], s)
+// skipTree skips a blocked node that can never start, with everything inside it.
+// A batch ends only when its last member has.
+func (d *decider) skipTree(top nodeIndex) {
+	d.stack = append(d.stack[:0], top)
 	for len(d.stack) > 0 {
-		s := d.stack[len(d.stack)-1]
-		d.stack = d.stack[:len(d.stack)-1]
-		n := &d.nodes[s]
+		node := pop(&d.stack)
+		n := &d.nodes[node]
+		isCancelledBatch := n.IsBatch && n.Cancelled
+		skipIsCascading := n.Cascade == CascadeSkip && n.unendedMembers() > 0
 		switch {
-		case n.State != Blocked || n.IsBatch && n.Cancelled || n.Cascade == CascadeSkip && n.unended() > 0:
-			continue
-		case n.mustPass():
-			d.pass(s)
-			continue
-		case !n.IsBatch || n.unended() == 0:
-			d.endByRule(s, Skipped)
-			continue
-		}
-		d.marks[s] |= markDoomed
-		if !d.inline(s) {
-			d.cascade(s, CascadeSkip)
-			continue
-		}
-		stored, appended := d.membersOf(s)
-		for _, list := range [...][]ID{stored, appended} {
-			for _, id := range list {
-				if m, ok := d.find(id); ok {
-					d.stack = append(d.stack, m)
-				}
-			}
+		case n.State != Blocked || isCancelledBatch || skipIsCascading:
+			// It has started, or its outcome is already decided.
+		case n.mustSkipAsLeftOut():
+			d.skipLeftOut(node)
+		case !n.IsBatch || n.unendedMembers() == 0:
+			d.endByRule(node, Skipped)
+		default:
+			d.beginSkipOfBatch(node)
 		}
 	}
 }
 
-// endReleased ends a released batch all of whose members have ended, unless
-// somebody may still add to it.
-func (d *decider) endReleased(s int32) {
-	n := &d.nodes[s]
+// beginSkipOfBatch puts the members of a batch on the stack of skipTree, or starts a cascade that skips them.
+func (d *decider) beginSkipOfBatch(batch nodeIndex) {
+	d.marks[batch] |= markSkipBegun
+	if !d.reserveInline(batch) {
+		d.startCascade(batch, CascadeSkip)
+		return
+	}
+	for id := range concat(d.membersOf(batch)) {
+		if member, loaded := d.require(id); loaded {
+			d.stack = append(d.stack, member)
+		}
+	}
+}
+
+// endReleasedBatch ends a released batch whose members have all ended, unless somebody may still add to it.
+func (d *decider) endReleasedBatch(batch nodeIndex) {
+	n := &d.nodes[batch]
 	if n.Open && !n.Cancelled && !faulty(faultOpenIgnored) {
 		return
 	}
 	cancelled := n.Cancelled
 	if !cancelled {
-		fate, ok := d.fate(s)
-		if !ok {
+		inherited, loaded := d.inheritedOutcome(batch)
+		if !loaded {
 			return
 		}
-		cancelled = fate == fateCancel
+		cancelled = inherited == Cancelled
 	}
-	d.endByRule(s, n.result(cancelled))
+	d.endByRule(batch, n.batchOutcome(cancelled))
 }
 
-// result is the outcome of a batch all of whose members have ended.
-func (n *Node) result(cancelled bool) Outcome {
-	bad := n.NumFailed + n.NumCancelled
-	if faulty(faultToleranceFailedOnly) {
-		bad = n.NumFailed
-	}
-	switch {
-	case faulty(faultFailedBeatsCancel) && n.Tolerance.exceeded(n.NumFailed, n.Total):
-		return Failed
-	case cancelled:
-		return Cancelled
-	case n.Tolerance.exceeded(n.NumFailed, n.Total):
-		return Failed
-	case n.Tolerance.exceeded(bad, n.Total):
-		return Cancelled
-	case n.LeftOut || n.ID == Root: // only jobs that were left out can make all members of the root skip
-		return Succeeded
-	case n.Total > 0 && n.NumSkipped == n.Total && !faulty(faultAllSkippedSucceeds):
-		return Skipped
-	}
-	return Succeeded
+// endByRule ends a node for which there is no report. Only such an end sets Change.Ended.
+func (d *decider) endByRule(node nodeIndex, outcome Outcome) {
+	d.marks[node] |= markEnded
+	d.end(node, outcome)
 }
 
-func (t Tolerance) exceeded(bad, total int32) bool {
-	if t.Percent > 0 {
-		return float64(bad)*100 > t.Percent*float64(total)
-	}
-	if faulty(faultToleranceStrict) && t.Count > 0 {
-		return bad >= t.Count
-	}
-	return bad > t.Count
-}
-
-// unended is how many direct members of a batch have not ended.
-func (n *Node) unended() int32 {
-	return n.Total - n.NumSucceeded - n.NumFailed - n.NumCancelled - n.NumSkipped
-}
-
-// count adds delta to the members of a batch that ended with o.
-func (n *Node) count(o Outcome, delta int32) {
-	switch o {
-	case Succeeded:
-		n.NumSucceeded += delta
-	case Failed:
-		n.NumFailed += delta
-	case Cancelled:
-		n.NumCancelled += delta
-	case Skipped:
-		n.NumSkipped += delta
-	}
-}
-
-func (d *decider) endByRule(s int32, o Outcome) {
-	d.marks[s] |= markEnded
-	d.end(s, o)
-}
-
-// end gives a node its outcome, tells it to the node's edges and counts it in
-// the node's batch. Whoever that sets free or dooms is queued, not followed.
-func (d *decider) end(s int32, o Outcome) {
-	n := d.touch(s)
+// end gives a node its outcome, resolves the edges out of it, and counts it in its batch.
+// The nodes that this affects are only queued, so a long chain needs no recursion.
+func (d *decider) end(node nodeIndex, outcome Outcome) {
+	n := d.edit(node)
 	n.State = Ended
-	n.Outcome = o
-	n.Running, n.Parked, n.Awaits = false, false, 0
+	n.Outcome = outcome
+	n.Running = false
+	n.Parked = false
+	n.Awaits = 0
 	n.Cascade = NoCascade
-	parent, hold := n.ID, n.Hold && !faulty(faultHoldIgnored)
-	seen, passed := n.ForEdges(), n.passed()
-	stored, appended := d.outOf(s)
-	for _, list := range [...][]Edge{stored, appended} {
-		for _, e := range list {
-			if e.On&o == 0 && hold && o == Failed {
-				continue
-			}
-			if c, ok := d.find(e.Child); ok && d.nodes[c].State == Blocked {
-				d.tell(c, parent, e.On&seen != 0)
-			}
+	d.resolveEdgesOut(node)
+	d.countEndInBatch(node)
+}
+
+// resolveEdgesOut lets the edges out of an ended node fire or die, except those that it holds open.
+func (d *decider) resolveEdgesOut(parent nodeIndex) {
+	n := &d.nodes[parent]
+	outcome := n.ForEdges()
+	for edge := range concat(d.edgesOut(parent)) {
+		if n.holdsEdgeOpen(edge.On) && !faulty(faultHoldIgnored) {
+			continue
 		}
-	}
-	if batch := d.nodes[s].Batch; batch != NoBatch {
-		if b, ok := d.find(batch); ok && d.nodes[b].Flow {
-			d.callEnded(b, parent)
-		} else if ok {
-			n := d.touch(b)
-			n.count(o, 1)
-			if passed && batch != Root {
-				n.LeftOut = true
-			}
-			if n.unended() == 0 {
-				d.push(b)
-			}
+		if child, loaded := d.require(edge.Child); loaded && d.nodes[child].State == Blocked {
+			fires := edge.On&outcome != 0
+			d.resolveEdge(child, n.ID, fires)
 		}
 	}
 }
 
-// tell lets an edge into a blocked node fire or die.
-func (d *decider) tell(c int32, parent ID, fires bool) {
-	n := d.touch(c)
+// resolveEdge lets an edge into a blocked node fire or die. It queues the node if this edge
+// decides whether it can start.
+func (d *decider) resolveEdge(child nodeIndex, parent ID, fires bool) {
+	n := d.edit(child)
 	if fires {
 		n.Need--
 		if n.Need == 0 {
 			n.ReleasedBy = parent
-			d.push(c)
+			d.enqueue(child)
 		}
 		return
 	}
-	if faulty(faultSkipsOverlooked) && d.nodes[c].IsBatch {
+	if faulty(faultDeadEdgeIntoBatchIgnored) && n.IsBatch {
 		return
 	}
 	n.Slack--
-	if n.Slack == -1 && !faulty(faultHopelessWaits) {
-		d.push(c)
+	if n.Slack == -1 && !faulty(faultNegativeSlackIgnored) {
+		d.enqueue(child)
+	}
+}
+
+// countEndInBatch counts an ended node in the batch or flow around it (I3).
+func (d *decider) countEndInBatch(member nodeIndex) {
+	m := &d.nodes[member]
+	if m.Batch == NoBatch {
+		return
+	}
+	batch, loaded := d.require(m.Batch)
+	if !loaded {
+		return
+	}
+	if d.nodes[batch].Flow {
+		d.countEndOfCall(batch, m.ID)
+		return
+	}
+	b := d.edit(batch)
+	b.addToCount(m.Outcome, 1)
+	if m.skippedAsLeftOut() && m.Batch != Root {
+		b.LeftOut = true
+	}
+	if b.unendedMembers() == 0 {
+		d.enqueue(batch)
 	}
 }

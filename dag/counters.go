@@ -1,0 +1,101 @@
+package dag
+
+// unendedMembers returns how many direct members of a batch have not ended.
+func (n *Node) unendedMembers() int32 {
+	return n.Total - n.NumSucceeded - n.NumFailed - n.NumCancelled - n.NumSkipped
+}
+
+// addToCount changes the number of a batch's members that have ended with an outcome.
+func (n *Node) addToCount(outcome Outcome, delta int32) {
+	switch outcome {
+	case Succeeded:
+		n.NumSucceeded += delta
+	case Failed:
+		n.NumFailed += delta
+	case Cancelled:
+		n.NumCancelled += delta
+	case Skipped:
+		n.NumSkipped += delta
+	}
+}
+
+// batchOutcome returns the outcome of a batch whose members have all ended. cancelled says
+// that the batch, or one around it, was cancelled.
+func (n *Node) batchOutcome(cancelled bool) Outcome {
+	failedOrCancelled := n.NumFailed + n.NumCancelled
+	if faulty(faultToleranceFailedOnly) {
+		failedOrCancelled = n.NumFailed
+	}
+	switch {
+	case faulty(faultFailedBeatsCancel) && n.Tolerance.exceededBy(n.NumFailed, n.Total):
+		return Failed
+	case cancelled:
+		return Cancelled
+	case n.Tolerance.exceededBy(n.NumFailed, n.Total):
+		return Failed
+	case n.Tolerance.exceededBy(failedOrCancelled, n.Total):
+		return Cancelled
+	case n.LeftOut || n.ID == Root:
+		// Members that were left out do not make their batch skipped. The root needs no mark
+		// for that, since nothing else can skip all of its members.
+		return Succeeded
+	case n.Total > 0 && n.NumSkipped == n.Total && !faulty(faultAllSkippedSucceeds):
+		return Skipped
+	}
+	return Succeeded
+}
+
+// exceededBy reports whether so many failures among total members are more than t allows.
+func (t Tolerance) exceededBy(failures, total int32) bool {
+	if t.Percent > 0 {
+		return float64(failures)*100 > t.Percent*float64(total)
+	}
+	if faulty(faultToleranceStrict) && t.Count > 0 {
+		return failures >= t.Count
+	}
+	return failures > t.Count
+}
+
+// requiredEdges returns how many of the edges into a node must fire for it to start.
+func (n *Node) requiredEdges(total int32) int32 {
+	switch {
+	case n.Join == 0 && total > 1 && faulty(faultJoinAllIsAny):
+		return 1
+	case n.Join == 0:
+		return total
+	}
+	return n.Join
+}
+
+// recountEdges sets Need and Slack of a blocked node from the outcomes of its parents (I2), and queues it.
+func (d *decider) recountEdges(node nodeIndex) {
+	if d.nodes[node].State != Blocked || faulty(faultNoRecount) {
+		return
+	}
+	edges, loaded := d.edgesIn(node)
+	if !loaded {
+		return
+	}
+	var fired, dead int32
+	for _, edge := range edges {
+		parent, loaded := d.require(edge.Parent)
+		if !loaded {
+			continue
+		}
+		switch p := &d.nodes[parent]; {
+		case p.State != Ended || p.holdsEdgeOpen(edge.On):
+			// The edge is still open.
+		case p.ForEdges()&edge.On != 0:
+			fired++
+		default:
+			dead++
+		}
+	}
+	n := d.edit(node)
+	total := int32(len(edges))
+	required := n.requiredEdges(total)
+	n.Need = required - fired
+	n.Slack = total - required - dead
+	n.ReleasedBy = 0
+	d.enqueue(node)
+}

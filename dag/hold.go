@@ -1,0 +1,46 @@
+package dag
+
+// holdsEdgeOpen reports whether n has failed and, because of Hold, keeps an edge with this
+// condition from dying. The child then waits for a retry of n, or until the hold is given up.
+func (n *Node) holdsEdgeOpen(condition Outcome) bool {
+	return n.Hold && n.Outcome == Failed && condition&Failed == 0
+}
+
+// applyGiveUp takes Hold from a node, whether it has failed yet or not.
+func (d *decider) applyGiveUp(e *Event) error {
+	node, loaded := d.require(e.Node)
+	if !loaded {
+		return nil
+	}
+	n := &d.nodes[node]
+	if !n.Hold {
+		return refused("%s does not hold its edges when it fails, so there is nothing to give up", label(n))
+	}
+	if n.State == Ended {
+		d.giveUpHold(node)
+		return nil
+	}
+	d.edit(node).Hold = false
+	return nil
+}
+
+// giveUpHold takes Hold from an ended node, and lets the edges die that it held open.
+func (d *decider) giveUpHold(node nodeIndex) {
+	n := &d.nodes[node]
+	if !n.Hold {
+		return
+	}
+	d.edit(node).Hold = false
+	if n.Outcome != Failed {
+		return
+	}
+	for edge := range concat(d.edgesOut(node)) {
+		if edge.On&Failed != 0 {
+			continue // it fired when the node failed
+		}
+		if child, loaded := d.require(edge.Child); loaded && d.nodes[child].State == Blocked {
+			const fires = false
+			d.resolveEdge(child, edge.Parent, fires)
+		}
+	}
+}

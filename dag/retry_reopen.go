@@ -1,0 +1,138 @@
+package dag
+
+// reopenDependents follows the nodes in d.reopened to everything that ended or was skipped
+// because of them, and reopens that too. Only then does it recount the edges of these nodes.
+func (d *decider) reopenDependents() {
+	var visitedBatches []nodeIndex
+	for len(d.reopened) > 0 {
+		node := pop(&d.reopened)
+		n := &d.nodes[node]
+		if n.IsBatch && n.State == Blocked && !d.hasMark(node, markMembersReopened) {
+			d.marks[node] |= markMembersReopened
+			visitedBatches = append(visitedBatches, node)
+			d.reopenMembers(node)
+		}
+		if !d.hasMark(node, markReset) {
+			continue // a batch whose skip was stopped had not ended, so nothing outside it is affected
+		}
+		d.enqueue(node)
+		d.reopenBatch(n.Batch)
+		d.reopenChildren(node)
+		if n.State == Blocked {
+			d.reopenWithdrawnParents(node)
+		}
+		if faulty(faultSettleDuringReopen) {
+			d.recountScheduled()
+			d.settle()
+		}
+	}
+	d.recountScheduled()
+	for _, batch := range visitedBatches {
+		d.marks[batch] &^= markMembersReopened
+	}
+}
+
+// scheduleRecount notes that Need and Slack of a node may be stale.
+func (d *decider) scheduleRecount(node nodeIndex) {
+	if !d.hasMark(node, markToRecount) {
+		d.marks[node] |= markToRecount
+		d.toRecount = append(d.toRecount, node)
+	}
+}
+
+func (d *decider) recountScheduled() {
+	for _, node := range d.toRecount {
+		d.marks[node] &^= markToRecount
+		d.recountEdges(node)
+	}
+	d.toRecount = d.toRecount[:0]
+}
+
+// reopenBatch resets the batch around a reset node if it has ended, or stops its skip.
+func (d *decider) reopenBatch(id ID) {
+	if id == NoBatch || faulty(faultBatchNotReopened) {
+		return
+	}
+	batch, loaded := d.require(id)
+	if !loaded {
+		return
+	}
+	switch {
+	case d.nodes[batch].State == Ended:
+		d.reset(batch)
+	case d.isBeingSkipped(batch):
+		d.stopSkip(batch)
+	}
+}
+
+// reopenChildren lets the children of a reset node wait for it again, unless they have been released.
+func (d *decider) reopenChildren(parent nodeIndex) {
+	for edge := range concat(d.edgesOut(parent)) {
+		child, loaded := d.require(edge.Child)
+		if !loaded {
+			continue
+		}
+		switch {
+		case d.isBeingSkipped(child):
+			d.stopSkip(child)
+		case d.nodes[child].State == Blocked:
+			if d.nodes[child].Wait && !d.hasMark(child, markReset) {
+				// A signal or decision that came early was meant for the parent's last life.
+				// The store drops it when the wait gets a new life.
+				d.edit(child).Life++
+			}
+			d.scheduleRecount(child)
+		default:
+			d.unskip(child)
+		}
+	}
+}
+
+// reopenMembers takes back the skips in a batch that is blocked again.
+func (d *decider) reopenMembers(batch nodeIndex) {
+	if faulty(faultMembersNotReopened) {
+		return
+	}
+	for id := range concat(d.retryCandidatesOf(batch)) {
+		member, loaded := d.require(id)
+		if !loaded {
+			continue
+		}
+		if m := &d.nodes[member]; m.State == Blocked && m.IsBatch && !m.Cancelled {
+			d.stopSkip(member)
+		} else {
+			d.unskip(member)
+		}
+	}
+}
+
+// unskip lets a skipped node wait for its edges again. In a cancelled batch, it does so only for cleanup nodes.
+func (d *decider) unskip(node nodeIndex) {
+	if !d.nodes[node].skippedUnreleased() || faulty(faultNoUnskip) {
+		return
+	}
+	if covered, loaded := d.isCoveredByCancel(node); loaded && !covered {
+		d.resetToBlocked(node)
+	}
+}
+
+// unskipPending unskips the nodes that resetFailuresIn has collected.
+func (d *decider) unskipPending() {
+	for _, node := range d.toUnskip {
+		d.unskip(node)
+	}
+	d.toUnskip = d.toUnskip[:0]
+}
+
+// stopSkip stops the skip of a batch that has not ended yet. If the batch still cannot start
+// after its edges are recounted, settle begins the skip again.
+func (d *decider) stopSkip(batch nodeIndex) {
+	if covered, loaded := d.isCoveredByCancel(batch); !loaded || covered {
+		return
+	}
+	d.edit(batch).Cascade = NoCascade
+	d.marks[batch] |= markSkipStopped
+	d.marks[batch] &^= markSkipBegun
+	d.scheduleRecount(batch)
+	d.reopened = append(d.reopened, batch)
+}
