@@ -78,8 +78,8 @@ func (c Config) Validate() error {
 	return errors.Join(faults...)
 }
 
-// minCompressed is the size from which answers to people are compressed.
-const minCompressed = 1 << 10
+// minCompressedBytes is the size from which answers to people are compressed.
+const minCompressedBytes = 1 << 10
 
 // New gives the handler of the whole API. It speaks HTTP/1.1 and HTTP/2; gRPC
 // needs the latter, which the server must allow without TLS where it has none.
@@ -92,52 +92,52 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	}
 	around := slices.Clip(config.Interceptors)
 	if config.Gate != nil {
-		around = append(around, rights{config.Gate})
+		around = append(around, authorizer{config.Gate})
 	}
 	shared := []connect.HandlerOption{
-		connect.WithRecover(recovered(config.Logger)),
+		connect.WithRecover(panicHandler(config.Logger)),
 		connect.WithInterceptors(around...),
-		connect.WithInterceptors(coded{config.Logger}, joined{}),
+		connect.WithInterceptors(errorInterceptor{config.Logger}, joinedRunInterceptor{}),
 		connect.WithReadMaxBytes(config.MaxRequest),
-		connect.WithCodec(strictJSON{"json"}),
-		connect.WithCodec(strictJSON{"json; charset=utf-8"}),
+		connect.WithCodec(strictJSONCodec{"json"}),
+		connect.WithCodec(strictJSONCodec{"json; charset=utf-8"}),
 	}
-	people := append(shared[:len(shared):len(shared)], connect.WithCompressMinBytes(minCompressed))
+	people := append(shared[:len(shared):len(shared)], connect.WithCompressMinBytes(minCompressedBytes))
 	// Workers are near, and their answers are many: bytes are cheaper than time.
 	workers := append(shared[:len(shared):len(shared)], connect.WithCompressMinBytes(math.MaxInt))
 
 	mux := http.NewServeMux()
-	workflows := &workflows{
+	workflows := &workflowService{
 		limits: config.Limits, scheduler: deps.Scheduler, reader: deps.Reader, ids: deps.IDs, pages: deps.Pages, submitter: deps.Submitter,
-		commander: deps.Commander, flows: deps.Flows, ends: deps.Ends, watcher: deps.Watcher, own: ownWork{deps.Owners}, errors: coded{config.Logger},
+		commander: deps.Commander, flows: deps.Flows, ends: deps.Ends, watcher: deps.Watcher, ownership: ownershipGuard{deps.Owners}, errors: errorInterceptor{config.Logger},
 	}
 	mux.Handle(heddlev1connect.NewWorkflowServiceHandler(workflows, people...))
-	mux.Handle(heddlev1connect.NewApprovalServiceHandler(&approvals{workflows, deps.Pages, config.PublicURL}, people...))
-	followers := &followers{}
-	mux.Handle(heddlev1connect.NewProgressServiceHandler(&progress{
-		nodes: workflows, logs: deps.Logs, followers: followers, scheduler: deps.Scheduler, news: deps.News, watcher: deps.Watcher,
+	mux.Handle(heddlev1connect.NewApprovalServiceHandler(&approvalService{workflows, deps.Pages, config.PublicURL}, people...))
+	followers := &followedWorkflows{}
+	mux.Handle(heddlev1connect.NewProgressServiceHandler(&progressService{
+		workflows: workflows, logs: deps.Logs, followed: followers, scheduler: deps.Scheduler, news: deps.News, watcher: deps.Watcher,
 	}, people...))
-	mux.Handle(heddlev1connect.NewQueueServiceHandler(&queues{
+	mux.Handle(heddlev1connect.NewQueueServiceHandler(&queueService{
 		reader: deps.Reader, scheduler: deps.Scheduler, commander: deps.Commander,
 	}, people...))
-	jobs := &jobs{
-		limits: config.Limits, reader: deps.Reader, pages: deps.Pages, backlogs: deps.Backlogs, scheduler: deps.Scheduler, commander: deps.Commander, waiters: &workflows.waiters,
+	jobs := &jobService{
+		limits: config.Limits, reader: deps.Reader, pages: deps.Pages, backlogs: deps.Backlogs, scheduler: deps.Scheduler, commander: deps.Commander, waitingHandlers: &workflows.waitingHandlers,
 	}
 	mux.Handle(heddlev1connect.NewJobServiceHandler(jobs, people...))
-	mux.Handle(heddlev1connect.NewBatchServiceHandler(&batches{deps.Pages, deps.Backlogs, deps.Scheduler}, people...))
-	mux.Handle(heddlev1connect.NewAuditServiceHandler(&audit{deps.Pages}, people...))
+	mux.Handle(heddlev1connect.NewBatchServiceHandler(&batchService{deps.Pages, deps.Backlogs, deps.Scheduler}, people...))
+	mux.Handle(heddlev1connect.NewAuditServiceHandler(&auditService{deps.Pages}, people...))
 	mux.Handle(heddlev1connect.NewFlowServiceHandler(&flowService{pages: deps.Pages, flows: deps.Flows, commander: deps.Commander, limits: config.Limits}, people...))
-	mux.Handle(heddlev1connect.NewStatsServiceHandler(&stats{deps.Pages}, people...))
-	mux.Handle(heddlev1connect.NewLiveServiceHandler(&live{deps.Live}, people...))
-	mux.Handle(heddlev1connect.NewSessionServiceHandler(&sessions{sessions: deps.Sessions, commander: deps.Commander}, people...))
-	mux.Handle(heddlev1connect.NewWorkerServiceHandler(&worker{
-		limits: config.Limits, ttl: config.SessionTTL, scheduler: deps.Scheduler, completer: deps.Completer, steps: deps.Steps, flows: deps.Flows, commander: deps.Commander, logs: deps.Logs,
-		reader: workflows.reader, followers: followers, own: workflows.own, leadership: deps.Routing.Leadership,
+	mux.Handle(heddlev1connect.NewStatsServiceHandler(&statsService{deps.Pages}, people...))
+	mux.Handle(heddlev1connect.NewLiveServiceHandler(&liveService{deps.Live}, people...))
+	mux.Handle(heddlev1connect.NewSessionServiceHandler(&sessionService{sessions: deps.Sessions, commander: deps.Commander}, people...))
+	mux.Handle(heddlev1connect.NewWorkerServiceHandler(&workerService{
+		limits: config.Limits, sessionTTL: config.SessionTTL, scheduler: deps.Scheduler, completer: deps.Completer, steps: deps.Steps, flows: deps.Flows, commander: deps.Commander, logs: deps.Logs,
+		reader: workflows.reader, followed: followers, ownership: workflows.ownership, leadership: deps.Routing.Leadership,
 	}, workers...))
-	mux.Handle(heddlev1connect.NewOperationServiceHandler(&operations{deps.Operations, workflows, jobs}, people...))
-	mux.Handle(heddlev1connect.NewScheduleServiceHandler(&schedules{deps.Schedules}, people...))
+	mux.Handle(heddlev1connect.NewOperationServiceHandler(&operationService{deps.Operations, workflows, jobs}, people...))
+	mux.Handle(heddlev1connect.NewScheduleServiceHandler(&scheduleService{deps.Schedules}, people...))
 	mux.Handle(heddlev1connect.NewLimitServiceHandler(&limitService{deps.Limits, deps.Backlogs}, people...))
-	mux.Handle(heddlev1connect.NewAccessServiceHandler(&loginService{gate: config.Gate, dev: config.Dev}, people...))
+	mux.Handle(heddlev1connect.NewAccessServiceHandler(&accessService{gate: config.Gate, dev: config.Dev}, people...))
 	reflector := grpcreflect.NewStaticReflector(heddlev1connect.WorkflowServiceName, heddlev1connect.WorkerServiceName,
 		heddlev1connect.QueueServiceName, heddlev1connect.JobServiceName, heddlev1connect.ClusterServiceName,
 		heddlev1connect.BatchServiceName, heddlev1connect.StatsServiceName, heddlev1connect.LiveServiceName, heddlev1connect.SessionServiceName,
@@ -146,9 +146,9 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	mux.Handle(grpcreflect.NewHandlerV1(reflector, connect.WithInterceptors(around...)))
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, connect.WithInterceptors(around...)))
 	if deps.Cluster != nil {
-		mux.Handle(heddlev1connect.NewClusterServiceHandler(&cluster{deps.Cluster}, people...))
-		path, handler := heddlev1connect.NewPeerServiceHandler(&peers{deps.Cluster, deps.Commander, config.Limits}, workers...)
-		mux.Handle(path, withCertificate(handler))
+		mux.Handle(heddlev1connect.NewClusterServiceHandler(&clusterService{deps.Cluster}, people...))
+		path, handler := heddlev1connect.NewPeerServiceHandler(&peerService{deps.Cluster, deps.Commander, config.Limits}, workers...)
+		mux.Handle(path, withPeerCertificate(handler))
 	}
 	if deps.Metrics != nil {
 		metrics := deps.Metrics
@@ -157,12 +157,12 @@ func New(config Config, deps Deps) (http.Handler, error) {
 		}
 		mux.Handle("GET /metrics", metrics)
 	}
-	mux.HandleFunc("GET /healthz", healthy)
-	mux.HandleFunc("GET /readyz", ready(deps))
+	mux.HandleFunc("GET /healthz", serveHealth)
+	mux.HandleFunc("GET /readyz", readinessHandler(deps))
 	if config.Page == nil {
-		mux.HandleFunc("GET /{$}", welcome)
+		mux.HandleFunc("GET /{$}", serveWelcome)
 	} else {
-		page, err := config.Page(http.HandlerFunc(welcome))
+		page, err := config.Page(http.HandlerFunc(serveWelcome))
 		if err != nil {
 			return nil, err
 		}
@@ -173,7 +173,7 @@ func New(config Config, deps Deps) (http.Handler, error) {
 		routed = newForwarder(deps.Routing, mux, config.MaxRequest, config.Gate, config.Logger)
 	}
 	intake := newIntake(routed, config)
-	var front http.Handler = newGuide(intake)
+	var front http.Handler = newBadCallHandler(intake)
 	if deps.Parts != nil {
 		front = &joiner{next: front, parts: deps.Parts, intake: intake, log: config.Logger}
 	}
@@ -181,8 +181,8 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	if config.Gate != nil {
 		front = config.Gate.Wrap(front)
 	}
-	front = &visitors{gated: front, open: open, logs: deps.Logs, origins: config.AllowOrigins, refuse: connect.NewErrorWriter()}
-	front = mounted(front)
+	front = &readTokenHandler{withGate: front, withoutGate: open, logs: deps.Logs, allowedOrigins: config.AllowOrigins, errorWriter: connect.NewErrorWriter()}
+	front = withMountPoint(front)
 	if config.Prefix == "" {
 		return front, nil
 	}
@@ -191,8 +191,8 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	return outer, nil
 }
 
-// welcome tells who opens the address by itself what there is.
-func welcome(w http.ResponseWriter, _ *http.Request) {
+// serveWelcome tells who opens the address by itself what there is.
+func serveWelcome(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprint(w, `Heddle's API.
 
 POST /heddle.v1.<Service>/<Method> with content-type application/json, or gRPC;

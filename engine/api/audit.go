@@ -8,10 +8,10 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// audit is the AuditService.
-type audit struct{ pages Pages }
+// auditService is the AuditService.
+type auditService struct{ pages Pages }
 
 // List pages through what people did.
-func (s *audit) List(ctx context.Context, req *connect.Request[heddlev1.AuditServiceListRequest]) (*connect.Response[heddlev1.AuditServiceListResponse], error) {
-	return answer(ctx, req, s.pages.Deeds)
+func (s *auditService) List(ctx context.Context, req *connect.Request[heddlev1.AuditServiceListRequest]) (*connect.Response[heddlev1.AuditServiceListResponse], error) {
+	return respondFrom(ctx, req, s.pages.Deeds)
 }

@@ -10,12 +10,12 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// payloadFields are the fields of answers that hold arguments and results.
-var payloadFields = map[protoreflect.Name]bool{"args": true, "args_json": true, "result": true, "result_json": true}
+// payloadFieldNames are the fields of answers that hold arguments and results.
+var payloadFieldNames = map[protoreflect.Name]bool{"args": true, "args_json": true, "result": true, "result_json": true}
 
-// told are other fields that may hold the same: what handlers say of their work, headers, and
+// otherPayloadFields are other fields that may hold the same: what handlers say of their work, headers, and
 // the text of a statement, which may be one of the application with its values.
-var told = map[protoreflect.FullName]bool{
+var otherPayloadFields = map[protoreflect.FullName]bool{
 	"heddle.v1.JobProgress.note": true, "heddle.v1.ProgressServiceLogsResponse.lines": true,
 	"heddle.v1.JobOptions.headers": true, "heddle.v1.Submission.headers": true,
 	"heddle.v1.RunEnd.has_result": true, "heddle.v1.Job.args_start": true,
@@ -27,19 +27,19 @@ var told = map[protoreflect.FullName]bool{
 	"heddle.v1.StatsServiceDatabaseResponse.oldest_transaction_what": true,
 }
 
-// mask empties the fields of an answer that hold arguments and results, however
+// maskInPlace empties the fields of an answer that hold arguments and results, however
 // deep they lie.
-func mask(answer any) {
+func maskInPlace(answer any) {
 	if m, ok := answer.(proto.Message); ok {
 		maskMessage(m.ProtoReflect())
 	}
 }
 
-// masked gives an answer without arguments and results. The given one stays as
+// maskedCopy gives an answer without arguments and results. The given one stays as
 // it is: streams send one message to many.
-func masked(answer any) any {
+func maskedCopy(answer any) any {
 	m, ok := answer.(proto.Message)
-	if !ok || !carries(m.ProtoReflect().Descriptor(), nil) {
+	if !ok || !mayHoldPayload(m.ProtoReflect().Descriptor(), nil) {
 		return answer
 	}
 	m = proto.Clone(m)
@@ -48,12 +48,12 @@ func masked(answer any) any {
 }
 
 func maskMessage(m protoreflect.Message) {
-	if !carries(m.Descriptor(), nil) {
+	if !mayHoldPayload(m.Descriptor(), nil) {
 		return
 	}
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
-		case isPayload(f):
+		case isPayloadField(f):
 			m.Clear(f)
 		case f.Message() == nil:
 		case f.IsMap():
@@ -74,8 +74,8 @@ func maskMessage(m protoreflect.Message) {
 	})
 }
 
-func isPayload(f protoreflect.FieldDescriptor) bool {
-	return told[f.FullName()] || payloadFields[f.Name()] && !f.IsList() && (f.Kind() == protoreflect.BytesKind || f.Kind() == protoreflect.StringKind)
+func isPayloadField(f protoreflect.FieldDescriptor) bool {
+	return otherPayloadFields[f.FullName()] || payloadFieldNames[f.Name()] && !f.IsList() && (f.Kind() == protoreflect.BytesKind || f.Kind() == protoreflect.StringKind)
 }
 
 // searchesArgs reports whether a request filters jobs by their arguments. Its answer would let the caller guess them.
@@ -93,13 +93,13 @@ func exportsFlows(request any) bool {
 	return exports
 }
 
-// carriers remembers what carries answered.
-var carriers sync.Map // protoreflect.FullName to bool
+// payloadTypeCache remembers what carries answered.
+var payloadTypeCache sync.Map // protoreflect.FullName to bool
 
-// carries tells whether messages of a type can hold arguments or results. above
+// mayHoldPayload tells whether messages of a type can hold arguments or results. above
 // are the types around it that are being looked at.
-func carries(d protoreflect.MessageDescriptor, above []protoreflect.FullName) bool {
-	if known, ok := carriers.Load(d.FullName()); ok {
+func mayHoldPayload(d protoreflect.MessageDescriptor, above []protoreflect.FullName) bool {
+	if known, ok := payloadTypeCache.Load(d.FullName()); ok {
 		return known.(bool)
 	}
 	for _, name := range above {
@@ -110,13 +110,13 @@ func carries(d protoreflect.MessageDescriptor, above []protoreflect.FullName) bo
 	found := false
 	for i := range d.Fields().Len() {
 		f := d.Fields().Get(i)
-		if isPayload(f) || f.Message() != nil && carries(f.Message(), append(above, d.FullName())) {
+		if isPayloadField(f) || f.Message() != nil && mayHoldPayload(f.Message(), append(above, d.FullName())) {
 			found = true
 			break
 		}
 	}
 	if found || len(above) == 0 {
-		carriers.Store(d.FullName(), found)
+		payloadTypeCache.Store(d.FullName(), found)
 	}
 	return found
 }
@@ -125,4 +125,4 @@ func carries(d protoreflect.MessageDescriptor, above []protoreflect.FullName) bo
 type maskedConn struct{ connect.StreamingHandlerConn }
 
 // Send implements connect.StreamingHandlerConn.
-func (c maskedConn) Send(message any) error { return c.StreamingHandlerConn.Send(masked(message)) }
+func (c maskedConn) Send(message any) error { return c.StreamingHandlerConn.Send(maskedCopy(message)) }

@@ -17,47 +17,47 @@ import (
 // ReadTokenPrefix begins every read token, and no other one.
 const ReadTokenPrefix = "heddle_read_"
 
-var errToken = errors.New("this read token is not valid, or no longer; make a new one with ProgressService/CreateToken")
+var errInvalidReadToken = errors.New("this read token is not valid, or no longer; make a new one with ProgressService/CreateToken")
 
-// visitor is who shows a read token. It may call ProgressService/Get for one workflow, and
+// readToken is who shows a read token. It may call ProgressService/Get for one workflow, and
 // nothing else.
-type visitor struct {
-	workflow uid.Workflow
-	timed    bool // the token has an end of its own, and not that of the workflow
+type readToken struct {
+	workflow     uid.Workflow
+	hasOwnExpiry bool // the token has an end of its own, and not that of the workflow
 }
 
-type visitorKey struct{}
+type readTokenKey struct{}
 
-func visitorOf(ctx context.Context) (visitor, bool) {
-	v, ok := ctx.Value(visitorKey{}).(visitor)
+func readTokenOf(ctx context.Context) (readToken, bool) {
+	v, ok := ctx.Value(readTokenKey{}).(readToken)
 	return v, ok
 }
 
-func isVisitor(ctx context.Context) bool {
-	_, is := visitorOf(ctx)
+func hasReadToken(ctx context.Context) bool {
+	_, is := readTokenOf(ctx)
 	return is
 }
 
-// visitors lets calls with read tokens pass by the gate, also those from pages of other sites
+// readTokenHandler lets calls with read tokens pass by the gate, also those from pages of other sites
 // that may read. Such a page gets nothing by what else its browser sends: without a read token
 // it is told nothing.
-type visitors struct {
-	gated, open http.Handler
-	logs        Logs
-	origins     []string
-	refuse      *connect.ErrorWriter
+type readTokenHandler struct {
+	withGate, withoutGate http.Handler
+	logs                  Logs
+	allowedOrigins        []string
+	errorWriter           *connect.ErrorWriter
 }
 
 // ServeHTTP implements http.Handler.
-func (v *visitors) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (v *readTokenHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path != heddlev1connect.ProgressServiceGetProcedure {
-		v.gated.ServeHTTP(w, r)
+		v.withGate.ServeHTTP(w, r)
 		return
 	}
 	h := w.Header()
 	h.Add("Vary", "Origin")
 	origin := r.Header.Get("Origin")
-	allowed := origin != "" && (slices.Contains(v.origins, "*") || slices.Contains(v.origins, strings.ToLower(origin)))
+	allowed := origin != "" && (slices.Contains(v.allowedOrigins, "*") || slices.Contains(v.allowedOrigins, strings.ToLower(origin)))
 	if r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "" {
 		if allowed {
 			h.Set("Access-Control-Allow-Origin", origin)
@@ -71,7 +71,7 @@ func (v *visitors) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	kind, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)
 	if !strings.EqualFold(kind, "Bearer") || !strings.HasPrefix(token, ReadTokenPrefix) {
-		v.gated.ServeHTTP(w, r)
+		v.withGate.ServeHTTP(w, r)
 		return
 	}
 	if allowed {
@@ -83,11 +83,11 @@ func (v *visitors) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id, timed, known, err := v.logs.FindToken(r.Context(), token)
 	switch {
 	case err != nil:
-		_ = v.refuse.Write(w, r, connect.NewError(connect.CodeUnavailable, errors.New("the token cannot be checked right now; try again"))) // the caller has gone if this fails
+		_ = v.errorWriter.Write(w, r, connect.NewError(connect.CodeUnavailable, errors.New("the token cannot be checked right now; try again"))) // the caller has gone if this fails
 	case !known:
-		_ = v.refuse.Write(w, r, connect.NewError(connect.CodeUnauthenticated, errToken)) // the same
+		_ = v.errorWriter.Write(w, r, connect.NewError(connect.CodeUnauthenticated, errInvalidReadToken)) // the same
 	default:
 		ctx := access.With(r.Context(), access.Caller{Name: "read token"})
-		v.open.ServeHTTP(w, r.WithContext(context.WithValue(ctx, visitorKey{}, visitor{id, timed})))
+		v.withoutGate.ServeHTTP(w, r.WithContext(context.WithValue(ctx, readTokenKey{}, readToken{id, timed})))
 	}
 }

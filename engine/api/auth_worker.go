@@ -28,47 +28,47 @@ type Owners interface {
 	Remembers(caller string, id uid.Workflow) bool
 }
 
-// ownWork keeps callers with the role worker to their own sessions, and to the workflows in
+// ownershipGuard keeps callers with the role worker to their own sessions, and to the workflows in
 // which they have or had a lease. Operators are not bound: they may steer all work anyway.
 // Without Owners, nobody is.
-type ownWork struct{ owners Owners }
+type ownershipGuard struct{ owners Owners }
 
-// bound returns the name of the caller, and whether it is kept to its own work.
-func (o ownWork) bound(ctx context.Context) (name string, is bool) {
+// restrictedCaller returns the name of the caller, and whether it is kept to its own work.
+func (g ownershipGuard) restrictedCaller(ctx context.Context) (name string, is bool) {
 	c := access.From(ctx)
-	return c.Name, o.owners != nil && c.Role == access.Worker
+	return c.Name, g.owners != nil && c.Role == access.Worker
 }
 
-// foreign reports whether the caller may not use a session. It is then answered as if the
+// isForeignSession reports whether the caller may not use a session. It is then answered as if the
 // session had ended, so that a worker whose token got another name opens a new one.
-func (o ownWork) foreign(ctx context.Context, session uint64) bool {
-	name, bound := o.bound(ctx)
-	return o.owners != nil && !o.owners.Claim(name, session) && bound
+func (g ownershipGuard) isForeignSession(ctx context.Context, session uint64) bool {
+	name, bound := g.restrictedCaller(ctx)
+	return g.owners != nil && !g.owners.Claim(name, session) && bound
 }
 
-// granted notes the leases that the caller gets.
-func (o ownWork) granted(ctx context.Context, grants []raftsched.Grant) {
-	if name, bound := o.bound(ctx); bound && len(grants) > 0 {
-		o.owners.Granted(name, grants)
+// recordGrants notes the leases that the caller gets.
+func (g ownershipGuard) recordGrants(ctx context.Context, grants []raftsched.Grant) {
+	if name, bound := g.restrictedCaller(ctx); bound && len(grants) > 0 {
+		g.owners.Granted(name, grants)
 	}
 }
 
-// check refuses a caller that has never had a lease in a workflow.
-func (o ownWork) check(ctx context.Context, method string, id uid.Workflow) error {
-	name, bound := o.bound(ctx)
+// checkWorkflow refuses a caller that has never had a lease in a workflow.
+func (g ownershipGuard) checkWorkflow(ctx context.Context, method string, id uid.Workflow) error {
+	name, bound := g.restrictedCaller(ctx)
 	if !bound {
 		return nil
 	}
-	worked, err := o.owners.Worked(ctx, name, []uid.Job{{Workflow: id}})
+	worked, err := g.owners.Worked(ctx, name, []uid.Job{{Workflow: id}})
 	if err != nil || worked[0] {
 		return err
 	}
-	return notItsWork(method, name, id)
+	return foreignWorkflowError(method, name, id)
 }
 
-// sift returns the news that the caller may tell, and why it may not tell the rest.
-func (o ownWork) sift(ctx context.Context, news []model.News) (own []model.News, refusal, err error) {
-	name, bound := o.bound(ctx)
+// filterNews returns the news that the caller may tell, and why it may not tell the rest.
+func (g ownershipGuard) filterNews(ctx context.Context, news []model.News) (own []model.News, refusal, err error) {
+	name, bound := g.restrictedCaller(ctx)
 	if !bound {
 		return news, nil, nil
 	}
@@ -76,7 +76,7 @@ func (o ownWork) sift(ctx context.Context, news []model.News) (own []model.News,
 	for i, n := range news {
 		jobs[i] = uid.Job{Workflow: n.Job.Workflow, Node: max(n.Job.Node, 1)} // never a search of the whole workflow
 	}
-	worked, err := o.owners.Worked(ctx, name, jobs)
+	worked, err := g.owners.Worked(ctx, name, jobs)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -85,20 +85,20 @@ func (o ownWork) sift(ctx context.Context, news []model.News) (own []model.News,
 		if worked[i] {
 			own = append(own, n)
 		} else if refusal == nil {
-			refusal = notItsWork("Tell", name, n.Job.Workflow)
+			refusal = foreignWorkflowError("Tell", name, n.Job.Workflow)
 		}
 	}
 	return own, refusal, nil
 }
 
-// known leaves out the workflows that the caller has not worked in: with the id of a workflow,
+// filterWorkflowIDs leaves out the workflows that the caller has not worked in: with the id of a workflow,
 // it could read the results.
-func (o ownWork) known(ctx context.Context, ids [][]byte) [][]byte {
-	name, bound := o.bound(ctx)
-	return slices.DeleteFunc(ids, func(id []byte) bool { return bound && !o.owners.Remembers(name, uid.Workflow(id)) })
+func (g ownershipGuard) filterWorkflowIDs(ctx context.Context, ids [][]byte) [][]byte {
+	name, bound := g.restrictedCaller(ctx)
+	return slices.DeleteFunc(ids, func(id []byte) bool { return bound && !g.owners.Remembers(name, uid.Workflow(id)) })
 }
 
-func notItsWork(method, caller string, id uid.Workflow) error {
+func foreignWorkflowError(method, caller string, id uid.Workflow) error {
 	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf(
 		"%s has the role worker, and has run no job of workflow %s; call %s from a job of that workflow, or with the role operator", caller, id, method))
 }

@@ -10,25 +10,25 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// batches is the BatchService.
-type batches struct {
+// batchService is the BatchService.
+type batchService struct {
 	pages     Pages
 	backlogs  Backlogs
 	scheduler Scheduler
 }
 
-var _ heddlev1connect.BatchServiceHandler = (*batches)(nil)
+var _ heddlev1connect.BatchServiceHandler = (*batchService)(nil)
 
 // List pages through batches.
-func (s *batches) List(ctx context.Context, req *connect.Request[heddlev1.BatchServiceListRequest]) (*connect.Response[heddlev1.BatchServiceListResponse], error) {
-	if err := filter(req.Msg.GetStates()); err != nil {
+func (s *batchService) List(ctx context.Context, req *connect.Request[heddlev1.BatchServiceListRequest]) (*connect.Response[heddlev1.BatchServiceListResponse], error) {
+	if err := checkStates(req.Msg.GetStates()); err != nil {
 		return nil, err
 	}
-	return answer(ctx, req, s.pages.Batches)
+	return respondFrom(ctx, req, s.pages.Batches)
 }
 
 // Get shows one batch, 0 being the root.
-func (s *batches) Get(ctx context.Context, req *connect.Request[heddlev1.BatchServiceGetRequest]) (*connect.Response[heddlev1.BatchServiceGetResponse], error) {
+func (s *batchService) Get(ctx context.Context, req *connect.Request[heddlev1.BatchServiceGetRequest]) (*connect.Response[heddlev1.BatchServiceGetResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return nil, err

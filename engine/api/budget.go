@@ -35,7 +35,7 @@ type share struct {
 func (s *share) try(bytes int) error {
 	n := min(int64(bytes), s.of.size)
 	if !s.of.free.TryAcquire(n) {
-		return outward(errNoRoom)
+		return toConnectError(errNoRoom)
 	}
 	s.hold(n)
 	return nil
@@ -48,7 +48,7 @@ func (s *share) await(ctx context.Context, bytes int) error {
 		ctx, cancel := context.WithTimeout(ctx, roomWait)
 		defer cancel()
 		if s.of.free.Acquire(ctx, n) != nil {
-			return outward(errNoRoom)
+			return toConnectError(errNoRoom)
 		}
 	}
 	s.hold(n)

@@ -50,13 +50,13 @@ type Hint struct {
 	Expires int64
 }
 
-// cluster is the ClusterService.
-type cluster struct{ cluster Cluster }
+// clusterService is the ClusterService.
+type clusterService struct{ cluster Cluster }
 
-var _ heddlev1connect.ClusterServiceHandler = (*cluster)(nil)
+var _ heddlev1connect.ClusterServiceHandler = (*clusterService)(nil)
 
 // Status shows the cluster.
-func (s *cluster) Status(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceStatusRequest]) (*connect.Response[heddlev1.ClusterServiceStatusResponse], error) {
+func (s *clusterService) Status(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceStatusRequest]) (*connect.Response[heddlev1.ClusterServiceStatusResponse], error) {
 	if req.Msg.GetHere() {
 		s.cluster.Examine(ctx)
 		return connect.NewResponse(s.cluster.Here()), nil
@@ -65,7 +65,7 @@ func (s *cluster) Status(ctx context.Context, req *connect.Request[heddlev1.Clus
 }
 
 // Remove takes a member out.
-func (s *cluster) Remove(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceRemoveRequest]) (*connect.Response[heddlev1.ClusterServiceRemoveResponse], error) {
+func (s *clusterService) Remove(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceRemoveRequest]) (*connect.Response[heddlev1.ClusterServiceRemoveResponse], error) {
 	if err := wire.Text("id", req.Msg.GetId()); err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (s *cluster) Remove(ctx context.Context, req *connect.Request[heddlev1.Clus
 }
 
 // Transfer hands the leadership on.
-func (s *cluster) Transfer(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceTransferRequest]) (*connect.Response[heddlev1.ClusterServiceTransferResponse], error) {
+func (s *clusterService) Transfer(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceTransferRequest]) (*connect.Response[heddlev1.ClusterServiceTransferResponse], error) {
 	leader, err := s.cluster.Transfer(ctx, req.Msg.GetTo())
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (s *cluster) Transfer(ctx context.Context, req *connect.Request[heddlev1.Cl
 }
 
 // Adopt takes the database over.
-func (s *cluster) Adopt(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceAdoptRequest]) (*connect.Response[heddlev1.ClusterServiceAdoptResponse], error) {
+func (s *clusterService) Adopt(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceAdoptRequest]) (*connect.Response[heddlev1.ClusterServiceAdoptResponse], error) {
 	if err := wire.Text("owner", req.Msg.GetOwner()); err != nil {
 		return nil, err
 	}
@@ -95,18 +95,18 @@ func (s *cluster) Adopt(ctx context.Context, req *connect.Request[heddlev1.Clust
 	return connect.NewResponse(&heddlev1.ClusterServiceAdoptResponse{}), nil
 }
 
-// peers is the PeerService.
-type peers struct {
+// peerService is the PeerService.
+type peerService struct {
 	cluster   Cluster
 	commander Commander
 	limits    wire.Limits
 }
 
-var _ heddlev1connect.PeerServiceHandler = (*peers)(nil)
+var _ heddlev1connect.PeerServiceHandler = (*peerService)(nil)
 
 // Meet tells another node who this one is.
-func (s *peers) Meet(ctx context.Context, req *connect.Request[heddlev1.PeerServiceMeetRequest]) (*connect.Response[heddlev1.PeerServiceMeetResponse], error) {
-	if err := certified(ctx, req.Msg.GetFrom().GetId()); err != nil {
+func (s *peerService) Meet(ctx context.Context, req *connect.Request[heddlev1.PeerServiceMeetRequest]) (*connect.Response[heddlev1.PeerServiceMeetResponse], error) {
+	if err := checkPeerCertificate(ctx, req.Msg.GetFrom().GetId()); err != nil {
 		return nil, err
 	}
 	res, err := s.cluster.Meet(req.Msg)
@@ -117,7 +117,7 @@ func (s *peers) Meet(ctx context.Context, req *connect.Request[heddlev1.PeerServ
 }
 
 // Join takes a node in.
-func (s *peers) Join(ctx context.Context, req *connect.Request[heddlev1.PeerServiceJoinRequest]) (*connect.Response[heddlev1.PeerServiceJoinResponse], error) {
+func (s *peerService) Join(ctx context.Context, req *connect.Request[heddlev1.PeerServiceJoinRequest]) (*connect.Response[heddlev1.PeerServiceJoinResponse], error) {
 	m := req.Msg.GetMember()
 	for _, f := range []struct{ field, value string }{{"member.id", m.GetId()}, {"member.address", m.GetAddress()}, {"member.api", m.GetApi()}} {
 		if err := wire.Text(f.field, f.value); err != nil {
@@ -128,7 +128,7 @@ func (s *peers) Join(ctx context.Context, req *connect.Request[heddlev1.PeerServ
 	if by := req.Msg.GetPassedOnBy(); by != "" {
 		speaks = by
 	}
-	if err := certified(ctx, speaks); err != nil {
+	if err := checkPeerCertificate(ctx, speaks); err != nil {
 		return nil, err
 	}
 	id, err := s.cluster.Join(ctx, req.Msg)
@@ -139,8 +139,8 @@ func (s *peers) Join(ctx context.Context, req *connect.Request[heddlev1.PeerServ
 }
 
 // Hint wakes the dispatcher.
-func (s *peers) Hint(ctx context.Context, req *connect.Request[heddlev1.PeerServiceHintRequest]) (*connect.Response[heddlev1.PeerServiceHintResponse], error) {
-	if err := certified(ctx, ""); err != nil {
+func (s *peerService) Hint(ctx context.Context, req *connect.Request[heddlev1.PeerServiceHintRequest]) (*connect.Response[heddlev1.PeerServiceHintResponse], error) {
+	if err := checkPeerCertificate(ctx, ""); err != nil {
 		return nil, err
 	}
 	lanes := make([]dispatch.LanePriority, len(req.Msg.GetLanes()))
@@ -152,8 +152,8 @@ func (s *peers) Hint(ctx context.Context, req *connect.Request[heddlev1.PeerServ
 }
 
 // Replace lets a submission take the place of the run that holds its unique key.
-func (s *peers) Replace(ctx context.Context, req *connect.Request[heddlev1.PeerServiceReplaceRequest]) (*connect.Response[heddlev1.PeerServiceReplaceResponse], error) {
-	if err := certified(ctx, ""); err != nil {
+func (s *peerService) Replace(ctx context.Context, req *connect.Request[heddlev1.PeerServiceReplaceRequest]) (*connect.Response[heddlev1.PeerServiceReplaceResponse], error) {
+	if err := checkPeerCertificate(ctx, ""); err != nil {
 		return nil, err
 	}
 	holder, err := wire.WorkflowID("holder", req.Msg.GetHolder())
@@ -177,8 +177,8 @@ func (s *peers) Replace(ctx context.Context, req *connect.Request[heddlev1.PeerS
 }
 
 // Reach tells whether the database answers this node.
-func (s *peers) Reach(ctx context.Context, _ *connect.Request[heddlev1.PeerServiceReachRequest]) (*connect.Response[heddlev1.PeerServiceReachResponse], error) {
-	if err := certified(ctx, ""); err != nil {
+func (s *peerService) Reach(ctx context.Context, _ *connect.Request[heddlev1.PeerServiceReachRequest]) (*connect.Response[heddlev1.PeerServiceReachResponse], error) {
+	if err := checkPeerCertificate(ctx, ""); err != nil {
 		return nil, err
 	}
 	if err := s.cluster.Reach(ctx); err != nil {
@@ -187,16 +187,16 @@ func (s *peers) Reach(ctx context.Context, _ *connect.Request[heddlev1.PeerServi
 	return connect.NewResponse(&heddlev1.PeerServiceReachResponse{}), nil
 }
 
-// examineWait is how long Describe waits for Postgres. The node that asks has a second.
-const examineWait = 300 * time.Millisecond
+// examineTimeout is how long Describe waits for Postgres. The node that asks has a second.
+const examineTimeout = 300 * time.Millisecond
 
 // Describe tells what this node knows.
-func (s *peers) Describe(ctx context.Context, req *connect.Request[heddlev1.PeerServiceDescribeRequest]) (*connect.Response[heddlev1.PeerServiceDescribeResponse], error) {
-	if err := certified(ctx, ""); err != nil {
+func (s *peerService) Describe(ctx context.Context, req *connect.Request[heddlev1.PeerServiceDescribeRequest]) (*connect.Response[heddlev1.PeerServiceDescribeResponse], error) {
+	if err := checkPeerCertificate(ctx, ""); err != nil {
 		return nil, err
 	}
 	if req.Msg.GetExamine() {
-		ctx, cancel := context.WithTimeout(ctx, examineWait)
+		ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 		defer cancel()
 		s.cluster.Examine(ctx)
 	}

@@ -201,17 +201,17 @@ func TestPeersAreCertified(t *testing.T) {
 		code connect.Code
 	}{
 		{"plaintext", t.Context(), "a", 0},
-		{"named", context.WithValue(t.Context(), peerCert{}, cert), "a", 0},
-		{"any node", context.WithValue(t.Context(), peerCert{}, cert), "", 0},
-		{"another", context.WithValue(t.Context(), peerCert{}, cert), "b", connect.CodePermissionDenied},
+		{"named", context.WithValue(t.Context(), peerCertificateKey{}, cert), "a", 0},
+		{"any node", context.WithValue(t.Context(), peerCertificateKey{}, cert), "", 0},
+		{"another", context.WithValue(t.Context(), peerCertificateKey{}, cert), "b", connect.CodePermissionDenied},
 	} {
-		if err := certified(c.ctx, c.node); (err == nil) != (c.code == 0) || err != nil && connect.CodeOf(err) != c.code {
+		if err := checkPeerCertificate(c.ctx, c.node); (err == nil) != (c.code == 0) || err != nil && connect.CodeOf(err) != c.code {
 			t.Errorf("%s: %v, want %v", c.name, err, c.code)
 		}
 	}
 	// No certificate, over TLS.
-	s := httptest.NewTLSServer(withCertificate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		io.WriteString(w, connect.CodeOf(certified(r.Context(), "")).String())
+	s := httptest.NewTLSServer(withPeerCertificate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, connect.CodeOf(checkPeerCertificate(r.Context(), "")).String())
 	})))
 	defer s.Close()
 	if got := read(t, s, "/"); got != connect.CodeUnauthenticated.String() {

@@ -12,27 +12,27 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// strictJSON is the JSON of people who write requests by hand: a field that
+// strictJSONCodec is the JSON of people who write requests by hand: a field that
 // does not exist is refused, because a misspelt condition that is dropped in
 // silence starts a job too early. Its answers show arguments and results as
 // text beside their base64.
-type strictJSON struct{ name string }
+type strictJSONCodec struct{ name string }
 
 // Name implements connect.Codec.
-func (c strictJSON) Name() string { return c.name }
+func (c strictJSONCodec) Name() string { return c.name }
 
 // Marshal implements connect.Codec.
-func (strictJSON) Marshal(message any) ([]byte, error) {
+func (strictJSONCodec) Marshal(message any) ([]byte, error) {
 	m, ok := message.(proto.Message)
 	if !ok {
 		return nil, fmt.Errorf("%T is not a protobuf message", message)
 	}
-	readable(m)
+	addJSONText(m)
 	return protojson.Marshal(m)
 }
 
-// readable fills in the text fields of an answer, which belongs to its call.
-func readable(answer proto.Message) {
+// addJSONText fills in the text fields of an answer, which belongs to its call.
+func addJSONText(answer proto.Message) {
 	switch m := answer.(type) {
 	case *heddlev1.WaitResponse:
 		m.ResultJson = jsonText(m.GetResult())
@@ -49,15 +49,15 @@ func readable(answer proto.Message) {
 			mail.ValueJson, mail.ReplyJson = jsonText(mail.GetValue()), jsonText(mail.GetReply())
 		}
 	case *heddlev1.JobServiceGetResponse:
-		readableJobs(m.GetJob())
+		addJSONTextToJobs(m.GetJob())
 	case *heddlev1.JobServiceListResponse:
-		readableJobs(m.GetJobs()...)
+		addJSONTextToJobs(m.GetJobs()...)
 	case *heddlev1.NodesResponse:
-		readableJobs(m.GetJobs()...)
+		addJSONTextToJobs(m.GetJobs()...)
 	}
 }
 
-func readableJobs(jobs ...*heddlev1.Job) {
+func addJSONTextToJobs(jobs ...*heddlev1.Job) {
 	for _, j := range jobs {
 		if j != nil {
 			j.ArgsJson, j.ResultJson = jsonText(j.GetArgs()), jsonText(j.GetResult())
@@ -83,7 +83,7 @@ func jsonText(b []byte) string {
 }
 
 // Unmarshal implements connect.Codec.
-func (strictJSON) Unmarshal(data []byte, message any) error {
+func (strictJSONCodec) Unmarshal(data []byte, message any) error {
 	m, ok := message.(proto.Message)
 	if !ok {
 		return fmt.Errorf("%T is not a protobuf message", message)

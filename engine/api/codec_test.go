@@ -48,14 +48,14 @@ func TestJSONPagesAreReadable(t *testing.T) {
 	job := func() *heddlev1.Job { return &heddlev1.Job{Args: []byte("1"), Result: []byte("{}")} }
 	list := &heddlev1.JobServiceListResponse{Jobs: []*heddlev1.Job{job()}}
 	nodes := &heddlev1.NodesResponse{Jobs: []*heddlev1.Job{job(), job()}}
-	readable(list)
-	readable(nodes)
+	addJSONText(list)
+	addJSONText(nodes)
 	for _, j := range append(list.GetJobs(), nodes.GetJobs()...) {
 		if j.GetArgsJson() != "1" || j.GetResultJson() != "{}" {
 			t.Errorf("got %v", j)
 		}
 	}
-	readable(&heddlev1.JobServiceGetResponse{})
+	addJSONText(&heddlev1.JobServiceGetResponse{})
 }
 
 // A result may be given by hand without base64.

@@ -24,17 +24,17 @@ import (
 	"github.com/heddle-io/heddle/internal/sqlstate"
 )
 
-// rule says how the outside sees an error: under which code, and after which
+// errorMapping says how the outside sees an error: under which code, and after which
 // time a repeat makes sense (0: not by itself).
-type rule struct {
-	err   error
-	code  connect.Code
-	retry time.Duration
+type errorMapping struct {
+	err        error
+	code       connect.Code
+	retryAfter time.Duration
 }
 
-// rules is the one table of errors. The first rule whose error is wrapped
+// errorMappings is the one table of errors. The first rule whose error is wrapped
 // decides; what no rule knows is looked at by away, else it is internal.
-var rules = []rule{
+var errorMappings = []errorMapping{
 	{model.ErrInvalid, connect.CodeInvalidArgument, 0},
 	{dag.ErrInvalid, connect.CodeInvalidArgument, 0},
 	{ErrUnknownSession, connect.CodeNotFound, 0},
@@ -58,44 +58,44 @@ var rules = []rule{
 	{context.DeadlineExceeded, connect.CodeDeadlineExceeded, 0},
 }
 
-// coded turns the errors of handlers into coded ones, and logs those that the
+// errorInterceptor turns the errors of handlers into coded ones, and logs those that the
 // outside does not get to see.
-type coded struct{ log *slog.Logger }
+type errorInterceptor struct{ log *slog.Logger }
 
-var _ connect.Interceptor = coded{}
+var _ connect.Interceptor = errorInterceptor{}
 
 // WrapUnary implements connect.Interceptor.
-func (c coded) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (c errorInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, req)
 		if err != nil {
-			return nil, c.code(ctx, req.Spec().Procedure, err)
+			return nil, c.convertAndLog(ctx, req.Spec().Procedure, err)
 		}
 		return res, nil
 	}
 }
 
 // WrapStreamingClient implements connect.Interceptor.
-func (coded) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+func (errorInterceptor) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
 	return next
 }
 
 // WrapStreamingHandler implements connect.Interceptor.
-func (c coded) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+func (c errorInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
 		if err := next(ctx, conn); err != nil {
-			return c.code(ctx, conn.Spec().Procedure, err)
+			return c.convertAndLog(ctx, conn.Spec().Procedure, err)
 		}
 		return nil
 	}
 }
 
-// code gives the coded error and logs it if it is internal.
-func (c coded) code(ctx context.Context, procedure string, err error) *connect.Error {
-	e := outward(err)
+// convertAndLog gives the coded error and logs it if it is internal.
+func (c errorInterceptor) convertAndLog(ctx context.Context, procedure string, err error) *connect.Error {
+	e := toConnectError(err)
 	switch {
 	case e.Code() != connect.CodeInternal || ctx.Err() != nil:
-	case broken(e):
+	case isProtocolError(e):
 		c.log.DebugContext(ctx, "client disconnected", "procedure", procedure, "error", err)
 	default:
 		c.log.ErrorContext(ctx, "call failed", "procedure", procedure, "error", err)
@@ -103,37 +103,39 @@ func (c coded) code(ctx context.Context, procedure string, err error) *connect.E
 	return e
 }
 
-// broken reports whether Connect found what a client sent cut off, or no message
+// isProtocolError reports whether Connect found what a client sent cut off, or no message
 // at all. It marks that by the text alone.
-func broken(e *connect.Error) bool { return strings.HasPrefix(e.Message(), "protocol error: ") }
+func isProtocolError(e *connect.Error) bool {
+	return strings.HasPrefix(e.Message(), "protocol error: ")
+}
 
 // errInternal is all that the outside learns of an unforeseen error.
 var errInternal = errors.New("internal error; look for details in the engine's log")
 
-// outward gives an error as the outside sees it.
-func outward(err error) *connect.Error {
+// toConnectError gives an error as the outside sees it.
+func toConnectError(err error) *connect.Error {
 	var done *connect.Error
 	if errors.As(err, &done) {
 		return done
 	}
-	for _, r := range rules {
+	for _, r := range errorMappings {
 		if errors.Is(err, r.err) {
-			e := later(connect.NewError(r.code, shown(r, err)), r.retry)
+			e := withRetryAfter(connect.NewError(r.code, publicError(r, err)), r.retryAfter)
 			if errors.Is(r.err, model.ErrDoubt) {
 				e.Meta().Set(header.Doubt, "1")
 			}
 			return e
 		}
 	}
-	if e := away(err); e != nil {
+	if e := outageError(err); e != nil {
 		return e
 	}
 	return connect.NewError(connect.CodeInternal, errInternal)
 }
 
-// shown is the text of an error. What ended a transaction in doubt, or made
+// publicError is the text of an error. What ended a transaction in doubt, or made
 // something unavailable, may hold SQL or addresses: only the sentinel is shown.
-func shown(r rule, err error) error {
+func publicError(r errorMapping, err error) error {
 	if errors.Is(r.err, model.ErrMailboxFull) { // the store writes its whole text for the sender
 		return err
 	}
@@ -143,12 +145,12 @@ func shown(r rule, err error) error {
 	return err
 }
 
-// away knows errors of the database and the network that pass by themselves,
+// outageError knows errors of the database and the network that pass by themselves,
 // without knowing the driver: by SQLSTATE, and as network errors.
-func away(err error) *connect.Error {
+func outageError(err error) *connect.Error {
 	var state interface{ SQLState() string }
 	if errors.As(err, &state) {
-		return stateCode(state.SQLState())
+		return sqlStateError(state.SQLState())
 	}
 	var network net.Error
 	var connection interface{ SafeToRetry() bool } // whatever it answers: only errors of a connection have it
@@ -156,7 +158,7 @@ func away(err error) *connect.Error {
 	case errors.As(err, &network), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF),
 		errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
 		errors.As(err, &connection):
-		return later(connect.NewError(connect.CodeUnavailable, errors.New("postgres cannot be reached")), time.Second)
+		return withRetryAfter(connect.NewError(connect.CodeUnavailable, errors.New("postgres cannot be reached")), time.Second)
 	}
 	return nil
 }
@@ -176,8 +178,8 @@ var outages = map[sqlstate.Kind]struct {
 	sqlstate.Slow:     {connect.CodeDeadlineExceeded, "postgres took too long to answer", 0},
 }
 
-// stateCode maps a SQLSTATE; nil: the error is internal.
-func stateCode(state string) *connect.Error {
+// sqlStateError maps a SQLSTATE; nil: the error is internal.
+func sqlStateError(state string) *connect.Error {
 	o, passes := outages[sqlstate.Of(state).Kind]
 	switch {
 	case !passes:
@@ -187,12 +189,12 @@ func stateCode(state string) *connect.Error {
 	case state == "53300":
 		o.text = "postgres has no free connection"
 	}
-	return later(connect.NewError(o.code, errors.New(o.text)), o.retry)
+	return withRetryAfter(connect.NewError(o.code, errors.New(o.text)), o.retry)
 }
 
-// later adds the time after which to try again: as google.rpc.RetryInfo, and
+// withRetryAfter adds the time after which to try again: as google.rpc.RetryInfo, and
 // from a second on as a header, which knows only whole ones.
-func later(e *connect.Error, after time.Duration) *connect.Error {
+func withRetryAfter(e *connect.Error, after time.Duration) *connect.Error {
 	if after <= 0 {
 		return e
 	}
@@ -205,13 +207,13 @@ func later(e *connect.Error, after time.Duration) *connect.Error {
 	return e
 }
 
-// transient reports whether the same call may succeed later.
-func transient(e *connect.Error) bool {
+// isTransient reports whether the same call may succeed later.
+func isTransient(e *connect.Error) bool {
 	return e.Code() == connect.CodeUnavailable || e.Code() == connect.CodeResourceExhausted
 }
 
-// recovered turns a panic of a handler into an internal error.
-func recovered(log *slog.Logger) func(context.Context, connect.Spec, http.Header, any) error {
+// panicHandler turns a panic of a handler into an internal error.
+func panicHandler(log *slog.Logger) func(context.Context, connect.Spec, http.Header, any) error {
 	return func(ctx context.Context, spec connect.Spec, _ http.Header, value any) error {
 		log.ErrorContext(ctx, "handler panicked", "procedure", spec.Procedure, "panic", value, "stack", string(debug.Stack()))
 		return connect.NewError(connect.CodeInternal, errInternal)

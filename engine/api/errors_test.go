@@ -47,7 +47,7 @@ func TestEverySentinelHasACode(t *testing.T) {
 			t.Errorf("%s: found %v, know %d", dir, found, len(known))
 		}
 		for name, err := range known {
-			if code := outward(fmt.Errorf("op: %w", err)).Code(); code == connect.CodeInternal || code == connect.CodeUnknown {
+			if code := toConnectError(fmt.Errorf("op: %w", err)).Code(); code == connect.CodeInternal || code == connect.CodeUnknown {
 				t.Errorf("%s: %s has no rule", dir, name)
 			}
 		}
@@ -127,7 +127,7 @@ func TestCodes(t *testing.T) {
 		{errors.New("boom"), connect.CodeInternal, errInternal.Error(), 0},
 		{connect.NewError(connect.CodeUnauthenticated, errors.New("no token")), connect.CodeUnauthenticated, "no token", 0},
 	} {
-		e := outward(c.err)
+		e := toConnectError(c.err)
 		if e.Code() != c.code || e.Message() != c.text {
 			t.Errorf("%v: got %v %q, want %v %q", c.err, e.Code(), e.Message(), c.code, c.text)
 		}

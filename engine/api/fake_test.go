@@ -370,8 +370,8 @@ func (f *fake) deps() Deps {
 }
 
 // service gives the workflow service over the fake, without HTTP.
-func (f *fake) service() *workflows {
-	return &workflows{errors: coded{slog.New(slog.DiscardHandler)}, limits: wire.DefaultLimits(), scheduler: f, reader: f, pages: fakePages{f: f}, submitter: f, commander: f, watcher: f}
+func (f *fake) service() *workflowService {
+	return &workflowService{errors: errorInterceptor{slog.New(slog.DiscardHandler)}, limits: wire.DefaultLimits(), scheduler: f, reader: f, pages: fakePages{f: f}, submitter: f, commander: f, watcher: f}
 }
 
 // grant gives the grant of a job of the workflow.

@@ -40,7 +40,7 @@ func (s *flowService) Get(ctx context.Context, req *connect.Request[heddlev1.Flo
 
 // Runs pages through the runs of a flow.
 func (s *flowService) Runs(ctx context.Context, req *connect.Request[heddlev1.FlowServiceRunsRequest]) (*connect.Response[heddlev1.FlowServiceRunsResponse], error) {
-	return ofWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.FlowRuns)
+	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.FlowRuns)
 }
 
 // Export returns a page of open flows, as their next rounds would find them.
@@ -65,11 +65,11 @@ func (s *flowService) Standings(ctx context.Context, req *connect.Request[heddle
 	return connect.NewResponse(res), nil
 }
 
-// callsExplained bounds the calls in the explanation of a flow, those of nested flows included.
-const callsExplained = 5
+// maxCallsExplained bounds the calls in the explanation of a flow, those of nested flows included.
+const maxCallsExplained = 5
 
 // explainCalls adds why the calls that a flow waits for have not ended. One job answers for a batch.
-func (s *jobs) explainCalls(ctx context.Context, flow uid.Job, res *heddlev1.JobServiceExplainResponse, budget *int) error {
+func (s *jobService) explainCalls(ctx context.Context, flow uid.Job, res *heddlev1.JobServiceExplainResponse, budget *int) error {
 	if len(res.GetReasons()) == 0 || res.GetReasons()[0].GetCode() != "flow" {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (s *jobs) explainCalls(ctx context.Context, flow uid.Job, res *heddlev1.Job
 			break
 		}
 		*budget--
-		name, job, err := s.callJob(ctx, uid.Job{Workflow: flow.Workflow, Node: node})
+		name, job, err := s.jobOfCall(ctx, uid.Job{Workflow: flow.Workflow, Node: node})
 		if err != nil {
 			return err
 		} else if job.Node == 0 {
@@ -98,14 +98,14 @@ func (s *jobs) explainCalls(ctx context.Context, flow uid.Job, res *heddlev1.Job
 	return nil
 }
 
-// callJob returns the name of a call and its job or, for a batch, the one that has waited longest. That may be none.
-func (s *jobs) callJob(ctx context.Context, call uid.Job) (name string, job uid.Job, err error) {
+// jobOfCall returns the name of a call and its job or, for a batch, the one that has waited longest. That may be none.
+func (s *jobService) jobOfCall(ctx context.Context, call uid.Job) (name string, job uid.Job, err error) {
 	j, err := s.reader.Job(ctx, call)
 	if !errors.Is(err, model.ErrNotFound) {
 		return j.GetName(), call, err
 	}
 	batch, err := s.pages.Batch(ctx, call.Workflow, call.Node)
-	if i := slices.IndexFunc(batch.GetBlockers(), func(j *heddlev1.Job) bool { return !over(j.GetState()) }); i >= 0 {
+	if i := slices.IndexFunc(batch.GetBlockers(), func(j *heddlev1.Job) bool { return !hasEnded(j.GetState()) }); i >= 0 {
 		job = uid.Job{Workflow: call.Workflow, Node: batch.GetBlockers()[i].GetNode()}
 	}
 	return batch.GetBatch().GetBatch().GetName(), job, err
@@ -113,8 +113,8 @@ func (s *jobs) callJob(ctx context.Context, call uid.Job) (name string, job uid.
 
 var errSignalToFlow = fmt.Errorf("%w: a flow takes messages, not signals; use Post, or the command \"heddle post\"", model.ErrRefused)
 
-// noSignal explains why a signal has found no node, if that is because its run is a flow.
-func (s *workflows) noSignal(ctx context.Context, m *heddlev1.SignalRequest, err error) error {
+// explainSignalError explains why a signal has found no node, if that is because its run is a flow.
+func (s *workflowService) explainSignalError(ctx context.Context, m *heddlev1.SignalRequest, err error) error {
 	id, invalid := wire.WorkflowID("workflow_id", m.GetWorkflowId())
 	if invalid != nil || !errors.Is(err, model.ErrNotFound) && (m.GetPath() != "" || m.GetNode() != 0) {
 		return err

@@ -21,8 +21,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// holdsShown bounds the resources in a forecast.
-const holdsShown = 100
+// maxHoldsShown bounds the resources in a forecast.
+const maxHoldsShown = 100
 
 // Backlogs count what is still to do.
 type Backlogs interface {
@@ -37,7 +37,7 @@ type Backlogs interface {
 }
 
 // Forecast says when a batch will end.
-func (s *batches) Forecast(ctx context.Context, req *connect.Request[heddlev1.BatchServiceForecastRequest]) (*connect.Response[heddlev1.BatchServiceForecastResponse], error) {
+func (s *batchService) Forecast(ctx context.Context, req *connect.Request[heddlev1.BatchServiceForecastRequest]) (*connect.Response[heddlev1.BatchServiceForecastResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return nil, err
@@ -48,11 +48,11 @@ func (s *batches) Forecast(ctx context.Context, req *connect.Request[heddlev1.Ba
 	}
 	b, err := s.backlogs.Backlog(ctx, id, int32(node))
 	if b == nil || err != nil {
-		return reply(&heddlev1.BatchServiceForecastResponse{}, err)
+		return respond(&heddlev1.BatchServiceForecastResponse{}, err)
 	}
 	resources, err := s.backlogs.Describe(ctx, b.Resources())
 	if errors.Is(err, ErrNotLeader) {
-		return reply(&heddlev1.BatchServiceForecastResponse{Unknown: "no leader is handing out jobs right now"}, nil)
+		return respond(&heddlev1.BatchServiceForecastResponse{Unknown: "no leader is handing out jobs right now"}, nil)
 	} else if err != nil {
 		return nil, err
 	}
@@ -65,16 +65,16 @@ func (s *batches) Forecast(ctx context.Context, req *connect.Request[heddlev1.Ba
 			b.Unknown = cmp.Or(b.Unknown, fmt.Sprintf("no connected worker handles kind %q in queue %q", k.Kind, k.Queue))
 		}
 	}
-	return reply(forecastMessage(forecast.Of(b, resources, due), readCauses(ctx, s.backlogs, anyClosed(resources)), time.Now()), nil)
+	return respond(forecastMessage(forecast.Of(b, resources, due), readClosingCauses(ctx, s.backlogs, anyClosed(resources)), time.Now()), nil)
 }
 
-func forecastMessage(f forecast.Forecast, why causes, now time.Time) *heddlev1.BatchServiceForecastResponse {
+func forecastMessage(f forecast.Forecast, why closingCauses, now time.Time) *heddlev1.BatchServiceForecastResponse {
 	res := &heddlev1.BatchServiceForecastResponse{Least: durationpb.New(f.Least), Unknown: f.Unknown, HoldsTotal: int32(len(f.Holds))}
 	if f.Unknown == "" {
 		res.Most = durationpb.New(f.Most)
 	}
-	for _, h := range f.Holds[:min(len(f.Holds), holdsShown)] {
-		m := &heddlev1.Hold{Resource: h.Name, Jobs: h.Open - h.Jobs.Running, Due: h.Due, Full: h.Full, Text: why.fullText(h.Resource, now)}
+	for _, h := range f.Holds[:min(len(f.Holds), maxHoldsShown)] {
+		m := &heddlev1.Hold{Resource: h.Name, Jobs: h.Open - h.Jobs.Running, Due: h.Due, Full: h.Full, Text: why.explainResource(h.Resource, now)}
 		if h.Least > 0 {
 			m.Least = durationpb.New(h.Least)
 		}
@@ -89,8 +89,8 @@ func forecastMessage(f forecast.Forecast, why causes, now time.Time) *heddlev1.B
 	return res
 }
 
-// countUnder counts the jobs that wait under each rule.
-func (s *limitService) countUnder(ctx context.Context, rules []*heddlev1.LimitUse) error {
+// addWaitingJobs counts the jobs that wait under each rule.
+func (s *limitService) addWaitingJobs(ctx context.Context, rules []*heddlev1.LimitUse) error {
 	if len(rules) == 0 {
 		return nil
 	}

@@ -95,11 +95,11 @@ func newForwarder(routing Routing, next http.Handler, most int, gate *access.Gat
 
 // ServeHTTP implements http.Handler.
 func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	how := methods[r.URL.Path].route
-	if how == showsJobs && f.routing.Blind {
+	how := methods[r.URL.Path].servedBy
+	if how == needsLeases && f.routing.Blind {
 		how = preferLeader
 	}
-	if how == anyNode || how == showsJobs {
+	if how == anyNode || how == needsLeases {
 		f.next.ServeHTTP(w, r)
 		return
 	}
@@ -151,7 +151,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // here has this node answer as the leader.
 func (f *forwarder) here(w http.ResponseWriter, r *http.Request, how servedBy, place *LeaderLocation) {
-	if how == ofWorker && place.Members != "" {
+	if how == leaderRepeatable && place.Members != "" {
 		w.Header().Set(header.Members, place.Members)
 	}
 	f.next.ServeHTTP(w, r)
@@ -185,7 +185,7 @@ func (f *forwarder) pass(w http.ResponseWriter, r *http.Request, body []byte, ho
 	p := &passage{r: r, target: to.url, place: place, prefer: how == preferLeader}
 	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), passageKey{}, p))
 	defer cancel(nil)
-	if how != toLeader && place.Term != nil {
+	if how != leaderOnly && place.Term != nil {
 		// The old leader may be mute. What may be repeated need not wait for it.
 		defer context.AfterFunc(place.Term, func() { cancel(errDeposed) })()
 	}
@@ -269,7 +269,7 @@ func (f *forwarder) unavailable(w http.ResponseWriter, r *http.Request, place *L
 	if doubt {
 		e.Meta().Set(header.Doubt, "1")
 	} else {
-		e = later(e, time.Second)
+		e = withRetryAfter(e, time.Second)
 	}
 	if f.refuse.IsSupported(r) {
 		_ = f.refuse.Write(w, r, e) // the caller has gone if this fails

@@ -11,28 +11,28 @@ import (
 // pingTimeout bounds how long a readiness check waits for Postgres.
 const pingTimeout = 2 * time.Second
 
-// healthy answers that the process is up.
-func healthy(w http.ResponseWriter, _ *http.Request) {
+// serveHealth answers that the process is up.
+func serveHealth(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ok")
 }
 
-// unusable says what is wrong with Postgres.
-func unusable(err error) string {
-	if e := away(err); e != nil {
+// describePostgresError says what is wrong with Postgres.
+func describePostgresError(err error) string {
+	if e := outageError(err); e != nil {
 		return e.Message()
 	}
 	return "postgres cannot be reached"
 }
 
-// ready answers whether calls can be served: Postgres is there and takes writes,
+// readinessHandler answers whether calls can be served: Postgres is there and takes writes,
 // and the leader hands out jobs.
-func ready(deps Deps) http.HandlerFunc {
+func readinessHandler(deps Deps) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), pingTimeout)
 		defer cancel()
 		var missing []string
 		if err := deps.Ping(ctx); err != nil {
-			missing = append(missing, unusable(err))
+			missing = append(missing, describePostgresError(err))
 		}
 		if !deps.Scheduler.Ready() {
 			missing = append(missing, "no leader dispatches")

@@ -72,10 +72,10 @@ func newIntake(next http.Handler, config Config) *intake {
 	known := make(shapes)
 	eachMethod(func(path string, d protoreflect.MethodDescriptor) {
 		m := &method{most: config.MaxRequest, shape: *known.of(d.Input()), stream: d.IsStreamingClient()}
-		switch n := needOf(path); {
+		switch n := permissionFor(path); {
 		case path == heddlev1connect.ApprovalServiceAnswerProcedure:
 			m.lane, m.most, m.open = open, maxAnswer, true
-		case n.open:
+		case n.public:
 			m.lane, m.most, m.open = open, maxOpen, true
 		case n.role == access.Viewer && (IsLong(path) || d.IsStreamingServer()):
 			m.lane, m.most, m.waits = reads, maxWaiting, true
@@ -85,7 +85,7 @@ func newIntake(next http.Handler, config Config) *intake {
 			m.lane, m.parts = logs, true
 		case n.role == access.Worker:
 			m.lane, m.parts = reports, true
-		case n.changes, n.peer:
+		case n.changesState, n.peersOnly:
 			m.lane, m.parts = changes, true
 		default:
 			m.lane = reads
@@ -136,7 +136,7 @@ func (in *intake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // admit says why a request is refused by its head alone.
 func (in *intake) admit(r *http.Request) error {
 	if in.gate != nil {
-		if err := (rights{in.gate}).check(r.Context(), r.URL.Path); err != nil {
+		if err := (authorizer{in.gate}).check(r.Context(), r.URL.Path); err != nil {
 			return err
 		}
 	}
@@ -145,7 +145,7 @@ func (in *intake) admit(r *http.Request) error {
 		if err != nil {
 			return wire.Invalid(header.Nodes, "%q is not a number", text)
 		}
-		return wire.Within("graph", in.limits.Room(nodes))
+		return wire.Within("graph", in.limits.CheckNodeCount(nodes))
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func (in *intake) admit(r *http.Request) error {
 // refuse answers a call in its own protocol.
 func (in *intake) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	in.linger(w, r)
-	_ = in.errors.Write(w, r, outward(err)) // the caller has gone if this fails
+	_ = in.errors.Write(w, r, toConnectError(err)) // the caller has gone if this fails
 }
 
 // linger passes over the body of a refused request, for a moment. Many clients of HTTP/1.1 send

@@ -243,7 +243,7 @@ func (b *weighedBody) measure(message []byte, packed bool) (size, elements int, 
 		case b.method.lane.unpacking <- struct{}{}:
 			defer func() { <-b.method.lane.unpacking }()
 		case <-b.r.Context().Done():
-			return 0, 0, outward(b.r.Context().Err())
+			return 0, 0, toConnectError(b.r.Context().Err())
 		}
 		plain := messages.Get().(*bytes.Buffer)
 		defer recycle(plain)

@@ -89,7 +89,7 @@ func TestRefusedBeforeReading(t *testing.T) {
 		if got := sent(h, path, header.PartType, unread{t}, header.Part, place, header.PartOf, "application/proto"); !strings.Contains(got, `"code"`) {
 			t.Errorf("a part for %s: %s", path, got)
 		}
-		if needOf(path).open {
+		if permissionFor(path).public {
 			return
 		}
 		if got := sent(h, path, "application/grpc-web", unread{t}); !strings.Contains(got, "Grpc-Status: 16") && !strings.Contains(got, "Grpc-Status: 7") {

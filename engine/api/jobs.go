@@ -20,21 +20,21 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// jobs is the JobService.
-type jobs struct {
-	limits    wire.Limits
-	reader    Reader
-	pages     Pages
-	backlogs  Backlogs
-	scheduler Scheduler
-	commander Commander
-	waiters   *waiters
+// jobService is the JobService.
+type jobService struct {
+	limits          wire.Limits
+	reader          Reader
+	pages           Pages
+	backlogs        Backlogs
+	scheduler       Scheduler
+	commander       Commander
+	waitingHandlers *waitingHandlers
 }
 
-var _ heddlev1connect.JobServiceHandler = (*jobs)(nil)
+var _ heddlev1connect.JobServiceHandler = (*jobService)(nil)
 
 // Get shows one job.
-func (s *jobs) Get(ctx context.Context, req *connect.Request[heddlev1.JobServiceGetRequest]) (*connect.Response[heddlev1.JobServiceGetResponse], error) {
+func (s *jobService) Get(ctx context.Context, req *connect.Request[heddlev1.JobServiceGetRequest]) (*connect.Response[heddlev1.JobServiceGetResponse], error) {
 	id, err := wire.JobID("id", req.Msg.GetId())
 	if err != nil {
 		return nil, err
@@ -47,12 +47,12 @@ func (s *jobs) Get(ctx context.Context, req *connect.Request[heddlev1.JobService
 }
 
 // RunNow makes a scheduled or retryable job due.
-func (s *jobs) RunNow(ctx context.Context, req *connect.Request[heddlev1.JobServiceRunNowRequest]) (*connect.Response[heddlev1.JobServiceRunNowResponse], error) {
+func (s *jobService) RunNow(ctx context.Context, req *connect.Request[heddlev1.JobServiceRunNowRequest]) (*connect.Response[heddlev1.JobServiceRunNowResponse], error) {
 	id, err := wire.JobID("id", req.Msg.GetId())
 	if err != nil {
 		return nil, err
 	}
-	if j, err := s.reader.Job(ctx, id); err == nil && (j.GetKind() == model.KindSignal || j.GetKind() == model.KindApproval) && !over(j.GetState()) {
+	if j, err := s.reader.Job(ctx, id); err == nil && (j.GetKind() == model.KindSignal || j.GetKind() == model.KindApproval) && !hasEnded(j.GetState()) {
 		return nil, fmt.Errorf("%w: the node is not waiting for a time, but for somebody to end it; send its signal, approve it or reject it", model.ErrRefused)
 	}
 	if err := s.commander.RunNow(ctx, id); err != nil {
@@ -62,7 +62,7 @@ func (s *jobs) RunNow(ctx context.Context, req *connect.Request[heddlev1.JobServ
 }
 
 // RetryWith retries a job with other arguments.
-func (s *jobs) RetryWith(ctx context.Context, req *connect.Request[heddlev1.JobServiceRetryWithRequest]) (*connect.Response[heddlev1.JobServiceRetryWithResponse], error) {
+func (s *jobService) RetryWith(ctx context.Context, req *connect.Request[heddlev1.JobServiceRetryWithRequest]) (*connect.Response[heddlev1.JobServiceRetryWithResponse], error) {
 	m := req.Msg
 	id, err := wire.JobID("id", m.GetId())
 	if err != nil {
@@ -75,25 +75,25 @@ func (s *jobs) RetryWith(ctx context.Context, req *connect.Request[heddlev1.JobS
 	if len(args) == 0 {
 		return nil, wire.Invalid("args_json", "is empty; give the new arguments, or use WorkflowService/Retry to keep the old ones")
 	}
-	ctx, err = noted(ctx, m)
+	ctx, err = withAuditNote(ctx, m)
 	if err != nil {
 		return nil, err
 	}
 	if j, err := s.reader.Job(ctx, id); err == nil && j.GetQueue() == "" {
 		return nil, fmt.Errorf("%w: the node only waits, and has no arguments to change; retry it as it is", model.ErrRefused)
 	}
-	return reply(&heddlev1.JobServiceRetryWithResponse{}, s.commander.RetryWith(ctx, id, args, m.GetFresh()))
+	return respond(&heddlev1.JobServiceRetryWithResponse{}, s.commander.RetryWith(ctx, id, args, m.GetFresh()))
 }
 
 // List pages through jobs.
-func (s *jobs) List(ctx context.Context, req *connect.Request[heddlev1.JobServiceListRequest]) (*connect.Response[heddlev1.JobServiceListResponse], error) {
+func (s *jobService) List(ctx context.Context, req *connect.Request[heddlev1.JobServiceListRequest]) (*connect.Response[heddlev1.JobServiceListResponse], error) {
 	m := req.Msg
 	var err error
-	m.PageSize, err = page(m.GetPageSize())
+	m.PageSize, err = checkPageSize(m.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	if err := filter(m.GetStates()); err != nil {
+	if err := checkStates(m.GetStates()); err != nil {
 		return nil, err
 	}
 	if err := wire.Key("kind", m.GetKind()); err != nil {
@@ -107,20 +107,20 @@ func (s *jobs) List(ctx context.Context, req *connect.Request[heddlev1.JobServic
 			return nil, err
 		}
 	}
-	if err := filter(m.GetFilter().GetStates()); err != nil {
+	if err := checkStates(m.GetFilter().GetStates()); err != nil {
 		return nil, err
 	}
-	return answer(ctx, req, s.reader.Jobs)
+	return respondFrom(ctx, req, s.reader.Jobs)
 }
 
 // Explain says why a job is not running: what the database knows, and for a
 // job that is due what the dispatcher knows.
-func (s *jobs) Explain(ctx context.Context, req *connect.Request[heddlev1.JobServiceExplainRequest]) (*connect.Response[heddlev1.JobServiceExplainResponse], error) {
+func (s *jobService) Explain(ctx context.Context, req *connect.Request[heddlev1.JobServiceExplainRequest]) (*connect.Response[heddlev1.JobServiceExplainResponse], error) {
 	id, err := wire.JobID("id", req.Msg.GetId())
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.explain(ctx, id, new(callsExplained))
+	res, err := s.explain(ctx, id, new(maxCallsExplained))
 	if err != nil {
 		return nil, err
 	}
@@ -128,17 +128,17 @@ func (s *jobs) Explain(ctx context.Context, req *connect.Request[heddlev1.JobSer
 }
 
 // explain explains a job and, if that is a flow, as many of the calls that it waits for as the budget allows.
-func (s *jobs) explain(ctx context.Context, id uid.Job, budget *int) (*heddlev1.JobServiceExplainResponse, error) {
+func (s *jobService) explain(ctx context.Context, id uid.Job, budget *int) (*heddlev1.JobServiceExplainResponse, error) {
 	res, err := s.reader.Explain(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	if !waits(res.GetState()) {
+	if !mayBeLeased(res.GetState()) {
 		return res, s.explainCalls(ctx, id, res, budget)
 	}
 	if _, worker, leased := s.scheduler.LeaseOf(id); leased {
 		res.State = heddlev1.State_STATE_RUNNING
-		res.Reasons = slices.DeleteFunc(res.Reasons, func(r *heddlev1.Reason) bool { return !isTrouble(r) })
+		res.Reasons = slices.DeleteFunc(res.Reasons, func(r *heddlev1.Reason) bool { return !isFlowProblem(r) })
 		res.Reasons = append(res.Reasons, &heddlev1.Reason{Code: "running", Text: fmt.Sprintf("it is running on worker %q", worker)})
 		if h, _, _ := s.scheduler.Holding(id); h.Overdue { // only the leader knows
 			res.Reasons = append(res.Reasons, &heddlev1.Reason{Code: "overdue", Text: fmt.Sprintf(
@@ -147,21 +147,21 @@ func (s *jobs) explain(ctx context.Context, id uid.Job, budget *int) (*heddlev1.
 		return res, nil
 	}
 	if res.GetState() == heddlev1.State_STATE_AVAILABLE {
-		if err := s.explainWaiting(ctx, id, res); err != nil {
+		if err := s.explainDueJob(ctx, id, res); err != nil {
 			return nil, err
 		}
 	}
 	return res, nil
 }
 
-// isTrouble reports whether a reason is about a stuck or marked flow. Those hold whether or not a round is running.
-func isTrouble(r *heddlev1.Reason) bool {
+// isFlowProblem reports whether a reason is about a stuck or marked flow. Those hold whether or not a round is running.
+func isFlowProblem(r *heddlev1.Reason) bool {
 	return r.GetCode() == "stuck" || r.GetCode() == "cancel waits" || r.GetCode() == "mark"
 }
 
-// explainWaiting adds what keeps a due job from being dispatched. Where nothing
+// explainDueJob adds what keeps a due job from being dispatched. Where nothing
 // does, it is about to be.
-func (s *jobs) explainWaiting(ctx context.Context, id uid.Job, res *heddlev1.JobServiceExplainResponse) error {
+func (s *jobService) explainDueJob(ctx context.Context, id uid.Job, res *heddlev1.JobServiceExplainResponse) error {
 	add := func(code, format string, args ...any) {
 		res.Reasons = append(res.Reasons, &heddlev1.Reason{Code: code, Text: fmt.Sprintf(format, args...)})
 	}
@@ -177,9 +177,9 @@ func (s *jobs) explainWaiting(ctx context.Context, id uid.Job, res *heddlev1.Job
 	if err != nil && !errors.Is(err, ErrNotLeader) {
 		return err
 	}
-	why := readCauses(ctx, s.backlogs, anyClosed(full))
+	why := readClosingCauses(ctx, s.backlogs, anyClosed(full))
 	for _, r := range full {
-		add("limit", "%s", why.fullText(r, time.Now()))
+		add("limit", "%s", why.explainResource(r, time.Now()))
 		if err := s.explainHolders(id, r, add); err != nil {
 			return err
 		}
@@ -192,9 +192,9 @@ func (s *jobs) explainWaiting(ctx context.Context, id uid.Job, res *heddlev1.Job
 		add("no worker for this queue", "no connected worker serves queue %q; start one that does", j.GetQueue())
 		return nil
 	case !served.Kind:
-		add("no worker for this kind", "no connected worker handles kind %q in queue %q; %s", j.GetKind(), j.GetQueue(), s.wayToHandle(j))
+		add("no worker for this kind", "no connected worker handles kind %q in queue %q; %s", j.GetKind(), j.GetQueue(), s.adviceForUnhandledKind(j))
 		return nil
-	case slices.ContainsFunc(res.GetReasons(), func(r *heddlev1.Reason) bool { return !isTrouble(r) }): // paused, or kept back; workers are there
+	case slices.ContainsFunc(res.GetReasons(), func(r *heddlev1.Reason) bool { return !isFlowProblem(r) }): // paused, or kept back; workers are there
 	case !served.Free:
 		add("no free slot", "all workers that handle kind %q in queue %q are busy", j.GetKind(), j.GetQueue())
 	default:
@@ -204,7 +204,7 @@ func (s *jobs) explainWaiting(ctx context.Context, id uid.Job, res *heddlev1.Job
 }
 
 // explainIsolation says if a job waits to run alone, or if a worker is kept free for another one that does.
-func (s *jobs) explainIsolation(id uid.Job, j *heddlev1.Job, add func(code, format string, args ...any)) error {
+func (s *jobService) explainIsolation(id uid.Job, j *heddlev1.Job, add func(code, format string, args ...any)) error {
 	isolation, err := s.scheduler.Isolation(id, j)
 	if err != nil && !errors.Is(err, ErrNotLeader) {
 		return err
@@ -224,8 +224,8 @@ func (s *jobs) explainIsolation(id uid.Job, j *heddlev1.Job, add func(code, form
 	return nil
 }
 
-// wayToHandle says what to do about a job whose kind no worker handles. JSON makes it easy to mix up jobs and flows.
-func (s *jobs) wayToHandle(j *heddlev1.Job) string {
+// adviceForUnhandledKind says what to do about a job whose kind no worker handles. JSON makes it easy to mix up jobs and flows.
+func (s *jobService) adviceForUnhandledKind(j *heddlev1.Job) string {
 	name, isFlow := strings.CutPrefix(j.GetKind(), flow.Prefix)
 	switch {
 	case isFlow && s.scheduler.Serving(j.GetQueue(), name).Kind:
@@ -238,18 +238,18 @@ func (s *jobs) wayToHandle(j *heddlev1.Job) string {
 	return "start one that has a handler for it"
 }
 
-// aheadMost is how many jobs are counted that come before one.
-const aheadMost = 1000
+// maxJobsAhead is how many jobs are counted that come before one.
+const maxJobsAhead = 1000
 
 // explainAhead tells how many jobs come first whatever else becomes free. It gives no place
 // in line: that depends on which jobs end first, and on the other keys.
-func (s *jobs) explainAhead(ctx context.Context, id uid.Job, add func(code, format string, args ...any)) error {
-	n, err := s.reader.Ahead(ctx, id, aheadMost+1)
+func (s *jobService) explainAhead(ctx context.Context, id uid.Job, add func(code, format string, args ...any)) error {
+	n, err := s.reader.Ahead(ctx, id, maxJobsAhead+1)
 	switch {
 	case n == 1:
 		add("ahead", "1 job of the same kind, key and resources is ahead of it")
-	case n > aheadMost:
-		add("ahead", "more than %d jobs of the same kind, key and resources are ahead of it", aheadMost)
+	case n > maxJobsAhead:
+		add("ahead", "more than %d jobs of the same kind, key and resources are ahead of it", maxJobsAhead)
 	case n > 1:
 		add("ahead", "%d jobs of the same kind, key and resources are ahead of it", n)
 	}

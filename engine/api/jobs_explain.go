@@ -9,53 +9,53 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// holdersSeen is how many of the jobs that fill a resource are looked at.
-const holdersSeen = 1000
+// maxHoldersExamined is how many of the jobs that fill a resource are looked at.
+const maxHoldersExamined = 1000
 
-// waiters knows which handlers are waiting for the end of other work, by their calls of Wait
+// waitingHandlers knows which handlers are waiting for the end of other work, by their calls of Wait
 // at this node. The zero value knows none.
-type waiters struct {
-	mu    sync.Mutex
-	calls map[uid.Job]map[uid.Workflow]int
+type waitingHandlers struct {
+	mu        sync.Mutex
+	waitCalls map[uid.Job]map[uid.Workflow]int
 }
 
-// enter notes that a job's handler waits for something of a workflow, until leave is called.
-func (w *waiters) enter(job uid.Job, awaited uid.Workflow) (leave func()) {
+// add notes that a job's handler waits for something of a workflow, until leave is called.
+func (w *waitingHandlers) add(job uid.Job, awaited uid.Workflow) (leave func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.calls == nil {
-		w.calls = map[uid.Job]map[uid.Workflow]int{}
+	if w.waitCalls == nil {
+		w.waitCalls = map[uid.Job]map[uid.Workflow]int{}
 	}
-	if w.calls[job] == nil {
-		w.calls[job] = map[uid.Workflow]int{}
+	if w.waitCalls[job] == nil {
+		w.waitCalls[job] = map[uid.Workflow]int{}
 	}
-	w.calls[job][awaited]++
+	w.waitCalls[job][awaited]++
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.calls[job][awaited]--
-		if w.calls[job][awaited] == 0 {
-			delete(w.calls[job], awaited)
+		w.waitCalls[job][awaited]--
+		if w.waitCalls[job][awaited] == 0 {
+			delete(w.waitCalls[job], awaited)
 		}
-		if len(w.calls[job]) == 0 {
-			delete(w.calls, job)
+		if len(w.waitCalls[job]) == 0 {
+			delete(w.waitCalls, job)
 		}
 	}
 }
 
-// waits reports whether a job's handler waits for anything, and whether for a certain workflow.
-func (w *waiters) waits(job uid.Job, awaited uid.Workflow) (anything, that bool) {
+// isWaiting reports whether a job's handler waits for anything, and whether for a certain workflow.
+func (w *waitingHandlers) isWaiting(job uid.Job, awaited uid.Workflow) (anything, that bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.calls[job]) > 0, w.calls[job][awaited] > 0
+	return len(w.waitCalls[job]) > 0, w.waitCalls[job][awaited] > 0
 }
 
 // explainHolders says why the jobs that fill a resource may not make room for the job id by themselves.
-func (s *jobs) explainHolders(id uid.Job, r dispatch.Resource, add func(code, format string, args ...any)) error {
+func (s *jobService) explainHolders(id uid.Job, r dispatch.Resource, add func(code, format string, args ...any)) error {
 	if r.Limit.Running <= 0 || r.Running < int(r.Limit.Running) {
 		return nil
 	}
-	holders, err := s.scheduler.Holders(r.Name, holdersSeen)
+	holders, err := s.scheduler.Holders(r.Name, maxHoldersExamined)
 	if errors.Is(err, ErrNotLeader) {
 		return nil
 	}
@@ -68,7 +68,7 @@ func (s *jobs) explainHolders(id uid.Job, r dispatch.Resource, add func(code, fo
 				late = fmt.Sprintf("job %s on worker %q", h.Job, h.Worker)
 			}
 		}
-		anything, this := s.waiters.waits(h.Job, id.Workflow)
+		anything, this := s.waitingHandlers.isWaiting(h.Job, id.Workflow)
 		if anything {
 			waiting++
 		}

@@ -31,11 +31,11 @@ func TestLeasedJobsRun(t *testing.T) {
 		available: running, heddlev1.State_STATE_RETRYABLE: running, heddlev1.State_STATE_SCHEDULED: running,
 		succeeded: succeeded, heddlev1.State_STATE_BLOCKED: heddlev1.State_STATE_BLOCKED,
 	} {
-		if got := s.shown(uid.Job{Workflow: theID, Node: 2}, state); got != want {
+		if got := s.stateWithLease(uid.Job{Workflow: theID, Node: 2}, state); got != want {
 			t.Errorf("%v: got %v, want %v", state, got, want)
 		}
 	}
-	if got := s.shown(uid.Job{Workflow: theID, Node: 9}, available); got != available {
+	if got := s.stateWithLease(uid.Job{Workflow: theID, Node: 9}, available); got != available {
 		t.Errorf("not leased: got %v", got)
 	}
 }
@@ -44,7 +44,7 @@ func TestLeasedJobsRun(t *testing.T) {
 // filled in.
 func TestFiltersOfStates(t *testing.T) {
 	f := &fake{}
-	j := &jobs{reader: f, scheduler: f}
+	j := &jobService{reader: f, scheduler: f}
 	w := f.service()
 	states := []heddlev1.State{running, heddlev1.State_STATE_FAILED}
 	res, err := j.List(t.Context(), connect.NewRequest(&heddlev1.JobServiceListRequest{States: states}))
@@ -115,7 +115,7 @@ func TestExplain(t *testing.T) {
 	} {
 		f := &fake{explain: c.facts, serving: all}
 		c.change(f)
-		j := &jobs{reader: f, scheduler: f}
+		j := &jobService{reader: f, scheduler: f}
 		res, err := j.Explain(t.Context(), connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: textID}))
 		if err != nil {
 			t.Fatal(err)

@@ -17,8 +17,8 @@ import (
 )
 
 // LeaveOut keeps jobs from ever starting again.
-func (s *workflows) LeaveOut(ctx context.Context, req *connect.Request[heddlev1.LeaveOutRequest]) (*connect.Response[heddlev1.LeaveOutResponse], error) {
-	ctx, err := noted(ctx, req.Msg)
+func (s *workflowService) LeaveOut(ctx context.Context, req *connect.Request[heddlev1.LeaveOutRequest]) (*connect.Response[heddlev1.LeaveOutResponse], error) {
+	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -26,19 +26,19 @@ func (s *workflows) LeaveOut(ctx context.Context, req *connect.Request[heddlev1.
 	if err != nil {
 		return nil, err
 	}
-	asked, err := leaveOutOf(req.Msg)
+	asked, err := convertLeaveOut(req.Msg)
 	if err != nil {
 		return nil, err
 	}
 	if req.Msg.GetOnlyAsk() {
 		keys, err := s.commander.LeftOutKeys(ctx, id, asked.Keys)
-		return reply(&heddlev1.LeaveOutResponse{Remembered: keys}, err)
+		return respond(&heddlev1.LeaveOutResponse{Remembered: keys}, err)
 	}
 	answer, err := s.commander.LeaveOut(ctx, id, asked)
-	return reply(&heddlev1.LeaveOutResponse{Succeeded: answer.Succeeded, Running: answer.Running}, err)
+	return respond(&heddlev1.LeaveOutResponse{Succeeded: answer.Succeeded, Running: answer.Running}, err)
 }
 
-func leaveOutOf(m *heddlev1.LeaveOutRequest) (model.LeaveOut, error) {
+func convertLeaveOut(m *heddlev1.LeaveOutRequest) (model.LeaveOut, error) {
 	asked := model.LeaveOut{Keys: m.GetKeys(), Reason: m.GetReason()}
 	switch nodes, keys := len(m.GetNodes()), len(m.GetKeys()); {
 	case m.GetOnlyAsk() && nodes > 0:

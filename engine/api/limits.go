@@ -66,14 +66,14 @@ func (s *limitService) List(ctx context.Context, _ *connect.Request[heddlev1.Lim
 	if err != nil {
 		return nil, err
 	}
-	why := readCauses(ctx, s.backlogs, len(closed) > 0)
+	why := readClosingCauses(ctx, s.backlogs, len(closed) > 0)
 	for _, c := range closed {
 		answer.Closed = append(answer.Closed, &heddlev1.Closed{Resource: c.Resource, Until: timestamppb.New(time.UnixMicro(c.Until)), Cause: why[c.Resource]})
 	}
 	for _, u := range s.limits.Use() {
 		answer.Use = append(answer.Use, &heddlev1.LimitUse{Match: u.Match, Running: int64(u.Running), Waiting: int64(u.Waiting), Full: int64(u.Full)})
 	}
-	return reply(answer, s.countUnder(ctx, answer.Use))
+	return respond(answer, s.addWaitingJobs(ctx, answer.Use))
 }
 
 // Put creates a rule or replaces it.
@@ -82,7 +82,7 @@ func (s *limitService) Put(ctx context.Context, req *connect.Request[heddlev1.Li
 	if l == nil {
 		return nil, wire.Invalid("limit", "is missing")
 	}
-	if err := wire.Known(l); err != nil { // a rule that is followed in part
+	if err := wire.CheckKnownFields(l); err != nil { // a rule that is followed in part
 		return nil, wire.Within("limit", err)
 	}
 	per, err := wire.Duration("limit.per", l.GetPer(), resource.MaxPer)
@@ -92,17 +92,17 @@ func (s *limitService) Put(ctx context.Context, req *connect.Request[heddlev1.Li
 	rule := resource.Limit{
 		Match: l.GetMatch(), Running: int64(l.GetRunning()), Rate: int64(l.GetRate()), Per: per, Smooth: l.GetSmooth(), Weight: l.GetWeight(),
 	}
-	if err := faulty("limit.", rule.Check()); err != nil {
+	if err := limitFieldError("limit.", rule.Check()); err != nil {
 		return nil, err
 	}
 	put := dispatch.Limit{Match: l.GetMatch(), Running: l.GetRunning(), Rate: l.GetRate(), Per: per.Microseconds(), Smooth: l.GetSmooth(), Weight: l.GetWeight()}
 	counts, err := s.limits.Put(ctx, put, req.Msg.GetOverwrite())
-	return reply(&heddlev1.LimitServicePutResponse{Kept: counts != put, Limit: limitMessage(counts)}, err)
+	return respond(&heddlev1.LimitServicePutResponse{Kept: counts != put, Limit: limitMessage(counts)}, err)
 }
 
 // Close lets no job start that uses a resource.
 func (s *limitService) Close(ctx context.Context, req *connect.Request[heddlev1.LimitServiceCloseRequest]) (*connect.Response[heddlev1.LimitServiceCloseResponse], error) {
-	if err := faulty("", resource.CheckName(req.Msg.GetResource())); err != nil {
+	if err := limitFieldError("", resource.CheckName(req.Msg.GetResource())); err != nil {
 		return nil, err
 	}
 	d, err := wire.Duration("for", req.Msg.GetFor(), resource.MaxPer)
@@ -112,32 +112,32 @@ func (s *limitService) Close(ctx context.Context, req *connect.Request[heddlev1.
 	if err != nil {
 		return nil, err
 	}
-	return reply(&heddlev1.LimitServiceCloseResponse{}, s.limits.Close(ctx, req.Msg.GetResource(), d))
+	return respond(&heddlev1.LimitServiceCloseResponse{}, s.limits.Close(ctx, req.Msg.GetResource(), d))
 }
 
 // Open lets them start again.
 func (s *limitService) Open(ctx context.Context, req *connect.Request[heddlev1.LimitServiceOpenRequest]) (*connect.Response[heddlev1.LimitServiceOpenResponse], error) {
-	if err := faulty("", resource.CheckName(req.Msg.GetResource())); err != nil {
+	if err := limitFieldError("", resource.CheckName(req.Msg.GetResource())); err != nil {
 		return nil, err
 	}
-	return reply(&heddlev1.LimitServiceOpenResponse{}, s.limits.Open(ctx, req.Msg.GetResource()))
+	return respond(&heddlev1.LimitServiceOpenResponse{}, s.limits.Open(ctx, req.Msg.GetResource()))
 }
 
 // Delete removes a rule.
 func (s *limitService) Delete(ctx context.Context, req *connect.Request[heddlev1.LimitServiceDeleteRequest]) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
-	if err := faulty("", resource.CheckMatch(req.Msg.GetMatch())); err != nil {
+	if err := limitFieldError("", resource.CheckMatch(req.Msg.GetMatch())); err != nil {
 		return nil, err
 	}
-	return reply(&heddlev1.LimitServiceDeleteResponse{}, s.limits.Delete(ctx, req.Msg.GetMatch()))
+	return respond(&heddlev1.LimitServiceDeleteResponse{}, s.limits.Delete(ctx, req.Msg.GetMatch()))
 }
 
 // Resources shows what is in use.
 func (s *limitService) Resources(ctx context.Context, req *connect.Request[heddlev1.LimitServiceResourcesRequest]) (*connect.Response[heddlev1.LimitServiceResourcesResponse], error) {
 	most := req.Msg.GetLimit()
 	if most == 0 {
-		most = defaultPage
+		most = defaultPageSize
 	}
-	if err := wire.Between("limit", most, 1, maxPage); err != nil {
+	if err := wire.Between("limit", most, 1, maxPageSize); err != nil {
 		return nil, err
 	}
 	found, err := s.limits.Resources(ctx, req.Msg.GetPrefix(), int(most))
@@ -165,8 +165,8 @@ func (s *limitService) Resources(ctx context.Context, req *connect.Request[heddl
 	return connect.NewResponse(answer), nil
 }
 
-// faulty words what is wrong with a rule.
-func faulty(within string, err error) error {
+// limitFieldError words what is wrong with a rule.
+func limitFieldError(within string, err error) error {
 	var fault *resource.Fault
 	if errors.As(err, &fault) {
 		return wire.Invalid(within+fault.Field, "%s", fault.Problem)
@@ -174,16 +174,16 @@ func faulty(within string, err error) error {
 	return err
 }
 
-// causes say why resources are closed, by name.
-type causes map[string]string
+// closingCauses say why resources are closed, by name.
+type closingCauses map[string]string
 
-// readCauses reads them if they are needed. If that fails, the answer does without them.
-func readCauses(ctx context.Context, backlogs Backlogs, needed bool) causes {
+// readClosingCauses reads them if they are needed. If that fails, the answer does without them.
+func readClosingCauses(ctx context.Context, backlogs Backlogs, needed bool) closingCauses {
 	if !needed {
 		return nil
 	}
 	closings, _ := backlogs.Closings(ctx)
-	all := make(causes, len(closings))
+	all := make(closingCauses, len(closings))
 	for _, c := range closings {
 		all[c.Resource] = c.Cause
 	}
@@ -194,8 +194,8 @@ func anyClosed(resources []dispatch.Resource) bool {
 	return slices.ContainsFunc(resources, func(r dispatch.Resource) bool { return r.Closed })
 }
 
-// fullText is FullText with the cause, if the resource is closed.
-func (c causes) fullText(r dispatch.Resource, now time.Time) string {
+// explainResource is FullText with the cause, if the resource is closed.
+func (c closingCauses) explainResource(r dispatch.Resource, now time.Time) string {
 	if cause := c[r.Name]; cause != "" && r.Closed {
 		return FullText(r, now) + "; the cause: " + cause
 	}

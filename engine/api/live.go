@@ -18,10 +18,10 @@ type Live interface {
 	Watch(ctx context.Context, view *heddlev1.View, send func(*heddlev1.Sight) error) error
 }
 
-// live is the LiveService.
-type live struct{ live Live }
+// liveService is the LiveService.
+type liveService struct{ live Live }
 
-var _ heddlev1connect.LiveServiceHandler = (*live)(nil)
+var _ heddlev1connect.LiveServiceHandler = (*liveService)(nil)
 
 // checkView checks a view; none is that of the frame alone.
 func checkView(v *heddlev1.View) (*heddlev1.View, error) {
@@ -34,13 +34,13 @@ func checkView(v *heddlev1.View) (*heddlev1.View, error) {
 		}
 	}
 	if v.GetMaxCards() == 0 {
-		v.MaxCards = defaultCard
+		v.MaxCards = defaultCards
 	}
 	return v, wire.Between("view.max_cards", v.GetMaxCards(), 1, maxCards)
 }
 
 // Look shows a view once.
-func (s *live) Look(ctx context.Context, req *connect.Request[heddlev1.LiveServiceLookRequest]) (*connect.Response[heddlev1.LiveServiceLookResponse], error) {
+func (s *liveService) Look(ctx context.Context, req *connect.Request[heddlev1.LiveServiceLookRequest]) (*connect.Response[heddlev1.LiveServiceLookResponse], error) {
 	view, err := checkView(req.Msg.GetView())
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (s *live) Look(ctx context.Context, req *connect.Request[heddlev1.LiveServi
 }
 
 // Watch shows a view and its changes.
-func (s *live) Watch(ctx context.Context, req *connect.Request[heddlev1.LiveServiceWatchRequest], stream *connect.ServerStream[heddlev1.LiveServiceWatchResponse]) error {
+func (s *liveService) Watch(ctx context.Context, req *connect.Request[heddlev1.LiveServiceWatchRequest], stream *connect.ServerStream[heddlev1.LiveServiceWatchResponse]) error {
 	view, err := checkView(req.Msg.GetView())
 	if err != nil {
 		return err

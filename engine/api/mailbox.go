@@ -11,16 +11,16 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// mostNumbers is how many messages one call may name by their numbers.
-const mostNumbers = 1000
+// maxMessageNumbers is how many messages one call may name by their numbers.
+const maxMessageNumbers = 1000
 
 // DropMessages takes unread messages out of a mailbox.
 func (s *flowService) DropMessages(ctx context.Context, req *connect.Request[heddlev1.FlowServiceDropMessagesRequest]) (*connect.Response[heddlev1.FlowServiceDropMessagesResponse], error) {
-	ctx, err := noted(ctx, req.Msg)
+	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	move, err := unreadMove(req.Msg.GetMessages())
+	move, err := convertUnreadSelection(req.Msg.GetMessages())
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func (s *flowService) DropMessages(ctx context.Context, req *connect.Request[hed
 // RedirectMessages gives unread messages to another flow, or another signal.
 func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request[heddlev1.FlowServiceRedirectMessagesRequest]) (*connect.Response[heddlev1.FlowServiceRedirectMessagesResponse], error) {
 	m := req.Msg
-	ctx, err := noted(ctx, m)
+	ctx, err := withAuditNote(ctx, m)
 	err = errors.Join(err, wire.Key("to_signal", m.GetToSignal()))
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request
 	if m.GetToId() == "" && m.GetToSignal() == "" {
 		return nil, wire.Invalid("to_id", "is empty, and so is to_signal; name the flow or the signal that the messages should have")
 	}
-	move, err := unreadMove(m.GetMessages())
+	move, err := convertUnreadSelection(m.GetMessages())
 	if err != nil {
 		return nil, err
 	}
@@ -61,8 +61,8 @@ func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request
 	return connect.NewResponse(&heddlev1.FlowServiceRedirectMessagesResponse{Redirected: int32(redirected)}), nil
 }
 
-// unreadMove checks a selection, and returns the move that drops its messages.
-func unreadMove(m *heddlev1.UnreadSelection) (model.UnreadMove, error) {
+// convertUnreadSelection checks a selection, and returns the move that drops its messages.
+func convertUnreadSelection(m *heddlev1.UnreadSelection) (model.UnreadMove, error) {
 	from, err := wire.JobID("messages.id", m.GetId())
 	move := model.UnreadMove{From: from, Signal: m.GetSignal(), Numbers: m.GetNumbers()}
 	switch {
@@ -72,8 +72,8 @@ func unreadMove(m *heddlev1.UnreadSelection) (model.UnreadMove, error) {
 		return move, wire.Invalid("messages.signal", "is empty, and so is numbers; set one of them")
 	case move.Signal != "" && len(move.Numbers) > 0:
 		return move, wire.Invalid("messages.signal", "is %q; set signal or numbers, not both", move.Signal)
-	case len(move.Numbers) > mostNumbers:
-		return move, wire.Invalid("messages.numbers", "%d numbers are over the limit of %d; name their signal instead", len(move.Numbers), mostNumbers)
+	case len(move.Numbers) > maxMessageNumbers:
+		return move, wire.Invalid("messages.numbers", "%d numbers are over the limit of %d; name their signal instead", len(move.Numbers), maxMessageNumbers)
 	}
 	return move, wire.Key("messages.signal", move.Signal)
 }

@@ -13,106 +13,106 @@ import (
 
 // methods has a row for every method of the API, by path: who may call it, which node
 // answers it, how long it may last, and which runs of a flow it is about. Nobody may call a method without a row.
-var methods = map[string]row{
+var methods = map[string]methodInfo{
 	rpc.WorkflowServiceSubmitProcedure:       {forOperators, anyNode, brief, noRun},
 	rpc.WorkflowServiceSubmitStreamProcedure: {forOperators, anyNode, brief, noRun},
-	rpc.WorkflowServiceAppendProcedure:       {forOperatorsAndHandlers, toLeader, brief, namedRun}, // a handler needs a lease: see Append
-	rpc.WorkflowServiceGetProcedure:          {forViewers, showsJobs, brief, namedRun},
-	rpc.WorkflowServiceFindProcedure:         {forViewers, showsJobs, brief, liveRun},
-	rpc.WorkflowServiceFindIdsProcedure:      {forViewers, showsJobs, brief, namedRun},
-	rpc.WorkflowServiceListProcedure:         {forViewers, showsJobs, brief, allRuns},
-	rpc.WorkflowServiceGraphProcedure:        {forViewers, showsJobs, brief, namedRun},
-	rpc.WorkflowServiceNodesProcedure:        {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceAppendProcedure:       {forOperatorsAndHandlers, leaderOnly, brief, namedRun}, // a handler needs a lease: see Append
+	rpc.WorkflowServiceGetProcedure:          {forViewers, needsLeases, brief, namedRun},
+	rpc.WorkflowServiceFindProcedure:         {forViewers, needsLeases, brief, liveRun},
+	rpc.WorkflowServiceFindIdsProcedure:      {forViewers, needsLeases, brief, namedRun},
+	rpc.WorkflowServiceListProcedure:         {forViewers, needsLeases, brief, allRuns},
+	rpc.WorkflowServiceGraphProcedure:        {forViewers, needsLeases, brief, namedRun},
+	rpc.WorkflowServiceNodesProcedure:        {forViewers, needsLeases, brief, namedRun},
 	rpc.WorkflowServiceWatchProcedure:        {forViewers, preferLeader, long, namedRun},
 	rpc.WorkflowServiceWaitProcedure:         {forViewers, preferLeader, long, liveRun},
 	rpc.WorkflowServiceWaitManyProcedure:     {forViewers, preferLeader, long, liveRun},
 	rpc.WorkflowServiceResultsProcedure:      {forViewersAndHandlers, anyNode, brief, namedRun}, // only of jobs that have ended
-	rpc.WorkflowServiceCancelProcedure:       {forOperators, toLeader, brief, liveRun},
-	rpc.WorkflowServiceRetryProcedure:        {forOperators, toLeader, brief, liveRun},
-	rpc.WorkflowServiceDismissProcedure:      {forOperators, toLeader, brief, liveRun},
-	rpc.WorkflowServiceDismissMarkProcedure:  {forOperators, toLeader, brief, liveRun},
-	rpc.WorkflowServiceSignalProcedure:       {forOperators, toLeader, brief, namedRun},
-	rpc.WorkflowServicePostProcedure:         {forOperators, toLeader, long, liveRun},
+	rpc.WorkflowServiceCancelProcedure:       {forOperators, leaderOnly, brief, liveRun},
+	rpc.WorkflowServiceRetryProcedure:        {forOperators, leaderOnly, brief, liveRun},
+	rpc.WorkflowServiceDismissProcedure:      {forOperators, leaderOnly, brief, liveRun},
+	rpc.WorkflowServiceDismissMarkProcedure:  {forOperators, leaderOnly, brief, liveRun},
+	rpc.WorkflowServiceSignalProcedure:       {forOperators, leaderOnly, brief, namedRun},
+	rpc.WorkflowServicePostProcedure:         {forOperators, leaderOnly, long, liveRun},
 	rpc.WorkflowServicePublishedProcedure:    {forViewers, anyNode, brief, liveRun},
-	rpc.WorkflowServiceGiveUpProcedure:       {forOperators, toLeader, brief, namedRun},
-	rpc.WorkflowServiceLeaveOutProcedure:     {forOperators, toLeader, brief, namedRun},
-	rpc.WorkflowServiceSealProcedure:         {forOperators, toLeader, brief, namedRun},
-	rpc.WorkflowServicePauseProcedure:        {forOperators, toLeader, brief, liveRun},
-	rpc.WorkflowServiceResumeProcedure:       {forOperators, toLeader, brief, liveRun},
+	rpc.WorkflowServiceGiveUpProcedure:       {forOperators, leaderOnly, brief, namedRun},
+	rpc.WorkflowServiceLeaveOutProcedure:     {forOperators, leaderOnly, brief, namedRun},
+	rpc.WorkflowServiceSealProcedure:         {forOperators, leaderOnly, brief, namedRun},
+	rpc.WorkflowServicePauseProcedure:        {forOperators, leaderOnly, brief, liveRun},
+	rpc.WorkflowServiceResumeProcedure:       {forOperators, leaderOnly, brief, liveRun},
 	rpc.WorkflowServiceDeleteProcedure:       {forOperators, anyNode, brief, allRuns},
-	rpc.WorkflowServiceMosaicProcedure:       {forViewers, showsJobs, brief, namedRun},
-	rpc.WorkflowServiceMembersProcedure:      {forViewers, showsJobs, brief, namedRun},
-	rpc.WorkflowServiceLineageProcedure:      {forViewers, showsJobs, brief, namedRun},
-	rpc.WorkflowServiceCriticalPathProcedure: {forViewers, showsJobs, brief, namedRun},
-	rpc.WorkflowServiceTimelineProcedure:     {forViewers, showsJobs, brief, namedRun},
-	rpc.WorkflowServiceEventsProcedure:       {forViewers, showsJobs, brief, namedRun},
+	rpc.WorkflowServiceMosaicProcedure:       {forViewers, needsLeases, brief, namedRun},
+	rpc.WorkflowServiceMembersProcedure:      {forViewers, needsLeases, brief, namedRun},
+	rpc.WorkflowServiceLineageProcedure:      {forViewers, needsLeases, brief, namedRun},
+	rpc.WorkflowServiceCriticalPathProcedure: {forViewers, needsLeases, brief, namedRun},
+	rpc.WorkflowServiceTimelineProcedure:     {forViewers, needsLeases, brief, namedRun},
+	rpc.WorkflowServiceEventsProcedure:       {forViewers, needsLeases, brief, namedRun},
 
-	rpc.WorkerServiceOpenSessionProcedure:  {forWorkers, ofWorker, brief, noRun},
-	rpc.WorkerServicePollProcedure:         {forWorkers, ofWorker, long, noRun},
-	rpc.WorkerServiceReportProcedure:       {forWorkers, ofWorker, brief, noRun},
-	rpc.WorkerServiceHeartbeatProcedure:    {forWorkers, ofWorker, long, noRun},
-	rpc.WorkerServiceCloseSessionProcedure: {forWorkers, ofWorker, brief, noRun},
-	rpc.WorkerServiceReadStepsProcedure:    {forWorkers, ofWorker, brief, noRun},
-	rpc.WorkerServiceStoreStepsProcedure:   {forWorkers, ofWorker, brief, noRun},
-	rpc.WorkerServiceReadCallsProcedure:    {forWorkers, ofWorker, brief, noRun},
-	rpc.WorkerServiceStoreCallsProcedure:   {forWorkers, ofWorker, brief, noRun},
-	rpc.WorkerServiceCancelCallsProcedure:  {forWorkers, ofWorker, brief, noRun},
-	rpc.WorkerServiceTellProcedure:         {forWorkers, ofWorker, brief, noRun},
+	rpc.WorkerServiceOpenSessionProcedure:  {forWorkers, leaderRepeatable, brief, noRun},
+	rpc.WorkerServicePollProcedure:         {forWorkers, leaderRepeatable, long, noRun},
+	rpc.WorkerServiceReportProcedure:       {forWorkers, leaderRepeatable, brief, noRun},
+	rpc.WorkerServiceHeartbeatProcedure:    {forWorkers, leaderRepeatable, long, noRun},
+	rpc.WorkerServiceCloseSessionProcedure: {forWorkers, leaderRepeatable, brief, noRun},
+	rpc.WorkerServiceReadStepsProcedure:    {forWorkers, leaderRepeatable, brief, noRun},
+	rpc.WorkerServiceStoreStepsProcedure:   {forWorkers, leaderRepeatable, brief, noRun},
+	rpc.WorkerServiceReadCallsProcedure:    {forWorkers, leaderRepeatable, brief, noRun},
+	rpc.WorkerServiceStoreCallsProcedure:   {forWorkers, leaderRepeatable, brief, noRun},
+	rpc.WorkerServiceCancelCallsProcedure:  {forWorkers, leaderRepeatable, brief, noRun},
+	rpc.WorkerServiceTellProcedure:         {forWorkers, leaderRepeatable, brief, noRun},
 
 	rpc.AccessServiceWhoAmIProcedure: {forAnybody, anyNode, brief, noRun},
 	rpc.AccessServiceLoginProcedure:  {forAnybody, anyNode, brief, noRun},
 	rpc.AccessServiceLogoutProcedure: {forAnybody, anyNode, brief, noRun},
 
 	rpc.ApprovalServiceListProcedure:   {forViewers, anyNode, brief, noRun},
-	rpc.ApprovalServiceDecideProcedure: {forOperators, toLeader, brief, namedRun},
-	rpc.ApprovalServiceLinkProcedure:   {forOperatorsAndHandlers, toLeader, brief, namedRun}, // a handler only for its own workflow: see ownWork
-	rpc.ApprovalServiceOpenProcedure:   {forAnybody, anyNode, brief, noRun},                  // with a link
-	rpc.ApprovalServiceAnswerProcedure: {forLinkHolders, toLeader, brief, noRun},
+	rpc.ApprovalServiceDecideProcedure: {forOperators, leaderOnly, brief, namedRun},
+	rpc.ApprovalServiceLinkProcedure:   {forOperatorsAndHandlers, leaderOnly, brief, namedRun}, // a handler only for its own workflow: see ownWork
+	rpc.ApprovalServiceOpenProcedure:   {forAnybody, anyNode, brief, noRun},                    // with a link
+	rpc.ApprovalServiceAnswerProcedure: {forLinkHolders, leaderOnly, brief, noRun},
 
-	rpc.BatchServiceListProcedure:     {forViewers, showsJobs, brief, namedRun},
-	rpc.BatchServiceGetProcedure:      {forViewers, showsJobs, brief, namedRun},
+	rpc.BatchServiceListProcedure:     {forViewers, needsLeases, brief, namedRun},
+	rpc.BatchServiceGetProcedure:      {forViewers, needsLeases, brief, namedRun},
 	rpc.BatchServiceForecastProcedure: {forViewers, preferLeader, brief, namedRun},
 
 	rpc.AuditServiceListProcedure: {forViewers, anyNode, brief, noRun},
 
 	rpc.ClusterServiceStatusProcedure:   {forViewers, anyNode, brief, noRun},
-	rpc.ClusterServiceRemoveProcedure:   {forAdmins, toLeader, brief, noRun},
-	rpc.ClusterServiceTransferProcedure: {forAdmins, toLeader, brief, noRun},
+	rpc.ClusterServiceRemoveProcedure:   {forAdmins, leaderOnly, brief, noRun},
+	rpc.ClusterServiceTransferProcedure: {forAdmins, leaderOnly, brief, noRun},
 	rpc.ClusterServiceAdoptProcedure:    {forAdmins, anyNode, brief, noRun},
 
-	rpc.FlowServiceGetProcedure:              {forViewers, showsJobs, brief, namedRun},
-	rpc.FlowServiceDropMessagesProcedure:     {forOperators, toLeader, brief, liveRun},
-	rpc.FlowServiceRedirectMessagesProcedure: {forOperators, toLeader, brief, liveRun},
-	rpc.FlowServiceExportProcedure:           {forViewers, showsJobs, brief, liveRun}, // not if payloads are hidden: see rights
-	rpc.FlowServiceRunsProcedure:             {forViewers, showsJobs, brief, allRuns},
+	rpc.FlowServiceGetProcedure:              {forViewers, needsLeases, brief, namedRun},
+	rpc.FlowServiceDropMessagesProcedure:     {forOperators, leaderOnly, brief, liveRun},
+	rpc.FlowServiceRedirectMessagesProcedure: {forOperators, leaderOnly, brief, liveRun},
+	rpc.FlowServiceExportProcedure:           {forViewers, needsLeases, brief, liveRun}, // not if payloads are hidden: see rights
+	rpc.FlowServiceRunsProcedure:             {forViewers, needsLeases, brief, allRuns},
 
-	rpc.FlowServiceStandingsProcedure: {forViewers, showsJobs, brief, noRun},
+	rpc.FlowServiceStandingsProcedure: {forViewers, needsLeases, brief, noRun},
 
-	rpc.JobServiceGetProcedure:       {forViewers, showsJobs, brief, namedRun},
-	rpc.JobServiceListProcedure:      {forViewers, showsJobs, brief, namedRun},
+	rpc.JobServiceGetProcedure:       {forViewers, needsLeases, brief, namedRun},
+	rpc.JobServiceListProcedure:      {forViewers, needsLeases, brief, namedRun},
 	rpc.JobServiceExplainProcedure:   {forViewers, preferLeader, brief, namedRun},
-	rpc.JobServiceGroupsProcedure:    {forViewers, showsJobs, brief, namedRun},
-	rpc.JobServiceKeysProcedure:      {forViewers, showsJobs, brief, namedRun},
-	rpc.JobServiceRelativesProcedure: {forViewers, showsJobs, brief, namedRun},
-	rpc.JobServiceRunNowProcedure:    {forOperators, toLeader, brief, liveRun},
-	rpc.JobServiceRetryWithProcedure: {forOperators, toLeader, brief, liveRun},
+	rpc.JobServiceGroupsProcedure:    {forViewers, needsLeases, brief, namedRun},
+	rpc.JobServiceKeysProcedure:      {forViewers, needsLeases, brief, namedRun},
+	rpc.JobServiceRelativesProcedure: {forViewers, needsLeases, brief, namedRun},
+	rpc.JobServiceRunNowProcedure:    {forOperators, leaderOnly, brief, liveRun},
+	rpc.JobServiceRetryWithProcedure: {forOperators, leaderOnly, brief, liveRun},
 
 	rpc.LimitServiceListProcedure:      {forViewersAndHandlers, preferLeader, brief, noRun}, // a job that runs a file checks its limits
-	rpc.LimitServicePutProcedure:       {forOperators, toLeader, brief, noRun},
-	rpc.LimitServiceDeleteProcedure:    {forOperators, toLeader, brief, noRun},
-	rpc.LimitServiceCloseProcedure:     {forOperators, toLeader, brief, noRun},
-	rpc.LimitServiceOpenProcedure:      {forOperators, toLeader, brief, noRun},
+	rpc.LimitServicePutProcedure:       {forOperators, leaderOnly, brief, noRun},
+	rpc.LimitServiceDeleteProcedure:    {forOperators, leaderOnly, brief, noRun},
+	rpc.LimitServiceCloseProcedure:     {forOperators, leaderOnly, brief, noRun},
+	rpc.LimitServiceOpenProcedure:      {forOperators, leaderOnly, brief, noRun},
 	rpc.LimitServiceResourcesProcedure: {forViewers, preferLeader, brief, noRun},
 
 	rpc.LiveServiceWatchProcedure: {forViewers, preferLeader, long, namedRun},
 	rpc.LiveServiceLookProcedure:  {forViewers, preferLeader, brief, namedRun},
 
-	rpc.OperationServiceCountProcedure: {forViewers, showsJobs, brief, liveRun},
-	rpc.OperationServicePlanProcedure:  {forViewers, showsJobs, brief, liveRun}, // as the command that it plans
-	rpc.OperationServiceStartProcedure: {forOperators, toLeader, brief, liveRun},
-	rpc.OperationServiceGetProcedure:   {forViewers, showsJobs, brief, noRun},
-	rpc.OperationServiceListProcedure:  {forViewers, showsJobs, brief, noRun},
-	rpc.OperationServiceStopProcedure:  {forOperators, toLeader, brief, noRun},
+	rpc.OperationServiceCountProcedure: {forViewers, needsLeases, brief, liveRun},
+	rpc.OperationServicePlanProcedure:  {forViewers, needsLeases, brief, liveRun}, // as the command that it plans
+	rpc.OperationServiceStartProcedure: {forOperators, leaderOnly, brief, liveRun},
+	rpc.OperationServiceGetProcedure:   {forViewers, needsLeases, brief, noRun},
+	rpc.OperationServiceListProcedure:  {forViewers, needsLeases, brief, noRun},
+	rpc.OperationServiceStopProcedure:  {forOperators, leaderOnly, brief, noRun},
 
 	rpc.PeerServiceMeetProcedure:     {forPeers, anyNode, brief, noRun},
 	rpc.PeerServiceJoinProcedure:     {forPeers, anyNode, brief, noRun},
@@ -126,24 +126,24 @@ var methods = map[string]row{
 	rpc.ProgressServiceCreateTokenProcedure: {forOperators, anyNode, brief, namedRun},
 
 	rpc.QueueServiceListProcedure:   {forViewers, preferLeader, brief, noRun},
-	rpc.QueueServicePauseProcedure:  {forOperators, toLeader, brief, noRun},
-	rpc.QueueServiceResumeProcedure: {forOperators, toLeader, brief, noRun},
+	rpc.QueueServicePauseProcedure:  {forOperators, leaderOnly, brief, noRun},
+	rpc.QueueServiceResumeProcedure: {forOperators, leaderOnly, brief, noRun},
 
-	rpc.ScheduleServicePutProcedure:      {forOperators, toLeader, brief, noRun},
-	rpc.ScheduleServiceApplyProcedure:    {forOperators, toLeader, brief, noRun},
+	rpc.ScheduleServicePutProcedure:      {forOperators, leaderOnly, brief, noRun},
+	rpc.ScheduleServiceApplyProcedure:    {forOperators, leaderOnly, brief, noRun},
 	rpc.ScheduleServiceGetProcedure:      {forViewers, anyNode, brief, noRun},
 	rpc.ScheduleServiceListProcedure:     {forViewers, anyNode, brief, noRun},
 	rpc.ScheduleServiceRunsProcedure:     {forViewers, anyNode, brief, noRun},
 	rpc.ScheduleServicePreviewProcedure:  {forViewers, anyNode, brief, noRun},
 	rpc.ScheduleServiceCalendarProcedure: {forViewers, anyNode, brief, noRun},
-	rpc.ScheduleServiceTriggerProcedure:  {forOperators, toLeader, brief, noRun},
-	rpc.ScheduleServicePauseProcedure:    {forOperators, toLeader, brief, noRun},
-	rpc.ScheduleServiceResumeProcedure:   {forOperators, toLeader, brief, noRun},
-	rpc.ScheduleServiceDeleteProcedure:   {forOperators, toLeader, brief, noRun},
-	rpc.ScheduleServiceBackfillProcedure: {forOperators, toLeader, brief, noRun},
+	rpc.ScheduleServiceTriggerProcedure:  {forOperators, leaderOnly, brief, noRun},
+	rpc.ScheduleServicePauseProcedure:    {forOperators, leaderOnly, brief, noRun},
+	rpc.ScheduleServiceResumeProcedure:   {forOperators, leaderOnly, brief, noRun},
+	rpc.ScheduleServiceDeleteProcedure:   {forOperators, leaderOnly, brief, noRun},
+	rpc.ScheduleServiceBackfillProcedure: {forOperators, leaderOnly, brief, noRun},
 
 	rpc.SessionServiceListProcedure:  {forViewers, preferLeader, brief, noRun},
-	rpc.SessionServiceDrainProcedure: {forOperators, toLeader, brief, noRun},
+	rpc.SessionServiceDrainProcedure: {forOperators, leaderOnly, brief, noRun},
 
 	rpc.StatsServiceHistoryProcedure:  {forViewers, anyNode, brief, noRun},
 	rpc.StatsServiceKindsProcedure:    {forViewers, anyNode, brief, noRun},
@@ -151,36 +151,36 @@ var methods = map[string]row{
 	rpc.StatsServiceFailuresProcedure: {forViewers, anyNode, brief, noRun},
 }
 
-// row is what the engine knows of a method beyond its definition.
-type row struct {
-	need  need
-	route servedBy
-	lasts span
-	scope scope
+// methodInfo is what the engine knows of a method beyond its definition.
+type methodInfo struct {
+	permission permission
+	servedBy   servedBy
+	duration   callDuration
+	scope      runScope
 }
 
-// need says who may call a method.
-type need struct {
-	open    bool        // anybody may
-	peer    bool        // only other nodes may
-	role    access.Role // callers whose role includes this one may
-	worker  bool        // workers may as well
-	changes bool        // a read-only engine refuses the call
+// permission says who may call a method.
+type permission struct {
+	public       bool        // anybody may
+	peersOnly    bool        // only other nodes may
+	role         access.Role // callers whose role includes this one may
+	workersToo   bool        // workers may as well
+	changesState bool        // a read-only engine refuses the call
 }
 
 var (
-	forAnybody   = need{open: true}
-	forViewers   = need{role: access.Viewer}
-	forOperators = need{role: access.Operator, changes: true}
-	forAdmins    = need{role: access.Admin, changes: true}
-	forPeers     = need{peer: true}
+	forAnybody   = permission{public: true}
+	forViewers   = permission{role: access.Viewer}
+	forOperators = permission{role: access.Operator, changesState: true}
+	forAdmins    = permission{role: access.Admin, changesState: true}
+	forPeers     = permission{peersOnly: true}
 	// The worker protocol steers nothing, so existing work continues under a read-only engine.
-	forWorkers = need{role: access.Worker}
+	forWorkers = permission{role: access.Worker}
 	// People with a link need no account. The method checks the link.
-	forLinkHolders = need{open: true, changes: true}
+	forLinkHolders = permission{public: true, changesState: true}
 	// Running handlers read the results of other jobs, and add to their own workflow.
-	forViewersAndHandlers   = need{role: access.Viewer, worker: true}
-	forOperatorsAndHandlers = need{role: access.Operator, worker: true, changes: true}
+	forViewersAndHandlers   = permission{role: access.Viewer, workersToo: true}
+	forOperatorsAndHandlers = permission{role: access.Operator, workersToo: true, changesState: true}
 )
 
 // servedBy says which node answers a call.
@@ -189,33 +189,33 @@ type servedBy uint8
 const (
 	// anyNode: the node that receives the call answers it.
 	anyNode servedBy = iota
-	// showsJobs: the answer depends on which jobs run. The route is preferLeader if only the
+	// needsLeases: the answer depends on which jobs run. The route is preferLeader if only the
 	// leader knows that (Routing.Blind), and anyNode otherwise.
-	showsJobs
+	needsLeases
 	// preferLeader: the leader answers best; without one the node itself does.
 	preferLeader
-	// toLeader: only the leader can answer. The call changes something, and may change it
+	// leaderOnly: only the leader can answer. The call changes something, and may change it
 	// again if it is repeated.
-	toLeader
-	// ofWorker: like toLeader, but the call is safe to repeat.
-	ofWorker
+	leaderOnly
+	// leaderRepeatable: like toLeader, but the call is safe to repeat.
+	leaderRepeatable
 )
 
-// span says whether a call waits for events.
-type span bool
+// callDuration says whether a call waits for events.
+type callDuration bool
 
 const (
-	brief span = false // it ends when its work is done
-	long  span = true  // it waits for events, so an engine that stops has to end it
+	brief callDuration = false // it ends when its work is done
+	long  callDuration = true  // it waits for events, so an engine that stops has to end it
 )
 
-// scope says which runs a method is about, if its request names a flow that Again has made a chain of runs.
+// runScope says which runs a method is about, if its request names a flow that Again has made a chain of runs.
 // flows.Resolve finds them. Whatever the scope, a path or the name of a call stays on the run that the request names.
-type scope uint8
+type runScope uint8
 
 const (
 	// noRun: the request does not name a run, or it names the lease of a worker.
-	noRun scope = iota
+	noRun runScope = iota
 	// namedRun: the method is about the run with that id. It shows that run, or changes a node in it.
 	namedRun
 	// liveRun: any id of the chain stands for its last run.
@@ -231,15 +231,15 @@ func IsAboutRuns(path string) bool { return methods[path].scope != noRun }
 // begin with the prefix under which the API is mounted.
 func IsLong(path string) bool {
 	i := strings.LastIndex(path, "/heddle.v1.")
-	return i >= 0 && methods[path[i:]].lasts == long
+	return i >= 0 && methods[path[i:]].duration == long
 }
 
-// needOf returns who may call a method. Nobody may call an unknown one.
-func needOf(path string) need {
+// permissionFor returns who may call a method. Nobody may call an unknown one.
+func permissionFor(path string) permission {
 	if strings.HasPrefix(path, "/grpc.reflection.") {
 		return forViewers
 	}
-	return methods[path].need
+	return methods[path].permission
 }
 
 // eachMethod calls f for every method of the API.

@@ -21,7 +21,7 @@ func TestEveryMethodHasARow(t *testing.T) {
 		switch {
 		case !ok:
 			t.Errorf("%s has no row; add one to methods.go", path)
-		case row.need.changes && o.GetIdempotencyLevel() == descriptorpb.MethodOptions_NO_SIDE_EFFECTS:
+		case row.permission.changesState && o.GetIdempotencyLevel() == descriptorpb.MethodOptions_NO_SIDE_EFFECTS:
 			t.Errorf("%s changes something according to its row, but is defined with NO_SIDE_EFFECTS", path)
 		}
 	})
@@ -37,24 +37,24 @@ var changedAnywhere = []string{
 
 func TestChangesGoToTheLeader(t *testing.T) {
 	for path, row := range methods {
-		want := row.route
+		want := row.servedBy
 		switch {
 		case slices.Contains(changedAnywhere, strings.TrimPrefix(path, "/heddle.v1.")):
 			want = anyNode
-		case row.need.changes:
-			want = toLeader
-		case row.need.role == access.Worker:
-			want = ofWorker
+		case row.permission.changesState:
+			want = leaderOnly
+		case row.permission.role == access.Worker:
+			want = leaderRepeatable
 		}
-		if row.route != want {
-			t.Errorf("%s has route %d, want %d", path, row.route, want)
+		if row.servedBy != want {
+			t.Errorf("%s has route %d, want %d", path, row.servedBy, want)
 		}
 	}
 }
 
 // answeredAnywhere reports whether a node that knows the running jobs answers a call itself.
 func answeredAnywhere(path string) bool {
-	return methods[path].route == anyNode || methods[path].route == showsJobs
+	return methods[path].servedBy == anyNode || methods[path].servedBy == needsLeases
 }
 
 func TestIsLong(t *testing.T) {

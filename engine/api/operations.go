@@ -25,19 +25,19 @@ type Operations interface {
 	Stop(ctx context.Context, id uid.Workflow) error
 }
 
-// operations is the OperationService.
-type operations struct {
+// operationService is the OperationService.
+type operationService struct {
 	operations Operations
 	// workflows and jobs carry out the commands that Plan is asked about.
-	workflows *workflows
-	jobs      *jobs
+	workflows *workflowService
+	jobs      *jobService
 }
 
-var _ heddlev1connect.OperationServiceHandler = (*operations)(nil)
+var _ heddlev1connect.OperationServiceHandler = (*operationService)(nil)
 
 // Count says how many jobs an operation would change.
-func (s *operations) Count(ctx context.Context, req *connect.Request[heddlev1.OperationServiceCountRequest]) (*connect.Response[heddlev1.OperationServiceCountResponse], error) {
-	if err := filter(req.Msg.GetSelection().GetFilter().GetStates()); err != nil {
+func (s *operationService) Count(ctx context.Context, req *connect.Request[heddlev1.OperationServiceCountRequest]) (*connect.Response[heddlev1.OperationServiceCountResponse], error) {
+	if err := checkStates(req.Msg.GetSelection().GetFilter().GetStates()); err != nil {
 		return nil, err
 	}
 	if _, err := wire.Node("cancelled_node", req.Msg.GetCancelledNode()); err != nil {
@@ -56,12 +56,12 @@ func (s *operations) Count(ctx context.Context, req *connect.Request[heddlev1.Op
 	return connect.NewResponse(res), nil
 }
 
-// mostTried bounds the jobs that a retry tries first.
-const mostTried = 100
+// maxTryFirst bounds the jobs that a retry tries first.
+const maxTryFirst = 100
 
 // Start begins an operation; the leader works it off.
-func (s *operations) Start(ctx context.Context, req *connect.Request[heddlev1.OperationServiceStartRequest]) (*connect.Response[heddlev1.OperationServiceStartResponse], error) {
-	if err := filter(req.Msg.GetSelection().GetFilter().GetStates()); err != nil {
+func (s *operationService) Start(ctx context.Context, req *connect.Request[heddlev1.OperationServiceStartRequest]) (*connect.Response[heddlev1.OperationServiceStartResponse], error) {
+	if err := checkStates(req.Msg.GetSelection().GetFilter().GetStates()); err != nil {
 		return nil, err
 	}
 	if err := wire.Note("note", req.Msg.GetNote()); err != nil {
@@ -70,13 +70,13 @@ func (s *operations) Start(ctx context.Context, req *connect.Request[heddlev1.Op
 	if _, err := wire.WorkflowID("id", req.Msg.GetId()); err != nil {
 		return nil, err
 	}
-	if err := wire.Between("try_first", req.Msg.GetTryFirst(), 0, mostTried); err != nil {
+	if err := wire.Between("try_first", req.Msg.GetTryFirst(), 0, maxTryFirst); err != nil {
 		return nil, err
 	}
 	if req.Msg.GetTryFirst() > 0 && (req.Msg.GetAction() != heddlev1.Action_ACTION_RETRY || req.Msg.GetDownstream()) {
 		return nil, wire.Invalid("try_first", "is only for a retry without downstream, since what follows the jobs would run twice; leave one of them out")
 	}
-	if err := errors.Join(checkFromCall(req.Msg.GetAction(), req.Msg.GetFromCall()), s.checkMessage(req.Msg)); err != nil {
+	if err := errors.Join(checkFromCall(req.Msg.GetAction(), req.Msg.GetFromCall()), s.checkPostFields(req.Msg)); err != nil {
 		return nil, err
 	}
 	op, err := s.operations.Start(ctx, req.Msg)
@@ -97,8 +97,8 @@ func checkFromCall(action heddlev1.Action, call string) error {
 	return nil
 }
 
-// checkMessage refuses a post without a valid message, and a message with any other action.
-func (s *operations) checkMessage(m *heddlev1.OperationServiceStartRequest) error {
+// checkPostFields refuses a post without a valid message, and a message with any other action.
+func (s *operationService) checkPostFields(m *heddlev1.OperationServiceStartRequest) error {
 	switch {
 	case m.GetAction() == heddlev1.Action_ACTION_POST:
 		_, err := s.workflows.limits.Value(nil, m.GetValueJson())
@@ -110,7 +110,7 @@ func (s *operations) checkMessage(m *heddlev1.OperationServiceStartRequest) erro
 }
 
 // Get shows one operation.
-func (s *operations) Get(ctx context.Context, req *connect.Request[heddlev1.OperationServiceGetRequest]) (*connect.Response[heddlev1.OperationServiceGetResponse], error) {
+func (s *operationService) Get(ctx context.Context, req *connect.Request[heddlev1.OperationServiceGetRequest]) (*connect.Response[heddlev1.OperationServiceGetResponse], error) {
 	id, err := wire.WorkflowID("id", req.Msg.GetId())
 	if err != nil {
 		return nil, err
@@ -123,9 +123,9 @@ func (s *operations) Get(ctx context.Context, req *connect.Request[heddlev1.Oper
 }
 
 // List pages through operations.
-func (s *operations) List(ctx context.Context, req *connect.Request[heddlev1.OperationServiceListRequest]) (*connect.Response[heddlev1.OperationServiceListResponse], error) {
+func (s *operationService) List(ctx context.Context, req *connect.Request[heddlev1.OperationServiceListRequest]) (*connect.Response[heddlev1.OperationServiceListResponse], error) {
 	var err error
-	req.Msg.PageSize, err = page(req.Msg.GetPageSize())
+	req.Msg.PageSize, err = checkPageSize(req.Msg.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func (s *operations) List(ctx context.Context, req *connect.Request[heddlev1.Ope
 }
 
 // Stop ends an operation after its present part.
-func (s *operations) Stop(ctx context.Context, req *connect.Request[heddlev1.OperationServiceStopRequest]) (*connect.Response[heddlev1.OperationServiceStopResponse], error) {
+func (s *operationService) Stop(ctx context.Context, req *connect.Request[heddlev1.OperationServiceStopRequest]) (*connect.Response[heddlev1.OperationServiceStopResponse], error) {
 	id, err := wire.WorkflowID("id", req.Msg.GetId())
 	if err != nil {
 		return nil, err

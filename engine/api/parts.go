@@ -88,7 +88,7 @@ func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (j *joiner) admit(r *http.Request, id uuid.UUID) (*method, error) {
 	m := j.intake.method(r.URL.Path)
 	if m == nil {
-		return nil, connect.NewError(connect.CodeUnimplemented, noMethod(r.URL.Path))
+		return nil, connect.NewError(connect.CodeUnimplemented, unknownMethodError(r.URL.Path))
 	}
 	if !m.parts {
 		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%s takes no request in parts; send a smaller one as a whole", r.URL.Path))
@@ -189,7 +189,7 @@ func (k *keptParts) Read(p []byte) (int, error) {
 		body, err := k.parts.Part(k.ctx, k.id, k.next)
 		switch {
 		case err != nil:
-			k.err = outward(err)
+			k.err = toConnectError(err)
 		case body == nil:
 			k.err = connect.NewError(connect.CodeUnavailable, errPartsGone)
 		default:

@@ -13,19 +13,19 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// mostPlanned bounds the commands of one call of Plan.
-const mostPlanned = 10
+// maxPlannedCommands bounds the commands of one call of Plan.
+const maxPlannedCommands = 10
 
 // Plan says what commands would do. It calls their own handlers, under a context in which the store only reads.
-func (s *operations) Plan(ctx context.Context, req *connect.Request[heddlev1.OperationServicePlanRequest]) (*connect.Response[heddlev1.OperationServicePlanResponse], error) {
+func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddlev1.OperationServicePlanRequest]) (*connect.Response[heddlev1.OperationServicePlanResponse], error) {
 	commands := req.Msg.GetCommands()
-	if len(commands) < 1 || len(commands) > mostPlanned {
-		return nil, wire.Invalid("commands", "has %d commands; give 1 to %d", len(commands), mostPlanned)
+	if len(commands) < 1 || len(commands) > maxPlannedCommands {
+		return nil, wire.Invalid("commands", "has %d commands; give 1 to %d", len(commands), maxPlannedCommands)
 	}
 	res := &heddlev1.OperationServicePlanResponse{}
 	for i, command := range commands {
 		plan := &model.Plan{}
-		err := s.describe(model.WithPlan(ctx, plan), command)
+		err := s.runCommand(model.WithPlan(ctx, plan), command)
 		switch {
 		// With dag.ErrInvalid, the request is sound, but its node is of the wrong sort.
 		case errors.Is(err, model.ErrRefused), errors.Is(err, model.ErrNotFound), errors.Is(err, dag.ErrInvalid), errors.Is(err, errNoNode):
@@ -41,41 +41,41 @@ func (s *operations) Plan(ctx context.Context, req *connect.Request[heddlev1.Ope
 	return connect.NewResponse(res), nil
 }
 
-// describe passes a command to its handler.
-func (s *operations) describe(ctx context.Context, c *heddlev1.PlannedCommand) error {
+// runCommand passes a command to its handler.
+func (s *operationService) runCommand(ctx context.Context, c *heddlev1.PlannedCommand) error {
 	switch c := c.GetCommand().(type) {
 	case *heddlev1.PlannedCommand_Cancel:
-		return handle(ctx, s.workflows.Cancel, c.Cancel)
+		return callHandler(ctx, s.workflows.Cancel, c.Cancel)
 	case *heddlev1.PlannedCommand_Retry:
-		return handle(ctx, s.workflows.Retry, c.Retry)
+		return callHandler(ctx, s.workflows.Retry, c.Retry)
 	case *heddlev1.PlannedCommand_Dismiss:
-		return handle(ctx, s.workflows.Dismiss, c.Dismiss)
+		return callHandler(ctx, s.workflows.Dismiss, c.Dismiss)
 	case *heddlev1.PlannedCommand_DismissMark:
-		return handle(ctx, s.workflows.DismissMark, c.DismissMark)
+		return callHandler(ctx, s.workflows.DismissMark, c.DismissMark)
 	case *heddlev1.PlannedCommand_Delete:
-		return handle(ctx, s.planDelete, c.Delete)
+		return callHandler(ctx, s.planDelete, c.Delete)
 	case *heddlev1.PlannedCommand_RunNow:
-		return handle(ctx, s.jobs.RunNow, c.RunNow)
+		return callHandler(ctx, s.jobs.RunNow, c.RunNow)
 	case *heddlev1.PlannedCommand_RetryWith:
-		return handle(ctx, s.jobs.RetryWith, c.RetryWith)
+		return callHandler(ctx, s.jobs.RetryWith, c.RetryWith)
 	}
 	return wire.Invalid("command", "is not set, or is one that this engine does not know; set one such as retry, or upgrade the engine")
 }
 
 // planDelete stands in for the handler of Delete, which must not be called for a plan.
-func (s *operations) planDelete(ctx context.Context, req *connect.Request[heddlev1.DeleteRequest]) (*connect.Response[heddlev1.DeleteResponse], error) {
+func (s *operationService) planDelete(ctx context.Context, req *connect.Request[heddlev1.DeleteRequest]) (*connect.Response[heddlev1.DeleteResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err == nil {
 		*model.PlanOf(ctx), err = s.operations.PlanDelete(ctx, id, req.Msg.GetWholeFlow())
 	}
-	return reply(&heddlev1.DeleteResponse{}, err)
+	return respond(&heddlev1.DeleteResponse{}, err)
 }
 
-// handle calls a handler as the interceptor joined does.
-func handle[Req, Res any](ctx context.Context, handler func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error), m *Req) error {
+// callHandler calls a handler as the interceptor joined does.
+func callHandler[Req, Res any](ctx context.Context, handler func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error), m *Req) error {
 	_, err := handler(ctx, connect.NewRequest(m))
 	var other *model.JoinedError
-	if errors.As(err, &other) && rename(m, other) {
+	if errors.As(err, &other) && redirectToJoinedRun(m, other) {
 		_, err = handler(ctx, connect.NewRequest(m))
 	}
 	return err

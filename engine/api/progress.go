@@ -22,19 +22,19 @@ import (
 )
 
 const (
-	// newsEvery is the shortest time between two answers to somebody who follows.
-	newsEvery = 200 * time.Millisecond
-	// newsAgain is when somebody who waits looks again without having heard of news.
-	newsAgain = 2 * time.Second
-	// lateLines may come for so long after the end of their job.
-	lateLines = 2 * time.Second
-	// tokenAfter is how long a read token works after the end of its workflow, and tokenMost
+	// minProgressInterval is the shortest time between two answers to somebody who follows.
+	minProgressInterval = 200 * time.Millisecond
+	// progressRecheckInterval is when somebody who waits looks again without having heard of news.
+	progressRecheckInterval = 2 * time.Second
+	// lateLinesGrace may come for so long after the end of their job.
+	lateLinesGrace = 2 * time.Second
+	// readTokenGrace is how long a read token works after the end of its workflow, and tokenMost
 	// how long one may have been made for.
-	tokenAfter = time.Hour
-	tokenMost  = 30 * 24 * time.Hour
-	// maxChunk bounds the lines that come as one, and maxNews what comes with one call.
-	maxChunk = 1 << 20
-	maxNews  = 100_000
+	readTokenGrace       = time.Hour
+	maxReadTokenLifetime = 30 * 24 * time.Hour
+	// maxLogChunkBytes bounds the lines that come as one, and maxNews what comes with one call.
+	maxLogChunkBytes = 1 << 20
+	maxNewsPerCall   = 100_000
 )
 
 // Logs has what running jobs tell.
@@ -52,32 +52,32 @@ type Logs interface {
 }
 
 // Tell takes what handlers have told.
-func (s *worker) Tell(ctx context.Context, req *connect.Request[heddlev1.TellRequest]) (*connect.Response[heddlev1.TellResponse], error) {
-	if n := len(req.Msg.GetNews()); n > maxNews {
-		return nil, wire.Invalid("news", "%d jobs are over the limit of %d", n, maxNews)
+func (s *workerService) Tell(ctx context.Context, req *connect.Request[heddlev1.TellRequest]) (*connect.Response[heddlev1.TellResponse], error) {
+	if n := len(req.Msg.GetNews()); n > maxNewsPerCall {
+		return nil, wire.Invalid("news", "%d jobs are over the limit of %d", n, maxNewsPerCall)
 	}
 	news := make([]model.News, len(req.Msg.GetNews()))
 	for i, n := range req.Msg.GetNews() {
-		job, err := newsOf(n)
+		job, err := checkNews(n)
 		if err != nil {
 			return nil, wire.Within(fmt.Sprintf("news[%d]", i), err)
 		}
 		news[i] = model.News{Job: job, JobNews: n}
 	}
 	// News that is refused does not keep the rest from being stored.
-	news, refusal, err := s.own.sift(ctx, news)
+	news, refusal, err := s.ownership.filterNews(ctx, news)
 	if err == nil {
 		err = s.logs.Tell(ctx, news)
 	}
 	if err := cmp.Or(err, refusal); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.TellResponse{Followed: s.own.known(ctx, s.followers.all())}), nil
+	return connect.NewResponse(&heddlev1.TellResponse{Followed: s.ownership.filterWorkflowIDs(ctx, s.followed.ids())}), nil
 }
 
-// newsOf checks what an attempt has told.
-func newsOf(n *heddlev1.JobNews) (uid.Job, error) {
-	job, err := wire.Bytes(n.GetLease().GetWorkflowId(), n.GetLease().GetNode())
+// checkNews checks what an attempt has told.
+func checkNews(n *heddlev1.JobNews) (uid.Job, error) {
+	job, err := wire.JobFromBytes(n.GetLease().GetWorkflowId(), n.GetLease().GetNode())
 	if err != nil {
 		return job, wire.Within("lease", err)
 	}
@@ -91,34 +91,34 @@ func newsOf(n *heddlev1.JobNews) (uid.Job, error) {
 		if c.GetFirst() < 1 || c.GetLast() < c.GetFirst() {
 			return job, wire.Invalid(fmt.Sprintf("chunks[%d]", i), "lines %d to %d are not numbered from 1", c.GetFirst(), c.GetLast())
 		}
-		if len(c.GetLines()) > maxChunk {
-			return job, wire.Invalid(fmt.Sprintf("chunks[%d].lines", i), "%d bytes are over the limit of %d", len(c.GetLines()), maxChunk)
+		if len(c.GetLines()) > maxLogChunkBytes {
+			return job, wire.Invalid(fmt.Sprintf("chunks[%d].lines", i), "%d bytes are over the limit of %d", len(c.GetLines()), maxLogChunkBytes)
 		}
 	}
 	return job, nil
 }
 
-// progress is the ProgressService.
-type progress struct {
-	nodes     *workflows // finds them
+// progressService is the ProgressService.
+type progressService struct {
+	workflows *workflowService // finds them
 	logs      Logs
-	followers *followers
+	followed  *followedWorkflows
 	scheduler Scheduler
 	// news tells when jobs have told something, watcher when they have changed.
 	news, watcher Watcher
-	sights        sights
+	cache         progressCache
 }
 
-var _ heddlev1connect.ProgressServiceHandler = (*progress)(nil)
+var _ heddlev1connect.ProgressServiceHandler = (*progressService)(nil)
 
 // Get returns how far a workflow, batch or job is.
-func (s *progress) Get(ctx context.Context, req *connect.Request[heddlev1.ProgressServiceGetRequest]) (*connect.Response[heddlev1.ProgressServiceGetResponse], error) {
+func (s *progressService) Get(ctx context.Context, req *connect.Request[heddlev1.ProgressServiceGetRequest]) (*connect.Response[heddlev1.ProgressServiceGetResponse], error) {
 	m := req.Msg
-	visitor, visits := visitorOf(ctx)
+	visitor, visits := readTokenOf(ctx)
 	if visits && m.GetWorkflowId() == "" {
 		m.WorkflowId = visitor.workflow.String()
 	}
-	id, node, err := s.nodes.target(ctx, m)
+	id, node, err := s.workflows.resolveTarget(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -129,43 +129,43 @@ func (s *progress) Get(ctx context.Context, req *connect.Request[heddlev1.Progre
 	if err != nil {
 		return nil, err
 	}
-	s.followers.look(id, wait)
-	var seen *sight
-	err = s.follow(ctx, id, wait, func(since time.Time) (done bool, err error) {
-		seen, err = s.look(ctx, id, node, since)
-		return err == nil && seen.answer.GetSeen() != m.GetSeen(), err
+	s.followed.add(id, wait)
+	var seen *progressSnapshot
+	err = s.pollUntilDone(ctx, id, wait, func(since time.Time) (done bool, err error) {
+		seen, err = s.sharedSnapshot(ctx, id, node, since)
+		return err == nil && seen.response.GetSeen() != m.GetSeen(), err
 	})
 	if err != nil {
 		return nil, err
 	}
-	if visits && !visitor.timed {
+	if visits && !visitor.hasOwnExpiry {
 		root := seen
 		if node != dag.Root {
-			root, err = s.look(ctx, id, dag.Root, time.Time{})
+			root, err = s.sharedSnapshot(ctx, id, dag.Root, time.Time{})
 			if err != nil {
 				return nil, err
 			}
 		}
-		if !root.ended.IsZero() && time.UnixMicro(s.scheduler.Now()).Sub(root.ended) > tokenAfter {
-			return nil, connect.NewError(connect.CodeUnauthenticated, errToken)
+		if !root.workflowEndedAt.IsZero() && time.UnixMicro(s.scheduler.Now()).Sub(root.workflowEndedAt) > readTokenGrace {
+			return nil, connect.NewError(connect.CodeUnauthenticated, errInvalidReadToken)
 		}
 	}
 	// It belongs to many callers, and some may not see all of it.
-	return connect.NewResponse(proto.CloneOf(seen.answer)), nil
+	return connect.NewResponse(proto.CloneOf(seen.response)), nil
 }
 
-// look returns how far a node was after a time, or a moment ago if that is zero.
-func (s *progress) look(ctx context.Context, id uid.Workflow, node dag.ID, since time.Time) (*sight, error) {
-	shared := s.sights.of(uid.Job{Workflow: id, Node: int32(node)}, func(ctx context.Context) (*sight, error) { return s.read(ctx, id, node) })
+// sharedSnapshot returns how far a node was after a time, or a moment ago if that is zero.
+func (s *progressService) sharedSnapshot(ctx context.Context, id uid.Workflow, node dag.ID, since time.Time) (*progressSnapshot, error) {
+	shared := s.cache.readingFor(uid.Job{Workflow: id, Node: int32(node)}, func(ctx context.Context) (*progressSnapshot, error) { return s.readSnapshot(ctx, id, node) })
 	if since.IsZero() {
 		return shared.Recent(ctx)
 	}
 	return shared.Since(ctx, since)
 }
 
-// follow calls look until it is done or the time is over: at once, and after each change of
+// pollUntilDone calls look until it is done or the time is over: at once, and after each change of
 // the workflow.
-func (s *progress) follow(ctx context.Context, id uid.Workflow, wait time.Duration, look func(since time.Time) (done bool, err error)) error {
+func (s *progressService) pollUntilDone(ctx context.Context, id uid.Workflow, wait time.Duration, look func(since time.Time) (done bool, err error)) error {
 	if wait == 0 {
 		_, err := look(time.Time{})
 		return err
@@ -180,7 +180,7 @@ func (s *progress) follow(ctx context.Context, id uid.Workflow, wait time.Durati
 		if done || err != nil || left <= 0 {
 			return err
 		}
-		again := time.NewTimer(min(left, newsAgain))
+		again := time.NewTimer(min(left, progressRecheckInterval))
 		select {
 		case <-news.Touched:
 		case <-changes.Touched:
@@ -188,53 +188,53 @@ func (s *progress) follow(ctx context.Context, id uid.Workflow, wait time.Durati
 		case <-ctx.Done():
 		}
 		again.Stop()
-		if err := sleep(ctx, min(left, newsEvery)); err != nil {
+		if err := sleep(ctx, min(left, minProgressInterval)); err != nil {
 			return err
 		}
 	}
 }
 
-// read reads how far a node is.
-func (s *progress) read(ctx context.Context, id uid.Workflow, node dag.ID) (*sight, error) {
-	out := &sight{answer: &heddlev1.ProgressServiceGetResponse{}}
+// readSnapshot reads how far a node is.
+func (s *progressService) readSnapshot(ctx context.Context, id uid.Workflow, node dag.ID) (*progressSnapshot, error) {
+	out := &progressSnapshot{response: &heddlev1.ProgressServiceGetResponse{}}
 	if node == dag.Root {
-		w, err := s.nodes.reader.Workflow(ctx, id)
+		w, err := s.workflows.reader.Workflow(ctx, id)
 		if err != nil {
 			return nil, err
 		}
 		if w.GetFinishedAt() != nil {
-			out.ended = w.GetFinishedAt().AsTime()
+			out.workflowEndedAt = w.GetFinishedAt().AsTime()
 		}
-		out.answer.State, out.answer.Jobs = w.GetState(), w.GetJobs()
+		out.response.State, out.response.Jobs = w.GetState(), w.GetJobs()
 	} else {
-		state, err := s.nodes.reader.NodeState(ctx, id, node)
+		state, err := s.workflows.reader.NodeState(ctx, id, node)
 		if err != nil {
 			return nil, err
 		}
-		out.answer.State = state.GetState()
+		out.response.State = state.GetState()
 		if _, _, running := s.scheduler.LeaseOf(uid.Job{Workflow: id, Node: int32(node)}); running && !state.GetEnded() {
-			out.answer.State = heddlev1.State_STATE_RUNNING
+			out.response.State = heddlev1.State_STATE_RUNNING
 		}
 	}
 	told, err := s.logs.Progress(ctx, id, int32(node))
 	if err != nil {
 		return nil, err
 	}
-	out.answer.Progress = told
-	text, err := proto.MarshalOptions{Deterministic: true}.Marshal(out.answer)
+	out.response.Progress = told
+	text, err := proto.MarshalOptions{Deterministic: true}.Marshal(out.response)
 	if err != nil {
 		return nil, err
 	}
 	hash := fnv.New64a()
 	_, _ = hash.Write(text) // it does not fail
-	out.answer.Seen = strconv.FormatUint(hash.Sum64(), 36)
+	out.response.Seen = strconv.FormatUint(hash.Sum64(), 36)
 	return out, nil
 }
 
 // Logs returns what jobs have logged.
-func (s *progress) Logs(ctx context.Context, req *connect.Request[heddlev1.ProgressServiceLogsRequest]) (*connect.Response[heddlev1.ProgressServiceLogsResponse], error) {
+func (s *progressService) Logs(ctx context.Context, req *connect.Request[heddlev1.ProgressServiceLogsRequest]) (*connect.Response[heddlev1.ProgressServiceLogsResponse], error) {
 	m := req.Msg
-	id, node, err := s.nodes.target(ctx, m)
+	id, node, err := s.workflows.resolveTarget(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -245,15 +245,15 @@ func (s *progress) Logs(ctx context.Context, req *connect.Request[heddlev1.Progr
 	if m.GetAfter() < 0 {
 		return nil, wire.Invalid("after", "%d is negative", m.GetAfter())
 	}
-	if _, err := s.nodes.reader.NodeState(ctx, id, node); err != nil { // is it there?
+	if _, err := s.workflows.reader.NodeState(ctx, id, node); err != nil { // is it there?
 		return nil, err
 	}
-	s.followers.look(id, wait)
+	s.followed.add(id, wait)
 	answer := &heddlev1.ProgressServiceLogsResponse{Next: m.GetAfter()}
 	var quiet time.Time // since when nothing has come although all has ended
-	err = s.follow(ctx, id, wait, func(time.Time) (bool, error) {
+	err = s.pollUntilDone(ctx, id, wait, func(time.Time) (bool, error) {
 		if wait > 0 && quiet.IsZero() {
-			state, err := s.nodes.reader.NodeState(ctx, id, node)
+			state, err := s.workflows.reader.NodeState(ctx, id, node)
 			if err != nil {
 				return false, err
 			}
@@ -263,7 +263,7 @@ func (s *progress) Logs(ctx context.Context, req *connect.Request[heddlev1.Progr
 		}
 		var err error
 		answer.Lines, answer.Next, answer.More, err = s.logs.Lines(ctx, id, int32(node), answer.Next)
-		answer.Ended = len(answer.Lines) == 0 && !quiet.IsZero() && time.Since(quiet) >= lateLines
+		answer.Ended = len(answer.Lines) == 0 && !quiet.IsZero() && time.Since(quiet) >= lateLinesGrace
 		return len(answer.Lines) > 0 || answer.Ended, err
 	})
 	if err != nil {
@@ -273,16 +273,16 @@ func (s *progress) Logs(ctx context.Context, req *connect.Request[heddlev1.Progr
 }
 
 // CreateToken makes a read token.
-func (s *progress) CreateToken(ctx context.Context, req *connect.Request[heddlev1.ProgressServiceCreateTokenRequest]) (*connect.Response[heddlev1.ProgressServiceCreateTokenResponse], error) {
+func (s *progressService) CreateToken(ctx context.Context, req *connect.Request[heddlev1.ProgressServiceCreateTokenRequest]) (*connect.Response[heddlev1.ProgressServiceCreateTokenResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return nil, err
 	}
-	d, err := wire.Duration("valid_for", req.Msg.GetValidFor(), tokenMost)
+	d, err := wire.Duration("valid_for", req.Msg.GetValidFor(), maxReadTokenLifetime)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.nodes.reader.NodeState(ctx, id, dag.Root); err != nil {
+	if _, err := s.workflows.reader.NodeState(ctx, id, dag.Root); err != nil {
 		return nil, err
 	}
 	var until time.Time

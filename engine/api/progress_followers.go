@@ -8,34 +8,34 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// callAgain is how soon somebody who follows a workflow calls again.
-const callAgain = 5 * time.Second
+// followGrace is how soon somebody who follows a workflow calls again.
+const followGrace = 5 * time.Second
 
-// followers remembers the workflows whose progress or log lines are being watched. Workers
+// followedWorkflows remembers the workflows whose progress or log lines are being watched. Workers
 // send news of these sooner. The zero value is ready to use.
-type followers struct {
-	mu    sync.Mutex
-	until map[uid.Workflow]time.Time
+type followedWorkflows struct {
+	mu            sync.Mutex
+	followedUntil map[uid.Workflow]time.Time
 }
 
-// look notes a call that waits for so long.
-func (f *followers) look(id uid.Workflow, d time.Duration) {
+// add notes a call that waits for so long.
+func (f *followedWorkflows) add(id uid.Workflow, d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(f.until, func(_ uid.Workflow, until time.Time) bool { return until.Before(now) })
-	if f.until == nil {
-		f.until = make(map[uid.Workflow]time.Time)
+	maps.DeleteFunc(f.followedUntil, func(_ uid.Workflow, until time.Time) bool { return until.Before(now) })
+	if f.followedUntil == nil {
+		f.followedUntil = make(map[uid.Workflow]time.Time)
 	}
-	f.until[id] = now.Add(d + callAgain)
+	f.followedUntil[id] = now.Add(d + followGrace)
 }
 
-// all returns the workflows that somebody follows.
-func (f *followers) all() (ids [][]byte) {
+// ids returns the workflows that somebody follows.
+func (f *followedWorkflows) ids() (ids [][]byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	for id, until := range f.until {
+	for id, until := range f.followedUntil {
 		if now.Before(until) {
 			ids = append(ids, id[:])
 		}

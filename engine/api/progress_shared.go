@@ -13,32 +13,32 @@ import (
 const (
 	// The pause between two reads of a node's progress is sightRest times as long as a
 	// read, however many people are watching.
-	sightRest = 10
-	// maxSights are remembered.
-	maxSights = 1000
+	progressRestFactor = 10
+	// maxCachedNodes are remembered.
+	maxCachedNodes = 1000
 )
 
-// sight is how far a node was.
-type sight struct {
-	answer *heddlev1.ProgressServiceGetResponse
-	ended  time.Time // of the workflow; zero: it has not
+// progressSnapshot is how far a node was.
+type progressSnapshot struct {
+	response        *heddlev1.ProgressServiceGetResponse
+	workflowEndedAt time.Time // of the workflow; zero: it has not
 }
 
-// sights let all who look at a node share what is read.
-type sights struct {
-	mu  sync.Mutex
-	all map[uid.Job]*pace.Reading[*sight]
+// progressCache let all who look at a node share what is read.
+type progressCache struct {
+	mu       sync.Mutex
+	readings map[uid.Job]*pace.Reading[*progressSnapshot]
 }
 
-// of returns the reading of a node. If there is none yet, it makes one with read.
-func (s *sights) of(node uid.Job, read func(context.Context) (*sight, error)) *pace.Reading[*sight] {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.all == nil || len(s.all) >= maxSights {
-		s.all = make(map[uid.Job]*pace.Reading[*sight])
+// readingFor returns the reading of a node. If there is none yet, it makes one with read.
+func (c *progressCache) readingFor(node uid.Job, read func(context.Context) (*progressSnapshot, error)) *pace.Reading[*progressSnapshot] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.readings == nil || len(c.readings) >= maxCachedNodes {
+		c.readings = make(map[uid.Job]*pace.Reading[*progressSnapshot])
 	}
-	if s.all[node] == nil {
-		s.all[node] = &pace.Reading[*sight]{Read: read, Rest: sightRest}
+	if c.readings[node] == nil {
+		c.readings[node] = &pace.Reading[*progressSnapshot]{Read: read, Rest: progressRestFactor}
 	}
-	return s.all[node]
+	return c.readings[node]
 }

@@ -12,17 +12,17 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// queues is the QueueService.
-type queues struct {
+// queueService is the QueueService.
+type queueService struct {
 	reader    Reader
 	scheduler Scheduler
 	commander Commander
 }
 
-var _ heddlev1connect.QueueServiceHandler = (*queues)(nil)
+var _ heddlev1connect.QueueServiceHandler = (*queueService)(nil)
 
 // List shows all queues by name.
-func (s *queues) List(ctx context.Context, _ *connect.Request[heddlev1.QueueServiceListRequest]) (*connect.Response[heddlev1.QueueServiceListResponse], error) {
+func (s *queueService) List(ctx context.Context, _ *connect.Request[heddlev1.QueueServiceListRequest]) (*connect.Response[heddlev1.QueueServiceListResponse], error) {
 	all, err := s.reader.Queues(ctx)
 	if err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func (s *queues) List(ctx context.Context, _ *connect.Request[heddlev1.QueueServ
 }
 
 // Pause stops the dispatch of a queue.
-func (s *queues) Pause(ctx context.Context, req *connect.Request[heddlev1.QueueServicePauseRequest]) (*connect.Response[heddlev1.QueueServicePauseResponse], error) {
+func (s *queueService) Pause(ctx context.Context, req *connect.Request[heddlev1.QueueServicePauseRequest]) (*connect.Response[heddlev1.QueueServicePauseResponse], error) {
 	if err := s.setPaused(ctx, req.Msg.GetQueue(), true); err != nil {
 		return nil, err
 	}
@@ -44,14 +44,14 @@ func (s *queues) Pause(ctx context.Context, req *connect.Request[heddlev1.QueueS
 }
 
 // Resume starts it again.
-func (s *queues) Resume(ctx context.Context, req *connect.Request[heddlev1.QueueServiceResumeRequest]) (*connect.Response[heddlev1.QueueServiceResumeResponse], error) {
+func (s *queueService) Resume(ctx context.Context, req *connect.Request[heddlev1.QueueServiceResumeRequest]) (*connect.Response[heddlev1.QueueServiceResumeResponse], error) {
 	if err := s.setPaused(ctx, req.Msg.GetQueue(), false); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.QueueServiceResumeResponse{}), nil
 }
 
-func (s *queues) setPaused(ctx context.Context, queue string, paused bool) error {
+func (s *queueService) setPaused(ctx context.Context, queue string, paused bool) error {
 	if err := wire.Text("queue", queue); err != nil {
 		return err
 	}

@@ -12,19 +12,19 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// joined answers calls about a submission that joined another run, because of its
+// joinedRunInterceptor answers calls about a submission that joined another run, because of its
 // unique key, by that run: it repeats the call with the other id. Only calls that find
 // nothing pay for it.
-type joined struct{}
+type joinedRunInterceptor struct{}
 
-var _ connect.Interceptor = joined{}
+var _ connect.Interceptor = joinedRunInterceptor{}
 
 // WrapUnary implements connect.Interceptor.
-func (joined) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (joinedRunInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, req)
 		var other *model.JoinedError
-		if errors.As(err, &other) && rename(req.Any(), other) {
+		if errors.As(err, &other) && redirectToJoinedRun(req.Any(), other) {
 			return next(ctx, req)
 		}
 		return res, err
@@ -32,39 +32,39 @@ func (joined) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 }
 
 // WrapStreamingClient implements connect.Interceptor.
-func (joined) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+func (joinedRunInterceptor) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
 	return next
 }
 
 // WrapStreamingHandler implements connect.Interceptor.
-func (joined) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+func (joinedRunInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
 		if conn.Spec().StreamType != connect.StreamTypeServer {
 			return next(ctx, conn)
 		}
-		first := &replayed{StreamingHandlerConn: conn}
+		first := &replayingConn{StreamingHandlerConn: conn}
 		err := next(ctx, first)
 		var other *model.JoinedError
-		if errors.As(err, &other) && first.request != nil && rename(first.request, other) {
-			first.again = true
+		if errors.As(err, &other) && first.request != nil && redirectToJoinedRun(first.request, other) {
+			first.replayNext = true
 			return next(ctx, first)
 		}
 		return err
 	}
 }
 
-// replayed gives its one request a second time.
-type replayed struct {
+// replayingConn gives its one request a second time.
+type replayingConn struct {
 	connect.StreamingHandlerConn
-	request proto.Message
-	again   bool
+	request    proto.Message
+	replayNext bool
 }
 
 // Receive implements connect.StreamingHandlerConn.
-func (r *replayed) Receive(into any) error {
+func (r *replayingConn) Receive(into any) error {
 	m, ok := into.(proto.Message)
-	if r.again && ok {
-		r.again = false
+	if r.replayNext && ok {
+		r.replayNext = false
 		proto.Merge(m, r.request)
 		return nil
 	}
@@ -75,9 +75,9 @@ func (r *replayed) Receive(into any) error {
 	return err
 }
 
-// rename puts the id of the run in the place of the submission's, also where a node
+// redirectToJoinedRun puts the id of the run in the place of the submission's, also where a node
 // follows it, and reports whether the request had it.
-func rename(request any, other *model.JoinedError) (found bool) {
+func redirectToJoinedRun(request any, other *model.JoinedError) (found bool) {
 	m, ok := request.(proto.Message)
 	if !ok {
 		return false

@@ -135,8 +135,8 @@ var (
 		ProgressService/Get ProgressService/Logs`)
 	workers = words(`WorkerService/OpenSession WorkerService/Poll WorkerService/Report WorkerService/Heartbeat WorkerService/CloseSession
 		WorkerService/ReadSteps WorkerService/StoreSteps WorkerService/ReadCalls WorkerService/StoreCalls WorkerService/CancelCalls WorkerService/Tell`)
-	peers   = words(`PeerService/Meet PeerService/Join PeerService/Hint PeerService/Describe PeerService/Reach PeerService/Replace`)
-	anybody = words(`AccessService/WhoAmI AccessService/Login AccessService/Logout ApprovalService/Open ApprovalService/Answer`)
+	peerService = words(`PeerService/Meet PeerService/Join PeerService/Hint PeerService/Describe PeerService/Reach PeerService/Replace`)
+	anybody     = words(`AccessService/WhoAmI AccessService/Login AccessService/Logout ApprovalService/Open ApprovalService/Answer`)
 	// forHandlers are what a worker's handlers may beside: Append under a lease,
 	// which the handler checks.
 	forHandlers = words(`ApprovalService/Link WorkflowService/Results WorkflowService/Append LimitService/List`)
@@ -179,7 +179,7 @@ func TestEveryRoleTriesEveryMethod(t *testing.T) {
 	for _, m := range methodsOfAPI() {
 		name := strings.TrimPrefix(pathOf(m), "/heddle.v1.")
 		listed := 0
-		for _, list := range []map[string]bool{operators, admins, viewers, workers, peers, anybody} {
+		for _, list := range []map[string]bool{operators, admins, viewers, workers, peerService, anybody} {
 			if list[name] {
 				listed++
 			}
@@ -210,10 +210,10 @@ func TestEveryRoleTriesEveryMethod(t *testing.T) {
 			if allowed(code) != want {
 				t.Errorf("%s by %s: %q", name, role, code)
 			}
-			if role == access.Nobody && !want && !peers[name] && code != connect.CodeUnauthenticated.String() {
+			if role == access.Nobody && !want && !peerService[name] && code != connect.CodeUnauthenticated.String() {
 				t.Errorf("%s by nobody: %q", name, code)
 			}
-			if name == "AccessService/Login" || peers[name] {
+			if name == "AccessService/Login" || peerService[name] {
 				continue
 			}
 			want = want && !operators[name] && !admins[name] && name != "ApprovalService/Answer"
@@ -231,7 +231,7 @@ func TestEveryRoleTriesEveryMethod(t *testing.T) {
 		}
 		forViewer := maps.Clone(node)
 		forViewer["Heddle-Forwarded"], forViewer["Heddle-Caller"] = "n2", "viewer ada"
-		if code := outcomeOf(t, plain, m, forViewer); name != "AccessService/Login" && allowed(code) != (may[access.Viewer] || peers[name]) {
+		if code := outcomeOf(t, plain, m, forViewer); name != "AccessService/Login" && allowed(code) != (may[access.Viewer] || peerService[name]) {
 			t.Errorf("%s by a node for a viewer: %q", name, code)
 		}
 		liar := maps.Clone(forViewer)

@@ -30,13 +30,13 @@ type Schedules interface {
 	Calendar(ctx context.Context, req *heddlev1.ScheduleServiceCalendarRequest) (*heddlev1.ScheduleServiceCalendarResponse, error)
 }
 
-// schedules is the ScheduleService.
-type schedules struct{ schedules Schedules }
+// scheduleService is the ScheduleService.
+type scheduleService struct{ schedules Schedules }
 
-var _ heddlev1connect.ScheduleServiceHandler = (*schedules)(nil)
+var _ heddlev1connect.ScheduleServiceHandler = (*scheduleService)(nil)
 
 // Put creates or changes a schedule.
-func (s *schedules) Put(ctx context.Context, req *connect.Request[heddlev1.ScheduleServicePutRequest]) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
+func (s *scheduleService) Put(ctx context.Context, req *connect.Request[heddlev1.ScheduleServicePutRequest]) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
 	if req.Msg.GetSchedule() == nil {
 		return nil, wire.Invalid("schedule", "is missing")
 	}
@@ -48,12 +48,12 @@ func (s *schedules) Put(ctx context.Context, req *connect.Request[heddlev1.Sched
 }
 
 // Apply makes the schedules of an owner those given.
-func (s *schedules) Apply(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceApplyRequest]) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
-	return reply(s.schedules.Apply(ctx, req.Msg))
+func (s *scheduleService) Apply(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceApplyRequest]) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
+	return respond(s.schedules.Apply(ctx, req.Msg))
 }
 
 // Get shows one schedule.
-func (s *schedules) Get(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceGetRequest]) (*connect.Response[heddlev1.ScheduleServiceGetResponse], error) {
+func (s *scheduleService) Get(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceGetRequest]) (*connect.Response[heddlev1.ScheduleServiceGetResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
@@ -65,46 +65,46 @@ func (s *schedules) Get(ctx context.Context, req *connect.Request[heddlev1.Sched
 }
 
 // List pages through schedules.
-func (s *schedules) List(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceListRequest]) (*connect.Response[heddlev1.ScheduleServiceListResponse], error) {
+func (s *scheduleService) List(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceListRequest]) (*connect.Response[heddlev1.ScheduleServiceListResponse], error) {
 	var err error
-	req.Msg.PageSize, err = page(req.Msg.GetPageSize())
+	req.Msg.PageSize, err = checkPageSize(req.Msg.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	return reply(s.schedules.List(ctx, req.Msg))
+	return respond(s.schedules.List(ctx, req.Msg))
 }
 
 // Runs pages through what became of a schedule's times.
-func (s *schedules) Runs(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceRunsRequest]) (*connect.Response[heddlev1.ScheduleServiceRunsResponse], error) {
+func (s *scheduleService) Runs(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceRunsRequest]) (*connect.Response[heddlev1.ScheduleServiceRunsResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
 	var err error
-	req.Msg.PageSize, err = page(req.Msg.GetPageSize())
+	req.Msg.PageSize, err = checkPageSize(req.Msg.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	return reply(s.schedules.Runs(ctx, req.Msg))
+	return respond(s.schedules.Runs(ctx, req.Msg))
 }
 
 // Preview shows coming times before anything is put.
-func (s *schedules) Preview(_ context.Context, req *connect.Request[heddlev1.ScheduleServicePreviewRequest]) (*connect.Response[heddlev1.ScheduleServicePreviewResponse], error) {
+func (s *scheduleService) Preview(_ context.Context, req *connect.Request[heddlev1.ScheduleServicePreviewRequest]) (*connect.Response[heddlev1.ScheduleServicePreviewResponse], error) {
 	if req.Msg.GetTimes() == 0 {
 		req.Msg.Times = 10
 	}
 	if err := wire.Between("times", req.Msg.GetTimes(), 1, 100); err != nil {
 		return nil, err
 	}
-	return reply(s.schedules.Preview(req.Msg))
+	return respond(s.schedules.Preview(req.Msg))
 }
 
 // Calendar shows the coming times of all schedules.
-func (s *schedules) Calendar(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceCalendarRequest]) (*connect.Response[heddlev1.ScheduleServiceCalendarResponse], error) {
-	return reply(s.schedules.Calendar(ctx, req.Msg))
+func (s *scheduleService) Calendar(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceCalendarRequest]) (*connect.Response[heddlev1.ScheduleServiceCalendarResponse], error) {
+	return respond(s.schedules.Calendar(ctx, req.Msg))
 }
 
 // Trigger starts a run now.
-func (s *schedules) Trigger(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceTriggerRequest]) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
+func (s *scheduleService) Trigger(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceTriggerRequest]) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
@@ -120,43 +120,43 @@ func (s *schedules) Trigger(ctx context.Context, req *connect.Request[heddlev1.S
 }
 
 // Pause lets the times pass.
-func (s *schedules) Pause(ctx context.Context, req *connect.Request[heddlev1.ScheduleServicePauseRequest]) (*connect.Response[heddlev1.ScheduleServicePauseResponse], error) {
+func (s *scheduleService) Pause(ctx context.Context, req *connect.Request[heddlev1.ScheduleServicePauseRequest]) (*connect.Response[heddlev1.ScheduleServicePauseResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
 	if err := wire.Note("note", req.Msg.GetNote()); err != nil {
 		return nil, err
 	}
-	return reply(&heddlev1.ScheduleServicePauseResponse{}, s.schedules.Pause(ctx, req.Msg.GetName(), req.Msg.GetNote()))
+	return respond(&heddlev1.ScheduleServicePauseResponse{}, s.schedules.Pause(ctx, req.Msg.GetName(), req.Msg.GetNote()))
 }
 
 // Resume ends a pause.
-func (s *schedules) Resume(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceResumeRequest]) (*connect.Response[heddlev1.ScheduleServiceResumeResponse], error) {
+func (s *scheduleService) Resume(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceResumeRequest]) (*connect.Response[heddlev1.ScheduleServiceResumeResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
-	return reply(&heddlev1.ScheduleServiceResumeResponse{}, s.schedules.Resume(ctx, req.Msg.GetName(), req.Msg.GetCatchUp()))
+	return respond(&heddlev1.ScheduleServiceResumeResponse{}, s.schedules.Resume(ctx, req.Msg.GetName(), req.Msg.GetCatchUp()))
 }
 
 // Delete removes a schedule.
-func (s *schedules) Delete(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceDeleteRequest]) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
+func (s *scheduleService) Delete(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceDeleteRequest]) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
-	return reply(&heddlev1.ScheduleServiceDeleteResponse{}, s.schedules.Delete(ctx, req.Msg.GetName()))
+	return respond(&heddlev1.ScheduleServiceDeleteResponse{}, s.schedules.Delete(ctx, req.Msg.GetName()))
 }
 
 // Backfill starts past times that did not run.
-func (s *schedules) Backfill(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceBackfillRequest]) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
+func (s *scheduleService) Backfill(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceBackfillRequest]) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
 	times, err := s.schedules.Backfill(ctx, req.Msg)
-	return reply(&heddlev1.ScheduleServiceBackfillResponse{Times: int32(times)}, err)
+	return respond(&heddlev1.ScheduleServiceBackfillResponse{Times: int32(times)}, err)
 }
 
-// reply wraps what a call came to.
-func reply[T any](msg *T, err error) (*connect.Response[T], error) {
+// respond wraps what a call came to.
+func respond[T any](msg *T, err error) (*connect.Response[T], error) {
 	if err != nil {
 		return nil, err
 	}

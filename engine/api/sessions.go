@@ -16,16 +16,16 @@ type Sessions interface {
 	Sessions(ctx context.Context, only uint64) ([]*heddlev1.Session, error)
 }
 
-// sessions is the SessionService.
-type sessions struct {
+// sessionService is the SessionService.
+type sessionService struct {
 	sessions  Sessions
 	commander Commander
 }
 
-var _ heddlev1connect.SessionServiceHandler = (*sessions)(nil)
+var _ heddlev1connect.SessionServiceHandler = (*sessionService)(nil)
 
 // List shows the sessions.
-func (s *sessions) List(ctx context.Context, req *connect.Request[heddlev1.SessionServiceListRequest]) (*connect.Response[heddlev1.SessionServiceListResponse], error) {
+func (s *sessionService) List(ctx context.Context, req *connect.Request[heddlev1.SessionServiceListRequest]) (*connect.Response[heddlev1.SessionServiceListResponse], error) {
 	all, err := s.sessions.Sessions(ctx, req.Msg.GetSession())
 	if err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (s *sessions) List(ctx context.Context, req *connect.Request[heddlev1.Sessi
 }
 
 // Drain has a worker stop when its jobs have ended.
-func (s *sessions) Drain(ctx context.Context, req *connect.Request[heddlev1.SessionServiceDrainRequest]) (*connect.Response[heddlev1.SessionServiceDrainResponse], error) {
+func (s *sessionService) Drain(ctx context.Context, req *connect.Request[heddlev1.SessionServiceDrainRequest]) (*connect.Response[heddlev1.SessionServiceDrainResponse], error) {
 	if err := s.commander.Drain(ctx, req.Msg.GetSession()); err != nil {
 		return nil, err
 	}

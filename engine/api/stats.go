@@ -9,27 +9,27 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// stats is the StatsService.
-type stats struct{ pages Pages }
+// statsService is the StatsService.
+type statsService struct{ pages Pages }
 
-var _ heddlev1connect.StatsServiceHandler = (*stats)(nil)
+var _ heddlev1connect.StatsServiceHandler = (*statsService)(nil)
 
 // History shows how many jobs ended when.
-func (s *stats) History(ctx context.Context, req *connect.Request[heddlev1.StatsServiceHistoryRequest]) (*connect.Response[heddlev1.StatsServiceHistoryResponse], error) {
-	return answer(ctx, req, s.pages.History)
+func (s *statsService) History(ctx context.Context, req *connect.Request[heddlev1.StatsServiceHistoryRequest]) (*connect.Response[heddlev1.StatsServiceHistoryResponse], error) {
+	return respondFrom(ctx, req, s.pages.History)
 }
 
 // Database tells how the database is.
-func (s *stats) Database(ctx context.Context, req *connect.Request[heddlev1.StatsServiceDatabaseRequest]) (*connect.Response[heddlev1.StatsServiceDatabaseResponse], error) {
-	return answer(ctx, req, s.pages.Database)
+func (s *statsService) Database(ctx context.Context, req *connect.Request[heddlev1.StatsServiceDatabaseRequest]) (*connect.Response[heddlev1.StatsServiceDatabaseResponse], error) {
+	return respondFrom(ctx, req, s.pages.Database)
 }
 
 // Failures groups the failed jobs.
-func (s *stats) Failures(ctx context.Context, req *connect.Request[heddlev1.StatsServiceFailuresRequest]) (*connect.Response[heddlev1.StatsServiceFailuresResponse], error) {
-	return answer(ctx, req, s.pages.Failures)
+func (s *statsService) Failures(ctx context.Context, req *connect.Request[heddlev1.StatsServiceFailuresRequest]) (*connect.Response[heddlev1.StatsServiceFailuresResponse], error) {
+	return respondFrom(ctx, req, s.pages.Failures)
 }
 
 // Kinds compares the kinds with how they were.
-func (s *stats) Kinds(ctx context.Context, req *connect.Request[heddlev1.StatsServiceKindsRequest]) (*connect.Response[heddlev1.StatsServiceKindsResponse], error) {
-	return answer(ctx, req, s.pages.Kinds)
+func (s *statsService) Kinds(ctx context.Context, req *connect.Request[heddlev1.StatsServiceKindsRequest]) (*connect.Response[heddlev1.StatsServiceKindsResponse], error) {
+	return respondFrom(ctx, req, s.pages.Kinds)
 }

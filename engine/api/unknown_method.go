@@ -10,51 +10,51 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// guide answers people whose call cannot reach a method, with what would: left
+// badCallHandler answers people whose call cannot reach a method, with what would: left
 // to themselves, unknown paths and content types give answers without a word.
-type guide struct {
-	next    http.Handler
-	methods map[string]bool // by path: whether they stream
-	refuse  *connect.ErrorWriter
+type badCallHandler struct {
+	next        http.Handler
+	isStreaming map[string]bool // by path: whether they stream
+	errorWriter *connect.ErrorWriter
 }
 
-func newGuide(next http.Handler) *guide {
-	g := &guide{next: next, methods: make(map[string]bool), refuse: connect.NewErrorWriter()}
+func newBadCallHandler(next http.Handler) *badCallHandler {
+	h := &badCallHandler{next: next, isStreaming: make(map[string]bool), errorWriter: connect.NewErrorWriter()}
 	eachMethod(func(path string, m protoreflect.MethodDescriptor) {
-		g.methods[path] = m.IsStreamingClient() || m.IsStreamingServer()
+		h.isStreaming[path] = m.IsStreamingClient() || m.IsStreamingServer()
 	})
-	return g
+	return h
 }
 
 // ServeHTTP implements http.Handler.
-func (g *guide) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	stream, known := g.methods[r.URL.Path]
+func (h *badCallHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	stream, known := h.isStreaming[r.URL.Path]
 	switch {
 	case known && r.Method == http.MethodPost:
-		if want := wanted(r.Header.Get("Content-Type"), stream); want != "" {
-			g.write(w, http.StatusUnsupportedMediaType, connect.CodeInvalidArgument,
+		if want := suggestContentType(r.Header.Get("Content-Type"), stream); want != "" {
+			h.writeJSONError(w, http.StatusUnsupportedMediaType, connect.CodeInvalidArgument,
 				fmt.Sprintf("content-type: %q is not supported here; send %q", r.Header.Get("Content-Type"), want))
 			return
 		}
 	case !known && strings.HasPrefix(r.URL.Path, "/heddle."):
-		err := noMethod(r.URL.Path)
-		if g.refuse.IsSupported(r) {
-			_ = g.refuse.Write(w, r, connect.NewError(connect.CodeUnimplemented, err)) // the caller has gone if this fails
+		err := unknownMethodError(r.URL.Path)
+		if h.errorWriter.IsSupported(r) {
+			_ = h.errorWriter.Write(w, r, connect.NewError(connect.CodeUnimplemented, err)) // the caller has gone if this fails
 			return
 		}
-		g.write(w, http.StatusNotFound, connect.CodeUnimplemented, err.Error())
+		h.writeJSONError(w, http.StatusNotFound, connect.CodeUnimplemented, err.Error())
 		return
 	}
-	g.next.ServeHTTP(w, r)
+	h.next.ServeHTTP(w, r)
 }
 
-func noMethod(path string) error {
+func unknownMethodError(path string) error {
 	return fmt.Errorf("there is no method %s; the services are in proto/heddle/v1", path)
 }
 
-// wanted is the content type that a call should have had, "" if its own will
+// suggestContentType is the content type that a call should have had, "" if its own will
 // do. What a protocol's own clients send is left to the protocol.
-func wanted(contentType string, stream bool) string {
+func suggestContentType(contentType string, stream bool) string {
 	kind, _, _ := strings.Cut(contentType, ";")
 	kind = strings.ToLower(strings.TrimSpace(kind))
 	switch {
@@ -68,8 +68,8 @@ func wanted(contentType string, stream bool) string {
 	return "application/json"
 }
 
-// write answers in the form of Connect's errors.
-func (g *guide) write(w http.ResponseWriter, status int, code connect.Code, message string) {
+// writeJSONError answers in the form of Connect's errors.
+func (h *badCallHandler) writeJSONError(w http.ResponseWriter, status int, code connect.Code, message string) {
 	body, err := json.Marshal(map[string]string{"code": code.String(), "message": message})
 	if err != nil {
 		body = []byte(message)

@@ -25,9 +25,9 @@ func failure[Req, Res any](call func(context.Context, *connect.Request[Req]) (*c
 func TestRequestsAreChecked(t *testing.T) {
 	f := &fake{}
 	w := f.service()
-	j := &jobs{reader: f, scheduler: f}
-	q := &queues{reader: f, scheduler: f, commander: f}
-	s := &worker{limits: wire.DefaultLimits(), ttl: time.Second, scheduler: f, completer: f}
+	j := &jobService{reader: f, scheduler: f}
+	q := &queueService{reader: f, scheduler: f, commander: f}
+	s := &workerService{limits: wire.DefaultLimits(), sessionTTL: time.Second, scheduler: f, completer: f}
 	long := strings.Repeat("x", 201)
 	poll := func(change func(*heddlev1.PollRequest)) *heddlev1.PollRequest {
 		m := &heddlev1.PollRequest{Session: 1, Poll: 1, MaxJobs: 1, Kinds: []string{"k"}, Queues: []*heddlev1.QueueWeight{{Queue: "q"}}}
@@ -148,7 +148,7 @@ func TestSubmitStreamIsChecked(t *testing.T) {
 func TestCommandsReachTheirNode(t *testing.T) {
 	f := &fake{}
 	w := f.service()
-	q := &queues{reader: f, scheduler: f, commander: f}
+	q := &queueService{reader: f, scheduler: f, commander: f}
 	for _, c := range []struct {
 		err  error
 		want command

@@ -23,38 +23,38 @@ import (
 
 // Bounds of the worker protocol.
 const (
-	maxSlots    = 100_000
-	maxPoll     = 10_000
-	maxQueues   = bounds.Queues
-	maxKinds    = bounds.Kinds
-	maxWeight   = 1_000_000
-	maxReports  = 10_000
-	maxHeld     = 1_000_000
-	maxLongPoll = 60 * time.Second
+	maxSlots         = 100_000
+	maxJobsPerPoll   = 10_000
+	maxQueues        = bounds.Queues
+	maxKinds         = bounds.Kinds
+	maxQueueWeight   = 1_000_000
+	maxItemsPerCall  = 10_000
+	maxLeasesPerCall = 1_000_000
+	maxLongPoll      = 60 * time.Second
 )
 
-// worker is the WorkerService.
-type worker struct {
-	limits    wire.Limits
-	ttl       time.Duration
-	scheduler Scheduler
-	completer Completer
-	reader    Reader
-	steps     Steps
-	flows     Flows
-	commander Commander
-	logs      Logs
-	followers *followers
-	own       ownWork
+// workerService is the WorkerService.
+type workerService struct {
+	limits     wire.Limits
+	sessionTTL time.Duration
+	scheduler  Scheduler
+	completer  Completer
+	reader     Reader
+	steps      Steps
+	flows      Flows
+	commander  Commander
+	logs       Logs
+	followed   *followedWorkflows
+	ownership  ownershipGuard
 	// leadership tells workers that came by another node where this one is; nil:
 	// there are no others.
 	leadership Leadership
 }
 
-var _ heddlev1connect.WorkerServiceHandler = (*worker)(nil)
+var _ heddlev1connect.WorkerServiceHandler = (*workerService)(nil)
 
 // OpenSession begins a worker's stay.
-func (s *worker) OpenSession(ctx context.Context, req *connect.Request[heddlev1.OpenSessionRequest]) (*connect.Response[heddlev1.OpenSessionResponse], error) {
+func (s *workerService) OpenSession(ctx context.Context, req *connect.Request[heddlev1.OpenSessionRequest]) (*connect.Response[heddlev1.OpenSessionResponse], error) {
 	m := req.Msg
 	if err := wire.Text("worker", m.GetWorker()); err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func (s *worker) OpenSession(ctx context.Context, req *connect.Request[heddlev1.
 	if err != nil {
 		return nil, err
 	}
-	res := &heddlev1.OpenSessionResponse{Session: session, Ttl: durationpb.New(s.ttl), Epoch: epoch}
+	res := &heddlev1.OpenSessionResponse{Session: session, Ttl: durationpb.New(s.sessionTTL), Epoch: epoch}
 	if s.leadership != nil && req.Header().Get(header.Forwarded) != "" {
 		place, _ := s.leadership.Leader()
 		res.Leader = place.Self
@@ -83,12 +83,12 @@ func (s *worker) OpenSession(ctx context.Context, req *connect.Request[heddlev1.
 }
 
 // Poll waits for jobs.
-func (s *worker) Poll(ctx context.Context, req *connect.Request[heddlev1.PollRequest]) (*connect.Response[heddlev1.PollResponse], error) {
-	poll, err := pollRequest(req.Msg)
+func (s *workerService) Poll(ctx context.Context, req *connect.Request[heddlev1.PollRequest]) (*connect.Response[heddlev1.PollResponse], error) {
+	poll, err := convertPoll(req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	if s.own.foreign(ctx, poll.Session) {
+	if s.ownership.isForeignSession(ctx, poll.Session) {
 		return nil, ErrUnknownSession
 	}
 	beginsToWait(ctx)
@@ -96,32 +96,32 @@ func (s *worker) Poll(ctx context.Context, req *connect.Request[heddlev1.PollReq
 	if err != nil {
 		return nil, err
 	}
-	s.own.granted(ctx, grants)
-	leases, err := leasesOf(grants, s.scheduler.Now())
+	s.ownership.recordGrants(ctx, grants)
+	leases, err := leaseMessages(grants, s.scheduler.Now())
 	if err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.PollResponse{
-		Epoch: epoch, Leases: leases, NowUs: s.scheduler.Now(), MaxBody: int32(min(s.limits.MaxBody, 1<<30)), KeepsNotes: s.keepsNotes(leases),
+		Epoch: epoch, Leases: leases, NowUs: s.scheduler.Now(), MaxBody: int32(min(s.limits.MaxBody, 1<<30)), KeepsNotes: s.mustAnnounceNotes(leases),
 	}), nil
 }
 
-// pollRequest checks and converts a poll.
-func pollRequest(m *heddlev1.PollRequest) (raftsched.PollRequest, error) {
-	if err := session(m.GetSession()); err != nil {
+// convertPoll checks and converts a poll.
+func convertPoll(m *heddlev1.PollRequest) (raftsched.PollRequest, error) {
+	if err := checkSession(m.GetSession()); err != nil {
 		return raftsched.PollRequest{}, err
 	}
 	if m.GetPoll() == 0 {
 		return raftsched.PollRequest{}, wire.Invalid("poll", "is 0; polls are numbered from 1")
 	}
-	if err := wire.Between("max_jobs", m.GetMaxJobs(), 1, maxPoll); err != nil {
+	if err := wire.Between("max_jobs", m.GetMaxJobs(), 1, maxJobsPerPoll); err != nil {
 		return raftsched.PollRequest{}, err
 	}
-	wait, err := patience("wait", m.GetWait(), defaultWait, maxLongPoll)
+	wait, err := durationOrDefault("wait", m.GetWait(), defaultWait, maxLongPoll)
 	if err != nil {
 		return raftsched.PollRequest{}, err
 	}
-	served, err := servedQueues(m.GetQueues())
+	served, err := convertPollQueues(m.GetQueues())
 	if err != nil {
 		return raftsched.PollRequest{}, err
 	}
@@ -139,24 +139,24 @@ func pollRequest(m *heddlev1.PollRequest) (raftsched.PollRequest, error) {
 	}, nil
 }
 
-// session checks the number of a session.
-func session(n uint64) error {
+// checkSession checks the number of a session.
+func checkSession(n uint64) error {
 	if n == 0 {
 		return wire.Invalid("session", "is 0; open a session first")
 	}
 	return nil
 }
 
-// servedQueues checks and converts the queues of a poll: all with a weight, or
+// convertPollQueues checks and converts the queues of a poll: all with a weight, or
 // none.
-func servedQueues(in []*heddlev1.QueueWeight) ([]raftsched.Queue, error) {
+func convertPollQueues(in []*heddlev1.QueueWeight) ([]raftsched.Queue, error) {
 	if len(in) == 0 || len(in) > maxQueues {
 		return nil, wire.Invalid("queues", "%d queues are not in 1..%d", len(in), maxQueues)
 	}
 	out := make([]raftsched.Queue, len(in))
 	seen := make(map[string]struct{}, len(in))
 	for i, q := range in {
-		err := servedQueue(q, in[0])
+		err := checkPollQueue(q, in[0])
 		if _, twice := seen[q.GetQueue()]; twice && err == nil {
 			err = wire.Invalid("queue", "%q is named twice", q.GetQueue())
 		}
@@ -169,12 +169,12 @@ func servedQueues(in []*heddlev1.QueueWeight) ([]raftsched.Queue, error) {
 	return out, nil
 }
 
-// servedQueue checks one queue of a poll beside the first one.
-func servedQueue(q, first *heddlev1.QueueWeight) error {
+// checkPollQueue checks one queue of a poll beside the first one.
+func checkPollQueue(q, first *heddlev1.QueueWeight) error {
 	if err := wire.Text("queue", q.GetQueue()); err != nil {
 		return err
 	}
-	if err := wire.Between("weight", q.GetWeight(), 0, maxWeight); err != nil {
+	if err := wire.Between("weight", q.GetWeight(), 0, maxQueueWeight); err != nil {
 		return err
 	}
 	if (first.GetWeight() == 0) != (q.GetWeight() == 0) {
@@ -185,23 +185,23 @@ func servedQueue(q, first *heddlev1.QueueWeight) error {
 
 // Report makes ends of attempts durable. A report at fault does not keep the
 // others from it.
-func (s *worker) Report(ctx context.Context, req *connect.Request[heddlev1.ReportRequest]) (*connect.Response[heddlev1.ReportResponse], error) {
+func (s *workerService) Report(ctx context.Context, req *connect.Request[heddlev1.ReportRequest]) (*connect.Response[heddlev1.ReportResponse], error) {
 	m := req.Msg
-	if err := session(m.GetSession()); err != nil {
+	if err := checkSession(m.GetSession()); err != nil {
 		return nil, err
 	}
 	reports := m.GetReports()
-	if len(reports) > maxReports {
-		return nil, wire.Invalid("reports", "%d reports are over the limit of %d", len(reports), maxReports)
+	if len(reports) > maxItemsPerCall {
+		return nil, wire.Invalid("reports", "%d reports are over the limit of %d", len(reports), maxItemsPerCall)
 	}
 	sound := make([]model.Report, 0, len(reports))
 	var faults map[int]error // of those that cannot be taken, by their place
-	existing := &parents{reader: s.reader}
-	find := func(id uid.Workflow, path string) (dag.ID, error) { return existing.find(ctx, id, path) }
+	existing := &parentResolver{reader: s.reader}
+	find := func(id uid.Workflow, path string) (dag.ID, error) { return existing.resolve(ctx, id, path) }
 	for i, r := range reports {
-		report, err := s.limits.ReportIn(r, find)
-		if existing.err != nil { // the report is not at fault
-			return nil, existing.err
+		report, err := s.limits.ReportWithPaths(r, find)
+		if existing.readErr != nil { // the report is not at fault
+			return nil, existing.readErr
 		}
 		if err == nil {
 			sound = append(sound, report)
@@ -213,7 +213,7 @@ func (s *worker) Report(ctx context.Context, req *connect.Request[heddlev1.Repor
 		faults[i] = wire.Within(fmt.Sprintf("reports[%d]", i), err)
 	}
 	var ends []model.Reported
-	if s.own.foreign(ctx, m.GetSession()) {
+	if s.ownership.isForeignSession(ctx, m.GetSession()) {
 		ends = slices.Repeat([]model.Reported{{Verdict: model.Stale}}, len(sound))
 	} else if len(sound) > 0 {
 		ends = s.completer.Report(ctx, m.GetSession(), sound)
@@ -229,7 +229,7 @@ func (s *worker) Report(ctx context.Context, req *connect.Request[heddlev1.Repor
 			end = ends[next]
 			next++
 		}
-		answer.Statuses[i] = verdicts[end.Verdict]
+		answer.Statuses[i] = reportStatuses[end.Verdict]
 		if end.Reason != "" {
 			answer.Reasons = append(answer.Reasons, &heddlev1.ReportReason{Report: int32(i), Text: end.Reason})
 		}
@@ -237,8 +237,8 @@ func (s *worker) Report(ctx context.Context, req *connect.Request[heddlev1.Repor
 	return connect.NewResponse(answer), nil
 }
 
-// verdicts are what has become of reports, as the API says it.
-var verdicts = [...]heddlev1.ReportStatus{
+// reportStatuses are what has become of reports, as the API says it.
+var reportStatuses = [...]heddlev1.ReportStatus{
 	model.Written: heddlev1.ReportStatus_REPORT_STATUS_DONE,
 	model.Stale:   heddlev1.ReportStatus_REPORT_STATUS_STALE,
 	model.Resend:  heddlev1.ReportStatus_REPORT_STATUS_RETRY,
@@ -246,21 +246,21 @@ var verdicts = [...]heddlev1.ReportStatus{
 }
 
 // Heartbeat takes a snapshot of what a worker holds and waits for commands.
-func (s *worker) Heartbeat(ctx context.Context, req *connect.Request[heddlev1.HeartbeatRequest]) (*connect.Response[heddlev1.HeartbeatResponse], error) {
+func (s *workerService) Heartbeat(ctx context.Context, req *connect.Request[heddlev1.HeartbeatRequest]) (*connect.Response[heddlev1.HeartbeatResponse], error) {
 	m := req.Msg
-	if err := session(m.GetSession()); err != nil {
+	if err := checkSession(m.GetSession()); err != nil {
 		return nil, err
 	}
 	wait, err := wire.Duration("wait", m.GetWait(), maxLongPoll)
 	if err != nil {
 		return nil, err
 	}
-	held, err := heldLeases(m.GetHeld())
+	held, err := convertHeldLeases(m.GetHeld())
 	if err != nil {
 		return nil, err
 	}
-	if s.own.foreign(ctx, m.GetSession()) {
-		return s.reopen(), nil
+	if s.ownership.isForeignSession(ctx, m.GetSession()) {
+		return s.reopenResponse(), nil
 	}
 	beginsToWait(ctx)
 	c, err := s.scheduler.Heartbeat(ctx, raftsched.Heartbeat{
@@ -268,29 +268,29 @@ func (s *worker) Heartbeat(ctx context.Context, req *connect.Request[heddlev1.He
 		CommandsSeen: m.GetCommandsSeen(), Wait: wait,
 	})
 	if errors.Is(err, ErrUnknownSession) {
-		return s.reopen(), nil
+		return s.reopenResponse(), nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.HeartbeatResponse{
-		Epoch: c.Epoch, Cancel: namedLeases(c.Cancel), Lost: namedLeases(c.Lost),
-		Drain: c.Drain, Commands: c.Number, Ttl: durationpb.New(s.ttl),
+		Epoch: c.Epoch, Cancel: heldLeaseMessages(c.Cancel), Lost: heldLeaseMessages(c.Lost),
+		Drain: c.Drain, Commands: c.Number, Ttl: durationpb.New(s.sessionTTL),
 	}), nil
 }
 
-// reopen tells a worker that it needs a new session.
-func (s *worker) reopen() *connect.Response[heddlev1.HeartbeatResponse] {
+// reopenResponse tells a worker that it needs a new session.
+func (s *workerService) reopenResponse() *connect.Response[heddlev1.HeartbeatResponse] {
 	epoch, _ := s.scheduler.Leader()
-	return connect.NewResponse(&heddlev1.HeartbeatResponse{Reopen: true, Epoch: epoch, Ttl: durationpb.New(s.ttl)})
+	return connect.NewResponse(&heddlev1.HeartbeatResponse{Reopen: true, Epoch: epoch, Ttl: durationpb.New(s.sessionTTL)})
 }
 
 // CloseSession ends a worker's stay.
-func (s *worker) CloseSession(ctx context.Context, req *connect.Request[heddlev1.CloseSessionRequest]) (*connect.Response[heddlev1.CloseSessionResponse], error) {
-	if err := session(req.Msg.GetSession()); err != nil {
+func (s *workerService) CloseSession(ctx context.Context, req *connect.Request[heddlev1.CloseSessionRequest]) (*connect.Response[heddlev1.CloseSessionResponse], error) {
+	if err := checkSession(req.Msg.GetSession()); err != nil {
 		return nil, err
 	}
-	if s.own.foreign(ctx, req.Msg.GetSession()) {
+	if s.ownership.isForeignSession(ctx, req.Msg.GetSession()) {
 		return connect.NewResponse(&heddlev1.CloseSessionResponse{}), nil
 	}
 	err := s.scheduler.CloseSession(ctx, req.Msg.GetSession(), req.Msg.GetPollsClosed())

@@ -16,10 +16,10 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// leasesOf turns grants into messages. The messages of one answer share two
+// leaseMessages turns grants into messages. The messages of one answer share two
 // allocations, and jobs without options decode nothing: an answer may hold
 // thousands. They point into grants.
-func leasesOf(grants []raftsched.Grant, now int64) ([]*heddlev1.Lease, error) {
+func leaseMessages(grants []raftsched.Grant, now int64) ([]*heddlev1.Lease, error) {
 	if len(grants) == 0 {
 		return nil, nil
 	}
@@ -51,7 +51,7 @@ func leasesOf(grants []raftsched.Grant, now int64) ([]*heddlev1.Lease, error) {
 		if resource.Packed(row.Lane.Key) {
 			l.Uses = resource.Unpack(row.Lane.Key).Uses
 		}
-		l.CreatedUs, l.RunAtUs = created(row.Job.Workflow), row.RunAt
+		l.CreatedUs, l.RunAtUs = createdAtMicros(row.Job.Workflow), row.RunAt
 		l.First = row.Flags&(model.FlagNew|model.FlagBegun) == model.FlagNew // the run that Again starts has a state to read
 		l.Flow = row.Flags&model.FlagFlow != 0
 		if row.DeadlineAt != 0 && !l.Flow {
@@ -62,20 +62,20 @@ func leasesOf(grants []raftsched.Grant, now int64) ([]*heddlev1.Lease, error) {
 	return out, nil
 }
 
-// created gives the microseconds since the Unix epoch that a UUIDv7 holds.
-func created(id uid.Workflow) int64 {
+// createdAtMicros gives the microseconds since the Unix epoch that a UUIDv7 holds.
+func createdAtMicros(id uid.Workflow) int64 {
 	ms := int64(id[0])<<40 | int64(id[1])<<32 | int64(id[2])<<24 | int64(id[3])<<16 | int64(id[4])<<8 | int64(id[5])
 	return ms * 1000
 }
 
-// heldLeases checks and converts the leases that a worker says it holds.
-func heldLeases(in []*heddlev1.HeldLease) ([]raftsched.HeldLease, error) {
-	if len(in) > maxHeld {
-		return nil, wire.Invalid("held", "%d leases are over the limit of %d", len(in), maxHeld)
+// convertHeldLeases checks and converts the leases that a worker says it holds.
+func convertHeldLeases(in []*heddlev1.HeldLease) ([]raftsched.HeldLease, error) {
+	if len(in) > maxLeasesPerCall {
+		return nil, wire.Invalid("held", "%d leases are over the limit of %d", len(in), maxLeasesPerCall)
 	}
 	out := make([]raftsched.HeldLease, len(in))
 	for i, h := range in {
-		job, err := wire.Bytes(h.GetWorkflowId(), h.GetNode())
+		job, err := wire.JobFromBytes(h.GetWorkflowId(), h.GetNode())
 		if err != nil {
 			return nil, wire.Within(fmt.Sprintf("held[%d]", i), err)
 		}
@@ -84,8 +84,8 @@ func heldLeases(in []*heddlev1.HeldLease) ([]raftsched.HeldLease, error) {
 	return out, nil
 }
 
-// namedLeases turns leases into messages, which point into in.
-func namedLeases(in []raftsched.HeldLease) []*heddlev1.HeldLease {
+// heldLeaseMessages turns leases into messages, which point into in.
+func heldLeaseMessages(in []raftsched.HeldLease) []*heddlev1.HeldLease {
 	if len(in) == 0 {
 		return nil
 	}

@@ -22,19 +22,19 @@ type Steps interface {
 }
 
 // ReadSteps shows an attempt what the ones before it have stored.
-func (s *worker) ReadSteps(ctx context.Context, req *connect.Request[heddlev1.ReadStepsRequest]) (*connect.Response[heddlev1.ReadStepsResponse], error) {
+func (s *workerService) ReadSteps(ctx context.Context, req *connect.Request[heddlev1.ReadStepsRequest]) (*connect.Response[heddlev1.ReadStepsResponse], error) {
 	m := req.Msg
-	if err := session(m.GetSession()); err != nil {
+	if err := checkSession(m.GetSession()); err != nil {
 		return nil, err
 	}
-	job, err := wire.Bytes(m.GetLease().GetWorkflowId(), m.GetLease().GetNode())
+	job, err := wire.JobFromBytes(m.GetLease().GetWorkflowId(), m.GetLease().GetNode())
 	if err != nil {
 		return nil, wire.Within("lease", err)
 	}
 	if err := wire.Key("after", m.GetAfter()); err != nil {
 		return nil, err
 	}
-	if s.own.foreign(ctx, m.GetSession()) {
+	if s.ownership.isForeignSession(ctx, m.GetSession()) {
 		return nil, ErrStaleLease
 	}
 	earlier, err := s.steps.Read(ctx, m.GetSession(), job, m.GetLease().GetLease(), m.GetAfter())
@@ -49,13 +49,13 @@ func (s *worker) ReadSteps(ctx context.Context, req *connect.Request[heddlev1.Re
 }
 
 // StoreSteps stores the results of steps. One at fault does not keep the others from it.
-func (s *worker) StoreSteps(ctx context.Context, req *connect.Request[heddlev1.StoreStepsRequest]) (*connect.Response[heddlev1.StoreStepsResponse], error) {
+func (s *workerService) StoreSteps(ctx context.Context, req *connect.Request[heddlev1.StoreStepsRequest]) (*connect.Response[heddlev1.StoreStepsResponse], error) {
 	m := req.Msg
-	if err := session(m.GetSession()); err != nil {
+	if err := checkSession(m.GetSession()); err != nil {
 		return nil, err
 	}
-	if n := len(m.GetSteps()); n > maxReports {
-		return nil, wire.Invalid("steps", "%d steps are over the limit of %d", n, maxReports)
+	if n := len(m.GetSteps()); n > maxItemsPerCall {
+		return nil, wire.Invalid("steps", "%d steps are over the limit of %d", n, maxItemsPerCall)
 	}
 	var (
 		sound  []model.Step
@@ -63,20 +63,20 @@ func (s *worker) StoreSteps(ctx context.Context, req *connect.Request[heddlev1.S
 	)
 	answer := &heddlev1.StoreStepsResponse{Statuses: make([]heddlev1.ReportStatus, len(m.GetSteps()))}
 	tell := func(place int, r model.Reported) {
-		answer.Statuses[place] = verdicts[r.Verdict]
+		answer.Statuses[place] = reportStatuses[r.Verdict]
 		if r.Reason != "" {
 			answer.Reasons = append(answer.Reasons, &heddlev1.ReportReason{Report: int32(place), Text: r.Reason})
 		}
 	}
 	for i, r := range m.GetSteps() {
-		step, err := s.step(r)
+		step, err := s.convertStep(r)
 		if err != nil {
 			tell(i, model.Reported{Verdict: model.Invalid, Reason: wire.Within(fmt.Sprintf("steps[%d]", i), err).Error()})
 			continue
 		}
 		sound, places = append(sound, step), append(places, i)
 	}
-	if s.own.foreign(ctx, m.GetSession()) {
+	if s.ownership.isForeignSession(ctx, m.GetSession()) {
 		for _, place := range places {
 			tell(place, model.Reported{Verdict: model.Stale})
 		}
@@ -94,9 +94,9 @@ func (s *worker) StoreSteps(ctx context.Context, req *connect.Request[heddlev1.S
 	return connect.NewResponse(answer), nil
 }
 
-// step checks and converts the result of a step.
-func (s *worker) step(r *heddlev1.StepResult) (model.Step, error) {
-	job, err := wire.Bytes(r.GetLease().GetWorkflowId(), r.GetLease().GetNode())
+// convertStep checks and converts the result of a step.
+func (s *workerService) convertStep(r *heddlev1.StepResult) (model.Step, error) {
+	job, err := wire.JobFromBytes(r.GetLease().GetWorkflowId(), r.GetLease().GetNode())
 	if err != nil {
 		return model.Step{}, wire.Within("lease", err)
 	}

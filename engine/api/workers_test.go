@@ -18,8 +18,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-func (f *fake) workerService() *worker {
-	return &worker{limits: wire.Limits{MaxBody: 10, MaxNodes: 10}, ttl: 15 * time.Second, scheduler: f, completer: f}
+func (f *fake) workerService() *workerService {
+	return &workerService{limits: wire.Limits{MaxBody: 10, MaxNodes: 10}, sessionTTL: 15 * time.Second, scheduler: f, completer: f}
 }
 
 func TestPoll(t *testing.T) {
@@ -53,7 +53,7 @@ func TestLeases(t *testing.T) {
 	optioned.Row.Opts, optioned.Row.DeadlineAt = opts, now+1_500_000
 	late.Row.Opts, late.Row.DeadlineAt = opts, now-1
 	lone.Row.Batch = -1
-	got, err := leasesOf([]raftsched.Grant{plain, optioned, late, lone}, now)
+	got, err := leaseMessages([]raftsched.Grant{plain, optioned, late, lone}, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestLeases(t *testing.T) {
 	}
 	bad := grant(1)
 	bad.Row.Opts = []byte{0xff}
-	if _, err := leasesOf([]raftsched.Grant{bad}, now); err == nil || !strings.Contains(err.Error(), bad.Row.Job.String()) {
+	if _, err := leaseMessages([]raftsched.Grant{bad}, now); err == nil || !strings.Contains(err.Error(), bad.Row.Job.String()) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -153,7 +153,7 @@ func BenchmarkLeases(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := leasesOf(grants, 0); err != nil {
+		if _, err := leaseMessages(grants, 0); err != nil {
 			b.Fatal(err)
 		}
 	}

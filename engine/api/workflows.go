@@ -12,46 +12,46 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// workflows is the WorkflowService.
-type workflows struct {
-	waiters   waiters
-	own       ownWork
-	errors    coded
-	limits    wire.Limits
-	scheduler Scheduler
-	reader    Reader
-	ids       IDs
-	pages     Pages
-	submitter Submitter
-	commander Commander
-	flows     Flows
-	ends      Ends
-	watcher   Watcher
+// workflowService is the WorkflowService.
+type workflowService struct {
+	waitingHandlers waitingHandlers
+	ownership       ownershipGuard
+	errors          errorInterceptor
+	limits          wire.Limits
+	scheduler       Scheduler
+	reader          Reader
+	ids             IDs
+	pages           Pages
+	submitter       Submitter
+	commander       Commander
+	flows           Flows
+	ends            Ends
+	watcher         Watcher
 }
 
-var _ heddlev1connect.WorkflowServiceHandler = (*workflows)(nil)
+var _ heddlev1connect.WorkflowServiceHandler = (*workflowService)(nil)
 
 // Bounds of what one answer holds.
 const (
-	maxPage     = 500
-	defaultPage = 50
-	maxCards    = 2000
-	defaultCard = 400
-	maxStates   = 16
+	maxPageSize     = 500
+	defaultPageSize = 50
+	maxCards        = 2000
+	defaultCards    = 400
+	maxFilterStates = 16
 )
 
-// page checks the size of a page and gives the default for 0.
-func page(size int32) (int32, error) {
+// checkPageSize checks the size of a page and gives the default for 0.
+func checkPageSize(size int32) (int32, error) {
 	if size == 0 {
-		return defaultPage, nil
+		return defaultPageSize, nil
 	}
-	return size, wire.Between("page_size", size, 1, maxPage)
+	return size, wire.Between("page_size", size, 1, maxPageSize)
 }
 
-// filter checks a filter of states.
-func filter(states []heddlev1.State) error {
-	if len(states) > maxStates {
-		return wire.Invalid("states", "%d states are over the limit of %d", len(states), maxStates)
+// checkStates checks a filter of states.
+func checkStates(states []heddlev1.State) error {
+	if len(states) > maxFilterStates {
+		return wire.Invalid("states", "%d states are over the limit of %d", len(states), maxFilterStates)
 	}
 	for _, s := range states {
 		if _, known := heddlev1.State_name[int32(s)]; !known || s == heddlev1.State_STATE_UNSPECIFIED {
@@ -62,7 +62,7 @@ func filter(states []heddlev1.State) error {
 }
 
 // Get shows one workflow.
-func (s *workflows) Get(ctx context.Context, req *connect.Request[heddlev1.GetRequest]) (*connect.Response[heddlev1.GetResponse], error) {
+func (s *workflowService) Get(ctx context.Context, req *connect.Request[heddlev1.GetRequest]) (*connect.Response[heddlev1.GetResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return nil, err
@@ -75,14 +75,14 @@ func (s *workflows) Get(ctx context.Context, req *connect.Request[heddlev1.GetRe
 }
 
 // List pages through workflows.
-func (s *workflows) List(ctx context.Context, req *connect.Request[heddlev1.ListRequest]) (*connect.Response[heddlev1.ListResponse], error) {
+func (s *workflowService) List(ctx context.Context, req *connect.Request[heddlev1.ListRequest]) (*connect.Response[heddlev1.ListResponse], error) {
 	m := req.Msg
 	var err error
-	m.PageSize, err = page(m.GetPageSize())
+	m.PageSize, err = checkPageSize(m.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	if err := filter(m.GetStates()); err != nil {
+	if err := checkStates(m.GetStates()); err != nil {
 		return nil, err
 	}
 	if err := wire.Key("name", m.GetName()); err != nil {
@@ -96,14 +96,14 @@ func (s *workflows) List(ctx context.Context, req *connect.Request[heddlev1.List
 }
 
 // Graph shows the cards of the graph view.
-func (s *workflows) Graph(ctx context.Context, req *connect.Request[heddlev1.GraphRequest]) (*connect.Response[heddlev1.GraphResponse], error) {
+func (s *workflowService) Graph(ctx context.Context, req *connect.Request[heddlev1.GraphRequest]) (*connect.Response[heddlev1.GraphResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return nil, err
 	}
 	cards := req.Msg.GetMaxCards()
 	if cards == 0 {
-		cards = defaultCard
+		cards = defaultCards
 	}
 	if err := wire.Between("max_cards", cards, 1, maxCards); err != nil {
 		return nil, err
@@ -116,22 +116,22 @@ func (s *workflows) Graph(ctx context.Context, req *connect.Request[heddlev1.Gra
 }
 
 // Nodes pages through the nodes of a workflow.
-func (s *workflows) Nodes(ctx context.Context, req *connect.Request[heddlev1.NodesRequest]) (*connect.Response[heddlev1.NodesResponse], error) {
+func (s *workflowService) Nodes(ctx context.Context, req *connect.Request[heddlev1.NodesRequest]) (*connect.Response[heddlev1.NodesResponse], error) {
 	m := req.Msg
 	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
 	if err != nil {
 		return nil, err
 	}
-	m.PageSize, err = page(m.GetPageSize())
+	m.PageSize, err = checkPageSize(m.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	if err := filter(m.GetStates()); err != nil {
+	if err := checkStates(m.GetStates()); err != nil {
 		return nil, err
 	}
 	batch := dag.NoBatch
 	if m.GetBatch() != "" {
-		batch, err = s.batch(ctx, id, "batch", m.GetBatch())
+		batch, err = s.resolveBatch(ctx, id, "batch", m.GetBatch())
 		if err != nil {
 			return nil, err
 		}
@@ -146,7 +146,7 @@ func (s *workflows) Nodes(ctx context.Context, req *connect.Request[heddlev1.Nod
 // Results streams the results of a job or of the jobs in a batch. A page is
 // held back until the next one comes: only then, or at the end, is it known
 // whether the path names a batch.
-func (s *workflows) Results(ctx context.Context, req *connect.Request[heddlev1.ResultsRequest], stream *connect.ServerStream[heddlev1.ResultsResponse]) error {
+func (s *workflowService) Results(ctx context.Context, req *connect.Request[heddlev1.ResultsRequest], stream *connect.ServerStream[heddlev1.ResultsResponse]) error {
 	m := req.Msg
 	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
 	if err != nil {
@@ -175,8 +175,8 @@ func (s *workflows) Results(ctx context.Context, req *connect.Request[heddlev1.R
 	return stream.Send(&heddlev1.ResultsResponse{Results: held, Batch: isBatch})
 }
 
-// batch finds a batch by its path.
-func (s *workflows) batch(ctx context.Context, id uid.Workflow, field, path string) (dag.ID, error) {
+// resolveBatch finds a batch by its path.
+func (s *workflowService) resolveBatch(ctx context.Context, id uid.Workflow, field, path string) (dag.ID, error) {
 	if err := wire.Path(field, path); err != nil {
 		return 0, err
 	}

@@ -17,16 +17,16 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// targeted are the requests that name a node of a workflow.
-type targeted interface {
+// nodeRequest are the requests that name a node of a workflow.
+type nodeRequest interface {
 	GetWorkflowId() string
 	GetPath() string
 	GetNode() int32
 }
 
-// target finds what a command is about: by path, by number, or the whole
+// resolveTarget finds what a command is about: by path, by number, or the whole
 // workflow.
-func (s *workflows) target(ctx context.Context, m targeted) (uid.Workflow, dag.ID, error) {
+func (s *workflowService) resolveTarget(ctx context.Context, m nodeRequest) (uid.Workflow, dag.ID, error) {
 	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
 	if err != nil {
 		return id, 0, err
@@ -47,27 +47,27 @@ func (s *workflows) target(ctx context.Context, m targeted) (uid.Workflow, dag.I
 
 var errNoNode = wire.Invalid("path", "is empty, and node is 0; set one of them")
 
-// one is target for commands that need a single node. That of a lone job is 1.
-func (s *workflows) one(ctx context.Context, m targeted) (uid.Workflow, dag.ID, error) {
-	id, node, err := s.target(ctx, m)
+// resolveSingleNode is target for commands that need a single node. That of a lone job is 1.
+func (s *workflowService) resolveSingleNode(ctx context.Context, m nodeRequest) (uid.Workflow, dag.ID, error) {
+	id, node, err := s.resolveTarget(ctx, m)
 	if err == nil && node == dag.Root {
 		err = errNoNode
 	}
 	return id, node, err
 }
 
-// noted has the note of a command go with its caller, down to the audit.
-func noted(ctx context.Context, m interface{ GetNote() string }) (context.Context, error) {
+// withAuditNote has the note of a command go with its caller, down to the audit.
+func withAuditNote(ctx context.Context, m interface{ GetNote() string }) (context.Context, error) {
 	return access.WithNote(ctx, m.GetNote()), wire.Note("note", m.GetNote())
 }
 
 // Cancel cancels a node or a whole workflow.
-func (s *workflows) Cancel(ctx context.Context, req *connect.Request[heddlev1.CancelRequest]) (*connect.Response[heddlev1.CancelResponse], error) {
-	ctx, err := noted(ctx, req.Msg)
+func (s *workflowService) Cancel(ctx context.Context, req *connect.Request[heddlev1.CancelRequest]) (*connect.Response[heddlev1.CancelResponse], error) {
+	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.target(ctx, req.Msg)
+	id, node, err := s.resolveTarget(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -86,22 +86,22 @@ func (s *workflows) Cancel(ctx context.Context, req *connect.Request[heddlev1.Ca
 }
 
 // Retry takes outcomes back.
-func (s *workflows) Retry(ctx context.Context, req *connect.Request[heddlev1.RetryRequest]) (*connect.Response[heddlev1.RetryResponse], error) {
-	ctx, err := noted(ctx, req.Msg)
+func (s *workflowService) Retry(ctx context.Context, req *connect.Request[heddlev1.RetryRequest]) (*connect.Response[heddlev1.RetryResponse], error) {
+	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
 	m, jobs := req.Msg, 0
-	id, node, err := s.target(ctx, m)
+	id, node, err := s.resolveTarget(ctx, m)
 	switch {
 	case len(m.GetExcept()) > 0:
 		if err == nil {
 			jobs, err = s.retryExcept(ctx, id, node, m)
 		}
 	case m.GetFromCall() != "":
-		jobs, err = s.retryFrom(ctx, m)
+		jobs, err = s.retryFromCall(ctx, m)
 	case errors.Is(err, model.ErrNotFound) && m.GetDownstream():
-		if n, failed := s.retryFrom(ctx, m); !errors.Is(failed, model.ErrNotFound) {
+		if n, failed := s.retryFromCall(ctx, m); !errors.Is(failed, model.ErrNotFound) {
 			jobs, err = n, failed
 		}
 	case err == nil:
@@ -113,15 +113,15 @@ func (s *workflows) Retry(ctx context.Context, req *connect.Request[heddlev1.Ret
 	return connect.NewResponse(&heddlev1.RetryResponse{Jobs: int32(jobs)}), nil
 }
 
-// mostExcepted bounds the jobs that a retry leaves out.
-const mostExcepted = 10_000
+// maxExceptedJobs bounds the jobs that a retry leaves out.
+const maxExceptedJobs = 10_000
 
-func (s *workflows) retryExcept(ctx context.Context, id uid.Workflow, node dag.ID, m *heddlev1.RetryRequest) (jobs int, err error) {
+func (s *workflowService) retryExcept(ctx context.Context, id uid.Workflow, node dag.ID, m *heddlev1.RetryRequest) (jobs int, err error) {
 	switch n := len(m.GetExcept()); {
 	case m.GetDownstream() || m.GetFresh() || m.GetFromCall() != "":
 		return 0, wire.Invalid("except", "is set, but so is downstream, fresh or from_call; set only one of them")
-	case n > mostExcepted:
-		return 0, wire.Invalid("except", "has %d jobs, but at most %d are allowed", n, mostExcepted)
+	case n > maxExceptedJobs:
+		return 0, wire.Invalid("except", "has %d jobs, but at most %d are allowed", n, maxExceptedJobs)
 	}
 	var except []dag.ID
 	for _, job := range slices.Compact(slices.Sorted(slices.Values(m.GetExcept()))) {
@@ -131,7 +131,7 @@ func (s *workflows) retryExcept(ctx context.Context, id uid.Workflow, node dag.I
 }
 
 // Dismiss declares a job succeeded, replaces an answer that a flow cannot read, or waives undo functions.
-func (s *workflows) Dismiss(ctx context.Context, req *connect.Request[heddlev1.DismissRequest]) (*connect.Response[heddlev1.DismissResponse], error) {
+func (s *workflowService) Dismiss(ctx context.Context, req *connect.Request[heddlev1.DismissRequest]) (*connect.Response[heddlev1.DismissResponse], error) {
 	m := req.Msg
 	result, err := s.limits.Result(m.GetResult(), m.GetResultJson())
 	if err != nil {
@@ -140,29 +140,29 @@ func (s *workflows) Dismiss(ctx context.Context, req *connect.Request[heddlev1.D
 	if err := wire.Key("step", m.GetStep()); err != nil {
 		return nil, err
 	}
-	ctx, err = noted(ctx, m)
+	ctx, err = withAuditNote(ctx, m)
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.target(ctx, m)
+	id, node, err := s.resolveTarget(ctx, m)
 	switch {
 	case errors.Is(err, model.ErrNotFound) && m.GetPath() != "" && m.GetStep() == "":
-		if inner := s.dismissInside(ctx, m, result); !errors.Is(inner, model.ErrNotFound) {
+		if inner := s.dismissInsideFlow(ctx, m, result); !errors.Is(inner, model.ErrNotFound) {
 			err = inner
 		}
 	case err != nil:
-	case node == dag.Root && !s.isFlow(ctx, id):
+	case node == dag.Root && !s.isTopLevelFlow(ctx, id):
 		err = errNoNode
 	default:
 		err = s.commander.Dismiss(ctx, id, node, m.GetStep(), result)
 	}
-	return reply(&heddlev1.DismissResponse{}, err)
+	return respond(&heddlev1.DismissResponse{}, err)
 }
 
-// dismissInside dismisses what has no node with a name: a step, or a job of a Map.
-func (s *workflows) dismissInside(ctx context.Context, m *heddlev1.DismissRequest, result []byte) error {
+// dismissInsideFlow dismisses what has no node with a name: a step, or a job of a Map.
+func (s *workflowService) dismissInsideFlow(ctx context.Context, m *heddlev1.DismissRequest, result []byte) error {
 	around, name := s.splitPath(ctx, m.GetWorkflowId(), m.GetPath())
-	id, node, err := s.target(ctx, &heddlev1.DismissRequest{WorkflowId: m.GetWorkflowId(), Path: around})
+	id, node, err := s.resolveTarget(ctx, &heddlev1.DismissRequest{WorkflowId: m.GetWorkflowId(), Path: around})
 	if err != nil {
 		return err
 	}
@@ -173,13 +173,13 @@ func (s *workflows) dismissInside(ctx context.Context, m *heddlev1.DismissReques
 }
 
 // splitPath splits a path after the last node that it leads through. The name of a step may contain slashes.
-func (s *workflows) splitPath(ctx context.Context, workflow, path string) (around, name string) {
+func (s *workflowService) splitPath(ctx context.Context, workflow, path string) (around, name string) {
 	name = path
 	for i := range path {
 		if path[i] != '/' {
 			continue
 		}
-		if _, _, err := s.target(ctx, &heddlev1.RetryRequest{WorkflowId: workflow, Path: path[:i]}); err != nil {
+		if _, _, err := s.resolveTarget(ctx, &heddlev1.RetryRequest{WorkflowId: workflow, Path: path[:i]}); err != nil {
 			break
 		}
 		around, name = path[:i], path[i+1:]
@@ -187,27 +187,27 @@ func (s *workflows) splitPath(ctx context.Context, workflow, path string) (aroun
 	return around, name
 }
 
-// isFlow reports whether a run is a flow that was submitted alone.
-func (s *workflows) isFlow(ctx context.Context, id uid.Workflow) bool {
+// isTopLevelFlow reports whether a run is a flow that was submitted alone.
+func (s *workflowService) isTopLevelFlow(ctx context.Context, id uid.Workflow) bool {
 	w, err := s.reader.Workflow(ctx, id)
 	return err == nil && w.GetFlow()
 }
 
 // DismissMark says that somebody has dealt with the mark of a flow.
-func (s *workflows) DismissMark(ctx context.Context, req *connect.Request[heddlev1.DismissMarkRequest]) (*connect.Response[heddlev1.DismissMarkResponse], error) {
-	ctx, err := noted(ctx, req.Msg)
+func (s *workflowService) DismissMark(ctx context.Context, req *connect.Request[heddlev1.DismissMarkRequest]) (*connect.Response[heddlev1.DismissMarkResponse], error) {
+	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.target(ctx, req.Msg)
+	id, node, err := s.resolveTarget(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	return reply(&heddlev1.DismissMarkResponse{}, s.commander.DismissMark(ctx, id, node))
+	return respond(&heddlev1.DismissMarkResponse{}, s.commander.DismissMark(ctx, id, node))
 }
 
 // Signal ends a node that waits for one.
-func (s *workflows) Signal(ctx context.Context, req *connect.Request[heddlev1.SignalRequest]) (*connect.Response[heddlev1.SignalResponse], error) {
+func (s *workflowService) Signal(ctx context.Context, req *connect.Request[heddlev1.SignalRequest]) (*connect.Response[heddlev1.SignalResponse], error) {
 	m := req.Msg
 	value, err := s.limits.Value(m.GetValue(), m.GetValueJson())
 	if err == nil && len(value) > 0 && m.GetReject() != "" {
@@ -219,12 +219,12 @@ func (s *workflows) Signal(ctx context.Context, req *connect.Request[heddlev1.Si
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.target(ctx, m)
+	id, node, err := s.resolveTarget(ctx, m)
 	if err == nil && node == dag.Root {
 		err = wire.Invalid("path", "is empty, and node is 0; set one of them, or use Post to send a message to a flow")
 	}
 	if err != nil {
-		return nil, s.noSignal(ctx, m, err)
+		return nil, s.explainSignalError(ctx, m, err)
 	}
 	a, err := s.commander.Signal(ctx, uid.Job{Workflow: id, Node: int32(node)}, model.Signal{Name: m.GetSignal(), Value: value, Reject: m.GetReject()})
 	if errors.Is(err, model.ErrRefused) {
@@ -239,12 +239,12 @@ func (s *workflows) Signal(ctx context.Context, req *connect.Request[heddlev1.Si
 }
 
 // GiveUp ends the hold of a failed node.
-func (s *workflows) GiveUp(ctx context.Context, req *connect.Request[heddlev1.GiveUpRequest]) (*connect.Response[heddlev1.GiveUpResponse], error) {
-	ctx, err := noted(ctx, req.Msg)
+func (s *workflowService) GiveUp(ctx context.Context, req *connect.Request[heddlev1.GiveUpRequest]) (*connect.Response[heddlev1.GiveUpResponse], error) {
+	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.one(ctx, req.Msg)
+	id, node, err := s.resolveSingleNode(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -255,8 +255,8 @@ func (s *workflows) GiveUp(ctx context.Context, req *connect.Request[heddlev1.Gi
 }
 
 // Seal closes an open batch, or an open workflow.
-func (s *workflows) Seal(ctx context.Context, req *connect.Request[heddlev1.SealRequest]) (*connect.Response[heddlev1.SealResponse], error) {
-	id, node, err := s.target(ctx, req.Msg)
+func (s *workflowService) Seal(ctx context.Context, req *connect.Request[heddlev1.SealRequest]) (*connect.Response[heddlev1.SealResponse], error) {
+	id, node, err := s.resolveTarget(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +267,7 @@ func (s *workflows) Seal(ctx context.Context, req *connect.Request[heddlev1.Seal
 }
 
 // Pause keeps a workflow from starting anything new.
-func (s *workflows) Pause(ctx context.Context, req *connect.Request[heddlev1.PauseRequest]) (*connect.Response[heddlev1.PauseResponse], error) {
+func (s *workflowService) Pause(ctx context.Context, req *connect.Request[heddlev1.PauseRequest]) (*connect.Response[heddlev1.PauseResponse], error) {
 	if err := s.setPaused(ctx, req.Msg.GetWorkflowId(), true); err != nil {
 		return nil, err
 	}
@@ -275,14 +275,14 @@ func (s *workflows) Pause(ctx context.Context, req *connect.Request[heddlev1.Pau
 }
 
 // Resume ends a pause.
-func (s *workflows) Resume(ctx context.Context, req *connect.Request[heddlev1.ResumeRequest]) (*connect.Response[heddlev1.ResumeResponse], error) {
+func (s *workflowService) Resume(ctx context.Context, req *connect.Request[heddlev1.ResumeRequest]) (*connect.Response[heddlev1.ResumeResponse], error) {
 	if err := s.setPaused(ctx, req.Msg.GetWorkflowId(), false); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.ResumeResponse{}), nil
 }
 
-func (s *workflows) setPaused(ctx context.Context, text string, paused bool) error {
+func (s *workflowService) setPaused(ctx context.Context, text string, paused bool) error {
 	id, err := wire.WorkflowID("workflow_id", text)
 	if err != nil {
 		return err
@@ -291,14 +291,14 @@ func (s *workflows) setPaused(ctx context.Context, text string, paused bool) err
 }
 
 // Delete removes an ended workflow, or all runs of a flow.
-func (s *workflows) Delete(ctx context.Context, req *connect.Request[heddlev1.DeleteRequest]) (*connect.Response[heddlev1.DeleteResponse], error) {
+func (s *workflowService) Delete(ctx context.Context, req *connect.Request[heddlev1.DeleteRequest]) (*connect.Response[heddlev1.DeleteResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return nil, err
 	}
 	if !req.Msg.GetWholeFlow() {
-		return reply(&heddlev1.DeleteResponse{Runs: 1}, s.commander.Delete(ctx, id))
+		return respond(&heddlev1.DeleteResponse{Runs: 1}, s.commander.Delete(ctx, id))
 	}
 	runs, err := s.commander.DeleteFlow(ctx, id)
-	return reply(&heddlev1.DeleteResponse{Runs: int32(runs)}, err)
+	return respond(&heddlev1.DeleteResponse{Runs: int32(runs)}, err)
 }

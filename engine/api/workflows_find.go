@@ -10,7 +10,7 @@ import (
 )
 
 // Find returns the run that holds a unique key, else the newest one that had it.
-func (s *workflows) Find(ctx context.Context, req *connect.Request[heddlev1.FindRequest]) (*connect.Response[heddlev1.FindResponse], error) {
+func (s *workflowService) Find(ctx context.Context, req *connect.Request[heddlev1.FindRequest]) (*connect.Response[heddlev1.FindResponse], error) {
 	if err := wire.Text("unique", req.Msg.GetUnique()); err != nil {
 		return nil, err
 	}

@@ -18,18 +18,18 @@ type IDs interface {
 }
 
 const (
-	maxIDs     = 100
-	defaultIDs = 10
+	maxFoundIDs     = 100
+	defaultFoundIDs = 10
 )
 
 // FindIds returns the ids that begin with a text. What follows a slash names a node.
-func (s *workflows) FindIds(ctx context.Context, req *connect.Request[heddlev1.FindIdsRequest]) (*connect.Response[heddlev1.FindIdsResponse], error) {
+func (s *workflowService) FindIds(ctx context.Context, req *connect.Request[heddlev1.FindIdsRequest]) (*connect.Response[heddlev1.FindIdsResponse], error) {
 	prefix, path, _ := strings.Cut(req.Msg.GetPrefix(), "/")
 	limit := req.Msg.GetLimit()
 	if limit == 0 {
-		limit = defaultIDs
+		limit = defaultFoundIDs
 	}
-	if err := wire.Between("limit", limit, 1, maxIDs); err != nil {
+	if err := wire.Between("limit", limit, 1, maxFoundIDs); err != nil {
 		return nil, err
 	}
 	if err := wire.Path("prefix", path); err != nil {

@@ -34,31 +34,31 @@ type Flows interface {
 	LastRun(ctx context.Context, id uid.Workflow) (uid.Workflow, error)
 }
 
-// roundLease names the lease of a round.
-func (s *worker) roundLease(ctx context.Context, number uint64, held *heddlev1.HeldLease) (LeaseRef, error) {
-	if err := session(number); err != nil {
+// checkRoundLease names the lease of a round.
+func (s *workerService) checkRoundLease(ctx context.Context, number uint64, held *heddlev1.HeldLease) (LeaseRef, error) {
+	if err := checkSession(number); err != nil {
 		return LeaseRef{}, err
 	}
-	job, err := wire.Bytes(held.GetWorkflowId(), held.GetNode())
+	job, err := wire.JobFromBytes(held.GetWorkflowId(), held.GetNode())
 	if err != nil {
 		return LeaseRef{}, wire.Within("lease", err)
 	}
-	if s.own.foreign(ctx, number) {
+	if s.ownership.isForeignSession(ctx, number) {
 		return LeaseRef{}, ErrStaleLease
 	}
 	return LeaseRef{Job: job, ID: held.GetLease(), Session: number}, nil
 }
 
 // ReadCalls shows a round what its flow has stored.
-func (s *worker) ReadCalls(ctx context.Context, req *connect.Request[heddlev1.ReadCallsRequest]) (*connect.Response[heddlev1.ReadCallsResponse], error) {
+func (s *workerService) ReadCalls(ctx context.Context, req *connect.Request[heddlev1.ReadCallsRequest]) (*connect.Response[heddlev1.ReadCallsResponse], error) {
 	m, res := req.Msg, &heddlev1.ReadCallsResponse{}
-	lease, err := s.roundLease(ctx, m.GetSession(), m.GetLease())
+	lease, err := s.checkRoundLease(ctx, m.GetSession(), m.GetLease())
 	switch {
 	case err != nil:
 	case m.GetPath():
 		res.Path, err = s.flows.Path(ctx, lease)
 	default:
-		res.State, err = s.flowState(ctx, lease, m)
+		res.State, err = s.readFlowState(ctx, lease, m)
 	}
 	if err != nil {
 		return nil, err
@@ -66,9 +66,9 @@ func (s *worker) ReadCalls(ctx context.Context, req *connect.Request[heddlev1.Re
 	return connect.NewResponse(res), nil
 }
 
-// flowState reads a page of a flow's state. A worker that does not know Since must not get a flow that has
+// readFlowState reads a page of a flow's state. A worker that does not know Since must not get a flow that has
 // passed one: it would take the old branch after the new one.
-func (s *worker) flowState(ctx context.Context, lease LeaseRef, m *heddlev1.ReadCallsRequest) (*heddlev1.FlowState, error) {
+func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *heddlev1.ReadCallsRequest) (*heddlev1.FlowState, error) {
 	state, err := s.flows.Read(ctx, lease, m.GetFrom())
 	if err != nil {
 		return nil, err
@@ -83,25 +83,25 @@ func (s *worker) flowState(ctx context.Context, lease LeaseRef, m *heddlev1.Read
 	return state, nil
 }
 
-// keepsNotes reports whether the answer to a poll has to announce the notes of flows.
-func (s *worker) keepsNotes(leases []*heddlev1.Lease) bool {
+// mustAnnounceNotes reports whether the answer to a poll has to announce the notes of flows.
+func (s *workerService) mustAnnounceNotes(leases []*heddlev1.Lease) bool {
 	return slices.ContainsFunc(leases, (*heddlev1.Lease).GetFlow) && s.flows.KeepsNotes()
 }
 
 // StoreCalls stores what rounds have gathered. One at fault does not keep the others from it.
-func (s *worker) StoreCalls(ctx context.Context, req *connect.Request[heddlev1.StoreCallsRequest]) (*connect.Response[heddlev1.StoreCallsResponse], error) {
+func (s *workerService) StoreCalls(ctx context.Context, req *connect.Request[heddlev1.StoreCallsRequest]) (*connect.Response[heddlev1.StoreCallsResponse], error) {
 	m := req.Msg
-	if err := session(m.GetSession()); err != nil {
+	if err := checkSession(m.GetSession()); err != nil {
 		return nil, err
 	}
-	if n := len(m.GetRounds()); n > maxReports {
-		return nil, wire.Invalid("rounds", "%d rounds are over the limit of %d", n, maxReports)
+	if n := len(m.GetRounds()); n > maxItemsPerCall {
+		return nil, wire.Invalid("rounds", "%d rounds are over the limit of %d", n, maxItemsPerCall)
 	}
 	answers := make([]*heddlev1.StoredRound, len(m.GetRounds()))
 	var sound []model.Report
 	var places []int
 	for i, r := range m.GetRounds() {
-		lease, err := s.roundLease(ctx, m.GetSession(), r.GetLease())
+		lease, err := s.checkRoundLease(ctx, m.GetSession(), r.GetLease())
 		report := model.Report{Job: lease.Job, Lease: lease.ID, Ending: model.EndStored}
 		if err == nil && r.GetRound() == nil {
 			err = wire.Invalid("round", "is not set")
@@ -111,15 +111,15 @@ func (s *worker) StoreCalls(ctx context.Context, req *connect.Request[heddlev1.S
 		}
 		switch {
 		case errors.Is(err, ErrStaleLease):
-			answers[i] = &heddlev1.StoredRound{Status: verdicts[model.Stale]}
+			answers[i] = &heddlev1.StoredRound{Status: reportStatuses[model.Stale]}
 		case err != nil:
-			answers[i] = &heddlev1.StoredRound{Status: verdicts[model.Invalid], Reason: err.Error()}
+			answers[i] = &heddlev1.StoredRound{Status: reportStatuses[model.Invalid], Reason: err.Error()}
 		default:
 			sound, places = append(sound, report), append(places, i)
 		}
 	}
 	for k, r := range s.completer.Report(ctx, m.GetSession(), sound) {
-		a := &heddlev1.StoredRound{Status: verdicts[r.Verdict], Reason: r.Reason}
+		a := &heddlev1.StoredRound{Status: reportStatuses[r.Verdict], Reason: r.Reason}
 		if r.Round != nil {
 			a.Outdated, a.Nodes, a.Stopping, a.Paused = r.Round.MustStop, r.Round.Nodes, r.Round.Stopping, r.Round.Paused
 		}
@@ -129,13 +129,13 @@ func (s *worker) StoreCalls(ctx context.Context, req *connect.Request[heddlev1.S
 }
 
 // CancelCalls cancels calls for a round of their flow.
-func (s *worker) CancelCalls(ctx context.Context, req *connect.Request[heddlev1.CancelCallsRequest]) (*connect.Response[heddlev1.CancelCallsResponse], error) {
-	lease, err := s.roundLease(ctx, req.Msg.GetSession(), req.Msg.GetLease())
+func (s *workerService) CancelCalls(ctx context.Context, req *connect.Request[heddlev1.CancelCallsRequest]) (*connect.Response[heddlev1.CancelCallsResponse], error) {
+	lease, err := s.checkRoundLease(ctx, req.Msg.GetSession(), req.Msg.GetLease())
 	if err != nil {
 		return nil, err
 	}
-	if n := len(req.Msg.GetNodes()); n > maxHeld {
-		return nil, wire.Invalid("nodes", "%d nodes are over the limit of %d", n, maxHeld)
+	if n := len(req.Msg.GetNodes()); n > maxLeasesPerCall {
+		return nil, wire.Invalid("nodes", "%d nodes are over the limit of %d", n, maxLeasesPerCall)
 	}
 	var calls []dag.ID
 	for _, node := range req.Msg.GetNodes() {
@@ -148,8 +148,8 @@ func (s *worker) CancelCalls(ctx context.Context, req *connect.Request[heddlev1.
 }
 
 // Post puts a message into the mailbox of a flow, and waits for the reply if asked to.
-func (s *workflows) Post(ctx context.Context, req *connect.Request[heddlev1.PostRequest]) (*connect.Response[heddlev1.PostResponse], error) {
-	p, err := s.post(ctx, req.Msg)
+func (s *workflowService) Post(ctx context.Context, req *connect.Request[heddlev1.PostRequest]) (*connect.Response[heddlev1.PostResponse], error) {
+	p, err := s.convertPost(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -167,13 +167,13 @@ func (s *workflows) Post(ctx context.Context, req *connect.Request[heddlev1.Post
 	}
 	res.Posted, res.Started = posted.Stored, posted.Started
 	if posted.Unheard && res.GetState() <= heddlev1.MessageState_MESSAGE_STATE_WAITING {
-		s.showAwaitedAt(ctx, uid.Job{Workflow: posted.Run, Node: max(p.To.Node, 1)}, p.Signal, res)
+		s.addAwaitingChild(ctx, uid.Job{Workflow: posted.Run, Node: max(p.To.Node, 1)}, p.Signal, res)
 	}
 	return connect.NewResponse(res), nil
 }
 
-// showAwaitedAt adds the flow inside another that is waiting for a signal, if there is one.
-func (s *workflows) showAwaitedAt(ctx context.Context, outer uid.Job, signal string, res *heddlev1.PostResponse) {
+// addAwaitingChild adds the flow inside another that is waiting for a signal, if there is one.
+func (s *workflowService) addAwaitingChild(ctx context.Context, outer uid.Job, signal string, res *heddlev1.PostResponse) {
 	inner, err := s.pages.AwaitedAt(ctx, outer, signal)
 	if err != nil { // the message is stored all the same
 		s.errors.log.WarnContext(ctx, "cannot read which flow is waiting for a message", "workflow", outer.Workflow, "error", err)
@@ -181,8 +181,8 @@ func (s *workflows) showAwaitedAt(ctx context.Context, outer uid.Job, signal str
 	res.AwaitedAt, res.AwaitedNode = inner.GetPath(), inner.GetNode()
 }
 
-// post checks and converts a message.
-func (s *workflows) post(ctx context.Context, m *heddlev1.PostRequest) (p model.Post, err error) {
+// convertPost checks and converts a message.
+func (s *workflowService) convertPost(ctx context.Context, m *heddlev1.PostRequest) (p model.Post, err error) {
 	p = model.Post{Key: m.GetUnique(), Signal: m.GetSignal(), ID: m.GetId(), By: access.From(ctx).Name}
 	p.Value, err = s.limits.Value(m.GetValue(), m.GetValueJson())
 	if err != nil {
@@ -192,7 +192,7 @@ func (s *workflows) post(ctx context.Context, m *heddlev1.PostRequest) (p model.
 	if err != nil {
 		return p, err
 	}
-	if err := errors.Join(wire.Known(m), wire.Text("signal", p.Signal), wire.Key("id", p.ID), wire.Key("unique", p.Key)); err != nil {
+	if err := errors.Join(wire.CheckKnownFields(m), wire.Text("signal", p.Signal), wire.Key("id", p.ID), wire.Key("unique", p.Key)); err != nil {
 		return p, err
 	}
 	if p.ID == "" {
@@ -203,7 +203,7 @@ func (s *workflows) post(ctx context.Context, m *heddlev1.PostRequest) (p model.
 	case start != nil && (m.GetWorkflowId() != "" || p.Key != "" || inside):
 		return p, wire.Invalid("start", "is set, but so is workflow_id, unique, path or node; the unique key of start names the flow")
 	case start != nil:
-		p.Start, err = s.start(start)
+		p.Start, err = s.convertStart(start)
 		p.Key = start.GetUnique()
 		return p, wire.Within("start", err)
 	case p.Key != "" && m.GetWorkflowId() != "":
@@ -219,7 +219,7 @@ func (s *workflows) post(ctx context.Context, m *heddlev1.PostRequest) (p model.
 	case m.GetWorkflowId() == "":
 		return p, wire.Invalid("workflow_id", "is empty, and so are unique and start; set one of them")
 	}
-	id, node, err := s.target(ctx, m)
+	id, node, err := s.resolveTarget(ctx, m)
 	if errors.Is(err, model.ErrNotFound) {
 		err = fmt.Errorf("%w; a child flow has a mailbox only once its parent has started it, so check the path, post again later, or post to the parent", err)
 	}
@@ -227,8 +227,8 @@ func (s *workflows) post(ctx context.Context, m *heddlev1.PostRequest) (p model.
 	return p, err
 }
 
-// start converts the flow that a message starts if its key is free.
-func (s *workflows) start(m *heddlev1.Submission) (*model.Submission, error) {
+// convertStart converts the flow that a message starts if its key is free.
+func (s *workflowService) convertStart(m *heddlev1.Submission) (*model.Submission, error) {
 	switch {
 	case m.GetFlow() == nil:
 		return nil, wire.Invalid("flow", "is not set; only a flow has a mailbox")
@@ -242,7 +242,7 @@ func (s *workflows) start(m *heddlev1.Submission) (*model.Submission, error) {
 }
 
 // awaitReply reads what has become of a message, until that is final or the time is over.
-func (s *workflows) awaitReply(ctx context.Context, p *model.Post, posted model.Posted) (*heddlev1.PostResponse, error) {
+func (s *workflowService) awaitReply(ctx context.Context, p *model.Post, posted model.Posted) (*heddlev1.PostResponse, error) {
 	over := time.NewTimer(p.Wait)
 	defer over.Stop()
 	run := posted.Run
@@ -269,13 +269,13 @@ func (s *workflows) awaitReply(ctx context.Context, p *model.Post, posted model.
 			last = true
 		case <-sub.Ended:
 		case <-sub.Touched:
-		case <-time.After(lookAgain):
+		case <-time.After(recheckInterval):
 		}
 	}
 }
 
 // Published returns the state that a flow has published.
-func (s *workflows) Published(ctx context.Context, req *connect.Request[heddlev1.PublishedRequest]) (*connect.Response[heddlev1.PublishedResponse], error) {
+func (s *workflowService) Published(ctx context.Context, req *connect.Request[heddlev1.PublishedRequest]) (*connect.Response[heddlev1.PublishedResponse], error) {
 	m := req.Msg
 	named := &heddlev1.PostRequest{WorkflowId: m.GetWorkflowId(), Path: m.GetPath()}
 	if key := m.GetUnique(); key != "" {
@@ -291,7 +291,7 @@ func (s *workflows) Published(ctx context.Context, req *connect.Request[heddlev1
 		}
 		named.WorkflowId = run.String()
 	}
-	id, node, err := s.target(ctx, named)
+	id, node, err := s.resolveTarget(ctx, named)
 	if err == nil && node == dag.Root {
 		id, err = s.flows.LastRun(ctx, id)
 	}
@@ -305,9 +305,9 @@ func (s *workflows) Published(ctx context.Context, req *connect.Request[heddlev1
 	return connect.NewResponse(&heddlev1.PublishedResponse{WorkflowId: id.String(), Published: state != nil, State: state}), nil
 }
 
-// retryFrom is Retry for a call of a flow. Steps, sleeps and the like have no node, so a path that leads
+// retryFromCall is Retry for a call of a flow. Steps, sleeps and the like have no node, so a path that leads
 // to none may still name a call: after the path of its flow, if that has one.
-func (s *workflows) retryFrom(ctx context.Context, m *heddlev1.RetryRequest) (jobs int, err error) {
+func (s *workflowService) retryFromCall(ctx context.Context, m *heddlev1.RetryRequest) (jobs int, err error) {
 	if err := wire.Key("from_call", m.GetFromCall()); err != nil {
 		return 0, err
 	}
@@ -315,7 +315,7 @@ func (s *workflows) retryFrom(ctx context.Context, m *heddlev1.RetryRequest) (jo
 	if call == "" {
 		of.Path, call = s.splitPath(ctx, m.GetWorkflowId(), m.GetPath())
 	}
-	id, node, err := s.target(ctx, of)
+	id, node, err := s.resolveTarget(ctx, of)
 	if err != nil {
 		return 0, err
 	}

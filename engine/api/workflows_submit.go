@@ -22,7 +22,7 @@ const maxSubmissions = 10_000
 // Submit writes workflows. One that is at fault does not keep the others from
 // being written; only when none could be, for a reason that passes, does the
 // call itself fail.
-func (s *workflows) Submit(ctx context.Context, req *connect.Request[heddlev1.SubmitRequest]) (*connect.Response[heddlev1.SubmitResponse], error) {
+func (s *workflowService) Submit(ctx context.Context, req *connect.Request[heddlev1.SubmitRequest]) (*connect.Response[heddlev1.SubmitResponse], error) {
 	in := req.Msg.GetSubmissions()
 	if len(in) == 0 {
 		return nil, wire.Invalid("submissions", "is empty")
@@ -36,7 +36,7 @@ func (s *workflows) Submit(ctx context.Context, req *connect.Request[heddlev1.Su
 	for i, m := range in {
 		sub, err := s.limits.Submission(m)
 		if err != nil {
-			results[i] = refusal(m.GetId(), outward(wire.Within(fmt.Sprintf("submissions[%d]", i), err)))
+			results[i] = refusedResult(m.GetId(), toConnectError(wire.Within(fmt.Sprintf("submissions[%d]", i), err)))
 			continue
 		}
 		subs = append(subs, sub)
@@ -56,9 +56,9 @@ func (s *workflows) Submit(ctx context.Context, req *connect.Request[heddlev1.Su
 			}
 			continue
 		}
-		e := s.errors.code(ctx, req.Spec().Procedure, done.Err)
-		results[places[j]] = refusal(id, e)
-		if transient(e) {
+		e := s.errors.convertAndLog(ctx, req.Spec().Procedure, done.Err)
+		results[places[j]] = refusedResult(id, e)
+		if isTransient(e) {
 			passing = e
 			failed++
 		}
@@ -69,14 +69,14 @@ func (s *workflows) Submit(ctx context.Context, req *connect.Request[heddlev1.Su
 	return connect.NewResponse(&heddlev1.SubmitResponse{Results: results}), nil
 }
 
-// refusal is the result of a submission that was not written.
-func refusal(id string, e *connect.Error) *heddlev1.SubmitResult {
+// refusedResult is the result of a submission that was not written.
+func refusedResult(id string, e *connect.Error) *heddlev1.SubmitResult {
 	return &heddlev1.SubmitResult{Id: id, Code: e.Code().String(), Message: e.Message()}
 }
 
 // SubmitStream writes one workflow of any size. A part at fault ends the
 // transaction.
-func (s *workflows) SubmitStream(ctx context.Context, stream *connect.ClientStream[heddlev1.SubmitStreamRequest]) (*connect.Response[heddlev1.SubmitStreamResponse], error) {
+func (s *workflowService) SubmitStream(ctx context.Context, stream *connect.ClientStream[heddlev1.SubmitStreamRequest]) (*connect.Response[heddlev1.SubmitStreamResponse], error) {
 	if !stream.Receive() {
 		if err := stream.Err(); err != nil {
 			return nil, err
@@ -140,7 +140,7 @@ func nextChunk(stream *connect.ClientStream[heddlev1.SubmitStreamRequest], parts
 }
 
 // Append adds nodes to a workflow, from outside or under a lease (AddNow).
-func (s *workflows) Append(ctx context.Context, req *connect.Request[heddlev1.AppendRequest]) (*connect.Response[heddlev1.AppendResponse], error) {
+func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddlev1.AppendRequest]) (*connect.Response[heddlev1.AppendResponse], error) {
 	m := req.Msg
 	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
 	if err != nil {
@@ -149,14 +149,14 @@ func (s *workflows) Append(ctx context.Context, req *connect.Request[heddlev1.Ap
 	if err := wire.Key("key", m.GetKey()); err != nil {
 		return nil, err
 	}
-	lease, err := leaseRef(id, m.GetLease())
+	lease, err := convertLeaseRef(id, m.GetLease())
 	if err != nil {
 		return nil, err
 	}
 	if lease == nil && access.From(ctx).Role == access.Worker {
 		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("Append needs the role operator; with the role worker, only a running job can add nodes, under its lease"))
 	}
-	if lease != nil && s.own.foreign(ctx, lease.Session) {
+	if lease != nil && s.ownership.isForeignSession(ctx, lease.Session) {
 		return nil, ErrStaleLease
 	}
 	if lease != nil && m.GetKey() == "" {
@@ -169,7 +169,7 @@ func (s *workflows) Append(ctx context.Context, req *connect.Request[heddlev1.Ap
 	if err != nil {
 		return nil, wire.Within("graph", err)
 	}
-	batch, err := s.grows(ctx, id, m.GetBatch(), lease)
+	batch, err := s.batchToAppendTo(ctx, id, m.GetBatch(), lease)
 	if err != nil {
 		return nil, err
 	}
@@ -180,11 +180,11 @@ func (s *workflows) Append(ctx context.Context, req *connect.Request[heddlev1.Ap
 	return connect.NewResponse(&heddlev1.AppendResponse{FirstNode: int32(first), Nodes: n, Created: created}), nil
 }
 
-// grows finds the batch that gets appended nodes: the one named, else that of
+// batchToAppendTo finds the batch that gets appended nodes: the one named, else that of
 // the leased job, else the root.
-func (s *workflows) grows(ctx context.Context, id uid.Workflow, path string, lease *LeaseRef) (dag.ID, error) {
+func (s *workflowService) batchToAppendTo(ctx context.Context, id uid.Workflow, path string, lease *LeaseRef) (dag.ID, error) {
 	if path != "" {
-		return s.batch(ctx, id, "batch", path)
+		return s.resolveBatch(ctx, id, "batch", path)
 	}
 	if lease == nil {
 		return dag.Root, nil
@@ -193,13 +193,13 @@ func (s *workflows) grows(ctx context.Context, id uid.Workflow, path string, lea
 	return dag.ID(j.GetBatch()), err
 }
 
-// leaseRef converts the lease under which a handler calls about a workflow of
+// convertLeaseRef converts the lease under which a handler calls about a workflow of
 // its own; nil: there is none.
-func leaseRef(id uid.Workflow, m *heddlev1.LeaseRef) (*LeaseRef, error) {
+func convertLeaseRef(id uid.Workflow, m *heddlev1.LeaseRef) (*LeaseRef, error) {
 	if m == nil {
 		return nil, nil
 	}
-	job, err := wire.Bytes(m.GetWorkflowId(), m.GetNode())
+	job, err := wire.JobFromBytes(m.GetWorkflowId(), m.GetNode())
 	if err != nil {
 		return nil, wire.Within("lease", err)
 	}

@@ -45,8 +45,8 @@ type Pages interface {
 	Failures(ctx context.Context, req *heddlev1.StatsServiceFailuresRequest) (*heddlev1.StatsServiceFailuresResponse, error)
 }
 
-// ofWorkflow answers a request about one workflow.
-func ofWorkflow[Q, A any](ctx context.Context, workflow string, req *Q, read func(context.Context, uid.Workflow, *Q) (*A, error)) (*connect.Response[A], error) {
+// respondForWorkflow answers a request about one workflow.
+func respondForWorkflow[Q, A any](ctx context.Context, workflow string, req *Q, read func(context.Context, uid.Workflow, *Q) (*A, error)) (*connect.Response[A], error) {
 	id, err := wire.WorkflowID("workflow_id", workflow)
 	if err != nil {
 		return nil, err
@@ -59,56 +59,56 @@ func ofWorkflow[Q, A any](ctx context.Context, workflow string, req *Q, read fun
 }
 
 // Mosaic shows the states of a card's members.
-func (s *workflows) Mosaic(ctx context.Context, req *connect.Request[heddlev1.MosaicRequest]) (*connect.Response[heddlev1.MosaicResponse], error) {
-	return ofWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Mosaic)
+func (s *workflowService) Mosaic(ctx context.Context, req *connect.Request[heddlev1.MosaicRequest]) (*connect.Response[heddlev1.MosaicResponse], error) {
+	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Mosaic)
 }
 
 // Members pages through a card's members.
-func (s *workflows) Members(ctx context.Context, req *connect.Request[heddlev1.MembersRequest]) (*connect.Response[heddlev1.MembersResponse], error) {
-	if err := filter(req.Msg.GetStates()); err != nil {
+func (s *workflowService) Members(ctx context.Context, req *connect.Request[heddlev1.MembersRequest]) (*connect.Response[heddlev1.MembersResponse], error) {
+	if err := checkStates(req.Msg.GetStates()); err != nil {
 		return nil, err
 	}
-	return ofWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Members)
+	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Members)
 }
 
 // Lineage shows what a node stands on and what stands on it.
-func (s *workflows) Lineage(ctx context.Context, req *connect.Request[heddlev1.LineageRequest]) (*connect.Response[heddlev1.LineageResponse], error) {
-	return ofWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Lineage)
+func (s *workflowService) Lineage(ctx context.Context, req *connect.Request[heddlev1.LineageRequest]) (*connect.Response[heddlev1.LineageResponse], error) {
+	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Lineage)
 }
 
 // CriticalPath shows what the workflow's end waited for.
-func (s *workflows) CriticalPath(ctx context.Context, req *connect.Request[heddlev1.CriticalPathRequest]) (*connect.Response[heddlev1.CriticalPathResponse], error) {
-	return ofWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.CriticalPath)
+func (s *workflowService) CriticalPath(ctx context.Context, req *connect.Request[heddlev1.CriticalPathRequest]) (*connect.Response[heddlev1.CriticalPathResponse], error) {
+	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.CriticalPath)
 }
 
 // Timeline shows when the nodes ran.
-func (s *workflows) Timeline(ctx context.Context, req *connect.Request[heddlev1.TimelineRequest]) (*connect.Response[heddlev1.TimelineResponse], error) {
-	return ofWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.TimelineOf)
+func (s *workflowService) Timeline(ctx context.Context, req *connect.Request[heddlev1.TimelineRequest]) (*connect.Response[heddlev1.TimelineResponse], error) {
+	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.TimelineOf)
 }
 
 // Events pages through what happened.
-func (s *workflows) Events(ctx context.Context, req *connect.Request[heddlev1.EventsRequest]) (*connect.Response[heddlev1.EventsResponse], error) {
-	return ofWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Events)
+func (s *workflowService) Events(ctx context.Context, req *connect.Request[heddlev1.EventsRequest]) (*connect.Response[heddlev1.EventsResponse], error) {
+	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Events)
 }
 
 // Groups counts jobs by what they have in common.
-func (s *jobs) Groups(ctx context.Context, req *connect.Request[heddlev1.JobServiceGroupsRequest]) (*connect.Response[heddlev1.JobServiceGroupsResponse], error) {
-	if err := filter(req.Msg.GetFilter().GetStates()); err != nil {
+func (s *jobService) Groups(ctx context.Context, req *connect.Request[heddlev1.JobServiceGroupsRequest]) (*connect.Response[heddlev1.JobServiceGroupsResponse], error) {
+	if err := checkStates(req.Msg.GetFilter().GetStates()); err != nil {
 		return nil, err
 	}
-	return answer(ctx, req, s.pages.JobGroups)
+	return respondFrom(ctx, req, s.pages.JobGroups)
 }
 
 // Keys lists the idempotency keys of jobs and their steps.
-func (s *jobs) Keys(ctx context.Context, req *connect.Request[heddlev1.JobServiceKeysRequest]) (*connect.Response[heddlev1.JobServiceKeysResponse], error) {
-	if err := filter(req.Msg.GetFilter().GetStates()); err != nil {
+func (s *jobService) Keys(ctx context.Context, req *connect.Request[heddlev1.JobServiceKeysRequest]) (*connect.Response[heddlev1.JobServiceKeysResponse], error) {
+	if err := checkStates(req.Msg.GetFilter().GetStates()); err != nil {
 		return nil, err
 	}
-	return answer(ctx, req, s.pages.IdempotencyKeys)
+	return respondFrom(ctx, req, s.pages.IdempotencyKeys)
 }
 
 // Relatives shows what stands directly before and after a node.
-func (s *jobs) Relatives(ctx context.Context, req *connect.Request[heddlev1.JobServiceRelativesRequest]) (*connect.Response[heddlev1.JobServiceRelativesResponse], error) {
+func (s *jobService) Relatives(ctx context.Context, req *connect.Request[heddlev1.JobServiceRelativesRequest]) (*connect.Response[heddlev1.JobServiceRelativesResponse], error) {
 	id, err := wire.JobID("id", req.Msg.GetId())
 	if err != nil {
 		return nil, err
@@ -120,8 +120,8 @@ func (s *jobs) Relatives(ctx context.Context, req *connect.Request[heddlev1.JobS
 	return connect.NewResponse(res), nil
 }
 
-// answer answers a request that the read checks itself.
-func answer[Q, A any](ctx context.Context, req *connect.Request[Q], read func(context.Context, *Q) (*A, error)) (*connect.Response[A], error) {
+// respondFrom answers a request that the read checks itself.
+func respondFrom[Q, A any](ctx context.Context, req *connect.Request[Q], read func(context.Context, *Q) (*A, error)) (*connect.Response[A], error) {
 	res, err := read(ctx, req.Msg)
 	if err != nil {
 		return nil, err

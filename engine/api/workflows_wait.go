@@ -20,29 +20,29 @@ import (
 const (
 	defaultWait = 30 * time.Second
 	maxWait     = 10 * time.Minute
-	// watchEvery is the shortest time between two states sent to a watcher, and
+	// minWatchInterval is the shortest time between two states sent to a watcher, and
 	// between two reads of one who waits for a node.
-	watchEvery = 250 * time.Millisecond
-	waitEvery  = 50 * time.Millisecond
-	// lookAgain is when a state is read again without news of a change.
-	lookAgain = 10 * time.Second
-	// leasesEvery is how often a watcher looks for jobs that have started, of
+	minWatchInterval    = 250 * time.Millisecond
+	minWaitReadInterval = 50 * time.Millisecond
+	// recheckInterval is when a state is read again without news of a change.
+	recheckInterval = 10 * time.Second
+	// leaseCheckInterval is how often a watcher looks for jobs that have started, of
 	// which no transaction tells.
-	leasesEvery = time.Second
+	leaseCheckInterval = time.Second
 )
 
 // Wait answers when a node has ended, or with its present state.
-func (s *workflows) Wait(ctx context.Context, req *connect.Request[heddlev1.WaitRequest]) (*connect.Response[heddlev1.WaitResponse], error) {
+func (s *workflowService) Wait(ctx context.Context, req *connect.Request[heddlev1.WaitRequest]) (*connect.Response[heddlev1.WaitResponse], error) {
 	m := req.Msg
 	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
 	if err != nil {
 		return nil, err
 	}
-	timeout, err := patience("timeout", m.GetTimeout(), defaultWait, maxWait)
+	timeout, err := durationOrDefault("timeout", m.GetTimeout(), defaultWait, maxWait)
 	if err != nil {
 		return nil, err
 	}
-	lease, err := ownLease(m.GetLease())
+	lease, err := callingJob(m.GetLease())
 	if err != nil {
 		return nil, err
 	}
@@ -57,25 +57,25 @@ func (s *workflows) Wait(ctx context.Context, req *connect.Request[heddlev1.Wait
 		}
 	}
 	if lease != nil && lease.Workflow == id {
-		if err := s.mayWait(ctx, *lease, node, isBatch); err != nil {
+		if err := s.checkHandlerMayWait(ctx, *lease, node, isBatch); err != nil {
 			return nil, err
 		}
 	}
 	if lease != nil {
-		defer s.waiters.enter(*lease, id)()
+		defer s.waitingHandlers.add(*lease, id)()
 	}
-	res, err := s.awaitLast(ctx, id, node, timeout)
+	res, err := s.awaitLiveRun(ctx, id, node, timeout)
 	if err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(res), nil
 }
 
-// awaitLast is await, but goes on with the runs that Again starts from a flow.
-func (s *workflows) awaitLast(ctx context.Context, id uid.Workflow, node dag.ID, timeout time.Duration) (*heddlev1.WaitResponse, error) {
+// awaitLiveRun is await, but goes on with the runs that Again starts from a flow.
+func (s *workflowService) awaitLiveRun(ctx context.Context, id uid.Workflow, node dag.ID, timeout time.Duration) (*heddlev1.WaitResponse, error) {
 	end := time.Now().Add(timeout)
 	for run := id; ; {
-		res, err := s.await(ctx, run, node, time.Until(end))
+		res, err := s.awaitNode(ctx, run, node, time.Until(end))
 		if errors.Is(err, model.ErrNotFound) && node == dag.Root { // retention removes the first run first
 			if last, unread := s.flows.LastRun(ctx, run); unread == nil && last != run {
 				run = last
@@ -99,8 +99,8 @@ func (s *workflows) awaitLast(ctx context.Context, id uid.Workflow, node dag.ID,
 	}
 }
 
-// patience gives how long a call may take; unset: usual.
-func patience(field string, d *durationpb.Duration, usual, most time.Duration) (time.Duration, error) {
+// durationOrDefault gives how long a call may take; unset: usual.
+func durationOrDefault(field string, d *durationpb.Duration, usual, most time.Duration) (time.Duration, error) {
 	v, err := wire.Duration(field, d, most)
 	if v == 0 {
 		v = usual
@@ -108,21 +108,21 @@ func patience(field string, d *durationpb.Duration, usual, most time.Duration) (
 	return v, err
 }
 
-// ownLease names the job of the handler that calls; nil: no handler does.
-func ownLease(m *heddlev1.LeaseRef) (*uid.Job, error) {
+// callingJob names the job of the handler that calls; nil: no handler does.
+func callingJob(m *heddlev1.LeaseRef) (*uid.Job, error) {
 	if m == nil {
 		return nil, nil
 	}
-	job, err := wire.Bytes(m.GetWorkflowId(), m.GetNode())
+	job, err := wire.JobFromBytes(m.GetWorkflowId(), m.GetNode())
 	if err != nil {
 		return nil, wire.Within("lease", err)
 	}
 	return &job, nil
 }
 
-// mayWait refuses a handler that waits for what cannot end before it (W2): its
+// checkHandlerMayWait refuses a handler that waits for what cannot end before it (W2): its
 // own job, and the batches around it.
-func (s *workflows) mayWait(ctx context.Context, own uid.Job, node dag.ID, isBatch bool) error {
+func (s *workflowService) checkHandlerMayWait(ctx context.Context, own uid.Job, node dag.ID, isBatch bool) error {
 	refuse := func(what string) error {
 		return fmt.Errorf("%w: job %s cannot wait for %s, which ends after it", model.ErrRefused, own, what)
 	}
@@ -155,15 +155,15 @@ func (s *workflows) mayWait(ctx context.Context, own uid.Job, node dag.ID, isBat
 	return nil
 }
 
-// await reads a node's state until it has ended or the time is over. Who waits
+// awaitNode reads a node's state until it has ended or the time is over. Who waits
 // for a workflow reads when it ends; who waits for a node in it reads after
 // changes, but not more often than waitEvery.
-func (s *workflows) await(ctx context.Context, id uid.Workflow, node dag.ID, timeout time.Duration) (*heddlev1.WaitResponse, error) {
+func (s *workflowService) awaitNode(ctx context.Context, id uid.Workflow, node dag.ID, timeout time.Duration) (*heddlev1.WaitResponse, error) {
 	sub := s.watcher.Subscribe(id)
 	defer sub.Stop()
 	over := time.NewTimer(timeout)
 	defer over.Stop()
-	again := time.NewTicker(lookAgain)
+	again := time.NewTicker(recheckInterval)
 	defer again.Stop()
 	pause := time.NewTimer(0)
 	defer pause.Stop()
@@ -177,10 +177,10 @@ func (s *workflows) await(ctx context.Context, id uid.Workflow, node dag.ID, tim
 			return nil, err
 		}
 		if res.GetEnded() || last {
-			res.State = s.shown(uid.Job{Workflow: id, Node: max(int32(node), 1)}, res.GetState()) // 0 may be a lone job: 1
+			res.State = s.stateWithLease(uid.Job{Workflow: id, Node: max(int32(node), 1)}, res.GetState()) // 0 may be a lone job: 1
 			return res, nil
 		}
-		pause.Reset(waitEvery)
+		pause.Reset(minWaitReadInterval)
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -202,7 +202,7 @@ func (s *workflows) await(ctx context.Context, id uid.Workflow, node dag.ID, tim
 }
 
 // Watch sends a workflow's state now, after changes, and last after its end.
-func (s *workflows) Watch(ctx context.Context, req *connect.Request[heddlev1.WatchRequest], stream *connect.ServerStream[heddlev1.WatchResponse]) error {
+func (s *workflowService) Watch(ctx context.Context, req *connect.Request[heddlev1.WatchRequest], stream *connect.ServerStream[heddlev1.WatchResponse]) error {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return err
@@ -211,15 +211,15 @@ func (s *workflows) Watch(ctx context.Context, req *connect.Request[heddlev1.Wat
 }
 
 // watch is Watch with any way to send.
-func (s *workflows) watch(ctx context.Context, id uid.Workflow, send func(*heddlev1.WatchResponse) error) error {
+func (s *workflowService) watch(ctx context.Context, id uid.Workflow, send func(*heddlev1.WatchResponse) error) error {
 	sub := s.watcher.Subscribe(id)
 	defer sub.Stop()
-	again := time.NewTicker(lookAgain)
+	again := time.NewTicker(recheckInterval)
 	defer again.Stop()
-	leases := time.NewTicker(leasesEvery)
+	leases := time.NewTicker(leaseCheckInterval)
 	defer leases.Stop()
 	for {
-		seen := s.leaseSum(id)
+		seen := s.leaseChecksum(id)
 		w, err := s.reader.Workflow(ctx, id)
 		if err != nil {
 			return err
@@ -227,10 +227,10 @@ func (s *workflows) watch(ctx context.Context, id uid.Workflow, send func(*heddl
 		if err := send(&heddlev1.WatchResponse{Workflow: w}); err != nil {
 			return err
 		}
-		if over(w.GetState()) {
+		if hasEnded(w.GetState()) {
 			return nil
 		}
-		if err := sleep(ctx, watchEvery); err != nil {
+		if err := sleep(ctx, minWatchInterval); err != nil {
 			return err
 		}
 		for changed := false; !changed; {
@@ -244,23 +244,23 @@ func (s *workflows) watch(ctx context.Context, id uid.Workflow, send func(*heddl
 			case <-again.C:
 				changed = true
 			case <-leases.C:
-				changed = s.leaseSum(id) != seen
+				changed = s.leaseChecksum(id) != seen
 			}
 		}
 	}
 }
 
-// waits reports whether a job in that state may be leased.
-func waits(s heddlev1.State) bool {
+// mayBeLeased reports whether a job in that state may be leased.
+func mayBeLeased(s heddlev1.State) bool {
 	return s == heddlev1.State_STATE_AVAILABLE || s == heddlev1.State_STATE_RETRYABLE || s == heddlev1.State_STATE_SCHEDULED
 }
 
-// over reports whether a node or workflow in that state has ended.
-func over(s heddlev1.State) bool { return s >= heddlev1.State_STATE_SUCCEEDED }
+// hasEnded reports whether a node or workflow in that state has ended.
+func hasEnded(s heddlev1.State) bool { return s >= heddlev1.State_STATE_SUCCEEDED }
 
-// shown is a node's state, running if it is a leased job.
-func (s *workflows) shown(job uid.Job, state heddlev1.State) heddlev1.State {
-	if waits(state) {
+// stateWithLease is a node's state, running if it is a leased job.
+func (s *workflowService) stateWithLease(job uid.Job, state heddlev1.State) heddlev1.State {
+	if mayBeLeased(state) {
 		if _, _, leased := s.scheduler.LeaseOf(job); leased {
 			return heddlev1.State_STATE_RUNNING
 		}
@@ -268,8 +268,8 @@ func (s *workflows) shown(job uid.Job, state heddlev1.State) heddlev1.State {
 	return state
 }
 
-// leaseSum changes when the leases of a workflow do.
-func (s *workflows) leaseSum(id uid.Workflow) (sum uint64) {
+// leaseChecksum changes when the leases of a workflow do.
+func (s *workflowService) leaseChecksum(id uid.Workflow) (sum uint64) {
 	for _, l := range s.scheduler.Leased(id) {
 		sum += l.ID*0x9e3779b97f4a7c15 ^ uint64(l.Job.Node)
 	}

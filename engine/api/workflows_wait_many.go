@@ -19,28 +19,28 @@ type Ends interface {
 	Await(ctx context.Context, runs []uid.Workflow, submitted []time.Time) []*heddlev1.RunEnd
 }
 
-// onTheWay is how long a call is taken to have been under way at most. If it took longer, and
+// maxTransitTime is how long a call is taken to have been under way at most. If it took longer, and
 // the leader has changed meanwhile, its caller waits until the timeout.
-const onTheWay = 100 * time.Millisecond
+const maxTransitTime = 100 * time.Millisecond
 
 // WaitMany answers when one of some runs has ended that were submitted a moment ago.
-func (s *workflows) WaitMany(ctx context.Context, req *connect.Request[heddlev1.WaitManyRequest]) (*connect.Response[heddlev1.WaitManyResponse], error) {
+func (s *workflowService) WaitMany(ctx context.Context, req *connect.Request[heddlev1.WaitManyRequest]) (*connect.Response[heddlev1.WaitManyResponse], error) {
 	m, now := req.Msg, time.Now()
-	timeout, err := patience("timeout", m.GetTimeout(), defaultWait, maxLongPoll)
+	timeout, err := durationOrDefault("timeout", m.GetTimeout(), defaultWait, maxLongPoll)
 	if err != nil {
 		return nil, err
 	}
-	if n := len(m.GetRuns()); n == 0 || n > maxReports {
-		return nil, wire.Invalid("runs", "%d runs are not in 1..%d", n, maxReports)
+	if n := len(m.GetRuns()); n == 0 || n > maxItemsPerCall {
+		return nil, wire.Invalid("runs", "%d runs are not in 1..%d", n, maxItemsPerCall)
 	}
 	runs, submitted := make([]uid.Workflow, len(m.GetRuns())), make([]time.Time, len(m.GetRuns()))
 	for i, r := range m.GetRuns() {
-		job, err := wire.Bytes(r.GetWorkflowId(), 1)
+		job, err := wire.JobFromBytes(r.GetWorkflowId(), 1)
 		if err != nil {
 			return nil, wire.Within(fmt.Sprintf("runs[%d]", i), err)
 		}
 		age := min(max(r.GetAgeUs(), 0), time.Hour.Microseconds())
-		runs[i], submitted[i] = job.Workflow, now.Add(-onTheWay-time.Duration(age)*time.Microsecond)
+		runs[i], submitted[i] = job.Workflow, now.Add(-maxTransitTime-time.Duration(age)*time.Microsecond)
 	}
 	res := &heddlev1.WaitManyResponse{}
 	if _, leading := s.scheduler.Leader(); !leading || s.ends == nil {

@@ -52,7 +52,7 @@ func (f *fake) touched() {
 func waiting(ctx context.Context, f *fake, node dag.ID, timeout time.Duration) <-chan func() (*heddlev1.WaitResponse, error) {
 	out := make(chan func() (*heddlev1.WaitResponse, error), 1)
 	go func() {
-		res, err := f.service().await(ctx, theID, node, timeout)
+		res, err := f.service().awaitNode(ctx, theID, node, timeout)
 		out <- func() (*heddlev1.WaitResponse, error) { return res, err }
 	}()
 	return out
@@ -106,7 +106,7 @@ func TestWaitReadsANodeNotTooOften(t *testing.T) {
 			f.touched()
 		}
 		synctest.Wait()
-		if n, most := f.reads.Load(), int32(time.Second/waitEvery)+2; n > most || n < most/2 {
+		if n, most := f.reads.Load(), int32(time.Second/minWaitReadInterval)+2; n > most || n < most/2 {
 			t.Errorf("read %d times in a second", n)
 		}
 		done.Store(true)
@@ -125,7 +125,7 @@ func TestWaitLooksAgain(t *testing.T) {
 		out := waiting(t.Context(), f, dag.Root, time.Minute)
 		synctest.Wait()
 		done.Store(true)
-		if res, err := (<-out)(); err != nil || !res.GetEnded() || time.Since(began) != lookAgain {
+		if res, err := (<-out)(); err != nil || !res.GetEnded() || time.Since(began) != recheckInterval {
 			t.Errorf("got %v, %v after %v", res, err, time.Since(began))
 		}
 	})
@@ -198,7 +198,7 @@ func TestWatch(t *testing.T) {
 		if len(sent) != 5 {
 			t.Errorf("sent %d states in a second, want 4 and the first", len(sent))
 		}
-		time.Sleep(watchEvery) // the last change
+		time.Sleep(minWatchInterval) // the last change
 		synctest.Wait()
 		n := len(sent)
 		time.Sleep(5 * time.Second)
@@ -210,7 +210,7 @@ func TestWatch(t *testing.T) {
 		f.mu.Lock()
 		f.leases = []fsm.Lease{{Job: uid.Job{Workflow: theID, Node: 1}, ID: 9}}
 		f.mu.Unlock()
-		time.Sleep(leasesEvery + watchEvery)
+		time.Sleep(leaseCheckInterval + minWatchInterval)
 		synctest.Wait()
 		if newest(sent) == nil {
 			t.Error("a start was not told")

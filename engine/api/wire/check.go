@@ -9,8 +9,8 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// define gives the rules' view of a node; number is the one of its container.
-func define(n *model.NewNode, container dag.ID) dag.Def {
+// nodeDef gives the rules' view of a node; number is the one of its container.
+func nodeDef(n *model.NewNode, container dag.ID) dag.Def {
 	d := dag.Def{
 		Name: n.Name, Batch: container, Join: n.Join, Hold: n.Hold, Cleanup: n.Cleanup,
 		Parents: n.Parents, Children: n.Children,
@@ -23,39 +23,39 @@ func define(n *model.NewNode, container dag.ID) dag.Def {
 	return d
 }
 
-// graphBounds are the limits of the rules: nodes are counted here already.
-func graphBounds() dag.Limits {
-	return dag.Limits{Nodes: math.MaxInt32, NameBytes: maxText}
+// graphLimits are the limits of the rules: nodes are counted here already.
+func graphLimits() dag.Limits {
+	return dag.Limits{Nodes: math.MaxInt32, NameBytes: maxTextBytes}
 }
 
-// check asks the rules whether a new graph is sound.
-func check(root model.NewBatch, nodes []model.NewNode, edges []dag.Edge) error {
+// validateGraph asks the rules whether a new graph is sound.
+func validateGraph(root model.NewBatch, nodes []model.NewNode, edges []dag.Edge) error {
 	g := dag.Graph{
 		Nodes: make([]dag.Def, len(nodes)), Edges: edges,
 		Tolerance: root.Tolerance, Open: root.Open,
 	}
 	for i := range nodes {
-		g.Nodes[i] = define(&nodes[i], nodes[i].Container)
+		g.Nodes[i] = nodeDef(&nodes[i], nodes[i].Container)
 	}
-	return unsound(g.Validate(graphBounds()))
+	return graphError(g.Validate(graphLimits()))
 }
 
-// anyNumber stands for the first number that new nodes will take: above all
+// firstAppendedNumber stands for the first number that new nodes will take: above all
 // numbers of nodes that exist.
-const anyNumber = 1 << 30
+const firstAppendedNumber = 1 << 30
 
-// checkGrown asks the rules whether the new part of a graph is sound by itself.
-func checkGrown(nodes []model.NewNode, edges []dag.Edge) error {
+// validateAppendedGraph asks the rules whether the new part of a graph is sound by itself.
+func validateAppendedGraph(nodes []model.NewNode, edges []dag.Edge) error {
 	g := dag.Graph{Nodes: make([]dag.Def, len(nodes)), Edges: edges}
 	for i := range nodes {
-		g.Nodes[i] = define(&nodes[i], nodes[i].Container)
+		g.Nodes[i] = nodeDef(&nodes[i], nodes[i].Container)
 	}
-	_, _, err := g.Grow(dag.Into{Batch: dag.Root, First: anyNumber}, graphBounds())
-	return unsound(err)
+	_, _, err := g.Grow(dag.Into{Batch: dag.Root, First: firstAppendedNumber}, graphLimits())
+	return graphError(err)
 }
 
-// unsound words what the rules refuse.
-func unsound(err error) error {
+// graphError words what the rules refuse.
+func graphError(err error) error {
 	if err == nil {
 		return nil
 	}

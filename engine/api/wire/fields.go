@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// text checks a string that Postgres keeps: no NUL, valid UTF-8, not too long.
-func text(field, s string, limit int) error {
+// checkText checks a string that Postgres keeps: no NUL, valid UTF-8, not too long.
+func checkText(field, s string, limit int) error {
 	if len(s) > limit {
 		return invalid(field, "%d bytes are over the limit of %d", len(s), limit)
 	}
@@ -24,20 +24,20 @@ func text(field, s string, limit int) error {
 	return nil
 }
 
-// needed is text that may not be empty.
-func needed(field, s string, limit int) error {
+// checkRequiredText is text that may not be empty.
+func checkRequiredText(field, s string, limit int) error {
 	if s == "" {
 		return invalid(field, "is empty")
 	}
-	return text(field, s, limit)
+	return checkText(field, s, limit)
 }
 
-// name checks the name of a node or workflow.
-func name(field, s string) error {
+// checkName checks the name of a node or workflow.
+func checkName(field, s string) error {
 	if strings.IndexByte(s, '/') >= 0 {
 		return invalid(field, "%q contains a slash, which separates the names of a path", s)
 	}
-	return text(field, s, maxText)
+	return checkText(field, s, maxTextBytes)
 }
 
 // Invalid makes a FieldError.
@@ -47,16 +47,16 @@ func Invalid(field, format string, args ...any) error { return invalid(field, fo
 func Between(field string, v, low, high int32) error { return between(field, v, low, high) }
 
 // Text checks a string that is needed and of at most 200 bytes.
-func Text(field, s string) error { return needed(field, s, maxText) }
+func Text(field, s string) error { return checkRequiredText(field, s, maxTextBytes) }
 
 // Path checks a path of names.
-func Path(field, s string) error { return text(field, s, 16*(maxText+1)) }
+func Path(field, s string) error { return checkText(field, s, 16*(maxTextBytes+1)) }
 
 // Note checks free text of an operator.
-func Note(field, s string) error { return text(field, s, maxHeader) }
+func Note(field, s string) error { return checkText(field, s, maxHeaderValueBytes) }
 
 // Key checks a key that may be empty.
-func Key(field, s string) error { return text(field, s, maxText) }
+func Key(field, s string) error { return checkText(field, s, maxTextBytes) }
 
 // Moment checks a time; unset gives the zero time.
 func Moment(field string, ts *timestamppb.Timestamp) (time.Time, error) { return moment(field, ts) }
@@ -93,8 +93,8 @@ func moment(field string, ts *timestamppb.Timestamp) (time.Time, error) {
 	return ts.AsTime(), nil
 }
 
-// fraction checks a number between 0 and limit.
-func fraction(field string, v, limit float64) error {
+// checkFloatRange checks a number between 0 and limit.
+func checkFloatRange(field string, v, limit float64) error {
 	if math.IsNaN(v) || v < 0 || v > limit {
 		return invalid(field, "%v is not in 0..%v", v, limit)
 	}
@@ -109,9 +109,9 @@ func between(field string, v, low, high int32) error {
 	return nil
 }
 
-// keep makes a text of any origin fit to be kept: valid UTF-8, no NUL, at most
+// sanitizeText makes a text of any origin fit to be kept: valid UTF-8, no NUL, at most
 // limit bytes.
-func keep(s string, limit int) string {
+func sanitizeText(s string, limit int) string {
 	if len(s) > limit {
 		cut := limit
 		for cut > 0 && !utf8.RuneStart(s[cut]) {

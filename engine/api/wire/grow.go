@@ -18,13 +18,13 @@ func (l Limits) Append(g *heddlev1.Graph, existing func(path string) (dag.ID, er
 	if len(g.GetNodes()) == 0 {
 		return nil, invalid("nodes", "is empty")
 	}
-	nodes, s, err := l.nodes(g, new(defaults), true)
+	nodes, s, err := l.convertNodes(g, new(jobDefaults), true)
 	if err != nil {
 		return nil, err
 	}
 	edges := make([]dag.Edge, 0, len(g.GetEdges()))
 	for i, e := range g.GetEdges() {
-		x, err := s.grownEdge(e)
+		x, err := s.convertAppendedEdge(e)
 		if err != nil {
 			return nil, withinItem("edges", i, err)
 		}
@@ -32,11 +32,11 @@ func (l Limits) Append(g *heddlev1.Graph, existing func(path string) (dag.ID, er
 	}
 	for i, spec := range g.GetNodes() {
 		for j, p := range spec.GetAfter() {
-			x, err := after(p, s, existing)
+			x, err := convertParentRef(p, s, existing)
 			if err != nil {
 				return nil, withinItem("nodes", i, withinItem("after", j, err))
 			}
-			edges = append(edges, dag.Edge{Parent: -x.Parent, Child: dag.ID(-s.number[i+1]), On: x.On})
+			edges = append(edges, dag.Edge{Parent: -x.Parent, Child: dag.ID(-s.numberOf[i+1]), On: x.On})
 		}
 	}
 	for _, x := range edges {
@@ -45,24 +45,24 @@ func (l Limits) Append(g *heddlev1.Graph, existing func(path string) (dag.ID, er
 			nodes[-x.Parent-1].Children++
 		}
 	}
-	if err := checkGrown(nodes, edges); err != nil {
+	if err := validateAppendedGraph(nodes, edges); err != nil {
 		return nil, err
 	}
 	return &model.Chunk{Nodes: nodes, Edges: edges}, nil
 }
 
-// grownEdge converts an edge into a new node.
-func (s *shape) grownEdge(e *heddlev1.Edge) (dag.Edge, error) {
+// convertAppendedEdge converts an edge into a new node.
+func (s *graphOrder) convertAppendedEdge(e *heddlev1.Edge) (dag.Edge, error) {
 	if c := e.GetChild(); c >= 0 {
-		return dag.Edge{}, invalid("child", "%d is not new: edges lead into new nodes only (-1 to -%d)", c, len(s.order))
+		return dag.Edge{}, invalid("child", "%d is not new: edges lead into new nodes only (-1 to -%d)", c, len(s.depthFirst))
 	}
-	x, err := edge(e, -int32(len(s.order)), maxNumber)
+	x, err := convertEdge(e, -int32(len(s.depthFirst)), maxNodeNumber)
 	if err != nil {
 		return x, err
 	}
-	x.Child = dag.ID(-s.number[-x.Child])
+	x.Child = dag.ID(-s.numberOf[-x.Child])
 	if x.Parent < 0 {
-		x.Parent = dag.ID(-s.number[-x.Parent])
+		x.Parent = dag.ID(-s.numberOf[-x.Parent])
 	}
 	return x, nil
 }

@@ -20,7 +20,7 @@ func WorkflowID(field, s string) (uid.Workflow, error) {
 			return uid.Workflow(id), nil
 		}
 	}
-	return uid.Workflow{}, invalid(field, "%q is not a workflow id, which is a UUID", clip(s))
+	return uid.Workflow{}, invalid(field, "%q is not a workflow id, which is a UUID", clipForError(s))
 }
 
 // NewID checks the id of a workflow to be written: a UUIDv7. Empty: a new one.
@@ -47,20 +47,20 @@ func JobID(field, s string) (uid.Job, error) {
 	text, number, slash := strings.Cut(s, "/")
 	id, err := WorkflowID(field, text)
 	if err != nil {
-		return uid.Job{}, invalid(field, "%q is not a job id, which has the form <workflow id>/<node>", clip(s))
+		return uid.Job{}, invalid(field, "%q is not a job id, which has the form <workflow id>/<node>", clipForError(s))
 	}
 	if !slash {
 		return uid.Job{Workflow: id, Node: 1}, nil
 	}
 	n, err := strconv.ParseInt(number, 10, 32)
 	if err != nil || n < 1 {
-		return uid.Job{}, invalid(field, "%q is not a job id, which has the form <workflow id>/<node>", clip(s))
+		return uid.Job{}, invalid(field, "%q is not a job id, which has the form <workflow id>/<node>", clipForError(s))
 	}
 	return uid.Job{Workflow: id, Node: int32(n)}, nil
 }
 
-// Bytes gives the job named by the 16 bytes of a workflow id and a number.
-func Bytes(id []byte, node int32) (uid.Job, error) {
+// JobFromBytes gives the job named by the 16 bytes of a workflow id and a number.
+func JobFromBytes(id []byte, node int32) (uid.Job, error) {
 	if len(id) != len(uid.Workflow{}) {
 		return uid.Job{}, invalid("workflow_id", "has %d bytes, but an id has 16", len(id))
 	}
@@ -78,10 +78,10 @@ func Node(field string, n int32) (dag.ID, error) {
 	return dag.ID(n), nil
 }
 
-// clip bounds a value that is repeated in an error.
-func clip(s string) string {
-	if len(s) > maxText {
-		return keep(s, maxText) + "..."
+// clipForError bounds a value that is repeated in an error.
+func clipForError(s string) string {
+	if len(s) > maxTextBytes {
+		return sanitizeText(s, maxTextBytes) + "..."
 	}
 	return s
 }

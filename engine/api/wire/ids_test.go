@@ -62,12 +62,12 @@ func TestReport(t *testing.T) {
 func TestReportMendsErrors(t *testing.T) {
 	r, err := DefaultLimits().Report(&heddlev1.AttemptReport{
 		WorkflowId: make([]byte, 16), Node: 1, Ending: heddlev1.Ending_ENDING_FAILED,
-		Error: "a\x00b" + strings.Repeat("é", maxError),
+		Error: "a\x00b" + strings.Repeat("é", maxErrorBytes),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.HasPrefix(r.Error, "a\uFFFDbé") || len(r.Error) > maxError+2 || !strings.HasSuffix(r.Error, "é") {
+	if !strings.HasPrefix(r.Error, "a\uFFFDbé") || len(r.Error) > maxErrorBytes+2 || !strings.HasSuffix(r.Error, "é") {
 		t.Fatalf("got %d bytes", len(r.Error))
 	}
 }

@@ -16,41 +16,41 @@ import (
 	"github.com/heddle-io/heddle/internal/retry"
 )
 
-// encoding of options is deterministic: the digest of a repeated submission
+// optionsEncoding of options is deterministic: the digest of a repeated submission
 // must be that of the first.
-var encoding = proto.MarshalOptions{Deterministic: true}
+var optionsEncoding = proto.MarshalOptions{Deterministic: true}
 
-// defaults are what a submission hands down to its jobs.
-type defaults struct {
-	headers map[string]string
-	encoded []byte // JobOptions with only the headers; nil: none
-	runAt   time.Time
+// jobDefaults are what a submission hands down to its jobs.
+type jobDefaults struct {
+	headers        map[string]string
+	encodedOptions []byte // JobOptions with only the headers; nil: none
+	runAt          time.Time
 }
 
-// newDefaults checks and encodes the headers of a submission.
-func newDefaults(headers map[string]string) (defaults, error) {
+// newJobDefaults checks and encodes the headers of a submission.
+func newJobDefaults(headers map[string]string) (jobDefaults, error) {
 	if len(headers) == 0 {
-		return defaults{}, nil
+		return jobDefaults{}, nil
 	}
 	if err := checkHeaders(headers); err != nil {
-		return defaults{}, err
+		return jobDefaults{}, err
 	}
-	encoded, err := encoding.Marshal(&heddlev1.JobOptions{Headers: headers})
+	encoded, err := optionsEncoding.Marshal(&heddlev1.JobOptions{Headers: headers})
 	if err != nil {
-		return defaults{}, caused("headers", err)
+		return jobDefaults{}, wrapAsFieldError("headers", err)
 	}
-	return defaults{headers: headers, encoded: encoded}, nil
+	return jobDefaults{headers: headers, encodedOptions: encoded}, nil
 }
 
-// job converts a job's description. It may change the options in spec.
-func (l Limits) job(spec *heddlev1.JobSpec, d *defaults, out *model.Job) error {
+// convertJob converts a job's description. It may change the options in spec.
+func (l Limits) convertJob(spec *heddlev1.JobSpec, d *jobDefaults, out *model.Job) error {
 	if err := known(spec); err != nil {
 		return err
 	}
-	if err := needed("kind", spec.GetKind(), maxText); err != nil {
+	if err := checkRequiredText("kind", spec.GetKind(), maxTextBytes); err != nil {
 		return err
 	}
-	if err := text("queue", spec.GetQueue(), maxText); err != nil {
+	if err := checkText("queue", spec.GetQueue(), maxTextBytes); err != nil {
 		return err
 	}
 	if spec.GetQueue() == model.WaitQueue {
@@ -59,7 +59,7 @@ func (l Limits) job(spec *heddlev1.JobSpec, d *defaults, out *model.Job) error {
 	if err := between("priority", spec.GetPriority(), 0, 4); err != nil {
 		return err
 	}
-	key, err := rowKey(spec)
+	key, err := packKey(spec)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (l Limits) job(spec *heddlev1.JobSpec, d *defaults, out *model.Job) error {
 	*out = model.Job{
 		Kind: spec.GetKind(), Queue: spec.GetQueue(), Key: key,
 		Priority: int16(spec.GetPriority()), RunAt: at, Args: args,
-		MaxAttempts: retry.DefaultAttempts, Opts: d.encoded,
+		MaxAttempts: retry.DefaultAttempts, Opts: d.encodedOptions,
 	}
 	if out.Queue == "" {
 		out.Queue = defaultQueue
@@ -85,12 +85,12 @@ func (l Limits) job(spec *heddlev1.JobSpec, d *defaults, out *model.Job) error {
 	if spec.Options == nil {
 		return nil
 	}
-	return Within("options", options(spec.Options, d, out))
+	return Within("options", convertOptions(spec.Options, d, out))
 }
 
-// rowKey packs the key of a job with its tenant and resources.
-func rowKey(spec *heddlev1.JobSpec) (string, error) {
-	if err := text("key", spec.GetKey(), maxText); err != nil {
+// packKey packs the key of a job with its tenant and resources.
+func packKey(spec *heddlev1.JobSpec) (string, error) {
+	if err := checkText("key", spec.GetKey(), maxTextBytes); err != nil {
 		return "", err
 	}
 	lane := resource.Lane{Key: spec.GetKey(), Tenant: spec.GetTenant(), Uses: spec.GetUses()}
@@ -103,31 +103,31 @@ func rowKey(spec *heddlev1.JobSpec) (string, error) {
 
 // args picks the arguments of a job and checks their size.
 func (l Limits) args(spec *heddlev1.JobSpec) ([]byte, error) {
-	return l.either("args", spec.GetArgs(), spec.GetArgsJson())
+	return l.bytesOrJSON("args", spec.GetArgs(), spec.GetArgsJson())
 }
 
-// either gives what one of two fields holds: name, bytes as they are, and
+// bytesOrJSON gives what one of two fields holds: name, bytes as they are, and
 // name_json, JSON as text.
-func (l Limits) either(name string, raw []byte, text string) ([]byte, error) {
+func (l Limits) bytesOrJSON(name string, raw []byte, text string) ([]byte, error) {
 	if text == "" {
-		return raw, l.body(name, len(raw))
+		return raw, l.checkBodySize(name, len(raw))
 	}
 	field := name + "_json"
 	if len(raw) > 0 {
 		return nil, invalid(field, "is set, but so is %s; set only one of them", name)
 	}
-	if err := l.body(field, len(text)); err != nil {
+	if err := l.checkBodySize(field, len(text)); err != nil {
 		return nil, err
 	}
 	body := []byte(text)
 	if !json.Valid(body) {
-		return nil, invalid(field, "%q is not JSON", clip(text))
+		return nil, invalid(field, "%q is not JSON", clipForError(text))
 	}
 	return body, nil
 }
 
-// body checks the size of arguments or a result.
-func (l Limits) body(field string, size int) error {
+// checkBodySize checks the size of arguments or a result.
+func (l Limits) checkBodySize(field string, size int) error {
 	if size > l.MaxBody {
 		return invalid(field, "%d bytes are over the limit of %d", size, l.MaxBody)
 	}
@@ -137,21 +137,23 @@ func (l Limits) body(field string, size int) error {
 // Result picks the result of a job, given as bytes or as JSON text, and checks
 // its size.
 func (l Limits) Result(result []byte, text string) ([]byte, error) {
-	return l.either("result", result, text)
+	return l.bytesOrJSON("result", result, text)
 }
 
 // Args picks the arguments of a job, given as bytes or as JSON text, and checks their size.
-func (l Limits) Args(args []byte, text string) ([]byte, error) { return l.either("args", args, text) }
+func (l Limits) Args(args []byte, text string) ([]byte, error) {
+	return l.bytesOrJSON("args", args, text)
+}
 
 // Value picks what is sent with a signal, given as bytes or as JSON text, and checks its
 // size.
 func (l Limits) Value(value []byte, text string) ([]byte, error) {
-	return l.either("value", value, text)
+	return l.bytesOrJSON("value", value, text)
 }
 
-// options checks a job's options, merges the headers of the submission into
+// convertOptions checks a job's options, merges the headers of the submission into
 // them, and encodes them unless they are empty.
-func options(o *heddlev1.JobOptions, d *defaults, out *model.Job) error {
+func convertOptions(o *heddlev1.JobOptions, d *jobDefaults, out *model.Job) error {
 	if err := known(o); err != nil {
 		return err
 	}
@@ -189,7 +191,7 @@ func options(o *heddlev1.JobOptions, d *defaults, out *model.Job) error {
 	if err := checkTags(o.GetTags()); err != nil {
 		return err
 	}
-	return encode(o, d, out)
+	return encodeOptions(o, d, out)
 }
 
 // checkTags checks the tags of a submission or job.
@@ -198,15 +200,15 @@ func checkTags(tags []string) error {
 		return invalid("tags", "%d tags are over the limit of %d", len(tags), maxTags)
 	}
 	for i, tag := range tags {
-		if err := needed(fmt.Sprintf("tags[%d]", i), tag, maxText); err != nil {
+		if err := checkRequiredText(fmt.Sprintf("tags[%d]", i), tag, maxTextBytes); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// encode writes the merged options into out.
-func encode(o *heddlev1.JobOptions, d *defaults, out *model.Job) error {
+// encodeOptions writes the merged options into out.
+func encodeOptions(o *heddlev1.JobOptions, d *jobDefaults, out *model.Job) error {
 	if len(o.GetHeaders()) == 0 {
 		o.Headers = d.headers
 	} else if len(d.headers) > 0 {
@@ -214,7 +216,7 @@ func encode(o *heddlev1.JobOptions, d *defaults, out *model.Job) error {
 		maps.Copy(merged, o.Headers)
 		o.Headers = merged
 	}
-	encoded, err := encoding.Marshal(o)
+	encoded, err := optionsEncoding.Marshal(o)
 	if err != nil {
 		return invalid("", "cannot be encoded: %v", err)
 	}
@@ -234,10 +236,10 @@ func checkHeaders(headers map[string]string) error {
 		if key == "" {
 			return invalid("headers", "the name of one of them is empty")
 		}
-		if err := text("headers", key, maxText); err != nil {
+		if err := checkText("headers", key, maxTextBytes); err != nil {
 			return err
 		}
-		if err := text(fmt.Sprintf("headers[%q]", key), headers[key], maxHeader); err != nil {
+		if err := checkText(fmt.Sprintf("headers[%q]", key), headers[key], maxHeaderValueBytes); err != nil {
 			return err
 		}
 	}

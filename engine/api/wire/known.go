@@ -11,5 +11,5 @@ func known(m proto.Message) error {
 	return nil
 }
 
-// Known refuses a message with fields of a newer version.
-func Known(m proto.Message) error { return known(m) }
+// CheckKnownFields refuses a message with fields of a newer version.
+func CheckKnownFields(m proto.Message) error { return known(m) }

@@ -8,13 +8,13 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// node converts one node but for its container and its edges. job is where a
+// convertNode converts one node but for its container and its edges. job is where a
 // job is put, so that many nodes can share one allocation.
-func (l Limits) node(spec *heddlev1.NodeSpec, d *defaults, job *model.Job, out *model.NewNode) error {
+func (l Limits) convertNode(spec *heddlev1.NodeSpec, d *jobDefaults, job *model.Job, out *model.NewNode) error {
 	if err := known(spec); err != nil {
 		return err
 	}
-	if err := name("name", spec.GetName()); err != nil {
+	if err := checkName("name", spec.GetName()); err != nil {
 		return err
 	}
 	if spec.GetJoin() < 0 {
@@ -24,30 +24,30 @@ func (l Limits) node(spec *heddlev1.NodeSpec, d *defaults, job *model.Job, out *
 	switch work := spec.GetNode().(type) {
 	case *heddlev1.NodeSpec_Job:
 		out.Job = job
-		return Within("job", l.job(work.Job, d, job))
+		return Within("job", l.convertJob(work.Job, d, job))
 	case *heddlev1.NodeSpec_Flow:
 		out.Job = job
-		return Within("flow", l.flow(work.Flow, d, job))
+		return Within("flow", l.convertFlow(work.Flow, d, job))
 	case *heddlev1.NodeSpec_Batch:
-		b, err := batch(work.Batch)
+		b, err := convertBatch(work.Batch)
 		out.Batch = &b
 		return Within("batch", err)
 	case *heddlev1.NodeSpec_Wait:
 		out.Job = job
-		return Within("wait", wait(work.Wait, d, job))
+		return Within("wait", convertWait(work.Wait, d, job))
 	}
 	return invalid("", "has no job, flow, batch or wait; set one of them")
 }
 
-// batch converts the options of a batch.
-func batch(spec *heddlev1.BatchSpec) (model.NewBatch, error) {
+// convertBatch converts the options of a batch.
+func convertBatch(spec *heddlev1.BatchSpec) (model.NewBatch, error) {
 	if err := known(spec); err != nil {
 		return model.NewBatch{}, err
 	}
 	if spec.GetToleranceCount() < 0 {
 		return model.NewBatch{}, invalid("tolerance_count", "%d is negative", spec.GetToleranceCount())
 	}
-	if err := fraction("tolerance_percent", spec.GetTolerancePercent(), 100); err != nil {
+	if err := checkFloatRange("tolerance_percent", spec.GetTolerancePercent(), 100); err != nil {
 		return model.NewBatch{}, err
 	}
 	if spec.GetToleranceCount() > 0 && spec.GetTolerancePercent() > 0 {
@@ -64,8 +64,8 @@ func batch(spec *heddlev1.BatchSpec) (model.NewBatch, error) {
 	}, nil
 }
 
-// conditions adds up the outcomes that fire an edge; none: succeeded.
-func conditions(on []heddlev1.Outcome) (dag.Outcome, error) {
+// convertOutcomes adds up the outcomes that fire an edge; none: succeeded.
+func convertOutcomes(on []heddlev1.Outcome) (dag.Outcome, error) {
 	var set dag.Outcome
 	for _, o := range on {
 		switch o {
@@ -82,13 +82,13 @@ func conditions(on []heddlev1.Outcome) (dag.Outcome, error) {
 	return set, nil
 }
 
-// edge converts an edge by numbers between low and high; 0 is no end of one.
-func edge(e *heddlev1.Edge, low, high int32) (dag.Edge, error) {
+// convertEdge converts an edge by numbers between low and high; 0 is no end of one.
+func convertEdge(e *heddlev1.Edge, low, high int32) (dag.Edge, error) {
 	if p := e.GetParent(); p < low || p > high || p == 0 {
-		return dag.Edge{}, invalid("parent", "%d is not a node of the graph%s", p, span(low, high))
+		return dag.Edge{}, invalid("parent", "%d is not a node of the graph%s", p, describeRange(low, high))
 	}
 	if c := e.GetChild(); c < low || c > high || c == 0 {
-		return dag.Edge{}, invalid("child", "%d is not a node of the graph%s", c, span(low, high))
+		return dag.Edge{}, invalid("child", "%d is not a node of the graph%s", c, describeRange(low, high))
 	}
 	if e.GetOn() > uint32(dag.Always) {
 		return dag.Edge{}, invalid("on", "%d is not in 1..%d", e.GetOn(), dag.Always)
@@ -100,8 +100,8 @@ func edge(e *heddlev1.Edge, low, high int32) (dag.Edge, error) {
 	return dag.Edge{Parent: dag.ID(e.GetParent()), Child: dag.ID(e.GetChild()), On: on}, nil
 }
 
-// span words the numbers that an edge may name.
-func span(low, high int32) string {
+// describeRange words the numbers that an edge may name.
+func describeRange(low, high int32) string {
 	switch {
 	case low > high || high == 0:
 		return ", which has none"

@@ -26,12 +26,12 @@ var endings = map[heddlev1.Ending]model.Ending{
 // a report of a success may have a result or a graph. What is wrong with the graph
 // itself is noted in the report.
 func (l Limits) Report(r *heddlev1.AttemptReport) (model.Report, error) {
-	return l.ReportIn(r, nil)
+	return l.ReportWithPaths(r, nil)
 }
 
-// ReportIn is Report for graphs that may name nodes of their workflow by path. existing finds those.
-func (l Limits) ReportIn(r *heddlev1.AttemptReport, existing func(id uid.Workflow, path string) (dag.ID, error)) (model.Report, error) {
-	job, err := Bytes(r.GetWorkflowId(), r.GetNode())
+// ReportWithPaths is Report for graphs that may name nodes of their workflow by path. existing finds those.
+func (l Limits) ReportWithPaths(r *heddlev1.AttemptReport, existing func(id uid.Workflow, path string) (dag.ID, error)) (model.Report, error) {
+	job, err := JobFromBytes(r.GetWorkflowId(), r.GetNode())
 	if err != nil {
 		return model.Report{}, err
 	}
@@ -43,7 +43,7 @@ func (l Limits) ReportIn(r *heddlev1.AttemptReport, existing func(id uid.Workflo
 	if err != nil {
 		return model.Report{}, err
 	}
-	if err := l.body("result", len(r.GetResult())); err != nil {
+	if err := l.checkBodySize("result", len(r.GetResult())); err != nil {
 		return model.Report{}, err
 	}
 	if ending != model.EndSucceeded {
@@ -82,7 +82,7 @@ func (l Limits) ReportIn(r *heddlev1.AttemptReport, existing func(id uid.Workflo
 		out.After = &d
 	}
 	if r.GetError() != "" {
-		out.Error = keep(r.GetError(), maxError)
+		out.Error = sanitizeText(r.GetError(), maxErrorBytes)
 	}
 	if r.GetRound() != nil {
 		if r.GetThen() != nil {

@@ -13,9 +13,9 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// flow converts the description of a flow.
-func (l Limits) flow(spec *heddlev1.JobSpec, d *defaults, out *model.Job) error {
-	if err := needed("kind", spec.GetKind(), maxText-len(flow.Prefix)); err != nil {
+// convertFlow converts the description of a flow.
+func (l Limits) convertFlow(spec *heddlev1.JobSpec, d *jobDefaults, out *model.Job) error {
+	if err := checkRequiredText("kind", spec.GetKind(), maxTextBytes-len(flow.Prefix)); err != nil {
 		return err
 	}
 	if strings.HasPrefix(spec.GetKind(), flow.Prefix) {
@@ -24,7 +24,7 @@ func (l Limits) flow(spec *heddlev1.JobSpec, d *defaults, out *model.Job) error 
 	if len(spec.GetUses()) > 0 {
 		return invalid("uses", "%q is set, but a flow holds nothing while it waits; give it to the jobs that the flow starts", spec.GetUses())
 	}
-	if err := l.job(spec, d, out); err != nil {
+	if err := l.convertJob(spec, d, out); err != nil {
 		return err
 	}
 	out.Kind, out.Flow = flow.Prefix+out.Kind, true
@@ -40,12 +40,12 @@ func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
 		Writes: r.GetWrites(), Replies: r.GetReplies(), Published: r.Published, Unreached: r.GetUnreached(),
 		Stopping: r.GetStopping(), Awaited: r.GetAwaited(), ContinueArgs: r.Again, Undos: r.GetUndos(), Undoing: r.GetUndoing(), Size: proto.Size(r),
 	}
-	if err := listsOfRound(r); err != nil {
+	if err := checkRoundLists(r); err != nil {
 		return nil, err
 	}
 	calls := make(map[int32]*heddlev1.Call, len(r.GetCalls()))
 	for i, c := range r.GetCalls() {
-		call, err := l.call(c)
+		call, err := l.convertCall(c)
 		if err == nil && calls[c.GetPlace()] != nil {
 			err = invalid("place", "%d is there twice", c.GetPlace())
 		}
@@ -56,7 +56,7 @@ func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
 	}
 	opened := map[int32]bool{}
 	for i, n := range r.GetNodes() {
-		add, err := l.callNodes(n, calls[n.GetPlace()], opened[n.GetPlace()])
+		add, err := l.convertCallNodes(n, calls[n.GetPlace()], opened[n.GetPlace()])
 		if err != nil {
 			return nil, withinItem("nodes", i, err)
 		}
@@ -66,28 +66,28 @@ func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
 		out.Abandoned = append(out.Abandoned, dag.ID(node))
 	}
 	for i, reply := range r.GetReplies() {
-		if err := l.reply(reply); err != nil {
+		if err := l.checkReply(reply); err != nil {
 			return nil, withinItem("replies", i, err)
 		}
 	}
-	if err := awaited(r.GetAwaited(), opened); err != nil {
+	if err := checkAwaited(r.GetAwaited(), opened); err != nil {
 		return nil, Within("awaited", err)
 	}
-	if err := l.body("published", len(r.Published)); err != nil {
+	if err := l.checkBodySize("published", len(r.Published)); err != nil {
 		return nil, err
 	}
 	if spec := r.GetAgainWith(); spec != nil {
 		out.ContinueOptions = &model.Job{}
-		if err := l.flow(spec, &defaults{}, out.ContinueOptions); err != nil {
+		if err := l.convertFlow(spec, &jobDefaults{}, out.ContinueOptions); err != nil {
 			return nil, Within("again_with", err)
 		}
 		out.ContinueOptions.Queue = spec.GetQueue()
 	}
-	return out, l.body("again", len(r.Again))
+	return out, l.checkBodySize("again", len(r.Again))
 }
 
-// listsOfRound bounds the lists that the engine stores or walks as they are.
-func listsOfRound(r *heddlev1.Round) error {
+// checkRoundLists bounds the lists that the engine stores or walks as they are.
+func checkRoundLists(r *heddlev1.Round) error {
 	for _, list := range []struct {
 		field        string
 		length, most int
@@ -110,7 +110,7 @@ func listsOfRound(r *heddlev1.Round) error {
 // maxCalls is how many calls a flow may have, with those of its undo functions and the one that begins the undoing.
 const maxCalls = 2*flow.Calls + 1
 
-func (l Limits) call(c *heddlev1.Call) (model.Call, error) {
+func (l Limits) convertCall(c *heddlev1.Call) (model.Call, error) {
 	if err := l.checkCall(c); err != nil {
 		return model.Call{}, err
 	}
@@ -128,16 +128,16 @@ func (l Limits) checkCall(c *heddlev1.Call) error {
 	if err := between("place", c.GetPlace(), 0, maxCalls-1); err != nil {
 		return err
 	}
-	if err := needed("name", c.GetName(), maxText); err != nil {
+	if err := checkRequiredText("name", c.GetName(), maxTextBytes); err != nil {
 		return err
 	}
 	if _, known := heddlev1.CallType_name[int32(c.GetType())]; !known || c.GetType() == 0 {
 		return invalid("type", "%d is unknown", c.GetType())
 	}
-	if err := text("kind", c.GetKind(), maxText); err != nil {
+	if err := checkText("kind", c.GetKind(), maxTextBytes); err != nil {
 		return err
 	}
-	if err := text("error", c.GetError(), maxError); err != nil {
+	if err := checkText("error", c.GetError(), maxErrorBytes); err != nil {
 		return err
 	}
 	if n := len(c.GetEvents()); n > flow.Events {
@@ -151,11 +151,11 @@ func (l Limits) checkCall(c *heddlev1.Call) error {
 	if len(c.GetArgs())+len(c.GetMembers()) > 0 || c.GetCounts() != nil || c.GetMayHaveRun() {
 		return invalid("", "has args, members, counts or may_have_run, which the engine takes from the call's node; leave them out")
 	}
-	return l.body("result", len(c.GetResult()))
+	return l.checkBodySize("result", len(c.GetResult()))
 }
 
-// callNodes converts nodes for a call. opened: this round has brought the call's own node before.
-func (l Limits) callNodes(n *heddlev1.CallNodes, c *heddlev1.Call, opened bool) (model.CallNodes, error) {
+// convertCallNodes converts nodes for a call. opened: this round has brought the call's own node before.
+func (l Limits) convertCallNodes(n *heddlev1.CallNodes, c *heddlev1.Call, opened bool) (model.CallNodes, error) {
 	out := model.CallNodes{Place: n.GetPlace(), Into: -1}
 	switch {
 	case !flow.HasNode(c.GetType()):
@@ -191,23 +191,23 @@ func (l Limits) callNodes(n *heddlev1.CallNodes, c *heddlev1.Call, opened bool) 
 	return out, nil
 }
 
-func (l Limits) reply(r *heddlev1.Reply) error {
+func (l Limits) checkReply(r *heddlev1.Reply) error {
 	if len(r.GetValue()) > 0 && r.GetError() != "" {
 		return invalid("error", "is set, but so is the value; set only one of them")
 	}
-	if err := text("error", r.GetError(), maxError); err != nil {
+	if err := checkText("error", r.GetError(), maxErrorBytes); err != nil {
 		return err
 	}
-	return l.body("value", len(r.GetValue()))
+	return l.checkBodySize("value", len(r.GetValue()))
 }
 
-// awaited checks what a flow waits for. opened are the places of the calls that get their nodes now.
-func awaited(a *heddlev1.Awaited, opened map[int32]bool) error {
+// checkAwaited checks what a flow waits for. opened are the places of the calls that get their nodes now.
+func checkAwaited(a *heddlev1.Awaited, opened map[int32]bool) error {
 	if n := len(a.GetNodes()) + len(a.GetPlaces()) + len(a.GetSignals()); n > flow.Events {
 		return invalid("", "%d events are over the limit of %d", n, flow.Events)
 	}
 	for i, signal := range a.GetSignals() {
-		if err := needed(fmt.Sprintf("signals[%d]", i), signal, maxText); err != nil {
+		if err := checkRequiredText(fmt.Sprintf("signals[%d]", i), signal, maxTextBytes); err != nil {
 			return err
 		}
 	}

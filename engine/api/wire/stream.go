@@ -12,72 +12,72 @@ import (
 // only counters and the batches that enclose the present place, and is for one
 // goroutine.
 type SubmissionDecoder struct {
-	limits  Limits
-	d       defaults
-	nesting nesting
-	nodes   int
-	edges   int
+	limits      Limits
+	defaults    jobDefaults
+	openBatches openBatches
+	nodeCount   int
+	edgeCount   int
 }
 
 // DecodeSubmission begins with the header, which holds no work.
 func (l Limits) DecodeSubmission(header *heddlev1.Submission) (*SubmissionDecoder, model.Submission, error) {
-	sub, d, err := l.header(header)
+	sub, d, err := l.convertHeader(header)
 	if err != nil {
 		return nil, sub, err
 	}
 	if header.GetWork() != nil {
 		return nil, sub, invalid("", "has a job or a graph; in a stream, send the graph in the chunks that follow")
 	}
-	return &SubmissionDecoder{limits: l, d: d}, sub, nil
+	return &SubmissionDecoder{limits: l, defaults: d}, sub, nil
 }
 
 // Nodes is the number of nodes so far.
-func (s *SubmissionDecoder) Nodes() int { return s.nodes }
+func (d *SubmissionDecoder) Nodes() int { return d.nodeCount }
 
 // Chunk converts the next part. Errors count nodes and edges over the whole
 // stream.
-func (s *SubmissionDecoder) Chunk(g *heddlev1.Graph) (*model.Chunk, error) {
-	nodes, err := s.addNodes(g.GetNodes())
+func (d *SubmissionDecoder) Chunk(g *heddlev1.Graph) (*model.Chunk, error) {
+	nodes, err := d.addNodes(g.GetNodes())
 	if err != nil {
 		return nil, err
 	}
 	edges := make([]dag.Edge, len(g.GetEdges()))
 	for i, e := range g.GetEdges() {
-		edges[i], err = edge(e, 1, int32(s.nodes))
+		edges[i], err = convertEdge(e, 1, int32(d.nodeCount))
 		if err != nil {
-			return nil, withinItem("edges", s.edges, err)
+			return nil, withinItem("edges", d.edgeCount, err)
 		}
-		s.edges++
+		d.edgeCount++
 	}
 	return &model.Chunk{Nodes: nodes, Edges: edges}, nil
 }
 
 // addNodes converts the nodes of a chunk.
-func (s *SubmissionDecoder) addNodes(specs []*heddlev1.NodeSpec) ([]model.NewNode, error) {
+func (d *SubmissionDecoder) addNodes(specs []*heddlev1.NodeSpec) ([]model.NewNode, error) {
 	if len(specs) == 0 {
 		return nil, nil
 	}
-	if s.edges > 0 {
-		return nil, withinItem("nodes", s.nodes, invalid("", "comes after the first edge; send all nodes first"))
+	if d.edgeCount > 0 {
+		return nil, withinItem("nodes", d.nodeCount, invalid("", "comes after the first edge; send all nodes first"))
 	}
-	if err := s.limits.Room(s.nodes + len(specs)); err != nil {
+	if err := d.limits.CheckNodeCount(d.nodeCount + len(specs)); err != nil {
 		return nil, err
 	}
 	nodes := make([]model.NewNode, len(specs))
 	jobs := make([]model.Job, len(specs))
 	for i, spec := range specs {
-		if err := s.addNode(spec, &jobs[i], &nodes[i]); err != nil {
-			return nil, withinNode(s.nodes, spec, err)
+		if err := d.addNode(spec, &jobs[i], &nodes[i]); err != nil {
+			return nil, withinNode(d.nodeCount, spec, err)
 		}
-		s.nodes++
+		d.nodeCount++
 	}
 	return nodes, nil
 }
 
 // addNode converts one node and its place.
-func (s *SubmissionDecoder) addNode(spec *heddlev1.NodeSpec, job *model.Job, out *model.NewNode) error {
+func (d *SubmissionDecoder) addNode(spec *heddlev1.NodeSpec, job *model.Job, out *model.NewNode) error {
 	if spec.GetIn() != "" {
-		return invalid("in", "%q is set; in a stream, set container to the number of the batch instead", clip(spec.GetIn()))
+		return invalid("in", "%q is set; in a stream, set container to the number of the batch instead", clipForError(spec.GetIn()))
 	}
 	if len(spec.GetAfter()) > 0 {
 		return invalid("after", "is set; in a stream, send edges instead")
@@ -89,14 +89,14 @@ func (s *SubmissionDecoder) addNode(spec *heddlev1.NodeSpec, job *model.Job, out
 		return invalid("children", "%d is negative", spec.GetChildren())
 	}
 	// Each edge of a node leads to another one.
-	if err := s.limits.Room(1 + int(max(spec.GetParents(), spec.GetChildren()))); err != nil {
+	if err := d.limits.CheckNodeCount(1 + int(max(spec.GetParents(), spec.GetChildren()))); err != nil {
 		return err
 	}
-	number, container := int32(s.nodes+1), spec.GetContainer()
-	if container < 0 || container >= number || !s.nesting.enter(number, container, spec.GetBatch() != nil) {
-		return misplaced(container)
+	number, container := int32(d.nodeCount+1), spec.GetContainer()
+	if container < 0 || container >= number || !d.openBatches.enter(number, container, spec.GetBatch() != nil) {
+		return misplacedError(container)
 	}
-	if err := s.limits.node(spec, &s.d, job, out); err != nil {
+	if err := d.limits.convertNode(spec, &d.defaults, job, out); err != nil {
 		return err
 	}
 	out.Container, out.Parents, out.Children = dag.ID(container), spec.GetParents(), spec.GetChildren()

@@ -17,15 +17,15 @@ import (
 // Submission converts one workflow of a unary request, whole. It may change
 // the options in s.
 func (l Limits) Submission(s *heddlev1.Submission) (model.Submission, error) {
-	sub, d, err := l.header(s)
+	sub, d, err := l.convertHeader(s)
 	if err != nil {
 		return sub, err
 	}
 	switch work := s.GetWork().(type) {
 	case *heddlev1.Submission_Job, *heddlev1.Submission_Flow:
-		err = l.lone(s, &d, &sub)
+		err = l.convertLoneJob(s, &d, &sub)
 	case *heddlev1.Submission_Graph:
-		err = Within("graph", l.graph(work.Graph, &d, &sub))
+		err = Within("graph", l.convertGraph(work.Graph, &d, &sub))
 	default:
 		err = invalid("", "has no job, flow or graph; set one of them")
 	}
@@ -42,24 +42,24 @@ func (l Limits) Decode(body []byte) (model.Submission, error) {
 	return l.Submission(s)
 }
 
-// header converts everything but the work.
-func (l Limits) header(s *heddlev1.Submission) (model.Submission, defaults, error) {
+// convertHeader converts everything but the work.
+func (l Limits) convertHeader(s *heddlev1.Submission) (model.Submission, jobDefaults, error) {
 	if err := known(s); err != nil {
-		return model.Submission{}, defaults{}, err
+		return model.Submission{}, jobDefaults{}, err
 	}
 	id, err := NewID("id", s.GetId())
 	if err != nil {
-		return model.Submission{}, defaults{}, err
+		return model.Submission{}, jobDefaults{}, err
 	}
 	sub := model.Submission{ID: id, Name: s.GetName(), Repeat: s.GetRepeat()}
-	if err := name("name", s.GetName()); err != nil {
-		return sub, defaults{}, err
+	if err := checkName("name", s.GetName()); err != nil {
+		return sub, jobDefaults{}, err
 	}
-	sub.Unique, err = unique(s, id.String())
+	sub.Unique, err = convertUnique(s, id.String())
 	if err != nil { // it takes its header out
-		return sub, defaults{}, err
+		return sub, jobDefaults{}, err
 	}
-	d, err := newDefaults(s.GetHeaders())
+	d, err := newJobDefaults(s.GetHeaders())
 	if err != nil {
 		return sub, d, err
 	}
@@ -67,23 +67,23 @@ func (l Limits) header(s *heddlev1.Submission) (model.Submission, defaults, erro
 	if err != nil {
 		return sub, d, err
 	}
-	sub.Headers = d.encoded
+	sub.Headers = d.encodedOptions
 	sub.Tagged = len(s.GetTags()) > 0
 	if sub.Tagged {
 		if err := checkTags(s.GetTags()); err != nil {
 			return sub, d, err
 		}
-		sub.Headers, err = encoding.Marshal(&heddlev1.JobOptions{Headers: s.GetHeaders(), Tags: s.GetTags()})
+		sub.Headers, err = optionsEncoding.Marshal(&heddlev1.JobOptions{Headers: s.GetHeaders(), Tags: s.GetTags()})
 		if err != nil {
-			return sub, d, caused("tags", err)
+			return sub, d, wrapAsFieldError("tags", err)
 		}
 	}
-	sub.Root, err = batch(s.GetRoot())
+	sub.Root, err = convertBatch(s.GetRoot())
 	return sub, d, Within("root", err)
 }
 
-// lone makes the workflow of a single job or flow.
-func (l Limits) lone(s *heddlev1.Submission, d *defaults, sub *model.Submission) error {
+// convertLoneJob makes the workflow of a single job or flow.
+func (l Limits) convertLoneJob(s *heddlev1.Submission, d *jobDefaults, sub *model.Submission) error {
 	if s.GetName() != "" {
 		return invalid("name", "%q is set, but only a graph has a name", s.GetName())
 	}
@@ -91,9 +91,9 @@ func (l Limits) lone(s *heddlev1.Submission, d *defaults, sub *model.Submission)
 		return invalid("root", "is set, but only a graph has options of its own")
 	}
 	job := new(model.Job)
-	convert, field := l.job, "job"
+	convert, field := l.convertJob, "job"
 	if s.GetFlow() != nil {
-		convert, field = l.flow, "flow"
+		convert, field = l.convertFlow, "flow"
 	}
 	spec := flow.Spec(s)
 	if sub.Tagged && spec != nil {
@@ -108,28 +108,28 @@ func (l Limits) lone(s *heddlev1.Submission, d *defaults, sub *model.Submission)
 	return nil
 }
 
-// graph converts the nodes and edges of a new workflow.
-func (l Limits) graph(g *heddlev1.Graph, d *defaults, sub *model.Submission) error {
-	nodes, s, err := l.nodes(g, d, false)
+// convertGraph converts the nodes and edges of a new workflow.
+func (l Limits) convertGraph(g *heddlev1.Graph, d *jobDefaults, sub *model.Submission) error {
+	nodes, s, err := l.convertNodes(g, d, false)
 	if err != nil {
 		return err
 	}
 	edges := make([]dag.Edge, 0, len(g.GetEdges()))
 	for i, e := range g.GetEdges() {
-		x, err := edge(e, 1, int32(len(nodes)))
+		x, err := convertEdge(e, 1, int32(len(nodes)))
 		if err != nil {
 			return withinItem("edges", i, err)
 		}
-		x.Parent, x.Child = dag.ID(s.number[x.Parent]), dag.ID(s.number[x.Child])
+		x.Parent, x.Child = dag.ID(s.numberOf[x.Parent]), dag.ID(s.numberOf[x.Child])
 		edges = append(edges, x)
 	}
 	for i, spec := range g.GetNodes() {
 		for j, p := range spec.GetAfter() {
-			x, err := after(p, s, nil)
+			x, err := convertParentRef(p, s, nil)
 			if err != nil {
 				return withinItem("nodes", i, withinItem("after", j, err))
 			}
-			x.Child = dag.ID(s.number[i+1])
+			x.Child = dag.ID(s.numberOf[i+1])
 			edges = append(edges, x)
 		}
 	}
@@ -137,34 +137,34 @@ func (l Limits) graph(g *heddlev1.Graph, d *defaults, sub *model.Submission) err
 		nodes[x.Parent-1].Children++
 		nodes[x.Child-1].Parents++
 	}
-	if err := check(sub.Root, nodes, edges); err != nil {
+	if err := validateGraph(sub.Root, nodes, edges); err != nil {
 		return err
 	}
 	sub.Nodes, sub.Edges = nodes, edges
 	return nil
 }
 
-// nodes converts the nodes of a graph into depth-first order. In a grown graph
+// convertNodes converts the nodes of a graph into depth-first order. In a grown graph
 // their containers are negative.
-func (l Limits) nodes(g *heddlev1.Graph, d *defaults, grown bool) ([]model.NewNode, *shape, error) {
+func (l Limits) convertNodes(g *heddlev1.Graph, d *jobDefaults, grown bool) ([]model.NewNode, *graphOrder, error) {
 	if err := known(g); err != nil {
 		return nil, nil, err
 	}
-	if err := l.Room(len(g.GetNodes())); err != nil {
+	if err := l.CheckNodeCount(len(g.GetNodes())); err != nil {
 		return nil, nil, err
 	}
-	s, err := arrange(g.GetNodes(), grown)
+	s, err := orderNodes(g.GetNodes(), grown)
 	if err != nil {
 		return nil, nil, err
 	}
 	nodes := make([]model.NewNode, len(g.GetNodes()))
 	jobs := make([]model.Job, len(g.GetNodes()))
-	for i, given := range s.order {
+	for i, given := range s.depthFirst {
 		spec := g.GetNodes()[given-1]
-		if err := l.node(spec, d, &jobs[i], &nodes[i]); err != nil {
+		if err := l.convertNode(spec, d, &jobs[i], &nodes[i]); err != nil {
 			return nil, nil, withinNode(int(given-1), spec, err)
 		}
-		container := s.number[s.container[given]]
+		container := s.numberOf[s.containerOf[given]]
 		if grown {
 			container = -container
 		}
@@ -177,23 +177,23 @@ func (l Limits) nodes(g *heddlev1.Graph, d *defaults, grown bool) ([]model.NewNo
 func withinNode(index int, spec *heddlev1.NodeSpec, err error) error {
 	err = withinItem("nodes", index, err)
 	var fe *FieldError
-	if errors.As(err, &fe) && spec.GetName() != "" && len(spec.GetName()) <= maxText {
+	if errors.As(err, &fe) && spec.GetName() != "" && len(spec.GetName()) <= maxTextBytes {
 		fe.Problem += fmt.Sprintf(" (node %q)", spec.GetName())
 	}
 	return err
 }
 
-// after converts a parent named by its path; the child is filled in by the
+// convertParentRef converts a parent named by its path; the child is filled in by the
 // caller. existing finds nodes outside the graph; nil: there are none.
-func after(p *heddlev1.ParentRef, s *shape, existing func(path string) (dag.ID, error)) (dag.Edge, error) {
-	on, err := conditions(p.GetOn())
+func convertParentRef(p *heddlev1.ParentRef, s *graphOrder, existing func(path string) (dag.ID, error)) (dag.Edge, error) {
+	on, err := convertOutcomes(p.GetOn())
 	if err != nil {
 		return dag.Edge{}, err
 	}
-	if g, ok := s.paths[p.GetPath()]; ok {
-		return dag.Edge{Parent: dag.ID(s.number[g]), On: on}, nil
+	if g, ok := s.byPath[p.GetPath()]; ok {
+		return dag.Edge{Parent: dag.ID(s.numberOf[g]), On: on}, nil
 	}
-	if err := needed("path", p.GetPath(), maxPath); err != nil {
+	if err := checkRequiredText("path", p.GetPath(), maxPathBytes); err != nil {
 		return dag.Edge{}, err
 	}
 	if existing == nil {
@@ -209,11 +209,11 @@ func after(p *heddlev1.ParentRef, s *shape, existing func(path string) (dag.ID, 
 	return dag.Edge{Parent: -id, On: on}, nil
 }
 
-// maxNumber is the highest number a node can have.
-const maxNumber = math.MaxInt32
+// maxNodeNumber is the highest number a node can have.
+const maxNodeNumber = math.MaxInt32
 
-// Room refuses a graph that has too many nodes.
-func (l Limits) Room(nodes int) error {
+// CheckNodeCount refuses a graph that has too many nodes.
+func (l Limits) CheckNodeCount(nodes int) error {
 	if nodes > l.MaxNodes {
 		return invalid("nodes", "%d nodes are over the limit of %d; divide the workflow, or start the engine with a larger --max-nodes", nodes, l.MaxNodes)
 	}

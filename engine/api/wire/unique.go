@@ -10,11 +10,11 @@ import (
 	"github.com/heddle-io/heddle/internal/header"
 )
 
-// maxWaiting is the most nodes of a submission that may wait for another run's end.
-const maxWaiting = 10_000
+// maxNodesOfWaitingRun is the most nodes of a submission that may wait for another run's end.
+const maxNodesOfWaitingRun = 10_000
 
-// unique converts the unique key of a submission; nil: it has none.
-func unique(s *heddlev1.Submission, id string) (*model.Unique, error) {
+// convertUnique converts the unique key of a submission; nil: it has none.
+func convertUnique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 	how, from := s.GetOnConflict(), header.TakeOrigin(s)
 	if s.GetUnique() == "" {
 		if s.GetUniqueFor() != nil {
@@ -28,7 +28,7 @@ func unique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 		}
 		return nil, nil
 	}
-	if err := text("unique", s.GetUnique(), maxText); err != nil {
+	if err := checkText("unique", s.GetUnique(), maxTextBytes); err != nil {
 		return nil, err
 	}
 	if _, known := heddlev1.OnConflict_name[int32(how)]; !known {
@@ -56,8 +56,8 @@ func unique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 	if how != heddlev1.OnConflict_ON_CONFLICT_REPLACE && how != heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN {
 		return u, nil
 	}
-	if n := len(s.GetGraph().GetNodes()); n > maxWaiting {
-		return nil, invalid("on_conflict", "the graph has %d nodes, but one that may have to wait for another run can have at most %d; join the run instead, or divide the graph", n, maxWaiting)
+	if n := len(s.GetGraph().GetNodes()); n > maxNodesOfWaitingRun {
+		return nil, invalid("on_conflict", "the graph has %d nodes, but one that may have to wait for another run can have at most %d; join the run instead, or divide the graph", n, maxNodesOfWaitingRun)
 	}
 	s.Id = id // the engine may have chosen it
 	u.Body, err = proto.Marshal(s)

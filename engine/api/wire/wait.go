@@ -12,16 +12,16 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// atOnce is the shortest deadline: a wait ends as soon as it is due.
-const atOnce = time.Microsecond
+// immediateDeadline is the shortest deadline: a wait ends as soon as it is due.
+const immediateDeadline = time.Microsecond
 
-// wait converts a node that waits for a signal, a decision or a time. Such a job is due when its
+// convertWait converts a node that waits for a signal, a decision or a time. Such a job is due when its
 // time is over, and its deadline ends it there.
-func wait(spec *heddlev1.WaitSpec, d *defaults, out *model.Job) error {
+func convertWait(spec *heddlev1.WaitSpec, d *jobDefaults, out *model.Job) error {
 	if err := known(spec); err != nil {
 		return err
 	}
-	if err := text("signal", spec.GetSignal(), maxText); err != nil {
+	if err := checkText("signal", spec.GetSignal(), maxTextBytes); err != nil {
 		return err
 	}
 	length, err := Duration("for", spec.GetFor(), maxDuration)
@@ -48,7 +48,7 @@ func wait(spec *heddlev1.WaitSpec, d *defaults, out *model.Job) error {
 		err = Within("signal", err)
 	case spec.GetQuestion() != nil:
 		out.Kind = model.KindApproval
-		out.Args, err = asked(spec.GetQuestion())
+		out.Args, err = encodeQuestion(spec.GetQuestion())
 	}
 	if err != nil {
 		return err
@@ -60,29 +60,29 @@ func wait(spec *heddlev1.WaitSpec, d *defaults, out *model.Job) error {
 	if begin := d.runAt.Add(length); length > 0 && !d.runAt.IsZero() && begin.After(until) {
 		out.RunAt = begin
 	}
-	out.Delay, out.Deadline = length, atOnce
-	o := &heddlev1.JobOptions{Deadline: durationpb.New(atOnce)}
+	out.Delay, out.Deadline = length, immediateDeadline
+	o := &heddlev1.JobOptions{Deadline: durationpb.New(immediateDeadline)}
 	if length > 0 {
 		o.Delay = durationpb.New(length)
 	}
-	out.Opts, err = encoding.Marshal(o)
+	out.Opts, err = optionsEncoding.Marshal(o)
 	if err != nil {
-		return caused("", err)
+		return wrapAsFieldError("", err)
 	}
 	return nil
 }
 
-// asked checks and encodes a question.
-func asked(q *heddlev1.Question) ([]byte, error) {
+// encodeQuestion checks and encodes a question.
+func encodeQuestion(q *heddlev1.Question) ([]byte, error) {
 	if err := known(q); err != nil {
 		return nil, Within("question", err)
 	}
 	args, err := approval.Encode(q)
-	return args, Question("question", err)
+	return args, ApprovalError("question", err)
 }
 
-// Question words what is wrong with a question or an answer.
-func Question(field string, err error) error {
+// ApprovalError words what is wrong with a question or an answer.
+func ApprovalError(field string, err error) error {
 	var f *approval.Fault
 	if errors.As(err, &f) {
 		return Within(field, invalid(f.Field, "%s", f.Problem))

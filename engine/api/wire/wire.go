@@ -15,12 +15,12 @@ import (
 
 // Bounds of what people write by hand; none of them is configurable.
 const (
-	maxText     = bounds.Text
-	maxTags     = bounds.Tags
-	maxHeaders  = bounds.Headers
-	maxHeader   = bounds.HeaderValue
-	maxDuration = bounds.Duration
-	maxError    = 64 << 10 // bytes of an attempt's error that are kept
+	maxTextBytes        = bounds.Text
+	maxTags             = bounds.Tags
+	maxHeaders          = bounds.Headers
+	maxHeaderValueBytes = bounds.HeaderValue
+	maxDuration         = bounds.Duration
+	maxErrorBytes       = 64 << 10 // bytes of an attempt's error that are kept
 )
 
 // defaultQueue takes the jobs that name none.
@@ -64,8 +64,8 @@ func invalid(field, format string, args ...any) error {
 	return &FieldError{Field: field, Problem: fmt.Sprintf(format, args...)}
 }
 
-// caused makes a FieldError of an error of another package.
-func caused(field string, err error) error {
+// wrapAsFieldError makes a FieldError of an error of another package.
+func wrapAsFieldError(field string, err error) error {
 	return &FieldError{Field: field, Problem: err.Error(), Cause: err}
 }
 
