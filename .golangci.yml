@@ -44,7 +44,7 @@ linters:
           deny:
             - {pkg: github.com/heddle-io/heddle/sdk, desc: the engine serves every client alike}
         api:
-          files: ["**/engine/api/**"]
+          files: ["**/engine/api/**", "**/engine/internal/intake/**", "**/engine/internal/forward/**"]
           deny:
             - {pkg: github.com/jackc/pgx, desc: handlers declare what they need}
             - {pkg: github.com/hashicorp/raft, desc: handlers declare what they need}

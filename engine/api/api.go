@@ -15,6 +15,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/internal/intake"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
@@ -170,12 +171,12 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	}
 	var routed http.Handler = mux
 	if deps.Routing.Leadership != nil {
-		routed = newForwarder(deps.Routing, mux, config.MaxRequest, config.Gate, config.Logger)
+		routed = newForwarder(mux, config, deps.Routing)
 	}
-	intake := newIntake(routed, config)
-	var front http.Handler = newBadCallHandler(intake)
+	limited := newIntake(routed, config)
+	var front http.Handler = newBadCallHandler(limited)
 	if deps.Parts != nil {
-		front = &joiner{next: front, parts: deps.Parts, intake: intake, log: config.Logger}
+		front = &intake.Joiner{Next: front, Intake: limited, Parts: deps.Parts, UnknownMethodError: unknownMethodError, Logger: config.Logger}
 	}
 	open := front
 	if config.Gate != nil {

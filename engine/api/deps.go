@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/intake"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -27,7 +28,7 @@ var (
 	// ErrUnavailable: something this call needs is away for a while.
 	ErrUnavailable = errors.New("unavailable")
 	// ErrOverloaded: more work is under way than this node takes on.
-	ErrOverloaded = errors.New("overloaded")
+	ErrOverloaded = intake.ErrOverloaded
 )
 
 // Deps is what the handlers stand on. All fields but Routing, Cluster, Metrics,
@@ -67,7 +68,7 @@ type Deps struct {
 	// Metrics is served at /metrics. Nil: nothing is.
 	Metrics http.Handler
 	// Parts of long requests. Nil: requests come as a whole.
-	Parts Parts
+	Parts intake.Parts
 	// Owners keeps workers to their own work. Nil: they are not kept to it.
 	Owners Owners
 }

@@ -13,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/forward"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/header"
@@ -82,7 +83,7 @@ func TestWithoutALeader(t *testing.T) {
 				}
 				wg.Wait()
 				slices.Sort(took)
-				if took[0] < leaderWait*3/4 || took[19] > leaderWait*5/4 || took[19]-took[0] < leaderWait/10 {
+				if took[0] < forward.LeaderWait*3/4 || took[19] > forward.LeaderWait*5/4 || took[19]-took[0] < forward.LeaderWait/10 {
 					t.Errorf("waited %v", took)
 				}
 				began = time.Now()
@@ -133,7 +134,7 @@ func TestWaitingCallsGoOn(t *testing.T) {
 			t.Errorf("heartbeat after %v", beat)
 		}
 		slices.Sort(took)
-		if took[0] < 700*time.Millisecond || took[999] > 700*time.Millisecond+2*herdMost || took[999]-took[0] < 5*time.Millisecond {
+		if took[0] < 700*time.Millisecond || took[999] > 700*time.Millisecond+2*forward.MaxSpread || took[999]-took[0] < 5*time.Millisecond {
 			t.Errorf("polls from %v to %v", took[0], took[999])
 		}
 	})

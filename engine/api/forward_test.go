@@ -18,6 +18,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/heddle-io/heddle/engine/internal/forward"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
@@ -299,7 +300,7 @@ func TestRefusedEarly(t *testing.T) {
 	leader.set(LeaderLocation{API: follower.URL})
 	c := dial(t, follower.URL)
 	for range 500 {
-		if _, err := c.workers.Poll(t.Context(), poll()); err == nil || !strings.Contains(err.Error(), errElsewhere.Error()) {
+		if _, err := c.workers.Poll(t.Context(), poll()); err == nil || !strings.Contains(err.Error(), forward.ErrOtherLeader.Error()) {
 			t.Fatal(err)
 		}
 	}
@@ -326,7 +327,7 @@ func TestNoLoops(t *testing.T) {
 	c := dial(t, follower.URL)
 	_, err := c.workers.Poll(t.Context(), poll())
 	var e *connect.Error
-	if !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || e.Meta().Get(header.Doubt) != "" || e.Message() != errElsewhere.Error() {
+	if !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || e.Meta().Get(header.Doubt) != "" || e.Message() != forward.ErrOtherLeader.Error() {
 		t.Errorf("poll: %v", err)
 	}
 	if len(follower.seen) != 1 || len(leader.seen) != 1 {

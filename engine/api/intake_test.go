@@ -4,22 +4,19 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/base64"
-	"errors"
+	"encoding/binary"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/iotest"
-	"testing/synctest"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/heddle-io/heddle/engine/access"
-	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/engine/internal/intake"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/header"
 )
@@ -130,9 +127,9 @@ func TestLimitsOfMessages(t *testing.T) {
 		"not gzip":            {submitPath, "application/json", []byte("{}"), "gzip", "not valid gzip"},
 		"only announced":      {streamPath, "application/connect+proto", []byte{0, 0xff, 0xff, 0xff, 0xff}, "", large},
 		"cut off":             {streamPath, "application/connect+proto", envelope(0, emptyNodes(5))[:9], "", "promised 10 bytes"},
-		"open":                {heddlev1connect.AccessServiceWhoAmIProcedure, "application/json", spaces(maxOpen), "", `"ada"`},
-		"too much for open":   {heddlev1connect.AccessServiceWhoAmIProcedure, "application/json", spaces(maxOpen + 1), "", large},
-		"too much for a wait": {heddlev1connect.WorkflowServiceWaitProcedure, "application/json", spaces(maxWaiting + 1), "", large},
+		"open":                {heddlev1connect.AccessServiceWhoAmIProcedure, "application/json", spaces(intake.MaxPublicBytes), "", `"ada"`},
+		"too much for open":   {heddlev1connect.AccessServiceWhoAmIProcedure, "application/json", spaces(intake.MaxPublicBytes + 1), "", large},
+		"too much for a wait": {heddlev1connect.WorkflowServiceWaitProcedure, "application/json", spaces(intake.MaxWaitingBytes + 1), "", large},
 	} {
 		// Once with its length, and once without.
 		for _, body := range []io.Reader{bytes.NewReader(c.body), iotest.DataErrReader(bytes.NewReader(c.body))} {
@@ -150,97 +147,24 @@ func TestLimitsOfMessages(t *testing.T) {
 	}
 }
 
-// Large requests of one sort take turns. They hold up neither small ones, nor those of workers.
-func TestMemoryOfAllRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		entered, leave := make(chan string, 100), make(chan struct{})
-		in := newIntake(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if _, err := io.Copy(io.Discard, r.Body); err != nil {
-				var refusal *connect.Error
-				if errors.As(err, &refusal) {
-					entered <- refusal.Code().String() + " " + refusal.Meta().Get("Retry-After")
-				}
-				return
-			}
-			beginsToWait(r.Context())
-			entered <- r.URL.Path
-			<-leave
-		}), DefaultConfig())
-		send := func(times int, path string, body []byte) {
-			for range times {
-				go sent(in, path, "application/proto", bytes.NewReader(body))
-				synctest.Wait()
-			}
-		}
-		want := func(times int, what string) {
-			t.Helper()
-			for range times {
-				if got := <-entered; got != what {
-					t.Fatalf("%s, want %s", got, what)
-				}
-			}
-			synctest.Wait()
-			if len(entered) > 0 {
-				t.Fatalf("%s after %d times %s", <-entered, times, what)
-			}
-		}
-		heavy := within(emptyNodes(100_000), 4, 1) // two fit
-
-		send(3, submitPath, heavy)
-		want(2, submitPath)
-		leave <- struct{}{}
-		want(1, submitPath)
-
-		send(1, submitPath, heavy)
-		send(1, submitPath, within(emptyNodes(10), 4, 1))
-		want(1, submitPath)
-		send(1, heddlev1connect.WorkerServiceReportProcedure, bytes.Repeat(within(nil, 2), 10_000))
-		want(1, heddlev1connect.WorkerServiceReportProcedure)
-		send(10, heddlev1connect.WorkerServiceHeartbeatProcedure, bytes.Repeat(within(nil, 3), 100_000))
-		want(10, heddlev1connect.WorkerServiceHeartbeatProcedure)
-		want(1, "resource_exhausted 1") // it has waited long enough
-
-		// Those that wait have a bound, too.
-		send(20, submitPath, append(within(make([]byte, 3<<20), 15), heavy...))
-		if len(entered) != 10 {
-			t.Errorf("%d of 20 are refused at once, want 10", len(entered))
-		}
-		want(20, "resource_exhausted 1")
-
-		close(leave)
-		synctest.Wait()
-		for path, m := range in.methods {
-			for _, b := range []*budget{m.lane.reading, m.lane.decoded} {
-				if !b.free.TryAcquire(b.size) {
-					t.Fatalf("memory of %s is still held", path)
-				}
-				b.free.Release(b.size)
-			}
-		}
-	})
+// envelope puts a message into an envelope of a stream.
+func envelope(flags byte, message []byte) []byte {
+	return append(binary.BigEndian.AppendUint32([]byte{flags}, uint32(len(message))), message...)
 }
 
-// BenchmarkWeigh compares counting with the decoding that follows it.
-func BenchmarkWeigh(b *testing.B) {
-	req := &heddlev1.ReportRequest{Session: 1}
-	for i := range int32(500) {
-		req.Reports = append(req.Reports, &heddlev1.AttemptReport{WorkflowId: theID[:], Node: i, Lease: 77, Ending: heddlev1.Ending_ENDING_SUCCEEDED, RanUs: 100, Result: []byte("1")})
+// compressed is the flag of an envelope whose message is compressed.
+const compressed = 0x01
+
+// The tests of package intake show that these classes do not hold up each other.
+func TestIntakeClasses(t *testing.T) {
+	want := map[string]intake.Class{
+		submitPath: intake.Change,
+		heddlev1connect.WorkerServiceReportProcedure:    intake.WorkerReport,
+		heddlev1connect.WorkerServiceHeartbeatProcedure: intake.WorkerWait,
 	}
-	message, err := proto.Marshal(req)
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Run("count", func(b *testing.B) {
-		s := make(shapes).of(req.ProtoReflect().Descriptor())
-		for b.Loop() {
-			s.elements(message, 0)
-		}
-	})
-	b.Run("decode", func(b *testing.B) {
-		for b.Loop() {
-			if err := proto.Unmarshal(message, new(heddlev1.ReportRequest)); err != nil {
-				b.Fatal(err)
-			}
+	eachMethod(func(path string, d protoreflect.MethodDescriptor) {
+		if class, listed := want[path]; listed && intakeClassOf(path, d) != class {
+			t.Errorf("%s has class %d, want %d", path, intakeClassOf(path, d), class)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/internal/forward"
 	rpc "github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
@@ -154,7 +155,7 @@ var methods = map[string]methodInfo{
 // methodInfo is what the engine knows of a method beyond its definition.
 type methodInfo struct {
 	permission permission
-	servedBy   servedBy
+	servedBy   forward.ServedBy
 	duration   callDuration
 	scope      runScope
 }
@@ -183,22 +184,13 @@ var (
 	forOperatorsAndHandlers = permission{role: access.Operator, workersToo: true, changesState: true}
 )
 
-// servedBy says which node answers a call.
-type servedBy uint8
-
+// These short names keep the table of methods narrow. Package forward explains each of them.
 const (
-	// anyNode: the node that receives the call answers it.
-	anyNode servedBy = iota
-	// needsLeases: the answer depends on which jobs run. The route is preferLeader if only the
-	// leader knows that (Routing.Blind), and anyNode otherwise.
-	needsLeases
-	// preferLeader: the leader answers best; without one the node itself does.
-	preferLeader
-	// leaderOnly: only the leader can answer. The call changes something, and may change it
-	// again if it is repeated.
-	leaderOnly
-	// leaderRepeatable: like toLeader, but the call is safe to repeat.
-	leaderRepeatable
+	anyNode          = forward.AnyNode
+	needsLeases      = forward.NeedsLeases
+	preferLeader     = forward.PreferLeader
+	leaderOnly       = forward.LeaderOnly
+	leaderRepeatable = forward.LeaderRepeatable
 )
 
 // callDuration says whether a call waits for events.

@@ -18,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -188,7 +189,7 @@ func (s *progressService) pollUntilDone(ctx context.Context, id uid.Workflow, wa
 		case <-ctx.Done():
 		}
 		again.Stop()
-		if err := sleep(ctx, min(left, minProgressInterval)); err != nil {
+		if err := pace.Sleep(ctx, min(left, minProgressInterval)); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/internal/intake"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -91,7 +92,7 @@ func (s *workerService) Poll(ctx context.Context, req *connect.Request[heddlev1.
 	if s.ownership.isForeignSession(ctx, poll.Session) {
 		return nil, ErrUnknownSession
 	}
-	beginsToWait(ctx)
+	intake.ReleaseMemory(ctx)
 	grants, epoch, err := s.scheduler.Poll(ctx, poll)
 	if err != nil {
 		return nil, err
@@ -262,7 +263,7 @@ func (s *workerService) Heartbeat(ctx context.Context, req *connect.Request[hedd
 	if s.ownership.isForeignSession(ctx, m.GetSession()) {
 		return s.reopenResponse(), nil
 	}
-	beginsToWait(ctx)
+	intake.ReleaseMemory(ctx)
 	c, err := s.scheduler.Heartbeat(ctx, raftsched.Heartbeat{
 		Session: m.GetSession(), PollsClosed: m.GetPollsClosed(), Held: held,
 		CommandsSeen: m.GetCommandsSeen(), Wait: wait,

@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/internal/intake"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -159,7 +160,7 @@ func (s *workflowService) Post(ctx context.Context, req *connect.Request[heddlev
 	}
 	res := &heddlev1.PostResponse{WorkflowId: posted.Run.String()}
 	if p.Wait > 0 {
-		beginsToWait(ctx)
+		intake.ReleaseMemory(ctx)
 		res, err = s.awaitReply(ctx, &p, posted)
 		if err != nil {
 			return nil, err

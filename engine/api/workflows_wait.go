@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -230,7 +231,7 @@ func (s *workflowService) watch(ctx context.Context, id uid.Workflow, send func(
 		if hasEnded(w.GetState()) {
 			return nil
 		}
-		if err := sleep(ctx, minWatchInterval); err != nil {
+		if err := pace.Sleep(ctx, minWatchInterval); err != nil {
 			return err
 		}
 		for changed := false; !changed; {
@@ -274,16 +275,4 @@ func (s *workflowService) leaseChecksum(id uid.Workflow) (sum uint64) {
 		sum += l.ID*0x9e3779b97f4a7c15 ^ uint64(l.Job.Node)
 	}
 	return sum
-}
-
-// sleep waits for a time or until the call is over.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

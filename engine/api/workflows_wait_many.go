@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/internal/intake"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -51,7 +52,7 @@ func (s *workflowService) WaitMany(ctx context.Context, req *connect.Request[hed
 	}
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	beginsToWait(ctx)
+	intake.ReleaseMemory(ctx)
 	res.Ends = s.ends.Await(waiting, runs, submitted)
 	return connect.NewResponse(res), ctx.Err()
 }
