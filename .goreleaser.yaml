@@ -38,6 +38,7 @@ archives:
       - {src: SECURITY.md, info: *root}
       - {src: cmd/worker/README.md, info: *root}
       - {src: "docs/*.{md,png}", info: *root}
+      - {src: docs/operations/*.md, info: *root}
       - {src: examples/files/*, info: *root}
       - {src: deploy/README.md, info: *root}
       - {src: deploy/systemd/*, info: *root}

@@ -246,7 +246,7 @@ func TestChart(t *testing.T) {
 	c.exercise(t)
 }
 
-// This has TLS, a schema with another name, and the two roles of OPERATIONS.md.
+// This has TLS, a schema with another name, and the two roles of docs/operations/postgres.md.
 func TestChartWithEverything(t *testing.T) {
 	t.Parallel()
 	c, authority := newCluster(t, "--values", everything), porttest.New(t)

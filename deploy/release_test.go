@@ -61,6 +61,7 @@ func TestArchiveRunsTheCampaign(t *testing.T) {
 	wantPrograms(t, dir)
 	wantLicenses(t, dir, dir)
 	wantText(t, read(filepath.Join(dir, "deploy/systemd/heddle-engine.service")), "ExecStart")
+	wantText(t, read(filepath.Join(dir, "docs/operations/upgrades.md")), "Going back")
 	wantCampaign(t, filepath.Join(dir, "heddle"), filepath.Join(dir, "examples/files"))
 }
 

@@ -21,7 +21,7 @@ import (
 	"github.com/heddle-io/heddle/internal/test/porttest"
 )
 
-// The longest that the programs take to stop, as OPERATIONS.md says.
+// The longest that the programs take to stop, as docs/operations/engines.md says.
 const (
 	engineStop = 23 * time.Second
 	workerStop = 22 * time.Second // beyond --stop-wait, with a mail that waits for its answer

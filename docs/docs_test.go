@@ -114,14 +114,17 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				t.Errorf("%s: %v", page, err)
 				continue
 			}
-			named := func(h []string) bool {
-				return strings.ReplaceAll(notInName.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == anchor
-			}
+			named := func(h []string) bool { return anchorOf(h[1]) == anchor }
 			if anchor != "" && !slices.ContainsFunc(heading.FindAllStringSubmatch(prose(target), -1), named) {
 				t.Errorf("%s: %s has no heading for #%s", page, target, anchor)
 			}
 		}
 	}
+}
+
+// anchorOf returns the anchor that GitHub gives a heading.
+func anchorOf(title string) string {
+	return strings.ReplaceAll(notInName.ReplaceAllString(strings.ToLower(title), ""), " ", "-")
 }
 
 // pages returns the files that are written for users.
@@ -131,7 +134,12 @@ func pages(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return append(manual, "../README.md", "../OPERATIONS.md", "../CHANGELOG.md", "../SECURITY.md", "../deploy/README.md")
+	operations, err := filepath.Glob("operations/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.Concat(manual, operations,
+		[]string{"../README.md", "../OPERATIONS.md", "../CHANGELOG.md", "../SECURITY.md", "../deploy/README.md", "../bench/README.md"})
 }
 
 func read(t *testing.T, file string) string {

@@ -15,7 +15,7 @@ import (
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
-// The symptoms and alarms of OPERATIONS.md hold for both kinds of engine, at the leader and at followers.
+// The symptoms and alarms in docs/operations hold for both kinds of engine, at the leader and at followers.
 
 // threeOf starts three engines of one kind, each with a port.
 func threeOf(t *testing.T, dsn string, discover bool) []*Engine {

@@ -18,7 +18,7 @@ import (
 func TestLogicalReplication(t *testing.T) {
 	rounds.Long(t)
 	t.Parallel()
-	blocks := pgtest.Manual(t, "../OPERATIONS.md", "### Logical replication")
+	blocks := pgtest.Manual(t, "../docs/operations/postgres.md", "## Logical replication")
 	without, with, ahead, sequences := blocks[0], blocks[1], blocks[2], blocks[3]
 	for name, publication := range map[string]string{"without the engine's tables": without, "with them": with} {
 		t.Run(name, func(t *testing.T) {

@@ -23,7 +23,7 @@ type Schedule struct {
 	Name string
 	// Cron is an expression of five fields, or of six with seconds first, or
 	// "@hourly", "@daily", "@weekly", "@monthly", "@yearly" or "@every 90s".
-	// docs/schedules.md describes every form.
+	// docs/cron.md describes every form.
 	Cron string
 	// Zone is the time zone whose clock counts, such as "Europe/Berlin". Default
 	// UTC.

@@ -167,7 +167,7 @@ func TestRoleOfTheManual(t *testing.T) {
 		t.Fatal(err)
 	}
 	role := "role_" + u.Path[1:]
-	pgtest.Exec(t, admin, strings.NewReplacer("heddle", role, "shop", u.Path[1:]).Replace(pgtest.Manual(t, "../../OPERATIONS.md", "### Roles")[0]))
+	pgtest.Exec(t, admin, strings.NewReplacer("heddle", role, "shop", u.Path[1:]).Replace(pgtest.Manual(t, "../../docs/operations/postgres.md", "## Roles")[0]))
 	t.Cleanup(func() { pgtest.Exec(t, admin, "DROP OWNED BY "+role+" CASCADE; DROP ROLE "+role) })
 	u.User = url.UserPassword(role, "secret")
 	if err := schema.Migrate(t.Context(), u.String(), role); err != nil {

@@ -25,7 +25,10 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
 
-const transactionsPage = "../../../docs/transactions.md"
+const (
+	sqlPage          = "../../../docs/sql.md"
+	transactionsPage = "../../../docs/transactions.md"
+)
 
 type orderRow struct {
 	ID   int    `json:"id"`
@@ -75,7 +78,7 @@ func (p *place) submitJSON(conn *pgx.Conn, text string) *heddle.Run {
 func TestTriggerSubmits(t *testing.T) {
 	p, admin := openWithSQL(t)
 	role, address := pgtest.Role(t, admin.Config().ConnString())
-	runSQL(t, admin, "SET search_path = public", "CREATE TABLE orders (id int, note text)", "GRANT ALL ON orders TO "+role, pgtest.Manual(t, transactionsPage, "## With SQL alone")[0])
+	runSQL(t, admin, "SET search_path = public", "CREATE TABLE orders (id int, note text)", "GRANT ALL ON orders TO "+role, pgtest.Manual(t, sqlPage, "## heddle_submit")[0])
 	conn := connectTo(t, address.String())
 	if _, err := conn.Exec(p.ctx, "INSERT INTO orders VALUES (0, 'without rights')"); err == nil || !strings.Contains(err.Error(), "permission denied") {
 		t.Errorf("without rights: %v", err)
@@ -116,7 +119,7 @@ func TestSQLWithoutAnEngine(t *testing.T) {
 	}
 	conn := connectTo(t, dsn)
 	runSQL(t, conn, "CREATE TABLE orders (id int, note text)")
-	blocks := pgtest.Manual(t, transactionsPage, "## With SQL alone")
+	blocks := pgtest.Manual(t, sqlPage, "## heddle_submit")
 	inSchema := strings.NewReplacer("heddle.", pgx.Identifier{name}.Sanitize()+".").Replace
 	runSQL(t, conn, inSchema(blocks[0]), "INSERT INTO orders SELECT n, 'x' FROM generate_series(1, 200) n", inSchema(blocks[1]), inSchema(blocks[1]))
 	if _, err := schema.Down(t.Context(), dsn, name, len(must(schema.Migrations()))-32); err == nil || !strings.Contains(err.Error(), "let an engine run") {
