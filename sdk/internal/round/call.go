@@ -14,57 +14,67 @@ import (
 	"github.com/heddle-io/heddle/internal/textcut"
 )
 
-// Call is a stored or new call of a round.
+// Call is a stored or new call of a flow, with what this round has done with it.
 type Call struct {
 	*heddlev1.Call
-	r *Round
-	// own: the message is a copy that the round may change. dirty: it goes with the next write.
-	own, dirty bool
-	reached    bool // the function has made the call in this round
-	answered   bool // and has read its answer
-	adding     bool // its node goes with the next write
-	// unmade: the flow was halted before the call could be stored. Whoever asks for its answer stops.
-	unmade  bool
-	guessed bool // a preview has made up its answer
+	round *Round
+
+	isCopy      bool // the embedded message is the round's own; a stored one may be shared with the worker's cache
+	isDirty     bool // the next write stores the call
+	reached     bool // the function has made the call in this round
+	answerRead  bool // the function has read its answer in this round
+	nodePending bool // the next write creates its node
+	// neverStored is true of a call that a halted function has made. It only stands in for a call: waiting for it stops the function.
+	neverStored bool
+	guessed     bool // a preview has made up its answer
 }
 
-// edit returns the message, to change it. The change is stored with the next write.
+// edit returns the protobuf message of the call for changing it. The next write stores the change.
 func (c *Call) edit() *heddlev1.Call {
-	if !c.own {
-		c.Call, c.own = proto.CloneOf(c.Call), true
-	}
-	if !c.dirty {
-		c.dirty, c.r.out.calls = true, append(c.r.out.calls, c)
+	c.ensureCopy()
+	if !c.isDirty {
+		c.isDirty = true
+		c.round.pending.calls = append(c.round.pending.calls, c)
 	}
 	return c.Call
 }
 
-// Running reports whether the call has a node that has not ended.
-func (c *Call) Running() bool { return c.GetOutcome() == 0 && (c.GetNode() != 0 || c.adding) }
+// ensureCopy gives the call a protobuf message of its own, which the round may change.
+func (c *Call) ensureCopy() {
+	if !c.isCopy {
+		c.Call = proto.CloneOf(c.Call)
+		c.isCopy = true
+	}
+}
 
-func (c *Call) failed() bool {
+// Running reports whether the call has a node that has not ended.
+func (c *Call) Running() bool { return c.GetOutcome() == 0 && (c.GetNode() != 0 || c.nodePending) }
+
+// isUnsuccessful reports whether the call has ended with another outcome than success.
+func (c *Call) isUnsuccessful() bool {
 	return c.GetOutcome() != 0 && c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED
 }
 
-// forgiven reports whether the call has failed in the worker, and somebody has retried the flow since.
-func (c *Call) forgiven() bool { return c.GetLife() < c.r.state.GetLife() && !c.GetUsed() }
+// isResetByRetry reports whether a failure of the call no longer counts: somebody has retried the flow
+// since, and the flow had not gone on after the failure. Steps and the filling of batches then run again.
+func (c *Call) isResetByRetry() bool { return c.GetLife() < c.round.state.GetLife() && !c.GetUsed() }
 
-// longestName leaves room for the number of a repeated name.
-const longestName = bounds.Text - len("#20000")
+// maxNameBytes is the length of a name that still leaves room for its number.
+const maxNameBytes = bounds.Text - len("#20000")
 
-// number returns the name of the next call that the function makes under a name.
-func (r *Round) number(name string) string {
-	name = shortened(name)
-	r.counts[name]++
-	if n := r.counts[name]; n > 1 {
+// nextNumberedName counts a use of a name, and returns the name of that call: "pay", then "pay#2", and so on.
+func (r *Round) nextNumberedName(name string) string {
+	name = cutName(name)
+	r.nameUses[name]++
+	if n := r.nameUses[name]; n > 1 {
 		return name + "#" + strconv.Itoa(n)
 	}
 	return name
 }
 
-// shortened cuts a name that would leave no room for its number.
-func shortened(name string) string {
-	return textcut.Prefix(name, longestName)
+// cutName shortens a name that would leave no room for its number.
+func cutName(name string) string {
+	return textcut.Prefix(name, maxNameBytes)
 }
 
 // withoutNumber returns "pay" for "pay#2", and reports whether the name had a number.
@@ -76,283 +86,299 @@ func withoutNumber(name string) (plain string, numbered bool) {
 	return plain, true
 }
 
-// words name the types of calls for people.
-var words = map[heddlev1.CallType]string{
+// callTypeNames are the types of calls as error messages name them.
+var callTypeNames = map[heddlev1.CallType]string{
 	heddlev1.CallType_CALL_TYPE_CHILD: "a job", heddlev1.CallType_CALL_TYPE_MAP: "a Map", heddlev1.CallType_CALL_TYPE_BATCH: "a Batch",
 	heddlev1.CallType_CALL_TYPE_APPROVAL: "an approval", heddlev1.CallType_CALL_TYPE_STEP: "a step", heddlev1.CallType_CALL_TYPE_SLEEP: "a sleep",
 	heddlev1.CallType_CALL_TYPE_RECEIVE: "a Receive", heddlev1.CallType_CALL_TYPE_FIRST: "a First", heddlev1.CallType_CALL_TYPE_UNDO: "the start of the undoing",
 	heddlev1.CallType_CALL_TYPE_SINCE: "a Since",
 }
 
-func describe(t heddlev1.CallType, kind string) string {
+func describeCall(t heddlev1.CallType, kind string) string {
 	if kind == "" {
-		return words[t]
+		return callTypeNames[t]
 	}
-	return fmt.Sprintf("%s of %q", words[t], kind)
+	return fmt.Sprintf("%s of %q", callTypeNames[t], kind)
 }
 
-// CallKey is how a call is found.
+// CallKey says under which name a call is stored, and what sort of call has to be stored there.
 type CallKey struct {
 	Name string
-	// IsExact: the name is not numbered, and may be used once.
+	// IsExact is true if the user has named the call. Such a name is not numbered, and may be used only once.
 	IsExact bool
 	Type    heddlev1.CallType
-	Kind    string
+	Kind    string // of the job, or the name of the signal
 }
 
-// find gives a call its name, and returns what is stored under that, or nil.
-func (r *Round) find(n CallKey) (name string, stored *Call) {
-	r.enter()
-	name = n.Name
-	switch {
-	case name == "":
-		r.ExitStuck("%s has no name; later rounds find its answer by the name", words[n.Type])
-	case len(name) > bounds.Text || !utf8.ValidString(name) || strings.ContainsRune(name, 0):
-		r.ExitStuck("the name %.220q of %s must be UTF-8 without zero bytes, and have at most %d bytes", name, words[n.Type], bounds.Text)
-	case flow.HasNode(n.Type) && strings.Contains(name, "/"):
-		r.ExitStuck(`the name %q of %s must not contain "/", because it is part of a path`, name, words[n.Type])
-	case n.IsExact:
-	case r.undoing && flow.UndosHaveOwnAnswers.Applies():
-		name = r.numberInUndo(name)
-	default:
-		name = r.number(name)
-	}
+// findCall begins a call of the function. It returns the call's full name, and the stored call of that name,
+// which then counts as reached. That is nil if the call is new. If the stored call does not fit, the flow is stuck.
+func (r *Round) findCall(key CallKey) (name string, stored *Call) {
+	r.checkCaller()
+	name = r.fullName(key)
 	c := r.byName[name]
 	switch {
 	case c == nil:
 		return name, nil
 	case c.GetUndo() && !r.undoing && flow.UndosHaveOwnAnswers.Applies():
-		return name, nil // the function is halted, so it makes no call of that name
+		return name, nil // an undo function has the name, but the function is halted and will not store a second call
 	case !c.GetUndo() && r.undoing && flow.UndosHaveOwnAnswers.Applies():
 		r.ExitStuck("an undo function has used the name %q, which a call of the flow's function has; give each call a name of its own, or none", name)
-	case c.GetType() != n.Type || c.GetKind() != n.Kind:
-		r.ExitStuck("the call %q is stored as %s, but is now %s; give one of them another name", name, describe(c.GetType(), c.GetKind()), describe(n.Type, n.Kind))
+	case c.GetType() != key.Type || c.GetKind() != key.Kind:
+		r.ExitStuck("the call %q is stored as %s, but is now %s; give one of them another name", name, describeCall(c.GetType(), c.GetKind()), describeCall(key.Type, key.Kind))
 	case c.reached:
 		r.ExitStuck("the flow has used the name %q twice; give each call a name of its own, or none", name)
 	}
-	c.reached, r.read = true, r.read[:0]
+	c.reached = true
+	r.answersRead = r.answersRead[:0]
 	if c.GetUndo() {
 		r.unreachedUndoCalls--
 	}
-	r.at.reach(c)
-	r.noteArgs(c)
-	r.caughtUp()
+	r.position.reach(c)
+	r.noteArgsGaps(c)
+	r.countReplayed()
 	return name, c
 }
 
-// caughtUp counts something that an earlier round has done before.
-func (r *Round) caughtUp() {
-	r.old--
-	if r.old == 0 {
-		r.live.Store(true)
-	}
-}
-
-// room ends the function if the flow may make no more calls.
-func (r *Round) room() {
-	calls, bytes := flow.Calls, flow.Bytes
-	if r.undoing {
-		calls, bytes = 2*calls, 2*bytes
+// fullName checks the name in a key, and adds a number if the name is repeated.
+func (r *Round) fullName(key CallKey) string {
+	name := key.Name
+	switch {
+	case name == "":
+		r.ExitStuck("%s has no name; later rounds find its answer by the name", callTypeNames[key.Type])
+	case len(name) > bounds.Text || !utf8.ValidString(name) || strings.ContainsRune(name, 0):
+		r.ExitStuck("the name %.220q of %s must be UTF-8 without zero bytes, and have at most %d bytes", name, callTypeNames[key.Type], bounds.Text)
+	case flow.HasNode(key.Type) && strings.Contains(name, "/"):
+		r.ExitStuck(`the name %q of %s must not contain "/", because it is part of a path`, name, callTypeNames[key.Type])
 	}
 	switch {
-	case len(r.calls) >= calls:
-		r.ExitTooLarge("the flow has made %d calls, and more are not allowed; return Again after some hundred turns of a loop, and use Map or Batch for many jobs", calls)
-	case r.bytes > bytes:
-		r.ExitTooLarge("the arguments and answers of the flow's calls have more than %d MiB; return Again earlier, or keep large values elsewhere and pass a key", bytes>>20)
+	case key.IsExact:
+		return name
+	case r.undoing && flow.UndosHaveOwnAnswers.Applies():
+		return r.nextNameInUndo(name)
+	}
+	return r.nextNumberedName(name)
+}
+
+// countReplayed notes that the function has repeated a call or a wait of an earlier round.
+func (r *Round) countReplayed() {
+	r.leftToReplay--
+	if r.leftToReplay == 0 {
+		r.pastReplay.Store(true)
 	}
 }
 
-// ExitTooLarge ends the function as if it had returned this error. It does not return.
-func (r *Round) ExitTooLarge(format string, args ...any) {
-	r.leave(&exit{how: returned, err: fmt.Errorf(format, args...)})
+// exitIfTooLarge ends the function if the flow has too many calls or bytes for another call.
+// Undo functions get twice the bounds, so that a flow which has hit them can still undo its work.
+func (r *Round) exitIfTooLarge() {
+	maxCalls, maxBytes := flow.Calls, flow.Bytes
+	if r.undoing {
+		maxCalls *= 2
+		maxBytes *= 2
+	}
+	switch {
+	case len(r.calls) >= maxCalls:
+		r.ExitTooLarge("the flow has made %d calls, and more are not allowed; return Again after some hundred turns of a loop, and use Map or Batch for many jobs", maxCalls)
+	case r.bytesSeen > maxBytes:
+		r.ExitTooLarge("the arguments and answers of the flow's calls have more than %d MiB; return Again earlier, or keep large values elsewhere and pass a key", maxBytes>>20)
+	}
 }
 
-// add makes a new call.
-func (r *Round) add(name string, t heddlev1.CallType) *Call {
-	c := &Call{r: r, own: true, reached: true, Call: &heddlev1.Call{
-		Place: int32(len(r.calls)), Name: name, Type: t, AtUs: r.clock, Undo: r.undoing, Life: r.state.GetLife(), After: r.read,
+// addCall adds a new call at the next place. The next write stores it.
+func (r *Round) addCall(name string, callType heddlev1.CallType) *Call {
+	c := &Call{round: r, isCopy: true, reached: true, Call: &heddlev1.Call{
+		Place: int32(len(r.calls)), Name: name, Type: callType, AtUs: r.clockUs, Undo: r.undoing, Life: r.state.GetLife(), After: r.answersRead,
 	}}
 	if len(r.calls) == 0 {
-		c.FlowBeganUs = r.began
+		c.FlowBeganUs = r.beganUs
 	}
-	r.calls, r.read = append(r.calls, c), nil
-	if t != heddlev1.CallType_CALL_TYPE_UNDO {
+	r.calls = append(r.calls, c)
+	r.answersRead = nil // c.After owns the slice now
+
+	if callType != heddlev1.CallType_CALL_TYPE_UNDO { // the function must never find this marker by name
 		r.byName[name] = c
 	}
 	c.edit()
-	r.note(c, func(n *heddlev1.CallNotes) { n.Late = !r.undoing && r.at.isBehind() })
+	r.editNotes(c, func(n *heddlev1.CallNotes) { n.Late = !r.undoing && r.position.isBehind() })
 	if c.isLate() && r.preview != nil {
-		r.preview.foundLate(c)
+		r.preview.addLateCall(c)
 	}
-	r.at.reach(c)
-	r.noteArgs(c)
-	r.goOn()
+	r.position.reach(c)
+	r.noteArgsGaps(c)
+	r.beginNewAction()
 	return c
 }
 
-// make is add for the function: it stops there if the flow may make no new calls.
-func (r *Round) make(name string, n CallKey) *Call {
-	r.room()
-	r.admit(name)
-	c := r.add(name, n.Type)
-	c.Kind = n.Kind
+// addCallIfAllowed is addCall, but ends the function instead if the flow may make no new call here.
+func (r *Round) addCallIfAllowed(name string, key CallKey) *Call {
+	r.exitIfTooLarge()
+	r.exitIfCallRefused(name)
+	c := r.addCall(name, key.Type)
+	c.Kind = key.Kind
 	return c
 }
 
-// goOn is called before the flow does anything new.
-func (r *Round) goOn() {
-	r.useFailures()
-	r.live.Store(true)
+// beginNewAction is called before the flow does anything that no earlier round has done.
+func (r *Round) beginNewAction() {
+	r.markFailuresUsed()
+	r.pastReplay.Store(true)
 }
 
-// useFailures marks the failures that the function has read. What follows may rest on them, so no retry may take them back.
-func (r *Round) useFailures() {
-	for _, c := range r.failures {
+// markFailuresUsed marks the failed calls that the function has read as used. What the flow does next
+// may depend on those failures, so a retry must no longer run those calls again.
+func (r *Round) markFailuresUsed() {
+	for _, c := range r.failuresRead {
 		c.edit().Used = true
 	}
-	r.failures = r.failures[:0]
+	r.failuresRead = r.failuresRead[:0]
 }
 
-// answer notes that the function reads the answer of a call that has ended.
-func (r *Round) answer(c *Call) {
-	// Work that a release has added ran today, but the lines below it ran long ago. A wait always moves the
-	// clock, or a loop could spin on one that stands still.
-	if !c.isLate() || !flow.IsWork(c.GetType()) || !flow.LateWorkKeepsTheClock.Applies() {
-		r.now = max(r.now, c.GetEndedUs())
+// noteAnswerRead records that the function reads the answer of a call that has ended.
+func (r *Round) noteAnswerRead(c *Call) {
+	// A step or child that a release has added ran today, but the lines below it ran long ago, and must
+	// see the same time as then. A wait always moves the clock, or a loop could spin on one that stands still.
+	keepsClock := c.isLate() && flow.IsWork(c.GetType()) && flow.LateWorkKeepsTheClock.Applies()
+	if !keepsClock {
+		r.flowNowUs = max(r.flowNowUs, c.GetEndedUs())
 	}
-	if c.answered {
+	if c.answerRead {
 		return
 	}
-	c.answered, r.read = true, append(r.read, c.GetPlace())
-	r.bytes += len(c.GetResult()) + len(c.GetError())
-	for _, m := range c.GetMembers() {
-		r.bytes += len(m.GetResult())
+	c.answerRead = true
+	r.answersRead = append(r.answersRead, c.GetPlace())
+	r.bytesSeen += len(c.GetResult()) + len(c.GetError())
+	for _, member := range c.GetMembers() {
+		r.bytesSeen += len(member.GetResult())
 	}
-	if c.failed() && !c.GetUsed() {
-		r.failures = append(r.failures, c)
+	if c.isUnsuccessful() && !c.GetUsed() {
+		r.failuresRead = append(r.failuresRead, c)
 	}
 	if c.GetAwaited() {
-		r.caughtUp()
+		r.countReplayed()
 	}
 }
 
-// ChildSpec is a call of one job, flow or approval.
+// ChildSpec describes a call that starts one job, flow or approval.
 type ChildSpec struct {
 	CallKey
 	Args []byte
 	// Difference says how stored arguments differ from Args, or returns "" if they mean the same. It may be nil.
 	Difference func(stored []byte) string
-	// BuildNode makes the graph of the one node. cleanup: an undo function makes the call.
+	// BuildNode returns a graph that has only the child's node. cleanup is true if an undo function makes the call.
 	BuildNode func(name string, cleanup bool) (*heddlev1.Graph, error)
 }
 
-// differenceFrom says how the arguments of a stored call differ, or returns "".
-func (ch *ChildSpec) differenceFrom(c *Call) string {
-	if ch.Difference == nil || string(c.GetArgs()) == string(ch.Args) {
+// differenceFrom says how the arguments of a stored call differ from the child's, or returns "" if they mean the same.
+func (child *ChildSpec) differenceFrom(c *Call) string {
+	if child.Difference == nil || string(c.GetArgs()) == string(child.Args) {
 		return ""
 	}
-	return ch.Difference(c.GetArgs())
+	return child.Difference(c.GetArgs())
 }
 
-// Start makes a call with a node, and never waits: a cancel must not stop the function above the
-// Undo that belongs to the call.
-func (r *Round) Start(ch ChildSpec) *Call {
-	name, c := r.find(ch.CallKey)
-	r.bytes += len(ch.Args)
-	if c != nil && ch.IsExact {
+// Start returns the call that starts a child. It never waits, and does not stop a halted function:
+// a cancel must not stop the function before it has registered the Undo that belongs to the call.
+func (r *Round) Start(child ChildSpec) *Call {
+	name, c := r.findCall(child.CallKey)
+	r.bytesSeen += len(child.Args)
+	if c != nil && child.IsExact {
 		return c
 	}
 	if c != nil {
-		if difference := ch.differenceFrom(c); difference != "" {
+		if difference := child.differenceFrom(c); difference != "" {
 			r.ExitStuck("the call %q was started with other arguments than it has now: %s; restore the old code, take clocks and random numbers from a step, and sort the keys of a map", name, difference)
 		}
 		return c
 	}
-	r.room()
-	if r.halted() {
-		return r.unmade(name)
+	r.exitIfTooLarge()
+	if r.isHalted() {
+		return r.neverStoredCall(name)
 	}
-	if len(ch.Args) > r.MaxBodyBytes() {
-		r.ExitTooLarge("the call %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", name, len(ch.Args), r.MaxBodyBytes())
+	if len(child.Args) > r.MaxBodyBytes() {
+		r.ExitTooLarge("the call %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", name, len(child.Args), r.MaxBodyBytes())
 	}
-	r.checkRenamed(name, &ch)
-	graph, err := ch.BuildNode(name, r.undoing)
+	r.checkRenamed(name, &child)
+	graph, err := child.BuildNode(name, r.undoing)
 	if err != nil {
 		r.ExitStuck("the call %q: %v", name, err)
 	}
-	c = r.make(name, ch.CallKey)
+	c = r.addCallIfAllowed(name, child.CallKey)
 	r.addNodes(c, &heddlev1.CallNodes{Graph: graph})
-	if r.out.bytes >= writeBytes {
-		r.leaveIf(r.write())
+	if r.pending.bytes >= maxPendingBytes {
+		r.exitIf(r.write())
 	}
 	return c
 }
 
-func (r *Round) unmade(name string) *Call {
-	return &Call{r: r, Call: &heddlev1.Call{Name: name, Place: -1}, unmade: true}
+// neverStoredCall returns the stand-in for a child or batch that a halted function wants to start.
+func (r *Round) neverStoredCall(name string) *Call {
+	return &Call{round: r, Call: &heddlev1.Call{Name: name, Place: -1}, neverStored: true}
 }
 
-// checkRenamed fails the attempt if a new child looks like a stored one that has got another name.
-func (r *Round) checkRenamed(name string, ch *ChildSpec) {
-	if r.old <= 0 || ch.Difference == nil {
+// checkRenamed makes the flow stuck if a new child looks like a stored one under another name. The child would run twice.
+func (r *Round) checkRenamed(name string, child *ChildSpec) {
+	if r.leftToReplay <= 0 || child.Difference == nil {
 		return
 	}
 	for _, c := range r.calls {
-		if !c.reached && c.GetUndo() == r.undoing && c.GetType() == ch.Type && c.GetKind() == ch.Kind && ch.differenceFrom(c) == "" {
+		if c.reached || c.GetUndo() != r.undoing {
+			continue
+		}
+		if c.GetType() == child.Type && c.GetKind() == child.Kind && child.differenceFrom(c) == "" {
 			r.ExitStuck("the new call %q has the kind and the arguments of the stored call %q, which the function has not made in this round; if it was renamed, keep the old name until its flows have ended",
 				name, c.GetName())
 		}
 	}
 }
 
-// mine checks that a call with a node belongs to this round.
-func (r *Round) mine(c *Call) {
-	if c == nil || c.r != r {
+// checkOwnCall makes the flow stuck unless the call of a Future belongs to this round.
+func (r *Round) checkOwnCall(c *Call) {
+	if c == nil || c.round != r {
 		r.ExitStuck("a Future is nil, or comes from another flow or an earlier round; keep futures in local variables of the function")
 	}
 }
 
-// Await returns when the call has ended.
+// Await returns if the call has ended. Otherwise it parks the flow until then, and does not return.
 func (c *Call) Await() {
-	r := c.r
-	r.enter()
+	r := c.round
+	r.checkCaller()
 	switch {
-	case c.unmade && r.undoing: // it never began, which an undo function has to be able to see
-		c.Outcome, c.Error = heddlev1.Outcome_OUTCOME_CANCELLED, "the flow was stopped before this call"
+	case c.neverStored && r.undoing: // an undo function has to be able to see that the child never began
+		c.Outcome = heddlev1.Outcome_OUTCOME_CANCELLED
+		c.Error = "the flow was stopped before this call"
 		return
-	case c.unmade:
+	case c.neverStored:
 		r.stopAt(c.GetName())
 	case c.GetOutcome() == 0 && r.preview != nil:
-		r.guess(c)
+		r.guessAnswer(c)
 	case c.GetOutcome() == 0:
-		r.mayAct()
+		r.exitIfPanicking()
 		if !c.GetAwaited() {
 			c.edit().Awaited = true
-			if !r.undoing && r.at.isBehind() {
-				r.note(c, func(n *heddlev1.CallNotes) { n.AwaitedLate = true })
+			if !r.undoing && r.position.isBehind() {
+				r.editNotes(c, func(n *heddlev1.CallNotes) { n.AwaitedLate = true })
 			}
 		}
-		r.leave(r.park([]*Call{c}, nil, 0))
+		r.exitWith(r.parkedExit([]*Call{c}, nil, 0))
 	}
-	r.answer(c)
+	r.noteAnswerRead(c)
 }
 
 // Cancel asks the call's node to stop.
 func (c *Call) Cancel() {
-	r := c.r
-	r.enter()
-	if c.unmade || c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED {
+	r := c.round
+	r.checkCaller()
+	if c.neverStored || c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED {
 		return
 	}
 	if !c.GetUsed() {
-		r.mayAct()
-		r.goOn()
+		r.exitIfPanicking()
+		r.beginNewAction()
 		c.edit().Used = true
 	}
 	if c.Running() {
-		r.leaveIf(r.cancel(c))
+		r.exitIf(r.cancelNodes(c))
 	}
 }
 
 // Round returns the round of the call.
-func (c *Call) Round() *Round { return c.r }
+func (c *Call) Round() *Round { return c.round }

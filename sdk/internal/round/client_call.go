@@ -10,28 +10,28 @@ import (
 	"sync/atomic"
 )
 
-// A client that is used in the function of a flow does its work again in every round. Such a call gets a context
-// that has nothing to do with the flow, so only its goroutine shows where it comes from.
+// If the function of a flow uses a Client outside a step, that request is repeated in every round. This file detects
+// the mistake. The context of such a request has nothing to do with the flow, so only its goroutine shows where it comes from.
 
 var (
-	// functions has the round of each goroutine that runs the function of a flow, by the goroutine's number.
-	functions sync.Map
-	// runningFunctions counts them, which spares other programs a look at their stack.
+	// roundsByGoroutine has the round of each goroutine that runs the function of a flow, by the goroutine's number.
+	roundsByGoroutine sync.Map
+	// runningFunctions counts those goroutines. While it is zero, no client has to inspect its stack.
 	runningFunctions atomic.Int64
-	// entry is where the goroutine of every function has called it.
-	entry atomic.Uintptr
-	// warnedLines has the lines that a worker has warned of.
+	// entryPC is an address that is on the stack of each of those goroutines, and of no other: see callFromEntry.
+	entryPC atomic.Uintptr
+	// warnedLines has the lines of source code about which a warning was logged.
 	warnedLines sync.Map
 )
 
-// register makes the round known as that of the calling goroutine, until the returned function is called.
-func (r *Round) register() (unregister func()) {
+// registerGoroutine makes the round known as that of the calling goroutine, until the returned function is called.
+func (r *Round) registerGoroutine() (unregister func()) {
 	id := goroutineID()
-	functions.Store(id, r)
+	roundsByGoroutine.Store(id, r)
 	runningFunctions.Add(1)
 	return func() {
 		runningFunctions.Add(-1)
-		functions.Delete(id)
+		roundsByGoroutine.Delete(id)
 	}
 }
 
@@ -43,32 +43,32 @@ func goroutineID() string {
 	return string(id)
 }
 
-// NoticeClientCall comes before each call of a client. In the function of a flow, it logs one warning for each line.
-// In a preview, and in a test that has asked for checks, it ends the function instead.
+// NoticeClientCall is called before each request of a client. If the request comes from the function of a flow, it logs a
+// warning, once for each line of code. In a preview, and in a test that has asked for checks, it ends the function instead.
 func NoticeClientCall() {
 	if runningFunctions.Load() == 0 {
 		return
 	}
-	var room [48]uintptr
-	stack := callers(room[:])
-	if !slices.Contains(stack, entry.Load()) {
+	var buffer [48]uintptr
+	stack := callers(buffer[:])
+	if !slices.Contains(stack, entryPC.Load()) {
 		return
 	}
-	value, _ := functions.Load(goroutineID())
+	value, _ := roundsByGoroutine.Load(goroutineID())
 	r, ok := value.(*Round)
-	if !ok || r.inStep.Load() {
+	if !ok || r.inStepOrFill.Load() {
 		return
 	}
 	line := lineOutsideSDK(slices.Clone(stack))
 	switch {
 	case r.preview != nil:
-		r.preview.find(NotPlayed, fmt.Sprintf("cannot be previewed: the function uses a client at %s; move that into a step", line))
-		r.leave(&exit{how: parked})
-	case r.checks:
+		r.preview.addFinding(NotPlayed, fmt.Sprintf("cannot be previewed: the function uses a client at %s; move that into a step", line))
+		r.exitWith(&exit{kind: exitParked})
+	case r.checksMistakes:
 		r.ExitStuck("the function uses a client at %s, so it does that again in every round; move the call into a step, or start a child", line)
 	}
-	if _, warned := warnedLines.LoadOrStore(line, true); !warned && r.a.BaseLogger != nil {
-		r.a.Logger().Warn("the function of a flow uses a client, so it does that again in every round; move the call into a step, or start a child", "line", line)
+	if _, warned := warnedLines.LoadOrStore(line, true); !warned && r.attempt.BaseLogger != nil {
+		r.attempt.Logger().Warn("the function of a flow uses a client, so it does that again in every round; move the call into a step, or start a child", "line", line)
 	}
 }
 

@@ -9,11 +9,11 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// AgainError is the error by which a function begins anew.
+// AgainError is what FlowKind.Again returns. A function that returns it makes its flow begin anew.
 type AgainError struct {
 	Kind    string
 	Args    []byte
-	ArgsErr error // the arguments cannot be encoded
+	ArgsErr error // why the arguments could not be encoded, or nil
 	// Options has the options that change, or is nil. OptionsErr says what is wrong with them.
 	Options    *heddlev1.JobSpec
 	OptionsErr error
@@ -21,8 +21,8 @@ type AgainError struct {
 
 func (a *AgainError) Error() string { return fmt.Sprintf("the flow %q is to begin anew", a.Kind) }
 
-// fault returns why a flow of this kind cannot begin anew with it, or nil.
-func (a *AgainError) fault(kind string, maxBytes int) error {
+// check returns an error if a flow of this kind cannot begin anew with these arguments and options.
+func (a *AgainError) check(kind string, maxBytes int) error {
 	switch {
 	case a.ArgsErr != nil:
 		return fmt.Errorf("the arguments for Again cannot be encoded: %v", a.ArgsErr)
@@ -36,147 +36,155 @@ func (a *AgainError) fault(kind string, maxBytes int) error {
 	return nil
 }
 
-// finish turns the end of the function into that of the round.
-func (r *Round) finish(x *exit) *exit {
-	r.foundReturn(x)
+// finish does what has to follow the end of the flow's function, and returns how the round ends.
+func (r *Round) finish(end *exit) *exit {
+	r.previewReturn(end)
 	var again *AgainError
-	if x.how == returned && (x.err == nil || errors.As(x.err, &again)) {
-		x = r.afterSuccess(x, again)
+	if end.kind == exitReturned && (end.err == nil || errors.As(end.err, &again)) {
+		end = r.checkSuccess(end, again)
 	}
 	switch {
-	case x.how == parked, x.how == failed:
-		return x
-	case x.how == stuck && !r.stopsWhereCodeFails():
-		return x
-	case x.how == returned && x.err == nil:
-		return r.succeed(x.result, again)
+	case end.kind == exitParked, end.kind == exitFailed:
+		return end
+	case end.kind == exitStuck && !r.stopsWhereCodeFails():
+		return end
+	case end.kind == exitReturned && end.err == nil:
+		return r.succeed(end.result, again)
 	}
-	return r.giveUp(x)
+	return r.endWithoutSuccess(end)
 }
 
-// afterSuccess returns what it means for the flow that its function has returned nil, or Again.
-func (r *Round) afterSuccess(x *exit, again *AgainError) *exit {
-	// A flow that is past this line has not finished its work before the cancel, whatever today's code says.
-	if r.undone || r.stopping && (again != nil || r.at.isBehind()) {
-		return &exit{how: stopped}
+// checkSuccess decides whether it counts as a success that the function has returned nil or Again.
+// If so, it returns an exit without an error. Otherwise the flow is stopped or stuck.
+func (r *Round) checkSuccess(end *exit, again *AgainError) *exit {
+	// If stored calls lie ahead, the flow had more work to do when it was cancelled, even if today's code returns here.
+	cancelledEarly := r.stopping && (again != nil || r.position.isBehind())
+	if r.hasUndoMarker || cancelledEarly {
+		return &exit{kind: exitStopped}
 	}
-	err := r.refusal("returns")
+	err := r.checkMayProceed("returns")
 	if err == nil && again != nil {
-		err = again.fault(r.a.Lease.GetKind(), r.MaxBodyBytes())
+		err = again.check(r.attempt.Lease.GetKind(), r.MaxBodyBytes())
 	}
 	if err != nil {
-		return &exit{how: stuck, err: err}
+		return &exit{kind: exitStuck, err: err}
 	}
-	return &exit{result: x.result}
+	return &exit{kind: exitReturned, result: end.result}
 }
 
-// stopsWhereCodeFails reports whether the place where the function fails counts as the one where a cancel stops it.
-// That needs an engine which knows how many undo functions the flow owes.
+// stopsWhereCodeFails reports whether a halted function that gets stuck is treated as if it had stopped there, so that
+// a cancel can end a stuck flow. That is only safe with an engine which stores how many undo functions the flow owes.
 func (r *Round) stopsWhereCodeFails() bool {
-	return r.halted() && r.state.GetKeepsNotes() && flow.CancelEndsStuckFlows.Applies()
+	return r.isHalted() && r.state.GetKeepsNotes() && flow.CancelEndsStuckFlows.Applies()
 }
 
-// succeed ends the flow once its children have.
+// succeed ends the flow with a result. If children are still open, it parks the flow until they have ended.
 func (r *Round) succeed(result []byte, again *AgainError) *exit {
-	if wait := r.settle(isEndless); wait != nil {
+	if wait := r.awaitOpenNodes(mayNeverEnd); wait != nil {
 		return wait
 	}
 	if len(result) > r.MaxBodyBytes() {
 		result = attempt.LostResult(fmt.Sprintf("the result has %d bytes, but at most %d are allowed", len(result), r.MaxBodyBytes()))
 	}
 	if again == nil {
-		r.out.undosWritten = len(r.undos) // a flow that has succeeded owes nothing
+		r.pending.undosWritten = len(r.undos) // a flow that has succeeded owes nothing
 	}
-	x := r.report(&exit{result: result})
-	if again != nil && x.how == returned {
-		x.round.Again, x.round.AgainWith = append([]byte{}, again.Args...), again.Options
+	end := r.attachPending(&exit{kind: exitReturned, result: result})
+	if again != nil && end.kind == exitReturned {
+		end.round.Again = append([]byte{}, again.Args...) // never nil, because nil means that the flow does not continue
+		end.round.AgainWith = again.Options
 	}
-	return x
+	return end
 }
 
-// giveUp ends a flow whose function has returned an error or was stopped: first its children, then its work.
-func (r *Round) giveUp(x *exit) *exit {
-	plan, err := r.planUndoing(x)
+// endWithoutSuccess ends a flow whose function has returned an error or was stopped. It cancels the children, waits
+// for them, and runs the undo functions. That may take several rounds, and each of them comes here again.
+func (r *Round) endWithoutSuccess(functionEnd *exit) *exit {
+	plan, err := r.planUndoing(functionEnd)
 	if err != nil {
-		return &exit{how: stuck, err: err}
+		return &exit{kind: exitStuck, err: err}
 	}
-	if r.preview != nil && !r.undone {
-		return &exit{how: parked}
+	if r.preview != nil && !r.hasUndoMarker {
+		return &exit{kind: exitParked}
 	}
 	r.undoing = true
-	why := r.reason(x)
+	why := r.endError(functionEnd)
 	// Once the undoing has begun, only its own calls are open, and the undo functions say what to wait for.
-	if !r.undone || plan.GetFunctions() == 0 {
-		if wait := r.settle(func(c *Call) bool { return !c.GetUndo() }); wait != nil {
+	if !r.hasUndoMarker || plan.GetFunctions() == 0 {
+		if wait := r.awaitOpenNodes(func(c *Call) bool { return !c.GetUndo() }); wait != nil {
 			return wait
 		}
 	}
 	undoFailed := false
 	if plan.GetFunctions() > 0 {
-		switch u := r.undo(plan); {
-		case u.how != returned:
-			return u
-		case u.err != nil:
-			undoFailed = true
-			why = &attempt.ControlError{Ending: why.Ending, Err: fmt.Errorf("%w%s%s", why.Err, flow.UndoFailedText, attempt.TextOf(u.err))}
+		undoEnd := r.runUndos(plan)
+		if undoEnd.kind != exitReturned {
+			return undoEnd
 		}
-		if wait := r.settle(isEndless); wait != nil {
+		if undoEnd.err != nil {
+			undoFailed = true
+			why = &attempt.ControlError{Ending: why.Ending, Err: fmt.Errorf("%w%s%s", why.Err, flow.UndoFailedText, attempt.TextOf(undoEnd.err))}
+		}
+		if wait := r.awaitOpenNodes(mayNeverEnd); wait != nil {
 			return wait
 		}
 	}
-	end := r.report(&exit{err: why})
-	if end.how == returned && r.state.GetKeepsNotes() {
+	end := r.attachPending(&exit{kind: exitReturned, err: why})
+	if end.kind == exitReturned && r.state.GetKeepsNotes() {
 		end.round.Undoing = &heddlev1.Undoing{Functions: plan.Functions, CodeFailed: plan.CodeFailed, Moved: plan.Moved, Waived: plan.Waived, Failed: undoFailed}
 	}
 	return end
 }
 
-// reason is the error with which a flow ends that has not succeeded.
-func (r *Round) reason(x *exit) *attempt.ControlError {
-	ending, text := heddlev1.Ending_ENDING_FAILED_NO_RETRY, x.err
-	switch c := attempt.ControlOf(x.err); {
+// endError returns the error of a flow that ends without success. It says whether the flow has failed or was cancelled.
+func (r *Round) endError(functionEnd *exit) *attempt.ControlError {
+	why := &attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: functionEnd.err}
+	control := attempt.ControlOf(functionEnd.err)
+	switch {
 	case r.state.GetOverdue():
-		text = errors.New("deadline exceeded")
+		why.Err = errors.New("deadline exceeded")
 	case r.stopping:
-		ending = heddlev1.Ending_ENDING_CANCELLED
-		if x.how == stuck {
-			text = fmt.Errorf("the flow was cancelled where its code fails: %s", attempt.TextOf(x.err))
-		} else if text == nil {
-			text = errors.New("the flow was cancelled")
+		why.Ending = heddlev1.Ending_ENDING_CANCELLED
+		if functionEnd.kind == exitStuck {
+			why.Err = fmt.Errorf("the flow was cancelled where its code fails: %s", attempt.TextOf(functionEnd.err))
+		} else if why.Err == nil {
+			why.Err = errors.New("the flow was cancelled")
 		}
-	case x.how != returned:
-		text = errors.New("the flow has undone its work; to run all of it again, retry it with fresh")
-	case c != nil && c.Ending == heddlev1.Ending_ENDING_CANCELLED:
-		ending = c.Ending
+	case functionEnd.kind != exitReturned:
+		why.Err = errors.New("the flow has undone its work; to run all of it again, retry it with fresh")
+	case control != nil && control.Ending == heddlev1.Ending_ENDING_CANCELLED:
+		why.Ending = control.Ending
 	}
-	return &attempt.ControlError{Ending: ending, Err: text}
+	return why
 }
 
-// isEndless reports whether a call may never end once the function has: a question, or a batch that nobody fills any more.
-func isEndless(c *Call) bool {
+// mayNeverEnd reports whether a call could stay open for ever once the function has ended: a question, or a batch that nobody fills any more.
+func mayNeverEnd(c *Call) bool {
 	return c.GetType() == heddlev1.CallType_CALL_TYPE_APPROVAL || c.GetFilling()
 }
 
-// settle cancels the open nodes that cancels picks. It returns nil if none is open, and else the exit that waits for one.
-func (r *Round) settle(cancels func(*Call) bool) *exit {
-	var last *Call
-	var doomed []*Call
+// awaitOpenNodes returns nil if the nodes of all calls have ended. Otherwise it cancels those that shouldCancel picks,
+// and returns an exit that parks the flow until one node ends: the last one that it has cancelled, or else the last open one.
+func (r *Round) awaitOpenNodes(shouldCancel func(*Call) bool) *exit {
+	var awaited *Call
+	var toCancel []*Call
 	for _, c := range r.calls {
-		if !c.Running() || r.undone && !c.GetUndo() {
+		if !c.Running() || (r.hasUndoMarker && !c.GetUndo()) {
 			continue
 		}
-		if cancels(c) {
-			doomed = append(doomed, c)
-		}
-		if last == nil || len(doomed) == 0 || doomed[len(doomed)-1] == c {
-			last = c
+		awaited = c
+		if shouldCancel(c) {
+			toCancel = append(toCancel, c)
 		}
 	}
-	if last == nil {
+	if awaited == nil {
 		return nil
 	}
-	if x := r.cancel(doomed...); x != nil {
-		return x
+	if len(toCancel) > 0 {
+		awaited = toCancel[len(toCancel)-1]
 	}
-	return r.park([]*Call{last}, nil, 0)
+	if end := r.cancelNodes(toCancel...); end != nil {
+		return end
+	}
+	return r.parkedExit([]*Call{awaited}, nil, 0)
 }

@@ -9,23 +9,23 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// note changes the notes of a call, if the engine keeps them.
-func (r *Round) note(c *Call, change func(*heddlev1.CallNotes)) {
+// editNotes changes the notes of a call. It does nothing if the engines are too old to store notes.
+func (r *Round) editNotes(c *Call, change func(*heddlev1.CallNotes)) {
 	if !r.state.GetKeepsNotes() {
 		return
 	}
-	m := c.edit()
-	if m.Notes == nil {
-		m.Notes = &heddlev1.CallNotes{}
+	edited := c.edit()
+	if edited.Notes == nil {
+		edited.Notes = &heddlev1.CallNotes{}
 	}
-	change(m.Notes)
+	change(edited.Notes)
 }
 
-// A stored value must not be read as zero because a release has renamed its field. A sender may add one field
-// and leave out another, which looks the same. So the first read notes the gaps between the value and its type,
-// and later reads only mind new ones.
+// A stored value must not be read as zero because a release has renamed its field. A rename shows as two gaps: a field
+// of the JSON that the Go type lacks, and a field of the type that the JSON lacks. But a sender may also add one field and
+// leave out another. So the first read stores the gaps in the notes, and later reads only object to new ones.
 
-// Gaps compares a stored value with the type that reads it today.
+// Gaps are the fields that only one of a stored value and its Go type of today has.
 type Gaps interface {
 	// All returns the gaps, for the notes.
 	All() *heddlev1.FieldGaps
@@ -33,50 +33,51 @@ type Gaps interface {
 	Renamed(first *heddlev1.FieldGaps) error
 }
 
-const renameCure = "keep the old name in a json tag until such flows have ended"
+const renameAdvice = "keep the old name in a json tag until such flows have ended"
 
-// CheckArgs ends the function if a field of the flow's arguments has been renamed.
+// CheckArgs makes the flow stuck if a release has renamed a field of the flow's arguments.
 func (r *Round) CheckArgs(gaps Gaps) {
 	var first *heddlev1.FieldGaps
 	switch {
-	case r.state.GetContinued(): // the flow has written them itself
+	case r.state.GetContinued(): // the flow has encoded them from its own type, so they had no gaps
 		first = &heddlev1.FieldGaps{}
 	case len(r.calls) > 0:
 		first = r.calls[0].GetNotes().GetArgsGaps()
 	}
 	if first == nil {
-		first = r.firstRead(gaps, "the arguments")
-	} else if err := renamed(gaps, first); err != nil {
-		r.ExitStuck("the arguments of the flow no longer fit their type: %v; %s", err, renameCure)
+		first = r.gapsAtFirstRead(gaps, "the arguments")
+	} else if err := checkRenamedFields(gaps, first); err != nil {
+		r.ExitStuck("the arguments of the flow no longer fit their type: %v; %s", err, renameAdvice)
 	}
 	r.argsGaps = first
 }
 
-// CheckMessage ends the function if a field of the message that a call has received has been renamed.
+// CheckMessage makes the flow stuck if a release has renamed a field of the message that a call has received.
 func (r *Round) CheckMessage(c *Call, gaps Gaps) {
 	first := c.GetNotes().GetMessageGaps()
 	if first == nil {
-		first = r.firstRead(gaps, fmt.Sprintf("a message of %q", c.GetKind()))
-		wasDirty := c.dirty
-		r.note(c, func(n *heddlev1.CallNotes) { n.MessageGaps = first })
-		if c.dirty && !wasDirty { // an older worker has stored it, and all its messages may not fit into one request
-			r.gathers(proto.Size(c.Call))
+		first = r.gapsAtFirstRead(gaps, fmt.Sprintf("a message of %q", c.GetKind()))
+		wasDirty := c.isDirty
+		r.editNotes(c, func(n *heddlev1.CallNotes) { n.MessageGaps = first })
+		if c.isDirty && !wasDirty {
+			// An older worker has stored the call without notes. The flow may have too many such calls for one write.
+			r.addPendingBytes(proto.Size(c.Call))
 		}
-	} else if err := renamed(gaps, first); err != nil {
-		r.ExitStuck("the message of the call %q no longer fits its type: %v; %s", c.GetName(), err, renameCure)
+	} else if err := checkRenamedFields(gaps, first); err != nil {
+		r.ExitStuck("the message of the call %q no longer fits its type: %v; %s", c.GetName(), err, renameAdvice)
 	}
 }
 
-func renamed(gaps Gaps, first *heddlev1.FieldGaps) error {
+func checkRenamedFields(gaps Gaps, first *heddlev1.FieldGaps) error {
 	if !flow.RenamesAreNoticed.Applies() {
 		return nil
 	}
 	return gaps.Renamed(first)
 }
 
-// firstRead returns the gaps of a value that no round has noted them for. It cannot tell a sender's ways from
-// a rename that came while the value was waiting, so it only warns of one.
-func (r *Round) firstRead(gaps Gaps, what string) *heddlev1.FieldGaps {
+// gapsAtFirstRead returns the gaps of a value whose notes have none yet. It cannot tell whether the sender has left out a field, or
+// a release has renamed it while the value was waiting. So it only warns. what names the value in that warning.
+func (r *Round) gapsAtFirstRead(gaps Gaps, what string) *heddlev1.FieldGaps {
 	all := gaps.All()
 	if len(all.GetExtra()) == 0 || len(all.GetMissing()) == 0 {
 		return all
@@ -85,16 +86,16 @@ func (r *Round) firstRead(gaps Gaps, what string) *heddlev1.FieldGaps {
 		return &heddlev1.FieldGaps{}
 	}
 	if r.preview != nil {
-		r.preview.find(ReadsZero, fmt.Sprintf("would read zero for %q in %s, and ignore %q", all.GetMissing()[0], what, all.GetExtra()[0]))
-	} else if r.a.BaseLogger != nil && r.state.GetKeepsNotes() {
-		r.a.Logger().Warn("the flow reads zero for one field and ignores another; a release may have renamed it", "in", what, "zero", all.GetMissing()[0], "ignored", all.GetExtra()[0])
+		r.preview.addFinding(ReadsZero, fmt.Sprintf("would read zero for %q in %s, and ignore %q", all.GetMissing()[0], what, all.GetExtra()[0]))
+	} else if r.attempt.BaseLogger != nil && r.state.GetKeepsNotes() {
+		r.attempt.Logger().Warn("the flow reads zero for one field and ignores another; a release may have renamed it", "in", what, "zero", all.GetMissing()[0], "ignored", all.GetExtra()[0])
 	}
 	return all
 }
 
-// noteArgs puts the gaps of the flow's arguments into the notes of its first call, unless they are there.
-func (r *Round) noteArgs(c *Call) {
+// noteArgsGaps puts the gaps of the flow's arguments into the notes of its first call, unless they are there.
+func (r *Round) noteArgsGaps(c *Call) {
 	if c.GetPlace() == 0 && c.GetNotes().GetArgsGaps() == nil && r.argsGaps != nil {
-		r.note(c, func(n *heddlev1.CallNotes) { n.ArgsGaps = r.argsGaps })
+		r.editNotes(c, func(n *heddlev1.CallNotes) { n.ArgsGaps = r.argsGaps })
 	}
 }

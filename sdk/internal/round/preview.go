@@ -54,25 +54,26 @@ const maxGuesses = 100
 func Preview(ctx context.Context, handler func(context.Context, []byte) ([]byte, error), lease *heddlev1.Lease, state *heddlev1.FlowState, path *string) []Finding {
 	next := &preview{state: proto.CloneOf(state), path: path}
 	if state.GetStopping() {
-		next.state = cancelled(state)
+		next.state = stateAfterCancel(state)
 	}
 	next.play(ctx, handler, lease)
-	hopeless := func(f Finding) bool { return !f.Guess && (f.Kind == Stuck || f.Kind == NotPlayed) }
-	if state.GetStopping() || slices.ContainsFunc(next.findings, hopeless) {
+	endsPreview := func(f Finding) bool { return !f.Guess && (f.Kind == Stuck || f.Kind == NotPlayed) }
+	if state.GetStopping() || slices.ContainsFunc(next.findings, endsPreview) {
 		return next.findings
 	}
-	cancel := &preview{state: cancelled(state), path: path, ofCancel: true}
+	cancel := &preview{state: stateAfterCancel(state), path: path, playsCancel: true}
 	cancel.play(ctx, handler, lease)
 	return append(next.findings, cancel.findings...)
 }
 
-// cancelled returns a state as a cancel would leave it.
-func cancelled(state *heddlev1.FlowState) *heddlev1.FlowState {
+// stateAfterCancel returns a copy of a state as a cancel would leave it: stopping, and with its children cancelled.
+func stateAfterCancel(state *heddlev1.FlowState) *heddlev1.FlowState {
 	state = proto.CloneOf(state)
 	state.Stopping = true
 	for _, c := range state.GetCalls() {
 		if c.GetNode() != 0 && c.GetOutcome() == 0 && !c.GetUndo() {
-			c.Outcome, c.EndedUs = heddlev1.Outcome_OUTCOME_CANCELLED, state.GetNowUs()
+			c.Outcome = heddlev1.Outcome_OUTCOME_CANCELLED
+			c.EndedUs = state.GetNowUs()
 		}
 	}
 	return state
@@ -82,9 +83,9 @@ func cancelled(state *heddlev1.FlowState) *heddlev1.FlowState {
 type preview struct {
 	// Backend is nil. Only steps and handlers of jobs would use it, and neither runs.
 	attempt.Backend
-	state    *heddlev1.FlowState
-	path     *string
-	ofCancel bool
+	state       *heddlev1.FlowState
+	path        *string
+	playsCancel bool // the round is the one that a cancel would bring
 
 	findings []Finding
 	// firstGuess is the first call whose answer was made up, and guesses counts them all.
@@ -99,7 +100,7 @@ type preview struct {
 var _ attempt.FlowBackend = (*preview)(nil)
 
 func (p *preview) play(ctx context.Context, handler func(context.Context, []byte) ([]byte, error), lease *heddlev1.Lease) {
-	p.state.KeepsNotes = true // it will be so when the release runs
+	p.state.KeepsNotes = true // the engines will store notes by the time the release runs
 	if p.state.GetMaxBody() == 0 {
 		p.state.MaxBody = attempt.DefaultMaxResultBytes
 	}
@@ -118,12 +119,13 @@ func (p *preview) StoreCalls(context.Context, *heddlev1.Round) (*heddlev1.Stored
 	return &heddlev1.StoredRound{Stopping: p.state.GetStopping()}, nil
 }
 
-// find adds a finding. The round of a cancel repeats much of the other one, so only what is about the cancel counts there.
-func (p *preview) find(kind FindingKind, text string) {
-	if p.ofCancel && kind != StuckIfCancelled && kind != UnsureIfCancelled {
+// addFinding adds a finding, unless it is there already. The round of a cancel repeats much of
+// the other round, so it only adds the findings that are about the cancel.
+func (p *preview) addFinding(kind FindingKind, text string) {
+	if p.playsCancel && kind != StuckIfCancelled && kind != UnsureIfCancelled {
 		return
 	}
-	// Behind the wait that the flow is in, only a stored answer or call can make it stuck, whatever was guessed.
+	// Once nothing lies ahead, a flow can only get stuck on something that is stored, so the guesses do not matter.
 	certain := p.guesses == 0 || kind == Stuck && p.caughtUp && !p.hasLateCall
 	finding := Finding{Kind: kind, Text: text, Guess: !certain}
 	if finding.Guess {
@@ -134,88 +136,89 @@ func (p *preview) find(kind FindingKind, text string) {
 	}
 }
 
-// foundLate adds the finding about a late call. It leaves out the number of a repeated name, so that all turns of a loop are one finding.
-func (p *preview) foundLate(c *Call) {
+// addLateCall adds the finding about a late call. It leaves out the number of a repeated name, so that all turns of a loop are one finding.
+func (p *preview) addLateCall(c *Call) {
 	p.hasLateCall = true
 	verb := "make"
 	if flow.IsWork(c.GetType()) {
 		verb = "run"
 	}
 	name, _ := withoutNumber(c.GetName())
-	_, sort, _ := strings.Cut(words[c.GetType()], " ")
-	text := fmt.Sprintf("would %s the new %s %q, although they are past it", verb, sort, name)
+	_, typeName, _ := strings.Cut(callTypeNames[c.GetType()], " ") // without the article
+	text := fmt.Sprintf("would %s the new %s %q, although they are past it", verb, typeName, name)
 	if !slices.ContainsFunc(p.findings, func(f Finding) bool { return strings.HasPrefix(f.Text, text) }) {
-		p.find(LateCall, text)
+		p.addFinding(LateCall, text)
 	}
 }
 
-// guess ends an open call with an empty answer, so that the preview sees what follows it. Once the function has
-// read all that the flow has stored, there is nothing more to see, and it ends.
-func (r *Round) guess(c *Call) {
+// guessAnswer ends an open call with an empty answer, so that the preview sees what follows the call. If the function has
+// read all that the flow has stored, there is nothing more to see, and guessAnswer ends the function instead.
+func (r *Round) guessAnswer(c *Call) {
 	p := r.preview
-	p.caughtUp = !r.at.hasStoredAhead() && r.owedRejection == nil
+	p.caughtUp = !r.position.hasStoredAhead() && r.owedRejection == nil
 	if p.caughtUp && !slices.ContainsFunc(r.calls[:len(r.state.GetCalls())], (*Call).isUnread) {
-		r.leave(&exit{how: parked})
+		r.exitWith(&exit{kind: exitParked})
 	}
 	if p.guesses == maxGuesses {
 		if !p.caughtUp {
-			p.find(NotPlayed, "cannot be previewed: the function does not get back to its stored calls")
+			p.addFinding(NotPlayed, "cannot be previewed: the function does not get back to its stored calls")
 		}
-		r.leave(&exit{how: parked})
+		r.exitWith(&exit{kind: exitParked})
 	}
 	if p.guesses == 0 {
 		p.firstGuess, _ = withoutNumber(c.GetName())
 	}
 	p.guesses++
-	m := c.edit()
-	m.Outcome, m.EndedUs, m.Result, m.Error, m.Filling = heddlev1.Outcome_OUTCOME_SUCCEEDED, max(r.clock, c.GetDueUs()), nil, "", false
+	c.succeed(max(r.clockUs, c.GetDueUs()), nil)
+	c.Filling = false
 	c.guessed = true
 }
 
 // isUnread reports whether the function may still come to a stored call, or to the answer of its child.
 func (c *Call) isUnread() bool {
-	return !c.GetUndo() && (!c.reached || c.GetNode() != 0 && c.GetOutcome() != 0 && !c.answered)
+	return !c.GetUndo() && (!c.reached || c.GetNode() != 0 && c.GetOutcome() != 0 && !c.answerRead)
 }
 
 // Guessed reports whether a preview has made up the answer of the call.
 func (c *Call) Guessed() bool { return c.guessed }
 
-// foundReturn adds the finding about a function that returns while calls lie ahead.
-func (r *Round) foundReturn(x *exit) {
-	if r.preview == nil || x.how != returned || r.halted() || !r.at.isBehind() {
+// previewReturn adds a finding if the round is a preview, and its function has returned while calls lie ahead.
+func (r *Round) previewReturn(end *exit) {
+	if r.preview == nil || end.kind != exitReturned || r.isHalted() || !r.position.isBehind() {
 		return
 	}
 	verb := "fail"
-	if x.err == nil || errors.As(x.err, new(*AgainError)) {
+	if end.err == nil || errors.As(end.err, new(*AgainError)) {
 		verb = "return"
 	}
 	name, _ := withoutNumber(r.nextAhead())
-	r.preview.find(EndsEarly, fmt.Sprintf("would %s before they get to %q", verb, name))
+	r.preview.addFinding(EndsEarly, fmt.Sprintf("would %s before they get to %q", verb, name))
 }
 
-// foundExit adds the findings about the way in which the round has ended.
-func (r *Round) foundExit(x *exit) {
+// previewExit adds the findings about the way in which the round has ended.
+func (r *Round) previewExit(end *exit) {
 	p := r.preview
-	if x.how == stuck && !(p.caughtUp && attempt.Is(x.err, attempt.ErrPanic)) {
-		why, _, _ := strings.Cut(attempt.TextOf(x.err), "\n") // without the stack of a panic
-		if p.ofCancel {
-			p.find(StuckIfCancelled, "would be stuck if cancelled first: "+why)
+	panickedOnGuess := p.caughtUp && attempt.Is(end.err, attempt.ErrPanic)
+	if end.kind == exitStuck && !panickedOnGuess {
+		why, _, _ := strings.Cut(attempt.TextOf(end.err), "\n") // without the stack of a panic
+		if p.playsCancel {
+			p.addFinding(StuckIfCancelled, "would be stuck if cancelled first: "+why)
 		} else {
-			p.find(Stuck, "would be stuck: "+why)
+			p.addFinding(Stuck, "would be stuck: "+why)
 		}
 		return
 	}
-	if p.ofCancel && r.mayLackUndo() {
-		p.find(UnsureIfCancelled, `would be marked "unsure" if cancelled: the release has changed what surrounds an undo function`)
+	if p.playsCancel && r.mayLackUndo() {
+		p.addFinding(UnsureIfCancelled, `would be marked "unsure" if cancelled: the release has changed what surrounds an undo function`)
 	}
-	known := make(map[int32]bool, len(r.state.GetUnreached()))
+	unreachedBefore := make(map[int32]bool, len(r.state.GetUnreached()))
 	for _, place := range r.state.GetUnreached() {
-		known[place] = true
+		unreachedBefore[place] = true
 	}
 	for _, c := range r.calls {
-		if !c.reached && !c.GetUndo() && !known[c.GetPlace()] && c.GetType() != heddlev1.CallType_CALL_TYPE_SINCE {
+		if !c.reached && !c.GetUndo() && !unreachedBefore[c.GetPlace()] && c.GetType() != heddlev1.CallType_CALL_TYPE_SINCE {
 			name, _ := withoutNumber(c.GetName())
-			p.find(Unreached, fmt.Sprintf("would no longer reach %q", name))
+			p.addFinding(Unreached, fmt.Sprintf("would no longer reach %q", name))
 		}
 	}
 }

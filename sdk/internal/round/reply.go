@@ -9,18 +9,21 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// What a sender was told stands: later rounds have to reject the messages that the flow has rejected, and no others.
+// A reply cannot be taken back, because the sender has acted on it. So later rounds have to reject the messages
+// that the flow has rejected, and no others.
 
-// receive notes that the function reads the message of a call.
-func (r *Round) receive(c *Call) {
-	r.received, r.hasReplied = c, false
-	if r.isBoundBy(c) && r.hasRejected(c) && flow.RejectionsStand.Applies() {
+// noteMessageRead records that the function reads the message of a call. The next Reply is for that message.
+func (r *Round) noteMessageRead(c *Call) {
+	r.lastReceive = c
+	r.hasReplied = false
+	if r.mustRepeatReply(c) && r.hasRejected(c) && flow.RejectionsStand.Applies() {
 		r.owedRejection = c
 	}
 }
 
-// isBoundBy reports whether the function has to repeat the reply to the message of a call.
-func (r *Round) isBoundBy(c *Call) bool {
+// mustRepeatReply reports whether an earlier round has replied to the message of a call, and this one has to decide the same way.
+// The engine lists as unbound the replies that no longer count, because the flow was retried from a call before them.
+func (r *Round) mustRepeatReply(c *Call) bool {
 	if r.undoing || !c.GetReplied() || !r.state.GetKeepsNotes() {
 		return false
 	}
@@ -35,13 +38,14 @@ func (r *Round) hasRejected(c *Call) bool {
 
 // awaitsStoredReply reports whether the flow has replied to the last message, and the function has not come to that yet.
 func (r *Round) awaitsStoredReply() bool {
-	return r.received != nil && !r.hasReplied && r.isBoundBy(r.received)
+	return r.lastReceive != nil && !r.hasReplied && r.mustRepeatReply(r.lastReceive)
 }
 
-// Reply answers the message that was received last, once.
+// Reply replies to the message that was received last: with rejection if that is not nil, and otherwise with
+// the value that encode returns. Only the first reply to a message counts.
 func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
-	r.enter()
-	c := r.received
+	r.checkCaller()
+	c := r.lastReceive
 	if c == nil {
 		r.ExitStuck("Reply was called before the flow had received a message")
 	}
@@ -49,7 +53,8 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 		return
 	}
 	r.checkReply(c, rejection != nil)
-	r.hasReplied, r.owedRejection = true, nil
+	r.hasReplied = true
+	r.owedRejection = nil
 	if c.GetReplied() {
 		return
 	}
@@ -57,32 +62,42 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 	if r.state.GetKeepsNotes() {
 		reply.Calls = int32(len(r.calls))
 	}
-	var err error
 	if rejection != nil {
 		reply.Error = errorText(rejection, "rejected")
-	} else if reply.Value, err = encode(); err != nil {
-		r.ExitStuck("the reply to %q cannot be encoded: %v", c.GetName(), err)
-	} else if len(reply.Value) > r.MaxBodyBytes() {
-		reply.Value = attempt.LostResult("the reply has " + strconv.Itoa(len(reply.Value)) + " bytes, which is more than the engine allows")
+	} else {
+		reply.Value = r.encodeReply(c, encode)
 	}
-	r.mayAct()
-	r.goOn()
+	r.exitIfPanicking()
+	r.beginNewAction()
 	c.edit().Replied = true
-	r.out.replies, r.out.bytes = append(r.out.replies, reply), r.out.bytes+len(reply.Value)
+	r.pending.replies = append(r.pending.replies, reply)
+	r.pending.bytes += len(reply.Value)
 }
 
-// checkReply ends the function if its reply reverses what the flow has decided about the message of a call.
+// encodeReply returns the value of a reply. If that is too large, it returns a value that says so.
+func (r *Round) encodeReply(c *Call, encode func() ([]byte, error)) []byte {
+	value, err := encode()
+	if err != nil {
+		r.ExitStuck("the reply to %q cannot be encoded: %v", c.GetName(), err)
+	}
+	if len(value) > r.MaxBodyBytes() {
+		return attempt.LostResult("the reply has " + strconv.Itoa(len(value)) + " bytes, which is more than the engine allows")
+	}
+	return value
+}
+
+// checkReply makes the flow stuck if a reply reverses what the flow has decided about the message of a call.
 // A message without a reply counts as accepted once the flow has gone on to further calls.
 func (r *Round) checkReply(c *Call, rejects bool) {
-	const cure = "keep the old check for such messages, with f.Since after the Receive"
+	const advice = "keep the old check for such messages, with f.Since after the Receive"
 	switch {
 	case r.undoing:
 	case r.owedRejection != nil && !rejects:
-		r.ExitStuck("the flow has rejected the message of the call %q, but its code now accepts it; %s", c.GetName(), cure)
+		r.ExitStuck("the flow has rejected the message of the call %q, but its code now accepts it; %s", c.GetName(), advice)
 	case !rejects || !flow.AcceptancesStand.Applies():
-	case r.isBoundBy(c) && !r.hasRejected(c):
-		r.ExitStuck("the flow has accepted the message of the call %q, but its code now rejects it; %s", c.GetName(), cure)
-	case !c.GetReplied() && r.at.hasWorkAhead():
-		r.ExitStuck("the flow has gone on to %q after the message of the call %q, but its code now rejects that message; %s", r.nextAhead(), c.GetName(), cure)
+	case r.mustRepeatReply(c) && !r.hasRejected(c):
+		r.ExitStuck("the flow has accepted the message of the call %q, but its code now rejects it; %s", c.GetName(), advice)
+	case !c.GetReplied() && r.position.hasWorkAhead():
+		r.ExitStuck("the flow has gone on to %q after the message of the call %q, but its code now rejects that message; %s", r.nextAhead(), c.GetName(), advice)
 	}
 }

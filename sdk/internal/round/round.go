@@ -1,18 +1,17 @@
 // Package round runs one round of a flow: the function from its first line, until it has to wait or
-// returns. It gives each call the answer that is stored under its name, gathers the new ones, and sees
-// to the end of the flow: its open calls, and its undo functions. It also notices code that no longer
+// returns. It gives each call the answer that is stored under its name, and collects the new calls. When the
+// flow ends, it takes care of the open calls and runs the undo functions. It also notices code that no longer
 // fits what the flow has stored: see "Releases" in engine/DESIGN.md.
 //
 // The function and each undo function run on a goroutine of their own, which a call that has to wait
 // ends with runtime.Goexit. Only one of them runs at a time, and Run waits for it.
+//
+// Conditions such as flow.UndosAreOwed.Applies() are always true, except in tests that switch a rule off.
 package round
 
 import (
 	"context"
 	"errors"
-	"fmt"
-	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,98 +20,86 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// Round is the state of one round. Only the goroutine of the function may call its methods.
+// Round is the state of one round. Only the goroutine of the flow's function may call its methods.
 type Round struct {
-	ctx    context.Context
-	a      *attempt.Attempt
-	engine attempt.FlowBackend
-	state  *heddlev1.FlowState
+	ctx     context.Context
+	attempt *attempt.Attempt
+	engine  attempt.FlowBackend
+	state   *heddlev1.FlowState // as it was when the round began
 
-	calls  []*Call // by place
-	byName map[string]*Call
-	counts map[string]int // how often the function has used each name
-	mail   map[string]*mailbox
-	out    gathered
+	calls     []*Call // stored and new ones; the index is the call's place
+	byName    map[string]*Call
+	nameUses  map[string]int      // how often the function has used each name, to number repeated ones
+	mailboxes map[string]*mailbox // by signal
+	pending   pendingWrite
 
-	clock int64 // the time of new calls
-	now   int64 // what the function sees
-	began int64
-	bytes int // of the arguments and answers that the function has met
-	// old counts what shows that an earlier round has come further: calls that this one has not
-	// made yet, and answers that it has not read yet and for which that one has waited.
-	old  int
-	live atomic.Bool
+	clockUs   int64 // the engine's time as far as it is known; new calls are stamped with it
+	flowNowUs int64 // what Flow.Now returns, which is the same in every round
+	beganUs   int64 // when the flow began
+	bytesSeen int   // the size of the arguments and answers that the function has passed or read
 
-	read     []int32 // places of the answers that were read since the last call
-	failures []*Call // those among all that were read which count as used once the flow goes on
+	// leftToReplay counts what earlier rounds have done and this one has not repeated yet: the stored
+	// calls, and the answers for which a round has waited.
+	leftToReplay int
+	// pastReplay is true once leftToReplay is zero, or the function has done something new.
+	pastReplay atomic.Bool
 
-	at         position
-	strictKind bool
+	// answersRead has the places of the answers that the function has read since its last call. The next new call stores them.
+	answersRead []int32
+	// failuresRead are the failed calls that the function has read and that are not yet marked as used.
+	failuresRead []*Call
+
+	position   position
+	strictKind bool // the function was registered with FlowKind.Strict
 	hasSince   bool // the flow has taken the new branch of a Since
-	// argsGaps is how the flow's arguments differed from their type at the first read.
+	// argsGaps is how the flow's arguments differed from their Go type when a round first read them.
 	argsGaps *heddlev1.FieldGaps
 
-	// received is the call of the last message, and hasReplied is true once the function has replied to that.
-	received   *Call
-	hasReplied bool
-	// owedRejection is that call if the flow has rejected its message, and the function has yet to do so again.
+	// lastReceive is the call that has received the last message. hasReplied is true once the function has replied to it.
+	lastReceive *Call
+	hasReplied  bool
+	// owedRejection is lastReceive if an earlier round has rejected its message and this round has not done so yet.
 	owedRejection *Call
 
-	stopping bool
-	paused   bool
-	unread   bool // the flow has never run, so the round has not read its state, and knows no mail
-	undone   bool // the call that marks the undoing exists
-	undoing  bool // the function is over, and undo functions make the calls
+	stopping    bool // the flow was cancelled, or is past its deadline
+	paused      bool // the response to the last write says that the flow is paused
+	mailNotRead bool // the flow has never run, so the round has begun without asking the engine for its state and mail
 
-	undos          []undoFunction
-	owed           *heddlev1.Undos // as stored
-	startOfUndoing *heddlev1.Call  // nil unless undone is set
+	// hasUndoMarker is true if this round or an earlier one has added undoMarker, the call that marks the start of the undoing.
+	hasUndoMarker bool
+	undoMarker    *heddlev1.Call
+	// undoing is true once the function has ended in this round without success. Later calls come from undo functions.
+	undoing bool
+
+	undos     []undoFunction  // registered in this round
+	owedUndos *heddlev1.Undos // as last stored
 	// undoCalls are the stored calls of undo functions, by their names with and without the number.
 	undoCalls          map[string][]*Call
-	unreachedUndoCalls int
+	unreachedUndoCalls int              // how many of them this round has not made yet
 	undoHasSince       bool             // one of them is the marker of a Since
-	undoCounts         map[string]int32 // how often undo functions have used each name
+	undoNameUses       map[string]int32 // how often undo functions have used each name
 
-	// stepNotStored is true while a step may have had its effect, and its call does not say so.
+	// stepNotStored is true while a step may have had its effect, but its answer is not stored.
 	stepNotStored bool
 	hasRunStep    bool
 	// abandoned is true if the round has ended without waiting for its function.
 	abandoned bool
-	// checks is true in a test that looks for the mistakes which a single round hides.
-	checks  bool
-	preview *preview // nil: the round is real
+	// checksMistakes is true in a test that looks for the mistakes which a single round hides.
+	checksMistakes bool
+	preview        *preview // nil unless the round is part of a preview
 
-	inStep atomic.Bool // or in the function that fills a batch
-	left   atomic.Pointer[exit]
-	stray  chan error // a call from another goroutine
-	pulse  atomic.Pointer[attempt.Watchdog]
-	path   func() (*string, error)
+	inStepOrFill atomic.Bool                      // a step is running, or the function that fills a batch
+	exited       atomic.Pointer[exit]             // nil while the function is running
+	misuse       chan error                       // checkCaller sends here when it refuses a call
+	watchdog     atomic.Pointer[attempt.Watchdog] // that of the last step with a heartbeat timeout
+	loadPath     func() (*string, error)          // asks the engine only the first time
 }
 
-// exit is why a function has stopped.
-type exit struct {
-	how    how
-	err    error
-	result []byte
-	round  *heddlev1.Round
-	// newCall is the call at which the function was stopped, if no round has made it before.
-	newCall string
-}
-
-type how int
-
-const (
-	returned how = iota // with err and result
-	stopped             // by a cancel, or where the undoing has begun before
-	parked              // round says for what; without one, the next round starts at once
-	failed              // the attempt, with err; round may be nil
-	stuck               // the attempt, with err, through a fault of the code; nothing is stored
-)
-
-// earlierEngineDelay is how long a round waits that an engine without flows has handed out as a job.
+// earlierEngineDelay is how long a flow is put off if an engine that does not know flows has handed it out as a job.
 const earlierEngineDelay = 5 * time.Second
 
-// Run is the handler of a flow. With strict, the flow does nothing new while stored calls lie ahead.
+// Run runs one round of fn, as the handler of a flow. If strict is set, the flow does nothing new while stored calls lie ahead.
+// The result and the error are those of a handler. What the round stores is left in the RoundResult of the attempt in ctx.
 func Run(ctx context.Context, strict bool, fn func(*Round) ([]byte, error)) ([]byte, error) {
 	a := attempt.From(ctx)
 	if a == nil || !a.Lease.GetFlow() {
@@ -122,36 +109,44 @@ func Run(ctx context.Context, strict bool, fn func(*Round) ([]byte, error)) ([]b
 	if !ok {
 		return nil, errors.New("flows cannot run here")
 	}
-	var state *heddlev1.FlowState
-	if first, ok := engine.(interface{ Unread() *heddlev1.FlowState }); ok {
-		state = first.Unread()
+	state, mailNotRead, err := loadState(ctx, engine)
+	if err != nil {
+		return nil, err
 	}
-	unread := state != nil
-	if !unread {
-		var err error
-		state, err = engine.ReadCalls(ctx)
-		if err != nil {
-			return nil, err
-		}
-	}
-	r := begin(ctx, a, engine, state)
-	r.unread, r.strictKind = unread, strict
-	x := r.finish(r.run(func() ([]byte, error) { return fn(r) }))
+	r := newRound(ctx, a, engine, state)
+	r.mailNotRead = mailNotRead
+	r.strictKind = strict
+
+	functionEnd := r.runOnGoroutine(func() ([]byte, error) { return fn(r) })
+	end := r.finish(functionEnd)
 	if r.preview != nil {
-		r.foundExit(x)
+		r.previewExit(end)
 	}
-	a.RoundResult = &attempt.RoundResult{Round: x.round, Parked: x.how == parked, Err: x.err}
-	if !r.abandoned { // else the function may still be running
+	a.RoundResult = &attempt.RoundResult{Round: end.round, Parked: end.kind == exitParked, Err: end.err}
+	if !r.abandoned { // an abandoned function may still be running, and changing these fields
 		a.RoundResult.CutOff = r.stepNotStored
 		if state.GetKeepsNotes() {
 			a.RoundResult.Undos = new(int32(len(r.undos)))
 		}
 	}
-	return x.result, x.err
+	return end.result, end.err
 }
 
-// notLeasedAsFlow returns the end of an attempt whose lease does not say that the job is a flow. An engine that
-// does not know flows never says so. The round is then given back, because a final error would skip the undoing.
+// loadState returns the state of the flow. A flow that has never run has no calls, so a worker
+// saves the request. The state then lacks the mail.
+func loadState(ctx context.Context, engine attempt.FlowBackend) (state *heddlev1.FlowState, mailNotRead bool, err error) {
+	if worker, ok := engine.(interface{ StateOfNewFlow() *heddlev1.FlowState }); ok {
+		state = worker.StateOfNewFlow()
+	}
+	if state != nil {
+		return state, true, nil
+	}
+	state, err = engine.ReadCalls(ctx)
+	return state, false, err
+}
+
+// notLeasedAsFlow returns the error of an attempt whose lease does not say that the job is a flow. An engine that
+// does not know flows never says so. The job is then snoozed, because a final error would skip the undoing.
 func notLeasedAsFlow(a *attempt.Attempt) error {
 	if a != nil {
 		if engine, ok := a.Backend.(interface{ KnowsFlows() bool }); ok && !engine.KnowsFlows() {
@@ -161,200 +156,109 @@ func notLeasedAsFlow(a *attempt.Attempt) error {
 	return attempt.NoRetry(errors.New("the kind is that of a flow, but the job was not submitted as one; submit it with FlowKind.Job, or as flow instead of job"))
 }
 
-func begin(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBackend, state *heddlev1.FlowState) *Round {
-	stored := state.GetCalls()
+func newRound(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBackend, state *heddlev1.FlowState) *Round {
 	r := &Round{
-		ctx: ctx, a: a, engine: engine, state: state, stopping: state.GetStopping(), stray: make(chan error, 1),
-		calls: make([]*Call, len(stored)), byName: make(map[string]*Call, len(stored)), counts: map[string]int{},
-		clock: state.GetNowUs(), began: min(a.Lease.GetRunAtUs(), state.GetNowUs()), owed: state.GetUndos(),
+		ctx:       ctx,
+		attempt:   a,
+		engine:    engine,
+		state:     state,
+		nameUses:  map[string]int{},
+		pending:   pendingWrite{writes: state.GetWrites(), publishedSum: state.GetPublishedSum()},
+		clockUs:   state.GetNowUs(),
+		beganUs:   min(a.Lease.GetRunAtUs(), state.GetNowUs()),
+		stopping:  state.GetStopping(),
+		owedUndos: state.GetUndos(),
+		misuse:    make(chan error, 1),
+		loadPath:  sync.OnceValues(func() (*string, error) { return engine.Path(ctx) }),
 	}
 	r.preview, _ = engine.(*preview)
 	if test, ok := engine.(interface{ ChecksFlows() bool }); ok {
-		r.checks = test.ChecksFlows()
+		r.checksMistakes = test.ChecksFlows()
 	}
-	r.out.writes, r.out.publishedSum = state.GetWrites(), state.GetPublishedSum()
-	r.path = sync.OnceValues(func() (*string, error) { return engine.Path(ctx) })
-	all := make([]Call, len(stored))
-	for i, c := range stored {
-		all[i] = Call{Call: c, r: r}
-		r.calls[i] = &all[i]
-		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
-			r.undone, r.startOfUndoing, all[i].reached = true, c, true
-			continue // no call of the function finds it, whatever its name
-		}
-		r.byName[c.GetName()] = &all[i]
-		r.hasSince = r.hasSince || c.GetType() == heddlev1.CallType_CALL_TYPE_SINCE
-		if c.GetUndo() {
-			r.indexUndoCall(&all[i])
-		}
-		r.old++
-		if c.GetAwaited() {
-			r.old++
-		}
-	}
-	r.at = newPosition(r.calls)
+	stored := state.GetCalls()
+	r.indexStoredCalls(stored)
+	r.position = newPosition(r.calls)
 	if len(stored) > 0 {
-		r.began = stored[0].GetFlowBeganUs()
+		r.beganUs = stored[0].GetFlowBeganUs()
 	}
-	r.now = r.began
-	r.live.Store(r.old == 0)
-	r.sortMail()
+	r.flowNowUs = r.beganUs
+	r.pastReplay.Store(r.leftToReplay == 0)
+	r.fillMailboxes()
 	if a.Lease.GetOptions().GetHeartbeatTimeout().AsDuration() > 0 {
 		a.OnProgress = func(done, total int64, note string) {
-			if p := r.pulse.Load(); p != nil {
-				p.Progress(done, total, note)
+			if watchdog := r.watchdog.Load(); watchdog != nil {
+				watchdog.Progress(done, total, note)
 			}
 		}
 	}
 	return r
 }
 
-// run calls a function on a goroutine of its own, and returns why it has stopped.
-func (r *Round) run(fn func() ([]byte, error)) *exit {
-	r.left.Store(nil)
-	done := make(chan *exit, 1)
-	go func() {
-		var x *exit
-		defer r.register()()
-		defer func() {
-			p := recover()
-			if left := r.left.Load(); left != nil { // whatever deferred functions have done since
-				x = left
-			} else if x == nil {
-				x = &exit{how: stuck, err: attempt.NewPanicError(p)}
-			}
-			r.left.Store(x)
-			done <- x
-		}()
-		result, err := r.call(fn)
-		x = &exit{result: result, err: err}
-	}()
-	var err error
-	select {
-	case x := <-done:
-		select {
-		case err = <-r.stray:
-		default:
-			return x
+// indexStoredCalls lets the round find the calls of earlier rounds by place and by name, and counts what it has to replay.
+func (r *Round) indexStoredCalls(stored []*heddlev1.Call) {
+	r.calls = make([]*Call, len(stored))
+	r.byName = make(map[string]*Call, len(stored))
+	all := make([]Call, len(stored)) // one allocation for all of them
+	for i, message := range stored {
+		all[i] = Call{Call: message, round: r}
+		c := &all[i]
+		r.calls[i] = c
+		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
+			r.hasUndoMarker = true
+			r.undoMarker = message
+			c.reached = true
+			continue // the function must never find this marker by name
 		}
-	case err = <-r.stray: // the function may be waiting for that goroutine, for ever
-	}
-	x := &exit{how: failed, err: err}
-	r.abandoned = true
-	r.left.Store(x)
-	return x
-}
-
-// call notes how the stack of the function's goroutine begins, and calls the function.
-//
-//go:noinline
-func (r *Round) call(fn func() ([]byte, error)) ([]byte, error) {
-	var pc [1]uintptr
-	runtime.Callers(2, pc[:])
-	entry.Store(pc[0])
-	return fn()
-}
-
-// enter begins every call. It returns only to the goroutine of a function that is still running.
-func (r *Round) enter() {
-	if r.left.Load() != nil {
-		runtime.Goexit()
-	}
-	var misuse error
-	if r.inStep.Load() {
-		misuse = errors.New("the flow has made a call inside a step or while it was filling a batch; later rounds skip those, so make the call before or after")
-	} else if !slices.Contains(callers(make([]uintptr, 32)), entry.Load()) {
-		misuse = errors.New("the flow has made a call from another goroutine; to do things side by side, Start several jobs and then Get their results")
-	}
-	if misuse != nil {
-		select {
-		case r.stray <- attempt.NewPanicError(misuse):
-		default:
+		r.byName[c.GetName()] = c
+		r.hasSince = r.hasSince || c.GetType() == heddlev1.CallType_CALL_TYPE_SINCE
+		if c.GetUndo() {
+			r.indexUndoCall(c)
 		}
-		runtime.Goexit()
-	}
-}
-
-// callers returns the whole stack of its caller.
-func callers(pcs []uintptr) []uintptr {
-	for {
-		if n := runtime.Callers(2, pcs); n < len(pcs) {
-			return pcs[:n]
-		}
-		pcs = make([]uintptr, 4*len(pcs))
-	}
-}
-
-// mayAct refuses new work in a deferred function while the function panics. The flow will try again, so what
-// that function gives up or undoes is still needed.
-func (r *Round) mayAct() {
-	for _, pc := range callers(make([]uintptr, 32)) {
-		if f := runtime.FuncForPC(pc - 1); f != nil && f.Name() == "runtime.gopanic" {
-			r.leave(&exit{how: stuck, err: attempt.NewPanicError("the function of the flow has panicked, and a deferred function has then made a call")})
+		r.leftToReplay++
+		if c.GetAwaited() {
+			r.leftToReplay++
 		}
 	}
 }
 
-// leave ends the function. It does not return.
-func (r *Round) leave(x *exit) {
-	r.left.CompareAndSwap(nil, x)
-	runtime.Goexit()
-}
+// isHalted reports whether the function may only read stored answers, and must stop at its first new call.
+// That is so after a cancel, and after an earlier round has begun the undoing. It never holds for undo functions.
+func (r *Round) isHalted() bool { return (r.stopping || r.hasUndoMarker) && !r.undoing }
 
-// leaveIf ends the function if x is not nil.
-func (r *Round) leaveIf(x *exit) {
-	if x != nil {
-		r.leave(x)
-	}
-}
+// NowUs returns the time of the newest answer that the function has read, in Unix microseconds.
+func (r *Round) NowUs() int64 { return r.flowNowUs }
 
-// ExitStuck makes the flow stuck: the attempt fails and stores nothing, and the code has to be changed. The text
-// must not quote arguments or results. Misfit does not return.
-func (r *Round) ExitStuck(format string, args ...any) {
-	// Only the text is kept. An error among the arguments, such as Snooze, must not decide how the attempt ends.
-	text := fmt.Sprintf(format, args...)
-	r.leave(&exit{how: stuck, err: errors.New(text)})
-}
-
-// stopAt ends a halted function at a call that no round has made before. It does not return.
-func (r *Round) stopAt(newCall string) { r.leave(&exit{how: stopped, newCall: newCall}) }
-
-// halted reports whether the function may only read what is stored.
-func (r *Round) halted() bool { return (r.stopping || r.undone) && !r.undoing }
-
-// NowUs is the time of the newest answer that the function has read, in microseconds.
-func (r *Round) NowUs() int64 { return r.now }
-
-// Args returns the arguments of the function. first are those of the job.
-func (r *Round) Args(first []byte) []byte {
+// Args returns the arguments of the function: those of the job, unless the flow has begun anew in its place with Again.
+func (r *Round) Args(ofJob []byte) []byte {
 	if r.state.Again != nil {
 		return r.state.Again
 	}
-	return first
+	return ofJob
 }
 
-// Context is that of the handler.
+// Context returns the context of the flow's handler.
 func (r *Round) Context() context.Context { return r.ctx }
 
-// MaxBodyBytes is the most bytes that the engine takes as arguments or a result.
+// MaxBodyBytes returns the largest size of arguments or a result that the engine accepts.
 func (r *Round) MaxBodyBytes() int { return int(r.state.GetMaxBody()) }
 
-// IsPastReplay reports whether the function has come further than any round before.
-func (r *Round) IsPastReplay() bool { return r.live.Load() }
+// IsPastReplay reports whether the function has come further than any earlier round.
+func (r *Round) IsPastReplay() bool { return r.pastReplay.Load() }
 
-// Path returns that of the flow in its run.
+// Path returns the path of the flow in its run. If there is none or the engine does not respond, it ends the function.
 func (r *Round) Path() string {
-	path, err := r.path()
+	path, err := r.loadPath()
 	if err == nil && path != nil {
 		return *path
 	}
-	way := failed
+	kind := exitFailed
 	if err == nil {
-		way, err = stuck, errors.New("the flow has no path, because it or a batch around it has no name; give each of them a Name")
+		kind = exitStuck
+		err = errors.New("the flow has no path, because it or a batch around it has no name; give each of them a Name")
 	}
-	if r.inStep.Load() {
+	if r.inStepOrFill.Load() { // a step may be on another goroutine than the function, so it fails by a panic
 		panic(err)
 	}
-	r.leave(&exit{how: way, err: err})
+	r.exitWith(&exit{kind: kind, err: err})
 	return ""
 }

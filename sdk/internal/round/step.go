@@ -17,141 +17,170 @@ import (
 )
 
 const (
-	// errorBytes is how much of an error's text a call keeps.
-	errorBytes = 4 << 10
-	// overrun is how long a step may go on after its time limit, before its attempt fails without it.
-	overrun = 10 * time.Second
+	// maxErrorBytes is how much of an error's text a call keeps.
+	maxErrorBytes = 4 << 10
+	// stepGrace is how long a step may keep running after its time limit. Then its attempt fails without waiting for it.
+	stepGrace = 10 * time.Second
 )
 
-// errorText returns a text of an error that can be stored, or otherwise if that would be empty.
-func errorText(err error, otherwise string) string {
-	text := textcut.Prefix(attempt.TextOf(err), errorBytes)
-	return cmp.Or(textcut.ForPostgres(text), otherwise)
+// errorText returns the text of an error in a form that can be stored. If that would be empty, it returns fallback.
+func errorText(err error, fallback string) string {
+	text := textcut.Prefix(attempt.TextOf(err), maxErrorBytes)
+	return cmp.Or(textcut.ForPostgres(text), fallback)
 }
 
-// Step returns the call of a step once it has ended. If it has not, do runs, and its result is stored first.
+// Step returns the call of a step that has ended. If it has no answer yet, Step runs do and stores the answer first.
+// If do fails and is to be tried again, Step ends the round and does not return.
 func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Call {
-	n := CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_STEP}
-	name, c := r.find(n)
-	if c != nil && (c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED || c.failed() && !c.forgiven()) {
-		r.answer(c)
+	key := CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_STEP}
+	name, c := r.findCall(key)
+	if c != nil && c.hasValidAnswer() {
+		r.noteAnswerRead(c)
 		return c
 	}
 	if c == nil {
-		r.room()
-		r.admit(name)
+		r.exitIfTooLarge()
+		r.exitIfCallRefused(name)
 		if r.storesStepsFirst() {
-			c = r.add(name, n.Type)
+			c = r.addCall(name, key.Type)
 		}
 	}
-	r.beginWork()
+	r.prepareStep()
 	if r.preview != nil {
-		r.guess(c)
-		r.answer(c)
+		r.guessAnswer(c)
+		r.noteAnswerRead(c)
 		return c
 	}
 	r.stepNotStored = true
-	result, err := r.limited(r.stepContext(n.Name, name), r.a.WrappedStep(name, do))
+	result, err := r.runWithTimeLimits(r.stepContext(key.Name, name), r.attempt.WrappedStep(name, do))
 	if err == nil && len(result) > r.MaxBodyBytes() {
 		result = attempt.LostResult(fmt.Sprintf("it has %d bytes, but at most %d are allowed", len(result), r.MaxBodyBytes()))
 	}
 	if c == nil {
-		c = r.add(name, n.Type)
+		c = r.addCall(name, key.Type)
 	}
-	r.clock = max(r.clock, r.engine.NowUs())
+	r.clockUs = max(r.clockUs, r.engine.NowUs())
 	r.noteCutOff(c, err)
 	if err != nil {
-		r.failedWork(c, err)
+		r.countFailure(c, err)
 	} else {
-		m := c.edit()
-		m.Outcome, m.EndedUs, m.Result, m.Error = heddlev1.Outcome_OUTCOME_SUCCEEDED, r.clock, result, ""
+		c.succeed(r.clockUs, result)
 	}
-	r.leaveIf(r.write())
-	if r.checks { // the next round shows what the step has left in variables of the function
-		r.leave(&exit{how: parked})
+	r.exitIf(r.write())
+	if r.checksMistakes {
+		// The next round skips the step, which shows whether the function relies on variables that the step has set.
+		r.exitWith(&exit{kind: exitParked})
 	}
-	r.answer(c)
+	r.noteAnswerRead(c)
 	return c
 }
 
-// noteCutOff notes whether a step may have done its work although it returns an error. That an attempt
-// fails says nothing about an earlier one which was lost or has timed out.
+// hasValidAnswer reports whether a step has ended, and need not run again.
+func (c *Call) hasValidAnswer() bool {
+	return c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED || (c.isUnsuccessful() && !c.isResetByRetry())
+}
+
+// succeed ends the call with a result. The next write stores that.
+func (c *Call) succeed(atUs int64, result []byte) {
+	edited := c.edit()
+	edited.Outcome = heddlev1.Outcome_OUTCOME_SUCCEEDED
+	edited.EndedUs = atUs
+	edited.Result = result
+	edited.Error = ""
+}
+
+// noteCutOff records whether a step may have done its work although it returns an error. That is so if this try
+// has timed out, or if an earlier try was lost or has timed out: a later failure says nothing about that one.
 func (r *Round) noteCutOff(c *Call, err error) {
 	followsLoss := r.state.GetCutOff() && !r.hasRunStep && !c.isLate() && !r.undoing
 	r.hasRunStep = true
 	cutOff := err != nil && (followsLoss || c.GetNotes().GetCutOff() || attempt.Is(err, attempt.ErrTimeout))
 	if cutOff != c.GetNotes().GetCutOff() {
-		r.note(c, func(n *heddlev1.CallNotes) { n.CutOff = cutOff })
+		r.editNotes(c, func(n *heddlev1.CallNotes) { n.CutOff = cutOff })
 	}
 }
 
-// stepContext returns the context of a step, with its keys. name is plain with its number.
+// stepContext returns the context of a step, which carries its keys. name has the step's number, and plain does not.
 func (r *Round) stepContext(plain, name string) context.Context {
 	history := idempotency.HistoryOf(r.state)
-	return r.a.WithStep(r.ctx, r.state.GetEra(), name, func(ofFlow idempotency.Key) idempotency.Key {
+	return r.attempt.WithStep(r.ctx, r.state.GetEra(), name, func(ofFlow idempotency.Key) idempotency.Key {
 		if r.undoing && flow.UndosHaveOwnAnswers.Applies() {
-			return ofFlow.UndoStep(history, r.startOfUndoing.GetName(), plain, r.undoCounts[plain])
+			return ofFlow.UndoStep(history, r.undoMarker.GetName(), plain, r.undoNameUses[plain])
 		}
 		return ofFlow.Call(history, name)
 	})
 }
 
-// storesStepsFirst reports whether a new step is stored before it begins, at the cost of one more commit. Otherwise
-// a step that was running when its worker died leaves no trace, and code that has renamed it runs it under another key.
+// storesStepsFirst reports whether a new step is stored before it begins, at the cost of one more commit. Otherwise a
+// step that was running when its worker died leaves no trace, and a release that renames it runs it again under another key.
 func (r *Round) storesStepsFirst() bool {
 	return r.preview != nil || r.isStrict() && !r.undoing && flow.StrictStoresStepsFirst.Applies()
 }
 
-// beginWork comes before work that the worker does itself. What the work may rest on is stored first.
-func (r *Round) beginWork() {
-	if r.halted() && flow.StoppingMakesNoCalls.Applies() {
-		r.leave(&exit{how: stopped})
+// prepareStep stores the pending changes, because the step may depend on them. It ends the function
+// instead if no step may start: the flow is halted or paused, or its context has ended.
+func (r *Round) prepareStep() {
+	if r.isHalted() && flow.StoppingMakesNoCalls.Applies() {
+		r.exitWith(&exit{kind: exitStopped})
 	}
-	r.mayAct()
-	r.goOn()
-	r.leaveIf(r.flush())
+	r.exitIfPanicking()
+	r.beginNewAction()
+	r.exitIf(r.writeIfNeeded())
 	switch {
 	case r.ctx.Err() != nil:
-		r.leave(&exit{how: failed, err: context.Cause(r.ctx)})
+		r.exitWith(&exit{kind: exitFailed, err: context.Cause(r.ctx)})
 	case r.paused:
-		r.leave(&exit{how: parked})
+		r.exitWith(&exit{kind: exitParked})
 	}
 }
 
-// failedWork counts the error of such work. It returns only if that is final, and has then ended the call.
-func (r *Round) failedWork(c *Call, err error) {
+// countFailure records the error of a step or a Fill in its call. If the error is final, it ends the call and returns.
+// Otherwise it ends the round with the delay until the next try, and does not return.
+func (r *Round) countFailure(c *Call, err error) {
+	// These failures are those of the round, and do not use up the tries of the call.
 	var panicked *attempt.PanicError
 	if r.ctx.Err() != nil || errors.As(err, &panicked) || attempt.Is(err, attempt.ErrWorkerLost) {
-		r.leave(&exit{how: failed, err: err})
+		r.exitWith(&exit{kind: exitFailed, err: err})
 	}
-	r.stepNotStored = false // it has said that it has failed
-	m, policy := c.edit(), r.a.Lease.GetOptions().GetRetry()
-	if m.Life != r.state.GetLife() {
-		m.Life, m.Tries = r.state.GetLife(), 0
+	r.stepNotStored = false // the step has returned, so it was not cut off
+
+	edited := c.edit()
+	if edited.Life != r.state.GetLife() { // a retry of the flow gives the call all its tries again
+		edited.Life = r.state.GetLife()
+		edited.Tries = 0
 	}
-	m.Outcome, m.EndedUs, m.Error = 0, 0, errorText(err, "it has failed")
-	next := attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED}
-	if own := attempt.ControlOf(err); own != nil {
-		next.Ending, next.Delay = own.Ending, own.Delay
+	edited.Outcome = 0
+	edited.EndedUs = 0
+	edited.Error = errorText(err, "it has failed")
+
+	control := attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED}
+	if requested := attempt.ControlOf(err); requested != nil {
+		control.Ending = requested.Ending
+		control.Delay = requested.Delay
 	}
-	if next.Ending != heddlev1.Ending_ENDING_SNOOZED {
-		m.Tries++
+	if control.Ending != heddlev1.Ending_ENDING_SNOOZED {
+		edited.Tries++
 	}
+	policy := r.attempt.Lease.GetOptions().GetRetry()
+	isRetryable := control.Ending == heddlev1.Ending_ENDING_FAILED
 	switch {
-	case next.Ending == heddlev1.Ending_ENDING_CANCELLED:
-		m.Outcome, m.EndedUs = heddlev1.Outcome_OUTCOME_CANCELLED, r.clock
+	case control.Ending == heddlev1.Ending_ENDING_CANCELLED:
+		edited.Outcome = heddlev1.Outcome_OUTCOME_CANCELLED
+		edited.EndedUs = r.clockUs
 		return
-	case next.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY, next.Ending == heddlev1.Ending_ENDING_FAILED && int(m.Tries) >= retry.Attempts(policy):
-		m.Outcome, m.EndedUs = heddlev1.Outcome_OUTCOME_FAILED, r.clock
+	case control.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY, isRetryable && int(edited.Tries) >= retry.Attempts(policy):
+		edited.Outcome = heddlev1.Outcome_OUTCOME_FAILED
+		edited.EndedUs = r.clockUs
 		return
-	case next.Ending == heddlev1.Ending_ENDING_FAILED && next.Delay == 0:
-		next.Delay = retry.DelayOfAll(policy, int(m.Tries), retry.Attempts(policy), r.jitter())
+	case isRetryable && control.Delay == 0:
+		control.Delay = retry.DelayOfAll(policy, int(edited.Tries), retry.Attempts(policy), r.jitter())
 	}
-	next.Delay, next.Err = max(next.Delay, time.Microsecond), &workError{m.GetName(), err}
-	r.leave(r.report(&exit{how: failed, err: &next}))
+	control.Delay = max(control.Delay, time.Microsecond)
+	control.Err = &workError{call: edited.GetName(), err: err}
+	r.exitWith(r.attachPending(&exit{kind: exitFailed, err: &control}))
 }
 
-// jitter places a delay within its range. Engines in simulated time ask for the middle.
+// jitter returns a random number from 0 to 1, which picks a delay within its range. In sdktest it is always the middle.
 func (r *Round) jitter() float64 {
 	if steady, ok := r.engine.(interface{ Jitter() float64 }); ok {
 		return steady.Jitter()
@@ -159,7 +188,7 @@ func (r *Round) jitter() float64 {
 	return rand.Float64()
 }
 
-// workError says which call has failed an attempt.
+// workError adds the name of the call to the error of a step or a Fill.
 type workError struct {
 	call string
 	err  error
@@ -168,46 +197,55 @@ type workError struct {
 func (e *workError) Error() string { return fmt.Sprintf("%q: %s", e.call, attempt.TextOf(e.err)) }
 func (e *workError) Unwrap() error { return e.err }
 
-// limited runs a step within the time limits of the flow's options.
-func (r *Round) limited(ctx context.Context, do func(context.Context) ([]byte, error)) ([]byte, error) {
-	r.inStep.Store(true)
-	defer r.inStep.Store(false)
-	// Not the deadline: that cancels the flow, which lets a step finish and runs those of Undo.
-	limit, over := attempt.TimeLimit(&heddlev1.Lease{Options: r.a.Lease.GetOptions()})
-	silence := r.a.Lease.GetOptions().GetHeartbeatTimeout().AsDuration()
+// runWithTimeLimits runs a step within the timeout and the heartbeat timeout of the flow's options.
+func (r *Round) runWithTimeLimits(ctx context.Context, do attempt.StepFunc) ([]byte, error) {
+	r.inStepOrFill.Store(true)
+	defer r.inStepOrFill.Store(false)
+	// The deadline is left out. It cancels the flow, and a cancel lets a step finish and runs the steps of undo functions.
+	options := r.attempt.Lease.GetOptions()
+	timeout, timeoutErr := attempt.TimeLimit(&heddlev1.Lease{Options: options})
+	heartbeatTimeout := options.GetHeartbeatTimeout().AsDuration()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if limit == 0 && silence == 0 {
+	if timeout == 0 && heartbeatTimeout == 0 {
 		return do(ctx)
 	}
-	if silence > 0 {
-		pulse := attempt.NewWatchdog(silence, cancel)
-		defer pulse.Stop()
-		r.pulse.Store(pulse)
+	if heartbeatTimeout > 0 {
+		watchdog := attempt.NewWatchdog(heartbeatTimeout, cancel)
+		defer watchdog.Stop()
+		r.watchdog.Store(watchdog)
 	}
-	if limit > 0 {
+	if timeout > 0 {
 		var stop context.CancelFunc
-		ctx, stop = context.WithTimeoutCause(ctx, limit, over)
+		ctx, stop = context.WithTimeoutCause(ctx, timeout, timeoutErr)
 		defer stop()
 	}
+	return r.runAbandonable(ctx, do)
+}
+
+// runAbandonable runs a step on another goroutine, so that it can give up on one that ignores its time limit.
+func (r *Round) runAbandonable(ctx context.Context, do attempt.StepFunc) ([]byte, error) {
 	done := make(chan attempt.Output, 1)
-	go (&attempt.Attempt{}).Run(ctx, func(ctx context.Context, _ []byte) ([]byte, error) { return do(ctx) }, func(a attempt.Output) { done <- a })
-	var a attempt.Output
+	asHandler := func(ctx context.Context, _ []byte) ([]byte, error) { return do(ctx) }
+	go (&attempt.Attempt{}).Run(ctx, asHandler, func(output attempt.Output) { done <- output }) // Run turns a panic into an error
+
+	var output attempt.Output
 	select {
-	case a = <-done:
+	case output = <-done:
 	case <-ctx.Done():
-		var givenUp <-chan time.Time
-		if r.ctx.Err() == nil {
-			givenUp = time.After(overrun)
+		var graceOver <-chan time.Time
+		if r.ctx.Err() == nil { // if the whole handler was told to stop, the worker decides how long to wait
+			graceOver = time.After(stepGrace)
 		}
 		select {
-		case a = <-done:
-		case <-givenUp:
-			return nil, fmt.Errorf("%w, and the step has not returned %v later", context.Cause(ctx), overrun)
+		case output = <-done:
+		case <-graceOver:
+			return nil, fmt.Errorf("%w, and the step has not returned %v later", context.Cause(ctx), stepGrace)
 		}
 	}
-	if cause := context.Cause(ctx); a.Err != nil && errors.Is(cause, attempt.ErrTimeout) && !errors.Is(a.Err, attempt.ErrTimeout) {
-		return nil, fmt.Errorf("%w: %w", cause, a.Err)
+	cause := context.Cause(ctx)
+	if output.Err != nil && errors.Is(cause, attempt.ErrTimeout) && !errors.Is(output.Err, attempt.ErrTimeout) {
+		return nil, fmt.Errorf("%w: %w", cause, output.Err)
 	}
-	return a.Result, a.Err
+	return output.Result, output.Err
 }

@@ -10,33 +10,35 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// undoFunction is one that the function has registered in this round.
+// undoFunction is an undo function that the flow's function has registered in this round.
 type undoFunction struct {
 	run func() error
-	// position says where that was, as in heddle.v1.Undos.
+	// position says where it was registered: it is 1 plus the place of the call before it, or 0 if there is none.
 	position int32
 }
 
 // Undo registers a function that undoes work.
 func (r *Round) Undo(fn func() error) {
-	r.enter()
+	r.checkCaller()
 	switch {
 	case fn == nil:
 		r.ExitStuck("Undo: the function is nil")
 	case r.undoing:
 		r.ExitStuck("Undo was called by an undo function; register all of them in the function of the flow")
 	}
-	r.undos = append(r.undos, undoFunction{run: fn, position: r.at.previous + 1})
-	if len(r.undos) > int(r.owed.GetCount()) && r.state.GetKeepsNotes() {
-		r.useFailures() // a retry that took one back could lead the function past this line
+	r.undos = append(r.undos, undoFunction{run: fn, position: r.position.lastReached + 1})
+	if len(r.undos) > int(r.owedUndos.GetCount()) && r.state.GetKeepsNotes() {
+		// The flow now owes this undo function. If a retry let one of the failed calls succeed, the
+		// function could take a branch that does not register it.
+		r.markFailuresUsed()
 	}
 }
 
-// compareUndos compares the positions of the registered undo functions with the stored ones. It returns those
-// that are new, and whether a stored one is left over.
+// compareUndos compares the positions of the registered undo functions with the stored positions. It returns
+// the positions that are new, and reports whether a stored position has no undo function any more.
 func (r *Round) compareUndos() (added []int32, missing bool) {
-	stored := make(map[int32]int, len(r.owed.GetPositions()))
-	for _, position := range r.owed.GetPositions() {
+	stored := make(map[int32]int, len(r.owedUndos.GetPositions()))
+	for _, position := range r.owedUndos.GetPositions() {
 		stored[r.positionToday(position)]++
 	}
 	for _, u := range r.undos {
@@ -46,13 +48,13 @@ func (r *Round) compareUndos() (added []int32, missing bool) {
 			added = append(added, u.position)
 		}
 	}
-	return added, len(r.undos)-len(added) < len(r.owed.GetPositions())
+	return added, len(r.undos)-len(added) < len(r.owedUndos.GetPositions())
 }
 
 // positionToday returns where a stored position is in today's code: if a release has removed the call before it,
 // it follows the one before that.
 func (r *Round) positionToday(position int32) int32 {
-	if position > r.at.frontier {
+	if position > r.position.highestReached {
 		return position
 	}
 	for position > 0 && (!r.calls[position-1].reached || !r.calls[position-1].canLieAhead()) {
@@ -61,98 +63,113 @@ func (r *Round) positionToday(position int32) int32 {
 	return position
 }
 
-// risenUndos returns what the flow owes with the undo functions of this round, or nil if that is stored already.
-func (r *Round) risenUndos() *heddlev1.Undos {
-	if len(r.undos) == r.out.undosWritten || !r.state.GetKeepsNotes() {
+// undosToStore returns what the flow owes once this round's undo functions are added. It returns nil if that is stored already.
+func (r *Round) undosToStore() *heddlev1.Undos {
+	if len(r.undos) == r.pending.undosWritten || !r.state.GetKeepsNotes() {
 		return nil
 	}
 	added, _ := r.compareUndos()
-	positions := slices.Concat(r.owed.GetPositions(), added)
+	positions := slices.Concat(r.owedUndos.GetPositions(), added)
 	slices.Sort(positions)
-	risen := &heddlev1.Undos{Count: max(r.owed.GetCount(), int32(len(r.undos))), Positions: positions[:min(len(positions), flow.UndoPositions)]}
-	if risen.GetCount() == r.owed.GetCount() && len(risen.GetPositions()) == len(r.owed.GetPositions()) {
+	owed := &heddlev1.Undos{
+		Count:     max(r.owedUndos.GetCount(), int32(len(r.undos))),
+		Positions: positions[:min(len(positions), flow.UndoPositions)],
+	}
+	if owed.GetCount() == r.owedUndos.GetCount() && len(owed.GetPositions()) == len(r.owedUndos.GetPositions()) {
 		return nil
 	}
-	return risen
+	return owed
 }
 
-// mayLackUndo reports whether the function, which has ended, may have left out an undo function although it has
-// registered enough. Either one is no longer where it was, or the function has ended on its way from a stored call
-// to the next. A release may have put another undo function there, ahead of the one that the flow owes.
+// mayLackUndo reports whether the function, which has ended, may have left out an undo function that the flow owes,
+// although it has registered as many. That is so if one is no longer at its stored position. It is also so if the function
+// has ended between two stored calls where one is owed: a release may have put another undo function ahead of that one.
 func (r *Round) mayLackUndo() bool {
 	_, missing := r.compareUndos()
-	_, storedHere := slices.BinarySearch(r.owed.GetPositions(), r.at.previous+1)
-	return missing || storedHere && r.at.hasStoredAhead()
+	_, storedHere := slices.BinarySearch(r.owedUndos.GetPositions(), r.position.lastReached+1)
+	return missing || storedHere && r.position.hasStoredAhead()
 }
 
 // planUndoing decides which undo functions run, now that the function has ended without success. It returns an
-// error if they are not those that the flow owes.
-func (r *Round) planUndoing(x *exit) (*heddlev1.Undoing, error) {
-	registered, owed := len(r.undos), int(r.owed.GetCount())
-	plan := &heddlev1.Undoing{CodeFailed: x.how == stuck, Moved: r.mayLackUndo()}
+// error if they are not those that the flow owes, unless somebody has waived that.
+func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
+	registered := len(r.undos)
+	owed := int(r.owedUndos.GetCount())
+	plan := &heddlev1.Undoing{CodeFailed: end.kind == exitStuck, Moved: r.mayLackUndo()}
 	var difference error
-	if begun := r.startOfUndoing.GetNotes().GetUndoing(); begun != nil && flow.UndosKeepTheirNumber.Applies() {
+	if begun := r.undoMarker.GetNotes().GetUndoing(); begun != nil && flow.UndosKeepTheirNumber.Applies() {
 		if functions := int(begun.GetFunctions()); functions != registered {
 			difference = fmt.Errorf("the flow has begun to undo its work with %s, but its code now registers %d; restore the old code until such flows have ended", flow.CountOfUndos(begun.GetFunctions()), registered)
-			registered = min(registered, functions) // later ones would take the answers of those that have run
+			registered = min(registered, functions) // additional ones would run first, and find the answers of the others
 		} else if added, _ := r.compareUndos(); len(added) > 0 {
 			difference = errors.New("the flow has begun to undo its work, but its code no longer registers the undo functions where it did; restore the old code until such flows have ended")
 		}
 	} else if registered < owed && flow.UndosAreOwed.Applies() {
-		difference = fmt.Errorf("the flow owes %s, but its code has registered %d %s", flow.CountOfUndos(r.owed.GetCount()), registered, x.whyNoMoreUndos())
+		difference = fmt.Errorf("the flow owes %s, but its code has registered %d %s", flow.CountOfUndos(r.owedUndos.GetCount()), registered, end.whyNoMoreUndos())
 	}
 	if difference != nil && !r.state.GetWaived() {
-		return nil, fmt.Errorf("%w%s%s", difference, flow.WaiveText, x.quote())
+		return nil, fmt.Errorf("%w%s%s", difference, flow.WaiveText, end.errorSuffix())
 	}
-	plan.Functions, plan.Waived = int32(registered), difference != nil
+	plan.Functions = int32(registered)
+	plan.Waived = difference != nil
 	return plan, nil
 }
 
-// whyNoMoreUndos continues the sentence about a function that has registered too few, and names the cure.
-func (x *exit) whyNoMoreUndos() string {
+// whyNoMoreUndos returns the second half of the error about too few undo functions: where the function has ended, and what to do.
+func (end *exit) whyNoMoreUndos() string {
 	switch {
-	case x.how == stuck:
+	case end.kind == exitStuck:
 		return "when it fails; correct the code"
-	case x.newCall != "":
-		return fmt.Sprintf("when the flow stops at the new call %q; wrap that call in f.Since", x.newCall)
-	case x.how == stopped:
+	case end.newCall != "":
+		return fmt.Sprintf("when the flow stops at the new call %q; wrap that call in f.Since", end.newCall)
+	case end.kind == exitStopped:
 		return "when the flow stops; register them as early as before"
 	}
 	return "when it returns an error; wrap the new check in f.Since, or register them before it"
 }
 
-// quote returns the error of the function as the end of a sentence, or nothing.
-func (x *exit) quote() string {
-	if x.err == nil {
+// errorSuffix returns the error of the function in a form that can end another error's text, or "" if there is none.
+func (end *exit) errorSuffix() string {
+	if end.err == nil {
 		return ""
 	}
-	return "; the error is: " + attempt.TextOf(x.err)
+	return "; the error is: " + attempt.TextOf(end.err)
 }
 
-// undo runs the undo functions of a plan, the last one first, until one does not return nil.
-func (r *Round) undo(plan *heddlev1.Undoing) *exit {
-	name := r.number("undo")
-	if !r.undone {
-		for _, c := range r.calls {
-			if c.failed() && !c.GetUsed() {
-				c.edit().Used = true
-			}
-		}
-		start := r.add(name, heddlev1.CallType_CALL_TYPE_UNDO)
-		start.Outcome, start.EndedUs = heddlev1.Outcome_OUTCOME_SUCCEEDED, r.clock
-		r.note(start, func(n *heddlev1.CallNotes) { n.Undoing = plan })
-		r.startOfUndoing, r.undone = start.Call, true
+// runUndos runs the undo functions of a plan, the last one first, until one fails or has to wait.
+func (r *Round) runUndos(plan *heddlev1.Undoing) *exit {
+	markerName := r.nextNumberedName("undo") // in every round, so that later calls get the same numbers
+	if !r.hasUndoMarker {
+		r.addUndoMarker(markerName, plan)
 	}
-	r.read, r.undoCounts = []int32{r.startOfUndoing.GetPlace()}, map[string]int32{}
-	for _, u := range slices.Backward(r.undos[:plan.GetFunctions()]) {
-		if x := r.run(func() ([]byte, error) { return nil, u.run() }); x.how != returned || x.err != nil {
-			return x
+	r.answersRead = []int32{r.undoMarker.GetPlace()}
+	r.undoNameUses = map[string]int32{}
+	for _, undo := range slices.Backward(r.undos[:plan.GetFunctions()]) {
+		end := r.runOnGoroutine(func() ([]byte, error) { return nil, undo.run() })
+		if end.kind != exitReturned || end.err != nil {
+			return end
 		}
 	}
-	return &exit{}
+	return &exit{kind: exitReturned}
 }
 
-// indexUndoCall makes a stored call of an undo function known under its name without the number.
+// addUndoMarker adds the call that marks the start of the undoing. It marks all failed calls
+// as used, because a retry must not continue work that is being undone.
+func (r *Round) addUndoMarker(name string, plan *heddlev1.Undoing) {
+	for _, c := range r.calls {
+		if c.isUnsuccessful() && !c.GetUsed() {
+			c.edit().Used = true
+		}
+	}
+	marker := r.addCall(name, heddlev1.CallType_CALL_TYPE_UNDO)
+	marker.Outcome = heddlev1.Outcome_OUTCOME_SUCCEEDED
+	marker.EndedUs = r.clockUs
+	r.editNotes(marker, func(n *heddlev1.CallNotes) { n.Undoing = plan })
+	r.undoMarker = marker.Call
+	r.hasUndoMarker = true
+}
+
+// indexUndoCall adds a stored call of an undo function to undoCalls.
 func (r *Round) indexUndoCall(c *Call) {
 	if r.undoCalls == nil {
 		r.undoCalls = map[string][]*Call{}
@@ -166,12 +183,12 @@ func (r *Round) indexUndoCall(c *Call) {
 	}
 }
 
-// numberInUndo is number for an undo function. Its n-th call of a name is the n-th that undo functions have
-// stored, whatever number that got: the numbers continue those of the function, which a release can change.
-func (r *Round) numberInUndo(name string) string {
-	r.undoCounts[name]++
-	numbered := r.number(name)
-	plain := shortened(name)
+// nextNameInUndo is nextNumberedName for an undo function. The n-th call of a name gets the name of the n-th one that undo
+// functions have stored, whatever its number. The numbers continue those of the flow's function, so a release can change them.
+func (r *Round) nextNameInUndo(name string) string {
+	r.undoNameUses[name]++
+	numbered := r.nextNumberedName(name)
+	plain := cutName(name)
 	for len(r.undoCalls[plain]) > 0 {
 		c := r.undoCalls[plain][0]
 		r.undoCalls[plain] = r.undoCalls[plain][1:]
@@ -180,7 +197,7 @@ func (r *Round) numberInUndo(name string) string {
 		}
 	}
 	for r.byName[numbered] != nil {
-		numbered = r.number(name)
+		numbered = r.nextNumberedName(name)
 	}
 	return numbered
 }

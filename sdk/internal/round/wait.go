@@ -12,81 +12,90 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// A round ends its waits itself, by the times that the engine has recorded. The engine only wakes the flow.
+// The round decides which event has ended a wait, from the times that the engine has recorded. The engine only wakes the flow.
 
-// mailbox has the unread messages of one signal that the round knows.
+// mailbox has the unread messages of one signal that the round has read from the engine.
 type mailbox struct {
-	mail []*heddlev1.Mail
-	more bool
+	messages []*heddlev1.Mail // the oldest first
+	hasMore  bool             // the engine has further messages, which did not fit into its response
 }
 
-func (r *Round) sortMail() {
-	for _, m := range r.state.GetMail() {
-		if r.mail == nil {
-			r.mail = map[string]*mailbox{}
+// fillMailboxes puts the mail of the flow's state into the mailboxes of its signals.
+func (r *Round) fillMailboxes() {
+	for _, message := range r.state.GetMail() {
+		if r.mailboxes == nil {
+			r.mailboxes = map[string]*mailbox{}
 		}
-		box := r.mail[m.GetSignal()]
+		box := r.mailboxes[message.GetSignal()]
 		if box == nil {
 			box = &mailbox{}
-			r.mail[m.GetSignal()] = box
+			r.mailboxes[message.GetSignal()] = box
 		}
-		box.mail, box.more = append(box.mail, m), m.GetMore()
-		// The clock may be an estimate. A wait that began before this message would let its limit win against it.
-		r.clock = max(r.clock, m.GetSentUs())
+		box.messages = append(box.messages, message)
+		box.hasMore = message.GetMore()
+		// The clock may be an estimate that lags behind. A new wait would then seem to begin before this
+		// message was sent, and a short limit would win against a message that is already there.
+		r.clockUs = max(r.clockUs, message.GetSentUs())
 	}
 }
 
-// readMail reads the mail of a round that has begun without it. That saves the round which would follow a park.
+// readMail reads the mail in a round that has begun without it. Parking instead would cost one more round
+// if a message is already there.
 func (r *Round) readMail() {
 	state, err := r.engine.ReadCalls(r.ctx)
 	switch {
 	case err != nil:
-		r.leave(&exit{how: failed, err: err})
-	case state.GetWrites() != r.out.writes || state.GetStopping():
-		r.leave(&exit{how: parked})
+		r.exitWith(&exit{kind: exitFailed, err: err})
+	case state.GetWrites() != r.pending.writes || state.GetStopping():
+		r.exitWith(&exit{kind: exitParked})
 	}
-	r.state.Mail, r.state.NowUs, r.unread = state.GetMail(), state.GetNowUs(), false
-	r.clock = max(r.clock, state.GetNowUs())
-	r.sortMail()
+	r.state.Mail = state.GetMail()
+	r.state.NowUs = state.GetNowUs()
+	r.mailNotRead = false
+	r.clockUs = max(r.clockUs, state.GetNowUs())
+	r.fillMailboxes()
 }
 
-// Event is what a wait waits for: the end of Call, a message of Signal, or else a time.
+// Event is one thing that a wait waits for: the end of Call, a message of Signal, or else a time.
 type Event struct {
 	Call   *Call
 	Signal string
-	// IsSignal is set with Signal, which a mistake may leave empty.
+	// IsSignal is true if the event is a message. Signal does not show that, because a user may leave the name empty.
 	IsSignal bool
-	// CheckValue says whether the function can read a message of Signal.
+	// CheckValue returns an error if the function cannot decode the value of a message.
 	CheckValue func(value []byte) error
-	// At is the time if IsAt is set. Otherwise it comes when the wait has lasted for After.
+	// At is the time if IsAt is set. Otherwise the time comes when the wait has lasted for After.
 	At    time.Time
 	IsAt  bool
 	After time.Duration
 }
 
-// lastTime is the latest that the engine takes.
-var lastTime = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
+// maxDueTime is the latest time that the engine accepts.
+var maxDueTime = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
 
-func (e *Event) due(from int64) int64 {
+// dueUs returns when the time of an event comes, in a wait that has begun at beganUs. It is never 0, which stands for no time.
+func (e *Event) dueUs(beganUs int64) int64 {
 	switch {
 	case !e.IsAt:
-		return from + max(e.After, 0).Microseconds()
-	case e.At.After(lastTime):
-		return lastTime.UnixMicro()
+		return beganUs + max(e.After, 0).Microseconds()
+	case e.At.After(maxDueTime):
+		return maxDueTime.UnixMicro()
 	case e.At.Unix() <= 0:
 		return 1
 	}
-	return e.At.Add(time.Microsecond - 1).UnixMicro()
+	return e.At.Add(time.Microsecond - 1).UnixMicro() // rounded up
 }
 
-// keys name events, so that a stored winner is found again whatever their order. Of several times, only the
-// first one to come can win: timer is its index, or -1.
-func (r *Round) keys(events []Event, from int64) (keys []string, timer int) {
-	timer, times := -1, 0
+// eventKeys returns a key for each event. The winner of a wait is stored by its key, so it is found again if a release
+// reorders the events. Of several times, only the earliest can win: timer is its index, or -1 if there is no time.
+func (r *Round) eventKeys(events []Event, beganUs int64) (keys []string, timer int) {
+	timer = -1
+	times := 0
 	for i := range events {
-		switch e := &events[i]; {
+		e := &events[i]
+		switch {
 		case e.Call != nil:
-			r.mine(e.Call)
+			r.checkOwnCall(e.Call)
 			keys = append(keys, "call:"+e.Call.GetName())
 		case e.IsSignal:
 			if e.Signal == "" || len(e.Signal) > bounds.Text {
@@ -96,7 +105,7 @@ func (r *Round) keys(events []Event, from int64) (keys []string, timer int) {
 		default:
 			times++
 			keys = append(keys, "time:"+strconv.Itoa(times))
-			if timer < 0 || max(e.due(from), from) < max(events[timer].due(from), from) {
+			if timer < 0 || max(e.dueUs(beganUs), beganUs) < max(events[timer].dueUs(beganUs), beganUs) {
 				timer = i
 			}
 		}
@@ -104,114 +113,146 @@ func (r *Round) keys(events []Event, from int64) (keys []string, timer int) {
 	return keys, timer
 }
 
-// Wait waits for the first of some events and returns its index. A Receive takes the message, and
-// returns it with the call.
-func (r *Round) Wait(n CallKey, events []Event) (winner int, c *Call) {
-	name, c := r.find(n)
+// Wait returns the index of the event that came first, and the call. If none has come, it parks the flow and
+// does not return. A call of the type Receive takes the message out of the mailbox, and has it as its result.
+func (r *Round) Wait(key CallKey, events []Event) (winner int, c *Call) {
+	name, c := r.findCall(key)
 	if len(events) == 0 || len(events) > flow.Events {
 		r.ExitStuck("the call %q waits for %d events, but 1 to %d are allowed; for more, make each job and what follows it a flow, and Map that", name, len(events), flow.Events)
 	}
-	if n.Type == heddlev1.CallType_CALL_TYPE_RECEIVE && r.owedRejection != nil && !r.undoing {
-		r.leave(&exit{how: stuck, err: r.refusal("receives the next one")})
+	isReceive := key.Type == heddlev1.CallType_CALL_TYPE_RECEIVE
+	if isReceive && r.owedRejection != nil && !r.undoing {
+		r.exitWith(&exit{kind: exitStuck, err: r.checkMayProceed("receives the next one")})
 	}
-	if r.unread && slices.ContainsFunc(events, func(e Event) bool { return e.IsSignal }) {
+	if r.mailNotRead && slices.ContainsFunc(events, func(e Event) bool { return e.IsSignal }) {
 		r.readMail()
 	}
 	if c == nil {
-		c = r.make(name, n)
+		c = r.addCallIfAllowed(name, key)
 	}
-	keys, timer := r.keys(events, c.GetAtUs())
+	keys, timer := r.eventKeys(events, c.GetAtUs())
 	if c.GetOutcome() == 0 {
-		if r.halted() {
-			r.leave(&exit{how: stopped})
+		if r.isHalted() {
+			r.exitWith(&exit{kind: exitStopped})
 		}
-		// The time stays as it was stored, unless a release has added or removed the limit.
-		if has := timer >= 0; has != (c.GetDueUs() != 0) {
-			c.edit().DueUs = 0
-			if has {
-				c.DueUs = events[timer].due(c.GetAtUs())
-			}
-		}
-		if n.Type == heddlev1.CallType_CALL_TYPE_FIRST && !slices.Equal(keys, c.GetEvents()) {
-			c.edit().Events = keys
-		}
-		r.decide(c, events, keys, timer)
+		c.updateEvents(events, keys, timer)
+		r.endWaitOrPark(c, events, keys, timer)
 	}
 	winner = slices.Index(keys, c.GetWinner())
 	if winner < 0 {
 		r.ExitStuck("the call %q has ended by %s, which it no longer waits for; keep that event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
 	}
-	r.answer(c)
-	if c.GetMessage() != 0 || c.guessed && n.Type == heddlev1.CallType_CALL_TYPE_RECEIVE {
-		r.receive(c)
+	r.noteAnswerRead(c)
+	if c.GetMessage() != 0 || (c.guessed && isReceive) {
+		r.noteMessageRead(c)
 	}
 	return winner, c
 }
 
-// decide ends an open wait by the event that came first, or parks. What had happened before the wait
-// began counts as happening at its start, and of events at one time the first in the list wins.
-func (r *Round) decide(c *Call, events []Event, keys []string, timer int) {
-	var calls []*Call
-	var signals []string
-	winner, at, unknown := -1, int64(0), false
-	happened := func(i int, t int64) {
-		t = max(t, c.GetAtUs())
-		if winner < 0 || t < at || t == at && i < winner {
-			winner, at = i, t
-		}
+// updateEvents makes an open wait say what today's code waits for. A stored time stays as it is,
+// unless a release has removed it.
+func (c *Call) updateEvents(events []Event, keys []string, timer int) {
+	switch {
+	case timer >= 0 && c.GetDueUs() == 0:
+		c.edit().DueUs = events[timer].dueUs(c.GetAtUs())
+	case timer < 0 && c.GetDueUs() != 0:
+		c.edit().DueUs = 0
 	}
-	for i, e := range events {
-		switch box := r.readable(&e); {
-		case e.Call != nil && e.Call.unmade:
-			happened(i, 0)
-		case e.Call != nil && e.Call.GetOutcome() != 0:
-			happened(i, e.Call.GetEndedUs())
-		case e.Call != nil:
-			calls = append(calls, e.Call)
-		case e.Signal == "":
-		case box != nil && len(box.mail) > 0:
-			happened(i, box.mail[0].GetSentUs())
-		default:
-			signals, unknown = append(signals, e.Signal), unknown || box != nil && box.more
-		}
-	}
-	// A time has come only if the state was read after it: else a message may have come before.
-	if timer >= 0 && (winner >= 0 || c.GetDueUs() <= r.state.GetNowUs()) {
-		happened(timer, c.GetDueUs())
-	}
-	if (winner < 0 || unknown) && r.preview != nil {
-		r.guess(c)
-		c.Winner = keys[0]
-		return
-	}
-	if winner < 0 || unknown {
-		r.leave(r.park(calls, signals, c.GetDueUs()))
-	}
-	r.goOn()
-	m := c.edit()
-	m.Outcome, m.EndedUs, m.Winner = heddlev1.Outcome_OUTCOME_SUCCEEDED, at, keys[winner]
-	if signal := events[winner].Signal; signal != "" && c.GetType() == heddlev1.CallType_CALL_TYPE_RECEIVE {
-		box := r.mail[signal]
-		mail := box.mail[0]
-		m.Message, m.Result, box.mail = mail.GetNumber(), mail.GetValue(), box.mail[1:]
-		r.gathers(len(m.Result))
+	if c.GetType() == heddlev1.CallType_CALL_TYPE_FIRST && !slices.Equal(keys, c.GetEvents()) {
+		c.edit().Events = keys
 	}
 }
 
-// readable returns the mailbox of an event, after it has rejected the messages at its head that the
-// function cannot read. Otherwise one mistake of a sender would hold up the flow for ever.
-func (r *Round) readable(e *Event) *mailbox {
-	box := r.mail[e.Signal]
-	for box != nil && len(box.mail) > 0 {
-		err := e.CheckValue(box.mail[0].GetValue())
+// eventRace is what is known of the events of an open wait.
+type eventRace struct {
+	beganUs int64 // when the wait began
+	winner  int   // the index of the earliest event that has happened, or -1
+	wonAtUs int64
+
+	// openCalls and openSignals are the events that have not happened.
+	openCalls   []*Call
+	openSignals []string
+	// mayMissMail is true if the engine has messages of an open signal that the round has not read. One of them may be the real winner.
+	mayMissMail bool
+}
+
+// happened enters an event into the race. What happened before the wait began counts as happening
+// at its start, and of events at the same time, the first in the list wins.
+func (race *eventRace) happened(index int, atUs int64) {
+	atUs = max(atUs, race.beganUs)
+	if race.winner < 0 || atUs < race.wonAtUs || (atUs == race.wonAtUs && index < race.winner) {
+		race.winner = index
+		race.wonAtUs = atUs
+	}
+}
+
+// raceEvents finds out which events of an open wait have happened, and which of them came first.
+func (r *Round) raceEvents(c *Call, events []Event, timer int) eventRace {
+	race := eventRace{beganUs: c.GetAtUs(), winner: -1}
+	for i, e := range events {
+		box := r.rejectUnreadable(&e)
+		switch {
+		case e.Call != nil && e.Call.neverStored:
+			race.happened(i, 0)
+		case e.Call != nil && e.Call.GetOutcome() != 0:
+			race.happened(i, e.Call.GetEndedUs())
+		case e.Call != nil:
+			race.openCalls = append(race.openCalls, e.Call)
+		case e.Signal == "": // a time, which is entered below
+		case box != nil && len(box.messages) > 0:
+			race.happened(i, box.messages[0].GetSentUs())
+		default:
+			race.openSignals = append(race.openSignals, e.Signal)
+			race.mayMissMail = race.mayMissMail || (box != nil && box.hasMore)
+		}
+	}
+	// A time can only win alone if the state was read after it. Otherwise a message may still arrive before it.
+	if timer >= 0 && (race.winner >= 0 || c.GetDueUs() <= r.state.GetNowUs()) {
+		race.happened(timer, c.GetDueUs())
+	}
+	return race
+}
+
+// endWaitOrPark ends an open wait by the event that came first. If that is not known yet, it parks the flow and does not return.
+func (r *Round) endWaitOrPark(c *Call, events []Event, keys []string, timer int) {
+	race := r.raceEvents(c, events, timer)
+	if race.winner < 0 || race.mayMissMail {
+		if r.preview != nil {
+			r.guessAnswer(c)
+			c.Winner = keys[0]
+			return
+		}
+		r.exitWith(r.parkedExit(race.openCalls, race.openSignals, c.GetDueUs()))
+	}
+	r.beginNewAction()
+	edited := c.edit()
+	edited.Outcome = heddlev1.Outcome_OUTCOME_SUCCEEDED
+	edited.EndedUs = race.wonAtUs
+	edited.Winner = keys[race.winner]
+	if signal := events[race.winner].Signal; signal != "" && c.GetType() == heddlev1.CallType_CALL_TYPE_RECEIVE {
+		box := r.mailboxes[signal]
+		edited.Message = box.messages[0].GetNumber()
+		edited.Result = box.messages[0].GetValue()
+		box.messages = box.messages[1:]
+		r.addPendingBytes(len(edited.Result))
+	}
+}
+
+// rejectUnreadable rejects the messages at the head of an event's mailbox that the function cannot decode. Otherwise
+// one mistake of a sender would hold up the flow for ever. It returns the mailbox, or nil if there is none.
+func (r *Round) rejectUnreadable(e *Event) *mailbox {
+	box := r.mailboxes[e.Signal]
+	for box != nil && len(box.messages) > 0 {
+		err := e.CheckValue(box.messages[0].GetValue())
 		if err == nil {
 			break
 		}
 		why := errorText(fmt.Errorf("the message does not fit the Go type of the signal %q: %w", e.Signal, err), "rejected")
-		if r.a.BaseLogger != nil {
-			r.a.Logger().Warn("the flow has rejected a message", "error", why)
+		if r.attempt.BaseLogger != nil {
+			r.attempt.Logger().Warn("the flow has rejected a message", "error", why)
 		}
-		r.out.replies, box.mail = append(r.out.replies, &heddlev1.Reply{Message: box.mail[0].GetNumber(), Error: why}), box.mail[1:]
+		r.pending.replies = append(r.pending.replies, &heddlev1.Reply{Message: box.messages[0].GetNumber(), Error: why})
+		box.messages = box.messages[1:]
 	}
 	return box
 }

@@ -15,83 +15,99 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// What has gathered is written once it has so many bytes, or so many nodes.
+// A round writes in between once its pending changes have this many bytes, or this many new nodes.
 const (
-	writeBytes = 512 << 10
-	writeNodes = 2000
+	maxPendingBytes = 512 << 10
+	maxPendingNodes = 2000
 )
 
-// gathered is what the next write stores.
-type gathered struct {
-	writes    int32
-	calls     []*Call
+// pendingWrite collects the changes that the next write stores.
+type pendingWrite struct {
+	writes    int32   // how often the flow has written so far; the engine refuses a write that counts otherwise
+	calls     []*Call // new or changed
 	nodes     []*heddlev1.CallNodes
-	abandoned []int32
+	abandoned []int32 // nodes of half-filled batches that are replaced by new ones
 	replies   []*heddlev1.Reply
-	bytes     int
+	bytes     int // an estimate of the size, as in sizeWithNodes
 	// undosWritten is how many undo functions the function had registered at the last write.
 	undosWritten int
 
-	published    any
-	publishedSum []byte
+	published    any    // the value that the function has passed to Publish
+	publishedSum []byte // the SHA-256 of the published state that is stored
 }
 
+// sizeWithNodes returns the size of a message, plus so much for each node of its graph that
+// maxPendingNodes of them reach maxPendingBytes. One number then serves both bounds.
+func sizeWithNodes(message proto.Message, graph *heddlev1.Graph) int {
+	return proto.Size(message) + maxPendingBytes/maxPendingNodes*len(graph.GetNodes())
+}
+
+// addNodes lets the next write create nodes for a call: its own node or, if nodes.Into is set, more members of its batch.
 func (r *Round) addNodes(c *Call, nodes *heddlev1.CallNodes) {
 	nodes.Place = c.edit().GetPlace()
-	c.adding = c.adding || nodes.Into == nil
-	r.out.nodes = append(r.out.nodes, nodes)
-	r.out.bytes += proto.Size(nodes) + writeBytes/writeNodes*len(nodes.GetGraph().GetNodes())
+	c.nodePending = c.nodePending || nodes.Into == nil
+	r.pending.nodes = append(r.pending.nodes, nodes)
+	r.pending.bytes += sizeWithNodes(nodes, nodes.GetGraph())
 }
 
-// gathers counts bytes that go with the next write, and makes that write if they have become many.
-func (r *Round) gathers(bytes int) {
-	r.out.bytes += bytes
-	if r.out.bytes >= writeBytes {
-		r.leaveIf(r.write())
+// addPendingBytes counts bytes that go with the next write, and writes at once if they have reached maxPendingBytes.
+func (r *Round) addPendingBytes(bytes int) {
+	r.pending.bytes += bytes
+	if r.pending.bytes >= maxPendingBytes {
+		r.exitIf(r.write())
 	}
 }
 
 // Publish sets the value that is encoded with each write.
 func (r *Round) Publish(state any) {
-	r.enter()
-	r.out.published = state
+	r.checkCaller()
+	r.pending.published = state
 }
 
-// take empties what has gathered into a message.
-func (r *Round) take() (*heddlev1.Round, error) {
-	g := &r.out
-	out := &heddlev1.Round{Writes: g.writes, Nodes: g.nodes, Abandoned: g.abandoned, Replies: g.replies, Stopping: r.stopping}
-	for _, c := range g.calls {
-		c.dirty = false
-		call := stored(c.Call)
+// takePending returns the pending changes as a request, and forgets them.
+func (r *Round) takePending() (*heddlev1.Round, error) {
+	pending := &r.pending
+	out := &heddlev1.Round{Writes: pending.writes, Nodes: pending.nodes, Abandoned: pending.abandoned, Replies: pending.replies, Stopping: r.stopping}
+	for _, c := range pending.calls {
+		c.isDirty = false
+		call := copyToStore(c.Call)
 		if r.state.GetKeepsNotes() {
 			call.Notes = proto.CloneOf(c.Notes)
 		}
 		out.Calls = append(out.Calls, call)
 	}
-	out.Undos = r.risenUndos()
-	r.owed, g.undosWritten = cmp.Or(out.Undos, r.owed), len(r.undos)
-	g.calls, g.nodes, g.abandoned, g.replies, g.bytes = nil, nil, nil, nil, 0
-	if g.published == nil {
-		return out, nil
-	}
-	state, err := r.publishedState()
-	if err != nil && (r.stopping || r.undone) { // the flow keeps its last state, which must not hold up its undoing
-		g.published = nil
-		return out, nil
-	}
-	if err != nil {
+	out.Undos = r.undosToStore()
+	r.owedUndos = cmp.Or(out.Undos, r.owedUndos)
+	*pending = pendingWrite{writes: pending.writes, undosWritten: len(r.undos), published: pending.published, publishedSum: pending.publishedSum}
+	if err := r.addPublishedState(out); err != nil {
 		return nil, err
-	}
-	if sum := sha256.Sum256(state); !bytes.Equal(sum[:], g.publishedSum) {
-		out.Published, g.publishedSum = state, sum[:]
 	}
 	return out, nil
 }
 
+// addPublishedState adds the published state to a request, if it differs from the stored one.
+func (r *Round) addPublishedState(out *heddlev1.Round) error {
+	if r.pending.published == nil {
+		return nil
+	}
+	state, err := r.publishedState()
+	if err != nil && (r.stopping || r.hasUndoMarker) {
+		r.pending.published = nil // a bad state must not hold up the undoing, so the flow keeps the last good one
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if sum := sha256.Sum256(state); !bytes.Equal(sum[:], r.pending.publishedSum) {
+		out.Published = state
+		r.pending.publishedSum = sum[:]
+	}
+	return nil
+}
+
 // publishedState encodes the state, or returns why the engine cannot store it.
 func (r *Round) publishedState() ([]byte, error) {
-	state, err := encodeState(r.out.published)
+	state, err := encodeState(r.pending.published)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the published state cannot be encoded: %v", err)
@@ -101,7 +117,8 @@ func (r *Round) publishedState() ([]byte, error) {
 	return state, nil
 }
 
-// encodeState runs methods of the user's types, also outside the function's goroutine.
+// encodeState returns v as JSON. It turns a panic in the user's methods into an error, because
+// it is also called outside the function's goroutine, where nothing else would recover.
 func encodeState(v any) (state []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -111,49 +128,54 @@ func encodeState(v any) (state []byte, err error) {
 	return json.Marshal(v)
 }
 
-// stored returns a copy of a call, without what the engine takes from its node.
-func stored(c *heddlev1.Call) *heddlev1.Call {
+// copyToStore returns a copy of a call with the fields that a round may write. The answer of a call
+// with a node is left out, because the engine reads it from that node.
+func copyToStore(c *heddlev1.Call) *heddlev1.Call {
 	out := &heddlev1.Call{
 		Place: c.Place, Name: c.Name, Type: c.Type, Kind: c.Kind, AtUs: c.AtUs, DueUs: c.DueUs, Node: c.Node, Used: c.Used, Undo: c.Undo, Replied: c.Replied,
 		Filling: c.Filling, Tries: c.Tries, Life: c.Life, Message: c.Message, FlowBeganUs: c.FlowBeganUs, Events: c.Events, Winner: c.Winner, After: c.After,
 		Awaited: c.Awaited, Unfilled: c.Unfilled,
 	}
 	if !flow.HasNode(c.Type) || c.Unfilled || c.Filling {
-		out.EndedUs, out.Outcome, out.Result, out.Error = c.EndedUs, c.Outcome, c.Result, c.Error
+		out.EndedUs = c.EndedUs
+		out.Outcome = c.Outcome
+		out.Result = c.Result
+		out.Error = c.Error
 	}
 	return out
 }
 
-// write stores what has gathered. It returns nil if the round may go on.
+// write stores the pending changes in the middle of a round. It returns nil if the round may go on, and otherwise how the round has to end.
 func (r *Round) write() *exit {
-	out, err := r.take()
+	out, err := r.takePending()
 	if err != nil {
-		return &exit{how: stuck, err: err}
+		return &exit{kind: exitStuck, err: err}
 	}
 	res, err := r.engine.StoreCalls(r.ctx, out)
 	switch {
 	case err != nil:
-		return &exit{how: failed, err: fmt.Errorf("store the calls of the flow: %v", err)}
+		return &exit{kind: exitFailed, err: fmt.Errorf("store the calls of the flow: %v", err)}
 	case res.GetOutdated():
-		return &exit{how: parked}
+		return &exit{kind: exitParked}
 	}
-	r.out.writes++
+	r.pending.writes++
 	r.stepNotStored = false
 	for place, node := range res.GetNodes() {
-		r.calls[place].Node, r.calls[place].adding = node, false
+		r.calls[place].Node = node
+		r.calls[place].nodePending = false
 	}
-	r.clock = max(r.clock, r.engine.NowUs())
+	r.clockUs = max(r.clockUs, r.engine.NowUs())
 	r.paused = res.GetPaused()
 	if res.GetStopping() && !r.stopping {
-		return &exit{how: parked} // the next round sees what the cancel has done
+		return &exit{kind: exitParked} // the next round sees what the cancel has done
 	}
 	return nil
 }
 
-// flush is write, if anything has gathered that later work may rest on.
-func (r *Round) flush() *exit {
-	undosHaveRisen := r.risenUndos() != nil && flow.UndosAreStoredBeforeSteps.Applies()
-	if len(r.out.calls)+len(r.out.replies) == 0 && !undosHaveRisen && !r.stateChanged() {
+// writeIfNeeded is write, but does nothing if no change is pending.
+func (r *Round) writeIfNeeded() *exit {
+	owesMoreUndos := r.undosToStore() != nil && flow.UndosAreStoredBeforeSteps.Applies()
+	if len(r.pending.calls)+len(r.pending.replies) == 0 && !owesMoreUndos && !r.stateChanged() {
 		return nil
 	}
 	return r.write()
@@ -161,75 +183,76 @@ func (r *Round) flush() *exit {
 
 // stateChanged reports whether the published state is not the stored one.
 func (r *Round) stateChanged() bool {
-	if r.out.published == nil {
+	if r.pending.published == nil {
 		return false
 	}
-	state, err := encodeState(r.out.published)
+	state, err := encodeState(r.pending.published)
 	sum := sha256.Sum256(state)
-	return err != nil || !bytes.Equal(sum[:], r.out.publishedSum)
+	return err != nil || !bytes.Equal(sum[:], r.pending.publishedSum)
 }
 
-// cancel cancels the nodes of open calls. It returns nil if the round may go on.
-func (r *Round) cancel(calls ...*Call) *exit {
+// cancelNodes asks the engine to cancel the nodes of open calls, unless it was asked before. It returns nil if the round may go on.
+func (r *Round) cancelNodes(calls ...*Call) *exit {
 	calls = slices.DeleteFunc(calls, (*Call).GetCancelRequested)
 	if len(calls) == 0 {
 		return nil
 	}
-	if x := r.flush(); x != nil {
-		return x
+	if end := r.writeIfNeeded(); end != nil {
+		return end
 	}
 	nodes := make([]int32, len(calls))
 	for i, c := range calls {
 		nodes[i] = c.GetNode()
 	}
 	if err := r.engine.CancelCalls(r.ctx, nodes); err != nil {
-		return &exit{how: failed, err: fmt.Errorf("cancel the call %q: %v", calls[0].GetName(), err)}
+		return &exit{kind: exitFailed, err: fmt.Errorf("cancel the call %q: %v", calls[0].GetName(), err)}
 	}
 	for _, c := range calls {
-		if !c.own {
-			c.Call, c.own = proto.CloneOf(c.Call), true
-		}
+		c.ensureCopy() // not edit: no write stores this field
 		c.CancelRequested = true
 	}
 	return nil
 }
 
-// park returns the exit that waits for the end of a call, a message or a time.
-func (r *Round) park(calls []*Call, signals []string, until int64) *exit {
-	a := &heddlev1.Awaited{Signals: signals, UntilUs: until}
+// parkedExit returns the exit of a round that waits until one of the calls ends, a message of one of
+// the signals arrives, or untilUs has come. If untilUs is 0, it waits for no time.
+func (r *Round) parkedExit(calls []*Call, signals []string, untilUs int64) *exit {
+	awaited := &heddlev1.Awaited{Signals: signals, UntilUs: untilUs}
 	for _, c := range calls {
-		if c.adding {
-			a.Places = append(a.Places, c.GetPlace())
+		if c.nodePending { // the node has no number yet
+			awaited.Places = append(awaited.Places, c.GetPlace())
 		} else {
-			a.Nodes = append(a.Nodes, c.GetNode())
+			awaited.Nodes = append(awaited.Nodes, c.GetNode())
 		}
 	}
-	x := r.report(&exit{how: parked})
-	if x.how == parked {
-		x.round.Awaited = a
+	end := r.attachPending(&exit{kind: exitParked})
+	if end.kind == exitParked {
+		end.round.Awaited = awaited
 	}
-	return x
+	return end
 }
 
-// report adds what has gathered to an exit, and names the stored calls that the round has not made.
-func (r *Round) report(x *exit) *exit {
+// attachPending adds the pending changes to an exit, so that the report of the round stores them. It also lists
+// the stored calls that the round has not reached. If the changes cannot be stored, it returns a stuck exit instead.
+func (r *Round) attachPending(end *exit) *exit {
 	var err error
-	x.round, err = r.take()
+	end.round, err = r.takePending()
 	if err != nil {
-		return &exit{how: stuck, err: err}
+		return &exit{kind: exitStuck, err: err}
 	}
 	var places []int32
 	var names []string
 	for _, c := range r.calls {
 		if !c.reached {
-			places, names = append(places, c.GetPlace()), append(names, c.GetName())
+			places = append(places, c.GetPlace())
+			names = append(names, c.GetName())
 		}
 	}
 	if !slices.Equal(places, r.state.GetUnreached()) {
-		x.round.Unreached = &heddlev1.Places{Places: places}
-		if len(names) > 0 && r.a.BaseLogger != nil {
-			r.a.Logger().Warn("the flow has not made some of its stored calls again; a release may have removed, renamed or moved them", "calls", names[:min(len(names), 20)])
+		end.round.Unreached = &heddlev1.Places{Places: places}
+		if len(names) > 0 && r.attempt.BaseLogger != nil {
+			r.attempt.Logger().Warn("the flow has not made some of its stored calls again; a release may have removed, renamed or moved them", "calls", names[:min(len(names), 20)])
 		}
 	}
-	return x
+	return end
 }

@@ -125,8 +125,8 @@ func (j *job) storeRound(ctx context.Context, req *heddlev1.StoreCallsRequest) (
 	return res.GetRounds()[0], nil
 }
 
-// Unread returns the state of a flow that has never run, without its mail; nil: it has to be read.
-func (j *job) Unread() *heddlev1.FlowState {
+// StateOfNewFlow returns the state of a flow that has never run, without its mail; nil: it has to be read.
+func (j *job) StateOfNewFlow() *heddlev1.FlowState {
 	if !j.Lease.GetFirst() || j.read == 0 {
 		return nil
 	}

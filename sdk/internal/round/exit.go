@@ -1,0 +1,156 @@
+package round
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// exit says why the flow's function, an undo function or the whole round has ended.
+type exit struct {
+	kind   exitKind
+	err    error
+	result []byte
+	round  *heddlev1.Round // what the report of the round stores; it may be nil
+	// newCall names the call at which a halted function was stopped, if no round has made that call before.
+	newCall string
+}
+
+type exitKind int
+
+const (
+	// exitReturned means that the function has returned result and err.
+	exitReturned exitKind = iota
+	// exitStopped means that a halted function has come to a call that it may not make or wait for.
+	exitStopped
+	// exitParked means that the flow waits for what round names. If round is nil, the next round starts at once.
+	exitParked
+	// exitFailed means that the attempt has failed with err, as after the error of a step or of a request.
+	exitFailed
+	// exitStuck means that the attempt has failed with err through a fault of the code. Nothing is stored.
+	exitStuck
+)
+
+// runOnGoroutine calls the flow's function or an undo function on a goroutine of its own, and returns why it has ended.
+func (r *Round) runOnGoroutine(fn func() ([]byte, error)) *exit {
+	r.exited.Store(nil)
+	done := make(chan *exit, 1)
+	go func() {
+		var end *exit
+		unregister := r.registerGoroutine()
+		defer unregister()
+		defer func() {
+			panicValue := recover()
+			if first := r.exited.Load(); first != nil {
+				end = first // it counts, even if a deferred function has panicked since
+			} else if end == nil {
+				end = &exit{kind: exitStuck, err: attempt.NewPanicError(panicValue)}
+			}
+			r.exited.Store(end)
+			done <- end
+		}()
+		result, err := r.callFromEntry(fn)
+		end = &exit{kind: exitReturned, result: result, err: err}
+	}()
+
+	var err error
+	select {
+	case end := <-done:
+		select {
+		case err = <-r.misuse:
+		default:
+			return end
+		}
+	case err = <-r.misuse:
+		// Do not wait for the function. It may wait for ever for the goroutine that checkCaller has ended.
+	}
+	end := &exit{kind: exitFailed, err: err}
+	r.abandoned = true
+	r.exited.Store(end)
+	return end
+}
+
+// callFromEntry calls fn, after it has stored its own return address in entryPC. Only the goroutines
+// of flows' functions have that address on their stacks, which is how checkCaller recognizes them.
+//
+//go:noinline
+func (r *Round) callFromEntry(fn func() ([]byte, error)) ([]byte, error) {
+	var pc [1]uintptr
+	runtime.Callers(2, pc[:])
+	entryPC.Store(pc[0])
+	return fn()
+}
+
+// checkCaller comes first in every call of a flow. It ends the calling goroutine if the function has
+// already exited, or if the call comes from a step or from another goroutine. The last two fail the round.
+func (r *Round) checkCaller() {
+	if r.exited.Load() != nil {
+		runtime.Goexit()
+	}
+	var misuse error
+	if r.inStepOrFill.Load() {
+		misuse = errors.New("the flow has made a call inside a step or while it was filling a batch; later rounds skip those, so make the call before or after")
+	} else if !slices.Contains(callers(make([]uintptr, 32)), entryPC.Load()) {
+		misuse = errors.New("the flow has made a call from another goroutine; to do things side by side, Start several jobs and then Get their results")
+	}
+	if misuse != nil {
+		select {
+		case r.misuse <- attempt.NewPanicError(misuse):
+		default:
+		}
+		runtime.Goexit()
+	}
+}
+
+// callers returns the whole stack of its caller. It uses buffer if that is large enough.
+func callers(buffer []uintptr) []uintptr {
+	for {
+		if n := runtime.Callers(2, buffer); n < len(buffer) {
+			return buffer[:n]
+		}
+		buffer = make([]uintptr, 4*len(buffer))
+	}
+}
+
+// exitIfPanicking keeps a deferred function from doing anything new while the flow's function panics. The round
+// will be tried again, so whatever the deferred function would release or undo is still needed.
+func (r *Round) exitIfPanicking() {
+	for _, pc := range callers(make([]uintptr, 32)) {
+		if f := runtime.FuncForPC(pc - 1); f != nil && f.Name() == "runtime.gopanic" {
+			r.exitWith(&exit{kind: exitStuck, err: attempt.NewPanicError("the function of the flow has panicked, and a deferred function has then made a call")})
+		}
+	}
+}
+
+// exitWith ends the goroutine of the function. It does not return. The first exit counts.
+func (r *Round) exitWith(end *exit) {
+	r.exited.CompareAndSwap(nil, end)
+	runtime.Goexit()
+}
+
+// exitIf is exitWith, unless end is nil.
+func (r *Round) exitIf(end *exit) {
+	if end != nil {
+		r.exitWith(end)
+	}
+}
+
+// ExitStuck makes the flow stuck: the attempt fails and stores nothing, and the code has to be changed. The text
+// must not quote arguments or results. ExitStuck does not return.
+func (r *Round) ExitStuck(format string, args ...any) {
+	// Only the text is kept. An error among the arguments, such as Snooze, must not decide how the attempt ends.
+	text := fmt.Sprintf(format, args...)
+	r.exitWith(&exit{kind: exitStuck, err: errors.New(text)})
+}
+
+// ExitTooLarge ends a function that has exceeded a bound, as if it had returned this error. It does not return.
+func (r *Round) ExitTooLarge(format string, args ...any) {
+	r.exitWith(&exit{kind: exitReturned, err: fmt.Errorf(format, args...)})
+}
+
+// stopAt ends a halted function at a call that no round has made before. It does not return.
+func (r *Round) stopAt(newCall string) { r.exitWith(&exit{kind: exitStopped, newCall: newCall}) }
