@@ -1,7 +1,6 @@
-// Package attempt is the seam between handlers and what runs them: the worker,
-// which speaks to an engine, and sdktest, which is one in memory. It holds what a
-// handler's context carries and the rules by which a handler's end becomes an
-// ending. It starts no goroutine and does no I/O.
+// Package attempt lies between handlers and what runs them. That is either the worker, which calls an
+// engine, or sdktest, which is an engine in memory. The package has what the context of a handler carries,
+// the steps of a job, and the rules that turn the return of a handler into an ending. It starts no goroutine and does no I/O.
 package attempt
 
 import (
@@ -15,8 +14,8 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// LoneJobPath is the path, in Results, of the job of a run that was submitted as a single job, also after nodes were
-// added to it. In other runs it is the workflow.
+// LoneJobPath is the path by which Backend.Results finds the job of a run that was submitted as one job,
+// also after nodes were added to that run. In other runs, this path means the workflow.
 const LoneJobPath = "/"
 
 // Backend is what a running handler may ask of the engine.
@@ -26,44 +25,45 @@ type Backend interface {
 	Results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error
 	// Append adds nodes to the job's own batch, once per key.
 	Append(ctx context.Context, key string, graph *heddlev1.Graph) error
-	// ReadSteps reads what earlier attempts have stored.
+	// ReadSteps reads the steps that earlier attempts have stored.
 	ReadSteps(ctx context.Context) (StoredSteps, error)
-	// StoreStep stores the result of a step, and returns the one that counts.
+	// StoreStep stores the result of a step. If another attempt has stored one first, it returns that one instead.
 	StoreStep(ctx context.Context, name string, result []byte, ran time.Duration) ([]byte, error)
-	// FinishInTx is told that the handler finishes the job in its own transaction. write
-	// does so in the database of the engines.
+	// FinishInTx is called when the handler finishes its job in a transaction of its own.
+	// write inserts the row that says so into the engines' database.
 	FinishInTx(result []byte, write func() error) error
-	// RecordProgress is how far the handler is.
+	// RecordProgress records how far the handler is.
 	RecordProgress(done, total int64, note string)
-	// RecordLogLine is told each line that the handler's logger prints. It may not keep the text.
+	// RecordLogLine records a line that the handler's logger prints. It must not keep text, which is reused.
 	RecordLogLine(at time.Time, level slog.Level, text []byte)
 }
 
-// Attempt is one run of a handler.
+// Attempt is one run of a handler. The handler's context carries it.
 type Attempt struct {
 	Lease   *heddlev1.Lease
 	Session uint64
 	Backend Backend
-	// BaseLogger is the logger of whoever runs the attempt; Logger adds the job to it.
+	// BaseLogger is the logger of the worker or the test. Logger adds the job's attributes to it.
 	BaseLogger *slog.Logger
-	// ThenGraph makes the graph that continues the workflow; nil: none. ThenGroup is
-	// the group the handler fills, of a type of the SDK.
+	// ThenGraph returns the nodes that the handler has added with Then. It is nil if there are none.
 	ThenGraph func() (*heddlev1.Graph, error)
+	// ThenGroup is the *heddle.Group to which the handler adds them. This package cannot import that type.
 	ThenGroup any
-	// OnProgress is called by a handler that is alive; nil: nobody wants to know.
+	// OnProgress is called when the handler reports progress. It is nil unless the job has a heartbeat timeout.
 	OnProgress func(done, total int64, note string)
 	// WrapStep wraps the work of each step that runs, in a job or a flow. It may be nil.
 	WrapStep func(name string, do StepFunc) StepFunc
 
-	// RoundResult is how the round of a flow has ended; nil: none has.
+	// RoundResult is set when the round of a flow has ended. It stays nil for other jobs.
 	RoundResult *RoundResult
-	// NoJobLogs: what the handler logs is only printed.
+	// NoJobLogs keeps the handler's log lines from the Backend. They are still printed.
 	NoJobLogs bool
-	// ReplaceLogAttr rewrites the attributes of lines for the Backend. It may be nil.
+	// ReplaceLogAttr rewrites the attributes of the lines that go to the Backend. It may be nil.
 	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 
-	steps  atomic.Pointer[memory]      // nil: it has not asked for steps
-	logger atomic.Pointer[slog.Logger] // nil: nor for its logger
+	// Both are made at their first use, because most handlers need neither.
+	steps  atomic.Pointer[stepState]
+	logger atomic.Pointer[slog.Logger]
 }
 
 // StepFunc is the work of a step.
@@ -77,23 +77,23 @@ func (a *Attempt) WrappedStep(name string, do StepFunc) StepFunc {
 	return a.WrapStep(name, do)
 }
 
-type key struct{}
+type contextKey struct{}
 
 // ContextKey is the context key under which From finds an Attempt.
-var ContextKey any = key{}
+var ContextKey any = contextKey{}
 
 // With returns a context that carries a.
 func With(ctx context.Context, a *Attempt) context.Context {
 	return context.WithValue(ctx, ContextKey, a)
 }
 
-// From returns the attempt of a handler's context; nil outside handlers.
+// From returns the attempt of a handler's context. Outside a handler, it returns nil.
 func From(ctx context.Context) *Attempt {
 	a, _ := ctx.Value(ContextKey).(*Attempt)
 	return a
 }
 
-// WorkflowID is the text of the workflow's id.
+// WorkflowID returns the id of the job's workflow as text.
 func (a *Attempt) WorkflowID() string {
 	id, err := uuid.FromBytes(a.Lease.GetWorkflowId())
 	if err != nil {
@@ -102,7 +102,7 @@ func (a *Attempt) WorkflowID() string {
 	return id.String()
 }
 
-// LeaseRef names the lease under which the attempt runs.
+// LeaseRef returns the lease of the attempt in the form in which requests name it.
 func (a *Attempt) LeaseRef() *heddlev1.LeaseRef {
 	return &heddlev1.LeaseRef{
 		WorkflowId: a.Lease.GetWorkflowId(),
@@ -112,7 +112,7 @@ func (a *Attempt) LeaseRef() *heddlev1.LeaseRef {
 	}
 }
 
-// Logger adds the job's attributes to the logger of the attempt.
+// Logger returns the logger for the handler. It has the job's attributes, and also passes its lines to the Backend.
 func (a *Attempt) Logger() *slog.Logger {
 	if l := a.logger.Load(); l != nil {
 		return l
@@ -128,26 +128,25 @@ func (a *Attempt) Logger() *slog.Logger {
 	}
 	l := a.BaseLogger.With(attrs...)
 	if a.Backend != nil && !a.NoJobLogs {
-		l = newTee(l.Handler(), a)
+		l = newTeeLogger(l.Handler(), a)
 	}
 	a.logger.Store(l)
 	return l
 }
 
-// TimeLimit is how long the attempt may run: the shorter of its timeout and what is
-// left of the deadline over all attempts. over is the cause of its end then, an
-// ErrTimeout. Zero: no limit.
-func TimeLimit(l *heddlev1.Lease) (limit time.Duration, over error) {
-	limit = l.GetOptions().GetTimeout().AsDuration()
+// TimeLimit returns how long an attempt may run: the shorter of its timeout and what is left of the job's deadline.
+// It is zero if there is neither. cause wraps ErrTimeout, and is the cause with which the context is to end then.
+func TimeLimit(lease *heddlev1.Lease) (limit time.Duration, cause error) {
+	limit = lease.GetOptions().GetTimeout().AsDuration()
 	if limit > 0 {
-		over = &overrun{what: "timeout", limit: limit}
+		cause = &timeLimitError{limitName: "timeout", limit: limit}
 	}
-	if d := l.GetDeadlineIn(); d != nil {
-		left := max(d.AsDuration(), time.Nanosecond)
+	if deadlineIn := lease.GetDeadlineIn(); deadlineIn != nil {
+		left := max(deadlineIn.AsDuration(), time.Nanosecond)
 		if limit == 0 || left < limit {
 			limit = left
-			over = &overrun{what: "deadline", limit: l.GetOptions().GetDeadline().AsDuration()}
+			cause = &timeLimitError{limitName: "deadline", limit: lease.GetOptions().GetDeadline().AsDuration()}
 		}
 	}
-	return limit, over
+	return limit, cause
 }

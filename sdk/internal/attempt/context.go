@@ -5,18 +5,18 @@ import (
 	"sync"
 )
 
-// Context of a handler is a context that costs nothing as long as nobody asks when it
-// ends: most handlers are over before. From then on it is one of package context.
+// Context is the part of a handler's context that can be cancelled. Most handlers return without using their context,
+// so it calls context.WithCancelCause, which allocates, only when somebody calls Done or Value.
 type Context struct {
-	Base context.Context // has values and no end
+	Base context.Context // supplies the values, and is never cancelled
 
-	mu    sync.Mutex
-	cause error           // why it has ended, if that was before anybody asked
-	asked context.Context // nil: nobody has
-	end   context.CancelCauseFunc
+	mu         sync.Mutex
+	cause      error           // set by a Cancel that came while real was nil
+	real       context.Context // nil until ensureReal is called
+	cancelReal context.CancelCauseFunc
 }
 
-// Cancel ends the context; a nil cause is context.Canceled.
+// Cancel ends the context. A nil cause stands for context.Canceled. Only the first cause counts.
 func (c *Context) Cancel(cause error) {
 	if cause == nil {
 		cause = context.Canceled
@@ -24,52 +24,52 @@ func (c *Context) Cancel(cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.asked != nil:
-		c.end(cause)
+	case c.real != nil:
+		c.cancelReal(cause)
 	case c.cause == nil:
 		c.cause = cause
 	}
 }
 
-// real is the context of package context that stands behind c.
-func (c *Context) real() context.Context {
+// ensureReal returns the standard context to which c delegates, and makes it on the first call.
+func (c *Context) ensureReal() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.asked == nil {
-		c.asked, c.end = context.WithCancelCause(c.Base)
+	if c.real == nil {
+		c.real, c.cancelReal = context.WithCancelCause(c.Base)
 		if c.cause != nil {
-			c.end(c.cause)
+			c.cancelReal(c.cause)
 		}
 	}
-	return c.asked
+	return c.real
 }
 
-// Done is closed when the context has ended.
-func (c *Context) Done() <-chan struct{} { return c.real().Done() }
+// Done implements context.Context.
+func (c *Context) Done() <-chan struct{} { return c.ensureReal().Done() }
 
-// Err is nil until then.
+// Err implements context.Context.
 func (c *Context) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.asked != nil:
-		return c.asked.Err()
+	case c.real != nil:
+		return c.real.Err()
 	case c.cause != nil:
 		return context.Canceled
 	}
 	return nil
 }
 
-// Value also gives package context what it looks for in contexts of its own, so
-// that Cause and contexts derived from c find the real one.
-func (c *Context) Value(key any) any { return c.real().Value(key) }
+// Value implements context.Context. Package context also calls it to find the nearest context that can be
+// cancelled, so it has to ask the real one. Otherwise context.Cause and derived contexts would not work.
+func (c *Context) Value(key any) any { return c.ensureReal().Value(key) }
 
-// Cause is the cause of the end, nil before.
+// Cause is context.Cause, without making the real context.
 func (c *Context) Cause() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.asked != nil {
-		return context.Cause(c.asked)
+	if c.real != nil {
+		return context.Cause(c.real)
 	}
 	return c.cause
 }

@@ -23,53 +23,54 @@ var (
 // ErrPanic is wrapped by the error of a handler that panicked.
 var ErrPanic = errors.New("panic")
 
-// PanicError is the error of a handler that panicked, apart from its stack.
+// PanicError is the error of a handler that has panicked.
 type PanicError struct {
 	Err   error
 	Stack string
 }
 
-// Error is the text of the panic, with the stack.
+// Error returns the text of the panic, followed by the stack.
 func (p *PanicError) Error() string { return p.Err.Error() + "\n\n" + p.Stack }
 
-// Unwrap gives the error without the stack.
+// Unwrap returns the error without the stack.
 func (p *PanicError) Unwrap() error { return p.Err }
 
-// ControlError is an error by which a handler says more than that it failed.
+// ControlError is an error by which a handler chooses how its attempt ends. NoRetry, RetryAfter, Snooze and the like return one.
 type ControlError struct {
 	Ending heddlev1.Ending
-	Delay  time.Duration
-	// Throttled is a resource that turned the job away.
+	Delay  time.Duration // until the next attempt; if zero, the retry policy decides
+	// Throttled names a resource whose provider has turned the job away, or is empty.
 	Throttled string
 	Err       error
 }
 
-// Error is the text of the error within.
+// Error returns the text of the wrapped error.
 func (c *ControlError) Error() string { return c.Err.Error() }
 
-// Unwrap gives the error within.
+// Unwrap returns the wrapped error.
 func (c *ControlError) Unwrap() error { return c.Err }
 
-// End is how an attempt ended, ready to be reported.
+// End is how an attempt has ended, in the terms of a report to the engine.
 type End struct {
 	Ending heddlev1.Ending
 	Error  string
-	Delay  time.Duration
-	// Throttled is a resource that turned the job away.
+	// Delay and Throttled are those of a ControlError.
+	Delay     time.Duration
 	Throttled string
-	// LeaseLost: the lease is lost, nobody wants to hear of this end.
+	// LeaseLost is true if the end must not be reported, because the job is no longer this worker's.
 	LeaseLost bool
 }
 
-// Cause gives the reason of a failed attempt as an error, with the stack if it
-// panicked. err is what the handler returned, cause that of its context.
+// Cause returns why an attempt has failed, and its stack if it has panicked. err is
+// what the handler has returned, and cause is why its context has ended, or nil.
 func (e End) Cause(err, cause error) (stack string, why error) {
 	defer func() {
-		if recover() != nil { // a method of the error's: see textOf
-			stack, why = "", errors.New(e.Error)
+		if recover() != nil { // a method of err has panicked: see TextOf
+			stack = ""
+			why = errors.New(e.Error)
 		}
 	}()
-	_ = err.Error()
+	_ = err.Error() // if this panics, let it do so here and not in the caller
 	var p *PanicError
 	switch {
 	case errors.As(err, &p):
@@ -80,8 +81,7 @@ func (e End) Cause(err, cause error) (stack string, why error) {
 	return "", err
 }
 
-// Failed tells whether the attempt failed: it was neither a success, nor given
-// back, put off or cancelled.
+// Failed reports whether the attempt has failed or timed out. One that was given back, snoozed or cancelled has not.
 func (e End) Failed() bool {
 	switch e.Ending {
 	case heddlev1.Ending_ENDING_FAILED, heddlev1.Ending_ENDING_FAILED_NO_RETRY, heddlev1.Ending_ENDING_TIMEOUT:
@@ -90,30 +90,29 @@ func (e End) Failed() bool {
 	return false
 }
 
-// Classify turns what a handler returned into an end. cause is the cause of its
-// context at that moment, nil while the context lives. A nil error is a success
-// whatever the cause, but for a lost lease, whose results nobody takes.
+// Classify turns the error that a handler has returned into an end. cause is why its context had ended by
+// then, or nil. A nil error is a success whatever the cause, unless the lease is lost.
 func Classify(err, cause error) End {
 	switch {
 	case errors.Is(cause, ErrLeaseLost):
 		return End{LeaseLost: true}
-	case err == nil, is(err, ErrDone):
+	case err == nil, Is(err, ErrDone):
 		return End{Ending: heddlev1.Ending_ENDING_SUCCEEDED}
 	}
-	text := textOf(err)
-	c := controlOf(err)
-	controlled := c != nil
+	text := TextOf(err)
+	c := ControlOf(err)
+	isControl := c != nil
 	switch {
 	case errors.Is(cause, ErrCancelled):
 		return End{Ending: heddlev1.Ending_ENDING_CANCELLED, Error: text}
-	case controlled && c.Ending != heddlev1.Ending_ENDING_FAILED:
+	case isControl && c.Ending != heddlev1.Ending_ENDING_FAILED:
 		return End{Ending: c.Ending, Error: text, Delay: c.Delay, Throttled: c.Throttled}
 	case errors.Is(cause, ErrShutdown):
 		return End{Ending: heddlev1.Ending_ENDING_RELEASED, Error: text}
-	case controlled:
+	case isControl:
 		return End{Ending: c.Ending, Error: text, Delay: c.Delay}
 	case errors.Is(cause, ErrTimeout):
-		if !is(err, ErrTimeout) {
+		if !Is(err, ErrTimeout) {
 			text = cause.Error() + ": " + text
 		}
 		return End{Ending: heddlev1.Ending_ENDING_TIMEOUT, Error: text}
@@ -121,11 +120,11 @@ func Classify(err, cause error) End {
 	return End{Ending: heddlev1.Ending_ENDING_FAILED, Error: text}
 }
 
-// The errors of handlers are the users' code. The methods of a nil pointer that
-// was returned as an error panic, and nothing is above them but the worker.
+// The methods of a handler's error are the user's code, and may panic, as they do if the error is a nil pointer.
+// That would crash the worker, so the following functions recover.
 
-// textOf is the text of an error.
-func textOf(err error) (text string) {
+// TextOf returns the text of an error, even if its Error method panics.
+func TextOf(err error) (text string) {
 	defer func() {
 		if p := recover(); p != nil {
 			text = fmt.Sprintf("the handler returned an error of type %T whose Error method panics: %v", err, p)
@@ -137,83 +136,92 @@ func textOf(err error) (text string) {
 	return err.Error()
 }
 
-// is is errors.Is; an error whose methods panic is nothing but itself.
-func is(err, target error) (yes bool) {
+// Is is errors.Is, but returns false if a method of the error panics.
+func Is(err, target error) (yes bool) {
 	defer func() { _ = recover() }()
 	return errors.Is(err, target)
 }
 
-// controlOf finds the Control in an error; nil: there is none.
-func controlOf(err error) (c *ControlError) {
+// ControlOf returns the ControlError that an error wraps, or nil.
+func ControlOf(err error) (c *ControlError) {
 	defer func() { _ = recover() }()
 	errors.As(err, &c)
 	return c
 }
 
-// overrun is an ErrTimeout that says which limit is over.
-type overrun struct {
-	what  string
-	limit time.Duration
+// timeLimitError is an ErrTimeout that says which limit has expired.
+type timeLimitError struct {
+	limitName string
+	limit     time.Duration
 }
 
-func (o *overrun) Error() string {
-	return fmt.Sprintf("%v: the %s of %v has expired", ErrTimeout, o.what, o.limit)
+func (e *timeLimitError) Error() string {
+	return fmt.Sprintf("%v: the %s of %v has expired", ErrTimeout, e.limitName, e.limit)
 }
 
-func (o *overrun) Unwrap() error { return ErrTimeout }
+func (e *timeLimitError) Unwrap() error { return ErrTimeout }
 
-// Output is what an attempt came to.
+// Output is what a handler has produced.
 type Output struct {
 	Result []byte
-	Then   *heddlev1.Graph // continues the workflow; nil: nothing does
+	Then   *heddlev1.Graph // the nodes that it has added with Then, or nil
 	Err    error
 }
 
-// Run calls a handler and reads the nodes that it added with Then, whose
-// sequences are its code as well. A panic in either, or a goroutine that one of
-// them ends, becomes an error with the stack. done is called once, always.
+// Run calls a handler, and then builds the nodes that it has added with Then, whose sequences are the user's code too.
+// A panic or a runtime.Goexit in either becomes an error with the stack. done is always called, exactly once.
+// The output is not returned, because Run does not return after a Goexit.
 func (a *Attempt) Run(ctx context.Context, handler func(context.Context, []byte) ([]byte, error), done func(Output)) {
 	var (
-		answer   Output
+		output   Output
 		returned bool
 	)
 	defer func() {
 		if !returned {
-			answer = Output{Err: panicked(recover())}
+			output = Output{Err: NewPanicError(recover())}
 		}
-		done(answer)
+		done(output)
 	}()
 	result, err := handler(ctx, a.Lease.GetArgs())
 	if err != nil {
-		answer.Err = err
-	} else if answer.Result = result; a.ThenGraph != nil {
-		answer.Then, err = a.ThenGraph()
-		if err != nil {
-			answer = Output{Err: NoRetry(err)} // the next attempt would make the same mistake
-		}
+		output.Err = err
+	} else {
+		output = a.outputOfSuccess(result)
 	}
 	returned = true
 }
 
-// NoRetry makes an error after which the job is not tried again.
+// outputOfSuccess returns the result of a handler together with the nodes that it has added with Then.
+func (a *Attempt) outputOfSuccess(result []byte) Output {
+	if a.ThenGraph == nil {
+		return Output{Result: result}
+	}
+	graph, err := a.ThenGraph()
+	if err != nil {
+		return Output{Err: NoRetry(err)} // the next attempt would make the same mistake
+	}
+	return Output{Result: result, Then: graph}
+}
+
+// NoRetry wraps an error so that the job is not tried again.
 func NoRetry(err error) error {
 	return &ControlError{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: err}
 }
 
-// panicked is the error of a panic, with its stack; nil: the goroutine ended
-// without one.
-func panicked(p any) error {
+// NewPanicError returns the error for a value from recover, with the current stack. Call it from
+// the deferred function that has recovered. A nil value means that the goroutine was ended by runtime.Goexit.
+func NewPanicError(p any) error {
 	if p == nil {
 		p = "the handler ended its goroutine"
 	}
 	if e, ok := p.(error); ok {
-		return &PanicError{Err: fmt.Errorf("%w: %w", ErrPanic, e), Stack: stack()}
+		return &PanicError{Err: fmt.Errorf("%w: %w", ErrPanic, e), Stack: panicStack()}
 	}
-	return &PanicError{Err: fmt.Errorf("%w: %v", ErrPanic, p), Stack: stack()}
+	return &PanicError{Err: fmt.Errorf("%w: %v", ErrPanic, p), Stack: panicStack()}
 }
 
-// stack is the stack of the panic, without the frames of recovering it.
-func stack() string {
+// panicStack returns the current stack, without the frames above the panic.
+func panicStack() string {
 	s := string(debug.Stack())
 	if i := strings.Index(s, "\npanic("); i >= 0 {
 		return s[i+1:]

@@ -8,8 +8,8 @@ import (
 
 // stepKeys are the two keys of a running step.
 type stepKeys struct {
-	numbered    string // see heddle.StepKey
-	idempotency idempotency.Key
+	stepKey     string          // what heddle.StepKey returns
+	idempotency idempotency.Key // what heddle.IdempotencyKey returns
 }
 
 // jobKey returns the idempotency key of the job.
@@ -21,7 +21,7 @@ func (a *Attempt) jobKey() idempotency.Key {
 
 // IdempotencyKey returns the key of the step that runs, or else that of the job. Outside a handler it is "".
 func IdempotencyKey(ctx context.Context) string {
-	if keys, ok := ctx.Value(stepKey{}).(stepKeys); ok {
+	if keys, ok := ctx.Value(stepContextKey{}).(stepKeys); ok {
 		return keys.idempotency.String()
 	}
 	if a := From(ctx); a != nil {

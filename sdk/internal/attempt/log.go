@@ -18,62 +18,65 @@ import (
 	"github.com/heddle-io/heddle/internal/bounds"
 )
 
-// tee is the handler of a job's logger. It prints as the logger of whoever runs the attempt
-// does, and passes on each line that this one prints.
-type tee struct {
-	next   slog.Handler
-	of     *Attempt
-	groups []string // that are open
-	attrs  []byte   // given by With, as they are written
+// teeHandler is the slog.Handler of a job's logger. It passes each line to the handler of the
+// worker's logger, and also as text to the attempt's Backend, which has it stored with the job.
+type teeHandler struct {
+	next    slog.Handler
+	attempt *Attempt
+	groups  []string // opened by WithGroup
+	attrs   []byte   // added by WithAttrs, already formatted
 }
 
-// newTee returns the logger of an attempt. Logger and handler lie side by side: among thousands
-// of jobs, each place in memory that a line touches is a cache miss.
-func newTee(next slog.Handler, of *Attempt) *slog.Logger {
+// newTeeLogger returns the logger of an attempt. The logger and its handler share one allocation: among
+// thousands of running jobs, each place in memory that a line touches is a cache miss.
+func newTeeLogger(next slog.Handler, a *Attempt) *slog.Logger {
 	both := &struct {
-		logger slog.Logger
-		tee    tee
-	}{tee: tee{next: next, of: of}}
-	both.logger = *slog.New(&both.tee)
+		logger  slog.Logger
+		handler teeHandler
+	}{handler: teeHandler{next: next, attempt: a}}
+	both.logger = *slog.New(&both.handler)
 	return &both.logger
 }
 
-// texts lends the memory in which lines are written.
-var texts = sync.Pool{New: func() any { return new([]byte) }}
+// lineBuffers has the buffers in which lines are formatted.
+var lineBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // Enabled implements slog.Handler.
-func (t *tee) Enabled(ctx context.Context, level slog.Level) bool { return t.next.Enabled(ctx, level) }
+func (t *teeHandler) Enabled(ctx context.Context, level slog.Level) bool {
+	return t.next.Enabled(ctx, level)
+}
 
-// Handle implements slog.Handler. Its frame is small, because the stacks of handlers that log
-// from time to time grow with each line: what they need beyond 4 KiB costs twice.
-func (t *tee) Handle(ctx context.Context, r slog.Record) error {
-	t.pass(&r)
+// Handle implements slog.Handler. It leaves the work to recordLine to keep its own stack frame small. The runtime shrinks
+// the stack of a handler that waits, and has to grow it again for each line, twice if the line needs more than 4 KiB.
+func (t *teeHandler) Handle(ctx context.Context, r slog.Record) error {
+	t.recordLine(&r)
 	return t.next.Handle(ctx, r)
 }
 
-// pass writes a line, and passes it on.
-func (t *tee) pass(r *slog.Record) {
+// recordLine formats a line, and passes it to the Backend.
+func (t *teeHandler) recordLine(r *slog.Record) {
 	at := r.Time
 	if at.IsZero() {
 		at = time.Now()
 	}
-	room := texts.Get().(*[]byte)
-	defer texts.Put(room)
-	text := append(append((*room)[:0], r.Message...), t.attrs...)
+	buffer := lineBuffers.Get().(*[]byte)
+	defer lineBuffers.Put(buffer)
+	text := append(append((*buffer)[:0], r.Message...), t.attrs...)
 	r.Attrs(func(a slog.Attr) bool {
 		text = t.appendAttr(text, t.groups, a)
 		return len(text) <= bounds.LogBytes // the rest is cut anyway
 	})
-	t.of.Backend.RecordLogLine(at, r.Level, text)
+	t.attempt.Backend.RecordLogLine(at, r.Level, text)
 	if cap(text) <= 2*bounds.LogBytes {
-		*room = text
+		*buffer = text
 	}
 }
 
 // WithAttrs implements slog.Handler.
-func (t *tee) WithAttrs(attrs []slog.Attr) slog.Handler {
+func (t *teeHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	with := *t
-	with.next, with.attrs = t.next.WithAttrs(attrs), slices.Clip(t.attrs)
+	with.next = t.next.WithAttrs(attrs)
+	with.attrs = slices.Clip(t.attrs)
 	for _, a := range attrs {
 		with.attrs = t.appendAttr(with.attrs, t.groups, a)
 	}
@@ -81,23 +84,25 @@ func (t *tee) WithAttrs(attrs []slog.Attr) slog.Handler {
 }
 
 // WithGroup implements slog.Handler.
-func (t *tee) WithGroup(name string) slog.Handler {
+func (t *teeHandler) WithGroup(name string) slog.Handler {
 	if name == "" {
 		return t
 	}
 	with := *t
-	with.next, with.groups = t.next.WithGroup(name), append(slices.Clip(t.groups), name)
+	with.next = t.next.WithGroup(name)
+	with.groups = append(slices.Clip(t.groups), name)
 	return &with
 }
 
-// appendAttr writes an attribute as slog.TextHandler does, behind a space.
-func (t *tee) appendAttr(text []byte, groups []string, a slog.Attr) []byte {
-	v, kind := a.Value, a.Value.Kind()
+// appendAttr appends a space and an attribute, formatted as slog.TextHandler does it.
+func (t *teeHandler) appendAttr(text []byte, groups []string, a slog.Attr) []byte {
+	v := a.Value
+	kind := v.Kind()
 	if kind == slog.KindLogValuer { // Resolve takes time even if it has nothing to do
 		v = v.Resolve()
 		kind = v.Kind()
 	}
-	if replace := t.of.ReplaceLogAttr; replace != nil && kind != slog.KindGroup {
+	if replace := t.attempt.ReplaceLogAttr; replace != nil && kind != slog.KindGroup {
 		a = replace(groups, slog.Attr{Key: a.Key, Value: v})
 		v = a.Value.Resolve()
 		kind = v.Kind()
@@ -130,25 +135,25 @@ func (t *tee) appendAttr(text []byte, groups []string, a slog.Attr) []byte {
 	default:
 		value = v.String()
 	}
-	if value == "" || odd(value) {
+	if value == "" || needsQuotes(value) {
 		return strconv.AppendQuote(text, value)
 	}
 	return append(text, value...)
 }
 
-// anyText returns a value as text. A type that hides a secret often does so when it is
-// marshalled.
+// anyText returns a value as text. It prefers the value's own marshalling, because that is
+// where a type that holds a secret usually hides it.
 func anyText(v any) string {
 	if p := reflect.ValueOf(v); p.Kind() == reflect.Pointer && p.IsNil() {
 		return "<nil>"
 	}
 	switch x := v.(type) {
 	case encoding.TextMarshaler:
-		return marshalled(x.MarshalText)
+		return marshalSafely(x.MarshalText)
 	case error:
 		return fmt.Sprintf("%+v", x)
 	case json.Marshaler:
-		return marshalled(x.MarshalJSON)
+		return marshalSafely(x.MarshalJSON)
 	case []byte:
 		return string(x)
 	default:
@@ -156,8 +161,8 @@ func anyText(v any) string {
 	}
 }
 
-// marshalled calls a method of the user, which may fail or panic.
-func marshalled(marshal func() ([]byte, error)) (text string) {
+// marshalSafely calls a marshal method of the user's type. If that fails or panics, the text says so.
+func marshalSafely(marshal func() ([]byte, error)) (text string) {
 	defer func() {
 		if r := recover(); r != nil {
 			text = fmt.Sprint("!PANIC: ", r)
@@ -170,8 +175,8 @@ func marshalled(marshal func() ([]byte, error)) (text string) {
 	return string(b)
 }
 
-// odd reports whether a value has something that makes slog.TextHandler quote it.
-func odd(value string) bool {
+// needsQuotes reports whether a value has something that makes slog.TextHandler quote it.
+func needsQuotes(value string) bool {
 	for i := range len(value) {
 		switch c := value[i]; {
 		case c >= utf8.RuneSelf:

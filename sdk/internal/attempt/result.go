@@ -2,12 +2,12 @@ package attempt
 
 import "encoding/json"
 
-// DefaultMaxResultBytes is how many bytes an engine takes as a result unless it was started
-// with another limit. The SDK does not enforce it; sdktest does.
+// DefaultMaxResultBytes is the largest result that an engine accepts, unless it was started
+// with another limit. The worker leaves the check to the engine. sdktest and previews use this number.
 const DefaultMaxResultBytes = 1 << 20
 
-// lostResult stands where the result of a job would be that has succeeded, but
-// whose result could not be kept. People see it as it is.
+// lostResult is stored in place of the result of a job that has succeeded, if the real result
+// cannot be encoded or is too large. The admin page and the command line show its JSON.
 type lostResult struct {
 	Why string `json:"heddle_no_result"`
 }
@@ -15,8 +15,8 @@ type lostResult struct {
 // lostPrefix begins the JSON of every lostResult.
 const lostPrefix = `{"heddle_no_result":`
 
-// LostResult makes a result that says why there is none. To do the work again
-// would not mend that: the next result would be like the first.
+// LostResult returns a stand-in for a result that cannot be stored, which says why. Failing the job would
+// not help: it would repeat work that is done, and its next result would be like the first.
 func LostResult(why string) []byte {
 	body, err := json.Marshal(lostResult{why})
 	if err != nil { // a string always has a JSON text
@@ -25,8 +25,7 @@ func LostResult(why string) []byte {
 	return body
 }
 
-// WhyLost tells a result that was made by LostResult from all others, and gives
-// the reason.
+// WhyLost reports whether a result was made by LostResult, and returns the reason in it.
 func WhyLost(result []byte) (why string, lost bool) {
 	if len(result) < len(lostPrefix) || string(result[:len(lostPrefix)]) != lostPrefix {
 		return "", false

@@ -13,10 +13,10 @@ import (
 	"github.com/heddle-io/heddle/internal/textcut"
 )
 
-// So much is stored of the error of a step: bytes of each text, and errors that it wraps.
+// These bound what is stored of the error of a step: the length of each text, and the number of wrapped errors.
 const (
-	failureText   = 2000
-	failureCauses = 16
+	maxFailureTextBytes = 2000
+	maxFailureCauses    = 16
 )
 
 // storedFailure is the error of a step that has failed for good in an earlier attempt.
@@ -27,34 +27,35 @@ type storedFailure struct {
 
 func (f *storedFailure) Error() string { return f.Text }
 
-// Is recognizes the errors that the first one wrapped by their text, so that the handler takes the same way again.
+// Is compares target with the original error and those that it wrapped, by their texts. So
+// errors.Is leads a later attempt into the same branch as the attempt in which the step failed.
 func (f *storedFailure) Is(target error) bool {
 	text := shortText(target)
 	return text == f.Text || slices.Contains(f.Causes, text)
 }
 
 func shortText(err error) string {
-	return textcut.Prefix(textOf(err), failureText)
+	return textcut.Prefix(TextOf(err), maxFailureTextBytes)
 }
 
-// note adds the texts of an error and of those that it wraps.
-func (f *storedFailure) note(err error) {
-	defer func() { _ = recover() }() // see textOf
-	if err == nil || len(f.Causes) == failureCauses {
+// addCauses adds the texts of an error and of those that it wraps.
+func (f *storedFailure) addCauses(err error) {
+	defer func() { _ = recover() }() // the methods of err may panic
+	if err == nil || len(f.Causes) == maxFailureCauses {
 		return
 	}
 	if !f.Is(err) {
 		f.Causes = append(f.Causes, shortText(err))
 	}
-	f.note(errors.Unwrap(err))
+	f.addCauses(errors.Unwrap(err))
 	if several, ok := any(err).(interface{ Unwrap() []error }); ok {
 		for _, e := range several.Unwrap() {
-			f.note(e)
+			f.addCauses(e)
 		}
 	}
 }
 
-func readFailure(stored []byte) error {
+func decodeFailure(stored []byte) error {
 	f := &storedFailure{}
 	if json.Unmarshal(stored, f) != nil || f.Text == "" {
 		f.Text = "the step has failed in an earlier attempt"
@@ -62,23 +63,23 @@ func readFailure(stored []byte) error {
 	return f
 }
 
-// failed stores the error of a step if it is final, and returns what the handler gets. The handler may undo other
-// work because of it, so a later attempt must not find that the step works after all.
-func (a *Attempt) failed(ctx context.Context, name string, why error, ran time.Duration) error {
-	if c := controlOf(why); c == nil || c.Ending != heddlev1.Ending_ENDING_FAILED_NO_RETRY {
-		return why
+// storeIfFinal stores the error of a step if it is one of NoRetry, and returns that error. The handler may undo
+// other work because of it, so a later attempt must not run the step again and find that it works after all.
+func (a *Attempt) storeIfFinal(ctx context.Context, name string, stepErr error, ran time.Duration) error {
+	if c := ControlOf(stepErr); c == nil || c.Ending != heddlev1.Ending_ENDING_FAILED_NO_RETRY {
+		return stepErr
 	}
-	f := &storedFailure{Text: shortText(why)}
-	f.note(why)
+	f := &storedFailure{Text: shortText(stepErr)}
+	f.addCauses(stepErr)
 	body, err := json.Marshal(f)
 	if err == nil {
 		_, err = a.Backend.StoreStep(ctx, failedstep.Name(name), body, ran)
 	}
 	if err != nil {
-		m := a.memory()
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.broken = fmt.Errorf("the step %q has failed before, and that is not stored: %w", name, err)
+		steps := a.stepState()
+		steps.mu.Lock()
+		defer steps.mu.Unlock()
+		steps.unstoredFailure = fmt.Errorf("the step %q has failed before, and that is not stored: %w", name, err)
 	}
-	return why
+	return stepErr
 }

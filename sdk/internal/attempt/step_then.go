@@ -7,37 +7,41 @@ import (
 	"strings"
 )
 
-// errThenInStep: a later attempt would get the step's result, and add nothing.
+// errThenInStep refuses Then inside a step. A later attempt would get the step's stored result, and add no nodes.
 var errThenInStep = errors.New("a step cannot add nodes with Then, because a later attempt skips the step and would lose them; call Then after the step, or use AddNow")
 
-// run runs the function of a step.
-func (m *memory) run(ctx context.Context, do func(context.Context) ([]byte, error)) ([]byte, error) {
-	m.running.Add(1)
-	defer m.running.Add(-1)
+// runStep runs the function of a step. calledByStep looks for this method on the stack, by its name.
+func (s *stepState) runStep(ctx context.Context, do func(context.Context) ([]byte, error)) ([]byte, error) {
+	s.runningSteps.Add(1)
+	defer s.runningSteps.Add(-1)
 	result, err := do(ctx)
-	if m.thenInStep.Load() {
+	if s.thenInStep.Load() {
 		return nil, NoRetry(errThenInStep)
 	}
 	return result, err
 }
 
-// CheckThenOutsideStep returns an error if the caller, who adds nodes with Then, is inside a step. That step then fails for
-// good. A step may use the handler's context, or a group from before, so the stack counts as well as ctx.
+// CheckThenOutsideStep returns an error if its caller, who adds nodes with Then, is inside a step. That step then fails for
+// good. ctx alone does not show it, because a step may use the handler's context or a group from before the step.
 func (a *Attempt) CheckThenOutsideStep(ctx context.Context) error {
-	m := a.steps.Load()
-	if m == nil || m.running.Load() == 0 || StepKey(ctx) == "" && !calledByStep() {
+	steps := a.steps.Load()
+	if steps == nil || steps.runningSteps.Load() == 0 {
 		return nil
 	}
-	m.thenInStep.Store(true)
+	if StepKey(ctx) == "" && !calledByStep() {
+		return nil // the step that is running is another goroutine's
+	}
+	steps.thenInStep.Store(true)
 	return errThenInStep
 }
 
+// calledByStep reports whether runStep is on the stack of the calling goroutine.
 func calledByStep() bool {
 	var callers [256]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
 	for {
 		frame, more := frames.Next()
-		if found := strings.HasSuffix(frame.Function, "/attempt.(*memory).run"); found || !more {
+		if found := strings.HasSuffix(frame.Function, "/attempt.(*stepState).runStep"); found || !more {
 			return found
 		}
 	}

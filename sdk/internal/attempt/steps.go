@@ -14,121 +14,126 @@ import (
 	"github.com/heddle-io/heddle/internal/failedstep"
 )
 
-// StoredSteps is what earlier attempts have stored of their work.
+// StoredSteps is what earlier attempts of a job have stored.
 type StoredSteps struct {
-	Steps map[string][]byte
-	// Life counts how often the job has begun anew.
+	Steps map[string][]byte // the results, by the names of the steps
+	// Life counts how often a retry command has reset the job.
 	Life int32
 }
 
-// ErrDone is wrapped by the error of a handler that wanted to finish its job in a
-// transaction, when an earlier attempt had done so. The job has succeeded.
+// ErrDone says that a handler wanted to finish its job in a transaction, but an earlier attempt had
+// done so. An attempt that returns it has succeeded.
 var ErrDone = errors.New("an earlier attempt has finished the job already, and its result counts")
 
-// memory is what an attempt knows of the steps of its job.
-type memory struct {
-	running    atomic.Int32 // steps
-	thenInStep atomic.Bool
+// stepState is what an attempt knows of the steps of its job. A handler may run steps on several goroutines.
+type stepState struct {
+	runningSteps atomic.Int32
+	thenInStep   atomic.Bool // a step has called Then, which is not allowed
 
-	mu     sync.Mutex
-	read   bool
-	stored StoredSteps
-	used   map[string]struct{} // names, by this attempt
-	count  int
-	bytes  int
-	// broken is why a failure is not stored. No step may rest on that failure.
-	broken error
-	done   bool // it has tried to finish the job itself
+	mu        sync.Mutex
+	isLoaded  bool // stored has been read from the Backend
+	stored    StoredSteps
+	usedNames map[string]struct{} // the steps that this attempt has begun or found stored
+	// stepCount and resultBytes cover all attempts, for the bounds on a job's steps.
+	stepCount   int
+	resultBytes int
+	// unstoredFailure is set if the final error of a step could not be stored. All further steps are refused
+	// with it, because they might depend on a failure that the next attempt does not see.
+	unstoredFailure error
+	triedToFinish   bool // the handler has called FinishInTx
 }
 
-// memory of a; most attempts have none.
-func (a *Attempt) memory() *memory {
-	if m := a.steps.Load(); m != nil {
-		return m
+// stepState returns the state of the attempt's steps, and makes it on the first call.
+func (a *Attempt) stepState() *stepState {
+	if steps := a.steps.Load(); steps != nil {
+		return steps
 	}
-	a.steps.CompareAndSwap(nil, &memory{used: make(map[string]struct{})})
+	a.steps.CompareAndSwap(nil, &stepState{usedNames: make(map[string]struct{})})
 	return a.steps.Load()
 }
 
-// UsedSteps reports whether the attempt has asked for steps.
+// UsedSteps reports whether the attempt has called Step or FinishInTx.
 func (a *Attempt) UsedSteps() bool { return a.steps.Load() != nil }
 
 // TriedToFinishInTx reports whether the attempt has tried to finish the job in a transaction of its
 // own.
 func (a *Attempt) TriedToFinishInTx() bool {
-	m := a.steps.Load()
-	if m == nil {
+	steps := a.steps.Load()
+	if steps == nil {
 		return false
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.done
+	steps.mu.Lock()
+	defer steps.mu.Unlock()
+	return steps.triedToFinish
 }
 
-// learn reads what is stored, the first time (m.mu is held).
-func (m *memory) learn(ctx context.Context, from Backend) error {
-	if m.read {
+// load reads the steps of earlier attempts, unless it has done so before. The caller holds steps.mu.
+func (steps *stepState) load(ctx context.Context, backend Backend) error {
+	if steps.isLoaded {
 		return nil
 	}
-	stored, err := from.ReadSteps(ctx)
+	stored, err := backend.ReadSteps(ctx)
 	if err != nil {
 		return err
 	}
-	m.read, m.stored, m.count = true, stored, len(stored.Steps)
+	steps.isLoaded = true
+	steps.stored = stored
+	steps.stepCount = len(stored.Steps)
 	for _, result := range stored.Steps {
-		m.bytes += len(result)
+		steps.resultBytes += len(result)
 	}
 	return nil
 }
 
-// begin takes a name, or gives what is stored under it.
-func (m *memory) begin(ctx context.Context, from Backend, name string) (result []byte, stored bool, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if _, twice := m.used[name]; twice {
+// reserve marks the name of a step as used, and returns the step's result if one is stored.
+// If its final error is stored, it returns that as a *storedFailure.
+func (steps *stepState) reserve(ctx context.Context, backend Backend, name string) (result []byte, stored bool, err error) {
+	steps.mu.Lock()
+	defer steps.mu.Unlock()
+	if _, twice := steps.usedNames[name]; twice {
 		return nil, false, fmt.Errorf("this attempt has used the name already; give each step a name of its own, in a loop with the item, such as %q", name+"/7")
 	}
-	if m.broken != nil {
-		return nil, false, m.broken
+	if steps.unstoredFailure != nil {
+		return nil, false, steps.unstoredFailure
 	}
-	if err := m.learn(ctx, from); err != nil {
+	if err := steps.load(ctx, backend); err != nil {
 		return nil, false, err
 	}
-	result, stored = m.stored.Steps[name]
+	result, stored = steps.stored.Steps[name]
 	if stored {
-		m.used[name] = struct{}{}
+		steps.usedNames[name] = struct{}{}
 		return result, true, nil
 	}
-	if why, failed := m.stored.Steps[failedstep.Name(name)]; failed {
-		return nil, false, readFailure(why)
+	if why, failed := steps.stored.Steps[failedstep.Name(name)]; failed {
+		return nil, false, decodeFailure(why)
 	}
 	switch {
-	case m.count >= bounds.Steps:
-		return nil, false, fmt.Errorf("the job has stored %d steps, and more are not allowed; do several pieces of work in one step, or divide the work among several jobs", m.count)
-	case m.bytes >= bounds.StepBytes:
+	case steps.stepCount >= bounds.Steps:
+		return nil, false, fmt.Errorf("the job has stored %d steps, and more are not allowed; do several pieces of work in one step, or divide the work among several jobs", steps.stepCount)
+	case steps.resultBytes >= bounds.StepBytes:
 		return nil, false, fmt.Errorf("the results of the job's steps have %d MiB, and more are not allowed; keep large results elsewhere, and return where they are", bounds.StepBytes>>20)
 	}
-	m.used[name] = struct{}{}
-	m.count++
+	steps.usedNames[name] = struct{}{}
+	steps.stepCount++
 	return nil, false, nil
 }
 
-// undo gives the name of a step back that has failed: the handler may try it again.
-func (m *memory) undo(name string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	delete(m.used, name)
-	m.count--
+// releaseName takes back the reserve of a step that has failed, so that the handler may try it again.
+func (steps *stepState) releaseName(name string) {
+	steps.mu.Lock()
+	defer steps.mu.Unlock()
+	delete(steps.usedNames, name)
+	steps.stepCount--
 }
 
-func (m *memory) keep(size int) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.bytes += size
+func (steps *stepState) addResultBytes(size int) {
+	steps.mu.Lock()
+	defer steps.mu.Unlock()
+	steps.resultBytes += size
 }
 
-// Step returns what is stored under a name. If that is nothing, it runs do and stores its
-// result before it returns, or its error if that is final.
+// Step returns the stored result of a step. If there is none, it runs do, and stores the result
+// before it returns. It also stores an error of do that is final.
 func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context) ([]byte, error)) ([]byte, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -136,8 +141,8 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 	if a.Lease.GetFlow() {
 		return nil, NoRetry(fmt.Errorf("step %q: %w", name, ErrInFlow))
 	}
-	m := a.memory()
-	result, stored, err := m.begin(ctx, a.Backend, name)
+	steps := a.stepState()
+	result, stored, err := steps.reserve(ctx, a.Backend, name)
 	if failure := (*storedFailure)(nil); errors.As(err, &failure) {
 		return nil, NoRetry(failure)
 	} else if err != nil {
@@ -146,43 +151,45 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 	if stored {
 		return result, nil
 	}
-	returned := false
-	defer func() {
-		if !returned {
-			m.undo(name)
+	succeeded := false
+	defer func() { // also runs if do panics
+		if !succeeded {
+			steps.releaseName(name)
 		}
 	}()
 	start := time.Now()
-	result, err = m.run(context.WithValue(ctx, stepKey{}, stepKeys{a.stepKey(name), a.jobKey().Step(name)}), a.WrappedStep(name, do))
+	stepCtx := context.WithValue(ctx, stepContextKey{}, stepKeys{stepKey: a.stepKey(name), idempotency: a.jobKey().Step(name)})
+	result, err = steps.runStep(stepCtx, a.WrappedStep(name, do))
 	if err != nil {
-		return nil, a.failed(ctx, name, err, time.Since(start))
+		return nil, a.storeIfFinal(ctx, name, err, time.Since(start))
 	}
-	returned = true
+	succeeded = true
 	result, err = a.Backend.StoreStep(ctx, name, result, time.Since(start))
 	if err != nil {
 		return nil, fmt.Errorf("step %q has run, but its result is not stored: %w", name, err)
 	}
-	m.keep(len(result))
+	steps.addResultBytes(len(result))
 	return result, nil
 }
 
-// stepKey is the context key for that of a step.
-type stepKey struct{}
+// stepContextKey is the context key under which a step's context has its stepKeys.
+type stepContextKey struct{}
 
+// stepKey returns a UUID that is derived from the job and the name of a step.
 func (a *Attempt) stepKey(name string) string {
 	var workflow uuid.UUID
 	copy(workflow[:], a.Lease.GetWorkflowId())
 	return uuid.NewSHA1(workflow, fmt.Appendf(nil, "%d/%s", a.Lease.GetNode(), name)).String()
 }
 
-// StepKey is the key of the step that runs, or "".
+// StepKey returns the key of the step whose context this is. Outside a step, it returns "".
 func StepKey(ctx context.Context) string {
-	keys, _ := ctx.Value(stepKey{}).(stepKeys)
-	return keys.numbered
+	keys, _ := ctx.Value(stepContextKey{}).(stepKeys)
+	return keys.stepKey
 }
 
-// FinishInTx lets a handler finish its job in a transaction of its own: write inserts a row
-// under the life of the job. It may be called again, for a transaction that is tried again.
+// FinishInTx lets a handler finish its job in a transaction of its own. write inserts the row that says so, for
+// the given life of the job. A handler that repeats its transaction may call FinishInTx again.
 func (a *Attempt) FinishInTx(ctx context.Context, result []byte, write func(life int32) error) error {
 	if a.Lease.GetFlow() {
 		return NoRetry(ErrInFlow)
@@ -190,19 +197,20 @@ func (a *Attempt) FinishInTx(ctx context.Context, result []byte, write func(life
 	if a.ThenGraph != nil {
 		return errors.New("nodes added with Then are not part of the transaction; submit what follows with Submit of sdkpgx or sdksql, in the same transaction")
 	}
-	life, err := a.memory().finish(ctx, a.Backend)
+	life, err := a.stepState().beginFinish(ctx, a.Backend)
 	if err != nil {
 		return err
 	}
 	return a.Backend.FinishInTx(result, func() error { return write(life) })
 }
 
-func (m *memory) finish(ctx context.Context, from Backend) (life int32, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err := m.learn(ctx, from); err != nil {
+// beginFinish notes that the handler tries to finish its job in a transaction, and returns the life of the job.
+func (steps *stepState) beginFinish(ctx context.Context, backend Backend) (life int32, err error) {
+	steps.mu.Lock()
+	defer steps.mu.Unlock()
+	if err := steps.load(ctx, backend); err != nil {
 		return 0, err
 	}
-	m.done = true
-	return m.stored.Life, nil
+	steps.triedToFinish = true
+	return steps.stored.Life, nil
 }

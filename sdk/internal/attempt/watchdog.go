@@ -7,32 +7,32 @@ import (
 	"time"
 )
 
-// Watchdog ends a handler that is silent for too long.
+// Watchdog enforces a heartbeat timeout: it cancels a handler or step that reports no progress for too long.
 type Watchdog struct {
 	limit time.Duration
 	timer *time.Timer
 
-	mu   sync.Mutex
-	last string
+	mu           sync.Mutex
+	lastProgress string
 }
 
-// NewWatchdog begins with a handler.
+// NewWatchdog starts one, which calls cancel once limit has passed without progress.
 func NewWatchdog(limit time.Duration, cancel context.CancelCauseFunc) *Watchdog {
-	p := &Watchdog{limit: limit}
-	p.timer = time.AfterFunc(limit, func() {
-		p.mu.Lock()
-		last := p.last
-		p.mu.Unlock()
+	w := &Watchdog{limit: limit}
+	w.timer = time.AfterFunc(limit, func() {
+		w.mu.Lock()
+		last := w.lastProgress
+		w.mu.Unlock()
 		if last == "" {
 			last = "none"
 		}
 		cancel(fmt.Errorf("%w: no progress for %v; last progress: %s", ErrTimeout, limit, last))
 	})
-	return p
+	return w
 }
 
-// Progress is the sign of life of a handler.
-func (p *Watchdog) Progress(done, total int64, note string) {
+// Progress restarts the timer, and remembers the progress for the text of the error.
+func (w *Watchdog) Progress(done, total int64, note string) {
 	text := fmt.Sprintf("%d of %d", done, total)
 	if total <= 0 {
 		text = fmt.Sprint(done)
@@ -40,11 +40,11 @@ func (p *Watchdog) Progress(done, total int64, note string) {
 	if note != "" {
 		text += " " + note
 	}
-	p.mu.Lock()
-	p.last = text
-	p.mu.Unlock()
-	p.timer.Reset(p.limit)
+	w.mu.Lock()
+	w.lastProgress = text
+	w.mu.Unlock()
+	w.timer.Reset(w.limit)
 }
 
-// Stop ends the watch.
-func (p *Watchdog) Stop() { p.timer.Stop() }
+// Stop stops the timer.
+func (w *Watchdog) Stop() { w.timer.Stop() }

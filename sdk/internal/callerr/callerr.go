@@ -24,17 +24,16 @@ var (
 	ErrDenied        = errors.New("denied")
 )
 
-// answerError is an error that an engine answered.
-type answerError struct {
-	op       string
-	sentinel error
+// engineError is the error of a call to an engine, as users of the SDK get it.
+type engineError struct {
+	op       string // what was asked, such as "submit"
+	sentinel error  // the error that errors.Is finds, such as ErrNotFound; it may be nil
 	message  string
-	cause    error // the error of the transport; nil for an answer about one of several
+	cause    error // the error from Connect; it may be nil
 }
 
-// Error says what was asked and what came of it, each once: engines often name
-// the operation and the kind of error themselves.
-func (e *answerError) Error() string {
+// Error names the operation, the sentinel and the message. It leaves out the first two if the engine's message has them already.
+func (e *engineError) Error() string {
 	text := e.message
 	if e.sentinel != nil && !strings.Contains(text, e.sentinel.Error()) {
 		text = e.sentinel.Error() + ": " + text
@@ -45,7 +44,7 @@ func (e *answerError) Error() string {
 	return e.op + ": " + text
 }
 
-func (e *answerError) Unwrap() []error {
+func (e *engineError) Unwrap() []error {
 	var errs []error
 	if e.sentinel != nil {
 		errs = append(errs, e.sentinel)
@@ -56,8 +55,7 @@ func (e *answerError) Unwrap() []error {
 	return errs
 }
 
-// sentinels says which error callers see for a Connect code. Codes that are not
-// here speak for themselves.
+// sentinels has the error that users can test for, by the code of Connect. For other codes, the text names the code.
 var sentinels = map[connect.Code]error{
 	connect.CodeNotFound:           ErrNotFound,
 	connect.CodeAlreadyExists:      ErrAlreadyExists,
@@ -73,17 +71,17 @@ var sentinels = map[connect.Code]error{
 	connect.CodeDeadlineExceeded:   context.DeadlineExceeded,
 }
 
-// FromConnect gives the error of a call the form callers branch on.
+// FromConnect turns the error of a call into one that users can test with errors.Is. op says what was asked.
 func FromConnect(op string, err error) error {
 	var ce *connect.Error
 	if !errors.As(err, &ce) {
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	if rpc.WasReset(err) {
-		return &answerError{op: op, sentinel: ErrUnavailable, message: ce.Message(), cause: err}
+		return &engineError{op: op, sentinel: ErrUnavailable, message: ce.Message(), cause: err}
 	}
 	sentinel := sentinels[ce.Code()]
-	message := inGo(ce.Code(), TrimGroupIndex(ce.Message()))
+	message := withGoAdvice(ce.Code(), TrimGroupIndex(ce.Message()))
 	switch {
 	case errors.Is(err, rpc.ErrNoAPI):
 	case sentinel == nil:
@@ -91,11 +89,10 @@ func FromConnect(op string, err error) error {
 	case IsTooLarge(err):
 		sentinel = dag.ErrInvalid
 	}
-	return &answerError{op: op, sentinel: sentinel, message: message, cause: err}
+	return &engineError{op: op, sentinel: sentinel, message: message, cause: err}
 }
 
-// ContextEnded is the error of a call whose context has ended: err is what the last
-// try came to.
+// ContextEnded returns the error of a call that was given up because ctx has ended. err is the error of its last try.
 func ContextEnded(ctx context.Context, op string, err error) error {
 	if errors.Is(err, ctx.Err()) {
 		return FromConnect(op, err)
@@ -103,14 +100,14 @@ func ContextEnded(ctx context.Context, op string, err error) error {
 	return fmt.Errorf("%s: %w: %w", op, ctx.Err(), FromConnect("last try", err))
 }
 
-// IsTooLarge reports whether the engine does not even read such a request. One that has too
-// much to do says for how long.
+// IsTooLarge reports whether the engine has refused a request for its size. An overloaded
+// engine responds with the same code, but also says when to try again.
 func IsTooLarge(err error) bool {
 	return connect.CodeOf(err) == connect.CodeResourceExhausted && connect.IsWireError(err) && rpc.RetryAfter(err) == 0
 }
 
-// TrimGroupIndex takes away the place among others that travelled in the same request, as in
-// "submissions[3].job.args": callers know only of their own.
+// TrimGroupIndex turns "submissions[3].job.args" at the start of a message into "job.args". The SDK sends
+// the items of several callers in one request, and the index would mean nothing to any of them.
 func TrimGroupIndex(message string) string {
 	for _, field := range []string{"submissions[", "reports[", "steps["} {
 		if rest, found := strings.CutPrefix(message, field); found {
@@ -122,17 +119,17 @@ func TrimGroupIndex(message string) string {
 	return message
 }
 
-// FromCode does the same for a code that came by name.
+// FromCode is FromConnect for an error that a response has as the name of a code and a message.
 func FromCode(op, name, message string) error {
 	var code connect.Code
 	if err := code.UnmarshalText([]byte(name)); err != nil {
-		return &answerError{op: op, message: name + ": " + message}
+		return &engineError{op: op, message: name + ": " + message}
 	}
 	return FromConnect(op, connect.NewError(code, errors.New(message)))
 }
 
-// inGo adds what a message for everybody leaves out for users of the SDK.
-func inGo(code connect.Code, message string) string {
+// withGoAdvice adds advice for users of the SDK to a message that the engine has written for all clients.
+func withGoAdvice(code connect.Code, message string) string {
 	switch {
 	case code == connect.CodeUnauthenticated && strings.Contains(message, "Authorization: Bearer"):
 		return message + "; in Go, set ClientConfig.Token"

@@ -14,59 +14,63 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// engineBounds are what the engines of a database will judge a submission by.
+// engineBounds are the limits and features by which the engines of a database will judge a submission.
+// The engines publish them as the comment of the table submissions.
 type engineBounds struct {
 	bounds.Engine
-	said string    // as they have published it
-	now  time.Time // when the transaction began, by the clock of the database
+	comment string    // the text from which they were read
+	now     time.Time // when the transaction began, by the clock of the database
+	// fromCache is true if comment is from an earlier transaction, and now from this machine's clock.
+	fromCache bool
 }
 
-func newBounds(said string, now time.Time) *engineBounds {
-	return &engineBounds{Engine: bounds.ReadEngine(said), said: said, now: now}
+func newBounds(comment string, now time.Time) *engineBounds {
+	return &engineBounds{Engine: bounds.ReadEngine(comment), comment: comment, now: now}
 }
 
-// notify reports whether the leader is of an earlier release, and must be told of every submission.
-// Otherwise a trigger tells it, without making commits wait for each other.
-func (b *engineBounds) notify() bool { return b.said != "" && !b.LooksAgain }
+// needsNotify reports whether the leader is of an earlier release, which needs a NOTIFY with every submission.
+// Otherwise a trigger notifies it, without making commits wait for each other.
+func (b *engineBounds) needsNotify() bool { return b.comment != "" && !b.LooksAgain }
 
-// readBounds asks the caller's transaction. The statement fails in no database in
-// which the submission can be written, whatever version its tables have.
+// readBounds reads the bounds in the user's transaction. Its statement works with every version of
+// the tables, because an error would abort that transaction.
 func readBounds(ctx context.Context, tx Tx, table string) (*engineBounds, error) {
 	var (
-		now   time.Time
-		said  string
-		there bool
+		now         time.Time
+		comment     string
+		tableExists bool
 	)
 	err := tx(ctx, `select now(), coalesce(obj_description(to_regclass($1::text), 'pg_class'), ''), to_regclass($1::text) is not null`,
-		[]any{table}, &now, &said, &there)
+		[]any{table}, &now, &comment, &tableExists)
 	switch {
 	case err != nil:
 		return nil, err
-	case !there:
+	case !tableExists:
 		return nil, NoTable(table)
 	}
-	return newBounds(said, now), nil
+	return newBounds(comment, now), nil
 }
 
-// NoTable is the error of a database without Heddle's tables.
+// NoTable returns the error for a database without Heddle's tables.
 func NoTable(table string) error {
 	return fmt.Errorf("this database has no table %s; connect to the database of the engine, and start the engine once before; if it has another schema, set Options.Schema", table)
 }
 
-// checkAll returns the faults of all works.
-func (b *engineBounds) checkAll(works []work) error {
-	return numbered(len(works), func(i int) error { return b.check(&works[i]) })
+// checkAll checks all works, and joins their errors.
+func (b *engineBounds) checkAll(works []encodedWork) error {
+	return checkEach(len(works), func(i int) error { return b.check(&works[i]) })
 }
 
-// check refuses what the engine would refuse after the commit, beyond what
-// heddle.Encode has looked at.
-func (b *engineBounds) check(w *work) error {
-	if w.made.Sub(b.now).Abs() > bounds.IDWindow {
+// check returns an error for a work that the engine would refuse after the commit, when
+// the user could no longer be told. heddle.Encode has checked what does not depend on the engines.
+func (b *engineBounds) check(w *encodedWork) error {
+	if w.idTime.Sub(b.now).Abs() > bounds.IDWindow {
 		return invalid("id %s was made at %s, more than a day off the database's clock, %s; make a new id, and check the clock of this machine",
-			w.id, w.made.UTC().Format(time.RFC3339), b.now.UTC().Format(time.RFC3339))
+			w.id, w.idTime.UTC().Format(time.RFC3339), b.now.UTC().Format(time.RFC3339))
 	}
-	if len(w.body) <= min(b.MaxBody, b.MaxNodes) && b.Unique && b.Limits && b.Waits && b.Frees && b.Flows && b.Tags {
-		return nil // whatever is in it
+	hasAllFeatures := b.Unique && b.Limits && b.Waits && b.Frees && b.Flows && b.Tags
+	if hasAllFeatures && len(w.body) <= min(b.MaxBody, b.MaxNodes) {
+		return nil // so few bytes cannot exceed a limit, which saves decoding them
 	}
 	var s heddlev1.Submission
 	if err := proto.Unmarshal(w.body, &s); err != nil {
@@ -85,7 +89,7 @@ func (b *engineBounds) check(w *work) error {
 		return fmt.Errorf("submit in a transaction: %w: the engines of this database do not support flows yet; upgrade all of them", heddle.ErrRefused)
 	}
 	if job := flow.Spec(&s); job != nil {
-		return b.job("the job", job)
+		return b.checkJob("the job", job)
 	}
 	nodes := s.GetGraph().GetNodes()
 	if len(nodes) > b.MaxNodes {
@@ -103,14 +107,14 @@ func (b *engineBounds) check(w *work) error {
 		if job == nil {
 			continue
 		}
-		if err := b.job(where, job); err != nil {
+		if err := b.checkJob(where, job); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (b *engineBounds) job(where string, job *heddlev1.JobSpec) error {
+func (b *engineBounds) checkJob(where string, job *heddlev1.JobSpec) error {
 	if !b.Limits && (job.GetTenant() != "" || len(job.GetUses()) > 0) {
 		return fmt.Errorf("submit in a transaction: %w: %s of kind %q has a tenant or uses, but the engines of this database do not support limits yet; upgrade all of them",
 			heddle.ErrRefused, where, job.GetKind())

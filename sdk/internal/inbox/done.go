@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// uniqueViolation is what Postgres answers to a key that is taken.
+// uniqueViolation is the SQLSTATE of a duplicate key.
 const uniqueViolation = "23505"
 
 // Done finishes the job whose handler was given ctx.
@@ -26,14 +26,15 @@ func Done(ctx context.Context, tx Tx, result any, o Options) error {
 			return fmt.Errorf("finish the job in a transaction: %w: result: %w", heddle.ErrInvalid, err)
 		}
 	}
-	err := a.FinishInTx(ctx, body, func(life int32) error { return finish(ctx, tx, o.Schema, a, life, body) })
+	err := a.FinishInTx(ctx, body, func(life int32) error { return insertDone(ctx, tx, o.Schema, a, life, body) })
 	if err != nil {
 		return fmt.Errorf("finish the job in a transaction: %w", err)
 	}
 	return nil
 }
 
-func finish(ctx context.Context, tx Tx, schema string, a *attempt.Attempt, life int32, result []byte) error {
+// insertDone inserts the row that finishes the job. It returns attempt.ErrDone if an earlier attempt has done so.
+func insertDone(ctx context.Context, tx Tx, schema string, a *attempt.Attempt, life int32, result []byte) error {
 	bounds, err := readBounds(ctx, tx, Table(schema, "submissions"))
 	if err != nil {
 		return err

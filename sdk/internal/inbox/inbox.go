@@ -24,7 +24,7 @@ import (
 // types that every driver takes.
 type Tx func(ctx context.Context, sql string, args []any, row ...any) error
 
-// NoTx stands for something that is not a transaction.
+// NoTx returns a Tx that refuses every statement. It stands for a value that the user has passed in place of a transaction.
 func NoTx(problem string) Tx {
 	return func(context.Context, string, []any, ...any) error {
 		return fmt.Errorf("%w: tx: %s", heddle.ErrInvalid, problem)
@@ -37,17 +37,17 @@ type Options struct {
 	Schema string
 }
 
-// Table returns the name of one of Heddle's tables, quoted. It is the only thing that is put into
-// the SQL: the caller's search_path is not ours to change.
+// Table returns the quoted name of one of Heddle's tables, with its schema. The schema has to be in the
+// text of the SQL, because the search_path of the user's connection must stay as it is.
 func Table(schema, name string) string {
 	return `"` + strings.NewReplacer(`"`, `""`, "\x00", "").Replace(cmp.Or(schema, "heddle")) + `"."` + name + `"`
 }
 
-// work is an encoded submission.
-type work struct {
-	id   string
-	made time.Time // of the id
-	body []byte
+// encodedWork is a job or workflow, encoded as a Submission.
+type encodedWork struct {
+	id     string
+	idTime time.Time // the time in the id, which is a UUIDv7
+	body   []byte
 }
 
 // Submit writes one job or workflow.
@@ -59,23 +59,25 @@ func Submit(ctx context.Context, tx Tx, w heddle.Work, o Options) (*heddle.Run, 
 	return runs[0], nil
 }
 
-// SubmitAll writes all works, or none if one of them is at fault.
+// SubmitAll writes all works, or none if one of them is invalid.
 func SubmitAll[W heddle.Work](ctx context.Context, tx Tx, all []W, o Options) ([]*heddle.Run, error) {
 	if len(all) == 0 {
 		return nil, nil
 	}
-	works, runs := make([]work, len(all)), make([]*heddle.Run, len(all))
-	first := make(map[string]int, len(all))
-	err := numbered(len(all), func(i int) (err error) {
+	works := make([]encodedWork, len(all))
+	runs := make([]*heddle.Run, len(all))
+	indexByID := make(map[string]int, len(all))
+	err := checkEach(len(all), func(i int) (err error) {
 		works[i], err = encode(ctx, o.Client, all[i])
 		if err != nil {
 			return err
 		}
 		id := works[i].id
-		if other, twice := first[id]; twice {
+		if other, twice := indexByID[id]; twice {
 			return invalid("id %s is also that of work %d; give each workflow an id of its own", id, other)
 		}
-		first[id], runs[i] = i, heddle.NewRun(o.Client, id)
+		indexByID[id] = i
+		runs[i] = heddle.NewRun(o.Client, id)
 		return nil
 	})
 	if err == nil {
@@ -87,41 +89,42 @@ func SubmitAll[W heddle.Work](ctx context.Context, tx Tx, all []W, o Options) ([
 	return runs, nil
 }
 
-// mostFaults is how many works an error names.
-const mostFaults = 10
+// maxErrors is how many invalid works one error names at most.
+const maxErrors = 10
 
-// numbered calls try for n works. If there are several, the errors say which are meant.
-func numbered(n int, try func(i int) error) error {
+// checkEach calls check for each of n works, and joins the errors. If there are several works, each error has the index of its work.
+func checkEach(n int, check func(i int) error) error {
 	if n == 1 {
-		return try(0)
+		return check(0)
 	}
 	var errs []error
-	for i := 0; i < n && len(errs) < mostFaults; i++ {
-		if err := try(i); err != nil {
+	for i := 0; i < n && len(errs) < maxErrors; i++ {
+		if err := check(i); err != nil {
 			errs = append(errs, fmt.Errorf("work %d: %w", i, err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func encode(ctx context.Context, c *heddle.Client, w heddle.Work) (work, error) {
+func encode(ctx context.Context, c *heddle.Client, w heddle.Work) (encodedWork, error) {
 	id, body, err := heddle.Encode(ctx, c, w)
 	if err != nil {
-		return work{}, err
+		return encodedWork{}, err
 	}
-	body, err = fromHandler(ctx, body)
+	body, err = addOrigin(ctx, body)
 	if err != nil {
-		return work{}, fmt.Errorf("submit in a transaction: %w", err)
+		return encodedWork{}, fmt.Errorf("submit in a transaction: %w", err)
 	}
 	parsed, err := uuid.Parse(id)
 	if err != nil {
-		return work{}, invalid("id %q: %w", id, err)
+		return encodedWork{}, invalid("id %q: %w", id, err)
 	}
-	return work{id: id, made: time.Unix(parsed.Time().UnixTime()), body: body}, nil
+	return encodedWork{id: id, idTime: time.Unix(parsed.Time().UnixTime()), body: body}, nil
 }
 
-// fromHandler notes in an encoded submission which run has sent it, if ctx is that of a handler.
-func fromHandler(ctx context.Context, body []byte) ([]byte, error) {
+// addOrigin notes in an encoded submission with a unique key which run has sent it, if ctx is that of a handler.
+// The engine needs that to recognize a successor.
+func addOrigin(ctx context.Context, body []byte) ([]byte, error) {
 	a := attempt.From(ctx)
 	if a == nil {
 		return body, nil
@@ -134,10 +137,13 @@ func fromHandler(ctx context.Context, body []byte) ([]byte, error) {
 	return proto.Marshal(&s)
 }
 
-// HasSQLState reports whether Postgres has answered with an SQLSTATE. The errors of pgx and lib/pq
-// have the first of these methods, and those of bun's driver the second.
+// HasSQLState reports whether err is an error of Postgres with this SQLSTATE. The errors of pgx and lib/pq
+// have the method SQLState, and those of bun's driver have Field.
 func HasSQLState(err error, state string) bool {
 	var coded interface{ SQLState() string }
 	var fields interface{ Field(byte) string }
-	return errors.As(err, &coded) && coded.SQLState() == state || errors.As(err, &fields) && fields.Field('C') == state
+	if errors.As(err, &coded) && coded.SQLState() == state {
+		return true
+	}
+	return errors.As(err, &fields) && fields.Field('C') == state
 }

@@ -14,25 +14,28 @@ import (
 const (
 	// PartBytes is the size of the rows that a submission is cut into.
 	PartBytes = 512 << 10
-	// statementBytes is about how much travels in one statement.
+	// statementBytes is roughly how many bytes one statement inserts.
 	statementBytes = 4 << 20
 
-	// Channel wakes the engines; they look by themselves too.
+	// Channel is the channel of NOTIFY that wakes the engines. They also read the table at intervals.
 	Channel = "heddle_submissions"
 
-	// UndefinedTable is what Postgres answers to a table that is missing.
+	// UndefinedTable is the SQLSTATE of a missing table.
 	UndefinedTable = "42P01"
 )
 
-// published has, by the name of the table, what its engines said of their limits when this
-// process last asked. It saves a round trip, and may be wrong, or be that of another database.
-var published sync.Map
+// cachedBounds has the comment of each table, by its name, as this process last read it. That saves a round
+// trip. The comment may be out of date, or be that of another database, so the insert checks it.
+var cachedBounds sync.Map
 
-// write checks the works against the limits of the engines, and inserts them.
-func write(ctx context.Context, tx Tx, table string, works []work) error {
-	if said, known := published.Load(table); known {
-		if b := newBounds(said.(string), time.Now()); b.checkAll(works) == nil {
-			if done, err := insert(ctx, tx, table, works, b, true); done || err != nil {
+// write checks the works against the bounds of the engines, and inserts them. It tries the cached bounds first.
+func write(ctx context.Context, tx Tx, table string, works []encodedWork) error {
+	if comment, isCached := cachedBounds.Load(table); isCached {
+		b := newBounds(comment.(string), time.Now())
+		b.fromCache = true
+		if b.checkAll(works) == nil {
+			inserted, err := insert(ctx, tx, table, works, b)
+			if inserted || err != nil {
 				return err
 			}
 		}
@@ -41,16 +44,16 @@ func write(ctx context.Context, tx Tx, table string, works []work) error {
 	if err != nil {
 		return fmt.Errorf("submit in a transaction: %w", err)
 	}
-	published.Store(table, b.said)
+	cachedBounds.Store(table, b.comment)
 	if err := b.checkAll(works); err != nil {
 		return err
 	}
-	_, err = insert(ctx, tx, table, works, b, false)
+	_, err = insert(ctx, tx, table, works, b)
 	return err
 }
 
-// insertRows writes rows, unless the bounds were guessed ($8) and are not those of this database. Drivers
-// do not agree on arrays, so those travel as text, and the bodies as one value.
+// insertRows writes rows. If the bounds came from the cache ($8), it first checks that the table still has that comment, and that the
+// database's clock fits the ids. Drivers do not agree on arrays, so those are sent as text, and the bodies as one value.
 const insertRows = `with fit as (
   select not $8::bool or coalesce(obj_description(to_regclass($9::text), 'pg_class'), '') = $10::text
          and extract(epoch from now()) between $11::int8 and $12::int8 as ok
@@ -62,36 +65,40 @@ const insertRows = `with fit as (
 )
 select ok, case when ok and $7::bool then pg_notify('` + Channel + `', '')::text else '' end from fit`
 
-// insert reports false, and writes nothing, if the bounds were guessed wrong.
-func insert(ctx context.Context, tx Tx, table string, works []work, b *engineBounds, guessed bool) (done bool, err error) {
-	byTime := func(x, y work) int { return x.made.Compare(y.made) }
-	from, until := slices.MaxFunc(works, byTime).made.Add(-bounds.IDWindow).Unix()+1, slices.MinFunc(works, byTime).made.Add(bounds.IDWindow).Unix()
+// insert writes the works. If b is from the cache and does not hold in this database, it writes nothing and returns false.
+func insert(ctx context.Context, tx Tx, table string, works []encodedWork, b *engineBounds) (inserted bool, err error) {
+	// All ids are within bounds.IDWindow of a clock that is between these Unix times.
+	byTime := func(x, y encodedWork) int { return x.idTime.Compare(y.idTime) }
+	minClock := slices.MaxFunc(works, byTime).idTime.Add(-bounds.IDWindow).Unix() + 1
+	maxClock := slices.MinFunc(works, byTime).idTime.Add(bounds.IDWindow).Unix()
+
 	sql := fmt.Sprintf(insertRows, table)
-	for r := range statements(works) {
-		args := append(r.args(), b.notify(), guessed, table, b.said, from, until)
-		if err := tx(ctx, sql, args, &done, new(string)); err != nil {
+	mustVerify := b.fromCache
+	for r := range statementRows(works) {
+		args := append(r.args(), b.needsNotify(), mustVerify, table, b.comment, minClock, maxClock)
+		if err := tx(ctx, sql, args, &inserted, new(string)); err != nil {
 			if HasSQLState(err, UndefinedTable) {
-				published.Delete(table)
+				cachedBounds.Delete(table)
 				err = NoTable(table)
 			}
 			return false, fmt.Errorf("submit in a transaction: %w", err)
 		}
-		if !done {
+		if !inserted {
 			return false, nil
 		}
-		guessed = false
+		mustVerify = false // later statements must not refuse, or a part of the works would stay behind
 	}
 	return true, nil
 }
 
-// rows are what one statement inserts.
+// rows are what one statement inserts, by column. first and size say where the body of each row is in bodies.
 type rows struct {
-	ids, part, parts, first, size list
+	ids, part, parts, first, size arrayText
 	bodies                        []byte
 }
 
-// statements cuts the works into rows, and groups the rows.
-func statements(works []work) func(yield func(*rows) bool) {
+// statementRows cuts the works into rows, and yields the rows of one statement at a time.
+func statementRows(works []encodedWork) func(yield func(*rows) bool) {
 	return func(yield func(*rows) bool) {
 		r := &rows{}
 		for _, w := range works {
@@ -119,9 +126,9 @@ func (r *rows) args() []any {
 	return []any{r.ids.array(), r.part.array(), r.parts.array(), r.first.array(), r.size.array(), r.bodies}
 }
 
-// list collects values that need no quotes in an array.
-type list []byte
+// arrayText collects the elements of a Postgres array as text. They must not need quotes.
+type arrayText []byte
 
-func (l *list) add(value string) { *l = append(append(*l, ','), value...) }
+func (l *arrayText) add(value string) { *l = append(append(*l, ','), value...) }
 
-func (l list) array() string { return "{" + string(l[1:]) + "}" }
+func (l arrayText) array() string { return "{" + string(l[1:]) + "}" }

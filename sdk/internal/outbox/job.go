@@ -10,44 +10,45 @@ import (
 	"github.com/heddle-io/heddle/internal/textcut"
 )
 
-// JobBuffer is what one attempt has told and the engine does not have yet.
+// JobBuffer has the progress and the log lines of one attempt that the engine does not have yet.
 type JobBuffer struct {
-	box *Outbox
+	outbox *Outbox
 
 	// mu guards the rest. With one mutex for all jobs, thousands of handlers would queue up
 	// whenever its holder lost the processor, and the sender would wait behind them.
 	mu         sync.Mutex
-	count      int64 // lines so far
-	head, tail lines // the first 100 and the last 900
+	lineCount  int64     // all lines that the attempt has logged, including the dropped ones
+	head, tail lineQueue // what is unsent of its first 100 lines, and of its last 900
 
-	done, total int64
-	note        string
-	told        bool // there is progress
-	changed     bool // and it is new
-	ended       bool // the handler has returned
-	queued      bool
-	since       time.Time // when it was queued
+	done, total    int64
+	note           string
+	hasProgress    bool // the handler has reported progress
+	progressUnsent bool
+	ended          bool // the handler has returned
+	queued         bool // the buffer is among the outbox's jobs with news
+	queuedAt       time.Time
 
-	message message // belongs to Outbox.Run
+	reused reusedNews // only Outbox.Run touches it
 }
 
-// message is a job's part of a request. It is used again for each one: garbage is expensive in a
-// worker with thousands of handlers, because the collector looks at all their stacks.
-type message struct {
-	news     heddlev1.JobNews
-	lease    heddlev1.HeldLease
-	progress heddlev1.JobProgress
-	chunks   [2]heddlev1.LogChunk // of head and tail
-	list     [2]*heddlev1.LogChunk
+// reusedNews is the memory of a job's part of a request. It is used again for each request: garbage is expensive in a
+// worker with thousands of handlers, because each collection scans all their stacks.
+type reusedNews struct {
+	news          heddlev1.JobNews
+	lease         heddlev1.HeldLease
+	progress      heddlev1.JobProgress
+	chunks        [2]heddlev1.LogChunk // of head and tail
+	chunkPointers [2]*heddlev1.LogChunk
 }
 
-// NewJobBuffer returns a place for the news of an attempt.
+// NewJobBuffer returns the buffer for the attempt that has this lease.
 func (o *Outbox) NewJobBuffer(l *heddlev1.Lease) *JobBuffer {
-	j := &JobBuffer{box: o}
-	j.message.lease = heddlev1.HeldLease{WorkflowId: l.GetWorkflowId(), Node: l.GetNode(), Lease: l.GetLease()}
-	j.message.news = heddlev1.JobNews{
-		Lease: &j.message.lease, Batch: l.GetBatch(), Attempt: l.GetAttempt(),
-		Again: l.GetAttempt() > 1 || l.GetRunAtUs() > l.GetCreatedUs()+time.Second.Microseconds(),
+	j := &JobBuffer{outbox: o}
+	j.reused.lease = heddlev1.HeldLease{WorkflowId: l.GetWorkflowId(), Node: l.GetNode(), Lease: l.GetLease()}
+	mayHaveRunBefore := l.GetAttempt() > 1 || l.GetRunAtUs() > l.GetCreatedUs()+time.Second.Microseconds()
+	j.reused.news = heddlev1.JobNews{
+		Lease: &j.reused.lease, Batch: l.GetBatch(), Attempt: l.GetAttempt(),
+		Again: mayHaveRunBefore,
 	}
 	return j
 }
@@ -56,35 +57,37 @@ func (o *Outbox) NewJobBuffer(l *heddlev1.Lease) *JobBuffer {
 func (j *JobBuffer) Progress(done, total int64, note string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.told && !j.changed && j.done == done && j.total == total && j.note == note {
+	if j.hasProgress && !j.progressUnsent && j.done == done && j.total == total && j.note == note {
 		return
 	}
-	j.done, j.total, j.note, j.told, j.changed = done, total, note, true, true
+	j.done, j.total, j.note = done, total, note
+	j.hasProgress = true
+	j.progressUnsent = true
 	j.queue()
 }
 
-// Log notes a line. Of lines that are neither among the first nor among the last ones, or
-// that find no room, only the numbers remain.
+// Log adds a line. It drops the oldest lines of the tail if that is full or the outbox is, and drops the new
+// line if the outbox is still full then. Dropped lines are counted, so they leave a gap in the numbers.
 func (j *JobBuffer) Log(at time.Time, level slog.Level, text []byte) {
-	o := j.box
+	o := j.outbox
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.count++
+	j.lineCount++
 	if o.isMuted() {
 		return
 	}
-	for j.tail.n > 0 && (j.tail.n >= bounds.LogTail || o.isFull()) {
+	for j.tail.count > 0 && (j.tail.count >= bounds.LogTail || o.isFull()) {
 		_, size := j.tail.pop()
-		o.use(-size)
+		o.addBytes(-size)
 	}
 	if o.isFull() {
 		return
 	}
 	l := &j.tail
-	if j.count <= bounds.LogHead {
+	if j.lineCount <= bounds.LogHead {
 		l = &j.head
 	}
-	o.use(l.add(j.count, at, level, text))
+	o.addBytes(l.add(j.lineCount, at, level, text))
 	j.queue()
 }
 
@@ -96,64 +99,69 @@ func (j *JobBuffer) End() {
 	j.queue()
 }
 
-// ResendProgress sends the progress of a running job again, for a new leader.
+// ResendProgress sends the progress of a running job again, because a new leader does not know it.
 func (j *JobBuffer) ResendProgress() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.told && !j.ended {
-		j.changed = true
+	if j.hasProgress && !j.ended {
+		j.progressUnsent = true
 		j.queue()
 	}
 }
 
-// The rest is called with j.mu held.
+// The caller of the following methods holds j.mu.
 
-// queue notes that the job has news.
+// queue adds the job to the outbox's jobs with news, unless it is there already.
 func (j *JobBuffer) queue() {
-	if !j.queued && !j.box.isMuted() {
-		j.queued, j.since = true, time.Now()
-		j.box.queue(j)
+	if !j.queued && !j.outbox.isMuted() {
+		j.queued = true
+		j.queuedAt = time.Now()
+		j.outbox.queue(j)
 	}
 }
 
 // isDue reports whether the news is to be sent although many other jobs have some.
-func (j *JobBuffer) isDue(old time.Time, followed map[string]bool) bool {
-	return j.ended || !j.since.After(old) || j.head.size()+j.tail.size() >= manyBytes ||
-		len(followed) > 0 && followed[string(j.message.lease.WorkflowId)]
+func (j *JobBuffer) isDue(queuedBefore time.Time, followed map[string]bool) bool {
+	return j.ended || !j.queuedAt.After(queuedBefore) || j.head.size()+j.tail.size() >= dueBytes ||
+		len(followed) > 0 && followed[string(j.reused.lease.WorkflowId)]
 }
 
-func (j *JobBuffer) hasLines() bool { return j.head.n+j.tail.n > 0 }
+func (j *JobBuffer) hasLines() bool { return j.head.count+j.tail.count > 0 }
 
-// news takes out what is new, as far as there is room, or returns nil if nothing is. The lines
-// are appended to text. The result is good until the next call.
-func (j *JobBuffer) news(text *[]byte, room *int) *heddlev1.JobNews {
-	m := &j.message
-	n := &m.news
-	n.Chunks, n.Progress = m.list[:0], nil
-	*room -= 64
-	for i, l := range []*lines{&j.head, &j.tail} {
-		if l.n > 0 && *room > 0 {
-			c := &m.chunks[i]
-			c.First, c.Last, c.Lines = l.take(text, *room)
-			*room -= len(c.Lines) + 16
-			n.Chunks = append(n.Chunks, c)
+// takeNews removes the job's news and returns it, or returns nil if there is none. It takes lines until bytesLeft
+// is used up, and appends them to text. The result is valid until the next call.
+func (j *JobBuffer) takeNews(text *[]byte, bytesLeft *int) *heddlev1.JobNews {
+	// These estimate what the messages take on the wire, without their lines and notes.
+	const newsBytes, chunkBytes, progressBytes = 64, 16, 16
+
+	news := &j.reused.news
+	news.Chunks = j.reused.chunkPointers[:0]
+	news.Progress = nil
+	*bytesLeft -= newsBytes
+	for i, lines := range []*lineQueue{&j.head, &j.tail} {
+		if lines.count > 0 && *bytesLeft > 0 {
+			chunk := &j.reused.chunks[i]
+			chunk.First, chunk.Last, chunk.Lines = lines.moveTo(text, *bytesLeft)
+			*bytesLeft -= len(chunk.Lines) + chunkBytes
+			news.Chunks = append(news.Chunks, chunk)
 		}
 	}
-	// The end comes with the last lines.
-	n.Ended = j.ended && !j.hasLines()
-	if j.told && (j.changed || n.Ended) {
-		n.Progress = &m.progress
-		m.progress.Done, m.progress.Total, m.progress.Note = j.done, j.total, noteText(j.note)
-		*room -= len(n.Progress.Note) + 16
+	news.Ended = j.ended && !j.hasLines() // the end is sent with the last lines
+	if j.hasProgress && (j.progressUnsent || news.Ended) {
+		news.Progress = &j.reused.progress
+		news.Progress.Done = j.done
+		news.Progress.Total = j.total
+		news.Progress.Note = storableNote(j.note)
+		*bytesLeft -= len(news.Progress.Note) + progressBytes
 	}
-	j.changed = false
-	if n.Progress == nil && len(n.Chunks) == 0 {
+	j.progressUnsent = false
+	if news.Progress == nil && len(news.Chunks) == 0 {
 		return nil
 	}
-	return n
+	return news
 }
 
-// noteText makes a note that the wire and the database take.
-func noteText(note string) string {
+// storableNote returns a note in a form and length that the engine accepts.
+func storableNote(note string) string {
 	return textcut.Prefix(textcut.ForPostgres(note), bounds.Note)
 }

@@ -19,34 +19,37 @@ const (
 	// without a pause.
 	MaxBytes = 32 << 20
 
-	// News is sent every fewPause. If more than fewJobs have some, it is every manyPause, and a
-	// running job waits for manyWait or until it has manyBytes of lines, because large pieces
-	// cost less. Jobs that somebody follows do not wait.
-	fewJobs   = 200
-	fewPause  = 250 * time.Millisecond
-	manyPause = 700 * time.Millisecond
-	manyWait  = 3500 * time.Millisecond
-	manyBytes = 32 << 10
+	// Usually a request is sent every shortPause. If more than manyJobs jobs have news, one is sent every
+	// longPause, and it only takes the news that has waited for maxJobWait or has dueBytes of lines, because large pieces
+	// cost the engine less. Jobs that have ended and jobs that somebody follows do not wait.
+	manyJobs   = 200
+	shortPause = 250 * time.Millisecond
+	longPause  = 700 * time.Millisecond
+	maxJobWait = 3500 * time.Millisecond
+	dueBytes   = 32 << 10
 )
 
-// Outbox is what the jobs of a worker have told and the engine does not have yet.
+// Outbox has the news of a worker's jobs, which means the progress and the log lines that the engine does not have yet.
 type Outbox struct {
-	// muted is until when, if ever. Each line reads it, so it lies apart from bytes, which
-	// each line changes.
-	muted atomic.Pointer[time.Time]
+	// mutedUntil is nil or the zero time unless the outbox is muted. Each line reads it and changes
+	// bytes, so the two are at opposite ends of the struct, in different cache lines.
+	mutedUntil atomic.Pointer[time.Time]
 
 	requestBytes int
-	wake, hurry  chan struct{}
-	text         []byte // the lines of the request that Run is sending
+	wake         chan struct{} // wakes Run when a job has news
+	hurry        chan struct{} // ends the pause of Run
+	requestLines []byte        // the lines of the request that Run is sending
 
-	mu       sync.Mutex   // is taken after that of a job, and only for a moment
-	jobs     []*JobBuffer // with news
-	sending  bool
-	stopping bool
-	followed map[string]bool // ids of workflows; replaced, never changed
-	flushes  []chan struct{}
+	mu       sync.Mutex   // if the mutex of a JobBuffer is needed too, lock that one first
+	jobs     []*JobBuffer // those that have news
+	sending  bool         // Run has a request under way
+	stopping bool         // Flush was called
+	// followed has the ids of the workflows whose progress somebody follows. The map is replaced but never
+	// changed, so it may be read without the mutex.
+	followed map[string]bool
+	flushes  []chan struct{} // returned by Flush, and not closed yet
 
-	bytes atomic.Int64 // of lines, also of those on their way
+	bytes atomic.Int64 // the size of all lines, including those of the request under way
 }
 
 // New returns an outbox whose requests exceed requestBytes by one line and one note at most.
@@ -54,41 +57,45 @@ func New(requestBytes int) *Outbox {
 	return &Outbox{requestBytes: requestBytes, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1)}
 }
 
-// Run sends one request after the other, until ctx ends. send returns when it is done with a
-// request, and may not keep it.
+// Run sends one request after the other, until ctx ends. send must return only when it is done
+// with a request, because the memory of the request is reused.
 func (o *Outbox) Run(ctx context.Context, send func(context.Context, *heddlev1.TellRequest)) {
 	for ctx.Err() == nil {
-		pause, some := o.pause()
-		if !some {
+		pause, hasNews := o.nextPause()
+		if !hasNews {
 			select {
 			case <-o.wake:
 			case <-ctx.Done():
 			}
 			continue
 		}
-		for more := pause == 0 || pace.Wait(ctx, o.hurry, pause); more && ctx.Err() == nil; {
+		if pause > 0 && !pace.Wait(ctx, o.hurry, pause) {
+			return
+		}
+		for more := true; more && ctx.Err() == nil; {
 			var req *heddlev1.TellRequest
-			req, more = o.take()
+			req, more = o.nextRequest()
 			if len(req.News) > 0 {
 				send(ctx, req)
 			}
-			o.sent()
+			o.finishRequest()
 		}
 	}
 }
 
-// Flush ends all pauses for good. The channel is closed when everything has been sent.
+// Flush makes Run send without pauses from now on. The returned channel is closed when everything has been sent.
 func (o *Outbox) Flush() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	c := make(chan struct{})
-	o.stopping, o.flushes = true, append(o.flushes, c)
-	o.answerFlushes()
+	o.stopping = true
+	o.flushes = append(o.flushes, c)
+	o.finishFlushesIfEmpty()
 	pace.Wake(o.hurry)
 	return c
 }
 
-// SetFollowed notes which workflows somebody follows.
+// SetFollowed sets the ids of the workflows whose progress somebody follows.
 func (o *Outbox) SetFollowed(ids [][]byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -98,49 +105,53 @@ func (o *Outbox) SetFollowed(ids [][]byte) {
 	}
 }
 
-// MuteUntil discards what jobs tell until a time. The zero time ends that.
-func (o *Outbox) MuteUntil(until time.Time) { o.muted.Store(&until) }
+// MuteUntil discards the lines of jobs and sends no progress until a time. The zero time ends that.
+func (o *Outbox) MuteUntil(until time.Time) { o.mutedUntil.Store(&until) }
 
-// pause returns how long news waits for more, if there is some.
-func (o *Outbox) pause() (d time.Duration, some bool) {
+// nextPause returns how long to wait for more news before the next request, and whether there is any news.
+func (o *Outbox) nextPause() (pause time.Duration, hasNews bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
 	case o.isUrgent():
-	case len(o.jobs) > fewJobs:
-		d = manyPause
+		pause = 0
+	case len(o.jobs) > manyJobs:
+		pause = longPause
 	default:
-		d = fewPause
+		pause = shortPause
 	}
-	return d, len(o.jobs) > 0
+	return pause, len(o.jobs) > 0
 }
 
-// take makes a request of the news that is due, and reports whether there may be more.
-func (o *Outbox) take() (req *heddlev1.TellRequest, more bool) {
+// nextRequest takes the news that is due out of the outbox, and returns it as a request. more is true if the request is full.
+func (o *Outbox) nextRequest() (req *heddlev1.TellRequest, more bool) {
 	o.mu.Lock()
-	jobs, followed := o.jobs, o.followed
-	all := len(jobs) <= fewJobs || o.isUrgent()
-	o.jobs, o.sending = nil, true
+	jobs := o.jobs
+	followed := o.followed
+	allAreDue := len(jobs) <= manyJobs || o.isUrgent()
+	o.jobs = nil
+	o.sending = true
 	o.mu.Unlock()
 
-	old, room := time.Now().Add(-manyWait), o.requestBytes
+	queuedBefore := time.Now().Add(-maxJobWait)
+	bytesLeft := o.requestBytes
 	req = &heddlev1.TellRequest{}
-	var cut *JobBuffer
+	var unfinished *JobBuffer // has more lines than fit
 	jobs = slices.DeleteFunc(jobs, func(j *JobBuffer) bool {
-		if room <= 0 {
+		if bytesLeft <= 0 {
 			return false
 		}
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		if !all && !j.isDue(old, followed) {
+		if !allAreDue && !j.isDue(queuedBefore, followed) {
 			return false
 		}
-		if n := j.news(&o.text, &room); n != nil {
-			req.News = append(req.News, n)
+		if news := j.takeNews(&o.requestLines, &bytesLeft); news != nil {
+			req.News = append(req.News, news)
 		}
 		j.queued = j.hasLines()
 		if j.queued {
-			cut = j
+			unfinished = j
 		}
 		return true
 	})
@@ -148,20 +159,21 @@ func (o *Outbox) take() (req *heddlev1.TellRequest, more bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	jobs = append(jobs, o.jobs...)
-	if cut != nil { // it goes to the end, or it could fill every request
-		jobs = append(jobs, cut)
+	if unfinished != nil { // it goes to the end, or it could fill every request
+		jobs = append(jobs, unfinished)
 	}
 	o.jobs = jobs
-	return req, room <= 0
+	return req, bytesLeft <= 0
 }
 
-// sent frees the room of the last request.
-func (o *Outbox) sent() {
+// finishRequest frees the memory of the request that has been sent.
+func (o *Outbox) finishRequest() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.use(-len(o.text))
-	o.text, o.sending = o.text[:0], false
-	o.answerFlushes()
+	o.addBytes(-len(o.requestLines))
+	o.requestLines = o.requestLines[:0]
+	o.sending = false
+	o.finishFlushesIfEmpty()
 }
 
 // queue adds a job to those that have news.
@@ -172,8 +184,8 @@ func (o *Outbox) queue(j *JobBuffer) {
 	pace.Wake(o.wake)
 }
 
-// use notes that lines take more bytes, or fewer.
-func (o *Outbox) use(bytes int) {
+// addBytes changes the size of all lines by a number that may be negative. From half of MaxBytes on, it ends the pause of Run.
+func (o *Outbox) addBytes(bytes int) {
 	if o.bytes.Add(int64(bytes)) >= MaxBytes/2 {
 		pace.Wake(o.hurry)
 	}
@@ -182,13 +194,13 @@ func (o *Outbox) use(bytes int) {
 func (o *Outbox) isFull() bool { return o.bytes.Load() >= MaxBytes }
 
 func (o *Outbox) isMuted() bool {
-	until := o.muted.Load()
+	until := o.mutedUntil.Load()
 	return until != nil && !until.IsZero() && time.Now().Before(*until)
 }
 
-// The rest is called with o.mu held.
+// The caller of the following methods holds o.mu.
 
-func (o *Outbox) answerFlushes() {
+func (o *Outbox) finishFlushesIfEmpty() {
 	if len(o.jobs) == 0 && !o.sending {
 		for _, c := range o.flushes {
 			close(c)

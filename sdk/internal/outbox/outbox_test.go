@@ -23,7 +23,7 @@ import (
 func TestLinesAgainstAList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var (
-			l      lines
+			l      lineQueue
 			want   []*heddlev1.StoredLine
 			number int64
 			held   int
@@ -35,7 +35,7 @@ func TestLinesAgainstAList(t *testing.T) {
 				want, held = want[1:], held-size
 			case op == 1 && len(want) > 0:
 				text := []byte("of another job")
-				first, last, taken := l.take(&text, rapid.IntRange(1, 20_000).Draw(t, "room"))
+				first, last, taken := l.moveTo(&text, rapid.IntRange(1, 20_000).Draw(t, "room"))
 				var got heddlev1.LogLines
 				if err := proto.Unmarshal(taken, &got); err != nil {
 					t.Fatal(err)
@@ -55,8 +55,8 @@ func TestLinesAgainstAList(t *testing.T) {
 				}
 				want = append(want, &heddlev1.StoredLine{Number: number, AtUs: number << 30, Level: level, Text: text})
 			}
-			if l.n != len(want) || l.size() != held || l.n == 0 && cap(l.body) > keptBytes {
-				t.Fatalf("%d lines of %d bytes in room for %d, want %d of %d", l.n, l.size(), cap(l.body), len(want), held)
+			if l.count != len(want) || l.size() != held || l.count == 0 && cap(l.body) > maxIdleBufferBytes {
+				t.Fatalf("%d lines of %d bytes in room for %d, want %d of %d", l.count, l.size(), cap(l.body), len(want), held)
 			}
 		}
 	})
@@ -107,9 +107,9 @@ func TestLoudJobLetsOthersSpeak(t *testing.T) {
 		loud.Log(time.Now(), slog.LevelInfo, make([]byte, 1000))
 	}
 	quiet.Progress(1, 2, "")
-	o.take()
-	o.sent()
-	req, _ := o.take()
+	o.nextRequest()
+	o.finishRequest()
+	req, _ := o.nextRequest()
 	if !slices.ContainsFunc(req.News, func(n *heddlev1.JobNews) bool { return n.Lease.Node == 2 }) {
 		t.Error("the second request has nothing of the quiet job")
 	}
@@ -191,7 +191,7 @@ func TestNoteText(t *testing.T) {
 		"a\x00b\xff":                           "a\uFFFDb\uFFFD",
 		"x" + strings.Repeat("ä", bounds.Note): "x" + strings.Repeat("ä", bounds.Note/2-1),
 	} {
-		if got := noteText(note); got != want {
+		if got := storableNote(note); got != want {
 			t.Errorf("%q becomes %q, want %q", note, got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-// Package rpc takes the calls of a client to the engines: over which connections, in
-// parts where a proxy takes no long request, to which engine, and when once more. It
-// knows nothing of what is called.
+// Package rpc carries the calls of a client or worker to the engines. It makes the connections, chooses
+// the engine, sends long requests in parts if a proxy refuses them, and says which calls may be repeated.
+// It does not know what the calls mean.
 package rpc

@@ -14,17 +14,19 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// Engine is one engine.
+// Engine is one engine, as a client sees it.
 type Engine struct {
-	Addr         string
-	until        atomic.Int64 // shunned until then, in Unix nanoseconds
-	TimesAvoided atomic.Int32 // how often it was, since it was reached
-	// services is a *Services. If its type stood here, or in a method, each package that uses
-	// the SDK would compile some 1,400 generic methods of connect again.
+	Addr string
+	// avoidedUntil is the time until which calls prefer other engines, in Unix nanoseconds.
+	avoidedUntil atomic.Int64
+	// TimesAvoided counts how often Avoid has taken effect since a call last reached the engine.
+	TimesAvoided atomic.Int32
+	// services is a *Services, which API returns. If that type were named here or in a method, each
+	// package that uses the SDK would compile some 1,400 generic methods of connect again.
 	services any
 }
 
-// Services are the calls that an engine takes.
+// Services has the clients of an engine's services.
 type Services struct {
 	Workflows  heddlev1connect.WorkflowServiceClient
 	Workers    heddlev1connect.WorkerServiceClient
@@ -61,8 +63,7 @@ func NewEngine(client connect.HTTPClient, addr string, opts ...connect.ClientOpt
 // API returns the services of an engine.
 func API(e *Engine) *Services { return e.services.(*Services) }
 
-// CheckFeature answers nil if all engines of the cluster use a feature. what names it for
-// people.
+// CheckFeature returns nil if the cluster uses a feature, which it does once all its engines support it. what names the feature in errors.
 func (e *Engine) CheckFeature(ctx context.Context, feature, what string) error {
 	res, err := API(e).Cluster.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
 	switch {
@@ -81,15 +82,15 @@ func (e *Engine) CheckFeature(ctx context.Context, feature, what string) error {
 	return connect.NewError(connect.CodeUnavailable, fmt.Errorf("the engines do not use %s yet", what)) // they will in a moment
 }
 
-// The levels of the feature "abilities" from which on engines heed a field. raftsched/fsm has the list.
+// The levels of the feature "abilities" that an engine needs to understand a field. raftsched/fsm has the list.
 const (
 	AbilityRunOnCreate = 3
 	AbilityTryFirst    = 3
 	AbilityWholeFlows  = 5
 )
 
-// CheckAbility returns nil unless an engine of the cluster is known to be below a level of abilities. what names the
-// ability for people.
+// CheckAbility returns nil unless an engine of the cluster is known to be below a level of abilities.
+// what names the ability in errors.
 func (e *Engine) CheckAbility(ctx context.Context, level uint64, what string) error {
 	res, err := API(e).Cluster.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
 	switch {
@@ -106,7 +107,8 @@ func (e *Engine) CheckAbility(ctx context.Context, level uint64, what string) er
 	return nil
 }
 
-// WithAddress adds the engine's address to an error that is none of its answers.
+// WithAddress adds the engine's address to an error of the connection. It leaves the engine's
+// own errors and those of a context as they are.
 func (e *Engine) WithAddress(err error) error {
 	var ce *connect.Error
 	if !errors.As(err, &ce) || connect.IsWireError(err) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
@@ -116,7 +118,7 @@ func (e *Engine) WithAddress(err error) error {
 	if u, perr := url.Parse(addr); perr == nil {
 		addr = u.Redacted()
 	}
-	n := connect.NewError(ce.Code(), fmt.Errorf("%s: %w", addr, ce.Unwrap()))
-	maps.Copy(n.Meta(), ce.Meta())
-	return n
+	named := connect.NewError(ce.Code(), fmt.Errorf("%s: %w", addr, ce.Unwrap()))
+	maps.Copy(named.Meta(), ce.Meta())
+	return named
 }

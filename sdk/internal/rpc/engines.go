@@ -17,159 +17,163 @@ import (
 	"github.com/heddle-io/heddle/internal/header"
 )
 
-// Engines are those that a client knows of: those it was given, and those
-// that engines have told of since. Any of them takes any call, so that one
-// address that works is enough to find the others, and to outlive it.
+// Engines are the engines that a client knows: those in its configuration, and those that it has learned of
+// from responses. Each of them takes any call. So one working address is enough to find the
+// others, and the client goes on when that one fails.
 type Engines struct {
-	make       func(addr string) *Engine
+	newEngine  func(addr string) *Engine
 	Configured []*Engine
-	// Current is the engine that calls go to which do not need the leader.
+	// Current is the engine for calls that need not go straight to the leader.
 	Current atomic.Pointer[Engine]
 
-	mu   sync.Mutex
-	told []*Engine // not among given
-	text string    // of which told was made
-	all  map[string]*Engine
+	mu            sync.Mutex
+	learned       []*Engine // the members that are not among Configured
+	membersHeader string    // the header from which learned was made
+	byAddress     map[string]*Engine
 }
 
-// How long nobody is sent to an engine that could not be reached: ShunFirst, and
-// up to ShunMost if that goes on, since it may be one that only other engines can
-// reach. One whose machine refuses the connection costs no time to try, and is
-// often there again in a moment: ShunBrief.
+// These say how long calls avoid an engine that could not be reached. The time doubles with each further
+// failure, since it may be an engine that only other engines can reach.
 const (
+	// AvoidAfterRefusal is short, because a refused connection costs no time, and a restarting engine is soon back.
 	AvoidAfterRefusal = 250 * time.Millisecond
 	AvoidAfterSilence = 5 * time.Second
 	MaxAvoidTime      = time.Minute
 )
 
-// NewEngines begins with the addresses that were given, at least one. engineAt makes
-// the engine at an address.
-func NewEngines(given []string, engineAt func(addr string) *Engine) *Engines {
-	a := &Engines{make: engineAt, all: make(map[string]*Engine)}
-	for _, addr := range given {
-		if e := a.ByAddress(addr); !slices.Contains(a.Configured, e) {
-			a.Configured = append(a.Configured, e)
+// NewEngines returns the engines at the configured addresses, of which there must be at least one.
+// newEngine is called once for each address, also for those that are learned later.
+func NewEngines(configured []string, newEngine func(addr string) *Engine) *Engines {
+	es := &Engines{newEngine: newEngine, byAddress: make(map[string]*Engine)}
+	for _, addr := range configured {
+		if e := es.ByAddress(addr); !slices.Contains(es.Configured, e) {
+			es.Configured = append(es.Configured, e)
 		}
 	}
-	a.Current.Store(a.Configured[0])
-	return a
+	es.Current.Store(es.Configured[0])
+	return es
 }
 
-// ByAddress gives the engine at an address.
-func (a *Engines) ByAddress(addr string) *Engine {
+// ByAddress returns the engine at an address, and makes it if it is new.
+func (es *Engines) ByAddress(addr string) *Engine {
 	addr = strings.TrimRight(addr, "/")
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	e := a.all[addr]
+	es.mu.Lock()
+	defer es.mu.Unlock()
+	e := es.byAddress[addr]
 	if e == nil {
-		e = a.make(addr)
-		a.all[addr] = e
+		e = es.newEngine(addr)
+		es.byAddress[addr] = e
 	}
 	return e
 }
 
-// Count of engines that are known.
-func (a *Engines) Count() int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(a.Configured) + len(a.told)
+// Count returns how many engines are known.
+func (es *Engines) Count() int {
+	es.mu.Lock()
+	defer es.mu.Unlock()
+	return len(es.Configured) + len(es.learned)
 }
 
-// Next is the engine to turn to after e: one that could be reached lately, if
-// there is any.
-func (a *Engines) Next(e *Engine) *Engine {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	list := append(a.Configured[:len(a.Configured):len(a.Configured)], a.told...)
-	at := slices.Index(list, e) // -1: a stranger, after whom comes the first
+// Next returns the engine to try after e. It skips those that are avoided, unless all are.
+func (es *Engines) Next(e *Engine) *Engine {
+	es.mu.Lock()
+	defer es.mu.Unlock()
+	list := append(slices.Clip(es.Configured), es.learned...)
+	at := slices.Index(list, e) // if e is not in the list, the search begins with the first
 	for i := 1; i <= len(list); i++ {
-		if n := list[(at+i)%len(list)]; !n.IsAvoided() {
-			return n
+		if next := list[(at+i)%len(list)]; !next.IsAvoided() {
+			return next
 		}
 	}
 	return list[(at+1)%len(list)]
 }
 
-// SwitchFrom turns calls away from an engine that did not answer.
-func (a *Engines) SwitchFrom(e *Engine) { a.Current.CompareAndSwap(e, a.Next(e)) }
+// SwitchFrom makes the next engine the current one, unless another call has already switched away from e.
+func (es *Engines) SwitchFrom(e *Engine) { es.Current.CompareAndSwap(e, es.Next(e)) }
 
-// AvoidUnreached shuns the engine that a failed call did not get through to: e, or the leader to which e
-// has passed it on. That one may hang, and to find out again would take more than a second.
-func (a *Engines) AvoidUnreached(e *Engine, err error) {
+// AvoidUnreached avoids the engine that a failed call has not reached. That is e, or the leader to which e
+// has passed the call on. That leader may hang, and finding that out again would take more than a second.
+func (es *Engines) AvoidUnreached(e *Engine, err error) {
 	var ce *connect.Error
 	if !connect.IsWireError(err) {
 		e.Avoid(err)
 	} else if errors.As(err, &ce) && ce.Meta().Get(header.Doubt) != "" {
-		if leader := a.UsableLeader(ce.Meta().Get(header.Leader)); leader != nil {
+		if leader := es.UsableLeader(ce.Meta().Get(header.Leader)); leader != nil {
 			leader.Avoid(err)
 		}
 	}
 }
 
-// LearnMembers takes note of the engines an answer names.
-func (a *Engines) LearnMembers(h http.Header) {
+// LearnMembers updates the learned engines from the header of a response, which lists the members of the cluster.
+func (es *Engines) LearnMembers(h http.Header) {
 	text := h.Get(header.Members)
 	if text == "" {
 		return
 	}
-	a.mu.Lock()
-	known := text == a.text
-	a.text = text
-	a.mu.Unlock()
+	es.mu.Lock()
+	known := text == es.membersHeader
+	es.membersHeader = text
+	es.mu.Unlock()
 	if known {
 		return
 	}
-	var told []*Engine
+	var learned []*Engine
 	for addr := range strings.SplitSeq(text, ",") {
-		if !a.trusted(addr) {
+		if !es.isTrusted(addr) {
 			continue
 		}
-		if e := a.ByAddress(addr); !slices.Contains(a.Configured, e) && !slices.Contains(told, e) {
-			told = append(told, e)
+		if e := es.ByAddress(addr); !slices.Contains(es.Configured, e) && !slices.Contains(learned, e) {
+			learned = append(learned, e)
 		}
 	}
-	a.mu.Lock()
-	a.told = told
-	a.mu.Unlock()
+	es.mu.Lock()
+	es.learned = learned
+	es.mu.Unlock()
 }
 
-// UsableLeader gives the engine that leads according to an answer; nil: the one that
-// answered, or none that can be used.
-func (a *Engines) UsableLeader(addr string) *Engine {
-	if addr == "" || !a.trusted(addr) {
+// UsableLeader returns the engine at the address that a response names as the leader's. It returns nil if
+// the address is empty, as in the leader's own responses, or if it is not trusted or is avoided.
+func (es *Engines) UsableLeader(addr string) *Engine {
+	if addr == "" || !es.isTrusted(addr) {
 		return nil
 	}
-	if e := a.ByAddress(addr); !e.IsAvoided() {
+	if e := es.ByAddress(addr); !e.IsAvoided() {
 		return e
 	}
 	return nil
 }
 
-// trusted: the address is one of an engine, and not in clear text where those
-// that were given are not.
-func (a *Engines) trusted(addr string) bool {
+// isTrusted reports whether an address from a response may be called. It has to be an HTTP URL,
+// and must not be in clear text if a configured address uses TLS.
+func (es *Engines) isTrusted(addr string) bool {
 	u, err := url.Parse(addr)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || u.Host == "" {
 		return false
 	}
-	return u.Scheme == "https" || !slices.ContainsFunc(a.Configured, func(e *Engine) bool { return strings.HasPrefix(e.Addr, "https:") })
+	switch u.Scheme {
+	case "https":
+		return true
+	case "http":
+		return !slices.ContainsFunc(es.Configured, func(e *Engine) bool { return strings.HasPrefix(e.Addr, "https:") })
+	}
+	return false
 }
 
-// Avoid marks an engine that could not be reached, for the reason err.
+// Avoid makes calls prefer other engines for a while. err is why this one could not be reached.
 func (e *Engine) Avoid(err error) {
 	if e.IsAvoided() {
 		return
 	}
 	first := AvoidAfterSilence
-	if prompt(err) {
+	if failedAtOnce(err) {
 		first = AvoidAfterRefusal
 	}
 	d := first << min(e.TimesAvoided.Add(1)-1, 10)
-	e.until.Store(time.Now().Add(min(d, MaxAvoidTime)).UnixNano())
+	e.avoidedUntil.Store(time.Now().Add(min(d, MaxAvoidTime)).UnixNano())
 }
 
-// prompt: the engine refused, or the machine it runs on did for it.
-func prompt(err error) bool {
+// failedAtOnce reports whether an error shows that the engine or its machine has turned the call down, instead of staying silent.
+func failedAtOnce(err error) bool {
 	if connect.IsWireError(err) {
 		return true
 	}
@@ -181,9 +185,10 @@ func prompt(err error) bool {
 	return false
 }
 
-func (e *Engine) IsAvoided() bool { return time.Now().UnixNano() < e.until.Load() }
+// IsAvoided reports whether the time that Avoid has set is still running.
+func (e *Engine) IsAvoided() bool { return time.Now().UnixNano() < e.avoidedUntil.Load() }
 
-// NoteReached takes note that it can be.
+// NoteReached records that a call has reached the engine, so that the next Avoid begins with its shortest time again.
 func (e *Engine) NoteReached() {
 	if e.TimesAvoided.Load() != 0 {
 		e.TimesAvoided.Store(0)

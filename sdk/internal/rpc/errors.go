@@ -26,67 +26,72 @@ const (
 	OnceOnly
 )
 
-// TimeoutAsUnavailable gives the end of a time limit that the caller did not set, but one try or
-// the engine did, as what it is to the caller: nobody answered. A limit of the
-// caller's is known to the engine too, which may be the first to say so.
+// TimeoutAsUnavailable turns a timeout that the caller has not set into the code Unavailable, so that the call is
+// repeated. Such a timeout is that of one try, or the engine's own. The caller's deadline stays a timeout.
+// The engine knows that deadline too, and may notice its end before ctx does.
 func TimeoutAsUnavailable(ctx context.Context, err error) error {
-	_, limited := ctx.Deadline()
-	if connect.CodeOf(err) != connect.CodeDeadlineExceeded || ctx.Err() != nil || limited && connect.IsWireError(err) {
+	if connect.CodeOf(err) != connect.CodeDeadlineExceeded {
+		return err
+	}
+	_, hasDeadline := ctx.Deadline()
+	if ctx.Err() != nil || (hasDeadline && connect.IsWireError(err)) {
 		return err
 	}
 	text := "no answer in time"
-	if ce := new(connect.Error); connect.IsWireError(err) && errors.As(err, &ce) {
+	var ce *connect.Error
+	if connect.IsWireError(err) && errors.As(err, &ce) {
 		text = ce.Message()
 	}
 	return connect.NewError(connect.CodeUnavailable, errors.New(text))
 }
 
-// IsMisconfigured: the address is at fault, or the configuration of this side. Another
-// engine may answer, but to ask the same one again is in vain.
+// IsMisconfigured reports whether a call has failed through a wrong address or the client's TLS settings.
+// Another address may work, but asking the same one again is useless.
 func IsMisconfigured(err error) bool {
 	var unknown *tls.CertificateVerificationError
 	return errors.Is(err, ErrNoAPI) || errors.Is(err, http.ErrSchemeMismatch) || errors.As(err, &unknown)
 }
 
-// CanRetry says whether the call may be repeated after err.
+// CanRetry reports whether a call may be repeated after err.
 func CanRetry(err error, s Safety) bool {
 	if IsMisconfigured(err) {
 		return true // no engine has seen it
 	}
 	switch connect.CodeOf(err) {
 	case connect.CodeUnavailable:
-		return s == Repeatable || connect.IsWireError(err) && !doubtful(err) || neverSent(err)
+		refusedByEngine := connect.IsWireError(err) && !mayHaveBeenDone(err)
+		return s == Repeatable || refusedByEngine || wasNeverSent(err)
 	case connect.CodeResourceExhausted:
-		// Without a delay it is the request that is too large.
+		// An overloaded engine names a delay. Without one, the request is too large.
 		return RetryAfter(err) > 0
 	case connect.CodeUnknown, connect.CodeInternal, connect.CodeCanceled:
-		// A connection that broke in the middle, told by the transport.
-		return s == Repeatable && !connect.IsWireError(err) && broken(err)
+		// Connect uses these codes for a connection that has broken in the middle of a call.
+		return s == Repeatable && !connect.IsWireError(err) && isBrokenConnection(err)
 	}
 	return false
 }
 
-// doubtful: the engine says that it may have done it all the same.
-func doubtful(err error) bool {
+// mayHaveBeenDone reports whether the engine says that a call may have taken effect in spite of its error.
+func mayHaveBeenDone(err error) bool {
 	var ce *connect.Error
 	return errors.As(err, &ce) && ce.Meta().Get(header.Doubt) != ""
 }
 
-// WasReset: the engine's end of the connection went away. Connect calls that
-// cancelled, though nobody on this side has cancelled anything.
+// WasReset reports whether the engine's end of the connection has gone away. Connect
+// gives that the code Canceled, although nobody on this side has cancelled anything.
 func WasReset(err error) bool {
-	return connect.CodeOf(err) == connect.CodeCanceled && !connect.IsWireError(err) && !errors.Is(err, context.Canceled) && broken(err)
+	return connect.CodeOf(err) == connect.CodeCanceled && !connect.IsWireError(err) && !errors.Is(err, context.Canceled) && isBrokenConnection(err)
 }
 
-// neverSent: the connection was not even made.
-func neverSent(err error) bool {
+// wasNeverSent reports whether a call has failed before there was a connection.
+func wasNeverSent(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
 }
 
-// broken: a connection, or a stream of one, ended in the middle. HTTP/2 tells that
-// by text alone.
-func broken(err error) bool {
+// isBrokenConnection reports whether a connection, or a stream of one, has ended in the middle of a call.
+// The errors of HTTP/2 can only be recognized by their text.
+func isBrokenConnection(err error) bool {
 	var op net.Error
 	if errors.As(err, &op) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return true
@@ -95,9 +100,8 @@ func broken(err error) bool {
 	return strings.Contains(text, "stream error: stream ID") || strings.Contains(text, "http2: client connection")
 }
 
-// RetryAfter is how long an engine that is overloaded asks callers to stay away. One
-// that is unavailable may name a time as well, for those who know no other engine:
-// here the growing delay does, since another one may lead in a moment.
+// RetryAfter returns how long an overloaded engine asks its callers to wait, or 0 for other errors. An engine that is
+// unavailable may name a time too. That is ignored, because another engine may become the leader much sooner.
 func RetryAfter(err error) time.Duration {
 	var ce *connect.Error
 	if !errors.As(err, &ce) || ce.Code() != connect.CodeResourceExhausted {

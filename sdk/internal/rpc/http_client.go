@@ -19,12 +19,12 @@ import (
 	"github.com/heddle-io/heddle/internal/textcut"
 )
 
-// HTTPClient takes the calls to the engines through whatever lies between. It tells
-// apart what the engine says, what somebody on the way says, and what only this
-// side knows of, since callers branch on that. It may stand on any HTTP client.
+// HTTPClient wraps another HTTP client for calls to the engines. It sends long requests in parts where that is needed. It also
+// keeps three sorts of errors apart, because callers treat them differently: those that an engine
+// returns, those that a proxy or another server returns, and those of the connection.
 type HTTPClient struct {
-	Next connect.HTTPClient
-	ways sync.Map // of *way, by the host of the URL
+	Next  connect.HTTPClient
+	hosts sync.Map // a *hostState for each host of a URL
 }
 
 // Do implements connect.HTTPClient.
@@ -34,22 +34,21 @@ func (c *HTTPClient) Do(req *http.Request) (*http.Response, error) {
 	case err != nil && req.Context().Err() != nil:
 		return nil, err
 	case err != nil:
-		return nil, lostOnTheWay(err)
-	case fromEngine(res):
+		return nil, newTransportError(err)
+	case isFromEngine(res):
 		return res, nil
 	}
 	defer res.Body.Close()
-	return nil, fromStranger(req, res)
+	return nil, foreignResponseError(req, res)
 }
 
-// wayError is why a call got no answer, although its caller still waits. It is no
-// error of a context, whatever timeouts of the transport say they are: those would
-// pass for the caller's own.
-type wayError struct{ err error }
+// transportError is why a call got no response while its caller was still waiting. It hides from errors.Is that
+// timeouts of the transport count as context errors. Otherwise they would look like the end of the caller's context.
+type transportError struct{ err error }
 
-// lostOnTheWay makes a wayError. The URL that package http puts into its errors is
-// that of the call; callers are told the engine's address.
-func lostOnTheWay(err error) error {
+// newTransportError wraps the error of an HTTP client. It drops the URL of the method that package
+// http adds, because Engine.WithAddress names the engine instead.
+func newTransportError(err error) error {
 	var coded *connect.Error
 	if errors.As(err, &coded) {
 		return err
@@ -58,11 +57,11 @@ func lostOnTheWay(err error) error {
 	if errors.As(err, &u) {
 		err = u.Err
 	}
-	return &wayError{err}
+	return &transportError{err}
 }
 
-// Error adds what to do about the most frequent ones.
-func (e *wayError) Error() string {
+// Error returns the text of the error, with advice for the most frequent ones.
+func (e *transportError) Error() string {
 	switch {
 	case errors.Is(e.err, syscall.ECONNREFUSED):
 		return e.err.Error() + "; check that the engine is running"
@@ -73,7 +72,7 @@ func (e *wayError) Error() string {
 }
 
 // Is implements the interface of errors.Is.
-func (e *wayError) Is(target error) bool {
+func (e *transportError) Is(target error) bool {
 	switch target {
 	case context.Canceled, context.DeadlineExceeded, os.ErrDeadlineExceeded:
 		return false
@@ -82,18 +81,18 @@ func (e *wayError) Is(target error) bool {
 }
 
 // As implements the interface of errors.As.
-func (e *wayError) As(target any) bool { return errors.As(e.err, target) }
+func (e *transportError) As(target any) bool { return errors.As(e.err, target) }
 
-// ErrNoAPI: whatever answers at an address, it is no engine.
+// ErrNoAPI means that a server responds at an address, but it is not an engine.
 var ErrNoAPI = errors.New("no Heddle API at this address; check the path")
 
-// fromEngine reports whether an answer is one of Heddle's API.
-func fromEngine(res *http.Response) bool {
-	kind := res.Header.Get("Content-Type")
+// isFromEngine reports whether a response comes from Heddle's API. It leaves the body readable.
+func isFromEngine(res *http.Response) bool {
+	contentType := res.Header.Get("Content-Type")
 	if res.StatusCode == http.StatusOK {
-		return strings.HasPrefix(kind, "application/proto") || strings.HasPrefix(kind, "application/connect+")
+		return strings.HasPrefix(contentType, "application/proto") || strings.HasPrefix(contentType, "application/connect+")
 	}
-	if !strings.HasPrefix(kind, "application/json") {
+	if !strings.HasPrefix(contentType, "application/json") {
 		return false
 	}
 	// Other APIs refuse calls in JSON as well. Only ours names a code.
@@ -108,33 +107,32 @@ func fromEngine(res *http.Response) bool {
 	return err == nil && json.Unmarshal(head, &refusal) == nil && refusal.Code != 0
 }
 
-// fromStranger is the error of a call that somebody else than an engine answered:
-// a proxy on the way, or another server.
-func fromStranger(req *http.Request, res *http.Response) error {
-	said := res.Status
+// foreignResponseError returns the error of a call to which a proxy or another server has responded instead of an engine.
+func foreignResponseError(req *http.Request, res *http.Response) error {
+	status := res.Status
 	if text := firstLine(res); text != "" {
-		said += ": " + text
+		status += ": " + text
 	}
 	switch res.StatusCode {
 	case http.StatusRequestEntityTooLarge:
-		// As an answer: no other engine will take it either.
+		// A wire error counts as the engine's own, so the request is not repeated at other engines.
 		return connect.NewWireError(connect.CodeResourceExhausted, fmt.Errorf(
-			"a proxy before %s refuses requests of this size (%s); raise its limit (nginx: client_max_body_size)", req.URL.Host, said))
+			"a proxy before %s refuses requests of this size (%s); raise its limit (nginx: client_max_body_size)", req.URL.Host, status))
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests, http.StatusRequestTimeout:
-		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("a proxy before the engine answered %s", said))
+		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("a proxy before the engine answered %s", status))
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired:
-		return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("a proxy before the engine answered %s", said))
+		return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("a proxy before the engine answered %s", status))
 	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
-		to := strings.TrimSuffix(res.Header.Get("Location"), procedure(req.URL.Path))
+		to := strings.TrimSuffix(res.Header.Get("Location"), procedureOf(req.URL.Path))
 		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("%w; the server redirects to %s", ErrNoAPI, to))
 	}
 	if res.StatusCode == http.StatusBadRequest && req.URL.Scheme == "http" {
-		said += "; does it need https?"
+		status += "; does it need https?"
 	}
-	return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("%w (the server answered %s)", ErrNoAPI, said))
+	return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("%w (the server answered %s)", ErrNoAPI, status))
 }
 
-// firstLine is what a server says in plain words, such as that it speaks TLS.
+// firstLine returns the first line of a response in plain text, in which a server may say that it expects TLS, for example.
 func firstLine(res *http.Response) string {
 	if !strings.HasPrefix(res.Header.Get("Content-Type"), "text/plain") {
 		return ""
@@ -147,8 +145,8 @@ func firstLine(res *http.Response) string {
 	return textcut.ForPostgres(line)
 }
 
-// procedure is the end of a path that names what is called: "/service/method".
-func procedure(path string) string {
+// procedureOf returns the end of a URL's path that names what is called: "/service/method".
+func procedureOf(path string) string {
 	if i := strings.LastIndexByte(path, '/'); i > 0 {
 		if j := strings.LastIndexByte(path[:i], '/'); j >= 0 {
 			return path[j:]

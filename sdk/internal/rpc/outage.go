@@ -9,71 +9,74 @@ import (
 	"connectrpc.com/connect"
 )
 
-// OutageLog is a time without an engine. It is logged when every engine has been
-// asked in vain, and when it ends, however many calls fail in between: that a
-// call finds another engine at once is no news.
+// OutageLog logs the times in which no engine can be reached. An outage begins when each engine has been asked in vain;
+// a call that finds another engine at once is not worth a line. However many calls fail, it logs only a few errors and the end.
 type OutageLog struct {
-	Log  *slog.Logger
-	lies atomic.Bool // one is under way
+	Log     *slog.Logger
+	ongoing atomic.Bool
 
-	mu    sync.Mutex
-	since time.Time
-	told  map[string]bool // what has been logged of this one
-	idle  time.Time       // when an engine last refused a poll; zero: one was answered since
+	mu     sync.Mutex
+	since  time.Time       // when the outage began
+	logged map[string]bool // the errors that were logged in this outage
+	// pollRefusedAt is when an engine last refused a poll. It is zero if a poll has succeeded since.
+	pollRefusedAt time.Time
 }
 
-// idleFor is how long after a refused poll the answers to other calls prove
-// nothing: engines without a leader answer heartbeats. The next poll follows
-// within five seconds, and is refused after two or three.
-const idleFor = 9 * time.Second
+// distrustAfterRefusedPoll is how long after a refused poll other responses do not end an outage, because
+// engines without a leader still respond to heartbeats. If there is still no leader, the next poll is
+// sent within five seconds and refused after two or three more.
+const distrustAfterRefusedPoll = 9 * time.Second
 
-// NotePoll takes note of the end of a poll.
+// NotePoll records how a poll has ended.
 func (o *OutageLog) NotePoll(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
 	case err == nil:
-		o.idle = time.Time{}
+		o.pollRefusedAt = time.Time{}
 	case connect.IsWireError(err):
-		o.idle = time.Now()
+		o.pollRefusedAt = time.Now()
 	}
 }
 
-// toldMost bounds the lines about one outage: errors may name a port that is
-// different each time.
-const toldMost = 5
+// maxLinesPerOutage bounds the lines about one outage. Errors may name a port that is different each time, so each would seem new.
+const maxLinesPerOutage = 5
 
-// NoteFailure takes note of a call that failed and will be repeated after a pause.
+// NoteFailure records a call that has failed and will be repeated after a pause. Without a pause, other engines have yet to be asked.
 func (o *OutageLog) NoteFailure(e *Engine, err error, pause time.Duration) {
 	if pause <= 0 {
 		return
 	}
 	o.mu.Lock()
-	if !o.lies.Load() {
-		o.since, o.told = time.Now(), make(map[string]bool)
-		o.lies.Store(true)
+	if !o.ongoing.Load() {
+		o.since = time.Now()
+		o.logged = make(map[string]bool)
+		o.ongoing.Store(true)
 	}
 	line := e.Addr + ": " + err.Error()
-	news := !o.told[line] && len(o.told) < toldMost
-	if news {
-		o.told[line] = true
+	isNew := !o.logged[line] && len(o.logged) < maxLinesPerOutage
+	if isNew {
+		o.logged[line] = true
 	}
 	o.mu.Unlock()
-	if news {
+	if isNew {
 		o.Log.Warn("engine unavailable, trying again", "engine", e.Addr, "error", err)
 	}
 }
 
-// NoteResponse takes note of a call that an engine answered.
+// NoteResponse records that an engine has responded, which ends an outage.
 func (o *OutageLog) NoteResponse(e *Engine) {
-	if !o.lies.Load() {
+	if !o.ongoing.Load() {
 		return
 	}
 	o.mu.Lock()
-	over := time.Since(o.idle) >= idleFor && o.lies.Swap(false)
+	over := false
+	if time.Since(o.pollRefusedAt) >= distrustAfterRefusedPoll {
+		over = o.ongoing.Swap(false)
+	}
 	lasted := time.Since(o.since)
-	if !o.idle.IsZero() {
-		lasted = max(o.idle.Sub(o.since), 0)
+	if !o.pollRefusedAt.IsZero() {
+		lasted = max(o.pollRefusedAt.Sub(o.since), 0)
 	}
 	o.mu.Unlock()
 	if over {

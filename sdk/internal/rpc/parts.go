@@ -16,72 +16,73 @@ import (
 	"github.com/heddle-io/heddle/internal/header"
 )
 
-// PartBytes is the most that one request carries where something on the way may
-// refuse more: half of what nginx lets through by default.
+// PartBytes is the largest body of a request to a host that may be behind a proxy.
+// It is half of what nginx lets through by default.
 const PartBytes = 512 << 10
 
-// way is what is known of the way to one host.
-type way struct {
-	known  atomic.Bool // an answer has come
-	http1  atomic.Bool // it came by HTTP/1.1: there may be a proxy, with its limits
-	narrow atomic.Bool // a long request was refused
-	old    atomic.Bool // the engine takes no parts
+// hostState is what responses have shown about one host and the proxies before it.
+type hostState struct {
+	hasResponded       atomic.Bool
+	usesHTTP1          atomic.Bool // the last response came by HTTP/1.1, which suggests a proxy with a limit on bodies
+	refusedLongRequest atomic.Bool
+	refusesParts       atomic.Bool // the engine is of a release that does not know parts
 }
 
-// send sends a request, in parts if it is long and the way may be too narrow for
-// it. The engine puts them together: to it and to the caller it is one call.
+// send sends a request. A long one goes in parts if a proxy may refuse it. The engine
+// puts the parts together, so to its handlers and to the caller it is one call.
 func (c *HTTPClient) send(req *http.Request) (*http.Response, error) {
-	found, _ := c.ways.LoadOrStore(req.URL.Host, new(way))
-	w := found.(*way)
+	found, _ := c.hosts.LoadOrStore(req.URL.Host, new(hostState))
+	host := found.(*hostState)
 	if req.ContentLength >= 0 && req.ContentLength <= PartBytes {
-		return w.heard(c.Next.Do(req))
+		return host.passResponse(c.Next.Do(req))
 	}
-	if !w.known.Load() {
-		if err := c.knock(req, w); err != nil {
+	if !host.hasResponded.Load() {
+		if err := c.probeHost(req, host); err != nil {
 			req.Body.Close()
 			return nil, err
 		}
 	}
-	if (w.http1.Load() || w.narrow.Load()) && !w.old.Load() {
-		return c.inParts(req, w)
+	mayRefuseLong := host.usesHTTP1.Load() || host.refusedLongRequest.Load()
+	if mayRefuseLong && !host.refusesParts.Load() {
+		return c.sendInParts(req, host)
 	}
-	res, err := w.heard(c.Next.Do(req))
-	if err != nil || res.StatusCode != http.StatusRequestEntityTooLarge || w.old.Load() {
+	res, err := host.passResponse(c.Next.Do(req))
+	if err != nil || res.StatusCode != http.StatusRequestEntityTooLarge || host.refusesParts.Load() {
 		return res, err
 	}
-	w.narrow.Store(true)
+	host.refusedLongRequest.Store(true)
 	res.Body.Close()
 	if req.GetBody == nil {
-		return nil, ErrResendInParts // its sender makes the stream anew
+		return nil, ErrResendInParts // the body of a stream cannot be read twice
 	}
 	req.Body, err = req.GetBody()
 	if err != nil {
 		return nil, err
 	}
-	return c.inParts(req, w)
+	return c.sendInParts(req, host)
 }
 
-// ErrResendInParts: a long request did not get through, and will in parts.
+// ErrResendInParts means that a proxy has refused a stream as too long. The caller has to send it again, and it then goes in parts.
 var ErrResendInParts = errors.New("a proxy before the engine refused the request as too large; sending it in parts")
 
-// took takes note of how an answer came.
-func (w *way) took(res *http.Response) {
-	w.http1.Store(res.ProtoMajor < 2)
-	w.known.Store(true)
+// noteResponse records by which version of HTTP a response has come.
+func (h *hostState) noteResponse(res *http.Response) {
+	h.usesHTTP1.Store(res.ProtoMajor < 2)
+	h.hasResponded.Store(true)
 }
 
-// heard passes on an answer, and takes note of how it came.
-func (w *way) heard(res *http.Response, err error) (*http.Response, error) {
+// passResponse returns its arguments, and calls noteResponse if there is a response.
+func (h *hostState) passResponse(res *http.Response, err error) (*http.Response, error) {
 	if err == nil {
-		w.took(res)
+		h.noteResponse(res)
 	}
 	return res, err
 }
 
-// knock makes a small request where none has been made yet.
-func (c *HTTPClient) knock(req *http.Request, w *way) error {
+// probeHost sends a small request to a host that has not responded yet, to learn its version of HTTP.
+func (c *HTTPClient) probeHost(req *http.Request, host *hostState) error {
 	u := *req.URL
-	u.Path = strings.TrimSuffix(u.Path, procedure(u.Path)) + "/healthz"
+	u.Path = strings.TrimSuffix(u.Path, procedureOf(u.Path)) + "/healthz"
 	small, err := http.NewRequestWithContext(req.Context(), http.MethodGet, u.String(), http.NoBody)
 	if err != nil {
 		return err
@@ -90,24 +91,25 @@ func (c *HTTPClient) knock(req *http.Request, w *way) error {
 	if err != nil {
 		return err
 	}
-	w.took(res)
+	host.noteResponse(res)
 	return res.Body.Close()
 }
 
-type nodesKey struct{}
+type nodeCountKey struct{}
 
-// WithNodeCount returns the context for a stream whose sender counts how many nodes it has at least.
-// The engine looks into parts only when it has all of them, so each one tells it that number.
+// WithNodeCount returns the context for a streamed submission, whose sender counts in nodes how many nodes it has at least.
+// The engine decodes the parts only when it has all of them, so each part tells it that number in a header.
 func WithNodeCount(ctx context.Context, nodes *atomic.Int64) context.Context {
-	return context.WithValue(ctx, nodesKey{}, nodes)
+	return context.WithValue(ctx, nodeCountKey{}, nodes)
 }
 
-// inParts sends a request in parts. Each one is acknowledged before the next is
-// sent, so that balancers may lead them to any engine of the cluster.
-func (c *HTTPClient) inParts(req *http.Request, w *way) (*http.Response, error) {
+// sendInParts sends a request in parts. It waits for the response to each part before it sends
+// the next, so a load balancer may give them to different engines of the cluster.
+func (c *HTTPClient) sendInParts(req *http.Request, host *hostState) (*http.Response, error) {
 	defer req.Body.Close()
-	// Whoever writes the body ceases to when the call is cancelled.
-	defer context.AfterFunc(req.Context(), func() { req.Body.Close() })()
+	// Closing the body stops the read below, and the writer of the body, when the call is cancelled.
+	stop := context.AfterFunc(req.Context(), func() { req.Body.Close() })
+	defer stop()
 	id := uuid.NewString()
 	buf := make([]byte, PartBytes)
 	for n := 0; ; n++ {
@@ -119,38 +121,38 @@ func (c *HTTPClient) inParts(req *http.Request, w *way) (*http.Response, error) 
 		case err != nil && !last:
 			return nil, err
 		case last && n == 0:
-			return w.heard(c.Next.Do(withBody(req, buf[:size])))
+			return host.passResponse(c.Next.Do(withBody(req, buf[:size])))
 		}
 		part := withBody(req, buf[:size])
 		part.Header.Set("Content-Type", header.PartType)
 		part.Header.Set(header.PartOf, req.Header.Get("Content-Type"))
 		part.Header.Set(header.Part, fmt.Sprintf("%s/%d", id, n))
-		if nodes, ok := req.Context().Value(nodesKey{}).(*atomic.Int64); ok {
+		if nodes, ok := req.Context().Value(nodeCountKey{}).(*atomic.Int64); ok {
 			part.Header.Set(header.Nodes, strconv.FormatInt(nodes.Load(), 10))
 		}
 		if last {
 			part.Header.Set(header.PartLast, "1")
 		}
-		res, err := w.heard(c.Next.Do(part))
+		res, err := host.passResponse(c.Next.Do(part))
 		switch {
 		case err != nil || last:
 			return res, err
 		case res.StatusCode == http.StatusUnsupportedMediaType && n == 0:
-			// An engine of an earlier version: it gets the whole, or nothing.
-			w.old.Store(true)
+			// The engine is of a release that does not know parts, so the request has to go in one piece.
+			host.refusesParts.Store(true)
 			res.Body.Close()
 			whole := req.Clone(req.Context())
 			whole.GetBody = nil
 			whole.Body = io.NopCloser(io.MultiReader(bytes.NewReader(buf), req.Body))
 			return c.Next.Do(whole)
 		case res.StatusCode != http.StatusNoContent || res.Header.Get(header.Part) == "":
-			return res, nil // a refusal of the call
+			return res, nil // the call was refused before its last part
 		}
 		res.Body.Close()
 	}
 }
 
-// withBody gives a copy of a request with another body.
+// withBody returns a copy of a request with another body.
 func withBody(req *http.Request, body []byte) *http.Request {
 	r := req.Clone(req.Context())
 	r.ContentLength = int64(len(body))

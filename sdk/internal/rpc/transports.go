@@ -13,72 +13,76 @@ import (
 )
 
 const (
-	// DialTimeout bounds how long a connection may take to be made, and to show
-	// which HTTP it speaks: there are other engines.
+	// DialTimeout bounds how long it may take to make a connection, and to find out which version
+	// of HTTP the server speaks. It is short because another engine can be tried.
 	DialTimeout = 2 * time.Second
-	// silence is how long a server that speaks HTTP/1.1 may take over its answer.
-	// HTTP/2 has pings to find out whether it is still there.
-	silence = time.Minute
-	// A connection that has been quiet for so long gets a ping. If the leader of several engines
-	// hangs, another one leads 1.4 seconds later. A single address may be that of a proxy, and
+	// http1Timeout is how long a server that speaks HTTP/1.1 may take to begin its response.
+	// HTTP/2 needs no such limit, because pings show whether the server is still there.
+	http1Timeout = time.Minute
+	// A connection gets a ping when it has been quiet for this long. With several addresses the time is short: if the leader
+	// hangs, another engine leads 1.4 seconds later. A single address may be that of a proxy, and
 	// some of those allow only 60 pings a minute.
-	pingSeveral = 400 * time.Millisecond
-	pingOne     = time.Second
-	// idleConns is how many connections of HTTP/1.1 stay open between calls. A
-	// worker has a few calls under way at any time, each on its own.
-	idleConns = 64
+	pingAfterWithSeveral = 400 * time.Millisecond
+	pingAfterWithOne     = time.Second
+	// maxIdleConns is how many connections of HTTP/1.1 stay open between calls. A
+	// worker has several calls under way at any time, each on a connection of its own.
+	maxIdleConns = 64
 )
 
-// Transports is the client's own transport. It speaks HTTP/2 wherever that is spoken,
-// else HTTP/1.1, as many proxies and plain servers do. TLS agrees on one of them by
-// itself. In clear text nobody says which one it speaks: the first connection to an
-// address finds out, before the first call.
+// Transports is the http.RoundTripper of a client that was not given one. It uses HTTP/2 where the server
+// speaks that, and otherwise HTTP/1.1, as many proxies do. TLS negotiates the version. In clear
+// text nothing does, so Transports probes each address before the first call to it.
 type Transports struct {
-	secure *http.Transport // both, over TLS
-	clear2 *http.Transport // HTTP/2 in clear text
-	clear1 *http.Transport // HTTP/1.1 in clear text
-	slow   *http.Transport // HTTP/1.1 with generous time limits
+	secure     *http.Transport // both versions, over TLS
+	plainHTTP2 *http.Transport
+	plainHTTP1 *http.Transport
+	slow       *http.Transport // HTTP/1.1 with long time limits, for WithLongTimeouts
 
-	mu    sync.Mutex
-	heard map[string]*greeting // by host and port
+	mu     sync.Mutex
+	probes map[string]*protocolProbe // by host and port
 }
 
-// greeting is what a server in clear text has shown, or is about to show.
-type greeting struct {
+// protocolProbe finds out which version of HTTP a server speaks in clear text. The other fields are valid once done is closed.
+type protocolProbe struct {
 	done  chan struct{}
 	http2 bool
 	err   error
 }
 
-// dialer makes connections. The system finds out within half a minute when nobody
-// is at the other end any more, also where HTTP/1.1 only waits.
+// dialer makes the connections. With its keep-alives, the system notices within half a minute that the
+// other end is gone, also while a call over HTTP/1.1 is only waiting.
 var dialer = net.Dialer{
 	Timeout:         DialTimeout,
 	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3},
 }
 
-// NewTransports returns the transport of a client that was given so many addresses.
+// NewTransports returns the transports of a client. addrs is the number of its configured addresses.
 func NewTransports(conf *tls.Config, addrs int) *Transports {
-	var both, clear1 http.Protocols
-	both.SetHTTP1(true)
-	both.SetHTTP2(true)
-	clear1.SetHTTP1(true)
-	n := &Transports{
-		secure: NewHTTP2Transport(conf, addrs), clear2: NewHTTP2Transport(conf, addrs), clear1: NewHTTP2Transport(conf, addrs),
-		heard: make(map[string]*greeting),
+	var bothVersions, onlyHTTP1 http.Protocols
+	bothVersions.SetHTTP1(true)
+	bothVersions.SetHTTP2(true)
+	onlyHTTP1.SetHTTP1(true)
+	t := &Transports{
+		secure:     NewHTTP2Transport(conf, addrs),
+		plainHTTP2: NewHTTP2Transport(conf, addrs),
+		plainHTTP1: NewHTTP2Transport(conf, addrs),
+		slow:       NewHTTP2Transport(conf.Clone(), addrs),
+		probes:     make(map[string]*protocolProbe),
 	}
-	n.secure.Protocols, n.clear1.Protocols = &both, &clear1
-	n.clear1.ResponseHeaderTimeout = silence
-	n.slow = NewHTTP2Transport(conf.Clone(), addrs)
-	n.slow.Protocols, n.slow.DialContext, n.slow.TLSHandshakeTimeout = &clear1, (&net.Dialer{Timeout: silence}).DialContext, silence
-	return n
+	t.secure.Protocols = &bothVersions
+	t.plainHTTP1.Protocols = &onlyHTTP1
+	t.plainHTTP1.ResponseHeaderTimeout = http1Timeout
+	t.slow.Protocols = &onlyHTTP1
+	t.slow.DialContext = (&net.Dialer{Timeout: http1Timeout}).DialContext
+	t.slow.TLSHandshakeTimeout = http1Timeout
+	return t
 }
 
-// NewHTTP2Transport speaks HTTP/2 only: over TLS for https, in clear text for http.
+// NewHTTP2Transport returns a transport that speaks only HTTP/2: over TLS for https, and in clear text for http.
 func NewHTTP2Transport(conf *tls.Config, addrs int) *http.Transport {
-	quiet := pingOne
+	quiet := pingAfterWithOne
 	if addrs > 1 {
-		quiet = pingSeveral
+		quiet = pingAfterWithSeveral
 	}
 	var protocols http.Protocols
 	protocols.SetHTTP2(true)
@@ -90,92 +94,92 @@ func NewHTTP2Transport(conf *tls.Config, addrs int) *http.Transport {
 		TLSClientConfig:       conf,
 		TLSHandshakeTimeout:   5 * time.Second,
 		IdleConnTimeout:       90 * time.Second,
-		MaxIdleConnsPerHost:   idleConns,
+		MaxIdleConnsPerHost:   maxIdleConns,
 		DisableCompression:    true,
 		ExpectContinueTimeout: time.Second,
-		// A connection that carries nothing while calls wait is probed: an engine
-		// that went away without a word, or hangs, is noticed a second later.
+		// A quiet connection gets a ping, so an engine that hangs or has vanished is noticed a second later.
 		HTTP2: &http.HTTP2Config{SendPingTimeout: quiet, PingTimeout: time.Second},
 	}
 }
 
-type patientKey struct{}
+type longTimeoutsKey struct{}
 
-// WithLongTimeouts returns a context for the calls of a process that is short of CPU time. It notices
-// new connections and the answers to pings so late that it would take every engine for dead.
+// WithLongTimeouts returns a context for the calls of a process that is short of CPU time. Such a process notices new
+// connections and the responses to pings so late that, with the usual limits, it would take every engine for dead.
 func WithLongTimeouts(ctx context.Context) context.Context {
-	return context.WithValue(ctx, patientKey{}, true)
+	return context.WithValue(ctx, longTimeoutsKey{}, true)
 }
 
 // RoundTrip implements http.RoundTripper.
-func (n *Transports) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.Context().Value(patientKey{}) != nil {
-		return n.slow.RoundTrip(req)
+func (t *Transports) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.Context().Value(longTimeoutsKey{}) != nil {
+		return t.slow.RoundTrip(req)
 	}
 	if req.URL.Scheme != "http" {
-		return n.secure.RoundTrip(req)
+		return t.secure.RoundTrip(req)
 	}
-	if proxy, err := n.clear1.Proxy(req); err != nil || proxy != nil {
-		return n.clear1.RoundTrip(req) // what proxies pass on in clear text is HTTP/1.1
+	if proxy, err := t.plainHTTP1.Proxy(req); err != nil || proxy != nil {
+		return t.plainHTTP1.RoundTrip(req) // in clear text, proxies only pass on HTTP/1.1
 	}
 	addr := net.JoinHostPort(req.URL.Hostname(), req.URL.Port())
 	if req.URL.Port() == "" {
 		addr = net.JoinHostPort(req.URL.Hostname(), "80")
 	}
-	g := n.greet(addr)
+	probe := t.probeProtocol(addr)
 	select {
-	case <-g.done:
+	case <-probe.done:
 	case <-req.Context().Done():
-		g = &greeting{err: context.Cause(req.Context())}
+		probe = &protocolProbe{err: context.Cause(req.Context())}
 	}
-	if g.err != nil {
+	if probe.err != nil {
 		if req.Body != nil {
 			req.Body.Close()
 		}
-		return nil, g.err
+		return nil, probe.err
 	}
-	transport := n.clear1
-	if g.http2 {
-		transport = n.clear2
+	transport := t.plainHTTP1
+	if probe.http2 {
+		transport = t.plainHTTP2
 	}
 	res, err := transport.RoundTrip(req)
 	if err != nil && req.Context().Err() == nil {
-		n.forget(addr, g) // something else may answer there next time
+		t.forgetProbe(addr, probe) // another server may be at that address next time
 	}
 	return res, err
 }
 
-// greet gives what is known of an address. Who asks while somebody finds out shares
-// the answer: a machine that is gone costs all of them the same two seconds.
-func (n *Transports) greet(addr string) *greeting {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	g := n.heard[addr]
-	if g == nil {
-		g = &greeting{done: make(chan struct{})}
-		n.heard[addr] = g
+// probeProtocol returns the probe of an address, and starts one if there is none. Concurrent callers share
+// it, so a machine that is gone costs all of them the same two seconds.
+func (t *Transports) probeProtocol(addr string) *protocolProbe {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	probe := t.probes[addr]
+	if probe == nil {
+		probe = &protocolProbe{done: make(chan struct{})}
+		t.probes[addr] = probe
 		go func() {
-			g.http2, g.err = speaksHTTP2(n.clear2.DialContext, addr)
-			if g.err != nil {
-				n.forget(addr, g)
+			probe.http2, probe.err = speaksHTTP2(t.plainHTTP2.DialContext, addr)
+			if probe.err != nil {
+				t.forgetProbe(addr, probe)
 			}
-			close(g.done)
+			close(probe.done)
 		}()
 	}
-	return g
+	return probe
 }
 
-func (n *Transports) forget(addr string, g *greeting) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.heard[addr] == g {
-		delete(n.heard, addr)
+func (t *Transports) forgetProbe(addr string, probe *protocolProbe) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.probes[addr] == probe {
+		delete(t.probes, addr)
 	}
 }
 
-func (n *Transports) CloseIdle() {
-	for _, t := range []*http.Transport{n.secure, n.clear2, n.clear1, n.slow} {
-		t.CloseIdleConnections()
+// CloseIdle closes the connections that no call is using.
+func (t *Transports) CloseIdle() {
+	for _, transport := range []*http.Transport{t.secure, t.plainHTTP2, t.plainHTTP1, t.slow} {
+		transport.CloseIdleConnections()
 	}
 }
 
@@ -187,8 +191,8 @@ const (
 	settingsFrame = 4
 )
 
-// speaksHTTP2 finds out what the server at an address speaks in clear text. An
-// error says that nobody answers there.
+// speaksHTTP2 reports whether the server at an address speaks HTTP/2 in clear text. An
+// error means that no server responds there.
 func speaksHTTP2(dial func(ctx context.Context, network, addr string) (net.Conn, error), addr string) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), DialTimeout)
 	defer cancel()
@@ -204,10 +208,10 @@ func speaksHTTP2(dial func(ctx context.Context, network, addr string) (net.Conn,
 		_, err = io.ReadFull(conn, head[:])
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return false, &net.OpError{Op: "dial", Net: "tcp", Addr: conn.RemoteAddr(), Err: errMute}
+		return false, &net.OpError{Op: "dial", Net: "tcp", Addr: conn.RemoteAddr(), Err: errSilentServer}
 	}
 	return err == nil && head[3] == settingsFrame, nil // some servers of HTTP/1.1 just hang up
 }
 
-// errMute: a server takes connections and does not say a word on them.
-var errMute = errors.New("the server accepts connections but does not answer")
+// errSilentServer is the error of a probe that has got a connection but no response.
+var errSilentServer = errors.New("the server accepts connections but does not answer")
