@@ -13,20 +13,22 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// errRowsKeepChanging ends a flush whose rows are never as they were found a moment ago.
+// errRowsKeepChanging ends a flush whose rows change again and again between its transactions. It is transient.
 var errRowsKeepChanging = errors.New("rows keep changing")
 
-// Transient reports whether an error of a transaction says nothing about its
-// content: the database is away, busy, full, or ended the transaction. What is
-// not transient is the fault of something that was written or of a row that
-// was met, damaged ones among them, and comes again with it.
+// Transient reports whether a transaction that has failed may succeed if it is repeated as it is. That is so if Postgres
+// is unreachable, busy or full, if it has ended the transaction, or if the transaction has lost a race. Other errors are
+// caused by what was written or by a row that was read, such as a damaged one, and will come again.
 func Transient(err error) bool {
-	return pg.Transient(err) || errors.Is(err, errRowsKeepChanging) || errors.Is(err, model.ErrOutdated) || errors.Is(err, model.ErrKeyBusy) ||
+	return pg.Transient(err) ||
+		errors.Is(err, errRowsKeepChanging) ||
+		errors.Is(err, model.ErrOutdated) ||
+		errors.Is(err, model.ErrKeyBusy) ||
 		errors.Is(err, model.ErrFlowLocked)
 }
 
-// Away reports whether an error at start may pass without anyone's doing: the
-// server is down or starting. Refusals (password, no such database) do not.
+// Away reports whether an error during the start of an engine is worth waiting for, as when Postgres is down or still
+// starting. A wrong password or a missing database is not.
 func Away(err error) bool {
 	if state := pg.Code(err); state != "" {
 		return sqlstate.Of(state).Passes()
@@ -41,10 +43,10 @@ func Lasting(err error) bool {
 	return state != "" && !errors.Is(err, takeover.ErrFenced) && !sqlstate.Of(state).Passes()
 }
 
-// Advised adds what to do about an error of Postgres.
+// Advised returns an error of Postgres with advice on what to do, if there is any for its code.
 func Advised(err error) error {
-	if cure := sqlstate.Of(pg.Code(err)).Cure; cure != "" {
-		return fmt.Errorf("%w; %s", err, cure)
+	if advice := sqlstate.Of(pg.Code(err)).Cure; advice != "" {
+		return fmt.Errorf("%w; %s", err, advice)
 	}
 	return err
 }
@@ -65,12 +67,12 @@ func ofData(code string) bool {
 	return false
 }
 
-// isCallersFault tells errors that are the caller's fault from the database's.
+// isCallersFault reports whether an error says that a request is invalid, is refused, or names something that does not exist.
 func isCallersFault(err error) bool {
 	return errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrRefused) || errors.Is(err, model.ErrNotFound)
 }
 
-// toModelError gives what the rules refuse the words of the model.
+// toModelError converts an error of package dag into the error of package model that the API knows how to answer.
 func toModelError(id uid.Workflow, err error) error {
 	var cycle *dag.CycleError
 	switch {
@@ -82,7 +84,7 @@ func toModelError(id uid.Workflow, err error) error {
 	return fmt.Errorf("workflow %s: %w", id, err)
 }
 
-// wrapIfFenced makes the fence's error one to branch on.
+// wrapIfFenced adds takeover.ErrFenced to the error that the fence raises. It returns any other error, and nil, as they are.
 func wrapIfFenced(err error) error {
 	if pg.Code(err) == takeover.CodeFenced {
 		return fmt.Errorf("%w: %w", takeover.ErrFenced, err)

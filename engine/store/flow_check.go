@@ -10,76 +10,92 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// The store checks what a round writes against what its flow has stored, because any program may be a worker.
+// Any program may be a worker, so the store checks the calls of a round against those that its flow has stored.
 
-// queueHistories queues the read of the stored calls that the rounds would replace, or whose names they would repeat.
-func (f *flush) queueHistories(tx *pipelinedTx, p *roundsPlan) {
-	var q db.CallsInTheWayParams
-	for k := range p.items {
-		item := &f.items[p.items[k].index]
+// conflictingCalls are the stored calls of a flow that have the same place or the same name as a call of its round.
+type conflictingCalls struct {
+	history flow.History
+	// replacedBytes is the size of those that the round overwrites.
+	replacedBytes int
+	// decodeErr is set if one of those is damaged.
+	decodeErr error
+}
+
+// queueConflictReads queues the read that fills flowItem.conflicts.
+func (f *flush) queueConflictReads(tx *pipelinedTx, plan *roundsPlan) {
+	var p db.CallsInTheWayParams
+	for k := range plan.items {
+		item := &f.items[plan.items[k].index]
 		if item.Round == nil || len(item.Round.Calls) == 0 {
 			continue
 		}
-		p.items[k].history = flow.History{AtPlace: map[int32]*heddlev1.Call{}, PlaceOf: map[string]int32{}}
-		for _, c := range item.Round.Calls {
-			q.Ords, q.Ids, q.Nodes = append(q.Ords, int32(k)), append(q.Ids, item.Job.Workflow), append(q.Nodes, item.Job.Node)
-			q.Places, q.Names = append(q.Places, c.Place), append(q.Names, c.UniqueName())
+		plan.items[k].conflicts.history = flow.History{AtPlace: map[int32]*heddlev1.Call{}, PlaceOf: map[string]int32{}}
+		for _, call := range item.Round.Calls {
+			p.Ords = append(p.Ords, int32(k))
+			p.Ids = append(p.Ids, item.Job.Workflow)
+			p.Nodes = append(p.Nodes, item.Job.Node)
+			p.Places = append(p.Places, call.Place)
+			p.Names = append(p.Names, call.UniqueName())
 		}
 	}
-	if len(q.Ords) > 0 {
-		queueQuery(tx, db.CallsInTheWayQuery, q.Ords, q.Ids, q.Nodes, q.Places, q.Names).forEach(func(row db.CallsInTheWayView) { p.items[row.Ord()].readHistory(row) })
+	if len(p.Ords) > 0 {
+		queueQuery(tx, db.CallsInTheWayQuery, p.Ords, p.Ids, p.Nodes, p.Places, p.Names).forEach(func(row db.CallsInTheWayView) {
+			plan.items[row.Ord()].conflicts.add(row)
+		})
 	}
 }
 
-// readHistory takes a row of CallsInTheWay.
-func (r *flowItem) readHistory(row db.CallsInTheWayView) {
-	place, name, child, body, placeOfName := row.Place(), row.Name(), row.Child(), row.BodyNoCopy(), row.PlaceOfName()
-	r.history.Count = row.Calls()
-	if placeOfName >= 0 {
-		r.history.PlaceOf[name] = placeOfName
+// add notes what is stored at the place of one call of the round, and which place has that call's name.
+func (c *conflictingCalls) add(row db.CallsInTheWayView) {
+	c.history.Count = row.Calls()
+	if nameIsTaken := row.PlaceOfName() >= 0; nameIsTaken {
+		c.history.PlaceOf[row.Name()] = row.PlaceOfName()
 	}
-	if body == nil {
+	if row.BodyIsNull() { // the place is free
 		return
 	}
-	stored, err := tables.DecodeCall(body, nil)
-	stored.Node = child
-	r.history.AtPlace[place] = stored
-	r.replacedBytes += len(body)
-	r.damaged = cmp.Or(r.damaged, err)
+	body := row.BodyNoCopy()
+	call, err := tables.DecodeCall(body, nil)
+	call.Node = row.Child()
+	c.history.AtPlace[row.Place()] = call
+	c.replacedBytes += len(body)
+	c.decodeErr = cmp.Or(c.decodeErr, err)
 }
 
-// checkWrite returns why a round may not be stored, or nil. An outdated round passes, since nothing of it is stored.
-func (r *flowItem) checkWrite(in *model.Round, row *flowRow, life int32) error {
-	if in == nil || len(in.Calls) == 0 || in.Writes != row.writes {
+// checkRound returns why a round may not be stored, or nil. life is that of the flow. A round that has missed a write
+// passes, because nothing of it will be stored.
+func (c *conflictingCalls) checkRound(round *model.Round, row *flowRow, life int32) error {
+	if round == nil || len(round.Calls) == 0 || round.Writes != row.writes {
 		return nil
 	}
-	if r.damaged != nil {
-		return tables.Invalid("a stored call of the flow cannot be decoded: %v", r.damaged)
+	if c.decodeErr != nil {
+		return tables.Invalid("a stored call of the flow cannot be decoded: %v", c.decodeErr)
 	}
-	grown := bodyBytes(in) - r.replacedBytes
-	if grown > 0 && int(row.callBytes)+grown > flow.StoredBytes {
+	addedBytes := c.addedBytes(round)
+	if addedBytes > 0 && int(row.callBytes)+addedBytes > flow.StoredBytes {
 		return tables.Invalid("round: the calls of the flow would have more than %d MiB; return Again earlier, or keep large values elsewhere", flow.StoredBytes>>20)
 	}
-	withNewNode := make(map[int32]bool, len(in.Nodes))
-	for _, add := range in.Nodes {
-		withNewNode[add.Place] = withNewNode[add.Place] || add.Into < 0
+	getsNewNode := make(map[int32]bool, len(round.Nodes)) // it has an entry for each place that gets any nodes
+	for i := range round.Nodes {
+		nodes := &round.Nodes[i]
+		getsNewNode[nodes.Place] = getsNewNode[nodes.Place] || beginsWithNodeOfCall(nodes)
 	}
-	abandoned := make([]int32, len(in.Abandoned))
-	for i, node := range in.Abandoned {
+	abandoned := make([]int32, len(round.Abandoned))
+	for i, node := range round.Abandoned {
 		abandoned[i] = int32(node)
 	}
-	r.history.Life = life
-	if err := r.history.Check(in.CallMessages(), withNewNode, abandoned); err != nil {
+	c.history.Life = life
+	if err := c.history.Check(round.CallMessages(), getsNewNode, abandoned); err != nil {
 		return tables.Invalid("round: %v", err)
 	}
 	return nil
 }
 
-// bodyBytes returns the size of the calls that a round writes.
-func bodyBytes(in *model.Round) int {
-	size := 0
-	for _, c := range in.Calls {
-		size += len(c.Body)
+// addedBytes returns by how much the stored calls of the flow grow with a round. It is negative if they shrink.
+func (c *conflictingCalls) addedBytes(round *model.Round) int {
+	written := 0
+	for _, call := range round.Calls {
+		written += len(call.Body)
 	}
-	return size
+	return written - c.replacedBytes
 }

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -10,86 +9,178 @@ import (
 
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/internal/flows"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// nextRun is the run that follows a flow which was submitted alone.
+// A flow that was submitted alone can be followed by a next run, in the transaction that ends it. There are two causes:
+// its function has returned Again, or an unread message of PostOrStart asks for a start. A flow inside a larger graph
+// cannot get a new run, since other nodes refer to it. After Again, it continues in its place.
+
+// planNextRun starts the run that follows a flow which was submitted alone, if there is a cause for one.
+func (p *roundPlanner) planNextRun(action flow.Action) error {
+	if action == flow.ContinueAsNewRun {
+		return p.continueAsNewRun()
+	}
+	if start := p.found.start; start != nil && start.keyIsFreeAfter(p.item.Ending) {
+		return p.startRunForMessage(start)
+	}
+	return nil
+}
+
+// continueAsNewRun plans the next run of the chain. The result of the run that ends names it.
+func (p *roundPlanner) continueAsNewRun() error {
+	settings, err := p.settingsAfterAgain()
+	if err != nil {
+		return err
+	}
+	next, err := p.rounds.nextRuns.add(p.flush.now, p.graph, &nextRun{args: p.item.Round.ContinueArgs, settings: settings})
+	if err != nil {
+		return err
+	}
+	p.item.Result = flow.Continued(next.String())
+	return nil
+}
+
+// startRunForMessage plans the run that an unread message asks for, with the settings that its sender has chosen.
+func (p *roundPlanner) startRunForMessage(start *startRequest) error {
+	run := nextRun{
+		args:              start.args,
+		settings:          p.currentSettings(),
+		startingMessage:   start.message,
+		previousSucceeded: p.item.Ending == model.EndSucceeded,
+	}
+	if start.senderSettings != nil {
+		run.settings = *start.senderSettings
+	}
+	_, err := p.rounds.nextRuns.add(p.flush.now, p.graph, &run)
+	return err
+}
+
+// continueInPlace lets a flow inside a larger graph forget its calls, and begin a new lap with the arguments of Again.
+func (p *roundPlanner) continueInPlace() error {
+	id, node := p.graph.id, int32(p.id)
+	round := p.item.Round
+	p.addRareWrite(db.SetArgsSQL, id, node, round.ContinueArgs)
+	if round.ContinueOptions != nil {
+		settings, err := p.settingsAfterAgain()
+		if err != nil {
+			return err
+		}
+		p.rounds.rareWrites = append(p.rounds.rareWrites, func(tx *pipelinedTx) {
+			tx.queue(db.SetFlowJobSQL, settings.route, settings.priority, settings.maxAttempts, settings.key, settings.opts, id, node)
+			var tags create.Tags
+			tags.Add(id, node, settings.opts)
+			queueTags(tx, &tags)
+		})
+	}
+	p.writer.flows.forgetLap(id, p.id)
+	p.parkAndWake()
+	return nil
+}
+
+// nextRun describes a run that follows another.
 type nextRun struct {
 	args     []byte
 	settings flowSettings
-	// message is the number of the unread message that starts it. If it is 0, Again does.
-	message int64
-	// afterSuccess says that the run before it has succeeded, so it leaves only the messages that ask for a start.
-	afterSuccess bool
+	// startingMessage is the number of the unread message that starts it. It is 0 if Again starts it.
+	startingMessage int64
+	// previousSucceeded matters if a message starts it. After a success, the run gets only the messages that ask for a
+	// start. After a failure, it also gets those that follow the unique key.
+	previousSucceeded bool
 }
 
-// nextRuns are the next runs that one transaction creates.
+// nextRuns has the arguments of the statements that create the next runs of one transaction.
 type nextRuns struct {
-	runs      db.StartNextRunsParams
-	mailboxes handOvers
-	spent     db.SpendStartsParams
-	big       []db.PutArgsParams
-	tags      create.Tags
+	runs             db.StartNextRunsParams
+	largeArgs        []db.PutArgsParams
+	tags             create.Tags
+	handOvers        handOverParams
+	startingMessages db.SpendStartsParams // each of them starts only one run
 }
 
-// add plans the run that follows g, and returns its id.
+// add plans a run that follows the flow of g, and returns the id of that run. now is the time of the database.
 func (n *nextRuns) add(now time.Time, g *graph, run *nextRun) (uid.Workflow, error) {
-	random, err := uuid.NewV7()
+	next, err := newRunID(now)
 	if err != nil {
-		return uid.Workflow{}, fmt.Errorf("make an id: %w", err)
+		return uid.Workflow{}, err
 	}
-	// By the database's clock, whose day has its partitions.
-	next, at := uid.Workflow(random), uid.First(now)
-	copy(next[:6], at[:6])
-	again, settings := run.message == 0, &run.settings
-	opts, err := g.nextRunOptions(next, settings.opts, again)
+	byAgain := run.startingMessage == 0
+	settings := &run.settings
+	opts, err := g.nextRunOptions(next, settings.opts, byAgain)
 	if err != nil {
 		return uid.Workflow{}, fmt.Errorf("encode the options of the next run: %w", err)
 	}
-	args, flags := run.args, tables.FlagFlow|g.rows[1].flags&tables.FlagUnique
+	flags := tables.FlagFlow | (g.rows[topLevelFlowNode].flags & tables.FlagUnique)
+	args := run.args
 	if len(args) > tables.PayloadThreshold {
-		n.big = append(n.big, db.PutArgsParams{ID: next, Node: 1, Body: args})
-		flags, args = flags|tables.ArgsFlags(len(args)), nil
+		n.largeArgs = append(n.largeArgs, db.PutArgsParams{ID: next, Node: topLevelFlowNode, Body: args})
+		flags |= tables.ArgsFlags(len(args))
+		args = nil
 	}
-	var runAt, deadlineAt, expiresAt int64
-	if again {
+	var runAt, deadlineAt, expiresAt int64 // after Again, the run is due at once, and the statement copies the deadline
+	if byAgain {
 		flags |= tables.FlagBegun // it is the same flow to its user, so a cancel has to run its undo functions
-		n.mailboxes.add(g.id, next, handOver{everything: true})
+		n.handOvers.add(g.id, next, messagesToHandOver{all: true})
 	} else {
-		runAt, deadlineAt, expiresAt = settings.clocks(now)
-		n.mailboxes.add(g.id, next, handOver{starts: true, followers: !run.afterSuccess})
-		n.spent.Ids, n.spent.Numbers = append(n.spent.Ids, next), append(n.spent.Numbers, run.message)
+		runAt, deadlineAt, expiresAt = settings.timesOfNewRun(now)
+		n.handOvers.add(g.id, next, messagesToHandOver{askingForStart: true, followingKey: !run.previousSucceeded})
+		n.startingMessages.Ids = append(n.startingMessages.Ids, next)
+		n.startingMessages.Numbers = append(n.startingMessages.Numbers, run.startingMessage)
 	}
 	if runAt != 0 {
 		flags |= tables.FlagTimed
 	}
-	n.tags.Add(next, 1, opts)
+	n.tags.Add(next, topLevelFlowNode, opts)
+
 	p := &n.runs
-	p.Ids, p.Nexts, p.Agains, p.Flags = append(p.Ids, g.id), append(p.Nexts, next), append(p.Agains, again), append(p.Flags, flags)
-	p.Args, p.Opts, p.Keys = append(p.Args, args), append(p.Opts, opts), append(p.Keys, settings.key)
-	p.Routes, p.Priorities, p.Attempts = append(p.Routes, settings.route), append(p.Priorities, settings.priority), append(p.Attempts, settings.maxAttempts)
+	p.Ids = append(p.Ids, g.id)
+	p.Nexts = append(p.Nexts, next)
+	p.Agains = append(p.Agains, byAgain)
+	p.Flags = append(p.Flags, flags)
+	p.Args = append(p.Args, args)
+	p.Opts = append(p.Opts, opts)
+	p.Keys = append(p.Keys, settings.key)
+	p.Routes = append(p.Routes, settings.route)
+	p.Priorities = append(p.Priorities, settings.priority)
+	p.Attempts = append(p.Attempts, settings.maxAttempts)
 	p.RunAts = append(p.RunAts, create.Micros(runAt))
-	p.ExpiresAts, p.DeadlineAts = append(p.ExpiresAts, create.Micros(expiresAt)), append(p.DeadlineAts, create.Micros(deadlineAt))
+	p.ExpiresAts = append(p.ExpiresAts, create.Micros(expiresAt))
+	p.DeadlineAts = append(p.DeadlineAts, create.Micros(deadlineAt))
 	return next, nil
 }
 
-// queue comes before the old runs end: their rows are read, and their keys must not become free.
+// newRunID returns a random id that has the time now. The engine's own clock might be in a day that has no partitions.
+func newRunID(now time.Time) (uid.Workflow, error) {
+	random, err := uuid.NewV7()
+	if err != nil {
+		return uid.Workflow{}, fmt.Errorf("make an id: %w", err)
+	}
+	const timeBytes = 6 // at the start of a UUIDv7
+	id := uid.Workflow(random)
+	atNow := uid.First(now)
+	copy(id[:timeBytes], atNow[:timeBytes])
+	return id, nil
+}
+
+// queue must come before the statements that end the old runs. It reads their open rows, and moves their unique keys
+// before those can become free.
 func (n *nextRuns) queue(tx *pipelinedTx, effects *effectsBuilder) {
 	p := &n.runs
 	if len(p.Ids) == 0 {
 		return
 	}
-	for _, b := range n.big {
-		tx.queue(db.PutArgsSQL, b.ID, b.Node, b.Body)
+	for _, args := range n.largeArgs {
+		tx.queue(db.PutArgsSQL, args.ID, args.Node, args.Body)
 	}
-	queueQuery(tx, db.StartNextRunsQuery,
-		p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Routes, p.Priorities, p.Attempts, p.Keys, p.Opts, p.RunAts, p.ExpiresAts, p.DeadlineAts).forEach(func(r db.ReadyView) { effects.addReady(takeover.ReadyRow(r)) })
-	tx.queue(db.HandOverMailboxesSQL, n.mailboxes.args()...)
-	if len(n.spent.Ids) > 0 {
-		tx.queue(db.SpendStartsSQL, n.spent.Ids, n.spent.Numbers)
+	queueQuery(tx, db.StartNextRunsQuery, p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Routes, p.Priorities, p.Attempts, p.Keys, p.Opts,
+		p.RunAts, p.ExpiresAts, p.DeadlineAts).forEach(effects.addReadyView)
+	tx.queue(db.HandOverMailboxesSQL, n.handOvers.args()...)
+	if len(n.startingMessages.Ids) > 0 {
+		tx.queue(db.SpendStartsSQL, n.startingMessages.Ids, n.startingMessages.Numbers)
 	}
 	queueTags(tx, &n.tags)
 	tx.queue(db.MoveScheduledRunsSQL, p.Nexts, p.Ids)
@@ -97,66 +188,32 @@ func (n *nextRuns) queue(tx *pipelinedTx, effects *effectsBuilder) {
 	tx.queue(db.MoveKeysSQL, p.Ids, p.Nexts)
 }
 
+// queueTags queues the inserts into the index of tags.
 func queueTags(tx *pipelinedTx, tags *create.Tags) {
 	pipe := &create.Pipe{}
-	_ = tags.Insert(context.Background(), db.New(pipe)) // a pipe does not fail
+	_ = tags.Insert(context.Background(), db.New(pipe)) // a pipe only gathers the statements, so it cannot fail
 	tx.batch.QueuedQueries = append(tx.batch.QueuedQueries, pipe.QueuedQueries...)
 }
 
-// handOver says which unread messages a run leaves to the next one: everything, or those that ask for a start, or
-// those that follow the unique key.
-type handOver struct{ everything, starts, followers bool }
+// messagesToHandOver says which of its unread messages a run leaves to the next one.
+type messagesToHandOver struct{ all, askingForStart, followingKey bool }
 
-// handOvers are the arguments of HandOverMailboxes.
-type handOvers db.HandOverMailboxesParams
+// handOverParams are the arguments of HandOverMailboxes.
+type handOverParams db.HandOverMailboxesParams
 
-func (h *handOvers) add(from, to uid.Workflow, what handOver) {
-	h.Ids, h.Nexts = append(h.Ids, from), append(h.Nexts, to)
-	h.Everything, h.Starts, h.Followers = append(h.Everything, what.everything), append(h.Starts, what.starts), append(h.Followers, what.followers)
+func (p *handOverParams) add(from, to uid.Workflow, messages messagesToHandOver) {
+	p.Ids = append(p.Ids, from)
+	p.Nexts = append(p.Nexts, to)
+	p.Everything = append(p.Everything, messages.all)
+	p.Starts = append(p.Starts, messages.askingForStart)
+	p.Followers = append(p.Followers, messages.followingKey)
 }
 
-func (h *handOvers) args() []any { return []any{h.Ids, h.Nexts, h.Everything, h.Starts, h.Followers} }
-
-// againAsNewRun plans the run that continues a flow which was submitted alone, and returns its id.
-func (t *roundPlanner) againAsNewRun() (uid.Workflow, error) {
-	settings, err := t.settingsAfterAgain()
-	if err != nil {
-		return uid.Workflow{}, err
-	}
-	return t.p.next.add(t.f.now, t.g, &nextRun{args: t.item.Round.ContinueArgs, settings: settings})
+func (p *handOverParams) args() []any {
+	return []any{p.Ids, p.Nexts, p.Everything, p.Starts, p.Followers}
 }
 
-// startForMessage plans the run that an unread message starts.
-func (t *roundPlanner) startForMessage(succeeded bool) error {
-	run := t.round.started
-	run.settings = *cmp.Or(t.round.senderSettings, new(t.settings()))
-	run.afterSuccess = succeeded
-	_, err := t.p.next.add(t.f.now, t.g, &run)
-	return err
-}
-
-// againInPlace lets a flow inside a larger graph forget its calls, and begin with other arguments.
-func (t *roundPlanner) againInPlace() error {
-	id, node, in := t.g.id, int32(t.id), t.item.Round
-	t.p.more = append(t.p.more, func(tx *pipelinedTx) { tx.queue(db.SetArgsSQL, id, node, in.ContinueArgs) })
-	if in.ContinueOptions != nil {
-		settings, err := t.settingsAfterAgain()
-		if err != nil {
-			return err
-		}
-		t.p.more = append(t.p.more, func(tx *pipelinedTx) {
-			tx.queue(db.SetFlowJobSQL, settings.route, settings.priority, settings.maxAttempts, settings.key, settings.opts, id, node)
-			var tags create.Tags
-			tags.Add(id, node, settings.opts)
-			queueTags(tx, &tags)
-		})
-	}
-	t.wr.flows.forgetCalls(id, t.id, 0, true)
-	t.park(true)
-	return nil
-}
-
-// LastRun returns the last of the runs that Again has started from a run, or else that run.
+// LastRun returns the live run of the chain that a run belongs to. That is the run itself unless Again has continued it.
 func (s *Store) LastRun(ctx context.Context, id uid.Workflow) (uid.Workflow, error) {
 	chain, err := flows.Resolve(ctx, s.queries, id)
 	return chain.Live, err

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
@@ -10,44 +9,54 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// postLockWait is how long the messages of a transaction wait for the lock of one of their flows.
-const postLockWait = 250 * time.Millisecond
+// One goroutine writes the messages for all flows. If it waited for a flow that somebody keeps locked, the messages to
+// all other flows would wait too.
 
-// lockedRuns are the runs whose rows somebody may be keeping locked. All messages share one writer, so it does not wait
-// for those: it tries their locks, and leaves their messages to be posted again.
-type lockedRuns map[uid.Workflow]bool
+const (
+	// postLockWait is how long a transaction of Post waits for the lock of a flow.
+	postLockWait = 250 * time.Millisecond
+	// maxSuspectedRuns bounds the memory of suspectedRuns. Beyond it, the earlier entries are forgotten.
+	maxSuspectedRuns = 10_000
+)
 
-// leaveOut answers the messages to runs that are still locked with model.ErrFlowLocked, and returns the other ones of todo.
-func (l lockedRuns) leaveOut(ctx context.Context, tx *pipelinedTx, out []model.Posted, todo []int) ([]int, error) {
-	var suspects []uid.Workflow
+// suspectedRuns are runs that somebody may be keeping locked, because Post has waited in vain for one of their locks.
+// Before it writes to such a run again, it tries the lock without waiting.
+type suspectedRuns map[uid.Workflow]bool
+
+// add adds all runs of a statement that has timed out, since the error does not say which of them was locked.
+func (suspected suspectedRuns) add(runs []uid.Workflow) {
+	if len(suspected) > maxSuspectedRuns {
+		clear(suspected)
+	}
+	for _, run := range runs {
+		suspected[run] = true
+	}
+}
+
+// skipStillLocked tries the locks of the suspected runs that the messages of todo are for. A run whose lock it gets is
+// no longer suspected. The messages to the other ones get model.ErrFlowLocked, and it returns todo without them.
+func (suspected suspectedRuns) skipStillLocked(ctx context.Context, tx *pipelinedTx, results []model.Posted, todo []int) ([]int, error) {
+	var toTry []uid.Workflow
 	for _, i := range todo {
-		if l[out[i].Run] {
-			suspects = append(suspects, out[i].Run)
-			delete(l, out[i].Run)
+		if run := results[i].Run; suspected[run] {
+			toTry = append(toTry, run)
+			delete(suspected, run)
 		}
 	}
-	if len(suspects) == 0 {
+	if len(toTry) == 0 {
 		return todo, nil
 	}
-	queueQuery(tx, db.LockedRunsQuery, suspects).forEach(func(r db.LockedRunsView) { l[r.ID()] = true })
+	queueQuery(tx, db.LockedRunsQuery, toTry).forEach(func(row db.LockedRunsView) { suspected[row.ID()] = true })
 	if err := tx.send(ctx); err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(todo, func(i int) bool {
-		if l[out[i].Run] {
-			out[i].Err = model.ErrFlowLocked
+	remaining := todo[:0]
+	for _, i := range todo {
+		if suspected[results[i].Run] {
+			results[i].Err = model.ErrFlowLocked
+		} else {
+			remaining = append(remaining, i)
 		}
-		return l[out[i].Run]
-	}), nil
-}
-
-// suspect notes that the wait for the locks of these runs was in vain. Earlier suspects make room if there are many.
-func (l lockedRuns) suspect(runs []uid.Workflow) {
-	const most = 10_000
-	if len(l) > most {
-		clear(l)
 	}
-	for _, run := range runs {
-		l[run] = true
-	}
+	return remaining, nil
 }

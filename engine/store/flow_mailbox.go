@@ -13,21 +13,22 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// queueMailboxReads queues the read of what some flows have not received. The flows must be locked by then.
+// queueMailboxReads queues the read of how many unread messages some flows have, by signal. The map that it returns is
+// filled when the query is sent. The locks of the flows must be queued before.
 func queueMailboxReads(tx *pipelinedTx, flows jobList) map[uid.Job]flow.Mailbox {
-	boxes := make(map[uid.Job]flow.Mailbox, len(flows.ids))
+	mailboxes := make(map[uid.Job]flow.Mailbox, len(flows.ids))
 	for i, id := range flows.ids {
-		boxes[uid.Job{Workflow: id, Node: flows.nodes[i]}] = flow.Mailbox{}
+		mailboxes[uid.Job{Workflow: id, Node: flows.nodes[i]}] = flow.Mailbox{}
 	}
-	queueQuery(tx, db.MailboxSizesQuery, flows.ids, flows.nodes).forEach(func(r db.MailboxSizesView) {
-		job, signal := uid.Job{Workflow: r.ID(), Node: r.Node()}, r.Signal()
-		boxes[job][signal] = flow.Unread{Messages: int(r.Messages()), Bytes: int(r.Bytes())}
+	queueQuery(tx, db.MailboxSizesQuery, flows.ids, flows.nodes).forEach(func(row db.MailboxSizesView) {
+		job := uid.Job{Workflow: row.ID(), Node: row.Node()}
+		mailboxes[job][row.Signal()] = flow.Unread{Messages: int(row.Messages()), Bytes: int(row.Bytes())}
 	})
-	return boxes
+	return mailboxes
 }
 
-// MoveUnread drops or redirects unread messages, and returns how many. It returns model.ErrKeyBusy if one of the flows
-// has begun anew meanwhile.
+// MoveUnread drops or redirects unread messages, and returns how many. It returns model.ErrKeyBusy if Again has
+// continued one of the two flows with a new run meanwhile.
 //
 // A round may have read such a message already. If it receives it, its write counts as outdated, so it starts again.
 func (s *Store) MoveUnread(ctx context.Context, reign model.Reign, move *model.UnreadMove) (moved int, effects model.Effects, err error) {
@@ -43,16 +44,21 @@ func (s *Store) MoveUnread(ctx context.Context, reign model.Reign, move *model.U
 	}
 	graphs := s.newGraphSet()
 	graphs.queueFlowLocks(tx, flows)
-	boxes := queueMailboxReads(tx, flows)
+	mailboxes := queueMailboxReads(tx, flows)
 	if err := tx.send(ctx); err != nil {
 		return 0, effects, err
 	}
-	messages, err := pickUnread(ctx, db.New(tx.conn), move, flows)
+
+	q := db.New(tx.conn)
+	if err := checkRunsAreLive(ctx, q, flows.ids); err != nil {
+		return 0, effects, err
+	}
+	messages, err := lockMessagesToMove(ctx, q, move)
 	if err != nil {
 		return 0, effects, err
 	}
 	if move.To != nil {
-		if err := admitRedirected(graphs, boxes[*move.To], move, messages); err != nil {
+		if err := admitRedirected(graphs.get(move.To.Workflow), mailboxes[*move.To], move, messages); err != nil {
 			return 0, effects, err
 		}
 	}
@@ -63,17 +69,22 @@ func (s *Store) MoveUnread(ctx context.Context, reign model.Reign, move *model.U
 	return len(messages), effects, err
 }
 
-// pickUnread reads and locks the messages of a move. It refuses the move unless all that it names are unread.
-func pickUnread(ctx context.Context, q *db.Queries, move *model.UnreadMove, flows jobList) ([]db.PickUnreadRow, error) {
-	for _, id := range flows.ids {
-		last, err := q.LastRun(ctx, id)
+// checkRunsAreLive returns model.ErrKeyBusy unless each run is the last one of its chain.
+func checkRunsAreLive(ctx context.Context, q *db.Queries, runs []uid.Workflow) error {
+	for _, run := range runs {
+		last, err := q.LastRun(ctx, run)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if last != id {
-			return nil, model.ErrKeyBusy
+		if last != run {
+			return model.ErrKeyBusy
 		}
 	}
+	return nil
+}
+
+// lockMessagesToMove reads and locks the messages of a move. It refuses the move unless all that it names are unread.
+func lockMessagesToMove(ctx context.Context, q *db.Queries, move *model.UnreadMove) ([]db.PickUnreadRow, error) {
 	from := move.From
 	messages, err := q.PickUnread(ctx, db.PickUnreadParams{ID: from.Workflow, Node: from.Node, Signal: move.Signal, ToSignal: move.ToSignal, Numbers: move.Numbers})
 	if err != nil {
@@ -94,63 +105,78 @@ func pickUnread(ctx context.Context, q *db.Queries, move *model.UnreadMove, flow
 	return messages, nil
 }
 
-// admitRedirected refuses a move unless its target can take all messages, and wakes the target if it is waiting for one.
-func admitRedirected(graphs *graphSet, box flow.Mailbox, move *model.UnreadMove, messages []db.PickUnreadRow) error {
+// admitRedirected refuses a redirect unless its target can take all messages, and wakes the target if it is waiting for
+// one of them. g and mailbox are those of the target.
+func admitRedirected(g *graph, mailbox flow.Mailbox, move *model.UnreadMove, messages []db.PickUnreadRow) error {
 	to := *move.To
-	g := graphs.get(to.Workflow)
-	row := g.flows[dag.ID(to.Node)]
-	if row == nil || !g.rows[dag.ID(to.Node)].before.Flow {
+	id := dag.ID(to.Node)
+	row := g.flows[id]
+	if row == nil || !g.rows[id].before.Flow {
 		return fmt.Errorf("%w: %s is not an open flow, so it would not receive the messages; name one that is", model.ErrRefused, to)
 	}
-	wakes := false
+	sameFlow := to == move.From
+	anyIsAwaited := false
 	for _, m := range messages {
 		signal := move.SignalOf(m.Signal)
-		if to == move.From && signal == m.Signal {
+		if sameFlow && signal == m.Signal {
 			return tables.Invalid("message %d has the signal %q in that flow already; name another flow or another signal", m.Number, signal)
 		}
-		if to == move.From && m.PostedTwice {
+		if sameFlow && m.PostedTwice {
 			return fmt.Errorf("%w: the sender of message %d has posted it as %q too, so the flow would receive it twice; drop it instead", model.ErrRefused, m.Number, signal)
 		}
-		if why := box.Refusal(signal, int(m.Size), row.listensFor(signal)); why != "" {
+		isAwaited := row.listensFor(signal)
+		if why := mailbox.Refusal(signal, int(m.Size), isAwaited); why != "" {
 			return fmt.Errorf("%w: flow %s has no room for all of them: it then %s; redirect fewer at a time", model.ErrRefused, to, why)
 		}
-		box.Add(signal, int(m.Size))
-		wakes = wakes || row.listensFor(signal)
+		mailbox.Add(signal, int(m.Size))
+		anyIsAwaited = anyIsAwaited || isAwaited
 	}
-	if wakes {
-		g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: dag.ID(to.Node)})
+	if anyIsAwaited {
+		g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
 	}
 	return nil
 }
 
-// queueUnreadMove queues the change of the messages, and its record.
+// queueUnreadMove queues the move, and its entry in the audit. The messages stay where they are, as rejected ones, so
+// that their senders learn what has happened. A redirect adds copies of them.
 func queueUnreadMove(ctx context.Context, tx *pipelinedTx, move *model.UnreadMove, messages []db.PickUnreadRow) {
 	numbers := make([]int64, len(messages))
 	for i, m := range messages {
 		numbers[i] = m.Number
 	}
-	author := access.From(ctx).Name
-	action, what := "drop messages", "dropped"
+	action := "drop messages"
 	var toRun *uid.Workflow
 	var toNode int32
 	if move.To != nil {
-		toRun, toNode = &move.To.Workflow, move.To.Node
-		action, what = "redirect messages", "redirected"
-		if *move.To != move.From {
-			what += " to flow " + move.To.String()
-		}
-		if move.ToSignal != "" {
-			what += fmt.Sprintf(" as %q", move.ToSignal)
-		}
-	}
-	if note := access.Note(ctx); note != "" {
-		what += ": " + note
+		action = "redirect messages"
+		toRun = &move.To.Workflow
+		toNode = move.To.Node
 	}
 	from := move.From
-	tx.queue(db.RejectUnreadSQL, toRun, toNode, move.ToSignal, from.Workflow, from.Node, numbers, []byte("the message was "+what))
-	which := fmt.Sprint(len(messages))
+	whatHappened := describeUnreadMove(move, access.Note(ctx))
+	tx.queue(db.RejectUnreadSQL, toRun, toNode, move.ToSignal, from.Workflow, from.Node, numbers, []byte("the message was "+whatHappened))
+
+	whichMessages := fmt.Sprint(len(messages))
 	if move.Signal != "" {
-		which += fmt.Sprintf(" of the signal %q", move.Signal)
+		whichMessages += fmt.Sprintf(" of the signal %q", move.Signal)
 	}
-	tx.queue(db.AddAuditSQL, from.Workflow, from.Node, action, which+" "+what, author)
+	tx.queue(db.AddAuditSQL, from.Workflow, from.Node, action, whichMessages+" "+whatHappened, access.From(ctx).Name)
+}
+
+// describeUnreadMove returns a text such as "dropped" or "redirected to flow ID", followed by the note of its author.
+func describeUnreadMove(move *model.UnreadMove, note string) string {
+	text := "dropped"
+	if move.To != nil {
+		text = "redirected"
+		if *move.To != move.From {
+			text += " to flow " + move.To.String()
+		}
+		if move.ToSignal != "" {
+			text += fmt.Sprintf(" as %q", move.ToSignal)
+		}
+	}
+	if note != "" {
+		text += ": " + note
+	}
+	return text
 }

@@ -72,16 +72,16 @@ func TestBacklogCostsNoReads(t *testing.T) {
 		}
 		before, q := read(), db.New(tx)
 		ids, nodes, zero := []uid.Workflow{f.id}, []int32{1}, []int32{0}
-		var put messageRows
-		put.add(&message{Post: &model.Post{Signal: "s", ID: "new"}, start: []byte(`1`)}, &model.Posted{Run: f.id, Scope: first.String()}, 1)
+		var put messageParams
+		put.add(&newMessage{Post: &model.Post{Signal: "s", ID: "new"}, startArgs: []byte(`1`)}, &model.Posted{Run: f.id, Scope: first.String()}, 1)
 		_, sizesErr := q.MailboxSizes(ctx, db.MailboxSizesParams{Ids: ids, Nodes: nodes})
 		putErr := q.PutMessages(ctx, db.PutMessagesParams(put))
 		_, mailErr := q.ReadMail(ctx, db.ReadMailParams{ID: f.id, Node: 1, MaxRows: 10})
 		_, haveErr := q.HaveMail(ctx, db.HaveMailParams{Ords: zero, Ids: ids, Nodes: nodes, Signals: []string{"s"}, Taken: []int64{oldest}})
 		_, startsErr := q.FirstStarts(ctx, db.FirstStartsParams{Ords: zero, Ids: ids, Taken: []int64{oldest}})
 		takeErr := q.TakeMessages(ctx, db.TakeMessagesParams{Ids: ids, Nodes: nodes, Numbers: []int64{oldest}, Places: zero})
-		var next handOvers
-		next.add(f.id, lone("next").ID, handOver{starts: true})
+		var next handOverParams
+		next.add(f.id, lone("next").ID, messagesToHandOver{askingForStart: true})
 		if err := errors.Join(sizesErr, putErr, mailErr, haveErr, startsErr, takeErr, q.HandOverMailboxes(ctx, db.HandOverMailboxesParams(next))); err != nil {
 			t.Fatal(err)
 		}

@@ -16,46 +16,61 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// noteCutOff sets FlagCutOff if a step of the flow may have run without being stored, and clears it once the flow
-// has got further. A flow that was cut off has begun, so that a cancel lets it undo its work.
-func (t *roundPlanner) noteCutOff(n *dag.Node) {
-	row, in := t.g.rows[t.id], t.item.Round
-	startedAfterStop := t.item.Flags&tables.FlagStopping != 0 // so the function could not run a step
+// A flow that has begun and ends without success may get a mark, which says what has become of its work. Package flow
+// works that out from a flow.Remains. This file gathers the facts for it, and stores the mark.
+
+// updateCutOff sets FlagCutOff if a step of the flow may have run without being stored, and clears it once the flow
+// has got further. A flow that was cut off counts as begun, so that a cancel lets it undo its work.
+func (p *roundPlanner) updateCutOff(node *dag.Node) {
+	row := p.graph.rows[p.id]
+	round := p.item.Round
+	startedAfterStop := p.item.Flags&tables.FlagStopping != 0 // so the function could not run a step
+	roundIsStored := round != nil && !p.stored.MustStop
 	switch {
-	case t.item.CutOff && !startedAfterStop:
+	case p.item.CutOff && !startedAfterStop:
 		row.flags |= tables.FlagCutOff
-		n.Begun = true
-	case in != nil && !t.stored.MustStop && !in.Stopping && flow.GetsPastLostWork(in.CallMessages(), in.Awaited != nil):
+		node.Begun = true
+	case roundIsStored && !round.Stopping && flow.GetsPastLostWork(round.CallMessages(), round.Awaited != nil):
 		row.flags &^= tables.FlagCutOff
 	}
-	t.g.rows[t.id] = row
+	p.graph.rows[p.id] = row
 }
 
-// notesOf returns the encoded notes of a call. The call that begins the undoing records FlagCutOff, which the
-// undo functions then set and clear like any other work.
-func (t *roundPlanner) notesOf(c *model.Call) ([]byte, error) {
-	if c.GetType() != heddlev1.CallType_CALL_TYPE_UNDO || t.g.rows[t.id].flags&tables.FlagCutOff == 0 {
-		return c.EncodedNotes, nil
+// encodedNotesOf returns the notes to store with a call. The call that begins the undoing records whether the flow was
+// cut off before. The flag itself cannot keep that, because the undo functions set and clear it like any other work.
+func (p *roundPlanner) encodedNotesOf(call *model.Call) ([]byte, error) {
+	wasCutOff := p.graph.rows[p.id].flags&tables.FlagCutOff != 0
+	if !beginsUndoing(call.Call) || !wasCutOff {
+		return call.EncodedNotes, nil
 	}
-	return proto.Marshal(&heddlev1.CallNotes{Undoing: c.GetNotes().GetUndoing(), AfterLostAttempt: true})
+	return proto.Marshal(&heddlev1.CallNotes{Undoing: call.GetNotes().GetUndoing(), AfterLostAttempt: true})
 }
 
-// remains returns what the report says of a flow that ends without success.
-func (t *roundPlanner) remains(n *dag.Node) flow.Remains {
-	r := flow.Remains{CutOff: t.item.CutOff, Error: t.item.Error}
-	// A force that comes after the undo functions have finished skips nothing.
-	if in := t.item.Round; in != nil && !t.stored.MustStop && (!n.Cancelled || in.Undoing != nil) {
-		r.ByFunction, r.Undoing = true, in.Undoing
+// beginsUndoing reports whether a call is the one that a flow stores before it runs its undo functions.
+func beginsUndoing(call *heddlev1.Call) bool {
+	return call.GetType() == heddlev1.CallType_CALL_TYPE_UNDO
+}
+
+// remains returns what the report says about a flow that ends without success. flowMarks adds what the tables say.
+func (p *roundPlanner) remains(node *dag.Node) flow.Remains {
+	remains := flow.Remains{CutOff: p.item.CutOff, Error: p.item.Error}
+	round := p.item.Round
+	if round == nil || p.stored.MustStop {
+		return remains
 	}
-	return r
+	// A cancel with force skips nothing if it comes after the undo functions have finished.
+	if !node.Cancelled || round.Undoing != nil {
+		remains.ByFunction = true
+		remains.Undoing = round.Undoing
+	}
+	return remains
 }
 
-// flowMarks are the flows whose marks a transaction changes.
+// flowMarks are the flows whose marks a transaction sets or clears.
 type flowMarks struct {
-	// ended are those that end without success, and remains has what is known of each.
-	ended   jobList
-	remains []flow.Remains
-	revived jobList
+	ended   jobList        // they end without success
+	remains []flow.Remains // what is known of each of those, in the same order
+	revived jobList        // they run again after a retry
 }
 
 func (m *flowMarks) addEnded(id uid.Workflow, node dag.ID, remains flow.Remains) {
@@ -63,59 +78,70 @@ func (m *flowMarks) addEnded(id uid.Workflow, node dag.ID, remains flow.Remains)
 	m.remains = append(m.remains, remains)
 }
 
-// queue lets the transaction mark the ends last, when the calls and the children are as it leaves them.
+// queue clears the marks of the revived flows. The new marks are worked out just before the COMMIT, because they depend
+// on the calls and the children as the transaction leaves them.
 func (m *flowMarks) queue(tx *pipelinedTx) {
 	m.revived.queue(tx, db.ClearMarksSQL)
 	if len(m.remains) == 0 {
 		return
 	}
 	tx.beforeCommit = append(tx.beforeCommit, func(ctx context.Context) error {
-		if err := m.read(ctx, tx); err != nil {
+		if err := m.readRemains(ctx, tx); err != nil {
 			return fmt.Errorf("read what flows leave behind: %w", err)
 		}
-		m.write(tx)
+		m.queueNewMarks(tx)
 		return nil
 	})
 }
 
-// read completes the remains from the tables.
-func (m *flowMarks) read(ctx context.Context, tx *pipelinedTx) error {
+// readRemains adds the stored calls of the ended flows to their remains, and what is stored about their undo functions.
+func (m *flowMarks) readRemains(ctx context.Context, tx *pipelinedTx) error {
 	ords := make([]int32, len(m.remains))
 	for i := range ords {
 		ords[i] = int32(i)
 	}
 	tx.queue(db.EndedFlowsSQL, ords, m.ended.ids, m.ended.nodes).Query(func(rows pgx.Rows) error {
-		heads, err := pgx.CollectRows(rows, pgx.RowToStructByPos[db.EndedFlowsRow])
-		for _, head := range heads {
-			r := &m.remains[head.Ord]
-			r.Undos, r.UndosSeen, r.Unreached, r.BeganWithUndo = head.Undos, head.UndosSeen, head.Unreached, head.BeganWithUndo
+		ended, err := pgx.CollectRows(rows, pgx.RowToStructByPos[db.EndedFlowsRow])
+		for _, row := range ended {
+			remains := &m.remains[row.Ord]
+			remains.Undos = row.Undos
+			remains.UndosSeen = row.UndosSeen
+			remains.Unreached = row.Unreached
+			remains.BeganWithUndo = row.BeganWithUndo
 		}
 		return err
 	})
 	queueQuery(tx, db.CallsOfEndedFlowsQuery, ords, m.ended.ids, m.ended.nodes).forEach(func(row db.CallsOfEndedFlowsView) {
-		c, _ := tables.DecodeCall(row.BodyNoCopy(), row.NotesNoCopy()) // a damaged call must not keep force from ending its flow
-		c.Result, c.MayHaveRun = nil, row.CutOff()
-		r := &m.remains[row.Ord()]
-		r.Calls = append(r.Calls, c)
+		// The error is ignored, because a damaged call must not keep a cancel with force from ending its flow.
+		call, _ := tables.DecodeCall(row.BodyNoCopy(), row.NotesNoCopy())
+		call.Result = nil // it may be large, and the mark does not depend on it
+		call.MayHaveRun = row.CutOff()
+		remains := &m.remains[row.Ord()]
+		remains.Calls = append(remains.Calls, call)
 	})
 	return tx.send(ctx)
 }
 
-func (m *flowMarks) write(tx *pipelinedTx) {
-	var q db.SetMarksParams
+// queueNewMarks works out the marks of the ended flows, and queues the statement that stores them with a note in the audit.
+func (m *flowMarks) queueNewMarks(tx *pipelinedTx) {
+	var p db.SetMarksParams
 	for i := range m.remains {
-		v := m.remains[i].Verdict()
-		if v.Mark == heddlev1.Mark_MARK_UNSPECIFIED {
+		verdict := m.remains[i].Verdict()
+		if verdict.Mark == heddlev1.Mark_MARK_UNSPECIFIED {
 			continue
 		}
-		note := flow.MarkText(v.Mark)
-		if v.Reason != "" {
-			note += ": " + v.Reason
+		note := flow.MarkText(verdict.Mark)
+		if verdict.Reason != "" {
+			note += ": " + verdict.Reason
 		}
-		q.Ids, q.Nodes, q.Marks = append(q.Ids, m.ended.ids[i]), append(q.Nodes, m.ended.nodes[i]), append(q.Marks, int16(v.Mark))
-		q.Reasons, q.Problems, q.Notes = append(q.Reasons, v.Reason), append(q.Problems, v.Problem), append(q.Notes, note)
+		p.Ids = append(p.Ids, m.ended.ids[i])
+		p.Nodes = append(p.Nodes, m.ended.nodes[i])
+		p.Marks = append(p.Marks, int16(verdict.Mark))
+		p.Reasons = append(p.Reasons, verdict.Reason)
+		p.Problems = append(p.Problems, verdict.Problem)
+		p.Notes = append(p.Notes, note)
 	}
-	if len(q.Ids) > 0 {
-		tx.queue(db.SetMarksSQL, q.Ids, q.Nodes, q.Marks, q.Reasons, q.Problems, q.Notes)
+	if len(p.Ids) > 0 {
+		tx.queue(db.SetMarksSQL, p.Ids, p.Nodes, p.Marks, p.Reasons, p.Problems, p.Notes)
 	}
 }

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -14,130 +16,187 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// planOpenRewind plans that an open flow forgets calls, and runs again from the first of them. Those that are open are
-// cancelled. The flow itself does not end, so nothing around it notices.
-func (cmd *lockedCommand) planOpenRewind(node dag.ID, forgotten []*heddlev1.Call) error {
-	n := cmd.graph.rows[node].before
+// To rewind a flow is to retry it from one of its calls: it forgets that call and all later ones, and runs again.
+
+// RetryFrom rewinds a flow to the call that has the name from.Call. It returns how many jobs run again.
+func (s *Store) RetryFrom(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, from model.Rewind, leases Leases) (jobs int, effects model.Effects, err error) {
+	findByName := func(calls []*heddlev1.Call) int {
+		return slices.IndexFunc(calls, func(call *heddlev1.Call) bool { return call.GetName() == from.Call })
+	}
+	c := command{name: nameRetry, id: id, node: node, leased: leases}
+	c.plan = func(cmd *lockedCommand) error {
+		return cmd.planRewind(rewindRequest{Rewind: from, flow: cmd.node, findCall: findByName})
+	}
+	ctx = access.WithNote(ctx, noteFromCall(from.Call, access.Note(ctx)))
+	effects, jobs, err = s.run(ctx, reign, &c)
+	return jobs, effects, err
+}
+
+// noteFromCall returns the note in the audit for a retry from a call. authorsNote may be empty.
+func noteFromCall(call, authorsNote string) string {
+	return strings.TrimSuffix(fmt.Sprintf("from the call %q: %s", call, authorsNote), ": ")
+}
+
+// planRetry adds the event of a retry of the command's node. If that is a call of a flow, what is downstream of it are
+// the later calls. So a retry with downstream then rewinds the flow to that call.
+func (cmd *lockedCommand) planRetry(downstream, fresh bool) error {
+	if err := cmd.loadNodes(cmd.node); err != nil {
+		return err
+	}
+	node := cmd.graph.rows[cmd.node].before
+	if node.Call && downstream {
+		return cmd.planRewind(rewindRequest{
+			Rewind:   model.Rewind{Call: fmt.Sprint("node ", node.ID), Downstream: true},
+			flow:     node.Batch,
+			findCall: func(calls []*heddlev1.Call) int { return indexOfCallWithNode(calls, node.ID) },
+		})
+	}
+	cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node, Downstream: downstream, Fresh: fresh}}
+	return nil
+}
+
+// indexOfCallWithNode returns the index of the call that has a node, or -1.
+func indexOfCallWithNode(calls []*heddlev1.Call, node dag.ID) int {
+	return slices.IndexFunc(calls, func(call *heddlev1.Call) bool { return dag.ID(call.GetNode()) == node })
+}
+
+// rewindRequest says which flow to rewind, and to which call. Rewind.Call is used only in error messages.
+type rewindRequest struct {
+	model.Rewind
+	flow dag.ID
+	// findCall returns the index of the first call to forget, or -1 if the flow has no such call.
+	findCall func(calls []*heddlev1.Call) int
+}
+
+// planRewind adds the events of a rewind to the graph, and has the writer forget the calls.
+func (cmd *lockedCommand) planRewind(request rewindRequest) error {
+	if err := cmd.loadNodes(request.flow); err != nil {
+		return err
+	}
+	g := cmd.graph
+	node := g.rows[request.flow].before
+	forgotten, err := cmd.callsToForget(request, node)
+	if err != nil {
+		return err
+	}
+	var children []dag.ID
+	for _, call := range forgotten {
+		if call.GetNode() != 0 {
+			children = append(children, dag.ID(call.GetNode()))
+		}
+	}
+	if err := cmd.loadNodes(children...); err != nil {
+		return err
+	}
+	// The children of those calls are marked as used, so that no retry brings them back.
+	g.events = append(g.events, dag.Event{Kind: dag.Use, Node: request.flow, Members: children})
+	cmd.writer.flows.rewind(g.id, node, forgotten[0].GetPlace())
+	if node.State != dag.Ended {
+		return cmd.planOpenRewind(request.flow, forgotten)
+	}
+	g.events = append(g.events, dag.Event{Kind: dag.Retry, Node: request.flow, Force: true, Downstream: request.Downstream})
+	return nil
+}
+
+// callsToForget returns the calls that a rewind makes the flow forget, at least one, or why the rewind is refused.
+func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) ([]*heddlev1.Call, error) {
+	isOpen := node.State != dag.Ended
 	switch {
-	case n.Stopping || n.Cancelled:
+	case !node.Flow:
+		return nil, fmt.Errorf("%w: this is not a flow, so it has no call %q", model.ErrNotFound, request.Call)
+	case isOpen && !request.EvenOpen:
+		return nil, fmt.Errorf("%w: the flow has not ended; to run it again from a call all the same, name the flow and give that call as from_call, as \"heddle retry ID --from CALL\" does", model.ErrRefused)
+	}
+	calls, err := cmd.readCalls(request.flow)
+	if err != nil {
+		return nil, err
+	}
+	first := request.findCall(calls)
+	hasBegunUndoing := slices.ContainsFunc(calls, beginsUndoing)
+	switch {
+	case first < 0:
+		return nil, fmt.Errorf("%w: the flow has no call %q", model.ErrNotFound, request.Call)
+	case hasBegunUndoing && isOpen:
+		return nil, fmt.Errorf("%w: the flow is undoing its work; wait until it has ended", model.ErrRefused)
+	case hasBegunUndoing && first > 0:
+		return nil, cmd.refuseAfterUndoing(request.Call, calls[first].GetNode())
+	}
+	liveRun, err := db.New(cmd.tx.conn).LastRun(cmd.ctx, cmd.graph.id)
+	if err != nil {
+		return nil, err
+	}
+	if liveRun != cmd.graph.id {
+		return nil, fmt.Errorf("%w: the flow has begun anew as run %s; retry that one", model.ErrRefused, liveRun)
+	}
+	return calls[first:], nil
+}
+
+// refuseAfterUndoing returns the error for a rewind of a flow that has begun to undo its work. child is the node of the
+// call to rewind to, or 0 if that has none.
+func (cmd *lockedCommand) refuseAfterUndoing(callName string, child int32) error {
+	marks, err := db.New(cmd.tx.conn).OpenMarksOf(cmd.ctx, cmd.graph.id)
+	if err != nil {
+		return err
+	}
+	advice := "retry it with fresh to run all of it again"
+	// The nodes inside a call have higher numbers than the call.
+	if i := slices.IndexFunc(marks, func(m db.OpenMarksOfRow) bool { return child != 0 && m.Node >= child }); i >= 0 {
+		advice = fmt.Sprintf("flow %d has a mark, so %s", marks[i].Node, flow.UndoByHand)
+	}
+	return fmt.Errorf("%w: the flow has begun to undo its work, so what came before %q may no longer hold; %s", model.ErrRefused, callName, advice)
+}
+
+// planOpenRewind completes planRewind for a flow that has not ended. It cancels the forgotten calls that are open, and
+// wakes the flow. The flow itself does not end, so the nodes around it are not affected.
+func (cmd *lockedCommand) planOpenRewind(id dag.ID, forgotten []*heddlev1.Call) error {
+	g := cmd.graph
+	node := g.rows[id].before
+	switch {
+	case node.Stopping || node.Cancelled:
 		return fmt.Errorf("%w: the flow is stopping; wait until it has ended", model.ErrRefused)
-	case cmd.graph.isRunning(cmd.leases, int32(node)):
+	case g.isRunning(cmd.leases, int32(id)):
 		return fmt.Errorf("%w: the flow is running right now; try again in a moment", model.ErrRefused)
 	}
-	var open []*heddlev1.Call
-	for _, c := range forgotten {
-		if child := dag.ID(c.GetNode()); child != 0 && cmd.graph.rows[child].before.State != dag.Ended {
-			cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.Cancel, Node: child})
-			open = append(open, c)
+	var openCalls []*heddlev1.Call
+	for _, call := range forgotten {
+		if child := dag.ID(call.GetNode()); child != 0 && g.rows[child].before.State != dag.Ended {
+			g.events = append(g.events, dag.Event{Kind: dag.Cancel, Node: child})
+			openCalls = append(openCalls, call)
 		}
 	}
-	n.Life++ // workers drop what they have cached
-	cmd.graph.region.Put(n)
-	cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.Wake, Node: node, Force: true})
+	node.Life++ // this makes workers drop the calls that they have cached
+	g.region.Put(node)
+	g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id, Force: true})
 	cmd.writer.revivedJobs++
-	cmd.checkDecision = func() error {
-		// A call that outlived the cancel would do its work beside the new one.
-		for _, c := range open {
-			if !cmd.graph.decisionEnds(dag.ID(c.GetNode())) {
-				return fmt.Errorf("%w: its call %q cannot end at once, because it is running, is large, or may have work to undo; wait until that call has ended, or cancel the call first",
-					model.ErrRefused, c.GetName())
-			}
+	cmd.checkDecision = func() error { return g.checkCallsEnd(openCalls) }
+	return nil
+}
+
+// checkCallsEnd refuses a rewind unless the decision ends all these calls. A call that outlived its cancel would do its
+// work beside the one that replaces it.
+func (g *graph) checkCallsEnd(calls []*heddlev1.Call) error {
+	for _, call := range calls {
+		if !g.decisionEnds(dag.ID(call.GetNode())) {
+			return fmt.Errorf("%w: its call %q cannot end at once, because it is running, is large, or may have work to undo; wait until that call has ended, or cancel the call first",
+				model.ErrRefused, call.GetName())
 		}
-		return nil
 	}
 	return nil
 }
 
-// decisionEnds reports whether the decision ends a node.
+// decisionEnds reports whether the decision of the rules ends a node.
 func (g *graph) decisionEnds(id dag.ID) bool {
 	return slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool { return c.Node.ID == id && c.Node.State == dag.Ended })
 }
 
-// lastCallNamed returns the place of the last call that has a name, with any number, or -1. If only an undo
-// function has made such a call, it is that one.
-func lastCallNamed(calls []*heddlev1.Call, name string) int {
-	found := -1
-	for i, c := range calls {
-		if flow.WithoutNumber(c.GetName()) == name && (found < 0 || !c.GetUndo()) {
-			found = i
-		}
-	}
-	return found
+// retriesFromCall reports whether the events rewind a flow that has ended. Only planRewind forces a retry.
+func (g *graph) retriesFromCall(flowNode dag.ID) bool {
+	return slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Kind == dag.Retry && e.Force && e.Node == flowNode })
 }
 
-// rewindFlows lets each flow of an operation's step run again from a call. The rules decide about one flow after the
-// other, since the events of one must be dropped together.
-func rewindFlows(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
-	from := model.Rewind{Call: op.Request.GetFromCall(), Downstream: op.Request.GetDownstream(), EvenOpen: true}
-	leased := func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil }
-	accepted := map[uid.Workflow][]*lockedCommand{}
-	for _, j := range step.Jobs {
-		g := graphs.byID[j.Workflow]
-		if g == nil {
-			done.passedOver++
-			continue
-		}
-		cmd := &lockedCommand{ctx: ctx, tx: tx, graphs: graphs, graph: g, writer: &decisionWriter{}, node: dag.ID(j.Node), leases: step.Leased[j.Workflow]}
-		err := cmd.tryRewind(rewindRequest{
-			Rewind: from, flow: cmd.node,
-			findCall: func(calls []*heddlev1.Call) int { return lastCallNamed(calls, from.Call) },
-		})
-		switch {
-		case isCallersFault(err):
-			done.passOver(j, err)
-		case err != nil:
-			return model.Effects{}, err
-		default:
-			accepted[g.id] = append(accepted[g.id], cmd)
-		}
-	}
-	if _, err := graphs.decide(ctx, tx, leased); err != nil { // anew, where the last flow of a graph was refused
-		return model.Effects{}, err
-	}
-	refused, err := graphs.mayGoOn(ctx, tx, leased)
-	if err != nil {
-		return model.Effects{}, err
-	}
-	writer := &decisionWriter{}
-	for _, g := range withEvents(graphs.sorted()) {
-		for _, cmd := range accepted[g.id] {
-			if why := refused[g.id]; why != nil {
-				g.events = nil
-				done.passOver(uid.Job{Workflow: g.id, Node: int32(cmd.node)}, why)
-				continue
-			}
-			writer.flows.rewind(g.id, g.rows[cmd.node].before, cmd.writer.flows.forgottenCalls.Places[0])
-			done.change(g.id, int32(cmd.node))
-		}
-	}
-	return graphs.writeStep(ctx, tx, writer)
-}
-
-// tryRewind adds the events of one flow to those of its graph, unless they are refused.
-func (cmd *lockedCommand) tryRewind(r rewindRequest) error {
-	g := cmd.graph
-	before := g.events
-	node, known := g.region.Node(r.flow)
-	err := cmd.planRewind(r)
-	if err == nil {
-		g.decision, g.decided = dag.Decision{}, false
-		alone := &graphSet{byID: map[uid.Workflow]*graph{g.id: g}, cascadeLimit: cmd.graphs.cascadeLimit}
-		refused, failed := alone.decide(cmd.ctx, cmd.tx, func(uid.Workflow) (Leases, error) { return cmd.leases, nil })
-		err = errors.Join(failed, cmd.correctAdvice(refused[g.id]))
-	}
-	if err == nil && cmd.checkDecision != nil {
-		err = cmd.checkDecision()
-	}
-	if err != nil {
-		g.events, g.decision, g.decided = before, dag.Decision{}, false
-		if known {
-			g.region.Put(node)
-		}
-	}
-	return err
-}
-
-// correctAdvice replaces the advice of a refusal where the rules cannot know that it would be refused as well.
+// correctAdvice is for the error with which the rules refuse to retry a call after which its flow has gone on. They
+// advise to rewind the flow instead, but cannot know whether that is possible. If it is not, correctAdvice returns an
+// error with other advice. It returns any other refusal, and nil, as they are.
 func (cmd *lockedCommand) correctAdvice(refusal error) error {
 	var goneOn *dag.GoneOnError
 	if !errors.As(refusal, &goneOn) {
@@ -147,29 +206,30 @@ func (cmd *lockedCommand) correctAdvice(refusal error) error {
 	if err != nil {
 		return err
 	}
-	last, err := db.New(cmd.tx.conn).LastRun(cmd.ctx, cmd.graph.id)
+	q := db.New(cmd.tx.conn)
+	liveRun, err := q.LastRun(cmd.ctx, cmd.graph.id)
 	if err != nil {
 		return err
 	}
-	marks, err := db.New(cmd.tx.conn).OpenMarksOf(cmd.ctx, cmd.graph.id)
+	marks, err := q.OpenMarksOf(cmd.ctx, cmd.graph.id)
 	if err != nil {
 		return err
 	}
+	callHasMark := slices.ContainsFunc(marks, func(m db.OpenMarksOfRow) bool { return dag.ID(m.Node) == goneOn.Call })
+	callIndex := indexOfCallWithNode(calls, goneOn.Call)
 	var advice string
-	switch place := slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return dag.ID(c.GetNode()) == goneOn.Call }); {
-	case slices.ContainsFunc(marks, func(m db.OpenMarksOfRow) bool { return dag.ID(m.Node) == goneOn.Call }):
+	switch {
+	case callHasMark:
 		// To start over would leave the work of that call behind, and do it again.
 		return fmt.Errorf("%w: flow %d is a call of flow %d, which has gone on after it; it has a mark, so %s", model.ErrRefused, goneOn.Call, goneOn.Flow, flow.UndoByHand)
-	case last != cmd.graph.id:
-		advice = fmt.Sprintf("the flow has begun anew as run %s, so nothing of this run can be repeated", last)
-	case place < 0:
+	case liveRun != cmd.graph.id:
+		advice = fmt.Sprintf("the flow has begun anew as run %s, so nothing of this run can be repeated", liveRun)
+	case callIndex < 0:
 		advice = "the flow has forgotten this call, so there is nothing left to repeat"
-	case place > 0 && slices.ContainsFunc(calls, beginsUndoing):
+	case callIndex > 0 && slices.ContainsFunc(calls, beginsUndoing):
 		advice = "the flow has begun to undo its work, so it can only start over: retry the flow with fresh"
 	default:
 		return refusal
 	}
 	return fmt.Errorf("%w: %s %s", model.ErrRefused, goneOn.Fact, advice)
 }
-
-func beginsUndoing(c *heddlev1.Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO }

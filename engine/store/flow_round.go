@@ -2,189 +2,246 @@ package store
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/engine/takeover"
-	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/retry"
 )
 
-// All items of flows come this way. What becomes of one is known only behind the lock: its round
-// may be outdated, what it waits for may have happened, and a cancel may have come in between.
+// A flush cannot write the report of a flow at once, as it does that of a job. What becomes of the flow is known only
+// under its lock: the round may be outdated, what it waits for may have happened, or a cancel may have come in between.
+// So the flush first reads (queueRoundReads), then decides (planRounds, with a roundPlanner for each flow), and then
+// writes (queueWritesAndEnds and queueRequeues).
 
-// flowItem is such an item within a transaction.
+// flowItem is the report of a flow, with what the transaction has read for it.
 type flowItem struct {
-	index int
-	mail  bool // a message is there for which it would wait
-	// dropped: the round receives a message that somebody has dropped or redirected since it read it.
-	dropped bool
-	// started is the run that the first unread message asks for, if any does. senderSettings is nil if an earlier release has stored that message.
-	started        nextRun
-	senderSettings *flowSettings
-	// held: the run keeps its unique key after its end, so no other can start. frees: unless it fails.
-	held, frees bool
-	history     flow.History
-	// replacedBytes is the size of the stored calls that the round writes anew.
-	replacedBytes int
-	damaged       error // one of them cannot be decoded
-	// callsToStandAt are some stored calls, if the round does not bring the one at which the flow stands.
+	index int // in flush.items
+
+	// hasAwaitedMail is true if a message that the round waits for has already arrived.
+	hasAwaitedMail bool
+	// receivesDroppedMail is true if the round receives a message that somebody has dropped or redirected since the
+	// round read it.
+	receivesDroppedMail bool
+	// start is nil unless an unread message asks for a new run.
+	start *startRequest
+
+	// conflicts are the stored calls against which the calls of the round are checked.
+	conflicts conflictingCalls
+	// callsToStandAt are stored calls among which is the one that the flow stands at. They are read only if the round does
+	// not bring that call.
 	callsToStandAt []*heddlev1.Call
 }
 
-// roundsPlan is what the rounds of a transaction write beyond the rules.
-type roundsPlan struct {
-	items       []flowItem
-	calls       db.PutCallsParams
-	taken       db.TakeMessagesParams
-	replies     db.PutRepliesParams
-	published   db.PublishParams
-	failed      db.SetUndosAtFailureParams
-	lone, nodes ends
-	big         db.PutResultsParams
-	requeue     requeued
-	next        nextRuns
-	more        []func(*pipelinedTx)
+// startRequest is the oldest unread message from PostOrStart. It starts a new run when this one ends, provided that
+// the unique key is free then.
+type startRequest struct {
+	message        int64 // its number
+	args           []byte
+	senderSettings *flowSettings // nil if an engine of an earlier release has stored the message
+	keyStaysHeld   bool          // UniqueFor holds the key beyond the end of the run
+	freeOnFailure  bool          // a failure or a cancel frees it anyway
 }
 
-// isFlowItem reports whether an item comes this way.
-func isFlowItem(item *model.Finish) bool {
-	return item.Round != nil || item.Ending == model.EndParked || item.Flags&tables.FlagFlow != 0
-}
-
-// queueRounds queues the reads of the flows and their mailboxes.
-func (f *flush) queueRounds(tx *pipelinedTx, graphs *graphSet, p *roundsPlan) {
-	var flows, holders jobList
-	var mail db.HaveMailParams
-	var starts db.FirstStartsParams
-	var received db.DroppedMessagesParams
-	taken := []int64{}
-	for k, r := range p.items {
-		item := &f.items[r.index]
-		id := item.Job.Workflow
-		flows.add(id, dag.ID(item.Job.Node))
-		if item.Batch > 0 {
-			holders.add(id, dag.ID(item.Batch))
+func newStartRequest(row db.FirstStartsView) *startRequest {
+	r := &startRequest{message: row.Number(), args: row.Start(), keyStaysHeld: row.Held(), freeOnFailure: row.Frees()}
+	if row.StartRoute() != 0 {
+		r.senderSettings = &flowSettings{
+			route:       row.StartRoute(),
+			priority:    row.StartPriority(),
+			maxAttempts: row.StartAttempts(),
+			runAt:       row.StartAt(),
+			key:         row.StartKey(),
+			opts:        row.StartOpts(),
 		}
-		if !item.WillRetry && item.Flags&tables.FlagUnique != 0 && !overdueUnbegun(item) {
-			starts.Ords, starts.Ids = append(starts.Ords, int32(k)), append(starts.Ids, id)
+	}
+	return r
+}
+
+func (r *startRequest) keyIsFreeAfter(ending model.Ending) bool {
+	return !r.keyStaysHeld || (r.freeOnFailure && ending != model.EndSucceeded)
+}
+
+// roundsPlan is the part of a flushPlan for the reports of flows. It has the arguments of the statements that the
+// roundPlanners ask for. What the rules decide, and the rows of the flows that stay open, go to the decisionWriter.
+type roundsPlan struct {
+	items []flowItem
+
+	calls            db.PutCallsParams
+	receivedMessages db.TakeMessagesParams
+	replies          db.PutRepliesParams
+	published        db.PublishParams
+	stuckFlows       db.SetUndosAtFailureParams
+	// rareWrites queue the statements that are about one flow each, because few rounds need them.
+	rareWrites []func(*pipelinedTx)
+
+	nextRuns           nextRuns
+	loneEnds, nodeEnds finishParams
+	largeResults       largeResults
+	requeues           requeueParams
+}
+
+// queueRoundReads queues the reads of the flows, of the batches around them, and of their calls and mailboxes.
+func (f *flush) queueRoundReads(tx *pipelinedTx, graphs *graphSet, plan *roundsPlan) {
+	var flows, batches jobList
+	for k := range plan.items {
+		item := &f.items[plan.items[k].index]
+		flows.add(item.Job.Workflow, dag.ID(item.Job.Node))
+		if item.Batch > 0 {
+			batches.add(item.Job.Workflow, dag.ID(item.Batch))
+		}
+	}
+	graphs.queueFlowReads(tx, flows)
+	f.readCallFacts(tx, graphs, plan)
+	f.queueConflictReads(tx, plan)
+	f.queueCallsToStandAt(tx, plan)
+	graphs.queueBatchReads(tx, batches)
+	f.queueMailReads(tx, plan)
+}
+
+// queueMailReads queues the reads that set hasAwaitedMail, receivesDroppedMail and start of the items.
+func (f *flush) queueMailReads(tx *pipelinedTx, plan *roundsPlan) {
+	var awaited db.HaveMailParams
+	var received db.DroppedMessagesParams
+	var starts db.FirstStartsParams
+	// These messages are unread in the table, but this transaction takes them. A nil slice would be sent as NULL.
+	beingTaken := []int64{}
+	for k := range plan.items {
+		item := &f.items[plan.items[k].index]
+		ord, id, node := int32(k), item.Job.Workflow, item.Job.Node
+		mayFreeUniqueKey := !item.WillRetry && item.Flags&tables.FlagUnique != 0
+		if mayFreeUniqueKey && !isOverdueBeforeBeginning(item) {
+			starts.Ords = append(starts.Ords, ord)
+			starts.Ids = append(starts.Ids, id)
 		}
 		if item.Round == nil {
 			continue
 		}
-		for _, c := range item.Round.Calls {
-			if c.Message != 0 {
-				taken = append(taken, c.Message)
-				received.Ords, received.Ids = append(received.Ords, int32(k)), append(received.Ids, id)
-				received.Nodes, received.Numbers = append(received.Nodes, item.Job.Node), append(received.Numbers, c.Message)
+		for _, call := range item.Round.Calls {
+			if call.Message != 0 {
+				beingTaken = append(beingTaken, call.Message)
+				received.Ords = append(received.Ords, ord)
+				received.Ids = append(received.Ids, id)
+				received.Nodes = append(received.Nodes, node)
+				received.Numbers = append(received.Numbers, call.Message)
 			}
 		}
 		for _, reply := range item.Round.Replies {
-			taken = append(taken, reply.GetMessage())
+			beingTaken = append(beingTaken, reply.GetMessage())
 		}
 		for _, signal := range item.Round.Awaited.GetSignals() {
-			mail.Ords, mail.Ids = append(mail.Ords, int32(k)), append(mail.Ids, id)
-			mail.Nodes, mail.Signals = append(mail.Nodes, item.Job.Node), append(mail.Signals, signal)
+			awaited.Ords = append(awaited.Ords, ord)
+			awaited.Ids = append(awaited.Ids, id)
+			awaited.Nodes = append(awaited.Nodes, node)
+			awaited.Signals = append(awaited.Signals, signal)
 		}
 	}
-	graphs.queueFlowReads(tx, flows)
-	f.readCallFacts(tx, graphs, p)
-	f.queueHistories(tx, p)
-	f.queueCallsToStandAt(tx, p)
-	if len(holders.ids) > 0 {
-		queueQuery(tx, db.BatchesUpQuery, holders.ids, holders.nodes).forEach(graphs.putNode)
-	}
-	if len(mail.Ords) > 0 {
-		queueQuery(tx, db.HaveMailQuery, mail.Ords, mail.Ids, mail.Nodes, mail.Signals, taken).forEach(func(r db.HaveMailView) { p.items[r.Ord()].mail = true })
-	}
-	if len(received.Ords) > 0 {
-		queueQuery(tx, db.DroppedMessagesQuery, received.Ords, received.Ids, received.Nodes, received.Numbers).forEach(func(r db.DroppedMessagesView) { p.items[r.Ord()].dropped = true })
-	}
-	if len(starts.Ords) > 0 {
-		queueQuery(tx, db.FirstStartsQuery, starts.Ords, starts.Ids, taken).forEach(func(r db.FirstStartsView) { p.items[r.Ord()].readFirstStart(r) })
-	}
-}
-
-// readFirstStart takes a row of FirstStarts.
-func (r *flowItem) readFirstStart(row db.FirstStartsView) {
-	r.started = nextRun{message: row.Number(), args: row.Start()}
-	r.held, r.frees = row.Held(), row.Frees()
-	if route := row.StartRoute(); route != 0 {
-		r.senderSettings = &flowSettings{route: route, priority: row.StartPriority(), maxAttempts: row.StartAttempts(), runAt: row.StartAt(), key: row.StartKey(), opts: row.StartOpts()}
-	}
-}
-
-// planRounds adds the events of all rounds. It returns the items whose rows are not as they say.
-// An error is the fault of one item.
-func (f *flush) planRounds(graphs *graphSet, writer *decisionWriter, p *roundsPlan) (left []int, err error) {
-	for k := range p.items {
-		r := &p.items[k]
-		item := &f.items[r.index]
-		g, id := graphs.get(item.Job.Workflow), dag.ID(item.Job.Node)
-		fr, row := g.flows[id], g.rows[id]
-		switch {
-		case fr == nil || row.turn != item.Turn || row.before.State != dag.Released || row.before.Parked:
-			left = append(left, r.index)
-		case !row.before.Flow:
-			f.flushed[r.index].Err = tables.Invalid("job %s is not a flow, so it has no rounds", item.Job)
-		case item.Worker == "" && !item.WillRetry && item.Round == nil && row.before.Begun: // its wait in the queue was over, but it has begun after all
-			f.flushed[r.index].Stale = true
-		default:
-			f.flushed[r.index].Err = r.checkWrite(item.Round, fr, row.before.Life)
-			if f.flushed[r.index].Err != nil {
-				continue
-			}
-			t := roundPlanner{f: f, p: p, wr: writer, g: g, id: id, row: fr, round: r, item: *item, answer: &f.flushed[r.index]}
-			if err := t.plan(); err != nil {
-				return nil, fmt.Errorf("flow %s: %w", item.Job, err)
-			}
-		}
-	}
-	return left, nil
-}
-
-// queue queues what the rounds have gathered, and the ends of their flows. The rules' changes follow.
-func (p *roundsPlan) queue(tx *pipelinedTx, effects *effectsBuilder) {
-	if q := &p.calls; len(q.Ids) > 0 {
-		tx.queue(db.PutCallsSQL, q.Ids, q.Nodes, q.Places, q.Children, q.Bodies, q.Names, q.Notes)
-	}
-	if q := &p.taken; len(q.Ids) > 0 {
-		tx.queue(db.TakeMessagesSQL, q.Ids, q.Nodes, q.Numbers, q.Places)
-	}
-	if q := &p.replies; len(q.Ids) > 0 {
-		tx.queue(db.PutRepliesSQL, q.Ids, q.Nodes, q.Numbers, q.Replies, q.Rejected, q.Calls)
-	}
-	if q := &p.published; len(q.Ids) > 0 {
-		tx.queue(db.PublishSQL, q.Ids, q.Nodes, q.Bodies)
-	}
-	if q := &p.failed; len(q.Ids) > 0 {
-		tx.queue(db.SetUndosAtFailureSQL, q.Ids, q.Nodes, q.Undos)
-		tx.queue(db.DropRepeatedFailuresSQL, q.Ids, q.Nodes)
-	}
-	for _, queue := range p.more {
-		queue(tx)
-	}
-	p.next.queue(tx, effects)
-	if len(p.lone.Ids) > 0 {
-		tx.queue(db.FinishLoneSQL, p.lone.alone(nil)...)
-	}
-	if len(p.nodes.Ids) > 0 {
-		tx.queue(db.FinishNodesSQL, p.nodes.args()...)
-	}
-	if q := &p.big; len(q.Ids) > 0 {
-		tx.queue(tables.OfOneDay(db.PutResultsSQL, q.Ids), q.Ids, q.Nodes, q.Turns, q.Bodies)
-	}
-}
-
-// queueAgain comes after the rules' changes: it lets the flows wait whose attempts have failed.
-func (p *roundsPlan) queueAgain(tx *pipelinedTx, effects *effectsBuilder) {
-	if len(p.requeue.Ids) > 0 {
-		queueQuery(tx, db.RequeueJobsQuery, p.requeue.args()...).forEach(func(r db.ReadyView) {
-			row := takeover.ReadyRow(r)
-			effects.addReady(row)
-			effects.Touched = append(effects.Touched, row.Job.Workflow)
+	if p := &awaited; len(p.Ords) > 0 {
+		queueQuery(tx, db.HaveMailQuery, p.Ords, p.Ids, p.Nodes, p.Signals, beingTaken).forEach(func(row db.HaveMailView) {
+			plan.items[row.Ord()].hasAwaitedMail = true
 		})
 	}
+	if p := &received; len(p.Ords) > 0 {
+		queueQuery(tx, db.DroppedMessagesQuery, p.Ords, p.Ids, p.Nodes, p.Numbers).forEach(func(row db.DroppedMessagesView) {
+			plan.items[row.Ord()].receivesDroppedMail = true
+		})
+	}
+	if p := &starts; len(p.Ords) > 0 {
+		queueQuery(tx, db.FirstStartsQuery, p.Ords, p.Ids, beingTaken).forEach(func(row db.FirstStartsView) {
+			plan.items[row.Ord()].start = newStartRequest(row)
+		})
+	}
+}
+
+// isOverdueBeforeBeginning reports whether an item ends a flow whose deadline has passed before it began. As after a
+// cancel, the messages of such a flow start no other run.
+func isOverdueBeforeBeginning(item *model.Finish) bool {
+	return item.Worker == "" && strings.HasPrefix(item.Error, retry.PastDeadline)
+}
+
+// planRounds decides what becomes of each flow, and adds the events and writes for that. It returns the items whose rows
+// are not as they expect. An error is the fault of one item, but it ends the transaction, because that item may have
+// added a part of its writes.
+func (f *flush) planRounds(graphs *graphSet, writer *decisionWriter, plan *roundsPlan) (unsettled []int, err error) {
+	for k := range plan.items {
+		found := &plan.items[k]
+		item := &f.items[found.index]
+		flushed := &f.flushed[found.index]
+		g := graphs.get(item.Job.Workflow)
+		id := dag.ID(item.Job.Node)
+		flowRow := g.flows[id]
+		row := g.rows[id]
+
+		isAsGranted := flowRow != nil && row.turn == item.Turn && row.before.State == dag.Released && !row.before.Parked
+		expiredInQueue := item.Worker == "" && !item.WillRetry && item.Round == nil
+		switch {
+		case !isAsGranted:
+			unsettled = append(unsettled, found.index)
+			continue
+		case !row.before.Flow:
+			flushed.Err = tables.Invalid("job %s is not a flow, so it has no rounds", item.Job)
+			continue
+		case expiredInQueue && row.before.Begun: // a round has stored something since the expiry was noticed
+			flushed.Stale = true
+			continue
+		}
+		flushed.Err = found.conflicts.checkRound(item.Round, flowRow, row.before.Life)
+		if flushed.Err != nil {
+			continue
+		}
+		planner := roundPlanner{
+			flush: f, rounds: plan, writer: writer, graph: g, id: id, flowRow: flowRow, found: found, item: *item, flushed: flushed,
+		}
+		if err := planner.plan(); err != nil {
+			return nil, fmt.Errorf("flow %s: %w", item.Job, err)
+		}
+	}
+	return unsettled, nil
+}
+
+// queueWritesAndEnds queues what the rounds store, and the ends of flows. It must come before the statements of the
+// decisionWriter, which may change the same rows further.
+func (plan *roundsPlan) queueWritesAndEnds(tx *pipelinedTx, effects *effectsBuilder) {
+	if p := &plan.calls; len(p.Ids) > 0 {
+		tx.queue(db.PutCallsSQL, p.Ids, p.Nodes, p.Places, p.Children, p.Bodies, p.Names, p.Notes)
+	}
+	if p := &plan.receivedMessages; len(p.Ids) > 0 {
+		tx.queue(db.TakeMessagesSQL, p.Ids, p.Nodes, p.Numbers, p.Places)
+	}
+	if p := &plan.replies; len(p.Ids) > 0 {
+		tx.queue(db.PutRepliesSQL, p.Ids, p.Nodes, p.Numbers, p.Replies, p.Rejected, p.Calls)
+	}
+	if p := &plan.published; len(p.Ids) > 0 {
+		tx.queue(db.PublishSQL, p.Ids, p.Nodes, p.Bodies)
+	}
+	if p := &plan.stuckFlows; len(p.Ids) > 0 {
+		tx.queue(db.SetUndosAtFailureSQL, p.Ids, p.Nodes, p.Undos)
+		tx.queue(db.DropRepeatedFailuresSQL, p.Ids, p.Nodes)
+	}
+	for _, queueWrite := range plan.rareWrites {
+		queueWrite(tx)
+	}
+	plan.nextRuns.queue(tx, effects)
+	if len(plan.loneEnds.Ids) > 0 {
+		tx.queue(db.FinishLoneSQL, plan.loneEnds.loneArgs(nil)...)
+	}
+	if len(plan.nodeEnds.Ids) > 0 {
+		tx.queue(db.FinishNodesSQL, plan.nodeEnds.nodesArgs()...)
+	}
+	plan.largeResults.queue(tx)
+}
+
+// queueRequeues lets the flows whose attempts are to be repeated wait again. It must come after the statements of the
+// decisionWriter, so that the rows which it returns for the dispatcher are the final ones.
+func (plan *roundsPlan) queueRequeues(tx *pipelinedTx, effects *effectsBuilder) {
+	if len(plan.requeues.Ids) == 0 {
+		return
+	}
+	queueQuery(tx, db.RequeueJobsQuery, plan.requeues.args()...).forEach(func(row db.ReadyView) {
+		effects.addReadyView(row)
+		effects.Touched = append(effects.Touched, row.WorkflowID())
+	})
 }

@@ -12,97 +12,142 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// The rules have nothing to say about two kinds of rounds, so these need not read before they write.
+// Two sorts of rounds are simple: one that only stores a step, and the plain success of a lone flow. The rules have
+// nothing to decide about them, so a statement can check and write them without a read before it.
 
-// onlyStep reports whether an item is a round that stores one step, and goes on.
-func onlyStep(item *model.Finish) bool {
-	in := item.Round
-	return item.Ending == model.EndStored && onlyCalls(in) && len(in.Calls) == 1 &&
-		in.Calls[0].GetType() == heddlev1.CallType_CALL_TYPE_STEP && in.Calls[0].Node == 0 && in.Calls[0].Message == 0
-}
-
-// onlyEnd reports whether an item is the success of a flow that has no other node and no unique key, and nothing more to store.
-func onlyEnd(item *model.Finish) bool {
-	in := item.Round
-	return item.Ending == model.EndSucceeded && in != nil && onlyCalls(in) && len(in.Calls) == 0 && in.ContinueArgs == nil && item.Then == nil &&
-		item.Batch < 0 && item.Flags&(tables.FlagFlow|tables.FlagUnique) == tables.FlagFlow && len(item.Result) <= tables.PayloadThreshold
-}
-
-func onlyCalls(in *model.Round) bool {
-	return len(in.Nodes)+len(in.Abandoned)+len(in.Replies) == 0 && in.Published == nil && in.Unreached == nil && in.Undos == nil
-}
-
-// writePlain is write for such items, in one round trip instead of two. It answers with those whose
-// rows may not be as they say: write finds out why.
-func (f *flush) writePlain(ctx context.Context, todo []int) (left []int, err error) {
-	var p db.StoreStepCallsParams
-	var last ends
-	var lone, graphs []uid.Workflow
-	var stepping, ending []int
-	var writes []int32
+// allAreSimpleRounds reports whether writeSimpleRounds can take these items.
+func (f *flush) allAreSimpleRounds(todo []int) bool {
 	for _, i := range todo {
 		item := &f.items[i]
-		if item.Batch < 0 {
-			lone = append(lone, item.Job.Workflow)
-		} else {
-			graphs = append(graphs, item.Job.Workflow)
+		if !storesOnlyOneStep(item) && !isPlainSuccessOfLoneFlow(item) {
+			return false
 		}
-		if item.Ending == model.EndSucceeded {
-			last.add(item, nil)
-			ending, writes = append(ending, i), append(writes, item.Round.Writes)
-			continue
-		}
-		stepping = append(stepping, i)
-		p.Ords, p.Ids, p.Nodes, p.Turns = append(p.Ords, int32(i)), append(p.Ids, item.Job.Workflow), append(p.Nodes, item.Job.Node), append(p.Turns, item.Turn)
-		step := &item.Round.Calls[0]
-		p.Writes, p.Places, p.Bodies = append(p.Writes, item.Round.Writes), append(p.Places, step.Place), append(p.Bodies, step.Body)
-		p.Names, p.Notes = append(p.Names, step.Name), append(p.Notes, step.EncodedNotes)
-		p.Lone = append(p.Lone, item.Batch < 0)
+	}
+	return true
+}
+
+// storesOnlyOneStep reports whether an item is a write in the middle of a round, with one step and nothing else.
+func storesOnlyOneStep(item *model.Finish) bool {
+	round := item.Round
+	if item.Ending != model.EndStored || !writesNothingButCalls(round) || len(round.Calls) != 1 {
+		return false
+	}
+	call := &round.Calls[0]
+	return call.GetType() == heddlev1.CallType_CALL_TYPE_STEP && call.Node == 0 && call.Message == 0
+}
+
+// isPlainSuccessOfLoneFlow reports whether an item ends a lone flow for good, and only the flow's own row has to move.
+func isPlainSuccessOfLoneFlow(item *model.Finish) bool {
+	round := item.Round
+	if item.Ending != model.EndSucceeded || round == nil || !isOfLoneJob(item) {
+		return false
+	}
+	storesNothing := writesNothingButCalls(round) && len(round.Calls) == 0
+	nothingFollows := round.ContinueArgs == nil && item.Then == nil
+	isFlowWithoutUniqueKey := item.Flags&(tables.FlagFlow|tables.FlagUnique) == tables.FlagFlow
+	resultFitsRow := len(item.Result) <= tables.PayloadThreshold
+	return storesNothing && nothingFollows && isFlowWithoutUniqueKey && resultFitsRow
+}
+
+func writesNothingButCalls(round *model.Round) bool {
+	return len(round.Nodes) == 0 && len(round.Abandoned) == 0 && len(round.Replies) == 0 &&
+		round.Published == nil && round.Unreached == nil && round.Undos == nil
+}
+
+// simpleRounds has the items of writeSimpleRounds, as the arguments of its statements.
+type simpleRounds struct {
+	// These two are locked first. They are in ascending order.
+	loneFlows, workflows []uid.Workflow
+
+	stepIndexes []int
+	steps       db.StoreStepCallsParams
+
+	endIndexes []int
+	ends       finishParams
+	endWrites  []int32 // for each end, the number of writes that its round knows of
+}
+
+func (s *simpleRounds) add(index int, item *model.Finish) {
+	if isOfLoneJob(item) {
+		s.loneFlows = append(s.loneFlows, item.Job.Workflow)
+	} else {
+		s.workflows = append(s.workflows, item.Job.Workflow)
+	}
+	if item.Ending == model.EndSucceeded {
+		s.endIndexes = append(s.endIndexes, index)
+		s.ends.add(item, nil)
+		s.endWrites = append(s.endWrites, item.Round.Writes)
+		return
+	}
+	s.stepIndexes = append(s.stepIndexes, index)
+	step := &item.Round.Calls[0]
+	p := &s.steps
+	p.Ords = append(p.Ords, int32(index))
+	p.Ids = append(p.Ids, item.Job.Workflow)
+	p.Nodes = append(p.Nodes, item.Job.Node)
+	p.Turns = append(p.Turns, item.Turn)
+	p.Writes = append(p.Writes, item.Round.Writes)
+	p.Lone = append(p.Lone, isOfLoneJob(item))
+	p.Places = append(p.Places, step.Place)
+	p.Bodies = append(p.Bodies, step.Body)
+	p.Names = append(p.Names, step.Name)
+	p.Notes = append(p.Notes, step.EncodedNotes)
+}
+
+// writeSimpleRounds is a stage of a flush. It does what write does, in one round trip instead of two. It returns the
+// items that its statements may have left out, for write to find out why.
+func (f *flush) writeSimpleRounds(ctx context.Context, todo []int) (unsettled []int, err error) {
+	var rounds simpleRounds
+	for _, i := range todo {
+		rounds.add(i, &f.items[i])
 	}
 	tx, err := f.store.begin(ctx, &f.reign)
 	if err != nil {
 		return nil, err
 	}
 	defer tx.close()
+
 	paused := map[uid.Workflow]bool{}
-	if len(graphs) > 0 {
-		queueQuery(tx, db.LockWorkflowsQuery, slices.Compact(graphs)).forEach(func(r db.LockWorkflowsView) { paused[r.ID()] = r.Flags()&tables.FlagPaused != 0 })
-	}
-	if len(lone) > 1 {
-		tx.queue(db.LockLoneJobsSQL, lone)
-	}
-	stored := make(map[int]*model.StoredRound, len(stepping))
-	if len(stepping) > 0 {
-		queueQuery(tx, db.StoreStepCallsQuery, flow.StoredBytes, p.Ords, p.Ids, p.Nodes, p.Turns, p.Writes, p.Lone, p.Places, p.Bodies, p.Names, p.Notes).forEach(func(r db.StoreStepCallsView) {
-			i := int(r.Ord())
-			forced := r.Flags()&tables.FlagCancelled != 0
-			stored[i] = &model.StoredRound{MustStop: forced, Stopping: forced || r.Flags()&tables.FlagStopping != 0, Paused: paused[f.items[i].Job.Workflow]}
+	if len(rounds.workflows) > 0 {
+		queueQuery(tx, db.LockWorkflowsQuery, slices.Compact(rounds.workflows)).forEach(func(row db.LockWorkflowsView) {
+			paused[row.ID()] = row.Flags()&tables.FlagPaused != 0
 		})
 	}
-	var moved int64
-	if len(ending) > 0 {
-		tx.queue(db.FinishLoneSQL, last.alone(writes)...).Exec(func(tag commandTag) error {
-			moved = tag.RowsAffected()
-			return nil
+	if len(rounds.loneFlows) > 1 { // a single one is locked by the statement that writes it
+		tx.queue(db.LockLoneJobsSQL, rounds.loneFlows)
+	}
+	stored := make(map[int]*model.StoredRound, len(rounds.stepIndexes))
+	if p := &rounds.steps; len(p.Ids) > 0 {
+		queueQuery(tx, db.StoreStepCallsQuery, flow.StoredBytes, p.Ords, p.Ids, p.Nodes, p.Turns, p.Writes, p.Lone,
+			p.Places, p.Bodies, p.Names, p.Notes).forEach(func(row db.StoreStepCallsView) {
+			i := int(row.Ord())
+			forceCancelled := row.Flags()&tables.FlagCancelled != 0
+			stopping := row.Flags()&tables.FlagStopping != 0
+			stored[i] = &model.StoredRound{MustStop: forceCancelled, Stopping: forceCancelled || stopping, Paused: paused[f.items[i].Job.Workflow]}
 		})
+	}
+	var rowsMoved int64
+	if len(rounds.endIndexes) > 0 {
+		tx.queueCounted(&rowsMoved, db.FinishLoneSQL, rounds.ends.loneArgs(rounds.endWrites)...)
 	}
 	if err := tx.commit(ctx); err != nil {
 		return nil, err
 	}
-	f.committed = true
-	for _, i := range stepping {
+
+	f.hasCommitted = true
+	for _, i := range rounds.stepIndexes {
 		f.flushed[i].Round = stored[i]
 		if stored[i] == nil {
-			left = append(left, i)
+			unsettled = append(unsettled, i)
 		} else {
 			f.effects.Touched = append(f.effects.Touched, f.items[i].Job.Workflow)
 		}
 	}
-	if moved < int64(len(ending)) { // only their number is known
-		left = append(left, ending...)
-		slices.SortFunc(left, f.order)
-		return left, nil
+	if rowsMoved < int64(len(rounds.endIndexes)) { // FinishLone does not say which rows it has left out
+		unsettled = append(unsettled, rounds.endIndexes...)
+		slices.SortFunc(unsettled, f.compareLockOrder)
+		return unsettled, nil
 	}
-	f.endedAlone(ending)
-	return left, nil
+	f.noteEndsOfLoneJobs(rounds.endIndexes)
+	return unsettled, nil
 }

@@ -1,86 +1,107 @@
 package store
 
 import (
-	"slices"
-
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
-	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// roundPlanner plans one item whose flow is as it says.
+// roundPlanner works out what follows from one report of a flow. It sends nothing to the database: it adds events to the
+// graph, and arguments to the statements of the transaction. flow_round_store.go has its methods for what the round
+// stores, and flow_continue.go those for Again.
 type roundPlanner struct {
-	f      *flush
-	p      *roundsPlan
-	wr     *decisionWriter
-	g      *graph
-	id     dag.ID
-	row    *flowRow
-	round  *flowItem
-	item   model.Finish // a copy
-	answer *model.Flushed
-	stored model.StoredRound
+	flush  *flush
+	rounds *roundsPlan
+	writer *decisionWriter
+
+	graph   *graph
+	id      dag.ID // the flow's node
+	flowRow *flowRow
+	found   *flowItem    // what the transaction has read for the report
+	item    model.Finish // a copy of the report, so the planner may change it
+
+	flushed *model.Flushed    // the result for the caller of Flush
+	stored  model.StoredRound // the part of that result which goes back to the worker
 }
 
-func (t *roundPlanner) plan() error {
-	g, item, in := t.g, &t.item, t.item.Round
-	n := g.rows[t.id].before
-	n.Running = true
-	t.row.round = &roundMark{}
-	t.stored = model.StoredRound{
-		MustStop: in != nil && (in.Writes != t.row.writes || t.round.dropped), Stopping: n.Stopping || n.Cancelled, Paused: g.rows[dag.Root].flags&tables.FlagPaused != 0,
+// plan stores what the round brings, unless it is outdated, and then carries out what flow.RoundEnd decides.
+func (p *roundPlanner) plan() error {
+	round := p.item.Round // nil if the report brings nothing to store, such as after a lost worker
+	node := p.graph.rows[p.id].before
+	node.Running = true
+	p.flowRow.update = &roundUpdate{}
+
+	outdated := round != nil && (round.Writes != p.flowRow.writes || p.found.receivesDroppedMail)
+	p.stored = model.StoredRound{
+		MustStop: outdated,
+		Stopping: node.Stopping || node.Cancelled,
+		Paused:   p.graph.rows[dag.Root].flags&tables.FlagPaused != 0,
 	}
-	*t.answer = model.Flushed{Round: &t.stored}
-	if in != nil && !t.stored.MustStop {
-		n.Begun = n.Begun || len(in.Calls) > 0 || in.Published != nil || in.Undos != nil || in.ContinueArgs != nil && !g.isTopLevelFlow(t.id)
-		if err := t.write(in); err != nil {
+	*p.flushed = model.Flushed{Round: &p.stored}
+	if round != nil && !outdated {
+		node.Begun = node.Begun || p.beginsFlow(round)
+		if err := p.storeRound(round); err != nil {
 			return err
 		}
 	}
-	t.noteCutOff(&n)
-	t.row.round.standing = t.standing()
-	g.region.Put(n)
+	p.updateCutOff(&node)
+	p.flowRow.update.standing = p.standing()
+	p.graph.region.Put(node)
 
-	switch action := t.roundEnd(&n).Next(); action {
+	action := p.roundEnd(&node).Next()
+	switch action {
 	case flow.KeepRunning:
-		t.keepRunning(&n)
+		p.keepRunning(&node)
 	case flow.RerunNow:
-		t.park(true)
+		p.parkAndWake()
 	case flow.AwaitEvents:
-		t.await(in.Awaited)
+		p.parkForEvents(round.Awaited)
 	case flow.AwaitChildren:
-		t.park(false, dag.AnyCall)
+		p.parkUntilEndOf(dag.AnyCall)
 	case flow.RequeueNow:
-		item.Delay = 0
-		t.requeue(&n)
+		p.item.Delay = 0
+		p.requeue(&node)
 	case flow.Requeue:
-		t.requeue(&n)
+		p.requeue(&node)
 	case flow.ContinueInPlace:
-		return t.againInPlace()
+		return p.continueInPlace()
 	default:
-		return t.end(&n, action)
+		return p.end(&node, action)
 	}
 	return nil
 }
 
-// roundEnd gathers what decides the future of the flow.
-func (t *roundPlanner) roundEnd(n *dag.Node) flow.RoundEnd {
+// beginsFlow reports whether the flow counts as begun once the round is stored. See tables.FlagBegun.
+func (p *roundPlanner) beginsFlow(round *model.Round) bool {
+	continuesInPlace := round.ContinueArgs != nil && !p.graph.isTopLevelFlow(p.id)
+	return len(round.Calls) > 0 || round.Published != nil || round.Undos != nil || continuesInPlace
+}
+
+// roundEnd gathers the facts that decide what becomes of the flow.
+func (p *roundPlanner) roundEnd(node *dag.Node) flow.RoundEnd {
 	end := flow.RoundEnd{
-		Ending: roundEnding(&t.item), Outdated: t.stored.MustStop, HasAwaitedMail: t.round.mail,
-		KnowsOfStop:  t.item.Flags&tables.FlagStopping != 0, // by its lease, if the round stores nothing
-		HasOpenCalls: n.Total > 0 || len(t.stored.Nodes) > 0, TopLevel: t.g.isTopLevelFlow(t.id),
-		Paused: t.stored.Paused, Stopping: n.Stopping, Overdue: t.g.rows[t.id].flags&tables.FlagOverdue != 0, ForceCancelled: n.Cancelled,
+		Ending:         roundEnding(&p.item),
+		Outdated:       p.stored.MustStop,
+		HasAwaitedMail: p.found.hasAwaitedMail,
+		KnowsOfStop:    p.item.Flags&tables.FlagStopping != 0, // the flags at the grant, unless the round says it below
+		HasOpenCalls:   node.Total > 0 || len(p.stored.Nodes) > 0,
+		TopLevel:       p.graph.isTopLevelFlow(p.id),
+		Paused:         p.stored.Paused,
+		Stopping:       node.Stopping,
+		Overdue:        p.graph.rows[p.id].flags&tables.FlagOverdue != 0,
+		ForceCancelled: node.Cancelled,
 	}
-	if in := t.item.Round; in != nil {
-		end.Continues, end.NamesEvents, end.KnowsOfStop = in.ContinueArgs != nil, in.Awaited != nil, in.Stopping
+	if round := p.item.Round; round != nil {
+		end.Continues = round.ContinueArgs != nil
+		end.NamesEvents = round.Awaited != nil
+		end.KnowsOfStop = round.Stopping
 	}
 	return end
 }
 
+// roundEnding returns the ending of an item in the terms of package flow.
 func roundEnding(item *model.Finish) flow.Ending {
 	switch {
 	case item.Ending == model.EndStored:
@@ -97,216 +118,134 @@ func roundEnding(item *model.Finish) flow.Ending {
 	return flow.Failed
 }
 
-// keepRunning answers a write in the middle of a round.
-func (t *roundPlanner) keepRunning(n *dag.Node) {
-	t.row.round.advanced = true
-	if t.stored.MustStop {
-		t.row.round = nil
+// keepRunning is for a write in the middle of a round. The flow keeps its lease and its turn.
+func (p *roundPlanner) keepRunning(node *dag.Node) {
+	p.flowRow.update.resetsAttempts = true
+	if p.stored.MustStop { // the round is outdated, so the row stays as it is
+		p.flowRow.update = nil
 	}
-	// After a cancel with force, the round must not go on to its undo functions.
-	t.stored.MustStop = t.stored.MustStop || n.Cancelled
+	if node.Cancelled { // after a cancel with force, the round must not go on to its undo functions
+		p.stored.MustStop = true
+	}
 }
 
+// unknownUndos tells SetUndosAtFailure that the worker has not said how many undo functions were registered.
+const unknownUndos int32 = -1
+
 // requeue lets the flow wait for its next attempt.
-func (t *roundPlanner) requeue(n *dag.Node) {
-	item := &t.item
-	item.Batch = -1
-	if !t.row.lone || len(t.stored.Nodes) > 0 {
-		item.Batch = int32(n.Batch)
+func (p *roundPlanner) requeue(node *dag.Node) {
+	item := &p.item
+	staysLone := p.flowRow.isLone && len(p.stored.Nodes) == 0 // its first child makes it part of a graph
+	if staysLone {
+		item.Batch = noBatch
+	} else {
+		item.Batch = int32(node.Batch)
 	}
-	t.p.requeue.add(item)
+	p.rounds.requeues.add(item)
 	if !item.Stuck {
 		return
 	}
-	t.row.round.stuck = true
-	undos := int32(-1)
+	p.flowRow.update.isStuck = true
+	undos := unknownUndos
 	if item.Undos != nil {
 		undos = *item.Undos
 	}
-	q := &t.p.failed
-	q.Ids, q.Nodes, q.Undos = append(q.Ids, t.g.id), append(q.Nodes, int32(t.id)), append(q.Undos, undos)
+	stuck := &p.rounds.stuckFlows
+	stuck.Ids = append(stuck.Ids, p.graph.id)
+	stuck.Nodes = append(stuck.Nodes, int32(p.id))
+	stuck.Undos = append(stuck.Undos, undos)
 }
 
-// write plans what the round has gathered.
-func (t *roundPlanner) write(in *model.Round) error {
-	g, p, id, node := t.g, t.p, t.g.id, int32(t.id)
-	t.row.round.wrote = true
-	use := dag.Event{Kind: dag.Use, Node: t.id, Members: slices.Clone(in.Abandoned)}
-	for _, batch := range in.Abandoned {
-		p.more = append(p.more, func(tx *pipelinedTx) { tx.queue(db.AbandonBatchSQL, id, int32(batch)) })
+// parkForEvents parks the flow until one of the things happens that its round has named: the end of a call, a message
+// or a time.
+func (p *roundPlanner) parkForEvents(awaited *heddlev1.Awaited) {
+	var calls []dag.ID
+	for _, node := range awaited.GetNodes() {
+		calls = append(calls, dag.ID(node))
 	}
-	filled, err := t.addNodes(in)
-	if err != nil {
-		return err
+	for _, place := range awaited.GetPlaces() { // these calls get their nodes only in this transaction
+		calls = append(calls, dag.ID(p.stored.Nodes[place]))
 	}
-	t.row.round.grown = int32(bodyBytes(in) - t.round.replacedBytes)
-	for _, c := range in.Calls {
-		notes, err := t.notesOf(&c)
-		if err != nil {
+	p.flowRow.update.untilMicros = awaited.GetUntilUs()
+	p.flowRow.update.listens = encodeListens(awaited.GetSignals())
+	p.parkUntilEndOf(calls...)
+}
+
+// parkUntilEndOf parks the flow until one of some calls ends. If one has ended already, the rules wake it at once.
+func (p *roundPlanner) parkUntilEndOf(calls ...dag.ID) {
+	p.park(dag.Event{Kind: dag.Park, Node: p.id, Members: calls})
+}
+
+// parkAndWake ends the round, and makes the flow due for the next one at once.
+func (p *roundPlanner) parkAndWake() {
+	p.park(dag.Event{Kind: dag.Park, Node: p.id, Force: true})
+}
+
+func (p *roundPlanner) park(event dag.Event) {
+	p.flowRow.update.parks = true
+	p.flowRow.update.resetsAttempts = true
+	p.flushed.Parked = true
+	p.graph.events = append(p.graph.events, event)
+}
+
+// end moves the flow to the history, and starts the run that follows it, if there is one.
+func (p *roundPlanner) end(node *dag.Node, action flow.Action) error {
+	item := &p.item
+	if action == flow.EndCancelled {
+		item.Ending = model.EndCancelled
+		item.WillRetry = false
+		item.Result = nil
+	}
+	item.CutOff = p.graph.rows[p.id].flags&tables.FlagCutOff != 0
+	if item.Ending != model.EndSucceeded && node.Begun {
+		p.writer.flows.marks.addEnded(p.graph.id, p.id, p.remains(node))
+	}
+	if p.graph.isTopLevelFlow(p.id) && !node.Cancelled {
+		if err := p.planNextRun(action); err != nil {
 			return err
 		}
-		child := t.stored.Nodes[c.Place]
-		p.calls.Names, p.calls.Notes = append(p.calls.Names, c.UniqueName()), append(p.calls.Notes, notes)
-		p.calls.Ids, p.calls.Nodes, p.calls.Places = append(p.calls.Ids, id), append(p.calls.Nodes, node), append(p.calls.Places, c.Place)
-		p.calls.Children, p.calls.Bodies = append(p.calls.Children, child), append(p.calls.Bodies, c.Body)
-		if child := t.nodeOf(&c); c.Used && child != 0 {
-			use.Members = append(use.Members, child)
-		}
-		if c.Message != 0 {
-			p.taken.Ids, p.taken.Nodes = append(p.taken.Ids, id), append(p.taken.Nodes, node)
-			p.taken.Numbers, p.taken.Places = append(p.taken.Numbers, c.Message), append(p.taken.Places, c.Place)
-		}
 	}
-	if len(use.Members) > 0 {
-		g.events = append(g.events, use)
+	p.graph.reportedEnds[p.id] = outcomeOf(item.Ending)
+	if p.flowRow.isLone {
+		p.endLoneFlow(node)
+	} else {
+		p.endFlowInGraph(node)
 	}
-	g.events = append(g.events, filled...)
-	for _, r := range in.Replies {
-		body := append([]byte(r.GetError()), r.GetValue()...) // never nil
-		q := &p.replies
-		q.Ids, q.Nodes, q.Numbers = append(q.Ids, id), append(q.Nodes, node), append(q.Numbers, r.GetMessage())
-		q.Replies, q.Rejected = append(q.Replies, body), append(q.Rejected, r.GetError() != "")
-		q.Calls = append(q.Calls, max(r.GetCalls(), 0))
-	}
-	if q := &p.published; in.Published != nil {
-		q.Ids, q.Nodes, q.Bodies = append(q.Ids, id), append(q.Nodes, node), append(q.Bodies, in.Published)
-	}
-	if in.Unreached != nil {
-		p.more = append(p.more, func(tx *pipelinedTx) { tx.queue(db.SetUnreachedSQL, id, node, in.Unreached.GetPlaces()) })
-	}
-	if in.Undos != nil {
-		p.more = append(p.more, func(tx *pipelinedTx) {
-			tx.queue(db.SetUndosSQL, id, node, in.Undos.GetCount(), in.Undos.GetPositions())
-		})
-	}
-	t.wr.effects.Touched = append(t.wr.effects.Touched, id)
 	return nil
 }
 
-// nodeOf returns the node of a call, which it may have got just now; 0: it has none.
-func (t *roundPlanner) nodeOf(c *model.Call) dag.ID {
-	if node, ok := t.stored.Nodes[c.Place]; ok {
-		return dag.ID(node)
+// endLoneFlow ends a flow that has no other node, so the rules are not needed.
+func (p *roundPlanner) endLoneFlow(node *dag.Node) {
+	run := p.graph.id
+	p.addEndTo(&p.rounds.loneEnds, node)
+	p.writer.uniqueKeys.Ended(run, p.graph.rows[p.id].flags)
+	effects := &p.writer.effects
+	effects.Ended = append(effects.Ended, run)
+	if p.item.Ending == model.EndSucceeded {
+		effects.Succeeded = append(effects.Succeeded, model.Success{Run: run, HasResult: true, Result: p.item.Result})
 	}
-	return dag.ID(c.Node)
 }
 
-// addNodes plans the nodes of calls. It returns the events for the batches that are complete with them.
-func (t *roundPlanner) addNodes(in *model.Round) (filled []dag.Event, err error) {
-	if len(in.Nodes) == 0 {
-		return nil, nil
+// endFlowInGraph ends a flow whose run has a row in workflows, and reports the end to the rules.
+func (p *roundPlanner) endFlowInGraph(node *dag.Node) {
+	g := p.graph
+	addedFlags := p.addEndTo(&p.rounds.nodeEnds, node)
+	if g.isTopLevelFlow(p.id) {
+		g.flowResult = append([]byte{}, p.item.Result...) // never nil, which would mean that the result is unknown
 	}
-	g, own := t.g, t.g.rows[t.id]
-	t.stored.Nodes = map[int32]int32{}
-	calls := make(map[int32]*model.Call, len(in.Calls))
-	for i := range in.Calls {
-		calls[in.Calls[i].Place] = &in.Calls[i]
-	}
-	growing := map[int32]bool{}
-	for _, add := range in.Nodes {
-		growing[add.Place] = growing[add.Place] || add.Into >= 0
-	}
-	heir := &inheritance{headers: decodeJobOptions(own.opts).GetHeaders(), key: t.row.key, priority: own.priority}
-	keys, err := g.newCallKeys(t.id)
-	if err != nil {
-		return nil, err
-	}
-	for i := range in.Nodes {
-		add, into := &in.Nodes[i], t.id
-		c := calls[add.Place]
-		heir.most = flow.Growth * t.f.store.config.MaxNodes
-		if c.Undo { // a flow that has reached the limit can still undo its work
-			heir.most *= 2
-		}
-		if add.Into >= 0 {
-			into = t.nodeOf(c) + dag.ID(add.Into)
-		}
-		event, err := g.appendAs(t.f.store, t.f.now, into, &add.Chunk, nil, heir)
-		if err != nil {
-			return nil, err
-		}
-		keys.stamp(c.Name, add, &event)
-		event.Kind, event.Flow = dag.Call, t.id
-		if add.Into < 0 {
-			event.New[0].Filling = event.New[0].IsBatch && (c.Filling || growing[add.Place])
-			t.stored.Nodes[add.Place] = int32(event.New[0].ID)
-		}
-		if len(event.New) > 0 {
-			g.events = append(g.events, event)
-		}
-	}
-	for _, c := range in.Calls {
-		if growing[c.Place] && !c.Filling {
-			filled = append(filled, dag.Event{Kind: dag.Filled, Node: t.nodeOf(&c)})
-		}
-	}
-	if t.row.lone {
-		g.addition.adopt, g.rootImplied = &promotedJob{kind: kindOpenJob, marks: g.rows[dag.Root].flags}, false
-	}
-	return filled, nil
+	// The row gets the flags that FinishNodes will store, so that the writer updates it only if the rules change more.
+	row := g.rows[p.id]
+	row.flags |= tables.FlagReleased | addedFlags
+	g.rows[p.id] = row
+	g.events = append(g.events, dag.Event{Kind: dag.Report, Node: p.id, Outcome: g.reportedEnds[p.id]})
 }
 
-// await parks the flow for what its round has named.
-func (t *roundPlanner) await(events *heddlev1.Awaited) {
-	var calls []dag.ID
-	for _, node := range events.GetNodes() {
-		calls = append(calls, dag.ID(node))
+// addEndTo adds the flow to the statement that moves it to the history, and returns the flags that this adds to its row.
+func (p *roundPlanner) addEndTo(ends *finishParams, node *dag.Node) (addedFlags int32) {
+	ends.add(&p.item, &p.rounds.largeResults)
+	last := len(ends.Flags) - 1
+	if node.Begun {
+		ends.Flags[last] |= tables.FlagBegun
 	}
-	for _, place := range events.GetPlaces() {
-		calls = append(calls, dag.ID(t.stored.Nodes[place]))
-	}
-	t.row.round.until, t.row.round.listens = events.GetUntilUs(), encodeListens(events.GetSignals())
-	t.park(false, calls...)
-}
-
-func (t *roundPlanner) park(due bool, calls ...dag.ID) {
-	t.row.round.parks, t.row.round.advanced, t.answer.Parked = true, true, true
-	t.g.events = append(t.g.events, dag.Event{Kind: dag.Park, Node: t.id, Force: due, Members: calls})
-}
-
-// end moves the flow to the history.
-func (t *roundPlanner) end(n *dag.Node, action flow.Action) error {
-	g, item, row := t.g, &t.item, t.g.rows[t.id]
-	if action == flow.EndCancelled {
-		item.Ending, item.WillRetry, item.Result = model.EndCancelled, false, nil
-	}
-	item.CutOff = row.flags&tables.FlagCutOff != 0
-	if item.Ending != model.EndSucceeded && n.Begun {
-		t.wr.flows.marks.addEnded(g.id, t.id, t.remains(n))
-	}
-	var err error
-	switch {
-	case !g.isTopLevelFlow(t.id) || n.Cancelled:
-	case action == flow.ContinueAsNewRun:
-		var next uid.Workflow
-		next, err = t.againAsNewRun()
-		item.Result = flow.Continued(next.String())
-	case t.round.started.message != 0 && (!t.round.held || t.round.frees && item.Ending != model.EndSucceeded):
-		err = t.startForMessage(item.Ending == model.EndSucceeded)
-	}
-	to := &t.p.nodes
-	if t.row.lone {
-		to = &t.p.lone
-	}
-	to.add(item, &t.p.big)
-	if n.Begun {
-		to.Flags[len(to.Flags)-1] |= tables.FlagBegun
-	}
-	g.reportedEnds[t.id] = outcomeOf(item.Ending)
-	if t.row.lone {
-		t.wr.uniqueKeys.Ended(g.id, row.flags)
-		t.wr.effects.Ended = append(t.wr.effects.Ended, g.id)
-		if item.Ending == model.EndSucceeded {
-			t.wr.effects.Succeeded = append(t.wr.effects.Succeeded, model.Success{Run: g.id, HasResult: true, Result: item.Result})
-		}
-		return err
-	}
-	if g.isTopLevelFlow(t.id) {
-		g.flowResult = append([]byte{}, item.Result...)
-	}
-	// As the move will leave the flags; a change beyond them is written after.
-	row.flags |= tables.FlagReleased | to.Flags[len(to.Flags)-1]
-	g.rows[t.id] = row
-	g.events = append(g.events, dag.Event{Kind: dag.Report, Node: t.id, Outcome: g.reportedEnds[t.id]})
-	return err
+	return ends.Flags[last]
 }

@@ -16,17 +16,18 @@ import (
 	"github.com/heddle-io/heddle/internal/resource"
 )
 
-// flowSettings are the options of a flow, in the form that its row has.
+// flowSettings are the options of a flow, in the form in which its row stores them.
 type flowSettings struct {
 	route                 int32
 	priority, maxAttempts int16
-	key                   string // with the tenant
-	opts                  []byte
-	runAt                 int64 // the earliest start in microseconds, or 0
+	key                   string // the key and the tenant, as package resource packs them
+	opts                  []byte // encoded JobOptions
+	runAt                 int64  // the earliest start in microseconds since the Unix epoch, or 0
 }
 
-// clocks returns the times of a run with these settings that is created now. runAt is 0 if it starts at once.
-func (s *flowSettings) clocks(now time.Time) (runAt, deadlineAt, expiresAt int64) {
+// timesOfNewRun returns the times, in microseconds since the Unix epoch, of a run with these settings that is created
+// now. runAt is 0 if the run may start at once.
+func (s *flowSettings) timesOfNewRun(now time.Time) (runAt, deadlineAt, expiresAt int64) {
 	options := decodeJobOptions(s.opts)
 	runAt = s.runAt
 	if delay := durationMicros(options.GetDelay()); delay > 0 {
@@ -36,7 +37,8 @@ func (s *flowSettings) clocks(now time.Time) (runAt, deadlineAt, expiresAt int64
 	return runAt, deadlineAt, expiresAt
 }
 
-// ensureRoute adds the route of a flow to the dictionary, unless the flow names no queue. It runs before the transaction.
+// ensureRoute gives the route of a job a number, unless the job is nil or names no queue. It may have to commit for that,
+// so call it before the transaction that needs the number.
 func (s *Store) ensureRoute(ctx context.Context, job *model.Job) error {
 	if job == nil || job.Queue == "" {
 		return nil
@@ -44,8 +46,9 @@ func (s *Store) ensureRoute(ctx context.Context, job *model.Job) error {
 	return s.routes.Add(ctx, []create.Route{{Queue: job.Queue, Kind: job.Kind}})
 }
 
-// senderSettings returns the settings of the flow that the sender of a message has asked to start. Its route must be known.
-func (s *Store) senderSettings(job *model.Job) (flowSettings, error) {
+// settingsOfJob returns the settings of the flow that the sender of a message asks to start. Call ensureRoute first.
+// It returns model.ErrOutdated if the engine has forgotten its routes since then.
+func (s *Store) settingsOfJob(job *model.Job) (flowSettings, error) {
 	route, known := s.RouteID(job.Queue, job.Kind)
 	if !known {
 		return flowSettings{}, model.ErrOutdated
@@ -59,40 +62,45 @@ func (s *Store) senderSettings(job *model.Job) (flowSettings, error) {
 	return settings, nil
 }
 
-// settings returns those that the flow has now.
-func (t *roundPlanner) settings() flowSettings {
-	row := t.g.rows[t.id]
-	return flowSettings{route: t.row.route, priority: row.priority, maxAttempts: t.row.maxAttempts, key: t.row.key, opts: row.opts}
+// currentSettings returns the settings that the flow's row has.
+func (p *roundPlanner) currentSettings() flowSettings {
+	row := p.graph.rows[p.id]
+	return flowSettings{route: p.flowRow.route, priority: row.priority, maxAttempts: p.flowRow.maxAttempts, key: p.flowRow.key, opts: row.opts}
 }
 
-// settingsAfterAgain returns the flow's settings, with those in their place that its round has set.
-func (t *roundPlanner) settingsAfterAgain() (flowSettings, error) {
-	settings, with := t.settings(), t.item.Round.ContinueOptions
-	if with == nil {
+// settingsAfterAgain returns the settings with which the flow continues. They are its current ones, except for those that
+// the function has passed to Again.
+func (p *roundPlanner) settingsAfterAgain() (flowSettings, error) {
+	settings := p.currentSettings()
+	changes := p.item.Round.ContinueOptions
+	if changes == nil {
 		return settings, nil
 	}
-	if with.Queue != "" {
-		own, _ := t.f.store.routes.Name(settings.route)
-		if own.Kind != with.Kind {
-			return settings, tables.Invalid("round: again_with: the kind is %q, but a flow can only begin anew as its own kind, %q", with.Kind, own.Kind)
+	if changes.Queue != "" {
+		current, _ := p.flush.store.routes.Name(settings.route)
+		if current.Kind != changes.Kind {
+			return settings, tables.Invalid("round: again_with: the kind is %q, but a flow can only begin anew as its own kind, %q", changes.Kind, current.Kind)
 		}
-		route, known := t.f.store.RouteID(with.Queue, with.Kind)
+		route, known := p.flush.store.RouteID(changes.Queue, changes.Kind)
 		if !known {
 			return settings, model.ErrOutdated
 		}
 		settings.route = route
 	}
-	settings.priority = cmp.Or(with.Priority, settings.priority)
+	settings.priority = cmp.Or(changes.Priority, settings.priority)
 
-	lane, newLane := resource.Unpack(settings.key), resource.Unpack(with.Key)
-	lane.Key, lane.Tenant = cmp.Or(newLane.Key, lane.Key), cmp.Or(newLane.Tenant, lane.Tenant)
+	lane := resource.Unpack(settings.key)
+	changedLane := resource.Unpack(changes.Key)
+	lane.Key = cmp.Or(changedLane.Key, lane.Key)
+	lane.Tenant = cmp.Or(changedLane.Tenant, lane.Tenant)
 	settings.key = lane.Pack()
 
-	newOptions := decodeJobOptions(with.Opts)
-	if newOptions.GetRetry() != nil {
-		settings.maxAttempts = with.MaxAttempts
+	changedOptions := decodeJobOptions(changes.Opts)
+	if changedOptions.GetRetry() != nil {
+		settings.maxAttempts = changes.MaxAttempts
 	}
-	opts, err := proto.MarshalOptions{Deterministic: true}.Marshal(flow.OptionsAfterAgain(decodeJobOptions(settings.opts), newOptions))
+	options := flow.OptionsAfterAgain(decodeJobOptions(settings.opts), changedOptions)
+	opts, err := proto.MarshalOptions{Deterministic: true}.Marshal(options)
 	if err != nil {
 		return settings, fmt.Errorf("encode the options after Again: %w", err)
 	}

@@ -14,50 +14,55 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// With each report, the row of a flow stores where it stands. The store works that out from the round and the stored
-// calls, so workers of every release have it.
+// The standing of a flow is the call that it stands at, and what it waits for there. Its row stores that with each
+// report. The store works it out from the round and the stored calls, so it does not depend on the worker's release.
 
 // standingsBatchSize is how many flows one call of WorkOutStandings reads.
 const standingsBatchSize = 1000
 
-// reported returns the calls of an item's round and what it waits for. Both are nil if it has no round.
-func reported(item *model.Finish) ([]*heddlev1.Call, *heddlev1.Awaited) {
+// callsAndAwaitedOf returns the calls of an item's round, and what the round waits for. Both are nil if it has no round.
+func callsAndAwaitedOf(item *model.Finish) ([]*heddlev1.Call, *heddlev1.Awaited) {
 	if item.Round == nil {
 		return nil, nil
 	}
 	return item.Round.CallMessages(), item.Round.Awaited
 }
 
-// queueCallsToStandAt queues the read of stored calls for the flows that go on, and whose reports do not show where
+// waitsAfter reports whether a flow waits for another round after a round with this ending.
+func waitsAfter(ending flow.Ending) bool { return ending == flow.Parked || ending == flow.Interrupted }
+
+// queueCallsToStandAt queues the read of stored calls for the flows that will wait, and whose reports do not show where
 // they stand. Most reports do, because they bring the call that they wait at.
-func (f *flush) queueCallsToStandAt(tx *pipelinedTx, p *roundsPlan) {
-	var q db.CallsToStandAtParams
-	for k := range p.items {
-		item := &f.items[p.items[k].index]
-		if ending := roundEnding(item); ending != flow.Parked && ending != flow.Interrupted {
+func (f *flush) queueCallsToStandAt(tx *pipelinedTx, plan *roundsPlan) {
+	var p db.CallsToStandAtParams
+	for k := range plan.items {
+		item := &f.items[plan.items[k].index]
+		if !waitsAfter(roundEnding(item)) {
 			continue
 		}
-		calls, awaited := reported(item)
+		calls, awaited := callsAndAwaitedOf(item)
 		if _, found := flows.StandingAmong(calls, awaited); found {
 			continue
 		}
-		child := int32(0)
+		var awaitedChild int32
 		if nodes := awaited.GetNodes(); len(nodes) > 0 {
-			child = nodes[0]
+			awaitedChild = nodes[0]
 		}
-		q.Ords, q.Ids = append(q.Ords, int32(k)), append(q.Ids, item.Job.Workflow)
-		q.Nodes, q.Children = append(q.Nodes, item.Job.Node), append(q.Children, child)
+		p.Ords = append(p.Ords, int32(k))
+		p.Ids = append(p.Ids, item.Job.Workflow)
+		p.Nodes = append(p.Nodes, item.Job.Node)
+		p.Children = append(p.Children, awaitedChild)
 	}
-	if len(q.Ords) == 0 {
+	if len(p.Ords) == 0 {
 		return
 	}
-	queueQuery(tx, db.CallsToStandAtQuery, q.Ords, q.Ids, q.Nodes, q.Children).forEach(func(r db.CallsToStandAtView) {
-		round := &p.items[r.Ord()]
-		round.callsToStandAt = appendStoredCall(round.callsToStandAt, r.Child(), r.BodyNoCopy())
+	queueQuery(tx, db.CallsToStandAtQuery, p.Ords, p.Ids, p.Nodes, p.Children).forEach(func(row db.CallsToStandAtView) {
+		found := &plan.items[row.Ord()]
+		found.callsToStandAt = appendStoredCall(found.callsToStandAt, row.Child(), row.BodyNoCopy())
 	})
 }
 
-// appendStoredCall leaves out a call that cannot be decoded, because the next round reports that.
+// appendStoredCall decodes a row of calls and appends it. It leaves out a damaged call, because the next round reports that.
 func appendStoredCall(calls []*heddlev1.Call, child int32, body []byte) []*heddlev1.Call {
 	call, err := tables.DecodeCall(body, nil)
 	if err != nil {
@@ -67,25 +72,16 @@ func appendStoredCall(calls []*heddlev1.Call, child int32, body []byte) []*heddl
 	return append(calls, call)
 }
 
-// standing returns where the flow stands after this item. It is nil if the row is to keep what it has, which
-// counts only as long as no round has written since.
-func (t *roundPlanner) standing() *flows.Standing {
-	calls, awaited := reported(&t.item)
-	switch ending := roundEnding(&t.item); {
-	case t.stored.MustStop:
-		return nil
-	case ending == flow.Stored:
-		// To store each call in the middle of a round would cost new entries in all indexes of the row.
-		if !slices.ContainsFunc(calls, (*heddlev1.Call).GetUndo) {
-			return nil
-		}
-	case ending != flow.Parked && ending != flow.Interrupted:
-		return nil
-	case t.item.Round == nil && t.row.hasStanding:
+// standing returns where the flow stands after this report. It returns nil if the row is to keep its old standing.
+// Readers ignore that one as soon as a round has written without renewing it.
+func (p *roundPlanner) standing() *flows.Standing {
+	calls, awaited := callsAndAwaitedOf(&p.item)
+	if !p.renewsStanding(calls) {
 		return nil
 	}
-	for _, stored := range t.round.callsToStandAt {
-		if !slices.ContainsFunc(calls, func(c *heddlev1.Call) bool { return c.GetPlace() == stored.GetPlace() }) {
+	for _, stored := range p.found.callsToStandAt {
+		replaced := slices.ContainsFunc(calls, func(c *heddlev1.Call) bool { return c.GetPlace() == stored.GetPlace() })
+		if !replaced {
 			calls = append(calls, stored)
 		}
 	}
@@ -93,60 +89,82 @@ func (t *roundPlanner) standing() *flows.Standing {
 	return &standing
 }
 
-// putStanding adds the columns of a standing, which may be nil, to the last flow of SetFlows.
-func putStanding(p *db.SetFlowsParams, standing *flows.Standing) {
+// renewsStanding reports whether the report, which brings these calls, stores a new standing.
+func (p *roundPlanner) renewsStanding(calls []*heddlev1.Call) bool {
+	ending := roundEnding(&p.item)
+	switch {
+	case p.stored.MustStop: // the round is outdated
+		return false
+	case ending == flow.Stored:
+		// A new standing costs new entries in all indexes of the row. In the middle of a round, only the calls of undo
+		// functions are worth that.
+		return slices.ContainsFunc(calls, (*heddlev1.Call).GetUndo)
+	case !waitsAfter(ending):
+		return false
+	}
+	return p.item.Round != nil || !p.flowRow.hasStanding
+}
+
+// appendStanding completes the flow that was last added to the arguments of SetFlows. standing may be nil.
+func appendStanding(p *db.SetFlowsParams, standing *flows.Standing) {
 	if standing == nil {
 		standing = &flows.Standing{}
 	}
-	p.StandCalls, p.StandFors = append(p.StandCalls, standing.Call), append(p.StandFors, int16(standing.WaitingFor))
-	p.StandUndoing, p.StandSince = append(p.StandUndoing, standing.Undoing), append(p.StandSince, create.Micros(standing.SinceUs))
+	p.StandCalls = append(p.StandCalls, standing.Call)
+	p.StandFors = append(p.StandFors, int16(standing.WaitingFor))
+	p.StandUndoing = append(p.StandUndoing, standing.Undoing)
+	p.StandSince = append(p.StandSince, create.Micros(standing.SinceUs))
 }
 
-// WorkOutStandings stores where some flows stand that an engine of an earlier release has parked, or has seen fail.
-// It reports whether there may be more.
+// WorkOutStandings stores the standings of some flows that have none, because an engine of an earlier release has
+// written their last report. It reports whether there may be more such flows.
 func (s *Store) WorkOutStandings(ctx context.Context) (more bool, err error) {
-	q := db.New(s.mainPool)
-	rows, err := q.FlowsWithoutStanding(ctx, standingsBatchSize)
+	rows, err := s.queries.FlowsWithoutStanding(ctx, standingsBatchSize)
 	if err != nil {
 		return false, fmt.Errorf("find flows without a standing: %w", err)
 	}
 	if len(rows) == 0 {
 		return false, nil
 	}
-	var ask db.CallsToStandAtParams
-	for i, r := range rows {
-		ask.Ords, ask.Ids = append(ask.Ords, int32(i)), append(ask.Ids, r.WorkflowID)
-		ask.Nodes, ask.Children = append(ask.Nodes, r.Node), append(ask.Children, r.Need)
+	var read db.CallsToStandAtParams
+	for i, row := range rows {
+		read.Ords = append(read.Ords, int32(i))
+		read.Ids = append(read.Ids, row.WorkflowID)
+		read.Nodes = append(read.Nodes, row.Node)
+		read.Children = append(read.Children, row.Need) // the call that a parked flow waits for
 	}
-	stored, err := q.CallsToStandAt(ctx, ask)
+	stored, err := s.queries.CallsToStandAt(ctx, read)
 	if err != nil {
 		return false, fmt.Errorf("read the calls that flows stand at: %w", err)
 	}
-	calls := make([][]*heddlev1.Call, len(rows))
-	for _, c := range stored {
-		calls[c.Ord] = appendStoredCall(calls[c.Ord], c.Child, c.Body)
+	callsOfFlow := make([][]*heddlev1.Call, len(rows))
+	for _, call := range stored {
+		callsOfFlow[call.Ord] = appendStoredCall(callsOfFlow[call.Ord], call.Child, call.Body)
 	}
-	put := db.PutStandingsParams{Ids: ask.Ids, Nodes: ask.Nodes}
-	for i, r := range rows {
-		standing, _ := flows.StandingAmong(calls[i], awaitedInRow(&r))
-		put.Turns, put.Writes = append(put.Turns, r.Turn), append(put.Writes, r.Writes)
-		put.Calls, put.Waits = append(put.Calls, standing.Call), append(put.Waits, int16(standing.WaitingFor))
-		put.Undoing, put.Since = append(put.Undoing, standing.Undoing), append(put.Since, create.Micros(standing.SinceUs))
+	write := db.PutStandingsParams{Ids: read.Ids, Nodes: read.Nodes}
+	for i, row := range rows {
+		standing, _ := flows.StandingAmong(callsOfFlow[i], awaitedInRow(&row))
+		write.Turns = append(write.Turns, row.Turn)
+		write.Writes = append(write.Writes, row.Writes)
+		write.Calls = append(write.Calls, standing.Call)
+		write.Waits = append(write.Waits, int16(standing.WaitingFor))
+		write.Undoing = append(write.Undoing, standing.Undoing)
+		write.Since = append(write.Since, create.Micros(standing.SinceUs))
 	}
-	if _, err := q.PutStandings(ctx, put); err != nil {
+	if _, err := s.queries.PutStandings(ctx, write); err != nil {
 		return false, fmt.Errorf("store where flows stand: %w", err)
 	}
 	return len(rows) == standingsBatchSize, nil
 }
 
-// awaitedInRow returns what a flow has reported that it waits for, as far as its row keeps that.
-func awaitedInRow(r *db.FlowsWithoutStandingRow) *heddlev1.Awaited {
-	if !r.Parked {
+// awaitedInRow returns what a flow waits for, as far as its row stores that. It returns nil if the flow is not parked.
+func awaitedInRow(row *db.FlowsWithoutStandingRow) *heddlev1.Awaited {
+	if !row.Parked {
 		return nil
 	}
-	awaited := &heddlev1.Awaited{Signals: flows.Signals(r.Listens)}
-	if r.Need != 0 {
-		awaited.Nodes = []int32{r.Need}
+	awaited := &heddlev1.Awaited{Signals: flows.Signals(row.Listens)}
+	if row.Need != 0 {
+		awaited.Nodes = []int32{row.Need}
 	}
 	return awaited
 }

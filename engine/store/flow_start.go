@@ -12,67 +12,79 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Start creates the runs of messages that Post has answered with model.ErrNotStarted, each with
-// its message, and corrects those answers. The runs must have new ids.
-func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post, out []model.Posted) ([]model.Submitted, error) {
-	var subs []model.Submission
-	var at []int
-	asked := map[string]bool{}
-	for i := range out {
-		if !errors.Is(out[i].Err, model.ErrNotStarted) {
+// Start is the second half of PostOrStart. It takes the messages of a call of Post with their results, and creates a
+// run for each message whose result is model.ErrNotStarted. The run gets the message in the same transaction. The runs
+// must have new ids.
+//
+// Start overwrites those results. A message gets model.ErrKeyBusy if somebody else, or an earlier message of the same
+// call, has started a run with its key. The caller then posts it again.
+func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post, results []model.Posted) ([]model.Submitted, error) {
+	var submissions []model.Submission
+	var postIndexes []int // for each submission
+	keyIsStarted := map[string]bool{}
+	for i := range results {
+		if !errors.Is(results[i].Err, model.ErrNotStarted) {
 			continue
 		}
-		out[i].Err = model.ErrKeyBusy
-		if !asked[posts[i].Key] {
-			asked[posts[i].Key] = true
-			subs, at = append(subs, *posts[i].Start), append(at, i)
+		results[i].Err = model.ErrKeyBusy // unless its run is created below
+		if !keyIsStarted[posts[i].Key] {
+			keyIsStarted[posts[i].Key] = true
+			submissions = append(submissions, *posts[i].Start)
+			postIndexes = append(postIndexes, i)
 		}
 	}
-	if len(subs) == 0 {
+	if len(submissions) == 0 {
 		return nil, nil
 	}
-	var made *Creation
+
+	var creation *Creation
 	err := s.Within(ctx, reign, func(tx pgx.Tx) (err error) {
-		made, err = s.CreateWithin(ctx, tx, subs)
+		creation, err = s.CreateWithin(ctx, tx, submissions)
 		if err != nil {
 			return err
 		}
-		var put messageRows
-		for k, b := range made.Each() {
-			switch a := &out[at[k]]; {
-			case b.Joined || b.Moving:
-			case b.Err != nil:
-				a.Err = b.Err
+		var messages messageParams
+		for k, submitted := range creation.Each() {
+			post, result := &posts[postIndexes[k]], &results[postIndexes[k]]
+			switch {
+			case submitted.Joined || submitted.Moving:
+				// Another run has taken the key since Post looked, so the result stays model.ErrKeyBusy.
+			case submitted.Err != nil:
+				result.Err = submitted.Err
 			default:
-				a.Run, a.Stored, a.Started, a.Err = b.Run, true, true, nil
-				put.add(new(firstMessage(&posts[at[k]])), a, 1)
+				result.Run = submitted.Run
+				result.Stored = true
+				result.Started = true
+				result.Err = nil
+				message := messageToNewRun(post)
+				messages.add(&message, result, topLevelFlowNode)
 			}
 		}
-		if err := adoptUnread(ctx, db.New(tx), put.WorkflowIds); err != nil {
+		if err := inheritUnreadMessages(ctx, db.New(tx), messages.WorkflowIds); err != nil {
 			return err
 		}
-		_, err = tx.Exec(ctx, db.PutMessagesSQL, put.args()...)
+		_, err = tx.Exec(ctx, db.PutMessagesSQL, messages.args()...)
 		return err
 	})
 	if err != nil {
-		for _, i := range at {
-			out[i] = model.Posted{Err: err}
+		for _, i := range postIndexes {
+			results[i] = model.Posted{Err: err}
 		}
 		return nil, err
 	}
-	return made.Committed(), nil
+	return creation.Committed(), nil
 }
 
-// adoptUnread gives new runs the messages that follow their keys and that a failed run has left unread, so that no
-// later message overtakes those.
-func adoptUnread(ctx context.Context, q *db.Queries, runs []uid.Workflow) error {
-	rows, err := q.FailedRunsWithMail(ctx, db.FailedRunsWithMailParams{Ids: runs, MaxMessages: flow.Messages, MaxBytes: flow.MailBytes})
+// inheritUnreadMessages is for new runs whose unique key a failed run had before. It gives them the messages which that
+// run has left unread and which follow the key. Otherwise later messages would overtake those.
+func inheritUnreadMessages(ctx context.Context, q *db.Queries, newRuns []uid.Workflow) error {
+	rows, err := q.FailedRunsWithMail(ctx, db.FailedRunsWithMailParams{Ids: newRuns, MaxMessages: flow.Messages, MaxBytes: flow.MailBytes})
 	if err != nil || len(rows) == 0 {
 		return err
 	}
-	var mailboxes handOvers
+	var handOvers handOverParams
 	for _, row := range rows {
-		mailboxes.add(row.Failed, row.ID, handOver{followers: true})
+		handOvers.add(row.Failed, row.ID, messagesToHandOver{followingKey: true})
 	}
-	return q.HandOverMailboxes(ctx, db.HandOverMailboxesParams(mailboxes))
+	return q.HandOverMailboxes(ctx, db.HandOverMailboxesParams(handOvers))
 }

@@ -1,190 +1,159 @@
 package store
 
 import (
-	"bytes"
-
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/create"
-	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// flowRow is what the row of an open flow has beyond a nodeRow.
-type flowRow struct {
-	writes      int32
-	key         string
-	listens     []byte
-	lone        bool
-	route       int32
-	maxAttempts int16
-	// callBytes is the size of the bodies of its calls.
-	callBytes int32
-	// hasStanding says that the row has where the flow stands now.
-	hasStanding bool
-	// round is what this transaction takes from a round of the flow; nil: nothing.
-	round *roundMark
-}
-
-// roundMark is what a round changes in the row of its flow.
-type roundMark struct {
-	wrote    bool
-	advanced bool // the attempts count anew
-	parks    bool
-	until    int64
-	listens  []byte
-	stuck    bool  // the round has failed through its code
-	grown    int32 // by how many bytes the bodies of its calls grow
-	// standing is where the flow stands now. If nil, the row keeps what it has.
-	standing *flows.Standing
-}
-
-// The values of "how" in SetFlows.
-const (
-	flowStays int16 = iota
-	flowParks
-	flowDue
-)
-
-// encodeListens returns the column listens for signals.
-func encodeListens(signals []string) []byte {
-	var all []byte
-	for _, s := range signals {
-		all = append(append(all, s...), 0)
-	}
-	return all
-}
-
-// listensFor reports whether a message of a signal wakes the flow.
-func (f *flowRow) listensFor(signal string) bool {
-	for name := range bytes.SplitSeq(f.listens, []byte{0}) {
-		if string(name) == signal {
-			return true
-		}
-	}
-	return false
-}
-
-// queueFlowReads queues the read of open jobs that should be flows. Their workflows are locked, or
-// they are lone jobs and locked themselves. One that became part of a graph in between is left out.
-func (graphs *graphSet) queueFlowReads(tx *pipelinedTx, jobs jobList) {
-	queueQuery(tx, db.FlowRowsQuery, jobs.ids, jobs.nodes).forEach(func(r db.FlowRowsView) {
-		g := graphs.get(r.WorkflowID())
-		_, locked := g.rows[dag.Root]
-		lone := r.BatchIsNull()
-		if !lone && !locked {
-			return
-		}
-		id := g.putNode(r.NodeView())
-		if g.flows == nil {
-			g.flows = map[dag.ID]*flowRow{}
-		}
-		g.flows[id] = &flowRow{
-			writes: r.Writes(), key: r.Key(), listens: r.Listens(), lone: lone, callBytes: r.CallBytes(), hasStanding: r.HasStanding(),
-			route: r.Route(), maxAttempts: r.MaxAttempts(),
-		}
-		if lone && !locked {
-			g.rootImplied = true
-			g.implyRoot(&promotedJob{kind: kindOpenJob}, g.rows[id].flags)
-		}
-	})
-}
-
-// isTopLevelFlow reports whether a node is a flow that was submitted alone.
-func (g *graph) isTopLevelFlow(id dag.ID) bool {
-	return id == 1 && g.rows[dag.Root].flags&tables.FlagFlow != 0
-}
-
-// flowWrites are the rows of released flows that a transaction changes.
+// flowWrites is the part of a decisionWriter that is about flows.
 type flowWrites struct {
 	setFlows       db.SetFlowsParams
-	newlyStopping  jobList
+	newlyStopping  jobList // their unread messages will no longer start or reach another run
 	forgottenCalls db.ForgetCallsParams
-	rewoundOpen    db.RewindOpenFlowsParams
+	rewoundOpen    db.RewindOpenFlowsParams // open flows that run again from a call
 	marks          flowMarks
 }
 
-// addChange takes a flow that is released, and was so before.
-func (fw *flowWrites) addChange(writer *decisionWriter, g *graph, c *dag.Change, row *nodeRow) {
-	n, mark := &c.Node, roundMark{}
-	if f := g.flows[n.ID]; f != nil && f.round != nil {
-		mark, f.round = *f.round, nil
+// flowTiming says when a flow is due. Its values are those of the argument "how" of SetFlows.
+type flowTiming int16
+
+const (
+	flowKeepsItsTime flowTiming = iota
+	flowParksUntil              // the time is that of the roundUpdate, if it has one
+	flowIsDueNow
+)
+
+// These say by how much SetFlows raises the turn of a flow.
+const (
+	sameTurn int32 = 0
+	nextTurn int32 = 1
+)
+
+// addChange adds a flow that is released before and after the transaction; a parked flow counts as released. The change
+// of the rules and the update of its round, if it has one, go into the row together.
+func (fw *flowWrites) addChange(writer *decisionWriter, g *graph, change *dag.Change, row *nodeRow) {
+	node := &change.Node
+	var update roundUpdate
+	if f := g.flows[node.ID]; f != nil && f.update != nil {
+		update = *f.update
+		f.update = nil
 	}
-	how, turns := flowStays, int32(0)
+
+	timing := flowKeepsItsTime
 	switch {
-	case c.Woken:
-		how = flowDue
-	case mark.parks:
-		how = flowParks
+	case change.Woken:
+		timing = flowIsDueNow
+	case update.parks:
+		timing = flowParksUntil
 	}
+
+	turn := sameTurn
 	switch {
-	case mark.parks:
-		turns = 1
-	case !row.before.Parked && (c.Woken || n.Parked): // the dispatcher may have it, for another time
-		turns = 1
-		writer.effects.Gone = append(writer.effects.Gone, dispatch.JobTurn{Job: uid.Job{Workflow: g.id, Node: int32(n.ID)}, Turn: row.turn})
+	case update.parks:
+		turn = nextTurn
+	case !row.before.Parked && (change.Woken || node.Parked):
+		// The flow was waiting in its queue, so the dispatcher may have its old row, with the old time. It must drop that.
+		turn = nextTurn
+		job := uid.Job{Workflow: g.id, Node: int32(node.ID)}
+		writer.effects.Gone = append(writer.effects.Gone, dispatch.JobTurn{Job: job, Turn: row.turn})
 	}
-	if n.Stopping && !row.before.Stopping {
-		fw.newlyStopping.add(g.id, n.ID)
+
+	if node.Stopping && !row.before.Stopping {
+		fw.newlyStopping.add(g.id, node.ID)
 	}
-	fw.addUpdate(g.id, n, withRuleFlags(n, row.flags), mark, how, turns)
+	fw.addUpdate(g.id, node, withRuleFlags(node, row.flags), update, timing, turn)
 }
 
-func (fw *flowWrites) addUpdate(id uid.Workflow, n *dag.Node, flags int32, mark roundMark, how int16, turns int32) {
-	writes := int32(0)
-	if mark.wrote {
-		writes = 1
+// addUpdate adds a flow to the arguments of SetFlows. turn is sameTurn or nextTurn.
+func (fw *flowWrites) addUpdate(id uid.Workflow, node *dag.Node, flags int32, update roundUpdate, timing flowTiming, turn int32) {
+	var addedWrites int32
+	if update.hasWritten {
+		addedWrites = 1
 	}
 	p := &fw.setFlows
-	p.Ids, p.Nodes, p.Flags, p.Lives = append(p.Ids, id), append(p.Nodes, int32(n.ID)), append(p.Flags, flags), append(p.Lives, n.Life)
-	p.Awaits, p.Members = append(p.Awaits, int32(n.Awaits)), append(p.Members, n.Total)
-	p.Writes, p.Turns, p.Advanced = append(p.Writes, writes), append(p.Turns, turns), append(p.Advanced, mark.advanced)
-	p.Hows, p.Untils, p.Listens = append(p.Hows, how), append(p.Untils, create.Micros(mark.until)), append(p.Listens, mark.listens)
-	p.Stuck, p.Grown = append(p.Stuck, mark.stuck), append(p.Grown, mark.grown)
-	putStanding(p, mark.standing)
+	p.Ids = append(p.Ids, id)
+	p.Nodes = append(p.Nodes, int32(node.ID))
+	p.Flags = append(p.Flags, flags)
+	p.Lives = append(p.Lives, node.Life)
+	p.Awaits = append(p.Awaits, int32(node.Awaits))
+	p.Members = append(p.Members, node.Total)
+	p.Writes = append(p.Writes, addedWrites)
+	p.Turns = append(p.Turns, turn)
+	p.Advanced = append(p.Advanced, update.resetsAttempts)
+	p.Hows = append(p.Hows, int16(timing))
+	p.Untils = append(p.Untils, create.Micros(update.untilMicros))
+	p.Listens = append(p.Listens, update.listens)
+	p.Stuck = append(p.Stuck, update.isStuck)
+	p.Grown = append(p.Grown, update.addedCallBytes)
+	appendStanding(p, update.standing)
 }
 
-// addRoundsWithoutChange takes the flows of a graph that a round has written to, and the rules have left as they were.
+// addRoundsWithoutChange adds the flows of a graph that still have the update of a round, because the rules have changed
+// nothing about them. Flows that end need no update.
 func (fw *flowWrites) addRoundsWithoutChange(writer *decisionWriter, g *graph) {
 	for id, f := range g.flows {
-		if _, ends := g.reportedEnds[id]; f.round != nil && !ends {
-			n, _ := g.region.Node(id)
+		if _, ends := g.reportedEnds[id]; f.update != nil && !ends {
+			node, _ := g.region.Node(id)
 			row := g.rows[id]
-			fw.addChange(writer, g, &dag.Change{Node: n}, &row)
+			fw.addChange(writer, g, &dag.Change{Node: node}, &row)
 		}
 	}
 }
 
-// forgetCalls lets a flow forget its calls from a place on; -1 also takes back every Again.
-// With keep, their messages stay received.
-func (fw *flowWrites) forgetCalls(id uid.Workflow, node dag.ID, place int32, keep bool) {
-	p := &fw.forgottenCalls
-	p.Ids, p.Nodes, p.Places, p.Keeps = append(p.Ids, id), append(p.Nodes, int32(node)), append(p.Places, place), append(p.Keeps, keep)
+// forgetEverything lets a flow start over. It forgets all its calls, and also every Again, so it gets its first
+// arguments. The messages that it has received return to its mailbox.
+func (fw *flowWrites) forgetEverything(id uid.Workflow, node dag.ID) {
+	const beforeFirstLap = -1 // in place of the place of a call
+	fw.forgetCalls(id, node, beforeFirstLap, returnMessages)
 }
 
-// rewind lets a flow that somebody runs again from a call forget the calls from that place on.
-func (fw *flowWrites) rewind(id uid.Workflow, n dag.Node, place int32) {
-	fw.forgetCalls(id, n.ID, place, false)
-	if p := &fw.rewoundOpen; n.State != dag.Ended {
-		p.Ids, p.Nodes, p.Places = append(p.Ids, id), append(p.Nodes, int32(n.ID)), append(p.Places, place)
+// forgetLap lets a flow that begins anew in its place forget all its calls. The messages that it has received stay received.
+func (fw *flowWrites) forgetLap(id uid.Workflow, node dag.ID) {
+	fw.forgetCalls(id, node, 0, keepMessages)
+}
+
+// rewind lets a flow that is retried from a call forget that call and all later ones. The messages that those have
+// received return to its mailbox.
+func (fw *flowWrites) rewind(id uid.Workflow, node dag.Node, fromPlace int32) {
+	fw.forgetCalls(id, node.ID, fromPlace, returnMessages)
+	if node.State != dag.Ended {
+		p := &fw.rewoundOpen
+		p.Ids = append(p.Ids, id)
+		p.Nodes = append(p.Nodes, int32(node.ID))
+		p.Places = append(p.Places, fromPlace)
 	}
 }
 
-// queue comes after the statements for other nodes: it changes flows that those have revived.
+// The values of messagesStayReceived.
+const (
+	returnMessages = false
+	keepMessages   = true
+)
+
+func (fw *flowWrites) forgetCalls(id uid.Workflow, node dag.ID, fromPlace int32, messagesStayReceived bool) {
+	p := &fw.forgottenCalls
+	p.Ids = append(p.Ids, id)
+	p.Nodes = append(p.Nodes, int32(node))
+	p.Places = append(p.Places, fromPlace)
+	p.Keeps = append(p.Keeps, messagesStayReceived)
+}
+
+// queue must come after ReviveJobs, because SetFlows also changes flows which that statement brings back.
 func (fw *flowWrites) queue(tx *pipelinedTx, effects *effectsBuilder) {
 	if p := &fw.rewoundOpen; len(p.Ids) > 0 {
 		tx.queue(db.RewindOpenFlowsSQL, p.Ids, p.Nodes, p.Places)
 	}
 	if p := &fw.setFlows; len(p.Ids) > 0 {
-		queueQuery(tx, db.SetFlowsQuery, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils, p.Listens, p.Stuck, p.Grown,
-			p.StandCalls, p.StandFors, p.StandUndoing, p.StandSince).forEach(func(r db.ReadyView) {
-			if row := takeover.ReadyRow(r); row.Flags&tables.FlagParked == 0 {
-				effects.addReady(row)
+		queueQuery(tx, db.SetFlowsQuery, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils,
+			p.Listens, p.Stuck, p.Grown, p.StandCalls, p.StandFors, p.StandUndoing, p.StandSince).forEach(func(row db.ReadyView) {
+			if row.Flags()&tables.FlagParked != 0 {
+				effects.Expect(row.ExpiresAt()) // the leader has to wake it when its timer is due
 			} else {
-				effects.Expect(row.ExpiresAt)
+				effects.addReadyView(row)
 			}
 		})
 	}

@@ -3,43 +3,28 @@ package store
 import (
 	"context"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
-type commandTag = pgconn.CommandTag
-
-// found is what the tables say of an item whose row was not as it says.
-type found struct {
-	open         bool
-	turn, flags  int32
-	batch        int32
-	state        int16
-	finished     bool
-	finishedTurn int32
-	outcome      dag.Outcome
-	endFlags     int32
-	endBatch     int32
-	how          int16
-}
-
-// examine tells items that an earlier run of the same flush has written (the
-// history or the attempts hold this very end) from stale ones, and answers with
-// those to write once more, corrected. It is a transaction with a write of its
-// own: a COMMIT that only reads would not wait for the standby, and what it
-// saw could be lost with the server (C11).
-func (f *flush) examine(ctx context.Context, items []int) (again []int, err error) {
+// recheck is the last stage of a flush, for the items whose rows were not as they expect. Each is one of three:
+//
+//   - It is written already, because it is a repeated report, or this flush is being repeated.
+//   - Its job is still open with the same turn, but was asked to cancel or has become part of a graph. recheck corrects
+//     the item and returns it, to be written in the next pass.
+//   - It is stale.
+//
+// The transaction writes a record although it changes nothing. A COMMIT that has only read would not wait for the
+// standby, so an end that recheck has seen and acknowledged could still be lost with the server (C11).
+func (f *flush) recheck(ctx context.Context, todo []int) (corrected []int, err error) {
 	tx, err := f.store.begin(ctx, &f.reign)
 	if err != nil {
 		return nil, err
 	}
 	defer tx.close()
-	facts, err := f.find(ctx, tx, items)
+	jobs, err := f.readStoredJobs(ctx, tx, todo)
 	if err != nil {
 		return nil, err
 	}
@@ -47,75 +32,107 @@ func (f *flush) examine(ctx context.Context, items []int) (again []int, err erro
 	if err := tx.commit(ctx); err != nil {
 		return nil, err
 	}
-	f.committed = true
-	f.own()
-	for k, i := range items {
-		item, fact := &f.items[i], &facts[k]
+	f.hasCommitted = true
+	f.copyItemsOnce()
+	for k, i := range todo {
+		item := &f.items[i]
+		stored := &jobs[k]
 		switch {
-		case fact.holds(item):
-			if fact.finished && fact.endBatch < 0 {
+		case stored.hasEndOf(item):
+			if stored.finished.exists && stored.finished.batch == noBatch {
 				f.effects.Ended = append(f.effects.Ended, item.Job.Workflow)
 			} else {
 				f.effects.Touched = append(f.effects.Touched, item.Job.Workflow)
 			}
-		case fact.correct(item):
-			again = append(again, i)
+		case stored.awaitsEndOf(item):
+			stored.correct(item)
+			corrected = append(corrected, i)
 		default:
 			f.flushed[i].Stale = true
 		}
 	}
-	return again, nil
+	return corrected, nil
 }
 
-func (f *flush) find(ctx context.Context, tx *pipelinedTx, items []int) ([]found, error) {
-	var ords, nodes, turns []int32
-	var ids []uid.Workflow
-	for k, i := range items {
+// storedJob is what the tables have about the job of an item.
+type storedJob struct {
+	open     openJobRow
+	finished finishedJobRow
+	// attemptEnding is how the item's attempt has ended according to the table attempts. It is 0 if that has no row for it.
+	attemptEnding model.Ending
+}
+
+type openJobRow struct {
+	exists             bool
+	turn, flags, batch int32
+	state              int16
+}
+
+type finishedJobRow struct {
+	exists             bool
+	turn, flags, batch int32
+	outcome            dag.Outcome
+}
+
+// readStoredJobs returns a storedJob for each item of todo, in the same order.
+func (f *flush) readStoredJobs(ctx context.Context, tx *pipelinedTx, todo []int) ([]storedJob, error) {
+	var p db.FindAttemptsParams
+	for k, i := range todo {
 		item := &f.items[i]
-		ords, ids, nodes = append(ords, int32(k)), append(ids, item.Job.Workflow), append(nodes, item.Job.Node)
-		turns = append(turns, item.Turn+1)
+		p.Ords = append(p.Ords, int32(k))
+		p.Ids = append(p.Ids, item.Job.Workflow)
+		p.Nodes = append(p.Nodes, item.Job.Node)
+		p.Turns = append(p.Turns, item.Turn+1) // writing an end raises the turn
 	}
-	facts := make([]found, len(items))
-	queueQuery(tx, db.FindOpenQuery, ords, ids, nodes).forEach(func(r db.FindOpenView) {
-		fact := &facts[r.Ord()]
-		fact.open, fact.turn, fact.state, fact.batch, fact.flags = true, r.Turn(), r.State(), r.BatchOr(-1), r.Flags()
+	jobs := make([]storedJob, len(todo))
+	queueQuery(tx, db.FindOpenQuery, p.Ords, p.Ids, p.Nodes).forEach(func(row db.FindOpenView) {
+		jobs[row.Ord()].open = openJobRow{
+			exists: true, turn: row.Turn(), flags: row.Flags(), batch: row.BatchOr(noBatch), state: row.State(),
+		}
 	})
-	queueQuery(tx, tables.OfOneDay(db.FindFinishedQuery, ids), ords, ids, nodes).forEach(func(r db.FindFinishedView) {
-		fact := &facts[r.Ord()]
-		fact.finished, fact.finishedTurn, fact.outcome, fact.endFlags = true, r.Turn(), dag.Outcome(r.Outcome()), r.Flags()
-		fact.endBatch = r.BatchOr(-1)
+	queueQuery(tx, tables.OfOneDay(db.FindFinishedQuery, p.Ids), p.Ords, p.Ids, p.Nodes).forEach(func(row db.FindFinishedView) {
+		jobs[row.Ord()].finished = finishedJobRow{
+			exists: true, turn: row.Turn(), flags: row.Flags(), batch: row.BatchOr(noBatch), outcome: dag.Outcome(row.Outcome()),
+		}
 	})
-	queueQuery(tx, tables.OfOneDay(db.FindAttemptsQuery, ids), ords, ids, nodes, turns).forEach(func(r db.FindAttemptsView) { facts[r.Ord()].how = r.How() })
-	return facts, tx.send(ctx)
+	queueQuery(tx, tables.OfOneDay(db.FindAttemptsQuery, p.Ids), p.Ords, p.Ids, p.Nodes, p.Turns).forEach(func(row db.FindAttemptsView) {
+		jobs[row.Ord()].attemptEnding = model.Ending(row.How())
+	})
+	return jobs, tx.send(ctx)
 }
 
-// holds tells whether the tables hold the item's end.
-func (x *found) holds(item *model.Finish) bool {
-	if item.Ending == model.EndStored {
+// hasEndOf reports whether the end that an item reports is written already.
+func (j *storedJob) hasEndOf(item *model.Finish) bool {
+	if item.Ending == model.EndStored { // it is a write in the middle of a round, not an end
 		return false
 	}
-	if item.WillRetry && x.how == int16(item.Ending) {
+	if item.WillRetry && j.attemptEnding == item.Ending {
 		return true
 	}
-	if !x.finished || x.finishedTurn != item.Turn+1 {
+	finished := &j.finished
+	if !finished.exists || finished.turn != item.Turn+1 {
 		return false
 	}
-	stopped := x.outcome == dag.Cancelled || x.outcome == dag.Skipped && x.endFlags&tables.FlagLeftOut != 0
-	if stopped && item.Ending != model.EndSucceeded {
-		// A cancel request, of the job or of a batch around it, came first.
+	// After a request to cancel, any end but a success is stored as cancelled, or as skipped if the job is left out.
+	wasLeftOut := finished.outcome == dag.Skipped && finished.flags&tables.FlagLeftOut != 0
+	if (finished.outcome == dag.Cancelled || wasLeftOut) && item.Ending != model.EndSucceeded {
 		return true
 	}
-	return !item.WillRetry && x.outcome == outcomeOf(item.Ending)
+	return !item.WillRetry && finished.outcome == outcomeOf(item.Ending)
 }
 
-// correct makes the item what the open row asks for. False: the item is stale.
-func (x *found) correct(item *model.Finish) bool {
-	if !x.open || x.turn != item.Turn || x.state != tables.StateReleased {
-		return false
+// awaitsEndOf reports whether the job is still released with the turn of an item, so that the item can be written.
+func (j *storedJob) awaitsEndOf(item *model.Finish) bool {
+	return j.open.exists && j.open.turn == item.Turn && j.open.state == tables.StateReleased
+}
+
+// correct brings an item up to date with the row of its open job. A job that was asked to cancel gets no further
+// attempt (T5). For a flow, flow.RoundEnd decides that.
+func (j *storedJob) correct(item *model.Finish) {
+	item.Batch = j.open.batch
+	item.Flags = j.open.flags
+	if item.WillRetry && j.open.flags&tables.FlagCancelled != 0 && !isFlowItem(item) {
+		item.Ending = model.EndCancelled
+		item.WillRetry = false
 	}
-	item.Batch, item.Flags = x.batch, x.flags
-	if item.WillRetry && x.flags&tables.FlagCancelled != 0 && !isFlowItem(item) {
-		item.Ending, item.WillRetry = model.EndCancelled, false
-	}
-	return true
 }

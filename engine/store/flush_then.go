@@ -12,128 +12,83 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Successes that return a graph are not moved with the others: whether the
-// graph can be added is known only when its surroundings are loaded, and a
-// refused graph leaves its job as it was.
+// A handler can return a graph with Then, which is added to its job's batch when the job succeeds. Such a job is not
+// moved to the history in the first round trip, as the others are. Whether its graph can be added is known only once the
+// rules have decided, and a refused graph must leave the job as it was.
 
-// then is such a success within a transaction.
-type then struct {
-	item   int
-	taken  []string // names of its graph that its batch has already
-	adopt  *promotedJob
-	append int // positions of its events
+// thensPlan is the part of a flushPlan for the successes that return graphs.
+type thensPlan struct {
+	items []thenItem
+
+	// These are the arguments of the statements for the items whose graphs are accepted.
+	ends           finishParams
+	largeResults   largeResults
+	returnedGraphs db.PutReturnedGraphsParams
 }
 
-// returnsGraph tells whether an item brings a graph.
-func returnsGraph(item *model.Finish) bool {
-	return item.Then != nil && item.Ending == model.EndSucceeded
+// thenItem is a success that returns a graph, with what the transaction has found out about it.
+type thenItem struct {
+	index      int          // in flush.items
+	takenNames []string     // the names in its graph that other members of the batch already have
+	promoted   *promotedJob // set if the job is lone, and so becomes node 1 of a new workflow
+	// appendEvent is the index, in graph.events, of the event that adds its graph. The job's end is the next event.
+	appendEvent int
 }
 
-// knowThens checks returned graphs before the transaction. A faulty one is its
-// item's error; the item is done with.
-func (f *flush) knowThens(ctx context.Context, todo []int) (ok []int, err error) {
-	ok = todo[:0:0]
-	for _, i := range todo {
-		item := &f.items[i]
-		if returnsGraph(item) && len(item.Then.Nodes) == 0 {
-			f.own()
-			f.items[i].Then = nil
-			item = &f.items[i]
-		}
-		if returnsGraph(item) || item.Round != nil || isFlowItem(item) && !item.WillRetry {
-			if err := f.know(ctx, item); isCallersFault(err) {
-				f.flushed[i].Err = err
-				continue
-			} else if err != nil {
-				return nil, err
-			}
-		}
-		ok = append(ok, i)
-	}
-	return ok, nil
-}
-
-// know prepares for the nodes that an item adds, and for the run that may follow a flow.
-func (f *flush) know(ctx context.Context, item *model.Finish) (err error) {
-	if f.now.IsZero() {
-		f.now, err = f.store.clock.Now(ctx)
-		if err != nil {
-			return err
-		}
-	}
-	if returnsGraph(item) {
-		return f.store.knowChunk(ctx, item.Then)
-	}
-	for i := 0; item.Round != nil && i < len(item.Round.Nodes); i++ {
-		if chunk := &item.Round.Nodes[i].Chunk; len(chunk.Nodes) > 0 {
-			if err := f.store.knowChunk(ctx, chunk); err != nil {
-				return err
-			}
-		}
-	}
-	if item.WillRetry {
-		return nil
-	}
-	if item.Round != nil {
-		if err := f.store.ensureRoute(ctx, item.Round.ContinueOptions); err != nil {
-			return err
-		}
-	}
-	return f.store.ensureDay(ctx, tables.DayOf(f.now))
-}
-
-// queueThens queues the reads of what the returned graphs go into. Lone jobs
-// are locked by their own rows, in the order of their workflows.
-func (f *flush) queueThens(tx *pipelinedTx, graphs *graphSet, p *flushPlan) {
-	var nodes db.NodesByNumberParams
-	var batches db.BatchesUpParams
-	var repeated jobList // those that have run before
-	for k := range p.thens {
-		t := &p.thens[k]
-		item := &f.items[t.item]
+// queueThenReads queues the reads of the jobs that return graphs, and of the batches that those go into. It also locks
+// the jobs that are lone, in the order of their ids.
+func (f *flush) queueThenReads(tx *pipelinedTx, graphs *graphSet, plan *thensPlan) {
+	var jobsInGraphs, batches jobList
+	var ranBefore jobList // they may have returned graphs in an earlier life
+	for k := range plan.items {
+		then := &plan.items[k]
+		item := &f.items[then.index]
 		id := item.Job.Workflow
-		if item.Batch < 0 {
-			queueQuery(tx, db.LockLoneQuery, id).forEach(func(r db.LoneJobView) { t.adopt = graphs.get(id).putLone(r) })
+		if isOfLoneJob(item) {
+			queueQuery(tx, db.LockLoneQuery, id).forEach(func(row db.LoneJobView) {
+				then.promoted = graphs.get(id).putLone(row)
+			})
 		} else {
 			graphs.get(id).readHeaders(tx)
 			graphs.get(id).readLeftOut(tx, item.Then)
-			nodes.Ids, nodes.Nodes = append(nodes.Ids, id), append(nodes.Nodes, item.Job.Node)
+			jobsInGraphs.add(id, dag.ID(item.Job.Node))
 		}
 		if item.Turn > 0 {
-			repeated.add(id, dag.ID(item.Job.Node))
+			ranBefore.add(id, dag.ID(item.Job.Node))
 		}
 		if item.Batch > 0 {
-			batches.Ids, batches.Nodes = append(batches.Ids, id), append(batches.Nodes, item.Batch)
+			batches.add(id, dag.ID(item.Batch))
 		}
-		if names := outerNames(item.Then); item.Batch >= 0 && len(names) > 0 {
-			queueQuery(tx, db.TakenNamesQuery, id, item.Batch, names).forEach(func(r db.TakenNamesView) { t.taken = append(t.taken, r.Name()) })
+		if names := outerNames(item.Then); !isOfLoneJob(item) && len(names) > 0 {
+			queueQuery(tx, db.TakenNamesQuery, id, item.Batch, names).forEach(func(row db.TakenNamesView) {
+				then.takenNames = append(then.takenNames, row.Name())
+			})
 		}
 	}
-	graphs.readEarlierGraphs(tx, repeated)
-	if len(nodes.Ids) > 0 {
-		queueQuery(tx, tables.OfOneDay(db.NodesByNumberQuery, nodes.Ids), nodes.Ids, nodes.Nodes).forEach(graphs.putNode)
-	}
-	if len(batches.Ids) > 0 {
-		queueQuery(tx, db.BatchesUpQuery, batches.Ids, batches.Nodes).forEach(graphs.putNode)
-	}
+	graphs.readEarlierGraphs(tx, ranBefore)
+	graphs.queueNodeReads(tx, jobsInGraphs)
+	graphs.queueBatchReads(tx, batches)
 }
 
-// decide adds the events of the returned graphs and has the rules decide
-// everything. It answers with the items whose rows are not as they say, and
-// with those that must be tried apart from the others of their workflow.
-func (f *flush) decide(ctx context.Context, tx *pipelinedTx, graphs *graphSet, p *flushPlan) (left []int, err error) {
-	byGraph := map[uid.Workflow][]*then{}
-	for k := range p.thens {
-		t := &p.thens[k]
-		planned, stale := f.planThen(graphs, t)
-		switch {
-		case stale:
-			left = append(left, t.item)
-		case planned:
-			id := f.items[t.item].Job.Workflow
-			byGraph[id] = append(byGraph[id], t)
+// decideWithThens adds the events of the returned graphs, and has the rules decide all events of the transaction.
+// It returns the items whose rows are not as they expect, and those that must be tried in another transaction.
+func (f *flush) decideWithThens(ctx context.Context, tx *pipelinedTx, graphs *graphSet, plan *flushPlan) (unsettled []int, err error) {
+	planned := map[uid.Workflow][]*thenItem{}
+	for k := range plan.thens.items {
+		then := &plan.thens.items[k]
+		item := &f.items[then.index]
+		g := graphs.get(item.Job.Workflow)
+		if !then.matchesRow(g, item) {
+			unsettled = append(unsettled, then.index)
+			continue
 		}
+		if err := f.planThen(g, then); err != nil {
+			f.flushed[then.index].Err = err
+			continue
+		}
+		planned[g.id] = append(planned[g.id], then)
 	}
+
 	for {
 		refused, err := graphs.decide(ctx, tx, nil)
 		if err != nil {
@@ -143,91 +98,110 @@ func (f *flush) decide(ctx context.Context, tx *pipelinedTx, graphs *graphSet, p
 			break
 		}
 		for id, reason := range refused {
-			thens := byGraph[id]
-			if len(thens) == 0 || slices.ContainsFunc(p.rounds.items, func(r flowItem) bool { return f.items[r.index].Job.Workflow == id }) {
-				return nil, reason
+			thens := planned[id]
+			if len(thens) == 0 || f.hasFlowItemIn(&plan.rounds, id) {
+				return nil, reason // a returned graph may not be the cause
 			}
-			// One graph alone is to blame for the refusal. Of several, the
-			// last is tried again on its own, in another transaction.
+			// If the workflow has one returned graph, that is the cause. Of several, the last is left to a later
+			// transaction, and the rules decide again without it.
 			last := thens[len(thens)-1]
-			byGraph[id] = thens[:len(thens)-1]
+			planned[id] = thens[:len(thens)-1]
 			if len(thens) == 1 {
-				f.flushed[last.item].Err = reason
+				f.flushed[last.index].Err = reason
 			} else {
-				left = append(left, last.item)
+				unsettled = append(unsettled, last.index)
 			}
-			graphs.byID[id].dropReturnedGraph(last, f.items[last.item].Job.Node)
+			graphs.byID[id].dropReturnedGraph(last, dag.ID(f.items[last.index].Job.Node))
 		}
 	}
-	for id, thens := range byGraph {
-		g := graphs.byID[id]
-		for _, t := range thens {
-			p.thenEnds.add(&f.items[t.item], &p.thenBig)
-			added, r := g.events[t.append].New, &p.returned
-			r.Ids, r.ByNodes = append(r.Ids, id), append(r.ByNodes, f.items[t.item].Job.Node)
-			r.FirstNodes, r.Nodes = append(r.FirstNodes, int32(added[0].ID)), append(r.Nodes, int32(len(added)))
+
+	for id, thens := range planned {
+		for _, then := range thens {
+			newNodes := graphs.byID[id].events[then.appendEvent].New
+			plan.thens.addAccepted(&f.items[then.index], newNodes)
 		}
 	}
-	return left, nil
+	return unsettled, nil
 }
 
-// planThen plans one returned graph. stale: its row is not as the item says.
-func (f *flush) planThen(graphs *graphSet, t *then) (planned, stale bool) {
-	item := &f.items[t.item]
-	g := graphs.get(item.Job.Workflow)
+// matchesRow reports whether the job is still as it was at its grant, and no other item has ended it.
+func (then *thenItem) matchesRow(g *graph, item *model.Finish) bool {
 	id := dag.ID(item.Job.Node)
-	row, ok := g.rows[id]
-	if _, twice := g.reportedEnds[id]; twice || !ok || row.kind != kindOpenJob || row.turn != item.Turn || row.before.State != dag.Released || (item.Batch < 0) != (t.adopt != nil) {
-		return false, true
-	}
+	row, loaded := g.rows[id]
+	_, endedByOtherItem := g.reportedEnds[id]
+	isReleased := loaded && row.kind == kindOpenJob && row.before.State == dag.Released
+	isLoneNow := then.promoted != nil
+	return isReleased && row.turn == item.Turn && !endedByOtherItem && isLoneNow == isOfLoneJob(item)
+}
+
+// planThen adds two events to g: the append of the returned graph, and the success of its job. An error is the item's own.
+func (f *flush) planThen(g *graph, then *thenItem) error {
+	item := &f.items[then.index]
+	id := dag.ID(item.Job.Node)
+	row := g.rows[id]
 	if row.before.Call {
-		f.flushed[t.item].Err = fmt.Errorf("%w: a job that a flow has started cannot add nodes with Then; start it inside Flow.Batch", model.ErrRefused)
-		return false, false
+		return fmt.Errorf("%w: a job that a flow has started cannot add nodes with Then; start it inside Flow.Batch", model.ErrRefused)
 	}
-	if t.adopt != nil {
-		t.taken = append(t.taken, t.adopt.name)
+	isLone := then.promoted != nil
+	if isLone {
+		then.takenNames = append(then.takenNames, then.promoted.name)
 	}
-	event, err := g.append(f.store, f.now, row.before.Batch, item.Then, t.taken)
+	event, err := g.append(f.store, f.now, row.before.Batch, item.Then, then.takenNames)
 	if err != nil {
-		f.flushed[t.item].Err = err
-		return false, false
+		return err
 	}
 	g.stampKeys(&event, g.thenScope(id).Nodes(keyNodes(item.Then)))
-	if t.adopt != nil {
-		g.addition.adopt = t.adopt
+	if isLone {
+		g.addition.adopt = then.promoted
 	}
-	// As the move will leave the flags; a change beyond them is written after.
+
+	// The row gets the flags that FinishNodes will store, so that the writer updates it only if the rules change more.
 	row.flags |= tables.FlagReleased
 	if len(item.Result) > tables.PayloadThreshold {
 		row.flags |= tables.FlagResultInPayloads
 	}
 	g.rows[id] = row
 	g.reportedEnds[id] = dag.Succeeded
-	t.append = len(g.events)
-	g.events = append(g.events, g.addedBy(id, t.adopt != nil, true, event), dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Succeeded})
-	return true, false
+
+	const returned = true // the job does not add the nodes while it runs
+	then.appendEvent = len(g.events)
+	g.events = append(g.events, g.addedBy(id, isLone, returned, event), dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Succeeded})
+	return nil
 }
 
-// dropReturnedGraph takes a returned graph and its job's end, the last of the graph's
-// events, back.
-func (g *graph) dropReturnedGraph(t *then, node int32) {
-	g.addition.drop(&g.events[t.append])
-	g.events = g.events[:t.append]
-	delete(g.reportedEnds, dag.ID(node))
+// hasFlowItemIn reports whether the transaction also has the report of a flow of a workflow.
+func (f *flush) hasFlowItemIn(rounds *roundsPlan, id uid.Workflow) bool {
+	return slices.ContainsFunc(rounds.items, func(fi flowItem) bool { return f.items[fi.index].Job.Workflow == id })
+}
+
+// dropReturnedGraph takes back what planThen has done. The item's events must be the last ones of the graph.
+func (g *graph) dropReturnedGraph(then *thenItem, job dag.ID) {
+	g.addition.drop(&g.events[then.appendEvent])
+	g.events = g.events[:then.appendEvent]
+	delete(g.reportedEnds, job)
 	g.decided = false
 	if len(g.events) == 0 {
 		g.addition = nil
 	}
 }
 
-// queueThenEnds queues the moves of the jobs whose graphs are added.
-func (f *flush) queueThenEnds(tx *pipelinedTx, p *flushPlan) {
-	if len(p.thenEnds.Ids) == 0 {
+// addAccepted ends a job whose graph the rules have accepted, and records which nodes it has added.
+func (plan *thensPlan) addAccepted(item *model.Finish, newNodes []dag.Node) {
+	plan.ends.add(item, &plan.largeResults)
+	p := &plan.returnedGraphs
+	p.Ids = append(p.Ids, item.Job.Workflow)
+	p.ByNodes = append(p.ByNodes, item.Job.Node)
+	p.FirstNodes = append(p.FirstNodes, int32(newNodes[0].ID))
+	p.Nodes = append(p.Nodes, int32(len(newNodes)))
+}
+
+// queueEnds queues the statements for the accepted items.
+func (plan *thensPlan) queueEnds(tx *pipelinedTx) {
+	if len(plan.ends.Ids) == 0 {
 		return
 	}
-	tx.queue(db.FinishNodesSQL, p.thenEnds.args()...)
-	tx.queue(db.PutReturnedGraphsSQL, p.returned.Ids, p.returned.FirstNodes, p.returned.Nodes, p.returned.ByNodes)
-	if p := &p.thenBig; len(p.Ids) > 0 {
-		tx.queue(tables.OfOneDay(db.PutResultsSQL, p.Ids), p.Ids, p.Nodes, p.Turns, p.Bodies)
-	}
+	tx.queue(db.FinishNodesSQL, plan.ends.nodesArgs()...)
+	p := &plan.returnedGraphs
+	tx.queue(db.PutReturnedGraphsSQL, p.Ids, p.FirstNodes, p.Nodes, p.ByNodes)
+	plan.largeResults.queue(tx)
 }

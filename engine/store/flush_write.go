@@ -13,46 +13,111 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// plan is what a transaction of a flush writes, and what came of it.
-type flushPlan struct {
-	lone, nodes   ends
-	requeue       requeued
-	big           db.PutResultsParams
-	loneItems     []int
-	alone         []uid.Workflow // all lone jobs, ascending
-	nodeItems     jobItems
-	requeueItems  jobItems
-	thens         []then
-	thenEnds      ends
-	returned      db.PutReturnedGraphsParams
-	thenBig       db.PutResultsParams
-	loneMoved     int64
-	ready         effectsBuilder
-	workflows     []uid.Workflow // to lock, ascending
-	batches       db.BatchesUpParams
-	parents       db.EdgesOfEndsParams
-	finishedNodes []finishedNode
-	keys          unique.Ends // of lone jobs
-	steps         db.DropStepResultsParams
-	rounds        roundsPlan
-	flows         jobList // whose calls end
+// write is the main stage of a flush. It returns the items whose rows are not as the items expect.
+//
+// If all items are about plain lone jobs, the transaction is one round trip. Otherwise, the first round trip locks the
+// workflows, moves the ended jobs to the history and reads what surrounds them. Then the rules decide, and the last round
+// trip writes their decisions and commits.
+func (f *flush) write(ctx context.Context, todo []int) (unsettled []int, err error) {
+	plan := f.sortIntoPlan(todo)
+	tx, err := f.store.begin(ctx, &f.reign)
+	if err != nil {
+		return nil, err
+	}
+	defer tx.close()
+	graphs := f.store.newGraphSet()
+	writer := &decisionWriter{}
+	needsRules := len(plan.workflowsToLock) > 0
+
+	if needsRules {
+		graphs.queueLocks(tx, plan.workflowsToLock)
+	}
+	plan.queueEndsAndRequeues(tx)
+	if needsRules {
+		if err := f.readSurroundings(ctx, tx, graphs, plan); err != nil {
+			return nil, err
+		}
+		unsettled, err = f.decideAndQueue(ctx, tx, graphs, writer, plan)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if p := &plan.stepResultsToDrop; len(p.Ids) > 0 {
+		tx.queue(tables.OfOneDay(db.DropStepResultsSQL, p.Ids), p.Ids, p.Nodes, p.Turns)
+	}
+	plan.lone.uniqueKeys.Queue(tx.batch)
+	if err := tx.commit(ctx); err != nil {
+		return nil, err
+	}
+
+	f.hasCommitted = true
+	if plan.lone.allMoved() {
+		f.noteEndsOfLoneJobs(plan.lone.indexes)
+	}
+	f.effects.addAll(plan.requeues.effects.build())
+	f.effects.addAll(writer.effects.build())
+	return append(unsettled, plan.itemsWithoutRow()...), nil
 }
 
-// jobItems are the items whose rows have not come back as written, by job.
-type jobItems map[uid.Job][]int
+// flushPlan has the items of one transaction, sorted by the way in which they are written.
+type flushPlan struct {
+	lone     loneEnds
+	nodes    nodeEnds
+	requeues requeues
+	thens    thensPlan
+	rounds   roundsPlan
 
-func (l jobItems) add(job uid.Job, item int) { l[job] = append(l[job], item) }
+	workflowsToLock []uid.Workflow // in ascending order
+	loneJobs        []uid.Workflow // those of all five ways, in ascending order
+	largeResults    largeResults   // of lone and nodes
+	// stepResultsToDrop are the jobs that succeed and have stored steps, which no later attempt will need.
+	stepResultsToDrop db.DropStepResultsParams
+	// callingFlows are the flows that have a call among the jobs that end.
+	callingFlows jobList
+}
 
-// written strikes the item of a row that came back. Which of several items of
-// one job it was cannot be told from the row: they stay.
-func (l jobItems) written(job uid.Job) {
-	if len(l[job]) == 1 {
-		delete(l, job)
+// loneEnds are the lone jobs that end. The rules are not needed for them.
+type loneEnds struct {
+	params     finishParams
+	indexes    []int // of their items
+	uniqueKeys unique.Ends
+	rowsMoved  int64 // FinishLone says only how many rows it has moved, not which
+}
+
+func (e *loneEnds) allMoved() bool { return e.rowsMoved == int64(len(e.indexes)) }
+
+// nodeEnds are the jobs of graphs that end, with the reads that the rules will most likely need for them.
+type nodeEnds struct {
+	params      finishParams
+	unconfirmed unconfirmedItems
+	moved       []movedJob
+
+	batches jobList              // the batches that they are members of, other than the root
+	edges   db.EdgesOfEndsParams // the edges from them, and from the batches that may end with them
+}
+
+// requeues are the jobs that wait for another attempt.
+type requeues struct {
+	params      requeueParams
+	unconfirmed unconfirmedItems
+	effects     effectsBuilder
+}
+
+// unconfirmedItems has the indexes of the items, by job, for which their statement has not returned a row.
+type unconfirmedItems map[uid.Job][]int
+
+func (u unconfirmedItems) add(job uid.Job, index int) { u[job] = append(u[job], index) }
+
+// confirm removes the item of a job whose row has been written. If the job has several items, the row does not show
+// which of them it was written for, so they all stay and are rechecked.
+func (u unconfirmedItems) confirm(job uid.Job) {
+	if len(u[job]) == 1 {
+		delete(u, job)
 	}
 }
 
-// finishedNode is a graph node that the flush has moved to the history.
-type finishedNode struct {
+// movedJob is the row of a job of a graph that FinishNodes has moved to the history.
+type movedJob struct {
 	job         uid.Job
 	batch       int32
 	outcome     dag.Outcome
@@ -61,273 +126,248 @@ type finishedNode struct {
 	releasedBy  int32
 }
 
-func (f *flush) plan(todo []int) *flushPlan {
-	p := &flushPlan{nodeItems: jobItems{}, requeueItems: jobItems{}}
-	perBatch := map[uid.Job]int{} // ends of this flush in a workflow, and which batches
-	ended := map[uid.Workflow]int32{}
+// sortIntoPlan sorts the items by the way in which they are written.
+func (f *flush) sortIntoPlan(todo []int) *flushPlan {
+	plan := &flushPlan{
+		nodes:    nodeEnds{unconfirmed: unconfirmedItems{}},
+		requeues: requeues{unconfirmed: unconfirmedItems{}},
+	}
+	batchesWithEnds := map[uid.Job]bool{}
+	endsInWorkflow := map[uid.Workflow]int32{}
 	for _, i := range todo {
 		item := &f.items[i]
-		if item.Batch >= 0 || returnsGraph(item) || isFlowItem(item) {
-			p.workflows = append(p.workflows, item.Job.Workflow)
-		}
-		if item.Batch < 0 {
-			p.alone = append(p.alone, item.Job.Workflow)
-		}
-		if item.Steps && item.Ending == model.EndSucceeded {
-			p.steps.Ids = append(p.steps.Ids, item.Job.Workflow)
-			p.steps.Nodes = append(p.steps.Nodes, item.Job.Node)
-			p.steps.Turns = append(p.steps.Turns, item.Turn)
-		}
-		if item.Flags&tables.FlagCall != 0 && !item.WillRetry {
-			p.flows.add(item.Job.Workflow, dag.ID(item.Batch))
-		}
+		plan.addLocksAndCleanup(item)
 		switch {
 		case isFlowItem(item):
-			p.rounds.items = append(p.rounds.items, flowItem{index: i})
+			plan.rounds.items = append(plan.rounds.items, flowItem{index: i})
 		case item.WillRetry:
-			p.requeue.add(item)
-			p.requeueItems.add(item.Job, i)
+			plan.requeues.params.add(item)
+			plan.requeues.unconfirmed.add(item.Job, i)
 		case returnsGraph(item):
-			p.thens = append(p.thens, then{item: i})
-		case item.Batch < 0:
-			p.lone.room(len(todo))
-			p.lone.add(item, &p.big)
-			p.loneItems = append(p.loneItems, i)
-			p.keys.Ended(item.Job.Workflow, item.Flags)
+			plan.thens.items = append(plan.thens.items, thenItem{index: i})
+		case isOfLoneJob(item):
+			plan.lone.params.reserve(len(todo))
+			plan.lone.params.add(item, &plan.largeResults)
+			plan.lone.indexes = append(plan.lone.indexes, i)
+			plan.lone.uniqueKeys.Ended(item.Job.Workflow, item.Flags)
 		default:
-			p.nodes.room(len(todo))
-			p.nodes.add(item, &p.big)
-			p.nodeItems.add(item.Job, i)
-			ended[item.Job.Workflow]++
+			plan.nodes.params.reserve(len(todo))
+			plan.nodes.params.add(item, &plan.largeResults)
+			plan.nodes.unconfirmed.add(item.Job, i)
+			endsInWorkflow[item.Job.Workflow]++
 			if item.Flags&tables.FlagChildren != 0 {
-				p.parents.Ids = append(p.parents.Ids, item.Job.Workflow)
-				p.parents.Nodes = append(p.parents.Nodes, item.Job.Node)
+				plan.nodes.edges.Ids = append(plan.nodes.edges.Ids, item.Job.Workflow)
+				plan.nodes.edges.Nodes = append(plan.nodes.edges.Nodes, item.Job.Node)
 			}
-			if item.Batch > 0 && item.Flags&tables.FlagCall == 0 {
-				perBatch[uid.Job{Workflow: item.Job.Workflow, Node: item.Batch}]++
-			}
-		}
-	}
-	slices.SortFunc(p.workflows, uid.Compare)
-	p.workflows = slices.Compact(p.workflows)
-	for batch := range perBatch {
-		p.batches.Ids = append(p.batches.Ids, batch.Workflow)
-		p.batches.Nodes = append(p.batches.Nodes, batch.Node)
-		p.parents.BatchIds = append(p.parents.BatchIds, batch.Workflow)
-		p.parents.Batches = append(p.parents.Batches, batch.Node)
-		p.parents.Lims = append(p.parents.Lims, ended[batch.Workflow])
-	}
-	return p
-}
-
-// write runs one transaction over the items todo, and answers with those whose
-// rows were not as the items say.
-func (f *flush) write(ctx context.Context, todo []int) (left []int, err error) {
-	p := f.plan(todo)
-	tx, err := f.store.begin(ctx, &f.reign)
-	if err != nil {
-		return nil, err
-	}
-	defer tx.close()
-	graphs := f.store.newGraphSet()
-	if len(p.workflows) > 0 {
-		graphs.queueLocks(tx, p.workflows)
-	}
-	f.queueEnds(tx, p)
-	writer := &decisionWriter{}
-	var stale []int
-	if len(p.workflows) > 0 {
-		// Later statements than the lock and the move: their snapshots follow
-		// both (C8).
-		var edges endEdges
-		if len(p.batches.Ids) > 0 {
-			queueQuery(tx, db.BatchesUpQuery, p.batches.Ids, p.batches.Nodes).forEach(graphs.putNode)
-		}
-		if len(p.parents.Ids)+len(p.parents.BatchIds) > 0 {
-			queueQuery(tx, tables.OfOneDay(db.EdgesOfEndsQuery, p.parents.BatchIds, p.parents.Ids), p.parents.BatchIds, p.parents.Batches, p.parents.Lims, p.parents.Ids, p.parents.Nodes).forEach(edges.read(graphs))
-		}
-		if len(p.rounds.items) > 0 {
-			f.queueRounds(tx, graphs, &p.rounds)
-		}
-		if len(p.flows.ids) > 0 {
-			graphs.queueFlowReads(tx, p.flows)
-		}
-		if len(p.thens) > 0 {
-			f.queueThens(tx, graphs, p)
-		}
-		if err := tx.send(ctx); err != nil {
-			return nil, err
-		}
-		for _, n := range p.finishedNodes {
-			graphs.get(n.job.Workflow).putReportedEnd(n)
-		}
-		edges.put(graphs, p)
-		stale, err = f.planRounds(graphs, writer, &p.rounds)
-		if err != nil {
-			return nil, err
-		}
-		left, err := f.decide(ctx, tx, graphs, p)
-		if err != nil {
-			return nil, err
-		}
-		stale = append(stale, left...)
-		for _, g := range graphs.sorted() {
-			writer.addDecision(g)
-			if err := g.addition.queue(tx, g); err != nil {
-				return nil, err
+			if item.Batch > 0 && item.Flags&tables.FlagCall == 0 { // the "batch" of a call is its flow
+				batchesWithEnds[uid.Job{Workflow: item.Job.Workflow, Node: item.Batch}] = true
 			}
 		}
-		f.queueThenEnds(tx, p)
-		p.rounds.queue(tx, &writer.effects)
-		writer.queue(tx)
-		p.rounds.queueAgain(tx, &writer.effects)
 	}
-	if len(p.steps.Ids) > 0 {
-		tx.queue(tables.OfOneDay(db.DropStepResultsSQL, p.steps.Ids), p.steps.Ids, p.steps.Nodes, p.steps.Turns)
+	slices.SortFunc(plan.workflowsToLock, uid.Compare)
+	plan.workflowsToLock = slices.Compact(plan.workflowsToLock)
+	for batch := range batchesWithEnds {
+		plan.nodes.addBatch(batch, endsInWorkflow[batch.Workflow])
 	}
-	p.keys.Queue(tx.batch)
-	if err := tx.commit(ctx); err != nil {
-		return nil, err
-	}
-	f.committed = true
-	f.collect(graphs, writer, p)
-	return append(stale, f.missed(p)...), nil
+	return plan
 }
 
-// queueEnds queues the moves to the history and the updates of what waits
-// again.
-func (f *flush) queueEnds(tx *pipelinedTx, p *flushPlan) {
-	again := 0
-	for _, lone := range p.requeue.Lone {
-		if lone {
-			again++
+// addLocksAndCleanup adds what an item needs in whichever way it is written.
+func (plan *flushPlan) addLocksAndCleanup(item *model.Finish) {
+	id := item.Job.Workflow
+	if !isOfLoneJob(item) || returnsGraph(item) || isFlowItem(item) {
+		plan.workflowsToLock = append(plan.workflowsToLock, id)
+	}
+	if isOfLoneJob(item) {
+		plan.loneJobs = append(plan.loneJobs, id)
+	}
+	if item.Steps && item.Ending == model.EndSucceeded {
+		p := &plan.stepResultsToDrop
+		p.Ids = append(p.Ids, id)
+		p.Nodes = append(p.Nodes, item.Job.Node)
+		p.Turns = append(p.Turns, item.Turn)
+	}
+	if item.Flags&tables.FlagCall != 0 && !item.WillRetry {
+		plan.callingFlows.add(id, dag.ID(item.Batch))
+	}
+}
+
+// addBatch asks for a batch of which members end. The edges from it are read only if it may end too, that is, if it
+// has no more open members than jobs of its workflow end.
+func (e *nodeEnds) addBatch(batch uid.Job, endsInWorkflow int32) {
+	e.batches.add(batch.Workflow, dag.ID(batch.Node))
+	e.edges.BatchIds = append(e.edges.BatchIds, batch.Workflow)
+	e.edges.Batches = append(e.edges.Batches, batch.Node)
+	e.edges.Lims = append(e.edges.Lims, endsInWorkflow)
+}
+
+// queueEndsAndRequeues queues the statements that do not depend on the rules. Each changes a row only if it has the
+// turn of its item.
+func (plan *flushPlan) queueEndsAndRequeues(tx *pipelinedTx) {
+	if plan.mustLockLoneJobsFirst() {
+		tx.queue(db.LockLoneJobsSQL, plan.loneJobs)
+	}
+	if lone := &plan.lone; len(lone.indexes) > 0 {
+		tx.queueCounted(&lone.rowsMoved, db.FinishLoneSQL, lone.params.loneArgs(nil)...)
+	}
+	if nodes := &plan.nodes; len(nodes.params.Ids) > 0 {
+		queueQuery(tx, db.FinishNodesQuery, nodes.params.nodesArgs()...).forEach(nodes.noteMoved)
+	}
+	if requeues := &plan.requeues; len(requeues.params.Ids) > 0 {
+		queueQuery(tx, db.RequeueJobsQuery, requeues.params.args()...).forEach(requeues.noteRequeued)
+	}
+	plan.largeResults.queue(tx)
+}
+
+// mustLockLoneJobsFirst reports whether the lone jobs need a statement that locks them all in the order of their ids.
+// If several statements each locked some, the flush could deadlock with an operation. The statement is not needed if
+// the jobs all end, or all wait again, or all return graphs.
+func (plan *flushPlan) mustLockLoneJobsFirst() bool {
+	ending := len(plan.lone.indexes)
+	requeued := 0
+	for _, isLone := range plan.requeues.params.Lone {
+		if isLone {
+			requeued++
 		}
 	}
-	if n := len(p.alone); len(p.lone.Ids) < n && again < n && len(p.lone.Ids)+again+len(p.rounds.items) > 0 {
-		tx.queue(db.LockLoneJobsSQL, p.alone) // else statements of one kind lock them
+	all := len(plan.loneJobs)
+	onlyReturnedGraphs := ending+requeued+len(plan.rounds.items) == 0
+	return ending < all && requeued < all && !onlyReturnedGraphs
+}
+
+func (e *nodeEnds) noteMoved(row db.FinishNodesView) {
+	moved := movedJob{
+		job:        uid.Job{Workflow: row.WorkflowID(), Node: row.Node()},
+		batch:      row.Batch(),
+		outcome:    dag.Outcome(row.Outcome()),
+		flags:      row.Flags(),
+		turn:       row.Turn(),
+		join:       row.JoinK(),
+		life:       row.Life(),
+		releasedBy: row.ReleasedBy(),
 	}
-	if len(p.lone.Ids) > 0 {
-		tx.queue(db.FinishLoneSQL, p.lone.alone(nil)...).Exec(func(tag commandTag) error {
-			p.loneMoved = tag.RowsAffected()
-			return nil
-		})
-	}
-	if len(p.nodes.Ids) > 0 {
-		queueQuery(tx, db.FinishNodesQuery, p.nodes.args()...).forEach(p.moved)
-	}
-	if len(p.requeue.Ids) > 0 {
-		queueQuery(tx, db.RequeueJobsQuery, p.requeue.args()...).forEach(func(r db.ReadyView) {
-			row := takeover.ReadyRow(r)
-			p.requeueItems.written(row.Job)
-			p.ready.addReady(row)
-			if row.Batch >= 0 {
-				p.ready.Touched = append(p.ready.Touched, row.Job.Workflow)
-			}
-		})
-	}
-	if len(p.big.Ids) > 0 {
-		tx.queue(tables.OfOneDay(db.PutResultsSQL, p.big.Ids), p.big.Ids, p.big.Nodes, p.big.Turns, p.big.Bodies)
+	e.moved = append(e.moved, moved)
+	e.unconfirmed.confirm(moved.job)
+}
+
+func (r *requeues) noteRequeued(view db.ReadyView) {
+	row := takeover.ReadyRow(view)
+	r.unconfirmed.confirm(row.Job)
+	r.effects.addReady(row)
+	if row.Batch != noBatch {
+		r.effects.Touched = append(r.effects.Touched, row.Job.Workflow)
 	}
 }
 
-// moved takes a row of FinishNodes.
-func (p *flushPlan) moved(r db.FinishNodesView) {
-	n := finishedNode{
-		job: uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}, batch: r.Batch(), outcome: dag.Outcome(r.Outcome()), flags: r.Flags(),
-		join: r.JoinK(), life: r.Life(), releasedBy: r.ReleasedBy(), turn: r.Turn(),
+// readSurroundings queues the reads that the rules will need, sends all that is queued, and puts the results into the graphs.
+//
+// The reads are statements of their own, behind the locks and the moves. So they see whatever was committed while the
+// transaction waited for its locks, such as a node that was appended behind a job that ends now (C8).
+func (f *flush) readSurroundings(ctx context.Context, tx *pipelinedTx, graphs *graphSet, plan *flushPlan) error {
+	graphs.queueBatchReads(tx, plan.nodes.batches)
+	edgesByParent := plan.nodes.queueEdgeReads(tx, graphs)
+	if len(plan.rounds.items) > 0 {
+		f.queueRoundReads(tx, graphs, &plan.rounds)
 	}
-	p.finishedNodes = append(p.finishedNodes, n)
-	p.nodeItems.written(n.job)
-}
-
-// putReportedEnd puts a moved node as it was before, and reports its end.
-func (g *graph) putReportedEnd(n finishedNode) {
-	id := dag.ID(n.job.Node)
-	node := dag.Node{
-		ID: id, Batch: dag.ID(n.batch), State: dag.Released, Join: n.join, Life: n.life, ReleasedBy: dag.ID(n.releasedBy), Hi: -1,
+	if len(plan.callingFlows.ids) > 0 {
+		graphs.queueFlowReads(tx, plan.callingFlows)
 	}
-	applyRuleFlags(&node, n.flags)
-	node.Released = true
-	g.region.Put(node)
-	g.rows[id] = nodeRow{kind: kindOpenJob, flags: n.flags, turn: n.turn, before: node}
-	g.reportedEnds[id] = n.outcome
-	g.events = append(g.events, dag.Event{Kind: dag.Report, Node: id, Outcome: n.outcome})
+	if len(plan.thens.items) > 0 {
+		f.queueThenReads(tx, graphs, &plan.thens)
+	}
+	if err := tx.send(ctx); err != nil {
+		return err
+	}
+	for _, moved := range plan.nodes.moved {
+		graphs.get(moved.job.Workflow).putReportedEnd(moved)
+	}
+	plan.nodes.putEdges(graphs, edgesByParent)
+	return nil
 }
 
-// endEdges collects the rows of EdgesOfEnds.
-type endEdges struct {
-	out map[uid.Job][]dag.Edge
-}
-
-func (e *endEdges) read(graphs *graphSet) func(db.EdgesOfEndsView) {
-	e.out = map[uid.Job][]dag.Edge{}
-	return func(r db.EdgesOfEndsView) {
-		parent := uid.Job{Workflow: r.WorkflowID(), Node: r.Parent()}
-		e.out[parent] = append(e.out[parent], dag.Edge{Parent: dag.ID(parent.Node), Child: dag.ID(r.Node()), On: dag.Outcome(r.OnSet())})
-		if r.Kind() >= 0 {
-			graphs.putNode(r.NodeView())
+// queueEdgeReads queues the read of the edges from the nodes that end, and of the children at their other ends.
+// The map that it returns is filled when the query is sent.
+func (e *nodeEnds) queueEdgeReads(tx *pipelinedTx, graphs *graphSet) map[uid.Job][]dag.Edge {
+	p := &e.edges
+	if len(p.Ids)+len(p.BatchIds) == 0 {
+		return nil
+	}
+	edgesByParent := map[uid.Job][]dag.Edge{}
+	query := tables.OfOneDay(db.EdgesOfEndsQuery, p.BatchIds, p.Ids)
+	queueQuery(tx, query, p.BatchIds, p.Batches, p.Lims, p.Ids, p.Nodes).forEach(func(row db.EdgesOfEndsView) {
+		parent := uid.Job{Workflow: row.WorkflowID(), Node: row.Parent()}
+		edge := dag.Edge{Parent: dag.ID(row.Parent()), Child: dag.ID(row.Node()), On: dag.Outcome(row.OnSet())}
+		edgesByParent[parent] = append(edgesByParent[parent], edge)
+		if row.Kind() >= 0 { // the query does not look into the history, so a child that has finished has the kind -1
+			graphs.putNode(row.NodeView())
 		}
-	}
+	})
+	return edgesByParent
 }
 
-func (e *endEdges) put(graphs *graphSet, p *flushPlan) {
-	for parent, edges := range e.out {
+// putEdges gives the edges to the rules. For a job that has turned out to have none, it puts an empty list, or the rules
+// would ask for them.
+func (e *nodeEnds) putEdges(graphs *graphSet, edgesByParent map[uid.Job][]dag.Edge) {
+	for parent, edges := range edgesByParent {
 		graphs.get(parent.Workflow).region.PutOut(dag.ID(parent.Node), edges)
 	}
-	// Parents that were asked for and have no edges.
-	for i, id := range p.parents.Ids {
-		parent := uid.Job{Workflow: id, Node: p.parents.Nodes[i]}
-		if _, some := e.out[parent]; !some {
+	for i, id := range e.edges.Ids {
+		parent := uid.Job{Workflow: id, Node: e.edges.Nodes[i]}
+		if _, hasEdges := edgesByParent[parent]; !hasEdges {
 			graphs.get(id).region.PutOut(dag.ID(parent.Node), nil)
 		}
 	}
 }
 
-// endedAlone notes the ends of lone jobs that are committed.
-func (f *flush) endedAlone(items []int) {
-	f.effects.Ended, f.effects.Succeeded = slices.Grow(f.effects.Ended, len(items)), slices.Grow(f.effects.Succeeded, len(items))
-	for _, i := range items {
-		item := &f.items[i]
-		f.effects.Ended = append(f.effects.Ended, item.Job.Workflow)
-		if item.Ending == model.EndSucceeded {
-			f.effects.Succeeded = append(f.effects.Succeeded, model.Success{Run: item.Job.Workflow, HasResult: true, Result: item.Result})
-		}
+// putReportedEnd adds a job to the graph as it was before its move to the history, and adds the event of its end.
+func (g *graph) putReportedEnd(moved movedJob) {
+	id := dag.ID(moved.job.Node)
+	node := dag.Node{
+		ID: id, Batch: dag.ID(moved.batch), State: dag.Released, Join: moved.join, Life: moved.life, ReleasedBy: dag.ID(moved.releasedBy), Hi: -1,
 	}
+	applyRuleFlags(&node, moved.flags)
+	node.Released = true
+	g.region.Put(node)
+	g.rows[id] = nodeRow{kind: kindOpenJob, flags: moved.flags, turn: moved.turn, before: node}
+	g.reportedEnds[id] = moved.outcome
+	g.events = append(g.events, dag.Event{Kind: dag.Report, Node: id, Outcome: moved.outcome})
 }
 
-// collect sums up what the committed transaction changed.
-func (f *flush) collect(graphs *graphSet, writer *decisionWriter, p *flushPlan) {
-	if p.loneMoved == int64(len(p.loneItems)) {
-		f.endedAlone(p.loneItems)
+// decideAndQueue adds the events of rounds and returned graphs, has the rules decide all events, and queues the
+// statements that follow. It returns the items that this transaction cannot write.
+func (f *flush) decideAndQueue(ctx context.Context, tx *pipelinedTx, graphs *graphSet, writer *decisionWriter, plan *flushPlan) (unsettled []int, err error) {
+	unsettled, err = f.planRounds(graphs, writer, &plan.rounds)
+	if err != nil {
+		return nil, err
 	}
-	for _, e := range []*effectsBuilder{&p.ready, &writer.effects} {
-		effects := e.build()
-		for _, row := range effects.Ready {
-			f.effects.addReady(row)
+	unsettledThens, err := f.decideWithThens(ctx, tx, graphs, plan)
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range graphs.sorted() {
+		writer.addDecision(g)
+		if err := g.addition.queue(tx, g); err != nil {
+			return nil, err
 		}
-		f.effects.Lanes = append(f.effects.Lanes, effects.Lanes...)
-		f.effects.Gone = append(f.effects.Gone, effects.Gone...)
-		f.effects.CancelRequests = append(f.effects.CancelRequests, effects.CancelRequests...)
-		f.effects.Ended = append(f.effects.Ended, effects.Ended...)
-		f.effects.Succeeded = append(f.effects.Succeeded, effects.Succeeded...)
-		f.effects.Touched = append(f.effects.Touched, effects.Touched...)
-		f.effects.Resumed = append(f.effects.Resumed, effects.Resumed...)
-		f.effects.Cascades = f.effects.Cascades || effects.Cascades
-		f.effects.Expect(effects.Expires)
 	}
+	plan.thens.queueEnds(tx)
+	plan.rounds.queueWritesAndEnds(tx, &writer.effects)
+	writer.queue(tx)
+	plan.rounds.queueRequeues(tx, &writer.effects)
+	return append(unsettled, unsettledThens...), nil
 }
 
-// missed lists the items whose rows were not found as they say. Of lone ends
-// only the number is known.
-func (f *flush) missed(p *flushPlan) []int {
-	var left []int
-	if p.loneMoved < int64(len(p.loneItems)) {
-		left = append(left, p.loneItems...)
+// itemsWithoutRow returns the items for which queueEndsAndRequeues has found no row to change. If a lone job is among
+// them, it returns all lone jobs that end, because it cannot tell which one it is.
+func (plan *flushPlan) itemsWithoutRow() []int {
+	var indexes []int
+	if !plan.lone.allMoved() {
+		indexes = append(indexes, plan.lone.indexes...)
 	}
-	for _, items := range []jobItems{p.nodeItems, p.requeueItems} {
-		for _, list := range items {
-			left = append(left, list...)
+	for _, unconfirmed := range []unconfirmedItems{plan.nodes.unconfirmed, plan.requeues.unconfirmed} {
+		for _, ofJob := range unconfirmed {
+			indexes = append(indexes, ofJob...)
 		}
 	}
-	return left
+	return indexes
 }

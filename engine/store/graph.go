@@ -6,76 +6,196 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Kinds of rows in which nodes are read.
+// Every transaction that changes a graph goes the same way:
+//
+//  1. graphSet.queueLocks locks the row of the workflow.
+//  2. The caller adds events to the graph, such as the end of a job or a cancel.
+//  3. graphSet.decide asks package dag, "the rules", what follows. It loads the nodes and edges that they need
+//     (graph_load.go).
+//  4. A decisionWriter turns the decision into statements (graph_write.go).
+
+// The kinds of rows that a node can have. The queries of nodes return them in the column kind.
 const (
-	kindOpenJob int16 = iota
-	kindFinishedJob
-	kindBatch
+	kindOpenJob     int16 = iota // a row of jobs
+	kindFinishedJob              // a row of finished_jobs
+	kindBatch                    // a row of batches, or of workflows for the root
 )
 
-// nodeRow is what a row says of a node beyond the rules.
+// nodeRow is the row of a node, as the transaction has read it.
 type nodeRow struct {
 	kind     int16
 	flags    int32
 	turn     int32
 	attempt  int16
 	priority int16
-	opts     []byte
-	before   dag.Node
+	opts     []byte   // encoded JobOptions
+	before   dag.Node // the node before the rules have decided anything
 }
 
-// graph is the part of one workflow that a transaction has loaded behind the
-// workflow's lock, with the events that it decides.
+// graph is the part of one workflow that a transaction has loaded under the workflow's lock, together with the events
+// that happen to it and what the rules decide about them.
 type graph struct {
 	id           uid.Workflow
-	region       *dag.Region
-	rows         map[dag.ID]nodeRow
-	nextNode     int32
-	rootPriority int16 // of the root
-	events       []dag.Event
-	// reportedEnds are the jobs whose rows the reports themselves have moved, with
-	// the outcome that was written.
-	reportedEnds map[dag.ID]dag.Outcome
-	// rootImplied: a lone job; its root is only implied and has no row.
+	region       *dag.Region        // the loaded nodes and edges, in the form that the rules need
+	rows         map[dag.ID]nodeRow // the rows of the same nodes
+	nextNode     int32              // the number that the next new node gets
+	rootPriority int16
+	// rootImplied is true for a lone job. The rules need a root, so the region has one, but no row of workflows exists.
 	rootImplied bool
-	decision    dag.Decision
-	decided     bool
-	addition    *addition // what an append writes
-	// flows are the open ones that readFlows has read.
+
+	events   []dag.Event
+	decision dag.Decision
+	decided  bool // the rules have decided or refused the events
+
+	// reportedEnds has the outcomes of the jobs that a flush moves to the history by statements of its own.
+	// The decisionWriter must not move them again.
+	reportedEnds map[dag.ID]dag.Outcome
+	// addition has the nodes and edges that the transaction adds. It is nil if there are none.
+	addition *addition
+	// flows has the open flows that queueFlowReads has read.
 	flows map[dag.ID]*flowRow
-	// keyFacts is for the idempotency keys of the nodes that are added.
+	// keyFacts is needed for the idempotency keys of added nodes.
 	keyFacts keyFacts
-	// flowResult is that of a flow which was submitted alone, and succeeds in this transaction.
+	// flowResult is the result of a flow that was submitted alone and ends in this transaction.
 	flowResult []byte
 
-	// Read only for the events that need them.
-	headers                        []byte // JobOptions that have those of the workflow
-	storedAdditions                []db.AdditionsRow
-	leftOut                        map[string]bool // keys that the workflow remembers
-	headersQueued, additionsQueued bool
+	// The rest is read only for the events that need it.
+	headers         []byte // encoded JobOptions with the headers of the workflow
+	headersQueued   bool
+	storedAdditions []db.AdditionsRow // which job has added which nodes in earlier transactions
+	additionsQueued bool
+	leftOut         map[string]bool // the keys of new jobs that the workflow leaves out
 }
 
 func newGraph(id uid.Workflow) *graph {
 	return &graph{id: id, region: dag.NewRegion(), rows: map[dag.ID]nodeRow{}, reportedEnds: map[dag.ID]dag.Outcome{}}
 }
 
-// graphSet are the loaded parts of several workflows, by id. limit replaces
-// dag.CascadeLimit in all of them when it is positive.
+// putRoot adds the row of the workflow to the graph, as its root batch.
+func (g *graph) putRoot(row db.LockWorkflowsView) {
+	g.nextNode = row.NextNode()
+	g.rootPriority = row.Priority()
+	root := dag.Node{
+		ID:           dag.Root,
+		Batch:        dag.NoBatch,
+		IsBatch:      true,
+		Lo:           1,
+		Hi:           dag.ID(g.nextNode - 1),
+		State:        dag.State(row.State()),
+		Outcome:      dag.Outcome(row.Outcome()),
+		Life:         row.Life(),
+		Total:        row.Total(),
+		NumSucceeded: row.Succeeded(),
+		NumFailed:    row.Failed(),
+		NumCancelled: row.Cancelled(),
+		NumSkipped:   row.Skipped(),
+		Tolerance:    dag.Tolerance{Count: row.ToleranceCount(), Percent: row.TolerancePercent()},
+	}
+	applyRuleFlags(&root, row.Flags())
+	root.Released = true
+	g.region.Put(root)
+	g.rows[dag.Root] = nodeRow{kind: kindBatch, flags: row.Flags(), priority: g.rootPriority, before: root}
+}
+
+// putNode adds a node to the graph, and returns its number. A node that the graph has already stays as it is, because
+// the transaction may have changed it.
+func (g *graph) putNode(row db.NodeView) dag.ID {
+	id := dag.ID(row.Node())
+	if _, loaded := g.rows[id]; loaded {
+		return id
+	}
+	kind := row.Kind()
+	flags := row.Flags() &^ flagWait
+	node := dag.Node{
+		ID:         id,
+		Batch:      dag.ID(row.Batch()),
+		IsBatch:    kind == kindBatch,
+		State:      dag.State(row.State()),
+		Outcome:    dag.Outcome(row.Outcome()),
+		Need:       row.Need(),
+		Slack:      row.Slack(),
+		Join:       row.JoinK(),
+		Life:       row.Life(),
+		ReleasedBy: dag.ID(row.ReleasedBy()),
+		Hi:         -1, // a job has no range of members
+		Wait:       row.Flags()&flagWait != 0,
+	}
+	applyRuleFlags(&node, flags)
+	switch kind {
+	case kindOpenJob:
+		node.Total = row.Total() // the open calls of a flow
+		if node.Parked {
+			// The row of a parked flow is blocked, and its column need has the call that it waits for.
+			// To the rules, the flow is released.
+			node.State = dag.Released
+			node.Awaits = dag.ID(node.Need)
+			node.Need = 0
+		}
+		node.Released = node.State == dag.Released
+	case kindBatch:
+		node.Lo = dag.ID(row.Lo())
+		node.Hi = dag.ID(row.Hi())
+		node.Total = row.Total()
+		node.NumSucceeded = row.Succeeded()
+		node.NumFailed = row.Failed()
+		node.NumCancelled = row.Cancelled()
+		node.NumSkipped = row.Skipped()
+		node.Tolerance = dag.Tolerance{Count: row.ToleranceCount(), Percent: row.TolerancePercent()}
+	}
+	g.region.Put(node)
+	g.rows[id] = nodeRow{
+		kind: kind, flags: flags, turn: row.Turn(), priority: row.Priority(), opts: row.Opts(), attempt: row.Attempt(), before: node,
+	}
+	return id
+}
+
+// Leases are the leases that sessions have, or may have, on the jobs of one workflow.
+type Leases []fsm.Lease
+
+// isRunning reports whether a loaded job has a current lease.
+func (g *graph) isRunning(leases Leases, node int32) bool {
+	return slices.ContainsFunc(leases, func(l fsm.Lease) bool { return l.Job.Node == node && g.leaseIsCurrent(l) })
+}
+
+// leaseIsCurrent reports whether the job of a lease is loaded, and the end of its attempt has not been written yet.
+//
+// A lease stays in the log for a moment after that write, which raises the turn of the row. Such a lease must not
+// count as running: no report will come that could act on a request to cancel (C17).
+func (g *graph) leaseIsCurrent(lease fsm.Lease) bool {
+	row, loaded := g.rows[dag.ID(lease.Job.Node)]
+	return loaded && row.turn <= lease.Turn
+}
+
+// markRunning lets the rules know which of the loaded jobs are running.
+func (g *graph) markRunning(leases Leases) {
+	for _, lease := range leases {
+		node, loaded := g.region.Node(dag.ID(lease.Job.Node))
+		couldRun := loaded && node.State == dag.Released && !node.Parked
+		if couldRun && !node.Running && g.leaseIsCurrent(lease) {
+			node.Running = true
+			g.region.Put(node)
+		}
+	}
+}
+
+// graphSet has the graphs that one transaction works on.
 type graphSet struct {
 	byID         map[uid.Workflow]*graph
-	cascadeLimit int32
+	cascadeLimit int32 // if positive, it replaces dag.CascadeLimit
 }
 
 func (s *Store) newGraphSet() *graphSet {
 	return &graphSet{byID: map[uid.Workflow]*graph{}, cascadeLimit: s.cascadeLimit}
 }
 
+// get returns the graph of a workflow. If the set does not have it, get adds an empty one.
 func (graphs *graphSet) get(id uid.Workflow) *graph {
 	g, ok := graphs.byID[id]
 	if !ok {
@@ -86,7 +206,7 @@ func (graphs *graphSet) get(id uid.Workflow) *graph {
 	return g
 }
 
-// sorted gives the graphs in the order of their ids.
+// sorted returns the graphs in the order of their ids.
 func (graphs *graphSet) sorted() []*graph {
 	list := make([]*graph, 0, len(graphs.byID))
 	for _, g := range graphs.byID {
@@ -96,90 +216,36 @@ func (graphs *graphSet) sorted() []*graph {
 	return list
 }
 
-// queueLocks queues the locks of workflows, in the order of their ids, and puts
-// their roots.
+// queueLocks queues the statement that locks workflows, in the order of their ids, and loads their roots.
+// A lone job has no row to lock there, so its graph gets no root.
 func (graphs *graphSet) queueLocks(tx *pipelinedTx, ids []uid.Workflow) {
-	queueQuery(tx, db.LockWorkflowsQuery, ids).forEach(func(r db.LockWorkflowsView) { graphs.get(r.ID()).putRoot(r) })
+	queueQuery(tx, db.LockWorkflowsQuery, ids).forEach(func(row db.LockWorkflowsView) {
+		graphs.get(row.ID()).putRoot(row)
+	})
 }
 
-// putRoot takes a row of LockWorkflows.
-func (g *graph) putRoot(r db.LockWorkflowsView) {
-	flags := r.Flags()
-	g.nextNode, g.rootPriority = r.NextNode(), r.Priority()
-	n := dag.Node{
-		ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, Lo: 1, Hi: dag.ID(g.nextNode - 1),
-		State: dag.State(r.State()), Outcome: dag.Outcome(r.Outcome()), Life: r.Life(), Total: r.Total(),
-		NumSucceeded: r.Succeeded(), NumFailed: r.Failed(), NumCancelled: r.Cancelled(), NumSkipped: r.Skipped(),
-		Tolerance: dag.Tolerance{Count: r.ToleranceCount(), Percent: r.TolerancePercent()},
-	}
-	applyRuleFlags(&n, flags)
-	n.Released = true
-	g.region.Put(n)
-	g.rows[dag.Root] = nodeRow{kind: kindBatch, flags: flags, priority: g.rootPriority, before: n}
-}
+// putNode adds a node to the graph of its workflow.
+func (graphs *graphSet) putNode(row db.NodeView) { graphs.get(row.WorkflowID()).putNode(row) }
 
-// putNode takes a row in the shape of the queries of nodes.
-func (graphs *graphSet) putNode(r db.NodeView) { graphs.get(r.WorkflowID()).putNode(r) }
-
-func (g *graph) putNode(r db.NodeView) dag.ID {
-	id := dag.ID(r.Node())
-	if _, known := g.rows[id]; known {
-		return id
-	}
-	kind, flags := r.Kind(), r.Flags()&^flagWait
-	n := dag.Node{
-		ID: id, Batch: dag.ID(r.Batch()), IsBatch: kind == kindBatch,
-		State: dag.State(r.State()), Outcome: dag.Outcome(r.Outcome()),
-		Need: r.Need(), Slack: r.Slack(), Join: r.JoinK(), Life: r.Life(), ReleasedBy: dag.ID(r.ReleasedBy()),
-		Hi: -1, Wait: r.Flags()&flagWait != 0,
-	}
-	applyRuleFlags(&n, flags)
-	switch kind {
-	case kindOpenJob:
-		n.Total = r.Total()
-		if n.Parked { // to the rules it is released
-			n.State, n.Awaits, n.Need = dag.Released, dag.ID(n.Need), 0
-		}
-		n.Released = n.State == dag.Released
-	case kindBatch:
-		n.Lo, n.Hi, n.Total = dag.ID(r.Lo()), dag.ID(r.Hi()), r.Total()
-		n.NumSucceeded, n.NumFailed, n.NumCancelled, n.NumSkipped = r.Succeeded(), r.Failed(), r.Cancelled(), r.Skipped()
-		n.Tolerance = dag.Tolerance{Count: r.ToleranceCount(), Percent: r.TolerancePercent()}
-	}
-	g.region.Put(n)
-	g.rows[id] = nodeRow{kind: kind, flags: flags, turn: r.Turn(), priority: r.Priority(), opts: r.Opts(), attempt: r.Attempt(), before: n}
-	return id
-}
-
-// Leases are those that sessions hold, or may hold, of the jobs of one workflow.
-type Leases []fsm.Lease
-
-// isRunning reports whether a node is running. A lease leaves the log only after the end of its attempt is written. Such a
-// lease no longer counts: no report will come that could see what happens to the job now.
-func (g *graph) isRunning(leased Leases, node int32) bool {
-	return slices.ContainsFunc(leased, func(l fsm.Lease) bool { return l.Job.Node == node && g.leaseIsCurrent(l) })
-}
-
-func (g *graph) leaseIsCurrent(l fsm.Lease) bool {
-	row, known := g.rows[dag.ID(l.Job.Node)]
-	return known && row.turn <= l.Turn
-}
-
-// markRunning says which of the loaded jobs are running.
-func (g *graph) markRunning(leased Leases) {
-	for _, l := range leased {
-		if n, ok := g.region.Node(dag.ID(l.Job.Node)); ok && n.State == dag.Released && !n.Running && !n.Parked && g.leaseIsCurrent(l) {
-			n.Running = true
-			g.region.Put(n)
-		}
+// queueNodeReads queues the read of nodes of any kind.
+func (graphs *graphSet) queueNodeReads(tx *pipelinedTx, nodes jobList) {
+	if len(nodes.ids) > 0 {
+		queueQuery(tx, tables.OfOneDay(db.NodesByNumberQuery, nodes.ids), nodes.ids, nodes.nodes).forEach(graphs.putNode)
 	}
 }
 
-// decodeJobOptions decodes a row's options; faulty or absent ones read as none.
+// queueBatchReads queues the read of batches, and of all batches around them except the root.
+func (graphs *graphSet) queueBatchReads(tx *pipelinedTx, batches jobList) {
+	if len(batches.ids) > 0 {
+		queueQuery(tx, db.BatchesUpQuery, batches.ids, batches.nodes).forEach(graphs.putNode)
+	}
+}
+
+// decodeJobOptions decodes the column opts. If that is empty or damaged, it returns empty options.
 func decodeJobOptions(opts []byte) *heddlev1.JobOptions {
-	o := &heddlev1.JobOptions{}
-	if len(opts) > 0 && proto.Unmarshal(opts, o) != nil {
+	options := &heddlev1.JobOptions{}
+	if len(opts) > 0 && proto.Unmarshal(opts, options) != nil {
 		return &heddlev1.JobOptions{}
 	}
-	return o
+	return options
 }

@@ -11,52 +11,55 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// One step of a cascade reaches cascadeChunk members of batches: a transaction of
-// some 60 ms. The cascades of many small batches of one workflow, at most
-// cascadesAtOnce, take a step together.
+// A large batch does not start, skip or cancel all its members in one transaction. It stores a cascade, with a cursor,
+// and the leader advances that by one chunk of members at a time.
+
 const (
+	// defaultCascadeChunk is how many members one transaction reaches. Such a transaction takes about 60 ms.
 	defaultCascadeChunk = 10_000
-	maxCascadesPerTx    = 1_000
+	// maxCascadesPerTx is how many cascades of one workflow may share a transaction, if they have few members left.
+	maxCascadesPerTx = 1_000
 )
 
-// AdvanceCascades hands the cascade that waits longest down to the next members of its
-// batch, and with it those behind it of the same workflow whose members fit into
-// the step. leased tells which jobs of a workflow a session holds, or may hold:
-// they are told of a cancel instead of ended. If it cannot tell, nothing is
-// done. more says that cascades are left.
-func (s *Store) AdvanceCascades(ctx context.Context, reign model.Reign, leased func(uid.Workflow) (Leases, error)) (effects model.Effects, more bool, err error) {
+// AdvanceCascades advances the oldest cascade by one chunk. If there is room in the chunk, it also advances the
+// cascades of the same workflow that come next. more is true if there was a cascade, so the caller should call again.
+//
+// leasesOf returns the leases of a workflow: a job that has one is asked to cancel, and not ended at once. If leasesOf
+// fails, nothing changes.
+func (s *Store) AdvanceCascades(ctx context.Context, reign model.Reign, leasesOf func(uid.Workflow) (Leases, error)) (effects model.Effects, more bool, err error) {
 	oldest, err := s.flushQueries.OldestCascades(ctx, maxCascadesPerTx)
-	if err == nil && len(oldest) == 0 {
-		return effects, false, nil
+	if err != nil {
+		return model.Effects{}, false, fmt.Errorf("step of a cascade: %w", err)
 	}
-	if err == nil {
-		id := oldest[0].WorkflowID
-		var nodes []int32
-		for _, c := range oldest {
-			if c.WorkflowID != id {
-				break
-			}
-			nodes = append(nodes, c.Node)
+	if len(oldest) == 0 {
+		return model.Effects{}, false, nil
+	}
+	id := oldest[0].WorkflowID
+	var batches []int32
+	for _, cascade := range oldest {
+		if cascade.WorkflowID != id {
+			break
 		}
-		effects, _, err = s.advanceCascadesOf(ctx, reign, id, nodes, leased)
+		batches = append(batches, cascade.Node)
 	}
+	effects, _, err = s.advanceCascadesOf(ctx, reign, id, batches, leasesOf)
 	if err != nil {
 		return model.Effects{}, false, fmt.Errorf("step of a cascade: %w", err)
 	}
 	return effects, true, nil
 }
 
-// cascadeStep is what a transaction does of one cascade.
-type cascadeStep struct {
-	node    dag.ID
-	cursor  int32
-	members []dag.ID
-	last    bool
+// cascadeChunk is the part of one cascade that a transaction carries out.
+type cascadeChunk struct {
+	batch   dag.ID
+	cursor  int32    // the number from which members are read
+	members []dag.ID // those that this chunk reaches
+	isLast  bool
 }
 
-// advanceCascadesOf takes a step with the first of these batches of a workflow, and with as
-// many of the others as its bound allows, and answers which these are.
-func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid.Workflow, nodes []int32, leased func(uid.Workflow) (Leases, error)) (effects model.Effects, stepped []dag.ID, err error) {
+// advanceCascadesOf advances the cascades of some batches of a workflow in one transaction: the first one, and those
+// of the others that fit. It returns the batches whose cascades it has advanced.
+func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid.Workflow, batches []int32, leasesOf func(uid.Workflow) (Leases, error)) (effects model.Effects, advanced []dag.ID, err error) {
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {
 		return effects, nil, err
@@ -65,100 +68,109 @@ func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid
 	graphs := s.newGraphSet()
 	graphs.queueLocks(tx, []uid.Workflow{id})
 	cursors := map[dag.ID]int32{}
-	queueQuery(tx, db.CascadesQuery, id, nodes).forEach(func(r db.CascadesView) { cursors[dag.ID(r.Node())] = r.Cursor() })
-	queueQuery(tx, db.BatchesUpQuery, slices.Repeat([]uid.Workflow{id}, len(nodes)), nodes).forEach(graphs.putNode)
+	queueQuery(tx, db.CascadesQuery, id, batches).forEach(func(row db.CascadesView) {
+		cursors[dag.ID(row.Node())] = row.Cursor()
+	})
+	graphs.queueBatchReads(tx, jobList{ids: repeatID(id, len(batches)), nodes: batches})
 	if err := tx.send(ctx); err != nil {
 		return effects, nil, err
 	}
+
 	g := graphs.get(id)
-	steps, leftovers := g.cascadeSteps(nodes, cursors, s.cascadeChunkSize())
-	if len(leftovers) > 0 {
-		tx.queue(db.DropCascadesSQL, slices.Repeat([]uid.Workflow{id}, len(leftovers)), leftovers)
+	chunks, obsolete := g.chooseCascades(batches, cursors, s.cascadeChunkSize())
+	if len(obsolete) > 0 {
+		tx.queue(db.DropCascadesSQL, repeatID(id, len(obsolete)), obsolete)
 	}
-	if err := s.loadCascadeMembers(ctx, tx, g, steps); err != nil {
+	if err := s.loadCascadeMembers(ctx, tx, g, chunks); err != nil {
 		return effects, nil, err
 	}
-	for _, c := range steps {
-		stepped = append(stepped, c.node)
-		g.events = append(g.events, dag.Event{Kind: dag.Step, Node: c.node, Members: c.members, Last: c.last})
+	for _, chunk := range chunks {
+		advanced = append(advanced, chunk.batch)
+		g.events = append(g.events, dag.Event{Kind: dag.Step, Node: chunk.batch, Members: chunk.members, Last: chunk.isLast})
 	}
-	refused, err := graphs.decide(ctx, tx, leased)
-	if err == nil {
-		err = refused[id]
-	}
-	if err != nil {
+	if err := graphs.decideOne(ctx, tx, id, leasesOf); err != nil {
 		return effects, nil, err
 	}
+
 	writer := &decisionWriter{}
 	writer.addDecision(g)
-	for _, c := range steps {
-		if !c.last {
-			tx.queue(db.MoveCascadeSQL, int32(c.members[len(c.members)-1])+1, id, int32(c.node))
+	for _, chunk := range chunks {
+		if !chunk.isLast {
+			nextCursor := int32(chunk.members[len(chunk.members)-1]) + 1
+			tx.queue(db.MoveCascadeSQL, nextCursor, id, int32(chunk.batch))
 		}
 	}
 	writer.queue(tx)
 	if err := tx.commit(ctx); err != nil {
 		return effects, nil, err
 	}
-	return writer.effects.build(), stepped, nil
+	return writer.effects.build(), advanced, nil
 }
 
-// cascadeSteps chooses the cascades of a step, the first one anyway. One that
-// lies in another's batch waits: a step of the outer one may begin it anew. What
-// no batch knows of any more is a leftover.
-func (g *graph) cascadeSteps(nodes []int32, cursors map[dag.ID]int32, room int32) (steps []*cascadeStep, leftovers []int32) {
-	around := map[dag.ID]bool{} // the batches around the first
-	for _, node := range nodes {
-		id := dag.ID(node)
+// chooseCascades chooses the cascades that one transaction advances. The first is always chosen, and the others as long
+// as all their open members fit into maxMembers. Two cascades whose batches lie one inside the other are never chosen
+// together, because advancing the outer one may restart the inner one.
+//
+// It also returns the batches that have a row in cascades, although their flags say that they have no cascade.
+func (g *graph) chooseCascades(batches []int32, cursors map[dag.ID]int32, maxMembers int32) (chunks []*cascadeChunk, obsolete []int32) {
+	membersLeft := maxMembers
+	containsFirst := map[dag.ID]bool{}
+	for _, number := range batches {
+		id := dag.ID(number)
 		cursor, pending := cursors[id]
-		batch, ok := g.region.Node(id)
-		switch {
-		case !pending:
-			continue
-		case !ok || batch.Cascade == dag.NoCascade:
-			leftovers = append(leftovers, node)
+		if !pending { // it was completed before this transaction got the lock
 			continue
 		}
-		open := batch.Total - batch.NumSucceeded - batch.NumFailed - batch.NumCancelled - batch.NumSkipped
-		within := false
-		for up := batch.Batch; up != dag.NoBatch; up = g.rows[up].before.Batch {
-			if len(steps) == 0 {
-				around[up] = true
+		batch, loaded := g.region.Node(id)
+		if !loaded || batch.Cascade == dag.NoCascade {
+			obsolete = append(obsolete, number)
+			continue
+		}
+		isFirst := len(chunks) == 0
+		insideOther := false
+		for outer := batch.Batch; outer != dag.NoBatch; outer = g.rows[outer].before.Batch {
+			if isFirst {
+				containsFirst[outer] = true
 			}
-			_, waits := cursors[up]
-			within = within || waits
+			if _, outerPending := cursors[outer]; outerPending {
+				insideOther = true
+			}
 		}
-		if len(steps) > 0 && (open > room || within || around[id]) {
+		openMembers := batch.Total - batch.NumSucceeded - batch.NumFailed - batch.NumCancelled - batch.NumSkipped
+		if !isFirst && (openMembers > membersLeft || insideOther || containsFirst[id]) {
 			continue
 		}
-		room -= open
-		steps = append(steps, &cascadeStep{node: id, cursor: cursor})
+		membersLeft -= openMembers
+		chunks = append(chunks, &cascadeChunk{batch: id, cursor: cursor})
 	}
-	return steps, leftovers
+	return chunks, obsolete
 }
 
-// loadCascadeMembers reads the next members of the batches of steps.
-func (s *Store) loadCascadeMembers(ctx context.Context, tx *pipelinedTx, g *graph, steps []*cascadeStep) error {
-	chunk := s.cascadeChunkSize()
-	for _, c := range steps {
-		batch, _ := g.region.Node(c.node)
-		queueQuery(tx, db.OpenMembersQuery, g.id, c.cursor, int32(batch.Hi), int32(c.node), chunk+1).forEach(func(r db.OpenMembersView) { c.members = append(c.members, dag.ID(r.Node())) })
+// loadCascadeMembers finds the members of each chunk, and loads them into the graph.
+func (s *Store) loadCascadeMembers(ctx context.Context, tx *pipelinedTx, g *graph, chunks []*cascadeChunk) error {
+	size := s.cascadeChunkSize()
+	for _, chunk := range chunks {
+		batch, _ := g.region.Node(chunk.batch)
+		limit := size + 1 // one more shows whether this is the last chunk
+		queueQuery(tx, db.OpenMembersQuery, g.id, chunk.cursor, int32(batch.Hi), int32(chunk.batch), limit).forEach(func(row db.OpenMembersView) {
+			chunk.members = append(chunk.members, dag.ID(row.Node()))
+		})
 	}
 	if err := tx.send(ctx); err != nil {
 		return err
 	}
-	var nodes []int32
-	for _, c := range steps {
-		c.last = len(c.members) <= int(chunk)
-		if !c.last {
-			c.members = c.members[:chunk]
+	var members []int32
+	for _, chunk := range chunks {
+		chunk.isLast = len(chunk.members) <= int(size)
+		if !chunk.isLast {
+			chunk.members = chunk.members[:size]
 		}
-		for _, m := range c.members {
-			nodes = append(nodes, int32(m))
+		for _, member := range chunk.members {
+			members = append(members, int32(member))
 		}
 	}
-	if len(nodes) > 0 {
-		queueQuery(tx, db.NodesByNumberQuery, slices.Repeat([]uid.Workflow{g.id}, len(nodes)), nodes).forEach(func(r db.NodeView) { g.putNode(r) })
+	if len(members) > 0 {
+		queueQuery(tx, db.NodesByNumberQuery, repeatID(g.id, len(members)), members).forEach(func(row db.NodeView) { g.putNode(row) })
 	}
 	return tx.send(ctx)
 }
@@ -169,3 +181,6 @@ func (s *Store) cascadeChunkSize() int32 {
 	}
 	return defaultCascadeChunk
 }
+
+// repeatID returns the argument "ids" of a statement whose n nodes all belong to one workflow.
+func repeatID(id uid.Workflow, n int) []uid.Workflow { return slices.Repeat([]uid.Workflow{id}, n) }

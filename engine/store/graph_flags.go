@@ -6,73 +6,80 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 )
 
-// Bits of batches.flags and workflows.flags that hold the pending dag.Cascade.
+// Three bits of batches.flags and workflows.flags hold the dag.Cascade that the batch has yet to complete.
 const (
 	cascadeShift       = 16
 	cascadeMask  int32 = 7 << cascadeShift
 )
 
-// ruleFlags are the bits of a row's flags that the rules own.
+// ruleFlags are the bits of a row's flags that withRuleFlags clears, before it sets them from a dag.Node.
 const ruleFlags = tables.FlagChildren | tables.FlagHold | tables.FlagCleanup | tables.FlagOpen | tables.FlagCancelled | tables.FlagReleased |
 	tables.FlagWithdrawn | cascadeMask | tables.FlagParked | tables.FlagStopping | tables.FlagFilling
 
-// flagWait is in no row. The queries of nodes add it to the flags of waits.
+// flagWait is never stored. The queries of nodes add it to the flags of a node that is a wait.
 const flagWait int32 = 1 << 30
 
-// applyRuleFlags reads the bits that the rules own.
-func applyRuleFlags(n *dag.Node, flags int32) {
-	n.HasChildren = flags&tables.FlagChildren != 0
-	n.Hold = flags&tables.FlagHold != 0
-	n.Cleanup = flags&tables.FlagCleanup != 0
-	n.Open = flags&tables.FlagOpen != 0
-	n.Cancelled = flags&tables.FlagCancelled != 0
-	n.Released = flags&tables.FlagReleased != 0
-	n.Withdrawn = flags&tables.FlagWithdrawn != 0 && n.Outcome == dag.Skipped // a retry by an earlier release leaves the bit
-	n.LeftOut = flags&tables.FlagLeftOut != 0 && n.ID != dag.Root
-	n.Cascade = dag.Cascade(flags & cascadeMask >> cascadeShift)
-	n.Flow = flags&tables.FlagFlow != 0 && !n.IsBatch
-	n.Parked, n.Stopping, n.Begun = flags&tables.FlagParked != 0, flags&tables.FlagStopping != 0, flags&tables.FlagBegun != 0
-	n.Call, n.Used, n.Filling = flags&tables.FlagCall != 0, flags&tables.FlagUsed != 0, flags&tables.FlagFilling != 0
+// applyRuleFlags sets the fields of a node that are stored as flags. The node must already have its ID, IsBatch and Outcome.
+func applyRuleFlags(node *dag.Node, flags int32) {
+	has := func(bit int32) bool { return flags&bit != 0 }
+	node.HasChildren = has(tables.FlagChildren)
+	node.Hold = has(tables.FlagHold)
+	node.Cleanup = has(tables.FlagCleanup)
+	node.Open = has(tables.FlagOpen)
+	node.Cancelled = has(tables.FlagCancelled)
+	node.Released = has(tables.FlagReleased)
+	node.Withdrawn = has(tables.FlagWithdrawn) && node.Outcome == dag.Skipped // a retry by an earlier release leaves the bit set
+	node.LeftOut = has(tables.FlagLeftOut) && node.ID != dag.Root             // on the root, this bit is FlagPaused
+	node.Cascade = dag.Cascade((flags & cascadeMask) >> cascadeShift)
+	node.Flow = has(tables.FlagFlow) && !node.IsBatch // on the root, the bit says that node 1 is a flow
+	node.Parked = has(tables.FlagParked)
+	node.Stopping = has(tables.FlagStopping)
+	node.Begun = has(tables.FlagBegun)
+	node.Call = has(tables.FlagCall)
+	node.Used = has(tables.FlagUsed)
+	node.Filling = has(tables.FlagFilling)
 }
 
-// withRuleFlags writes the bits that the rules own over those of a row. Open jobs
-// have no bit for being released: their state says it.
-func withRuleFlags(n *dag.Node, row int32) int32 {
-	flags := row&^ruleFlags | create.NodeFlags(n) | int32(n.Cascade)<<cascadeShift
-	if n.Cancelled {
+// withRuleFlags returns the flags to store for a node whose row has storedFlags. It is the reverse of applyRuleFlags,
+// and keeps the bits that the rules know nothing about.
+func withRuleFlags(node *dag.Node, storedFlags int32) int32 {
+	flags := storedFlags &^ ruleFlags
+	flags |= create.NodeFlags(node)
+	flags |= int32(node.Cascade) << cascadeShift
+	if node.Cancelled {
 		flags |= tables.FlagCancelled
 	}
-	if n.LeftOut {
+	if node.LeftOut {
 		flags |= tables.FlagLeftOut
-	} else if n.ID != dag.Root {
+	} else if node.ID != dag.Root { // on the root, this bit is FlagPaused
 		flags &^= tables.FlagLeftOut
 	}
-	if n.Withdrawn {
+	if node.Withdrawn {
 		flags |= tables.FlagWithdrawn
 	}
-	if n.Released && (n.IsBatch || n.State == dag.Ended) {
+	if node.Released && (node.IsBatch || node.State == dag.Ended) { // an open job has its column state for this
 		flags |= tables.FlagReleased
 	}
-	if n.Flow || n.Call {
-		flags = withFlowFlags(n, flags)
+	if node.Flow || node.Call {
+		flags = withFlowFlags(node, flags)
 	}
 	return flags
 }
 
-// withFlowFlags adds the bits of flows and their calls.
-func withFlowFlags(n *dag.Node, flags int32) int32 {
-	set := func(bit int32, is bool) {
-		if is {
+// withFlowFlags adds the bits that only flows and their calls have.
+func withFlowFlags(node *dag.Node, flags int32) int32 {
+	setIf := func(condition bool, bit int32) {
+		if condition {
 			flags |= bit
 		}
 	}
-	set(tables.FlagParked, n.Parked)
-	set(tables.FlagStopping, n.Stopping)
-	set(tables.FlagBegun, n.Begun)
-	set(tables.FlagCall, n.Call)
-	set(tables.FlagUsed, n.Used)
-	set(tables.FlagFilling, n.Filling)
-	if !n.Stopping {
+	setIf(node.Parked, tables.FlagParked)
+	setIf(node.Stopping, tables.FlagStopping)
+	setIf(node.Begun, tables.FlagBegun)
+	setIf(node.Call, tables.FlagCall)
+	setIf(node.Used, tables.FlagUsed)
+	setIf(node.Filling, tables.FlagFilling)
+	if !node.Stopping {
 		flags &^= tables.FlagOverdue
 	}
 	return flags

@@ -12,25 +12,28 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// LayOut makes the cards of a graph to which was appended anew and stores them,
-// unless somebody else has done it.
-func (s *Store) LayOut(ctx context.Context, id uid.Workflow, g layout.Structure) error {
-	p := &create.Plan{ID: id, Cards: create.LayOut(g)}
+// LayOut computes the cards of the graph view for a workflow, and stores them in place of the old ones. It changes
+// nothing if the stored cards already cover all nodes of the structure, or if the workflow no longer exists.
+func (s *Store) LayOut(ctx context.Context, id uid.Workflow, structure layout.Structure) error {
+	plan := &create.Plan{ID: id, Cards: create.LayOut(structure)}
 	return pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
-		if there, err := q.LockWorkflow(ctx, id); err != nil || len(there) == 0 {
+		locked, err := q.LockWorkflow(ctx, id)
+		if err != nil || len(locked) == 0 {
 			return err
 		}
 		stored, err := q.GetGroupRanges(ctx, id)
-		if err != nil || len(stored) > 0 && tables.LaidOut(stored[0].Los) >= int32(g.Len()) {
+		if err != nil {
 			return err
 		}
-		only := []uid.Workflow{id}
+		if len(stored) > 0 && tables.LaidOut(stored[0].Los) >= int32(structure.Len()) {
+			return nil // another caller was faster
+		}
 		for _, remove := range []func(context.Context, []uid.Workflow) error{q.RemoveGroups, q.RemoveGroupEdges, q.RemoveGroupRanges} {
-			if err := remove(ctx, only); err != nil {
+			if err := remove(ctx, []uid.Workflow{id}); err != nil {
 				return err
 			}
 		}
-		return create.QueueCards(ctx, q, []*create.Plan{p})
+		return create.QueueCards(ctx, q, []*create.Plan{plan})
 	})
 }

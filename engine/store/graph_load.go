@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -12,200 +14,278 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// decide has the rules decide the events of every graph, and loads what they
-// ask for until nothing is missing. leased, if given, tells which jobs of a
-// workflow are leased; it is asked once. Errors are those of the graph of that id.
-func (graphs *graphSet) decide(ctx context.Context, tx *pipelinedTx, leased func(uid.Workflow) (Leases, error)) (map[uid.Workflow]error, error) {
+// maxDecideLoads bounds how often the rules may ask for more nodes in one decision. Each load brings all that they
+// have asked for, but they may go down a graph one level at a time.
+const maxDecideLoads = 100_000
+
+// decide has the rules decide the events of every graph that is not decided yet. Where they lack nodes or edges, it
+// loads those and asks again. It returns the graphs whose events are refused, with the reason; the others have their
+// decision. An error is about the whole transaction.
+//
+// leasesOf returns the leases of a workflow, and is called once for each. It may be nil if the events do not depend on
+// which jobs are running.
+func (graphs *graphSet) decide(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error)) (map[uid.Workflow]error, error) {
 	refused := map[uid.Workflow]error{}
-	running := map[uid.Workflow]Leases{}
-	for round := 0; ; round++ {
-		var load missing
+	cachedLeases := map[uid.Workflow]Leases{}
+	for loads := 0; ; loads++ {
+		var request loadRequest
 		for _, g := range graphs.sorted() {
 			if g.decided || len(g.events) == 0 {
 				continue
 			}
-			if leased != nil {
-				if _, told := running[g.id]; !told {
-					leases, err := leased(g.id)
+			if leasesOf != nil {
+				if _, cached := cachedLeases[g.id]; !cached {
+					leases, err := leasesOf(g.id)
 					if err != nil {
 						return nil, fmt.Errorf("workflow %s: which jobs run: %w", g.id, err)
 					}
-					running[g.id] = leases
+					cachedLeases[g.id] = leases
 				}
-				g.markRunning(running[g.id])
+				g.markRunning(cachedLeases[g.id]) // in every pass, since the last load may have brought more jobs
 			}
-			if g.isRefusal() {
-				refused[g.id] = errNothingToChange
-				g.decided = true
-				continue
-			}
-			decision, err := g.region.Decide(g.events...)
-			switch {
-			case err != nil:
-				refused[g.id] = toModelError(g.id, err)
-				g.decided = true
-			case decision.Missing.Empty():
-				g.decision, g.decided = decision, true
-			default:
-				load.add(g, decision.Missing)
+			if refusal := g.tryDecide(&request); refusal != nil {
+				refused[g.id] = refusal
 			}
 		}
-		if len(load.graphs) == 0 {
+		if len(request.askers) == 0 {
 			return refused, nil
 		}
-		if round == maxDecideLoads {
-			return nil, fmt.Errorf("workflow %s: the rules ask for more after %d rounds", load.graphs[0].g.id, round)
+		if loads == maxDecideLoads {
+			return nil, fmt.Errorf("workflow %s: the rules ask for more after %d rounds", request.askers[0].graph.id, loads)
 		}
-		lacking, err := graphs.loadMissing(ctx, tx, &load)
+		notFound, err := graphs.loadMissing(ctx, tx, &request)
 		if err != nil {
 			return nil, err
 		}
-		for id, err := range lacking {
+		for id, err := range notFound {
 			refused[id] = err
 			graphs.byID[id].decided = true
 		}
 	}
 }
 
-// maxDecideLoads bounds how often the rules may ask for more: a graph can be as
-// deep as it has nodes, but each round answers all that was asked.
-const maxDecideLoads = 100_000
-
-// missing is what several graphs lack, as the arguments of the queries.
-type missing struct {
-	graphs []missingOf
-
-	nodeIDs          []uid.Workflow
-	nodes            []int32
-	outIDs, inIDs    []uid.Workflow
-	outs, ins        []int32
-	memberIDs        []uid.Workflow
-	members, los, hi []int32
-	troubled         []bool
-	calls            db.CallNodesParams
+// tryDecide asks the rules once. If they lack something, it adds that to request and leaves the graph undecided.
+func (g *graph) tryDecide(request *loadRequest) (refusal error) {
+	if g.isRefusal() {
+		g.decided = true
+		return errNothingToChange
+	}
+	decision, err := g.region.Decide(g.events...)
+	if err != nil {
+		g.decided = true
+		return toModelError(g.id, err)
+	}
+	if !decision.Missing.Empty() {
+		request.add(g, decision.Missing)
+		return nil
+	}
+	g.decision = decision
+	g.decided = true
+	return nil
 }
 
-type missingOf struct {
-	g *graph
-	m dag.Missing
+// loadRequest gathers what the rules lack in several graphs, so that one query of each sort serves them all.
+type loadRequest struct {
+	askers []asker
+
+	nodes     jobList
+	edgesFrom jobList
+	edgesInto jobList
+	members   db.MembersOfParams // of batches
+	calls     db.CallNodesParams // of flows, which to the rules are their members
 }
 
-func (l *missing) add(g *graph, m dag.Missing) {
-	l.graphs = append(l.graphs, missingOf{g, m})
-	for _, id := range m.Nodes {
-		l.node(g, id)
+// asker is a graph in which the rules have asked for more.
+type asker struct {
+	graph   *graph
+	missing dag.Missing
+}
+
+func (r *loadRequest) add(g *graph, missing dag.Missing) {
+	r.askers = append(r.askers, asker{g, missing})
+	for _, id := range missing.Nodes {
+		r.nodes.add(g.id, id)
 	}
-	for _, id := range m.Out {
-		l.outIDs, l.outs = append(l.outIDs, g.id), append(l.outs, int32(id))
+	for _, id := range missing.Out {
+		r.edgesFrom.add(g.id, id)
 	}
-	for _, id := range m.In {
-		l.inIDs, l.ins = append(l.inIDs, g.id), append(l.ins, int32(id))
+	for _, id := range missing.In {
+		r.edgesInto.add(g.id, id)
 	}
-	for _, id := range m.Members {
-		l.batch(g, id, false)
+	for _, id := range missing.Members {
+		r.addMembersOf(g, id, allMembers)
 	}
-	for _, id := range m.Troubled {
-		l.batch(g, id, true)
+	for _, id := range missing.Troubled {
+		r.addMembersOf(g, id, troubledMembers)
 	}
 }
 
-func (l *missing) node(g *graph, id dag.ID) {
-	l.nodeIDs, l.nodes = append(l.nodeIDs, g.id), append(l.nodes, int32(id))
-}
+// The values of onlyTroubled. A member is troubled if it is a batch, or has ended without success.
+const (
+	allMembers      = false
+	troubledMembers = true
+)
 
-func (l *missing) batch(g *graph, id dag.ID, troubled bool) {
-	n, _ := g.region.Node(id)
-	if p := &l.calls; n.Flow {
-		p.Ids, p.Flows, p.Troubled = append(p.Ids, g.id), append(p.Flows, int32(id)), append(p.Troubled, troubled)
+// addMembersOf asks for the direct members of a batch, or for the calls of a flow.
+func (r *loadRequest) addMembersOf(g *graph, id dag.ID, onlyTroubled bool) {
+	node, _ := g.region.Node(id)
+	if node.Flow {
+		p := &r.calls
+		p.Ids = append(p.Ids, g.id)
+		p.Flows = append(p.Flows, int32(id))
+		p.Troubled = append(p.Troubled, onlyTroubled)
 		return
 	}
-	l.memberIDs, l.members = append(l.memberIDs, g.id), append(l.members, int32(id))
-	l.los, l.hi = append(l.los, int32(n.Lo)), append(l.hi, int32(n.Hi))
-	l.troubled = append(l.troubled, troubled)
+	p := &r.members
+	p.Ids = append(p.Ids, g.id)
+	p.Batches = append(p.Batches, int32(id))
+	p.Los = append(p.Los, int32(node.Lo))
+	p.His = append(p.His, int32(node.Hi))
+	p.Troubled = append(p.Troubled, onlyTroubled)
 }
 
-// loadMissing reads what is missing: edges and members first, then the nodes at their
-// other ends that are not known yet. It answers with the graphs that lack a
-// node that was asked for.
-func (graphs *graphSet) loadMissing(ctx context.Context, tx *pipelinedTx, l *missing) (map[uid.Workflow]error, error) {
-	type end struct {
-		id   uid.Workflow
-		node dag.ID
-	}
-	out, in, member := map[end][]dag.Edge{}, map[end][]dag.Edge{}, map[end][]dag.ID{}
-	var ends []end
-	if len(l.outs) > 0 {
-		queueQuery(tx, tables.OfOneDay(db.EdgesOutQuery, l.outIDs), l.outIDs, l.outs).forEach(func(r db.EdgeView) {
-			e := edgeOf(r)
-			parent := end{r.WorkflowID(), e.Parent}
-			out[parent] = append(out[parent], e)
-			ends = append(ends, end{r.WorkflowID(), e.Child})
-		})
-	}
-	if len(l.ins) > 0 {
-		queueQuery(tx, tables.OfOneDay(db.EdgesInQuery, l.inIDs), l.inIDs, l.ins).forEach(func(r db.EdgeView) {
-			e := edgeOf(r)
-			child := end{r.WorkflowID(), e.Child}
-			in[child] = append(in[child], e)
-			ends = append(ends, end{r.WorkflowID(), e.Parent})
-		})
-	}
-	putMember := func(r db.NodeView) {
-		id := graphs.get(r.WorkflowID()).putNode(r)
-		batch := end{r.WorkflowID(), dag.ID(r.Batch())}
-		member[batch] = append(member[batch], id)
-	}
-	if p := &l.calls; len(p.Ids) > 0 {
-		queueQuery(tx, tables.OfOneDay(db.CallNodesQuery, p.Ids), p.Ids, p.Flows, p.Troubled).forEach(putMember)
-	}
-	if len(l.members) > 0 {
-		for _, m := range l.graphs {
-			m.g.readAdditions(tx)
-		}
-		queueQuery(tx, tables.OfOneDay(db.MembersOfQuery, l.memberIDs), l.memberIDs, l.members, l.los, l.hi, l.troubled).forEach(putMember)
-	}
-	if len(l.nodes) > 0 {
-		queueQuery(tx, tables.OfOneDay(db.NodesByNumberQuery, l.nodeIDs), l.nodeIDs, l.nodes).forEach(graphs.putNode)
-	}
+// nodeKey identifies a node among those of several workflows.
+type nodeKey struct {
+	workflow uid.Workflow
+	node     dag.ID
+}
+
+// loadResult has the edges and members that the queries of a loadRequest have returned. Nodes go straight into their graphs.
+type loadResult struct {
+	edgesFrom map[nodeKey][]dag.Edge
+	edgesInto map[nodeKey][]dag.Edge
+	members   map[nodeKey][]dag.ID
+	// neighbours are the nodes at the other ends of the edges. A node may be listed more than once.
+	neighbours []nodeKey
+}
+
+// loadMissing loads what the rules have asked for. It takes a second round trip for the nodes at the other ends of the
+// edges. It returns an error for each graph in which a node that was asked for does not exist.
+func (graphs *graphSet) loadMissing(ctx context.Context, tx *pipelinedTx, request *loadRequest) (map[uid.Workflow]error, error) {
+	result := &loadResult{edgesFrom: map[nodeKey][]dag.Edge{}, edgesInto: map[nodeKey][]dag.Edge{}, members: map[nodeKey][]dag.ID{}}
+	queueEdgeReads(tx, request, result)
+	graphs.queueMemberReads(tx, request, result)
+	graphs.queueNodeReads(tx, request.nodes)
 	if err := tx.send(ctx); err != nil {
 		return nil, err
 	}
-	lacking := map[uid.Workflow]error{}
-	for _, m := range l.graphs {
-		for _, id := range m.m.Nodes {
-			if _, found := m.g.rows[id]; !found {
-				lacking[m.g.id] = fmt.Errorf("%w: node %d of workflow %s", model.ErrNotFound, id, m.g.id)
+
+	notFound := map[uid.Workflow]error{}
+	for _, a := range request.askers {
+		for _, id := range a.missing.Nodes {
+			if _, found := a.graph.rows[id]; !found {
+				notFound[a.graph.id] = fmt.Errorf("%w: node %d of workflow %s", model.ErrNotFound, id, a.graph.id)
 			}
 		}
-		for _, id := range m.m.Out {
-			m.g.region.PutOut(id, out[end{m.g.id, id}])
-		}
-		for _, id := range m.m.In {
-			m.g.region.PutIn(id, in[end{m.g.id, id}])
-		}
-		for _, id := range m.m.Members {
-			m.g.region.PutMembers(id, m.g.withoutAdded(slices.Clone(member[end{m.g.id, id}])))
-		}
-		for _, id := range m.m.Troubled {
-			m.g.region.PutTroubled(id, member[end{m.g.id, id}])
-		}
+		a.graph.putEdgesAndMembers(a.missing, result)
 	}
-	var rest missing
-	asked := map[end]bool{}
-	for _, e := range ends {
-		g := graphs.get(e.id)
-		if _, known := g.rows[e.node]; !known && !asked[e] {
-			asked[e] = true
-			rest.node(g, e.node)
-		}
-	}
-	if len(rest.nodes) > 0 {
-		queueQuery(tx, tables.OfOneDay(db.NodesByNumberQuery, rest.nodeIDs), rest.nodeIDs, rest.nodes).forEach(graphs.putNode)
-	}
-	return lacking, tx.send(ctx)
+	graphs.queueNodeReads(tx, graphs.notLoadedAmong(result.neighbours))
+	return notFound, tx.send(ctx)
 }
 
-// edgeOf reads a row of the queries of edges.
-func edgeOf(r db.EdgeView) dag.Edge {
-	return dag.Edge{Parent: dag.ID(r.Parent()), Child: dag.ID(r.Child()), On: dag.Outcome(r.OnSet())}
+func queueEdgeReads(tx *pipelinedTx, request *loadRequest, result *loadResult) {
+	if parents := request.edgesFrom; len(parents.ids) > 0 {
+		queueQuery(tx, tables.OfOneDay(db.EdgesOutQuery, parents.ids), parents.ids, parents.nodes).forEach(func(row db.EdgeView) {
+			edge := edgeOf(row)
+			parent := nodeKey{row.WorkflowID(), edge.Parent}
+			result.edgesFrom[parent] = append(result.edgesFrom[parent], edge)
+			result.neighbours = append(result.neighbours, nodeKey{row.WorkflowID(), edge.Child})
+		})
+	}
+	if children := request.edgesInto; len(children.ids) > 0 {
+		queueQuery(tx, tables.OfOneDay(db.EdgesInQuery, children.ids), children.ids, children.nodes).forEach(func(row db.EdgeView) {
+			edge := edgeOf(row)
+			child := nodeKey{row.WorkflowID(), edge.Child}
+			result.edgesInto[child] = append(result.edgesInto[child], edge)
+			result.neighbours = append(result.neighbours, nodeKey{row.WorkflowID(), edge.Parent})
+		})
+	}
+}
+
+func edgeOf(row db.EdgeView) dag.Edge {
+	return dag.Edge{Parent: dag.ID(row.Parent()), Child: dag.ID(row.Child()), On: dag.Outcome(row.OnSet())}
+}
+
+func (graphs *graphSet) queueMemberReads(tx *pipelinedTx, request *loadRequest, result *loadResult) {
+	putMember := func(row db.NodeView) {
+		id := graphs.get(row.WorkflowID()).putNode(row)
+		batch := nodeKey{row.WorkflowID(), dag.ID(row.Batch())}
+		result.members[batch] = append(result.members[batch], id)
+	}
+	if p := &request.calls; len(p.Ids) > 0 {
+		queueQuery(tx, tables.OfOneDay(db.CallNodesQuery, p.Ids), p.Ids, p.Flows, p.Troubled).forEach(putMember)
+	}
+	if p := &request.members; len(p.Ids) > 0 {
+		for _, a := range request.askers {
+			a.graph.readAdditions(tx) // putEdgesAndMembers needs to know which members others have added
+		}
+		queueQuery(tx, tables.OfOneDay(db.MembersOfQuery, p.Ids), p.Ids, p.Batches, p.Los, p.His, p.Troubled).forEach(putMember)
+	}
+}
+
+// putEdgesAndMembers gives the rules the edges and members that they have asked for. An empty list is put too, or they
+// would ask again.
+func (g *graph) putEdgesAndMembers(missing dag.Missing, result *loadResult) {
+	for _, id := range missing.Out {
+		g.region.PutOut(id, result.edgesFrom[nodeKey{g.id, id}])
+	}
+	for _, id := range missing.In {
+		g.region.PutIn(id, result.edgesInto[nodeKey{g.id, id}])
+	}
+	for _, id := range missing.Members {
+		members := slices.Clone(result.members[nodeKey{g.id, id}])
+		g.region.PutMembers(id, g.withoutAdded(members))
+	}
+	for _, id := range missing.Troubled {
+		g.region.PutTroubled(id, result.members[nodeKey{g.id, id}])
+	}
+}
+
+// notLoadedAmong returns the nodes that their graphs do not have yet, each once.
+func (graphs *graphSet) notLoadedAmong(nodes []nodeKey) jobList {
+	var list jobList
+	listed := map[nodeKey]bool{}
+	for _, key := range nodes {
+		if _, loaded := graphs.get(key.workflow).rows[key.node]; !loaded && !listed[key] {
+			listed[key] = true
+			list.add(key.workflow, key.node)
+		}
+	}
+	return list
+}
+
+// decideOne is decide for a transaction about one workflow. It returns a refusal as its error.
+func (graphs *graphSet) decideOne(ctx context.Context, tx *pipelinedTx, id uid.Workflow, leasesOf func(uid.Workflow) (Leases, error)) error {
+	refused, err := graphs.decide(ctx, tx, leasesOf)
+	if err != nil {
+		return err
+	}
+	return refused[id]
+}
+
+// Decide locks a workflow inside the caller's transaction, has the rules decide events of it, and writes what they
+// decide. The effects count only once the caller has committed.
+func (s *Store) Decide(ctx context.Context, outer pgx.Tx, id uid.Workflow, events ...dag.Event) (model.Effects, error) {
+	tx := joinTx(outer)
+	defer tx.endKeepAlive()
+	graphs := s.newGraphSet()
+	graphs.queueLocks(tx, []uid.Workflow{id})
+	if err := tx.send(ctx); err != nil {
+		return model.Effects{}, err
+	}
+	g := graphs.get(id)
+	g.events = events
+	if err := graphs.decideOne(ctx, tx, id, nil); err != nil {
+		return model.Effects{}, err
+	}
+	writer := &decisionWriter{}
+	writer.addDecision(g)
+	writer.queue(tx)
+	if err := tx.runBeforeCommit(ctx); err != nil {
+		return model.Effects{}, err
+	}
+	if err := tx.send(ctx); err != nil {
+		return model.Effects{}, err
+	}
+	return writer.effects.build(), nil
 }

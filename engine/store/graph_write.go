@@ -1,15 +1,11 @@
 package store
 
 import (
-	"context"
-
-	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/engine/unique"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -19,339 +15,373 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// decisionWriter turns decisions into statements over sets of rows, whatever number of
-// workflows they are about, and sums up their effects.
+// decisionWriter turns the decisions of the rules into statements, and gathers their effects. Call addDecision for
+// each graph, and then queue. There is one statement for each sort of change, however many rows and workflows it is about.
 type decisionWriter struct {
-	releaseJobs  db.ReleaseJobsParams
-	setJobs      db.SetJobsParams
-	endJobs      db.EndJobsParams
-	keepEnds     db.KeepEndsParams
-	reviveJobs   db.ReviveJobsParams
-	setFinished  db.SetFinishedParams
+	// forgetSteps is true for a retry with fresh: the jobs that run again forget their steps, and the flows their calls.
+	forgetSteps bool
+
+	// These are the arguments of the statements in queries/ that have the same names.
+	releaseJobs  db.ReleaseJobsParams // blocked jobs that become ready
+	setJobs      db.SetJobsParams     // other changes of jobs that stay open
+	endJobs      db.EndJobsParams     // jobs that end without a report: skipped or cancelled
+	keepEnds     db.KeepEndsParams    // ends that a retry takes back, which are kept as attempts
+	reviveJobs   db.ReviveJobsParams  // jobs that a retry moves from the history back to the open jobs
+	setFinished  db.SetFinishedParams // changes of jobs that stay in the history
 	setBatches   db.SetBatchesParams
 	setWorkflows db.SetWorkflowsParams
 	putCascades  db.PutCascadesParams
 	dropCascades db.DropCascadesParams
+
 	uniqueKeys   unique.Ends
 	retryCleanup retryCleanup
 	flows        flowWrites
 
-	forgetSteps bool // jobs that are taken back forget their steps
-	revivedJobs int  // jobs that were taken back
+	revivedJobs int // how many jobs run again, without those that had been skipped
 	effects     effectsBuilder
 }
 
-// addDecision takes the decision of one graph.
-func (writer *decisionWriter) addDecision(g *graph) {
-	defer writer.flows.addRoundsWithoutChange(writer, g)
-	if !g.decided {
-		return
+// addDecision adds what the rules have decided about a graph, and what rounds change in the rows of its flows.
+func (w *decisionWriter) addDecision(g *graph) {
+	if g.decided {
+		w.addChanges(g)
 	}
+	w.flows.addRoundsWithoutChange(w, g)
+}
+
+func (w *decisionWriter) addChanges(g *graph) {
 	if len(g.events) > 0 {
-		writer.effects.Touched = append(writer.effects.Touched, g.id)
+		w.effects.Touched = append(w.effects.Touched, g.id)
 	}
 	for _, i := range g.decision.Dropped {
 		g.addition.drop(&g.events[i])
 	}
 	for i := range g.decision.Changes {
-		c := &g.decision.Changes[i]
-		row, known := g.rows[c.Node.ID]
+		change := &g.decision.Changes[i]
+		row, loaded := g.rows[change.Node.ID]
 		switch {
-		case c.New || !known:
-			// The row is written by the append, in its last state but for the
-			// end of a job.
-			g.addition.settle(writer, g, c)
+		case change.New || !loaded:
+			// The node has no row yet. The addition inserts it with this change already made.
+			g.addition.settle(w, g, change)
 		case row.kind == kindBatch:
-			writer.addBatchChange(g, c, &row)
+			w.addBatchChange(g, change, &row)
 		case row.kind == kindFinishedJob:
-			writer.addFinishedJobChange(g, c, &row)
+			w.addFinishedJobChange(g, change, &row)
 		default:
-			writer.addOpenJobChange(g, c, &row)
+			w.addOpenJobChange(g, change, &row)
 		}
 	}
 }
 
-func (writer *decisionWriter) addBatchChange(g *graph, c *dag.Change, row *nodeRow) {
-	n := &c.Node
-	flags := withRuleFlags(n, row.flags)
-	if n.ID == dag.Root && c.Ended {
-		writer.effects.Ended = append(writer.effects.Ended, g.id)
-		if n.Outcome == dag.Succeeded && (g.flowResult != nil || row.flags&tables.FlagFlow == 0) {
-			writer.effects.Succeeded = append(writer.effects.Succeeded, model.Success{Run: g.id, HasResult: g.flowResult != nil, Result: g.flowResult})
+// addBatchChange adds the change of a batch, which may be the root.
+func (w *decisionWriter) addBatchChange(g *graph, change *dag.Change, row *nodeRow) {
+	batch := &change.Node
+	if batch.ID == dag.Root {
+		w.noteEndOrRevivalOfRun(g, change, row)
+		if g.rootImplied {
+			return
 		}
-	}
-	if n.ID == dag.Root {
-		switch ended := n.State == dag.Ended; {
-		case ended && (c.Ended || row.before.State != dag.Ended):
-			writer.uniqueKeys.Ended(g.id, row.flags)
-		case !ended && row.before.State == dag.Ended:
-			writer.uniqueKeys.Again(g.id, row.flags)
-		}
-	}
-	if n.ID == dag.Root && g.rootImplied {
-		return
-	}
-	if n.ID == dag.Root {
-		p := &writer.setWorkflows
-		if n.Cancelled && !row.before.Cancelled && flags&tables.FlagPaused != 0 {
-			flags &^= tables.FlagPaused // a cancel lifts the pause
-			writer.effects.Resumed = append(writer.effects.Resumed, g.id)
-		}
-		p.Ids = append(p.Ids, g.id)
-		p.States = append(p.States, int16(n.State))
-		p.Outcomes = append(p.Outcomes, int16(n.Outcome))
-		p.Flags = append(p.Flags, flags)
-		p.Lives = append(p.Lives, n.Life)
-		p.Totals = append(p.Totals, n.Total)
-		p.Succeeded = append(p.Succeeded, n.NumSucceeded)
-		p.Failed = append(p.Failed, n.NumFailed)
-		p.Cancelled = append(p.Cancelled, n.NumCancelled)
-		p.Skipped = append(p.Skipped, n.NumSkipped)
+		w.addWorkflowUpdate(g.id, batch, row)
 	} else {
-		p := &writer.setBatches
-		p.Ids = append(p.Ids, g.id)
-		p.Nodes = append(p.Nodes, int32(n.ID))
-		p.States = append(p.States, int16(n.State))
-		p.Outcomes = append(p.Outcomes, int16(n.Outcome))
-		p.Flags = append(p.Flags, flags)
-		p.Needs = append(p.Needs, n.Need)
-		p.Slacks = append(p.Slacks, n.Slack)
-		p.Lives = append(p.Lives, n.Life)
-		p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
-		p.Los = append(p.Los, int32(n.Lo))
-		p.His = append(p.His, int32(n.Hi))
-		p.Totals = append(p.Totals, n.Total)
-		p.Succeeded = append(p.Succeeded, n.NumSucceeded)
-		p.Failed = append(p.Failed, n.NumFailed)
-		p.Cancelled = append(p.Cancelled, n.NumCancelled)
-		p.Skipped = append(p.Skipped, n.NumSkipped)
+		w.addBatchUpdate(g.id, batch, row)
 	}
+
+	hasCascade := batch.Cascade != dag.NoCascade
 	switch {
-	case n.Cascade != dag.NoCascade && (c.Cascade || n.Cascade != row.before.Cascade):
-		writer.addCascade(g.id, n)
-	case n.Cascade == dag.NoCascade && row.before.Cascade != dag.NoCascade:
-		writer.dropCascades.Ids = append(writer.dropCascades.Ids, g.id)
-		writer.dropCascades.Nodes = append(writer.dropCascades.Nodes, int32(n.ID))
+	case hasCascade && (change.Cascade || batch.Cascade != row.before.Cascade):
+		w.addCascade(g.id, batch)
+	case !hasCascade && row.before.Cascade != dag.NoCascade:
+		w.dropCascades.Ids = append(w.dropCascades.Ids, g.id)
+		w.dropCascades.Nodes = append(w.dropCascades.Nodes, int32(batch.ID))
 	}
 }
 
-// addCascade writes down that an event goes on down the members of a batch.
-func (writer *decisionWriter) addCascade(id uid.Workflow, n *dag.Node) {
-	p := &writer.putCascades
-	p.Ids = append(p.Ids, id)
-	p.Nodes = append(p.Nodes, int32(n.ID))
-	p.Kinds = append(p.Kinds, int16(n.Cascade))
-	p.Cursors = append(p.Cursors, int32(n.Lo))
-	writer.effects.Cascades = true
+// noteEndOrRevivalOfRun looks at the change of a root. If the run ends, or goes on after it had ended, that matters to
+// the callers who wait for it, and to its unique key.
+func (w *decisionWriter) noteEndOrRevivalOfRun(g *graph, change *dag.Change, row *nodeRow) {
+	root := &change.Node
+	if change.Ended {
+		w.effects.Ended = append(w.effects.Ended, g.id)
+		// The success of a flow is announced only together with its result. A graph has none.
+		hasResult := g.flowResult != nil
+		isFlow := row.flags&tables.FlagFlow != 0
+		if root.Outcome == dag.Succeeded && (hasResult || !isFlow) {
+			w.effects.Succeeded = append(w.effects.Succeeded, model.Success{Run: g.id, HasResult: hasResult, Result: g.flowResult})
+		}
+	}
+	isEnded := root.State == dag.Ended
+	wasEnded := row.before.State == dag.Ended
+	switch {
+	case isEnded && (change.Ended || !wasEnded):
+		w.uniqueKeys.Ended(g.id, row.flags)
+	case !isEnded && wasEnded:
+		w.uniqueKeys.Again(g.id, row.flags)
+	}
 }
 
-// addOpenJobChange writes a change of a job that has not ended, or that the event's own
-// report has moved to the history.
-func (writer *decisionWriter) addOpenJobChange(g *graph, c *dag.Change, row *nodeRow) {
-	n := &c.Node
-	flags := withRuleFlags(n, row.flags)
-	if outcome, moved := g.reportedEnds[n.ID]; moved {
-		if n.Outcome != outcome || flags != row.flags {
-			writer.addFinishedJobUpdate(g.id, n, flags, 0)
+func (w *decisionWriter) addWorkflowUpdate(id uid.Workflow, root *dag.Node, row *nodeRow) {
+	flags := withRuleFlags(root, row.flags)
+	newlyCancelled := root.Cancelled && !row.before.Cancelled
+	if newlyCancelled && flags&tables.FlagPaused != 0 { // a cancel lifts the pause
+		flags &^= tables.FlagPaused
+		w.effects.Resumed = append(w.effects.Resumed, id)
+	}
+	p := &w.setWorkflows
+	p.Ids = append(p.Ids, id)
+	p.States = append(p.States, int16(root.State))
+	p.Outcomes = append(p.Outcomes, int16(root.Outcome))
+	p.Flags = append(p.Flags, flags)
+	p.Lives = append(p.Lives, root.Life)
+	p.Totals = append(p.Totals, root.Total)
+	p.Succeeded = append(p.Succeeded, root.NumSucceeded)
+	p.Failed = append(p.Failed, root.NumFailed)
+	p.Cancelled = append(p.Cancelled, root.NumCancelled)
+	p.Skipped = append(p.Skipped, root.NumSkipped)
+}
+
+func (w *decisionWriter) addBatchUpdate(id uid.Workflow, batch *dag.Node, row *nodeRow) {
+	p := &w.setBatches
+	p.Ids = append(p.Ids, id)
+	p.Nodes = append(p.Nodes, int32(batch.ID))
+	p.States = append(p.States, int16(batch.State))
+	p.Outcomes = append(p.Outcomes, int16(batch.Outcome))
+	p.Flags = append(p.Flags, withRuleFlags(batch, row.flags))
+	p.Needs = append(p.Needs, batch.Need)
+	p.Slacks = append(p.Slacks, batch.Slack)
+	p.Lives = append(p.Lives, batch.Life)
+	p.ReleasedBys = append(p.ReleasedBys, int32(batch.ReleasedBy))
+	p.Los = append(p.Los, int32(batch.Lo))
+	p.His = append(p.His, int32(batch.Hi))
+	p.Totals = append(p.Totals, batch.Total)
+	p.Succeeded = append(p.Succeeded, batch.NumSucceeded)
+	p.Failed = append(p.Failed, batch.NumFailed)
+	p.Cancelled = append(p.Cancelled, batch.NumCancelled)
+	p.Skipped = append(p.Skipped, batch.NumSkipped)
+}
+
+// addCascade starts the cascade of a large batch at its first member. AdvanceCascades carries it out later, in chunks.
+func (w *decisionWriter) addCascade(id uid.Workflow, batch *dag.Node) {
+	p := &w.putCascades
+	p.Ids = append(p.Ids, id)
+	p.Nodes = append(p.Nodes, int32(batch.ID))
+	p.Kinds = append(p.Kinds, int16(batch.Cascade))
+	p.Cursors = append(p.Cursors, int32(batch.Lo))
+	w.effects.Cascades = true
+}
+
+// addOpenJobChange adds the change of a job that was open when the transaction began.
+func (w *decisionWriter) addOpenJobChange(g *graph, change *dag.Change, row *nodeRow) {
+	node := &change.Node
+	flags := withRuleFlags(node, row.flags)
+	if reportedOutcome, reported := g.reportedEnds[node.ID]; reported {
+		// The flush moves the row to the history itself. Only what the rules change beyond that is left to write.
+		if node.Outcome != reportedOutcome || flags != row.flags {
+			w.addFinishedJobUpdate(g.id, node, flags, sameEnd)
 		}
 		return
 	}
-	if c.Told {
-		writer.effects.CancelRequests = append(writer.effects.CancelRequests, uid.Job{Workflow: g.id, Node: int32(n.ID)})
+	job := uid.Job{Workflow: g.id, Node: int32(node.ID)}
+	if change.Told {
+		w.effects.CancelRequests = append(w.effects.CancelRequests, job)
 	}
-	was := row.before.State
+	wasReleased := row.before.State == dag.Released
+	isReleased := node.State == dag.Released
 	switch {
-	case n.State == dag.Ended:
-		if n.Flow && n.Begun {
-			writer.flows.marks.addEnded(g.id, n.ID, flow.Remains{CutOff: flags&tables.FlagCutOff != 0})
-		}
-		p := &writer.endJobs
-		p.Ids = append(p.Ids, g.id)
-		p.Nodes = append(p.Nodes, int32(n.ID))
-		p.Outcomes = append(p.Outcomes, int16(n.Outcome))
-		p.Flags = append(p.Flags, flags)
-		p.Lives = append(p.Lives, n.Life)
-		p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
-	case n.Flow && n.State == dag.Released && was == dag.Released:
-		writer.flows.addChange(writer, g, c, row)
-	case n.State == dag.Released && was != dag.Released:
-		o := decodeJobOptions(row.opts)
-		p := &writer.releaseJobs
-		p.Ids = append(p.Ids, g.id)
-		p.Nodes = append(p.Nodes, int32(n.ID))
-		p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
-		p.Flags = append(p.Flags, flags)
-		p.Lives = append(p.Lives, n.Life)
-		p.Delays = append(p.Delays, durationMicros(o.GetDelay()))
-		p.Waits = append(p.Waits, waitTimeoutMicros(n, o))
-		p.Deadlines = append(p.Deadlines, durationMicros(o.GetDeadline()))
+	case node.State == dag.Ended:
+		w.addJobEnd(g.id, node, flags)
+	case node.Flow && isReleased && wasReleased:
+		w.flows.addChange(w, g, change, row)
+	case isReleased && !wasReleased:
+		w.addJobRelease(g.id, node, flags, decodeJobOptions(row.opts))
 	default:
-		writer.addOpenJobUpdate(g.id, n, flags)
+		w.addOpenJobUpdate(g.id, node, flags)
 	}
-	if was == dag.Released && n.State != dag.Released {
-		writer.effects.Gone = append(writer.effects.Gone, dispatch.JobTurn{Job: uid.Job{Workflow: g.id, Node: int32(n.ID)}, Turn: row.turn})
+	if wasReleased && !isReleased { // the dispatcher must no longer hand it out
+		w.effects.Gone = append(w.effects.Gone, dispatch.JobTurn{Job: job, Turn: row.turn})
 	}
 }
 
-func (writer *decisionWriter) addOpenJobUpdate(id uid.Workflow, n *dag.Node, flags int32) {
-	need, slack := blockedCounters(n)
-	p := &writer.setJobs
+// addJobEnd moves a job to the history that the rules have skipped or cancelled.
+func (w *decisionWriter) addJobEnd(id uid.Workflow, job *dag.Node, flags int32) {
+	if job.Flow && job.Begun {
+		w.flows.marks.addEnded(id, job.ID, flow.Remains{CutOff: flags&tables.FlagCutOff != 0})
+	}
+	p := &w.endJobs
 	p.Ids = append(p.Ids, id)
-	p.Nodes = append(p.Nodes, int32(n.ID))
-	p.States = append(p.States, int16(n.State))
+	p.Nodes = append(p.Nodes, int32(job.ID))
+	p.Outcomes = append(p.Outcomes, int16(job.Outcome))
+	p.Flags = append(p.Flags, flags)
+	p.Lives = append(p.Lives, job.Life)
+	p.ReleasedBys = append(p.ReleasedBys, int32(job.ReleasedBy))
+}
+
+// addJobRelease makes a blocked job ready. Its delay, wait timeout and deadline count from now.
+func (w *decisionWriter) addJobRelease(id uid.Workflow, job *dag.Node, flags int32, options *heddlev1.JobOptions) {
+	p := &w.releaseJobs
+	p.Ids = append(p.Ids, id)
+	p.Nodes = append(p.Nodes, int32(job.ID))
+	p.ReleasedBys = append(p.ReleasedBys, int32(job.ReleasedBy))
+	p.Flags = append(p.Flags, flags)
+	p.Lives = append(p.Lives, job.Life)
+	p.Delays = append(p.Delays, durationMicros(options.GetDelay()))
+	p.Waits = append(p.Waits, waitTimeoutMicros(job, options))
+	p.Deadlines = append(p.Deadlines, durationMicros(options.GetDeadline()))
+}
+
+// addOpenJobUpdate stores the state, the counters and the flags of a job that stays open.
+func (w *decisionWriter) addOpenJobUpdate(id uid.Workflow, job *dag.Node, flags int32) {
+	need, slack := blockedCounters(job)
+	p := &w.setJobs
+	p.Ids = append(p.Ids, id)
+	p.Nodes = append(p.Nodes, int32(job.ID))
+	p.States = append(p.States, int16(job.State))
 	p.Needs = append(p.Needs, need)
 	p.Slacks = append(p.Slacks, slack)
 	p.Flags = append(p.Flags, flags)
-	p.Lives = append(p.Lives, n.Life)
-	p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
+	p.Lives = append(p.Lives, job.Life)
+	p.ReleasedBys = append(p.ReleasedBys, int32(job.ReleasedBy))
 }
 
-// blockedCounters of a node that is not blocked mean nothing and are not kept.
-func blockedCounters(n *dag.Node) (need, slack int32) {
-	if n.State != dag.Blocked {
-		return 0, 0
+// addFinishedJobChange adds the change of a job that was in the history when the transaction began.
+func (w *decisionWriter) addFinishedJobChange(g *graph, change *dag.Change, row *nodeRow) {
+	job := &change.Node
+	flags := withRuleFlags(job, row.flags)
+	wasSkipped := row.before.Outcome == dag.Skipped // then it has never run, so it leaves nothing behind
+	if change.Reset && !wasSkipped {
+		w.takeBackEnd(g, change, row)
 	}
-	return n.Need, n.Slack
+	switch {
+	case job.State != dag.Ended:
+		w.addJobRevival(g.id, job, flags, decodeJobOptions(row.opts))
+		if !wasSkipped {
+			w.revivedJobs++
+		}
+	case change.Reset:
+		w.addFinishedJobUpdate(g.id, job, flags, newEnd)
+	default:
+		w.addFinishedJobUpdate(g.id, job, flags, sameEnd)
+	}
 }
 
-// addFinishedJobChange writes a change of a job that has ended before.
-func (writer *decisionWriter) addFinishedJobChange(g *graph, c *dag.Change, row *nodeRow) {
-	n := &c.Node
-	flags := withRuleFlags(n, row.flags)
-	if c.Reset && row.before.Outcome != dag.Skipped {
-		writer.retryCleanup.add(g.id, c, row, writer.forgetSteps)
-		if n.Begun && n.Total == 0 && n.Outcome != dag.Succeeded && (writer.forgetSteps || c.OtherInputs(&row.before) && !g.retriesFromCall(n.ID)) {
-			writer.flows.forgetCalls(g.id, n.ID, -1, false)
+// takeBackEnd keeps the old end of a job as an attempt, and removes what its next life must not find.
+func (w *decisionWriter) takeBackEnd(g *graph, change *dag.Change, row *nodeRow) {
+	job := &change.Node
+	w.retryCleanup.add(g.id, change, row, w.forgetSteps)
+
+	isFlowWithoutOpenCalls := job.Begun && job.Total == 0
+	if isFlowWithoutOpenCalls && job.Outcome != dag.Succeeded {
+		// Stored calls were made with the old inputs. But a retry from a call says itself which calls are forgotten.
+		callsAreObsolete := change.OtherInputs(&row.before) && !g.retriesFromCall(job.ID)
+		if w.forgetSteps || callsAreObsolete {
+			w.flows.forgetEverything(g.id, job.ID)
 		}
-		writer.keepEnds.Ids = append(writer.keepEnds.Ids, g.id)
-		writer.keepEnds.Nodes = append(writer.keepEnds.Nodes, int32(n.ID))
 	}
-	if n.State == dag.Ended {
-		ended := int32(0)
-		if c.Reset {
-			ended = 1
-		}
-		writer.addFinishedJobUpdate(g.id, n, flags, ended)
-		return
-	}
-	o := decodeJobOptions(row.opts)
-	need, slack := blockedCounters(n)
-	p := &writer.reviveJobs
-	p.Ids = append(p.Ids, g.id)
-	p.Nodes = append(p.Nodes, int32(n.ID))
-	p.States = append(p.States, int16(n.State))
+	w.keepEnds.Ids = append(w.keepEnds.Ids, g.id)
+	w.keepEnds.Nodes = append(w.keepEnds.Nodes, int32(job.ID))
+}
+
+// addJobRevival moves a job from the history back to the open jobs, with the full number of attempts (T2).
+func (w *decisionWriter) addJobRevival(id uid.Workflow, job *dag.Node, flags int32, options *heddlev1.JobOptions) {
+	flags &^= tables.FlagResultInPayloads
+	need, slack := blockedCounters(job)
+	p := &w.reviveJobs
+	p.Ids = append(p.Ids, id)
+	p.Nodes = append(p.Nodes, int32(job.ID))
+	p.States = append(p.States, int16(job.State))
 	p.Needs = append(p.Needs, need)
 	p.Slacks = append(p.Slacks, slack)
-	p.Flags = append(p.Flags, flags&^tables.FlagResultInPayloads)
-	p.Lives = append(p.Lives, n.Life)
-	p.ReleasedBys = append(p.ReleasedBys, int32(n.ReleasedBy))
-	p.Budgets = append(p.Budgets, int32(retry.Attempts(o.GetRetry())))
-	p.Delays = append(p.Delays, durationMicros(o.GetDelay()))
-	p.Waits = append(p.Waits, waitTimeoutMicros(n, o))
-	p.Deadlines = append(p.Deadlines, durationMicros(o.GetDeadline()))
-	if n.Flow && n.Begun {
-		writer.flows.marks.revived.add(g.id, n.ID)
-	}
-	if n.Total > 0 { // a flow whose calls run again
-		writer.flows.addUpdate(g.id, n, flags&^tables.FlagResultInPayloads, roundMark{}, flowStays, 0)
-	}
-	if row.before.Outcome != dag.Skipped { // what never ran waits again, no more
-		writer.revivedJobs++
-	}
-}
-
-func (writer *decisionWriter) addFinishedJobUpdate(id uid.Workflow, n *dag.Node, flags, ended int32) {
-	p := &writer.setFinished
-	p.Ids = append(p.Ids, id)
-	p.Nodes = append(p.Nodes, int32(n.ID))
-	p.Outcomes = append(p.Outcomes, int16(n.Outcome))
 	p.Flags = append(p.Flags, flags)
-	p.Lives = append(p.Lives, n.Life)
-	p.Ended = append(p.Ended, ended)
+	p.Lives = append(p.Lives, job.Life)
+	p.ReleasedBys = append(p.ReleasedBys, int32(job.ReleasedBy))
+	p.Budgets = append(p.Budgets, int32(retry.Attempts(options.GetRetry())))
+	p.Delays = append(p.Delays, durationMicros(options.GetDelay()))
+	p.Waits = append(p.Waits, waitTimeoutMicros(job, options))
+	p.Deadlines = append(p.Deadlines, durationMicros(options.GetDeadline()))
+	if job.Flow && job.Begun {
+		w.flows.marks.revived.add(id, job.ID)
+	}
+	if job.Total > 0 { // it is a flow whose calls run again, and only SetFlows stores their number
+		w.flows.addUpdate(id, job, flags, roundUpdate{}, flowKeepsItsTime, sameTurn)
+	}
 }
 
-// waitTimeoutMicros returns the wait timeout of a job in microseconds. A flow that has begun has none.
-func waitTimeoutMicros(n *dag.Node, o *heddlev1.JobOptions) int64 {
-	if n.Begun {
-		return 0
-	}
-	return durationMicros(o.GetWaitTimeout())
+// The values of the argument "ended" of SetFinished.
+const (
+	sameEnd int32 = 0
+	newEnd  int32 = 1 // the job ends once more without having run, so it gets a new time and turn, and has no worker
+)
+
+// addFinishedJobUpdate changes a job that stays in the history. end is sameEnd or newEnd.
+func (w *decisionWriter) addFinishedJobUpdate(id uid.Workflow, job *dag.Node, flags, end int32) {
+	p := &w.setFinished
+	p.Ids = append(p.Ids, id)
+	p.Nodes = append(p.Nodes, int32(job.ID))
+	p.Outcomes = append(p.Outcomes, int16(job.Outcome))
+	p.Flags = append(p.Flags, flags)
+	p.Lives = append(p.Lives, job.Life)
+	p.Ended = append(p.Ended, end)
 }
 
-// durationMicros gives a duration in microseconds; none, or a negative one, is 0.
-func durationMicros(d *durationpb.Duration) int64 {
-	return max(0, d.AsDuration().Microseconds())
-}
-
-// queue queues the statements for all that was added.
-func (writer *decisionWriter) queue(w *pipelinedTx) {
-	ready := func(r db.ReadyView) { writer.effects.addReady(takeover.ReadyRow(r)) }
-	if p := &writer.keepEnds; len(p.Ids) > 0 {
-		w.queue(db.KeepEndsSQL, p.Ids, p.Nodes)
+// queue queues the statements for all that has been added.
+func (w *decisionWriter) queue(tx *pipelinedTx) {
+	if p := &w.keepEnds; len(p.Ids) > 0 { // it reads the rows that ReviveJobs and SetFinished change
+		tx.queue(db.KeepEndsSQL, p.Ids, p.Nodes)
 	}
-	if p := &writer.reviveJobs; len(p.Ids) > 0 {
-		queueQuery(w, db.ReviveJobsQuery, p.Ids, p.Nodes, p.States, p.Needs, p.Slacks, p.Flags, p.Lives, p.ReleasedBys, p.Budgets, p.Delays, p.Waits, p.Deadlines).forEach(ready)
+	if p := &w.reviveJobs; len(p.Ids) > 0 {
+		queueQuery(tx, db.ReviveJobsQuery, p.Ids, p.Nodes, p.States, p.Needs, p.Slacks, p.Flags, p.Lives, p.ReleasedBys,
+			p.Budgets, p.Delays, p.Waits, p.Deadlines).forEach(w.effects.addReadyView)
 	}
-	if p := &writer.setJobs; len(p.Ids) > 0 {
-		w.queue(db.SetJobsSQL, p.Ids, p.Nodes, p.States, p.Needs, p.Slacks, p.Flags, p.Lives, p.ReleasedBys)
+	if p := &w.setJobs; len(p.Ids) > 0 {
+		tx.queue(db.SetJobsSQL, p.Ids, p.Nodes, p.States, p.Needs, p.Slacks, p.Flags, p.Lives, p.ReleasedBys)
 	}
-	if p := &writer.releaseJobs; len(p.Ids) > 0 {
-		queueQuery(w, db.ReleaseJobsQuery, p.Ids, p.Nodes, p.ReleasedBys, p.Flags, p.Lives, p.Delays, p.Waits, p.Deadlines).forEach(ready)
+	if p := &w.releaseJobs; len(p.Ids) > 0 {
+		queueQuery(tx, db.ReleaseJobsQuery, p.Ids, p.Nodes, p.ReleasedBys, p.Flags, p.Lives,
+			p.Delays, p.Waits, p.Deadlines).forEach(w.effects.addReadyView)
 	}
-	if p := &writer.endJobs; len(p.Ids) > 0 {
-		w.queue(db.EndJobsSQL, p.Ids, p.Nodes, p.Outcomes, p.Flags, p.Lives, p.ReleasedBys)
+	if p := &w.endJobs; len(p.Ids) > 0 {
+		tx.queue(db.EndJobsSQL, p.Ids, p.Nodes, p.Outcomes, p.Flags, p.Lives, p.ReleasedBys)
 	}
-	if p := &writer.setFinished; len(p.Ids) > 0 {
-		w.queue(db.SetFinishedSQL, p.Ids, p.Nodes, p.Outcomes, p.Flags, p.Lives, p.Ended)
+	if p := &w.setFinished; len(p.Ids) > 0 {
+		tx.queue(db.SetFinishedSQL, p.Ids, p.Nodes, p.Outcomes, p.Flags, p.Lives, p.Ended)
 	}
-	if p := &writer.setBatches; len(p.Ids) > 0 {
-		w.queue(db.SetBatchesSQL, p.Ids, p.Nodes, p.States, p.Outcomes, p.Flags, p.Needs, p.Slacks, p.Lives, p.ReleasedBys, p.Los, p.His,
+	if p := &w.setBatches; len(p.Ids) > 0 {
+		tx.queue(db.SetBatchesSQL, p.Ids, p.Nodes, p.States, p.Outcomes, p.Flags, p.Needs, p.Slacks, p.Lives, p.ReleasedBys, p.Los, p.His,
 			p.Totals, p.Succeeded, p.Failed, p.Cancelled, p.Skipped)
 	}
-	if p := &writer.setWorkflows; len(p.Ids) > 0 {
-		w.queue(db.SetWorkflowsSQL, p.Ids, p.States, p.Outcomes, p.Flags, p.Lives, p.Totals, p.Succeeded, p.Failed, p.Cancelled, p.Skipped)
+	if p := &w.setWorkflows; len(p.Ids) > 0 {
+		tx.queue(db.SetWorkflowsSQL, p.Ids, p.States, p.Outcomes, p.Flags, p.Lives, p.Totals, p.Succeeded, p.Failed, p.Cancelled, p.Skipped)
 	}
-	if p := &writer.dropCascades; len(p.Ids) > 0 {
-		w.queue(db.DropCascadesSQL, p.Ids, p.Nodes)
+	if p := &w.dropCascades; len(p.Ids) > 0 {
+		tx.queue(db.DropCascadesSQL, p.Ids, p.Nodes)
 	}
-	if p := &writer.putCascades; len(p.Ids) > 0 {
-		w.queue(db.PutCascadesSQL, p.Ids, p.Nodes, p.Kinds, p.Cursors)
+	if p := &w.putCascades; len(p.Ids) > 0 {
+		tx.queue(db.PutCascadesSQL, p.Ids, p.Nodes, p.Kinds, p.Cursors)
 	}
-	writer.flows.queue(w, &writer.effects)
-	writer.retryCleanup.queue(w)
-	writer.uniqueKeys.Queue(w.batch)
-	if writer.uniqueKeys.Uncertain() {
-		w.commitChecks = append(w.commitChecks, writer.uniqueKeys.Lost)
+	w.flows.queue(tx, &w.effects)
+	w.retryCleanup.queue(tx)
+	w.uniqueKeys.Queue(tx.batch)
+	if w.uniqueKeys.Uncertain() { // a run that goes on after its end may find that another one has taken its key
+		tx.commitChecks = append(tx.commitChecks, w.uniqueKeys.Lost)
 	}
 }
 
-// Decide has the rules decide events of one workflow inside a transaction that
-// holds it, and writes what they answer.
-func (s *Store) Decide(ctx context.Context, tx pgx.Tx, id uid.Workflow, events ...dag.Event) (model.Effects, error) {
-	w := joinTx(tx)
-	defer w.endKeepAlive()
-	graphs := s.newGraphSet()
-	graphs.queueLocks(w, []uid.Workflow{id})
-	if err := w.send(ctx); err != nil {
-		return model.Effects{}, err
+// blockedCounters returns the counters to store for a node. They mean something only while it is blocked, and are 0 otherwise.
+func blockedCounters(node *dag.Node) (need, slack int32) {
+	if node.State != dag.Blocked {
+		return 0, 0
 	}
-	g := graphs.get(id)
-	g.events = events
-	refused, err := graphs.decide(ctx, w, nil)
-	if err == nil {
-		err = refused[id]
+	return node.Need, node.Slack
+}
+
+// waitTimeoutMicros returns how long a job may wait in its queue, or 0 if there is no limit. A flow that has begun has no limit.
+func waitTimeoutMicros(job *dag.Node, options *heddlev1.JobOptions) int64 {
+	if job.Begun {
+		return 0
 	}
-	if err != nil {
-		return model.Effects{}, err
-	}
-	writer := &decisionWriter{}
-	writer.addDecision(g)
-	writer.queue(w)
-	if err := w.runBeforeCommit(ctx); err != nil {
-		return model.Effects{}, err
-	}
-	if err := w.send(ctx); err != nil {
-		return model.Effects{}, err
-	}
-	return writer.effects.build(), nil
+	return durationMicros(options.GetWaitTimeout())
+}
+
+// durationMicros returns a duration in microseconds. It returns 0 if the duration is nil or negative.
+func durationMicros(d *durationpb.Duration) int64 {
+	return max(0, d.AsDuration().Microseconds())
 }

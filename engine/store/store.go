@@ -1,6 +1,9 @@
-// Package store (internal to the engine, not API) writes the facts: submissions, the ends
-// of attempts, commands and operations, takeovers, partitions and what the retention
-// removes. Each change is one transaction.
+// Package store (internal to the engine, not API) writes the facts to Postgres: submissions,
+// the ends of attempts, commands and operations. It also creates partitions, and removes
+// what is past the retention. Each change is one transaction.
+//
+// The prefix of a file says which transactions it is about. tx.go and the files that begin
+// with "graph" are what most of them share; graph.go is a good place to begin.
 //
 // Open starts the goroutines that commit submissions in groups; Close waits for
 // them. Every method may be called from several goroutines. The package assumes
@@ -28,62 +31,66 @@ import (
 	"github.com/heddle-io/heddle/schema"
 )
 
-// Config of a store.
+// Config configures a Store.
 type Config struct {
-	// WentBack is told when the database turns out to have lost what was committed:
-	// a standby that lagged behind has taken its place, or a backup. It must not
-	// block. Nil: nobody is.
+	// WentBack is called when the database turns out to have lost commits, because a standby that lagged behind or a
+	// backup has taken its place. It must not block. It may be nil.
 	WentBack func()
-	// MaxBody is the largest args or result of a job, in bytes. 0: 1 MiB.
+	// MaxBody is the largest size of a job's arguments or result, in bytes. If 0, it is 1 MiB.
 	MaxBody int
-	// MaxNodes is the most nodes of one workflow. 0: 1,100,000.
+	// MaxNodes is the largest number of nodes in one workflow. If 0, it is 1,100,000.
 	MaxNodes int
-	// Logger takes what changes the state of the system. Nil: none.
+	// Logger gets a line for each change in the state of the system. If nil, nothing is logged.
 	Logger *slog.Logger
 }
 
-// Store is an open database.
+// Store writes to one schema of a database.
 type Store struct {
-	*takeover.Reader // what the scheduler reads, and the takeover
+	*takeover.Reader // has the takeover, and the reads of the scheduler
 
-	config       Config
-	server       *pg.Server
+	config Config
+	server *pg.Server
+	clock  *pg.Clock
+	log    *slog.Logger
+
+	// mainPool is for submissions and background work. flushPool is for what must never wait behind those, such as
+	// flushes and all other pipelined transactions.
 	mainPool     *pgxpool.Pool
+	queries      *db.Queries // uses mainPool
 	flushPool    *pgxpool.Pool
-	queries      *db.Queries // over main
-	flushQueries *db.Queries // over flush
-	clock        *pg.Clock
-	log          *slog.Logger
+	flushQueries *db.Queries // uses flushPool
 
-	routes *routes.Dictionary
-	// lockedRuns belongs to the call of Post that is under way.
-	lockedRuns lockedRuns
-	knownDays  dayCache
+	routes    *routes.Dictionary
+	knownDays dayCache // the days whose partitions are known to exist
+	// suspectedRuns is used only by Post. It needs no lock, because only one call of Post is under way at a time.
+	suspectedRuns suspectedRuns
 
-	// Keys of work that exists only once.
+	// Keys manages the unique keys of runs.
 	Keys *unique.Keys
 
-	streamSemaphore chan struct{} // holds one for each stream that has a connection
-	plainSubmits    submitQueue
-	keyedSubmits    submitQueue     // those with unique keys: nobody else waits for a key
-	openCtx         context.Context // ends when Close begins
-	cancelOpenCtx   context.CancelFunc
-	committers      sync.WaitGroup
+	// streamSemaphore limits how many streamed submissions have a connection at once.
+	streamSemaphore chan struct{}
+	// Submissions wait in these queues to be committed in groups. Those with a unique key may have to wait for its lock,
+	// so they have a queue of their own, where they hold up nobody else.
+	plainSubmits, keyedSubmits submitQueue
+	committers                 sync.WaitGroup  // the goroutines that serve the queues
+	openCtx                    context.Context // ends when Close begins
+	cancelOpenCtx              context.CancelFunc
 
-	cascadeLimit int32 // replaces dag.CascadeLimit when positive
-	cascadeChunk int32 // replaces the constant of that name when positive
+	// Tests set these to get cascades with small batches.
+	cascadeLimit int32 // if positive, it replaces dag.CascadeLimit
+	cascadeChunk int32 // if positive, it replaces defaultCascadeChunk
 }
 
-// connsReservedFromStreams is the number of connections that streams of nodes leave to what
-// is short: what they need themselves while they hold one, new routes, and the
-// leader's work. They stay open for as long as their senders take.
+// connsReservedFromStreams is how many connections of the main pool streamed submissions leave free. A stream keeps its
+// connection for as long as its sender takes. Short transactions must still get one, also those that a stream itself waits for.
 const connsReservedFromStreams = 3
 
-// plainCommitters is the number of groups of submissions that commit side by side.
+// plainCommitters is how many groups of submissions without unique keys may commit at the same time.
 const plainCommitters = 2
 
-// Open checks the version of the schema on a server. It does not migrate. The
-// server is closed after the store.
+// Open returns a store on a server, after checking the version of its schema. It does not migrate. The caller closes
+// the store first, and then the server.
 func Open(ctx context.Context, server *pg.Server, config Config) (*Store, error) {
 	if config.MaxBody == 0 {
 		config.MaxBody = 1 << 20
@@ -95,13 +102,18 @@ func Open(ctx context.Context, server *pg.Server, config Config) (*Store, error)
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Store{
-		Reader: takeover.NewReader(server, config.Logger),
-		config: config, server: server, clock: server.Clock, log: config.Logger,
-		mainPool: server.Main, flushPool: server.Flush,
-		queries: db.New(server.Main), flushQueries: db.New(server.Flush),
+		Reader:       takeover.NewReader(server, config.Logger),
+		config:       config,
+		server:       server,
+		clock:        server.Clock,
+		log:          config.Logger,
+		mainPool:     server.Main,
+		queries:      db.New(server.Main),
+		flushPool:    server.Flush,
+		flushQueries: db.New(server.Flush),
 	}
 	s.routes = routes.New(s.queries, s.flushQueries)
-	s.lockedRuns = lockedRuns{}
+	s.suspectedRuns = suspectedRuns{}
 	server.Greet(s.checkNotGoneBack)
 	if err := schema.Check(ctx, s.flushPool); err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
@@ -121,34 +133,35 @@ func Open(ctx context.Context, server *pg.Server, config Config) (*Store, error)
 	return s, nil
 }
 
-// checkNotGoneBack, on a new connection, that the database has not gone back.
+// checkNotGoneBack runs on each new connection. If the database lacks routes that this engine knows, it has lost commits.
+// It may then lack partitions too, so the store forgets which ones it has seen.
 func (s *Store) checkNotGoneBack(ctx context.Context, conn *pgx.Conn) error {
-	lost, err := s.routes.Verify(ctx, conn)
-	if err != nil || lost == 0 {
+	lostRoutes, err := s.routes.Verify(ctx, conn)
+	if err != nil || lostRoutes == 0 {
 		return err
 	}
 	s.knownDays.clear()
-	s.log.Warn("the database has gone back to an earlier state", "routes_lost", lost)
+	s.log.Warn("the database has gone back to an earlier state", "routes_lost", lostRoutes)
 	if s.config.WentBack != nil {
 		s.config.WentBack()
 	}
 	return nil
 }
 
-// Route is what a number of the dictionary stands for.
+// Route returns the queue and kind that the number of a route stands for.
 func (s *Store) Route(ctx context.Context, id int32) (dispatch.Route, error) {
 	return s.routes.Route(ctx, id)
 }
 
-// RouteID returns the number of a queue and kind if this node has met them.
+// RouteID returns the number of a route, if this engine has it in memory. It does not ask the database.
 func (s *Store) RouteID(queue, kind string) (id int32, ok bool) {
 	return s.routes.ID(create.Route{Queue: queue, Kind: kind})
 }
 
-// Routes reads the whole dictionary.
+// Routes reads all routes.
 func (s *Store) Routes(ctx context.Context) ([]dispatch.Route, error) { return s.routes.Routes(ctx) }
 
-// Close ends the groups in flight.
+// Close stops taking submissions, and waits until the groups that are under way are committed.
 func (s *Store) Close() {
 	s.cancelOpenCtx()
 	s.plainSubmits.close()

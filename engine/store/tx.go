@@ -14,49 +14,58 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// The ends of a transaction whose statements travel in pipelines. The fence is
-// right under READ COMMITTED only, whatever the role's default.
+// The statements that begin and end a pipelinedTx. The isolation level is named, whatever the default of the role is,
+// because the fence works only under READ COMMITTED.
 const (
 	beginSQL    = "BEGIN ISOLATION LEVEL READ COMMITTED"
 	commitSQL   = "COMMIT"
 	rollbackSQL = "ROLLBACK"
 )
 
-// pipelinedTx is a transaction whose statements are queued and sent together: one
-// round trip for each send. Behind the fence, if it is given a reign: the
-// fence raises, so that nothing queued behind it runs (C10).
+// keepAliveFromRows is the number of rows from which a transaction is kept alive between its round trips. Deciding
+// about a million rows takes seconds. Postgres would end the transaction as idle meanwhile, each time it is tried.
+const keepAliveFromRows = 20_000
+
+// rollbackTimeout bounds how long close waits for a ROLLBACK.
+const rollbackTimeout = 5 * time.Second
+
+// txStatusIdle is the status that Postgres reports for a connection outside a transaction.
+const txStatusIdle = 'I'
+
+// pipelinedTx is a transaction whose statements are queued, and then sent together in one round trip. So the rows of a
+// query are there only after the next send or commit, and that call also returns the errors of all queued statements.
+//
+// In this package, a function whose name begins with "queue" only queues statements.
 type pipelinedTx struct {
-	conn     *pgxpool.Conn // nil in somebody else's transaction
+	conn     *pgxpool.Conn // nil after joinTx, because the caller owns the connection then
 	sender   batchSender
-	batch    *pgx.Batch
-	rowsRead int // rows, so far
-	// commitChecks are why the transaction may not commit, once all of it has been sent.
+	batch    *pgx.Batch // the statements that have not been sent yet
+	rowsRead int
+
+	// beforeCommit are functions that read what the transaction has written, and may queue more statements.
+	beforeCommit []func(context.Context) error
+	// commitChecks run after beforeCommit, when all statements have been sent. An error prevents the COMMIT.
 	commitChecks []func() error
-	// beforeCommit read what the transaction has written, and queue more. They run before the checks.
-	beforeCommit  []func(context.Context) error
-	stopKeepAlive func() // ends the signs of life between two pipelines; nil: there are none
-	// plan is set if the transaction only describes its work, which it has to do by planUntil. See plan.go.
+
+	// stopKeepAlive stops the goroutine that keeps the transaction alive. It is nil if none is running.
+	stopKeepAlive func()
+
+	// plan is set in a dry run, which describes its work there and writes nothing. It gives up at planDeadline.
+	// See plan.go.
 	plan         *model.Plan
 	planDeadline time.Time
 }
 
-// From muchRead rows on, a transaction gives signs of life while it is decided
-// about them: the server would end it as idle, every time it is tried. A million
-// rows take seconds.
-const keepAliveFromRows = 20_000
-
-// batchSender runs pipelines: a connection, or a transaction on one.
+// batchSender is a connection, or a transaction on one.
 type batchSender interface {
 	SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults
 	Conn() *pgx.Conn
 }
 
-// joinTx is work that is a part of another transaction. It must be brought back
-// before that goes on.
-func joinTx(tx pgx.Tx) *pipelinedTx { return &pipelinedTx{sender: tx, batch: &pgx.Batch{}} }
-
-// begin takes a connection and queues the head of the transaction; nothing is
-// sent yet.
+// begin takes a connection and queues BEGIN; it sends nothing yet. The caller must close the transaction.
+//
+// Unless reign is nil, the first statement is the fence. That raises an error if a newer leader has taken over, so
+// the statements that are queued behind it do not run (C10).
 func (s *Store) begin(ctx context.Context, reign *model.Reign) (*pipelinedTx, error) {
 	if plan := model.PlanOf(ctx); plan != nil {
 		return s.beginPlan(ctx, plan)
@@ -73,11 +82,24 @@ func (s *Store) begin(ctx context.Context, reign *model.Reign) (*pipelinedTx, er
 	return tx, nil
 }
 
+// joinTx returns a pipelinedTx that sends its statements inside a transaction of the caller. It cannot be committed
+// or closed. The caller must call endKeepAlive before it uses its own transaction again.
+func joinTx(outer pgx.Tx) *pipelinedTx { return &pipelinedTx{sender: outer, batch: &pgx.Batch{}} }
+
+// queue queues a statement that writes or locks. A dry run leaves it out.
 func (tx *pipelinedTx) queue(sql string, args ...any) *pgx.QueuedQuery {
-	if tx.plan != nil { // it only writes or locks
+	if tx.plan != nil {
 		return &pgx.QueuedQuery{}
 	}
 	return tx.batch.Queue(sql, args...)
+}
+
+// queueCounted is like queue, and sets rowsAffected when the statement has run.
+func (tx *pipelinedTx) queueCounted(rowsAffected *int64, sql string, args ...any) {
+	tx.queue(sql, args...).Exec(func(tag pgconn.CommandTag) error {
+		*rowsAffected = tag.RowsAffected()
+		return nil
+	})
 }
 
 // queueQuery queues a query whose rows are read. Call forEach on the result. It is not a method of pipelinedTx,
@@ -86,7 +108,7 @@ func queueQuery[V db.View](tx *pipelinedTx, query db.Query[V], args ...any) queu
 	if tx.plan != nil {
 		query = db.Query[V](forPlan(string(query)))
 	}
-	return queuedQuery[V]{tx: tx, queued: tx.batch.Queue(string(query), args...), query: query}
+	return queuedQuery[V]{tx: tx, query: query, queued: tx.batch.Queue(string(query), args...)}
 }
 
 // queuedQuery is a query of a pipelinedTx that has not been sent yet.
@@ -106,10 +128,12 @@ func (q queuedQuery[V]) forEach(read func(V)) {
 	})
 }
 
-// send runs what is queued and reads its answers.
+// send runs the queued statements and reads their rows. If the transaction has read many rows, a goroutine then keeps
+// it alive until the next round trip.
 func (tx *pipelinedTx) send(ctx context.Context) error {
 	if tx.batch.Len() > 0 && tx.needsKeepAlive() {
-		tx.queue(db.SetIdleTimeoutSQL, pg.Millis(pg.UnkeptFor)) // as before
+		// roundTrip raises the idle timeout. This lowers it again, so that the locks of a dead engine are soon free.
+		tx.queue(db.SetIdleTimeoutSQL, pg.Millis(pg.UnkeptFor))
 	}
 	err := tx.roundTrip(ctx)
 	if err == nil && tx.needsKeepAlive() {
@@ -120,7 +144,8 @@ func (tx *pipelinedTx) send(ctx context.Context) error {
 
 func (tx *pipelinedTx) needsKeepAlive() bool { return tx.rowsRead >= keepAliveFromRows }
 
-// endKeepAlive the connection back from who keeps it.
+// endKeepAlive stops the goroutine that keeps the transaction alive, if there is one. Nobody else may use the
+// connection before that.
 func (tx *pipelinedTx) endKeepAlive() {
 	if tx.stopKeepAlive != nil {
 		tx.stopKeepAlive()
@@ -128,12 +153,14 @@ func (tx *pipelinedTx) endKeepAlive() {
 	}
 }
 
+// roundTrip is send without starting the keep-alive afterwards.
 func (tx *pipelinedTx) roundTrip(ctx context.Context) error {
 	tx.endKeepAlive()
 	if tx.batch.Len() == 0 {
 		return nil
 	}
 	if tx.needsKeepAlive() {
+		// Encoding a large batch takes long, and nothing can keep the connection alive meanwhile.
 		if _, err := tx.sender.Conn().Exec(ctx, db.SetIdleTimeoutSQL, pg.Millis(writeTime)); err != nil {
 			return err
 		}
@@ -147,22 +174,14 @@ func (tx *pipelinedTx) roundTrip(ctx context.Context) error {
 	return err
 }
 
-// commit runs what is queued and commits, in one round trip. It does not
-// listen to ctx's end. model.ErrDoubt leaves open whether the transaction is
-// durable; after any other error nothing has happened.
+// commit sends the queued statements together with COMMIT. It completes that round trip even if ctx ends.
+// After model.ErrDoubt, the transaction may be durable or not. After any other error, nothing has been written.
 func (tx *pipelinedTx) commit(ctx context.Context) error {
 	if err := tx.runBeforeCommit(ctx); err != nil {
 		return err
 	}
-	if len(tx.commitChecks) > 0 {
-		if err := tx.roundTrip(ctx); err != nil {
-			return err
-		}
-		for _, check := range tx.commitChecks {
-			if err := check(); err != nil {
-				return err
-			}
-		}
+	if err := tx.runCommitChecks(ctx); err != nil {
+		return err
 	}
 	var tag pgconn.CommandTag
 	tx.batch.Queue(commitSQL).Exec(func(t pgconn.CommandTag) error {
@@ -171,30 +190,47 @@ func (tx *pipelinedTx) commit(ctx context.Context) error {
 	})
 	tx.endKeepAlive()
 	conn := tx.conn.Conn().PgConn()
-	pg.TakeWarning(conn)
+	pg.TakeWarning(conn) // drops an earlier warning, which would make this COMMIT look doubtful
 	err := tx.roundTrip(context.WithoutCancel(ctx))
-	if err == nil && tag.String() != commitSQL {
+	if err == nil && tag.String() != commitSQL { // Postgres answers ROLLBACK if the transaction has failed before
 		return fmt.Errorf("commit answered %q", tag)
 	}
 	return pg.CommitOutcome(conn, err)
 }
 
 func (tx *pipelinedTx) runBeforeCommit(ctx context.Context) error {
-	for _, step := range tx.beforeCommit {
-		if err := step(ctx); err != nil {
+	for _, run := range tx.beforeCommit {
+		if err := run(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// close gives the connection back; a transaction that is still open is undone.
+// runCommitChecks costs a round trip if there are checks, because they need the rows of the queued statements.
+func (tx *pipelinedTx) runCommitChecks(ctx context.Context) error {
+	if len(tx.commitChecks) == 0 {
+		return nil
+	}
+	if err := tx.roundTrip(ctx); err != nil {
+		return err
+	}
+	for _, check := range tx.commitChecks {
+		if err := check(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// close rolls the transaction back unless it has ended, and returns the connection to its pool.
 func (tx *pipelinedTx) close() {
 	tx.endKeepAlive()
-	if conn := tx.conn.Conn().PgConn(); !conn.IsClosed() && conn.TxStatus() != 'I' {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	conn := tx.conn.Conn().PgConn()
+	if !conn.IsClosed() && conn.TxStatus() != txStatusIdle {
+		ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 		defer cancel()
-		// A connection on which this goes wrong is not taken back by the pool.
+		// If this fails, the pool closes the connection, which also ends the transaction.
 		_, _ = conn.Exec(ctx, rollbackSQL).ReadAll()
 	}
 	tx.conn.Release()

@@ -1,0 +1,186 @@
+package store
+
+import (
+	"slices"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// storeRound plans the writes of all that a round brings: calls with their nodes, replies, published state and more.
+func (p *roundPlanner) storeRound(round *model.Round) error {
+	g := p.graph
+	id, node := g.id, int32(p.id)
+	p.flowRow.update.hasWritten = true
+	p.flowRow.update.addedCallBytes = int32(p.found.conflicts.addedBytes(round))
+
+	for _, batch := range round.Abandoned {
+		p.addRareWrite(db.AbandonBatchSQL, id, int32(batch))
+	}
+	filledEvents, err := p.addNodesOfCalls(round)
+	if err != nil {
+		return err
+	}
+	// A call is used once the flow has acted on its outcome, or has abandoned it. A retry then leaves it alone.
+	usedCalls := slices.Clone(round.Abandoned)
+	for i := range round.Calls {
+		call := &round.Calls[i]
+		if err := p.addCall(call); err != nil {
+			return err
+		}
+		if child := p.nodeOfCall(call); call.Used && child != 0 {
+			usedCalls = append(usedCalls, child)
+		}
+	}
+	if len(usedCalls) > 0 {
+		g.events = append(g.events, dag.Event{Kind: dag.Use, Node: p.id, Members: usedCalls})
+	}
+	g.events = append(g.events, filledEvents...)
+
+	for _, reply := range round.Replies {
+		p.addReply(reply)
+	}
+	if round.Published != nil {
+		published := &p.rounds.published
+		published.Ids = append(published.Ids, id)
+		published.Nodes = append(published.Nodes, node)
+		published.Bodies = append(published.Bodies, round.Published)
+	}
+	if round.Unreached != nil {
+		p.addRareWrite(db.SetUnreachedSQL, id, node, round.Unreached.GetPlaces())
+	}
+	if round.Undos != nil {
+		p.addRareWrite(db.SetUndosSQL, id, node, round.Undos.GetCount(), round.Undos.GetPositions())
+	}
+	p.writer.effects.Touched = append(p.writer.effects.Touched, id)
+	return nil
+}
+
+// addRareWrite adds a statement that is about this flow only.
+func (p *roundPlanner) addRareWrite(sql string, args ...any) {
+	p.rounds.rareWrites = append(p.rounds.rareWrites, func(tx *pipelinedTx) { tx.queue(sql, args...) })
+}
+
+// addCall stores a new or changed call. If the call receives a message, that leaves the mailbox in the same transaction.
+func (p *roundPlanner) addCall(call *model.Call) error {
+	notes, err := p.encodedNotesOf(call)
+	if err != nil {
+		return err
+	}
+	calls := &p.rounds.calls
+	calls.Ids = append(calls.Ids, p.graph.id)
+	calls.Nodes = append(calls.Nodes, int32(p.id))
+	calls.Places = append(calls.Places, call.Place)
+	calls.Children = append(calls.Children, p.stored.Nodes[call.Place]) // 0 unless the call gets its node now
+	calls.Bodies = append(calls.Bodies, call.Body)
+	calls.Names = append(calls.Names, call.UniqueName())
+	calls.Notes = append(calls.Notes, notes)
+	if call.Message != 0 {
+		received := &p.rounds.receivedMessages
+		received.Ids = append(received.Ids, p.graph.id)
+		received.Nodes = append(received.Nodes, int32(p.id))
+		received.Numbers = append(received.Numbers, call.Message)
+		received.Places = append(received.Places, call.Place)
+	}
+	return nil
+}
+
+// addReply stores the reply to a message. Its body is the error if the flow rejects the message, and otherwise the value.
+func (p *roundPlanner) addReply(reply *heddlev1.Reply) {
+	body := append([]byte(reply.GetError()), reply.GetValue()...) // never nil, which would be stored as no reply
+	replies := &p.rounds.replies
+	replies.Ids = append(replies.Ids, p.graph.id)
+	replies.Nodes = append(replies.Nodes, int32(p.id))
+	replies.Numbers = append(replies.Numbers, reply.GetMessage())
+	replies.Replies = append(replies.Replies, body)
+	replies.Rejected = append(replies.Rejected, reply.GetError() != "")
+	replies.Calls = append(replies.Calls, max(reply.GetCalls(), 0))
+}
+
+// nodeOfCall returns the node of a call, which it may have got in this transaction. It returns 0 if the call has none.
+func (p *roundPlanner) nodeOfCall(call *model.Call) dag.ID {
+	if node, isNew := p.stored.Nodes[call.Place]; isNew {
+		return dag.ID(node)
+	}
+	return dag.ID(call.Node)
+}
+
+// addNodesOfCalls adds the nodes that a round brings to the graph: those of new calls, and more jobs for the batches
+// that the flow is filling. It notes the node of each new call in p.stored.Nodes.
+//
+// It returns the events for the batches that are complete now. The caller adds those last.
+func (p *roundPlanner) addNodesOfCalls(round *model.Round) (filledEvents []dag.Event, err error) {
+	if len(round.Nodes) == 0 {
+		return nil, nil
+	}
+	g := p.graph
+	p.stored.Nodes = map[int32]int32{}
+	callAt := make(map[int32]*model.Call, len(round.Calls))
+	for i := range round.Calls {
+		callAt[round.Calls[i].Place] = &round.Calls[i]
+	}
+	getsMoreJobs := map[int32]bool{} // by the place of the call
+	for i := range round.Nodes {
+		if !beginsWithNodeOfCall(&round.Nodes[i]) {
+			getsMoreJobs[round.Nodes[i].Place] = true
+		}
+	}
+	ownRow := g.rows[p.id]
+	inherited := &inheritance{headers: decodeJobOptions(ownRow.opts).GetHeaders(), key: p.flowRow.key, priority: ownRow.priority}
+	idempotencyKeys, err := g.newCallKeys(p.id)
+	if err != nil {
+		return nil, err
+	}
+
+	for i := range round.Nodes {
+		nodes := &round.Nodes[i]
+		call := callAt[nodes.Place]
+		container := p.id
+		if !beginsWithNodeOfCall(nodes) {
+			container = p.nodeOfCall(call) + dag.ID(nodes.Into)
+		}
+		inherited.most = p.maxNodesFor(call)
+		event, err := g.appendAs(p.flush.store, p.flush.now, container, &nodes.Chunk, nil, inherited)
+		if err != nil {
+			return nil, err
+		}
+		idempotencyKeys.stamp(call.Name, nodes, &event)
+		event.Kind = dag.Call
+		event.Flow = p.id
+		if beginsWithNodeOfCall(nodes) {
+			callNode := &event.New[0]
+			callNode.Filling = callNode.IsBatch && (call.Filling || getsMoreJobs[nodes.Place])
+			p.stored.Nodes[nodes.Place] = int32(callNode.ID)
+		}
+		if len(event.New) > 0 {
+			g.events = append(g.events, event)
+		}
+	}
+
+	for i := range round.Calls {
+		if call := &round.Calls[i]; getsMoreJobs[call.Place] && !call.Filling {
+			filledEvents = append(filledEvents, dag.Event{Kind: dag.Filled, Node: p.nodeOfCall(call)})
+		}
+	}
+	if p.flowRow.isLone { // with its first child, the flow becomes node 1 of a workflow
+		g.addition.adopt = &promotedJob{kind: kindOpenJob, marks: g.rows[dag.Root].flags}
+		g.rootImplied = false
+	}
+	return filledEvents, nil
+}
+
+// beginsWithNodeOfCall reports whether some nodes are those of a new call. Otherwise they are more jobs for its batch.
+func beginsWithNodeOfCall(nodes *model.CallNodes) bool { return nodes.Into < 0 }
+
+// maxNodesFor returns how many nodes the workflow may have with those of a call. The calls of undo functions have a
+// higher limit, so that a flow which has reached its limit can still undo its work.
+func (p *roundPlanner) maxNodesFor(call *model.Call) int {
+	limit := flow.Growth * p.flush.store.config.MaxNodes
+	if call.Undo {
+		return 2 * limit
+	}
+	return limit
+}

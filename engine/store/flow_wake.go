@@ -1,0 +1,65 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// Wake makes parked flows due for a round. It ignores jobs that are not open. To wake a flow without a cause does no
+// harm: its round finds nothing new, and parks it again.
+func (s *Store) Wake(ctx context.Context, reign model.Reign, jobs []uid.Job) (model.Effects, error) {
+	tx, err := s.begin(ctx, &reign)
+	if err != nil {
+		return model.Effects{}, err
+	}
+	defer tx.close()
+	effects, err := s.newGraphSet().wake(ctx, tx, jobs)
+	if err != nil {
+		return model.Effects{}, fmt.Errorf("wake %d flows: %w", len(jobs), err)
+	}
+	return effects, nil
+}
+
+// wake locks flows, wakes them and commits.
+func (graphs *graphSet) wake(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (model.Effects, error) {
+	var flows jobList
+	for _, job := range jobs {
+		flows.add(job.Workflow, dag.ID(job.Node))
+	}
+	graphs.queueFlowLocks(tx, flows)
+	if err := tx.send(ctx); err != nil {
+		return model.Effects{}, err
+	}
+	for _, job := range jobs {
+		g := graphs.get(job.Workflow)
+		if id := dag.ID(job.Node); g.flows[id] != nil {
+			g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
+		}
+	}
+	return graphs.decideAndCommit(ctx, tx, &decisionWriter{})
+}
+
+// decideAndCommit has the rules decide the events of all graphs, writes their decisions and commits. It is for events
+// that wake flows. The rules have no reason to refuse those, so a refusal fails the whole transaction.
+func (graphs *graphSet) decideAndCommit(ctx context.Context, tx *pipelinedTx, writer *decisionWriter) (model.Effects, error) {
+	refused, err := graphs.decide(ctx, tx, nil)
+	for _, reason := range refused {
+		err = errors.Join(err, reason)
+	}
+	if err != nil {
+		return model.Effects{}, err
+	}
+	for _, g := range graphs.sorted() {
+		writer.addDecision(g)
+	}
+	writer.queue(tx)
+	if err := tx.commit(ctx); err != nil {
+		return model.Effects{}, err
+	}
+	return writer.effects.build(), nil
+}
