@@ -7,96 +7,103 @@ import (
 )
 
 const (
-	// differs stands for what tells errors of a group apart.
-	differs = "…"
-	// groupRunes is how much of an error tells groups apart.
-	groupRunes = 200
-	// errorRunes is how much of it is looked at; FailedErrors reads as much.
-	errorRunes = 1000
+	// ellipsis replaces the parts in which the errors of one group differ.
+	ellipsis = "…"
+	// maxGroupRunes is the length at which the text of a group is cut.
+	maxGroupRunes = 200
+	// maxErrorRunes is how much of an error is looked at. The query FailedErrors reads no more than that either.
+	maxErrorRunes = 1000
 )
 
-// ErrorGroup is the first line of an error with what differs from case to case
-// left out: words with digits in them (numbers, ids, addresses), email addresses,
-// and what is quoted. Status codes stay, since they tell causes apart.
+// ErrorGroup returns what the errors with one cause have in common. That is the first line of an error, with an ellipsis
+// in place of all that differs from case to case: words with digits (numbers, ids, network addresses), email addresses
+// and quoted text. Status codes stay, since they tell causes apart.
 func ErrorGroup(text string) string {
-	if utf8.RuneCountInString(text) > errorRunes {
-		text = string([]rune(text)[:errorRunes])
-	}
-	text = strings.TrimSpace(text)
-	if i := strings.IndexByte(text, '\n'); i >= 0 {
-		text = strings.TrimRight(text[:i], " \r\t")
-	}
-	var b strings.Builder
-	var before rune
-	runes := 0
-	for len(text) > 0 && runes < groupRunes {
+	text = firstLine(cutToRunes(text, maxErrorRunes))
+	var group strings.Builder
+	groupRunes := 0
+	afterWord := false // the part of the error before text ends with a word
+	for len(text) > 0 && groupRunes < maxGroupRunes {
+		var part string // what the group gets for the first size bytes of text
 		r, size := utf8.DecodeRuneInString(text)
-		if n := quoted(text, before); n > 0 {
-			b.WriteString(differs)
-			before, text = ' ', text[n:]
-			runes++
-			continue
+		if n := quotationLen(text, afterWord); n > 0 {
+			part, size = ellipsis, n
+			afterWord = false
+		} else if n := emailAddressLen(text, afterWord); n > 0 {
+			part, size = ellipsis, n
+			afterWord = true
+		} else if n := statusCodeLen(group.String(), text); n > 0 {
+			part, size = text[:n], n
+			afterWord = true
+		} else if isWordRune(r) {
+			part, size = groupOfWord(text, maxGroupRunes-groupRunes)
+			afterWord = true
+		} else {
+			part = string(r)
+			afterWord = false
 		}
-		if n := address(text, before); n > 0 {
-			b.WriteString(differs)
-			before, text = 'a', text[n:]
-			runes++
-			continue
-		}
-		if n := statusCode(b.String(), text); n > 0 {
-			b.WriteString(text[:n])
-			before, text = 'a', text[n:]
-			runes += n
-			continue
-		}
-		if !wordRune(r) {
-			b.WriteRune(r)
-			before, text = r, text[size:]
-			runes++
-			continue
-		}
-		word := text[:wordLen(text)]
-		text = text[len(word):]
-		if !strings.ContainsFunc(word, unicode.IsDigit) || technicalWords[strings.ToLower(word)] {
-			if more := groupRunes - runes; utf8.RuneCountInString(word) > more {
-				word = string([]rune(word)[:more])
-			}
-			b.WriteString(word)
-			before = 'a'
-			runes += utf8.RuneCountInString(word)
-			continue
-		}
-		// One that goes on behind a dot or a colon is one: 10.0.0.7:5432.
-		for len(text) > 1 && strings.IndexByte(".:,+/", text[0]) >= 0 {
-			next := text[1 : 1+wordLen(text[1:])]
-			if !strings.ContainsFunc(next, unicode.IsDigit) {
-				break
-			}
-			text = text[1+len(next):]
-		}
-		b.WriteString(differs)
-		before = 'a'
-		runes++
+		group.WriteString(part)
+		groupRunes += utf8.RuneCountInString(part)
+		text = text[size:]
 	}
-	return b.String()
+	return group.String()
 }
 
-func wordRune(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '_' || r == '-' }
+func cutToRunes(text string, maxRunes int) string {
+	if utf8.RuneCountInString(text) > maxRunes {
+		return string([]rune(text)[:maxRunes])
+	}
+	return text
+}
 
+func firstLine(text string) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	return strings.TrimRight(line, " \r\t")
+}
+
+// numberSeparators join words with digits into one, as in 10.0.0.7:5432.
+const numberSeparators = ".:,+/"
+
+// groupOfWord returns what stands in a group for the word at the start of a text, and how many bytes of the text that
+// covers. An ordinary word stays, cut to maxRunes. A word with digits becomes an ellipsis, together with all such words
+// that are joined to it.
+func groupOfWord(text string, maxRunes int) (part string, size int) {
+	word := text[:wordLen(text)]
+	if !hasDigit(word) || technicalWords[strings.ToLower(word)] {
+		return cutToRunes(word, maxRunes), len(word)
+	}
+	rest := text[len(word):]
+	for len(rest) > 1 && strings.IndexByte(numberSeparators, rest[0]) >= 0 {
+		next := rest[1 : 1+wordLen(rest[1:])]
+		if !hasDigit(next) {
+			break
+		}
+		rest = rest[1+len(next):]
+	}
+	return ellipsis, len(text) - len(rest)
+}
+
+func hasDigit(word string) bool { return strings.ContainsFunc(word, unicode.IsDigit) }
+
+func isWordRune(r rune) bool {
+	return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '_' || r == '-'
+}
+
+// wordLen returns the length in bytes of the word at the start of a text, or 0.
 func wordLen(text string) int {
-	if i := strings.IndexFunc(text, func(r rune) bool { return !wordRune(r) }); i >= 0 {
+	if i := strings.IndexFunc(text, func(r rune) bool { return !isWordRune(r) }); i >= 0 {
 		return i
 	}
 	return len(text)
 }
 
-// address is the length of an email address at the start of a text, 0 if there is none.
-func address(text string, before rune) int {
-	local := func(r rune) bool { return wordRune(r) || strings.ContainsRune(".+%'", r) }
-	if first, _ := utf8.DecodeRuneInString(text); !wordRune(first) || wordRune(before) {
+// emailAddressLen returns the length of the email address at the start of a text, or 0. None begins inside a word.
+func emailAddressLen(text string, afterWord bool) int {
+	inLocalPart := func(r rune) bool { return isWordRune(r) || strings.ContainsRune(".+%'", r) }
+	if first, _ := utf8.DecodeRuneInString(text); !isWordRune(first) || afterWord {
 		return 0
 	}
-	rest, found := strings.CutPrefix(strings.TrimLeftFunc(text, local), "@")
+	rest, found := strings.CutPrefix(strings.TrimLeftFunc(text, inLocalPart), "@")
 	if !found || wordLen(rest) == 0 {
 		return 0
 	}
@@ -107,13 +114,13 @@ func address(text string, before rune) int {
 	return len(text) - len(rest)
 }
 
-// quoted is the length of a quotation at the start of a text, 0 if there is
-// none. An apostrophe within a word begins none.
-func quoted(text string, before rune) int {
+// quotationLen returns the length of the quotation at the start of a text, with its quotes, or 0. An apostrophe
+// right after a word does not begin one.
+func quotationLen(text string, afterWord bool) int {
 	switch text[0] {
 	case '"', '`':
 	case '\'':
-		if wordRune(before) {
+		if afterWord {
 			return 0
 		}
 	default:
@@ -130,16 +137,11 @@ func quoted(text string, before rune) int {
 	return 0
 }
 
-// ErrorGroupPattern is what the errors of a group are like, in the terms of LIKE.
+// ErrorGroupPattern returns a pattern for LIKE that matches the errors of a group.
 func ErrorGroupPattern(group string) string {
-	parts := strings.Split(group, differs)
+	parts := strings.Split(group, ellipsis)
 	for i, p := range parts {
 		parts[i] = EscapeLike(p)
 	}
 	return "%" + strings.Join(parts, "%") + "%"
-}
-
-// EscapeLike has LIKE take a text as it is.
-func EscapeLike(text string) string {
-	return strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(text)
 }

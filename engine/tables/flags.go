@@ -8,118 +8,119 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// Bits of jobs.flags, finished_jobs.flags, batches.flags and workflows.flags.
-// A column that may be null means 0 by it.
+// These are the bits of the column flags in jobs, finished_jobs, batches and workflows. NULL there means 0.
+// Bits 16 to 18 hold the cascade of a batch (package store), and bits 20 to 24 the size of large arguments.
 const (
-	// FlagPaused: nothing of the workflow is dispatched. On workflows.
+	// FlagPaused is set on a workflow none of whose jobs may be handed out.
 	FlagPaused int32 = 1
-	// FlagLeftOut: the job never starts again; a member of the batch was skipped for that reason. It has the bit of
-	// FlagPaused, so it is never on workflows.
+	// FlagLeftOut is set on a job that must never start again, and on a batch of which a member was skipped for that
+	// reason. It is the same bit as FlagPaused, so workflows never have it.
 	FlagLeftOut int32 = 1
-	// FlagChildren: edges leave the node.
+	// FlagChildren is set on a node that is the parent of at least one edge.
 	FlagChildren int32 = 2
-	// FlagHold: edges that would die by the node's failure stay open.
+	// FlagHold is set on a node with HoldOnFailure: if it fails, its continuations keep waiting and are not skipped.
 	FlagHold int32 = 4
-	// FlagCleanup: follows its edges even inside a cancelled batch.
+	// FlagCleanup is set on a node that starts as its edges say, even if the batch around it is cancelled.
 	FlagCleanup int32 = 8
-	// FlagOpen: the batch does not end until sealed.
+	// FlagOpen is set on a batch that does not end until it is sealed.
 	FlagOpen int32 = 16
-	// FlagCancelled: a batch marked cancelled; a job whose running attempt was
-	// told.
+	// FlagCancelled is set on a batch that was cancelled, on a job whose running attempt was asked to cancel, and on a
+	// flow that was cancelled with force.
 	FlagCancelled int32 = 32
-	// FlagArgsInPayloads: the args lie in payloads, slot 0.
+	// FlagArgsInPayloads is set on a job whose arguments are in the table payloads, under SlotArgs.
 	FlagArgsInPayloads int32 = 64
-	// FlagResultInPayloads: the result lies in payloads, slot 1.
+	// FlagResultInPayloads is set on a job whose result is in the table payloads, under SlotResult.
 	FlagResultInPayloads int32 = 128
-	// FlagReleased: the batch or finished job was released in this life.
+	// FlagReleased is set on a batch or a finished job that was released in its current life.
 	FlagReleased int32 = 256
-	// FlagRefused: the finished job is a submission that was refused.
+	// FlagRefused is set on a finished job that only records a refused submission.
 	FlagRefused int32 = 512
-	// FlagUnique: the workflow or lone job was submitted with a unique key, which
-	// its end may set free.
+	// FlagUnique is set on a workflow or a lone job that was submitted with a unique key, which its end may free.
 	FlagUnique int32 = 1024
-	// FlagTimed: the job was submitted with a time or a delay. Rows of earlier versions
-	// lack it.
+	// FlagTimed is set on a job that was submitted with a time or a delay. Earlier releases did not set it.
 	FlagTimed int32 = 2048
-	// FlagFlow: the job is a flow. On workflows: node 1 is a flow that was submitted alone.
+	// FlagFlow is set on a job that is a flow, and on a workflow whose node 1 is a flow that was submitted alone.
 	FlagFlow = model.FlagFlow // 1 << 12
-	// FlagParked: the flow waits for a call, a message or a time. Its row has StateBlocked.
+	// FlagParked is set on a flow that waits for a call, a message or a time. Its row has StateBlocked.
 	FlagParked int32 = 1 << 13
-	// FlagStopping: the flow was cancelled, and has to undo its work.
+	// FlagStopping is set on a flow that was cancelled or is past its deadline, and has to undo its work.
 	FlagStopping int32 = 1 << 14
-	// FlagBegun: the flow may have work to undo. A round has stored something or was cut off, or Again has started it.
-	FlagBegun = model.FlagBegun // 1 << 19
-	// FlagUsed: the flow has acted on the outcome of this call, or has forgotten it.
-	FlagUsed int32 = 1 << 25
-	// FlagFilling: the batch does not start until its flow has added all of it.
-	FlagFilling int32 = 1 << 26
-	// FlagOverdue: the flow is stopping because its deadline is over.
-	FlagOverdue int32 = 1 << 27
-	// FlagCall: the node is a call of a flow. Its batch, or parent, is the job of that flow.
-	FlagCall int32 = 1 << 28
-	// FlagNew is in no row. The leader adds it to a job that it has just created or released for the first time,
-	// and that therefore has stored nothing. A job that is given back is read again, without it.
-	FlagNew = model.FlagNew // 1 << 29
-	// FlagWithdrawn: the wait was skipped, because what follows it went on without it.
+	// FlagWithdrawn is set on a wait that was skipped because all that follows it has started without it.
 	FlagWithdrawn int32 = 1 << 15
-	// FlagCutOff: an attempt of the job was lost or timed out, so it may have done its work even if it does not succeed.
-	// A flow loses the flag when it gets further. It is the sign bit, so SQL tests it with "flags < 0".
+	// FlagBegun is set on a flow that may have work to undo: a round has stored something or was cut off, or Again has
+	// started the run.
+	FlagBegun = model.FlagBegun // 1 << 19
+	// FlagUsed is set on the node of a call if the flow has acted on its outcome, or has forgotten it.
+	FlagUsed int32 = 1 << 25
+	// FlagFilling is set on a batch that must not start yet, because its flow is still adding members.
+	FlagFilling int32 = 1 << 26
+	// FlagOverdue is set on a flow that is stopping because its deadline has passed.
+	FlagOverdue int32 = 1 << 27
+	// FlagCall is set on a node that is a call of a flow. Its column batch, or parent, has the node of that flow.
+	FlagCall int32 = 1 << 28
+	// FlagNew is never stored. The leader adds it to a job that it has just created or released for the first time,
+	// and that therefore has stored nothing. A job that is given back is read from its row again, and so loses it.
+	FlagNew = model.FlagNew // 1 << 29
+	// FlagCutOff is set on a job of which an attempt was lost or timed out, so it may have done its work even if it does
+	// not succeed. A flow loses the flag when it gets further. It is the sign bit, so SQL tests it with "flags < 0".
 	FlagCutOff int32 = math.MinInt32
 )
 
-// The size of args that lie in payloads is in five bits of a job's flags: of how
-// many bits the number of its KiB has. 0: unknown, the row is of an earlier version.
+// If the arguments of a job are in payloads, five bits of its flags have their size class: class c stands for less than
+// 2^c KiB. So the dispatcher can estimate the size without reading them. Rows of earlier releases have class 0.
 const (
 	argsSizeShift       = 20
 	argsSizeMask  int32 = 31 << argsSizeShift
-	// unknownArgs is taken for the size of those.
-	unknownArgs = 32 << 10
+	// assumedArgsBytes is the estimate for class 0.
+	assumedArgsBytes = 32 << 10
 )
 
-// ArgsFlags are the flags of a job whose args lie in payloads.
-func ArgsFlags(size int) int32 {
-	return FlagArgsInPayloads | int32(bits.Len(uint(size>>10)))<<argsSizeShift
+// ArgsFlags returns the flags for a job whose arguments have so many bytes, and are stored in payloads.
+func ArgsFlags(argsBytes int) int32 {
+	sizeClass := int32(bits.Len(uint(argsBytes >> 10)))
+	return FlagArgsInPayloads | sizeClass<<argsSizeShift
 }
 
-// WithoutArgsFlags takes those out.
+// WithoutArgsFlags clears the bits that ArgsFlags sets.
 func WithoutArgsFlags(flags int32) int32 { return flags &^ (FlagArgsInPayloads | argsSizeMask) }
 
-// ArgsElsewhere is about how many bytes of a job's args lie in payloads, and never
-// less than there are.
+// ArgsElsewhere estimates how many bytes of arguments a job with these flags has in payloads. It rounds up to a power of
+// two, and returns 0 if the arguments are in the job's row.
 func ArgsElsewhere(flags int32) int32 {
-	switch class := flags & argsSizeMask >> argsSizeShift; {
-	case flags&FlagArgsInPayloads == 0:
+	if flags&FlagArgsInPayloads == 0 {
 		return 0
-	case class == 0:
-		return unknownArgs
-	default:
-		return int32(min(int64(1)<<(class+10), math.MaxInt32))
 	}
+	sizeClass := (flags & argsSizeMask) >> argsSizeShift
+	if sizeClass == 0 {
+		return assumedArgsBytes
+	}
+	return int32(min(int64(1)<<(sizeClass+10), math.MaxInt32))
 }
 
-// PayloadThreshold is the size in bytes above which args and results live in
-// payloads instead of their job's row.
+// PayloadThreshold is the size in bytes above which arguments and results are stored in payloads, and not in the row
+// of their job.
 const PayloadThreshold = 1024
 
-// Slots of payloads.
+// These are the values of payloads.slot.
 const (
 	SlotArgs   int16 = 0
 	SlotResult int16 = 1
 )
 
-// Values of jobs.state; batches and workflows add StateEnded.
+// These are the values of the column state. Only batches and workflows can have StateEnded; a job that ends moves to
+// finished_jobs.
 const (
 	StateBlocked  int16 = 0
 	StateReleased int16 = 1
 	StateEnded    int16 = 2
 )
 
-// DefaultPriority is that of a job when neither it nor a batch around it has
-// one. batches.priority and workflows.priority hold what a member without one
-// of its own inherits; 0 means DefaultPriority.
+// DefaultPriority is the priority of a job if neither it nor a batch around it has one. The column priority of batches
+// and workflows has what their members inherit, and 0 there means DefaultPriority.
 const DefaultPriority int16 = 2
 
-// MarkNew adds FlagNew to the jobs that have never run, among those that a transaction has just made ready.
+// MarkNew takes jobs that a transaction has just made ready, and adds FlagNew to those that have never run. It changes
+// the slice in place, and returns it.
 func MarkNew(ready []dispatch.Row) []dispatch.Row {
 	for i := range ready {
 		if ready[i].Turn == 0 {

@@ -5,16 +5,16 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// StateSet is a filter by state.
+// StateSet is a set of the states of jobs, such as those that a search asks for.
 type StateSet struct {
 	Blocked, Scheduled, Available, Retryable, Running bool
-	Outcomes                                          int32
+	Outcomes                                          int32 // the states of ended jobs, as the bits of dag.Outcome
 }
 
-// NewStateSet reads a filter; no states are all.
+// NewStateSet returns the set of some states. If there are none, it returns the set of all states.
 func NewStateSet(states []heddlev1.State) StateSet {
 	if len(states) == 0 {
-		return StateSet{true, true, true, true, true, int32(dag.Always)}
+		return StateSet{Blocked: true, Scheduled: true, Available: true, Retryable: true, Running: true, Outcomes: int32(dag.Always)}
 	}
 	var set StateSet
 	for _, state := range states {
@@ -42,42 +42,46 @@ func NewStateSet(states []heddlev1.State) StateSet {
 	return set
 }
 
-// Open: states of jobs that have not ended.
-func (f StateSet) Open() bool { return f.Blocked || f.Released() }
+// Open reports whether the set has any state of jobs that have not ended.
+func (s StateSet) Open() bool { return s.Blocked || s.Released() }
 
-// Released: states of open jobs that wait for nothing but their time and a
-// worker, and of those that run.
-func (f StateSet) Released() bool { return f.Scheduled || f.Available || f.Retryable || f.Running }
+// Released reports whether the set has any state of released jobs. Those are running, or wait only for their time and
+// for a worker.
+func (s StateSet) Released() bool { return s.Scheduled || s.Available || s.Retryable || s.Running }
 
-// And gives the states that are in both.
-func (f StateSet) And(g StateSet) StateSet {
+// And returns the states that are in both sets.
+func (s StateSet) And(other StateSet) StateSet {
 	return StateSet{
-		f.Blocked && g.Blocked, f.Scheduled && g.Scheduled, f.Available && g.Available, f.Retryable && g.Retryable, f.Running && g.Running,
-		f.Outcomes & g.Outcomes,
+		Blocked:   s.Blocked && other.Blocked,
+		Scheduled: s.Scheduled && other.Scheduled,
+		Available: s.Available && other.Available,
+		Retryable: s.Retryable && other.Retryable,
+		Running:   s.Running && other.Running,
+		Outcomes:  s.Outcomes & other.Outcomes,
 	}
 }
 
-// Has reports whether a state is asked for.
-func (f StateSet) Has(state heddlev1.State) bool {
+// Has reports whether a state is in the set.
+func (s StateSet) Has(state heddlev1.State) bool {
 	switch state {
 	case heddlev1.State_STATE_BLOCKED:
-		return f.Blocked
+		return s.Blocked
 	case heddlev1.State_STATE_SCHEDULED:
-		return f.Scheduled
+		return s.Scheduled
 	case heddlev1.State_STATE_AVAILABLE:
-		return f.Available
+		return s.Available
 	case heddlev1.State_STATE_RUNNING:
-		return f.Running
+		return s.Running
 	case heddlev1.State_STATE_RETRYABLE:
-		return f.Retryable
+		return s.Retryable
 	case heddlev1.State_STATE_SUCCEEDED:
-		return f.Outcomes&int32(dag.Succeeded) != 0
+		return s.Outcomes&int32(dag.Succeeded) != 0
 	case heddlev1.State_STATE_FAILED:
-		return f.Outcomes&int32(dag.Failed) != 0
+		return s.Outcomes&int32(dag.Failed) != 0
 	case heddlev1.State_STATE_CANCELLED:
-		return f.Outcomes&int32(dag.Cancelled) != 0
+		return s.Outcomes&int32(dag.Cancelled) != 0
 	case heddlev1.State_STATE_SKIPPED:
-		return f.Outcomes&int32(dag.Skipped) != 0
+		return s.Outcomes&int32(dag.Skipped) != 0
 	}
 	return false
 }

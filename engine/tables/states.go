@@ -5,7 +5,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// OutcomeState gives the state of what has ended with an outcome.
+// OutcomeState returns the state in the API of a node that has ended with an outcome.
 func OutcomeState(outcome int16) heddlev1.State {
 	switch dag.Outcome(outcome) {
 	case dag.Succeeded:
@@ -20,7 +20,7 @@ func OutcomeState(outcome int16) heddlev1.State {
 	return heddlev1.State_STATE_UNSPECIFIED
 }
 
-// BatchState gives the state of a batch or workflow.
+// BatchState returns the state in the API of a batch or a workflow, from its columns state and outcome.
 func BatchState(state, outcome int16) heddlev1.State {
 	switch state {
 	case StateBlocked:
@@ -31,15 +31,18 @@ func BatchState(state, outcome int16) heddlev1.State {
 	return OutcomeState(outcome)
 }
 
-// CodedState reads a state as NodeStates writes it.
+// endedCodeBase is what the query NodeStates adds to the outcome of a node that has ended.
+const endedCodeBase = 10
+
+// CodedState decodes the column state of the query NodeStates. For an open node, that is the number of a heddlev1.State.
 func CodedState(code int32) heddlev1.State {
-	if code > 10 {
-		return OutcomeState(int16(code - 10))
+	if code > endedCodeBase {
+		return OutcomeState(int16(code - endedCodeBase))
 	}
 	return heddlev1.State(code)
 }
 
-// Count adds n nodes of a state.
+// Count adds n to the field of c that counts the nodes in a state.
 func Count(c *heddlev1.Counts, state heddlev1.State, n int64) {
 	switch state {
 	case heddlev1.State_STATE_BLOCKED:

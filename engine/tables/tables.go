@@ -1,5 +1,5 @@
-// Package tables (internal to the engine, not API) says what stands in the columns of
-// Heddle's tables: the bits and states, the time in an id, the day of a partition, and
-// which text fits. Package store writes by it, and package views reads by it. It has no
-// state.
+// Package tables (internal to the engine, not API) defines what the values in Heddle's
+// tables mean: flags, states, the days of partitions, times, and which text can be stored.
+// Package store writes by these definitions, and package views reads by them. The package
+// has no state.
 package tables

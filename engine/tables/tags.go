@@ -8,27 +8,28 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// tagsField is the number of heddle.v1.JobOptions.tags.
+// tagsField is the number of the field heddle.v1.JobOptions.tags.
 const tagsField = 7
 
 // Tags yields the tags in encoded heddle.v1.JobOptions. It decodes nothing else, since every new job comes through here.
 func Tags(opts []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for rest := opts; len(rest) > 0; {
-			field, kind, head := protowire.ConsumeTag(rest)
-			if head < 0 {
+			field, wireType, headerLen := protowire.ConsumeTag(rest)
+			if headerLen < 0 {
 				return
 			}
-			size := protowire.ConsumeFieldValue(field, kind, rest[head:])
-			if size < 0 {
+			valueLen := protowire.ConsumeFieldValue(field, wireType, rest[headerLen:])
+			if valueLen < 0 {
 				return
 			}
-			if field == tagsField && kind == protowire.BytesType {
-				if tag, _ := protowire.ConsumeBytes(rest[head:]); !yield(tag) {
+			if field == tagsField && wireType == protowire.BytesType {
+				tag, _ := protowire.ConsumeBytes(rest[headerLen:])
+				if !yield(tag) {
 					return
 				}
 			}
-			rest = rest[head+size:]
+			rest = rest[headerLen+valueLen:]
 		}
 	}
 }

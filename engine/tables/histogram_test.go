@@ -21,7 +21,7 @@ func TestTimes(t *testing.T) {
 		for _, percent := range []int64{50, 95} {
 			want := time.Duration(all[(int64(len(all))*percent+99)/100-1])
 			ran, waited := times.Percentile(percent)
-			if (ran-want).Abs() > want/16+timeUnit || (waited-want/3).Abs() > want/48+timeUnit || times.Count() != int64(len(all)) {
+			if (ran-want).Abs() > want/16+smallestBucketWidth || (waited-want/3).Abs() > want/48+smallestBucketWidth || times.Count() != int64(len(all)) {
 				rt.Errorf("p%d of %d is %v and %v, want %v and a third of it", percent, times.Count(), ran, waited, want)
 			}
 		}
