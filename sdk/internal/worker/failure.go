@@ -30,36 +30,39 @@ func (w *worker) attemptFailed(j *job, end attempt.End, err, cause error) {
 	if f.Stack != "" {
 		text = f.Err.Error()
 	}
-	delay, again := nextAttempt(j.Lease, end, now.Sub(j.start))
-	f.Final = !again
-	if again {
+	delay, willRetry := nextAttempt(j.Lease, end, now.Sub(j.startedAt))
+	f.Final = !willRetry
+	if willRetry {
 		f.NextAt = now.Add(delay)
 	}
 	w.logFailure(j, f, delay, text)
 	if w.cfg.OnFailure != nil {
-		w.guarded("OnFailure", func() { w.cfg.OnFailure(context.WithoutCancel(j), f) })
+		w.callGuarded("OnFailure", func() { w.cfg.OnFailure(context.WithoutCancel(j), f) })
 	}
 }
 
-// reportRefused is attemptFailed for a job whose handler succeeded, and which has
-// failed since the engine did not take the report of that.
-func (w *worker) reportRefused(j *job, refused *heddlev1.AttemptReport) {
-	now := j.report
-	if refused.GetEnding() != heddlev1.Ending_ENDING_SUCCEEDED || now.GetEnding() == heddlev1.Ending_ENDING_SUCCEEDED {
+// failIfSuccessRefused calls attemptFailed if a refused report was a success, and its replacement is a failure.
+// Otherwise that failure would reach neither the log nor OnFailure.
+func (w *worker) failIfSuccessRefused(j *job, refused *heddlev1.AttemptReport) {
+	replacement := j.report
+	if refused.GetEnding() != heddlev1.Ending_ENDING_SUCCEEDED || replacement.GetEnding() == heddlev1.Ending_ENDING_SUCCEEDED {
 		return
 	}
-	w.attemptFailed(j, attempt.End{Ending: now.GetEnding(), Error: now.GetError()}, errors.New(now.GetError()), nil)
+	end := attempt.End{Ending: replacement.GetEnding(), Error: replacement.GetError()}
+	w.attemptFailed(j, end, errors.New(end.Error), nil)
 }
 
-// nextAttempt says after what time a failed job runs again, but for the jitter;
-// false: never. The attempt took so long. The engine decides by the same rules.
-func nextAttempt(l *heddlev1.Lease, end attempt.End, took time.Duration) (time.Duration, bool) {
-	if end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY || l.GetAttempt() >= l.GetMaxAttempts() && !l.GetFlow() {
+// nextAttempt predicts whether a failed job runs again, and after which delay, leaving out the
+// jitter. took is how long the attempt ran. The engine decides by the same rules.
+func nextAttempt(l *heddlev1.Lease, end attempt.End, took time.Duration) (delay time.Duration, willRetry bool) {
+	attemptsUsedUp := l.GetAttempt() >= l.GetMaxAttempts() && !l.GetFlow() // a flow is tried again without a limit
+	if end.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY || attemptsUsedUp {
 		return 0, false
 	}
-	delay := end.Delay
+	delay = end.Delay
 	if delay == 0 {
-		delay = retry.DelayOfAll(l.GetOptions().GetRetry(), int(min(l.GetAttempt(), l.GetMaxAttempts())), int(l.GetMaxAttempts()), 0.5)
+		const middleOfJitter = 0.5
+		delay = retry.DelayOfAll(l.GetOptions().GetRetry(), int(min(l.GetAttempt(), l.GetMaxAttempts())), int(l.GetMaxAttempts()), middleOfJitter)
 	}
 	if left := l.GetDeadlineIn(); left != nil && took+delay >= left.AsDuration() {
 		return 0, false
@@ -77,15 +80,15 @@ func (w *worker) logFailure(j *job, f Failure, delay time.Duration, text string)
 	if f.Final {
 		level, message = slog.LevelError, "job failed for good"
 	} else {
-		message += ", next in " + rough(delay).String()
+		message += ", next in " + roundForLog(delay).String()
 	}
-	turn := w.told.Say(fmt.Sprintf("%s %t %t", j.Lease.GetKind(), f.Final, f.Stack != ""))
-	if !turn.Say {
+	verdict := w.failureThrottle.Say(fmt.Sprintf("%s %t %t", j.Lease.GetKind(), f.Final, f.Stack != ""))
+	if !verdict.Say {
 		return
 	}
 	attrs := []slog.Attr{
 		slog.String("kind", j.Lease.GetKind()), slog.String("job", fmt.Sprintf("%s/%d", j.WorkflowID(), j.Lease.GetNode())),
-		slog.Int("attempt", int(j.Lease.GetAttempt())), slog.String("error", cut(text, 2000)),
+		slog.Int("attempt", int(j.Lease.GetAttempt())), slog.String("error", truncate(text, 2000)),
 	}
 	if name := j.Lease.GetName(); name != "" {
 		attrs = append(attrs, slog.String("name", name))
@@ -93,26 +96,26 @@ func (w *worker) logFailure(j *job, f Failure, delay time.Duration, text string)
 	if f.Stack != "" {
 		attrs = append(attrs, slog.String("stack", f.Stack))
 	}
-	if turn.Left > 0 {
-		attrs = append(attrs, slog.Int("not_logged_before", turn.Left))
+	if verdict.Left > 0 {
+		attrs = append(attrs, slog.Int("not_logged_before", verdict.Left))
 	}
-	if turn.Quiet > 0 {
-		attrs = append(attrs, slog.Duration("others_not_logged_for", rough(turn.Quiet)))
+	if verdict.Quiet > 0 {
+		attrs = append(attrs, slog.Duration("others_not_logged_for", roundForLog(verdict.Quiet)))
 	}
 	w.log.LogAttrs(context.WithoutCancel(j), level, message, attrs...)
 }
 
-// rough rounds a time for people.
-func rough(d time.Duration) time.Duration {
+// roundForLog rounds a duration to seconds or, if it is shorter than one, to milliseconds.
+func roundForLog(d time.Duration) time.Duration {
 	if d < time.Second {
 		return d.Round(time.Millisecond)
 	}
 	return d.Round(time.Second)
 }
 
-// guarded calls a function of the user's and waits for it. Neither a panic nor
-// the end of its goroutine gets any further.
-func (w *worker) guarded(name string, f func()) {
+// callGuarded calls a function of the user on another goroutine, and waits for it. So neither
+// a panic nor a runtime.Goexit in it can keep the job from being reported.
+func (w *worker) callGuarded(name string, f func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -18,18 +18,18 @@ func TestCallCacheKeepsFinalCalls(t *testing.T) {
 		"the second is open":        {1, &heddlev1.Call{}, 0},
 		"a later one is open":       {5, &heddlev1.Call{}, 5},
 		"a retry may take it back":  {5, &heddlev1.Call{Outcome: failed}, 5},
-		"a failure is used":         {5, &heddlev1.Call{Outcome: failed, Used: true}, cachedFrom},
+		"a failure is used":         {5, &heddlev1.Call{Outcome: failed, Used: true}, minCallsToCache},
 		"a batch is filled anew":    {5, &heddlev1.Call{Outcome: failed, Used: true, Filling: true}, 5},
 		"a message may get a reply": {5, &heddlev1.Call{Outcome: succeeded, Message: 1}, 5},
 	} {
 		state := &heddlev1.FlowState{}
-		for range cachedFrom {
+		for range minCallsToCache {
 			state.Calls = append(state.Calls, &heddlev1.Call{Outcome: succeeded})
 		}
 		state.Calls[c.at] = c.call
 		var cache callCache
-		cache.put(flowKey{}, knownCalls{}, state)
-		if entries, got := len(cache.flows), len(cache.take(flowKey{}).calls); got != c.want || entries != min(c.want, 1) || cache.bytes != 0 {
+		cache.put(flowKey{}, cachedCalls{}, state)
+		if entries, got := len(cache.flows), len(cache.remove(flowKey{}).calls); got != c.want || entries != min(c.want, 1) || cache.bytes != 0 {
 			t.Errorf("%s: %d calls in %d entries, and %d bytes are left; want %d calls", name, got, entries, cache.bytes, c.want)
 		}
 	}

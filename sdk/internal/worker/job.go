@@ -17,48 +17,50 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/outbox"
 )
 
-// maxError is how much of an error's text is reported.
-const maxError = 32 << 10
+// maxErrorBytes is how much of an error's text is reported.
+const maxErrorBytes = 32 << 10
 
-// job is a lease the worker holds: a handler that runs, or a report that is not
-// acknowledged. It is also the root of its handler's context, which spares
-// allocations: it carries the attempt and the values of Run's context.
+// job is a lease of the worker, from the poll that brought it until its report is acknowledged. To save
+// allocations, it is also the attempt's Backend and the root of the handler's context.
 type job struct {
 	attempt.Attempt
-	told atomic.Pointer[outbox.JobBuffer] // nil: the handler has told nothing
+	outboxBuffer atomic.Pointer[outbox.JobBuffer] // nil until the handler logs or reports progress
 	attempt.Context
-	s     *session
-	key   leaseKey
-	start time.Time
+	session   *session
+	key       leaseKey
+	startedAt time.Time
 
-	limited context.Context    // the context with the timeout; nil: none
-	stop    context.CancelFunc // of the timeout
-	pulse   *attempt.Watchdog  // of the heartbeat timeout; nil: none
+	timeoutCtx  context.Context    // the handler's context if the job has a time limit, and otherwise nil
+	stopTimeout context.CancelFunc // releases timeoutCtx
+	watchdog    *attempt.Watchdog  // nil unless the job has a heartbeat timeout
 
-	// Of a flow: the engine's clock when the round read its calls, and the worker's.
-	read       int64
-	readAt     time.Time
-	maxBody    int32
-	keepsNotes bool // as the poll has announced it
+	// These are for flows. engineNowUs is the engine's time in the response to the poll or to ReadCalls, and engineNowAt
+	// is the worker's time when that arrived. maxBody and keepsNotes come with the poll, and are as in FlowState.
+	engineNowUs int64
+	engineNowAt time.Time
+	maxBody     int32
+	keepsNotes  bool
 
-	// guarded by the worker's mutex
-	running bool // its handler has not returned and is not given up
+	// running is true until the handler returns, or the worker gives it up. The worker's mutex guards it.
+	running bool
 
-	// set when the job is handed to the reports
-	report *heddlev1.AttemptReport
-	first  heddlev1.AttemptReport // its place, but for the report after a refused one
-	ended  time.Time
-	size   int
-	faulty bool   // the engine refused the first report
-	putOff string // why the report has to be sent again, if it is the first of its call
+	// These are set when the attempt has ended.
+	report      *heddlev1.AttemptReport
+	firstReport heddlev1.AttemptReport // the memory of report, unless that replaces a refused one
+	endedAt     time.Time
+	reportBytes int // an estimate
+	// replacedByFailure is true if the engine has refused a report, and report is the failure that replaces it.
+	replacedByFailure bool
+	// resendReason says why the report has to be sent again. It may be set only in the first such job of a request.
+	resendReason string
 }
 
 var _ context.Context = (*job)(nil)
 
-// Deadline: the root of the context has none.
+// Deadline implements context.Context. A time limit is in timeoutCtx, which is derived from the job.
 func (j *job) Deadline() (time.Time, bool) { return time.Time{}, false }
 
-// Value gives the attempt, else what the context of Run carries.
+// Value implements context.Context. It adds the attempt and the job to the values of Run's context.
 func (j *job) Value(key any) any {
 	if key == attempt.ContextKey {
 		return &j.Attempt
@@ -69,155 +71,169 @@ func (j *job) Value(key any) any {
 	return j.Context.Value(key)
 }
 
-// newJob makes the job of a lease (w.mu is held).
+// newJob returns the job for a lease, and starts its time limits. The caller holds w.mu.
 func newJob(s *session, l *heddlev1.Lease, now time.Time) *job {
-	j := &job{s: s, key: keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease()), start: now, running: true}
+	j := &job{session: s, key: keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease()), startedAt: now, running: true}
 	j.Attempt = attempt.Attempt{Lease: l, Session: s.id, Backend: j, BaseLogger: s.w.log, NoJobLogs: s.w.cfg.NoJobLogs, ReplaceLogAttr: s.w.cfg.ReplaceLogAttr}
-	j.Base = s.w.base
-	if l.GetFlow() { // its limits apply to each step
+	j.Base = s.w.handlerBase
+	if l.GetFlow() { // the time limits of a flow apply to each step, so the round enforces them
 		return j
 	}
-	if limit, over := attempt.TimeLimit(l); limit > 0 {
-		j.limited, j.stop = context.WithTimeoutCause(j, limit, over)
+	if limit, cause := attempt.TimeLimit(l); limit > 0 {
+		j.timeoutCtx, j.stopTimeout = context.WithTimeoutCause(j, limit, cause)
 	}
 	if d := l.GetOptions().GetHeartbeatTimeout().AsDuration(); d > 0 {
-		j.pulse = attempt.NewWatchdog(d, j.Cancel)
-		j.OnProgress = j.pulse.Progress
+		j.watchdog = attempt.NewWatchdog(d, j.Cancel)
+		j.OnProgress = j.watchdog.Progress
 	}
 	return j
 }
 
 // run runs the handler.
 func (j *job) run() {
-	w := j.s.w
+	w := j.session.w
 	h := w.cfg.Handlers[j.Lease.GetKind()]
 	if h == nil {
-		j.done(attempt.Output{Err: fmt.Errorf("no handler for kind %q on worker %q", j.Lease.GetKind(), w.cfg.Name)})
+		j.handleOutput(attempt.Output{Err: fmt.Errorf("no handler for kind %q on worker %q", j.Lease.GetKind(), w.cfg.Name)})
 		return
 	}
-	ctx := j.limited
+	ctx := j.timeoutCtx
 	if ctx == nil {
 		ctx = j
 	}
-	j.Run(ctx, h, j.done)
+	j.Run(ctx, h, j.handleOutput)
 }
 
-// done takes in what the attempt came to.
-func (j *job) done(answer attempt.Output) {
+// handleOutput ends the attempt once its handler has returned or panicked, and queues its report.
+func (j *job) handleOutput(output attempt.Output) {
 	cause := j.Cause()
-	if j.limited != nil {
-		cause = context.Cause(j.limited)
+	if j.timeoutCtx != nil {
+		cause = context.Cause(j.timeoutCtx)
 	}
-	end, round := j.EndOf(&answer, cause)
-	if j.pulse != nil {
-		j.pulse.Stop()
+	end, round := j.EndOf(&output, cause)
+	if j.watchdog != nil {
+		j.watchdog.Stop()
 	}
-	if t := j.told.Load(); t != nil {
-		t.End()
+	if buffer := j.outboxBuffer.Load(); buffer != nil {
+		buffer.End()
 	}
-	if j.stop != nil {
-		j.stop()
+	if j.stopTimeout != nil {
+		j.stopTimeout()
 	}
 	j.Cancel(nil)
-	var r *heddlev1.AttemptReport
+	var report *heddlev1.AttemptReport
 	if !end.LeaseLost {
-		r = &j.first
-		r.WorkflowId, r.Node, r.Lease = j.Lease.GetWorkflowId(), j.Lease.GetNode(), j.Lease.GetLease()
-		r.Ending, r.Result, r.Error, r.Then = end.Ending, answer.Result, errorText(end.Error), answer.Then
-		r.Steps, r.Done, r.Round = j.UsedSteps(), j.TriedToFinishInTx(), round
-		if left := j.RoundResult; left != nil && round == nil {
-			r.CutOff, r.Undos = left.CutOff, left.Undos
-		} else if !j.Lease.GetFlow() {
-			r.CutOff = end.Ending == heddlev1.Ending_ENDING_RELEASED // the stop has interrupted it somewhere
-		}
-		if end.Delay > 0 {
-			r.After = durationpb.New(end.Delay)
-			r.Throttled = end.Throttled
-		}
+		report = j.buildReport(&output, end, round)
 	}
 	if end.Failed() {
-		j.s.w.attemptFailed(j, end, answer.Err, cause)
+		j.session.w.attemptFailed(j, end, output.Err, cause)
 	}
-	j.s.w.finish(j, r)
+	j.session.w.finishJob(j, report)
 }
 
-// finish frees the slot of a handler that returned and hands its report on; nil:
-// nobody wants one.
-func (w *worker) finish(j *job, r *heddlev1.AttemptReport) {
+// buildReport fills in the job's first report, and returns it. round is what a flow stores with it, or nil.
+func (j *job) buildReport(output *attempt.Output, end attempt.End, round *heddlev1.Round) *heddlev1.AttemptReport {
+	r := &j.firstReport
+	r.WorkflowId = j.Lease.GetWorkflowId()
+	r.Node = j.Lease.GetNode()
+	r.Lease = j.Lease.GetLease()
+	r.Ending = end.Ending
+	r.Result = output.Result
+	r.Error = storableError(end.Error)
+	r.Then = output.Then
+	r.Steps = j.UsedSteps()
+	r.Done = j.TriedToFinishInTx()
+	r.Round = round
+	if j.RoundResult != nil && round == nil {
+		r.CutOff = j.RoundResult.CutOff
+		r.Undos = j.RoundResult.Undos
+	} else if !j.Lease.GetFlow() {
+		r.CutOff = end.Ending == heddlev1.Ending_ENDING_RELEASED // the worker's stop has interrupted the handler
+	}
+	if end.Delay > 0 {
+		r.After = durationpb.New(end.Delay)
+		r.Throttled = end.Throttled
+	}
+	return r
+}
+
+// finishJob frees the slot of a handler that has returned, and queues its report. r is nil if the lease is lost.
+func (w *worker) finishJob(j *job, r *heddlev1.AttemptReport) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !j.running {
-		return // given up at the stop: its job was returned
+		return // the stopping worker has given up on the handler, and has reported that already
 	}
-	w.release(j)
+	w.releaseSlot(j)
 	if r == nil {
-		j.s.drop(j)
+		j.session.forgetLease(j)
 	} else {
-		w.put(j, r)
+		w.queueReport(j, r)
 	}
 	w.wakePolls()
 }
 
-// wakePolls makes the present session look for free slots (w.mu is held).
+// wakePolls lets the current session poll for slots that have come free. The caller holds w.mu.
 func (w *worker) wakePolls() {
-	if s := w.session; s != nil && len(s.polls) < pollsAtOnce {
-		s.signal()
+	if s := w.session; s != nil && len(s.polls) < maxOpenPolls {
+		s.wakePollLoop()
 	}
 }
 
-// release frees the slot of a job (w.mu is held).
-func (w *worker) release(j *job) {
+// releaseSlot marks a job as no longer running. The caller holds w.mu.
+func (w *worker) releaseSlot(j *job) {
 	j.running = false
-	w.running--
-	if w.running == 0 {
-		for _, c := range w.idle {
+	w.runningHandlers--
+	if w.runningHandlers == 0 {
+		for _, c := range w.idleWaiters {
 			close(c)
 		}
-		w.idle = nil
+		w.idleWaiters = nil
 	}
 }
 
-// put queues a report (w.mu is held).
-func (w *worker) put(j *job, r *heddlev1.AttemptReport) {
+// queueReport adds the report of a job to those that reportLoop sends. The caller holds w.mu.
+func (w *worker) queueReport(j *job, r *heddlev1.AttemptReport) {
 	j.report = r
-	j.ended = time.Now()
-	r.RanUs = j.ended.Sub(j.start).Microseconds()
-	j.size = 96 + len(r.Result) + len(r.Error)
+	j.endedAt = time.Now()
+	r.RanUs = j.endedAt.Sub(j.startedAt).Microseconds()
+	const fixedFieldBytes = 96
+	j.reportBytes = fixedFieldBytes + len(r.Result) + len(r.Error)
 	if r.Then != nil {
-		j.size += proto.Size(r.Then)
+		j.reportBytes += proto.Size(r.Then)
 	}
 	if r.Round != nil {
-		j.size += proto.Size(r.Round)
+		j.reportBytes += proto.Size(r.Round)
 	}
 	w.reports.add(j)
 }
 
-// whenIdle is closed once no handler runs.
+// whenIdle returns a channel that is closed once no handler is running.
 func (w *worker) whenIdle() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := make(chan struct{})
-	if w.running == 0 {
+	if w.runningHandlers == 0 {
 		close(c)
 	} else {
-		w.idle = append(w.idle, c)
+		w.idleWaiters = append(w.idleWaiters, c)
 	}
 	return c
 }
 
 // Results reads results in the scope of the job.
 func (j *job) Results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error {
-	return j.s.w.cfg.Results(ctx, &heddlev1.ResultsRequest{WorkflowId: j.WorkflowID(), FromNode: j.Lease.GetNode(), Path: path}, each)
+	return j.session.w.cfg.Results(ctx, &heddlev1.ResultsRequest{WorkflowId: j.WorkflowID(), FromNode: j.Lease.GetNode(), Path: path}, each)
 }
 
 // Append adds nodes to the job's batch under its lease.
 func (j *job) Append(ctx context.Context, key string, graph *heddlev1.Graph) error {
-	return j.s.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Graph: graph, Key: key, Lease: j.LeaseRef()})
+	return j.session.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Graph: graph, Key: key, Lease: j.LeaseRef()})
 }
 
 // AppendTo implements ownrun.Job.
 func (j *job) AppendTo(ctx context.Context, batch, key string, graph *heddlev1.Graph) error {
-	return j.s.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Batch: batch, Graph: graph, Key: key, Lease: j.LeaseRef()})
+	return j.session.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Batch: batch, Graph: graph, Key: key, Lease: j.LeaseRef()})
 }
 
 // ContinueWith implements ownrun.Job.
@@ -225,10 +241,10 @@ func (j *job) ContinueWith(graph *heddlev1.Graph) {
 	j.ThenGraph = func() (*heddlev1.Graph, error) { return graph, nil }
 }
 
-// errorText makes a text that the wire and the database take.
-func errorText(text string) string {
-	if len(text) > maxError {
-		text = text[:maxError] + "\n(cut)"
+// storableError returns the text of an error in a form and length that the engine accepts.
+func storableError(text string) string {
+	if len(text) > maxErrorBytes {
+		text = text[:maxErrorBytes] + "\n(cut)"
 	}
 	return textcut.ForPostgres(text)
 }

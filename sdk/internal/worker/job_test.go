@@ -15,13 +15,13 @@ import (
 func TestReturnedJobDoesNotStart(t *testing.T) {
 	w := &worker{}
 	s := &session{w: w}
-	w.base = t.Context()
+	w.handlerBase = t.Context()
 	w.mu.Lock()
 	j := newJob(s, &heddlev1.Lease{Kind: "k"}, time.Now())
 	j.running = false
 	w.runners.waiting = append(w.runners.waiting, j)
 	w.mu.Unlock()
-	if j := w.next(false); j != nil {
+	if j := w.nextJob(false); j != nil {
 		t.Errorf("got %v", j.key)
 	}
 }

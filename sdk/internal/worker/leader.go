@@ -9,27 +9,26 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// endpoint is where the next call goes.
-func (w *worker) endpoint() *rpc.Engine {
+// currentEngine returns the engine to which the next request goes.
+func (w *worker) currentEngine() *rpc.Engine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.at
+	return w.engine
 }
 
-// failed turns to the next engine if e is the one in use.
-func (w *worker) failed(e *rpc.Engine, err error) {
+// noteFailure records that a request to e has failed, and switches to the next engine if e is still the current one.
+func (w *worker) noteFailure(e *rpc.Engine, err error) {
 	w.cfg.Engines.AvoidUnreached(e, err)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.at == e {
-		w.at = w.cfg.Engines.Next(e)
+	if w.engine == e {
+		w.engine = w.cfg.Engines.Next(e)
 	}
 }
 
-// answered takes note of what an engine's answer says of the cluster: calls had
-// better go straight to its leader. One that could not be reached before is
-// given back, to be tried.
-func (w *worker) answered(e *rpc.Engine, h http.Header) (untried *rpc.Engine) {
+// noteResponse learns the members and the leader from the header of a response, and switches to that leader. If the
+// leader could not be reached before, it returns that leader instead, for probeLeader.
+func (w *worker) noteResponse(e *rpc.Engine, h http.Header) (leaderToProbe *rpc.Engine) {
 	w.outage.NoteResponse(e)
 	e.NoteReached()
 	w.cfg.Engines.LearnMembers(h)
@@ -40,29 +39,29 @@ func (w *worker) answered(e *rpc.Engine, h http.Header) (untried *rpc.Engine) {
 	case leader.TimesAvoided.Load() > 0:
 		return leader
 	}
-	w.turn(e, leader)
+	w.switchEngine(e, leader)
 	return nil
 }
 
-// turn has calls go to another engine than the present one.
-func (w *worker) turn(from, to *rpc.Engine) {
+// switchEngine makes to the current engine, unless another request has already switched away from from.
+func (w *worker) switchEngine(from, to *rpc.Engine) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.at == from {
-		w.at = to
+	if w.engine == from {
+		w.engine = to
 	}
 }
 
-// whenMended is closed when heartbeats are answered again.
-func (w *worker) whenMended() <-chan struct{} {
+// whenReconnected returns a channel that is closed when a heartbeat next succeeds after a failed one. Call it
+// before a request, so that a reconnection during the request is not missed.
+func (w *worker) whenReconnected() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.mended
+	return w.reconnected
 }
 
-// rest sleeps between two tries of a call: less if meanwhile heartbeats are
-// answered again.
-func (w *worker) rest(ctx context.Context, d time.Duration, mended <-chan struct{}) error {
+// pauseBeforeRetry sleeps for d, or until reconnected is closed. If ctx ends, it returns the error of ctx.
+func (w *worker) pauseBeforeRetry(ctx context.Context, d time.Duration, reconnected <-chan struct{}) error {
 	if d <= 0 {
 		return ctx.Err()
 	}
@@ -71,7 +70,7 @@ func (w *worker) rest(ctx context.Context, d time.Duration, mended <-chan struct
 	select {
 	case <-t.C:
 		return nil
-	case <-mended:
+	case <-reconnected:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -13,191 +13,203 @@ import (
 )
 
 const (
-	// pollsAtOnce is how many polls wait at the engine: while the answer of one
-	// is taken in, the other one can be answered.
-	pollsAtOnce = 2
-	// pollWait is how long a poll waits for its first job: less than the 30 s after
-	// which some load balancers give a call up.
+	// maxOpenPolls is how many polls wait at the engine at a time. While the response
+	// to one is on its way, the engine can give jobs to the other.
+	maxOpenPolls = 2
+	// pollWait is how long a poll waits for its first job. Some load balancers give up a call after 30 seconds.
 	pollWait = 25 * time.Second
-	// pollGap is the least time between two polls, unless a good part of the
-	// slots is free: slots come free in bursts, and one poll takes a burst.
-	pollGap = time.Millisecond
-	// pollMax is the most jobs one poll may ask for.
-	pollMax = 10_000
+	// pollTimeout is when the worker gives up a poll that has got no response.
+	pollTimeout = pollWait + 15*time.Second
+	// minPollGap is the least time between two polls, unless a quarter of the slots
+	// is free. Slots come free in bursts, and the gap lets one poll ask for a whole burst.
+	minPollGap     = time.Millisecond
+	maxJobsPerPoll = 10_000
 )
 
-// poll is one poll that waits at the engine.
+// poll is a request for jobs that is waiting at the engine.
 type poll struct {
-	number uint64
-	epoch  uint64 // known when it was sent
-	max    int
-	sent   time.Time
-	cancel context.CancelFunc
+	number  uint64
+	epoch   uint64 // the session's when the poll was sent
+	maxJobs int    // so many slots are reserved for it
+	sentAt  time.Time
+	cancel  context.CancelFunc
 }
 
-// closePoll closes a poll: its answer, if there is one, will be dropped (w.mu is
-// held).
+// closePoll cancels a poll. If a response still arrives, its jobs do not run. The caller holds w.mu.
 func (s *session) closePoll(p *poll) {
 	delete(s.polls, p.number)
 	p.cancel()
 }
 
-// pollLoop keeps polls for as many jobs as there are free slots.
+// pollLoop keeps polls open for as many jobs as there are free slots.
 func (s *session) pollLoop(ctx context.Context) {
 	for {
-		s.w.mu.Lock()
-		n, wait := s.wanted(time.Now())
-		var (
-			p    *poll
-			pctx context.Context
-			at   *rpc.Engine
-		)
-		if n > 0 {
-			s.lastPoll++
-			s.polled = time.Now()
-			p = &poll{number: s.lastPoll, epoch: s.epoch, max: n, sent: s.polled}
-			pctx, p.cancel = context.WithTimeout(ctx, pollWait+15*time.Second)
-			s.polls[p.number] = p
-			at = s.w.at
-		}
-		s.w.mu.Unlock()
-		if p != nil {
-			s.loops.Go(func() { s.poll(ctx, pctx, p, at) })
+		started, wait := s.startPoll(ctx)
+		if started {
 			continue
 		}
+		var waitOver <-chan time.Time
 		if wait > 0 {
-			select {
-			case <-time.After(wait):
-			case <-s.wake:
-			case <-ctx.Done():
-				return
-			}
-			continue
+			waitOver = time.After(wait)
 		}
 		select {
-		case <-s.wake:
+		case <-waitOver:
+		case <-s.pollWake:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// wanted says for how many jobs the next poll should ask; with none, after what
-// time to look again, zero: when something changes (w.mu is held).
-func (s *session) wanted(now time.Time) (n int, wait time.Duration) {
+// startPoll starts a poll if one is wanted now. Otherwise it returns the wait of nextPollSize.
+func (s *session) startPoll(ctx context.Context) (started bool, wait time.Duration) {
+	s.w.mu.Lock()
+	maxJobs, wait := s.nextPollSize(time.Now())
+	if maxJobs <= 0 {
+		s.w.mu.Unlock()
+		return false, wait
+	}
+	s.lastPoll++
+	s.lastPollAt = time.Now()
+	pollCtx, cancel := context.WithTimeout(ctx, pollTimeout)
+	p := &poll{number: s.lastPoll, epoch: s.epoch, maxJobs: maxJobs, sentAt: s.lastPollAt, cancel: cancel}
+	s.polls[p.number] = p
+	e := s.w.engine
+	s.w.mu.Unlock()
+
+	s.loops.Go(func() { s.runPoll(ctx, pollCtx, p, e) })
+	return true, 0
+}
+
+// nextPollSize returns how many jobs a new poll should ask for. If none, wait is the time until that may
+// change by itself, or zero if it only changes when wakePollLoop is called. The caller holds w.mu.
+func (s *session) nextPollSize(now time.Time) (n int, wait time.Duration) {
 	w := s.w
-	if w.stopping || s.ended || s.drained || len(s.polls) >= pollsAtOnce || w.reports.full(w.cfg.Slots) {
+	if w.stopping || s.isGone || s.isDraining || len(s.polls) >= maxOpenPolls || w.reports.isFull(w.cfg.Slots) {
 		return 0, 0
 	}
-	free := w.cfg.Slots - w.running
+	free := w.cfg.Slots - w.runningHandlers
 	for _, p := range s.polls {
-		free -= p.max
+		free -= p.maxJobs
 	}
-	if free <= 0 || s.expired(now) {
+	if free <= 0 || s.mayHaveExpired(now) {
 		return 0, 0
 	}
-	if d := s.resume.Sub(now); d > 0 {
+	if d := s.resumePollsAt.Sub(now); d > 0 {
 		return 0, d
 	}
-	if d := s.polled.Add(pollGap).Sub(now); d > 0 && free < w.cfg.Slots/4 {
+	if d := s.lastPollAt.Add(minPollGap).Sub(now); d > 0 && free < w.cfg.Slots/4 {
 		return 0, d
 	}
 	if len(s.polls) == 0 && free > 1 {
 		free = (free + 1) / 2 // the other half is for the second poll
 	}
-	return min(free, pollMax), 0
+	return min(free, maxJobsPerPoll), 0
 }
 
-// expired: the last answered heartbeat was sent more than a TTL ago, so the
-// engine may have closed the session; nothing is started (w.mu is held).
-func (s *session) expired(now time.Time) bool { return now.Sub(s.lastBeat) > s.ttl }
+// mayHaveExpired reports whether the last successful heartbeat was sent more than a TTL ago. The engine may then have
+// closed the session and given its jobs to others, so the worker starts none. The caller holds w.mu.
+func (s *session) mayHaveExpired(now time.Time) bool { return now.Sub(s.lastBeatAt) > s.ttl }
 
-// poll waits for jobs and has them run.
-func (s *session) poll(ctx, pctx context.Context, p *poll, at *rpc.Engine) {
+// runPoll sends a poll, and starts the jobs in its response. ctx is that of the poll loop.
+func (s *session) runPoll(ctx, pollCtx context.Context, p *poll, e *rpc.Engine) {
 	defer p.cancel()
 	w := s.w
-	res, err := rpc.API(at).Workers.Poll(pctx, connect.NewRequest(&heddlev1.PollRequest{
-		Session: s.id, Poll: p.number, MaxJobs: int32(p.max), Queues: w.cfg.Queues, Kinds: w.kinds, Wait: durationpb.New(pollWait),
+	res, err := rpc.API(e).Workers.Poll(pollCtx, connect.NewRequest(&heddlev1.PollRequest{
+		Session: s.id, Poll: p.number, MaxJobs: int32(p.maxJobs), Queues: w.cfg.Queues, Kinds: w.kinds, Wait: durationpb.New(pollWait),
 	}))
 	w.outage.NotePoll(err)
 	if err != nil {
-		s.pollFailed(ctx, p, at, err)
+		s.handlePollFailure(ctx, p, e, err)
 		return
 	}
-	w.answered(at, res.Header())
-	s.take(p, res.Msg, at)
+	w.noteResponse(e, res.Header())
+	s.handlePollResponse(p, res.Msg, e)
 }
 
-// take takes the answer of a poll in: the poll closes and its leases are held in
-// the same step, and their jobs run. The answer of a closed poll is dropped.
-func (s *session) take(p *poll, res *heddlev1.PollResponse, from *rpc.Engine) {
+// handlePollResponse closes a poll, adds its leases to the session and starts their jobs, all under one
+// lock (C1). It starts no jobs if the poll was closed before, or the worker may start none.
+func (s *session) handlePollResponse(p *poll, res *heddlev1.PollResponse, from *rpc.Engine) {
 	w := s.w
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
-	switch {
-	case s.polls[p.number] != p || s.ended || s.expired(now) || w.stopping:
-		if s.polls[p.number] == p {
-			delete(s.polls, p.number)
-		}
-		if len(res.GetLeases()) > 0 {
-			s.beatNow() // says that the poll is closed and its jobs did not start
-		}
-	default:
+	wasOpen := s.polls[p.number] == p
+	if wasOpen {
 		delete(s.polls, p.number)
-		s.pollTries.Reset()
-		s.refusals = 0
-		jobs := make([]*job, 0, len(res.GetLeases()))
-		for _, l := range res.GetLeases() {
-			j := newJob(s, l, now)
-			j.read, j.readAt, j.maxBody = res.GetNowUs(), now, res.GetMaxBody()
-			j.keepsNotes = res.GetKeepsNotes()
-			if _, twice := s.held[j.key]; twice {
-				continue
-			}
-			s.held[j.key] = j
-			jobs = append(jobs, j)
-		}
-		w.running += len(jobs)
-		w.launch(jobs)
 	}
-	s.observe(res.GetEpoch(), from)
-	s.signal()
+	switch {
+	case wasOpen && !s.isGone && !s.mayHaveExpired(now) && !w.stopping:
+		s.pollRetries.Reset()
+		s.pollRefusals = 0
+		s.acceptLeases(res, now)
+	case len(res.GetLeases()) > 0:
+		s.requestHeartbeat() // which shows the leader that these jobs have not started
+	}
+	s.observeEpoch(res.GetEpoch(), from)
+	s.wakePollLoop()
 }
 
-// pollFailed closes a poll that broke, and those before it: only a closed prefix
-// can be told, and what was granted to the broken one must not wait for them.
-func (s *session) pollFailed(ctx context.Context, p *poll, at *rpc.Engine, err error) {
+// acceptLeases adds the leases of a poll's response to the session, and starts their jobs. The caller holds w.mu.
+func (s *session) acceptLeases(res *heddlev1.PollResponse, now time.Time) {
+	jobs := make([]*job, 0, len(res.GetLeases()))
+	for _, lease := range res.GetLeases() {
+		j := newJob(s, lease, now)
+		j.engineNowUs = res.GetNowUs()
+		j.engineNowAt = now
+		j.maxBody = res.GetMaxBody()
+		j.keepsNotes = res.GetKeepsNotes()
+		if _, isDuplicate := s.leased[j.key]; isDuplicate {
+			continue
+		}
+		s.leased[j.key] = j
+		jobs = append(jobs, j)
+	}
+	s.w.runningHandlers += len(jobs)
+	s.w.startJobs(jobs)
+}
+
+// handlePollFailure closes a poll that has failed, and all polls with lower numbers. A heartbeat can only say up to which
+// number the polls are closed, so jobs that were granted to the failed poll would otherwise wait for the earlier ones.
+func (s *session) handlePollFailure(ctx context.Context, p *poll, e *rpc.Engine, err error) {
 	w := s.w
 	w.mu.Lock()
-	if s.polls[p.number] != p { // closed by this side
+	if s.polls[p.number] != p { // the worker has closed it, which caused the error
 		w.mu.Unlock()
 		return
 	}
-	for n, q := range s.polls {
-		if n <= p.number {
-			s.closePoll(q)
+	for number, open := range s.polls {
+		if number <= p.number {
+			s.closePoll(open)
 		}
 	}
-	if !refuses(err) {
-		s.refusals = 0
-	} else if s.refusals++; w.refusedAlways(s.refusals) {
-		select {
-		case s.refused <- callerr.FromConnect("poll", err):
-		default: // told already
-		}
+	s.countPollRefusal(err)
+	var pause time.Duration
+	if !p.sentAt.Before(s.lastPollFailureAt) { // polls that were open together and fail together count as one failure
+		pause = s.pollRetries.NextPause(w.cfg.Engines.Count(), err)
+		s.lastPollFailureAt = time.Now()
+		s.resumePollsAt = s.lastPollFailureAt.Add(pause)
 	}
-	var d time.Duration
-	if !p.sent.Before(s.broke) { // else it broke with the one before
-		d = s.pollTries.NextPause(w.cfg.Engines.Count(), err)
-		s.broke = time.Now()
-		s.resume = s.broke.Add(d)
-	}
-	s.beatNow()
+	s.requestHeartbeat()
 	w.mu.Unlock()
 	if ctx.Err() == nil {
-		w.outage.NoteFailure(at, err, d)
-		w.failed(at, err)
+		w.outage.NoteFailure(e, err, pause)
+		w.noteFailure(e, err)
 	}
-	s.signal() // when it is known where to
+	s.wakePollLoop() // only now, so that the next poll goes to the next engine
+}
+
+// countPollRefusal counts the refused polls in a row, and makes the worker stop if all engines refuse it. The caller holds w.mu.
+func (s *session) countPollRefusal(err error) {
+	if !isRefusal(err) {
+		s.pollRefusals = 0
+		return
+	}
+	s.pollRefusals++
+	if s.w.isRefusedEverywhere(s.pollRefusals) {
+		select {
+		case s.refused <- callerr.FromConnect("poll", err):
+		default: // an earlier refusal is there
+		}
+	}
 }

@@ -13,62 +13,62 @@ import (
 )
 
 const (
-	// tellBytes bounds one request, so that it also comes through a proxy.
-	tellBytes = rpc.PartBytes - 16<<10
-	// muteTime is how long engines are left alone that do not know of logs.
-	muteTime = time.Minute
+	// maxTellBytes is small enough for a request with progress and logs to pass a proxy in one part.
+	maxTellBytes = rpc.PartBytes - 16<<10
+	// muteOldEngineFor is how long no progress and logs are sent after an engine has responded that it does not know them.
+	muteOldEngineFor = time.Minute
 )
 
-// RecordProgress notes how far the handler is.
-func (j *job) RecordProgress(done, total int64, note string) { j.news().Progress(done, total, note) }
+// RecordProgress implements attempt.Backend.
+func (j *job) RecordProgress(done, total int64, note string) { j.buffer().Progress(done, total, note) }
 
-// RecordLogLine notes a line that the handler has logged.
+// RecordLogLine implements attempt.Backend.
 func (j *job) RecordLogLine(at time.Time, level slog.Level, text []byte) {
-	j.news().Log(at, level, text)
+	j.buffer().Log(at, level, text)
 }
 
-// news returns the job's place in the outbox. Most jobs never need one.
-func (j *job) news() *outbox.JobBuffer {
-	if j.told.Load() == nil {
-		j.told.CompareAndSwap(nil, j.s.w.outbox.NewJobBuffer(j.Lease))
+// buffer returns the job's buffer in the outbox. It is made on the first call, because most jobs never need one.
+func (j *job) buffer() *outbox.JobBuffer {
+	if j.outboxBuffer.Load() == nil {
+		j.outboxBuffer.CompareAndSwap(nil, j.session.w.outbox.NewJobBuffer(j.Lease))
 	}
-	return j.told.Load()
+	return j.outboxBuffer.Load()
 }
 
-// tellAgain tells a new leader how far the running jobs are (w.mu is held).
-func (s *session) tellAgain() {
-	s.w.outbox.MuteUntil(time.Time{}) // it may be of another release
-	for _, j := range s.held {
-		if told := j.told.Load(); told != nil {
-			told.ResendProgress()
+// resendProgress sends the progress of the running jobs to a new leader. The caller holds w.mu.
+func (s *session) resendProgress() {
+	s.w.outbox.MuteUntil(time.Time{}) // the new leader may be of a release that knows progress and logs
+	for _, j := range s.leased {
+		if buffer := j.outboxBuffer.Load(); buffer != nil {
+			buffer.ResendProgress()
 		}
 	}
 }
 
-// tell sends a request until an engine has stored it or refuses it for good, or ctx ends.
-func (w *worker) tell(ctx context.Context, req *heddlev1.TellRequest) {
-	for tries := rpc.NewRetries(); ; {
-		mended := w.whenMended()
-		e := w.endpoint()
-		rctx, cancel := context.WithTimeout(ctx, reportLimit)
-		res, err := rpc.API(e).Workers.Tell(rctx, connect.NewRequest(req))
+// sendNews sends progress and logs from the outbox, until an engine has stored them or refuses them for good, or ctx ends.
+func (w *worker) sendNews(ctx context.Context, req *heddlev1.TellRequest) {
+	for retries := rpc.NewRetries(); ; {
+		reconnected := w.whenReconnected()
+		e := w.currentEngine()
+		callCtx, cancel := context.WithTimeout(ctx, reportTimeout)
+		res, err := rpc.API(e).Workers.Tell(callCtx, connect.NewRequest(req))
 		cancel()
 		switch {
 		case err == nil:
-			w.answered(e, res.Header())
+			w.noteResponse(e, res.Header())
 			w.outbox.SetFollowed(res.Msg.GetFollowed())
 			return
 		case ctx.Err() != nil:
 			return
-		case connect.IsWireError(err) && connect.CodeOf(err) == connect.CodeUnimplemented: // an engine of an earlier release
-			w.outbox.MuteUntil(time.Now().Add(muteTime))
+		case rpc.IsUnknownMethod(err): // the engine is of an earlier release
+			w.outbox.MuteUntil(time.Now().Add(muteOldEngineFor))
 			return
-		case refuses(err), refused(err):
+		case isRefusal(err), isContentRefused(err):
 			w.log.Warn("the engine refuses what jobs have logged", "jobs", len(req.GetNews()), "error", err)
 			return
 		}
-		w.failed(e, err)
-		if w.rest(ctx, tries.NextPause(w.cfg.Engines.Count(), err), mended) != nil {
+		w.noteFailure(e, err)
+		if w.pauseBeforeRetry(ctx, retries.NextPause(w.cfg.Engines.Count(), err), reconnected) != nil {
 			return
 		}
 	}

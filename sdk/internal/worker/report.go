@@ -16,99 +16,103 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// How reports are sent. The tests of package sdk use the exported bounds.
+// These say how reports are sent. The tests of package sdk use the exported ones.
 const (
-	// Bounds of one Report call.
 	MaxReportsPerRequest = 2000
-	reportBytes          = rpc.PartBytes - 16<<10 // one request, also through a proxy
-	// reportFlights is how many are under way at most; a second one starts only
-	// with ReportGather reports.
-	reportFlights              = 2
+	// maxRequestBytes is small enough for a request to pass a proxy in one part.
+	maxRequestBytes = rpc.PartBytes - 16<<10
+	// maxReportRequests is how many requests are under way at most. The second one starts only when
+	// MinReportsForSecondRequest reports are waiting, because large requests cost the engine less.
+	maxReportRequests          = 2
 	MinReportsForSecondRequest = 500
-	// Above these, no more jobs are taken until the engine has acknowledged.
+	// With this many reports or bytes unacknowledged, the worker stops polling until the engine has caught up.
 	MaxUnacknowledgedReports = 4000
-	backlogBytes             = 64 << 20
-	// reportLimit is how long one call may take.
-	reportLimit = 30 * time.Second
-	// patientRounds of sending reports again pass without a word in the log.
-	patientRounds = 6
+	maxUnacknowledgedBytes   = 64 << 20
+	// reportTimeout is how long one request may take.
+	reportTimeout = 30 * time.Second
+	// resendsBeforeWarning is how often in a row resendLoop may get no report through before it logs that.
+	resendsBeforeWarning = 6
 )
 
-// reports are the ends of attempts that are not acknowledged. They are guarded by
-// the worker's mutex.
-type reports struct {
-	pending []*job
-	// again are those that an engine has answered without taking them. They are sent beside
-	// the others, so that they hold up none of them.
-	again   []*job
-	retry   chan struct{}
-	bytes   int // of all that is not acknowledged
-	count   int // the same
-	flights int
-	wake    chan struct{}
-	empty   []chan struct{}
-	under   map[*flight]struct{} // calls under way
+// reportQueue has the jobs whose reports the engine has not acknowledged. The worker's mutex guards it.
+type reportQueue struct {
+	pending []*job        // not sent yet
+	wake    chan struct{} // wakes reportLoop
+	// toResend are those that an engine has received but not accepted yet. They have a loop of their own,
+	// so that they do not hold up the others.
+	toResend   []*job
+	wakeResend chan struct{} // wakes resendLoop
+
+	// count and bytes cover all unacknowledged reports, also those that are being sent.
+	count        int
+	bytes        int
+	emptyWaiters []chan struct{} // closed when count reaches zero
+
+	startedRequests int                         // the groups that reportLoop is delivering
+	inFlight        map[*reportRequest]struct{} // the requests of both loops that wait for a response
 }
 
-// flight is one call that carries reports.
-type flight struct {
-	epoch  uint64 // known when it was sent
+// reportRequest is a request that is under way. enterEpoch cancels it if it may be waiting at a deposed leader.
+type reportRequest struct {
+	epoch  uint64 // the session's when the request was sent
 	to     *rpc.Engine
 	cancel context.CancelFunc
 }
 
-func (r *reports) init() {
-	r.wake, r.retry, r.under = make(chan struct{}, 1), make(chan struct{}, 1), make(map[*flight]struct{})
+func (r *reportQueue) init() {
+	r.wake = make(chan struct{}, 1)
+	r.wakeResend = make(chan struct{}, 1)
+	r.inFlight = make(map[*reportRequest]struct{})
 }
 
-func (r *reports) add(j *job) {
+func (r *reportQueue) add(j *job) {
 	r.pending = append(r.pending, j)
-	r.bytes += j.size
+	r.bytes += j.reportBytes
 	r.count++
-	if r.flights == 0 || len(r.pending) >= MinReportsForSecondRequest {
-		r.signal()
+	if r.startedRequests == 0 || len(r.pending) >= MinReportsForSecondRequest {
+		pace.Wake(r.wake)
 	}
 }
 
-func (r *reports) signal() { pace.Wake(r.wake) }
-
-// full: the engine is behind with acknowledging.
-func (r *reports) full(slots int) bool {
-	return r.count >= max(MaxUnacknowledgedReports, 4*slots) || r.bytes >= backlogBytes
+// isFull reports whether the engine is so far behind with acknowledging that the worker should take no more jobs.
+func (r *reportQueue) isFull(slots int) bool {
+	return r.count >= max(MaxUnacknowledgedReports, 4*slots) || r.bytes >= maxUnacknowledgedBytes
 }
 
-// done takes acknowledged or dropped reports out.
-func (r *reports) done(j *job) {
-	r.bytes -= j.size
+// remove stops counting a report that was acknowledged or given up.
+func (r *reportQueue) remove(j *job) {
+	r.bytes -= j.reportBytes
 	r.count--
 	if r.count == 0 {
-		for _, c := range r.empty {
+		for _, c := range r.emptyWaiters {
 			close(c)
 		}
-		r.empty = nil
+		r.emptyWaiters = nil
 	}
 }
 
-// take gives the next group, all of one session; none: nothing waits, or too
-// many calls are under way.
-func (r *reports) take() []*job {
-	if len(r.pending) == 0 || r.flights >= reportFlights || r.flights > 0 && len(r.pending) < MinReportsForSecondRequest {
+// nextGroup takes the reports for the next request out of pending. It returns nil if no request should start now.
+func (r *reportQueue) nextGroup() []*job {
+	if len(r.pending) == 0 || r.startedRequests >= maxReportRequests {
 		return nil
 	}
-	r.flights++
+	if r.startedRequests > 0 && len(r.pending) < MinReportsForSecondRequest {
+		return nil
+	}
+	r.startedRequests++
 	return cutGroup(&r.pending)
 }
 
-// cutGroup takes from the front of a list what one call can carry.
+// cutGroup removes from the front of a list as many jobs of one session as a request can carry, and returns them.
 func cutGroup(list *[]*job) []*job {
 	jobs := *list
 	n, bytes := 0, 0
 	for n < len(jobs) && n < MaxReportsPerRequest {
 		j := jobs[n]
-		if n > 0 && (bytes+j.size > reportBytes || j.s != jobs[0].s) {
+		if n > 0 && (bytes+j.reportBytes > maxRequestBytes || j.session != jobs[0].session) {
 			break
 		}
-		bytes += j.size
+		bytes += j.reportBytes
 		n++
 	}
 	*list = jobs[n:]
@@ -118,7 +122,7 @@ func cutGroup(list *[]*job) []*job {
 	return jobs[:n:n]
 }
 
-// whenReported is closed once everything is acknowledged.
+// whenReported returns a channel that is closed once all reports are acknowledged.
 func (w *worker) whenReported() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -126,138 +130,139 @@ func (w *worker) whenReported() <-chan struct{} {
 	if w.reports.count == 0 {
 		close(c)
 	} else {
-		w.reports.empty = append(w.reports.empty, c)
+		w.reports.emptyWaiters = append(w.reports.emptyWaiters, c)
 	}
 	return c
 }
 
-// reportLoop starts the calls that carry reports and waits for them.
+// reportLoop delivers the pending reports in groups, each on a goroutine of its own. When ctx ends, it waits for those.
 func (w *worker) reportLoop(ctx context.Context) {
-	flights := make(chan struct{}, reportFlights)
-	under := 0
+	delivered := make(chan struct{}, maxReportRequests)
+	delivering := 0
 	for {
 		w.mu.Lock()
-		group := w.reports.take()
+		group := w.reports.nextGroup()
 		w.mu.Unlock()
 		if group != nil {
-			under++
+			delivering++
 			go func() {
-				w.setAside(w.deliver(ctx, group))
-				flights <- struct{}{}
+				w.resendLater(w.deliver(ctx, group))
+				delivered <- struct{}{}
 			}()
 			continue
 		}
 		select {
 		case <-w.reports.wake:
-		case <-flights:
-			under--
+		case <-delivered:
+			delivering--
 			w.mu.Lock()
-			w.reports.flights--
+			w.reports.startedRequests--
 			w.mu.Unlock()
 		case <-ctx.Done():
-			for ; under > 0; under-- {
-				<-flights
+			for range delivering {
+				<-delivered
 			}
 			return
 		}
 	}
 }
 
-// setAside hands reports to retryLoop.
-func (w *worker) setAside(jobs []*job) {
+// resendLater passes reports to resendLoop.
+func (w *worker) resendLater(jobs []*job) {
 	if len(jobs) == 0 {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.reports.again = append(w.reports.again, jobs...)
-	pace.Wake(w.reports.retry)
+	w.reports.toResend = append(w.reports.toResend, jobs...)
+	pace.Wake(w.reports.wakeResend)
 }
 
-// retryLoop sends the reports that were set aside, round after round. Its pauses grow
-// while a round gets none of them through.
-func (w *worker) retryLoop(ctx context.Context) {
-	pause, rounds := rpc.NewBackoff(), 0
+// resendLoop sends the reports in toResend again and again, until they are accepted. Its pauses grow
+// for as long as none of them gets through.
+func (w *worker) resendLoop(ctx context.Context) {
+	backoff := rpc.NewBackoff()
+	resendsInVain := 0
 	for {
 		select {
-		case <-w.reports.retry:
+		case <-w.reports.wakeResend:
 		case <-ctx.Done():
 			return
 		}
-		if w.rest(ctx, pause.Next(), w.whenMended()) != nil {
+		if w.pauseBeforeRetry(ctx, backoff.Next(), w.whenReconnected()) != nil {
 			return
 		}
 		w.mu.Lock()
-		round := w.reports.again
-		w.reports.again = nil
+		jobs := w.reports.toResend
+		w.reports.toResend = nil
 		w.mu.Unlock()
 		var left []*job
-		sent := len(round)
-		for len(round) > 0 {
-			left = append(left, w.deliver(ctx, cutGroup(&round))...)
+		sent := len(jobs)
+		for len(jobs) > 0 {
+			left = append(left, w.deliver(ctx, cutGroup(&jobs))...)
 		}
-		rounds++
+		resendsInVain++
 		if len(left) < sent || sent == 0 {
-			pause.Reset()
-			rounds = 0
-		} else if rounds == patientRounds {
-			w.log.Warn("the engine does not take some reports, trying again", "reports", len(left), "workflow", left[0].WorkflowID(), "node", left[0].Lease.GetNode(), "reason", left[0].putOff)
+			backoff.Reset()
+			resendsInVain = 0
+		} else if resendsInVain == resendsBeforeWarning {
+			w.log.Warn("the engine does not take some reports, trying again", "reports", len(left), "workflow", left[0].WorkflowID(), "node", left[0].Lease.GetNode(), "reason", left[0].resendReason)
 		}
-		w.setAside(left)
+		w.resendLater(left)
 	}
 }
 
-// deliver sends a group until an engine has answered. It returns the reports that
-// have to be sent again.
-func (w *worker) deliver(ctx context.Context, group []*job) (again []*job) {
-	tries, told := rpc.NewRetries(), false
+// deliver sends a group of reports until an engine has responded. It returns those that have to be sent again later.
+func (w *worker) deliver(ctx context.Context, group []*job) (toResend []*job) {
+	retries := rpc.NewRetries()
+	warned := false
 	for len(group) > 0 {
-		mended := w.whenMended()
-		e := w.endpoint()
-		rest, err := w.send(ctx, e, group)
+		reconnected := w.whenReconnected()
+		e := w.currentEngine()
+		notAccepted, err := w.sendReports(ctx, e, group)
 		switch {
 		case err == nil:
-			return append(again, rest...)
+			return append(toResend, notAccepted...)
 		case ctx.Err() != nil:
 			return nil
-		case refused(err) && len(group) > 1:
-			// One of them is too much for the engine: find out which.
+		case isContentRefused(err) && len(group) > 1:
+			// The engine refuses the whole request for one bad report. Halve the group to find it.
 			half := len(group) / 2
-			again = append(again, w.deliver(ctx, group[:half])...)
+			toResend = append(toResend, w.deliver(ctx, group[:half])...)
 			group = group[half:]
 			continue
-		case refused(err):
-			group = w.refuse(group[0], err)
+		case isContentRefused(err):
+			group = w.replaceRefusedReport(group[0], err)
 			continue
 		}
-		w.failed(e, err)
-		d := tries.NextPause(w.cfg.Engines.Count(), err)
-		if d > 0 && mayBeTheirs(err) {
+		w.noteFailure(e, err)
+		pause := retries.NextPause(w.cfg.Engines.Count(), err)
+		if pause > 0 && mayBeCausedByReports(err) {
 			for _, j := range group {
-				j.putOff = err.Error()
+				j.resendReason = err.Error()
 			}
-			return append(again, group...)
+			return append(toResend, group...)
 		}
-		if d > 0 && !told { // once, not with every try
-			told = true
+		if pause > 0 && !warned { // once, not with every try
+			warned = true
 			w.log.Warn("reports not delivered, trying again", "engine", e.Addr, "reports", len(group), "error", err)
 		}
-		if w.rest(ctx, d, mended) != nil {
+		if w.pauseBeforeRetry(ctx, pause, reconnected) != nil {
 			return nil
 		}
 	}
-	return again
+	return toResend
 }
 
-// mayBeTheirs reports whether a call may have failed because of the reports in it, so that
+// mayBeCausedByReports reports whether a call may have failed because of the reports in it, so that
 // others would get through.
-func mayBeTheirs(err error) bool {
+func mayBeCausedByReports(err error) bool {
 	code := connect.CodeOf(err)
 	return connect.IsWireError(err) && code != connect.CodeUnavailable && code != connect.CodeResourceExhausted
 }
 
-// refused: the engine will never take the request as it is.
-func refused(err error) bool {
+// isContentRefused reports whether the engine will never accept a request as it is, because it is invalid or too large.
+func isContentRefused(err error) bool {
 	if !connect.IsWireError(err) {
 		return false
 	}
@@ -270,13 +275,13 @@ func refused(err error) bool {
 	return false
 }
 
-// refuse replaces a report that the engine does not take. A success stays one:
-// first without its result, which may have been too large, then as a job that
-// has failed for good, since the graph it continues with is at fault. The end of
-// a failed attempt is told in other words. What is refused even then is given up,
-// and its lease falls back to the engine with the next heartbeat.
-func (w *worker) refuse(j *job, why error) []*job {
-	defer w.reportRefused(j, j.report) // without the mutex
+// replaceRefusedReport replaces a report that the engine refuses by one that it may accept, and returns the job for resending.
+//
+// A success is first repeated without its result, which may have been too large. If that is refused too, the nodes that it adds
+// with Then are at fault, and the job fails for good. Any other report is replaced by a plain failure. If even that is
+// refused, the report is given up and nil is returned. The next heartbeat then lacks the lease, so the leader takes it back.
+func (w *worker) replaceRefusedReport(j *job, why error) []*job {
+	defer w.failIfSuccessRefused(j, j.report) // runs after the unlock, because it calls the user's OnFailure
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	old := j.report
@@ -287,100 +292,106 @@ func (w *worker) refuse(j *job, why error) []*job {
 	}
 	text = callerr.TrimGroupIndex(text)
 	r := &heddlev1.AttemptReport{WorkflowId: old.GetWorkflowId(), Node: old.GetNode(), Lease: old.GetLease(), RanUs: old.GetRanUs()}
-	_, lost := attempt.WhyLost(old.GetResult())
+	succeeded := old.GetEnding() == heddlev1.Ending_ENDING_SUCCEEDED
+	_, resultIsLost := attempt.WhyLost(old.GetResult())
 	switch {
-	case j.Lease.GetFlow() && !j.faulty: // it is tried again, without what the round has gathered
+	case j.Lease.GetFlow() && !j.replacedByFailure: // the flow is tried again, and the changes of this round are lost
 		w.log.Error("the engine refused the round of a flow", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
-		j.faulty = true
-		r.Ending, r.Error = heddlev1.Ending_ENDING_FAILED, errorText(text)
+		j.replacedByFailure = true
+		r.Ending = heddlev1.Ending_ENDING_FAILED
+		r.Error = storableError(text)
 		if j.RoundResult != nil {
 			r.Undos = j.RoundResult.Undos
 		}
-	case old.GetEnding() == heddlev1.Ending_ENDING_SUCCEEDED && len(old.GetResult()) > 0 && !lost:
+	case succeeded && len(old.GetResult()) > 0 && !resultIsLost:
 		w.log.Warn("job succeeded, but the engine refused its result", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
-		r.Ending, r.Result, r.Then = old.GetEnding(), attempt.LostResult(text), old.GetThen()
-	case old.GetEnding() == heddlev1.Ending_ENDING_SUCCEEDED:
-		j.faulty = true
-		r.Ending, r.Error = heddlev1.Ending_ENDING_FAILED_NO_RETRY, errorText(text)
-	case !j.faulty:
-		j.faulty = true
+		r.Ending = old.GetEnding()
+		r.Result = attempt.LostResult(text)
+		r.Then = old.GetThen()
+	case succeeded:
+		j.replacedByFailure = true
+		r.Ending = heddlev1.Ending_ENDING_FAILED_NO_RETRY
+		r.Error = storableError(text)
+	case !j.replacedByFailure:
+		j.replacedByFailure = true
 		r.Ending = heddlev1.Ending_ENDING_FAILED
-		r.Error = errorText(fmt.Sprintf("%s (the report was refused: %s)", cut(old.GetError(), 1000), text))
+		r.Error = storableError(fmt.Sprintf("%s (the report was refused: %s)", truncate(old.GetError(), 1000), text))
 	default:
 		w.log.Error("report refused", "workflow", j.WorkflowID(), "node", old.GetNode(), "error", why)
-		j.s.drop(j)
-		w.reports.done(j)
+		j.session.forgetLease(j)
+		w.reports.remove(j)
 		return nil
 	}
 	j.report = r
 	return []*job{j}
 }
 
-func cut(text string, n int) string {
-	if len(text) <= n {
+// truncate cuts a text that has more than maxBytes, and marks the cut.
+func truncate(text string, maxBytes int) string {
+	if len(text) <= maxBytes {
 		return text
 	}
-	return textcut.Prefix(text, n) + "..."
+	return textcut.Prefix(text, maxBytes) + "..."
 }
 
-// send makes one call and gives the reports that must be sent again.
-func (w *worker) send(ctx context.Context, e *rpc.Engine, group []*job) ([]*job, error) {
-	s := group[0].s
+// sendReports sends one request, and returns the reports that have to be sent again.
+func (w *worker) sendReports(ctx context.Context, e *rpc.Engine, group []*job) ([]*job, error) {
+	s := group[0].session
 	req := &heddlev1.ReportRequest{Session: s.id, Reports: make([]*heddlev1.AttemptReport, len(group))}
 	now := time.Now()
 	for i, j := range group {
-		j.report.EndedUsAgo = now.Sub(j.ended).Microseconds()
+		j.report.EndedUsAgo = now.Sub(j.endedAt).Microseconds()
 		req.Reports[i] = j.report
 	}
-	rctx, cancel := context.WithTimeout(ctx, reportLimit)
+	callCtx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	f := &flight{to: e, cancel: cancel}
+	request := &reportRequest{to: e, cancel: cancel}
 	w.mu.Lock()
-	f.epoch = s.epoch
-	w.reports.under[f] = struct{}{}
+	request.epoch = s.epoch
+	w.reports.inFlight[request] = struct{}{}
 	w.mu.Unlock()
-	res, err := rpc.API(e).Workers.Report(rctx, connect.NewRequest(req))
+	res, err := rpc.API(e).Workers.Report(callCtx, connect.NewRequest(req))
 	w.mu.Lock()
-	delete(w.reports.under, f)
+	delete(w.reports.inFlight, request)
 	w.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	w.answered(e, res.Header())
+	w.noteResponse(e, res.Header())
 	statuses := res.Msg.GetStatuses()
 	if len(statuses) != len(group) {
 		return nil, connect.NewError(connect.CodeInternal, fmt.Errorf("%d answers to %d reports", len(statuses), len(group)))
 	}
 	var (
-		rest   []*job
-		faulty []int
+		toResend []*job
+		invalid  []int
 	)
 	w.mu.Lock()
 	for i, j := range group {
 		switch statuses[i] {
 		case heddlev1.ReportStatus_REPORT_STATUS_DONE, heddlev1.ReportStatus_REPORT_STATUS_STALE:
-			j.s.drop(j)
-			w.reports.done(j)
+			j.session.forgetLease(j)
+			w.reports.remove(j)
 		case heddlev1.ReportStatus_REPORT_STATUS_INVALID:
-			faulty = append(faulty, i)
+			invalid = append(invalid, i)
 		default:
-			if len(rest) == 0 {
-				j.putOff = reason(res.Msg, i)
+			if len(toResend) == 0 {
+				j.resendReason = reasonFor(res.Msg, i)
 			}
-			rest = append(rest, j)
+			toResend = append(toResend, j)
 		}
 	}
-	s.observe(res.Msg.GetEpoch(), e)
+	s.observeEpoch(res.Msg.GetEpoch(), e)
 	w.wakePolls()
 	w.mu.Unlock()
-	for _, i := range faulty {
-		rest = append(rest, w.refuse(group[i], errors.New(reason(res.Msg, i)))...)
+	for _, i := range invalid {
+		toResend = append(toResend, w.replaceRefusedReport(group[i], errors.New(reasonFor(res.Msg, i)))...)
 	}
-	return rest, nil
+	return toResend, nil
 }
 
-// reason is why a report was not taken.
-func reason(res *heddlev1.ReportResponse, report int) string {
+// reasonFor returns why the engine has not accepted the report at an index of the request.
+func reasonFor(res *heddlev1.ReportResponse, report int) string {
 	for _, r := range res.GetReasons() {
 		if int(r.GetReport()) == report {
 			return r.GetText()

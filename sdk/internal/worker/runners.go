@@ -1,45 +1,47 @@
 package worker
 
-// runners are the goroutines that run handlers. One whose handler has returned
-// takes the next job that waits; while jobs wait, one more is always about to
-// start. So no job waits for the handler of another, and those of handlers that
-// return at once share a few goroutines. Guarded by the worker's mutex.
+// runners has the state of the goroutines that run handlers. The worker's mutex guards it.
+//
+// A runner whose handler has returned takes the next waiting job. While jobs wait, one more runner is always starting.
+// So no job waits for the handler of another, and handlers that return at once share a few goroutines.
 type runners struct {
-	waiting []*job
-	coming  bool // one is about to start
+	waiting       []*job
+	oneIsStarting bool // a goroutine was started, and has not taken its first job yet
 }
 
-// launch has jobs run (w.mu is held).
-func (w *worker) launch(jobs []*job) {
+// startJobs passes jobs to the runners. The caller holds w.mu.
+func (w *worker) startJobs(jobs []*job) {
 	w.runners.waiting = append(w.runners.waiting, jobs...)
-	w.summon()
+	w.ensureRunner()
 }
 
-// summon starts a runner for jobs that wait, unless one is about to start (w.mu
-// is held).
-func (w *worker) summon() {
-	if len(w.runners.waiting) > 0 && !w.runners.coming {
-		w.runners.coming = true
-		go w.work()
+// ensureRunner starts a runner if jobs are waiting, unless one is starting already. The caller holds w.mu.
+func (w *worker) ensureRunner() {
+	if len(w.runners.waiting) > 0 && !w.runners.oneIsStarting {
+		w.runners.oneIsStarting = true
+		go w.runJobs()
 	}
 }
 
-// work runs jobs until none waits. A handler may end the goroutine: whatever
-// waited then has the next runner already.
-func (w *worker) work() {
-	for j := w.next(true); j != nil; j = w.next(false) {
+// runJobs is a runner: it runs jobs until none is waiting. A handler may end its goroutine with runtime.Goexit.
+// That strands no job, because nextJob has started another runner for those that were waiting.
+func (w *worker) runJobs() {
+	for isNewRunner := true; ; isNewRunner = false {
+		j := w.nextJob(isNewRunner)
+		if j == nil {
+			return
+		}
 		j.run()
 	}
 }
 
-// next takes a job for a runner, which has just started or had one before; nil:
-// none waits.
-func (w *worker) next(started bool) *job {
+// nextJob takes a waiting job for a runner, or returns nil if there is none.
+func (w *worker) nextJob(isNewRunner bool) *job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r := &w.runners
-	if started {
-		r.coming = false
+	if isNewRunner {
+		r.oneIsStarting = false
 	}
 	for len(r.waiting) > 0 {
 		j := r.waiting[0]
@@ -48,8 +50,8 @@ func (w *worker) next(started bool) *job {
 		if len(r.waiting) == 0 {
 			r.waiting = nil
 		}
-		if j.running { // else given back before it began
-			w.summon()
+		if j.running { // otherwise the stopping worker has given it back before its handler began
+			w.ensureRunner()
 			return j
 		}
 	}

@@ -17,45 +17,45 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// version is told to the engine at the start of a session.
+// version is the version of the worker that OpenSession reports.
 const version = "0.1"
 
-// session is the worker's stay with the engine. Its rules are those of numbered
-// polls and heartbeat snapshots: a lease is held from the moment the answer of
-// its poll was taken in, in one step with closing that poll, until the report of
-// its end is acknowledged. What the engine granted to a closed poll and does not
-// find in a heartbeat never arrived, and is given to someone else.
+// session is the worker's registration with the engines.
 //
-// The fields below mu's line are guarded by the worker's mutex.
+// Polls are numbered, and each heartbeat says up to which number they are closed, and which leases the worker has.
+// So the leader can take back a lease whose response never arrived: its poll is closed, but the heartbeat does
+// not name it (C1). That only works if a poll is closed and its leases are added in one step, under w.mu. A lease then
+// stays in leased until the report of its end is acknowledged.
 type session struct {
 	w     *worker
 	id    uint64
-	loops sync.WaitGroup
-	gone  chan struct{} // closed: the engine does not know the session any more
-	drain chan struct{} // closed: the engine wants the worker to stop
-	// refused has the reason for which the engines give this worker no jobs.
-	refused chan error
-	kick    chan struct{} // a heartbeat is wanted at once
-	wake    chan struct{} // slots have come free, or polls may start again
+	loops sync.WaitGroup // the goroutines of the session
 
-	// guarded by w.mu
-	ttl      time.Duration
-	epoch    uint64
-	lastBeat time.Time // when the last answered heartbeat was sent
-	lastPoll uint64    // number of the last poll
-	polls    map[uint64]*poll
-	polled   time.Time // when the last poll was sent
-	resume   time.Time // no poll before
-	held     map[leaseKey]*job
-	commands uint64 // newest batch carried out
-	mute     bool   // the newest heartbeat was not answered
-	starved  bool   // the process is short of CPU time
-	ended    bool   // gone is closed
-	drained  bool   // drain is closed
+	gone       chan struct{} // closed when the engine no longer knows the session
+	drain      chan struct{} // closed when the engine asks the worker to stop
+	refused    chan error    // the poll loop sends here why all engines refuse its polls
+	beatWanted chan struct{} // wakes urgentHeartbeatLoop
+	pollWake   chan struct{} // wakes pollLoop when slots have come free, or polls may start again
 
-	pollTries rpc.Retries // the poll loop's
-	refusals  int         // of polls, in a row
-	broke     time.Time   // when a poll broke last
+	// w.mu guards the rest.
+	ttl        time.Duration // how long the engine keeps a session without a heartbeat
+	epoch      uint64        // that of the newest leader that the session has heard of
+	leased     map[leaseKey]*job
+	isGone     bool // gone is closed
+	isDraining bool // drain is closed
+
+	lastBeatAt     time.Time // when the newest heartbeat that succeeded was sent
+	lastBeatFailed bool
+	commandsSeen   uint64 // the number of the newest commands that the worker has applied
+	starved        bool   // the process is short of CPU time
+
+	polls             map[uint64]*poll // the open ones, by their numbers
+	lastPoll          uint64           // the number of the newest poll
+	lastPollAt        time.Time
+	resumePollsAt     time.Time // after a failure, no poll is sent before this time
+	lastPollFailureAt time.Time
+	pollRetries       rpc.Retries
+	pollRefusals      int // in a row
 }
 
 // leaseKey names a lease.
@@ -71,12 +71,12 @@ func keyOf(workflow []byte, node int32, lease uint64) leaseKey {
 	return k
 }
 
-// openLimit is how long one call that opens a session may take. A node without a
-// leader keeps it for two seconds or three.
-const openLimit = 5 * time.Second
+// openTimeout is how long one call that opens a session may take. An engine without a
+// leader waits for two or three seconds before it refuses the call.
+const openTimeout = 5 * time.Second
 
-// refuses: the engine understood a worker's call and will never grant it.
-func refuses(err error) bool {
+// isRefusal reports whether the engine has understood a call, and will refuse it each time.
+func isRefusal(err error) bool {
 	if !connect.IsWireError(err) {
 		return false
 	}
@@ -87,54 +87,67 @@ func refuses(err error) bool {
 	return false
 }
 
-// refusedAlways: so many refusals in a row are more than one engine's mistake. A
-// new token, for example, reaches the engines one after the other.
-func (w *worker) refusedAlways(refusals int) bool { return refusals > 2*w.cfg.Engines.Count() }
+// isRefusedEverywhere reports whether so many refusals in a row are more than the fault of one engine.
+// A new token, for example, reaches the engines one after the other.
+func (w *worker) isRefusedEverywhere(refusals int) bool { return refusals > 2*w.cfg.Engines.Count() }
 
-// open opens a session, trying one engine after the other until one answers. It
-// gives nil when ctx ends first. The first time a single refusal is an error.
-func (w *worker) open(ctx context.Context, first bool) (*session, error) {
-	tries, refusals := rpc.NewRetries(), 0
+// openSession asks one engine after the other until one opens a session. It returns nil and no error if ctx ends first.
+// For the first session of a worker, one refusal is an error, because the configuration is probably wrong.
+func (w *worker) openSession(ctx context.Context, isFirst bool) (*session, error) {
+	retries := rpc.NewRetries()
+	refusals := 0
 	for try := 1; ; try++ {
-		e := w.endpoint()
-		sent := time.Now()
-		rctx, cancel := context.WithTimeout(ctx, openLimit)
-		res, err := rpc.API(e).Workers.OpenSession(rctx, connect.NewRequest(&heddlev1.OpenSessionRequest{
-			Worker: w.cfg.Name, Version: version, Slots: int32(w.cfg.Slots), Process: w.process,
+		e := w.currentEngine()
+		sentAt := time.Now()
+		callCtx, cancel := context.WithTimeout(ctx, openTimeout)
+		res, err := rpc.API(e).Workers.OpenSession(callCtx, connect.NewRequest(&heddlev1.OpenSessionRequest{
+			Worker: w.cfg.Name, Version: version, Slots: int32(w.cfg.Slots), Process: w.processID,
 		}))
 		cancel()
 		if err == nil {
 			if leader := res.Msg.GetLeader(); leader != "" {
-				res.Header().Set(header.Leader, leader)
+				res.Header().Set(header.Leader, leader) // where noteResponse looks for it
 			}
-			w.answered(e, res.Header())
-			return w.opened(res.Msg, sent), nil
+			w.noteResponse(e, res.Header())
+			return w.newSession(res.Msg, sentAt), nil
 		}
 		if ctx.Err() != nil {
 			return nil, nil
 		}
-		if refuses(err) {
+		if isRefusal(err) {
 			refusals++
 		} else {
 			refusals = 0
 		}
-		if first && (refusals > 0 || rpc.IsMisconfigured(err) && try >= w.cfg.Engines.Count()) || w.refusedAlways(refusals) {
+		noAddressWorks := rpc.IsMisconfigured(err) && try >= w.cfg.Engines.Count()
+		if (isFirst && (refusals > 0 || noAddressWorks)) || w.isRefusedEverywhere(refusals) {
 			return nil, callerr.FromConnect("open session", e.WithAddress(err))
 		}
-		w.failed(e, err)
-		d := tries.NextPause(w.cfg.Engines.Count(), err)
-		w.outage.NoteFailure(e, err, d)
-		if pace.Sleep(ctx, d) != nil {
+		w.noteFailure(e, err)
+		pause := retries.NextPause(w.cfg.Engines.Count(), err)
+		w.outage.NoteFailure(e, err, pause)
+		if pace.Sleep(ctx, pause) != nil {
 			return nil, nil
 		}
 	}
 }
 
-func (w *worker) opened(res *heddlev1.OpenSessionResponse, sent time.Time) *session {
+// newSession makes the session that an engine has opened the worker's current one. sentAt is when the worker asked for it.
+func (w *worker) newSession(res *heddlev1.OpenSessionResponse, sentAt time.Time) *session {
 	s := &session{
-		w: w, id: res.GetSession(), epoch: res.GetEpoch(), ttl: ttlOf(res.GetTtl()), lastBeat: sent,
-		gone: make(chan struct{}), drain: make(chan struct{}), refused: make(chan error, 1), kick: make(chan struct{}, 1), wake: make(chan struct{}, 1),
-		polls: make(map[uint64]*poll), held: make(map[leaseKey]*job), pollTries: *rpc.NewRetries(),
+		w:           w,
+		id:          res.GetSession(),
+		gone:        make(chan struct{}),
+		drain:       make(chan struct{}),
+		refused:     make(chan error, 1),
+		beatWanted:  make(chan struct{}, 1),
+		pollWake:    make(chan struct{}, 1),
+		ttl:         ttlOf(res.GetTtl()),
+		epoch:       res.GetEpoch(),
+		leased:      make(map[leaseKey]*job),
+		lastBeatAt:  sentAt,
+		polls:       make(map[uint64]*poll),
+		pollRetries: *rpc.NewRetries(),
 	}
 	w.mu.Lock()
 	w.session = s
@@ -143,159 +156,163 @@ func (w *worker) opened(res *heddlev1.OpenSessionResponse, sent time.Time) *sess
 	return s
 }
 
-// defaultTTL stands for one the engine did not tell.
+// defaultTTL is assumed if the engine names no TTL.
 const defaultTTL = 15 * time.Second
 
-func ttlOf(d *durationpb.Duration) time.Duration {
-	if ttl := d.AsDuration(); ttl > 0 {
+func ttlOf(pause *durationpb.Duration) time.Duration {
+	if ttl := pause.AsDuration(); ttl > 0 {
 		return ttl
 	}
 	return defaultTTL
 }
 
-// beatLoop keeps one heartbeat waiting for commands at the engine.
-func (s *session) beatLoop(ctx context.Context) {
-	tries := beatAttempts()
+// heartbeatLoop sends one heartbeat after the other. Each waits at the engine until there are
+// commands for the worker or its time is over, so a cancel arrives at once.
+func (s *session) heartbeatLoop(ctx context.Context) {
+	retries := newHeartbeatRetries()
 	for ctx.Err() == nil {
 		s.w.mu.Lock()
-		if s.ended {
+		if s.isGone {
 			s.w.mu.Unlock()
 			return
 		}
-		// An answered heartbeat is at most twice this old: well within the TTL.
-		hold, before := s.ttl/4, s.commands
-		if s.mute || s.starved {
-			hold = 0 // who answers first tells what is new; who is late has no time to lose
+		// The last successful heartbeat was sent at most two waits ago, which is well within the TTL.
+		wait := s.ttl / 4
+		if s.lastBeatFailed || s.starved {
+			// After a failure, polls and reports pause until a heartbeat succeeds. A starved process is late already.
+			wait = 0
 		}
+		commandsBefore := s.commandsSeen
 		s.w.mu.Unlock()
+
 		start := time.Now()
-		if !s.beat(ctx, hold, tries) {
+		if !s.sendHeartbeat(ctx, wait, retries) {
 			continue
 		}
-		tries.Reset()
+		retries.Reset()
 		s.w.mu.Lock()
-		news := s.commands != before
+		gotCommands := s.commandsSeen != commandsBefore
 		s.w.mu.Unlock()
-		// An engine that has nothing new and does not wait either, as while it
-		// drains the worker, is not asked all the time.
-		if !news && time.Since(start) < beatGap && pace.Sleep(ctx, beatGap) != nil {
-			return
+		// An engine may respond at once without new commands, as it does while it drains the worker. Do not spin on that.
+		if !gotCommands && time.Since(start) < minHeartbeatGap {
+			if pace.Sleep(ctx, minHeartbeatGap) != nil {
+				return
+			}
 		}
 	}
 }
 
-// beatAttempts pace heartbeats, on which everything else waits.
-func beatAttempts() *rpc.Retries {
+// newHeartbeatRetries returns shorter pauses than other calls have, because those calls wait for a heartbeat to succeed.
+func newHeartbeatRetries() *rpc.Retries {
 	return rpc.NewRetriesWith(pace.NewClientBackoff(50*time.Millisecond, time.Second))
 }
 
-// beatGap is the least time between regular heartbeats.
-const beatGap = 250 * time.Millisecond
+// minHeartbeatGap is the least time between regular heartbeats that bring no commands.
+const minHeartbeatGap = 250 * time.Millisecond
 
-// urgentLoop sends a heartbeat of its own when a poll broke, so that what was
-// granted to it does not wait for the next regular one.
-func (s *session) urgentLoop(ctx context.Context) {
-	tries := beatAttempts()
+// urgentHeartbeatLoop sends an extra heartbeat whenever requestHeartbeat asks for one. That is after the worker has closed
+// a poll without starting its jobs, which would otherwise wait for the next regular heartbeat.
+func (s *session) urgentHeartbeatLoop(ctx context.Context) {
+	retries := newHeartbeatRetries()
 	for {
 		select {
-		case <-s.kick:
+		case <-s.beatWanted:
 		case <-ctx.Done():
 			return
 		}
-		for !s.beat(ctx, 0, tries) {
+		for !s.sendHeartbeat(ctx, 0, retries) {
 			if ctx.Err() != nil {
 				return
 			}
 		}
-		tries.Reset()
+		retries.Reset()
 	}
 }
 
-// overdue is how long an answer may take beyond the wait that was asked for: an
-// engine that hangs is left long before the session's time is up.
-func overdue(ttl time.Duration) time.Duration {
+// responseMargin returns how much longer than its wait a heartbeat may take. It is short, so that
+// the worker leaves an engine that hangs long before the session expires.
+func responseMargin(ttl time.Duration) time.Duration {
 	return min(max(ttl/6, time.Second), 1500*time.Millisecond)
 }
 
-// beat sends one heartbeat and carries out its answer; false: there was none, and
-// the next one may be sent now.
-func (s *session) beat(ctx context.Context, hold time.Duration, tries *rpc.Retries) bool {
+// sendHeartbeat sends one heartbeat, which the engine may keep for the time in wait, and applies the response. If the call
+// fails, it pauses as retries says and returns false. A response that the session is gone counts as a response.
+func (s *session) sendHeartbeat(ctx context.Context, wait time.Duration, retries *rpc.Retries) bool {
 	w := s.w
 	w.mu.Lock()
-	e := w.at
-	req := s.snapshot()
+	e := w.engine
+	req := s.heartbeatRequest()
 	sent := time.Now()
-	rctx, cancel := s.beatContext(ctx, hold)
+	callCtx, cancel := s.heartbeatContext(ctx, wait)
 	defer cancel()
 	w.mu.Unlock()
-	if hold > 0 {
-		req.Wait = durationpb.New(hold)
+	if wait > 0 {
+		req.Wait = durationpb.New(wait)
 	}
-	res, err := rpc.API(e).Workers.Heartbeat(rctx, connect.NewRequest(req))
+	res, err := rpc.API(e).Workers.Heartbeat(callCtx, connect.NewRequest(req))
 	if err != nil {
 		if ctx.Err() != nil {
 			return false
 		}
 		if connect.IsWireError(err) && connect.CodeOf(err) == connect.CodeNotFound {
 			w.mu.Lock()
-			s.end()
+			s.markGone()
 			w.mu.Unlock()
 			return true
 		}
-		if !connect.IsWireError(err) && s.noticeStarving() {
-			return false // the engine is not to blame
+		if !connect.IsWireError(err) && s.detectStarvation() {
+			return false // the delay was in this process, so the engine is not avoided
 		}
-		w.failed(e, err)
-		d := tries.NextPause(w.cfg.Engines.Count(), err)
-		w.outage.NoteFailure(e, err, d)
+		w.noteFailure(e, err)
+		pause := retries.NextPause(w.cfg.Engines.Count(), err)
+		w.outage.NoteFailure(e, err, pause)
 		w.mu.Lock()
-		s.mute = true
+		s.lastBeatFailed = true
 		w.mu.Unlock()
-		_ = pace.Sleep(ctx, d)
+		_ = pace.Sleep(ctx, pause)
 		return false
 	}
-	s.heard(e, sent, res.Msg)
-	if leader := w.answered(e, res.Header()); leader != nil {
-		s.probe(ctx, leader, e)
+	s.handleHeartbeat(e, sent, res.Msg)
+	if leader := w.noteResponse(e, res.Header()); leader != nil {
+		s.probeLeader(ctx, leader, e)
 	}
 	return true
 }
 
-// heard carries out the answer of a heartbeat.
-func (s *session) heard(e *rpc.Engine, sent time.Time, res *heddlev1.HeartbeatResponse) {
+// handleHeartbeat applies the response to a heartbeat. sent is when the heartbeat was sent.
+func (s *session) handleHeartbeat(e *rpc.Engine, sent time.Time, res *heddlev1.HeartbeatResponse) {
 	w := s.w
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if s.mute {
-		s.mend()
+	if s.lastBeatFailed {
+		s.resumeAfterOutage()
 	}
-	if time.Since(sent) < starvedAt {
+	if time.Since(sent) < starvedDelay {
 		s.starved = false
 	}
-	if sent.After(s.lastBeat) {
-		s.lastBeat = sent
-		s.signal() // polls may have waited for it
+	if sent.After(s.lastBeatAt) {
+		s.lastBeatAt = sent
+		s.wakePollLoop() // polls stop while the session may have expired
 	}
 	if res.GetTtl() != nil {
 		s.ttl = ttlOf(res.GetTtl())
 	}
-	if res.GetEpoch() < s.epoch && res.GetCommands() > s.commands {
-		// The log has gone back, and the epoch with it. Only a leader that has made sure of
-		// its leadership gives numbers above those of a higher epoch.
-		s.enter(res.GetEpoch(), e)
+	if res.GetEpoch() < s.epoch && res.GetCommands() > s.commandsSeen {
+		// The engines' log has gone back, and the epoch with it (C16). This is not a deposed leader: only one that
+		// has made sure of its leadership numbers its commands above those of a higher epoch.
+		s.enterEpoch(res.GetEpoch(), e)
 	}
-	s.observe(res.GetEpoch(), e)
-	s.obey(res)
+	s.observeEpoch(res.GetEpoch(), e)
+	s.applyCommands(res)
 }
 
-// probe turns to a leader that could not be reached before, if it can be now.
-// Until then another engine passes the calls on, and they must not suffer from
-// the attempt. A heartbeat does no harm, also beside others.
-func (s *session) probe(ctx context.Context, leader, now *rpc.Engine) {
+// probeLeader switches to a leader that could not be reached before, if a heartbeat reaches it now. Until then the
+// current engine passes the calls on, and they must not be lost to a failed try. An extra heartbeat does no harm.
+func (s *session) probeLeader(ctx context.Context, leader, current *rpc.Engine) {
 	w := s.w
 	w.mu.Lock()
-	req := s.snapshot()
-	limit := overdue(s.ttl)
+	req := s.heartbeatRequest()
+	limit := responseMargin(s.ttl)
 	w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -304,33 +321,32 @@ func (s *session) probe(ctx context.Context, leader, now *rpc.Engine) {
 		return
 	}
 	leader.NoteReached()
-	w.turn(now, leader)
+	w.switchEngine(current, leader)
 }
 
-// mend has everything go on that pauses because engines could not be reached
-// (w.mu is held).
-func (s *session) mend() {
-	s.mute = false
-	close(s.w.mended)
-	s.w.mended = make(chan struct{})
-	s.pollTries.Reset()
-	s.resume = time.Time{}
-	s.signal()
+// resumeAfterOutage ends the pauses of all requests that failed while no engine could be reached. The caller holds w.mu.
+func (s *session) resumeAfterOutage() {
+	s.lastBeatFailed = false
+	close(s.w.reconnected)
+	s.w.reconnected = make(chan struct{})
+	s.pollRetries.Reset()
+	s.resumePollsAt = time.Time{}
+	s.wakePollLoop()
 }
 
-// snapshot is what the worker holds at this instant (w.mu is held).
-func (s *session) snapshot() *heddlev1.HeartbeatRequest {
-	req := &heddlev1.HeartbeatRequest{Session: s.id, PollsClosed: s.pollsClosed(), CommandsSeen: s.commands}
-	if len(s.held) > 0 {
-		req.Held = make([]*heddlev1.HeldLease, 0, len(s.held))
-		for _, j := range s.held {
-			req.Held = append(req.Held, &heddlev1.HeldLease{WorkflowId: j.Lease.GetWorkflowId(), Node: j.Lease.GetNode(), Lease: j.Lease.GetLease()})
+// heartbeatRequest returns a heartbeat with the closed polls and the leases of this instant. The caller holds w.mu.
+func (s *session) heartbeatRequest() *heddlev1.HeartbeatRequest {
+	req := &heddlev1.HeartbeatRequest{Session: s.id, PollsClosed: s.pollsClosed(), CommandsSeen: s.commandsSeen}
+	if len(s.leased) > 0 {
+		req.Held = make([]*heddlev1.HeldLease, 0, len(s.leased))
+		for _, j := range s.leased {
+			req.Held = append(req.Held, j.heldLease())
 		}
 	}
 	return req
 }
 
-// pollsClosed: all polls up to this number are closed (w.mu is held).
+// pollsClosed returns the number up to which all polls are closed. The caller holds w.mu.
 func (s *session) pollsClosed() uint64 {
 	closed := s.lastPoll
 	for n := range s.polls {
@@ -339,80 +355,80 @@ func (s *session) pollsClosed() uint64 {
 	return closed
 }
 
-// observe takes note of an epoch. Polls opened under a lower one may wait at a
-// leader that is none any more: they are closed, and a heartbeat says so at once.
-// Reports on their way to another engine than the one that told of it are sent
-// again (w.mu is held).
-func (s *session) observe(epoch uint64, from *rpc.Engine) {
+// observeEpoch calls enterEpoch if the epoch in a response is a new one. The caller holds w.mu.
+func (s *session) observeEpoch(epoch uint64, from *rpc.Engine) {
 	if epoch > s.epoch {
-		s.enter(epoch, from)
+		s.enterEpoch(epoch, from)
 	}
 }
 
-func (s *session) enter(epoch uint64, from *rpc.Engine) {
+// enterEpoch adapts to a new leader, of which the engine from has told. Polls of another epoch may be waiting at a deposed
+// leader, so they are closed, and a heartbeat says so at once. For the same reason, reports that are on their way
+// to other engines than from are cancelled, and then sent again. The caller holds w.mu.
+func (s *session) enterEpoch(epoch uint64, from *rpc.Engine) {
 	s.epoch = epoch
-	s.tellAgain()
-	stale := false
+	s.resendProgress()
+	closedAny := false
 	for _, p := range s.polls {
 		if p.epoch != epoch {
 			s.closePoll(p)
-			stale = true
+			closedAny = true
 		}
 	}
-	if stale {
-		s.beatNow()
+	if closedAny {
+		s.requestHeartbeat()
 	}
-	for f := range s.w.reports.under {
-		if f.epoch != epoch && f.to != from {
-			f.cancel()
+	for request := range s.w.reports.inFlight {
+		if request.epoch != epoch && request.to != from {
+			request.cancel()
 		}
 	}
-	s.signal()
+	s.wakePollLoop()
 }
 
-// obey carries out the commands of a heartbeat's answer (w.mu is held).
-func (s *session) obey(res *heddlev1.HeartbeatResponse) {
+// applyCommands carries out the commands in the response to a heartbeat. The caller holds w.mu.
+func (s *session) applyCommands(res *heddlev1.HeartbeatResponse) {
 	for _, l := range res.GetCancel() {
-		if j := s.held[keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease())]; j != nil && j.running {
+		if j := s.leased[keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease())]; j != nil && j.running {
 			j.Cancel(attempt.ErrCancelled)
 		}
 	}
 	for _, l := range res.GetLost() {
-		if j := s.held[keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease())]; j != nil {
-			s.lose(j)
+		if j := s.leased[keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease())]; j != nil {
+			s.loseLease(j)
 		}
 	}
-	s.commands = max(s.commands, res.GetCommands())
-	if res.GetDrain() && !s.drained {
-		s.drained = true
+	s.commandsSeen = max(s.commandsSeen, res.GetCommands())
+	if res.GetDrain() && !s.isDraining {
+		s.isDraining = true
 		close(s.drain)
 	}
 	if res.GetReopen() {
-		s.end()
+		s.markGone()
 	}
 }
 
-// lose gives a lease up that the engine does not know any more (w.mu is held). A
-// report that is on its way is answered as stale by itself.
-func (s *session) lose(j *job) {
-	s.drop(j)
+// loseLease gives up a lease that the engine no longer knows, and cancels its handler. A report that is
+// already queued is still sent, and the engine responds that it is stale. The caller holds w.mu.
+func (s *session) loseLease(j *job) {
+	s.forgetLease(j)
 	if j.running {
 		j.Cancel(attempt.ErrLeaseLost)
 	}
 }
 
-// drop ends the holding of a job. A log that has gone back may have given the number of its
-// lease to a later attempt, which stays (w.mu is held).
-func (s *session) drop(j *job) {
-	if s.held[j.key] == j {
-		delete(s.held, j.key)
+// forgetLease removes a job from those that heartbeats name. After the engines' log has gone back, a later
+// attempt may have a lease with the same number, and that one stays. The caller holds w.mu.
+func (s *session) forgetLease(j *job) {
+	if s.leased[j.key] == j {
+		delete(s.leased, j.key)
 	}
 }
 
-// end marks the session as gone (w.mu is held).
-func (s *session) end() {
-	if !s.ended {
-		s.ended = true
+// markGone records that the engine no longer knows the session, which makes serve return. The caller holds w.mu.
+func (s *session) markGone() {
+	if !s.isGone {
+		s.isGone = true
 		close(s.gone)
 	}
 }
@@ -425,43 +441,43 @@ func (s *session) abandon() {
 	for _, p := range s.polls {
 		s.closePoll(p)
 	}
-	for _, j := range s.held {
-		s.lose(j)
+	for _, j := range s.leased {
+		s.loseLease(j)
 	}
 }
 
-// beatNow asks for a heartbeat at once.
-func (s *session) beatNow() { pace.Wake(s.kick) }
+// requestHeartbeat has a heartbeat sent at once.
+func (s *session) requestHeartbeat() { pace.Wake(s.beatWanted) }
 
-// signal wakes the poll loop.
-func (s *session) signal() { pace.Wake(s.wake) }
+func (s *session) wakePollLoop() { pace.Wake(s.pollWake) }
 
-// close ends the session at the engine. It asks one engine after the other: one
-// that is gone without a word must not use up the time.
+// close ends the session at the engine. It asks one engine after the other, and gives
+// each only half of the time, so that one that hangs does not use up all of it.
 func (s *session) close(ctx context.Context) error {
 	w := s.w
 	w.mu.Lock()
-	closed, ended := s.pollsClosed(), s.ended
+	closed := s.pollsClosed()
+	isGone := s.isGone
 	w.mu.Unlock()
-	if ended {
+	if isGone {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.Stop.Close)
 	defer cancel()
-	tries := rpc.NewRetries()
+	retries := rpc.NewRetries()
 	for {
-		e := w.endpoint()
-		tctx, cancel := context.WithTimeout(ctx, w.cfg.Stop.Close/2)
-		_, err := rpc.API(e).Workers.CloseSession(tctx, connect.NewRequest(&heddlev1.CloseSessionRequest{Session: s.id, PollsClosed: closed}))
+		e := w.currentEngine()
+		callCtx, cancel := context.WithTimeout(ctx, w.cfg.Stop.Close/2)
+		_, err := rpc.API(e).Workers.CloseSession(callCtx, connect.NewRequest(&heddlev1.CloseSessionRequest{Session: s.id, PollsClosed: closed}))
 		cancel()
 		if err == nil || connect.CodeOf(err) == connect.CodeNotFound {
 			return nil
 		}
-		if refuses(err) || ctx.Err() != nil {
+		if isRefusal(err) || ctx.Err() != nil {
 			return fmt.Errorf("close session: %w", err)
 		}
-		w.failed(e, err)
-		if pace.Sleep(ctx, tries.NextPause(w.cfg.Engines.Count(), nil)) != nil {
+		w.noteFailure(e, err)
+		if pace.Sleep(ctx, retries.NextPause(w.cfg.Engines.Count(), nil)) != nil {
 			return fmt.Errorf("close session: %w", err)
 		}
 	}

@@ -8,16 +8,16 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// A hundred handlers that compute on one core let each other goroutine wait for a second or two
-// whenever it is woken. Heartbeats with the usual time limits would never get out, and the jobs
-// would run again elsewhere.
+// If a hundred handlers compute on one core, every other goroutine waits for a second or two whenever it
+// is woken. Heartbeats with the usual time limits would all fail, the session would expire, and its jobs
+// would run again elsewhere. So a worker that is starved of CPU time uses longer limits.
 
-// starvedAt is how long a goroutine waits for its turn in a process that is short of CPU time.
-const starvedAt = 400 * time.Millisecond
+// starvedDelay is how long a goroutine has to wait for the processor before the process counts as starved.
+const starvedDelay = 400 * time.Millisecond
 
-// noticeStarving is called after a heartbeat has failed. It reports whether the process has
-// newly turned out to be short of CPU time. That holds until a heartbeat is answered quickly.
-func (s *session) noticeStarving() bool {
+// detectStarvation is called after a heartbeat has failed. It measures how long a goroutine waits for the processor, and reports
+// whether the session has just become starved. It stays so until a heartbeat gets a quick response.
+func (s *session) detectStarvation() bool {
 	w := s.w
 	w.mu.Lock()
 	known := s.starved
@@ -28,24 +28,23 @@ func (s *session) noticeStarving() bool {
 	begun := time.Now()
 	runtime.Gosched()
 	lag := time.Since(begun)
-	if lag < starvedAt {
+	if lag < starvedDelay {
 		return false
 	}
 	w.mu.Lock()
 	s.starved = true
 	w.mu.Unlock()
-	if w.said.News("starved") {
+	if w.warningThrottle.News("starved") {
 		w.log.Warn("the worker is short of CPU time; if its handlers compute, set Slots to about the number of cores",
 			"slots", w.cfg.Slots, "cores", runtime.GOMAXPROCS(0), "delay", lag.Round(time.Millisecond))
 	}
 	return true
 }
 
-// beatContext returns the context of a heartbeat that the engine may hold for a while (w.mu is
-// held).
-func (s *session) beatContext(ctx context.Context, hold time.Duration) (context.Context, context.CancelFunc) {
+// heartbeatContext returns the context with the time limit for a heartbeat that may wait at the engine. The caller holds w.mu.
+func (s *session) heartbeatContext(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
 	if s.starved {
 		return context.WithTimeout(rpc.WithLongTimeouts(ctx), s.ttl/2)
 	}
-	return context.WithTimeout(ctx, hold+overdue(s.ttl))
+	return context.WithTimeout(ctx, wait+responseMargin(s.ttl))
 }

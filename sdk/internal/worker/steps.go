@@ -17,22 +17,22 @@ import (
 )
 
 const (
-	// keepLimit is how long one call about steps may take.
-	keepLimit = 15 * time.Second
-	// keepAfter is how long a result may still be stored after the context of its handler
-	// has ended. The work is done by then.
-	keepAfter = 5 * time.Second
+	// storeTimeout is how long one request about steps or the calls of a flow may take.
+	storeTimeout = 15 * time.Second
+	// lingerTime is how long a result may still be stored after the context of its handler has
+	// ended. The work is done by then, and would otherwise be repeated.
+	lingerTime = 5 * time.Second
 )
 
-// ReadSteps reads what earlier attempts have stored.
+// ReadSteps implements attempt.Backend. It makes no request for a job that has never run.
 func (j *job) ReadSteps(ctx context.Context) (attempt.StoredSteps, error) {
 	stored := attempt.StoredSteps{Steps: make(map[string][]byte)}
 	if j.Lease.GetFirst() {
 		return stored, nil
 	}
-	req := &heddlev1.ReadStepsRequest{Session: j.s.id, Lease: j.held()}
+	req := &heddlev1.ReadStepsRequest{Session: j.session.id, Lease: j.heldLease()}
 	for more := true; more; {
-		res, err := aboutSteps(ctx, j.s.w, "read the steps of earlier attempts", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ReadStepsResponse], error) {
+		res, err := callWithRetries(ctx, j.session.w, "read the steps of earlier attempts", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ReadStepsResponse], error) {
 			return rpc.API(e).Workers.ReadSteps(ctx, connect.NewRequest(req))
 		})
 		if err != nil {
@@ -42,23 +42,25 @@ func (j *job) ReadSteps(ctx context.Context) (attempt.StoredSteps, error) {
 			stored.Steps[s.GetName()] = s.GetResult()
 			req.After = s.GetName()
 		}
-		stored.Life, more = res.GetLife(), res.GetMore()
+		stored.Life = res.GetLife()
+		more = res.GetMore()
 	}
 	return stored, nil
 }
 
-// StoreStep stores the result of a step, and returns the one that counts.
+// StoreStep implements attempt.Backend. It first tries to send the step together with those of other handlers.
 func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran time.Duration) ([]byte, error) {
-	ctx, cancel := j.lingering(ctx)
+	ctx, cancel := j.lingeringContext(ctx)
 	defer cancel()
-	req := &heddlev1.StoreStepsRequest{Session: j.s.id, Steps: []*heddlev1.StepResult{{
-		Lease: j.held(), Step: &heddlev1.StoredStep{Name: name, Result: result}, RanUs: ran.Microseconds(),
+	req := &heddlev1.StoreStepsRequest{Session: j.session.id, Steps: []*heddlev1.StepResult{{
+		Lease: j.heldLease(), Step: &heddlev1.StoredStep{Name: name, Result: result}, RanUs: ran.Microseconds(),
 	}}}
-	for pause := rpc.NewBackoff(); ; {
-		res, ok := j.s.w.steps.do(ctx, j.s, req.Steps[0], 100+len(name)+len(result))
+	for backoff := rpc.NewBackoff(); ; {
+		const fixedFieldBytes = 100
+		res, ok := j.session.w.stepSender.submit(ctx, j.session, req.Steps[0], fixedFieldBytes+len(name)+len(result))
 		if !ok {
 			var err error
-			res, err = aboutSteps(ctx, j.s.w, "store", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.StoreStepsResponse], error) {
+			res, err = callWithRetries(ctx, j.session.w, "store", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.StoreStepsResponse], error) {
 				return rpc.API(e).Workers.StoreSteps(ctx, connect.NewRequest(req))
 			})
 			if err != nil {
@@ -69,9 +71,9 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 		for _, r := range res.GetReasons() {
 			why = errors.New(callerr.TrimGroupIndex(r.GetText()))
 		}
-		switch status(res) {
+		switch onlyStatus(res) {
 		case heddlev1.ReportStatus_REPORT_STATUS_DONE:
-			for _, earlier := range res.GetEarlier() {
+			for _, earlier := range res.GetEarlier() { // another attempt has stored the step first
 				result = earlier.GetResult()
 			}
 			return result, nil
@@ -80,37 +82,36 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 		case heddlev1.ReportStatus_REPORT_STATUS_INVALID:
 			return nil, &attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Err: why} // the next attempt would do the work again, for nothing
 		}
-		if pace.Sleep(ctx, pause.Next()) != nil {
+		if pace.Sleep(ctx, backoff.Next()) != nil {
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), why)
 		}
 	}
 }
 
-// status of the only step in a call.
-func status(res *heddlev1.StoreStepsResponse) heddlev1.ReportStatus {
+// onlyStatus returns the status in the response to a request with one step.
+func onlyStatus(res *heddlev1.StoreStepsResponse) heddlev1.ReportStatus {
 	if len(res.GetStatuses()) != 1 {
 		return heddlev1.ReportStatus_REPORT_STATUS_UNSPECIFIED
 	}
 	return res.GetStatuses()[0]
 }
 
-// FinishInTx has the handler write that its job is done.
+// FinishInTx implements attempt.Backend. The engine reads the result from the row that write inserts.
 func (j *job) FinishInTx(_ []byte, write func() error) error { return write() }
 
-func (j *job) held() *heddlev1.HeldLease {
+func (j *job) heldLease() *heddlev1.HeldLease {
 	return &heddlev1.HeldLease{WorkflowId: j.Lease.GetWorkflowId(), Node: j.Lease.GetNode(), Lease: j.Lease.GetLease()}
 }
 
-// lingering gives a context that outlives that of the handler for a while, unless the
-// lease is lost.
-func (j *job) lingering(ctx context.Context) (context.Context, context.CancelFunc) {
+// lingeringContext returns a context that ends lingerTime after ctx, or at once if the lease is lost.
+func (j *job) lingeringContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
 		if errors.Is(context.Cause(ctx), attempt.ErrLeaseLost) {
 			cancel()
 			return
 		}
-		t := time.AfterFunc(keepAfter, cancel)
+		t := time.AfterFunc(lingerTime, cancel)
 		context.AfterFunc(longer, func() { t.Stop() })
 	})
 	return longer, func() {
@@ -119,18 +120,19 @@ func (j *job) lingering(ctx context.Context) (context.Context, context.CancelFun
 	}
 }
 
-// aboutSteps calls one engine after the other, until one answers for good or ctx ends.
-func aboutSteps[T any](ctx context.Context, w *worker, op string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
-	tries := rpc.NewRetries()
+// callWithRetries makes a repeatable call for a handler. It asks one engine after the other,
+// until the call succeeds or fails for good, or ctx ends.
+func callWithRetries[T any](ctx context.Context, w *worker, op string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
+	retries := rpc.NewRetries()
 	for {
-		mended := w.whenMended()
-		e := w.endpoint()
-		tctx, cancel := context.WithTimeout(ctx, keepLimit)
-		res, err := do(tctx, e)
+		reconnected := w.whenReconnected()
+		e := w.currentEngine()
+		callCtx, cancel := context.WithTimeout(ctx, storeTimeout)
+		res, err := do(callCtx, e)
 		cancel()
 		switch {
 		case err == nil:
-			w.answered(e, res.Header())
+			w.noteResponse(e, res.Header())
 			return res.Msg, nil
 		case ctx.Err() != nil:
 			return nil, callerr.ContextEnded(ctx, op, err)
@@ -141,8 +143,8 @@ func aboutSteps[T any](ctx context.Context, w *worker, op string, do func(contex
 		if !rpc.CanRetry(err, rpc.Repeatable) {
 			return nil, callerr.FromConnect(op, err)
 		}
-		w.failed(e, err)
-		if w.rest(ctx, tries.NextPause(w.cfg.Engines.Count(), err), mended) != nil {
+		w.noteFailure(e, err)
+		if w.pauseBeforeRetry(ctx, retries.NextPause(w.cfg.Engines.Count(), err), reconnected) != nil {
 			return nil, callerr.ContextEnded(ctx, op, err)
 		}
 	}

@@ -9,28 +9,39 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// stop ends the worker gracefully. A drain waits for handlers without a limit
-// until ctx ends too.
-func (w *worker) stop(ctx context.Context, s *session, drain bool) error {
+// stopMode says how long a stopping worker lets its handlers run before it cancels them.
+type stopMode int
+
+const (
+	// stopWithinTimeout gives them Config.Stop.Handlers from now on.
+	stopWithinTimeout stopMode = iota
+	// stopByDraining starts that time only when the context of Run ends. Until then there is no limit.
+	stopByDraining
+)
+
+// stop ends the worker gracefully. It stops polling, waits for the handlers and for
+// their reports and logs, and closes the session. ctx is that of Run.
+func (w *worker) stop(ctx context.Context, s *session, mode stopMode) error {
 	w.mu.Lock()
 	w.stopping = true
 	for _, p := range s.polls {
 		s.closePoll(p)
 	}
-	s.beatNow()
+	s.requestHeartbeat()
 	w.mu.Unlock()
 
-	stuck := w.stopHandlers(ctx, s, drain)
+	stuck := w.stopHandlers(ctx, s, mode)
 
-	told, late := w.outbox.Flush(), time.After(w.cfg.Stop.Reports)
+	flushed := w.outbox.Flush()
+	timeout := time.After(w.cfg.Stop.Reports)
 	select {
 	case <-w.whenReported():
 		select {
-		case <-told:
-		case <-late:
+		case <-flushed:
+		case <-timeout:
 			w.log.Warn("worker stopped, but the engine has not stored all lines that jobs have logged", "session", s.id)
 		}
-	case <-late:
+	case <-timeout:
 		w.log.Warn("worker stopped, but the engine has not acknowledged all reports", "session", s.id)
 	}
 	if err := s.close(context.WithoutCancel(ctx)); err != nil {
@@ -43,9 +54,9 @@ func (w *worker) stop(ctx context.Context, s *session, drain bool) error {
 	return nil
 }
 
-// finishWithout stops a worker that has no session: handlers of a lost one may
-// still run.
-func (w *worker) finishWithout(ctx context.Context) error {
+// stopWithoutSession stops a worker that has no session. Handlers of a lost session may
+// still be running. They were cancelled when it was lost, so they only get the grace time.
+func (w *worker) stopWithoutSession(ctx context.Context) error {
 	w.mu.Lock()
 	w.stopping = true
 	w.mu.Unlock()
@@ -56,34 +67,18 @@ func (w *worker) finishWithout(ctx context.Context) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return fmt.Errorf("worker: %d handlers did not return within %v of being told to stop: %w", w.running, w.cfg.Stop.Grace, attempt.ErrShutdown)
+	return fmt.Errorf("worker: %d handlers did not return within %v of being told to stop: %w", w.runningHandlers, w.cfg.Stop.Grace, attempt.ErrShutdown)
 }
 
-// stopHandlers waits for the running handlers, then cancels them, then gives
-// their jobs back; it says how many did not return.
-func (w *worker) stopHandlers(ctx context.Context, s *session, drain bool) (stuck int) {
+// stopHandlers waits for the running handlers, then cancels them, and after the grace time gives their
+// jobs back to the engine. It returns how many handlers have not returned.
+func (w *worker) stopHandlers(ctx context.Context, s *session, mode stopMode) (stuck int) {
 	idle := w.whenIdle()
-	gone := s.gone
-	asked := ctx.Done()
-	var late <-chan time.Time
-	if !drain {
-		late, asked = time.After(w.cfg.Stop.Handlers), nil
-	}
-	for waiting := true; waiting; {
-		select {
-		case <-idle:
-			return 0
-		case <-gone:
-			gone = nil
-			s.abandon()
-		case <-asked:
-			late, asked = time.After(w.cfg.Stop.Handlers), nil
-		case <-late:
-			waiting = false
-		}
+	if w.awaitHandlers(ctx, s, mode, idle) {
+		return 0
 	}
 	w.mu.Lock()
-	for _, j := range s.held {
+	for _, j := range s.leased {
 		if j.running {
 			j.Cancel(attempt.ErrShutdown)
 		}
@@ -96,17 +91,44 @@ func (w *worker) stopHandlers(ctx context.Context, s *session, drain bool) (stuc
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	stuck = w.running // also of handlers whose session was lost
-	for _, j := range s.held {
+	stuck = w.runningHandlers // includes the handlers of lost sessions
+	for _, j := range s.leased {
 		if !j.running {
 			continue
 		}
-		w.release(j)
-		w.put(j, &heddlev1.AttemptReport{
+		w.releaseSlot(j)
+		w.queueReport(j, &heddlev1.AttemptReport{
 			WorkflowId: j.Lease.GetWorkflowId(), Node: j.Lease.GetNode(), Lease: j.Lease.GetLease(),
 			Ending: heddlev1.Ending_ENDING_RELEASED, Error: errGivenUp.Error(),
 			Done: j.TriedToFinishInTx(), CutOff: true,
 		})
 	}
 	return stuck
+}
+
+// awaitHandlers waits for idle for as long as mode allows, and reports whether all handlers have returned.
+func (w *worker) awaitHandlers(ctx context.Context, s *session, mode stopMode, idle <-chan struct{}) bool {
+	// A channel is nil while its case does not apply.
+	var drainOver <-chan struct{}
+	var timeout <-chan time.Time
+	gone := s.gone
+	if mode == stopByDraining {
+		drainOver = ctx.Done()
+	} else {
+		timeout = time.After(w.cfg.Stop.Handlers)
+	}
+	for {
+		select {
+		case <-idle:
+			return true
+		case <-gone:
+			gone = nil
+			s.abandon()
+		case <-drainOver:
+			drainOver = nil
+			timeout = time.After(w.cfg.Stop.Handlers)
+		case <-timeout:
+			return false
+		}
+	}
 }

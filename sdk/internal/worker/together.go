@@ -13,99 +13,102 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// together sends what handlers store at the same time in one call: what comes while a call is under way
-// goes with the next. It tries once. Whoever gets no answer sends its own part alone, as often as it takes.
-type together[Q, A any] struct {
-	// send makes the call. It returns an answer for each part, or an error.
-	send func(ctx context.Context, e *rpc.Engine, session uint64, parts []Q) ([]A, error)
+// groupSender sends what several handlers store at the same time in one request. What arrives while a request is under way goes
+// with the next one. It tries each request once: a handler that gets no response sends its item by itself, with retries.
+type groupSender[Req, Res any] struct {
+	// send makes the request. It returns a response for each item, or an error.
+	send func(ctx context.Context, e *rpc.Engine, session uint64, items []Req) ([]Res, error)
 
-	mu      sync.Mutex
-	pending []*part[Q, A]
-	flying  bool
+	mu        sync.Mutex
+	pending   []*groupItem[Req, Res]
+	isSending bool // sendLoop is running
 }
 
-type part[Q, A any] struct {
-	session  uint64
-	size     int
-	asked    Q
-	answer   A
-	answered bool
-	done     chan struct{}
+// groupItem is what one handler has submitted. response and hasResponse are valid once done is closed.
+type groupItem[Req, Res any] struct {
+	session     uint64
+	size        int
+	request     Req
+	response    Res
+	hasResponse bool
+	done        chan struct{}
 }
 
-// do sends a part of about so many bytes.
-func (t *together[Q, A]) do(ctx context.Context, s *session, asked Q, size int) (answer A, ok bool) {
-	if size > reportBytes/4 {
-		return answer, false
+// submit sends an item of about size bytes, and waits for its response. ok is false if there is none, or if the item is too large for a group.
+func (g *groupSender[Req, Res]) submit(ctx context.Context, s *session, request Req, size int) (response Res, ok bool) {
+	if size > maxRequestBytes/4 {
+		return response, false
 	}
-	p := &part[Q, A]{session: s.id, size: size, asked: asked, done: make(chan struct{})}
-	t.mu.Lock()
-	t.pending = append(t.pending, p)
-	if !t.flying {
-		t.flying = true
-		go t.fly(s.w)
+	item := &groupItem[Req, Res]{session: s.id, size: size, request: request, done: make(chan struct{})}
+	g.mu.Lock()
+	g.pending = append(g.pending, item)
+	if !g.isSending {
+		g.isSending = true
+		go g.sendLoop(s.w)
 	}
-	t.mu.Unlock()
+	g.mu.Unlock()
 	select {
-	case <-p.done:
-		return p.answer, p.answered
+	case <-item.done:
+		return item.response, item.hasResponse
 	case <-ctx.Done():
-		return answer, false
+		return response, false
 	}
 }
 
-// take lets those get on whom the last call has just answered, and returns the next group, all of one session.
-func (t *together[Q, A]) take() []*part[Q, A] {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for before := -1; len(t.pending) > before && before < MaxReportsPerRequest; {
-		before = len(t.pending)
-		t.mu.Unlock()
+// nextGroup returns the items for the next request, all of one session. It first yields for as long as more items
+// arrive, so that the handlers which the last response has released can add their next ones.
+func (g *groupSender[Req, Res]) nextGroup() []*groupItem[Req, Res] {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for before := -1; len(g.pending) > before && before < MaxReportsPerRequest; {
+		before = len(g.pending)
+		g.mu.Unlock()
 		runtime.Gosched()
-		t.mu.Lock()
+		g.mu.Lock()
 	}
 	n, bytes := 0, 0
-	for ; n < min(len(t.pending), MaxReportsPerRequest) && t.pending[n].session == t.pending[0].session; n++ {
-		bytes += t.pending[n].size
-		if bytes > reportBytes {
+	for ; n < min(len(g.pending), MaxReportsPerRequest) && g.pending[n].session == g.pending[0].session; n++ {
+		bytes += g.pending[n].size
+		if bytes > maxRequestBytes {
 			break
 		}
 	}
-	group := t.pending[:n:n]
-	t.pending, t.flying = slices.Clone(t.pending[n:]), n > 0
+	group := g.pending[:n:n]
+	g.pending, g.isSending = slices.Clone(g.pending[n:]), n > 0
 	return group
 }
 
-func (t *together[Q, A]) fly(w *worker) {
+// sendLoop sends group after group, until no item is pending.
+func (g *groupSender[Req, Res]) sendLoop(w *worker) {
 	pace.GrowStack()
-	for group := t.take(); len(group) > 0; group = t.take() {
-		asked := make([]Q, len(group))
-		for i, p := range group {
-			asked[i] = p.asked
+	for group := g.nextGroup(); len(group) > 0; group = g.nextGroup() {
+		requests := make([]Req, len(group))
+		for i, item := range group {
+			requests[i] = item.request
 		}
-		ctx, cancel := context.WithTimeout(w.life, keepLimit)
-		// An engine that has gone silent is left when the heartbeats find another one.
-		mended := w.whenMended()
+		ctx, cancel := context.WithTimeout(w.requestCtx, storeTimeout)
+		// If this engine hangs, give up the request as soon as a heartbeat has reached another one.
+		reconnected := w.whenReconnected()
 		go func() {
 			select {
-			case <-mended:
+			case <-reconnected:
 				cancel()
 			case <-ctx.Done():
 			}
 		}()
-		answers, err := t.send(ctx, w.endpoint(), group[0].session, asked)
+		responses, err := g.send(ctx, w.currentEngine(), group[0].session, requests)
 		cancel()
-		for i, p := range group {
-			p.answered = err == nil && len(answers) == len(group)
-			if p.answered {
-				p.answer = answers[i]
+		for i, item := range group {
+			item.hasResponse = err == nil && len(responses) == len(group)
+			if item.hasResponse {
+				item.response = responses[i]
 			}
-			close(p.done)
+			close(item.done)
 		}
 	}
 }
 
-// sendSteps stores steps, and divides the answer into one for each.
+// sendSteps stores steps, and splits the response into one for each of them.
 func sendSteps(ctx context.Context, e *rpc.Engine, session uint64, steps []*heddlev1.StepResult) ([]*heddlev1.StoreStepsResponse, error) {
 	res, err := rpc.API(e).Workers.StoreSteps(ctx, connect.NewRequest(&heddlev1.StoreStepsRequest{Session: session, Steps: steps}))
 	if err != nil {

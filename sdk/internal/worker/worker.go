@@ -39,82 +39,91 @@ type Config struct {
 	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 
 	Engines *rpc.Engines
-	// Results and Append are called for handlers.
+	// Results and Append make these calls of the client for handlers.
 	Results func(context.Context, *heddlev1.ResultsRequest, func(*heddlev1.ResultsResponse) error) error
 	Append  func(context.Context, *heddlev1.AppendRequest) error
 }
 
 // worker is the state of Run.
 type worker struct {
-	cfg     Config
-	log     *slog.Logger
-	process string
-	kinds   []string
+	cfg       Config
+	log       *slog.Logger
+	processID string   // identifies this call of Run across its sessions
+	kinds     []string // those that have a handler, sorted
+	// handlerBase has the values of Run's context for the contexts of handlers. It is never cancelled.
+	handlerBase context.Context
+	// requestCtx is the context of the worker's own requests. It outlives that of Run, until the worker has stopped.
+	requestCtx context.Context
 
-	mu       sync.Mutex
-	at       *rpc.Engine // where calls go: to the leader, if it is known
-	session  *session    // the present one; nil before the first
-	running  int         // handlers that have not returned and not been given up
-	stopping bool        // nothing new is started
-	idle     []chan struct{}
-	mended   chan struct{}   // closed, and made anew, when heartbeats are answered again
-	base     context.Context // of all handlers: values, no end
+	// mu guards the fields of this group, and the marked fields of sessions and jobs.
+	mu              sync.Mutex
+	engine          *rpc.Engine     // where requests go; the leader, if that is known
+	session         *session        // the newest one, or nil before the first
+	runningHandlers int             // those that have not returned, and that the worker has not given up
+	stopping        bool            // no new jobs are started
+	idleWaiters     []chan struct{} // closed when runningHandlers reaches zero
+	reconnected     chan struct{}   // closed and replaced when a heartbeat succeeds after one has failed
+	runners         runners
+	reports         reportQueue
 
-	runners runners
-	reports reports
-	calls   callCache
-	steps   together[*heddlev1.StepResult, *heddlev1.StoreStepsResponse]
-	rounds  together[*heddlev1.LeasedRound, *heddlev1.StoredRound]
-	life    context.Context // of the worker's own calls
-	outbox  *outbox.Outbox
-	outage  rpc.OutageLog
-	told    logthrottle.Few // failed attempts
-	said    logthrottle.Log
+	callCache       callCache
+	stepSender      groupSender[*heddlev1.StepResult, *heddlev1.StoreStepsResponse]
+	roundSender     groupSender[*heddlev1.LeasedRound, *heddlev1.StoredRound]
+	outbox          *outbox.Outbox
+	outage          rpc.OutageLog
+	failureThrottle logthrottle.Few // limits the lines about failed attempts
+	warningThrottle logthrottle.Log // limits repeated warnings
 }
 
-// Run runs jobs until ctx ends, then stops gracefully.
+// Run runs jobs until ctx ends, and then stops gracefully. If its session is lost, it opens another one.
 func Run(ctx context.Context, cfg Config) error {
+	requestCtx, endRequests := context.WithCancel(context.WithoutCancel(ctx))
 	w := &worker{
-		cfg: cfg, log: cfg.Logger, process: process.ID() + "/" + uuid.NewString(), kinds: slices.Sorted(maps.Keys(cfg.Handlers)),
-		at: cfg.Engines.Configured[0], mended: make(chan struct{}), base: context.WithoutCancel(ctx),
-		outbox: outbox.New(tellBytes), outage: rpc.OutageLog{Log: cfg.Logger},
+		cfg:         cfg,
+		log:         cfg.Logger,
+		processID:   process.ID() + "/" + uuid.NewString(),
+		kinds:       slices.Sorted(maps.Keys(cfg.Handlers)),
+		handlerBase: context.WithoutCancel(ctx),
+		requestCtx:  requestCtx,
+		engine:      cfg.Engines.Configured[0],
+		reconnected: make(chan struct{}),
+		outbox:      outbox.New(maxTellBytes),
+		outage:      rpc.OutageLog{Log: cfg.Logger},
 	}
 	w.reports.init()
-	// The worker's own calls go on until it has stopped.
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
-	w.life, w.steps.send, w.rounds.send = life, sendSteps, sendRounds
-	var loops sync.WaitGroup
-	loops.Go(func() { w.reportLoop(life) })
-	loops.Go(func() { w.retryLoop(life) })
-	loops.Go(func() { w.outbox.Run(life, w.tell) })
-	defer loops.Wait()
-	defer end()
+	w.stepSender.send = sendSteps
+	w.roundSender.send = sendRounds
 
-	for first := true; ; first = false {
-		s, err := w.open(ctx, first)
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	defer endRequests()
+	loops.Go(func() { w.reportLoop(requestCtx) })
+	loops.Go(func() { w.resendLoop(requestCtx) })
+	loops.Go(func() { w.outbox.Run(requestCtx, w.sendNews) })
+
+	for isFirst := true; ; isFirst = false {
+		s, err := w.openSession(ctx, isFirst)
 		if err != nil {
 			return err
 		}
-		if s == nil { // stopped before there was a session
-			return w.finishWithout(ctx)
+		if s == nil { // ctx has ended
+			return w.stopWithoutSession(ctx)
 		}
-		again, err := w.serve(ctx, life, s)
-		if !again {
+		sessionLost, err := w.serve(ctx, s)
+		if !sessionLost {
 			return err
 		}
 	}
 }
 
-// serve works in one session. again says that the session is gone and another
-// one is needed.
-func (w *worker) serve(ctx, life context.Context, s *session) (again bool, err error) {
-	sctx, cancel := context.WithCancel(life)
+// serve runs jobs in one session, until the session is lost or the worker has stopped.
+func (w *worker) serve(ctx context.Context, s *session) (sessionLost bool, err error) {
+	loopCtx, cancel := context.WithCancel(w.requestCtx)
 	defer s.loops.Wait()
 	defer cancel()
-	s.loops.Go(func() { s.beatLoop(sctx) })
-	s.loops.Go(func() { s.urgentLoop(sctx) })
-	s.loops.Go(func() { s.pollLoop(sctx) })
+	s.loops.Go(func() { s.heartbeatLoop(loopCtx) })
+	s.loops.Go(func() { s.urgentHeartbeatLoop(loopCtx) })
+	s.loops.Go(func() { s.pollLoop(loopCtx) })
 	select {
 	case <-s.gone:
 		s.abandon()
@@ -122,12 +131,12 @@ func (w *worker) serve(ctx, life context.Context, s *session) (again bool, err e
 		return true, nil
 	case <-s.drain:
 		w.log.Info("worker draining", "session", s.id)
-		return false, w.stop(ctx, s, true)
+		return false, w.stop(ctx, s, stopByDraining)
 	case err := <-s.refused:
 		w.log.Error("the engines refuse this worker, which stops", "session", s.id, "error", err)
-		return false, errors.Join(err, w.stop(ctx, s, false))
+		return false, errors.Join(err, w.stop(ctx, s, stopWithinTimeout))
 	case <-ctx.Done():
 		w.log.Info("worker stopping", "session", s.id)
-		return false, w.stop(ctx, s, false)
+		return false, w.stop(ctx, s, stopWithinTimeout)
 	}
 }
