@@ -95,12 +95,12 @@ func (a Approval) Wait(limit time.Duration, opts ...JobOptions) Job {
 // DecisionOf returns what was decided at a node of the same workflow. It works only inside
 // a handler; path and errors are those of [Kind.Result].
 func DecisionOf(ctx context.Context, path string) (Decision, error) {
-	return result[Decision](ctx, handlerSource(ctx), path)
+	return readResult[Decision](ctx, handlerSource(ctx), path)
 }
 
 // Decision returns what was decided at a node. It works anywhere.
 func (r *Run) Decision(ctx context.Context, path string) (Decision, error) {
-	return result[Decision](ctx, r, path)
+	return readResult[Decision](ctx, r, path)
 }
 
 // Approve says yes to the question at the path, with a Note and Values if you like. Set By
@@ -115,7 +115,7 @@ func (r *Run) Approve(ctx context.Context, path string, d Decision) error {
 		}
 		m.ValuesJson = string(values)
 	}
-	return r.ends(ctx, "approve", path, heddlev1.State_STATE_SUCCEEDED, func(ctx context.Context, e *rpc.Engine) (outcome, error) {
+	return r.endWait(ctx, "approve", path, heddlev1.State_STATE_SUCCEEDED, func(ctx context.Context, e *rpc.Engine) (waitResponse, error) {
 		res, err := rpc.API(e).Approvals.Decide(ctx, connect.NewRequest(&heddlev1.ApprovalServiceDecideRequest{WorkflowId: r.id, Path: path, Decision: m}))
 		if err != nil {
 			return nil, err
@@ -133,7 +133,7 @@ func (r *Run) ApprovalLink(ctx context.Context, path, by string) (string, error)
 		return "", invalid(errors.New("by: empty; say for whom the link is"))
 	}
 	var link string
-	err := r.each(ctx, "link to", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, _ string) error {
+	err := r.callForPaths(ctx, "link to", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, _ string) error {
 		res, err := rpc.API(e).Approvals.Link(ctx, connect.NewRequest(&heddlev1.ApprovalServiceLinkRequest{WorkflowId: r.id, Path: path, By: by}))
 		if err == nil {
 			link = res.Msg.GetUrl()

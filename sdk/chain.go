@@ -17,7 +17,7 @@ func (r *Run) Live(ctx context.Context) (*Run, error) {
 	if _, err := r.client(); err != nil {
 		return nil, err
 	}
-	return r.last(ctx)
+	return r.liveRun(ctx)
 }
 
 // Runs iterates over the runs of a flow that was submitted on its own, newest first: its live run, and those that
@@ -33,7 +33,7 @@ func (r *Run) Runs(ctx context.Context) iter.Seq2[*Status, error] {
 		req := &heddlev1.FlowServiceRunsRequest{WorkflowId: r.id}
 		for {
 			res, err := call(ctx, c, "list runs", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.FlowServiceRunsResponse, error) {
-				return message(rpc.API(e).Flows.Runs(ctx, connect.NewRequest(req)))
+				return messageOf(rpc.API(e).Flows.Runs(ctx, connect.NewRequest(req)))
 			})
 			if err != nil {
 				yield(nil, err)
@@ -62,11 +62,11 @@ func (r *Run) DeleteFlow(ctx context.Context) (runs int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := c.needs(ctx, "delete flow", rpc.AbilityWholeFlows, "DeleteFlow"); err != nil {
+	if err := c.requireAbility(ctx, "delete flow", rpc.AbilityWholeFlows, "DeleteFlow"); err != nil {
 		return 0, err
 	}
 	return call(ctx, c, "delete flow", rpc.OnceOnly, func(ctx context.Context, e *rpc.Engine, _ int) (int, error) {
-		res, err := message(rpc.API(e).Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: r.id, WholeFlow: true})))
+		res, err := messageOf(rpc.API(e).Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: r.id, WholeFlow: true})))
 		return int(res.GetRuns()), err
 	})
 }

@@ -57,15 +57,15 @@ type ClientConfig struct {
 // Client submits and controls work. It is safe for concurrent use, and one per
 // process is enough. It starts no goroutine that outlives a call.
 type Client struct {
-	cfg       ClientConfig
-	engines   *rpc.Engines
-	submitter *submitter
-	waiter    waiter
-	submit    SubmitFunc
-	own       *rpc.Transports // nil with a transport of the user's
-	outage    rpc.OutageLog
-	idle      logthrottle.Log // kinds and queues without a worker, that were logged
-	keys      atomic.Bool     // all engines know unique keys
+	cfg               ClientConfig
+	engines           *rpc.Engines
+	submitter         *submitter
+	groupWaiter       groupWaiter
+	submit            SubmitFunc
+	transports        *rpc.Transports // nil if the user has set HTTPClient
+	outage            rpc.OutageLog
+	noWorkerWarnings  logthrottle.Log // limits the warnings about jobs that no worker takes
+	uniqueKeysChecked atomic.Bool     // all engines are known to support unique keys
 }
 
 // NewClient returns a client. It does not connect yet, so the engines may start
@@ -76,13 +76,12 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 		errs = append(errs, errors.New("addrs: empty; give the URL of at least one engine, such as http://localhost:7400"))
 	}
 	for _, addr := range cfg.Addrs {
-		u, err := url.Parse(addr)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "" {
+		if !isEngineURL(addr) {
 			errs = append(errs, fmt.Errorf(`addrs: %q is not a URL such as http://localhost:7400`, addr))
 		}
 	}
 	if strings.ContainsFunc(cfg.Token, unicode.IsControl) {
-		errs = append(errs, errors.New("token: contains a line break or another control character; remove it")) // not the token itself
+		errs = append(errs, errors.New("token: contains a line break or another control character; remove it")) // the error must not quote the token
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -96,15 +95,15 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	c := &Client{cfg: cfg}
 	c.outage.Log = cfg.Logger
 	if cfg.HTTPClient == nil {
-		c.own = rpc.NewTransports(cfg.TLS, len(cfg.Addrs))
+		c.transports = rpc.NewTransports(cfg.TLS, len(cfg.Addrs))
 		c.cfg.HTTPClient = &http.Client{
-			Transport: c.own,
+			Transport: c.transports,
 			// After a redirect the call would arrive without its body.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}
 	}
 	c.cfg.HTTPClient = &rpc.HTTPClient{Next: c.cfg.HTTPClient}
-	c.engines = rpc.NewEngines(cfg.Addrs, c.endpoint)
+	c.engines = rpc.NewEngines(cfg.Addrs, c.newEngine)
 	c.submitter = &submitter{c: c}
 	c.submit = c.submitOne
 	for i := len(cfg.Middleware) - 1; i >= 0; i-- {
@@ -113,27 +112,38 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	return c, nil
 }
 
-func (c *Client) endpoint(addr string) *rpc.Engine {
+func isEngineURL(addr string) bool {
+	u, err := url.Parse(addr)
+	if err != nil {
+		return false
+	}
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && u.Hostname() != "" && u.RawQuery == "" && u.Fragment == ""
+}
+
+// newEngine returns the engine at an address, with the client's token and interceptors.
+func (c *Client) newEngine(addr string) *rpc.Engine {
 	opts := []connect.ClientOption{
-		// Both ends are usually near each other: time is worth more than bytes.
+		// This turns compression off. Client and engine are usually close, so it would cost more time than it saves.
 		connect.WithAcceptCompression("gzip", nil, nil),
 	}
 	if c.cfg.Token != "" {
-		opts = append(opts, connect.WithInterceptors(bearer(c.cfg.Token)))
+		opts = append(opts, connect.WithInterceptors(bearerInterceptor(c.cfg.Token)))
 	}
 	if len(c.cfg.Interceptors) > 0 {
-		opts = append(opts, connect.WithInterceptors(connect.UnaryInterceptorFunc(caught)), connect.WithInterceptors(c.cfg.Interceptors...))
+		opts = append(opts, connect.WithInterceptors(connect.UnaryInterceptorFunc(recoverInterceptor)), connect.WithInterceptors(c.cfg.Interceptors...))
 	}
 	return rpc.NewEngine(c.cfg.HTTPClient, addr, opts...)
 }
 
-// caught stands before the user's interceptors, which also see the calls that a
-// worker makes by itself: a panic there fails the call and not the program.
-func caught(next connect.UnaryFunc) connect.UnaryFunc {
+// recoverInterceptor turns a panic in the user's interceptors into an error of the call. They also see the
+// calls that a worker makes on its own goroutines, where a panic would end the program.
+func recoverInterceptor(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (res connect.AnyResponse, err error) {
 		defer func() {
 			if p := recover(); p != nil {
-				res, err = nil, connect.NewError(connect.CodeInternal, fmt.Errorf("an interceptor panicked: %v", p))
+				res = nil
+				err = connect.NewError(connect.CodeInternal, fmt.Errorf("an interceptor panicked: %v", p))
 			}
 		}()
 		return next(ctx, req)
@@ -142,8 +152,8 @@ func caught(next connect.UnaryFunc) connect.UnaryFunc {
 
 // Close closes idle connections. Calls in progress continue.
 func (c *Client) Close() {
-	if c.own != nil {
-		c.own.CloseIdle()
+	if c.transports != nil {
+		c.transports.CloseIdle()
 	}
 }
 
@@ -151,17 +161,17 @@ func (c *Client) Close() {
 // engine.
 func (c *Client) Run(id string) *Run { return &Run{c: c, id: id} }
 
-// bearer adds the token to every call.
-type bearer string
+// bearerInterceptor adds the token to every call.
+type bearerInterceptor string
 
-func (b bearer) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (b bearerInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		req.Header().Set("Authorization", "Bearer "+string(b))
 		return next(ctx, req)
 	}
 }
 
-func (b bearer) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+func (b bearerInterceptor) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
 	return func(ctx context.Context, spec connect.Spec) connect.StreamingClientConn {
 		conn := next(ctx, spec)
 		conn.RequestHeader().Set("Authorization", "Bearer "+string(b))
@@ -169,6 +179,6 @@ func (b bearer) WrapStreamingClient(next connect.StreamingClientFunc) connect.St
 	}
 }
 
-func (b bearer) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+func (b bearerInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return next
 }

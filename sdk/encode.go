@@ -19,10 +19,17 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// chunkBytes and chunkNodes bound one message of a graph.
+// A chunk is a part of a graph that is sent as one message. These bound its size, and its nodes and edges together.
 const (
-	chunkBytes = 1 << 20
-	chunkNodes = 8192
+	maxChunkBytes   = 1 << 20
+	maxChunkEntries = 8192
+)
+
+// These estimate the encoded size of a node without its texts, of an edge, and of a parent without its path.
+const (
+	nodeBytes      = 48
+	edgeBytes      = 12
+	parentRefBytes = 8
 )
 
 // Encode returns w in the form in which engines store it, the message
@@ -35,12 +42,7 @@ func Encode(ctx context.Context, c *Client, w Work) (id string, body []byte, err
 		return "", nil, err
 	}
 	if wf, ok := w.(*Workflow); ok {
-		graph := &heddlev1.Graph{}
-		err := wf.Group.encode(func(chunk *heddlev1.Graph, _ bool) error {
-			graph.Nodes = append(graph.Nodes, chunk.Nodes...)
-			graph.Edges = append(graph.Edges, chunk.Edges...)
-			return nil
-		})
+		graph, err := wf.Group.joinChunks()
 		if err != nil {
 			return "", nil, err
 		}
@@ -53,7 +55,7 @@ func Encode(ctx context.Context, c *Client, w Work) (id string, body []byte, err
 	return s.GetId(), body, nil
 }
 
-// newSubmission checks a work and gives everything of it but the graph.
+// newSubmission checks a work, and returns its message. That of a workflow still lacks the graph. c may be nil.
 func newSubmission(ctx context.Context, c *Client, w Work) (*heddlev1.Submission, error) {
 	round.NoticeClientCall()
 	s := &heddlev1.Submission{}
@@ -62,27 +64,29 @@ func newSubmission(ctx context.Context, c *Client, w Work) (*heddlev1.Submission
 		if err := w.check(); err != nil {
 			return nil, invalid(err)
 		}
-		if err := errors.Join(w.opts.check(), w.loneOnly(), w.putKey(s)); err != nil {
-			return nil, invalid(placed(fmt.Sprintf("job of kind %q", w.kind), err))
+		if err := errors.Join(w.opts.check(), w.checkLone(), w.addUniqueKey(s)); err != nil {
+			return nil, invalid(withLocation(fmt.Sprintf("job of kind %q", w.kind), err))
 		}
-		if spec := w.spec(w.opts.proto()); w.flow {
+		spec := w.spec(w.opts.proto())
+		if w.isFlow {
 			s.Work = &heddlev1.Submission_Flow{Flow: spec}
 		} else {
 			s.Work = &heddlev1.Submission_Job{Job: spec}
 		}
 	case *Workflow:
-		if w == nil || w.b == nil {
+		if w == nil || w.builder == nil {
 			return nil, invalid(errors.New("workflow: empty; create it with NewWorkflow"))
 		}
-		if err := w.b.check(); err != nil {
+		if err := w.builder.check(); err != nil {
 			return nil, invalid(err)
 		}
 		s.Name = w.name
 		s.Id = w.opts.ID
 		s.Root = BatchOptions{Tolerance: w.opts.Tolerance, Open: w.opts.Open, Priority: w.opts.Priority}.proto()
-		s.Headers, s.Tags = maps.Clone(w.opts.Headers), slices.Clone(w.opts.Tags)
-		if err := w.opts.once().put(s); err != nil {
-			return nil, invalid(placed("workflow", err))
+		s.Headers = maps.Clone(w.opts.Headers)
+		s.Tags = slices.Clone(w.opts.Tags)
+		if err := w.opts.uniqueOptions().addTo(s); err != nil {
+			return nil, invalid(withLocation("workflow", err))
 		}
 	default:
 		return nil, invalid(errors.New("work: nil; pass a Job or a *Workflow"))
@@ -98,7 +102,7 @@ func newSubmission(ctx context.Context, c *Client, w Work) (*heddlev1.Submission
 		if err != nil || id.Version() != 7 || id.Variant() != uuid.RFC4122 {
 			return nil, invalid(fmt.Errorf("id %q: must be a UUIDv7", s.Id))
 		}
-		s.Id = id.String() // of the forms that Parse takes, the one that engines know
+		s.Id = id.String() // Parse accepts several forms, but engines only this one
 	}
 	s.Headers = c.inject(ctx, s.Headers)
 	if err := checkHeaders(s.Headers); err != nil { // propagators may have added some
@@ -107,7 +111,7 @@ func newSubmission(ctx context.Context, c *Client, w Work) (*heddlev1.Submission
 	return s, nil
 }
 
-// invalid marks mistakes so that callers can branch on ErrInvalid.
+// invalid wraps an error so that errors.Is finds ErrInvalid in it.
 func invalid(err error) error {
 	if errors.Is(err, ErrInvalid) {
 		return err
@@ -115,48 +119,49 @@ func invalid(err error) error {
 	return fmt.Errorf("%w: %w", ErrInvalid, err)
 }
 
-// sequenceError is an error that a sequence of jobs yielded. It is the caller's
-// own, whatever it wraps: no call is repeated for it.
+// sequenceError is an error that a sequence of jobs has yielded. It comes from the user's
+// code, so no call is repeated for it, whatever it wraps.
 type sequenceError struct{ error }
 
 func (e *sequenceError) Unwrap() error { return e.error }
 
-// faulty: the work cannot be submitted, whatever engines say.
-func faulty(err error) bool {
+// isFaultOfWork reports whether an error comes from the work itself, so that no engine would accept it.
+func isFaultOfWork(err error) bool {
 	var s *sequenceError
 	return errors.Is(err, ErrInvalid) || errors.As(err, &s)
 }
 
-func (j *Job) loneOnly() error {
+// checkLone returns an error if the job only makes sense in a graph.
+func (j *Job) checkLone() error {
 	if j.wait != nil {
 		return errors.New("a wait submitted on its own would do nothing; add it to a workflow")
 	}
-	if j.named {
+	if j.hasOwnName {
 		return fmt.Errorf("name %q: a job submitted on its own cannot have a name; leave it empty", j.opts.Name)
 	}
 	return nil
 }
 
-// encode numbers the nodes below the group, depth first, and hands the graph on
-// in chunks: all nodes, then all edges. last marks the last chunk.
+// encode numbers the nodes in the group depth first, and passes the graph to emit
+// in chunks: first all nodes, then all edges. last is true for the last chunk.
 func (g *Group) encode(emit func(chunk *heddlev1.Graph, last bool) error) error {
-	e := &encoder{emit: emit, chunk: &heddlev1.Graph{}, numbers: make([]int32, len(g.b.nodes)), sign: 1, headers: g.b.headers}
-	if !g.root {
+	e := &encoder{emit: emit, chunk: &heddlev1.Graph{}, numbers: make([]int32, len(g.builder.nodes)), sign: 1, headers: g.builder.headers}
+	if !g.isWorkflow {
 		e.sign = -1
 	}
-	if !g.b.runAt.IsZero() {
-		e.runAt = timestamppb.New(g.b.runAt)
+	if !g.builder.runAt.IsZero() {
+		e.runAt = timestamppb.New(g.builder.runAt)
 	}
-	if err := e.group(g, 0); err != nil {
+	if err := e.encodeGroup(g, 0); err != nil {
 		return err
 	}
-	for _, n := range g.b.nodes {
+	for _, n := range g.builder.nodes {
 		for _, p := range n.parents {
 			if p.node == nil {
-				continue // by path, with the node itself
+				continue // a parent from Existing is in the child's NodeSpec
 			}
 			edge := &heddlev1.Edge{Parent: e.numbers[p.node.index], Child: e.numbers[n.index], On: uint32(p.on)}
-			if err := e.room(12); err != nil {
+			if err := e.reserve(edgeBytes); err != nil {
 				return err
 			}
 			e.chunk.Edges = append(e.chunk.Edges, edge)
@@ -165,60 +170,63 @@ func (g *Group) encode(emit func(chunk *heddlev1.Graph, last bool) error) error 
 	return emit(e.chunk, true)
 }
 
-// encoder writes one graph.
+// encoder turns the groups of one graph into chunks.
 type encoder struct {
-	emit    func(*heddlev1.Graph, bool) error
-	chunk   *heddlev1.Graph
-	bytes   int
-	most    int     // nodes and edges of a chunk; 0: chunkNodes
-	numbers []int32 // of the builder's nodes, by index
-	next    int32
-	sign    int32 // -1 in graphs that are appended
-	runAt   *timestamppb.Timestamp
-	headers map[string]string
+	emit       func(chunk *heddlev1.Graph, last bool) error
+	chunk      *heddlev1.Graph // the one that is being filled
+	chunkBytes int             // an estimate of its size
+	maxEntries int             // if not zero, it replaces maxChunkEntries
+	numbers    []int32         // the number that each node has got, by Node.index
+	nodeCount  int32
+	// sign is -1 for a graph that is added to a workflow. Its nodes have negative numbers until the engine gives them real ones.
+	sign    int32
+	runAt   *timestamppb.Timestamp // WorkflowOptions.RunAt, or nil
+	headers map[string]string      // for all jobs
 
-	// The options of the last job of a sequence: checked and encoded once.
-	opts *JobOptions
-	rare *heddlev1.JobOptions
-	size int
+	// The jobs of a sequence usually share their options, so those of the last job are checked and encoded only once.
+	lastOptions    *JobOptions
+	encodedOptions *heddlev1.JobOptions
+	optionsBytes   int
 }
 
-// room makes place for so many bytes in the chunk.
-func (e *encoder) room(bytes int) error {
+// reserve counts the bytes of a node or edge that is about to be added. If the chunk is full, it emits that first and begins another.
+func (e *encoder) reserve(bytes int) error {
 	count := len(e.chunk.Nodes) + len(e.chunk.Edges)
-	if count > 0 && (e.bytes+bytes > chunkBytes || count >= cmp.Or(e.most, chunkNodes)) {
+	if count > 0 && (e.chunkBytes+bytes > maxChunkBytes || count >= cmp.Or(e.maxEntries, maxChunkEntries)) {
 		if err := e.emit(e.chunk, false); err != nil {
 			return err
 		}
-		e.chunk, e.bytes = &heddlev1.Graph{}, 0
+		e.chunk = &heddlev1.Graph{}
+		e.chunkBytes = 0
 	}
-	e.bytes += bytes
+	e.chunkBytes += bytes
 	return nil
 }
 
-func (e *encoder) group(g *Group, container int32) error {
-	var names map[string]struct{} // of sequences
+// encodeGroup encodes the members of a group. container is the number of its batch, or 0 at the top.
+func (e *encoder) encodeGroup(g *Group, container int32) error {
+	var names map[string]struct{} // those of the jobs from sequences, which g.names does not have
 	for _, it := range g.items {
 		if it.node != nil {
-			if err := e.node(it.node, container); err != nil {
+			if err := e.encodeNode(it.node, container); err != nil {
 				return err
 			}
 			continue
 		}
-		place := 0
+		position := 0
 		for job, err := range it.jobs {
-			place++
+			position++
 			if err != nil {
-				return &sequenceError{fmt.Errorf("%s: job %d of a sequence: %w", g.where(), place, err)}
+				return &sequenceError{fmt.Errorf("%s: job %d of a sequence: %w", g.location(), position, err)}
 			}
-			if err := e.streamed(&job); err != nil {
-				return invalid(placed(fmt.Sprintf("%s: job %d of a sequence", g.where(), place), err))
+			if err := e.checkSequenceJob(&job); err != nil {
+				return invalid(withLocation(fmt.Sprintf("%s: job %d of a sequence", g.location(), position), err))
 			}
 			name := job.opts.Name
 			if name != "" {
 				_, taken := g.names[name]
-				if _, again := names[name]; taken || again {
-					return invalid(fmt.Errorf("%s: two nodes are named %q; names must be unique within a batch", g.where(), name))
+				if _, isRepeated := names[name]; taken || isRepeated {
+					return invalid(fmt.Errorf("%s: two nodes are named %q; names must be unique within a batch", g.location(), name))
 				}
 				if names == nil {
 					names = make(map[string]struct{})
@@ -226,8 +234,8 @@ func (e *encoder) group(g *Group, container int32) error {
 				names[name] = struct{}{}
 			}
 			spec := &heddlev1.NodeSpec{Name: name, Container: container}
-			e.work(&job, spec)
-			if _, err := e.add(spec, e.jobSize(&job)); err != nil {
+			e.setWork(&job, spec)
+			if _, err := e.addNode(spec, e.jobSize(&job)); err != nil {
 				return err
 			}
 		}
@@ -235,69 +243,70 @@ func (e *encoder) group(g *Group, container int32) error {
 	return nil
 }
 
-// streamed checks a job of a sequence.
-func (e *encoder) streamed(job *Job) error {
+// checkSequenceJob does the checks that Group.Add does for other jobs, and encodes the job's options.
+func (e *encoder) checkSequenceJob(job *Job) error {
 	if err := job.check(); err != nil {
 		return err
 	}
-	return e.options(job)
+	return e.encodeOptions(job)
 }
 
-// options checks and encodes a job's options, unless the last job had the same.
-func (e *encoder) options(job *Job) error {
-	if job.opts == e.opts {
+// encodeOptions checks and encodes a job's options, unless the last job had the same.
+func (e *encoder) encodeOptions(job *Job) error {
+	if job.opts == e.lastOptions {
 		return nil
 	}
-	if err := errors.Join(job.opts.check(), job.opts.once().inGraph()); err != nil {
+	if err := errors.Join(job.opts.check(), job.opts.uniqueOptions().checkInGraph()); err != nil {
 		return err
 	}
-	e.opts, e.rare = job.opts, job.opts.proto()
+	e.lastOptions = job.opts
+	e.encodedOptions = job.opts.proto()
 	if len(e.headers) > 0 {
-		if e.rare == nil {
-			e.rare = &heddlev1.JobOptions{}
+		if e.encodedOptions == nil {
+			e.encodedOptions = &heddlev1.JobOptions{}
 		}
 		all := maps.Clone(e.headers)
-		maps.Copy(all, e.rare.GetHeaders())
-		e.rare.Headers = all
+		maps.Copy(all, e.encodedOptions.GetHeaders())
+		e.encodedOptions.Headers = all
 	}
-	e.size = proto.Size(e.rare) + len(job.opts.lane().Pack())
+	e.optionsBytes = proto.Size(e.encodedOptions) + len(job.opts.lane().Pack())
 	return nil
 }
 
-// work puts a job, or what it waits for, into its node.
-func (e *encoder) work(job *Job, spec *heddlev1.NodeSpec) {
-	if job.flow {
-		spec.Node = &heddlev1.NodeSpec_Flow{Flow: e.job(job)}
+// setWork puts a job, flow or wait into the spec of its node. encodeOptions must have been called for the job.
+func (e *encoder) setWork(job *Job, spec *heddlev1.NodeSpec) {
+	if job.isFlow {
+		spec.Node = &heddlev1.NodeSpec_Flow{Flow: e.jobSpec(job)}
 		return
 	}
 	if job.wait == nil {
-		spec.Node = &heddlev1.NodeSpec_Job{Job: e.job(job)}
+		spec.Node = &heddlev1.NodeSpec_Job{Job: e.jobSpec(job)}
 		return
 	}
 	w := job.wait
-	if e.runAt != nil && w.GetFor() != nil { // counted from when the workflow begins
+	if e.runAt != nil && w.GetFor() != nil { // the wait must not end before it has lasted that long after RunAt
 		w = &heddlev1.WaitSpec{Signal: w.GetSignal(), For: w.GetFor(), Question: w.GetQuestion(), Until: timestamppb.New(e.runAt.AsTime().Add(w.GetFor().AsDuration()))}
 	}
 	spec.Node = &heddlev1.NodeSpec_Wait{Wait: w}
 }
 
-// job gives a job whose options were encoded last. Each gets the time of the
-// workflow, not only the first ones: what comes after an empty batch would else
-// start at once.
-func (e *encoder) job(job *Job) *heddlev1.JobSpec {
-	spec := job.spec(e.rare)
+// jobSpec returns the spec of the job whose options were encoded last. Every job gets the RunAt of the
+// workflow, not only those without parents. Otherwise a job after an empty batch would start at once.
+func (e *encoder) jobSpec(job *Job) *heddlev1.JobSpec {
+	spec := job.spec(e.encodedOptions)
 	if e.runAt != nil && (spec.RunAt == nil || spec.RunAt.AsTime().Before(e.runAt.AsTime())) {
 		spec.RunAt = e.runAt
 	}
 	return spec
 }
 
-// jobSize is about what a job takes on the wire.
+// jobSize estimates the encoded size of the job whose options were encoded last.
 func (e *encoder) jobSize(job *Job) int {
-	return 48 + len(job.kind) + len(job.args) + len(job.opts.Queue) + len(job.opts.Name) + e.size
+	return nodeBytes + len(job.kind) + len(job.args) + len(job.opts.Queue) + len(job.opts.Name) + e.optionsBytes
 }
 
-func (e *encoder) node(n *Node, container int32) error {
+// encodeNode encodes a node and, if it is a batch, its members.
+func (e *encoder) encodeNode(n *Node, container int32) error {
 	spec := &heddlev1.NodeSpec{
 		Name:      n.name,
 		Container: container,
@@ -307,46 +316,47 @@ func (e *encoder) node(n *Node, container int32) error {
 		Cleanup:   n.cleanup,
 	}
 	if n.join == joinAny || n.join == joinAtLeast {
-		spec.Join = int32(n.k)
+		spec.Join = int32(n.joinCount)
 	}
-	size := 48 + len(n.name)
+	size := nodeBytes + len(n.name)
 	for _, p := range n.parents {
 		if p.node == nil {
-			ref := &heddlev1.ParentRef{Path: p.path, On: outcomes(p.on)}
+			ref := &heddlev1.ParentRef{Path: p.path, On: outcomeList(p.on)}
 			spec.After = append(spec.After, ref)
-			size += len(p.path) + 8
+			size += len(p.path) + parentRefBytes
 		}
 	}
-	if n.group == nil {
-		if err := e.options(&n.job); err != nil {
+	if n.members == nil {
+		if err := e.encodeOptions(&n.job); err != nil {
 			return err
 		}
-		e.work(&n.job, spec)
+		e.setWork(&n.job, spec)
 		size += e.jobSize(&n.job)
 	} else {
 		spec.Node = &heddlev1.NodeSpec_Batch{Batch: n.batch.proto()}
 	}
-	number, err := e.add(spec, size)
+	number, err := e.addNode(spec, size)
 	if err != nil {
 		return err
 	}
 	e.numbers[n.index] = number
-	if n.group != nil {
-		return e.group(n.group, number)
+	if n.members != nil {
+		return e.encodeGroup(n.members, number)
 	}
 	return nil
 }
 
-func (e *encoder) add(spec *heddlev1.NodeSpec, size int) (int32, error) {
-	if err := e.room(size); err != nil {
+// addNode adds a node to the chunk, and returns its number.
+func (e *encoder) addNode(spec *heddlev1.NodeSpec, size int) (int32, error) {
+	if err := e.reserve(size); err != nil {
 		return 0, err
 	}
 	e.chunk.Nodes = append(e.chunk.Nodes, spec)
-	e.next++
-	return e.sign * e.next, nil
+	e.nodeCount++
+	return e.sign * e.nodeCount, nil
 }
 
-func outcomes(set Outcome) []heddlev1.Outcome {
+func outcomeList(set Outcome) []heddlev1.Outcome {
 	var list []heddlev1.Outcome
 	for _, o := range []Outcome{Succeeded, Failed, Cancelled, Skipped} {
 		if set&o != 0 {
@@ -356,11 +366,16 @@ func outcomes(set Outcome) []heddlev1.Outcome {
 	return list
 }
 
-// whole gives the group's graph in one message.
-func (g *Group) whole() (*heddlev1.Graph, error) {
-	if err := errors.Join(g.b.check(), checkHeaders(g.b.headers)); err != nil {
+// encodeWhole checks the group's graph, and returns it as one message.
+func (g *Group) encodeWhole() (*heddlev1.Graph, error) {
+	if err := errors.Join(g.builder.check(), checkHeaders(g.builder.headers)); err != nil {
 		return nil, invalid(err)
 	}
+	return g.joinChunks()
+}
+
+// joinChunks encodes the group's graph, and joins the chunks into one message.
+func (g *Group) joinChunks() (*heddlev1.Graph, error) {
 	graph := &heddlev1.Graph{}
 	err := g.encode(func(chunk *heddlev1.Graph, _ bool) error {
 		graph.Nodes = append(graph.Nodes, chunk.Nodes...)
@@ -373,7 +388,7 @@ func (g *Group) whole() (*heddlev1.Graph, error) {
 	return graph, nil
 }
 
-// checkText refuses what neither the wire nor the database takes as text.
+// checkText returns an error for a text that is too long, or that protobuf or Postgres would refuse. what names it in the error.
 func checkText(what, text string) error {
 	if len(text) > bounds.Text {
 		return fmt.Errorf("%s: %d bytes, but at most %d are allowed", what, len(text), bounds.Text)
@@ -384,7 +399,7 @@ func checkText(what, text string) error {
 	return nil
 }
 
-// checkName is checkText for the names of nodes, which stand in paths.
+// checkName is checkText for the name of a node, which also becomes a part of paths.
 func checkName(what, name string) error {
 	if strings.Contains(name, "/") {
 		return fmt.Errorf(`%s %q: must not contain "/"`, what, name)
@@ -398,7 +413,8 @@ func checkHeaders(headers map[string]string) error {
 		errs = append(errs, fmt.Errorf("%d headers, but at most %d are allowed", len(headers), bounds.Headers))
 	}
 	for _, k := range slices.Sorted(maps.Keys(headers)) {
-		switch v := headers[k]; {
+		v := headers[k]
+		switch {
 		case k == "":
 			errs = append(errs, errors.New("headers: one of the keys is empty"))
 		case len(v) > bounds.HeaderValue:

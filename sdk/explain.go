@@ -42,36 +42,36 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 	if err != nil {
 		return nil, err
 	}
-	w, err := c.workflow(ctx, "explain", r.id)
+	w, err := c.getWorkflow(ctx, "explain", r.id)
 	if err != nil {
 		return nil, err
 	}
 	if w.GetFlow() && stateOf(w.GetState()).Outcome() == Succeeded { // it may have begun anew
-		last, err := r.last(ctx)
+		last, err := r.liveRun(ctx)
 		if err != nil {
 			return nil, err
 		} else if last.id != r.id {
 			return last.Explain(ctx, path)
 		}
 	}
-	jobs, err := c.explained(ctx, w, path)
+	jobs, err := c.jobsToExplain(ctx, w, path)
 	if err != nil {
 		return nil, err
 	}
 	var all []Reason
-	told := make(map[string]bool)
+	seen := make(map[string]bool)
 	for _, id := range jobs {
 		res, err := call(ctx, c, "explain", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.JobServiceExplainResponse, error) {
-			return message(rpc.API(e).Jobs.Explain(ctx, connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: id})))
+			return messageOf(rpc.API(e).Jobs.Explain(ctx, connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: id})))
 		})
 		if err != nil {
 			return nil, err
 		}
 		for _, m := range res.GetReasons() {
-			if told[m.GetText()] {
+			if seen[m.GetText()] {
 				continue
 			}
-			told[m.GetText()] = true
+			seen[m.GetText()] = true
 			reason := Reason{Code: m.GetCode(), Text: m.GetText()}
 			for _, n := range m.GetNodes() {
 				reason.Nodes = append(reason.Nodes, int(n))
@@ -80,21 +80,22 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 		}
 	}
 	if len(all) == 0 {
-		return withoutJobs(w, path), nil
+		return explainWithoutJobs(w, path), nil
 	}
-	return c.withHolds(ctx, w, path, all)
+	return c.withLimitReasons(ctx, w, path, all)
 }
 
-// withHolds puts all resources that hold back jobs of a batch in the place of those that hold back the explained ones.
-func (c *Client) withHolds(ctx context.Context, w *heddlev1.Workflow, path string, reasons []Reason) ([]Reason, error) {
+// withLimitReasons replaces the reasons about limits. Those only cover the few jobs that were explained, so it
+// asks the engine for all resources that hold back jobs of the batch or workflow.
+func (c *Client) withLimitReasons(ctx context.Context, w *heddlev1.Workflow, path string, reasons []Reason) ([]Reason, error) {
 	req := &heddlev1.BatchServiceForecastRequest{WorkflowId: w.GetId()}
-	if inside := within(w.GetBatches(), path); path != "" && len(inside) > 0 {
+	if inside := batchesWithin(w.GetBatches(), path); path != "" && len(inside) > 0 {
 		req.Node = inside[0].GetNode()
 	} else if path != "" || w.GetFlow() || w.GetJobs().GetAvailable() < 2 {
 		return reasons, nil
 	}
 	res, err := call(ctx, c, "explain", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.BatchServiceForecastResponse, error) {
-		res, err := message(rpc.API(e).Batches.Forecast(ctx, connect.NewRequest(req)))
+		res, err := messageOf(rpc.API(e).Batches.Forecast(ctx, connect.NewRequest(req)))
 		if rpc.IsUnknownMethod(err) {
 			return &heddlev1.BatchServiceForecastResponse{}, nil
 		}
@@ -119,15 +120,18 @@ func (c *Client) withHolds(ctx context.Context, w *heddlev1.Workflow, path strin
 	return slices.Insert(reasons, at, holds...), nil
 }
 
-// withoutJobs explains a workflow or a batch in which no job is left.
-func withoutJobs(w *heddlev1.Workflow, path string) []Reason {
-	what, state, inside := "the workflow", stateOf(w.GetState()), w.GetBatches()
+// explainWithoutJobs explains a workflow or a batch in which no unfinished job is left.
+func explainWithoutJobs(w *heddlev1.Workflow, path string) []Reason {
+	what := "the workflow"
+	state := stateOf(w.GetState())
+	inside := w.GetBatches()
 	if path != "" {
-		inside = within(inside, path)
+		inside = batchesWithin(inside, path)
 		if len(inside) == 0 {
 			return nil // a job that is about to start
 		}
-		what, state = fmt.Sprintf("the batch %q", path), stateOf(inside[0].GetState())
+		what = fmt.Sprintf("the batch %q", path)
+		state = stateOf(inside[0].GetState())
 	}
 	if state.Outcome() != 0 {
 		return []Reason{{Code: "ended", Text: fmt.Sprintf("%s has ended: %s", what, state)}}
@@ -144,39 +148,40 @@ func withoutJobs(w *heddlev1.Workflow, path string) []Reason {
 	return all
 }
 
-// message takes the message out of a response.
-func message[T any](res *connect.Response[T], err error) (*T, error) {
+// messageOf takes the message out of a response.
+func messageOf[T any](res *connect.Response[T], err error) (*T, error) {
 	if err != nil {
 		return nil, err
 	}
 	return res.Msg, nil
 }
 
-// workflow reads a workflow.
-func (c *Client) workflow(ctx context.Context, op, id string) (*heddlev1.Workflow, error) {
+// getWorkflow reads a workflow.
+func (c *Client) getWorkflow(ctx context.Context, op, id string) (*heddlev1.Workflow, error) {
 	res, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.GetResponse, error) {
-		return message(rpc.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id})))
+		return messageOf(rpc.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id})))
 	})
 	return res.GetWorkflow(), err
 }
 
-// explainedMost bounds the jobs that stand for a batch or a workflow.
-const explainedMost = 5
+// maxExplainedJobs is how many jobs are explained in place of a whole batch or workflow.
+const maxExplainedJobs = 5
 
-// explained gives the ids of the jobs that answer for a path.
-func (c *Client) explained(ctx context.Context, w *heddlev1.Workflow, path string) ([]string, error) {
+// jobsToExplain returns the id of the job at a path. For a batch or the workflow, it returns the ids of
+// a few unfinished jobs in it, all in the same state, and each of another queue or kind.
+func (c *Client) jobsToExplain(ctx context.Context, w *heddlev1.Workflow, path string) ([]string, error) {
 	if path == "" && (w.GetFlow() || w.GetNodes() == 1 && len(w.GetBatches()) == 0) {
 		return []string{w.GetId()}, nil
 	}
 	inside := []*heddlev1.Batch{{Members: w.GetJobs()}} // the root stands for all jobs of the workflow
 	if path != "" {
-		inside = within(w.GetBatches(), path)
+		inside = batchesWithin(w.GetBatches(), path)
 		if len(inside) == 0 {
-			id, err := c.named(ctx, "explain", w, path)
+			id, err := c.jobIDAt(ctx, "explain", w, path)
 			return []string{id}, err
 		}
 	}
-	// What could run tells more than what waits for a time or for other nodes.
+	// A job that could run says more about a delay than one that waits for a time or for other nodes.
 	for _, state := range []heddlev1.State{
 		heddlev1.State_STATE_AVAILABLE, heddlev1.State_STATE_RETRYABLE, heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_RUNNING,
 		heddlev1.State_STATE_BLOCKED,
@@ -184,19 +189,19 @@ func (c *Client) explained(ctx context.Context, w *heddlev1.Workflow, path strin
 		var ids []string
 		seen := make(map[[2]string]bool)
 		for _, b := range inside {
-			if len(ids) >= explainedMost || countOf(b.GetMembers(), state) == 0 {
+			if len(ids) >= maxExplainedJobs || countOf(b.GetMembers(), state) == 0 {
 				continue
 			}
 			filter := &heddlev1.JobFilter{WorkflowId: new(w.GetId()), States: []heddlev1.State{state}}
 			if path != "" {
 				filter.Batch = &b.Node
 			}
-			res, err := c.jobs(ctx, "explain", &heddlev1.JobServiceListRequest{Filter: filter})
+			res, err := c.listJobs(ctx, "explain", &heddlev1.JobServiceListRequest{Filter: filter})
 			if err != nil {
 				return nil, err
 			}
 			for _, j := range res.GetJobs() {
-				if key := [2]string{j.GetQueue(), j.GetKind()}; !seen[key] && len(ids) < explainedMost {
+				if key := [2]string{j.GetQueue(), j.GetKind()}; !seen[key] && len(ids) < maxExplainedJobs {
 					seen[key] = true
 					ids = append(ids, j.GetId())
 				}
@@ -209,8 +214,8 @@ func (c *Client) explained(ctx context.Context, w *heddlev1.Workflow, path strin
 	return nil, nil
 }
 
-// within gives the batch at a path and those inside it.
-func within(batches []*heddlev1.Batch, path string) []*heddlev1.Batch {
+// batchesWithin returns the batch at a path, followed by those inside it. It returns nil if no batch has that path.
+func batchesWithin(batches []*heddlev1.Batch, path string) []*heddlev1.Batch {
 	var inside []*heddlev1.Batch
 	numbers := make(map[int32]bool)
 	for _, b := range batches { // depth first
@@ -222,37 +227,37 @@ func within(batches []*heddlev1.Batch, path string) []*heddlev1.Batch {
 	return inside
 }
 
-// named finds the id of the job at a path.
-func (c *Client) named(ctx context.Context, op string, w *heddlev1.Workflow, path string) (string, error) {
-	job, err := c.namedJob(ctx, op, w, path)
+// jobIDAt returns the id of the job at a path, or an error that wraps ErrNotFound.
+func (c *Client) jobIDAt(ctx context.Context, op string, w *heddlev1.Workflow, path string) (string, error) {
+	job, err := c.jobAt(ctx, op, w, path)
 	if job == nil && err == nil {
 		err = fmt.Errorf("%s: no node has the path %q: %w", op, path, ErrNotFound)
 	}
 	return job.GetId(), err
 }
 
-// namedJob finds the job at a path, which may lead through flows. It returns nil if there is none.
-func (c *Client) namedJob(ctx context.Context, op string, w *heddlev1.Workflow, path string) (*heddlev1.Job, error) {
-	around, name := "", path
+// jobAt finds the job at a path, which may lead through flows. It returns nil if there is none.
+func (c *Client) jobAt(ctx context.Context, op string, w *heddlev1.Workflow, path string) (*heddlev1.Job, error) {
+	parentPath, name := "", path
 	if i := strings.LastIndexByte(path, '/'); i >= 0 {
-		around, name = path[:i], path[i+1:]
+		parentPath, name = path[:i], path[i+1:]
 	}
 	filter := &heddlev1.JobFilter{WorkflowId: new(w.GetId()), Name: &name, Batch: new(int32)}
-	if around == "" {
+	if parentPath == "" {
 		if w.GetFlow() { // the paths of its calls begin at the root
 			*filter.Batch = 1
 		}
-	} else if inside := within(w.GetBatches(), around); len(inside) > 0 {
+	} else if inside := batchesWithin(w.GetBatches(), parentPath); len(inside) > 0 {
 		filter.Batch = &inside[0].Node
 	} else {
-		flow, err := c.namedJob(ctx, op, w, around)
+		flow, err := c.jobAt(ctx, op, w, parentPath) // the parent is not a batch, so it can only be a flow
 		if flow == nil {
 			return nil, err
 		}
 		filter.Batch = &flow.Node
 	}
 	for token := ""; ; {
-		res, err := c.jobs(ctx, op, &heddlev1.JobServiceListRequest{Filter: filter, PageToken: token})
+		res, err := c.listJobs(ctx, op, &heddlev1.JobServiceListRequest{Filter: filter, PageToken: token})
 		switch {
 		case err != nil:
 			return nil, err
@@ -266,10 +271,10 @@ func (c *Client) namedJob(ctx context.Context, op string, w *heddlev1.Workflow, 
 	}
 }
 
-// jobs reads a page of jobs.
-func (c *Client) jobs(ctx context.Context, op string, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
+// listJobs reads a page of jobs.
+func (c *Client) listJobs(ctx context.Context, op string, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
 	return call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.JobServiceListResponse, error) {
-		return message(rpc.API(e).Jobs.List(ctx, connect.NewRequest(req)))
+		return messageOf(rpc.API(e).Jobs.List(ctx, connect.NewRequest(req)))
 	})
 }
 

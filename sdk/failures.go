@@ -38,12 +38,12 @@ func (r *Run) Failures(ctx context.Context) iter.Seq2[JobFailure, error] {
 			yield(JobFailure{}, err)
 			return
 		}
-		w, err := c.workflow(ctx, "failures", r.id)
+		w, err := c.getWorkflow(ctx, "failures", r.id)
 		if err != nil {
 			yield(JobFailure{}, err)
 			return
 		}
-		batches := map[int32]string{0: ""} // the paths of those that have one, with a slash
+		batches := map[int32]string{0: ""} // as failureOf needs them
 		for _, b := range w.GetBatches() {
 			if around, ok := batches[b.GetParent()]; ok && b.GetName() != "" {
 				batches[b.GetNode()] = around + b.GetName() + "/"
@@ -55,7 +55,7 @@ func (r *Run) Failures(ctx context.Context) iter.Seq2[JobFailure, error] {
 		}
 		for req := (&heddlev1.JobServiceListRequest{}); len(filters) > 0; {
 			req.Filter = filters[0]
-			res, err := c.jobs(ctx, "failures", req)
+			res, err := c.listJobs(ctx, "failures", req)
 			if err != nil {
 				yield(JobFailure{}, err)
 				return
@@ -73,7 +73,7 @@ func (r *Run) Failures(ctx context.Context) iter.Seq2[JobFailure, error] {
 	}
 }
 
-// failureOf maps a job. batches has the paths of the batches that have one.
+// failureOf returns the failure of a job. batches has the paths of the named batches, each with a slash at its end.
 func failureOf(j *heddlev1.Job, batches map[int32]string) JobFailure {
 	f := JobFailure{
 		Node: int(j.GetNode()), Kind: j.GetKind(), Attempt: int(j.GetAttempt()), Error: j.GetError(),

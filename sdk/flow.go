@@ -60,7 +60,7 @@ func (k FlowKind[A, R]) Name() string { return k.kind.name }
 // Job returns the flow as work: to submit, to schedule, or to add to a graph.
 func (k FlowKind[A, R]) Job(args A, opts ...JobOptions) Job {
 	j := k.kind.Job(args, opts...)
-	j.flow = true
+	j.isFlow = true
 	if j.err == nil && len(j.opts.Uses) > 0 {
 		j.err = fmt.Errorf("flow %q: uses %q: a flow holds nothing while it waits; give Uses to the jobs that it starts", k.kind.name, j.opts.Uses)
 	}
@@ -84,7 +84,7 @@ func (k FlowKind[A, R]) Handle(w Registry, fn func(f *Flow, args A) (R, error)) 
 		if err != nil {
 			return nil, err
 		}
-		return encodeResult(f.r.Context(), result), nil
+		return encodeResult(f.round.Context(), result), nil
 	})
 }
 
@@ -102,10 +102,10 @@ func (k FlowKind[A, R]) register(w Registry, fn func(f *Flow, args A) ([]byte, e
 		return round.Run(ctx, k.strict, func(r *round.Round) ([]byte, error) {
 			args, err := decode[A](r.Args(raw))
 			if err != nil {
-				r.ExitStuck("%v", k.kind.misfit(withoutValues(err)))
+				r.ExitStuck("%v", k.kind.argsError(withoutValues(err)))
 			}
 			r.CheckArgs(gapsOf[A](r.Args(raw)))
-			return fn(&Flow{r: r}, args)
+			return fn(&Flow{round: r}, args)
 		})
 	})
 }
@@ -131,7 +131,7 @@ func (k FlowKind[A, R]) AgainWith(args A, opts ...JobOptions) error {
 	job := k.Job(args, opts...)
 	again := &round.AgainError{Kind: k.kind.name, Args: job.args, OptionsErr: errors.Join(job.err, job.opts.check())}
 	for _, o := range opts {
-		if o.Name != "" || !o.RunAt.IsZero() || o.Delay != 0 || o.WaitTimeout != 0 || o.Deadline != 0 || o.once() != (once{}) {
+		if o.Name != "" || !o.RunAt.IsZero() || o.Delay != 0 || o.WaitTimeout != 0 || o.Deadline != 0 || o.uniqueOptions() != (uniqueOptions{}) {
 			again.OptionsErr = errors.New("Name, RunAt, Delay, WaitTimeout, Deadline and the unique key stay as they were submitted; leave them out")
 		}
 	}
@@ -161,9 +161,9 @@ func (k FlowKind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R,
 		return k.kind.ResultOf(ctx, run, path)
 	}
 	var zero R
-	body, err := result[json.RawMessage](ctx, run, "")
+	body, err := readResult[json.RawMessage](ctx, run, "")
 	if _, continued := flow.ContinuedBy(body); continued {
-		run, err = run.last(ctx)
+		run, err = run.liveRun(ctx)
 		if err == nil {
 			return k.kind.ResultOf(ctx, run, "")
 		}
@@ -188,7 +188,7 @@ func (k FlowKind[A, R]) ArgsOf(m Member[R]) (A, error) { return k.kind.ArgsOf(m)
 
 // Start is [Kind.Start] for a flow inside another.
 func (k FlowKind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
-	return start[A, R](f, k.Job(args, opts...))
+	return startChild[A, R](f, k.Job(args, opts...))
 }
 
 // Run is Start and Get. Outside a flow, use Call.
@@ -209,8 +209,8 @@ func (k FlowKind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) 
 // at every wait and at a cancel, but calls in them count only after the function has returned. To clean up
 // after a cancel, use [Flow.Undo].
 type Flow struct {
-	r   *round.Round
-	log *slog.Logger
+	round *round.Round
+	log   *slog.Logger
 }
 
 // Undo registers a function that runs if the flow fails or is cancelled: the last one first, until
@@ -220,60 +220,60 @@ type Flow struct {
 //
 // A flow owes the undo functions that it has registered. If a release makes it stop or fail before it has
 // registered as many again, it is stuck instead of ending without them.
-func (f *Flow) Undo(fn func() error) { f.r.Undo(fn) }
+func (f *Flow) Undo(fn func() error) { f.round.Undo(fn) }
 
 // Since reports whether the flow takes the new branch of a change that has this name. It is false in flows
 // that an earlier release has brought past this line, and true in all others, and it stays so in later
 // rounds. In a loop, it is false for past turns and true for new ones. A flow in which it has been true
 // is strict from then on: see [FlowKind.Strict].
-func (f *Flow) Since(name string) bool { return f.r.Since(name) }
+func (f *Flow) Since(name string) bool { return f.round.Since(name) }
 
 // Publish sets what [Run.Published] reads. The value is encoded whenever the flow stores
 // something, so pass a pointer once.
-func (f *Flow) Publish(state any) { f.r.Publish(state) }
+func (f *Flow) Publish(state any) { f.round.Publish(state) }
 
 // Reply answers the message that was received last: with v, or with err if that is not nil. Only the
 // first reply counts. It is sent before the next step, or when the flow waits or ends.
 // A flow whose code later accepts a message that it has rejected, or rejects one that it has accepted, is stuck.
 func (f *Flow) Reply(v any, err error) {
-	f.r.Reply(func() ([]byte, error) { return encode(v) }, err)
+	f.round.Reply(func() ([]byte, error) { return encode(v) }, err)
 }
 
 // Now returns the time of the newest answer that the function has read or, before the first
 // one, the start of the flow. It is the same in every round, so it may lag behind the clock.
 // A step or child that a release has added above the flow's place does not move it.
-func (f *Flow) Now() time.Time { return time.UnixMicro(f.r.NowUs()).UTC() }
+func (f *Flow) Now() time.Time { return time.UnixMicro(f.round.NowUs()).UTC() }
 
 // ID returns that of the flow's run.
-func (f *Flow) ID() string { return attempt.From(f.r.Context()).WorkflowID() }
+func (f *Flow) ID() string { return attempt.From(f.round.Context()).WorkflowID() }
 
 // Path returns where the flow is in its run. It is empty for a flow that was submitted alone.
 // If the flow or a batch around it has no name, Path fails the attempt.
-func (f *Flow) Path() string { return f.r.Path() }
+func (f *Flow) Path() string { return f.round.Path() }
 
 // Logger returns the logger of the flow's job. It is silent while the function repeats what an earlier
 // round has done.
 func (f *Flow) Logger() *slog.Logger {
 	if f.log == nil {
-		f.log = slog.New(whenLive{Logger(f.r.Context()).Handler(), f.r})
+		f.log = slog.New(pastReplayHandler{Logger(f.round.Context()).Handler(), f.round})
 	}
 	return f.log
 }
 
-// whenLive passes on the lines that no earlier round has logged.
-type whenLive struct {
+// pastReplayHandler drops the lines that the function logs while it repeats what an earlier round has done.
+type pastReplayHandler struct {
 	slog.Handler
 	r *round.Round
 }
 
-func (h whenLive) Enabled(ctx context.Context, level slog.Level) bool {
+func (h pastReplayHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	return h.r.IsPastReplay() && h.Handler.Enabled(ctx, level)
 }
 
-func (h whenLive) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return whenLive{h.Handler.WithAttrs(attrs), h.r}
+func (h pastReplayHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return pastReplayHandler{h.Handler.WithAttrs(attrs), h.r}
 }
 
-func (h whenLive) WithGroup(name string) slog.Handler {
-	return whenLive{h.Handler.WithGroup(name), h.r}
+func (h pastReplayHandler) WithGroup(name string) slog.Handler {
+	return pastReplayHandler{h.Handler.WithGroup(name), h.r}
 }

@@ -19,37 +19,37 @@ import (
 // Future is a job or a batch that a flow has started, or a question that it has asked. It is
 // valid in the round that made it: keep it in a local variable of the function.
 type Future[R any] struct {
-	c    *round.Call
-	read func(*round.Call) (R, error)
+	call       *round.Call
+	readAnswer func(*round.Call) (R, error)
 }
 
 // Get waits for the end. As with a step, the error is an [*OutcomeError] that has the text of
 // the handler's error, but not its type. An answer that the flow has to tell apart, such as a
 // declined card, belongs in the result.
 func (x *Future[R]) Get() (R, error) {
-	x.c.Await()
-	return x.read(x.c)
+	x.call.Await()
+	return x.readAnswer(x.call)
 }
 
 // Cancel asks the job, batch or question to stop. It may still succeed: Get has the outcome.
-func (x *Future[R]) Cancel() { x.c.Cancel() }
+func (x *Future[R]) Cancel() { x.call.Cancel() }
 
 // Path returns where its node is in the run, for [Run.ApprovalLink], [Kind.Results] and [PostOptions].
 func (x *Future[R]) Path() string {
-	if around := x.c.Round().Path(); around != "" {
-		return around + "/" + x.c.GetName()
+	if flowPath := x.call.Round().Path(); flowPath != "" {
+		return flowPath + "/" + x.call.GetName()
 	}
-	return x.c.GetName()
+	return x.call.GetName()
 }
 
 // callError is the error of a call that has not succeeded.
 type callError struct {
-	name string
-	end  *OutcomeError
-	is   error // more that it wraps; it may be nil
+	name     string
+	end      *OutcomeError
+	sentinel error // ErrRejected or ErrUndecided for an approval, and otherwise nil
 }
 
-func errorOf(c *round.Call, name string, outcome heddlev1.Outcome, message string) *callError {
+func newCallError(c *round.Call, name string, outcome heddlev1.Outcome, message string) *callError {
 	id := attempt.From(c.Round().Context()).WorkflowID()
 	return &callError{name: name, end: &OutcomeError{WorkflowID: id, Outcome: Outcome(outcome), Message: message, MayHaveRun: mayHaveRun(c)}}
 }
@@ -76,23 +76,23 @@ func (e *callError) Error() string {
 }
 
 func (e *callError) Unwrap() error        { return e.end }
-func (e *callError) Is(target error) bool { return e.is != nil && target == e.is }
+func (e *callError) Is(target error) bool { return e.sentinel != nil && target == e.sentinel }
 
 // answerOf reads the answer of a call that has ended.
 func answerOf[R any](c *round.Call) (R, error) {
 	if c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
 		var zero R
-		return zero, errorOf(c, c.GetName(), c.GetOutcome(), c.GetError())
+		return zero, newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
 	}
-	return fitting[R](c, c.GetResult()), nil
+	return decodeOrExitStuck[R](c, c.GetResult()), nil
 }
 
-// fitting decodes a stored value. If it does not fit, the attempt fails: as an error, that would look
-// like work that has not happened.
-func fitting[R any](c *round.Call, stored []byte) R {
+// decodeOrExitStuck decodes a stored result. If that does not fit the type, the flow is stuck. Returning an error
+// instead would let the function take the call for failed, although its work is done.
+func decodeOrExitStuck[R any](c *round.Call, stored []byte) R {
 	v, err := decodeResult[R](stored)
 	if err == nil && bytes.IndexByte(stored, '{') >= 0 && reflect.TypeFor[R]() != reflect.TypeFor[None]() {
-		err = renamed(stored, reflect.TypeFor[R]())
+		err = checkNotRenamed(stored, reflect.TypeFor[R]())
 	}
 	if err != nil {
 		what := "job"
@@ -105,26 +105,27 @@ func fitting[R any](c *round.Call, stored []byte) R {
 	return v
 }
 
-// namedAs returns how the call of a job is found.
-func namedAs(f *Flow, job *Job, t heddlev1.CallType) round.CallKey {
+// callKeyOf checks a job, and returns the key of the call that starts it.
+func callKeyOf(f *Flow, job *Job, t heddlev1.CallType) round.CallKey {
 	if err := job.check(); err != nil {
-		f.r.ExitStuck("%v", err)
+		f.round.ExitStuck("%v", err)
 	}
-	n := round.CallKey{Name: cmp.Or(job.opts.Name, strings.ReplaceAll(job.kind, "/", "-")), IsExact: job.named, Type: t, Kind: job.kind}
-	if job.flow {
-		n.Kind = flow.Prefix + job.kind
+	key := round.CallKey{Name: cmp.Or(job.opts.Name, strings.ReplaceAll(job.kind, "/", "-")), IsExact: job.hasOwnName, Type: t, Kind: job.kind}
+	if job.isFlow {
+		key.Kind = flow.Prefix + job.kind
 	}
-	return n
+	return key
 }
 
-// nodeOf returns what makes the graph of a job under the name of its call.
-func nodeOf(f *Flow, job Job) func(string, bool) (*heddlev1.Graph, error) {
+// nodeBuilder returns the ChildSpec.BuildNode of a job, which names the job's node after its call.
+func nodeBuilder(f *Flow, job Job) func(string, bool) (*heddlev1.Graph, error) {
 	return func(name string, cleanup bool) (*heddlev1.Graph, error) {
 		opts := *job.opts
-		opts.Name, job.opts = name, &opts
-		g := &Group{b: &builder{headers: handedOn(f.r.Context())}}
+		opts.Name = name
+		job.opts = &opts
+		g := &Group{builder: &builder{headers: headersForAddedJobs(f.round.Context())}}
 		g.Add(job).cleanup = cleanup
-		return g.whole()
+		return g.encodeWhole()
 	}
 }
 
@@ -134,13 +135,13 @@ func nodeOf(f *Flow, job Job) func(string, bool) (*heddlev1.Graph, error) {
 // If a numbered call has other arguments than in an earlier round, the flow is stuck. So in a loop over a
 // map, sort the keys.
 func (k Kind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
-	return start[A, R](f, k.Job(args, opts...))
+	return startChild[A, R](f, k.Job(args, opts...))
 }
 
-func start[A, R any](f *Flow, job Job) *Future[R] {
+func startChild[A, R any](f *Flow, job Job) *Future[R] {
 	difference := func(stored []byte) string { return argsDifference[A](stored, job.args) }
-	c := f.r.Start(round.ChildSpec{CallKey: namedAs(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), Args: job.args, Difference: difference, BuildNode: nodeOf(f, job)})
-	return &Future[R]{c: c, read: answerOf[R]}
+	c := f.round.Start(round.ChildSpec{CallKey: callKeyOf(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), Args: job.args, Difference: difference, BuildNode: nodeBuilder(f, job)})
+	return &Future[R]{call: c, readAnswer: answerOf[R]}
 }
 
 // Run is [Kind.Start] and [Future.Get]. Outside a flow, use [Kind.Call].
@@ -151,13 +152,13 @@ func (k Kind[A, R]) Run(f *Flow, args A, opts ...JobOptions) (R, error) {
 // Ask puts the question to people. As in [Approval.Wait], a limit of 0 waits for ever. The error
 // of Get wraps [ErrRejected] or [ErrUndecided]. A question that is open when the flow ends is withdrawn.
 func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decision] {
-	c := f.r.Start(round.ChildSpec{CallKey: round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_APPROVAL}, BuildNode: nodeOf(f, a.Wait(limit))})
-	return &Future[Decision]{c: c, read: func(c *round.Call) (Decision, error) {
+	c := f.round.Start(round.ChildSpec{CallKey: round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_APPROVAL}, BuildNode: nodeBuilder(f, a.Wait(limit))})
+	return &Future[Decision]{call: c, readAnswer: func(c *round.Call) (Decision, error) {
 		d, err := answerOf[Decision](c)
 		if failure := (*callError)(nil); errors.As(err, &failure) && failure.end.Outcome == Failed {
-			failure.is = ErrRejected
+			failure.sentinel = ErrRejected
 			if failure.end.Message == ErrUndecided.Error() {
-				failure.is = ErrUndecided
+				failure.sentinel = ErrUndecided
 			}
 		}
 		return d, err
@@ -172,9 +173,9 @@ func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decisio
 // on another machine. A cancel of the flow lets a running step finish.
 func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error)) (T, error) {
 	if do == nil {
-		f.r.ExitStuck("step %q: the function is nil", name)
+		f.round.ExitStuck("step %q: the function is nil", name)
 	}
-	return answerOf[T](f.r.Step(name, func(ctx context.Context) ([]byte, error) {
+	return answerOf[T](f.round.Step(name, func(ctx context.Context) ([]byte, error) {
 		v, err := do(ctx)
 		if err != nil {
 			return nil, err
@@ -190,7 +191,7 @@ func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error
 // DoStep is [RunStep] for work without a result.
 func DoStep(f *Flow, name string, do func(ctx context.Context) error) error {
 	if do == nil {
-		f.r.ExitStuck("step %q: the function is nil", name)
+		f.round.ExitStuck("step %q: the function is nil", name)
 	}
 	_, err := RunStep(f, name, func(ctx context.Context) (None, error) { return None{}, do(ctx) })
 	return err
@@ -200,7 +201,7 @@ func DoStep(f *Flow, name string, do func(ctx context.Context) error) error {
 // time from [For] or [Until].
 type Event interface{ event() round.Event }
 
-type moment struct {
+type timeEvent struct {
 	after time.Duration
 	at    time.Time
 	isAt  bool
@@ -210,7 +211,7 @@ func (x *Future[R]) event() round.Event {
 	if x == nil {
 		return round.Event{Call: &round.Call{}}
 	}
-	return round.Event{Call: x.c}
+	return round.Event{Call: x.call}
 }
 
 func (s Signal[T]) event() round.Event {
@@ -220,13 +221,13 @@ func (s Signal[T]) event() round.Event {
 	}}
 }
 
-func (m moment) event() round.Event { return round.Event{After: m.after, At: m.at, IsAt: m.isAt} }
+func (m timeEvent) event() round.Event { return round.Event{After: m.after, At: m.at, IsAt: m.isAt} }
 
 // For happens when the wait has lasted for d. With zero or less, that is at once.
-func For(d time.Duration) Event { return moment{after: d} }
+func For(d time.Duration) Event { return timeEvent{after: d} }
 
 // Until happens at t, by the engine's clock, or at once if t has passed.
-func Until(t time.Time) Event { return moment{at: t, isAt: true} }
+func Until(t time.Time) Event { return timeEvent{at: t, isAt: true} }
 
 // First waits for one of up to 100 events and returns it. If several have happened already, the
 // first in the list wins. It cancels nothing, and it leaves a message in the mailbox: call
@@ -235,11 +236,11 @@ func (f *Flow) First(name string, of ...Event) Event {
 	events := make([]round.Event, len(of))
 	for i, e := range of {
 		if e == nil {
-			f.r.ExitStuck("the call %q waits for a nil event", name)
+			f.round.ExitStuck("the call %q waits for a nil event", name)
 		}
 		events[i] = e.event()
 	}
-	winner, _ := f.r.Wait(round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_FIRST}, events)
+	winner, _ := f.round.Wait(round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_FIRST}, events)
 	return of[winner]
 }
 
@@ -250,7 +251,7 @@ func (f *Flow) Sleep(name string, d time.Duration) { f.sleep(name, For(d)) }
 func (f *Flow) SleepUntil(name string, t time.Time) { f.sleep(name, Until(t)) }
 
 func (f *Flow) sleep(name string, e Event) {
-	f.r.Wait(round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_SLEEP}, []round.Event{e.event()})
+	f.round.Wait(round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_SLEEP}, []round.Event{e.event()})
 }
 
 // Receive takes the oldest message of this signal from the flow's mailbox, and waits for as long as there
@@ -267,14 +268,14 @@ func (s Signal[T]) ReceiveWithin(f *Flow, d time.Duration) (T, bool) {
 }
 
 func (s Signal[T]) receive(f *Flow, events ...round.Event) (v T, ok bool) {
-	winner, c := f.r.Wait(round.CallKey{Name: s.name, Type: heddlev1.CallType_CALL_TYPE_RECEIVE, Kind: s.name}, events)
+	winner, c := f.round.Wait(round.CallKey{Name: s.name, Type: heddlev1.CallType_CALL_TYPE_RECEIVE, Kind: s.name}, events)
 	if winner != 0 {
 		return v, false
 	}
 	v, err := decode[T](c.GetResult())
 	if err != nil {
-		f.r.ExitStuck("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), withoutValues(err))
+		f.round.ExitStuck("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), withoutValues(err))
 	}
-	f.r.CheckMessage(c, gapsOf[T](c.GetResult()))
+	f.round.CheckMessage(c, gapsOf[T](c.GetResult()))
 	return v, true
 }

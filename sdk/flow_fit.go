@@ -14,11 +14,11 @@ import (
 )
 
 // gapsOf compares the stored arguments of a flow, or a message, with the type that reads them.
-func gapsOf[T any](stored []byte) *fit {
+func gapsOf[T any](stored []byte) *fieldGaps {
 	if bytes.IndexByte(stored, '{') < 0 || reflect.TypeFor[T]() == reflect.TypeFor[None]() {
-		return &fit{}
+		return &fieldGaps{}
 	}
-	return fitOf(stored, reflect.TypeFor[T]())
+	return compareWithType(stored, reflect.TypeFor[T]())
 }
 
 // withoutValues returns an error of decoding without the values that it may quote. The error of a stuck flow is
@@ -30,19 +30,19 @@ func withoutValues(err error) error {
 	case errors.Is(err, ErrNoResult), errors.As(err, &renaming):
 		return err
 	case errors.As(err, &mismatch):
-		sort, _, _ := strings.Cut(mismatch.Value, " ") // as in "number 1.5"
+		jsonType, _, _ := strings.Cut(mismatch.Value, " ") // as in "number 1.5"
 		if mismatch.Field != "" {
-			return fmt.Errorf("the field %q has a JSON %s, which %v cannot hold", mismatch.Field, sort, mismatch.Type)
+			return fmt.Errorf("the field %q has a JSON %s, which %v cannot hold", mismatch.Field, jsonType, mismatch.Type)
 		}
-		return fmt.Errorf("it is a JSON %s, which %v cannot hold", sort, mismatch.Type)
+		return fmt.Errorf("it is a JSON %s, which %v cannot hold", jsonType, mismatch.Type)
 	}
 	return fmt.Errorf("decoding it fails with a %T", err)
 }
 
 // argsDifference says how the stored arguments of a child differ from those that it has now, without quoting a
 // value. It returns "" if today's type reads both as the same.
-func argsDifference[A any](stored, now []byte) string {
-	if bytes.Equal(stored, now) {
+func argsDifference[A any](stored, current []byte) string {
+	if bytes.Equal(stored, current) {
 		return ""
 	}
 	before, err := decode[A](stored)
@@ -52,7 +52,7 @@ func argsDifference[A any](stored, now []byte) string {
 	if err != nil {
 		return withoutValues(err).Error()
 	}
-	after, err := decode[A](now)
+	after, err := decode[A](current)
 	if err != nil {
 		return withoutValues(err).Error()
 	}
@@ -64,11 +64,12 @@ func argsDifference[A any](stored, now []byte) string {
 	if errA == nil && errB == nil && bytes.Equal(a, b) {
 		return ""
 	}
-	return firstOtherField(a, b, pointedAt(reflect.TypeFor[A]()))
+	return describeFirstDifference(a, b, elemType(reflect.TypeFor[A]()))
 }
 
-// firstOtherField names the first field of a struct in which two of its encodings differ. The keys of a map are values, so it names none of those.
-func firstOtherField(a, b []byte, t reflect.Type) string {
+// describeFirstDifference names the first field of a struct in which two of its encodings differ. It names no
+// key of a map, because keys are data that an error must not quote.
+func describeFirstDifference(a, b []byte, t reflect.Type) string {
 	var before, after map[string]json.RawMessage
 	if t.Kind() == reflect.Struct && json.Unmarshal(a, &before) == nil && json.Unmarshal(b, &after) == nil {
 		for _, field := range fieldsOf(t) {
@@ -80,9 +81,9 @@ func firstOtherField(a, b []byte, t reflect.Type) string {
 	return "they have another value"
 }
 
-// firstOtherArgs returns the index of the first job of a Map that was started with other arguments than it has
+// firstDifferingArgs returns the index of the first job of a Map that was started with other arguments than it has
 // now, and how they differ. The text is empty if there is none.
-func firstOtherArgs[A any](members []*heddlev1.CallMember, args [][]byte) (index int, difference string) {
+func firstDifferingArgs[A any](members []*heddlev1.CallMember, args [][]byte) (index int, difference string) {
 	for i, m := range members {
 		if difference := argsDifference[A](m.GetArgs(), args[i]); difference != "" {
 			return i, difference
@@ -98,13 +99,16 @@ func inOrderOf[A any](args [][]byte, members []*heddlev1.CallMember) []*heddlev1
 	for i, m := range members {
 		byArgs[string(m.GetArgs())] = append(byArgs[string(m.GetArgs())], i)
 	}
-	ordered, taken := make([]*heddlev1.CallMember, len(members)), make([]bool, len(members))
+	ordered := make([]*heddlev1.CallMember, len(members))
+	taken := make([]bool, len(members))
 	for i, a := range args {
 		if same := byArgs[string(a)]; len(same) > 0 {
-			ordered[i], taken[same[0]], byArgs[string(a)] = members[same[0]], true, same[1:]
+			ordered[i] = members[same[0]]
+			taken[same[0]] = true
+			byArgs[string(a)] = same[1:]
 		}
 	}
-	// What is left has other bytes, but may have the same value.
+	// The remaining arguments have other bytes than the stored ones, but may decode to the same values.
 	values := map[int]A{}
 	for i, m := range members {
 		if !taken[i] {

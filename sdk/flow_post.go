@@ -66,7 +66,7 @@ func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T
 	switch {
 	case ctx == nil:
 		return nil, fmt.Errorf("post: %w", invalid(errNoContext))
-	case !flow.flow:
+	case !flow.isFlow:
 		return nil, invalid(fmt.Errorf("post %s: the job of kind %q is not a flow, so it has no mailbox; create it with FlowKind.Job", s.name, flow.kind))
 	case flow.opts.Unique == "" && !flow.opts.UniqueByArgs:
 		return nil, invalid(fmt.Errorf("post %s: the flow %q has no unique key, by which the message finds its run; set JobOptions.Unique or UniqueByArgs", s.name, flow.kind))
@@ -89,19 +89,19 @@ func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Jo
 			return nil, err
 		}
 	}
-	if o.ID == "" { // middleware may try again
+	if o.ID == "" { // if middleware tries again, the message must not be posted twice
 		o.ID = uuid.NewString()
 	}
 	var posted atomic.Bool
-	carrier := flow
-	carrier.post = func(ctx context.Context) (*Run, error) {
+	postingJob := flow
+	postingJob.post = func(ctx context.Context) (*Run, error) {
 		run, err := s.postWithStart(ctx, c, flow, value, []PostOptions{{ID: o.ID, Path: o.Path}}, o.Reply != nil)
 		if err == nil {
 			posted.Store(true)
 		}
 		return run, err
 	}
-	run, err := c.submit(ctx, carrier)
+	run, err := c.submit(ctx, postingJob)
 	switch {
 	case err != nil:
 		return run, err
@@ -111,7 +111,7 @@ func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Jo
 	case o.Reply == nil:
 		return run, nil
 	}
-	// The same ID finds the message, also if it has gone on to another run.
+	// Posting with the same ID again only waits for the reply, also if the message has moved to another run since.
 	answering, err := s.postWithStart(ctx, c, flow, value, []PostOptions{o}, false)
 	if answering != nil && (run == nil || answering.id != run.id) {
 		return answering, err
@@ -119,14 +119,14 @@ func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Jo
 	return run, err
 }
 
-// postWithStart is PostOrStart without middleware. waitsLater says that another call will wait for the reply.
+// postWithStart is PostOrStart without middleware. waitsLater is true if a second post will wait for the reply.
 func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, value T, opts []PostOptions, waitsLater bool) (*Run, error) {
 	start, err := newSubmission(ctx, c, flow)
 	if err != nil {
 		return nil, err
 	}
 	req := &heddlev1.PostRequest{Start: start}
-	if waitsLater { // the engine must know that this sender learns whether the message stays unread
+	if waitsLater { // a wait of any length tells the engine that the sender will learn if the message stays unread
 		req.Wait = durationpb.New(time.Microsecond)
 	}
 	res, err := s.post(ctx, c, req, value, opts)
@@ -140,7 +140,8 @@ func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, value
 	return run, err
 }
 
-// post sends a message, and sends it again for as long as it waits for the reply. The answer is not nil once the engine has it.
+// post sends a message. To wait for a reply, it repeats the request with the same id until there is one.
+// res is not nil once the engine has the message, even if err is not nil either.
 func (s Signal[T]) post(ctx context.Context, c *Client, req *heddlev1.PostRequest, value T, opts []PostOptions) (res *heddlev1.PostResponse, err error) {
 	var o PostOptions
 	if len(opts) > 0 {
@@ -151,7 +152,9 @@ func (s Signal[T]) post(ctx context.Context, c *Client, req *heddlev1.PostReques
 	if err != nil {
 		return nil, invalid(fmt.Errorf("%s: %w", op, err))
 	}
-	req.Signal, req.Id, req.Path = s.name, o.ID, o.Path
+	req.Signal = s.name
+	req.Id = o.ID
+	req.Path = o.Path
 	if o.ID == "" {
 		req.Id = uuid.NewString()
 	}
@@ -159,13 +162,13 @@ func (s Signal[T]) post(ctx context.Context, c *Client, req *heddlev1.PostReques
 		if err := checkPointer("PostOptions.Reply", o.Reply); err != nil {
 			return nil, err
 		}
-		req.Wait = durationpb.New(waitFor)
+		req.Wait = durationpb.New(longPollTime)
 	}
 	for {
 		next, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.PostResponse, error) {
-			ctx, cancel := context.WithTimeout(ctx, req.GetWait().AsDuration()+answerWithin)
+			ctx, cancel := context.WithTimeout(ctx, req.GetWait().AsDuration()+responseMargin)
 			defer cancel()
-			return message(rpc.API(e).Workflows.Post(ctx, connect.NewRequest(req)))
+			return messageOf(rpc.API(e).Workflows.Post(ctx, connect.NewRequest(req)))
 		})
 		if err != nil {
 			return res, err
@@ -184,7 +187,7 @@ func (s Signal[T]) post(ctx context.Context, c *Client, req *heddlev1.PostReques
 	}
 }
 
-// readReply reports whether no other answer is to be expected, and decodes the reply if there is one.
+// readReply reports whether the wait for a reply is over, and decodes the reply if there is one.
 func readReply(res *heddlev1.PostResponse, into any) (done bool, err error) {
 	switch res.GetState() {
 	case heddlev1.MessageState_MESSAGE_STATE_REPLIED:
@@ -221,7 +224,7 @@ func (r *Run) Published(ctx context.Context, path string, into any) error {
 		return err
 	}
 	res, err := call(ctx, c, "published", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.PublishedResponse, error) {
-		return message(rpc.API(e).Workflows.Published(ctx, connect.NewRequest(&heddlev1.PublishedRequest{WorkflowId: r.id, Path: path})))
+		return messageOf(rpc.API(e).Workflows.Published(ctx, connect.NewRequest(&heddlev1.PublishedRequest{WorkflowId: r.id, Path: path})))
 	})
 	switch {
 	case err != nil:
@@ -235,10 +238,10 @@ func (r *Run) Published(ctx context.Context, path string, into any) error {
 	return nil
 }
 
-// last returns the last of the runs that Again has started from a flow, or else its own.
-func (r *Run) last(ctx context.Context) (*Run, error) {
+// liveRun returns the last run of the chain that Again has started from a flow. For any other run, it returns r.
+func (r *Run) liveRun(ctx context.Context) (*Run, error) {
 	res, err := call(ctx, r.c, "result", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.WaitResponse, error) {
-		return message(rpc.API(e).Workflows.Wait(ctx, connect.NewRequest(&heddlev1.WaitRequest{WorkflowId: r.id, Timeout: durationpb.New(1)})))
+		return messageOf(rpc.API(e).Workflows.Wait(ctx, connect.NewRequest(&heddlev1.WaitRequest{WorkflowId: r.id, Timeout: durationpb.New(1)})))
 	})
 	if err != nil || res.GetContinuedBy() == "" {
 		return r, err

@@ -129,10 +129,10 @@ func Then(ctx context.Context) *Group {
 		panic("heddle.Then: the handler has finished the job with Done; submit what follows with Submit of sdkpgx or sdksql, in the same transaction")
 	}
 	if a.ThenGroup == nil {
-		g := &Group{b: &builder{paths: true, headers: handedOn(ctx)}}
+		g := &Group{builder: &builder{allowsExisting: true, headers: headersForAddedJobs(ctx)}}
 		a.ThenGroup = g
 		a.ThenGraph = func() (*heddlev1.Graph, error) {
-			graph, err := g.whole()
+			graph, err := g.encodeWhole()
 			if err != nil {
 				return nil, fmt.Errorf("nodes added with Then: %w", err)
 			}
@@ -143,7 +143,7 @@ func Then(ctx context.Context) *Group {
 		}
 	}
 	g := a.ThenGroup.(*Group)
-	g.b.may = func() error { return a.CheckThenOutsideStep(ctx) }
+	g.builder.checkMayAdd = func() error { return a.CheckThenOutsideStep(ctx) }
 	return g
 }
 
@@ -169,7 +169,7 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	if err := checkText("key", key); err != nil {
 		return fmt.Errorf("add now: %w", invalid(err))
 	}
-	graph, err := build(withHeaders(handedOn(ctx), fn))
+	graph, err := buildGraph(withHeaders(headersForAddedJobs(ctx), fn))
 	if err != nil {
 		return fmt.Errorf("add now: %w", err)
 	}

@@ -11,21 +11,22 @@ import (
 // IsNoRetry reports whether err was made with [NoRetry], so that the job fails
 // for good. Use it in middleware and in tests of handlers.
 func IsNoRetry(err error) bool {
-	c := control(err)
+	c := controlOf(err)
 	return c != nil && c.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY
 }
 
 // RetryDelay returns the delay that err asks for with [RetryAfter], or false if
 // err leaves the delay to the retry policy.
 func RetryDelay(err error) (time.Duration, bool) {
-	c := control(err)
+	c := controlOf(err)
 	if c == nil || c.Ending != heddlev1.Ending_ENDING_FAILED {
 		return 0, false
 	}
 	return c.Delay, true
 }
 
-func control(err error) *attempt.ControlError {
+// controlOf returns the error from NoRetry, RetryAfter and the like that err wraps, or nil.
+func controlOf(err error) *attempt.ControlError {
 	var c *attempt.ControlError
 	if !errors.As(err, &c) {
 		return nil

@@ -129,7 +129,7 @@ func (c *Client) Jobs(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, er
 		}
 		req := &heddlev1.JobServiceListRequest{Filter: filter, WithArgs: true, PageSize: jobsPage}
 		for {
-			res, err := c.jobs(ctx, "list jobs", req)
+			res, err := c.listJobs(ctx, "list jobs", req)
 			if err != nil {
 				yield(nil, err)
 				return
@@ -175,7 +175,7 @@ func (f *JobFilter) proto() (*heddlev1.JobFilter, error) {
 		}
 		return &value
 	}
-	moment := func(t time.Time) *timestamppb.Timestamp {
+	timestamp := func(t time.Time) *timestamppb.Timestamp {
 		if t.IsZero() {
 			return nil
 		}
@@ -185,14 +185,16 @@ func (f *JobFilter) proto() (*heddlev1.JobFilter, error) {
 		Kind: text("Kind", f.Kind), Queue: text("Queue", f.Queue), Name: text("Name", f.Name), Key: text("Key", f.Key), Tenant: text("Tenant", f.Tenant),
 		Tag: text("Tag", f.Tag), Uses: text("Uses", f.Uses), Unique: text("Unique", f.Unique), Id: text("ID", f.ID), WorkflowId: text("WorkflowID", f.WorkflowID),
 		Error: text("Error", f.Error), ErrorGroup: text("ErrorLike", f.ErrorLike), Args: text("Args", f.Args),
-		From: moment(f.From), To: moment(f.To), EndedFrom: moment(f.EndedFrom), EndedTo: moment(f.EndedTo), MarkOpen: f.MarkOpen, Stuck: f.Stuck,
-		At: text("At", f.At), StandingFrom: moment(f.StandingFrom), StandingTo: moment(f.StandingTo), Undoing: f.Undoing,
-		MailboxFilling: f.MailboxFilling, CutOff: f.CutOff, OpenAt: moment(f.OpenAt),
+		From: timestamp(f.From), To: timestamp(f.To), EndedFrom: timestamp(f.EndedFrom), EndedTo: timestamp(f.EndedTo), MarkOpen: f.MarkOpen, Stuck: f.Stuck,
+		At: text("At", f.At), StandingFrom: timestamp(f.StandingFrom), StandingTo: timestamp(f.StandingTo), Undoing: f.Undoing,
+		MailboxFilling: f.MailboxFilling, CutOff: f.CutOff, OpenAt: timestamp(f.OpenAt),
 	}
-	waitingFor, err := waitingForToFind(f.WaitingFor)
-	m.WaitingFor, errs = waitingFor, append(errs, err)
-	mark, err := markToFind(f.Mark)
-	m.Mark, errs = mark, append(errs, err)
+	waitingFor, err := waitingForCondition(f.WaitingFor)
+	m.WaitingFor = waitingFor
+	errs = append(errs, err)
+	mark, err := markCondition(f.Mark)
+	m.Mark = mark
+	errs = append(errs, err)
 	for _, s := range f.States {
 		state := heddlev1.State(heddlev1.State_value["STATE_"+strings.ToUpper(string(s))])
 		if s == "" || stateOf(state) != s {

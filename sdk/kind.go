@@ -46,12 +46,12 @@ func (k Kind[A, R]) Name() string { return k.name }
 type Job struct {
 	kind string
 	args []byte
-	opts *JobOptions // shared, never changed
-	err  error       // arguments that cannot be encoded, or defaults that no kind can have
-	// The name is one of this job, not of its kind.
-	named bool
-	wait  *heddlev1.WaitSpec // it waits, and no worker runs it
-	flow  bool
+	opts *JobOptions // several jobs may share them, so they are never changed
+	err  error       // a mistake that was found when the job was made; Submit returns it
+	// hasOwnName is true if opts.Name comes from the job's own options, and not from the defaults of its kind.
+	hasOwnName bool
+	wait       *heddlev1.WaitSpec // not nil if the node is a wait, which no worker runs
+	isFlow     bool
 	// post is set while PostOrStart passes the job through the client's middleware. It takes the place of the submission.
 	post func(ctx context.Context) (*Run, error)
 }
@@ -70,19 +70,19 @@ func (k Kind[A, R]) Job(args A, opts ...JobOptions) Job {
 	}
 	if len(opts) > 0 {
 		o := *j.opts
-		o.UniqueByArgs = false // a default gives way to the job's own key
+		o.UniqueByArgs = false // the kind's default only applies if the job has no key of its own
 		for _, p := range opts {
 			o = o.merge(p)
-			j.named = j.named || p.Name != ""
+			j.hasOwnName = j.hasOwnName || p.Name != ""
 		}
-		o.UniqueByArgs = o.UniqueByArgs || j.opts.UniqueByArgs && o.Unique == ""
+		o.UniqueByArgs = o.UniqueByArgs || (j.opts.UniqueByArgs && o.Unique == "")
 		j.opts = &o
 	}
 	j.args, j.err = encode(args)
 	if j.err != nil {
 		j.err = fmt.Errorf("arguments of kind %q: %w", k.name, j.err)
 	}
-	if d := k.defaults; d != nil && (d.Unique != "" || !d.UniqueByArgs && d.once() != (once{})) {
+	if d := k.defaults; d != nil && (d.Unique != "" || !d.UniqueByArgs && d.uniqueOptions() != (uniqueOptions{})) {
 		j.err = fmt.Errorf("defaults of kind %q: %w", k.name, errKeyOfKind)
 	}
 	return j
@@ -91,7 +91,7 @@ func (k Kind[A, R]) Job(args A, opts ...JobOptions) Job {
 // Kind returns the name of the job's kind, as its handler finds it in [Info]. For a
 // flow, that is "flow:" and the name.
 func (j Job) Kind() string {
-	if j.flow {
+	if j.isFlow {
 		return flow.Prefix + j.kind
 	}
 	return j.kind
@@ -104,10 +104,13 @@ func (j Job) Options() JobOptions {
 		return JobOptions{}
 	}
 	o := *j.opts
-	o.Uses, o.Tags, o.Headers = slices.Clone(o.Uses), slices.Clone(o.Tags), maps.Clone(o.Headers)
+	o.Uses = slices.Clone(o.Uses)
+	o.Tags = slices.Clone(o.Tags)
+	o.Headers = maps.Clone(o.Headers)
 	if o.Retry != nil {
 		r := *o.Retry
-		r.Delays, o.Retry = slices.Clone(r.Delays), &r
+		r.Delays = slices.Clone(r.Delays)
+		o.Retry = &r
 	}
 	return o
 }
@@ -139,7 +142,7 @@ func (k Kind[A, R]) Handle(w Registry, fn func(ctx context.Context, args A) (R, 
 	w.Register(k.name, func(ctx context.Context, raw []byte) ([]byte, error) {
 		args, err := decode[A](raw)
 		if err != nil {
-			return nil, k.misfit(err)
+			return nil, k.argsError(err)
 		}
 		result, err := fn(ctx, args)
 		if err != nil {
@@ -159,15 +162,15 @@ func (k Kind[A, R]) Do(w Registry, fn func(ctx context.Context, args A) error) {
 	w.Register(k.name, func(ctx context.Context, raw []byte) ([]byte, error) {
 		args, err := decode[A](raw)
 		if err != nil {
-			return nil, k.misfit(err)
+			return nil, k.argsError(err)
 		}
 		return nil, fn(ctx, args)
 	})
 }
 
-// misfit is the error of arguments that the handler does not understand. They
-// are tried again: during an upgrade, another worker may understand them.
-func (k Kind[A, R]) misfit(err error) error {
+// argsError returns the error for arguments that the handler cannot decode. It is not final,
+// because during an upgrade another worker may understand them.
+func (k Kind[A, R]) argsError(err error) error {
 	return fmt.Errorf("arguments of kind %q: %w; use the same type for them where the jobs are submitted and where they run", k.name, err)
 }
 
@@ -205,7 +208,7 @@ func (k Kind[A, R]) call(ctx context.Context, c *Client, job Job) (R, error) {
 // ErrNoResult if the job has not ended or did not succeed, and ErrNotFound if
 // there is no such node.
 func (k Kind[A, R]) Result(ctx context.Context, path string) (R, error) {
-	return result[R](ctx, handlerSource(ctx), path)
+	return readResult[R](ctx, handlerSource(ctx), path)
 }
 
 // Results iterates over the jobs directly inside a batch, in the order of their
@@ -214,14 +217,14 @@ func (k Kind[A, R]) Result(ctx context.Context, path string) (R, error) {
 // their outcome; jobs that have not ended are left out. The path is looked up
 // as in [Kind.Result]. An error ends the iteration.
 func (k Kind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R], error] {
-	return results[R](ctx, handlerSource(ctx), path)
+	return readMembers[R](ctx, handlerSource(ctx), path)
 }
 
 // ResultOf returns the result of a job of a run, by its path. Unlike
 // [Kind.Result] it works anywhere; the errors are the same. The empty path is
 // the job of a run that was submitted as a single job.
 func (k Kind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, error) {
-	return result[R](ctx, run, path)
+	return readResult[R](ctx, run, path)
 }
 
 // ResultsOf iterates over the jobs directly inside a batch of a run; the empty
@@ -229,7 +232,7 @@ func (k Kind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, err
 // jobs are of several kinds, use a Kind whose result is a [json.RawMessage]: it
 // accepts them all.
 func (k Kind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
-	return results[R](ctx, run, path)
+	return readMembers[R](ctx, run, path)
 }
 
 // ArgsOf returns the arguments of a member of a batch, as [Kind.Results] or
@@ -242,7 +245,7 @@ func (k Kind[A, R]) ArgsOf(m Member[R]) (A, error) {
 	return args, nil
 }
 
-// encode gives the JSON of a value; None has no bytes.
+// encode returns the JSON of a value. For None, it returns no bytes.
 func encode[T any](v T) ([]byte, error) {
 	if _, none := any(v).(None); none {
 		return nil, nil
@@ -250,7 +253,7 @@ func encode[T any](v T) ([]byte, error) {
 	return json.Marshal(v)
 }
 
-// decode reads a value; no bytes are the zero value.
+// decode reads a value from JSON. If raw is empty, it returns the zero value.
 func decode[T any](raw []byte) (T, error) {
 	var v T
 	if len(raw) == 0 {
@@ -263,9 +266,8 @@ func decode[T any](raw []byte) (T, error) {
 	return v, err
 }
 
-// encodeResult gives the JSON of a handler's result, or of the reason why it has
-// none. The work is done by then: a value that JSON cannot hold, or a method of it
-// that panics, is no reason to do it again.
+// encodeResult returns the JSON of a handler's result or, if that cannot be encoded, a stand-in that says why.
+// The work is done by then, and a value that JSON cannot hold is no reason to do it again.
 func encodeResult[R any](ctx context.Context, v R) (body []byte) {
 	lost := func(why any) []byte {
 		Logger(ctx).Warn("job succeeded, but its result cannot be encoded", "error", why)
@@ -292,7 +294,7 @@ func decodeResult[R any](raw []byte) (R, error) {
 	return decode[R](raw)
 }
 
-// check gives the faults of a job.
+// check returns an error if the job has no valid kind, or a mistake was found when it was made.
 func (j *Job) check() error {
 	switch {
 	case j.opts == nil:
@@ -305,9 +307,9 @@ func (j *Job) check() error {
 	return checkText("kind", j.kind)
 }
 
-// spec gives the job as it is sent. rare is j.opts.proto(), which callers share
-// between jobs of the same options.
-func (j *Job) spec(rare *heddlev1.JobOptions) *heddlev1.JobSpec {
+// spec returns the job as it is sent. options is j.opts.proto(), which callers share
+// between jobs with the same options.
+func (j *Job) spec(options *heddlev1.JobOptions) *heddlev1.JobSpec {
 	s := &heddlev1.JobSpec{
 		Kind:     j.kind,
 		Queue:    j.opts.Queue,
@@ -316,7 +318,7 @@ func (j *Job) spec(rare *heddlev1.JobOptions) *heddlev1.JobSpec {
 		Key:      j.opts.Key,
 		Tenant:   j.opts.Tenant,
 		Uses:     j.opts.Uses,
-		Options:  rare,
+		Options:  options,
 	}
 	if !j.opts.RunAt.IsZero() {
 		s.RunAt = timestamppb.New(j.opts.RunAt)

@@ -54,26 +54,26 @@ type Limit struct {
 func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 	rule := resource.Limit{Match: l.Match, Running: int64(l.Running), Rate: int64(l.Rate), Per: l.Per, Smooth: l.Smooth, Weight: l.Weight}
 	if err := rule.Check(); err != nil {
-		return invalid(placed("limit", err))
+		return invalid(withLocation("limit", err))
 	}
 	msg := &heddlev1.Limit{Match: l.Match, Running: int32(l.Running), Rate: int32(l.Rate), Smooth: l.Smooth, Weight: l.Weight}
 	if l.Per != 0 {
 		msg.Per = durationpb.New(l.Per)
 	}
-	res, err := onLimits(ctx, c, "put limit "+l.Match, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServicePutResponse], error) {
+	res, err := callLimitService(ctx, c, "put limit "+l.Match, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServicePutResponse], error) {
 		return rpc.API(e).Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: msg, Overwrite: l.Overwrite}))
 	})
 	if res.GetKept() {
-		is := limitOf(res.GetLimit())
+		stored := limitOf(res.GetLimit())
 		c.cfg.Logger.Warn("somebody has changed a limit by hand, and their change stays; set Overwrite to undo it",
-			"match", l.Match, "running", is.Running, "rate", is.Rate, "per", is.Per, "weight", is.Weight)
+			"match", l.Match, "running", stored.Running, "rate", stored.Rate, "per", stored.Per, "weight", stored.Weight)
 	}
 	return err
 }
 
 // Limits lists all limits by their Match.
 func (c *Client) Limits(ctx context.Context) ([]Limit, error) {
-	res, err := onLimits(ctx, c, "list limits", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceListResponse], error) {
+	res, err := callLimitService(ctx, c, "list limits", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceListResponse], error) {
 		return rpc.API(e).Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
 	})
 	all := make([]Limit, len(res.GetLimits()))
@@ -89,7 +89,7 @@ func limitOf(l *heddlev1.Limit) Limit {
 
 // DeleteLimit removes the limit with this Match. It returns ErrNotFound if there is none.
 func (c *Client) DeleteLimit(ctx context.Context, match string) error {
-	_, err := onLimits(ctx, c, "delete limit "+match, removal(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
+	_, err := callLimitService(ctx, c, "delete limit "+match, repeatableRemoval(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
 		return rpc.API(e).Limits.Delete(ctx, connect.NewRequest(&heddlev1.LimitServiceDeleteRequest{Match: match}))
 	}))
 	return err
@@ -98,7 +98,7 @@ func (c *Client) DeleteLimit(ctx context.Context, match string) error {
 // CloseResource lets no job start that uses a name for a while, as for maintenance. When it
 // opens, one job may run, and one more for each that ends.
 func (c *Client) CloseResource(ctx context.Context, name string, d time.Duration) error {
-	_, err := onLimits(ctx, c, "close "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceCloseResponse], error) {
+	_, err := callLimitService(ctx, c, "close "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceCloseResponse], error) {
 		return rpc.API(e).Limits.Close(ctx, connect.NewRequest(&heddlev1.LimitServiceCloseRequest{Resource: name, For: durationpb.New(d)}))
 	})
 	return err
@@ -106,16 +106,16 @@ func (c *Client) CloseResource(ctx context.Context, name string, d time.Duration
 
 // OpenResource opens a name at once. It returns ErrNotFound if it is not closed.
 func (c *Client) OpenResource(ctx context.Context, name string) error {
-	_, err := onLimits(ctx, c, "open "+name, removal(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceOpenResponse], error) {
+	_, err := callLimitService(ctx, c, "open "+name, repeatableRemoval(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceOpenResponse], error) {
 		return rpc.API(e).Limits.Open(ctx, connect.NewRequest(&heddlev1.LimitServiceOpenRequest{Resource: name}))
 	}))
 	return err
 }
 
-// onLimits calls the LimitService. All of its methods may be repeated.
-func onLimits[T any](ctx context.Context, c *Client, what string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
+// callLimitService calls the LimitService. All of its methods may be repeated.
+func callLimitService[T any](ctx context.Context, c *Client, what string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
 	return call(ctx, c, what, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*T, error) {
-		msg, err := message(do(ctx, e))
+		msg, err := messageOf(do(ctx, e))
 		if rpc.IsUnknownMethod(err) {
 			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support limits; upgrade it"))
 		}

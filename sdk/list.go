@@ -43,22 +43,22 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*Status, error] {
 			return
 		}
 		if f.WholeFlows {
-			if err := c.needs(ctx, "list workflows", rpc.AbilityWholeFlows, "WholeFlows"); err != nil {
+			if err := c.requireAbility(ctx, "list workflows", rpc.AbilityWholeFlows, "WholeFlows"); err != nil {
 				yield(nil, err)
 				return
 			}
 		}
 		for {
 			res, err := call(ctx, c, "list workflows", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ListResponse, error) {
-				return message(rpc.API(e).Workflows.List(ctx, connect.NewRequest(req)))
+				return messageOf(rpc.API(e).Workflows.List(ctx, connect.NewRequest(req)))
 			})
 			if err != nil {
 				yield(nil, err)
 				return
 			}
 			for _, w := range res.GetWorkflows() {
-				// An engine of an older version does not look at the times.
-				at := made(w.GetId())
+				// An engine of an earlier release ignores From and To, so they are applied here too. The newest come first.
+				at := idTimeMs(w.GetId())
 				if !f.From.IsZero() && at < f.From.UnixMilli() {
 					return
 				}
@@ -74,8 +74,8 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*Status, error] {
 	}
 }
 
-// made gives the time in a workflow's id, in milliseconds.
-func made(id string) int64 {
+// idTimeMs returns the time in a workflow's id, in Unix milliseconds.
+func idTimeMs(id string) int64 {
 	u, err := uuid.Parse(id)
 	if err != nil {
 		return 0
@@ -84,7 +84,7 @@ func made(id string) int64 {
 	return seconds*1000 + nanos/1e6
 }
 
-// request makes the filter one for engines.
+// request checks the filter, and returns it as a request.
 func (f Filter) request() (*heddlev1.ListRequest, error) {
 	req := &heddlev1.ListRequest{Name: f.Name, WholeFlows: f.WholeFlows}
 	errs := []error{checkName("name", f.Name)}
@@ -95,13 +95,11 @@ func (f Filter) request() (*heddlev1.ListRequest, error) {
 	default:
 		errs = append(errs, fmt.Errorf("state %q: must be running, succeeded, failed or cancelled", f.State))
 	}
-	for _, t := range []struct {
-		at time.Time
-		to **timestamppb.Timestamp
-	}{{f.From, &req.From}, {f.To, &req.To}} {
-		if !t.at.IsZero() {
-			*t.to = timestamppb.New(t.at)
-		}
+	if !f.From.IsZero() {
+		req.From = timestamppb.New(f.From)
+	}
+	if !f.To.IsZero() {
+		req.To = timestamppb.New(f.To)
 	}
 	return req, errors.Join(errs...)
 }

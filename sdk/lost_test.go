@@ -22,7 +22,7 @@ import (
 func TestALostMachineIsLeft(t *testing.T) {
 	large := NewWorkflow("large")
 	large.AddAll(func(yield func(Job) bool) {
-		for range 2 * chunkNodes {
+		for range 2 * maxChunkEntries {
 			if !yield(noop.Job(None{})) {
 				return
 			}

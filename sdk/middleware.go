@@ -37,8 +37,7 @@ type Propagator interface {
 	Extract(ctx context.Context, headers map[string]string) context.Context
 }
 
-// inject gives the headers with those of the propagators under them: what the
-// submission says by itself counts. c may be nil.
+// inject returns the headers of the propagators together with the given ones, which win if both have a key. c may be nil.
 func (c *Client) inject(ctx context.Context, headers map[string]string) map[string]string {
 	if c == nil || len(c.cfg.Propagators) == 0 {
 		return headers
@@ -51,30 +50,30 @@ func (c *Client) inject(ctx context.Context, headers map[string]string) map[stri
 	return all
 }
 
-// extract gives a handler's context what the headers of its job carry.
+// extract lets the propagators add to a handler's context what the headers of its job carry.
 func (c *Client) extract(ctx context.Context) context.Context {
 	headers := attempt.From(ctx).Lease.GetOptions().GetHeaders()
 	for _, p := range c.cfg.Propagators {
 		ctx = p.Extract(ctx, headers)
 	}
 	if len(c.cfg.Propagators) > 0 {
-		ctx = context.WithValue(ctx, propagating{}, c)
+		ctx = context.WithValue(ctx, propagatingClientKey{}, c)
 	}
 	return ctx
 }
 
-// propagating is the context key of the client whose worker runs a handler, if it has propagators.
-type propagating struct{}
+// propagatingClientKey is the context key of the client whose worker runs a handler, if it has propagators.
+type propagatingClientKey struct{}
 
-// handedOn gives the headers for the jobs that a handler adds.
-func handedOn(ctx context.Context) map[string]string {
-	c, _ := ctx.Value(propagating{}).(*Client)
-	return c.carried(ctx)
+// headersForAddedJobs returns the propagators' headers for the jobs that the handler of ctx adds.
+func headersForAddedJobs(ctx context.Context) map[string]string {
+	c, _ := ctx.Value(propagatingClientKey{}).(*Client)
+	return c.propagatedHeaders(ctx)
 }
 
-// carried gives the headers of the propagators for jobs that are added to a workflow. They come before those of the
-// workflow, unless they are empty.
-func (c *Client) carried(ctx context.Context) map[string]string {
+// propagatedHeaders returns the propagators' headers for jobs that are added to a workflow. They replace
+// the workflow's own headers of the same keys, so empty ones are left out. c may be nil.
+func (c *Client) propagatedHeaders(ctx context.Context) map[string]string {
 	headers := c.inject(ctx, nil)
 	maps.DeleteFunc(headers, func(_, value string) bool { return value == "" })
 	return headers
@@ -86,7 +85,7 @@ func withHeaders(headers map[string]string, fn func(g *Group)) func(g *Group) {
 		return nil
 	}
 	return func(g *Group) {
-		g.b.headers = headers
+		g.builder.headers = headers
 		fn(g)
 	}
 }

@@ -217,7 +217,7 @@ func TestOldEngineGetsTheWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	const jobs = 3*chunkNodes + 1
+	const jobs = 3*maxChunkEntries + 1
 	for range 2 {
 		wf := NewWorkflow("large")
 		wf.AddAll(func(yield func(Job) bool) {

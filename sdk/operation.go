@@ -53,12 +53,12 @@ func (c *Client) RetryJobs(ctx context.Context, f JobFilter, opts ...RetryJobsOp
 		return nil, fmt.Errorf("%s: %w", op, invalid(fmt.Errorf("try first %d: must be 0 to 100", o.TryFirst)))
 	}
 	if o.TryFirst > 0 { // an older engine would retry all of them
-		if err := c.needs(ctx, op, rpc.AbilityTryFirst, "TryFirst"); err != nil {
+		if err := c.requireAbility(ctx, op, rpc.AbilityTryFirst, "TryFirst"); err != nil {
 			return nil, err
 		}
 	}
 	req := &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_RETRY, Note: o.Note, Downstream: o.Downstream, TryFirst: int32(o.TryFirst)}
-	return c.operate(ctx, op, &f, req, StateFailed, StateCancelled)
+	return c.startOperation(ctx, op, &f, req, StateFailed, StateCancelled)
 }
 
 // CancelJobs cancels the jobs that match the filter and have not ended, as [Run.Cancel] does. It returns
@@ -71,16 +71,17 @@ func (c *Client) CancelJobs(ctx context.Context, f JobFilter, opts ...CancelJobs
 		o = opts[len(opts)-1]
 	}
 	req := &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_CANCEL, Note: o.Note, Force: o.Force}
-	return c.operate(ctx, "cancel jobs", &f, req, openStates...)
+	return c.startOperation(ctx, "cancel jobs", &f, req, openStates...)
 }
 
-// operate starts an operation that applies to jobs in these states.
-func (c *Client) operate(ctx context.Context, op string, f *JobFilter, req *heddlev1.OperationServiceStartRequest, applies ...State) (*Operation, error) {
+// startOperation checks a filter, adds it to req, and starts the operation. applicableStates are
+// those in which the operation can change a job.
+func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, req *heddlev1.OperationServiceStartRequest, applicableStates ...State) (*Operation, error) {
 	filter, err := f.proto()
 	switch {
 	case err != nil:
-	case len(f.States) > 0 && !slices.ContainsFunc(f.States, func(s State) bool { return slices.Contains(applies, s) }):
-		err = fmt.Errorf("states %v: no job in them would change; name one of %v, or none", f.States, applies)
+	case len(f.States) > 0 && !slices.ContainsFunc(f.States, func(s State) bool { return slices.Contains(applicableStates, s) }):
+		err = fmt.Errorf("states %v: no job in them would change; name one of %v, or none", f.States, applicableStates)
 	case proto.Size(filter) > 0:
 		req.Selection = &heddlev1.Selection{Filter: filter}
 	case f.All:
@@ -92,7 +93,7 @@ func (c *Client) operate(ctx context.Context, op string, f *JobFilter, req *hedd
 		return nil, fmt.Errorf("%s: %w", op, invalid(err))
 	}
 	if flow.FilterNeedsWholeFlows(filter) { // the first release would drop the condition, and change too many jobs
-		if err := c.needs(ctx, op, rpc.AbilityWholeFlows, "this filter"); err != nil {
+		if err := c.requireAbility(ctx, op, rpc.AbilityWholeFlows, "this filter"); err != nil {
 			return nil, err
 		}
 	}
@@ -102,7 +103,7 @@ func (c *Client) operate(ctx context.Context, op string, f *JobFilter, req *hedd
 	}
 	req.Id = id.String() // so that a repeated call starts nothing
 	_, err = call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceStartResponse, error) {
-		return message(rpc.API(e).Operations.Start(ctx, connect.NewRequest(req)))
+		return messageOf(rpc.API(e).Operations.Start(ctx, connect.NewRequest(req)))
 	})
 	if err != nil {
 		return nil, err
@@ -144,7 +145,7 @@ type OperationStatus struct {
 // Get returns the current status.
 func (o *Operation) Get(ctx context.Context) (*OperationStatus, error) {
 	res, err := call(ctx, o.c, "get operation", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceGetResponse, error) {
-		return message(rpc.API(e).Operations.Get(ctx, connect.NewRequest(&heddlev1.OperationServiceGetRequest{Id: o.id})))
+		return messageOf(rpc.API(e).Operations.Get(ctx, connect.NewRequest(&heddlev1.OperationServiceGetRequest{Id: o.id})))
 	})
 	if err != nil {
 		return nil, err
@@ -174,7 +175,7 @@ func (o *Operation) Wait(ctx context.Context) (*OperationStatus, error) {
 // Stop ends the operation after its current chunk. What it has changed stays changed.
 func (o *Operation) Stop(ctx context.Context) error {
 	_, err := call(ctx, o.c, "stop operation", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceStopResponse, error) {
-		return message(rpc.API(e).Operations.Stop(ctx, connect.NewRequest(&heddlev1.OperationServiceStopRequest{Id: o.id})))
+		return messageOf(rpc.API(e).Operations.Stop(ctx, connect.NewRequest(&heddlev1.OperationServiceStopRequest{Id: o.id})))
 	})
 	return err
 }

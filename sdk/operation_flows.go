@@ -38,7 +38,7 @@ func (c *Client) RetryFlowsFrom(ctx context.Context, f JobFilter, call string, o
 		o = opts[len(opts)-1]
 	}
 	req := &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_RETRY_FROM, FromCall: call, Downstream: o.Downstream, Note: o.Note}
-	return c.operate(ctx, op, &f, req, append([]State{StateSucceeded, StateFailed, StateCancelled}, openStates...)...)
+	return c.startOperation(ctx, op, &f, req, append([]State{StateSucceeded, StateFailed, StateCancelled}, openStates...)...)
 }
 
 // RunJobsNow makes the jobs due that match the filter and are scheduled for later or waiting to retry. If the filter
@@ -49,7 +49,7 @@ func (c *Client) RetryFlowsFrom(ctx context.Context, f JobFilter, call string, o
 // It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.
 func (c *Client) RunJobsNow(ctx context.Context, f JobFilter) (*Operation, error) {
 	req := &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_RUN_NOW}
-	return c.operate(ctx, "run jobs now", &f, req, StateBlocked, StateScheduled, StateRetryable)
+	return c.startOperation(ctx, "run jobs now", &f, req, StateBlocked, StateScheduled, StateRetryable)
 }
 
 // PostToAll posts one message to each open flow that matches the filter. No flow gets it twice, even if the engines
@@ -64,5 +64,5 @@ func (s Signal[T]) PostToAll(ctx context.Context, c *Client, f JobFilter, value 
 		return nil, fmt.Errorf("%s: %w", op, invalid(err))
 	}
 	req := &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_POST, Signal: s.name, ValueJson: string(encoded)}
-	return c.operate(ctx, op, &f, req, openStates...)
+	return c.startOperation(ctx, op, &f, req, openStates...)
 }

@@ -128,14 +128,23 @@ const (
 	List
 )
 
-// merge gives the options of o with those set in p put over them.
+// merge returns o, with the options that are set in p in place of its own. Tags, uses and headers are added.
 func (o JobOptions) merge(p JobOptions) JobOptions {
-	o.Name, o.Queue, o.Key, o.Unique = cmp.Or(p.Name, o.Name), cmp.Or(p.Queue, o.Queue), cmp.Or(p.Key, o.Key), cmp.Or(p.Unique, o.Unique)
+	o.Name = cmp.Or(p.Name, o.Name)
+	o.Queue = cmp.Or(p.Queue, o.Queue)
+	o.Priority = cmp.Or(p.Priority, o.Priority)
+	o.Key = cmp.Or(p.Key, o.Key)
 	o.Tenant = cmp.Or(p.Tenant, o.Tenant)
-	o.Priority, o.OnConflict = cmp.Or(p.Priority, o.Priority), cmp.Or(p.OnConflict, o.OnConflict)
-	o.Delay, o.Timeout, o.HeartbeatTimeout = cmp.Or(p.Delay, o.Delay), cmp.Or(p.Timeout, o.Timeout), cmp.Or(p.HeartbeatTimeout, o.HeartbeatTimeout)
-	o.WaitTimeout, o.Deadline, o.UniqueFor = cmp.Or(p.WaitTimeout, o.WaitTimeout), cmp.Or(p.Deadline, o.Deadline), cmp.Or(p.UniqueFor, o.UniqueFor)
-	o.FreeOnFailure, o.UniqueByArgs = o.FreeOnFailure || p.FreeOnFailure, o.UniqueByArgs || p.UniqueByArgs
+	o.Delay = cmp.Or(p.Delay, o.Delay)
+	o.Timeout = cmp.Or(p.Timeout, o.Timeout)
+	o.HeartbeatTimeout = cmp.Or(p.HeartbeatTimeout, o.HeartbeatTimeout)
+	o.WaitTimeout = cmp.Or(p.WaitTimeout, o.WaitTimeout)
+	o.Deadline = cmp.Or(p.Deadline, o.Deadline)
+	o.Unique = cmp.Or(p.Unique, o.Unique)
+	o.UniqueFor = cmp.Or(p.UniqueFor, o.UniqueFor)
+	o.OnConflict = cmp.Or(p.OnConflict, o.OnConflict)
+	o.FreeOnFailure = o.FreeOnFailure || p.FreeOnFailure
+	o.UniqueByArgs = o.UniqueByArgs || p.UniqueByArgs
 	if !p.RunAt.IsZero() {
 		o.RunAt = p.RunAt
 	}
@@ -168,7 +177,7 @@ func (r Retry) merge(p Retry) Retry {
 	if backoff == 0 && len(p.Delays) > 0 {
 		backoff = List
 	}
-	if backoff != 0 { // what only the one before understands goes with it
+	if backoff != 0 { // drop the fields that the new backoff does not use, or check would refuse them
 		r.Backoff = backoff
 		if backoff != List {
 			r.Delays = nil
@@ -180,14 +189,17 @@ func (r Retry) merge(p Retry) Retry {
 			r.Initial = 0
 		}
 	}
-	r.Initial, r.Factor, r.Max, r.Jitter = cmp.Or(p.Initial, r.Initial), cmp.Or(p.Factor, r.Factor), cmp.Or(p.Max, r.Max), cmp.Or(p.Jitter, r.Jitter)
+	r.Initial = cmp.Or(p.Initial, r.Initial)
+	r.Factor = cmp.Or(p.Factor, r.Factor)
+	r.Max = cmp.Or(p.Max, r.Max)
+	r.Jitter = cmp.Or(p.Jitter, r.Jitter)
 	if len(p.Delays) > 0 {
 		r.Delays = p.Delays
 	}
 	return r
 }
 
-// check gives every fault of the options at once.
+// check returns all mistakes in the options, joined.
 func (o *JobOptions) check() error {
 	var errs []error
 	if err := checkName("name", o.Name); err != nil {
@@ -214,7 +226,7 @@ func (o *JobOptions) check() error {
 	if o.Retry != nil {
 		if o.Retry.Backoff < 0 || o.Retry.Backoff > List {
 			errs = append(errs, fmt.Errorf("retry.backoff: %d is not one of Exponential, Fixed, Polynomial and List", o.Retry.Backoff))
-		} else if err := errors.Join(retry.Validate(o.Retry.proto()), o.Retry.idle()); err != nil {
+		} else if err := errors.Join(retry.Validate(o.Retry.proto()), o.Retry.checkUnusedFields()); err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -225,9 +237,9 @@ func (o *JobOptions) lane() *resource.Lane {
 	return &resource.Lane{Key: o.Key, Tenant: o.Tenant, Uses: o.Uses}
 }
 
-// idle gives the settings that the backoff does not look at: whoever made them
-// expects something of them.
-func (r *Retry) idle() error {
+// checkUnusedFields returns an error for fields that are set although the backoff ignores them.
+// Whoever set them expects an effect.
+func (r *Retry) checkUnusedFields() error {
 	var errs []error
 	if r.Initial > 0 && r.Backoff != Exponential && r.Backoff != Fixed {
 		errs = append(errs, fmt.Errorf("retry.initial: %v is set, but only the backoffs Exponential and Fixed use it", r.Initial))
@@ -252,7 +264,7 @@ func checkPriority(p int) error {
 	return nil
 }
 
-// proto gives the rare options as they are sent; nil if there are none.
+// proto returns the options that are not fields of JobSpec itself, as they are sent. It returns nil if none is set.
 func (o *JobOptions) proto() *heddlev1.JobOptions {
 	if o.Retry == nil && o.Timeout == 0 && o.HeartbeatTimeout == 0 && o.WaitTimeout == 0 && o.Deadline == 0 &&
 		o.Delay == 0 && len(o.Headers) == 0 && len(o.Tags) == 0 {
@@ -308,9 +320,12 @@ func retryOf(p *heddlev1.RetryPolicy) Retry {
 	r := Retry{Attempts: int(p.GetAttempts()), Max: p.GetMax().AsDuration()}
 	switch p.GetBackoff() {
 	case heddlev1.Backoff_BACKOFF_EXPONENTIAL:
-		r.Backoff, r.Initial, r.Factor = Exponential, p.GetInitial().AsDuration(), p.GetFactor()
+		r.Backoff = Exponential
+		r.Initial = p.GetInitial().AsDuration()
+		r.Factor = p.GetFactor()
 	case heddlev1.Backoff_BACKOFF_FIXED:
-		r.Backoff, r.Initial = Fixed, p.GetInitial().AsDuration()
+		r.Backoff = Fixed
+		r.Initial = p.GetInitial().AsDuration()
 	case heddlev1.Backoff_BACKOFF_POLYNOMIAL:
 		r.Backoff = Polynomial
 	case heddlev1.Backoff_BACKOFF_LIST:
@@ -327,6 +342,7 @@ func retryOf(p *heddlev1.RetryPolicy) Retry {
 	return r
 }
 
+// duration returns d as it is sent, or nil if it is zero.
 func duration(d time.Duration) *durationpb.Duration {
 	if d == 0 {
 		return nil

@@ -55,7 +55,7 @@ type Finding struct {
 // Fails reports whether the finding makes [PreviewReport.Err] fail. A guess does not, unless it
 // has kept the preview from playing the function.
 func (f Finding) Fails() bool {
-	harmless := f.Type == FindingUnreached || f.Type == FindingUnsureIfCancelled || f.Guess && f.Type != FindingNotPlayed
+	harmless := f.Type == FindingUnreached || f.Type == FindingUnsureIfCancelled || (f.Guess && f.Type != FindingNotPlayed)
 	return !harmless && !f.Accepted
 }
 
@@ -95,7 +95,7 @@ type PreviewReport struct {
 	Findings []Finding
 
 	askedKind string
-	mistake   error // of a call of Accept
+	acceptErr error // set if Accept was given an empty text
 }
 
 // Accept marks the findings that you intend, so that they no longer make Err fail. It takes those whose Text
@@ -103,7 +103,7 @@ type PreviewReport struct {
 func (r *PreviewReport) Accept(texts ...string) *PreviewReport {
 	for _, text := range texts {
 		if strings.TrimSpace(text) == "" {
-			r.mistake = invalid(errors.New("preview: Accept has got an empty text, which is in every finding; pass a part of the one that you intend"))
+			r.acceptErr = invalid(errors.New("preview: Accept has got an empty text, which is in every finding; pass a part of the one that you intend"))
 			continue
 		}
 		for i := range r.Findings {
@@ -137,8 +137,8 @@ func (r *PreviewReport) Err() error {
 			failing = append(failing, finding)
 		}
 	}
-	if r.mistake != nil || len(failing) == 0 {
-		return r.mistake
+	if r.acceptErr != nil || len(failing) == 0 {
+		return r.acceptErr
 	}
 	first := failing[0]
 	text := fmt.Sprintf("%s of kind %q %s", counted(len(first.Flows), "open flow"), first.Kind, first.Text)
@@ -153,7 +153,7 @@ const (
 	shownFindings = 20
 	// shownFlows is how many flows a line names.
 	shownFlows = 2
-	// alignedWidth is the longest text after which those still stand in a column.
+	// alignedWidth is the longest text that widens the column of texts. A longer one only moves the flows of its own line.
 	alignedWidth = 80
 )
 
@@ -240,7 +240,8 @@ func newPreviewTally(askedKind string) *previewTally {
 
 // add counts a flow, and returns how many there are so far.
 func (t *previewTally) add(open *heddlev1.OpenFlow, findings []Finding) int {
-	r, kind := &t.report, strings.TrimPrefix(open.GetJob().GetKind(), flow.Prefix)
+	r := &t.report
+	kind := strings.TrimPrefix(open.GetJob().GetKind(), flow.Prefix)
 	if _, known := t.kinds[kind]; !known {
 		t.kinds[kind] = len(r.Kinds)
 		r.Kinds = append(r.Kinds, PreviewedKind{Kind: kind})

@@ -31,7 +31,7 @@ func (r *Run) Progress(ctx context.Context, path string) (JobProgress, error) {
 		return JobProgress{}, err
 	}
 	res, err := call(ctx, c, "progress", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ProgressServiceGetResponse, error) {
-		return message(rpc.API(e).Progress.Get(ctx, connect.NewRequest(&heddlev1.ProgressServiceGetRequest{WorkflowId: r.id, Path: path})))
+		return messageOf(rpc.API(e).Progress.Get(ctx, connect.NewRequest(&heddlev1.ProgressServiceGetRequest{WorkflowId: r.id, Path: path})))
 	})
 	if err != nil {
 		return JobProgress{}, err
@@ -83,7 +83,7 @@ func (r *Run) logs(ctx context.Context, path string, follow bool) iter.Seq2[LogL
 		last := make(map[uint64]int64) // number of the last line, by attempt
 		for {
 			res, err := call(ctx, c, "logs", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ProgressServiceLogsResponse, error) {
-				return message(rpc.API(e).Progress.Logs(ctx, connect.NewRequest(req)))
+				return messageOf(rpc.API(e).Progress.Logs(ctx, connect.NewRequest(req)))
 			})
 			if err != nil {
 				yield(LogLine{}, err)
@@ -94,7 +94,7 @@ func (r *Run) logs(ctx context.Context, path string, follow bool) iter.Seq2[LogL
 					Node: int(l.GetNode()), Attempt: int(l.GetAttempt()), Time: l.GetAt().AsTime(), Text: l.GetText(),
 					Dropped: int(l.GetNumber() - last[l.GetLease()] - 1),
 				}
-				_ = line.Level.UnmarshalText([]byte(l.GetLevel())) // else it is info
+				_ = line.Level.UnmarshalText([]byte(l.GetLevel())) // an unknown level stays at info
 				last[l.GetLease()] = l.GetNumber()
 				if !yield(line, nil) {
 					return
@@ -126,7 +126,7 @@ func (r *Run) ReadToken(ctx context.Context, validFor time.Duration) (string, er
 		req.ValidFor = durationpb.New(validFor)
 	}
 	res, err := call(ctx, c, "read token", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ProgressServiceCreateTokenResponse, error) {
-		return message(rpc.API(e).Progress.CreateToken(ctx, connect.NewRequest(req)))
+		return messageOf(rpc.API(e).Progress.CreateToken(ctx, connect.NewRequest(req)))
 	})
 	return res.GetToken(), err
 }

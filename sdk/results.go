@@ -29,13 +29,13 @@ type Member[R any] struct {
 	args string // see Kind.ArgsOf
 }
 
-// source is where results come from.
-type source interface {
+// resultSource is where results are read: a Run, or the job of a running handler.
+type resultSource interface {
 	results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error
 }
 
-// errNoMore ends a stream early.
-var errNoMore = errors.New("no more wanted")
+// errStopReading is returned by a reader that needs no more results, to end the stream.
+var errStopReading = errors.New("no more wanted")
 
 // results streams the results at a path of a run.
 func (r *Run) results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error {
@@ -46,12 +46,12 @@ func (r *Run) results(ctx context.Context, path string, each func(*heddlev1.Resu
 	return c.results(ctx, &heddlev1.ResultsRequest{WorkflowId: r.id, Path: path}, each)
 }
 
-// results streams results. A stream that broke is begun again only if nothing of
-// it has been handed on: results are a snapshot.
+// results streams results to each. A broken stream is only repeated if each has not been called yet,
+// because a second stream would begin at the start again, and with another snapshot.
 func (c *Client) results(ctx context.Context, req *heddlev1.ResultsRequest, each func(*heddlev1.ResultsResponse) error) error {
 	var (
-		started bool
-		stop    error
+		started  bool
+		finalErr error
 	)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -63,36 +63,37 @@ func (c *Client) results(ctx context.Context, req *heddlev1.ResultsRequest, each
 		defer stream.Close()
 		for stream.Receive() {
 			started = true
-			stop = each(stream.Msg())
-			if stop != nil {
-				cancel() // Close waits for what is still to come
+			finalErr = each(stream.Msg())
+			if finalErr != nil {
+				cancel() // otherwise Close would wait for the rest of the stream
 				return struct{}{}, nil
 			}
 		}
 		err = stream.Err()
 		if err != nil && started {
-			stop, err = callerr.FromConnect("results", err), nil
+			finalErr = callerr.FromConnect("results", err)
+			err = nil // so that call does not repeat it
 		}
 		return struct{}{}, err
 	})
-	if stop != nil {
-		return stop
+	if finalErr != nil {
+		return finalErr
 	}
 	return err
 }
 
-// handlerSource is the running job of ctx.
-func handlerSource(ctx context.Context) source {
+// handlerSource returns the source for the handler whose context this is. Outside a handler, reading from it fails.
+func handlerSource(ctx context.Context) resultSource {
 	a := attempt.From(ctx)
 	if a == nil || a.Backend == nil {
 		return noSource{}
 	}
-	return handler{a}
+	return attemptSource{a}
 }
 
-type handler struct{ a *attempt.Attempt }
+type attemptSource struct{ a *attempt.Attempt }
 
-func (h handler) results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error {
+func (h attemptSource) results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error {
 	return h.a.Backend.Results(ctx, path, each)
 }
 
@@ -102,8 +103,8 @@ func (noSource) results(context.Context, string, func(*heddlev1.ResultsResponse)
 	return ErrNotInHandler
 }
 
-// result reads the result of one job.
-func result[R any](ctx context.Context, from source, path string) (R, error) {
+// readResult reads the result of one job.
+func readResult[R any](ctx context.Context, from resultSource, path string) (R, error) {
 	var (
 		zero  R
 		found *heddlev1.Result
@@ -112,23 +113,23 @@ func result[R any](ctx context.Context, from source, path string) (R, error) {
 	first := func(res *heddlev1.ResultsResponse) error {
 		batch = res.GetBatch()
 		if batch {
-			return errNoMore
+			return errStopReading
 		}
 		if len(res.GetResults()) > 0 {
 			found = res.GetResults()[0]
-			return errNoMore
+			return errStopReading
 		}
 		return nil
 	}
 	err := from.results(ctx, path, first)
-	if batch && path == "" { // a single job may have become a workflow
+	if batch && path == "" { // a job that was submitted alone becomes a workflow when nodes are added to it
 		err = from.results(ctx, attempt.LoneJobPath, first)
 		if errors.Is(err, ErrNotFound) {
 			err = nil // an engine of an earlier release
 		}
 	}
 	switch {
-	case err != nil && !errors.Is(err, errNoMore):
+	case err != nil && !errors.Is(err, errStopReading):
 		return zero, fmt.Errorf("result of %q: %w", path, err)
 	case batch:
 		return zero, fmt.Errorf("result of %q: %w: it is a batch, use Results", path, ErrInvalid)
@@ -148,8 +149,8 @@ func result[R any](ctx context.Context, from source, path string) (R, error) {
 	return v, nil
 }
 
-// results streams the members of a batch.
-func results[R any](ctx context.Context, from source, path string) iter.Seq2[Member[R], error] {
+// readMembers streams the members of a batch.
+func readMembers[R any](ctx context.Context, from resultSource, path string) iter.Seq2[Member[R], error] {
 	return func(yield func(Member[R], error) bool) {
 		err := from.results(ctx, path, func(res *heddlev1.ResultsResponse) error {
 			if !res.GetBatch() {
@@ -161,18 +162,18 @@ func results[R any](ctx context.Context, from source, path string) iter.Seq2[Mem
 					var err error
 					m.Value, err = decodeResult[R](r.GetResult())
 					if errors.Is(err, ErrNoResult) {
-						m.Error = err.Error() // the others have theirs
+						m.Error = err.Error() // one lost result must not hide those of the other members
 					} else if err != nil {
 						return fmt.Errorf("result of node %d: %w", r.GetNode(), err)
 					}
 				}
 				if !yield(m, nil) {
-					return errNoMore
+					return errStopReading
 				}
 			}
 			return nil
 		})
-		if err != nil && !errors.Is(err, errNoMore) {
+		if err != nil && !errors.Is(err, errStopReading) {
 			yield(Member[R]{}, fmt.Errorf("results of %q: %w", path, err))
 		}
 	}

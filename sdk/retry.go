@@ -14,19 +14,18 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// tellAfter is how long a call may fail before that is logged: its caller may wait
-// for much longer.
-const tellAfter = time.Second
+// logOutageAfter is how long a call may keep failing before that is logged. Its caller may wait
+// much longer, and would otherwise not know why.
+const logOutageAfter = time.Second
 
-// call asks one engine after the other until one answers. try is 0 the first
-// time. Answers that are errors of the request itself end it at once. The time for
-// retries begins with the first failure: a call that waited for long before it
-// broke has used up none of it.
-func call[T any](ctx context.Context, c *Client, op string, s rpc.Safety, do func(ctx context.Context, e *rpc.Engine, try int) (T, error)) (T, error) {
+// call makes a request of the client, and repeats it at one engine after the other as far as safety allows. op names it in errors,
+// and try counts from 0. An error that is the request's own fault ends it at once. ClientConfig.RetryFor
+// counts from the first failure, so a long poll that breaks has used up none of it.
+func call[T any](ctx context.Context, c *Client, op string, safety rpc.Safety, do func(ctx context.Context, e *rpc.Engine, try int) (T, error)) (T, error) {
 	var (
-		zero  T
-		wait  = rpc.NewBackoff()
-		since time.Time // of the first failure
+		zero           T
+		backoff        = rpc.NewBackoff()
+		firstFailureAt time.Time // of the first failure
 	)
 	if ctx == nil {
 		return zero, fmt.Errorf("%s: %w", op, invalid(errNoContext))
@@ -41,37 +40,37 @@ func call[T any](ctx context.Context, c *Client, op string, s rpc.Safety, do fun
 			return v, nil
 		}
 		if errors.Is(err, rpc.ErrResendInParts) {
-			continue // the way is known now
+			continue // the next try goes in parts
 		}
 		err = e.WithAddress(rpc.TimeoutAsUnavailable(ctx, err))
-		if since.IsZero() {
-			since = time.Now()
+		if firstFailureAt.IsZero() {
+			firstFailureAt = time.Now()
 		}
-		lasts := time.Since(since)
+		failingFor := time.Since(firstFailureAt)
 		switch {
-		case ctx.Err() != nil && (rpc.CanRetry(err, s) || !connect.IsWireError(err)):
+		case ctx.Err() != nil && (rpc.CanRetry(err, safety) || !connect.IsWireError(err)):
 			return zero, callerr.ContextEnded(ctx, op, err)
-		case !rpc.CanRetry(err, s) || c.cfg.RetryFor < 0 || lasts >= c.cfg.RetryFor,
+		case !rpc.CanRetry(err, safety) || c.cfg.RetryFor < 0 || failingFor >= c.cfg.RetryFor,
 			rpc.IsMisconfigured(err) && try+1 >= c.engines.Count():
 			return zero, callerr.FromConnect(op, err)
 		}
-		c.leave(e, err)
+		c.switchEngine(e, err)
 		// The other engines are asked without delay, then all of them with one.
 		if (try+1)%c.engines.Count() == 0 || connect.CodeOf(err) == connect.CodeResourceExhausted {
-			d := min(max(wait.Next(), rpc.RetryAfter(err)), max(c.cfg.RetryFor-lasts, 0))
-			if lasts+d >= tellAfter {
-				c.outage.NoteFailure(e, err, d)
+			pause := min(max(backoff.Next(), rpc.RetryAfter(err)), max(c.cfg.RetryFor-failingFor, 0))
+			if failingFor+pause >= logOutageAfter {
+				c.outage.NoteFailure(e, err, pause)
 			}
-			if pace.Sleep(ctx, d) != nil {
+			if pace.Sleep(ctx, pause) != nil {
 				return zero, callerr.ContextEnded(ctx, op, err)
 			}
 		}
 	}
 }
 
-// removal prepares a call that removes something for being repeated. If an earlier
-// try may have worked and only its answer was lost, "not found" means success.
-func removal[T any](do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) func(context.Context, *rpc.Engine) (*connect.Response[T], error) {
+// repeatableRemoval wraps a request that removes something, so that it can be repeated. If an earlier
+// try may have worked and only its response was lost, "not found" means success.
+func repeatableRemoval[T any](do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) func(context.Context, *rpc.Engine) (*connect.Response[T], error) {
 	mayBeDone := false
 	return func(ctx context.Context, e *rpc.Engine) (*connect.Response[T], error) {
 		res, err := do(ctx, e)
@@ -85,16 +84,16 @@ func removal[T any](do func(context.Context, *rpc.Engine) (*connect.Response[T],
 	}
 }
 
-// needs makes sure that all engines have a level of abilities. Others would drop the field that needs it.
-func (c *Client) needs(ctx context.Context, op string, level uint64, what string) error {
+// requireAbility returns an error unless all engines have a level of abilities. An older engine would ignore the field that needs it.
+func (c *Client) requireAbility(ctx context.Context, op string, level uint64, what string) error {
 	_, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
 		return struct{}{}, e.CheckAbility(ctx, level, what)
 	})
 	return err
 }
 
-// leave turns calls away from an engine that did not answer, for the reason err.
-func (c *Client) leave(e *rpc.Engine, err error) {
+// switchEngine sends further calls to another engine, because a call to e has failed with err.
+func (c *Client) switchEngine(e *rpc.Engine, err error) {
 	c.engines.AvoidUnreached(e, err)
 	c.engines.SwitchFrom(e)
 }

@@ -29,8 +29,8 @@ type Run struct {
 	c         *Client
 	id        string
 	submitted string
-	// opened is when the Submit began that has left the run open; zero: not known.
-	opened time.Time
+	// openSince is when the Submit began whose response said that the run is open. It is zero for other runs.
+	openSince time.Time
 }
 
 // ID is the id of the workflow: a UUIDv7 in text.
@@ -46,7 +46,7 @@ func (r *Run) Submitted() string { return r.submitted }
 // one from sdkpgx.
 var ErrNoClient = errors.New("run without a client: use Client.Run")
 
-// client gives the run's client.
+// client returns the run's client, or ErrNoClient.
 func (r *Run) client() (*Client, error) {
 	if r.c == nil {
 		return nil, ErrNoClient
@@ -168,7 +168,7 @@ func (r *Run) Get(ctx context.Context) (*Status, error) {
 		return nil, err
 	}
 	return call(ctx, c, "get workflow", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*Status, error) {
-		ctx, cancel := context.WithTimeout(ctx, answerWithin)
+		ctx, cancel := context.WithTimeout(ctx, responseMargin)
 		defer cancel()
 		res, err := rpc.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: r.id}))
 		if err != nil {
@@ -210,11 +210,10 @@ func (r *Run) Wait(ctx context.Context, paths ...string) (Outcome, error) {
 }
 
 const (
-	// waitFor is how long one call waits: less than the 30 s after which some load
-	// balancers give a call up.
-	waitFor = 25 * time.Second
-	// answerWithin is how long an engine may take to answer beyond that.
-	answerWithin = 10 * time.Second
+	// longPollTime is how long one request waits at the engine. Some load balancers give up a call after 30 seconds.
+	longPollTime = 25 * time.Second
+	// responseMargin is how much longer than its wait a request may take.
+	responseMargin = 10 * time.Second
 )
 
 // wait returns the end of a node. Unless withResult is set, that may lack the result.
@@ -227,23 +226,25 @@ func (r *Run) wait(ctx context.Context, path string, withResult bool) (*heddlev1
 	if a := attempt.From(ctx); a != nil {
 		req.Lease = a.LeaseRef()
 	}
-	why := doubt{run: r, path: path}
-	defer why.stop()
-	if ctx != nil && path == "" && req.Lease == nil && time.Since(r.opened) < firstLook {
-		last := why.last
-		switch end, over := c.waiter.wait(ctx, r, why.patience(ctx)); {
+	explainer := waitExplainer{run: r, path: path}
+	defer explainer.stop()
+	// A run that was submitted a moment ago can share a request with others. A handler cannot, because the engine has to check its lease (W2).
+	if ctx != nil && path == "" && req.Lease == nil && time.Since(r.openSince) < firstExplainAfter {
+		deadlineWasNear := explainer.deadlineIsNear
+		end, timedOut := c.groupWaiter.wait(ctx, r, explainer.nextWait(ctx))
+		switch {
 		case end != nil && (end.GetHasResult() || !withResult):
 			return &heddlev1.WaitResponse{Ended: true, State: heddlev1.State_STATE_SUCCEEDED, Result: end.GetResult()}, nil
-		case over:
-			why.start(ctx)
-		default:
-			why.last = last
+		case timedOut:
+			explainer.start(ctx)
+		default: // the time was not used up, so nextWait has to plan it again
+			explainer.deadlineIsNear = deadlineWasNear
 		}
 	}
 	for {
-		req.Timeout = durationpb.New(why.patience(ctx))
+		req.Timeout = durationpb.New(explainer.nextWait(ctx))
 		end, err := call(ctx, c, "wait", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.WaitResponse, error) {
-			ctx, cancel := context.WithTimeout(ctx, waitFor+answerWithin)
+			ctx, cancel := context.WithTimeout(ctx, longPollTime+responseMargin)
 			defer cancel()
 			res, err := rpc.API(e).Workflows.Wait(ctx, connect.NewRequest(req))
 			if err != nil {
@@ -253,11 +254,11 @@ func (r *Run) wait(ctx context.Context, path string, withResult bool) (*heddlev1
 		})
 		switch {
 		case err != nil:
-			return nil, why.explain(ctx, err)
+			return nil, explainer.addReason(ctx, err)
 		case end.GetEnded():
 			return end, nil
 		}
-		why.start(ctx)
+		explainer.start(ctx)
 	}
 }
 
@@ -276,7 +277,8 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 		for {
 			var more, ended bool
 			_, err := call(ctx, c, "watch", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
-				more, ended = true, false
+				more = true
+				ended = false
 				sctx, cancel := context.WithCancel(ctx)
 				defer cancel()
 				stream, err := rpc.API(e).Workflows.Watch(sctx, connect.NewRequest(&heddlev1.WatchRequest{WorkflowId: r.id}))
@@ -284,7 +286,7 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 					return struct{}{}, err
 				}
 				defer stream.Close()
-				defer cancel() // first: Close waits for what is still to come
+				defer cancel() // runs first, or Close would wait for the rest of the stream
 				seen := false
 				for stream.Receive() {
 					seen = true
@@ -296,7 +298,7 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 					}
 				}
 				if seen {
-					return struct{}{}, nil // broke after it had worked: the time for retries starts again
+					return struct{}{}, nil // the stream has worked for a while, so a new call with a new RetryFor follows
 				}
 				return struct{}{}, stream.Err()
 			})
@@ -318,8 +320,8 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 	}
 }
 
-// each calls do for each path, or for the empty one.
-func (r *Run) each(ctx context.Context, op string, s rpc.Safety, paths []string, do func(ctx context.Context, e *rpc.Engine, path string) error) error {
+// callForPaths makes one request for each path, or for the empty path if there is none. It stops at the first error.
+func (r *Run) callForPaths(ctx context.Context, op string, safety rpc.Safety, paths []string, do func(ctx context.Context, e *rpc.Engine, path string) error) error {
 	c, err := r.client()
 	if err != nil {
 		return err
@@ -332,7 +334,7 @@ func (r *Run) each(ctx context.Context, op string, s rpc.Safety, paths []string,
 		if path != "" {
 			what += " " + path
 		}
-		_, err := call(ctx, c, what, s, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
+		_, err := call(ctx, c, what, safety, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
 			return struct{}{}, do(ctx, e, path)
 		})
 		if err != nil {
@@ -360,7 +362,7 @@ func (r *Run) ForceCancel(ctx context.Context, paths ...string) error {
 }
 
 func (r *Run) cancel(ctx context.Context, force bool, paths []string) error {
-	return r.each(ctx, "cancel", rpc.Repeatable, paths, func(ctx context.Context, e *rpc.Engine, path string) error {
+	return r.callForPaths(ctx, "cancel", rpc.Repeatable, paths, func(ctx context.Context, e *rpc.Engine, path string) error {
 		_, err := rpc.API(e).Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: r.id, Path: path, Force: force}))
 		return err
 	})
@@ -423,7 +425,7 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 			return invalid(fmt.Errorf("result: %w", err))
 		}
 	}
-	return r.each(ctx, "dismiss", rpc.OnceOnly, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
+	return r.callForPaths(ctx, "dismiss", rpc.OnceOnly, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
 		_, err := rpc.API(e).Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: r.id, Path: path, Result: body, Note: note}))
 		return err
 	})
@@ -432,7 +434,7 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 // GiveUp ends the hold of a failed node (see [Node.HoldOnFailure]): the edges
 // that it kept open die. It returns ErrRefused if the node holds nothing.
 func (r *Run) GiveUp(ctx context.Context, path string) error {
-	return r.each(ctx, "give up", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
+	return r.callForPaths(ctx, "give up", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
 		_, err := rpc.API(e).Workflows.GiveUp(ctx, connect.NewRequest(&heddlev1.GiveUpRequest{WorkflowId: r.id, Path: path}))
 		return err
 	})
@@ -442,7 +444,7 @@ func (r *Run) GiveUp(ctx context.Context, path string) error {
 // ended. Without paths it seals the workflow. A sealed batch cannot be opened
 // again.
 func (r *Run) Seal(ctx context.Context, paths ...string) error {
-	return r.each(ctx, "seal", rpc.Repeatable, paths, func(ctx context.Context, e *rpc.Engine, path string) error {
+	return r.callForPaths(ctx, "seal", rpc.Repeatable, paths, func(ctx context.Context, e *rpc.Engine, path string) error {
 		_, err := rpc.API(e).Workflows.Seal(ctx, connect.NewRequest(&heddlev1.SealRequest{WorkflowId: r.id, Path: path}))
 		return err
 	})
@@ -451,7 +453,7 @@ func (r *Run) Seal(ctx context.Context, paths ...string) error {
 // Pause keeps the jobs of the workflow from starting; running jobs finish. It
 // returns ErrRefused if the workflow has ended.
 func (r *Run) Pause(ctx context.Context) error {
-	return r.each(ctx, "pause", rpc.Repeatable, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
+	return r.callForPaths(ctx, "pause", rpc.Repeatable, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
 		_, err := rpc.API(e).Workflows.Pause(ctx, connect.NewRequest(&heddlev1.PauseRequest{WorkflowId: r.id}))
 		return err
 	})
@@ -459,7 +461,7 @@ func (r *Run) Pause(ctx context.Context) error {
 
 // Resume ends a pause. It returns ErrRefused if the workflow has ended.
 func (r *Run) Resume(ctx context.Context) error {
-	return r.each(ctx, "resume", rpc.Repeatable, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
+	return r.callForPaths(ctx, "resume", rpc.Repeatable, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
 		_, err := rpc.API(e).Workflows.Resume(ctx, connect.NewRequest(&heddlev1.ResumeRequest{WorkflowId: r.id}))
 		return err
 	})
@@ -469,7 +471,7 @@ func (r *Run) Resume(ctx context.Context) error {
 // stored about it. It returns ErrRefused if the workflow has not ended.
 // Of a flow that has begun anew, it removes only this run; [Run.DeleteFlow] removes all.
 func (r *Run) Delete(ctx context.Context) error {
-	return r.each(ctx, "delete", rpc.OnceOnly, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
+	return r.callForPaths(ctx, "delete", rpc.OnceOnly, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
 		_, err := rpc.API(e).Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: r.id}))
 		return err
 	})
@@ -485,7 +487,7 @@ func (r *Run) Append(ctx context.Context, batch string, fn func(g *Group)) error
 	if err != nil {
 		return err
 	}
-	graph, err := build(withHeaders(c.carried(ctx), fn))
+	graph, err := buildGraph(withHeaders(c.propagatedHeaders(ctx), fn))
 	if err != nil {
 		return fmt.Errorf("append: %w", err)
 	}
@@ -496,14 +498,14 @@ func (r *Run) Append(ctx context.Context, batch string, fn func(g *Group)) error
 	return c.appendGraph(ctx, &heddlev1.AppendRequest{WorkflowId: r.id, Batch: batch, Graph: graph, Key: "append/" + key.String()})
 }
 
-// build makes the graph of a function that fills a group.
-func build(fn func(g *Group)) (*heddlev1.Graph, error) {
+// buildGraph returns the graph of the nodes that fn adds to an empty group.
+func buildGraph(fn func(g *Group)) (*heddlev1.Graph, error) {
 	if fn == nil {
 		return nil, invalid(errors.New("the function that adds the nodes is nil"))
 	}
-	g := &Group{b: &builder{paths: true}}
+	g := &Group{builder: &builder{allowsExisting: true}}
 	fn(g)
-	return g.whole()
+	return g.encodeWhole()
 }
 
 func (c *Client) appendGraph(ctx context.Context, req *heddlev1.AppendRequest) error {

@@ -91,8 +91,8 @@ const (
 	MissedAll
 )
 
-// rules checks everything but the work.
-func (s *Schedule) rules() (*heddlev1.Schedule, *recur.Rules, error) {
+// checkRules checks everything but the work. It returns the schedule's message without the work, and its parsed rules.
+func (s *Schedule) checkRules() (*heddlev1.Schedule, *recur.Rules, error) {
 	msg := &heddlev1.Schedule{
 		Name: s.Name, Cron: s.Cron, Zone: s.Zone, Overlap: heddlev1.Overlap(s.Overlap), QueueMax: int32(s.QueueMax), Missed: heddlev1.Missed(s.Missed),
 		RunOnCreate: s.RunOnCreate,
@@ -111,14 +111,14 @@ func (s *Schedule) rules() (*heddlev1.Schedule, *recur.Rules, error) {
 	}
 	rules, err := recur.New(msg, time.Now())
 	if err != nil {
-		return nil, nil, invalid(placed(fmt.Sprintf("schedule %q", s.Name), err))
+		return nil, nil, invalid(withLocation(fmt.Sprintf("schedule %q", s.Name), err))
 	}
 	return msg, rules, nil
 }
 
 // encode makes the message that engines store.
 func (s *Schedule) encode(ctx context.Context) (*heddlev1.Schedule, error) {
-	msg, _, err := s.rules()
+	msg, _, err := s.checkRules()
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ type NextTime struct {
 // Next returns the next n times of the schedule, without Jitter and RunOnCreate. It
 // needs no engine. There may be fewer, because of End.
 func (s Schedule) Next(n int) ([]NextTime, error) {
-	_, rules, err := s.rules()
+	_, rules, err := s.checkRules()
 	if err != nil {
 		return nil, err
 	}

@@ -28,11 +28,11 @@ func (c *Client) PutSchedule(ctx context.Context, s Schedule) error {
 		return err
 	}
 	if s.RunOnCreate {
-		if err := c.needs(ctx, "put schedule "+s.Name, rpc.AbilityRunOnCreate, "RunOnCreate"); err != nil {
+		if err := c.requireAbility(ctx, "put schedule "+s.Name, rpc.AbilityRunOnCreate, "RunOnCreate"); err != nil {
 			return err
 		}
 	}
-	res, err := onSchedules(ctx, c, "put schedule "+s.Name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
+	res, err := callScheduleService(ctx, c, "put schedule "+s.Name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
 		return rpc.API(e).Schedules.Put(ctx, connect.NewRequest(&heddlev1.ScheduleServicePutRequest{Schedule: msg}))
 	})
 	for _, text := range res.GetSchedule().GetWarnings() {
@@ -62,11 +62,11 @@ func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []S
 		req.Schedules = append(req.Schedules, msg)
 	}
 	if slices.ContainsFunc(req.Schedules, (*heddlev1.Schedule).GetRunOnCreate) {
-		if err := c.needs(ctx, "apply schedules of "+owner, rpc.AbilityRunOnCreate, "RunOnCreate"); err != nil {
+		if err := c.requireAbility(ctx, "apply schedules of "+owner, rpc.AbilityRunOnCreate, "RunOnCreate"); err != nil {
 			return err
 		}
 	}
-	res, err := onSchedules(ctx, c, "apply schedules of "+owner, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
+	res, err := callScheduleService(ctx, c, "apply schedules of "+owner, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
 		return rpc.API(e).Schedules.Apply(ctx, connect.NewRequest(req))
 	})
 	for _, w := range res.GetWarnings() {
@@ -85,7 +85,7 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string) (*Run, error)
 	if err != nil {
 		return nil, fmt.Errorf("make an id: %w", err)
 	}
-	res, err := onSchedules(ctx, c, "trigger schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
+	res, err := callScheduleService(ctx, c, "trigger schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
 		return rpc.API(e).Schedules.Trigger(ctx, connect.NewRequest(&heddlev1.ScheduleServiceTriggerRequest{Name: name, WorkflowId: id.String()}))
 	})
 	if err != nil {
@@ -97,7 +97,7 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string) (*Run, error)
 // PauseSchedule lets the times of a schedule pass until [Client.ResumeSchedule].
 // Runs that have started go on.
 func (c *Client) PauseSchedule(ctx context.Context, name string) error {
-	_, err := onSchedules(ctx, c, "pause schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServicePauseResponse], error) {
+	_, err := callScheduleService(ctx, c, "pause schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServicePauseResponse], error) {
 		return rpc.API(e).Schedules.Pause(ctx, connect.NewRequest(&heddlev1.ScheduleServicePauseRequest{Name: name}))
 	})
 	return err
@@ -105,7 +105,7 @@ func (c *Client) PauseSchedule(ctx context.Context, name string) error {
 
 // ResumeSchedule ends a pause. The times that have passed in it do not run.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
-	_, err := onSchedules(ctx, c, "resume schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceResumeResponse], error) {
+	_, err := callScheduleService(ctx, c, "resume schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceResumeResponse], error) {
 		return rpc.API(e).Schedules.Resume(ctx, connect.NewRequest(&heddlev1.ScheduleServiceResumeRequest{Name: name}))
 	})
 	return err
@@ -114,7 +114,7 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 // DeleteSchedule removes a schedule and the record of its times. Runs that have
 // started go on.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	_, err := onSchedules(ctx, c, "delete schedule "+name, removal(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
+	_, err := callScheduleService(ctx, c, "delete schedule "+name, repeatableRemoval(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
 		return rpc.API(e).Schedules.Delete(ctx, connect.NewRequest(&heddlev1.ScheduleServiceDeleteRequest{Name: name}))
 	}))
 	return err
@@ -125,7 +125,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 // OverlapAllow beside each other. A time that has run is never repeated.
 func (c *Client) Backfill(ctx context.Context, name string, from, to time.Time, overlap Overlap) (int, error) {
 	req := &heddlev1.ScheduleServiceBackfillRequest{Name: name, From: timestamppb.New(from), To: timestamppb.New(to), Overlap: heddlev1.Overlap(overlap)}
-	res, err := onSchedules(ctx, c, "backfill schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
+	res, err := callScheduleService(ctx, c, "backfill schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
 		return rpc.API(e).Schedules.Backfill(ctx, connect.NewRequest(req))
 	})
 	return int(res.GetTimes()), err
@@ -197,7 +197,7 @@ func (c *Client) Schedules(ctx context.Context) iter.Seq2[*ScheduleStatus, error
 	return func(yield func(*ScheduleStatus, error) bool) {
 		req := &heddlev1.ScheduleServiceListRequest{}
 		for {
-			res, err := onSchedules(ctx, c, "list schedules", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceListResponse], error) {
+			res, err := callScheduleService(ctx, c, "list schedules", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceListResponse], error) {
 				return rpc.API(e).Schedules.List(ctx, connect.NewRequest(req))
 			})
 			if err != nil {
@@ -220,7 +220,7 @@ func (c *Client) Schedules(ctx context.Context) iter.Seq2[*ScheduleStatus, error
 func scheduleStatus(v *heddlev1.ScheduleView) *ScheduleStatus {
 	s := v.GetSchedule()
 	zone, err := cron.Zone(s.GetZone())
-	if err != nil { // this machine does not know it
+	if err != nil { // this machine does not know the zone
 		zone = time.UTC
 	}
 	out := &ScheduleStatus{
@@ -242,10 +242,10 @@ func scheduleStatus(v *heddlev1.ScheduleView) *ScheduleStatus {
 	return out
 }
 
-// onSchedules calls the ScheduleService. All of its methods may be repeated.
-func onSchedules[T any](ctx context.Context, c *Client, what string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
+// callScheduleService calls the ScheduleService. All of its methods may be repeated.
+func callScheduleService[T any](ctx context.Context, c *Client, what string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
 	return call(ctx, c, what, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*T, error) {
-		msg, err := message(do(ctx, e))
+		msg, err := messageOf(do(ctx, e))
 		if rpc.IsUnknownMethod(err) {
 			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support schedules; upgrade it"))
 		}

@@ -74,12 +74,12 @@ func (s Signal[T]) Offer(ctx context.Context, run *Run, path string, value T) (t
 // Result returns what was sent to a node of the same workflow. It works only inside a
 // handler; path and errors are those of [Kind.Result].
 func (s Signal[T]) Result(ctx context.Context, path string) (T, error) {
-	return result[T](ctx, handlerSource(ctx), path)
+	return readResult[T](ctx, handlerSource(ctx), path)
 }
 
 // ResultOf returns what was sent to a node of a run. It works anywhere.
 func (s Signal[T]) ResultOf(ctx context.Context, run *Run, path string) (T, error) {
-	return result[T](ctx, run, path)
+	return readResult[T](ctx, run, path)
 }
 
 // Reject makes the node at the path, which waits for a signal, fail with this reason. If
@@ -95,7 +95,7 @@ func (r *Run) Reject(ctx context.Context, path, reason string) error {
 
 func (r *Run) signal(ctx context.Context, op string, want heddlev1.State, m *heddlev1.SignalRequest) (taken bool, err error) {
 	m.WorkflowId = r.id
-	err = r.ends(ctx, op, m.GetPath(), want, func(ctx context.Context, e *rpc.Engine) (outcome, error) {
+	err = r.endWait(ctx, op, m.GetPath(), want, func(ctx context.Context, e *rpc.Engine) (waitResponse, error) {
 		res, err := rpc.API(e).Workflows.Signal(ctx, connect.NewRequest(m))
 		if err != nil {
 			return nil, err
@@ -106,17 +106,17 @@ func (r *Run) signal(ctx context.Context, op string, want heddlev1.State, m *hed
 	return taken && err == nil, err
 }
 
-// outcome is what has become of a node that waited.
-type outcome interface {
+// waitResponse is the response to a signal or decision. It says in which state the wait is afterwards.
+type waitResponse interface {
 	GetState() heddlev1.State
 	GetError() string
 }
 
-// ends makes a call that ends a node, and returns an error if the node has already ended in
-// another way than wanted.
-func (r *Run) ends(ctx context.Context, op, path string, want heddlev1.State, call func(context.Context, *rpc.Engine) (outcome, error)) error {
-	var answer outcome
-	err := r.each(ctx, op, rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, _ string) (err error) {
+// endWait makes a request that ends a wait. It returns an error if the wait has already ended in
+// another state than want. A wait that is still blocked keeps the signal or decision for later.
+func (r *Run) endWait(ctx context.Context, op, path string, want heddlev1.State, call func(context.Context, *rpc.Engine) (waitResponse, error)) error {
+	var answer waitResponse
+	err := r.callForPaths(ctx, op, rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, _ string) (err error) {
 		answer, err = call(ctx, e)
 		return err
 	})
@@ -153,7 +153,7 @@ func (g *Group) SleepUntil(t time.Time, opts ...JobOptions) *Node {
 	return g.Add(waitJob("sleep", &heddlev1.WaitSpec{Until: timestamppb.New(t)}, err, opts))
 }
 
-// waitJob makes a job of a wait. kind names it in errors.
+// waitJob returns the Job for a wait. kind names it in errors, and err is a mistake that Submit is to return, or nil.
 func waitJob(kind string, w *heddlev1.WaitSpec, err error, opts []JobOptions) Job {
 	o := JobOptions{}
 	for _, p := range opts {
@@ -162,5 +162,5 @@ func waitJob(kind string, w *heddlev1.WaitSpec, err error, opts []JobOptions) Jo
 	if err == nil && !reflect.DeepEqual(o, JobOptions{Name: o.Name}) {
 		err = errors.New("options: no worker runs a node that waits; it can only have a Name")
 	}
-	return Job{kind: kind, opts: &o, wait: w, err: err, named: o.Name != ""}
+	return Job{kind: kind, opts: &o, wait: w, err: err, hasOwnName: o.Name != ""}
 }

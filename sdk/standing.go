@@ -55,8 +55,8 @@ func standingOf(m *heddlev1.Standing) *Standing {
 	}
 }
 
-// waitingForToFind returns the condition of a filter, which is nil if w is empty.
-func waitingForToFind(w WaitingFor) (*heddlev1.WaitingFor, error) {
+// waitingForCondition returns w as it is sent in a filter, or nil if w is empty.
+func waitingForCondition(w WaitingFor) (*heddlev1.WaitingFor, error) {
 	known := flow.WaitingForWord(string(w))
 	if known == nil && w != "" {
 		return nil, fmt.Errorf("waiting for: %q is not something that flows wait for; use a constant such as WaitingForMessage", w)

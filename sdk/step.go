@@ -79,7 +79,7 @@ func Step[T any](ctx context.Context, name string, do func(ctx context.Context) 
 	}
 	value, err = decode[T](stored)
 	if err == nil {
-		err = renamed(stored, reflect.TypeFor[T]())
+		err = checkNotRenamed(stored, reflect.TypeFor[T]())
 	}
 	if err != nil {
 		return zero, fmt.Errorf("step %q: what an earlier attempt has stored does not fit the type %v: %w; change the type back, or give the step another name to run it again", name, reflect.TypeFor[T](), err)

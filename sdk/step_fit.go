@@ -17,52 +17,56 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// renamed returns an error if a stored value has no place in a type, while a field of the type gets nothing. Each
-// alone is a field that was removed or added, and does no harm.
-func renamed(stored []byte, t reflect.Type) error { return fitOf(stored, t).Renamed(nil) }
-
-// fit has the paths of the values without a field, and of the fields without a value, each once.
-type fit struct {
-	lost, unfilled []string
-	stored         []byte
-	t              reflect.Type
+// checkNotRenamed returns an error if stored JSON has a field that the type lacks, and the type has a field that
+// the JSON lacks. That looks like a rename. Either alone is a field that was removed or added, which does no harm.
+func checkNotRenamed(stored []byte, t reflect.Type) error {
+	return compareWithType(stored, t).Renamed(nil)
 }
 
-func fitOf(stored []byte, t reflect.Type) *fit {
+// fieldGaps are the differences between the fields of stored JSON and those of a Go type. It implements round.Gaps.
+type fieldGaps struct {
+	// Both lists have paths such as "customer.name", each once.
+	extra   []string // only in the JSON, with a value that is not blank
+	missing []string // only in the type
+	stored  []byte
+	goType  reflect.Type
+}
+
+func compareWithType(stored []byte, t reflect.Type) *fieldGaps {
 	var value any
 	d := json.NewDecoder(bytes.NewReader(stored))
 	d.UseNumber()
-	_ = d.Decode(&value) // no bytes are no value
-	f := &fit{stored: stored, t: t}
-	f.compare(value, t, "")
-	return f
+	_ = d.Decode(&value) // if stored is empty, value stays nil
+	g := &fieldGaps{stored: stored, goType: t}
+	g.compare(value, t, "")
+	return g
 }
 
-// Renamed is renamed for the differences that a first read of the value did not have. first may be nil.
-func (f *fit) Renamed(first *heddlev1.FieldGaps) error {
-	unfilled := slices.IndexFunc(f.unfilled, func(path string) bool { return !slices.Contains(first.GetMissing(), path) })
-	if len(f.lost) == 0 || unfilled < 0 || first.GetTooMany() {
+// Renamed is checkNotRenamed, but ignores the gaps that the first read of the value already had. first may be nil.
+func (g *fieldGaps) Renamed(first *heddlev1.FieldGaps) error {
+	newMissing := slices.IndexFunc(g.missing, func(path string) bool { return !slices.Contains(first.GetMissing(), path) })
+	if len(g.extra) == 0 || newMissing < 0 || first.GetTooMany() {
 		return nil
 	}
-	harmless := slices.Concat(first.GetExtra(), f.ownExtras())
-	lost := slices.IndexFunc(f.lost, func(path string) bool { return !slices.Contains(harmless, path) })
-	if lost < 0 {
+	harmless := slices.Concat(first.GetExtra(), g.ownExtras())
+	newExtra := slices.IndexFunc(g.extra, func(path string) bool { return !slices.Contains(harmless, path) })
+	if newExtra < 0 {
 		return nil
 	}
-	return &renamedError{from: f.lost[lost], to: f.unfilled[unfilled]}
+	return &renamedError{from: g.extra[newExtra], to: g.missing[newMissing]}
 }
 
 // ownExtras returns the paths of the values that the type writes without having a field for them, by a MarshalJSON of its own.
-func (f *fit) ownExtras() []string {
-	value := reflect.New(f.t).Interface()
-	if json.Unmarshal(f.stored, value) != nil {
+func (g *fieldGaps) ownExtras() []string {
+	value := reflect.New(g.goType).Interface()
+	if json.Unmarshal(g.stored, value) != nil {
 		return nil
 	}
 	written, err := json.Marshal(value)
 	if err != nil {
 		return nil
 	}
-	return fitOf(written, f.t).lost
+	return compareWithType(written, g.goType).extra
 }
 
 // renamedError names a field that seems to have been renamed.
@@ -72,50 +76,50 @@ func (e *renamedError) Error() string {
 	return fmt.Sprintf("the value of %q has no field, and the field %q has no value", e.from, e.to)
 }
 
-// All returns the differences as a flow stores them. The names of a sender's fields may be many and long.
-func (f *fit) All() *heddlev1.FieldGaps {
-	gaps := &heddlev1.FieldGaps{Extra: f.lost, Missing: f.unfilled}
-	if len(f.lost) == maxPaths || len(f.unfilled) == maxPaths || proto.Size(gaps) > flow.NotesBytes/4 {
+// All returns the gaps as a flow stores them. If a sender's fields are too many or too long for that, it only says so.
+func (g *fieldGaps) All() *heddlev1.FieldGaps {
+	gaps := &heddlev1.FieldGaps{Extra: g.extra, Missing: g.missing}
+	if len(g.extra) == maxPaths || len(g.missing) == maxPaths || proto.Size(gaps) > flow.NotesBytes/4 {
 		return &heddlev1.FieldGaps{TooMany: true}
 	}
 	return gaps
 }
 
-// maxPaths bounds each list of a fit.
+// maxPaths bounds each list of a fieldGaps.
 const maxPaths = 200
 
-// withPath adds a path, which begins with a dot, to such a list.
-func withPath(paths []string, path string) []string {
+// appendPath adds a path to such a list, without its leading dot, unless the list has it or is full.
+func appendPath(paths []string, path string) []string {
 	if len(paths) == maxPaths || slices.Contains(paths, path[1:]) {
 		return paths
 	}
 	return append(paths, path[1:])
 }
 
-func (f *fit) compare(value any, t reflect.Type, path string) {
-	t = pointedAt(t)
+func (g *fieldGaps) compare(value any, t reflect.Type, path string) {
+	t = elemType(t)
 	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
-		return // it reads what it likes
+		return // the type decodes itself, so its fields say nothing
 	}
 	switch value := value.(type) {
 	case []any:
 		if t.Kind() == reflect.Slice || t.Kind() == reflect.Array {
 			for _, item := range value {
-				f.compare(item, t.Elem(), path)
+				g.compare(item, t.Elem(), path)
 			}
 		}
 	case map[string]any:
 		if t.Kind() == reflect.Struct {
-			f.compareFields(value, t, path)
+			g.compareFields(value, t, path)
 		} else if t.Kind() == reflect.Map {
 			for _, item := range value {
-				f.compare(item, t.Elem(), path)
+				g.compare(item, t.Elem(), path)
 			}
 		}
 	}
 }
 
-func (f *fit) compareFields(object map[string]any, t reflect.Type, path string) {
+func (g *fieldGaps) compareFields(object map[string]any, t reflect.Type, path string) {
 	fields := fieldsOf(t)
 	filled := make([]bool, len(fields))
 	for _, key := range slices.Sorted(maps.Keys(object)) {
@@ -125,25 +129,25 @@ func (f *fit) compareFields(object map[string]any, t reflect.Type, path string) 
 		}
 		if i >= 0 {
 			filled[i] = true
-			f.compare(object[key], fields[i].Type, path+"."+key)
+			g.compare(object[key], fields[i].Type, path+"."+key)
 		} else if !isBlank(object[key]) {
-			f.lost = withPath(f.lost, path+"."+key)
+			g.extra = appendPath(g.extra, path+"."+key)
 		}
 	}
 	for i, field := range fields {
 		if !filled[i] {
-			f.unfilled = withPath(f.unfilled, path+"."+field.Name)
+			g.missing = appendPath(g.missing, path+"."+field.Name)
 		}
 	}
 }
 
-// knownFields has the result of jsonFields for each struct, since every round of a flow compares all its stored values again.
-var knownFields sync.Map
+// fieldCache has the result of jsonFields for each struct, since every round of a flow compares all its stored values again.
+var fieldCache sync.Map
 
 func fieldsOf(t reflect.Type) []reflect.StructField {
-	fields, known := knownFields.Load(t)
+	fields, known := fieldCache.Load(t)
 	if !known {
-		fields, _ = knownFields.LoadOrStore(t, jsonFields(t, nil))
+		fields, _ = fieldCache.LoadOrStore(t, jsonFields(t, nil))
 	}
 	return fields.([]reflect.StructField)
 }
@@ -156,7 +160,7 @@ func jsonFields(t reflect.Type, outer []reflect.Type) []reflect.StructField {
 		field := t.Field(i)
 		tag := field.Tag.Get("json")
 		name, _, _ := strings.Cut(tag, ",")
-		inner := pointedAt(field.Type)
+		inner := elemType(field.Type)
 		embedded := field.Anonymous && inner.Kind() == reflect.Struct
 		switch {
 		case tag == "-":
@@ -177,7 +181,7 @@ func jsonFields(t reflect.Type, outer []reflect.Type) []reflect.StructField {
 	return own
 }
 
-func pointedAt(t reflect.Type) reflect.Type {
+func elemType(t reflect.Type) reflect.Type {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}

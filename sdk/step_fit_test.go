@@ -29,7 +29,7 @@ func TestStoredStepWithARenamedField(t *testing.T) {
 		`{"Card":{"Number":"4"},"id":"a","Items":[],` + rest + `}`:      `the value of "Card" has no field, and the field "Number" has no value`,
 		`{"Number":"4","id":"a","Items":[{"k":{"No":5}}],` + rest + `}`: `the value of "Items.No" has no field, and the field "Items.Number" has no value`,
 	} {
-		if got := fmt.Sprint(renamed([]byte(stored), reflect.TypeFor[*receipt]())); got != want {
+		if got := fmt.Sprint(checkNotRenamed([]byte(stored), reflect.TypeFor[*receipt]())); got != want {
 			t.Errorf("%s: %s, want %s", stored, got, want)
 		}
 	}

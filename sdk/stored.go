@@ -33,17 +33,17 @@ func (r *Run) Steps(ctx context.Context, path string) ([]StoredStep, error) {
 	}
 	id := r.id
 	if path != "" {
-		w, err := c.workflow(ctx, "steps", r.id)
+		w, err := c.getWorkflow(ctx, "steps", r.id)
 		if err != nil {
 			return nil, err
 		}
-		id, err = c.named(ctx, "steps", w, path)
+		id, err = c.jobIDAt(ctx, "steps", w, path)
 		if err != nil {
 			return nil, err
 		}
 	}
 	res, err := call(ctx, c, "steps", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.JobServiceGetResponse, error) {
-		return message(rpc.API(e).Jobs.Get(ctx, connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: id})))
+		return messageOf(rpc.API(e).Jobs.Get(ctx, connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: id})))
 	})
 	if err != nil {
 		return nil, err

@@ -37,8 +37,8 @@ func markOfStatus(m interface{ GetMark() heddlev1.Mark }) Mark {
 	return Mark(flow.MarkText(m.GetMark()))
 }
 
-// markToFind returns the condition of a filter, which is nil for no mark.
-func markToFind(m Mark) (*heddlev1.Mark, error) {
+// markCondition returns m as it is sent in a filter, or nil if m is empty.
+func markCondition(m Mark) (*heddlev1.Mark, error) {
 	if m == "" {
 		return nil, nil
 	}
@@ -54,7 +54,7 @@ func markToFind(m Mark) (*heddlev1.Mark, error) {
 // retention may remove the run. The flow keeps its outcome and its mark. The note, at most 8 KiB, goes into the audit.
 // It returns ErrRefused if the flow has no mark.
 func (r *Run) DismissMark(ctx context.Context, path, note string) error {
-	return r.each(ctx, "dismiss mark", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
+	return r.callForPaths(ctx, "dismiss mark", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
 		_, err := rpc.API(e).Workflows.DismissMark(ctx, connect.NewRequest(&heddlev1.DismissMarkRequest{WorkflowId: r.id, Path: path, Note: note}))
 		return err
 	})
@@ -65,5 +65,5 @@ func (r *Run) DismissMark(ctx context.Context, path, note string) error {
 //
 // It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.
 func (c *Client) DismissMarks(ctx context.Context, f JobFilter, note string) (*Operation, error) {
-	return c.operate(ctx, "dismiss marks", &f, &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_DISMISS_MARK, Note: note}, f.States...)
+	return c.startOperation(ctx, "dismiss marks", &f, &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_DISMISS_MARK, Note: note}, f.States...)
 }

@@ -21,17 +21,17 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// Bounds of one Submit call that carries several submissions.
+// These bound the requests that carry the submissions of several callers.
 const (
-	groupCount = 1000
-	groupBytes = rpc.PartBytes - 16<<10 // one request, also through a proxy
-	// groupFlights is how many such calls are under way at most. A second one
-	// starts only when groupWorth submissions are waiting, or a call's bytes.
-	groupFlights = 4
-	groupWorth   = 250
-	// submitPatience is how long an engine may take over a group before the next
-	// one is asked.
-	submitPatience = 10 * time.Second
+	maxGroupSize = 1000
+	// maxGroupBytes is small enough for a request to pass a proxy in one part.
+	maxGroupBytes = rpc.PartBytes - 16<<10
+	// maxSenders is how many such requests are under way at most. After the first, another one starts only
+	// when minQueueForMoreSenders submissions or a full group are waiting.
+	maxSenders             = 4
+	minQueueForMoreSenders = 250
+	// submitTimeout is how long an engine may take over a group before the next engine is asked.
+	submitTimeout = 10 * time.Second
 )
 
 // Submit stores a job or a workflow. If it returns nil, all of it exists; a
@@ -54,38 +54,16 @@ func (c *Client) Submit(ctx context.Context, w Work) (*Run, error) {
 // Each of them is stored completely or not at all. The runs are in the order of
 // the works. If one was refused, its run is nil, and the joined error says why.
 func (c *Client) SubmitAll(ctx context.Context, works ...Work) ([]*Run, error) {
+	if len(c.cfg.Middleware) > 0 {
+		return c.submitEachThroughMiddleware(ctx, works)
+	}
 	runs := make([]*Run, len(works))
 	errs := make([]error, len(works))
-	if len(c.cfg.Middleware) > 0 {
-		// Middleware sees works one by one; together they still travel.
-		var (
-			wg     sync.WaitGroup
-			panics = make(chan string, len(works))
-			limit  = make(chan struct{}, groupCount)
-		)
-		for i, w := range works {
-			limit <- struct{}{}
-			wg.Go(func() {
-				defer func() {
-					if p := recover(); p != nil { // for the caller, who may catch it
-						panics <- fmt.Sprintf("work %d: %v\n\n%s", i, p, debug.Stack())
-					}
-					<-limit
-				}()
-				runs[i], errs[i] = c.submit(ctx, w)
-			})
-		}
-		wg.Wait()
-		if len(panics) > 0 {
-			panic(<-panics)
-		}
-		return runs, joinNumbered(errs)
-	}
 	pending := make([]*submission, len(works))
 	for i, w := range works {
 		pending[i], errs[i] = c.prepare(ctx, w)
 	}
-	c.submitter.put(pending...)
+	c.submitter.enqueue(pending...)
 	for i, s := range pending {
 		if s != nil {
 			errs[i] = c.submitter.wait(ctx, s)
@@ -97,6 +75,36 @@ func (c *Client) SubmitAll(ctx context.Context, works ...Work) ([]*Run, error) {
 	return runs, joinNumbered(errs)
 }
 
+// submitEachThroughMiddleware is SubmitAll for a client with middleware, which sees one work at a time.
+// Each work gets a goroutine, so that the submitter can still send them together.
+func (c *Client) submitEachThroughMiddleware(ctx context.Context, works []Work) ([]*Run, error) {
+	var (
+		runs      = make([]*Run, len(works))
+		errs      = make([]error, len(works))
+		wg        sync.WaitGroup
+		panics    = make(chan string, len(works))
+		semaphore = make(chan struct{}, maxGroupSize)
+	)
+	for i, w := range works {
+		semaphore <- struct{}{}
+		wg.Go(func() {
+			defer func() {
+				if p := recover(); p != nil { // it is raised again below, where the caller can recover it
+					panics <- fmt.Sprintf("work %d: %v\n\n%s", i, p, debug.Stack())
+				}
+				<-semaphore
+			}()
+			runs[i], errs[i] = c.submit(ctx, w)
+		})
+	}
+	wg.Wait()
+	if len(panics) > 0 {
+		panic(<-panics)
+	}
+	return runs, joinNumbered(errs)
+}
+
+// joinNumbered joins the errors of several works, each with the index of its work.
 func joinNumbered(errs []error) error {
 	var all []error
 	for i, err := range errs {
@@ -116,34 +124,38 @@ func (c *Client) submitOne(ctx context.Context, w Work) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.submitter.put(s)
+	c.submitter.enqueue(s)
 	if err := c.submitter.wait(ctx, s); err != nil {
 		return nil, err
 	}
 	return s.run(c), nil
 }
 
-// submission waits to travel with others, or has travelled alone in a stream.
+// submission is one job or workflow on its way to the engine. Usually it waits in the submitter's queue.
+// A large workflow is streamed instead, and is then done before it gets there.
 type submission struct {
-	id   string
-	how  string // it got its run
-	msg  *heddlev1.Submission
-	size int
-	// opened is when it was first sent; zero if the answer does not say that the run is open.
-	opened time.Time
-	// taken by a flight, or back by its caller; guarded by the submitter.
-	taken bool
-	sent  bool // at least once; the flight's
-	done  chan struct{}
-	err   error                 // of the engine's answer; valid once done is closed
-	tried atomic.Pointer[error] // why it is not answered yet
+	id        string // of the run; the engine names another one if the submission has joined a run
+	submitted string // what Run.Submitted returns, if the engine has said it
+	msg       *heddlev1.Submission
+	size      int
+	// openSince is when it was first sent. It is reset to zero unless the response says that the run is open.
+	openSince time.Time
+	// claimed is true once a sender has taken it, its caller has given up, or it was streamed.
+	// Senders skip it then. The submitter's mutex guards it.
+	claimed bool
+	wasSent bool // a try may have reached the engine; only its sender uses this
+
+	done chan struct{}
+	err  error // valid once done is closed
+	// lastError is why the last try has failed. A caller that gives up before done is closed reports it.
+	lastError atomic.Pointer[error]
 }
 
 func (s *submission) run(c *Client) *Run {
-	return &Run{c: c, id: s.id, submitted: cmp.Or(s.how, "created"), opened: s.opened}
+	return &Run{c: c, id: s.id, submitted: cmp.Or(s.submitted, "created"), openSince: s.openSince}
 }
 
-// prepare encodes a work. What does not fit in one message is streamed at once.
+// prepare encodes a work as a submission. A workflow that does not fit into one message is streamed to the engine at once.
 func (c *Client) prepare(ctx context.Context, w Work) (*submission, error) {
 	if ctx == nil {
 		return nil, fmt.Errorf("submit: %w", invalid(errNoContext))
@@ -152,74 +164,38 @@ func (c *Client) prepare(ctx context.Context, w Work) (*submission, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.askKeys(ctx, msg); err != nil {
+	if err := c.requireUniqueKeys(ctx, msg); err != nil {
 		return nil, err
 	}
 	noteOrigin(ctx, msg)
-	s, err := c.pack(ctx, w, msg, mayWait(msg))
+	wf, isWorkflow := w.(*Workflow)
+	if !isWorkflow {
+		return pendingSubmission(msg), nil
+	}
+	// The engine cannot keep a stream until another run has ended, so such a workflow has to be one message.
+	if mayBeDeferred(msg) {
+		return wholeSubmission(wf, msg)
+	}
+	s, err := c.encodeOrStream(ctx, wf, msg)
 	if errors.Is(err, ErrRefused) && msg.GetHeaders()[header.Origin] != "" {
-		return c.pack(ctx, w, msg, true) // a successor has to wait, which a stream cannot
+		return wholeSubmission(wf, msg) // it may be a successor, which has to wait too
 	}
 	return s, err
 }
 
-// pack adds the graph of a work to its message, or streams it unless it has to stay whole.
-func (c *Client) pack(ctx context.Context, w Work, msg *heddlev1.Submission, whole bool) (*submission, error) {
-	s := &submission{id: msg.GetId(), msg: msg, done: make(chan struct{})}
-	if wf, ok := w.(*Workflow); ok && whole {
-		graph, err := wf.Group.whole()
-		if err != nil {
-			return nil, err
-		}
-		msg.Work = &heddlev1.Submission_Graph{Graph: graph}
-	} else if ok {
-		var streaming *submitStream
-		e := c.engines.Current.Load()
-		defer func() { // also when the sequence panics
-			if streaming != nil {
-				streaming.cancel()
-			}
-		}()
-		err := wf.Group.encode(func(chunk *heddlev1.Graph, last bool) error {
-			if streaming == nil && last {
-				msg.Work = &heddlev1.Submission_Graph{Graph: chunk}
-				return nil
-			}
-			if streaming == nil {
-				streaming = openStream(ctx, e, wf, s, false)
-			}
-			return streaming.send(chunk, last)
-		})
-		if streaming != nil {
-			err = streaming.finish(err)
-			if err == nil {
-				s.taken = true
-				close(s.done)
-				return s, nil
-			}
-			if faulty(err) {
-				return nil, err
-			}
-			if errors.Is(err, rpc.ErrResendInParts) || rpc.CanRetry(rpc.TimeoutAsUnavailable(ctx, err), rpc.Repeatable) && ctx.Err() == nil && c.cfg.RetryFor > 0 {
-				if !errors.Is(err, rpc.ErrResendInParts) {
-					c.leave(e, err)
-				}
-				err = c.restream(ctx, wf, s)
-				if err == nil {
-					s.taken = true
-					close(s.done)
-					return s, nil
-				}
-				return nil, err
-			}
-			return nil, fromStream(e.WithAddress(err))
-		}
-		if err != nil {
-			return nil, err
-		}
+// pendingSubmission returns the submission of a complete message, for the submitter's queue.
+func pendingSubmission(msg *heddlev1.Submission) *submission {
+	return &submission{id: msg.GetId(), msg: msg, size: proto.Size(msg), done: make(chan struct{})}
+}
+
+// wholeSubmission adds the whole graph of a workflow to its message, however large it is.
+func wholeSubmission(wf *Workflow, msg *heddlev1.Submission) (*submission, error) {
+	graph, err := wf.Group.encodeWhole()
+	if err != nil {
+		return nil, err
 	}
-	s.size = proto.Size(msg)
-	return s, nil
+	msg.Work = &heddlev1.Submission_Graph{Graph: graph}
+	return pendingSubmission(msg), nil
 }
 
 // submitter sends the submissions of concurrent callers together: what arrives
@@ -229,35 +205,45 @@ type submitter struct {
 
 	mu      sync.Mutex
 	queue   []*submission
-	bytes   int
-	flights int
+	bytes   int // the size of the queue
+	senders int // the goroutines that run sendLoop
 }
 
-// put queues submissions and makes sure that someone sends them. Nil ones, and
-// those that travelled in a stream, are passed over.
-func (q *submitter) put(subs ...*submission) {
+// enqueue adds submissions to the queue, and starts senders for them. It skips those that are nil or were streamed.
+func (q *submitter) enqueue(subs ...*submission) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, s := range subs {
-		if s == nil || s.taken {
+		if s == nil || s.claimed {
 			continue
 		}
 		q.queue = append(q.queue, s)
 		q.bytes += s.size
 	}
-	for len(q.queue) > 0 && (q.flights == 0 || q.flights < groupFlights && (len(q.queue) >= groupWorth || q.full())) {
-		q.flights++
-		go q.fly()
-		if !q.full() {
+	for q.needsAnotherSender() {
+		q.senders++
+		go q.sendLoop()
+		if !q.hasFullGroup() {
 			break
 		}
 	}
 }
 
-func (q *submitter) full() bool { return len(q.queue) >= groupCount || q.bytes >= groupBytes }
+// needsAnotherSender reports whether the queue justifies one more request. The caller holds q.mu.
+func (q *submitter) needsAnotherSender() bool {
+	if len(q.queue) == 0 || q.senders >= maxSenders {
+		return false
+	}
+	return q.senders == 0 || len(q.queue) >= minQueueForMoreSenders || q.hasFullGroup()
+}
 
-// wait waits for the answer. Who gives up takes the submission back if nobody
-// has sent it yet.
+// hasFullGroup reports whether the queue would fill a request. The caller holds q.mu.
+func (q *submitter) hasFullGroup() bool {
+	return len(q.queue) >= maxGroupSize || q.bytes >= maxGroupBytes
+}
+
+// wait waits for the engine's response to a submission. If ctx ends first, the submission
+// is withdrawn, unless a sender has already taken it.
 func (q *submitter) wait(ctx context.Context, s *submission) error {
 	select {
 	case <-s.done:
@@ -270,21 +256,19 @@ func (q *submitter) wait(ctx context.Context, s *submission) error {
 	case <-ctx.Done():
 	}
 	q.mu.Lock()
-	if !s.taken {
-		s.taken = true // passed over when its turn comes
-	}
+	s.claimed = true // if it is still in the queue, nextGroup skips it
 	q.mu.Unlock()
-	if tried := s.tried.Load(); tried != nil {
-		return callerr.ContextEnded(ctx, "submit", *tried)
+	if lastErr := s.lastError.Load(); lastErr != nil {
+		return callerr.ContextEnded(ctx, "submit", *lastErr)
 	}
 	return fmt.Errorf("submit: %w", ctx.Err())
 }
 
-// fly sends group after group until nothing waits.
-func (q *submitter) fly() {
+// sendLoop is a sender: it sends group after group, until the queue is empty.
+func (q *submitter) sendLoop() {
 	for {
-		q.board()
-		group := q.take()
+		q.yieldToCallers()
+		group := q.nextGroup()
 		if len(group) == 0 {
 			return
 		}
@@ -292,14 +276,13 @@ func (q *submitter) fly() {
 	}
 }
 
-// board lets callers that are about to submit get onto this flight: those whom
-// the one before has just answered would else find it gone, and every other
-// call would carry next to nothing.
-func (q *submitter) board() {
+// yieldToCallers yields the processor for as long as the queue grows. The callers that the last response has released can
+// then add their next submissions. Otherwise they would just miss this request, and every second request would be nearly empty.
+func (q *submitter) yieldToCallers() {
 	for before := -1; ; {
 		q.mu.Lock()
 		n := len(q.queue)
-		full := q.full()
+		full := q.hasFullGroup()
 		q.mu.Unlock()
 		if n <= before || full {
 			return
@@ -309,8 +292,8 @@ func (q *submitter) board() {
 	}
 }
 
-// take gives the next group; with none left the flight is over.
-func (q *submitter) take() []*submission {
+// nextGroup takes the submissions for one request out of the queue. If there are none, it counts the calling sender as ended.
+func (q *submitter) nextGroup() []*submission {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	var (
@@ -318,17 +301,17 @@ func (q *submitter) take() []*submission {
 		bytes int
 		n     int
 	)
-	for n < len(q.queue) && len(group) < groupCount {
+	for n < len(q.queue) && len(group) < maxGroupSize {
 		s := q.queue[n]
-		if len(group) > 0 && bytes+s.size > groupBytes {
+		if len(group) > 0 && bytes+s.size > maxGroupBytes {
 			break
 		}
 		n++
 		q.bytes -= s.size
-		if s.taken {
+		if s.claimed {
 			continue
 		}
-		s.taken = true
+		s.claimed = true
 		group = append(group, s)
 		bytes += s.size
 	}
@@ -338,63 +321,31 @@ func (q *submitter) take() []*submission {
 		q.queue = nil
 	}
 	if len(group) == 0 {
-		q.flights--
+		q.senders--
 	}
 	return group
 }
 
-// send submits a group and answers its callers. It is not bound to the context
-// of any of them, but to the time for which calls are repeated.
+// send submits a group, and finishes each of its submissions. The request belongs to several callers, so
+// none of their contexts ends it. Only ClientConfig.RetryFor bounds its retries.
 func (q *submitter) send(group []*submission) {
-	left, began := group, time.Now()
-	_, err := call(context.Background(), q.c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (none struct{}, err error) {
-		defer func() {
-			if err != nil {
-				tried := e.WithAddress(err)
-				for _, s := range left {
-					s.tried.Store(&tried)
-				}
+	left := group
+	began := time.Now()
+	_, err := call(context.Background(), q.c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
+		var err error
+		left, err = trySubmit(ctx, e, left, began)
+		if err != nil {
+			lastErr := e.WithAddress(err)
+			for _, s := range left {
+				s.lastError.Store(&lastErr)
 			}
-		}()
-		ctx, cancel := context.WithTimeout(ctx, submitPatience)
-		defer cancel()
-		req := &heddlev1.SubmitRequest{Submissions: make([]*heddlev1.Submission, len(left))}
-		for i, s := range left {
-			s.msg.Repeat = s.sent
-			if !s.sent {
-				s.sent, s.opened = true, began
-			}
-			req.Submissions[i] = s.msg
 		}
-		res, err := rpc.API(e).Workflows.Submit(ctx, connect.NewRequest(req))
-		switch {
-		case err != nil && ctx.Err() != nil:
-			return struct{}{}, connect.NewError(connect.CodeUnavailable, fmt.Errorf("no answer within %v", submitPatience))
-		case err != nil:
-			return struct{}{}, err
-		}
-		results := res.Msg.GetResults()
-		if len(results) != len(left) {
-			return struct{}{}, connect.NewError(connect.CodeInternal, fmt.Errorf("%d answers to %d submissions", len(results), len(left)))
-		}
-		var later []*submission
-		for i, s := range left {
-			if results[i].GetCode() == connect.CodeUnavailable.String() {
-				later = append(later, s)
-				continue
-			}
-			s.answer(results[i])
-		}
-		left = later
-		if len(left) > 0 {
-			return struct{}{}, connect.NewError(connect.CodeUnavailable, errors.New("the engine did not accept some of the submissions"))
-		}
-		return struct{}{}, nil
+		return struct{}{}, err
 	})
 	if err == nil {
 		return
 	}
-	// One that no engine can take must not spoil the others' answer.
+	// One bad submission may have failed the whole request, so each gets a request of its own.
 	if len(left) > 1 && !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrDenied) {
 		for i := range left {
 			q.send(left[i : i+1])
@@ -404,18 +355,58 @@ func (q *submitter) send(group []*submission) {
 	for _, s := range left {
 		s.err = err
 		if callerr.IsTooLarge(err) {
-			s.err = fmt.Errorf("%w: %s", err, s.largest())
+			s.err = fmt.Errorf("%w: %s", err, s.describeLargestJob())
 		}
 		close(s.done)
 	}
 }
 
-// largest names the job with the most arguments.
-func (s *submission) largest() string {
-	job, where := flow.Spec(s.msg), "job "
+// trySubmit sends one request, and finishes the submissions on which the engine has decided. It returns
+// the others, with an error if there are any. began is when the first try for the group began.
+func trySubmit(ctx context.Context, e *rpc.Engine, group []*submission, began time.Time) (left []*submission, err error) {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	req := &heddlev1.SubmitRequest{Submissions: make([]*heddlev1.Submission, len(group))}
+	for i, s := range group {
+		s.msg.Repeat = s.wasSent
+		if !s.wasSent {
+			s.wasSent = true
+			s.openSince = began
+		}
+		req.Submissions[i] = s.msg
+	}
+	res, err := rpc.API(e).Workflows.Submit(ctx, connect.NewRequest(req))
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return group, connect.NewError(connect.CodeUnavailable, fmt.Errorf("no answer within %v", submitTimeout))
+	case err != nil:
+		return group, err
+	}
+	results := res.Msg.GetResults()
+	if len(results) != len(group) {
+		return group, connect.NewError(connect.CodeInternal, fmt.Errorf("%d answers to %d submissions", len(results), len(group)))
+	}
+	for i, s := range group {
+		if results[i].GetCode() == connect.CodeUnavailable.String() {
+			left = append(left, s)
+			continue
+		}
+		s.finishWith(results[i])
+	}
+	if len(left) > 0 {
+		return left, connect.NewError(connect.CodeUnavailable, errors.New("the engine did not accept some of the submissions"))
+	}
+	return nil, nil
+}
+
+// describeLargestJob names the job with the largest arguments, for the error of a submission that is too large.
+func (s *submission) describeLargestJob() string {
+	job := flow.Spec(s.msg)
+	where := "job "
 	for i, n := range s.msg.GetGraph().GetNodes() {
 		if spec := flow.Spec(n); spec != nil && (job == nil || len(spec.GetArgs()) > len(job.GetArgs())) {
-			job, where = spec, fmt.Sprintf("node %d ", i+1)
+			job = spec
+			where = fmt.Sprintf("node %d ", i+1)
 			if n.GetName() != "" {
 				where = fmt.Sprintf("node %q ", n.GetName())
 			}
@@ -424,14 +415,17 @@ func (s *submission) largest() string {
 	return fmt.Sprintf("%sof kind %q has %d bytes of arguments", where, job.GetKind(), len(job.GetArgs()))
 }
 
-func (s *submission) answer(r *heddlev1.SubmitResult) {
-	if code := r.GetCode(); code != "" {
-		s.err = callerr.FromCode("submit", code, r.GetMessage())
-	} else if s.how = r.GetSubmitted(); s.how != "" {
+// finishWith records the engine's result for a submission, and releases its caller.
+func (s *submission) finishWith(r *heddlev1.SubmitResult) {
+	switch {
+	case r.GetCode() != "":
+		s.err = callerr.FromCode("submit", r.GetCode(), r.GetMessage())
+	case r.GetSubmitted() != "":
+		s.submitted = r.GetSubmitted()
 		s.id = r.GetId()
 	}
 	if !r.GetOpen() {
-		s.opened = time.Time{}
+		s.openSince = time.Time{}
 	}
 	s.msg = nil
 	close(s.done)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
@@ -16,57 +17,115 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// submitStream is one streamed submission.
+// submitStream sends a workflow that is too large for one message.
 type submitStream struct {
-	stream *connect.ClientStreamForClient[heddlev1.SubmitStreamRequest, heddlev1.SubmitStreamResponse]
-	cancel context.CancelFunc
-	of     *submission
-	broken bool
-	sent   int64        // nodes
-	nodes  atomic.Int64 // that the workflow has at least
+	stream     *connect.ClientStreamForClient[heddlev1.SubmitStreamRequest, heddlev1.SubmitStreamResponse]
+	cancel     context.CancelFunc
+	submission *submission
+	broken     bool // a send has failed; the response says why
+	sentNodes  int64
+	// minNodes is how many nodes the workflow has at least. Its sequences may add more.
+	minNodes atomic.Int64
 }
 
-func openStream(ctx context.Context, e *rpc.Engine, wf *Workflow, of *submission, repeat bool) *submitStream {
-	ctx, cancel := context.WithCancel(ctx)
-	s, head := &submitStream{cancel: cancel, of: of}, of.msg
-	s.nodes.Store(int64(len(wf.b.nodes))) // without the jobs of sequences
-	s.stream = rpc.API(e).Workflows.SubmitStream(rpc.WithNodeCount(ctx, &s.nodes))
-	s.stream.RequestHeader().Set(header.Nodes, strconv.Itoa(len(wf.b.nodes)))
-	h := &heddlev1.Submission{
-		Id: head.GetId(), Name: head.GetName(), Root: head.GetRoot(), Headers: head.GetHeaders(), Tags: head.GetTags(), Repeat: repeat,
-		Unique: head.GetUnique(), UniqueFor: head.GetUniqueFor(), OnConflict: head.GetOnConflict(), FreeOnFailure: head.GetFreeOnFailure(),
+// encodeOrStream adds the graph of a workflow to its message if it fits into one chunk. Otherwise it streams the
+// workflow while it encodes it, and the returned submission is already done.
+func (c *Client) encodeOrStream(ctx context.Context, wf *Workflow, msg *heddlev1.Submission) (*submission, error) {
+	s := &submission{id: msg.GetId(), msg: msg, done: make(chan struct{})}
+	e := c.engines.Current.Load()
+	var stream *submitStream
+	defer func() { // also runs if a sequence panics
+		if stream != nil {
+			stream.cancel()
+		}
+	}()
+	err := wf.Group.encode(func(chunk *heddlev1.Graph, last bool) error {
+		if stream == nil && last {
+			msg.Work = &heddlev1.Submission_Graph{Graph: chunk}
+			return nil
+		}
+		if stream == nil {
+			stream = openStream(ctx, e, wf, s)
+		}
+		return stream.send(chunk, last)
+	})
+	if stream == nil {
+		if err != nil {
+			return nil, err
+		}
+		s.size = proto.Size(msg)
+		return s, nil
 	}
-	s.broken = s.stream.Send(&heddlev1.SubmitStreamRequest{Part: &heddlev1.SubmitStreamRequest_Header{Header: h}}) != nil
+	err = stream.finish(err)
+	if err != nil {
+		err = c.recoverStream(ctx, e, wf, s, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.claimed = true
+	close(s.done)
+	return s, nil
+}
+
+// recoverStream streams a workflow again if err, the error of its first stream to e, allows that. Otherwise it returns that error.
+func (c *Client) recoverStream(ctx context.Context, e *rpc.Engine, wf *Workflow, s *submission, err error) error {
+	switch {
+	case isFaultOfWork(err):
+		return err
+	case errors.Is(err, rpc.ErrResendInParts):
+		return c.restream(ctx, wf, s)
+	case rpc.CanRetry(rpc.TimeoutAsUnavailable(ctx, err), rpc.Repeatable) && ctx.Err() == nil && c.cfg.RetryFor > 0:
+		c.switchEngine(e, err)
+		return c.restream(ctx, wf, s)
+	}
+	return streamError(e.WithAddress(err))
+}
+
+// openStream starts a stream, and sends the submission without its graph as the header.
+func openStream(ctx context.Context, e *rpc.Engine, wf *Workflow, sub *submission) *submitStream {
+	ctx, cancel := context.WithCancel(ctx)
+	s := &submitStream{cancel: cancel, submission: sub}
+	s.minNodes.Store(int64(len(wf.builder.nodes)))
+	s.stream = rpc.API(e).Workflows.SubmitStream(rpc.WithNodeCount(ctx, &s.minNodes))
+	s.stream.RequestHeader().Set(header.Nodes, strconv.Itoa(len(wf.builder.nodes)))
+	msg := sub.msg
+	head := &heddlev1.Submission{
+		Id: msg.GetId(), Name: msg.GetName(), Root: msg.GetRoot(), Headers: msg.GetHeaders(), Tags: msg.GetTags(), Repeat: sub.wasSent,
+		Unique: msg.GetUnique(), UniqueFor: msg.GetUniqueFor(), OnConflict: msg.GetOnConflict(), FreeOnFailure: msg.GetFreeOnFailure(),
+	}
+	sub.wasSent = true
+	s.broken = s.stream.Send(&heddlev1.SubmitStreamRequest{Part: &heddlev1.SubmitStreamRequest_Header{Header: head}}) != nil
 	return s
 }
 
-// errBroken stops the encoding: the engine has answered already, finish says what.
-var errBroken = errors.New("stream broken")
+// errStreamBroken stops the encoding when the stream takes no more. finish then reads the engine's reason.
+var errStreamBroken = errors.New("stream broken")
 
-// streamNodes are sent at once: the engine stores them while the next ones are on their way.
-const streamNodes = 1024
+// maxNodesPerMessage keeps the messages small, so that the engine stores some nodes while the next ones are on their way.
+const maxNodesPerMessage = 1024
 
 func (s *submitStream) send(chunk *heddlev1.Graph, last bool) error {
-	for len(chunk.Nodes) > streamNodes {
-		if err := s.sendOne(&heddlev1.Graph{Nodes: chunk.Nodes[:streamNodes]}, false); err != nil {
+	for len(chunk.Nodes) > maxNodesPerMessage {
+		if err := s.sendOne(&heddlev1.Graph{Nodes: chunk.Nodes[:maxNodesPerMessage]}, false); err != nil {
 			return err
 		}
-		chunk.Nodes = chunk.Nodes[streamNodes:]
+		chunk.Nodes = chunk.Nodes[maxNodesPerMessage:]
 	}
 	return s.sendOne(chunk, last)
 }
 
 func (s *submitStream) sendOne(chunk *heddlev1.Graph, last bool) error {
 	if s.broken {
-		return errBroken
+		return errStreamBroken
 	}
-	s.sent += int64(len(chunk.Nodes))
-	s.nodes.Store(max(s.nodes.Load(), s.sent))
+	s.sentNodes += int64(len(chunk.Nodes))
+	s.minNodes.Store(max(s.minNodes.Load(), s.sentNodes))
 	err := s.stream.Send(&heddlev1.SubmitStreamRequest{Part: &heddlev1.SubmitStreamRequest_Chunk{Chunk: chunk}, Last: last})
 	switch {
 	case errors.Is(err, io.EOF):
 		s.broken = true
-		return errBroken
+		return errStreamBroken
 	case err != nil:
 		return err
 	}
@@ -77,7 +136,7 @@ func (s *submitStream) sendOne(chunk *heddlev1.Graph, last bool) error {
 // it aborts the stream instead, so that the engine keeps nothing.
 func (s *submitStream) finish(err error) error {
 	defer s.cancel()
-	if err != nil && !errors.Is(err, errBroken) {
+	if err != nil && !errors.Is(err, errStreamBroken) {
 		// Not CloseAndReceive: it ends the request properly, and the engine would
 		// keep what it has of the workflow.
 		s.cancel()
@@ -91,45 +150,45 @@ func (s *submitStream) finish(err error) error {
 		return err
 	}
 	got := res.Msg.GetId()
-	s.of.how = res.Msg.GetSubmitted()
-	if s.of.how == "" && got != s.of.id {
-		return connect.NewError(connect.CodeInternal, fmt.Errorf("answered for workflow %q instead of %q", got, s.of.id))
+	s.submission.submitted = res.Msg.GetSubmitted()
+	if s.submission.submitted == "" && got != s.submission.id {
+		return connect.NewError(connect.CodeInternal, fmt.Errorf("answered for workflow %q instead of %q", got, s.submission.id))
 	}
-	s.of.id = got
+	s.submission.id = got
 	return nil
 }
 
-// fromStream leaves mistakes found while streaming as they are.
-func fromStream(err error) error {
-	if faulty(err) {
+// streamError returns the error of a stream for the user. A fault of the work stays as it is.
+func streamError(err error) error {
+	if isFaultOfWork(err) {
 		return err
 	}
 	return callerr.FromConnect("submit", err)
 }
 
-// restream sends a workflow again after the first stream broke: it may have been
-// persisted, so the engine is told that this is a repeat.
+// restream sends a workflow again after its first stream has failed, with the usual retries.
+// That stream may have been stored, so the header says that this is a repeat.
 func (c *Client) restream(ctx context.Context, wf *Workflow, s *submission) error {
-	var mistake error
+	var workErr error
 	_, err := call(ctx, c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
-		streaming := openStream(ctx, e, wf, s, true)
-		defer streaming.cancel()
-		err := wf.Group.encode(streaming.send)
-		mistake = nil
-		if faulty(err) {
-			mistake = err
+		stream := openStream(ctx, e, wf, s)
+		defer stream.cancel()
+		err := wf.Group.encode(stream.send)
+		workErr = nil
+		if isFaultOfWork(err) {
+			workErr = err
 		}
-		err = streaming.finish(err)
-		if mistake != nil {
-			err = errFaulty
+		err = stream.finish(err)
+		if workErr != nil {
+			err = errInvalidWork
 		}
 		return struct{}{}, err
 	})
-	if mistake != nil {
-		return mistake
+	if workErr != nil {
+		return workErr
 	}
 	return err
 }
 
-// errFaulty ends a call for a work that cannot be submitted.
-var errFaulty = errors.New("the work is at fault")
+// errInvalidWork hides a fault of the work from call. The error of a sequence may wrap one that call would retry.
+var errInvalidWork = errors.New("the work is at fault")

@@ -60,7 +60,7 @@ func TestSubmitGroupsAreBounded(t *testing.T) {
 		p := newPeer()
 		c, _, done := serve(t, ClientConfig{}, p)
 		defer done()
-		works := make([]Work, 2*groupCount+1)
+		works := make([]Work, 2*maxGroupSize+1)
 		for i := range works {
 			works[i] = noop.Job(None{})
 		}
@@ -72,7 +72,7 @@ func TestSubmitGroupsAreBounded(t *testing.T) {
 		}
 		total := 0
 		for _, m := range p.submits {
-			if n := len(m.GetSubmissions()); n > groupCount {
+			if n := len(m.GetSubmissions()); n > maxGroupSize {
 				t.Errorf("%d in one call", n)
 			} else {
 				total += n
@@ -228,7 +228,7 @@ func TestEngineThatNeverAnswers(t *testing.T) {
 		}
 		c, _, done := serve(t, ClientConfig{}, a, b)
 		defer done()
-		for i, within := range []time.Duration{submitPatience, 0} {
+		for i, within := range []time.Duration{submitTimeout, 0} {
 			start := time.Now()
 			if _, err := c.Submit(t.Context(), noop.Job(None{})); err != nil {
 				t.Fatal(err)
@@ -307,7 +307,7 @@ func TestLargeWorkflowIsStreamed(t *testing.T) {
 			}
 			nodes += len(g.GetNodes())
 			edges = append(edges, g.GetEdges()...)
-			if len(g.GetNodes())+len(g.GetEdges()) > chunkNodes {
+			if len(g.GetNodes())+len(g.GetEdges()) > maxChunkEntries {
 				t.Errorf("chunk of %d", len(g.GetNodes()))
 			}
 		}

@@ -39,54 +39,54 @@ const (
 // Forever, as UniqueFor, holds a unique key until somebody deletes its run.
 const Forever = 100 * 365 * 24 * time.Hour
 
-// once are the settings of work that exists only once.
-type once struct {
-	key      string
-	period   time.Duration
-	conflict Conflict
-	frees    bool
-	byArgs   bool
+// uniqueOptions are the options about a unique key that jobs and workflows have in common.
+type uniqueOptions struct {
+	key           string
+	period        time.Duration
+	conflict      Conflict
+	freeOnFailure bool
+	byArgs        bool
 }
 
-func (o *JobOptions) once() once {
-	return once{o.Unique, o.UniqueFor, o.OnConflict, o.FreeOnFailure, o.UniqueByArgs}
+func (o *JobOptions) uniqueOptions() uniqueOptions {
+	return uniqueOptions{key: o.Unique, period: o.UniqueFor, conflict: o.OnConflict, freeOnFailure: o.FreeOnFailure, byArgs: o.UniqueByArgs}
 }
 
-func (o *WorkflowOptions) once() once {
-	return once{o.Unique, o.UniqueFor, o.OnConflict, o.FreeOnFailure, false}
+func (o *WorkflowOptions) uniqueOptions() uniqueOptions {
+	return uniqueOptions{key: o.Unique, period: o.UniqueFor, conflict: o.OnConflict, freeOnFailure: o.FreeOnFailure}
 }
 
 var (
-	errNotAlone  = errors.New("unique: a unique key or its options are set, but only a workflow, or a job that is submitted on its own, can have a unique key")
-	errKeyOfKind = errors.New("unique: Unique is set, or its options without UniqueByArgs, but all jobs of a kind cannot share one key; set UniqueByArgs instead, or give each job its Unique")
+	errUniqueInGraph = errors.New("unique: a unique key or its options are set, but only a workflow, or a job that is submitted on its own, can have a unique key")
+	errKeyOfKind     = errors.New("unique: Unique is set, or its options without UniqueByArgs, but all jobs of a kind cannot share one key; set UniqueByArgs instead, or give each job its Unique")
 )
 
-// inGraph refuses them for a job of a graph.
-func (o once) inGraph() error {
+// checkInGraph returns an error if any of the options is set, because a job in a graph cannot have a unique key.
+func (o uniqueOptions) checkInGraph() error {
 	switch {
 	case o.byArgs:
 		return errors.New("unique: UniqueByArgs is set, but only a workflow, or a job that is submitted on its own, can have a unique key; " +
 			"leave it out or, if it is a default of the kind, use a second Kind of the same name without it")
-	case o != once{}:
-		return errNotAlone
+	case o != uniqueOptions{}:
+		return errUniqueInGraph
 	}
 	return nil
 }
 
-// putKey is once.put for a job that is submitted on its own.
-func (j *Job) putKey(s *heddlev1.Submission) error {
-	o := j.opts.once()
+// addUniqueKey adds the unique key of a job that is submitted on its own, and its options, to the job's submission.
+func (j *Job) addUniqueKey(s *heddlev1.Submission) error {
+	o := j.opts.uniqueOptions()
 	if o.byArgs && o.key != "" {
 		return fmt.Errorf("unique %q: set Unique or UniqueByArgs, not both", o.key)
 	}
 	o.key = j.UniqueKey()
-	return o.put(s)
+	return o.addTo(s)
 }
 
-// put checks the settings and adds them to a submission.
-func (o once) put(s *heddlev1.Submission) error {
+// addTo checks the settings and adds them to a submission.
+func (o uniqueOptions) addTo(s *heddlev1.Submission) error {
 	switch {
-	case o == once{}:
+	case o == uniqueOptions{}:
 		return nil
 	case o.key == "":
 		return errors.New("UniqueFor, OnConflict or FreeOnFailure is set, but Unique is empty; name the key")
@@ -95,13 +95,15 @@ func (o once) put(s *heddlev1.Submission) error {
 	case o.conflict < 0 || o.conflict > ConflictRunAgain:
 		return fmt.Errorf("on conflict %d: must be ConflictJoin, ConflictRefuse, ConflictReplace or ConflictRunAgain", o.conflict)
 	}
-	s.Unique, s.UniqueFor, s.OnConflict = o.key, duration(o.period), heddlev1.OnConflict(o.conflict+1)
-	s.FreeOnFailure = o.frees
+	s.Unique = o.key
+	s.UniqueFor = duration(o.period)
+	s.OnConflict = heddlev1.OnConflict(o.conflict + 1) // on the wire, 0 means unspecified
+	s.FreeOnFailure = o.freeOnFailure
 	return checkText("unique", o.key)
 }
 
-// mayWait: the engine may have to keep the submission until another run has ended.
-func mayWait(s *heddlev1.Submission) bool {
+// mayBeDeferred reports whether the engine may have to keep a submission until the run that holds its key has ended.
+func mayBeDeferred(s *heddlev1.Submission) bool {
 	return s.GetOnConflict() >= heddlev1.OnConflict_ON_CONFLICT_REPLACE
 }
 
@@ -115,17 +117,17 @@ func noteOrigin(ctx context.Context, s *heddlev1.Submission) {
 	}
 }
 
-// askKeys makes sure, once, that all engines know unique keys: others would pass over
-// them.
-func (c *Client) askKeys(ctx context.Context, s *heddlev1.Submission) error {
-	if s.GetUnique() == "" || c.keys.Load() {
+// requireUniqueKeys returns an error if a submission has a unique key, and not all engines support those. An older
+// engine would ignore the key. After one success, the client does not ask again.
+func (c *Client) requireUniqueKeys(ctx context.Context, s *heddlev1.Submission) error {
+	if s.GetUnique() == "" || c.uniqueKeysChecked.Load() {
 		return nil
 	}
 	_, err := call(ctx, c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
 		return struct{}{}, e.CheckFeature(ctx, "unique", "unique keys")
 	})
 	if err == nil {
-		c.keys.Store(true)
+		c.uniqueKeysChecked.Store(true)
 	}
 	return err
 }
@@ -134,7 +136,7 @@ func (c *Client) askKeys(ctx context.Context, s *heddlev1.Submission) error {
 // returns ErrNotFound if no run is known that had the key.
 func (c *Client) Find(ctx context.Context, key string) (*Run, error) {
 	res, err := call(ctx, c, "find", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.FindResponse, error) {
-		return message(rpc.API(e).Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: key})))
+		return messageOf(rpc.API(e).Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: key})))
 	})
 	if err != nil {
 		return nil, err

@@ -6,9 +6,8 @@ import (
 	"github.com/heddle-io/heddle/dag"
 )
 
-// check gives all mistakes of the graph at once: those collected while it was
-// built, and those that only the whole shows, such as cycles. Sequences are not
-// read for it: their jobs have no edges.
+// check returns all mistakes of the graph: those that were found while it was built, and those that only the
+// whole graph shows, such as cycles. It does not read the sequences, whose jobs have no edges.
 func (b *builder) check() error {
 	errs := b.errs
 	if len(b.nodes) > 0 {
@@ -20,37 +19,37 @@ func (b *builder) check() error {
 	return errors.Join(errs...)
 }
 
-// graph gives the nodes as the rules see them, numbered depth first.
+// graph returns the nodes and edges in the form that package dag validates, numbered depth first.
 func (b *builder) graph() *dag.Graph {
 	numbers := make([]dag.ID, len(b.nodes))
 	g := &dag.Graph{Nodes: make([]dag.Def, 0, len(b.nodes))}
-	var walk func(items []item, container dag.ID)
-	walk = func(items []item, container dag.ID) {
+	var walk func(items []groupItem, container dag.ID)
+	walk = func(items []groupItem, container dag.ID) {
 		for _, it := range items {
 			n := it.node
 			if n == nil {
 				continue
 			}
-			def := dag.Def{Batch: container, IsBatch: n.group != nil, Hold: n.hold, Cleanup: n.cleanup}
+			def := dag.Def{Batch: container, IsBatch: n.members != nil, Hold: n.hold, Cleanup: n.cleanup}
 			if def.IsBatch {
 				def.Open = n.batch.Open
 			} else {
 				def.Kind = n.job.kind
 			}
-			// Faults of names are known already.
-			if n.in.names[n.name] == n && checkName("name", n.name) == nil {
+			// A bad or repeated name is left out, because it is among b.errs already.
+			if n.container.names[n.name] == n && checkName("name", n.name) == nil {
 				def.Name = n.name
 			}
 			if n.join == joinAny || n.join == joinAtLeast {
-				def.Join = int32(n.k)
+				def.Join = int32(n.joinCount)
 				if n.waitsForExisting() {
-					def.Join = 0 // the rules see only part of its edges here
+					def.Join = 0 // its edges from existing nodes are not in this graph, so the count would seem too high
 				}
 			}
 			g.Nodes = append(g.Nodes, def)
 			numbers[n.index] = dag.ID(len(g.Nodes))
-			if n.group != nil {
-				walk(n.group.items, numbers[n.index])
+			if n.members != nil {
+				walk(n.members.items, numbers[n.index])
 			}
 		}
 	}
@@ -67,15 +66,16 @@ func (b *builder) graph() *dag.Graph {
 	return g
 }
 
-// top is the group at the top of the graph.
+// top returns the outermost group of the graph, which must have a node.
 func (b *builder) top() *Group {
-	g := b.nodes[0].in
+	g := b.nodes[0].container
 	for g.node != nil {
-		g = g.node.in
+		g = g.node.container
 	}
 	return g
 }
 
+// waitsForExisting reports whether one of the node's parents comes from Existing.
 func (n *Node) waitsForExisting() bool {
 	for _, p := range n.parents {
 		if p.node == nil {

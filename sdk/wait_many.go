@@ -15,39 +15,41 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// waitGroup is how many runs one call waits for at most.
-const waitGroup = 1000
+// maxRunsPerWait is how many runs one request waits for at most.
+const maxRunsPerWait = 1000
 
-// waiter waits for runs that were submitted a moment ago, many in one call. It only saves work: whoever
-// gets no answer from it, for whatever reason, calls Wait.
-type waiter struct {
-	mu       sync.Mutex
-	queue    []*waiting
-	boarding bool // a flight is about to take the queue
+// groupWaiter waits for runs that were submitted a moment ago, many in one request. It only saves requests:
+// a caller that gets no success from it, for whatever reason, sends a Wait of its own.
+type groupWaiter struct {
+	mu           sync.Mutex
+	queue        []*runWait
+	isCollecting bool // a goroutine is about to take the queue
 }
 
-// waiting is one caller.
-type waiting struct {
+// runWait is one caller's wait for a run.
+type runWait struct {
 	id        uuid.UUID
 	submitted time.Time
-	done      chan *heddlev1.RunEnd // nil: ask the engine in the usual way
-	flight    *waitFlight           // guarded by the waiter, as is gone
-	gone      bool
+	done      chan *heddlev1.RunEnd // gets the end of a run that has succeeded, or nil
+
+	// The mutex of the groupWaiter guards these.
+	request   *waitRequest // nil while the wait is in the queue
+	abandoned bool         // the caller has stopped waiting
 }
 
-// waitFlight is one call. It is cancelled when all of its callers have gone.
-type waitFlight struct {
-	left   int
-	cancel context.CancelFunc
+// waitRequest is a request that is under way. It is cancelled when all of its callers have stopped waiting.
+type waitRequest struct {
+	waiters int
+	cancel  context.CancelFunc
 }
 
-// wait returns the end of a run that has succeeded, or nil. over: the time has passed.
-func (q *waiter) wait(ctx context.Context, r *Run, limit time.Duration) (end *heddlev1.RunEnd, over bool) {
+// wait returns the end of a run if it succeeds within limit. Otherwise it returns nil.
+func (q *groupWaiter) wait(ctx context.Context, r *Run, limit time.Duration) (end *heddlev1.RunEnd, timedOut bool) {
 	id, err := uuid.Parse(r.id)
 	if err != nil {
 		return nil, false
 	}
-	w := &waiting{id: id, submitted: r.opened, done: make(chan *heddlev1.RunEnd, 1)}
+	w := &runWait{id: id, submitted: r.openSince, done: make(chan *heddlev1.RunEnd, 1)}
 	q.mu.Lock()
 	q.add(r.c, w)
 	q.mu.Unlock()
@@ -57,62 +59,67 @@ func (q *waiter) wait(ctx context.Context, r *Run, limit time.Duration) (end *he
 	case end = <-w.done:
 		return end, false
 	case <-timer.C:
-		over = true
+		timedOut = true
 	case <-ctx.Done():
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	w.gone = true
-	if w.flight != nil {
-		w.flight.left--
-		if w.flight.left == 0 {
-			w.flight.cancel()
+	w.abandoned = true
+	if w.request != nil {
+		w.request.waiters--
+		if w.request.waiters == 0 {
+			w.request.cancel()
 		}
 	}
-	return nil, over
+	return nil, timedOut
 }
 
-// add queues callers, and makes sure that a flight takes them (q.mu is held).
-func (q *waiter) add(c *Client, all ...*waiting) {
+// add queues waits, and starts a goroutine for the queue unless one is about to take it. The caller holds q.mu.
+func (q *groupWaiter) add(c *Client, all ...*runWait) {
 	q.queue = append(q.queue, all...)
-	if len(q.queue) > 0 && !q.boarding {
-		q.boarding = true
-		go q.fly(c)
+	if len(q.queue) > 0 && !q.isCollecting {
+		q.isCollecting = true
+		go q.sendGroup(c)
 	}
 }
 
-// board lets those get on who were answered together with the first, and takes them.
-func (q *waiter) board(c *Client, f *waitFlight) []*waiting {
+// nextGroup takes the waits for a request out of the queue. It first yields for as long as the queue grows, so
+// that callers whose submissions were in the same request also wait in the same one.
+func (q *groupWaiter) nextGroup(c *Client, request *waitRequest) []*runWait {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for before := 0; len(q.queue) > before && before < waitGroup; {
+	for before := 0; len(q.queue) > before && before < maxRunsPerWait; {
 		before = len(q.queue)
 		q.mu.Unlock()
 		runtime.Gosched()
 		q.mu.Lock()
 	}
-	n := min(len(q.queue), waitGroup)
-	group := slices.DeleteFunc(q.queue[:n:n], func(w *waiting) bool { return w.gone })
-	q.queue, q.boarding, f.left = slices.Clone(q.queue[n:]), false, len(group)
+	n := min(len(q.queue), maxRunsPerWait)
+	group := slices.DeleteFunc(q.queue[:n:n], func(w *runWait) bool { return w.abandoned })
+	q.queue = slices.Clone(q.queue[n:])
+	q.isCollecting = false
+	request.waiters = len(group)
 	for _, w := range group {
-		w.flight = f
+		w.request = request
 	}
-	q.add(c)
+	q.add(c) // starts another request for what is left
 	return group
 }
 
-func (q *waiter) fly(c *Client) {
+// sendGroup sends one request. The engine responds when some of its runs have ended, and the waits for the others are queued again.
+func (q *groupWaiter) sendGroup(c *Client) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	group := q.board(c, &waitFlight{cancel: cancel})
+	group := q.nextGroup(c, &waitRequest{cancel: cancel})
 	if len(group) == 0 {
 		return
 	}
-	req, now := &heddlev1.WaitManyRequest{Timeout: durationpb.New(waitFor), Runs: make([]*heddlev1.AwaitedRun, len(group))}, time.Now()
+	req := &heddlev1.WaitManyRequest{Timeout: durationpb.New(longPollTime), Runs: make([]*heddlev1.AwaitedRun, len(group))}
+	now := time.Now()
 	for i, w := range group {
 		req.Runs[i] = &heddlev1.AwaitedRun{WorkflowId: w.id[:], AgeUs: now.Sub(w.submitted).Microseconds()}
 	}
-	res, err := message(rpc.API(c.engines.Current.Load()).Workflows.WaitMany(ctx, connect.NewRequest(req)))
+	res, err := messageOf(rpc.API(c.engines.Current.Load()).Workflows.WaitMany(ctx, connect.NewRequest(req)))
 	for _, end := range res.GetEnds() {
 		if i := int(end.GetPlace()); i >= 0 && i < len(group) && group[i] != nil {
 			if !end.GetSucceeded() {
@@ -126,11 +133,11 @@ func (q *waiter) fly(c *Client) {
 	defer q.mu.Unlock()
 	for _, w := range group {
 		switch {
-		case w == nil || w.gone:
+		case w == nil || w.abandoned:
 		case err != nil || len(res.GetEnds()) == 0:
 			w.done <- nil
 		default:
-			w.flight = nil
+			w.request = nil
 			q.add(c, w)
 		}
 	}

@@ -9,81 +9,82 @@ import (
 )
 
 const (
-	// firstLook is how long something is waited for before anybody asks why.
-	firstLook = 3 * time.Second
-	// lookAhead is the most time before a deadline at which it is asked for the
-	// last time, and lookLeast the least for which it is worth it.
-	lookAhead = time.Second
-	lookLeast = 50 * time.Millisecond
-	// lookAfter is how long a call that was cancelled may take to say why it had
-	// to wait.
-	lookAfter = 100 * time.Millisecond
+	// firstExplainAfter is how long a wait lasts before the engine is first asked for the reason.
+	firstExplainAfter = 3 * time.Second
+	// The engine is asked once more shortly before the caller's deadline: when a quarter of the time is left, but at most
+	// maxDeadlineMargin. If that is less than minDeadlineMargin, no response would arrive in time.
+	maxDeadlineMargin = time.Second
+	minDeadlineMargin = 50 * time.Millisecond
+	// explainAfterCancel is how long a cancelled wait may take to ask for the reason.
+	explainAfterCancel = 100 * time.Millisecond
 )
 
-// doubt finds out what keeps somebody waiting for a node. It asks while the wait
-// continues, so a slow answer does not delay the news that the node has ended.
-type doubt struct {
-	run    *Run
-	path   string
-	last   bool               // the deadline is near: no other look
-	cancel context.CancelFunc // ends the newest look; nil before the first
-	looked chan struct{}      // closed when that look has ended
-	reason string             // belongs to the look until then
+// waitExplainer finds out why a node for which Run.Wait waits has not ended, so that a timeout can say so. It
+// calls Run.Explain in the background, so a slow response does not delay the news that the node has ended.
+type waitExplainer struct {
+	run  *Run
+	path string
+	// deadlineIsNear is true once nextWait has planned the last request before the deadline.
+	deadlineIsNear bool
+	cancel         context.CancelFunc // ends the newest request; nil before the first
+	requestDone    chan struct{}      // closed when that request has ended
+	reason         string             // the request writes it, so read it only after requestDone
 }
 
-// patience is how long the next call waits: until it is time to look.
-func (d *doubt) patience(ctx context.Context) time.Duration {
-	wait := waitFor
-	if d.cancel == nil {
-		wait = firstLook
+// nextWait returns how long the next long poll should wait, which is until it is time to ask for the reason.
+func (x *waitExplainer) nextWait(ctx context.Context) time.Duration {
+	wait := longPollTime
+	if x.cancel == nil {
+		wait = firstExplainAfter
 	}
-	end, limited := ctx.Deadline()
-	if !limited || d.last {
+	deadline, hasDeadline := ctx.Deadline()
+	if !hasDeadline || x.deadlineIsNear {
 		return wait
 	}
-	left := time.Until(end)
-	ahead := min(left/4, lookAhead)
-	if left-ahead <= wait {
-		d.last = true
-		if ahead >= lookLeast {
-			return left - ahead
+	left := time.Until(deadline)
+	margin := min(left/4, maxDeadlineMargin)
+	if left-margin <= wait {
+		x.deadlineIsNear = true
+		if margin >= minDeadlineMargin {
+			return left - margin
 		}
 	}
 	return wait
 }
 
-// start begins a look, unless one is under way.
-func (d *doubt) start(ctx context.Context) {
-	if d.cancel != nil {
+// start asks for the reason in the background, unless a request is under way.
+func (x *waitExplainer) start(ctx context.Context) {
+	if x.cancel != nil {
 		select {
-		case <-d.looked:
+		case <-x.requestDone:
 		default:
 			return
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, waitFor)
-	looked := make(chan struct{})
-	d.cancel, d.looked = cancel, looked
+	ctx, cancel := context.WithTimeout(ctx, longPollTime)
+	done := make(chan struct{})
+	x.cancel = cancel
+	x.requestDone = done
 	go func() {
-		defer close(looked)
+		defer close(done)
 		defer cancel()
-		d.look(ctx)
+		x.fetchReason(ctx)
 	}()
 }
 
-// stop ends the look that is under way, and waits for it.
-func (d *doubt) stop() {
-	if d.cancel != nil {
-		d.cancel()
-		<-d.looked
+// stop cancels the request that is under way, and waits for it.
+func (x *waitExplainer) stop() {
+	if x.cancel != nil {
+		x.cancel()
+		<-x.requestDone
 	}
 }
 
-// look asks what the node is waiting for. It logs a missing worker, because a
+// fetchReason asks what the node is waiting for. It logs a missing worker, because a
 // caller without a deadline would otherwise never find out. If the engine does
-// not answer in time, look keeps the previous reason.
-func (d *doubt) look(ctx context.Context) {
-	reasons, err := d.run.Explain(ctx, d.path)
+// not respond in time, the previous reason stays.
+func (x *waitExplainer) fetchReason(ctx context.Context) {
+	reasons, err := x.run.Explain(ctx, x.path)
 	if err != nil {
 		return
 	}
@@ -94,30 +95,31 @@ func (d *doubt) look(ctx context.Context) {
 			continue
 		}
 		missing = append(missing, r.Text)
-		if c := d.run.c; c.idle.News(r.Text) {
-			c.cfg.Logger.Warn("waiting for a job that no worker takes", "workflow", d.run.id, "reason", r.Text)
+		if c := x.run.c; c.noWorkerWarnings.News(r.Text) {
+			c.cfg.Logger.Warn("waiting for a job that no worker takes", "workflow", x.run.id, "reason", r.Text)
 		}
 	}
 	if len(missing) > 0 {
 		others = missing
 	}
-	d.reason = strings.Join(others, "; ")
+	x.reason = strings.Join(others, "; ")
 }
 
-// explain stops asking, and adds the reason to an error that is the end of the context.
-func (d *doubt) explain(ctx context.Context, err error) error {
-	d.stop()
-	// An engine may notice the deadline a moment before this side does.
-	if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) || errors.Is(err, ErrUnavailable) {
+// addReason stops asking, and adds the reason to an error that comes from the end of ctx.
+func (x *waitExplainer) addReason(ctx context.Context, err error) error {
+	x.stop()
+	// This tests err and not ctx, because an engine may notice the deadline a moment earlier.
+	contextEnded := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	if !contextEnded || errors.Is(err, ErrUnavailable) {
 		return err
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
-		after, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookAfter)
+		after, cancel := context.WithTimeout(context.WithoutCancel(ctx), explainAfterCancel)
 		defer cancel()
-		d.look(after)
+		x.fetchReason(after)
 	}
-	if d.reason == "" {
+	if x.reason == "" {
 		return err
 	}
-	return fmt.Errorf("%w: %s", err, d.reason)
+	return fmt.Errorf("%w: %s", err, x.reason)
 }

@@ -83,7 +83,7 @@ func TestWaitForASlowReason(t *testing.T) {
 // Wait returns as soon as the workflow ends, even if the engine has yet to say what it was waiting for.
 func TestSlowReasonDoesNotDelayTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const lasts = firstLook + 100*time.Millisecond
+		const lasts = firstExplainAfter + 100*time.Millisecond
 		p := &sluggish{peer: newPeer(), takes: []time.Duration{time.Hour}, ends: time.After(lasts)}
 		c, _, stop := serveAll(t, ClientConfig{}, p)
 		defer stop()

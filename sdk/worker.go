@@ -138,7 +138,7 @@ func NewWorker(c *Client, cfg WorkerConfig) *Worker {
 	return w
 }
 
-// check gives all faults of the configuration.
+// check returns all mistakes in the configuration and the handlers, joined.
 func (w *Worker) check() error {
 	var errs []error
 	if len(w.cfg.Queues) > 0 && len(w.cfg.Weighted) > 0 {
@@ -231,14 +231,14 @@ func (w *Worker) Run(ctx context.Context) error {
 		Engines: w.c.engines, Results: w.c.results, Append: w.c.appendGraph,
 		Stop: stoptime.Limits{Handlers: max(w.cfg.StopTimeout, 0), Grace: max(w.cfg.StopGrace, 0), Reports: reportsAtStop, Close: closeAtStop},
 	}
-	if l, beside := stoptime.From(ctx); beside {
+	if l, hasOuterLimits := stoptime.From(ctx); hasOuterLimits {
 		cfg.Stop = cfg.Stop.Within(l)
 	}
 	if w.cfg.OnFailure != nil {
 		cfg.OnFailure = func(ctx context.Context, f worker.Failure) { w.cfg.OnFailure(w.c.extract(ctx), Failure(f)) }
 	}
 	for kind := range w.handlers {
-		h, err := w.wrapped(kind)
+		h, err := w.wrappedHandler(kind)
 		if err != nil {
 			return err
 		}
@@ -247,7 +247,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	return worker.Run(ctx, cfg)
 }
 
-// start checks the worker, which takes no more handlers from then on.
+// start checks the worker, and marks it as started, so that it accepts no more handlers.
 func (w *Worker) start(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -264,8 +264,8 @@ func (w *Worker) start(ctx context.Context) error {
 	return nil
 }
 
-// wrapped returns the handler of a kind, with the middleware and then the propagators around it.
-func (w *Worker) wrapped(kind string) (HandlerFunc, error) {
+// wrappedHandler returns the handler of a kind, with the middleware and then the propagators around it.
+func (w *Worker) wrappedHandler(kind string) (HandlerFunc, error) {
 	h := w.handlers[kind]
 	for i, wrap := range slices.Backward(w.cfg.Middleware) {
 		h = wrap(h)

@@ -28,18 +28,18 @@ type Workflow struct {
 // last one counts.
 func NewWorkflow(name string, opts ...WorkflowOptions) *Workflow {
 	w := &Workflow{name: name}
-	w.b = &builder{}
-	w.Group.root = true
+	w.builder = &builder{}
+	w.Group.isWorkflow = true
 	if len(opts) > 0 {
 		w.opts = opts[len(opts)-1]
 	}
-	w.b.mistake("workflow", checkName("name", name))
-	w.b.mistake("workflow", w.opts.Tolerance.check())
-	w.b.mistake("workflow", checkPriority(w.opts.Priority))
-	w.b.mistake("workflow", checkHeaders(w.opts.Headers))
-	w.b.mistake("workflow", checkTags(w.opts.Tags))
-	w.b.mistake("workflow", checkRunAt(w.opts.RunAt))
-	w.b.runAt = w.opts.RunAt
+	w.builder.addError("workflow", checkName("name", name))
+	w.builder.addError("workflow", w.opts.Tolerance.check())
+	w.builder.addError("workflow", checkPriority(w.opts.Priority))
+	w.builder.addError("workflow", checkHeaders(w.opts.Headers))
+	w.builder.addError("workflow", checkTags(w.opts.Tags))
+	w.builder.addError("workflow", checkRunAt(w.opts.RunAt))
+	w.builder.runAt = w.opts.RunAt
 	return w
 }
 
@@ -49,55 +49,55 @@ func (w *Workflow) Name() string { return w.name }
 // Group is a set of nodes under construction: a workflow, a batch, or what is
 // added to one of them ([Then], [AddNow], [Run.Append]).
 type Group struct {
-	b     *builder
-	node  *Node // the batch whose members these are; nil at the top
-	root  bool
-	items []item
-	names map[string]*Node
+	builder    *builder
+	node       *Node // the batch whose members these are; nil at the top
+	isWorkflow bool
+	items      []groupItem
+	names      map[string]*Node
 }
 
-// item is what was added at one place: a node, or a sequence read at Submit.
-type item struct {
+// groupItem is one thing that was added to a group: a node, or a sequence of jobs that Submit reads.
+type groupItem struct {
 	node *Node
 	jobs iter.Seq2[Job, error]
 }
 
 // builder is what all groups of one graph share.
 type builder struct {
-	nodes []*Node
-	errs  []error
-	// paths: nodes may continue nodes that exist already, named by path.
-	paths bool
-	runAt time.Time // no job starts before
-	// headers are given to all jobs, under their own.
+	nodes []*Node // in the order of their creation
+	errs  []error // the mistakes so far, which Submit returns
+	// allowsExisting is true if the graph is added to a workflow, so that its nodes can have parents from Existing.
+	allowsExisting bool
+	runAt          time.Time // no job starts before this time
+	// headers are given to all jobs. A job's own headers win.
 	headers map[string]string
-	// may says why nothing can be added right now. It may be nil.
-	may func() error
+	// checkMayAdd returns an error if no node may be added right now, as inside a step. It may be nil.
+	checkMayAdd func() error
 }
 
-// adding is called before something is added to the group.
-func (g *Group) adding() {
-	if g.b.may != nil && len(g.b.errs) == 0 {
-		g.b.mistake(g.where(), g.b.may())
+// beforeAdd records a mistake if nothing may be added to the group right now.
+func (g *Group) beforeAdd() {
+	if g.builder.checkMayAdd != nil && len(g.builder.errs) == 0 {
+		g.builder.addError(g.location(), g.builder.checkMayAdd())
 	}
 }
 
-// mistake keeps a fault; nil is none.
-func (b *builder) mistake(where string, err error) {
+// addError records a mistake with its location. It does nothing if err is nil.
+func (b *builder) addError(where string, err error) {
 	if err != nil {
-		b.errs = append(b.errs, placed(where, err))
+		b.errs = append(b.errs, withLocation(where, err))
 	}
 }
 
-// placed says where a fault is. Of several that were joined, each is told by
-// itself: they stand on lines of their own.
-func placed(where string, err error) error {
+// withLocation puts a location before an error. If the error joins several, each of them gets it,
+// because each is printed on a line of its own.
+func withLocation(where string, err error) error {
 	if several, ok := any(err).(interface{ Unwrap() []error }); ok {
 		all := several.Unwrap()
 		if err.Error() == errors.Join(all...).Error() {
 			each := make([]error, len(all))
 			for i, e := range all {
-				each[i] = placed(where, e)
+				each[i] = withLocation(where, e)
 			}
 			return errors.Join(each...)
 		}
@@ -107,26 +107,27 @@ func placed(where string, err error) error {
 
 // Node is a job or a batch of a graph under construction.
 type Node struct {
-	b     *builder
-	in    *Group
-	group *Group // of a batch: its members
-	name  string
-	index int // in the order of creation
+	builder   *builder
+	container *Group
+	members   *Group // nil unless the node is a batch
+	name      string
+	index     int // in builder.nodes
 
 	job   Job
 	batch BatchOptions
 
-	join          join
-	k             int
+	join          joinRule
+	joinCount     int
 	parents       []Condition
 	children      int
 	hold, cleanup bool
 }
 
-type join uint8
+// joinRule says how many of its parents a node waits for: all, any one, or Node.joinCount of them.
+type joinRule uint8
 
 const (
-	joinNone join = iota
+	joinNone joinRule = iota
 	joinAll
 	joinAny
 	joinAtLeast
@@ -144,7 +145,7 @@ type Condition struct {
 }
 
 func (n *Node) condition() Condition     { return Condition{node: n, on: Succeeded} }
-func (b *Batch) condition() Condition    { return Condition{node: b.n, on: Succeeded} }
+func (b *Batch) condition() Condition    { return Condition{node: b.batchNode, on: Succeeded} }
 func (c Condition) condition() Condition { return c }
 
 // Existing names a node that is already in the workflow, by its path from the
@@ -167,22 +168,22 @@ func Existing(path string, on ...Outcome) Condition {
 // all of them have ended.
 type Batch struct {
 	Group
-	n *Node
+	batchNode *Node
 }
 
 // Add adds a job to the group.
 func (g *Group) Add(job Job) *Node {
-	n := g.add("")
+	n := g.newNode("")
 	n.job = job
 	if job.opts != nil {
 		n.name = job.opts.Name
 	}
 	if err := job.check(); err != nil {
-		g.b.mistake(n.where(), err)
+		g.builder.addError(n.location(), err)
 		return n
 	}
-	g.claim(n)
-	g.b.mistake(n.where(), errors.Join(job.opts.check(), job.opts.once().inGraph()))
+	g.claimName(n)
+	g.builder.addError(n.location(), errors.Join(job.opts.check(), job.opts.uniqueOptions().checkInGraph()))
 	return n
 }
 
@@ -208,43 +209,44 @@ func (g *Group) AddAll(jobs iter.Seq[Job]) {
 // a file. The first error ends Submit, which returns it and stores nothing.
 func (g *Group) AddSeq(jobs iter.Seq2[Job, error]) {
 	if jobs == nil {
-		g.b.mistake(g.where(), errors.New("nil sequence of jobs"))
+		g.builder.addError(g.location(), errors.New("nil sequence of jobs"))
 		return
 	}
-	g.adding()
-	g.items = append(g.items, item{jobs: jobs})
+	g.beforeAdd()
+	g.items = append(g.items, groupItem{jobs: jobs})
 }
 
 // Batch adds a batch to the group. The name must be unique in the group, or
 // empty. If there are several options, the last one counts.
 func (g *Group) Batch(name string, opts ...BatchOptions) *Batch {
-	b := &Batch{n: g.add(name)}
-	b.n.group = &b.Group
-	b.Group.b, b.Group.node = g.b, b.n
+	b := &Batch{batchNode: g.newNode(name)}
+	b.batchNode.members = &b.Group
+	b.Group.builder = g.builder
+	b.Group.node = b.batchNode
 	if len(opts) > 0 {
-		b.n.batch = opts[len(opts)-1]
+		b.batchNode.batch = opts[len(opts)-1]
 	}
-	g.claim(b.n)
-	g.b.mistake(b.n.where(), checkName("name", name))
-	g.b.mistake(b.n.where(), b.n.batch.check())
+	g.claimName(b.batchNode)
+	g.builder.addError(b.batchNode.location(), checkName("name", name))
+	g.builder.addError(b.batchNode.location(), b.batchNode.batch.check())
 	return b
 }
 
-func (g *Group) add(name string) *Node {
-	g.adding()
-	n := &Node{b: g.b, in: g, name: name, index: len(g.b.nodes)}
-	g.b.nodes = append(g.b.nodes, n)
-	g.items = append(g.items, item{node: n})
+func (g *Group) newNode(name string) *Node {
+	g.beforeAdd()
+	n := &Node{builder: g.builder, container: g, name: name, index: len(g.builder.nodes)}
+	g.builder.nodes = append(g.builder.nodes, n)
+	g.items = append(g.items, groupItem{node: n})
 	return n
 }
 
-// claim takes the node's name in the group.
-func (g *Group) claim(n *Node) {
+// claimName reserves the node's name in the group, or records a mistake if it is taken.
+func (g *Group) claimName(n *Node) {
 	if n.name == "" {
 		return
 	}
 	if _, taken := g.names[n.name]; taken {
-		g.b.mistake(g.where(), fmt.Errorf("two nodes are named %q; names must be unique within a batch", n.name))
+		g.builder.addError(g.location(), fmt.Errorf("two nodes are named %q; names must be unique within a batch", n.name))
 		return
 	}
 	if g.names == nil {
@@ -253,26 +255,26 @@ func (g *Group) claim(n *Node) {
 	g.names[n.name] = n
 }
 
-// where names the group in mistakes.
-func (g *Group) where() string {
+// location names the group in errors.
+func (g *Group) location() string {
 	switch {
 	case g.node != nil:
-		return g.node.where()
-	case g.root:
+		return g.node.location()
+	case g.isWorkflow:
 		return "workflow"
 	}
 	return "added graph"
 }
 
-// where names the node in mistakes: by its path, and where it has no name by what
-// it is and its place in the graph.
-func (n *Node) where() string {
+// location names the node in errors, by its path. A node without a name appears
+// there with its kind and its number in the order of creation.
+func (n *Node) location() string {
 	var parts []string
-	for at := n; at != nil; at = at.in.node {
+	for at := n; at != nil; at = at.container.node {
 		part := at.name
 		switch {
 		case part != "":
-		case at.group != nil:
+		case at.members != nil:
 			part = fmt.Sprintf("batch #%d", at.index+1)
 		case at.job.kind != "":
 			part = fmt.Sprintf("%s #%d", at.job.kind, at.index+1)
@@ -287,44 +289,45 @@ func (n *Node) where() string {
 
 // After makes the node wait for all of the parents. Further calls add parents.
 func (n *Node) After(parents ...Parent) *Node {
-	n.after(joinAll, 0, parents)
+	n.addParents(joinAll, 0, parents)
 	return n
 }
 
 // AfterAny makes the node wait for any one of the parents. Further calls add
 // parents.
 func (n *Node) AfterAny(parents ...Parent) *Node {
-	n.after(joinAny, 1, parents)
+	n.addParents(joinAny, 1, parents)
 	return n
 }
 
 // AfterAtLeast makes the node wait for at least k of the parents.
 func (n *Node) AfterAtLeast(k int, parents ...Parent) *Node {
-	n.after(joinAtLeast, k, parents)
+	n.addParents(joinAtLeast, k, parents)
 	return n
 }
 
-func (n *Node) after(j join, k int, parents []Parent) {
+func (n *Node) addParents(j joinRule, count int, parents []Parent) {
 	switch {
 	case len(parents) == 0 && j != joinAll:
-		n.b.mistake(n.where(), errors.New("AfterAny and AfterAtLeast need at least one parent"))
+		n.builder.addError(n.location(), errors.New("AfterAny and AfterAtLeast need at least one parent"))
 		return
 	case n.join != joinNone && (n.join != j || j == joinAtLeast):
-		n.b.mistake(n.where(), errors.New("a node can use either After, or AfterAny, or one AfterAtLeast; to combine two, put an empty batch in between"))
+		n.builder.addError(n.location(), errors.New("a node can use either After, or AfterAny, or one AfterAtLeast; to combine two, put an empty batch in between"))
 		return
-	case j == joinAtLeast && (k < 1 || k > len(parents)):
-		n.b.mistake(n.where(), fmt.Errorf("AfterAtLeast(%d) of %d parents: must be 1 to %d", k, len(parents), len(parents)))
+	case j == joinAtLeast && (count < 1 || count > len(parents)):
+		n.builder.addError(n.location(), fmt.Errorf("AfterAtLeast(%d) of %d parents: must be 1 to %d", count, len(parents), len(parents)))
 		return
 	}
-	n.join, n.k = j, k
+	n.join = j
+	n.joinCount = count
 	for _, p := range parents {
-		n.parent(p)
+		n.addParent(p)
 	}
 }
 
-func (n *Node) parent(p Parent) {
+func (n *Node) addParent(p Parent) {
 	if p == nil {
-		n.b.mistake(n.where(), errors.New("nil parent"))
+		n.builder.addError(n.location(), errors.New("nil parent"))
 		return
 	}
 	if b, ok := p.(*Batch); ok && b == nil {
@@ -333,13 +336,13 @@ func (n *Node) parent(p Parent) {
 	c := p.condition()
 	switch {
 	case c.node == nil && c.path == "":
-		n.b.mistake(n.where(), errors.New("one of the parents is empty; pass a node, a batch, or a condition from On or Existing"))
+		n.builder.addError(n.location(), errors.New("one of the parents is empty; pass a node, a batch, or a condition from On or Existing"))
 	case c.on == 0 || c.on&^Always != 0:
-		n.b.mistake(n.where(), fmt.Errorf("set of outcomes %d: must be 1 to %d", c.on, Always))
-	case c.node == nil && !n.b.paths:
-		n.b.mistake(n.where(), fmt.Errorf("parent %q: Existing only works for nodes that are appended to a workflow", c.path))
-	case c.node != nil && c.node.b != n.b:
-		n.b.mistake(n.where(), fmt.Errorf("parent %s belongs to another graph; to continue a workflow that was submitted, use Run.Append and Existing", c.node.where()))
+		n.builder.addError(n.location(), fmt.Errorf("set of outcomes %d: must be 1 to %d", c.on, Always))
+	case c.node == nil && !n.builder.allowsExisting:
+		n.builder.addError(n.location(), fmt.Errorf("parent %q: Existing only works for nodes that are appended to a workflow", c.path))
+	case c.node != nil && c.node.builder != n.builder:
+		n.builder.addError(n.location(), fmt.Errorf("parent %s belongs to another graph; to continue a workflow that was submitted, use Run.Append and Existing", c.node.location()))
 	default:
 		n.parents = append(n.parents, c)
 		if c.node != nil {
@@ -369,30 +372,30 @@ func (n *Node) HoldOnFailure() *Node {
 
 // After makes the batch wait for all of the parents. Further calls add parents.
 func (b *Batch) After(parents ...Parent) *Batch {
-	b.n.After(parents...)
+	b.batchNode.After(parents...)
 	return b
 }
 
 // AfterAny makes the batch wait for any one of the parents. Further calls add
 // parents.
 func (b *Batch) AfterAny(parents ...Parent) *Batch {
-	b.n.AfterAny(parents...)
+	b.batchNode.AfterAny(parents...)
 	return b
 }
 
 // AfterAtLeast makes the batch wait for at least k of the parents.
 func (b *Batch) AfterAtLeast(k int, parents ...Parent) *Batch {
-	b.n.AfterAtLeast(k, parents...)
+	b.batchNode.AfterAtLeast(k, parents...)
 	return b
 }
 
 // On returns the condition that the batch ends with one of the outcomes.
-func (b *Batch) On(outcomes Outcome) Condition { return b.n.On(outcomes) }
+func (b *Batch) On(outcomes Outcome) Condition { return b.batchNode.On(outcomes) }
 
 // Cleanup lets the batch run when its edges fire, even if the batches around it
 // were cancelled. Its members do not inherit this.
 func (b *Batch) Cleanup() *Batch {
-	b.n.cleanup = true
+	b.batchNode.cleanup = true
 	return b
 }
 
@@ -400,6 +403,6 @@ func (b *Batch) Cleanup() *Batch {
 // would die stay open until someone retries the batch, cancels what waits for
 // it, or gives it up.
 func (b *Batch) HoldOnFailure() *Batch {
-	b.n.hold = true
+	b.batchNode.hold = true
 	return b
 }
