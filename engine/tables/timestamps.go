@@ -16,7 +16,7 @@ func Timestamp(t time.Time) pgtype.Timestamptz {
 // the Unix epoch.
 const PostgresEpoch = 946_684_800_000_000
 
-// Stamp converts the value of a column into a time for the API, as At does. It returns nil for NULL.
+// Stamp converts the value of a column into a time for the API, within the years 1 to 9999. It returns nil for NULL.
 func Stamp(t pgtype.Timestamptz) *timestamppb.Timestamp {
 	if !t.Valid {
 		return nil
