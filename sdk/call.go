@@ -99,3 +99,11 @@ func (c *Client) switchEngine(e *rpc.Engine, err error) {
 }
 
 var errNoContext = errors.New("context: nil")
+
+// messageOf takes the message out of a response.
+func messageOf[T any](res *connect.Response[T], err error) (*T, error) {
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg, nil
+}

@@ -1,0 +1,84 @@
+package heddle
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
+)
+
+// getWorkflow reads a workflow.
+func (c *Client) getWorkflow(ctx context.Context, op, id string) (*heddlev1.Workflow, error) {
+	res, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.GetResponse, error) {
+		return messageOf(rpc.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id})))
+	})
+	return res.GetWorkflow(), err
+}
+
+// listJobs reads a page of jobs.
+func (c *Client) listJobs(ctx context.Context, op string, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
+	return call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.JobServiceListResponse, error) {
+		return messageOf(rpc.API(e).Jobs.List(ctx, connect.NewRequest(req)))
+	})
+}
+
+// batchesWithin returns the batch at a path, followed by those inside it. It returns nil if no batch has that path.
+func batchesWithin(batches []*heddlev1.Batch, path string) []*heddlev1.Batch {
+	var inside []*heddlev1.Batch
+	numbers := make(map[int32]bool)
+	for _, b := range batches { // depth first
+		if b.GetPath() == path || numbers[b.GetParent()] {
+			numbers[b.GetNode()] = true
+			inside = append(inside, b)
+		}
+	}
+	return inside
+}
+
+// jobIDAt returns the id of the job at a path, or an error that wraps ErrNotFound.
+func (c *Client) jobIDAt(ctx context.Context, op string, w *heddlev1.Workflow, path string) (string, error) {
+	job, err := c.jobAt(ctx, op, w, path)
+	if job == nil && err == nil {
+		err = fmt.Errorf("%s: no node has the path %q: %w", op, path, ErrNotFound)
+	}
+	return job.GetId(), err
+}
+
+// jobAt finds the job at a path, which may lead through flows. It returns nil if there is none.
+func (c *Client) jobAt(ctx context.Context, op string, w *heddlev1.Workflow, path string) (*heddlev1.Job, error) {
+	parentPath, name := "", path
+	if i := strings.LastIndexByte(path, '/'); i >= 0 {
+		parentPath, name = path[:i], path[i+1:]
+	}
+	filter := &heddlev1.JobFilter{WorkflowId: new(w.GetId()), Name: &name, Batch: new(int32)}
+	if parentPath == "" {
+		if w.GetFlow() { // the paths of its calls begin at the root
+			*filter.Batch = 1
+		}
+	} else if inside := batchesWithin(w.GetBatches(), parentPath); len(inside) > 0 {
+		filter.Batch = &inside[0].Node
+	} else {
+		flow, err := c.jobAt(ctx, op, w, parentPath) // the parent is not a batch, so it can only be a flow
+		if flow == nil {
+			return nil, err
+		}
+		filter.Batch = &flow.Node
+	}
+	for token := ""; ; {
+		res, err := c.listJobs(ctx, op, &heddlev1.JobServiceListRequest{Filter: filter, PageToken: token})
+		switch {
+		case err != nil:
+			return nil, err
+		case len(res.GetJobs()) > 0:
+			return res.GetJobs()[0], nil
+		}
+		token = res.GetNextPageToken()
+		if token == "" {
+			return nil, nil
+		}
+	}
+}
