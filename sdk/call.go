@@ -25,7 +25,7 @@ func call[T any](ctx context.Context, c *Client, op string, safety rpc.Safety, d
 	var (
 		zero           T
 		backoff        = rpc.NewBackoff()
-		firstFailureAt time.Time // of the first failure
+		firstFailureAt time.Time
 	)
 	if ctx == nil {
 		return zero, fmt.Errorf("%s: %w", op, invalid(errNoContext))
@@ -55,7 +55,7 @@ func call[T any](ctx context.Context, c *Client, op string, safety rpc.Safety, d
 			return zero, callerr.FromConnect(op, err)
 		}
 		c.switchEngine(e, err)
-		// The other engines are asked without delay, then all of them with one.
+		// The next engine is asked at once. A pause follows only when each has been asked, or if one is overloaded.
 		if (try+1)%c.engines.Count() == 0 || connect.CodeOf(err) == connect.CodeResourceExhausted {
 			pause := min(max(backoff.Next(), rpc.RetryAfter(err)), max(c.cfg.RetryFor-failingFor, 0))
 			if failingFor+pause >= logOutageAfter {

@@ -46,7 +46,7 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.GetFlow() && stateOf(w.GetState()).Outcome() == Succeeded { // it may have begun anew
+	if w.GetFlow() && stateOf(w.GetState()).Outcome() == Succeeded { // after Again, a later run is the one to explain
 		last, err := r.liveRun(ctx)
 		if err != nil {
 			return nil, err

@@ -172,7 +172,7 @@ func (k FlowKind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R,
 		return zero, err
 	}
 	value, err := decode[R](body)
-	if err != nil { // read again, for the error that explains it
+	if err != nil { // Kind.ResultOf fails in the same way, with a better error
 		return k.kind.ResultOf(ctx, run, "")
 	}
 	return value, nil

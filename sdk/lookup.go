@@ -30,7 +30,7 @@ func (c *Client) listJobs(ctx context.Context, op string, req *heddlev1.JobServi
 func batchesWithin(batches []*heddlev1.Batch, path string) []*heddlev1.Batch {
 	var inside []*heddlev1.Batch
 	numbers := make(map[int32]bool)
-	for _, b := range batches { // depth first
+	for _, b := range batches { // they are listed depth first, so each comes after its parent
 		if b.GetPath() == path || numbers[b.GetParent()] {
 			numbers[b.GetNode()] = true
 			inside = append(inside, b)

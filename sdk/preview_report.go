@@ -230,8 +230,8 @@ func withCommas(n int) string {
 type previewTally struct {
 	report   PreviewReport
 	flows    int
-	kinds    map[string]int    // indexes in the report
-	findings map[[2]string]int // the same, by kind and text
+	kinds    map[string]int    // the index of each kind in report.Kinds
+	findings map[[2]string]int // the index in report.Findings, by kind and text
 }
 
 func newPreviewTally(askedKind string) *previewTally {

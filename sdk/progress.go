@@ -80,7 +80,7 @@ func (r *Run) logs(ctx context.Context, path string, follow bool) iter.Seq2[LogL
 		if follow {
 			req.Wait = durationpb.New(followWait)
 		}
-		last := make(map[uint64]int64) // number of the last line, by attempt
+		last := make(map[uint64]int64) // the number of the last line of each attempt, by its lease
 		for {
 			res, err := call(ctx, c, "logs", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ProgressServiceLogsResponse, error) {
 				return messageOf(rpc.API(e).Progress.Logs(ctx, connect.NewRequest(req)))

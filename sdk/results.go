@@ -125,7 +125,7 @@ func readResult[R any](ctx context.Context, from resultSource, path string) (R, 
 	if batch && path == "" { // a job that was submitted alone becomes a workflow when nodes are added to it
 		err = from.results(ctx, attempt.LoneJobPath, first)
 		if errors.Is(err, ErrNotFound) {
-			err = nil // an engine of an earlier release
+			err = nil // an engine of an earlier release does not know that path
 		}
 	}
 	switch {

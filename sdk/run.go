@@ -65,7 +65,7 @@ type Status struct {
 	State      State
 	Paused     bool
 	CreatedAt  time.Time
-	FinishedAt time.Time // zero: not ended
+	FinishedAt time.Time // zero until the run has ended
 	// Nodes is the total number of jobs and batches.
 	Nodes int
 	// Jobs counts all jobs of the workflow by state, Members only its direct
@@ -111,7 +111,7 @@ type BatchStatus struct {
 	Name       string
 	Path       string
 	State      State
-	Members    Counts // direct ones
+	Members    Counts // without the members of nested batches
 	Open       bool
 	StartedAt  time.Time
 	FinishedAt time.Time

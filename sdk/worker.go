@@ -69,12 +69,11 @@ type WorkerConfig struct {
 	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 }
 
-// Platforms end a program 30 s after they have asked it to stop (Kubernetes, ECS,
-// Heroku). By default a worker is gone after 28 s at the latest: these four, one
-// after the other.
+// These are the four stages of a stop, in their order. Together they take at most 28 seconds, because
+// Kubernetes, ECS and Heroku kill a program 30 seconds after they have asked it to stop.
 const (
 	defaultStopTimeout = 15 * time.Second // handlers may finish
-	defaultStopGrace   = 3 * time.Second  // handlers were told to return
+	defaultStopGrace   = 3 * time.Second  // cancelled handlers may return
 	reportsAtStop      = 5 * time.Second  // the last reports are acknowledged
 	closeAtStop        = 5 * time.Second  // the session is closed
 )

@@ -116,8 +116,8 @@ func (r *Round) nextAhead() string {
 	return r.position.unreadAwaited().GetName()
 }
 
-// isStrict reports whether the flow refuses to do anything new while calls lie ahead. One that has taken the new
-// branch of Since does, or older code in a rolling deploy would take the old branch after it.
+// isStrict reports whether the flow refuses to do anything new while calls lie ahead. A flow that has taken the new branch
+// of a Since is strict too. Otherwise a worker with the older code, during a rolling deploy, would also run the old branch.
 func (r *Round) isStrict() bool {
 	return r.strictKind || r.hasSince && flow.SinceMakesStrict.Applies()
 }

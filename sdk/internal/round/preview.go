@@ -91,8 +91,8 @@ type preview struct {
 	// firstGuess is the first call whose answer was made up, and guesses counts them all.
 	firstGuess string
 	guesses    int
-	// caughtUp is true if nothing lay ahead at the last guess. The preview then only looks for calls that a release
-	// has moved down, and a panic says more about the empty answers than about the release.
+	// caughtUp is true if no stored call lay ahead at the last guess. The preview then only goes on to look for calls that a release
+// has moved further down. A panic there is more likely caused by the empty answers than by the release.
 	caughtUp    bool
 	hasLateCall bool
 }
@@ -136,7 +136,7 @@ func (p *preview) addFinding(kind FindingKind, text string) {
 	}
 }
 
-// addLateCall adds the finding about a late call. It leaves out the number of a repeated name, so that all turns of a loop are one finding.
+// addLateCall adds the finding about a late call. It leaves out the number of a repeated name, so that all iterations of a loop are one finding.
 func (p *preview) addLateCall(c *Call) {
 	p.hasLateCall = true
 	verb := "make"

@@ -51,8 +51,8 @@ func (r *Round) compareUndos() (added []int32, missing bool) {
 	return added, len(r.undos)-len(added) < len(r.owedUndos.GetPositions())
 }
 
-// positionToday returns where a stored position is in today's code: if a release has removed the call before it,
-// it follows the one before that.
+// positionToday returns the position in today's code that corresponds to a stored one. If a release has removed the
+// call before an undo function, the position moves back to the nearest call that the function still makes.
 func (r *Round) positionToday(position int32) int32 {
 	if position > r.position.highestReached {
 		return position

@@ -79,7 +79,7 @@ func (e *Engine) CheckFeature(ctx context.Context, feature, what string) error {
 			return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("engine %s (version %s) does not support %s; upgrade it", m.GetId(), m.GetVersion(), what))
 		}
 	}
-	return connect.NewError(connect.CodeUnavailable, fmt.Errorf("the engines do not use %s yet", what)) // they will in a moment
+	return connect.NewError(connect.CodeUnavailable, fmt.Errorf("the engines do not use %s yet", what)) // all support it, so they will in a moment
 }
 
 // The levels of the feature "abilities" that an engine needs to understand a field. raftsched/fsm has the list.

@@ -157,6 +157,6 @@ func withBody(req *http.Request, body []byte) *http.Request {
 	r := req.Clone(req.Context())
 	r.ContentLength = int64(len(body))
 	r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
-	r.Body, _ = r.GetBody() // it has no error
+	r.Body, _ = r.GetBody() // the function above never fails
 	return r
 }

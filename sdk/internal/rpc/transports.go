@@ -201,7 +201,7 @@ func speaksHTTP2(dial func(ctx context.Context, network, addr string) (net.Conn,
 		return false, err
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(DialTimeout)) // without one the read below fails too, later
+	_ = conn.SetDeadline(time.Now().Add(DialTimeout)) // if this fails, the connection is broken and the read below fails too
 	var head [9]byte
 	_, err = io.WriteString(conn, prefaceHTTP2)
 	if err == nil {
