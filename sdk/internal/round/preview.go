@@ -92,7 +92,7 @@ type preview struct {
 	firstGuess string
 	guesses    int
 	// caughtUp is true if no stored call lay ahead at the last guess. The preview then only goes on to look for calls that a release
-// has moved further down. A panic there is more likely caused by the empty answers than by the release.
+	// has moved further down. A panic there is more likely caused by the empty answers than by the release.
 	caughtUp    bool
 	hasLateCall bool
 }
