@@ -202,12 +202,12 @@ func complete(t *testing.T, page string, line int, code string) string {
 	return head + code
 }
 
-// exports compiles the imports, and returns the file with the export data of each package. It also looks at their
-// sources, because "go test" takes a result from its cache unless a file has changed that the test has looked at.
-func exports(t *testing.T) map[string]string {
+// exports compiles the imports and others, and returns the file with the export data of each package. It also looks at
+// their sources, because "go test" takes a result from its cache unless a file has changed that the test has looked at.
+func exports(t *testing.T, others ...string) map[string]string {
 	t.Helper()
 	const format = `{{.ImportPath}}{{"\t"}}{{.Export}}{{if and .Module .Module.Main}}{{range .GoFiles}}{{"\t"}}{{$.Dir}}/{{.}}{{end}}{{end}}`
-	list := exec.CommandContext(t.Context(), "go", slices.AppendSeq([]string{"list", "-export", "-deps", "-f", format}, maps.Values(imports))...)
+	list := exec.CommandContext(t.Context(), "go", slices.AppendSeq(append([]string{"list", "-export", "-deps", "-f", format}, others...), maps.Values(imports))...)
 	list.Stderr = t.Output()
 	out, err := list.Output()
 	if err != nil {
