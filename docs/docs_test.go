@@ -10,6 +10,7 @@ import (
 	"go/token"
 	"go/types"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
@@ -127,6 +128,28 @@ func anchorOf(title string) string {
 	return strings.ReplaceAll(notInName.ReplaceAllString(strings.ToLower(title), ""), " ", "-")
 }
 
+func TestIndexNamesEveryPage(t *testing.T) {
+	named := map[string]bool{"README.md": true, "../README.md": true} // the index itself, and the page that leads to it
+	for _, m := range link.FindAllStringSubmatch(read(t, "README.md"), -1) {
+		named[m[1]] = true
+	}
+	all := pages(t)
+	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".md" && !slices.Contains(all, path) {
+			t.Errorf("the tests do not read %s; add its folder to the function pages", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range all {
+		if !named[filepath.ToSlash(page)] {
+			t.Errorf("README.md has no link to %s", page)
+		}
+	}
+}
+
 // pages returns the files that are written for users.
 func pages(t *testing.T) []string {
 	t.Helper()
@@ -139,7 +162,8 @@ func pages(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	return slices.Concat(manual, operations,
-		[]string{"../README.md", "../OPERATIONS.md", "../CHANGELOG.md", "../SECURITY.md", "../deploy/README.md", "../bench/README.md"})
+		[]string{"../README.md", "../OPERATIONS.md", "../CHANGELOG.md", "../SECURITY.md", "../deploy/README.md", "../bench/README.md",
+			"../cmd/worker/README.md"})
 }
 
 func read(t *testing.T, file string) string {
