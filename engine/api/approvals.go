@@ -59,67 +59,6 @@ func (s *approvalService) Decide(ctx context.Context, req *connect.Request[heddl
 	return respond(&heddlev1.ApprovalServiceDecideResponse{State: a.State, Error: a.Error, NotTaken: a.NotTaken}, err)
 }
 
-// onBehalfSeparator stands between who has decided and who has passed it on.
-const onBehalfSeparator = ", through "
-
-// nameOnBehalfOf returns how the record names somebody for whom the caller speaks.
-func nameOnBehalfOf(ctx context.Context, by string) string {
-	if caller := access.From(ctx).Name; caller != "" && caller != access.Anonymous && caller != by {
-		return by + onBehalfSeparator + caller
-	}
-	return by
-}
-
-// withoutTokenName returns why an approval has failed, for people outside.
-func withoutTokenName(why string) string {
-	who, reason, rejected := strings.Cut(why, ": ")
-	if !rejected {
-		return why
-	}
-	who, _, _ = strings.Cut(who, onBehalfSeparator)
-	return who + ": " + reason
-}
-
-// decide ends an approval as the caller of ctx wants.
-func (s *approvalService) decide(ctx context.Context, job uid.Job, d *heddlev1.Decision, link []byte) (model.Signalled, error) {
-	if err := errors.Join(wire.Note("decision.reject", d.GetReject()), wire.Note("decision.note", d.GetNote())); err != nil {
-		return model.Signalled{}, err
-	}
-	if d.GetReject() != "" {
-		if d.GetNote() != "" || d.GetValuesJson() != "" {
-			return model.Signalled{}, wire.Invalid("decision.reject", "is set, but so is what belongs to a yes, the note or the values; set only one of them")
-		}
-		return s.commander.Signal(ctx, job, model.Signal{Reject: d.GetReject(), Link: link})
-	}
-	_, q, err := s.readApproval(ctx, job)
-	if err != nil {
-		return model.Signalled{}, err
-	}
-	yes := approval.Decision{By: access.From(ctx).Name, At: time.Now().UTC().Truncate(time.Millisecond), Note: d.GetNote()}
-	yes.Values, err = approval.Values(q, d.GetValuesJson())
-	if err != nil {
-		return model.Signalled{}, wire.ApprovalError("decision", err)
-	}
-	value, err := json.Marshal(yes)
-	if err != nil {
-		return model.Signalled{}, err
-	}
-	return s.commander.Signal(ctx, job, model.Signal{Value: value, Decided: true, Link: link})
-}
-
-// readApproval reads an approval with its question.
-func (s *approvalService) readApproval(ctx context.Context, id uid.Job) (*heddlev1.Job, *heddlev1.Question, error) {
-	j, err := s.reader.Job(ctx, id)
-	if err != nil {
-		return nil, nil, err
-	}
-	if j.GetKind() != model.KindApproval {
-		return nil, nil, fmt.Errorf("%w: job %s does not wait for a decision", model.ErrRefused, id)
-	}
-	q, err := approval.Read(j.GetArgs())
-	return j, q, err
-}
-
 // Link lets somebody without an account decide.
 func (s *approvalService) Link(ctx context.Context, req *connect.Request[heddlev1.ApprovalServiceLinkRequest]) (*connect.Response[heddlev1.ApprovalServiceLinkResponse], error) {
 	if s.publicURL == "" {
@@ -171,4 +110,65 @@ func (s *approvalService) Answer(ctx context.Context, req *connect.Request[heddl
 	ctx = access.With(ctx, access.Caller{Name: madeFor, Role: access.Operator})
 	a, err := s.decide(ctx, job, req.Msg.GetDecision(), link)
 	return respond(&heddlev1.ApprovalServiceAnswerResponse{State: a.State, Error: withoutTokenName(a.Error), NotTaken: a.NotTaken}, err)
+}
+
+// decide ends an approval as the caller of ctx wants.
+func (s *approvalService) decide(ctx context.Context, job uid.Job, d *heddlev1.Decision, link []byte) (model.Signalled, error) {
+	if err := errors.Join(wire.Note("decision.reject", d.GetReject()), wire.Note("decision.note", d.GetNote())); err != nil {
+		return model.Signalled{}, err
+	}
+	if d.GetReject() != "" {
+		if d.GetNote() != "" || d.GetValuesJson() != "" {
+			return model.Signalled{}, wire.Invalid("decision.reject", "is set, but so is what belongs to a yes, the note or the values; set only one of them")
+		}
+		return s.commander.Signal(ctx, job, model.Signal{Reject: d.GetReject(), Link: link})
+	}
+	_, q, err := s.readApproval(ctx, job)
+	if err != nil {
+		return model.Signalled{}, err
+	}
+	yes := approval.Decision{By: access.From(ctx).Name, At: time.Now().UTC().Truncate(time.Millisecond), Note: d.GetNote()}
+	yes.Values, err = approval.Values(q, d.GetValuesJson())
+	if err != nil {
+		return model.Signalled{}, wire.ApprovalError("decision", err)
+	}
+	value, err := json.Marshal(yes)
+	if err != nil {
+		return model.Signalled{}, err
+	}
+	return s.commander.Signal(ctx, job, model.Signal{Value: value, Decided: true, Link: link})
+}
+
+// readApproval reads an approval with its question.
+func (s *approvalService) readApproval(ctx context.Context, id uid.Job) (*heddlev1.Job, *heddlev1.Question, error) {
+	j, err := s.reader.Job(ctx, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	if j.GetKind() != model.KindApproval {
+		return nil, nil, fmt.Errorf("%w: job %s does not wait for a decision", model.ErrRefused, id)
+	}
+	q, err := approval.Read(j.GetArgs())
+	return j, q, err
+}
+
+// onBehalfSeparator stands between who has decided and who has passed it on.
+const onBehalfSeparator = ", through "
+
+// nameOnBehalfOf returns how the record names somebody for whom the caller speaks.
+func nameOnBehalfOf(ctx context.Context, by string) string {
+	if caller := access.From(ctx).Name; caller != "" && caller != access.Anonymous && caller != by {
+		return by + onBehalfSeparator + caller
+	}
+	return by
+}
+
+// withoutTokenName returns why an approval has failed, for people outside.
+func withoutTokenName(why string) string {
+	who, reason, rejected := strings.Cut(why, ": ")
+	if !rejected {
+		return why
+	}
+	who, _, _ = strings.Cut(who, onBehalfSeparator)
+	return who + ": " + reason
 }

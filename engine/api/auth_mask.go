@@ -78,21 +78,6 @@ func isPayloadField(f protoreflect.FieldDescriptor) bool {
 	return otherPayloadFields[f.FullName()] || payloadFieldNames[f.Name()] && !f.IsList() && (f.Kind() == protoreflect.BytesKind || f.Kind() == protoreflect.StringKind)
 }
 
-// searchesArgs reports whether a request filters jobs by their arguments. Its answer would let the caller guess them.
-func searchesArgs(request any) bool {
-	if r, ok := request.(interface{ GetSelection() *heddlev1.Selection }); ok {
-		request = r.GetSelection()
-	}
-	r, ok := request.(interface{ GetFilter() *heddlev1.JobFilter })
-	return ok && r.GetFilter().GetArgs() != ""
-}
-
-// exportsFlows reports whether a request asks for what rounds read. Without its payloads, that would mislead.
-func exportsFlows(request any) bool {
-	_, exports := request.(*heddlev1.FlowServiceExportRequest)
-	return exports
-}
-
 // payloadTypeCache remembers what carries answered.
 var payloadTypeCache sync.Map // protoreflect.FullName to bool
 
@@ -119,6 +104,21 @@ func mayHoldPayload(d protoreflect.MessageDescriptor, above []protoreflect.FullN
 		payloadTypeCache.Store(d.FullName(), found)
 	}
 	return found
+}
+
+// searchesArgs reports whether a request filters jobs by their arguments. Its answer would let the caller guess them.
+func searchesArgs(request any) bool {
+	if r, ok := request.(interface{ GetSelection() *heddlev1.Selection }); ok {
+		request = r.GetSelection()
+	}
+	r, ok := request.(interface{ GetFilter() *heddlev1.JobFilter })
+	return ok && r.GetFilter().GetArgs() != ""
+}
+
+// exportsFlows reports whether a request asks for what rounds read. Without its payloads, that would mislead.
+func exportsFlows(request any) bool {
+	_, exports := request.(*heddlev1.FlowServiceExportRequest)
+	return exports
 }
 
 // maskedConn sends messages without arguments and results.

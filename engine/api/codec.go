@@ -31,6 +31,18 @@ func (strictJSONCodec) Marshal(message any) ([]byte, error) {
 	return protojson.Marshal(m)
 }
 
+// Unmarshal implements connect.Codec.
+func (strictJSONCodec) Unmarshal(data []byte, message any) error {
+	m, ok := message.(proto.Message)
+	if !ok {
+		return fmt.Errorf("%T is not a protobuf message", message)
+	}
+	if len(data) == 0 {
+		return errors.New("the request body is empty; send a JSON object, such as {}")
+	}
+	return protojson.Unmarshal(data, m)
+}
+
 // addJSONText fills in the text fields of an answer, which belongs to its call.
 func addJSONText(answer proto.Message) {
 	switch m := answer.(type) {
@@ -80,16 +92,4 @@ func jsonText(b []byte) string {
 		return ""
 	}
 	return string(b)
-}
-
-// Unmarshal implements connect.Codec.
-func (strictJSONCodec) Unmarshal(data []byte, message any) error {
-	m, ok := message.(proto.Message)
-	if !ok {
-		return fmt.Errorf("%T is not a protobuf message", message)
-	}
-	if len(data) == 0 {
-		return errors.New("the request body is empty; send a JSON object, such as {}")
-	}
-	return protojson.Unmarshal(data, m)
 }

@@ -16,14 +16,6 @@ func serveHealth(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ok")
 }
 
-// describePostgresError says what is wrong with Postgres.
-func describePostgresError(err error) string {
-	if e := outageError(err); e != nil {
-		return e.Message()
-	}
-	return "postgres cannot be reached"
-}
-
 // readinessHandler answers whether calls can be served: Postgres is there and takes writes,
 // and the leader hands out jobs.
 func readinessHandler(deps Deps) http.HandlerFunc {
@@ -52,4 +44,12 @@ func readinessHandler(deps Deps) http.HandlerFunc {
 		}
 		_, _ = fmt.Fprintln(w, "ready")
 	}
+}
+
+// describePostgresError says what is wrong with Postgres.
+func describePostgresError(err error) string {
+	if e := outageError(err); e != nil {
+		return e.Message()
+	}
+	return "postgres cannot be reached"
 }

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -44,14 +44,6 @@ type limitService struct {
 
 var _ heddlev1connect.LimitServiceHandler = (*limitService)(nil)
 
-func limitMessage(l dispatch.Limit) *heddlev1.Limit {
-	m := &heddlev1.Limit{Match: l.Match, Running: l.Running, Rate: l.Rate, Smooth: l.Smooth, Weight: l.Weight}
-	if l.Per != 0 {
-		m.Per = durationpb.New(time.Duration(l.Per) * time.Microsecond)
-	}
-	return m
-}
-
 // List shows all rules.
 func (s *limitService) List(ctx context.Context, _ *connect.Request[heddlev1.LimitServiceListRequest]) (*connect.Response[heddlev1.LimitServiceListResponse], error) {
 	all, err := s.limits.List(ctx)
@@ -74,6 +66,31 @@ func (s *limitService) List(ctx context.Context, _ *connect.Request[heddlev1.Lim
 		answer.Use = append(answer.Use, &heddlev1.LimitUse{Match: u.Match, Running: int64(u.Running), Waiting: int64(u.Waiting), Full: int64(u.Full)})
 	}
 	return respond(answer, s.addWaitingJobs(ctx, answer.Use))
+}
+
+// addWaitingJobs counts the jobs that wait under each rule.
+func (s *limitService) addWaitingJobs(ctx context.Context, rules []*heddlev1.LimitUse) error {
+	if len(rules) == 0 {
+		return nil
+	}
+	due, err := s.backlogs.Due(ctx)
+	if err != nil {
+		return err
+	}
+	resources, err := s.backlogs.Describe(ctx, slices.Collect(maps.Keys(due.Jobs)))
+	if err != nil && !errors.Is(err, ErrNotLeader) {
+		return err
+	}
+	byMatch := map[string]*heddlev1.LimitUse{}
+	for _, u := range rules {
+		byMatch[u.GetMatch()], u.MoreWaiting = u, due.Partial
+	}
+	for _, r := range resources {
+		if u := byMatch[r.Limit.Match]; u != nil {
+			u.WaitingJobs, u.MoreWaiting = u.WaitingJobs+due.Waiting(r), u.MoreWaiting || due.More[r.Name]
+		}
+	}
+	return nil
 }
 
 // Put creates a rule or replaces it.
@@ -100,6 +117,14 @@ func (s *limitService) Put(ctx context.Context, req *connect.Request[heddlev1.Li
 	return respond(&heddlev1.LimitServicePutResponse{Kept: counts != put, Limit: limitMessage(counts)}, err)
 }
 
+// Delete removes a rule.
+func (s *limitService) Delete(ctx context.Context, req *connect.Request[heddlev1.LimitServiceDeleteRequest]) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
+	if err := limitFieldError("", resource.CheckMatch(req.Msg.GetMatch())); err != nil {
+		return nil, err
+	}
+	return respond(&heddlev1.LimitServiceDeleteResponse{}, s.limits.Delete(ctx, req.Msg.GetMatch()))
+}
+
 // Close lets no job start that uses a resource.
 func (s *limitService) Close(ctx context.Context, req *connect.Request[heddlev1.LimitServiceCloseRequest]) (*connect.Response[heddlev1.LimitServiceCloseResponse], error) {
 	if err := limitFieldError("", resource.CheckName(req.Msg.GetResource())); err != nil {
@@ -121,14 +146,6 @@ func (s *limitService) Open(ctx context.Context, req *connect.Request[heddlev1.L
 		return nil, err
 	}
 	return respond(&heddlev1.LimitServiceOpenResponse{}, s.limits.Open(ctx, req.Msg.GetResource()))
-}
-
-// Delete removes a rule.
-func (s *limitService) Delete(ctx context.Context, req *connect.Request[heddlev1.LimitServiceDeleteRequest]) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
-	if err := limitFieldError("", resource.CheckMatch(req.Msg.GetMatch())); err != nil {
-		return nil, err
-	}
-	return respond(&heddlev1.LimitServiceDeleteResponse{}, s.limits.Delete(ctx, req.Msg.GetMatch()))
 }
 
 // Resources shows what is in use.
@@ -165,6 +182,14 @@ func (s *limitService) Resources(ctx context.Context, req *connect.Request[heddl
 	return connect.NewResponse(answer), nil
 }
 
+func limitMessage(l dispatch.Limit) *heddlev1.Limit {
+	m := &heddlev1.Limit{Match: l.Match, Running: l.Running, Rate: l.Rate, Smooth: l.Smooth, Weight: l.Weight}
+	if l.Per != 0 {
+		m.Per = durationpb.New(time.Duration(l.Per) * time.Microsecond)
+	}
+	return m
+}
+
 // limitFieldError words what is wrong with a rule.
 func limitFieldError(within string, err error) error {
 	var fault *resource.Fault
@@ -172,55 +197,4 @@ func limitFieldError(within string, err error) error {
 		return wire.Invalid(within+fault.Field, "%s", fault.Problem)
 	}
 	return err
-}
-
-// closingCauses say why resources are closed, by name.
-type closingCauses map[string]string
-
-// readClosingCauses reads them if they are needed. If that fails, the answer does without them.
-func readClosingCauses(ctx context.Context, backlogs Backlogs, needed bool) closingCauses {
-	if !needed {
-		return nil
-	}
-	closings, _ := backlogs.Closings(ctx)
-	all := make(closingCauses, len(closings))
-	for _, c := range closings {
-		all[c.Resource] = c.Cause
-	}
-	return all
-}
-
-func anyClosed(resources []dispatch.Resource) bool {
-	return slices.ContainsFunc(resources, func(r dispatch.Resource) bool { return r.Closed })
-}
-
-// explainResource is FullText with the cause, if the resource is closed.
-func (c closingCauses) explainResource(r dispatch.Resource, now time.Time) string {
-	if cause := c[r.Name]; cause != "" && r.Closed {
-		return FullText(r, now) + "; the cause: " + cause
-	}
-	return FullText(r, now)
-}
-
-// FullText says why a resource keeps a job back.
-func FullText(r dispatch.Resource, now time.Time) string {
-	opens := now.Add(time.Duration(r.OpensIn) * time.Microsecond).UTC().Format("2006-01-02 15:04:05 UTC")
-	rule := "its limit"
-	if r.By != r.Name {
-		rule = fmt.Sprintf("the limit %q", r.By)
-	}
-	switch {
-	case !r.Full:
-		return fmt.Sprintf("the next free place at %s is kept for a job that has waited longer", r.Name)
-	case r.Closed:
-		return fmt.Sprintf("%s is closed until %s; then jobs start one by one", r.Name, opens)
-	case r.Crowded:
-		return fmt.Sprintf("rates already count the starts of very many resources; %s has to wait until some of them are over", r.Name)
-	case r.OpensIn > 0:
-		return fmt.Sprintf("%d jobs that use %s have started, and %s is %d in %v; the next one can start at %s",
-			r.Started, r.Name, rule, r.Limit.Rate, time.Duration(r.Limit.Per)*time.Microsecond, opens)
-	case r.Trial > 0:
-		return fmt.Sprintf("%s was closed and has just opened: %d of the jobs that use it may run at once, and one more for each that ends", r.Name, r.Trial)
-	}
-	return fmt.Sprintf("%s is full: %d running, and %s is %d", r.Name, r.Running, rule, r.Limit.Running)
 }

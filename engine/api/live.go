@@ -23,22 +23,6 @@ type liveService struct{ live Live }
 
 var _ heddlev1connect.LiveServiceHandler = (*liveService)(nil)
 
-// checkView checks a view; none is that of the frame alone.
-func checkView(v *heddlev1.View) (*heddlev1.View, error) {
-	if v == nil {
-		return &heddlev1.View{}, nil
-	}
-	if v.GetWorkflowId() != "" {
-		if _, err := wire.WorkflowID("view.workflow_id", v.GetWorkflowId()); err != nil {
-			return nil, err
-		}
-	}
-	if v.GetMaxCards() == 0 {
-		v.MaxCards = defaultCards
-	}
-	return v, wire.Between("view.max_cards", v.GetMaxCards(), 1, maxCards)
-}
-
 // Look shows a view once.
 func (s *liveService) Look(ctx context.Context, req *connect.Request[heddlev1.LiveServiceLookRequest]) (*connect.Response[heddlev1.LiveServiceLookResponse], error) {
 	view, err := checkView(req.Msg.GetView())
@@ -61,4 +45,20 @@ func (s *liveService) Watch(ctx context.Context, req *connect.Request[heddlev1.L
 	return s.live.Watch(ctx, view, func(sight *heddlev1.Sight) error {
 		return stream.Send(&heddlev1.LiveServiceWatchResponse{Sight: sight})
 	})
+}
+
+// checkView checks a view; none is that of the frame alone.
+func checkView(v *heddlev1.View) (*heddlev1.View, error) {
+	if v == nil {
+		return &heddlev1.View{}, nil
+	}
+	if v.GetWorkflowId() != "" {
+		if _, err := wire.WorkflowID("view.workflow_id", v.GetWorkflowId()); err != nil {
+			return nil, err
+		}
+	}
+	if v.GetMaxCards() == 0 {
+		v.MaxCards = defaultCards
+	}
+	return v, wire.Between("view.max_cards", v.GetMaxCards(), 1, maxCards)
 }

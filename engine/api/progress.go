@@ -1,12 +1,8 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"hash/fnv"
-	"strconv"
 	"time"
 
 	"connectrpc.com/connect"
@@ -15,7 +11,6 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/pace"
@@ -50,53 +45,6 @@ type Logs interface {
 	CreateToken(ctx context.Context, id uid.Workflow, until time.Time) (string, error)
 	// FindToken returns the workflow that a read token is for, and whether it has a time.
 	FindToken(ctx context.Context, token string) (id uid.Workflow, timed, known bool, err error)
-}
-
-// Tell takes what handlers have told.
-func (s *workerService) Tell(ctx context.Context, req *connect.Request[heddlev1.TellRequest]) (*connect.Response[heddlev1.TellResponse], error) {
-	if n := len(req.Msg.GetNews()); n > maxNewsPerCall {
-		return nil, wire.Invalid("news", "%d jobs are over the limit of %d", n, maxNewsPerCall)
-	}
-	news := make([]model.News, len(req.Msg.GetNews()))
-	for i, n := range req.Msg.GetNews() {
-		job, err := checkNews(n)
-		if err != nil {
-			return nil, wire.Within(fmt.Sprintf("news[%d]", i), err)
-		}
-		news[i] = model.News{Job: job, JobNews: n}
-	}
-	// News that is refused does not keep the rest from being stored.
-	news, refusal, err := s.ownership.filterNews(ctx, news)
-	if err == nil {
-		err = s.logs.Tell(ctx, news)
-	}
-	if err := cmp.Or(err, refusal); err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&heddlev1.TellResponse{Followed: s.ownership.filterWorkflowIDs(ctx, s.followed.ids())}), nil
-}
-
-// checkNews checks what an attempt has told.
-func checkNews(n *heddlev1.JobNews) (uid.Job, error) {
-	job, err := wire.JobFromBytes(n.GetLease().GetWorkflowId(), n.GetLease().GetNode())
-	if err != nil {
-		return job, wire.Within("lease", err)
-	}
-	if len(n.GetProgress().GetNote()) > bounds.Note {
-		return job, wire.Invalid("progress.note", "%d bytes are over the limit of %d", len(n.GetProgress().GetNote()), bounds.Note)
-	}
-	if err := wire.Note("progress.note", n.GetProgress().GetNote()); err != nil {
-		return job, err
-	}
-	for i, c := range n.GetChunks() {
-		if c.GetFirst() < 1 || c.GetLast() < c.GetFirst() {
-			return job, wire.Invalid(fmt.Sprintf("chunks[%d]", i), "lines %d to %d are not numbered from 1", c.GetFirst(), c.GetLast())
-		}
-		if len(c.GetLines()) > maxLogChunkBytes {
-			return job, wire.Invalid(fmt.Sprintf("chunks[%d].lines", i), "%d bytes are over the limit of %d", len(c.GetLines()), maxLogChunkBytes)
-		}
-	}
-	return job, nil
 }
 
 // progressService is the ProgressService.
@@ -153,83 +101,6 @@ func (s *progressService) Get(ctx context.Context, req *connect.Request[heddlev1
 	}
 	// It belongs to many callers, and some may not see all of it.
 	return connect.NewResponse(proto.CloneOf(seen.response)), nil
-}
-
-// sharedSnapshot returns how far a node was after a time, or a moment ago if that is zero.
-func (s *progressService) sharedSnapshot(ctx context.Context, id uid.Workflow, node dag.ID, since time.Time) (*progressSnapshot, error) {
-	shared := s.cache.readingFor(uid.Job{Workflow: id, Node: int32(node)}, func(ctx context.Context) (*progressSnapshot, error) { return s.readSnapshot(ctx, id, node) })
-	if since.IsZero() {
-		return shared.Recent(ctx)
-	}
-	return shared.Since(ctx, since)
-}
-
-// pollUntilDone calls look until it is done or the time is over: at once, and after each change of
-// the workflow.
-func (s *progressService) pollUntilDone(ctx context.Context, id uid.Workflow, wait time.Duration, look func(since time.Time) (done bool, err error)) error {
-	if wait == 0 {
-		_, err := look(time.Time{})
-		return err
-	}
-	end := time.Now().Add(wait)
-	news, changes := s.news.Subscribe(id), s.watcher.Subscribe(id)
-	defer news.Stop()
-	defer changes.Stop()
-	for since := (time.Time{}); ; since = time.Now() {
-		done, err := look(since)
-		left := time.Until(end)
-		if done || err != nil || left <= 0 {
-			return err
-		}
-		again := time.NewTimer(min(left, progressRecheckInterval))
-		select {
-		case <-news.Touched:
-		case <-changes.Touched:
-		case <-again.C:
-		case <-ctx.Done():
-		}
-		again.Stop()
-		if err := pace.Sleep(ctx, min(left, minProgressInterval)); err != nil {
-			return err
-		}
-	}
-}
-
-// readSnapshot reads how far a node is.
-func (s *progressService) readSnapshot(ctx context.Context, id uid.Workflow, node dag.ID) (*progressSnapshot, error) {
-	out := &progressSnapshot{response: &heddlev1.ProgressServiceGetResponse{}}
-	if node == dag.Root {
-		w, err := s.workflows.reader.Workflow(ctx, id)
-		if err != nil {
-			return nil, err
-		}
-		if w.GetFinishedAt() != nil {
-			out.workflowEndedAt = w.GetFinishedAt().AsTime()
-		}
-		out.response.State, out.response.Jobs = w.GetState(), w.GetJobs()
-	} else {
-		state, err := s.workflows.reader.NodeState(ctx, id, node)
-		if err != nil {
-			return nil, err
-		}
-		out.response.State = state.GetState()
-		if _, _, running := s.scheduler.LeaseOf(uid.Job{Workflow: id, Node: int32(node)}); running && !state.GetEnded() {
-			out.response.State = heddlev1.State_STATE_RUNNING
-		}
-	}
-	told, err := s.logs.Progress(ctx, id, int32(node))
-	if err != nil {
-		return nil, err
-	}
-	out.response.Progress = told
-	text, err := proto.MarshalOptions{Deterministic: true}.Marshal(out.response)
-	if err != nil {
-		return nil, err
-	}
-	hash := fnv.New64a()
-	_, _ = hash.Write(text) // it does not fail
-	out.response.Seen = strconv.FormatUint(hash.Sum64(), 36)
-	return out, nil
 }
 
 // Logs returns what jobs have logged.
@@ -295,4 +166,35 @@ func (s *progressService) CreateToken(ctx context.Context, req *connect.Request[
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.ProgressServiceCreateTokenResponse{Token: token}), nil
+}
+
+// pollUntilDone calls look until it is done or the time is over: at once, and after each change of
+// the workflow.
+func (s *progressService) pollUntilDone(ctx context.Context, id uid.Workflow, wait time.Duration, look func(since time.Time) (done bool, err error)) error {
+	if wait == 0 {
+		_, err := look(time.Time{})
+		return err
+	}
+	end := time.Now().Add(wait)
+	news, changes := s.news.Subscribe(id), s.watcher.Subscribe(id)
+	defer news.Stop()
+	defer changes.Stop()
+	for since := (time.Time{}); ; since = time.Now() {
+		done, err := look(since)
+		left := time.Until(end)
+		if done || err != nil || left <= 0 {
+			return err
+		}
+		again := time.NewTimer(min(left, progressRecheckInterval))
+		select {
+		case <-news.Touched:
+		case <-changes.Touched:
+		case <-again.C:
+		case <-ctx.Done():
+		}
+		again.Stop()
+		if err := pace.Sleep(ctx, min(left, minProgressInterval)); err != nil {
+			return err
+		}
+	}
 }

@@ -2,9 +2,14 @@ package api
 
 import (
 	"context"
+	"hash/fnv"
+	"strconv"
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -41,4 +46,50 @@ func (c *progressCache) readingFor(node uid.Job, read func(context.Context) (*pr
 		c.readings[node] = &pace.Reading[*progressSnapshot]{Read: read, Rest: progressRestFactor}
 	}
 	return c.readings[node]
+}
+
+// sharedSnapshot returns how far a node was after a time, or a moment ago if that is zero.
+func (s *progressService) sharedSnapshot(ctx context.Context, id uid.Workflow, node dag.ID, since time.Time) (*progressSnapshot, error) {
+	shared := s.cache.readingFor(uid.Job{Workflow: id, Node: int32(node)}, func(ctx context.Context) (*progressSnapshot, error) { return s.readSnapshot(ctx, id, node) })
+	if since.IsZero() {
+		return shared.Recent(ctx)
+	}
+	return shared.Since(ctx, since)
+}
+
+// readSnapshot reads how far a node is.
+func (s *progressService) readSnapshot(ctx context.Context, id uid.Workflow, node dag.ID) (*progressSnapshot, error) {
+	out := &progressSnapshot{response: &heddlev1.ProgressServiceGetResponse{}}
+	if node == dag.Root {
+		w, err := s.workflows.reader.Workflow(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if w.GetFinishedAt() != nil {
+			out.workflowEndedAt = w.GetFinishedAt().AsTime()
+		}
+		out.response.State, out.response.Jobs = w.GetState(), w.GetJobs()
+	} else {
+		state, err := s.workflows.reader.NodeState(ctx, id, node)
+		if err != nil {
+			return nil, err
+		}
+		out.response.State = state.GetState()
+		if _, _, running := s.scheduler.LeaseOf(uid.Job{Workflow: id, Node: int32(node)}); running && !state.GetEnded() {
+			out.response.State = heddlev1.State_STATE_RUNNING
+		}
+	}
+	told, err := s.logs.Progress(ctx, id, int32(node))
+	if err != nil {
+		return nil, err
+	}
+	out.response.Progress = told
+	text, err := proto.MarshalOptions{Deterministic: true}.Marshal(out.response)
+	if err != nil {
+		return nil, err
+	}
+	hash := fnv.New64a()
+	_, _ = hash.Write(text) // it does not fail
+	out.response.Seen = strconv.FormatUint(hash.Sum64(), 36)
+	return out, nil
 }

@@ -154,11 +154,3 @@ func (s *scheduleService) Backfill(ctx context.Context, req *connect.Request[hed
 	times, err := s.schedules.Backfill(ctx, req.Msg)
 	return respond(&heddlev1.ScheduleServiceBackfillResponse{Times: int32(times)}, err)
 }
-
-// respond wraps what a call came to.
-func respond[T any](msg *T, err error) (*connect.Response[T], error) {
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(msg), nil
-}

@@ -3,22 +3,17 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/internal/intake"
-	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/header"
-	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 )
 
@@ -83,167 +78,19 @@ func (s *workerService) OpenSession(ctx context.Context, req *connect.Request[he
 	return connect.NewResponse(res), nil
 }
 
-// Poll waits for jobs.
-func (s *workerService) Poll(ctx context.Context, req *connect.Request[heddlev1.PollRequest]) (*connect.Response[heddlev1.PollResponse], error) {
-	poll, err := convertPoll(req.Msg)
-	if err != nil {
+// CloseSession ends a worker's stay.
+func (s *workerService) CloseSession(ctx context.Context, req *connect.Request[heddlev1.CloseSessionRequest]) (*connect.Response[heddlev1.CloseSessionResponse], error) {
+	if err := checkSession(req.Msg.GetSession()); err != nil {
 		return nil, err
 	}
-	if s.ownership.isForeignSession(ctx, poll.Session) {
-		return nil, ErrUnknownSession
+	if s.ownership.isForeignSession(ctx, req.Msg.GetSession()) {
+		return connect.NewResponse(&heddlev1.CloseSessionResponse{}), nil
 	}
-	intake.ReleaseMemory(ctx)
-	grants, epoch, err := s.scheduler.Poll(ctx, poll)
-	if err != nil {
+	err := s.scheduler.CloseSession(ctx, req.Msg.GetSession(), req.Msg.GetPollsClosed())
+	if err != nil && !errors.Is(err, ErrUnknownSession) {
 		return nil, err
 	}
-	s.ownership.recordGrants(ctx, grants)
-	leases, err := leaseMessages(grants, s.scheduler.Now())
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&heddlev1.PollResponse{
-		Epoch: epoch, Leases: leases, NowUs: s.scheduler.Now(), MaxBody: int32(min(s.limits.MaxBody, 1<<30)), KeepsNotes: s.mustAnnounceNotes(leases),
-	}), nil
-}
-
-// convertPoll checks and converts a poll.
-func convertPoll(m *heddlev1.PollRequest) (raftsched.PollRequest, error) {
-	if err := checkSession(m.GetSession()); err != nil {
-		return raftsched.PollRequest{}, err
-	}
-	if m.GetPoll() == 0 {
-		return raftsched.PollRequest{}, wire.Invalid("poll", "is 0; polls are numbered from 1")
-	}
-	if err := wire.Between("max_jobs", m.GetMaxJobs(), 1, maxJobsPerPoll); err != nil {
-		return raftsched.PollRequest{}, err
-	}
-	wait, err := durationOrDefault("wait", m.GetWait(), defaultWait, maxLongPoll)
-	if err != nil {
-		return raftsched.PollRequest{}, err
-	}
-	served, err := convertPollQueues(m.GetQueues())
-	if err != nil {
-		return raftsched.PollRequest{}, err
-	}
-	if n := len(m.GetKinds()); n == 0 || n > maxKinds {
-		return raftsched.PollRequest{}, wire.Invalid("kinds", "%d kinds are not in 1..%d", n, maxKinds)
-	}
-	for i, kind := range m.GetKinds() {
-		if err := wire.Text("", kind); err != nil {
-			return raftsched.PollRequest{}, wire.Within(fmt.Sprintf("kinds[%d]", i), err)
-		}
-	}
-	return raftsched.PollRequest{
-		Session: m.GetSession(), Poll: m.GetPoll(), Max: int(m.GetMaxJobs()),
-		Queues: served, Kinds: m.GetKinds(), Wait: wait,
-	}, nil
-}
-
-// checkSession checks the number of a session.
-func checkSession(n uint64) error {
-	if n == 0 {
-		return wire.Invalid("session", "is 0; open a session first")
-	}
-	return nil
-}
-
-// convertPollQueues checks and converts the queues of a poll: all with a weight, or
-// none.
-func convertPollQueues(in []*heddlev1.QueueWeight) ([]raftsched.Queue, error) {
-	if len(in) == 0 || len(in) > maxQueues {
-		return nil, wire.Invalid("queues", "%d queues are not in 1..%d", len(in), maxQueues)
-	}
-	out := make([]raftsched.Queue, len(in))
-	seen := make(map[string]struct{}, len(in))
-	for i, q := range in {
-		err := checkPollQueue(q, in[0])
-		if _, twice := seen[q.GetQueue()]; twice && err == nil {
-			err = wire.Invalid("queue", "%q is named twice", q.GetQueue())
-		}
-		if err != nil {
-			return nil, wire.Within(fmt.Sprintf("queues[%d]", i), err)
-		}
-		seen[q.GetQueue()] = struct{}{}
-		out[i] = raftsched.Queue{Name: q.GetQueue(), Weight: int(q.GetWeight())}
-	}
-	return out, nil
-}
-
-// checkPollQueue checks one queue of a poll beside the first one.
-func checkPollQueue(q, first *heddlev1.QueueWeight) error {
-	if err := wire.Text("queue", q.GetQueue()); err != nil {
-		return err
-	}
-	if err := wire.Between("weight", q.GetWeight(), 0, maxQueueWeight); err != nil {
-		return err
-	}
-	if (first.GetWeight() == 0) != (q.GetWeight() == 0) {
-		return wire.Invalid("weight", "%d: give all queues a weight, or none", q.GetWeight())
-	}
-	return nil
-}
-
-// Report makes ends of attempts durable. A report at fault does not keep the
-// others from it.
-func (s *workerService) Report(ctx context.Context, req *connect.Request[heddlev1.ReportRequest]) (*connect.Response[heddlev1.ReportResponse], error) {
-	m := req.Msg
-	if err := checkSession(m.GetSession()); err != nil {
-		return nil, err
-	}
-	reports := m.GetReports()
-	if len(reports) > maxItemsPerCall {
-		return nil, wire.Invalid("reports", "%d reports are over the limit of %d", len(reports), maxItemsPerCall)
-	}
-	sound := make([]model.Report, 0, len(reports))
-	var faults map[int]error // of those that cannot be taken, by their place
-	existing := &parentResolver{reader: s.reader}
-	find := func(id uid.Workflow, path string) (dag.ID, error) { return existing.resolve(ctx, id, path) }
-	for i, r := range reports {
-		report, err := s.limits.ReportWithPaths(r, find)
-		if existing.readErr != nil { // the report is not at fault
-			return nil, existing.readErr
-		}
-		if err == nil {
-			sound = append(sound, report)
-			continue
-		}
-		if faults == nil {
-			faults = make(map[int]error)
-		}
-		faults[i] = wire.Within(fmt.Sprintf("reports[%d]", i), err)
-	}
-	var ends []model.Reported
-	if s.ownership.isForeignSession(ctx, m.GetSession()) {
-		ends = slices.Repeat([]model.Reported{{Verdict: model.Stale}}, len(sound))
-	} else if len(sound) > 0 {
-		ends = s.completer.Report(ctx, m.GetSession(), sound)
-	}
-	answer := &heddlev1.ReportResponse{Statuses: make([]heddlev1.ReportStatus, len(reports))}
-	answer.Epoch, _ = s.scheduler.Leader()
-	next := 0
-	for i := range reports {
-		end := model.Reported{Verdict: model.Invalid}
-		if fault := faults[i]; fault != nil {
-			end.Reason = fault.Error()
-		} else {
-			end = ends[next]
-			next++
-		}
-		answer.Statuses[i] = reportStatuses[end.Verdict]
-		if end.Reason != "" {
-			answer.Reasons = append(answer.Reasons, &heddlev1.ReportReason{Report: int32(i), Text: end.Reason})
-		}
-	}
-	return connect.NewResponse(answer), nil
-}
-
-// reportStatuses are what has become of reports, as the API says it.
-var reportStatuses = [...]heddlev1.ReportStatus{
-	model.Written: heddlev1.ReportStatus_REPORT_STATUS_DONE,
-	model.Stale:   heddlev1.ReportStatus_REPORT_STATUS_STALE,
-	model.Resend:  heddlev1.ReportStatus_REPORT_STATUS_RETRY,
-	model.Invalid: heddlev1.ReportStatus_REPORT_STATUS_INVALID,
+	return connect.NewResponse(&heddlev1.CloseSessionResponse{}), nil
 }
 
 // Heartbeat takes a snapshot of what a worker holds and waits for commands.
@@ -286,17 +133,10 @@ func (s *workerService) reopenResponse() *connect.Response[heddlev1.HeartbeatRes
 	return connect.NewResponse(&heddlev1.HeartbeatResponse{Reopen: true, Epoch: epoch, Ttl: durationpb.New(s.sessionTTL)})
 }
 
-// CloseSession ends a worker's stay.
-func (s *workerService) CloseSession(ctx context.Context, req *connect.Request[heddlev1.CloseSessionRequest]) (*connect.Response[heddlev1.CloseSessionResponse], error) {
-	if err := checkSession(req.Msg.GetSession()); err != nil {
-		return nil, err
+// checkSession checks the number of a session.
+func checkSession(n uint64) error {
+	if n == 0 {
+		return wire.Invalid("session", "is 0; open a session first")
 	}
-	if s.ownership.isForeignSession(ctx, req.Msg.GetSession()) {
-		return connect.NewResponse(&heddlev1.CloseSessionResponse{}), nil
-	}
-	err := s.scheduler.CloseSession(ctx, req.Msg.GetSession(), req.Msg.GetPollsClosed())
-	if err != nil && !errors.Is(err, ErrUnknownSession) {
-		return nil, err
-	}
-	return connect.NewResponse(&heddlev1.CloseSessionResponse{}), nil
+	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // workflowService is the WorkflowService.
@@ -30,36 +29,6 @@ type workflowService struct {
 }
 
 var _ heddlev1connect.WorkflowServiceHandler = (*workflowService)(nil)
-
-// Bounds of what one answer holds.
-const (
-	maxPageSize     = 500
-	defaultPageSize = 50
-	maxCards        = 2000
-	defaultCards    = 400
-	maxFilterStates = 16
-)
-
-// checkPageSize checks the size of a page and gives the default for 0.
-func checkPageSize(size int32) (int32, error) {
-	if size == 0 {
-		return defaultPageSize, nil
-	}
-	return size, wire.Between("page_size", size, 1, maxPageSize)
-}
-
-// checkStates checks a filter of states.
-func checkStates(states []heddlev1.State) error {
-	if len(states) > maxFilterStates {
-		return wire.Invalid("states", "%d states are over the limit of %d", len(states), maxFilterStates)
-	}
-	for _, s := range states {
-		if _, known := heddlev1.State_name[int32(s)]; !known || s == heddlev1.State_STATE_UNSPECIFIED {
-			return wire.Invalid("states", "%d is not a state", int32(s))
-		}
-	}
-	return nil
-}
 
 // Get shows one workflow.
 func (s *workflowService) Get(ctx context.Context, req *connect.Request[heddlev1.GetRequest]) (*connect.Response[heddlev1.GetResponse], error) {
@@ -173,19 +142,4 @@ func (s *workflowService) Results(ctx context.Context, req *connect.Request[hedd
 		return err
 	}
 	return stream.Send(&heddlev1.ResultsResponse{Results: held, Batch: isBatch})
-}
-
-// resolveBatch finds a batch by its path.
-func (s *workflowService) resolveBatch(ctx context.Context, id uid.Workflow, field, path string) (dag.ID, error) {
-	if err := wire.Path(field, path); err != nil {
-		return 0, err
-	}
-	node, isBatch, err := s.reader.Resolve(ctx, id, dag.Root, path)
-	if err != nil {
-		return 0, err
-	}
-	if !isBatch {
-		return 0, wire.Invalid(field, "%q is not a batch", path)
-	}
-	return node, nil
 }

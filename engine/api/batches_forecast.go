@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -87,29 +85,4 @@ func forecastMessage(f forecast.Forecast, why closingCauses, now time.Time) *hed
 		res.Holds = append(res.Holds, m)
 	}
 	return res
-}
-
-// addWaitingJobs counts the jobs that wait under each rule.
-func (s *limitService) addWaitingJobs(ctx context.Context, rules []*heddlev1.LimitUse) error {
-	if len(rules) == 0 {
-		return nil
-	}
-	due, err := s.backlogs.Due(ctx)
-	if err != nil {
-		return err
-	}
-	resources, err := s.backlogs.Describe(ctx, slices.Collect(maps.Keys(due.Jobs)))
-	if err != nil && !errors.Is(err, ErrNotLeader) {
-		return err
-	}
-	byMatch := map[string]*heddlev1.LimitUse{}
-	for _, u := range rules {
-		byMatch[u.GetMatch()], u.MoreWaiting = u, due.Partial
-	}
-	for _, r := range resources {
-		if u := byMatch[r.Limit.Match]; u != nil {
-			u.WaitingJobs, u.MoreWaiting = u.WaitingJobs+due.Waiting(r), u.MoreWaiting || due.More[r.Name]
-		}
-	}
-	return nil
 }

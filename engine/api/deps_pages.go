@@ -1,0 +1,43 @@
+package api
+
+import (
+	"context"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// Pages reads what only people look at; like Reader it shows leased jobs as
+// running, and it checks what the requests ask for. *store.Store is one.
+type Pages interface {
+	Approvals
+
+	Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.MosaicRequest) (*heddlev1.MosaicResponse, error)
+	Members(ctx context.Context, id uid.Workflow, req *heddlev1.MembersRequest) (*heddlev1.MembersResponse, error)
+	Lineage(ctx context.Context, id uid.Workflow, req *heddlev1.LineageRequest) (*heddlev1.LineageResponse, error)
+	CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1.CriticalPathRequest) (*heddlev1.CriticalPathResponse, error)
+	TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.TimelineRequest) (*heddlev1.TimelineResponse, error)
+	Events(ctx context.Context, id uid.Workflow, req *heddlev1.EventsRequest) (*heddlev1.EventsResponse, error)
+
+	IdempotencyKeys(ctx context.Context, req *heddlev1.JobServiceKeysRequest) (*heddlev1.JobServiceKeysResponse, error)
+	JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsRequest) (*heddlev1.JobServiceGroupsResponse, error)
+	Relatives(ctx context.Context, id uid.Job) (*heddlev1.JobServiceRelativesResponse, error)
+
+	Batches(ctx context.Context, req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error)
+	// Batch 0 is the root.
+	Batch(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.BatchServiceGetResponse, error)
+
+	Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest) (*heddlev1.AuditServiceListResponse, error)
+
+	Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest) (*heddlev1.FlowServiceGetResponse, error)
+	Standings(ctx context.Context, req *heddlev1.FlowServiceStandingsRequest) (*heddlev1.FlowServiceStandingsResponse, error)
+	FlowRuns(ctx context.Context, id uid.Workflow, req *heddlev1.FlowServiceRunsRequest) (*heddlev1.FlowServiceRunsResponse, error)
+	// AwaitedAt returns a flow inside another that is waiting for a signal, or nil.
+	AwaitedAt(ctx context.Context, outer uid.Job, signal string) (*heddlev1.InnerFlow, error)
+	OpenFlows(ctx context.Context, req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error)
+
+	History(ctx context.Context, req *heddlev1.StatsServiceHistoryRequest) (*heddlev1.StatsServiceHistoryResponse, error)
+	Database(ctx context.Context, req *heddlev1.StatsServiceDatabaseRequest) (*heddlev1.StatsServiceDatabaseResponse, error)
+	Kinds(ctx context.Context, req *heddlev1.StatsServiceKindsRequest) (*heddlev1.StatsServiceKindsResponse, error)
+	Failures(ctx context.Context, req *heddlev1.StatsServiceFailuresRequest) (*heddlev1.StatsServiceFailuresResponse, error)
+}

@@ -1,0 +1,61 @@
+package api
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/engine/api/wire"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+)
+
+// flowService is the FlowService.
+type flowService struct {
+	pages     Pages
+	flows     Flows
+	commander Commander
+	limits    wire.Limits
+}
+
+var _ heddlev1connect.FlowServiceHandler = (*flowService)(nil)
+
+// Get shows one flow.
+func (s *flowService) Get(ctx context.Context, req *connect.Request[heddlev1.FlowServiceGetRequest]) (*connect.Response[heddlev1.FlowServiceGetResponse], error) {
+	id, err := wire.JobID("id", req.Msg.GetId())
+	if err != nil {
+		return nil, err
+	}
+	res, err := s.pages.Flow(ctx, id, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(res), nil
+}
+
+// Runs pages through the runs of a flow.
+func (s *flowService) Runs(ctx context.Context, req *connect.Request[heddlev1.FlowServiceRunsRequest]) (*connect.Response[heddlev1.FlowServiceRunsResponse], error) {
+	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.FlowRuns)
+}
+
+// Export returns a page of open flows, as their next rounds would find them.
+func (s *flowService) Export(ctx context.Context, req *connect.Request[heddlev1.FlowServiceExportRequest]) (*connect.Response[heddlev1.FlowServiceExportResponse], error) {
+	res, err := s.pages.OpenFlows(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	for _, open := range res.GetFlows() {
+		open.State.MaxBody = int32(min(s.limits.MaxBody, 1<<30))
+		open.State.KeepsNotes = s.flows.KeepsNotes()
+	}
+	return connect.NewResponse(res), nil
+}
+
+// Standings counts flows by where they stand.
+func (s *flowService) Standings(ctx context.Context, req *connect.Request[heddlev1.FlowServiceStandingsRequest]) (*connect.Response[heddlev1.FlowServiceStandingsResponse], error) {
+	res, err := s.pages.Standings(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(res), nil
+}

@@ -1,0 +1,84 @@
+package api
+
+import (
+	"context"
+	"errors"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/api/wire"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// Append adds nodes to a workflow, from outside or under a lease (AddNow).
+func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddlev1.AppendRequest]) (*connect.Response[heddlev1.AppendResponse], error) {
+	m := req.Msg
+	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
+	if err != nil {
+		return nil, err
+	}
+	if err := wire.Key("key", m.GetKey()); err != nil {
+		return nil, err
+	}
+	lease, err := convertLeaseRef(id, m.GetLease())
+	if err != nil {
+		return nil, err
+	}
+	if lease == nil && access.From(ctx).Role == access.Worker {
+		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("Append needs the role operator; with the role worker, only a running job can add nodes, under its lease"))
+	}
+	if lease != nil && s.ownership.isForeignSession(ctx, lease.Session) {
+		return nil, ErrStaleLease
+	}
+	if lease != nil && m.GetKey() == "" {
+		return nil, wire.Invalid("key", "is empty; a running job needs a key to add nodes, or its next attempt would add them again")
+	}
+	chunk, err := s.limits.Append(m.GetGraph(), func(path string) (dag.ID, error) {
+		node, _, err := s.reader.Resolve(ctx, id, dag.Root, path)
+		return node, err
+	})
+	if err != nil {
+		return nil, wire.Within("graph", err)
+	}
+	batch, err := s.batchToAppendTo(ctx, id, m.GetBatch(), lease)
+	if err != nil {
+		return nil, err
+	}
+	first, n, created, err := s.commander.Append(ctx, Append{ID: id, Batch: batch, Chunk: *chunk, Key: m.GetKey(), Lease: lease})
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&heddlev1.AppendResponse{FirstNode: int32(first), Nodes: n, Created: created}), nil
+}
+
+// batchToAppendTo finds the batch that gets appended nodes: the one named, else that of
+// the leased job, else the root.
+func (s *workflowService) batchToAppendTo(ctx context.Context, id uid.Workflow, path string, lease *LeaseRef) (dag.ID, error) {
+	if path != "" {
+		return s.resolveBatch(ctx, id, "batch", path)
+	}
+	if lease == nil {
+		return dag.Root, nil
+	}
+	j, err := s.reader.Job(ctx, lease.Job)
+	return dag.ID(j.GetBatch()), err
+}
+
+// convertLeaseRef converts the lease under which a handler calls about a workflow of
+// its own; nil: there is none.
+func convertLeaseRef(id uid.Workflow, m *heddlev1.LeaseRef) (*LeaseRef, error) {
+	if m == nil {
+		return nil, nil
+	}
+	job, err := wire.JobFromBytes(m.GetWorkflowId(), m.GetNode())
+	if err != nil {
+		return nil, wire.Within("lease", err)
+	}
+	if job.Workflow != id {
+		return nil, wire.Invalid("lease.workflow_id", "%s is not the workflow that workflow_id names", job.Workflow)
+	}
+	return &LeaseRef{Job: job, ID: m.GetLease(), Session: m.GetSession()}, nil
+}

@@ -1,0 +1,85 @@
+package api
+
+import (
+	"context"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/api/wire"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// nodeRequest are the requests that name a node of a workflow.
+type nodeRequest interface {
+	GetWorkflowId() string
+	GetPath() string
+	GetNode() int32
+}
+
+// resolveTarget finds what a command is about: by path, by number, or the whole
+// workflow.
+func (s *workflowService) resolveTarget(ctx context.Context, m nodeRequest) (uid.Workflow, dag.ID, error) {
+	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
+	if err != nil {
+		return id, 0, err
+	}
+	node, err := wire.Node("node", m.GetNode())
+	if err != nil || m.GetPath() == "" {
+		return id, node, err
+	}
+	if node != dag.Root {
+		return id, 0, wire.Invalid("node", "%d is set, but so is path, %q; set only one of them", node, m.GetPath())
+	}
+	if err := wire.Path("path", m.GetPath()); err != nil {
+		return id, 0, err
+	}
+	node, _, err = s.reader.Resolve(ctx, id, dag.Root, m.GetPath())
+	return id, node, err
+}
+
+var errNoNode = wire.Invalid("path", "is empty, and node is 0; set one of them")
+
+// resolveSingleNode is target for commands that need a single node. That of a lone job is 1.
+func (s *workflowService) resolveSingleNode(ctx context.Context, m nodeRequest) (uid.Workflow, dag.ID, error) {
+	id, node, err := s.resolveTarget(ctx, m)
+	if err == nil && node == dag.Root {
+		err = errNoNode
+	}
+	return id, node, err
+}
+
+// resolveBatch finds a batch by its path.
+func (s *workflowService) resolveBatch(ctx context.Context, id uid.Workflow, field, path string) (dag.ID, error) {
+	if err := wire.Path(field, path); err != nil {
+		return 0, err
+	}
+	node, isBatch, err := s.reader.Resolve(ctx, id, dag.Root, path)
+	if err != nil {
+		return 0, err
+	}
+	if !isBatch {
+		return 0, wire.Invalid(field, "%q is not a batch", path)
+	}
+	return node, nil
+}
+
+// splitPath splits a path after the last node that it leads through. The name of a step may contain slashes.
+func (s *workflowService) splitPath(ctx context.Context, workflow, path string) (around, name string) {
+	name = path
+	for i := range path {
+		if path[i] != '/' {
+			continue
+		}
+		if _, _, err := s.resolveTarget(ctx, &heddlev1.RetryRequest{WorkflowId: workflow, Path: path[:i]}); err != nil {
+			break
+		}
+		around, name = path[:i], path[i+1:]
+	}
+	return around, name
+}
+
+// isTopLevelFlow reports whether a run is a flow that was submitted alone.
+func (s *workflowService) isTopLevelFlow(ctx context.Context, id uid.Workflow) bool {
+	w, err := s.reader.Workflow(ctx, id)
+	return err == nil && w.GetFlow()
+}
