@@ -12,21 +12,21 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// accessService is the AccessService.
+// accessService implements the AccessService, by which the admin page logs people in and out.
 type accessService struct {
-	gate *access.Gate // nil: everybody may everything
-	dev  bool
+	gate *access.Gate // if nil, everybody may do everything
+	dev  bool         // Config.Dev
 }
 
 var _ heddlev1connect.AccessServiceHandler = (*accessService)(nil)
 
-// wireRoles are the roles as the API has them.
+// wireRoles maps each role to its value in the API's messages.
 var wireRoles = map[access.Role]heddlev1.Role{
 	access.Viewer: heddlev1.Role_ROLE_VIEWER, access.Operator: heddlev1.Role_ROLE_OPERATOR,
 	access.Admin: heddlev1.Role_ROLE_ADMIN, access.Worker: heddlev1.Role_ROLE_WORKER,
 }
 
-// WhoAmI tells callers who they are.
+// WhoAmI returns the name and role of the caller, and the settings that the admin page needs.
 func (s *accessService) WhoAmI(ctx context.Context, _ *connect.Request[heddlev1.AccessServiceWhoAmIRequest]) (*connect.Response[heddlev1.AccessServiceWhoAmIResponse], error) {
 	mount := mountPointOf(ctx)
 	if s.gate == nil {
@@ -34,32 +34,37 @@ func (s *accessService) WhoAmI(ctx context.Context, _ *connect.Request[heddlev1.
 			Name: access.Anonymous, Role: heddlev1.Role_ROLE_ADMIN, Dev: s.dev, Base: mount.basePath,
 		}), nil
 	}
-	c := access.From(ctx)
+	caller := access.From(ctx)
 	return connect.NewResponse(&heddlev1.AccessServiceWhoAmIResponse{
-		Name: c.Name, Role: wireRoles[c.Role], LoginRequired: c.Role == access.Nobody && s.gate.CanLogin(),
-		ReadOnly: s.gate.ReadOnly(), PayloadsHidden: s.gate.Masks(c), Dev: s.dev, Base: mount.basePath,
+		Name:           caller.Name,
+		Role:           wireRoles[caller.Role],
+		LoginRequired:  caller.Role == access.Nobody && s.gate.CanLogin(),
+		ReadOnly:       s.gate.ReadOnly(),
+		PayloadsHidden: s.gate.Masks(caller),
+		Dev:            s.dev,
+		Base:           mount.basePath,
 	}), nil
 }
 
-// Login sets the cookie by which a browser is known from then on.
+// Login checks a token, and sets the cookie by which the browser is recognized from then on.
 func (s *accessService) Login(ctx context.Context, req *connect.Request[heddlev1.AccessServiceLoginRequest]) (*connect.Response[heddlev1.AccessServiceLoginResponse], error) {
 	if s.gate == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("this engine has no tokens, so there is nothing to log in with"))
 	}
 	mount := mountPointOf(ctx)
-	c, cookie, err := s.gate.Login(req.Msg.GetToken(), mount.basePath, mount.usesHTTPS)
+	caller, cookie, err := s.gate.Login(req.Msg.GetToken(), mount.basePath, mount.usesHTTPS)
 	switch {
 	case err != nil && !s.gate.CanLogin():
 		return nil, connect.NewError(connect.CodeFailedPrecondition, err)
 	case err != nil:
 		return nil, connect.NewError(connect.CodeUnauthenticated, err)
 	}
-	res := connect.NewResponse(&heddlev1.AccessServiceLoginResponse{Name: c.Name, Role: wireRoles[c.Role]})
+	res := connect.NewResponse(&heddlev1.AccessServiceLoginResponse{Name: caller.Name, Role: wireRoles[caller.Role]})
 	res.Header().Set("Set-Cookie", cookie.String())
 	return res, nil
 }
 
-// Logout takes the cookie away.
+// Logout removes the cookie that Login has set.
 func (s *accessService) Logout(ctx context.Context, _ *connect.Request[heddlev1.AccessServiceLogoutRequest]) (*connect.Response[heddlev1.AccessServiceLogoutResponse], error) {
 	res := connect.NewResponse(&heddlev1.AccessServiceLogoutResponse{})
 	if s.gate != nil {
@@ -69,15 +74,16 @@ func (s *accessService) Logout(ctx context.Context, _ *connect.Request[heddlev1.
 	return res, nil
 }
 
-// mountPoint is where a call found the API.
+// mountPoint is the address under which the caller sees the API. The login cookie is limited to it.
 type mountPoint struct {
-	basePath  string // path before that of the service
+	basePath  string // the part of the URL's path before the name of the service
 	usesHTTPS bool
 }
 
 type mountPointKey struct{}
 
-// withMountPoint notes where calls find the API.
+// withMountPoint puts the mountPoint into the context of each request, since the handlers of RPCs
+// do not get the HTTP request.
 func withMountPoint(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		m := mountPoint{basePath: access.Base(r), usesHTTPS: access.Secure(r)}

@@ -12,11 +12,11 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/internal/intake"
-	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	rpc "github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// New gives the handler of the whole API. It speaks HTTP/1.1 and HTTP/2; gRPC
-// needs the latter, which the server must allow without TLS where it has none.
+// New returns the handler of the whole API. It speaks HTTP/1.1 and HTTP/2. gRPC needs HTTP/2, so
+// a server without TLS must allow that unencrypted.
 func New(config Config, deps Deps) (http.Handler, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
@@ -24,66 +24,154 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
-	around := slices.Clip(config.Interceptors)
-	if config.Gate != nil {
-		around = append(around, authorizer{config.Gate})
+	mux := http.NewServeMux()
+	registerServices(mux, config, deps)
+	if err := registerPlainHTTP(mux, config, deps); err != nil {
+		return nil, err
 	}
-	shared := []connect.HandlerOption{
+	handler := withMiddleware(mux, config, deps)
+	if config.Prefix == "" {
+		return handler, nil
+	}
+	prefixed := http.NewServeMux()
+	prefixed.Handle(config.Prefix+"/", http.StripPrefix(config.Prefix, handler))
+	return prefixed, nil
+}
+
+// withMiddleware puts before the services the handlers that a request has to pass. They are added
+// from the inside out, so a request meets the last one first.
+func withMiddleware(services http.Handler, config Config, deps Deps) http.Handler {
+	handler := services
+	if deps.Routing.Leadership != nil {
+		handler = newForwarder(handler, config, deps.Routing)
+	}
+	limited := newIntake(handler, config)
+	handler = newBadCallHandler(limited)
+	if deps.Parts != nil {
+		handler = &intake.Joiner{Next: handler, Intake: limited, Parts: deps.Parts, UnknownMethodError: unknownMethodError, Logger: config.Logger}
+	}
+	withGate := handler
+	if config.Gate != nil {
+		withGate = config.Gate.Wrap(handler)
+	}
+	handler = &readTokenHandler{
+		withGate:       withGate,
+		withoutGate:    handler,
+		logs:           deps.Logs,
+		allowedOrigins: config.AllowOrigins,
+		errorWriter:    connect.NewErrorWriter(),
+	}
+	return withMountPoint(handler)
+}
+
+// minCompressedBytes is the size from which responses to clients are compressed.
+const minCompressedBytes = 1 << 10
+
+// registerServices adds the RPC services to mux.
+func registerServices(mux *http.ServeMux, config Config, deps Deps) {
+	outerInterceptors := slices.Clip(config.Interceptors)
+	if config.Gate != nil {
+		outerInterceptors = append(outerInterceptors, authorizer{config.Gate})
+	}
+	common := connect.WithHandlerOptions(
 		connect.WithRecover(panicHandler(config.Logger)),
-		connect.WithInterceptors(around...),
+		connect.WithInterceptors(outerInterceptors...),
 		connect.WithInterceptors(errorInterceptor{config.Logger}, joinedRunInterceptor{}),
 		connect.WithReadMaxBytes(config.MaxRequest),
 		connect.WithCodec(strictJSONCodec{"json"}),
 		connect.WithCodec(strictJSONCodec{"json; charset=utf-8"}),
-	}
-	people := append(shared[:len(shared):len(shared)], connect.WithCompressMinBytes(minCompressedBytes))
-	// Workers are near, and their answers are many: bytes are cheaper than time.
-	workers := append(shared[:len(shared):len(shared)], connect.WithCompressMinBytes(math.MaxInt))
+	)
+	compressed := connect.WithHandlerOptions(common, connect.WithCompressMinBytes(minCompressedBytes))
+	// Workers and other engines are nearby and get many responses, so compression would cost more time than it saves.
+	uncompressed := connect.WithHandlerOptions(common, connect.WithCompressMinBytes(math.MaxInt))
 
-	mux := http.NewServeMux()
+	ownership := ownershipGuard{deps.Owners}
+	followed := &followedWorkflows{}
 	workflows := &workflowService{
-		limits: config.Limits, scheduler: deps.Scheduler, reader: deps.Reader, ids: deps.IDs, pages: deps.Pages, submitter: deps.Submitter,
-		commander: deps.Commander, flows: deps.Flows, ends: deps.Ends, watcher: deps.Watcher, ownership: ownershipGuard{deps.Owners}, errors: errorInterceptor{config.Logger},
+		limits:    config.Limits,
+		ownership: ownership,
+		errors:    errorInterceptor{config.Logger},
+		scheduler: deps.Scheduler,
+		reader:    deps.Reader,
+		ids:       deps.IDs,
+		pages:     deps.Pages,
+		submitter: deps.Submitter,
+		commander: deps.Commander,
+		flows:     deps.Flows,
+		ends:      deps.Ends,
+		watcher:   deps.Watcher,
 	}
-	mux.Handle(heddlev1connect.NewWorkflowServiceHandler(workflows, people...))
-	mux.Handle(heddlev1connect.NewApprovalServiceHandler(&approvalService{workflows, deps.Pages, config.PublicURL}, people...))
-	followers := &followedWorkflows{}
-	mux.Handle(heddlev1connect.NewProgressServiceHandler(&progressService{
-		workflows: workflows, logs: deps.Logs, followed: followers, scheduler: deps.Scheduler, news: deps.News, watcher: deps.Watcher,
-	}, people...))
-	mux.Handle(heddlev1connect.NewQueueServiceHandler(&queueService{
-		reader: deps.Reader, scheduler: deps.Scheduler, commander: deps.Commander,
-	}, people...))
 	jobs := &jobService{
-		limits: config.Limits, reader: deps.Reader, pages: deps.Pages, backlogs: deps.Backlogs, scheduler: deps.Scheduler, commander: deps.Commander, waitingHandlers: &workflows.waitingHandlers,
+		limits:          config.Limits,
+		reader:          deps.Reader,
+		pages:           deps.Pages,
+		backlogs:        deps.Backlogs,
+		scheduler:       deps.Scheduler,
+		commander:       deps.Commander,
+		waitingHandlers: &workflows.waitingHandlers,
 	}
-	mux.Handle(heddlev1connect.NewJobServiceHandler(jobs, people...))
-	mux.Handle(heddlev1connect.NewBatchServiceHandler(&batchService{deps.Pages, deps.Backlogs, deps.Scheduler}, people...))
-	mux.Handle(heddlev1connect.NewAuditServiceHandler(&auditService{deps.Pages}, people...))
-	mux.Handle(heddlev1connect.NewFlowServiceHandler(&flowService{pages: deps.Pages, flows: deps.Flows, commander: deps.Commander, limits: config.Limits}, people...))
-	mux.Handle(heddlev1connect.NewStatsServiceHandler(&statsService{deps.Pages}, people...))
-	mux.Handle(heddlev1connect.NewLiveServiceHandler(&liveService{deps.Live}, people...))
-	mux.Handle(heddlev1connect.NewSessionServiceHandler(&sessionService{sessions: deps.Sessions, commander: deps.Commander}, people...))
-	mux.Handle(heddlev1connect.NewWorkerServiceHandler(&workerService{
-		limits: config.Limits, sessionTTL: config.SessionTTL, scheduler: deps.Scheduler, completer: deps.Completer, steps: deps.Steps, flows: deps.Flows, commander: deps.Commander, logs: deps.Logs,
-		reader: workflows.reader, followed: followers, ownership: workflows.ownership, leadership: deps.Routing.Leadership,
-	}, workers...))
-	mux.Handle(heddlev1connect.NewOperationServiceHandler(&operationService{deps.Operations, workflows, jobs}, people...))
-	mux.Handle(heddlev1connect.NewScheduleServiceHandler(&scheduleService{deps.Schedules}, people...))
-	mux.Handle(heddlev1connect.NewLimitServiceHandler(&limitService{deps.Limits, deps.Backlogs}, people...))
-	mux.Handle(heddlev1connect.NewAccessServiceHandler(&accessService{gate: config.Gate, dev: config.Dev}, people...))
-	reflector := grpcreflect.NewStaticReflector(heddlev1connect.WorkflowServiceName, heddlev1connect.WorkerServiceName,
-		heddlev1connect.QueueServiceName, heddlev1connect.JobServiceName, heddlev1connect.ClusterServiceName,
-		heddlev1connect.BatchServiceName, heddlev1connect.StatsServiceName, heddlev1connect.LiveServiceName, heddlev1connect.SessionServiceName,
-		heddlev1connect.OperationServiceName, heddlev1connect.ScheduleServiceName, heddlev1connect.LimitServiceName, heddlev1connect.ApprovalServiceName,
-		heddlev1connect.ProgressServiceName, heddlev1connect.AccessServiceName, heddlev1connect.FlowServiceName, heddlev1connect.AuditServiceName)
-	mux.Handle(grpcreflect.NewHandlerV1(reflector, connect.WithInterceptors(around...)))
-	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, connect.WithInterceptors(around...)))
+	progress := &progressService{
+		workflows: workflows,
+		logs:      deps.Logs,
+		followed:  followed,
+		scheduler: deps.Scheduler,
+		news:      deps.News,
+		watcher:   deps.Watcher,
+	}
+	workers := &workerService{
+		limits:     config.Limits,
+		sessionTTL: config.SessionTTL,
+		ownership:  ownership,
+		followed:   followed,
+		scheduler:  deps.Scheduler,
+		completer:  deps.Completer,
+		reader:     deps.Reader,
+		steps:      deps.Steps,
+		flows:      deps.Flows,
+		commander:  deps.Commander,
+		logs:       deps.Logs,
+		leadership: deps.Routing.Leadership,
+	}
+	mux.Handle(rpc.NewWorkflowServiceHandler(workflows, compressed))
+	mux.Handle(rpc.NewJobServiceHandler(jobs, compressed))
+	mux.Handle(rpc.NewProgressServiceHandler(progress, compressed))
+	mux.Handle(rpc.NewWorkerServiceHandler(workers, uncompressed))
+	mux.Handle(rpc.NewAccessServiceHandler(&accessService{gate: config.Gate, dev: config.Dev}, compressed))
+	mux.Handle(rpc.NewApprovalServiceHandler(&approvalService{workflows, deps.Pages, config.PublicURL}, compressed))
+	mux.Handle(rpc.NewAuditServiceHandler(&auditService{deps.Pages}, compressed))
+	mux.Handle(rpc.NewBatchServiceHandler(&batchService{deps.Pages, deps.Backlogs, deps.Scheduler}, compressed))
+	mux.Handle(rpc.NewFlowServiceHandler(&flowService{deps.Pages, deps.Flows, deps.Commander, config.Limits}, compressed))
+	mux.Handle(rpc.NewLimitServiceHandler(&limitService{deps.Limits, deps.Backlogs}, compressed))
+	mux.Handle(rpc.NewLiveServiceHandler(&liveService{deps.Live}, compressed))
+	mux.Handle(rpc.NewOperationServiceHandler(&operationService{deps.Operations, workflows, jobs}, compressed))
+	mux.Handle(rpc.NewQueueServiceHandler(&queueService{deps.Reader, deps.Scheduler, deps.Commander}, compressed))
+	mux.Handle(rpc.NewScheduleServiceHandler(&scheduleService{deps.Schedules}, compressed))
+	mux.Handle(rpc.NewSessionServiceHandler(&sessionService{deps.Sessions, deps.Commander}, compressed))
+	mux.Handle(rpc.NewStatsServiceHandler(&statsService{deps.Pages}, compressed))
 	if deps.Cluster != nil {
-		mux.Handle(heddlev1connect.NewClusterServiceHandler(&clusterService{deps.Cluster}, people...))
-		path, handler := heddlev1connect.NewPeerServiceHandler(&peerService{deps.Cluster, deps.Commander, config.Limits}, workers...)
-		mux.Handle(path, withPeerCertificate(handler))
+		mux.Handle(rpc.NewClusterServiceHandler(&clusterService{deps.Cluster}, compressed))
+		path, peers := rpc.NewPeerServiceHandler(&peerService{deps.Cluster, deps.Commander, config.Limits}, uncompressed)
+		mux.Handle(path, withPeerCertificate(peers))
 	}
+	registerReflection(mux, connect.WithInterceptors(outerInterceptors...))
+}
+
+// registerReflection adds gRPC's reflection service, by which tools such as grpcurl find the
+// methods. It leaves out the PeerService, which is only for engines.
+func registerReflection(mux *http.ServeMux, option connect.HandlerOption) {
+	reflector := grpcreflect.NewStaticReflector(
+		rpc.WorkflowServiceName, rpc.WorkerServiceName, rpc.QueueServiceName, rpc.JobServiceName,
+		rpc.ClusterServiceName, rpc.BatchServiceName, rpc.StatsServiceName, rpc.LiveServiceName,
+		rpc.SessionServiceName, rpc.OperationServiceName, rpc.ScheduleServiceName, rpc.LimitServiceName,
+		rpc.ApprovalServiceName, rpc.ProgressServiceName, rpc.AccessServiceName, rpc.FlowServiceName,
+		rpc.AuditServiceName,
+	)
+	mux.Handle(grpcreflect.NewHandlerV1(reflector, option))
+	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, option))
+}
+
+// registerPlainHTTP adds what is not an RPC: the metrics, the health checks and the admin page.
+func registerPlainHTTP(mux *http.ServeMux, config Config, deps Deps) error {
 	if deps.Metrics != nil {
 		metrics := deps.Metrics
 		if config.Gate != nil {
@@ -95,40 +183,17 @@ func New(config Config, deps Deps) (http.Handler, error) {
 	mux.HandleFunc("GET /readyz", readinessHandler(deps))
 	if config.Page == nil {
 		mux.HandleFunc("GET /{$}", serveWelcome)
-	} else {
-		page, err := config.Page(http.HandlerFunc(serveWelcome))
-		if err != nil {
-			return nil, err
-		}
-		mux.Handle("/", page)
+		return nil
 	}
-	var routed http.Handler = mux
-	if deps.Routing.Leadership != nil {
-		routed = newForwarder(mux, config, deps.Routing)
+	page, err := config.Page(http.HandlerFunc(serveWelcome))
+	if err != nil {
+		return err
 	}
-	limited := newIntake(routed, config)
-	var front http.Handler = newBadCallHandler(limited)
-	if deps.Parts != nil {
-		front = &intake.Joiner{Next: front, Intake: limited, Parts: deps.Parts, UnknownMethodError: unknownMethodError, Logger: config.Logger}
-	}
-	open := front
-	if config.Gate != nil {
-		front = config.Gate.Wrap(front)
-	}
-	front = &readTokenHandler{withGate: front, withoutGate: open, logs: deps.Logs, allowedOrigins: config.AllowOrigins, errorWriter: connect.NewErrorWriter()}
-	front = withMountPoint(front)
-	if config.Prefix == "" {
-		return front, nil
-	}
-	outer := http.NewServeMux()
-	outer.Handle(config.Prefix+"/", http.StripPrefix(config.Prefix, front))
-	return outer, nil
+	mux.Handle("/", page)
+	return nil
 }
 
-// minCompressedBytes is the size from which answers to people are compressed.
-const minCompressedBytes = 1 << 10
-
-// serveWelcome tells who opens the address by itself what there is.
+// serveWelcome describes the API in a few lines of text, for somebody who requests the root path.
 func serveWelcome(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprint(w, `Heddle's API.
 

@@ -19,35 +19,36 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Approvals are the questions that people are asked.
+// Approvals reads the waits at which people are asked for a decision.
 type Approvals interface {
 	Approvals(ctx context.Context, req *heddlev1.ApprovalServiceListRequest) (*heddlev1.ApprovalServiceListResponse, error)
-	// Linked finds what a link is for, by the hash of its secret.
+	// Linked finds a link by the hash of its secret. It returns the approval, and the name of the
+	// person for whom the link was made.
 	Linked(ctx context.Context, hash []byte) (job uid.Job, madeFor string, err error)
 }
 
-// approvalService asks people.
+// approvalService implements the ApprovalService, by which people approve or reject.
 type approvalService struct {
 	*workflowService
 	approvals Approvals
-	publicURL string
+	publicURL string // Config.PublicURL, with which links begin
 }
 
 var _ heddlev1connect.ApprovalServiceHandler = (*approvalService)(nil)
 
-// List shows what waits for a decision.
+// List returns the approvals that are waiting for a decision.
 func (s *approvalService) List(ctx context.Context, req *connect.Request[heddlev1.ApprovalServiceListRequest]) (*connect.Response[heddlev1.ApprovalServiceListResponse], error) {
 	return respond(s.approvals.Approvals(ctx, req.Msg))
 }
 
-// Decide takes the answer of somebody with an account.
+// Decide stores the decision of somebody with an account, or one that such a caller passes on for another person.
 func (s *approvalService) Decide(ctx context.Context, req *connect.Request[heddlev1.ApprovalServiceDecideRequest]) (*connect.Response[heddlev1.ApprovalServiceDecideResponse], error) {
 	id, node, err := s.resolveSingleNode(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	d := req.Msg.GetDecision()
-	if by := d.GetBy(); by != "" {
+	decision := req.Msg.GetDecision()
+	if by := decision.GetBy(); by != "" {
 		if err := wire.Text("decision.by", by); err != nil {
 			return nil, err
 		}
@@ -55,11 +56,11 @@ func (s *approvalService) Decide(ctx context.Context, req *connect.Request[heddl
 		caller.Name = nameOnBehalfOf(ctx, by)
 		ctx = access.With(ctx, caller)
 	}
-	a, err := s.decide(ctx, uid.Job{Workflow: id, Node: int32(node)}, d, nil)
-	return respond(&heddlev1.ApprovalServiceDecideResponse{State: a.State, Error: a.Error, NotTaken: a.NotTaken}, err)
+	result, err := s.storeDecision(ctx, uid.Job{Workflow: id, Node: int32(node)}, decision, nil)
+	return respond(&heddlev1.ApprovalServiceDecideResponse{State: result.State, Error: result.Error, NotTaken: result.NotTaken}, err)
 }
 
-// Link lets somebody without an account decide.
+// Link creates a link with which somebody without an account can decide, once.
 func (s *approvalService) Link(ctx context.Context, req *connect.Request[heddlev1.ApprovalServiceLinkRequest]) (*connect.Response[heddlev1.ApprovalServiceLinkResponse], error) {
 	if s.publicURL == "" {
 		return nil, fmt.Errorf("%w: the engine does not know the address at which people reach it; set --public-url or Config.PublicURL, such as https://heddle.example.com", model.ErrRefused)
@@ -79,28 +80,29 @@ func (s *approvalService) Link(ctx context.Context, req *connect.Request[heddlev
 	return respond(&heddlev1.ApprovalServiceLinkResponse{Url: strings.TrimSuffix(s.publicURL, "/") + "/answer/" + secret}, err)
 }
 
-// Open shows the question of a link. Nothing changes: mail readers open links, too.
+// Open returns the question behind a link. It changes nothing, because mail programs open links too.
 func (s *approvalService) Open(ctx context.Context, req *connect.Request[heddlev1.ApprovalServiceOpenRequest]) (*connect.Response[heddlev1.ApprovalServiceOpenResponse], error) {
-	job, madeFor, err := s.approvals.Linked(ctx, access.Hash(req.Msg.GetLink()))
+	id, madeFor, err := s.approvals.Linked(ctx, access.Hash(req.Msg.GetLink()))
 	if err != nil {
 		return nil, err
 	}
-	j, q, err := s.readApproval(ctx, job)
+	job, question, err := s.readApproval(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	madeFor, _, _ = strings.Cut(madeFor, onBehalfSeparator) // people outside do not learn the names of tokens
-	answer := &heddlev1.ApprovalServiceOpenResponse{Question: q, By: madeFor, Until: j.GetRunAt()}
-	if hasEnded(j.GetState()) {
-		answer.State, answer.Error = j.GetState(), withoutTokenName(j.GetError())
+	person, _, _ := strings.Cut(madeFor, onBehalfSeparator) // people without an account do not learn the names of tokens
+	res := &heddlev1.ApprovalServiceOpenResponse{Question: question, By: person, Until: job.GetRunAt()}
+	if hasEnded(job.GetState()) {
+		res.State = job.GetState()
+		res.Error = withoutTokenName(job.GetError())
 	}
-	return connect.NewResponse(answer), nil
+	return connect.NewResponse(res), nil
 }
 
-// Answer takes the answer of somebody with a link.
+// Answer stores the decision of somebody with a link.
 func (s *approvalService) Answer(ctx context.Context, req *connect.Request[heddlev1.ApprovalServiceAnswerRequest]) (*connect.Response[heddlev1.ApprovalServiceAnswerResponse], error) {
-	link := access.Hash(req.Msg.GetLink())
-	job, madeFor, err := s.approvals.Linked(ctx, link)
+	linkHash := access.Hash(req.Msg.GetLink())
+	job, madeFor, err := s.approvals.Linked(ctx, linkHash)
 	if err != nil {
 		return nil, err
 	}
@@ -108,54 +110,57 @@ func (s *approvalService) Answer(ctx context.Context, req *connect.Request[heddl
 		return nil, wire.Invalid("decision.by", "%q: the link says who decides; leave it out", req.Msg.GetDecision().GetBy())
 	}
 	ctx = access.With(ctx, access.Caller{Name: madeFor, Role: access.Operator})
-	a, err := s.decide(ctx, job, req.Msg.GetDecision(), link)
-	return respond(&heddlev1.ApprovalServiceAnswerResponse{State: a.State, Error: withoutTokenName(a.Error), NotTaken: a.NotTaken}, err)
+	result, err := s.storeDecision(ctx, job, req.Msg.GetDecision(), linkHash)
+	return respond(&heddlev1.ApprovalServiceAnswerResponse{State: result.State, Error: withoutTokenName(result.Error), NotTaken: result.NotTaken}, err)
 }
 
-// decide ends an approval as the caller of ctx wants.
-func (s *approvalService) decide(ctx context.Context, job uid.Job, d *heddlev1.Decision, link []byte) (model.Signalled, error) {
-	if err := errors.Join(wire.Note("decision.reject", d.GetReject()), wire.Note("decision.note", d.GetNote())); err != nil {
+// storeDecision checks a decision, and ends the approval with it in the name of the caller in ctx.
+// linkHash is nil unless the decision came through a link.
+func (s *approvalService) storeDecision(ctx context.Context, job uid.Job, decision *heddlev1.Decision, linkHash []byte) (model.Signalled, error) {
+	if err := errors.Join(wire.Note("decision.reject", decision.GetReject()), wire.Note("decision.note", decision.GetNote())); err != nil {
 		return model.Signalled{}, err
 	}
-	if d.GetReject() != "" {
-		if d.GetNote() != "" || d.GetValuesJson() != "" {
+	if decision.GetReject() != "" {
+		if decision.GetNote() != "" || decision.GetValuesJson() != "" {
 			return model.Signalled{}, wire.Invalid("decision.reject", "is set, but so is what belongs to a yes, the note or the values; set only one of them")
 		}
-		return s.commander.Signal(ctx, job, model.Signal{Reject: d.GetReject(), Link: link})
+		return s.commander.Signal(ctx, job, model.Signal{Reject: decision.GetReject(), Link: linkHash})
 	}
-	_, q, err := s.readApproval(ctx, job)
+	_, question, err := s.readApproval(ctx, job)
 	if err != nil {
 		return model.Signalled{}, err
 	}
-	yes := approval.Decision{By: access.From(ctx).Name, At: time.Now().UTC().Truncate(time.Millisecond), Note: d.GetNote()}
-	yes.Values, err = approval.Values(q, d.GetValuesJson())
+	approved := approval.Decision{By: access.From(ctx).Name, At: time.Now().UTC().Truncate(time.Millisecond), Note: decision.GetNote()}
+	approved.Values, err = approval.Values(question, decision.GetValuesJson())
 	if err != nil {
 		return model.Signalled{}, wire.ApprovalError("decision", err)
 	}
-	value, err := json.Marshal(yes)
+	value, err := json.Marshal(approved)
 	if err != nil {
 		return model.Signalled{}, err
 	}
-	return s.commander.Signal(ctx, job, model.Signal{Value: value, Decided: true, Link: link})
+	return s.commander.Signal(ctx, job, model.Signal{Value: value, Decided: true, Link: linkHash})
 }
 
-// readApproval reads an approval with its question.
+// readApproval returns the node of an approval and its question. It refuses any other node.
 func (s *approvalService) readApproval(ctx context.Context, id uid.Job) (*heddlev1.Job, *heddlev1.Question, error) {
-	j, err := s.reader.Job(ctx, id)
+	job, err := s.reader.Job(ctx, id)
 	if err != nil {
 		return nil, nil, err
 	}
-	if j.GetKind() != model.KindApproval {
+	if job.GetKind() != model.KindApproval {
 		return nil, nil, fmt.Errorf("%w: job %s does not wait for a decision", model.ErrRefused, id)
 	}
-	q, err := approval.Read(j.GetArgs())
-	return j, q, err
+	question, err := approval.Read(job.GetArgs())
+	return job, question, err
 }
 
-// onBehalfSeparator stands between who has decided and who has passed it on.
+// onBehalfSeparator separates the person who has decided from the token that has passed the
+// decision on, as in "ada, through shop".
 const onBehalfSeparator = ", through "
 
-// nameOnBehalfOf returns how the record names somebody for whom the caller speaks.
+// nameOnBehalfOf returns the name under which a decision is recorded if the caller passes it on
+// for the person by.
 func nameOnBehalfOf(ctx context.Context, by string) string {
 	if caller := access.From(ctx).Name; caller != "" && caller != access.Anonymous && caller != by {
 		return by + onBehalfSeparator + caller
@@ -163,11 +168,12 @@ func nameOnBehalfOf(ctx context.Context, by string) string {
 	return by
 }
 
-// withoutTokenName returns why an approval has failed, for people outside.
-func withoutTokenName(why string) string {
-	who, reason, rejected := strings.Cut(why, ": ")
-	if !rejected {
-		return why
+// withoutTokenName removes the name of the token from the error of a rejected approval, which has
+// the form "<who>: <reason>". People without an account must not learn such names.
+func withoutTokenName(errorText string) string {
+	who, reason, isRejection := strings.Cut(errorText, ": ")
+	if !isRejection {
+		return errorText
 	}
 	who, _, _ = strings.Cut(who, onBehalfSeparator)
 	return who + ": " + reason

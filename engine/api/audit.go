@@ -8,10 +8,10 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// auditService is the AuditService.
+// auditService implements the AuditService.
 type auditService struct{ pages Pages }
 
-// List pages through what people did.
+// List returns a page of the audit log, which records who has given which command.
 func (s *auditService) List(ctx context.Context, req *connect.Request[heddlev1.AuditServiceListRequest]) (*connect.Response[heddlev1.AuditServiceListResponse], error) {
 	return respondFrom(ctx, req, s.pages.Deeds)
 }

@@ -12,38 +12,44 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// authorizer refuses what a caller may not do, and hides what it may not see.
+// authorizer is the interceptor that refuses the calls for which a caller lacks the role. It also
+// removes arguments and results from the responses to callers who may not see them.
 type authorizer struct{ gate *access.Gate }
 
 var _ connect.Interceptor = authorizer{}
 
-// check tells why a caller may not call a procedure.
+// check returns an error if the caller in ctx may not call a procedure.
 func (a authorizer) check(ctx context.Context, procedure string) error {
-	n := permissionFor(procedure)
+	required := permissionFor(procedure)
 	caller := access.From(ctx)
+	hasRole := required.role != access.Nobody && caller.Role.Includes(required.role)
+	isAllowedWorker := required.workersToo && caller.Role == access.Worker
 	switch {
-	case n.public && !(n.changesState && a.gate.ReadOnly()):
-		return nil
+	case required.public:
+		return a.checkReadOnly(required)
 	case hasReadToken(ctx) && procedure == heddlev1connect.ProgressServiceGetProcedure:
 		return nil
-	case n.public:
-		return connect.NewError(connect.CodePermissionDenied, errors.New("this engine is read-only"))
-	case n.peersOnly && caller.Peer:
+	case required.peersOnly && caller.Peer:
 		return nil
-	case n.peersOnly:
+	case required.peersOnly:
 		return connect.NewError(connect.CodePermissionDenied, errors.New("only nodes of the cluster may make this call; they need a certificate or the cluster's secret"))
-	case n.role != access.Nobody && caller.Role.Includes(n.role), n.workersToo && caller.Role == access.Worker:
-		if n.changesState && a.gate.ReadOnly() {
-			return connect.NewError(connect.CodePermissionDenied, errors.New("this engine is read-only"))
-		}
-		return nil
+	case hasRole, isAllowedWorker:
+		return a.checkReadOnly(required)
 	case access.Refusal(ctx) != nil:
 		return connect.NewError(connect.CodeUnauthenticated, access.Refusal(ctx))
 	case caller.Role == access.Nobody:
 		return connect.NewError(connect.CodeUnauthenticated, access.ErrLogin)
 	}
 	method := procedure[strings.LastIndexByte(procedure, '/')+1:]
-	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s needs the role %s, but %s has the role %s", method, n.role, caller.Name, caller.Role))
+	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s needs the role %s, but %s has the role %s", method, required.role, caller.Name, caller.Role))
+}
+
+// checkReadOnly refuses a method that changes something if the engine is read-only.
+func (a authorizer) checkReadOnly(required permission) error {
+	if required.changesState && a.gate.ReadOnly() {
+		return connect.NewError(connect.CodePermissionDenied, errors.New("this engine is read-only"))
+	}
+	return nil
 }
 
 // WrapUnary implements connect.Interceptor.
@@ -52,15 +58,16 @@ func (a authorizer) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		if err := a.check(ctx, req.Spec().Procedure); err != nil {
 			return nil, err
 		}
-		if a.gate.Masks(access.From(ctx)) && searchesArgs(req.Any()) {
+		hidesPayloads := a.gate.Masks(access.From(ctx))
+		if hidesPayloads && searchesArgs(req.Any()) {
 			return nil, connect.NewError(connect.CodePermissionDenied, errors.New("this engine hides arguments from viewers, so they cannot search them; search for a tag or a unique key"))
 		}
-		if a.gate.Masks(access.From(ctx)) && exportsFlows(req.Any()) {
+		if hidesPayloads && exportsFlows(req.Any()) {
 			return nil, connect.NewError(connect.CodePermissionDenied, errors.New("this engine hides arguments and results from viewers, and a flow cannot be previewed or exported without them; use a token with the role operator"))
 		}
 		res, err := next(ctx, req)
-		if err == nil && a.gate.Masks(access.From(ctx)) {
-			maskInPlace(res.Any()) // an answer belongs to its call
+		if err == nil && hidesPayloads {
+			maskInPlace(res.Any()) // no other call shares a unary response
 		}
 		return res, err
 	}

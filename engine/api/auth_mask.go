@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"sync"
 
 	"connectrpc.com/connect"
@@ -10,11 +11,14 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// payloadFieldNames are the fields of answers that hold arguments and results.
+// A payload is data of the application, such as the arguments or the result of a job. An engine
+// can hide payloads from viewers, which is called masking. payloadFieldNames are the names of the
+// fields that contain a payload in whichever message they occur.
 var payloadFieldNames = map[protoreflect.Name]bool{"args": true, "args_json": true, "result": true, "result_json": true}
 
-// otherPayloadFields are other fields that may hold the same: what handlers say of their work, headers, and
-// the text of a statement, which may be one of the application with its values.
+// otherPayloadFields are the other fields that may contain data of the application: progress
+// notes, log lines, headers, the messages and state of flows, and the text of an SQL statement,
+// which may be one of the application with its values.
 var otherPayloadFields = map[protoreflect.FullName]bool{
 	"heddle.v1.JobProgress.note": true, "heddle.v1.ProgressServiceLogsResponse.lines": true,
 	"heddle.v1.JobOptions.headers": true, "heddle.v1.Submission.headers": true,
@@ -27,101 +31,106 @@ var otherPayloadFields = map[protoreflect.FullName]bool{
 	"heddle.v1.StatsServiceDatabaseResponse.oldest_transaction_what": true,
 }
 
-// maskInPlace empties the fields of an answer that hold arguments and results, however
-// deep they lie.
-func maskInPlace(answer any) {
-	if m, ok := answer.(proto.Message); ok {
-		maskMessage(m.ProtoReflect())
+// maskInPlace clears the payload fields of a response, at any depth.
+func maskInPlace(response any) {
+	if message, ok := response.(proto.Message); ok {
+		maskMessage(message.ProtoReflect())
 	}
 }
 
-// maskedCopy gives an answer without arguments and results. The given one stays as
-// it is: streams send one message to many.
-func maskedCopy(answer any) any {
-	m, ok := answer.(proto.Message)
-	if !ok || !mayHoldPayload(m.ProtoReflect().Descriptor(), nil) {
-		return answer
+// maskedCopy returns a response without its payloads. It does not change the original, because
+// streams send the same message to many callers.
+func maskedCopy(response any) any {
+	message, ok := response.(proto.Message)
+	if !ok || !mayHoldPayload(message.ProtoReflect().Descriptor(), nil) {
+		return response
 	}
-	m = proto.Clone(m)
-	maskMessage(m.ProtoReflect())
-	return m
+	message = proto.Clone(message)
+	maskMessage(message.ProtoReflect())
+	return message
 }
 
-func maskMessage(m protoreflect.Message) {
-	if !mayHoldPayload(m.Descriptor(), nil) {
+func maskMessage(message protoreflect.Message) {
+	if !mayHoldPayload(message.Descriptor(), nil) {
 		return
 	}
-	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+	message.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
 		switch {
-		case isPayloadField(f):
-			m.Clear(f)
-		case f.Message() == nil:
-		case f.IsMap():
-			if f.MapValue().Message() != nil {
-				v.Map().Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool {
-					maskMessage(v.Message())
+		case isPayloadField(field):
+			message.Clear(field)
+		case field.Message() == nil:
+		case field.IsMap():
+			if field.MapValue().Message() != nil {
+				value.Map().Range(func(_ protoreflect.MapKey, value protoreflect.Value) bool {
+					maskMessage(value.Message())
 					return true
 				})
 			}
-		case f.IsList():
-			for i := range v.List().Len() {
-				maskMessage(v.List().Get(i).Message())
+		case field.IsList():
+			for i := range value.List().Len() {
+				maskMessage(value.List().Get(i).Message())
 			}
 		default:
-			maskMessage(v.Message())
+			maskMessage(value.Message())
 		}
 		return true
 	})
 }
 
-func isPayloadField(f protoreflect.FieldDescriptor) bool {
-	return otherPayloadFields[f.FullName()] || payloadFieldNames[f.Name()] && !f.IsList() && (f.Kind() == protoreflect.BytesKind || f.Kind() == protoreflect.StringKind)
+func isPayloadField(field protoreflect.FieldDescriptor) bool {
+	if otherPayloadFields[field.FullName()] {
+		return true
+	}
+	isBytesOrText := field.Kind() == protoreflect.BytesKind || field.Kind() == protoreflect.StringKind
+	return payloadFieldNames[field.Name()] && !field.IsList() && isBytesOrText
 }
 
-// payloadTypeCache remembers what carries answered.
-var payloadTypeCache sync.Map // protoreflect.FullName to bool
+// payloadTypeCache has the results of mayHoldPayload.
+var payloadTypeCache sync.Map // from protoreflect.FullName to bool
 
-// mayHoldPayload tells whether messages of a type can hold arguments or results. above
-// are the types around it that are being looked at.
-func mayHoldPayload(d protoreflect.MessageDescriptor, above []protoreflect.FullName) bool {
-	if known, ok := payloadTypeCache.Load(d.FullName()); ok {
-		return known.(bool)
+// mayHoldPayload reports whether a message type has a payload field, at any depth. enclosing are
+// the types from which the recursion has come here; other callers pass nil.
+func mayHoldPayload(descriptor protoreflect.MessageDescriptor, enclosing []protoreflect.FullName) bool {
+	name := descriptor.FullName()
+	if cached, ok := payloadTypeCache.Load(name); ok {
+		return cached.(bool)
 	}
-	for _, name := range above {
-		if name == d.FullName() {
-			return false // that of the outer one is to be found elsewhere
-		}
+	if slices.Contains(enclosing, name) {
+		return false // the type contains itself, and an outer call is already searching its fields
 	}
 	found := false
-	for i := range d.Fields().Len() {
-		f := d.Fields().Get(i)
-		if isPayloadField(f) || f.Message() != nil && mayHoldPayload(f.Message(), append(above, d.FullName())) {
+	for i := range descriptor.Fields().Len() {
+		field := descriptor.Fields().Get(i)
+		if isPayloadField(field) || field.Message() != nil && mayHoldPayload(field.Message(), append(enclosing, name)) {
 			found = true
 			break
 		}
 	}
-	if found || len(above) == 0 {
-		payloadTypeCache.Store(d.FullName(), found)
+	// An inner call may have skipped an enclosing type, so only the outermost one can be sure of a "no".
+	if found || len(enclosing) == 0 {
+		payloadTypeCache.Store(name, found)
 	}
 	return found
 }
 
-// searchesArgs reports whether a request filters jobs by their arguments. Its answer would let the caller guess them.
+// searchesArgs reports whether a request filters jobs by their arguments. Its response would let
+// the caller guess hidden arguments.
 func searchesArgs(request any) bool {
-	if r, ok := request.(interface{ GetSelection() *heddlev1.Selection }); ok {
-		request = r.GetSelection()
+	if filtered, ok := request.(interface{ GetSelection() *heddlev1.Selection }); ok {
+		request = filtered.GetSelection()
 	}
-	r, ok := request.(interface{ GetFilter() *heddlev1.JobFilter })
-	return ok && r.GetFilter().GetArgs() != ""
+	filtered, ok := request.(interface{ GetFilter() *heddlev1.JobFilter })
+	return ok && filtered.GetFilter().GetArgs() != ""
 }
 
-// exportsFlows reports whether a request asks for what rounds read. Without its payloads, that would mislead.
+// exportsFlows reports whether a request exports flows for a preview. Without their arguments and
+// results, the preview would be wrong.
 func exportsFlows(request any) bool {
 	_, exports := request.(*heddlev1.FlowServiceExportRequest)
 	return exports
 }
 
-// maskedConn sends messages without arguments and results.
+// maskedConn is a stream that sends its messages without their payloads.
 type maskedConn struct{ connect.StreamingHandlerConn }
 
 // Send implements connect.StreamingHandlerConn.

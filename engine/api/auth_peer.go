@@ -11,9 +11,9 @@ import (
 	"github.com/heddle-io/heddle/internal/port"
 )
 
-// peerCertificateKey is the key under which a call's context has the certificate of the
-// node that made it: nil if it showed none that its CA has signed. A context
-// without the key is of a plaintext connection.
+// peerCertificateKey is the context key of the TLS certificate of the engine that calls. The value
+// is nil if the caller has shown no certificate that the cluster's CA has signed. The context of a
+// connection without TLS does not have the key.
 type peerCertificateKey struct{}
 
 // withPeerCertificate puts the caller's certificate into the context of a call.
@@ -30,11 +30,11 @@ func withPeerCertificate(next http.Handler) http.Handler {
 	})
 }
 
-// checkPeerCertificate checks that a caller who came by TLS has a certificate that the CA
-// of the nodes has signed, and that it names node, unless that is empty.
+// checkPeerCertificate checks that the cluster's CA has signed the caller's certificate. If node is
+// not empty, the certificate must also be for that engine. A connection without TLS passes.
 func checkPeerCertificate(ctx context.Context, node string) error {
-	cert, secure := ctx.Value(peerCertificateKey{}).(*x509.Certificate)
-	if !secure {
+	cert, usesTLS := ctx.Value(peerCertificateKey{}).(*x509.Certificate)
+	if !usesTLS {
 		return nil
 	}
 	if cert == nil {

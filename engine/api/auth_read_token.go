@@ -14,80 +14,99 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// ReadTokenPrefix begins every read token, and no other one.
+// ReadTokenPrefix is how every read token begins. No other token begins with it.
 const ReadTokenPrefix = "heddle_read_"
 
 var errInvalidReadToken = errors.New("this read token is not valid, or no longer; make a new one with ProgressService/CreateToken")
 
-// readToken is who shows a read token. It may call ProgressService/Get for one workflow, and
-// nothing else.
+// readToken is a valid read token that came with a call. It allows ProgressService/Get for one
+// workflow, and nothing else.
 type readToken struct {
-	workflow     uid.Workflow
-	hasOwnExpiry bool // the token has an end of its own, and not that of the workflow
+	workflow uid.Workflow
+	// hasOwnExpiry is true if the token was created for a fixed time. Otherwise it expires
+	// readTokenGrace after the end of its workflow.
+	hasOwnExpiry bool
 }
 
 type readTokenKey struct{}
 
 func readTokenOf(ctx context.Context) (readToken, bool) {
-	v, ok := ctx.Value(readTokenKey{}).(readToken)
-	return v, ok
+	token, ok := ctx.Value(readTokenKey{}).(readToken)
+	return token, ok
 }
 
 func hasReadToken(ctx context.Context) bool {
-	_, is := readTokenOf(ctx)
-	return is
+	_, ok := readTokenOf(ctx)
+	return ok
 }
 
-// readTokenHandler lets calls with read tokens pass by the gate, also those from pages of other sites
-// that may read. Such a page gets nothing by what else its browser sends: without a read token
-// it is told nothing.
+// readTokenHandler checks read tokens, and lets the calls that have one bypass the gate. Only the
+// responses to those calls get the CORS headers that let a page of another site read them. So such
+// a page gains nothing from the login cookie that its browser may send along.
 type readTokenHandler struct {
-	withGate, withoutGate http.Handler
-	logs                  Logs
-	allowedOrigins        []string
-	errorWriter           *connect.ErrorWriter
+	withGate       http.Handler // gets all requests without a read token
+	withoutGate    http.Handler
+	logs           Logs
+	allowedOrigins []string
+	errorWriter    *connect.ErrorWriter
 }
 
 // ServeHTTP implements http.Handler.
-func (v *readTokenHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (h *readTokenHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path != heddlev1connect.ProgressServiceGetProcedure {
-		v.withGate.ServeHTTP(w, r)
+		h.withGate.ServeHTTP(w, r)
 		return
 	}
-	h := w.Header()
-	h.Add("Vary", "Origin")
-	origin := r.Header.Get("Origin")
-	allowed := origin != "" && (slices.Contains(v.allowedOrigins, "*") || slices.Contains(v.allowedOrigins, strings.ToLower(origin)))
-	if r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "" {
-		if allowed {
-			h.Set("Access-Control-Allow-Origin", origin)
-			h.Set("Access-Control-Allow-Methods", "GET, POST")
-			h.Set("Access-Control-Allow-Headers", "Authorization, Content-Type, Connect-Protocol-Version, Connect-Timeout-Ms")
-			h.Set("Access-Control-Max-Age", "7200")
-		}
-		w.WriteHeader(http.StatusNoContent)
+	w.Header().Add("Vary", "Origin")
+	isPreflight := r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != ""
+	if isPreflight {
+		h.servePreflight(w, r)
 		return
 	}
-	kind, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)
-	if !strings.EqualFold(kind, "Bearer") || !strings.HasPrefix(token, ReadTokenPrefix) {
-		v.withGate.ServeHTTP(w, r)
+	if !strings.EqualFold(scheme, "Bearer") || !strings.HasPrefix(token, ReadTokenPrefix) {
+		h.withGate.ServeHTTP(w, r)
 		return
 	}
-	if allowed {
-		h.Set("Access-Control-Allow-Origin", origin)
-		h.Set("Access-Control-Expose-Headers", "Retry-After")
+	h.serveWithToken(w, r, token)
+}
+
+// servePreflight answers a browser that asks whether a page of another site may make the call.
+func (h *readTokenHandler) servePreflight(w http.ResponseWriter, r *http.Request) {
+	if origin := r.Header.Get("Origin"); h.allowsOrigin(origin) {
+		w.Header().Set("Access-Control-Allow-Origin", origin)
+		w.Header().Set("Access-Control-Allow-Methods", "GET, POST")
+		w.Header().Set("Access-Control-Allow-Headers", "Authorization, Content-Type, Connect-Protocol-Version, Connect-Timeout-Ms")
+		w.Header().Set("Access-Control-Max-Age", "7200")
 	}
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Cache-Control", "no-store")
-	id, timed, known, err := v.logs.FindToken(r.Context(), token)
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// serveWithToken looks up a read token, and passes the call on if the token is valid.
+func (h *readTokenHandler) serveWithToken(w http.ResponseWriter, r *http.Request, token string) {
+	if origin := r.Header.Get("Origin"); h.allowsOrigin(origin) {
+		w.Header().Set("Access-Control-Allow-Origin", origin)
+		w.Header().Set("Access-Control-Expose-Headers", "Retry-After")
+	}
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Cache-Control", "no-store")
+	workflow, hasOwnExpiry, found, err := h.logs.FindToken(r.Context(), token)
 	switch {
 	case err != nil:
-		_ = v.errorWriter.Write(w, r, connect.NewError(connect.CodeUnavailable, errors.New("the token cannot be checked right now; try again"))) // the caller has gone if this fails
-	case !known:
-		_ = v.errorWriter.Write(w, r, connect.NewError(connect.CodeUnauthenticated, errInvalidReadToken)) // the same
+		_ = h.errorWriter.Write(w, r, connect.NewError(connect.CodeUnavailable, errors.New("the token cannot be checked right now; try again"))) // the caller has gone if this fails
+	case !found:
+		_ = h.errorWriter.Write(w, r, connect.NewError(connect.CodeUnauthenticated, errInvalidReadToken)) // the caller has gone if this fails
 	default:
 		ctx := access.With(r.Context(), access.Caller{Name: "read token"})
-		v.withoutGate.ServeHTTP(w, r.WithContext(context.WithValue(ctx, readTokenKey{}, readToken{id, timed})))
+		ctx = context.WithValue(ctx, readTokenKey{}, readToken{workflow: workflow, hasOwnExpiry: hasOwnExpiry})
+		h.withoutGate.ServeHTTP(w, r.WithContext(ctx))
 	}
+}
+
+func (h *readTokenHandler) allowsOrigin(origin string) bool {
+	if origin == "" {
+		return false
+	}
+	return slices.Contains(h.allowedOrigins, "*") || slices.Contains(h.allowedOrigins, strings.ToLower(origin))
 }

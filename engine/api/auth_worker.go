@@ -13,50 +13,56 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// Owners knows whose the sessions and leases are. Callers are given by name.
-// *owners.Owners is one.
+// Owners knows which caller each session and lease belongs to. A caller is identified by the name
+// of its token. *owners.Owners implements it.
 type Owners interface {
 	// Claim reports false if a session belongs to another caller. An open session that
 	// belongs to nobody becomes the caller's.
 	Claim(caller string, session uint64) bool
-	// Granted notes leases that a caller gets.
+	// Granted records that a caller has got these leases.
 	Granted(caller string, grants []raftsched.Grant)
-	// Worked reports for each job whether the caller has or had a lease in its workflow.
-	// Node 0 asks for a search of the whole workflow; otherwise it may end at that job.
+	// Worked reports for each job whether the caller has or had a lease in the job's workflow.
+	// If the job's node is 0, it searches the whole workflow. Otherwise it may check only that job.
 	Worked(ctx context.Context, caller string, jobs []uid.Job) ([]bool, error)
-	// Remembers is Worked for the recent past only. It reads nothing.
+	// Remembers is like Worked, but answers from memory, and so knows only recent leases.
 	Remembers(caller string, id uid.Workflow) bool
 }
 
-// ownershipGuard keeps callers with the role worker to their own sessions, and to the workflows in
-// which they have or had a lease. Operators are not bound: they may steer all work anyway.
-// Without Owners, nobody is.
+// ownershipGuard restricts callers with the role worker to their own sessions, and to the
+// workflows in which they have or had a lease. Operators are not restricted, since they may
+// control all work anyway. If owners is nil, nobody is restricted.
 type ownershipGuard struct{ owners Owners }
 
-// restrictedCaller returns the name of the caller, and whether it is kept to its own work.
-func (g ownershipGuard) restrictedCaller(ctx context.Context) (name string, is bool) {
-	c := access.From(ctx)
-	return c.Name, g.owners != nil && c.Role == access.Worker
+// restrictedCaller returns the name of the caller, and whether it is restricted to its own work.
+func (g ownershipGuard) restrictedCaller(ctx context.Context) (name string, isRestricted bool) {
+	caller := access.From(ctx)
+	return caller.Name, g.owners != nil && caller.Role == access.Worker
 }
 
-// isForeignSession reports whether the caller may not use a session. It is then answered as if the
-// session had ended, so that a worker whose token got another name opens a new one.
+// isForeignSession reports whether the caller may not use a session, because it belongs to another
+// caller. Handlers then answer as if the session had ended, so that a worker whose token was
+// renamed opens a new one. As a side effect, the caller claims a session that has no owner yet.
 func (g ownershipGuard) isForeignSession(ctx context.Context, session uint64) bool {
-	name, bound := g.restrictedCaller(ctx)
-	return g.owners != nil && !g.owners.Claim(name, session) && bound
+	if g.owners == nil {
+		return false
+	}
+	name, isRestricted := g.restrictedCaller(ctx)
+	isOwn := g.owners.Claim(name, session)
+	return isRestricted && !isOwn
 }
 
-// recordGrants notes the leases that the caller gets.
+// recordGrants records that the caller has got these leases, so that it may act on their workflows.
 func (g ownershipGuard) recordGrants(ctx context.Context, grants []raftsched.Grant) {
-	if name, bound := g.restrictedCaller(ctx); bound && len(grants) > 0 {
+	if name, isRestricted := g.restrictedCaller(ctx); isRestricted && len(grants) > 0 {
 		g.owners.Granted(name, grants)
 	}
 }
 
-// checkWorkflow refuses a caller that has never had a lease in a workflow.
+// checkWorkflow refuses a restricted caller that has never had a lease in a workflow. method is
+// the name of the call, for the error.
 func (g ownershipGuard) checkWorkflow(ctx context.Context, method string, id uid.Workflow) error {
-	name, bound := g.restrictedCaller(ctx)
-	if !bound {
+	name, isRestricted := g.restrictedCaller(ctx)
+	if !isRestricted {
 		return nil
 	}
 	worked, err := g.owners.Worked(ctx, name, []uid.Job{{Workflow: id}})
@@ -66,36 +72,37 @@ func (g ownershipGuard) checkWorkflow(ctx context.Context, method string, id uid
 	return foreignWorkflowError(method, name, id)
 }
 
-// filterNews returns the news that the caller may tell, and why it may not tell the rest.
-func (g ownershipGuard) filterNews(ctx context.Context, news []model.News) (own []model.News, refusal, err error) {
-	name, bound := g.restrictedCaller(ctx)
-	if !bound {
+// filterNews returns the news about workflows in which the caller has worked, and reuses the slice
+// for them. If it leaves any out, refusal says why. err is set only if the check itself fails.
+func (g ownershipGuard) filterNews(ctx context.Context, news []model.News) (allowed []model.News, refusal, err error) {
+	name, isRestricted := g.restrictedCaller(ctx)
+	if !isRestricted {
 		return news, nil, nil
 	}
 	jobs := make([]uid.Job, len(news))
 	for i, n := range news {
-		jobs[i] = uid.Job{Workflow: n.Job.Workflow, Node: max(n.Job.Node, 1)} // never a search of the whole workflow
+		jobs[i] = uid.Job{Workflow: n.Job.Workflow, Node: max(n.Job.Node, 1)} // node 0 would start a slow search of the whole workflow
 	}
 	worked, err := g.owners.Worked(ctx, name, jobs)
 	if err != nil {
 		return nil, nil, err
 	}
-	own = news[:0]
+	allowed = news[:0]
 	for i, n := range news {
 		if worked[i] {
-			own = append(own, n)
+			allowed = append(allowed, n)
 		} else if refusal == nil {
 			refusal = foreignWorkflowError("Tell", name, n.Job.Workflow)
 		}
 	}
-	return own, refusal, nil
+	return allowed, refusal, nil
 }
 
-// filterWorkflowIDs leaves out the workflows that the caller has not worked in: with the id of a workflow,
-// it could read the results.
+// filterWorkflowIDs removes the workflows in which the caller has not worked recently. The id of a
+// workflow would let the caller read its results.
 func (g ownershipGuard) filterWorkflowIDs(ctx context.Context, ids [][]byte) [][]byte {
-	name, bound := g.restrictedCaller(ctx)
-	return slices.DeleteFunc(ids, func(id []byte) bool { return bound && !g.owners.Remembers(name, uid.Workflow(id)) })
+	name, isRestricted := g.restrictedCaller(ctx)
+	return slices.DeleteFunc(ids, func(id []byte) bool { return isRestricted && !g.owners.Remembers(name, uid.Workflow(id)) })
 }
 
 func foreignWorkflowError(method, caller string, id uid.Workflow) error {

@@ -10,7 +10,7 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// batchService is the BatchService.
+// batchService implements the BatchService.
 type batchService struct {
 	pages     Pages
 	backlogs  Backlogs
@@ -19,7 +19,7 @@ type batchService struct {
 
 var _ heddlev1connect.BatchServiceHandler = (*batchService)(nil)
 
-// List pages through batches.
+// List returns a page of batches.
 func (s *batchService) List(ctx context.Context, req *connect.Request[heddlev1.BatchServiceListRequest]) (*connect.Response[heddlev1.BatchServiceListResponse], error) {
 	if err := checkStates(req.Msg.GetStates()); err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ func (s *batchService) List(ctx context.Context, req *connect.Request[heddlev1.B
 	return respondFrom(ctx, req, s.pages.Batches)
 }
 
-// Get shows one batch, 0 being the root.
+// Get returns one batch. Node 0 is the workflow itself.
 func (s *batchService) Get(ctx context.Context, req *connect.Request[heddlev1.BatchServiceGetRequest]) (*connect.Response[heddlev1.BatchServiceGetResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {

@@ -19,22 +19,23 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// maxHoldsShown bounds the resources in a forecast.
+// maxHoldsShown bounds how many of the resources that slow a batch down are listed in its forecast.
 const maxHoldsShown = 100
 
-// Backlogs count what is still to do.
+// Backlogs counts the jobs that have yet to run, and knows the limits that they wait for.
 type Backlogs interface {
-	// Backlog returns what is open in a batch, 0 being the root; nil if it has ended.
+	// Backlog returns the unfinished work of a batch, or nil if the batch has ended. Node 0 is the workflow.
 	Backlog(ctx context.Context, id uid.Workflow, node int32) (*forecast.Backlog, error)
-	// Due may be a moment old. Callers must not change it.
+	// Due counts the due jobs of all workflows by the resources that they use. The result may be a
+	// moment old. Callers share it, and must not change it.
 	Due(ctx context.Context) (*forecast.Due, error)
 	// Closings returns the resources that are closed, and why.
 	Closings(ctx context.Context) ([]model.Closing, error)
-	// Describe may answer ErrNotLeader.
+	// Describe returns the limits and the current use of the named resources. It may return ErrNotLeader.
 	Describe(ctx context.Context, names []string) ([]dispatch.Resource, error)
 }
 
-// Forecast says when a batch will end.
+// Forecast estimates when a batch will end, and says which limits slow it down.
 func (s *batchService) Forecast(ctx context.Context, req *connect.Request[heddlev1.BatchServiceForecastRequest]) (*connect.Response[heddlev1.BatchServiceForecastResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
@@ -44,45 +45,51 @@ func (s *batchService) Forecast(ctx context.Context, req *connect.Request[heddle
 	if err != nil {
 		return nil, err
 	}
-	b, err := s.backlogs.Backlog(ctx, id, int32(node))
-	if b == nil || err != nil {
+	backlog, err := s.backlogs.Backlog(ctx, id, int32(node))
+	if backlog == nil || err != nil {
 		return respond(&heddlev1.BatchServiceForecastResponse{}, err)
 	}
-	resources, err := s.backlogs.Describe(ctx, b.Resources())
+	resources, err := s.backlogs.Describe(ctx, backlog.Resources())
 	if errors.Is(err, ErrNotLeader) {
-		return respond(&heddlev1.BatchServiceForecastResponse{Unknown: "no leader is handing out jobs right now"}, nil)
-	} else if err != nil {
+		return connect.NewResponse(&heddlev1.BatchServiceForecastResponse{Unknown: "no leader is handing out jobs right now"}), nil
+	}
+	if err != nil {
 		return nil, err
 	}
 	due, err := s.backlogs.Due(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, k := range b.Kinds {
-		if k.Due > 0 && !s.scheduler.Serving(k.Queue, k.Kind).Kind {
-			b.Unknown = cmp.Or(b.Unknown, fmt.Sprintf("no connected worker handles kind %q in queue %q", k.Kind, k.Queue))
+	for _, route := range backlog.Kinds {
+		if route.Due > 0 && !s.scheduler.Serving(route.Queue, route.Kind).Kind {
+			backlog.Unknown = cmp.Or(backlog.Unknown, fmt.Sprintf("no connected worker handles kind %q in queue %q", route.Kind, route.Queue))
 		}
 	}
-	return respond(forecastMessage(forecast.Of(b, resources, due), readClosingCauses(ctx, s.backlogs, anyClosed(resources)), time.Now()), nil)
+	estimate := forecast.Of(backlog, resources, due)
+	causes := readClosingCauses(ctx, s.backlogs, anyClosed(resources))
+	return connect.NewResponse(forecastMessage(estimate, causes, time.Now())), nil
 }
 
-func forecastMessage(f forecast.Forecast, why closingCauses, now time.Time) *heddlev1.BatchServiceForecastResponse {
-	res := &heddlev1.BatchServiceForecastResponse{Least: durationpb.New(f.Least), Unknown: f.Unknown, HoldsTotal: int32(len(f.Holds))}
-	if f.Unknown == "" {
-		res.Most = durationpb.New(f.Most)
+// forecastMessage converts a forecast. Each of its holds is a resource whose limit slows the batch down.
+func forecastMessage(estimate forecast.Forecast, causes closingCauses, now time.Time) *heddlev1.BatchServiceForecastResponse {
+	res := &heddlev1.BatchServiceForecastResponse{Least: durationpb.New(estimate.Least), Unknown: estimate.Unknown, HoldsTotal: int32(len(estimate.Holds))}
+	if estimate.Unknown == "" {
+		res.Most = durationpb.New(estimate.Most)
 	}
-	for _, h := range f.Holds[:min(len(f.Holds), maxHoldsShown)] {
-		m := &heddlev1.Hold{Resource: h.Name, Jobs: h.Open - h.Jobs.Running, Due: h.Due, Full: h.Full, Text: why.explainResource(h.Resource, now)}
-		if h.Least > 0 {
-			m.Least = durationpb.New(h.Least)
+	for _, hold := range estimate.Holds[:min(len(estimate.Holds), maxHoldsShown)] {
+		message := &heddlev1.Hold{Resource: hold.Name, Jobs: hold.Open - hold.Jobs.Running, Due: hold.Due, Full: hold.Full}
+		if hold.Least > 0 {
+			message.Least = durationpb.New(hold.Least)
 		}
-		if h.Closed {
-			m.ClosedUntil = timestamppb.New(now.Add(time.Duration(h.OpensIn) * time.Microsecond))
+		if hold.Closed {
+			message.ClosedUntil = timestamppb.New(now.Add(time.Duration(hold.OpensIn) * time.Microsecond))
 		}
-		if !h.Full {
-			m.Text = fmt.Sprintf("%s lets %d jobs start in %v", h.Name, h.Limit.Rate, time.Duration(h.Limit.Per)*time.Microsecond)
+		if hold.Full {
+			message.Text = causes.explainResource(hold.Resource, now)
+		} else {
+			message.Text = fmt.Sprintf("%s lets %d jobs start in %v", hold.Name, hold.Limit.Rate, time.Duration(hold.Limit.Per)*time.Microsecond)
 		}
-		res.Holds = append(res.Holds, m)
+		res.Holds = append(res.Holds, message)
 	}
 	return res
 }

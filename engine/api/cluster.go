@@ -11,49 +11,52 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// Cluster is the cluster of engine nodes as this one knows it.
+// Cluster is the cluster of engines, as this engine knows it. engine/cluster implements it.
 type Cluster interface {
-	// Here is what this node knows of itself and the others.
+	// Here returns the status as far as this engine knows it, without asking the others.
 	Here() *heddlev1.ClusterServiceStatusResponse
-	// Examine asks Postgres whether it works, so that Here can tell.
+	// Examine checks whether Postgres works, so that the next result of Here is up to date.
 	Examine(ctx context.Context)
-	// Stalled says why the leader hands out no jobs; "" if it does, or if there is none.
+	// Stalled says why the leader hands out no jobs. It returns "" if the leader does, or if there is none.
 	Stalled(ctx context.Context) string
-	// Status is Here, with what the other members say of themselves.
+	// Status is like Here, but also asks the other members about themselves.
 	Status(ctx context.Context) *heddlev1.ClusterServiceStatusResponse
-	// Remove takes a member out for good; Transfer hands the leadership on and
-	// tells to whom. Both answer ErrNotLeader on a node that does not lead.
+	// Remove takes a member out of the cluster. It returns ErrNotLeader unless this engine leads.
 	Remove(ctx context.Context, id string) error
+	// Transfer makes another member the leader, and returns its id. It returns ErrNotLeader unless
+	// this engine leads.
 	Transfer(ctx context.Context, to string) (leader string, err error)
-	// Adopt takes the database from the cluster that owned it.
+	// Adopt makes this cluster the owner of a database that belongs to the cluster owner.
 	Adopt(ctx context.Context, owner string) error
 
-	// Meet and Join answer other nodes.
+	// Meet tells another engine who this one is. New engines find each other that way.
 	Meet(req *heddlev1.PeerServiceMeetRequest) (*heddlev1.PeerServiceMeetResponse, error)
+	// Join adds another engine to the cluster, and returns the id of the cluster.
 	Join(ctx context.Context, req *heddlev1.PeerServiceJoinRequest) (cluster string, err error)
-	// Hint tells what another node has committed.
+	// Hint wakes the leader's dispatcher, because another engine has committed new jobs.
 	Hint(hint Hint)
-	// Reach tells, by nil, that the database answers this node now.
+	// Reach returns nil if the database answers this engine now.
 	Reach(ctx context.Context) error
 }
 
-// Hint is what a node tells the leader of rows it has committed: a wake-up,
-// never a row (C4).
+// Hint tells the leader that another engine has committed new jobs. It only wakes the leader's
+// readers, and never carries rows (C4).
 type Hint struct {
+	// Lanes are the lanes and priorities that have new ready jobs.
 	Lanes []dispatch.LanePriority
-	// Cascades: batches wait for their members to be moved.
+	// Cascades is true if a large batch has members that the leader must start, skip or cancel.
 	Cascades bool
-	// Expires is the earliest time at which one of the rows does, in microseconds
-	// since the Unix epoch; 0: none.
+	// Expires is the earliest time at which one of the jobs expires, in microseconds since the Unix
+	// epoch. It is 0 if none has a time limit.
 	Expires int64
 }
 
-// clusterService is the ClusterService.
+// clusterService implements the ClusterService, by which people inspect and change the cluster.
 type clusterService struct{ cluster Cluster }
 
 var _ heddlev1connect.ClusterServiceHandler = (*clusterService)(nil)
 
-// Status shows the cluster.
+// Status returns the members of the cluster and their health.
 func (s *clusterService) Status(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceStatusRequest]) (*connect.Response[heddlev1.ClusterServiceStatusResponse], error) {
 	if req.Msg.GetHere() {
 		s.cluster.Examine(ctx)
@@ -62,7 +65,7 @@ func (s *clusterService) Status(ctx context.Context, req *connect.Request[heddle
 	return connect.NewResponse(s.cluster.Status(ctx)), nil
 }
 
-// Remove takes a member out.
+// Remove takes a member out of the cluster.
 func (s *clusterService) Remove(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceRemoveRequest]) (*connect.Response[heddlev1.ClusterServiceRemoveResponse], error) {
 	if err := wire.Text("id", req.Msg.GetId()); err != nil {
 		return nil, err
@@ -73,7 +76,7 @@ func (s *clusterService) Remove(ctx context.Context, req *connect.Request[heddle
 	return connect.NewResponse(&heddlev1.ClusterServiceRemoveResponse{}), nil
 }
 
-// Transfer hands the leadership on.
+// Transfer makes another member the leader.
 func (s *clusterService) Transfer(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceTransferRequest]) (*connect.Response[heddlev1.ClusterServiceTransferResponse], error) {
 	leader, err := s.cluster.Transfer(ctx, req.Msg.GetTo())
 	if err != nil {
@@ -82,7 +85,7 @@ func (s *clusterService) Transfer(ctx context.Context, req *connect.Request[hedd
 	return connect.NewResponse(&heddlev1.ClusterServiceTransferResponse{Leader: leader}), nil
 }
 
-// Adopt takes the database over.
+// Adopt makes this cluster the owner of a database that belongs to another one.
 func (s *clusterService) Adopt(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceAdoptRequest]) (*connect.Response[heddlev1.ClusterServiceAdoptResponse], error) {
 	if err := wire.Text("owner", req.Msg.GetOwner()); err != nil {
 		return nil, err

@@ -12,10 +12,9 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// strictJSONCodec is the JSON of people who write requests by hand: a field that
-// does not exist is refused, because a misspelt condition that is dropped in
-// silence starts a job too early. Its answers show arguments and results as
-// text beside their base64.
+// strictJSONCodec is the JSON codec, made for people who write requests by hand. It refuses a
+// field that does not exist, because a misspelt condition that is silently dropped would start a
+// job too early. In responses, it shows arguments and results as text beside their base64.
 type strictJSONCodec struct{ name string }
 
 // Name implements connect.Codec.
@@ -43,9 +42,10 @@ func (strictJSONCodec) Unmarshal(data []byte, message any) error {
 	return protojson.Unmarshal(data, m)
 }
 
-// addJSONText fills in the text fields of an answer, which belongs to its call.
-func addJSONText(answer proto.Message) {
-	switch m := answer.(type) {
+// addJSONText fills in the fields of a response whose names end in _json, from the bytes beside
+// them. It may change the response, since no other call shares it.
+func addJSONText(response proto.Message) {
+	switch m := response.(type) {
 	case *heddlev1.WaitResponse:
 		m.ResultJson = jsonText(m.GetResult())
 	case *heddlev1.PostResponse:
@@ -53,12 +53,14 @@ func addJSONText(answer proto.Message) {
 	case *heddlev1.PublishedResponse:
 		m.StateJson = jsonText(m.GetState())
 	case *heddlev1.FlowServiceGetResponse:
-		m.StateJson, m.ArgsJson = jsonText(m.GetState()), jsonText(m.GetArgs())
-		for _, c := range m.GetCalls() {
-			c.ResultJson = jsonText(c.GetResult())
+		m.StateJson = jsonText(m.GetState())
+		m.ArgsJson = jsonText(m.GetArgs())
+		for _, call := range m.GetCalls() {
+			call.ResultJson = jsonText(call.GetResult())
 		}
-		for _, mail := range m.GetMessages() {
-			mail.ValueJson, mail.ReplyJson = jsonText(mail.GetValue()), jsonText(mail.GetReply())
+		for _, message := range m.GetMessages() {
+			message.ValueJson = jsonText(message.GetValue())
+			message.ReplyJson = jsonText(message.GetReply())
 		}
 	case *heddlev1.JobServiceGetResponse:
 		addJSONTextToJobs(m.GetJob())
@@ -70,23 +72,26 @@ func addJSONText(answer proto.Message) {
 }
 
 func addJSONTextToJobs(jobs ...*heddlev1.Job) {
-	for _, j := range jobs {
-		if j != nil {
-			j.ArgsJson, j.ResultJson = jsonText(j.GetArgs()), jsonText(j.GetResult())
-			for _, old := range j.GetFormerArgs() {
-				old.ArgsJson = jsonText(old.GetArgs())
-			}
-			for _, step := range j.GetSteps() {
-				if len(step.GetResult()) == int(step.GetSize()) {
-					step.ResultJson = jsonText(step.GetResult())
-				}
+	for _, job := range jobs {
+		if job == nil {
+			continue
+		}
+		job.ArgsJson = jsonText(job.GetArgs())
+		job.ResultJson = jsonText(job.GetResult())
+		for _, former := range job.GetFormerArgs() {
+			former.ArgsJson = jsonText(former.GetArgs())
+		}
+		for _, step := range job.GetSteps() {
+			hasWholeResult := len(step.GetResult()) == int(step.GetSize())
+			if hasWholeResult {
+				step.ResultJson = jsonText(step.GetResult())
 			}
 		}
 	}
 }
 
-// jsonText gives bytes that are JSON as text, others as "". JSON with a broken
-// character is none: protobuf refuses to write it.
+// jsonText returns b as a string if it is valid JSON, and "" otherwise. Invalid UTF-8 does not
+// count as JSON, because protobuf refuses to encode such a string.
 func jsonText(b []byte) string {
 	if !json.Valid(b) || !utf8.Valid(b) {
 		return ""

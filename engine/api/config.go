@@ -14,46 +14,47 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 )
 
-// Config of the API. Start from DefaultConfig.
+// Config is the configuration of the API. Start from DefaultConfig.
 type Config struct {
-	// Prefix under which everything is mounted, as in "/heddle"; no slash at
-	// its end. Empty: the root.
+	// Prefix is the path under which everything is served, such as "/heddle". It has no slash at
+	// its end. If it is empty, the API is at the root.
 	Prefix string
-	// MaxRequest is the most bytes of one message from a client, after
-	// decompression: 4 MiB by default. Each message of a stream counts alone.
-	// Methods that anybody may call, and those that wait for events, take less.
+	// MaxRequest is the size in bytes of the largest message from a client, after decompression.
+	// The default is 4 MiB. Each message of a stream counts by itself. Methods that anybody may
+	// call, and those that wait for events, allow less.
 	MaxRequest int
-	// Limits of what messages hold.
+	// Limits bounds the size of arguments and results, and the number of nodes in a graph.
 	Limits wire.Limits
-	// SessionTTL is told to workers: a session that is silent for longer is
-	// closed. 15 s by default.
+	// SessionTTL is how long a worker may be silent before its session is closed. The API only
+	// tells it to the workers. The default is 15 seconds.
 	SessionTTL time.Duration
-	// Interceptors run around every call but health checks, the first one
-	// outermost; what Gate decides comes behind them.
+	// Interceptors run around every call except health checks. The first one is the outermost,
+	// and all of them run before the interceptor that checks roles.
 	Interceptors []connect.Interceptor
-	// Gate finds out who calls. Nil: everybody may everything.
+	// Gate finds out who calls. If it is nil, everybody may do everything.
 	Gate *access.Gate
-	// Page serves what is asked for with GET and is nothing else. Nil: the root
-	// tells what there is, in words.
+	// Page returns the handler of the admin page, which gets all requests that are not for the
+	// API. welcome serves a short description of the API as text. If Page is nil, the root serves
+	// that description.
 	Page func(welcome http.Handler) (http.Handler, error)
-	// AllowOrigins are the sites whose pages may read progress with a read token, as in
-	// "https://shop.example", in lower case; "*": all.
+	// AllowOrigins are the sites whose pages may read progress with a read token, in lower case,
+	// such as "https://shop.example". "*" allows all sites.
 	AllowOrigins []string
-	// PublicURL is where people reach the page from outside. Empty: there are no links to
-	// approvals.
+	// PublicURL is where people reach the admin page from outside. If it is empty, links to
+	// approvals cannot be made.
 	PublicURL string
-	// Dev: the page may offer what helps at first steps.
+	// Dev tells the admin page that it may offer help with the first steps.
 	Dev bool
-	// Logger gets internal errors and panics. Nil: they are dropped.
+	// Logger gets internal errors and panics. If it is nil, they are dropped.
 	Logger *slog.Logger
 }
 
-// DefaultConfig gives the configuration that suits most.
+// DefaultConfig returns the configuration that suits most engines.
 func DefaultConfig() Config {
 	return Config{MaxRequest: 4 << 20, Limits: wire.DefaultLimits(), SessionTTL: 15 * time.Second}
 }
 
-// Validate names every fault of the configuration.
+// Validate returns an error that names every fault of the configuration, or nil.
 func (c Config) Validate() error {
 	var faults []error
 	if c.Prefix != "" && (!strings.HasPrefix(c.Prefix, "/") || strings.HasSuffix(c.Prefix, "/")) {

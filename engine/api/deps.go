@@ -15,145 +15,144 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// The errors that the interfaces below answer with, beside those of model and
-// dag. They may be wrapped.
+// The interfaces in Deps return these errors, and those of model and dag. They may be wrapped.
 var (
-	// ErrNotLeader: this node cannot answer now; another one, or a later try,
-	// can.
+	// ErrNotLeader means that this engine cannot answer now. Another engine can, or this one later.
 	ErrNotLeader = raftsched.ErrNotLeader
-	// ErrUnknownSession: the session is gone for good.
+	// ErrUnknownSession means that the session has ended and will not come back.
 	ErrUnknownSession = raftsched.ErrUnknownSession
-	// ErrStaleLease: the lease is gone for good.
+	// ErrStaleLease means that the lease has ended and will not come back.
 	ErrStaleLease = raftsched.ErrStaleLease
-	// ErrUnavailable: something this call needs is away for a while.
+	// ErrUnavailable means that something that the call needs is temporarily out of reach.
 	ErrUnavailable = errors.New("unavailable")
-	// ErrOverloaded: more work is under way than this node takes on.
+	// ErrOverloaded means that this engine has more work under way than it takes on.
 	ErrOverloaded = intake.ErrOverloaded
 )
 
-// Deps is what the handlers stand on. All fields but Routing, Cluster, Metrics,
-// Parts and Owners must be set.
+// Deps are the parts of the engine that the handlers call. A field must be set unless its comment
+// says otherwise.
 type Deps struct {
-	Reader    Reader
-	IDs       IDs
-	Submitter Submitter
-	Scheduler Scheduler
-	Completer Completer
-	Steps     Steps
-	Flows     Flows
-	Logs      Logs
-	Commander Commander
-	Watcher   Watcher
-	// Ends answers WaitMany. Nil: its callers are sent to Wait.
-	Ends Ends
-	// News wakes those who follow what jobs tell.
-	News     Watcher
-	Pages    Pages
-	Live     Live
-	Sessions Sessions
-	// Operations does one thing to many jobs.
+	Reader     Reader
+	Pages      Pages
+	IDs        IDs
+	Live       Live
+	Backlogs   Backlogs
+	Sessions   Sessions
+	Submitter  Submitter
+	Commander  Commander
 	Operations Operations
-	// Schedules starts recurring work.
-	Schedules Schedules
-	// Limits say how many jobs run at once.
-	Limits Limits
-	// Backlogs count what is still to do.
-	Backlogs Backlogs
-	// Ping answers nil when Postgres can be reached and takes writes.
+	Schedules  Schedules
+	Limits     Limits
+	Scheduler  Scheduler
+	Completer  Completer
+	Steps      Steps
+	Flows      Flows
+	Logs       Logs
+	// Watcher notifies subscribers when the states of a workflow's nodes change.
+	Watcher Watcher
+	// News notifies subscribers when a workflow's jobs have sent progress or log lines.
+	News Watcher
+	// Ping returns nil if Postgres can be reached and accepts writes.
 	Ping func(ctx context.Context) error
-	// Routing passes calls on that another node must answer.
+
+	// Ends answers WaitMany. If it is nil, WaitMany tells its callers to use Wait.
+	Ends Ends
+	// Routing says how calls reach the leader. If it is empty, this engine answers all of them.
 	Routing Routing
-	// Cluster of engine nodes. Nil: its services are not served.
+	// Cluster answers the ClusterService and the PeerService. If it is nil, they are not served.
 	Cluster Cluster
-	// Metrics is served at /metrics. Nil: nothing is.
+	// Metrics is served at /metrics, unless it is nil.
 	Metrics http.Handler
-	// Parts of long requests. Nil: requests come as a whole.
+	// Parts stores the parts of long requests. If it is nil, requests must come as a whole.
 	Parts intake.Parts
-	// Owners keeps workers to their own work. Nil: they are not kept to it.
+	// Owners restricts workers to their own work. If it is nil, they are not restricted.
 	Owners Owners
 }
 
-// Reader reads facts and shows leased jobs as running, but for NodeState and
-// Explain, which know nothing of leases, and the counts of Queues. Package engine
-// implements it with *views.Views, in reads.go.
+// Reader reads workflows and jobs from Postgres. Its methods show leased jobs as running, except
+// for NodeState, Explain and the counts of Queues, where the handlers add that. Package engine
+// implements it on top of *views.Views, in adapter_reads.go.
 type Reader interface {
-	// Workflow reads a graph, or a lone job as the workflow of one node.
+	// Workflow reads a graph. It shows a lone job as a workflow with one node.
 	Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error)
 	Workflows(ctx context.Context, req *heddlev1.ListRequest) (*heddlev1.ListResponse, error)
 	Graph(ctx context.Context, id uid.Workflow, maxCards int) (*heddlev1.GraphResponse, error)
-	// Nodes pages through the direct members of batch; -1: through all nodes.
+	// Nodes returns a page of the direct members of batch, or of all nodes if batch is dag.NoBatch.
 	Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest) (*heddlev1.NodesResponse, error)
 	Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error)
 	Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error)
-	// Find returns the run that holds a unique key, else the newest one that had it.
+	// Find returns the run that holds a unique key. If none does, it returns the newest run that had it.
 	Find(ctx context.Context, key string) (run uid.Workflow, holds bool, err error)
-	// Results calls send with one page after the other. send may keep the
-	// results, not the slice.
+	// Results calls send with each page of the results at a path. send may keep the results, but
+	// not the slice.
 	Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, send func([]*heddlev1.Result) error) (isBatch bool, err error)
-	// Resolve finds a node by its path, from the scope of from outwards; from
-	// the root, paths are those people write.
+	// Resolve finds a node by its path. It searches the batch of the node from, and then the
+	// batches around that. With dag.Root as from, paths begin at the workflow.
 	Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path string) (node dag.ID, isBatch bool, err error)
+	// NodeState returns the state of a node, with its result or error if it has ended.
 	NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.WaitResponse, error)
+	// Explain says why a job is not running, as far as the tables tell.
 	Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceExplainResponse, error)
 	// Stopping says which flows in a cancelled node have yet to undo their work.
 	Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.CancelResponse, error)
-	// Ahead counts the waiting jobs of the same kind, key and resources that come before
-	// a due job, up to most.
-	Ahead(ctx context.Context, id uid.Job, most int) (int, error)
+	// Ahead counts the waiting jobs of the same kind, key and resources that come before a due
+	// job. It stops counting at limit.
+	Ahead(ctx context.Context, id uid.Job, limit int) (int, error)
 	Queues(ctx context.Context) ([]*heddlev1.Queue, error)
 }
 
-// Submitter writes workflows. *store.Store is one; the engine's adds the hint
-// to the dispatcher.
+// Submitter stores new workflows, and tells the dispatcher about their ready jobs. engine/lead implements it.
 type Submitter interface {
-	// Submit answers in the order given.
+	// Submit returns one result for each submission, in the same order.
 	Submit(ctx context.Context, subs []model.Submission) []model.Submitted
-	// SubmitStream calls next until it answers io.EOF.
+	// SubmitStream stores one workflow whose graph comes in chunks. It calls next until that returns io.EOF.
 	SubmitStream(ctx context.Context, header model.Submission, next func() (*model.Chunk, error)) (model.Submitted, error)
 }
 
-// Serving says who could take the jobs of one queue and kind.
+// Serving says whether any worker could run the jobs of one queue and kind.
 type Serving struct {
 	Queue bool // a worker polls this queue
-	Kind  bool // one of them has a handler for the kind
-	Free  bool // and one of those waits for a job now
+	Kind  bool // one of those workers has a handler for the kind
+	Free  bool // one of the workers with such a handler is waiting for a job now
 }
 
-// Scheduler is the replicated scheduler as the worker protocol and the
-// overlay of running jobs need it. Its answers may be ErrNotLeader and
-// ErrUnknownSession.
+// Scheduler is what the handlers need of raftsched: the sessions and polls of workers, and which
+// jobs are running. Its methods may return ErrNotLeader and ErrUnknownSession.
 type Scheduler interface {
 	OpenSession(ctx context.Context, w raftsched.Worker) (session, epoch uint64, err error)
-	// CloseSession is graceful: leases go back uncounted.
+	// CloseSession ends a session. Its jobs are given back without counting an attempt.
 	CloseSession(ctx context.Context, session, pollsClosed uint64) error
 	Poll(ctx context.Context, req raftsched.PollRequest) (grants []raftsched.Grant, epoch uint64, err error)
 	Heartbeat(ctx context.Context, hb raftsched.Heartbeat) (raftsched.Commands, error)
-	// Leader tells whether this node leads, and its epoch.
+	// Leader reports whether this engine leads, and returns its epoch.
 	Leader() (epoch uint64, leading bool)
-	// Ready: a leader is known and dispatches.
+	// Ready reports whether a leader is known and hands out jobs.
 	Ready() bool
-	// Now is the database's clock as this node knows it, in microseconds since
-	// the Unix epoch.
+	// Now returns the database's time as this engine knows it, in microseconds since the Unix epoch.
 	Now() int64
-	// Leased lists the leases of a workflow's jobs.
+	// Leased returns the leases of a workflow's jobs.
 	Leased(id uid.Workflow) []fsm.Lease
+	// LeaseOf returns the lease of a job and the name of its worker. ok is false if the job is not running.
 	LeaseOf(job uid.Job) (lease fsm.Lease, worker string, ok bool)
-	// Running counts leases by queue.
+	// Running returns the number of leases in each queue.
 	Running() map[string]int
 	Serving(queue, kind string) Serving
-	// KeptBackBy gives the resources without room for a job that is due.
+	// KeptBackBy returns the resources whose limits keep a due job from starting.
 	KeptBackBy(j *heddlev1.Job) ([]dispatch.Resource, error)
-	// Isolation says how jobs that run alone affect a job that is due. Name returns the worker of a session.
+	// Isolation says how a due job is affected by the rule that a job runs alone on a worker
+	// after it has lost several workers.
 	Isolation(id uid.Job, j *heddlev1.Job) (dispatch.Isolation, error)
+	// Name returns the name of the worker that has a session.
 	Name(session uint64) string
-	// Holders lists running jobs that have a place at a resource; Holding describes one running job.
-	Holders(resource string, most int) ([]raftsched.Holder, error)
-	Holding(job uid.Job) (h raftsched.Holder, places []string, err error)
+	// Holders returns up to limit of the running jobs that count towards the limit of a resource.
+	Holders(resource string, limit int) ([]raftsched.Holder, error)
+	// Holding describes a running job, and names the resources towards whose limits it counts.
+	Holding(job uid.Job) (h raftsched.Holder, resources []string, err error)
 }
 
-// Completer makes ends of attempts durable.
+// Completer stores how attempts have ended. engine/finish implements it.
 type Completer interface {
-	// Report answers in the order given, when the answers are durable.
+	// Report returns one verdict for each report, in the same order, once the accepted ones are committed.
 	Report(ctx context.Context, session uint64, reports []model.Report) []model.Reported
 }
 
@@ -164,23 +163,31 @@ type LeaseRef struct {
 	Session uint64
 }
 
-// Append adds a graph to a workflow. In Chunk the new nodes are -1, -2, ... in
-// their order; a Container of 0 or more stands for Batch; parents >= 0 are
-// existing nodes.
+// Append is a request to add a graph to an existing workflow.
 type Append struct {
 	ID    uid.Workflow
-	Batch dag.ID
+	Batch dag.ID // the batch that gets the new nodes
+	// Chunk has the new nodes, numbered -1, -2, ... in their order. A Container of 0 or more stands
+	// for Batch, and a parent of 0 or more is an existing node.
 	Chunk model.Chunk
-	Key   string
-	Lease *LeaseRef // AddNow; nil: from outside
+	// Key identifies the append, so that repeating it changes nothing. It may be empty.
+	Key string
+	// Lease is set if a running handler adds the nodes with AddNow.
+	Lease *LeaseRef
 }
 
-// Commander steers what exists. Node 0 is the whole workflow; for a lone job
-// it is that job. Under a context with a model.Plan, Cancel, the retries, Dismiss, DismissMark and RunNow
-// change nothing, and fill in the plan.
+// Commander carries out the commands that change existing work. Node 0 stands for the whole
+// workflow, or for the job itself if that is lone.
+//
+// If the context has a model.Plan, then Cancel, the retries, Dismiss, DismissMark and RunNow change
+// nothing, and fill in the plan instead.
 type Commander interface {
+	// Append returns the number of the first new node, and how many there are. created is false
+	// if an earlier append with the same key has added them.
 	Append(ctx context.Context, req Append) (first dag.ID, n int32, created bool, err error)
 	Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) error
+	// Retry runs a job again, or what has failed or was cancelled in a batch. With downstream, what
+	// ran after it runs again too. With fresh, jobs forget their steps and flows their calls.
 	Retry(ctx context.Context, id uid.Workflow, node dag.ID, downstream, fresh bool) (jobs int, err error)
 	// RetryExcept retries a batch or a workflow without some of its jobs, which end as cancelled.
 	RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID, except []dag.ID) (jobs int, err error)
@@ -188,51 +195,57 @@ type Commander interface {
 	RetryWith(ctx context.Context, job uid.Job, args []byte, fresh bool) error
 	// RetryFrom lets a flow forget a call and all later ones, and run again.
 	RetryFrom(ctx context.Context, id uid.Workflow, node dag.ID, from model.Rewind) (jobs int, err error)
-	// CancelCalls cancels calls for a round of their flow.
+	// CancelCalls cancels calls of a flow, on behalf of the round that has the lease.
 	CancelCalls(ctx context.Context, lease LeaseRef, calls []dag.ID) error
 	// Post puts a message into the mailbox of a flow.
 	Post(ctx context.Context, p model.Post) model.Posted
 	// MoveUnread drops or redirects unread messages, and returns how many. A run of a chain stands for its live run.
 	MoveUnread(ctx context.Context, move model.UnreadMove) (int, error)
-	// Signal ends the node that waits for it.
+	// Signal ends a wait with a signal or a decision.
 	Signal(ctx context.Context, job uid.Job, s model.Signal) (model.Signalled, error)
 	// Link lets whoever has a secret with this hash decide about an approval, once.
 	Link(ctx context.Context, job uid.Job, hash []byte, madeFor string) error
-	// Dismiss is about a node or, if inside is set, about the step of a flow with that name or the job of a Map with that number.
+	// Dismiss declares a node succeeded, with that result. If inside is set, it is about something
+	// in that node instead: the step of a flow with that name, or the job of a Map with that number.
 	Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, inside string, result []byte) error
+	// DismissMark records that somebody has dealt with the open mark of a flow.
 	DismissMark(ctx context.Context, id uid.Workflow, node dag.ID) error
+	// LeaveOut keeps jobs from ever starting again.
 	LeaveOut(ctx context.Context, id uid.Workflow, req model.LeaveOut) (model.LeftOut, error)
-	// LeftOutKeys returns those of the keys that a workflow remembers or, without keys, any one.
+	// LeftOutKeys returns those of the keys whose jobs a workflow leaves out. If keys is empty, it
+	// returns any one such key.
 	LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string) ([]string, error)
+	// GiveUp makes the failure of a node with HoldOnFailure final, so that the graph continues.
 	GiveUp(ctx context.Context, id uid.Workflow, node dag.ID) error
+	// Seal says that an open batch gets no more members, so that it can end.
 	Seal(ctx context.Context, id uid.Workflow, node dag.ID) error
 	SetPaused(ctx context.Context, id uid.Workflow, paused bool) error
 	SetQueuePaused(ctx context.Context, queue string, paused bool) error
 	// RunNow makes a scheduled or retryable job due.
 	RunNow(ctx context.Context, job uid.Job) error
-	// Drain has the worker of a session stop when its jobs have ended.
+	// Drain tells the worker of a session to stop once its jobs have ended.
 	Drain(ctx context.Context, session uint64) error
 	Delete(ctx context.Context, id uid.Workflow) error
 	// DeleteFlow removes all runs of the chain that a run is in, and returns how many they were.
 	DeleteFlow(ctx context.Context, id uid.Workflow) (runs int, err error)
-	// Replace lets a submission take the place of the run that holds its unique key,
-	// and answers with the run that does the work: the holder, if it has started.
+	// Replace lets a submission replace the run that holds its unique key. It returns the run that
+	// does the work, which is still the holder if that has started.
 	Replace(ctx context.Context, holder uid.Workflow, sub *model.Submission) (run uid.Workflow, err error)
 }
 
-// Subscription tells of changes of one workflow. Both channels hold one value
-// and never block the sender; a value means "at least one since the last".
+// Subscription delivers notifications about one workflow. Each channel buffers one value and never
+// blocks the sender, so a value means that at least one event has happened since the last value.
 type Subscription struct {
-	// Touched receives after changes of its nodes' states.
+	// Touched receives a value after the state of a node has changed.
 	Touched <-chan struct{}
-	// Ended receives after the workflow (or lone job) has ended.
+	// Ended receives a value after the workflow or lone job has ended.
 	Ended <-chan struct{}
 	// Stop ends the subscription.
 	Stop func()
 }
 
-// Watcher tells of changes as they are committed. Between Subscribe and Stop
-// none is lost.
+// Watcher notifies subscribers of changes once they are committed. No change between Subscribe and
+// Stop is missed.
 type Watcher interface {
 	Subscribe(id uid.Workflow) Subscription
 }

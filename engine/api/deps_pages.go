@@ -7,8 +7,9 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Pages reads what only people look at; like Reader it shows leased jobs as
-// running, and it checks what the requests ask for. *store.Store is one.
+// Pages reads what only people look at, on the admin page or the command line. Like Reader, it
+// shows leased jobs as running. It checks the fields of the requests itself, and the comments of
+// the RPCs in proto/ say what each method returns. *views.Views implements it.
 type Pages interface {
 	Approvals
 
@@ -24,15 +25,16 @@ type Pages interface {
 	Relatives(ctx context.Context, id uid.Job) (*heddlev1.JobServiceRelativesResponse, error)
 
 	Batches(ctx context.Context, req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error)
-	// Batch 0 is the root.
+	// Batch returns one batch. Node 0 is the workflow itself.
 	Batch(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.BatchServiceGetResponse, error)
 
+	// Deeds returns a page of the audit log.
 	Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest) (*heddlev1.AuditServiceListResponse, error)
 
 	Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest) (*heddlev1.FlowServiceGetResponse, error)
 	Standings(ctx context.Context, req *heddlev1.FlowServiceStandingsRequest) (*heddlev1.FlowServiceStandingsResponse, error)
 	FlowRuns(ctx context.Context, id uid.Workflow, req *heddlev1.FlowServiceRunsRequest) (*heddlev1.FlowServiceRunsResponse, error)
-	// AwaitedAt returns a flow inside another that is waiting for a signal, or nil.
+	// AwaitedAt returns a flow inside the flow outer that is waiting for a signal, or nil if there is none.
 	AwaitedAt(ctx context.Context, outer uid.Job, signal string) (*heddlev1.InnerFlow, error)
 	OpenFlows(ctx context.Context, req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error)
 

@@ -24,16 +24,17 @@ import (
 	"github.com/heddle-io/heddle/internal/sqlstate"
 )
 
-// errorMapping says how the outside sees an error: under which code, and after which
-// time a repeat makes sense (0: not by itself).
+// errorMapping says how a caller sees an error of the engine.
 type errorMapping struct {
-	err        error
-	code       connect.Code
+	sentinel error
+	code     connect.Code
+	// retryAfter is how long the caller should wait before it repeats the call. If it is 0, the
+	// same call would fail again.
 	retryAfter time.Duration
 }
 
-// errorMappings is the one table of errors. The first rule whose error is wrapped
-// decides; what no rule knows is looked at by away, else it is internal.
+// errorMappings is the table of all errors that callers get to see. The first row whose sentinel
+// an error wraps applies. An error without a row is an outage (see outageError), or else internal.
 var errorMappings = []errorMapping{
 	{model.ErrInvalid, connect.CodeInvalidArgument, 0},
 	{dag.ErrInvalid, connect.CodeInvalidArgument, 0},
@@ -58,8 +59,8 @@ var errorMappings = []errorMapping{
 	{context.DeadlineExceeded, connect.CodeDeadlineExceeded, 0},
 }
 
-// errorInterceptor turns the errors of handlers into coded ones, and logs those that the
-// outside does not get to see.
+// errorInterceptor converts the errors of handlers to Connect's errors. It logs the internal
+// ones, whose details the caller does not get to see.
 type errorInterceptor struct{ log *slog.Logger }
 
 var _ connect.Interceptor = errorInterceptor{}
@@ -90,81 +91,83 @@ func (c errorInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc
 	}
 }
 
-// convertAndLog gives the coded error and logs it if it is internal.
+// convertAndLog is toConnectError, and also logs an internal error unless the caller has given up.
 func (c errorInterceptor) convertAndLog(ctx context.Context, procedure string, err error) *connect.Error {
-	e := toConnectError(err)
-	switch {
-	case e.Code() != connect.CodeInternal || ctx.Err() != nil:
-	case isProtocolError(e):
+	converted := toConnectError(err)
+	if converted.Code() != connect.CodeInternal || ctx.Err() != nil {
+		return converted
+	}
+	if isProtocolError(converted) {
 		c.log.DebugContext(ctx, "client disconnected", "procedure", procedure, "error", err)
-	default:
+	} else {
 		c.log.ErrorContext(ctx, "call failed", "procedure", procedure, "error", err)
 	}
-	return e
+	return converted
 }
 
-// isProtocolError reports whether Connect found what a client sent cut off, or no message
-// at all. It marks that by the text alone.
+// isProtocolError reports whether Connect has found a client's message cut off or malformed.
+// Connect gives such an error the code "internal", and only its text tells it apart.
 func isProtocolError(e *connect.Error) bool {
 	return strings.HasPrefix(e.Message(), "protocol error: ")
 }
 
-// errInternal is all that the outside learns of an unforeseen error.
+// errInternal is all that a caller learns of an unforeseen error.
 var errInternal = errors.New("internal error; look for details in the engine's log")
 
-// toConnectError gives an error as the outside sees it.
+// toConnectError returns an error as the caller sees it. A *connect.Error stays as it is.
 func toConnectError(err error) *connect.Error {
-	var done *connect.Error
-	if errors.As(err, &done) {
-		return done
+	var converted *connect.Error
+	if errors.As(err, &converted) {
+		return converted
 	}
-	for _, r := range errorMappings {
-		if errors.Is(err, r.err) {
-			e := withRetryAfter(connect.NewError(r.code, publicError(r, err)), r.retryAfter)
-			if errors.Is(r.err, model.ErrDoubt) {
-				e.Meta().Set(header.Doubt, "1")
+	for _, mapping := range errorMappings {
+		if errors.Is(err, mapping.sentinel) {
+			converted = withRetryAfter(connect.NewError(mapping.code, publicError(mapping, err)), mapping.retryAfter)
+			if errors.Is(mapping.sentinel, model.ErrDoubt) {
+				converted.Meta().Set(header.Doubt, "1")
 			}
-			return e
+			return converted
 		}
 	}
-	if e := outageError(err); e != nil {
-		return e
+	if outage := outageError(err); outage != nil {
+		return outage
 	}
 	return connect.NewError(connect.CodeInternal, errInternal)
 }
 
-// publicError is the text of an error. What ended a transaction in doubt, or made
-// something unavailable, may hold SQL or addresses: only the sentinel is shown.
-func publicError(r errorMapping, err error) error {
-	if errors.Is(r.err, model.ErrMailboxFull) { // the store writes its whole text for the sender
+// publicError returns the error whose text the caller gets. The cause of a transient error may
+// contain SQL or addresses, so the caller then gets only the sentinel.
+func publicError(mapping errorMapping, err error) error {
+	if errors.Is(mapping.sentinel, model.ErrMailboxFull) { // the store writes this whole text for the sender
 		return err
 	}
-	if r.code == connect.CodeUnavailable || r.code == connect.CodeResourceExhausted {
-		return r.err
+	if mapping.code == connect.CodeUnavailable || mapping.code == connect.CodeResourceExhausted {
+		return mapping.sentinel
 	}
 	return err
 }
 
-// outageError knows errors of the database and the network that pass by themselves,
-// without knowing the driver: by SQLSTATE, and as network errors.
+// outageError converts a temporary failure of Postgres or the network, and returns nil for any
+// other error. It recognizes the driver's errors by their methods, since this package must not
+// import the driver.
 func outageError(err error) *connect.Error {
-	var state interface{ SQLState() string }
-	if errors.As(err, &state) {
-		return sqlStateError(state.SQLState())
+	var postgresErr interface{ SQLState() string }
+	if errors.As(err, &postgresErr) {
+		return sqlStateError(postgresErr.SQLState())
 	}
-	var network net.Error
-	var connection interface{ SafeToRetry() bool } // whatever it answers: only errors of a connection have it
+	var networkErr net.Error
+	// Only the errors of pgx's connections have this method, so its result does not matter here.
+	var connectionErr interface{ SafeToRetry() bool }
 	switch {
-	case errors.As(err, &network), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF),
+	case errors.As(err, &networkErr), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF),
 		errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
-		errors.As(err, &connection):
+		errors.As(err, &connectionErr):
 		return withRetryAfter(connect.NewError(connect.CodeUnavailable, errors.New("postgres cannot be reached")), time.Second)
 	}
 	return nil
 }
 
-// outages are the errors of the database that pass by themselves, as the outside
-// sees them.
+// outages says how a caller sees each kind of temporary failure of Postgres.
 var outages = map[sqlstate.Kind]struct {
 	code  connect.Code
 	text  string
@@ -178,22 +181,25 @@ var outages = map[sqlstate.Kind]struct {
 	sqlstate.Slow:     {connect.CodeDeadlineExceeded, "postgres took too long to answer", 0},
 }
 
-// sqlStateError maps a SQLSTATE; nil: the error is internal.
+// sqlStateError converts the SQLSTATE of a temporary failure, and returns nil for any other.
 func sqlStateError(state string) *connect.Error {
-	o, passes := outages[sqlstate.Of(state).Kind]
+	const diskFull, tooManyConnections = "53100", "53300"
+	outage, isOutage := outages[sqlstate.Of(state).Kind]
 	switch {
-	case !passes:
+	case !isOutage:
 		return nil
-	case state == "53100":
-		o.text, o.retry = "postgres has no disk space left", 10*time.Second
-	case state == "53300":
-		o.text = "postgres has no free connection"
+	case state == diskFull:
+		outage.text = "postgres has no disk space left"
+		outage.retry = 10 * time.Second
+	case state == tooManyConnections:
+		outage.text = "postgres has no free connection"
 	}
-	return withRetryAfter(connect.NewError(o.code, errors.New(o.text)), o.retry)
+	return withRetryAfter(connect.NewError(outage.code, errors.New(outage.text)), outage.retry)
 }
 
-// withRetryAfter adds the time after which to try again: as google.rpc.RetryInfo, and
-// from a second on as a header, which knows only whole ones.
+// withRetryAfter adds to an error how long the caller should wait before it tries again, as a
+// google.rpc.RetryInfo. A delay of a second or more also goes into the header Retry-After, which
+// can only express whole seconds.
 func withRetryAfter(e *connect.Error, after time.Duration) *connect.Error {
 	if after <= 0 {
 		return e
@@ -212,7 +218,7 @@ func isTransient(e *connect.Error) bool {
 	return e.Code() == connect.CodeUnavailable || e.Code() == connect.CodeResourceExhausted
 }
 
-// panicHandler turns a panic of a handler into an internal error.
+// panicHandler returns the function that logs the panic of a handler, and turns it into an internal error.
 func panicHandler(log *slog.Logger) func(context.Context, connect.Spec, http.Header, any) error {
 	return func(ctx context.Context, spec connect.Spec, _ http.Header, value any) error {
 		log.ErrorContext(ctx, "handler panicked", "procedure", spec.Procedure, "panic", value, "stack", string(debug.Stack()))

@@ -1,4 +1,4 @@
 package api
 
-// Masked is masked, for the tests that see the API from outside.
+// Masked is maskedCopy, for the tests that see the API from outside.
 var Masked = maskedCopy

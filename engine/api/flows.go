@@ -10,7 +10,7 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// flowService is the FlowService.
+// flowService implements the FlowService, by which people inspect flows and their mailboxes.
 type flowService struct {
 	pages     Pages
 	flows     Flows
@@ -20,7 +20,7 @@ type flowService struct {
 
 var _ heddlev1connect.FlowServiceHandler = (*flowService)(nil)
 
-// Get shows one flow.
+// Get returns one flow, with its calls and messages.
 func (s *flowService) Get(ctx context.Context, req *connect.Request[heddlev1.FlowServiceGetRequest]) (*connect.Response[heddlev1.FlowServiceGetResponse], error) {
 	id, err := wire.JobID("id", req.Msg.GetId())
 	if err != nil {
@@ -33,7 +33,7 @@ func (s *flowService) Get(ctx context.Context, req *connect.Request[heddlev1.Flo
 	return connect.NewResponse(res), nil
 }
 
-// Runs pages through the runs of a flow.
+// Runs returns a page of the runs in a flow's chain.
 func (s *flowService) Runs(ctx context.Context, req *connect.Request[heddlev1.FlowServiceRunsRequest]) (*connect.Response[heddlev1.FlowServiceRunsResponse], error) {
 	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.FlowRuns)
 }
@@ -44,14 +44,14 @@ func (s *flowService) Export(ctx context.Context, req *connect.Request[heddlev1.
 	if err != nil {
 		return nil, err
 	}
-	for _, open := range res.GetFlows() {
-		open.State.MaxBody = int32(min(s.limits.MaxBody, 1<<30))
-		open.State.KeepsNotes = s.flows.KeepsNotes()
+	for _, openFlow := range res.GetFlows() {
+		openFlow.State.MaxBody = announcedMaxBody(s.limits)
+		openFlow.State.KeepsNotes = s.flows.KeepsNotes()
 	}
 	return connect.NewResponse(res), nil
 }
 
-// Standings counts flows by where they stand.
+// Standings counts the open flows by the calls that they stand at.
 func (s *flowService) Standings(ctx context.Context, req *connect.Request[heddlev1.FlowServiceStandingsRequest]) (*connect.Response[heddlev1.FlowServiceStandingsResponse], error) {
 	res, err := s.pages.Standings(ctx, req.Msg)
 	if err != nil {

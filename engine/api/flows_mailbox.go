@@ -53,7 +53,8 @@ func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request
 			return nil, err
 		}
 	}
-	move.To, move.ToSignal = &to, m.GetToSignal()
+	move.To = &to
+	move.ToSignal = m.GetToSignal()
 	redirected, err := s.commander.MoveUnread(ctx, move)
 	if err != nil {
 		return nil, err
@@ -61,7 +62,8 @@ func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request
 	return connect.NewResponse(&heddlev1.FlowServiceRedirectMessagesResponse{Redirected: int32(redirected)}), nil
 }
 
-// convertUnreadSelection checks a selection, and returns the move that drops its messages.
+// convertUnreadSelection checks which unread messages a request names. The move that it returns has
+// no destination, and so drops them.
 func convertUnreadSelection(m *heddlev1.UnreadSelection) (model.UnreadMove, error) {
 	from, err := wire.JobID("messages.id", m.GetId())
 	move := model.UnreadMove{From: from, Signal: m.GetSignal(), Numbers: m.GetNumbers()}

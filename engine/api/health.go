@@ -11,42 +11,44 @@ import (
 // pingTimeout bounds how long a readiness check waits for Postgres.
 const pingTimeout = 2 * time.Second
 
-// serveHealth answers that the process is up.
+// serveHealth serves /healthz, which only says that the process is running.
 func serveHealth(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ok")
 }
 
-// readinessHandler answers whether calls can be served: Postgres is there and takes writes,
-// and the leader hands out jobs.
+// readinessHandler returns the handler of /readyz. The engine is ready if Postgres can be reached
+// and accepts writes, and if the leader hands out jobs. Otherwise the response lists what is wrong.
 func readinessHandler(deps Deps) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), pingTimeout)
 		defer cancel()
-		var missing []string
+		var problems []string
 		if err := deps.Ping(ctx); err != nil {
-			missing = append(missing, describePostgresError(err))
+			problems = append(problems, describePostgresError(err))
 		}
 		if !deps.Scheduler.Ready() {
-			missing = append(missing, "no leader dispatches")
+			problems = append(problems, "no leader dispatches")
 		}
-		if deps.Cluster != nil {
-			if len(missing) == 0 {
-				if why := deps.Cluster.Stalled(ctx); why != "" {
-					missing = append(missing, why)
-				}
-			} else if trouble := deps.Cluster.Here().GetTrouble(); trouble != "" {
-				missing = append(missing, trouble)
-			}
+		var clusterProblem string
+		switch {
+		case deps.Cluster == nil:
+		case len(problems) == 0:
+			clusterProblem = deps.Cluster.Stalled(ctx) // the leader may have trouble that this engine does not
+		default:
+			clusterProblem = deps.Cluster.Here().GetTrouble() // it may explain the problems above
 		}
-		if len(missing) > 0 {
-			http.Error(w, strings.Join(missing, "\n"), http.StatusServiceUnavailable)
+		if clusterProblem != "" {
+			problems = append(problems, clusterProblem)
+		}
+		if len(problems) > 0 {
+			http.Error(w, strings.Join(problems, "\n"), http.StatusServiceUnavailable)
 			return
 		}
 		_, _ = fmt.Fprintln(w, "ready")
 	}
 }
 
-// describePostgresError says what is wrong with Postgres.
+// describePostgresError says why a ping has failed, without details such as addresses.
 func describePostgresError(err error) string {
 	if e := outageError(err); e != nil {
 		return e.Message()

@@ -29,20 +29,20 @@ func newIntake(next http.Handler, config Config) *intake.Handler {
 
 // intakeClassOf derives from the table of methods which limits apply to the requests of one of them.
 func intakeClassOf(path string, descriptor protoreflect.MethodDescriptor) intake.Class {
-	switch allowed := permissionFor(path); {
+	switch required := permissionFor(path); {
 	case path == heddlev1connect.ApprovalServiceAnswerProcedure:
 		return intake.PublicForm
-	case allowed.public:
+	case required.public:
 		return intake.Public
-	case allowed.role == access.Viewer && (IsLong(path) || descriptor.IsStreamingServer()):
+	case required.role == access.Viewer && (IsLong(path) || descriptor.IsStreamingServer()):
 		return intake.WaitingRead
-	case allowed.role == access.Worker && IsLong(path):
+	case required.role == access.Worker && IsLong(path):
 		return intake.WorkerWait
 	case path == heddlev1connect.WorkerServiceTellProcedure:
 		return intake.WorkerNews
-	case allowed.role == access.Worker:
+	case required.role == access.Worker:
 		return intake.WorkerReport
-	case allowed.changesState, allowed.peersOnly:
+	case required.changesState, required.peersOnly:
 		return intake.Change
 	default:
 		return intake.Read

@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// jobService is the JobService.
+// jobService implements the JobService.
 type jobService struct {
 	limits          wire.Limits
 	reader          Reader
@@ -20,25 +20,25 @@ type jobService struct {
 	backlogs        Backlogs
 	scheduler       Scheduler
 	commander       Commander
-	waitingHandlers *waitingHandlers
+	waitingHandlers *waitingHandlers // shared with the workflowService, whose Wait fills it
 }
 
 var _ heddlev1connect.JobServiceHandler = (*jobService)(nil)
 
-// Get shows one job.
+// Get returns one job.
 func (s *jobService) Get(ctx context.Context, req *connect.Request[heddlev1.JobServiceGetRequest]) (*connect.Response[heddlev1.JobServiceGetResponse], error) {
 	id, err := wire.JobID("id", req.Msg.GetId())
 	if err != nil {
 		return nil, err
 	}
-	j, err := s.reader.Job(ctx, id)
+	job, err := s.reader.Job(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.JobServiceGetResponse{Job: j}), nil
+	return connect.NewResponse(&heddlev1.JobServiceGetResponse{Job: job}), nil
 }
 
-// List pages through jobs.
+// List returns a page of the jobs that match a filter.
 func (s *jobService) List(ctx context.Context, req *connect.Request[heddlev1.JobServiceListRequest]) (*connect.Response[heddlev1.JobServiceListResponse], error) {
 	m := req.Msg
 	var err error
@@ -66,7 +66,7 @@ func (s *jobService) List(ctx context.Context, req *connect.Request[heddlev1.Job
 	return respondFrom(ctx, req, s.reader.Jobs)
 }
 
-// Groups counts jobs by what they have in common.
+// Groups counts the jobs that match a filter by kind, queue, error or state.
 func (s *jobService) Groups(ctx context.Context, req *connect.Request[heddlev1.JobServiceGroupsRequest]) (*connect.Response[heddlev1.JobServiceGroupsResponse], error) {
 	if err := checkStates(req.Msg.GetFilter().GetStates()); err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func (s *jobService) Keys(ctx context.Context, req *connect.Request[heddlev1.Job
 	return respondFrom(ctx, req, s.pages.IdempotencyKeys)
 }
 
-// Relatives shows what stands directly before and after a node.
+// Relatives returns the parents and the continuations of a node.
 func (s *jobService) Relatives(ctx context.Context, req *connect.Request[heddlev1.JobServiceRelativesRequest]) (*connect.Response[heddlev1.JobServiceRelativesResponse], error) {
 	id, err := wire.JobID("id", req.Msg.GetId())
 	if err != nil {
@@ -101,13 +101,15 @@ func (s *jobService) RunNow(ctx context.Context, req *connect.Request[heddlev1.J
 	if err != nil {
 		return nil, err
 	}
-	if j, err := s.reader.Job(ctx, id); err == nil && (j.GetKind() == model.KindSignal || j.GetKind() == model.KindApproval) && !hasEnded(j.GetState()) {
+	// A wait is due when its time limit is over, so making it due would end it without its signal.
+	if job, err := s.reader.Job(ctx, id); err == nil && waitsForSignalOrDecision(job) {
 		return nil, fmt.Errorf("%w: the node is not waiting for a time, but for somebody to end it; send its signal, approve it or reject it", model.ErrRefused)
 	}
-	if err := s.commander.RunNow(ctx, id); err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&heddlev1.JobServiceRunNowResponse{}), nil
+	return respond(&heddlev1.JobServiceRunNowResponse{}, s.commander.RunNow(ctx, id))
+}
+
+func waitsForSignalOrDecision(job *heddlev1.Job) bool {
+	return (job.GetKind() == model.KindSignal || job.GetKind() == model.KindApproval) && !hasEnded(job.GetState())
 }
 
 // RetryWith retries a job with other arguments.
@@ -128,7 +130,7 @@ func (s *jobService) RetryWith(ctx context.Context, req *connect.Request[heddlev
 	if err != nil {
 		return nil, err
 	}
-	if j, err := s.reader.Job(ctx, id); err == nil && j.GetQueue() == "" {
+	if job, err := s.reader.Job(ctx, id); err == nil && job.GetQueue() == "" { // only a wait has no queue
 		return nil, fmt.Errorf("%w: the node only waits, and has no arguments to change; retry it as it is", model.ErrRefused)
 	}
 	return respond(&heddlev1.JobServiceRetryWithResponse{}, s.commander.RetryWith(ctx, id, args, m.GetFresh()))

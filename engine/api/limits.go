@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -18,25 +19,29 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// Limits are the rules about what jobs use together. The caller in a context is the
-// author of a change, which the leader makes.
+// Limits reads and changes the limits of resources. Only the leader makes changes, and it records
+// the caller in the context as their author.
 type Limits interface {
 	List(ctx context.Context) ([]dispatch.Limit, error)
-	// Put returns the rule that counts: without overwrite, it may be one that somebody else set.
-	Put(ctx context.Context, l dispatch.Limit, overwrite bool) (counts dispatch.Limit, err error)
+	// Put sets a limit, and returns the one that is now in force. Without overwrite, that may be
+	// one that somebody else has set.
+	Put(ctx context.Context, l dispatch.Limit, overwrite bool) (inForce dispatch.Limit, err error)
 	Delete(ctx context.Context, match string) error
-	// Closed are the resources that are closed.
+	// Closed returns the resources that no job may start to use at the moment.
 	Closed(ctx context.Context) ([]dispatch.Closed, error)
-	// Close a resource for a while, or open it.
+	// Close lets no job start that uses a resource, for the time d.
 	Close(ctx context.Context, resource string, d time.Duration) error
+	// Open ends the closing of a resource early.
 	Open(ctx context.Context, resource string) error
-	// Use is what jobs do under each rule; none if this node does not lead.
+	// Use returns for each limit how much is running and waiting under it. It returns nothing
+	// unless this engine leads.
 	Use() []dispatch.LimitUse
-	// Resources in use, as the leader knows them: the full ones first, at most so many.
-	Resources(ctx context.Context, prefix string, most int) ([]dispatch.Resource, error)
+	// Resources returns up to limit of the resources in use whose names begin with prefix, as the
+	// leader knows them. The full ones come first.
+	Resources(ctx context.Context, prefix string, limit int) ([]dispatch.Resource, error)
 }
 
-// limitService is the LimitService.
+// limitService implements the LimitService.
 type limitService struct {
 	limits   Limits
 	backlogs Backlogs
@@ -44,33 +49,33 @@ type limitService struct {
 
 var _ heddlev1connect.LimitServiceHandler = (*limitService)(nil)
 
-// List shows all rules.
+// List returns all limits, how much runs and waits under each, and the closed resources.
 func (s *limitService) List(ctx context.Context, _ *connect.Request[heddlev1.LimitServiceListRequest]) (*connect.Response[heddlev1.LimitServiceListResponse], error) {
-	all, err := s.limits.List(ctx)
+	limits, err := s.limits.List(ctx)
 	if err != nil {
 		return nil, err
 	}
-	answer := &heddlev1.LimitServiceListResponse{}
-	for _, l := range all {
-		answer.Limits = append(answer.Limits, limitMessage(l))
+	res := &heddlev1.LimitServiceListResponse{}
+	for _, limit := range limits {
+		res.Limits = append(res.Limits, limitMessage(limit))
 	}
 	closed, err := s.limits.Closed(ctx)
 	if err != nil {
 		return nil, err
 	}
-	why := readClosingCauses(ctx, s.backlogs, len(closed) > 0)
+	causes := readClosingCauses(ctx, s.backlogs, len(closed) > 0)
 	for _, c := range closed {
-		answer.Closed = append(answer.Closed, &heddlev1.Closed{Resource: c.Resource, Until: timestamppb.New(time.UnixMicro(c.Until)), Cause: why[c.Resource]})
+		res.Closed = append(res.Closed, &heddlev1.Closed{Resource: c.Resource, Until: timestamppb.New(time.UnixMicro(c.Until)), Cause: causes[c.Resource]})
 	}
-	for _, u := range s.limits.Use() {
-		answer.Use = append(answer.Use, &heddlev1.LimitUse{Match: u.Match, Running: int64(u.Running), Waiting: int64(u.Waiting), Full: int64(u.Full)})
+	for _, use := range s.limits.Use() {
+		res.Use = append(res.Use, &heddlev1.LimitUse{Match: use.Match, Running: int64(use.Running), Waiting: int64(use.Waiting), Full: int64(use.Full)})
 	}
-	return respond(answer, s.addWaitingJobs(ctx, answer.Use))
+	return respond(res, s.addWaitingJobs(ctx, res.Use))
 }
 
-// addWaitingJobs counts the jobs that wait under each rule.
-func (s *limitService) addWaitingJobs(ctx context.Context, rules []*heddlev1.LimitUse) error {
-	if len(rules) == 0 {
+// addWaitingJobs fills in how many due jobs are waiting under each limit.
+func (s *limitService) addWaitingJobs(ctx context.Context, uses []*heddlev1.LimitUse) error {
+	if len(uses) == 0 {
 		return nil
 	}
 	due, err := s.backlogs.Due(ctx)
@@ -82,42 +87,30 @@ func (s *limitService) addWaitingJobs(ctx context.Context, rules []*heddlev1.Lim
 		return err
 	}
 	byMatch := map[string]*heddlev1.LimitUse{}
-	for _, u := range rules {
-		byMatch[u.GetMatch()], u.MoreWaiting = u, due.Partial
+	for _, use := range uses {
+		byMatch[use.GetMatch()] = use
+		use.MoreWaiting = due.Partial
 	}
 	for _, r := range resources {
-		if u := byMatch[r.Limit.Match]; u != nil {
-			u.WaitingJobs, u.MoreWaiting = u.WaitingJobs+due.Waiting(r), u.MoreWaiting || due.More[r.Name]
+		if use := byMatch[r.Limit.Match]; use != nil {
+			use.WaitingJobs += due.Waiting(r)
+			use.MoreWaiting = use.MoreWaiting || due.More[r.Name]
 		}
 	}
 	return nil
 }
 
-// Put creates a rule or replaces it.
+// Put creates a limit, or replaces the one with the same match.
 func (s *limitService) Put(ctx context.Context, req *connect.Request[heddlev1.LimitServicePutRequest]) (*connect.Response[heddlev1.LimitServicePutResponse], error) {
-	l := req.Msg.GetLimit()
-	if l == nil {
-		return nil, wire.Invalid("limit", "is missing")
-	}
-	if err := wire.CheckKnownFields(l); err != nil { // a rule that is followed in part
-		return nil, wire.Within("limit", err)
-	}
-	per, err := wire.Duration("limit.per", l.GetPer(), resource.MaxPer)
+	requested, err := convertLimit(req.Msg.GetLimit())
 	if err != nil {
 		return nil, err
 	}
-	rule := resource.Limit{
-		Match: l.GetMatch(), Running: int64(l.GetRunning()), Rate: int64(l.GetRate()), Per: per, Smooth: l.GetSmooth(), Weight: l.GetWeight(),
-	}
-	if err := limitFieldError("limit.", rule.Check()); err != nil {
-		return nil, err
-	}
-	put := dispatch.Limit{Match: l.GetMatch(), Running: l.GetRunning(), Rate: l.GetRate(), Per: per.Microseconds(), Smooth: l.GetSmooth(), Weight: l.GetWeight()}
-	counts, err := s.limits.Put(ctx, put, req.Msg.GetOverwrite())
-	return respond(&heddlev1.LimitServicePutResponse{Kept: counts != put, Limit: limitMessage(counts)}, err)
+	inForce, err := s.limits.Put(ctx, requested, req.Msg.GetOverwrite())
+	return respond(&heddlev1.LimitServicePutResponse{Kept: inForce != requested, Limit: limitMessage(inForce)}, err)
 }
 
-// Delete removes a rule.
+// Delete removes a limit.
 func (s *limitService) Delete(ctx context.Context, req *connect.Request[heddlev1.LimitServiceDeleteRequest]) (*connect.Response[heddlev1.LimitServiceDeleteResponse], error) {
 	if err := limitFieldError("", resource.CheckMatch(req.Msg.GetMatch())); err != nil {
 		return nil, err
@@ -125,7 +118,7 @@ func (s *limitService) Delete(ctx context.Context, req *connect.Request[heddlev1
 	return respond(&heddlev1.LimitServiceDeleteResponse{}, s.limits.Delete(ctx, req.Msg.GetMatch()))
 }
 
-// Close lets no job start that uses a resource.
+// Close lets no job start that uses a resource, for some time.
 func (s *limitService) Close(ctx context.Context, req *connect.Request[heddlev1.LimitServiceCloseRequest]) (*connect.Response[heddlev1.LimitServiceCloseResponse], error) {
 	if err := limitFieldError("", resource.CheckName(req.Msg.GetResource())); err != nil {
 		return nil, err
@@ -140,7 +133,7 @@ func (s *limitService) Close(ctx context.Context, req *connect.Request[heddlev1.
 	return respond(&heddlev1.LimitServiceCloseResponse{}, s.limits.Close(ctx, req.Msg.GetResource(), d))
 }
 
-// Open lets them start again.
+// Open lets the jobs that use a closed resource start again.
 func (s *limitService) Open(ctx context.Context, req *connect.Request[heddlev1.LimitServiceOpenRequest]) (*connect.Response[heddlev1.LimitServiceOpenResponse], error) {
 	if err := limitFieldError("", resource.CheckName(req.Msg.GetResource())); err != nil {
 		return nil, err
@@ -148,16 +141,13 @@ func (s *limitService) Open(ctx context.Context, req *connect.Request[heddlev1.L
 	return respond(&heddlev1.LimitServiceOpenResponse{}, s.limits.Open(ctx, req.Msg.GetResource()))
 }
 
-// Resources shows what is in use.
+// Resources returns the resources that jobs are using, each with its limit and how full it is.
 func (s *limitService) Resources(ctx context.Context, req *connect.Request[heddlev1.LimitServiceResourcesRequest]) (*connect.Response[heddlev1.LimitServiceResourcesResponse], error) {
-	most := req.Msg.GetLimit()
-	if most == 0 {
-		most = defaultPageSize
-	}
-	if err := wire.Between("limit", most, 1, maxPageSize); err != nil {
+	maxResources := cmp.Or(req.Msg.GetLimit(), defaultPageSize)
+	if err := wire.Between("limit", maxResources, 1, maxPageSize); err != nil {
 		return nil, err
 	}
-	found, err := s.limits.Resources(ctx, req.Msg.GetPrefix(), int(most))
+	found, err := s.limits.Resources(ctx, req.Msg.GetPrefix(), int(maxResources))
 	if err != nil {
 		return nil, err
 	}
@@ -165,21 +155,43 @@ func (s *limitService) Resources(ctx context.Context, req *connect.Request[heddl
 	if err != nil {
 		return nil, err
 	}
-	answer, now := &heddlev1.LimitServiceResourcesResponse{}, time.Now()
+	res := &heddlev1.LimitServiceResourcesResponse{}
+	now := time.Now()
 	for _, r := range found {
-		m := &heddlev1.Resource{
+		message := &heddlev1.Resource{
 			Name: r.Name, Limit: limitMessage(r.Limit), Running: int64(r.Running), Started: int64(r.Started), Waiting: int64(r.Waiting), Full: r.Full,
 			WaitingJobs: due.Waiting(r), MoreWaiting: due.Partial || due.More[r.Name],
 		}
 		if r.OpensIn > 0 {
-			m.OpensAt = timestamppb.New(now.Add(time.Duration(r.OpensIn) * time.Microsecond))
+			message.OpensAt = timestamppb.New(now.Add(time.Duration(r.OpensIn) * time.Microsecond))
 		}
 		if r.Closed {
-			m.ClosedUntil = m.OpensAt
+			message.ClosedUntil = message.OpensAt
 		}
-		answer.Resources = append(answer.Resources, m)
+		res.Resources = append(res.Resources, message)
 	}
-	return connect.NewResponse(answer), nil
+	return connect.NewResponse(res), nil
+}
+
+// convertLimit checks and converts the limit in a request.
+func convertLimit(m *heddlev1.Limit) (dispatch.Limit, error) {
+	if m == nil {
+		return dispatch.Limit{}, wire.Invalid("limit", "is missing")
+	}
+	if err := wire.CheckKnownFields(m); err != nil { // otherwise only a part of the limit would be enforced
+		return dispatch.Limit{}, wire.Within("limit", err)
+	}
+	per, err := wire.Duration("limit.per", m.GetPer(), resource.MaxPer)
+	if err != nil {
+		return dispatch.Limit{}, err
+	}
+	limit := resource.Limit{
+		Match: m.GetMatch(), Running: int64(m.GetRunning()), Rate: int64(m.GetRate()), Per: per, Smooth: m.GetSmooth(), Weight: m.GetWeight(),
+	}
+	if err := limitFieldError("limit.", limit.Check()); err != nil {
+		return dispatch.Limit{}, err
+	}
+	return dispatch.Limit{Match: m.GetMatch(), Running: m.GetRunning(), Rate: m.GetRate(), Per: per.Microseconds(), Smooth: m.GetSmooth(), Weight: m.GetWeight()}, nil
 }
 
 func limitMessage(l dispatch.Limit) *heddlev1.Limit {
@@ -190,11 +202,12 @@ func limitMessage(l dispatch.Limit) *heddlev1.Limit {
 	return m
 }
 
-// limitFieldError words what is wrong with a rule.
-func limitFieldError(within string, err error) error {
+// limitFieldError converts a *resource.Fault to the error of a field of the request. It returns
+// any other error, and nil, as it is.
+func limitFieldError(fieldPrefix string, err error) error {
 	var fault *resource.Fault
 	if errors.As(err, &fault) {
-		return wire.Invalid(within+fault.Field, "%s", fault.Problem)
+		return wire.Invalid(fieldPrefix+fault.Field, "%s", fault.Problem)
 	}
 	return err
 }

@@ -10,20 +10,22 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// Live shows what changes. The views it is asked for are checked.
+// Live provides the numbers that an open admin page keeps up to date. A heddlev1.View says which
+// numbers a page wants, and a heddlev1.Sight has their values at one moment. The handlers check
+// each view before they pass it on.
 type Live interface {
-	// Look gives a view as it is now, or was a moment ago.
+	// Look returns the values of a view. They may be a moment old.
 	Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight, error)
-	// Watch sends a view at once and after changes, until ctx or send ends it.
+	// Watch sends the values of a view at once and after each change, until ctx ends or send fails.
 	Watch(ctx context.Context, view *heddlev1.View, send func(*heddlev1.Sight) error) error
 }
 
-// liveService is the LiveService.
+// liveService implements the LiveService.
 type liveService struct{ live Live }
 
 var _ heddlev1connect.LiveServiceHandler = (*liveService)(nil)
 
-// Look shows a view once.
+// Look returns the current values of a view.
 func (s *liveService) Look(ctx context.Context, req *connect.Request[heddlev1.LiveServiceLookRequest]) (*connect.Response[heddlev1.LiveServiceLookResponse], error) {
 	view, err := checkView(req.Msg.GetView())
 	if err != nil {
@@ -36,7 +38,7 @@ func (s *liveService) Look(ctx context.Context, req *connect.Request[heddlev1.Li
 	return connect.NewResponse(&heddlev1.LiveServiceLookResponse{Sight: sight}), nil
 }
 
-// Watch shows a view and its changes.
+// Watch streams the values of a view whenever they change.
 func (s *liveService) Watch(ctx context.Context, req *connect.Request[heddlev1.LiveServiceWatchRequest], stream *connect.ServerStream[heddlev1.LiveServiceWatchResponse]) error {
 	view, err := checkView(req.Msg.GetView())
 	if err != nil {
@@ -47,7 +49,8 @@ func (s *liveService) Watch(ctx context.Context, req *connect.Request[heddlev1.L
 	})
 }
 
-// checkView checks a view; none is that of the frame alone.
+// checkView checks a view and fills in its defaults. A request without a view gets an empty one,
+// which stands for the totals and the health that every page shows.
 func checkView(v *heddlev1.View) (*heddlev1.View, error) {
 	if v == nil {
 		return &heddlev1.View{}, nil

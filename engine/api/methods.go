@@ -12,12 +12,13 @@ import (
 	rpc "github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// methods has a row for every method of the API, by path: who may call it, which node
-// answers it, how long it may last, and which runs of a flow it is about. Nobody may call a method without a row.
+// methods has a row for every method of the API, by its path. A row says who may call the method,
+// which engine answers it, whether it waits for events, and which runs of a flow it is about.
+// Nobody may call a method that has no row.
 var methods = map[string]methodInfo{
 	rpc.WorkflowServiceSubmitProcedure:       {forOperators, anyNode, brief, noRun},
 	rpc.WorkflowServiceSubmitStreamProcedure: {forOperators, anyNode, brief, noRun},
-	rpc.WorkflowServiceAppendProcedure:       {forOperatorsAndHandlers, leaderOnly, brief, namedRun}, // a handler needs a lease: see Append
+	rpc.WorkflowServiceAppendProcedure:       {forOperatorsAndHandlers, leaderOnly, brief, namedRun}, // a handler needs a lease; see Append
 	rpc.WorkflowServiceGetProcedure:          {forViewers, needsLeases, brief, namedRun},
 	rpc.WorkflowServiceFindProcedure:         {forViewers, needsLeases, brief, liveRun},
 	rpc.WorkflowServiceFindIdsProcedure:      {forViewers, needsLeases, brief, namedRun},
@@ -27,7 +28,7 @@ var methods = map[string]methodInfo{
 	rpc.WorkflowServiceWatchProcedure:        {forViewers, preferLeader, long, namedRun},
 	rpc.WorkflowServiceWaitProcedure:         {forViewers, preferLeader, long, liveRun},
 	rpc.WorkflowServiceWaitManyProcedure:     {forViewers, preferLeader, long, liveRun},
-	rpc.WorkflowServiceResultsProcedure:      {forViewersAndHandlers, anyNode, brief, namedRun}, // only of jobs that have ended
+	rpc.WorkflowServiceResultsProcedure:      {forViewersAndHandlers, anyNode, brief, namedRun}, // results exist only after the end, so leases do not matter
 	rpc.WorkflowServiceCancelProcedure:       {forOperators, leaderOnly, brief, liveRun},
 	rpc.WorkflowServiceRetryProcedure:        {forOperators, leaderOnly, brief, liveRun},
 	rpc.WorkflowServiceDismissProcedure:      {forOperators, leaderOnly, brief, liveRun},
@@ -66,8 +67,8 @@ var methods = map[string]methodInfo{
 
 	rpc.ApprovalServiceListProcedure:   {forViewers, anyNode, brief, noRun},
 	rpc.ApprovalServiceDecideProcedure: {forOperators, leaderOnly, brief, namedRun},
-	rpc.ApprovalServiceLinkProcedure:   {forOperatorsAndHandlers, leaderOnly, brief, namedRun}, // a handler only for its own workflow: see ownWork
-	rpc.ApprovalServiceOpenProcedure:   {forAnybody, anyNode, brief, noRun},                    // with a link
+	rpc.ApprovalServiceLinkProcedure:   {forOperatorsAndHandlers, leaderOnly, brief, namedRun}, // a handler may link only its own workflow; see ownershipGuard
+	rpc.ApprovalServiceOpenProcedure:   {forAnybody, anyNode, brief, noRun},                    // the method checks the link
 	rpc.ApprovalServiceAnswerProcedure: {forLinkHolders, leaderOnly, brief, noRun},
 
 	rpc.BatchServiceListProcedure:     {forViewers, needsLeases, brief, namedRun},
@@ -84,7 +85,7 @@ var methods = map[string]methodInfo{
 	rpc.FlowServiceGetProcedure:              {forViewers, needsLeases, brief, namedRun},
 	rpc.FlowServiceDropMessagesProcedure:     {forOperators, leaderOnly, brief, liveRun},
 	rpc.FlowServiceRedirectMessagesProcedure: {forOperators, leaderOnly, brief, liveRun},
-	rpc.FlowServiceExportProcedure:           {forViewers, needsLeases, brief, liveRun}, // not if payloads are hidden: see rights
+	rpc.FlowServiceExportProcedure:           {forViewers, needsLeases, brief, liveRun}, // refused if payloads are hidden; see authorizer
 	rpc.FlowServiceRunsProcedure:             {forViewers, needsLeases, brief, allRuns},
 
 	rpc.FlowServiceStandingsProcedure: {forViewers, needsLeases, brief, noRun},
@@ -98,7 +99,7 @@ var methods = map[string]methodInfo{
 	rpc.JobServiceRunNowProcedure:    {forOperators, leaderOnly, brief, liveRun},
 	rpc.JobServiceRetryWithProcedure: {forOperators, leaderOnly, brief, liveRun},
 
-	rpc.LimitServiceListProcedure:      {forViewersAndHandlers, preferLeader, brief, noRun}, // a job that runs a file checks its limits
+	rpc.LimitServiceListProcedure:      {forViewersAndHandlers, preferLeader, brief, noRun}, // the job that runs a workflow file reads the limits
 	rpc.LimitServicePutProcedure:       {forOperators, leaderOnly, brief, noRun},
 	rpc.LimitServiceDeleteProcedure:    {forOperators, leaderOnly, brief, noRun},
 	rpc.LimitServiceCloseProcedure:     {forOperators, leaderOnly, brief, noRun},
@@ -109,7 +110,7 @@ var methods = map[string]methodInfo{
 	rpc.LiveServiceLookProcedure:  {forViewers, preferLeader, brief, namedRun},
 
 	rpc.OperationServiceCountProcedure: {forViewers, needsLeases, brief, liveRun},
-	rpc.OperationServicePlanProcedure:  {forViewers, needsLeases, brief, liveRun}, // as the command that it plans
+	rpc.OperationServicePlanProcedure:  {forViewers, needsLeases, brief, liveRun}, // it has the scope of the commands that it plans
 	rpc.OperationServiceStartProcedure: {forOperators, leaderOnly, brief, liveRun},
 	rpc.OperationServiceGetProcedure:   {forViewers, needsLeases, brief, noRun},
 	rpc.OperationServiceListProcedure:  {forViewers, needsLeases, brief, noRun},
@@ -152,7 +153,7 @@ var methods = map[string]methodInfo{
 	rpc.StatsServiceFailuresProcedure: {forViewers, anyNode, brief, noRun},
 }
 
-// methodInfo is what the engine knows of a method beyond its definition.
+// methodInfo is a row of the table of methods.
 type methodInfo struct {
 	permission permission
 	servedBy   forward.ServedBy
@@ -160,12 +161,12 @@ type methodInfo struct {
 	scope      runScope
 }
 
-// permission says who may call a method.
+// permission says who may call a method. With the zero value, nobody may.
 type permission struct {
-	public       bool        // anybody may
-	peersOnly    bool        // only other nodes may
-	role         access.Role // callers whose role includes this one may
-	workersToo   bool        // workers may as well
+	public       bool        // anybody may call it, even without a token
+	peersOnly    bool        // only other engines of the cluster may call it
+	role         access.Role // callers whose role includes this one may call it
+	workersToo   bool        // callers with the role worker may call it as well
 	changesState bool        // a read-only engine refuses the call
 }
 
@@ -175,11 +176,11 @@ var (
 	forOperators = permission{role: access.Operator, changesState: true}
 	forAdmins    = permission{role: access.Admin, changesState: true}
 	forPeers     = permission{peersOnly: true}
-	// The worker protocol steers nothing, so existing work continues under a read-only engine.
+	// The calls of workers do not count as changes, so existing work continues under a read-only engine.
 	forWorkers = permission{role: access.Worker}
-	// People with a link need no account. The method checks the link.
+	// People with the link to an approval need no account. The method itself checks the link.
 	forLinkHolders = permission{public: true, changesState: true}
-	// Running handlers read the results of other jobs, and add to their own workflow.
+	// Running handlers read the results of other jobs, and add nodes to their own workflow.
 	forViewersAndHandlers   = permission{role: access.Viewer, workersToo: true}
 	forOperatorsAndHandlers = permission{role: access.Operator, workersToo: true, changesState: true}
 )
@@ -201,32 +202,35 @@ const (
 	long  callDuration = true  // it waits for events, so an engine that stops has to end it
 )
 
-// runScope says which runs a method is about, if its request names a flow that Again has made a chain of runs.
-// flows.Resolve finds them. Whatever the scope, a path or the name of a call stays on the run that the request names.
+// runScope says which runs a method is about, if its request names a flow that Again has made a
+// chain of runs. flows.Resolve finds those runs. Whatever the scope, a path or the name of a call
+// refers to the run that the request names.
 type runScope uint8
 
 const (
-	// noRun: the request does not name a run, or it names the lease of a worker.
+	// noRun means that the request does not name a run, or that it names the lease of a worker.
 	noRun runScope = iota
-	// namedRun: the method is about the run with that id. It shows that run, or changes a node in it.
+	// namedRun means that the method shows the run with that id, or changes a node in it.
 	namedRun
-	// liveRun: any id of the chain stands for its last run.
+	// liveRun means that any id of the chain stands for its last run.
 	liveRun
-	// allRuns: the method is about the whole chain. Methods of earlier releases need a field of the request for that.
+	// allRuns means that the method is about the whole chain. A method that is older than chains
+	// does that only if a field of its request asks for it.
 	allRuns
 )
 
-// IsAboutRuns reports whether the row of a method gives it a scope other than noRun.
+// IsAboutRuns reports whether the requests of a method name a run. Tests use it to check that
+// each such method keeps to its scope.
 func IsAboutRuns(path string) bool { return methods[path].scope != noRun }
 
-// IsLong reports whether a call waits for events rather than for work. The path may
-// begin with the prefix under which the API is mounted.
+// IsLong reports whether the method with that path waits for events, such as a job for a poll.
+// The path may begin with the prefix under which the API is served.
 func IsLong(path string) bool {
 	i := strings.LastIndex(path, "/heddle.v1.")
 	return i >= 0 && methods[path[i:]].duration == long
 }
 
-// permissionFor returns who may call a method. Nobody may call an unknown one.
+// permissionFor returns who may call the method with that path. Nobody may call an unknown one.
 func permissionFor(path string) permission {
 	if strings.HasPrefix(path, "/grpc.reflection.") {
 		return forViewers
@@ -234,14 +238,14 @@ func permissionFor(path string) permission {
 	return methods[path].permission
 }
 
-// eachMethod calls f for every method of the API.
-func eachMethod(f func(path string, m protoreflect.MethodDescriptor)) {
+// eachMethod calls visit for every method that the .proto files define.
+func eachMethod(visit func(path string, descriptor protoreflect.MethodDescriptor)) {
 	protoregistry.GlobalFiles.RangeFilesByPackage("heddle.v1", func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
-			s := file.Services().Get(i)
-			for j := range s.Methods().Len() {
-				m := s.Methods().Get(j)
-				f(fmt.Sprintf("/%s/%s", s.FullName(), m.Name()), m)
+			service := file.Services().Get(i)
+			for j := range service.Methods().Len() {
+				method := service.Methods().Get(j)
+				visit(fmt.Sprintf("/%s/%s", service.FullName(), method.Name()), method)
 			}
 		}
 		return true

@@ -13,11 +13,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Operations does one thing to many jobs. The caller in a context is their
-// author.
+// Operations applies a command to all jobs that match a filter. It records the caller in the
+// context as the author. The id of an operation is a UUID, and so has the type of a workflow's id.
 type Operations interface {
+	// Count says how many jobs an operation would change.
 	Count(ctx context.Context, req *heddlev1.OperationServiceCountRequest) (*heddlev1.OperationServiceCountResponse, error)
-	// PlanDelete describes the delete of a run or, with wholeFlow, of all runs of its chain.
+	// PlanDelete says what deleting a run would do. With wholeFlow, it covers all runs of its chain.
 	PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow bool) (model.Plan, error)
 	Start(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error)
 	Get(ctx context.Context, id uid.Workflow) (*heddlev1.Operation, error)
@@ -25,7 +26,7 @@ type Operations interface {
 	Stop(ctx context.Context, id uid.Workflow) error
 }
 
-// operationService is the OperationService.
+// operationService implements the OperationService.
 type operationService struct {
 	operations Operations
 	// workflows and jobs carry out the commands that Plan is asked about.
@@ -56,10 +57,10 @@ func (s *operationService) Count(ctx context.Context, req *connect.Request[heddl
 	return connect.NewResponse(res), nil
 }
 
-// maxTryFirst bounds the jobs that a retry tries first.
+// maxTryFirst bounds try_first, the number of jobs that a retry tries before it retries the rest.
 const maxTryFirst = 100
 
-// Start begins an operation; the leader works it off.
+// Start stores an operation, which the leader then works through in the background.
 func (s *operationService) Start(ctx context.Context, req *connect.Request[heddlev1.OperationServiceStartRequest]) (*connect.Response[heddlev1.OperationServiceStartResponse], error) {
 	if err := checkStates(req.Msg.GetSelection().GetFilter().GetStates()); err != nil {
 		return nil, err
@@ -86,7 +87,7 @@ func (s *operationService) Start(ctx context.Context, req *connect.Request[heddl
 	return connect.NewResponse(&heddlev1.OperationServiceStartResponse{Operation: op}), nil
 }
 
-// checkFromCall refuses a retry from a call without its name, and that name with any other action.
+// checkFromCall checks that from_call is set for a retry from a call, and for no other action.
 func checkFromCall(action heddlev1.Action, call string) error {
 	switch {
 	case action == heddlev1.Action_ACTION_RETRY_FROM:
@@ -97,7 +98,7 @@ func checkFromCall(action heddlev1.Action, call string) error {
 	return nil
 }
 
-// checkPostFields refuses a post without a valid message, and a message with any other action.
+// checkPostFields checks that a post has a valid signal and value, and that no other action has either.
 func (s *operationService) checkPostFields(m *heddlev1.OperationServiceStartRequest) error {
 	switch {
 	case m.GetAction() == heddlev1.Action_ACTION_POST:
@@ -109,7 +110,7 @@ func (s *operationService) checkPostFields(m *heddlev1.OperationServiceStartRequ
 	return nil
 }
 
-// Get shows one operation.
+// Get returns one operation, with how far it has come.
 func (s *operationService) Get(ctx context.Context, req *connect.Request[heddlev1.OperationServiceGetRequest]) (*connect.Response[heddlev1.OperationServiceGetResponse], error) {
 	id, err := wire.WorkflowID("id", req.Msg.GetId())
 	if err != nil {
@@ -122,7 +123,7 @@ func (s *operationService) Get(ctx context.Context, req *connect.Request[heddlev
 	return connect.NewResponse(&heddlev1.OperationServiceGetResponse{Operation: op}), nil
 }
 
-// List pages through operations.
+// List returns a page of operations.
 func (s *operationService) List(ctx context.Context, req *connect.Request[heddlev1.OperationServiceListRequest]) (*connect.Response[heddlev1.OperationServiceListResponse], error) {
 	var err error
 	req.Msg.PageSize, err = checkPageSize(req.Msg.GetPageSize())
@@ -136,7 +137,7 @@ func (s *operationService) List(ctx context.Context, req *connect.Request[heddle
 	return connect.NewResponse(res), nil
 }
 
-// Stop ends an operation after its present part.
+// Stop ends an operation after the group of jobs that it is working on. What it has done stays done.
 func (s *operationService) Stop(ctx context.Context, req *connect.Request[heddlev1.OperationServiceStopRequest]) (*connect.Response[heddlev1.OperationServiceStopResponse], error) {
 	id, err := wire.WorkflowID("id", req.Msg.GetId())
 	if err != nil {

@@ -13,10 +13,11 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// maxPlannedCommands bounds the commands of one call of Plan.
+// maxPlannedCommands bounds the commands in one call of Plan.
 const maxPlannedCommands = 10
 
-// Plan says what commands would do. It calls their own handlers, under a context in which the store only reads.
+// Plan says what commands would do, without doing it. It calls the commands' own handlers, with a
+// model.Plan in the context. The store then only reads, and fills in that plan.
 func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddlev1.OperationServicePlanRequest]) (*connect.Response[heddlev1.OperationServicePlanResponse], error) {
 	commands := req.Msg.GetCommands()
 	if len(commands) < 1 || len(commands) > maxPlannedCommands {
@@ -27,8 +28,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		plan := &model.Plan{}
 		err := s.runCommand(model.WithPlan(ctx, plan), command)
 		switch {
-		// With dag.ErrInvalid, the request is sound, but its node is of the wrong sort.
-		case errors.Is(err, model.ErrRefused), errors.Is(err, model.ErrNotFound), errors.Is(err, dag.ErrInvalid), errors.Is(err, errNoNode):
+		case isCommandRefusal(err):
 			res.Plans = append(res.Plans, &heddlev1.Plan{Refused: model.Reason(err)})
 		case err != nil:
 			return nil, fmt.Errorf("commands[%d]: %w", i, err)
@@ -41,7 +41,13 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 	return connect.NewResponse(res), nil
 }
 
-// runCommand passes a command to its handler.
+// isCommandRefusal reports whether a well-formed command does not apply to its node. That is a
+// result of Plan, and not its failure. dag.ErrInvalid means that the node is of the wrong sort.
+func isCommandRefusal(err error) bool {
+	return errors.Is(err, model.ErrRefused) || errors.Is(err, model.ErrNotFound) || errors.Is(err, dag.ErrInvalid) || errors.Is(err, errNoNode)
+}
+
+// runCommand passes a command to its handler. ctx must have a plan, or the command takes effect.
 func (s *operationService) runCommand(ctx context.Context, c *heddlev1.PlannedCommand) error {
 	switch c := c.GetCommand().(type) {
 	case *heddlev1.PlannedCommand_Cancel:
@@ -62,7 +68,7 @@ func (s *operationService) runCommand(ctx context.Context, c *heddlev1.PlannedCo
 	return wire.Invalid("command", "is not set, or is one that this engine does not know; set one such as retry, or upgrade the engine")
 }
 
-// planDelete stands in for the handler of Delete, which must not be called for a plan.
+// planDelete stands in for the handler of Delete, which ignores the plan in a context and would really delete.
 func (s *operationService) planDelete(ctx context.Context, req *connect.Request[heddlev1.DeleteRequest]) (*connect.Response[heddlev1.DeleteResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err == nil {
@@ -71,11 +77,12 @@ func (s *operationService) planDelete(ctx context.Context, req *connect.Request[
 	return respond(&heddlev1.DeleteResponse{}, err)
 }
 
-// callHandler calls a handler as the interceptor joined does.
+// callHandler calls a handler directly. That bypasses the joinedRunInterceptor, so it does that
+// interceptor's work itself.
 func callHandler[Req, Res any](ctx context.Context, handler func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error), m *Req) error {
 	_, err := handler(ctx, connect.NewRequest(m))
-	var other *model.JoinedError
-	if errors.As(err, &other) && redirectToJoinedRun(m, other) {
+	var joined *model.JoinedError
+	if errors.As(err, &joined) && redirectToJoinedRun(m, joined) {
 		_, err = handler(ctx, connect.NewRequest(m))
 	}
 	return err

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// peerService is the PeerService.
+// peerService implements the PeerService, which has the calls between engines apart from Raft's messages.
 type peerService struct {
 	cluster   Cluster
 	commander Commander
@@ -22,7 +23,10 @@ type peerService struct {
 
 var _ heddlev1connect.PeerServiceHandler = (*peerService)(nil)
 
-// Meet tells another node who this one is.
+// anyPeer lets checkPeerCertificate accept the certificate of any engine of the cluster.
+const anyPeer = ""
+
+// Meet tells another engine who this one is.
 func (s *peerService) Meet(ctx context.Context, req *connect.Request[heddlev1.PeerServiceMeetRequest]) (*connect.Response[heddlev1.PeerServiceMeetResponse], error) {
 	if err := checkPeerCertificate(ctx, req.Msg.GetFrom().GetId()); err != nil {
 		return nil, err
@@ -34,44 +38,44 @@ func (s *peerService) Meet(ctx context.Context, req *connect.Request[heddlev1.Pe
 	return connect.NewResponse(res), nil
 }
 
-// Join takes a node in.
+// Join adds an engine to the cluster.
 func (s *peerService) Join(ctx context.Context, req *connect.Request[heddlev1.PeerServiceJoinRequest]) (*connect.Response[heddlev1.PeerServiceJoinResponse], error) {
-	m := req.Msg.GetMember()
-	for _, f := range []struct{ field, value string }{{"member.id", m.GetId()}, {"member.address", m.GetAddress()}, {"member.api", m.GetApi()}} {
-		if err := wire.Text(f.field, f.value); err != nil {
-			return nil, err
-		}
-	}
-	speaks := m.GetId()
-	if by := req.Msg.GetPassedOnBy(); by != "" {
-		speaks = by
-	}
-	if err := checkPeerCertificate(ctx, speaks); err != nil {
+	member := req.Msg.GetMember()
+	if err := wire.Text("member.id", member.GetId()); err != nil {
 		return nil, err
 	}
-	id, err := s.cluster.Join(ctx, req.Msg)
-	if err != nil {
+	if err := wire.Text("member.address", member.GetAddress()); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.PeerServiceJoinResponse{ClusterId: id}), nil
+	if err := wire.Text("member.api", member.GetApi()); err != nil {
+		return nil, err
+	}
+	// The request comes from the new member itself, or from a member that passes it on to the leader.
+	sender := cmp.Or(req.Msg.GetPassedOnBy(), member.GetId())
+	if err := checkPeerCertificate(ctx, sender); err != nil {
+		return nil, err
+	}
+	clusterID, err := s.cluster.Join(ctx, req.Msg)
+	return respond(&heddlev1.PeerServiceJoinResponse{ClusterId: clusterID}, err)
 }
 
-// Hint wakes the dispatcher.
+// Hint wakes the dispatcher, because the calling engine has committed new jobs.
 func (s *peerService) Hint(ctx context.Context, req *connect.Request[heddlev1.PeerServiceHintRequest]) (*connect.Response[heddlev1.PeerServiceHintResponse], error) {
-	if err := checkPeerCertificate(ctx, ""); err != nil {
+	if err := checkPeerCertificate(ctx, anyPeer); err != nil {
 		return nil, err
 	}
 	lanes := make([]dispatch.LanePriority, len(req.Msg.GetLanes()))
-	for i, l := range req.Msg.GetLanes() {
-		lanes[i] = dispatch.LanePriority{Lane: dispatch.Lane{Route: l.GetRoute(), Key: l.GetKey()}, Priority: int16(l.GetPriority())}
+	for i, lane := range req.Msg.GetLanes() {
+		lanes[i] = dispatch.LanePriority{Lane: dispatch.Lane{Route: lane.GetRoute(), Key: lane.GetKey()}, Priority: int16(lane.GetPriority())}
 	}
 	s.cluster.Hint(Hint{Lanes: lanes, Cascades: req.Msg.GetCascades(), Expires: req.Msg.GetExpiresUs()})
 	return connect.NewResponse(&heddlev1.PeerServiceHintResponse{}), nil
 }
 
-// Replace lets a submission take the place of the run that holds its unique key.
+// Replace lets a submission that another engine has received replace the run that holds its unique
+// key. Only the leader can do that. The audit log names the author of the submission.
 func (s *peerService) Replace(ctx context.Context, req *connect.Request[heddlev1.PeerServiceReplaceRequest]) (*connect.Response[heddlev1.PeerServiceReplaceResponse], error) {
-	if err := checkPeerCertificate(ctx, ""); err != nil {
+	if err := checkPeerCertificate(ctx, anyPeer); err != nil {
 		return nil, err
 	}
 	holder, err := wire.WorkflowID("holder", req.Msg.GetHolder())
@@ -94,9 +98,10 @@ func (s *peerService) Replace(ctx context.Context, req *connect.Request[heddlev1
 	return connect.NewResponse(&heddlev1.PeerServiceReplaceResponse{Run: run.String()}), nil
 }
 
-// Reach tells whether the database answers this node.
+// Reach succeeds if the database answers this engine. A leader that gets no answer from the
+// database asks the others, to learn whether one of them does.
 func (s *peerService) Reach(ctx context.Context, _ *connect.Request[heddlev1.PeerServiceReachRequest]) (*connect.Response[heddlev1.PeerServiceReachResponse], error) {
-	if err := checkPeerCertificate(ctx, ""); err != nil {
+	if err := checkPeerCertificate(ctx, anyPeer); err != nil {
 		return nil, err
 	}
 	if err := s.cluster.Reach(ctx); err != nil {
@@ -105,12 +110,12 @@ func (s *peerService) Reach(ctx context.Context, _ *connect.Request[heddlev1.Pee
 	return connect.NewResponse(&heddlev1.PeerServiceReachResponse{}), nil
 }
 
-// examineTimeout is how long Describe waits for Postgres. The node that asks has a second.
+// examineTimeout is how long Describe waits for Postgres. The engine that calls waits only for a second.
 const examineTimeout = 300 * time.Millisecond
 
-// Describe tells what this node knows.
+// Describe returns the status of the cluster as far as this engine knows it.
 func (s *peerService) Describe(ctx context.Context, req *connect.Request[heddlev1.PeerServiceDescribeRequest]) (*connect.Response[heddlev1.PeerServiceDescribeResponse], error) {
-	if err := checkPeerCertificate(ctx, ""); err != nil {
+	if err := checkPeerCertificate(ctx, anyPeer); err != nil {
 		return nil, err
 	}
 	if req.Msg.GetExamine() {

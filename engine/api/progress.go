@@ -18,60 +18,59 @@ import (
 )
 
 const (
-	// minProgressInterval is the shortest time between two answers to somebody who follows.
+	// minProgressInterval is the shortest time between two reads for a caller that waits for changes.
 	minProgressInterval = 200 * time.Millisecond
-	// progressRecheckInterval is when somebody who waits looks again without having heard of news.
+	// progressRecheckInterval is how often a waiting caller reads again if no notification comes.
 	progressRecheckInterval = 2 * time.Second
-	// lateLinesGrace may come for so long after the end of their job.
+	// lateLinesGrace is how long after the end of a job its last log lines may still arrive.
 	lateLinesGrace = 2 * time.Second
-	// readTokenGrace is how long a read token works after the end of its workflow, and tokenMost
-	// how long one may have been made for.
-	readTokenGrace       = time.Hour
+	// readTokenGrace is how long a read token without its own expiry works after its workflow has ended.
+	readTokenGrace = time.Hour
+	// maxReadTokenLifetime is the longest time for which a read token can be created.
 	maxReadTokenLifetime = 30 * 24 * time.Hour
-	// maxLogChunkBytes bounds the lines that come as one, and maxNews what comes with one call.
-	maxLogChunkBytes = 1 << 20
-	maxNewsPerCall   = 100_000
 )
 
-// Logs has what running jobs tell.
+// Logs stores the progress and the log lines of jobs, which together are called their news. It also
+// has the read tokens. engine/logs implements it.
 type Logs interface {
-	// Tell returns when all that must last is durable.
+	// Tell accepts news from a worker. It returns once the part that must be durable is committed.
 	Tell(ctx context.Context, news []model.News) error
-	// Progress returns how far a job or batch is; nil if no job has told.
+	// Progress returns how far a job or batch is, or nil if no job has reported progress.
 	Progress(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.JobProgress, error)
-	// Lines returns what came behind the last answer, and where to continue.
+	// Lines returns the log lines behind the cursor after, and the cursor for the next call.
 	Lines(ctx context.Context, id uid.Workflow, node int32, after int64) (lines []*heddlev1.LogLine, next int64, more bool, err error)
-	// CreateToken makes a read token; until may be zero.
+	// CreateToken creates a read token. If until is zero, the token has no expiry of its own.
 	CreateToken(ctx context.Context, id uid.Workflow, until time.Time) (string, error)
-	// FindToken returns the workflow that a read token is for, and whether it has a time.
-	FindToken(ctx context.Context, token string) (id uid.Workflow, timed, known bool, err error)
+	// FindToken returns the workflow that a read token is for.
+	FindToken(ctx context.Context, token string) (id uid.Workflow, hasOwnExpiry, found bool, err error)
 }
 
-// progressService is the ProgressService.
+// progressService implements the ProgressService, which reads the progress and the logs of jobs.
 type progressService struct {
-	workflows *workflowService // finds them
+	workflows *workflowService // resolves paths, and has the Reader
 	logs      Logs
-	followed  *followedWorkflows
 	scheduler Scheduler
-	// news tells when jobs have told something, watcher when they have changed.
-	news, watcher Watcher
-	cache         progressCache
+	followed  *followedWorkflows
+	news      Watcher // notifies when jobs have sent progress or log lines
+	watcher   Watcher // notifies when nodes have changed their state
+	cache     progressCache
 }
 
 var _ heddlev1connect.ProgressServiceHandler = (*progressService)(nil)
 
-// Get returns how far a workflow, batch or job is.
+// Get returns how far a workflow, batch or job is. If the request has the checksum of the last
+// response in seen, Get can wait until the progress differs from that.
 func (s *progressService) Get(ctx context.Context, req *connect.Request[heddlev1.ProgressServiceGetRequest]) (*connect.Response[heddlev1.ProgressServiceGetResponse], error) {
 	m := req.Msg
-	visitor, visits := readTokenOf(ctx)
-	if visits && m.GetWorkflowId() == "" {
-		m.WorkflowId = visitor.workflow.String()
+	token, hasToken := readTokenOf(ctx)
+	if hasToken && m.GetWorkflowId() == "" {
+		m.WorkflowId = token.workflow.String()
 	}
 	id, node, err := s.workflows.resolveTarget(ctx, m)
 	if err != nil {
 		return nil, err
 	}
-	if visits && id != visitor.workflow {
+	if hasToken && id != token.workflow {
 		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("this read token is for another workflow"))
 	}
 	wait, err := wire.Duration("wait", m.GetWait(), maxLongPoll)
@@ -79,31 +78,41 @@ func (s *progressService) Get(ctx context.Context, req *connect.Request[heddlev1
 		return nil, err
 	}
 	s.followed.add(id, wait)
-	var seen *progressSnapshot
-	err = s.pollUntilDone(ctx, id, wait, func(since time.Time) (done bool, err error) {
-		seen, err = s.sharedSnapshot(ctx, id, node, since)
-		return err == nil && seen.response.GetSeen() != m.GetSeen(), err
+	var snapshot *progressSnapshot
+	err = s.pollUntilDone(ctx, id, wait, func(notBefore time.Time) (done bool, err error) {
+		snapshot, err = s.sharedSnapshot(ctx, id, node, notBefore)
+		return err == nil && snapshot.response.GetSeen() != m.GetSeen(), err
 	})
 	if err != nil {
 		return nil, err
 	}
-	if visits && !visitor.hasOwnExpiry {
-		root := seen
-		if node != dag.Root {
-			root, err = s.sharedSnapshot(ctx, id, dag.Root, time.Time{})
-			if err != nil {
-				return nil, err
-			}
-		}
-		if !root.workflowEndedAt.IsZero() && time.UnixMicro(s.scheduler.Now()).Sub(root.workflowEndedAt) > readTokenGrace {
-			return nil, connect.NewError(connect.CodeUnauthenticated, errInvalidReadToken)
+	if hasToken && !token.hasOwnExpiry {
+		if err := s.checkTokenGrace(ctx, id, node, snapshot); err != nil {
+			return nil, err
 		}
 	}
-	// It belongs to many callers, and some may not see all of it.
-	return connect.NewResponse(proto.CloneOf(seen.response)), nil
+	// Other callers share the snapshot, and the authorizer may clear fields of the response.
+	return connect.NewResponse(proto.CloneOf(snapshot.response)), nil
 }
 
-// Logs returns what jobs have logged.
+// checkTokenGrace refuses a read token if its workflow ended more than readTokenGrace ago. snapshot
+// is that of node, and saves a read if node is the workflow itself.
+func (s *progressService) checkTokenGrace(ctx context.Context, id uid.Workflow, node dag.ID, snapshot *progressSnapshot) error {
+	if node != dag.Root {
+		var err error
+		snapshot, err = s.sharedSnapshot(ctx, id, dag.Root, time.Time{})
+		if err != nil {
+			return err
+		}
+	}
+	endedAt := snapshot.workflowEndedAt
+	if !endedAt.IsZero() && time.UnixMicro(s.scheduler.Now()).Sub(endedAt) > readTokenGrace {
+		return connect.NewError(connect.CodeUnauthenticated, errInvalidReadToken)
+	}
+	return nil
+}
+
+// Logs returns the lines that jobs have logged behind a cursor, and can wait for new ones.
 func (s *progressService) Logs(ctx context.Context, req *connect.Request[heddlev1.ProgressServiceLogsRequest]) (*connect.Response[heddlev1.ProgressServiceLogsResponse], error) {
 	m := req.Msg
 	id, node, err := s.workflows.resolveTarget(ctx, m)
@@ -117,40 +126,38 @@ func (s *progressService) Logs(ctx context.Context, req *connect.Request[heddlev
 	if m.GetAfter() < 0 {
 		return nil, wire.Invalid("after", "%d is negative", m.GetAfter())
 	}
-	if _, err := s.workflows.reader.NodeState(ctx, id, node); err != nil { // is it there?
+	if _, err := s.workflows.reader.NodeState(ctx, id, node); err != nil { // the node must exist
 		return nil, err
 	}
 	s.followed.add(id, wait)
-	answer := &heddlev1.ProgressServiceLogsResponse{Next: m.GetAfter()}
-	var quiet time.Time // since when nothing has come although all has ended
+	res := &heddlev1.ProgressServiceLogsResponse{Next: m.GetAfter()}
+	var endSeenAt time.Time // when this call first found that the node has ended
 	err = s.pollUntilDone(ctx, id, wait, func(time.Time) (bool, error) {
-		if wait > 0 && quiet.IsZero() {
+		if wait > 0 && endSeenAt.IsZero() {
 			state, err := s.workflows.reader.NodeState(ctx, id, node)
 			if err != nil {
 				return false, err
 			}
 			if state.GetEnded() {
-				quiet = time.Now()
+				endSeenAt = time.Now()
 			}
 		}
 		var err error
-		answer.Lines, answer.Next, answer.More, err = s.logs.Lines(ctx, id, int32(node), answer.Next)
-		answer.Ended = len(answer.Lines) == 0 && !quiet.IsZero() && time.Since(quiet) >= lateLinesGrace
-		return len(answer.Lines) > 0 || answer.Ended, err
+		res.Lines, res.Next, res.More, err = s.logs.Lines(ctx, id, int32(node), res.Next)
+		graceIsOver := !endSeenAt.IsZero() && time.Since(endSeenAt) >= lateLinesGrace
+		res.Ended = len(res.Lines) == 0 && graceIsOver
+		return len(res.Lines) > 0 || res.Ended, err
 	})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(answer), nil
+	return respond(res, err)
 }
 
-// CreateToken makes a read token.
+// CreateToken creates a read token for a workflow that exists.
 func (s *progressService) CreateToken(ctx context.Context, req *connect.Request[heddlev1.ProgressServiceCreateTokenRequest]) (*connect.Response[heddlev1.ProgressServiceCreateTokenResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return nil, err
 	}
-	d, err := wire.Duration("valid_for", req.Msg.GetValidFor(), maxReadTokenLifetime)
+	validFor, err := wire.Duration("valid_for", req.Msg.GetValidFor(), maxReadTokenLifetime)
 	if err != nil {
 		return nil, err
 	}
@@ -158,8 +165,8 @@ func (s *progressService) CreateToken(ctx context.Context, req *connect.Request[
 		return nil, err
 	}
 	var until time.Time
-	if d > 0 {
-		until = time.UnixMicro(s.scheduler.Now()).Add(d)
+	if validFor > 0 {
+		until = time.UnixMicro(s.scheduler.Now()).Add(validFor)
 	}
 	token, err := s.logs.CreateToken(ctx, id, until)
 	if err != nil {
@@ -168,33 +175,36 @@ func (s *progressService) CreateToken(ctx context.Context, req *connect.Request[
 	return connect.NewResponse(&heddlev1.ProgressServiceCreateTokenResponse{Token: token}), nil
 }
 
-// pollUntilDone calls look until it is done or the time is over: at once, and after each change of
-// the workflow.
-func (s *progressService) pollUntilDone(ctx context.Context, id uid.Workflow, wait time.Duration, look func(since time.Time) (done bool, err error)) error {
+// pollUntilDone calls read at once, and again after each change of the workflow, until read is done
+// or wait is over. What read returns must not be older than notBefore, which is zero the first time.
+func (s *progressService) pollUntilDone(ctx context.Context, id uid.Workflow, wait time.Duration, read func(notBefore time.Time) (done bool, err error)) error {
+	var notBefore time.Time
 	if wait == 0 {
-		_, err := look(time.Time{})
+		_, err := read(notBefore)
 		return err
 	}
-	end := time.Now().Add(wait)
-	news, changes := s.news.Subscribe(id), s.watcher.Subscribe(id)
+	deadline := time.Now().Add(wait)
+	news := s.news.Subscribe(id)
 	defer news.Stop()
+	changes := s.watcher.Subscribe(id)
 	defer changes.Stop()
-	for since := (time.Time{}); ; since = time.Now() {
-		done, err := look(since)
-		left := time.Until(end)
-		if done || err != nil || left <= 0 {
+	for {
+		done, err := read(notBefore)
+		timeLeft := time.Until(deadline)
+		if done || err != nil || timeLeft <= 0 {
 			return err
 		}
-		again := time.NewTimer(min(left, progressRecheckInterval))
+		recheck := time.NewTimer(min(timeLeft, progressRecheckInterval))
 		select {
 		case <-news.Touched:
 		case <-changes.Touched:
-		case <-again.C:
+		case <-recheck.C:
 		case <-ctx.Done():
 		}
-		again.Stop()
-		if err := pace.Sleep(ctx, min(left, minProgressInterval)); err != nil {
+		recheck.Stop()
+		if err := pace.Sleep(ctx, min(timeLeft, minProgressInterval)); err != nil {
 			return err
 		}
+		notBefore = time.Now()
 	}
 }

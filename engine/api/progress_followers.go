@@ -8,18 +8,19 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// followGrace is how soon somebody who follows a workflow calls again.
+// followGrace is how long a workflow still counts as followed after a call's wait is over. It covers
+// the time until the caller calls again.
 const followGrace = 5 * time.Second
 
-// followedWorkflows remembers the workflows whose progress or log lines are being watched. Workers
-// send news of these sooner. The zero value is ready to use.
+// followedWorkflows remembers the workflows whose progress or log lines somebody is watching. Workers
+// send the news of those sooner. The zero value is ready to use.
 type followedWorkflows struct {
 	mu            sync.Mutex
 	followedUntil map[uid.Workflow]time.Time
 }
 
-// add notes a call that waits for so long.
-func (f *followedWorkflows) add(id uid.Workflow, d time.Duration) {
+// add records a call that waits for the news of a workflow, and forgets the entries that have expired.
+func (f *followedWorkflows) add(id uid.Workflow, wait time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
@@ -27,10 +28,10 @@ func (f *followedWorkflows) add(id uid.Workflow, d time.Duration) {
 	if f.followedUntil == nil {
 		f.followedUntil = make(map[uid.Workflow]time.Time)
 	}
-	f.followedUntil[id] = now.Add(d + followGrace)
+	f.followedUntil[id] = now.Add(wait + followGrace)
 }
 
-// ids returns the workflows that somebody follows.
+// ids returns the workflows that somebody follows now, each as the 16 bytes of its id.
 func (f *followedWorkflows) ids() (ids [][]byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

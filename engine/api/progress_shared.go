@@ -16,26 +16,28 @@ import (
 )
 
 const (
-	// The pause between two reads of a node's progress is sightRest times as long as a
-	// read, however many people are watching.
+	// progressRestFactor makes the pause between two reads of a node's progress that many times as
+	// long as a read takes, however many callers are watching.
 	progressRestFactor = 10
-	// maxCachedNodes are remembered.
+	// maxCachedNodes is the size at which the progressCache is emptied.
 	maxCachedNodes = 1000
 )
 
-// progressSnapshot is how far a node was.
+// progressSnapshot is the progress of a node at one moment. Callers share it, and must not change it.
 type progressSnapshot struct {
-	response        *heddlev1.ProgressServiceGetResponse
-	workflowEndedAt time.Time // of the workflow; zero: it has not
+	response *heddlev1.ProgressServiceGetResponse
+	// workflowEndedAt is set only in the snapshot of the root, and only if the workflow has ended.
+	workflowEndedAt time.Time
 }
 
-// progressCache let all who look at a node share what is read.
+// progressCache lets all callers that watch the same node share its reads from Postgres. The zero
+// value is ready to use.
 type progressCache struct {
 	mu       sync.Mutex
 	readings map[uid.Job]*pace.Reading[*progressSnapshot]
 }
 
-// readingFor returns the reading of a node. If there is none yet, it makes one with read.
+// readingFor returns the shared reading of a node. If there is none yet, it creates one that calls read.
 func (c *progressCache) readingFor(node uid.Job, read func(context.Context) (*progressSnapshot, error)) *pace.Reading[*progressSnapshot] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -48,48 +50,52 @@ func (c *progressCache) readingFor(node uid.Job, read func(context.Context) (*pr
 	return c.readings[node]
 }
 
-// sharedSnapshot returns how far a node was after a time, or a moment ago if that is zero.
-func (s *progressService) sharedSnapshot(ctx context.Context, id uid.Workflow, node dag.ID, since time.Time) (*progressSnapshot, error) {
-	shared := s.cache.readingFor(uid.Job{Workflow: id, Node: int32(node)}, func(ctx context.Context) (*progressSnapshot, error) { return s.readSnapshot(ctx, id, node) })
-	if since.IsZero() {
-		return shared.Recent(ctx)
+// sharedSnapshot returns a snapshot of a node that was read at notBefore or later. If notBefore is
+// zero, a recent one will do.
+func (s *progressService) sharedSnapshot(ctx context.Context, id uid.Workflow, node dag.ID, notBefore time.Time) (*progressSnapshot, error) {
+	read := func(ctx context.Context) (*progressSnapshot, error) { return s.readSnapshot(ctx, id, node) }
+	reading := s.cache.readingFor(uid.Job{Workflow: id, Node: int32(node)}, read)
+	if notBefore.IsZero() {
+		return reading.Recent(ctx)
 	}
-	return shared.Since(ctx, since)
+	return reading.Since(ctx, notBefore)
 }
 
-// readSnapshot reads how far a node is.
+// readSnapshot reads the state and the progress of a node, and adds a checksum of both.
 func (s *progressService) readSnapshot(ctx context.Context, id uid.Workflow, node dag.ID) (*progressSnapshot, error) {
-	out := &progressSnapshot{response: &heddlev1.ProgressServiceGetResponse{}}
+	res := &heddlev1.ProgressServiceGetResponse{}
+	snapshot := &progressSnapshot{response: res}
 	if node == dag.Root {
-		w, err := s.workflows.reader.Workflow(ctx, id)
+		workflow, err := s.workflows.reader.Workflow(ctx, id)
 		if err != nil {
 			return nil, err
 		}
-		if w.GetFinishedAt() != nil {
-			out.workflowEndedAt = w.GetFinishedAt().AsTime()
+		if workflow.GetFinishedAt() != nil {
+			snapshot.workflowEndedAt = workflow.GetFinishedAt().AsTime()
 		}
-		out.response.State, out.response.Jobs = w.GetState(), w.GetJobs()
+		res.State = workflow.GetState()
+		res.Jobs = workflow.GetJobs()
 	} else {
 		state, err := s.workflows.reader.NodeState(ctx, id, node)
 		if err != nil {
 			return nil, err
 		}
-		out.response.State = state.GetState()
-		if _, _, running := s.scheduler.LeaseOf(uid.Job{Workflow: id, Node: int32(node)}); running && !state.GetEnded() {
-			out.response.State = heddlev1.State_STATE_RUNNING
+		res.State = state.GetState()
+		if _, _, leased := s.scheduler.LeaseOf(uid.Job{Workflow: id, Node: int32(node)}); leased && !state.GetEnded() {
+			res.State = heddlev1.State_STATE_RUNNING
 		}
 	}
-	told, err := s.logs.Progress(ctx, id, int32(node))
+	var err error
+	res.Progress, err = s.logs.Progress(ctx, id, int32(node))
 	if err != nil {
 		return nil, err
 	}
-	out.response.Progress = told
-	text, err := proto.MarshalOptions{Deterministic: true}.Marshal(out.response)
+	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(res)
 	if err != nil {
 		return nil, err
 	}
-	hash := fnv.New64a()
-	_, _ = hash.Write(text) // it does not fail
-	out.response.Seen = strconv.FormatUint(hash.Sum64(), 36)
-	return out, nil
+	checksum := fnv.New64a()
+	_, _ = checksum.Write(encoded) // it does not fail
+	res.Seen = strconv.FormatUint(checksum.Sum64(), 36)
+	return snapshot, nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// queueService is the QueueService.
+// queueService implements the QueueService.
 type queueService struct {
 	reader    Reader
 	scheduler Scheduler
@@ -21,7 +21,7 @@ type queueService struct {
 
 var _ heddlev1connect.QueueServiceHandler = (*queueService)(nil)
 
-// List shows all queues by name.
+// List returns all queues, sorted by name.
 func (s *queueService) List(ctx context.Context, _ *connect.Request[heddlev1.QueueServiceListRequest]) (*connect.Response[heddlev1.QueueServiceListResponse], error) {
 	all, err := s.reader.Queues(ctx)
 	if err != nil {
@@ -35,7 +35,7 @@ func (s *queueService) List(ctx context.Context, _ *connect.Request[heddlev1.Que
 	return connect.NewResponse(&heddlev1.QueueServiceListResponse{Queues: all}), nil
 }
 
-// Pause stops the dispatch of a queue.
+// Pause stops handing out the jobs of a queue. Running jobs continue.
 func (s *queueService) Pause(ctx context.Context, req *connect.Request[heddlev1.QueueServicePauseRequest]) (*connect.Response[heddlev1.QueueServicePauseResponse], error) {
 	if err := s.setPaused(ctx, req.Msg.GetQueue(), true); err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func (s *queueService) Pause(ctx context.Context, req *connect.Request[heddlev1.
 	return connect.NewResponse(&heddlev1.QueueServicePauseResponse{}), nil
 }
 
-// Resume starts it again.
+// Resume ends the pause of a queue.
 func (s *queueService) Resume(ctx context.Context, req *connect.Request[heddlev1.QueueServiceResumeRequest]) (*connect.Response[heddlev1.QueueServiceResumeResponse], error) {
 	if err := s.setPaused(ctx, req.Msg.GetQueue(), false); err != nil {
 		return nil, err

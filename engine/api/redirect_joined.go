@@ -12,9 +12,10 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// joinedRunInterceptor answers calls about a submission that joined another run, because of its
-// unique key, by that run: it repeats the call with the other id. Only calls that find
-// nothing pay for it.
+// joinedRunInterceptor handles calls with the id of a submission that never became a run of its
+// own, because it joined the run that held its unique key. The handler then fails with a
+// model.JoinedError, and the interceptor repeats the call with the id of that run. Calls about
+// ordinary runs thus need no extra lookup.
 type joinedRunInterceptor struct{}
 
 var _ connect.Interceptor = joinedRunInterceptor{}
@@ -23,8 +24,8 @@ var _ connect.Interceptor = joinedRunInterceptor{}
 func (joinedRunInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, req)
-		var other *model.JoinedError
-		if errors.As(err, &other) && redirectToJoinedRun(req.Any(), other) {
+		var joined *model.JoinedError
+		if errors.As(err, &joined) && redirectToJoinedRun(req.Any(), joined) {
 			return next(ctx, req)
 		}
 		return res, err
@@ -36,28 +37,28 @@ func (joinedRunInterceptor) WrapStreamingClient(next connect.StreamingClientFunc
 	return next
 }
 
-// WrapStreamingHandler implements connect.Interceptor.
+// WrapStreamingHandler implements connect.Interceptor. Only a call with a single request can be repeated.
 func (joinedRunInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
 		if conn.Spec().StreamType != connect.StreamTypeServer {
 			return next(ctx, conn)
 		}
-		first := &replayingConn{StreamingHandlerConn: conn}
-		err := next(ctx, first)
-		var other *model.JoinedError
-		if errors.As(err, &other) && first.request != nil && redirectToJoinedRun(first.request, other) {
-			first.replayNext = true
-			return next(ctx, first)
+		replaying := &replayingConn{StreamingHandlerConn: conn}
+		err := next(ctx, replaying)
+		var joined *model.JoinedError
+		if errors.As(err, &joined) && replaying.request != nil && redirectToJoinedRun(replaying.request, joined) {
+			replaying.replayNext = true
+			return next(ctx, replaying)
 		}
 		return err
 	}
 }
 
-// replayingConn gives its one request a second time.
+// replayingConn remembers the request of a call, so that a handler can receive it a second time.
 type replayingConn struct {
 	connect.StreamingHandlerConn
-	request    proto.Message
-	replayNext bool
+	request    proto.Message // a copy of the first message that was received
+	replayNext bool          // the next Receive returns request
 }
 
 // Receive implements connect.StreamingHandlerConn.
@@ -75,23 +76,26 @@ func (r *replayingConn) Receive(into any) error {
 	return err
 }
 
-// redirectToJoinedRun puts the id of the run in the place of the submission's, also where a node
-// follows it, and reports whether the request had it.
-func redirectToJoinedRun(request any, other *model.JoinedError) (found bool) {
-	m, ok := request.(proto.Message)
+// redirectToJoinedRun replaces the id of the submission by that of the run which it has joined, in
+// all string fields at the top of a request. That includes job ids, such as "<id>/3". It reports
+// whether it has changed anything.
+func redirectToJoinedRun(request any, joined *model.JoinedError) (changed bool) {
+	message, ok := request.(proto.Message)
 	if !ok {
 		return false
 	}
-	old, run := other.ID.String(), other.Run.String()
-	m.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		if f.Kind() != protoreflect.StringKind || f.IsList() || f.IsMap() {
+	submissionID := joined.ID.String()
+	runID := joined.Run.String()
+	message.ProtoReflect().Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
+		if field.Kind() != protoreflect.StringKind || field.IsList() || field.IsMap() {
 			return true
 		}
-		if rest, same := strings.CutPrefix(v.String(), old); same && (rest == "" || rest[0] == '/') {
-			m.ProtoReflect().Set(f, protoreflect.ValueOfString(run+rest))
-			found = true
+		rest, hasID := strings.CutPrefix(value.String(), submissionID)
+		if hasID && (rest == "" || rest[0] == '/') {
+			message.ProtoReflect().Set(field, protoreflect.ValueOfString(runID+rest))
+			changed = true
 		}
 		return true
 	})
-	return found
+	return changed
 }

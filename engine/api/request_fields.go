@@ -11,16 +11,16 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Bounds of what one answer holds.
+// These bound the fields that the requests of several services have.
 const (
 	maxPageSize     = 500
 	defaultPageSize = 50
-	maxCards        = 2000
+	maxCards        = 2000 // in the graph view
 	defaultCards    = 400
 	maxFilterStates = 16
 )
 
-// checkPageSize checks the size of a page and gives the default for 0.
+// checkPageSize returns the page size of a request, or the default if it is 0.
 func checkPageSize(size int32) (int32, error) {
 	if size == 0 {
 		return defaultPageSize, nil
@@ -28,7 +28,7 @@ func checkPageSize(size int32) (int32, error) {
 	return size, wire.Between("page_size", size, 1, maxPageSize)
 }
 
-// checkStates checks a filter of states.
+// checkStates checks the list of states by which a request filters.
 func checkStates(states []heddlev1.State) error {
 	if len(states) > maxFilterStates {
 		return wire.Invalid("states", "%d states are over the limit of %d", len(states), maxFilterStates)
@@ -41,16 +41,17 @@ func checkStates(states []heddlev1.State) error {
 	return nil
 }
 
-// durationOrDefault gives how long a call may take; unset: usual.
-func durationOrDefault(field string, d *durationpb.Duration, usual, most time.Duration) (time.Duration, error) {
-	v, err := wire.Duration(field, d, most)
-	if v == 0 {
-		v = usual
+// durationOrDefault checks a duration in a request. It returns fallback if the duration is unset or 0.
+func durationOrDefault(field string, d *durationpb.Duration, fallback, limit time.Duration) (time.Duration, error) {
+	duration, err := wire.Duration(field, d, limit)
+	if duration == 0 {
+		duration = fallback
 	}
-	return v, err
+	return duration, err
 }
 
-// withAuditNote has the note of a command go with its caller, down to the audit.
-func withAuditNote(ctx context.Context, m interface{ GetNote() string }) (context.Context, error) {
-	return access.WithNote(ctx, m.GetNote()), wire.Note("note", m.GetNote())
+// withAuditNote checks the note of a command, and puts it into the context. The store writes it
+// into the audit log from there.
+func withAuditNote(ctx context.Context, request interface{ GetNote() string }) (context.Context, error) {
+	return access.WithNote(ctx, request.GetNote()), wire.Note("note", request.GetNote())
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// respond wraps what a call came to.
+// respond returns what a handler has to return: err if there is one, and otherwise msg as the response.
 func respond[T any](msg *T, err error) (*connect.Response[T], error) {
 	if err != nil {
 		return nil, err
@@ -17,24 +17,16 @@ func respond[T any](msg *T, err error) (*connect.Response[T], error) {
 	return connect.NewResponse(msg), nil
 }
 
-// respondFrom answers a request that the read checks itself.
-func respondFrom[Q, A any](ctx context.Context, req *connect.Request[Q], read func(context.Context, *Q) (*A, error)) (*connect.Response[A], error) {
-	res, err := read(ctx, req.Msg)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(res), nil
+// respondFrom passes a request to read, and responds with the result.
+func respondFrom[Req, Res any](ctx context.Context, req *connect.Request[Req], read func(context.Context, *Req) (*Res, error)) (*connect.Response[Res], error) {
+	return respond(read(ctx, req.Msg))
 }
 
-// respondForWorkflow answers a request about one workflow.
-func respondForWorkflow[Q, A any](ctx context.Context, workflow string, req *Q, read func(context.Context, uid.Workflow, *Q) (*A, error)) (*connect.Response[A], error) {
-	id, err := wire.WorkflowID("workflow_id", workflow)
+// respondForWorkflow is like respondFrom, but first parses the id of the workflow that the request is about.
+func respondForWorkflow[Req, Res any](ctx context.Context, workflowID string, req *Req, read func(context.Context, uid.Workflow, *Req) (*Res, error)) (*connect.Response[Res], error) {
+	id, err := wire.WorkflowID("workflow_id", workflowID)
 	if err != nil {
 		return nil, err
 	}
-	res, err := read(ctx, id, req)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(res), nil
+	return respond(read(ctx, id, req))
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Schedules starts work at the times of a clock. The caller in a context is the
-// author of a change, which the leader makes.
+// Schedules reads and changes schedules. Only the leader makes changes, and it records the caller
+// in the context as their author. The handlers below say what each method does.
 type Schedules interface {
 	Put(ctx context.Context, req *heddlev1.ScheduleServicePutRequest) (changed bool, view *heddlev1.ScheduleView, err error)
 	Apply(ctx context.Context, req *heddlev1.ScheduleServiceApplyRequest) (*heddlev1.ScheduleServiceApplyResponse, error)
-	// Trigger answers with the run that does the work.
+	// Trigger returns the run that does the work. That is id, unless the new run has joined an open one.
 	Trigger(ctx context.Context, name string, id uid.Workflow) (run uid.Workflow, err error)
 	Pause(ctx context.Context, name, note string) error
 	Resume(ctx context.Context, name string, catchUp bool) error
@@ -30,7 +30,7 @@ type Schedules interface {
 	Calendar(ctx context.Context, req *heddlev1.ScheduleServiceCalendarRequest) (*heddlev1.ScheduleServiceCalendarResponse, error)
 }
 
-// scheduleService is the ScheduleService.
+// scheduleService implements the ScheduleService.
 type scheduleService struct{ schedules Schedules }
 
 var _ heddlev1connect.ScheduleServiceHandler = (*scheduleService)(nil)
@@ -47,12 +47,12 @@ func (s *scheduleService) Put(ctx context.Context, req *connect.Request[heddlev1
 	return connect.NewResponse(&heddlev1.ScheduleServicePutResponse{Changed: changed, Schedule: view}), nil
 }
 
-// Apply makes the schedules of an owner those given.
+// Apply creates, changes and deletes the schedules of an owner, so that they match those in the request.
 func (s *scheduleService) Apply(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceApplyRequest]) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
 	return respond(s.schedules.Apply(ctx, req.Msg))
 }
 
-// Get shows one schedule.
+// Get returns one schedule.
 func (s *scheduleService) Get(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceGetRequest]) (*connect.Response[heddlev1.ScheduleServiceGetResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (s *scheduleService) Get(ctx context.Context, req *connect.Request[heddlev1
 	return connect.NewResponse(&heddlev1.ScheduleServiceGetResponse{Schedule: view}), nil
 }
 
-// List pages through schedules.
+// List returns a page of schedules.
 func (s *scheduleService) List(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceListRequest]) (*connect.Response[heddlev1.ScheduleServiceListResponse], error) {
 	var err error
 	req.Msg.PageSize, err = checkPageSize(req.Msg.GetPageSize())
@@ -74,7 +74,7 @@ func (s *scheduleService) List(ctx context.Context, req *connect.Request[heddlev
 	return respond(s.schedules.List(ctx, req.Msg))
 }
 
-// Runs pages through what became of a schedule's times.
+// Runs returns a page of a schedule's past times, each with its fate and its run.
 func (s *scheduleService) Runs(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceRunsRequest]) (*connect.Response[heddlev1.ScheduleServiceRunsResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (s *scheduleService) Runs(ctx context.Context, req *connect.Request[heddlev
 	return respond(s.schedules.Runs(ctx, req.Msg))
 }
 
-// Preview shows coming times before anything is put.
+// Preview returns the next times at which a schedule would start runs. It stores nothing.
 func (s *scheduleService) Preview(_ context.Context, req *connect.Request[heddlev1.ScheduleServicePreviewRequest]) (*connect.Response[heddlev1.ScheduleServicePreviewResponse], error) {
 	if req.Msg.GetTimes() == 0 {
 		req.Msg.Times = 10
@@ -98,12 +98,12 @@ func (s *scheduleService) Preview(_ context.Context, req *connect.Request[heddle
 	return respond(s.schedules.Preview(req.Msg))
 }
 
-// Calendar shows the coming times of all schedules.
+// Calendar returns the coming times of all schedules.
 func (s *scheduleService) Calendar(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceCalendarRequest]) (*connect.Response[heddlev1.ScheduleServiceCalendarResponse], error) {
 	return respond(s.schedules.Calendar(ctx, req.Msg))
 }
 
-// Trigger starts a run now.
+// Trigger starts a run of a schedule now, outside of its times.
 func (s *scheduleService) Trigger(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceTriggerRequest]) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (s *scheduleService) Trigger(ctx context.Context, req *connect.Request[hedd
 	return connect.NewResponse(&heddlev1.ScheduleServiceTriggerResponse{WorkflowId: run.String(), Joined: run != id}), nil
 }
 
-// Pause lets the times pass.
+// Pause keeps a schedule from starting runs until it is resumed.
 func (s *scheduleService) Pause(ctx context.Context, req *connect.Request[heddlev1.ScheduleServicePauseRequest]) (*connect.Response[heddlev1.ScheduleServicePauseResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func (s *scheduleService) Pause(ctx context.Context, req *connect.Request[heddle
 	return respond(&heddlev1.ScheduleServicePauseResponse{}, s.schedules.Pause(ctx, req.Msg.GetName(), req.Msg.GetNote()))
 }
 
-// Resume ends a pause.
+// Resume ends the pause of a schedule.
 func (s *scheduleService) Resume(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceResumeRequest]) (*connect.Response[heddlev1.ScheduleServiceResumeResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err
@@ -146,7 +146,7 @@ func (s *scheduleService) Delete(ctx context.Context, req *connect.Request[heddl
 	return respond(&heddlev1.ScheduleServiceDeleteResponse{}, s.schedules.Delete(ctx, req.Msg.GetName()))
 }
 
-// Backfill starts past times that did not run.
+// Backfill starts runs for past times of a schedule that have none.
 func (s *scheduleService) Backfill(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceBackfillRequest]) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err

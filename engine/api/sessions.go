@@ -9,14 +9,14 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// Sessions shows the workers.
+// Sessions knows the workers that are connected.
 type Sessions interface {
-	// Sessions lists the open sessions by id with some of the jobs they run; or
-	// one, with all of them.
+	// Sessions returns the open sessions, sorted by id, each with some of its running jobs. If only
+	// is not 0, it returns just the session with that id, with all of its running jobs.
 	Sessions(ctx context.Context, only uint64) ([]*heddlev1.Session, error)
 }
 
-// sessionService is the SessionService.
+// sessionService implements the SessionService, by which people inspect and drain workers.
 type sessionService struct {
 	sessions  Sessions
 	commander Commander
@@ -24,7 +24,7 @@ type sessionService struct {
 
 var _ heddlev1connect.SessionServiceHandler = (*sessionService)(nil)
 
-// List shows the sessions.
+// List returns the open sessions, or one of them.
 func (s *sessionService) List(ctx context.Context, req *connect.Request[heddlev1.SessionServiceListRequest]) (*connect.Response[heddlev1.SessionServiceListResponse], error) {
 	all, err := s.sessions.Sessions(ctx, req.Msg.GetSession())
 	if err != nil {
@@ -33,7 +33,7 @@ func (s *sessionService) List(ctx context.Context, req *connect.Request[heddlev1
 	return connect.NewResponse(&heddlev1.SessionServiceListResponse{Sessions: all}), nil
 }
 
-// Drain has a worker stop when its jobs have ended.
+// Drain tells a worker to take no more jobs, and to stop once its running ones have ended.
 func (s *sessionService) Drain(ctx context.Context, req *connect.Request[heddlev1.SessionServiceDrainRequest]) (*connect.Response[heddlev1.SessionServiceDrainResponse], error) {
 	if err := s.commander.Drain(ctx, req.Msg.GetSession()); err != nil {
 		return nil, err

@@ -10,11 +10,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// badCallHandler answers people whose call cannot reach a method, with what would: left
-// to themselves, unknown paths and content types give answers without a word.
+// badCallHandler answers calls with an unknown method or the wrong content type, and says what to
+// send instead. Without it, somebody who tries the API with curl would get only a status code.
 type badCallHandler struct {
 	next        http.Handler
-	isStreaming map[string]bool // by path: whether they stream
+	isStreaming map[string]bool // has an entry for the path of every method
 	errorWriter *connect.ErrorWriter
 }
 
@@ -28,15 +28,15 @@ func newBadCallHandler(next http.Handler) *badCallHandler {
 
 // ServeHTTP implements http.Handler.
 func (h *badCallHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	stream, known := h.isStreaming[r.URL.Path]
+	isStreaming, isMethod := h.isStreaming[r.URL.Path]
 	switch {
-	case known && r.Method == http.MethodPost:
-		if want := suggestContentType(r.Header.Get("Content-Type"), stream); want != "" {
+	case isMethod && r.Method == http.MethodPost:
+		if suggested := suggestContentType(r.Header.Get("Content-Type"), isStreaming); suggested != "" {
 			h.writeJSONError(w, http.StatusUnsupportedMediaType, connect.CodeInvalidArgument,
-				fmt.Sprintf("content-type: %q is not supported here; send %q", r.Header.Get("Content-Type"), want))
+				fmt.Sprintf("content-type: %q is not supported here; send %q", r.Header.Get("Content-Type"), suggested))
 			return
 		}
-	case !known && strings.HasPrefix(r.URL.Path, "/heddle."):
+	case !isMethod && strings.HasPrefix(r.URL.Path, "/heddle."):
 		err := unknownMethodError(r.URL.Path)
 		if h.errorWriter.IsSupported(r) {
 			_ = h.errorWriter.Write(w, r, connect.NewError(connect.CodeUnimplemented, err)) // the caller has gone if this fails
@@ -52,23 +52,23 @@ func unknownMethodError(path string) error {
 	return fmt.Errorf("there is no method %s; the services are in proto/heddle/v1", path)
 }
 
-// suggestContentType is the content type that a call should have had, "" if its own will
-// do. What a protocol's own clients send is left to the protocol.
-func suggestContentType(contentType string, stream bool) string {
-	kind, _, _ := strings.Cut(contentType, ";")
-	kind = strings.ToLower(strings.TrimSpace(kind))
+// suggestContentType returns the content type that a call should have had, or "" if its own is
+// fine. It accepts all types of gRPC and of Connect's streams, and leaves their details to Connect.
+func suggestContentType(contentType string, isStreaming bool) string {
+	mediaType, _, _ := strings.Cut(contentType, ";")
+	mediaType = strings.ToLower(strings.TrimSpace(mediaType))
 	switch {
-	case strings.HasPrefix(kind, "application/grpc"), strings.HasPrefix(kind, "application/connect+"):
+	case strings.HasPrefix(mediaType, "application/grpc"), strings.HasPrefix(mediaType, "application/connect+"):
 		return ""
-	case stream:
+	case isStreaming:
 		return "application/connect+json"
-	case kind == "application/json", kind == "application/proto":
+	case mediaType == "application/json", mediaType == "application/proto":
 		return ""
 	}
 	return "application/json"
 }
 
-// writeJSONError answers in the form of Connect's errors.
+// writeJSONError writes an error in the JSON form of Connect's errors, but with any HTTP status.
 func (h *badCallHandler) writeJSONError(w http.ResponseWriter, status int, code connect.Code, message string) {
 	body, err := json.Marshal(map[string]string{"code": code.String(), "message": message})
 	if err != nil {

@@ -17,22 +17,24 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// Bounds of the worker protocol.
+// These bound the fields of workers' requests. Some other requests use them too.
 const (
 	maxSlots         = 100_000
 	maxJobsPerPoll   = 10_000
 	maxQueues        = bounds.Queues
 	maxKinds         = bounds.Kinds
 	maxQueueWeight   = 1_000_000
-	maxItemsPerCall  = 10_000
-	maxLeasesPerCall = 1_000_000
+	maxItemsPerCall  = 10_000    // reports, steps, rounds, or the runs of WaitMany
+	maxLeasesPerCall = 1_000_000 // leases in a heartbeat, or calls to cancel
 	maxLongPoll      = 60 * time.Second
 )
 
-// workerService is the WorkerService.
+// workerService implements the WorkerService, by which workers get jobs and report on them.
 type workerService struct {
 	limits     wire.Limits
 	sessionTTL time.Duration
+	ownership  ownershipGuard
+	followed   *followedWorkflows // shared with the progressService, which fills it
 	scheduler  Scheduler
 	completer  Completer
 	reader     Reader
@@ -40,16 +42,13 @@ type workerService struct {
 	flows      Flows
 	commander  Commander
 	logs       Logs
-	followed   *followedWorkflows
-	ownership  ownershipGuard
-	// leadership tells workers that came by another node where this one is; nil:
-	// there are no others.
-	leadership Leadership
+	leadership Leadership // nil if calls are not routed
 }
 
 var _ heddlev1connect.WorkerServiceHandler = (*workerService)(nil)
 
-// OpenSession begins a worker's stay.
+// OpenSession registers a worker. If the call came through another engine, the response has the
+// address of this one, so that the worker can call the leader directly.
 func (s *workerService) OpenSession(ctx context.Context, req *connect.Request[heddlev1.OpenSessionRequest]) (*connect.Response[heddlev1.OpenSessionResponse], error) {
 	m := req.Msg
 	if err := wire.Text("worker", m.GetWorker()); err != nil {
@@ -72,13 +71,13 @@ func (s *workerService) OpenSession(ctx context.Context, req *connect.Request[he
 	}
 	res := &heddlev1.OpenSessionResponse{Session: session, Ttl: durationpb.New(s.sessionTTL), Epoch: epoch}
 	if s.leadership != nil && req.Header().Get(header.Forwarded) != "" {
-		place, _ := s.leadership.Leader()
-		res.Leader = place.Self
+		location, _ := s.leadership.Leader()
+		res.Leader = location.Self
 	}
 	return connect.NewResponse(res), nil
 }
 
-// CloseSession ends a worker's stay.
+// CloseSession ends the session of a worker that stops. It also succeeds if the session has already ended.
 func (s *workerService) CloseSession(ctx context.Context, req *connect.Request[heddlev1.CloseSessionRequest]) (*connect.Response[heddlev1.CloseSessionResponse], error) {
 	if err := checkSession(req.Msg.GetSession()); err != nil {
 		return nil, err
@@ -93,7 +92,8 @@ func (s *workerService) CloseSession(ctx context.Context, req *connect.Request[h
 	return connect.NewResponse(&heddlev1.CloseSessionResponse{}), nil
 }
 
-// Heartbeat takes a snapshot of what a worker holds and waits for commands.
+// Heartbeat keeps a session alive, and compares the leases that the worker names with those that it
+// should have. It then waits for commands to the worker, such as to cancel a job.
 func (s *workerService) Heartbeat(ctx context.Context, req *connect.Request[heddlev1.HeartbeatRequest]) (*connect.Response[heddlev1.HeartbeatResponse], error) {
 	m := req.Msg
 	if err := checkSession(m.GetSession()); err != nil {
@@ -103,7 +103,7 @@ func (s *workerService) Heartbeat(ctx context.Context, req *connect.Request[hedd
 	if err != nil {
 		return nil, err
 	}
-	held, err := convertHeldLeases(m.GetHeld())
+	leases, err := convertHeldLeases(m.GetHeld())
 	if err != nil {
 		return nil, err
 	}
@@ -111,8 +111,8 @@ func (s *workerService) Heartbeat(ctx context.Context, req *connect.Request[hedd
 		return s.reopenResponse(), nil
 	}
 	intake.ReleaseMemory(ctx)
-	c, err := s.scheduler.Heartbeat(ctx, raftsched.Heartbeat{
-		Session: m.GetSession(), PollsClosed: m.GetPollsClosed(), Held: held,
+	commands, err := s.scheduler.Heartbeat(ctx, raftsched.Heartbeat{
+		Session: m.GetSession(), PollsClosed: m.GetPollsClosed(), Held: leases,
 		CommandsSeen: m.GetCommandsSeen(), Wait: wait,
 	})
 	if errors.Is(err, ErrUnknownSession) {
@@ -122,18 +122,18 @@ func (s *workerService) Heartbeat(ctx context.Context, req *connect.Request[hedd
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.HeartbeatResponse{
-		Epoch: c.Epoch, Cancel: heldLeaseMessages(c.Cancel), Lost: heldLeaseMessages(c.Lost),
-		Drain: c.Drain, Commands: c.Number, Ttl: durationpb.New(s.sessionTTL),
+		Epoch: commands.Epoch, Cancel: heldLeaseMessages(commands.Cancel), Lost: heldLeaseMessages(commands.Lost),
+		Drain: commands.Drain, Commands: commands.Number, Ttl: durationpb.New(s.sessionTTL),
 	}), nil
 }
 
-// reopenResponse tells a worker that it needs a new session.
+// reopenResponse returns the response to a heartbeat that tells the worker to open a new session.
 func (s *workerService) reopenResponse() *connect.Response[heddlev1.HeartbeatResponse] {
 	epoch, _ := s.scheduler.Leader()
 	return connect.NewResponse(&heddlev1.HeartbeatResponse{Reopen: true, Epoch: epoch, Ttl: durationpb.New(s.sessionTTL)})
 }
 
-// checkSession checks the number of a session.
+// checkSession refuses a request that names no session.
 func checkSession(n uint64) error {
 	if n == 0 {
 		return wire.Invalid("session", "is 0; open a session first")

@@ -14,57 +14,60 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Flows reads what flows have stored.
+// Flows reads the calls, messages and published state of flows.
 type Flows interface {
-	// Read returns the state of a flow from a call on, to a round that goes on.
+	// Read returns a page of a flow's state for a round, beginning with the call at the place from.
+	// The lease must still be valid.
 	Read(ctx context.Context, lease LeaseRef, from int32) (*heddlev1.FlowState, error)
 	// KeepsNotes reports whether every engine that may lead stores the notes of flows.
 	KeepsNotes() bool
-	// Path returns that of a flow, to a round that goes on; nil: it has none.
+	// Path returns the path of the leased flow in its workflow. It returns nil if the flow or a
+	// batch around it has no name.
 	Path(ctx context.Context, lease LeaseRef) (*string, error)
-	// Published returns the state of a flow, or nil. Node 0 is one that was submitted alone.
+	// Published returns the published state of a flow, or nil if it has none. Node 0 stands for a
+	// flow that was submitted alone.
 	Published(ctx context.Context, flow uid.Job) ([]byte, error)
-	// MessageState says what has become of a message.
+	// MessageState says what has become of a message. scope comes from model.Posted.
 	MessageState(ctx context.Context, scope, signal, id string) (*heddlev1.PostResponse, error)
-	// LastRun returns the last of the runs that Again has started from a run, or else that run.
+	// LastRun returns the live run of the chain that a run is in. Without a chain, that is id itself.
 	LastRun(ctx context.Context, id uid.Workflow) (uid.Workflow, error)
 }
 
-// ReadCalls shows a round what its flow has stored.
+// ReadCalls returns to a round what its flow has stored, or only the flow's path if the request asks for that.
 func (s *workerService) ReadCalls(ctx context.Context, req *connect.Request[heddlev1.ReadCallsRequest]) (*connect.Response[heddlev1.ReadCallsResponse], error) {
-	m, res := req.Msg, &heddlev1.ReadCallsResponse{}
+	m := req.Msg
 	lease, err := s.checkRoundLease(ctx, m.GetSession(), m.GetLease())
-	switch {
-	case err != nil:
-	case m.GetPath():
-		res.Path, err = s.flows.Path(ctx, lease)
-	default:
-		res.State, err = s.readFlowState(ctx, lease, m)
-	}
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(res), nil
+	res := &heddlev1.ReadCallsResponse{}
+	if m.GetPath() {
+		res.Path, err = s.flows.Path(ctx, lease)
+	} else {
+		res.State, err = s.readFlowState(ctx, lease, m)
+	}
+	return respond(res, err)
 }
 
-// readFlowState reads a page of a flow's state. A worker that does not know Since must not get a flow that has
-// passed one: it would take the old branch after the new one.
+// readFlowState reads a page of a flow's state. It refuses a worker whose SDK does not know Since if
+// the flow has passed one. That worker would run the old branch of the code after the new one.
 func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *heddlev1.ReadCallsRequest) (*heddlev1.FlowState, error) {
 	state, err := s.flows.Read(ctx, lease, m.GetFrom())
 	if err != nil {
 		return nil, err
 	}
-	for _, c := range state.GetCalls() {
-		if c.GetType() == heddlev1.CallType_CALL_TYPE_SINCE && !m.GetKnowsSince() {
-			return nil, fmt.Errorf("%w: the flow has passed %q, which this worker's SDK does not know; upgrade the worker", model.ErrRefused, c.GetName())
+	for _, call := range state.GetCalls() {
+		if call.GetType() == heddlev1.CallType_CALL_TYPE_SINCE && !m.GetKnowsSince() {
+			return nil, fmt.Errorf("%w: the flow has passed %q, which this worker's SDK does not know; upgrade the worker", model.ErrRefused, call.GetName())
 		}
 	}
-	state.MaxBody = int32(min(s.limits.MaxBody, 1<<30))
+	state.MaxBody = announcedMaxBody(s.limits)
 	state.KeepsNotes = s.flows.KeepsNotes()
 	return state, nil
 }
 
-// StoreCalls stores what rounds have gathered. One at fault does not keep the others from it.
+// StoreCalls stores the new calls of rounds that keep running, and returns a status for each round.
+// An invalid round does not keep the others from being stored.
 func (s *workerService) StoreCalls(ctx context.Context, req *connect.Request[heddlev1.StoreCallsRequest]) (*connect.Response[heddlev1.StoreCallsResponse], error) {
 	m := req.Msg
 	if err := checkSession(m.GetSession()); err != nil {
@@ -73,38 +76,48 @@ func (s *workerService) StoreCalls(ctx context.Context, req *connect.Request[hed
 	if n := len(m.GetRounds()); n > maxItemsPerCall {
 		return nil, wire.Invalid("rounds", "%d rounds are over the limit of %d", n, maxItemsPerCall)
 	}
-	answers := make([]*heddlev1.StoredRound, len(m.GetRounds()))
-	var sound []model.Report
-	var places []int
-	for i, r := range m.GetRounds() {
-		lease, err := s.checkRoundLease(ctx, m.GetSession(), r.GetLease())
-		report := model.Report{Job: lease.Job, Lease: lease.ID, Ending: model.EndStored}
-		if err == nil && r.GetRound() == nil {
-			err = wire.Invalid("round", "is not set")
-		}
-		if err == nil {
-			report.Round, err = s.limits.Round(r.GetRound())
-		}
+	results := make([]*heddlev1.StoredRound, len(m.GetRounds()))
+	var valid []model.Report
+	var requestIndexes []int // where each valid round is in the request
+	for i, round := range m.GetRounds() {
+		report, err := s.convertLeasedRound(ctx, m.GetSession(), round)
 		switch {
 		case errors.Is(err, ErrStaleLease):
-			answers[i] = &heddlev1.StoredRound{Status: reportStatuses[model.Stale]}
+			results[i] = &heddlev1.StoredRound{Status: reportStatuses[model.Stale]}
 		case err != nil:
-			answers[i] = &heddlev1.StoredRound{Status: reportStatuses[model.Invalid], Reason: err.Error()}
+			results[i] = &heddlev1.StoredRound{Status: reportStatuses[model.Invalid], Reason: err.Error()}
 		default:
-			sound, places = append(sound, report), append(places, i)
+			valid = append(valid, report)
+			requestIndexes = append(requestIndexes, i)
 		}
 	}
-	for k, r := range s.completer.Report(ctx, m.GetSession(), sound) {
-		a := &heddlev1.StoredRound{Status: reportStatuses[r.Verdict], Reason: r.Reason}
-		if r.Round != nil {
-			a.Outdated, a.Nodes, a.Stopping, a.Paused = r.Round.MustStop, r.Round.Nodes, r.Round.Stopping, r.Round.Paused
+	for i, reported := range s.completer.Report(ctx, m.GetSession(), valid) {
+		result := &heddlev1.StoredRound{Status: reportStatuses[reported.Verdict], Reason: reported.Reason}
+		if stored := reported.Round; stored != nil {
+			result.Outdated = stored.MustStop
+			result.Nodes = stored.Nodes
+			result.Stopping = stored.Stopping
+			result.Paused = stored.Paused
 		}
-		answers[places[k]] = a
+		results[requestIndexes[i]] = result
 	}
-	return connect.NewResponse(&heddlev1.StoreCallsResponse{Rounds: answers}), nil
+	return connect.NewResponse(&heddlev1.StoreCallsResponse{Rounds: results}), nil
 }
 
-// CancelCalls cancels calls for a round of their flow.
+// convertLeasedRound converts a round to a report that stores its calls, and does not end the attempt.
+func (s *workerService) convertLeasedRound(ctx context.Context, session uint64, m *heddlev1.LeasedRound) (model.Report, error) {
+	lease, err := s.checkRoundLease(ctx, session, m.GetLease())
+	if err != nil {
+		return model.Report{}, err
+	}
+	if m.GetRound() == nil {
+		return model.Report{}, wire.Invalid("round", "is not set")
+	}
+	round, err := s.limits.Round(m.GetRound())
+	return model.Report{Job: lease.Job, Lease: lease.ID, Ending: model.EndStored, Round: round}, err
+}
+
+// CancelCalls cancels calls of a flow, on behalf of its running round.
 func (s *workerService) CancelCalls(ctx context.Context, req *connect.Request[heddlev1.CancelCallsRequest]) (*connect.Response[heddlev1.CancelCallsResponse], error) {
 	lease, err := s.checkRoundLease(ctx, req.Msg.GetSession(), req.Msg.GetLease())
 	if err != nil {
@@ -123,17 +136,18 @@ func (s *workerService) CancelCalls(ctx context.Context, req *connect.Request[he
 	return connect.NewResponse(&heddlev1.CancelCallsResponse{}), nil
 }
 
-// checkRoundLease names the lease of a round.
-func (s *workerService) checkRoundLease(ctx context.Context, number uint64, held *heddlev1.HeldLease) (LeaseRef, error) {
-	if err := checkSession(number); err != nil {
+// checkRoundLease converts the lease that a round names. It returns ErrStaleLease if the session
+// belongs to another caller. Whether the lease is still valid is checked where it is used.
+func (s *workerService) checkRoundLease(ctx context.Context, session uint64, lease *heddlev1.HeldLease) (LeaseRef, error) {
+	if err := checkSession(session); err != nil {
 		return LeaseRef{}, err
 	}
-	job, err := wire.JobFromBytes(held.GetWorkflowId(), held.GetNode())
+	job, err := wire.JobFromBytes(lease.GetWorkflowId(), lease.GetNode())
 	if err != nil {
 		return LeaseRef{}, wire.Within("lease", err)
 	}
-	if s.ownership.isForeignSession(ctx, number) {
+	if s.ownership.isForeignSession(ctx, session) {
 		return LeaseRef{}, ErrStaleLease
 	}
-	return LeaseRef{Job: job, ID: held.GetLease(), Session: number}, nil
+	return LeaseRef{Job: job, ID: lease.GetLease(), Session: session}, nil
 }

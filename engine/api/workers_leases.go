@@ -16,59 +16,73 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// leaseMessages turns grants into messages. The messages of one answer share two
-// allocations, and jobs without options decode nothing: an answer may hold
-// thousands. They point into grants.
-func leaseMessages(grants []raftsched.Grant, now int64) ([]*heddlev1.Lease, error) {
+// leaseMessages converts grants to the leases in the response to a poll. A response may have
+// thousands, so it saves work: the messages share two allocations and point into grants, and
+// consecutive jobs with the same options share one decoded copy of them.
+func leaseMessages(grants []raftsched.Grant, nowMicros int64) ([]*heddlev1.Lease, error) {
 	if len(grants) == 0 {
 		return nil, nil
 	}
-	out := make([]*heddlev1.Lease, len(grants))
+	messages := make([]*heddlev1.Lease, len(grants))
 	leases := make([]heddlev1.Lease, len(grants))
-	var last []byte
-	var decoded *heddlev1.JobOptions
+	var lastEncoded []byte
+	var lastOptions *heddlev1.JobOptions
 	for i := range grants {
-		g, l := &grants[i], &leases[i]
-		row := &g.Row
+		row := &grants[i].Row
 		if len(row.Opts) > 0 {
-			if decoded == nil || !bytes.Equal(last, row.Opts) {
-				decoded = new(heddlev1.JobOptions)
-				if err := proto.Unmarshal(row.Opts, decoded); err != nil {
+			if lastOptions == nil || !bytes.Equal(lastEncoded, row.Opts) {
+				lastOptions = new(heddlev1.JobOptions)
+				if err := proto.Unmarshal(row.Opts, lastOptions); err != nil {
 					return nil, fmt.Errorf("options of job %s: %w", row.Job, err)
 				}
-				last = row.Opts
+				lastEncoded = row.Opts
 			}
-			l.Options = decoded
+			leases[i].Options = lastOptions
 		}
-		l.WorkflowId, l.Node, l.Lease = row.Job.Workflow[:], row.Job.Node, g.Lease.ID
-		l.Kind, l.Queue, l.Name = g.Route.Kind, g.Route.Queue, row.Name
-		l.Attempt, l.MaxAttempts = int32(row.Attempt)+1, int32(row.MaxAttempts)
-		l.Args, l.Priority = row.Args, int32(row.Priority)
-		l.Lone = row.Batch < 0
-		if !l.Lone {
-			l.Batch = row.Batch
-		}
-		if resource.Packed(row.Lane.Key) {
-			l.Uses = resource.Unpack(row.Lane.Key).Uses
-		}
-		l.CreatedUs, l.RunAtUs = createdAtMicros(row.Job.Workflow), row.RunAt
-		l.First = row.Flags&(model.FlagNew|model.FlagBegun) == model.FlagNew // the run that Again starts has a state to read
-		l.Flow = row.Flags&model.FlagFlow != 0
-		if row.DeadlineAt != 0 && !l.Flow {
-			l.DeadlineIn = durationpb.New(time.Duration(max(row.DeadlineAt-now, 0)) * time.Microsecond)
-		}
-		out[i] = l
+		fillLease(&leases[i], &grants[i], nowMicros)
+		messages[i] = &leases[i]
 	}
-	return out, nil
+	return messages, nil
 }
 
-// createdAtMicros gives the microseconds since the Unix epoch that a UUIDv7 holds.
+// fillLease sets all fields of a lease except its options.
+func fillLease(lease *heddlev1.Lease, grant *raftsched.Grant, nowMicros int64) {
+	row := &grant.Row
+	lease.WorkflowId = row.Job.Workflow[:]
+	lease.Node = row.Job.Node
+	lease.Lease = grant.Lease.ID
+	lease.Kind = grant.Route.Kind
+	lease.Queue = grant.Route.Queue
+	lease.Name = row.Name
+	lease.Attempt = int32(row.Attempt) + 1
+	lease.MaxAttempts = int32(row.MaxAttempts)
+	lease.Args = row.Args
+	lease.Priority = int32(row.Priority)
+	lease.Lone = row.Batch < 0
+	if !lease.Lone {
+		lease.Batch = row.Batch
+	}
+	if resource.Packed(row.Lane.Key) {
+		lease.Uses = resource.Unpack(row.Lane.Key).Uses
+	}
+	lease.CreatedUs = createdAtMicros(row.Job.Workflow)
+	lease.RunAtUs = row.RunAt
+	// First tells the worker that there are no stored steps or calls to read. A run that Again has
+	// started is new too, but it has a state to read.
+	lease.First = row.Flags&(model.FlagNew|model.FlagBegun) == model.FlagNew
+	lease.Flow = row.Flags&model.FlagFlow != 0
+	if row.DeadlineAt != 0 && !lease.Flow {
+		lease.DeadlineIn = durationpb.New(time.Duration(max(row.DeadlineAt-nowMicros, 0)) * time.Microsecond)
+	}
+}
+
+// createdAtMicros returns the time in the first six bytes of a UUIDv7, in microseconds since the Unix epoch.
 func createdAtMicros(id uid.Workflow) int64 {
 	ms := int64(id[0])<<40 | int64(id[1])<<32 | int64(id[2])<<24 | int64(id[3])<<16 | int64(id[4])<<8 | int64(id[5])
 	return ms * 1000
 }
 
-// convertHeldLeases checks and converts the leases that a worker says it holds.
+// convertHeldLeases checks and converts the leases that a worker names in a heartbeat.
 func convertHeldLeases(in []*heddlev1.HeldLease) ([]raftsched.HeldLease, error) {
 	if len(in) > maxLeasesPerCall {
 		return nil, wire.Invalid("held", "%d leases are over the limit of %d", len(in), maxLeasesPerCall)
@@ -84,7 +98,7 @@ func convertHeldLeases(in []*heddlev1.HeldLease) ([]raftsched.HeldLease, error) 
 	return out, nil
 }
 
-// heldLeaseMessages turns leases into messages, which point into in.
+// heldLeaseMessages converts leases for the response to a heartbeat. The messages point into in.
 func heldLeaseMessages(in []raftsched.HeldLease) []*heddlev1.HeldLease {
 	if len(in) == 0 {
 		return nil

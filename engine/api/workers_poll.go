@@ -13,7 +13,7 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// Poll waits for jobs.
+// Poll waits until the dispatcher has jobs for the worker, and returns their leases.
 func (s *workerService) Poll(ctx context.Context, req *connect.Request[heddlev1.PollRequest]) (*connect.Response[heddlev1.PollResponse], error) {
 	poll, err := convertPoll(req.Msg)
 	if err != nil {
@@ -33,11 +33,19 @@ func (s *workerService) Poll(ctx context.Context, req *connect.Request[heddlev1.
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.PollResponse{
-		Epoch: epoch, Leases: leases, NowUs: s.scheduler.Now(), MaxBody: int32(min(s.limits.MaxBody, 1<<30)), KeepsNotes: s.mustAnnounceNotes(leases),
+		Epoch:      epoch,
+		Leases:     leases,
+		NowUs:      s.scheduler.Now(),
+		MaxBody:    announcedMaxBody(s.limits),
+		KeepsNotes: s.mustAnnounceNotes(leases),
 	}), nil
 }
 
-// mustAnnounceNotes reports whether the answer to a poll has to announce the notes of flows.
+// announcedMaxBody returns the size limit of arguments and results, capped to fit a field of 32 bits.
+func announcedMaxBody(limits wire.Limits) int32 { return int32(min(limits.MaxBody, 1<<30)) }
+
+// mustAnnounceNotes reports whether the response to a poll has to say that the engines store the
+// notes of flows. That only matters if one of the leases is for a flow.
 func (s *workerService) mustAnnounceNotes(leases []*heddlev1.Lease) bool {
 	return slices.ContainsFunc(leases, (*heddlev1.Lease).GetFlow) && s.flows.KeepsNotes()
 }
@@ -57,7 +65,7 @@ func convertPoll(m *heddlev1.PollRequest) (raftsched.PollRequest, error) {
 	if err != nil {
 		return raftsched.PollRequest{}, err
 	}
-	served, err := convertPollQueues(m.GetQueues())
+	queues, err := convertPollQueues(m.GetQueues())
 	if err != nil {
 		return raftsched.PollRequest{}, err
 	}
@@ -71,12 +79,11 @@ func convertPoll(m *heddlev1.PollRequest) (raftsched.PollRequest, error) {
 	}
 	return raftsched.PollRequest{
 		Session: m.GetSession(), Poll: m.GetPoll(), Max: int(m.GetMaxJobs()),
-		Queues: served, Kinds: m.GetKinds(), Wait: wait,
+		Queues: queues, Kinds: m.GetKinds(), Wait: wait,
 	}, nil
 }
 
-// convertPollQueues checks and converts the queues of a poll: all with a weight, or
-// none.
+// convertPollQueues checks and converts the queues of a poll. Either all of them have a weight, or none.
 func convertPollQueues(in []*heddlev1.QueueWeight) ([]raftsched.Queue, error) {
 	if len(in) == 0 || len(in) > maxQueues {
 		return nil, wire.Invalid("queues", "%d queues are not in 1..%d", len(in), maxQueues)
@@ -85,7 +92,7 @@ func convertPollQueues(in []*heddlev1.QueueWeight) ([]raftsched.Queue, error) {
 	seen := make(map[string]struct{}, len(in))
 	for i, q := range in {
 		err := checkPollQueue(q, in[0])
-		if _, twice := seen[q.GetQueue()]; twice && err == nil {
+		if _, isDuplicate := seen[q.GetQueue()]; isDuplicate && err == nil {
 			err = wire.Invalid("queue", "%q is named twice", q.GetQueue())
 		}
 		if err != nil {
@@ -97,7 +104,7 @@ func convertPollQueues(in []*heddlev1.QueueWeight) ([]raftsched.Queue, error) {
 	return out, nil
 }
 
-// checkPollQueue checks one queue of a poll beside the first one.
+// checkPollQueue checks one queue of a poll. It must have a weight if, and only if, the first queue has one.
 func checkPollQueue(q, first *heddlev1.QueueWeight) error {
 	if err := wire.Text("queue", q.GetQueue()); err != nil {
 		return err

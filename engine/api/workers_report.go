@@ -15,8 +15,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Report makes ends of attempts durable. A report at fault does not keep the
-// others from it.
+// Report stores how attempts have ended, and returns a status for each report. An invalid report
+// does not keep the others from being stored.
 func (s *workerService) Report(ctx context.Context, req *connect.Request[heddlev1.ReportRequest]) (*connect.Response[heddlev1.ReportResponse], error) {
 	m := req.Msg
 	if err := checkSession(m.GetSession()); err != nil {
@@ -26,50 +26,61 @@ func (s *workerService) Report(ctx context.Context, req *connect.Request[heddlev
 	if len(reports) > maxItemsPerCall {
 		return nil, wire.Invalid("reports", "%d reports are over the limit of %d", len(reports), maxItemsPerCall)
 	}
-	sound := make([]model.Report, 0, len(reports))
-	var faults map[int]error // of those that cannot be taken, by their place
-	existing := &parentResolver{reader: s.reader}
-	find := func(id uid.Workflow, path string) (dag.ID, error) { return existing.resolve(ctx, id, path) }
-	for i, r := range reports {
-		report, err := s.limits.ReportWithPaths(r, find)
-		if existing.readErr != nil { // the report is not at fault
-			return nil, existing.readErr
+	valid, faults, err := s.convertReports(ctx, reports)
+	if err != nil {
+		return nil, err
+	}
+	var verdicts []model.Reported // one for each valid report
+	if s.ownership.isForeignSession(ctx, m.GetSession()) {
+		verdicts = slices.Repeat([]model.Reported{{Verdict: model.Stale}}, len(valid))
+	} else if len(valid) > 0 {
+		verdicts = s.completer.Report(ctx, m.GetSession(), valid)
+	}
+
+	res := &heddlev1.ReportResponse{Statuses: make([]heddlev1.ReportStatus, len(reports))}
+	res.Epoch, _ = s.scheduler.Leader()
+	nextValid := 0
+	for i := range reports {
+		reported := model.Reported{Verdict: model.Invalid}
+		if fault := faults[i]; fault != nil {
+			reported.Reason = fault.Error()
+		} else {
+			reported = verdicts[nextValid]
+			nextValid++
 		}
-		if err == nil {
-			sound = append(sound, report)
+		res.Statuses[i] = reportStatuses[reported.Verdict]
+		if reported.Reason != "" {
+			res.Reasons = append(res.Reasons, &heddlev1.ReportReason{Report: int32(i), Text: reported.Reason})
+		}
+	}
+	return connect.NewResponse(res), nil
+}
+
+// convertReports returns the valid reports in their order, and what is wrong with the others by
+// their index. err is set if a read has failed. No report is to blame for that, so the whole call
+// must fail, and the worker sends it again.
+func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.AttemptReport) (valid []model.Report, faults map[int]error, err error) {
+	valid = make([]model.Report, 0, len(reports))
+	parents := &parentResolver{reader: s.reader}
+	resolve := func(id uid.Workflow, path string) (dag.ID, error) { return parents.resolve(ctx, id, path) }
+	for i, message := range reports {
+		report, fault := s.limits.ReportWithPaths(message, resolve)
+		if parents.readErr != nil {
+			return nil, nil, parents.readErr
+		}
+		if fault == nil {
+			valid = append(valid, report)
 			continue
 		}
 		if faults == nil {
 			faults = make(map[int]error)
 		}
-		faults[i] = wire.Within(fmt.Sprintf("reports[%d]", i), err)
+		faults[i] = wire.Within(fmt.Sprintf("reports[%d]", i), fault)
 	}
-	var ends []model.Reported
-	if s.ownership.isForeignSession(ctx, m.GetSession()) {
-		ends = slices.Repeat([]model.Reported{{Verdict: model.Stale}}, len(sound))
-	} else if len(sound) > 0 {
-		ends = s.completer.Report(ctx, m.GetSession(), sound)
-	}
-	answer := &heddlev1.ReportResponse{Statuses: make([]heddlev1.ReportStatus, len(reports))}
-	answer.Epoch, _ = s.scheduler.Leader()
-	next := 0
-	for i := range reports {
-		end := model.Reported{Verdict: model.Invalid}
-		if fault := faults[i]; fault != nil {
-			end.Reason = fault.Error()
-		} else {
-			end = ends[next]
-			next++
-		}
-		answer.Statuses[i] = reportStatuses[end.Verdict]
-		if end.Reason != "" {
-			answer.Reasons = append(answer.Reasons, &heddlev1.ReportReason{Report: int32(i), Text: end.Reason})
-		}
-	}
-	return connect.NewResponse(answer), nil
+	return valid, faults, nil
 }
 
-// reportStatuses are what has become of reports, as the API says it.
+// reportStatuses maps each verdict of the completer to its value in the API's messages.
 var reportStatuses = [...]heddlev1.ReportStatus{
 	model.Written: heddlev1.ReportStatus_REPORT_STATUS_DONE,
 	model.Stale:   heddlev1.ReportStatus_REPORT_STATUS_STALE,
@@ -77,11 +88,12 @@ var reportStatuses = [...]heddlev1.ReportStatus{
 	model.Invalid: heddlev1.ReportStatus_REPORT_STATUS_INVALID,
 }
 
-// parentResolver finds the nodes that the graphs of one call wait for, each once.
+// parentResolver serves one call of Report. A handler can return a graph whose nodes name existing
+// nodes as their parents, by path. The resolver finds those, and reads each path only once.
 type parentResolver struct {
 	reader  Reader
 	cache   map[parentKey]dag.ID
-	readErr error // of a read that may succeed later
+	readErr error // set if a read has failed for a reason other than a wrong path
 }
 
 type parentKey struct {
@@ -89,8 +101,10 @@ type parentKey struct {
 	path string
 }
 
+// resolve returns the number of the node at a path.
 func (p *parentResolver) resolve(ctx context.Context, id uid.Workflow, path string) (dag.ID, error) {
-	if node, known := p.cache[parentKey{id, path}]; known {
+	key := parentKey{id, path}
+	if node, cached := p.cache[key]; cached {
 		return node, nil
 	}
 	node, _, err := p.reader.Resolve(ctx, id, dag.Root, path)
@@ -100,9 +114,10 @@ func (p *parentResolver) resolve(ctx context.Context, id uid.Workflow, path stri
 	case err != nil:
 		p.readErr = err
 		return 0, err
-	case p.cache == nil:
+	}
+	if p.cache == nil {
 		p.cache = map[parentKey]dag.ID{}
 	}
-	p.cache[parentKey{id, path}] = node
+	p.cache[key] = node
 	return node, nil
 }

@@ -13,15 +13,16 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Steps keep what handlers store of their work for their next attempt.
+// Steps stores the results of steps inside handlers, so that later attempts do not repeat them.
 type Steps interface {
-	// Read returns what is stored behind the step of a name, to an attempt that goes on.
+	// Read returns a page of a job's stored steps, beginning behind the step whose name is after.
+	// The lease must still be valid.
 	Read(ctx context.Context, session uint64, job uid.Job, lease uint64, after string) (model.EarlierSteps, error)
-	// Store answers in the order given, when the answers are durable.
+	// Store returns one verdict for each step, in the same order, once the accepted ones are committed.
 	Store(ctx context.Context, session uint64, steps []model.Step) []model.StoredStep
 }
 
-// ReadSteps shows an attempt what the ones before it have stored.
+// ReadSteps returns the steps that earlier attempts of a job have stored.
 func (s *workerService) ReadSteps(ctx context.Context, req *connect.Request[heddlev1.ReadStepsRequest]) (*connect.Response[heddlev1.ReadStepsResponse], error) {
 	m := req.Msg
 	if err := checkSession(m.GetSession()); err != nil {
@@ -41,14 +42,15 @@ func (s *workerService) ReadSteps(ctx context.Context, req *connect.Request[hedd
 	if err != nil {
 		return nil, err
 	}
-	answer := &heddlev1.ReadStepsResponse{More: earlier.More, Life: earlier.Life, Steps: make([]*heddlev1.StoredStep, len(earlier.Steps))}
+	res := &heddlev1.ReadStepsResponse{More: earlier.More, Life: earlier.Life, Steps: make([]*heddlev1.StoredStep, len(earlier.Steps))}
 	for i, step := range earlier.Steps {
-		answer.Steps[i] = &heddlev1.StoredStep{Name: step.Name, Result: step.Result}
+		res.Steps[i] = &heddlev1.StoredStep{Name: step.Name, Result: step.Result}
 	}
-	return connect.NewResponse(answer), nil
+	return connect.NewResponse(res), nil
 }
 
-// StoreSteps stores the results of steps. One at fault does not keep the others from it.
+// StoreSteps stores the results of steps, and returns a status for each. An invalid step does not
+// keep the others from being stored.
 func (s *workerService) StoreSteps(ctx context.Context, req *connect.Request[heddlev1.StoreStepsRequest]) (*connect.Response[heddlev1.StoreStepsResponse], error) {
 	m := req.Msg
 	if err := checkSession(m.GetSession()); err != nil {
@@ -57,60 +59,59 @@ func (s *workerService) StoreSteps(ctx context.Context, req *connect.Request[hed
 	if n := len(m.GetSteps()); n > maxItemsPerCall {
 		return nil, wire.Invalid("steps", "%d steps are over the limit of %d", n, maxItemsPerCall)
 	}
-	var (
-		sound  []model.Step
-		places []int // of those that can be taken
-	)
-	answer := &heddlev1.StoreStepsResponse{Statuses: make([]heddlev1.ReportStatus, len(m.GetSteps()))}
-	tell := func(place int, r model.Reported) {
-		answer.Statuses[place] = reportStatuses[r.Verdict]
-		if r.Reason != "" {
-			answer.Reasons = append(answer.Reasons, &heddlev1.ReportReason{Report: int32(place), Text: r.Reason})
+	res := &heddlev1.StoreStepsResponse{Statuses: make([]heddlev1.ReportStatus, len(m.GetSteps()))}
+	setStatus := func(index int, reported model.Reported) {
+		res.Statuses[index] = reportStatuses[reported.Verdict]
+		if reported.Reason != "" {
+			res.Reasons = append(res.Reasons, &heddlev1.ReportReason{Report: int32(index), Text: reported.Reason})
 		}
 	}
-	for i, r := range m.GetSteps() {
-		step, err := s.convertStep(r)
+	var valid []model.Step
+	var requestIndexes []int // where each valid step is in the request
+	for i, message := range m.GetSteps() {
+		step, err := s.convertStep(message)
 		if err != nil {
-			tell(i, model.Reported{Verdict: model.Invalid, Reason: wire.Within(fmt.Sprintf("steps[%d]", i), err).Error()})
+			setStatus(i, model.Reported{Verdict: model.Invalid, Reason: wire.Within(fmt.Sprintf("steps[%d]", i), err).Error()})
 			continue
 		}
-		sound, places = append(sound, step), append(places, i)
+		valid = append(valid, step)
+		requestIndexes = append(requestIndexes, i)
 	}
 	if s.ownership.isForeignSession(ctx, m.GetSession()) {
-		for _, place := range places {
-			tell(place, model.Reported{Verdict: model.Stale})
+		for _, index := range requestIndexes {
+			setStatus(index, model.Reported{Verdict: model.Stale})
 		}
-		sound = nil
+		return connect.NewResponse(res), nil
 	}
-	if len(sound) == 0 {
-		return connect.NewResponse(answer), nil
+	if len(valid) == 0 {
+		return connect.NewResponse(res), nil
 	}
-	for k, stored := range s.steps.Store(ctx, m.GetSession(), sound) {
-		tell(places[k], stored.Reported)
-		if stored.Earlier != nil {
-			answer.Earlier = append(answer.Earlier, &heddlev1.EarlierStep{Step: int32(places[k]), Result: stored.Earlier})
+	for i, stored := range s.steps.Store(ctx, m.GetSession(), valid) {
+		setStatus(requestIndexes[i], stored.Reported)
+		if stored.Earlier != nil { // the step was already stored, and the handler must go on with that result
+			res.Earlier = append(res.Earlier, &heddlev1.EarlierStep{Step: int32(requestIndexes[i]), Result: stored.Earlier})
 		}
 	}
-	return connect.NewResponse(answer), nil
+	return connect.NewResponse(res), nil
 }
 
 // convertStep checks and converts the result of a step.
-func (s *workerService) convertStep(r *heddlev1.StepResult) (model.Step, error) {
-	job, err := wire.JobFromBytes(r.GetLease().GetWorkflowId(), r.GetLease().GetNode())
+func (s *workerService) convertStep(m *heddlev1.StepResult) (model.Step, error) {
+	job, err := wire.JobFromBytes(m.GetLease().GetWorkflowId(), m.GetLease().GetNode())
 	if err != nil {
 		return model.Step{}, wire.Within("lease", err)
 	}
-	if err := wire.Text("step.name", r.GetStep().GetName()); err != nil {
+	if err := wire.Text("step.name", m.GetStep().GetName()); err != nil {
 		return model.Step{}, err
 	}
-	result, err := s.limits.Result(r.GetStep().GetResult(), "")
+	result, err := s.limits.Result(m.GetStep().GetResult(), "")
 	if err != nil {
 		return model.Step{}, wire.Within("step", err)
 	}
-	if r.GetRanUs() < 0 {
-		return model.Step{}, wire.Invalid("ran_us", "%d is negative", r.GetRanUs())
+	if m.GetRanUs() < 0 {
+		return model.Step{}, wire.Invalid("ran_us", "%d is negative", m.GetRanUs())
 	}
 	return model.Step{
-		Job: job, Lease: r.GetLease().GetLease(), Name: r.GetStep().GetName(), Result: result, Ran: time.Duration(r.GetRanUs()) * time.Microsecond,
+		Job: job, Lease: m.GetLease().GetLease(), Name: m.GetStep().GetName(), Result: result, Ran: time.Duration(m.GetRanUs()) * time.Microsecond,
 	}, nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
@@ -11,12 +12,13 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
 
-// workflowService is the WorkflowService.
+// workflowService implements the WorkflowService. This file has its plain reads, and the files
+// workflows_*.go have the rest.
 type workflowService struct {
-	waitingHandlers waitingHandlers
-	ownership       ownershipGuard
-	errors          errorInterceptor
 	limits          wire.Limits
+	ownership       ownershipGuard
+	errors          errorInterceptor // for the errors that a handler converts or logs itself
+	waitingHandlers waitingHandlers
 	scheduler       Scheduler
 	reader          Reader
 	ids             IDs
@@ -30,20 +32,20 @@ type workflowService struct {
 
 var _ heddlev1connect.WorkflowServiceHandler = (*workflowService)(nil)
 
-// Get shows one workflow.
+// Get returns one workflow.
 func (s *workflowService) Get(ctx context.Context, req *connect.Request[heddlev1.GetRequest]) (*connect.Response[heddlev1.GetResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return nil, err
 	}
-	w, err := s.reader.Workflow(ctx, id)
+	workflow, err := s.reader.Workflow(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.GetResponse{Workflow: w}), nil
+	return connect.NewResponse(&heddlev1.GetResponse{Workflow: workflow}), nil
 }
 
-// List pages through workflows.
+// List returns a page of workflows.
 func (s *workflowService) List(ctx context.Context, req *connect.Request[heddlev1.ListRequest]) (*connect.Response[heddlev1.ListResponse], error) {
 	m := req.Msg
 	var err error
@@ -64,16 +66,13 @@ func (s *workflowService) List(ctx context.Context, req *connect.Request[heddlev
 	return connect.NewResponse(res), nil
 }
 
-// Graph shows the cards of the graph view.
+// Graph returns the cards of a workflow's graph view.
 func (s *workflowService) Graph(ctx context.Context, req *connect.Request[heddlev1.GraphRequest]) (*connect.Response[heddlev1.GraphResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
 		return nil, err
 	}
-	cards := req.Msg.GetMaxCards()
-	if cards == 0 {
-		cards = defaultCards
-	}
+	cards := cmp.Or(req.Msg.GetMaxCards(), defaultCards)
 	if err := wire.Between("max_cards", cards, 1, maxCards); err != nil {
 		return nil, err
 	}
@@ -84,7 +83,7 @@ func (s *workflowService) Graph(ctx context.Context, req *connect.Request[heddle
 	return connect.NewResponse(res), nil
 }
 
-// Nodes pages through the nodes of a workflow.
+// Nodes returns a page of the nodes of a workflow, or of the members of one of its batches.
 func (s *workflowService) Nodes(ctx context.Context, req *connect.Request[heddlev1.NodesRequest]) (*connect.Response[heddlev1.NodesResponse], error) {
 	m := req.Msg
 	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
@@ -112,9 +111,9 @@ func (s *workflowService) Nodes(ctx context.Context, req *connect.Request[heddle
 	return connect.NewResponse(res), nil
 }
 
-// Results streams the results of a job or of the jobs in a batch. A page is
-// held back until the next one comes: only then, or at the end, is it known
-// whether the path names a batch.
+// Results streams the result of a job, or the results of the jobs in a batch. Each message says
+// which of the two it is, but that is only known once a second page comes or the read ends. So each
+// page is sent one step late.
 func (s *workflowService) Results(ctx context.Context, req *connect.Request[heddlev1.ResultsRequest], stream *connect.ServerStream[heddlev1.ResultsResponse]) error {
 	m := req.Msg
 	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
@@ -128,18 +127,18 @@ func (s *workflowService) Results(ctx context.Context, req *connect.Request[hedd
 	if err := wire.Path("path", m.GetPath()); err != nil {
 		return err
 	}
-	var held []*heddlev1.Result
-	isBatch, err := s.reader.Results(ctx, id, from, m.GetPath(), func(next []*heddlev1.Result) error {
-		if len(held) > 0 {
-			if err := stream.Send(&heddlev1.ResultsResponse{Results: held, Batch: true}); err != nil {
+	var previousPage []*heddlev1.Result
+	isBatch, err := s.reader.Results(ctx, id, from, m.GetPath(), func(page []*heddlev1.Result) error {
+		if len(previousPage) > 0 {
+			if err := stream.Send(&heddlev1.ResultsResponse{Results: previousPage, Batch: true}); err != nil {
 				return err
 			}
 		}
-		held = append([]*heddlev1.Result(nil), next...)
+		previousPage = append([]*heddlev1.Result(nil), page...)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return stream.Send(&heddlev1.ResultsResponse{Results: held, Batch: isBatch})
+	return stream.Send(&heddlev1.ResultsResponse{Results: previousPage, Batch: isBatch})
 }

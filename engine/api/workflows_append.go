@@ -13,7 +13,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Append adds nodes to a workflow, from outside or under a lease (AddNow).
+// Append adds nodes to an existing workflow. The caller is an operator, or a running handler that
+// calls AddNow and names its lease.
 func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddlev1.AppendRequest]) (*connect.Response[heddlev1.AppendResponse], error) {
 	m := req.Msg
 	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
@@ -47,15 +48,15 @@ func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddl
 	if err != nil {
 		return nil, err
 	}
-	first, n, created, err := s.commander.Append(ctx, Append{ID: id, Batch: batch, Chunk: *chunk, Key: m.GetKey(), Lease: lease})
+	first, nodeCount, created, err := s.commander.Append(ctx, Append{ID: id, Batch: batch, Chunk: *chunk, Key: m.GetKey(), Lease: lease})
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.AppendResponse{FirstNode: int32(first), Nodes: n, Created: created}), nil
+	return connect.NewResponse(&heddlev1.AppendResponse{FirstNode: int32(first), Nodes: nodeCount, Created: created}), nil
 }
 
-// batchToAppendTo finds the batch that gets appended nodes: the one named, else that of
-// the leased job, else the root.
+// batchToAppendTo returns the batch that gets appended nodes. That is the batch at path if there is
+// a path, the batch of the leased job if there is a lease, and otherwise the workflow itself.
 func (s *workflowService) batchToAppendTo(ctx context.Context, id uid.Workflow, path string, lease *LeaseRef) (dag.ID, error) {
 	if path != "" {
 		return s.resolveBatch(ctx, id, "batch", path)
@@ -63,12 +64,12 @@ func (s *workflowService) batchToAppendTo(ctx context.Context, id uid.Workflow, 
 	if lease == nil {
 		return dag.Root, nil
 	}
-	j, err := s.reader.Job(ctx, lease.Job)
-	return dag.ID(j.GetBatch()), err
+	job, err := s.reader.Job(ctx, lease.Job)
+	return dag.ID(job.GetBatch()), err
 }
 
-// convertLeaseRef converts the lease under which a handler calls about a workflow of
-// its own; nil: there is none.
+// convertLeaseRef converts the lease that a handler names, which must be in the workflow id. It
+// returns nil if the request has no lease.
 func convertLeaseRef(id uid.Workflow, m *heddlev1.LeaseRef) (*LeaseRef, error) {
 	if m == nil {
 		return nil, nil

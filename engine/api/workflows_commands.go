@@ -12,7 +12,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Cancel cancels a node or a whole workflow.
+// Cancel cancels a node or a whole workflow. The response says which flows have yet to undo their work.
 func (s *workflowService) Cancel(ctx context.Context, req *connect.Request[heddlev1.CancelRequest]) (*connect.Response[heddlev1.CancelResponse], error) {
 	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
@@ -25,7 +25,7 @@ func (s *workflowService) Cancel(ctx context.Context, req *connect.Request[heddl
 	if err := s.commander.Cancel(ctx, id, node, req.Msg.GetForce()); err != nil {
 		return nil, err
 	}
-	if model.PlanOf(ctx) != nil {
+	if model.PlanOf(ctx) != nil { // this is a dry run, so nothing is stopping
 		return connect.NewResponse(&heddlev1.CancelResponse{}), nil
 	}
 	res, err := s.reader.Stopping(ctx, id, node)
@@ -51,24 +51,28 @@ func (s *workflowService) Dismiss(ctx context.Context, req *connect.Request[hedd
 		return nil, err
 	}
 	id, node, err := s.resolveTarget(ctx, m)
-	switch {
-	case errors.Is(err, model.ErrNotFound) && m.GetPath() != "" && m.GetStep() == "":
-		if inner := s.dismissInsideFlow(ctx, m, result); !errors.Is(inner, model.ErrNotFound) {
-			err = inner
+	if errors.Is(err, model.ErrNotFound) && m.GetPath() != "" && m.GetStep() == "" {
+		// The path leads to no node, but it may name something inside a flow. If it does not, the
+		// first error is the better one, since it names the whole path.
+		insideErr := s.dismissInsideFlow(ctx, m, result)
+		if !errors.Is(insideErr, model.ErrNotFound) {
+			return respond(&heddlev1.DismissResponse{}, insideErr)
 		}
-	case err != nil:
-	case node == dag.Root && !s.isTopLevelFlow(ctx, id):
-		err = errNoNode
-	default:
-		err = s.commander.Dismiss(ctx, id, node, m.GetStep(), result)
 	}
-	return respond(&heddlev1.DismissResponse{}, err)
+	if err != nil {
+		return nil, err
+	}
+	if node == dag.Root && !s.isTopLevelFlow(ctx, id) {
+		return nil, errNoNode
+	}
+	return respond(&heddlev1.DismissResponse{}, s.commander.Dismiss(ctx, id, node, m.GetStep(), result))
 }
 
-// dismissInsideFlow dismisses what has no node with a name: a step, or a job of a Map.
+// dismissInsideFlow dismisses something that has no named node of its own: a step of a flow, or a
+// job of a Map. The end of the request's path names it.
 func (s *workflowService) dismissInsideFlow(ctx context.Context, m *heddlev1.DismissRequest, result []byte) error {
-	around, name := s.splitPath(ctx, m.GetWorkflowId(), m.GetPath())
-	id, node, err := s.resolveTarget(ctx, &heddlev1.DismissRequest{WorkflowId: m.GetWorkflowId(), Path: around})
+	nodePath, name := s.splitPath(ctx, m.GetWorkflowId(), m.GetPath())
+	id, node, err := s.resolveTarget(ctx, &heddlev1.DismissRequest{WorkflowId: m.GetWorkflowId(), Path: nodePath})
 	if err != nil {
 		return err
 	}
@@ -78,7 +82,7 @@ func (s *workflowService) dismissInsideFlow(ctx context.Context, m *heddlev1.Dis
 	return s.commander.Dismiss(ctx, id, node, name, result)
 }
 
-// DismissMark says that somebody has dealt with the mark of a flow.
+// DismissMark records that somebody has dealt with the open mark of a flow.
 func (s *workflowService) DismissMark(ctx context.Context, req *connect.Request[heddlev1.DismissMarkRequest]) (*connect.Response[heddlev1.DismissMarkResponse], error) {
 	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
@@ -91,7 +95,7 @@ func (s *workflowService) DismissMark(ctx context.Context, req *connect.Request[
 	return respond(&heddlev1.DismissMarkResponse{}, s.commander.DismissMark(ctx, id, node))
 }
 
-// GiveUp ends the hold of a failed node.
+// GiveUp makes the failure of a node with HoldOnFailure final. Its continuations no longer wait for a retry.
 func (s *workflowService) GiveUp(ctx context.Context, req *connect.Request[heddlev1.GiveUpRequest]) (*connect.Response[heddlev1.GiveUpResponse], error) {
 	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
@@ -107,7 +111,7 @@ func (s *workflowService) GiveUp(ctx context.Context, req *connect.Request[heddl
 	return connect.NewResponse(&heddlev1.GiveUpResponse{}), nil
 }
 
-// Seal closes an open batch, or an open workflow.
+// Seal says that an open batch or workflow gets no more members, so that it can end.
 func (s *workflowService) Seal(ctx context.Context, req *connect.Request[heddlev1.SealRequest]) (*connect.Response[heddlev1.SealResponse], error) {
 	id, node, err := s.resolveTarget(ctx, req.Msg)
 	if err != nil {
@@ -119,7 +123,7 @@ func (s *workflowService) Seal(ctx context.Context, req *connect.Request[heddlev
 	return connect.NewResponse(&heddlev1.SealResponse{}), nil
 }
 
-// Pause keeps a workflow from starting anything new.
+// Pause keeps the jobs of a workflow from starting. Running jobs continue.
 func (s *workflowService) Pause(ctx context.Context, req *connect.Request[heddlev1.PauseRequest]) (*connect.Response[heddlev1.PauseResponse], error) {
 	if err := s.setPaused(ctx, req.Msg.GetWorkflowId(), true); err != nil {
 		return nil, err
@@ -127,7 +131,7 @@ func (s *workflowService) Pause(ctx context.Context, req *connect.Request[heddle
 	return connect.NewResponse(&heddlev1.PauseResponse{}), nil
 }
 
-// Resume ends a pause.
+// Resume ends the pause of a workflow.
 func (s *workflowService) Resume(ctx context.Context, req *connect.Request[heddlev1.ResumeRequest]) (*connect.Response[heddlev1.ResumeResponse], error) {
 	if err := s.setPaused(ctx, req.Msg.GetWorkflowId(), false); err != nil {
 		return nil, err
@@ -135,8 +139,8 @@ func (s *workflowService) Resume(ctx context.Context, req *connect.Request[heddl
 	return connect.NewResponse(&heddlev1.ResumeResponse{}), nil
 }
 
-func (s *workflowService) setPaused(ctx context.Context, text string, paused bool) error {
-	id, err := wire.WorkflowID("workflow_id", text)
+func (s *workflowService) setPaused(ctx context.Context, workflowID string, paused bool) error {
+	id, err := wire.WorkflowID("workflow_id", workflowID)
 	if err != nil {
 		return err
 	}

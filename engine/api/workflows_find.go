@@ -9,7 +9,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Find returns the run that holds a unique key, else the newest one that had it.
+// Find returns the run that holds a unique key. If none does, it returns the newest run that had it.
 func (s *workflowService) Find(ctx context.Context, req *connect.Request[heddlev1.FindRequest]) (*connect.Response[heddlev1.FindResponse], error) {
 	if err := wire.Text("unique", req.Msg.GetUnique()); err != nil {
 		return nil, err

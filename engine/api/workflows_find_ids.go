@@ -1,12 +1,14 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -22,13 +24,12 @@ const (
 	defaultFoundIDs = 10
 )
 
-// FindIds returns the ids that begin with a text. What follows a slash names a node.
+// FindIds completes an abbreviated id: it returns the ids of the workflows that begin with a prefix.
+// A slash and the path or number of a node may follow the prefix. If exactly one workflow matches,
+// the result is then the id of that node.
 func (s *workflowService) FindIds(ctx context.Context, req *connect.Request[heddlev1.FindIdsRequest]) (*connect.Response[heddlev1.FindIdsResponse], error) {
 	prefix, path, _ := strings.Cut(req.Msg.GetPrefix(), "/")
-	limit := req.Msg.GetLimit()
-	if limit == 0 {
-		limit = defaultFoundIDs
-	}
+	limit := cmp.Or(req.Msg.GetLimit(), defaultFoundIDs)
 	if err := wire.Between("limit", limit, 1, maxFoundIDs); err != nil {
 		return nil, err
 	}
@@ -44,15 +45,20 @@ func (s *workflowService) FindIds(ctx context.Context, req *connect.Request[hedd
 		res.Ids = append(res.Ids, id.String())
 	}
 	if path != "" && len(found) == 1 {
-		node := path
-		if _, err := strconv.ParseUint(path, 10, 31); err != nil {
-			n, _, err := s.reader.Resolve(ctx, found[0], 0, path)
-			if err != nil {
-				return nil, err
-			}
-			node = strconv.Itoa(int(n))
+		number, err := s.nodeNumberText(ctx, found[0], path)
+		if err != nil {
+			return nil, err
 		}
-		res.Ids[0] += "/" + node
+		res.Ids[0] += "/" + number
 	}
 	return connect.NewResponse(res), nil
+}
+
+// nodeNumberText returns the number of a node in decimal. If pathOrNumber is a number already, it is not checked.
+func (s *workflowService) nodeNumberText(ctx context.Context, id uid.Workflow, pathOrNumber string) (string, error) {
+	if _, err := strconv.ParseUint(pathOrNumber, 10, 31); err == nil {
+		return pathOrNumber, nil
+	}
+	node, _, err := s.reader.Resolve(ctx, id, dag.Root, pathOrNumber)
+	return strconv.Itoa(int(node)), err
 }

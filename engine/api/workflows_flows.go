@@ -20,85 +20,99 @@ import (
 
 // Post puts a message into the mailbox of a flow, and waits for the reply if asked to.
 func (s *workflowService) Post(ctx context.Context, req *connect.Request[heddlev1.PostRequest]) (*connect.Response[heddlev1.PostResponse], error) {
-	p, err := s.convertPost(ctx, req.Msg)
+	post, err := s.convertPost(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	posted := s.commander.Post(ctx, p)
+	posted := s.commander.Post(ctx, post)
 	if posted.Err != nil {
 		return nil, posted.Err
 	}
 	res := &heddlev1.PostResponse{WorkflowId: posted.Run.String()}
-	if p.Wait > 0 {
+	if post.Wait > 0 {
 		intake.ReleaseMemory(ctx)
-		res, err = s.awaitReply(ctx, &p, posted)
+		res, err = s.awaitReply(ctx, &post, posted)
 		if err != nil {
 			return nil, err
 		}
 	}
-	res.Posted, res.Started = posted.Stored, posted.Started
-	if posted.Unheard && res.GetState() <= heddlev1.MessageState_MESSAGE_STATE_WAITING {
-		s.addAwaitingChild(ctx, uid.Job{Workflow: posted.Run, Node: max(p.To.Node, 1)}, p.Signal, res)
+	res.Posted = posted.Stored
+	res.Started = posted.Started
+	isUnread := res.GetState() <= heddlev1.MessageState_MESSAGE_STATE_WAITING
+	if posted.Unheard && isUnread {
+		s.addAwaitingChild(ctx, uid.Job{Workflow: posted.Run, Node: max(post.To.Node, 1)}, post.Signal, res)
 	}
 	return connect.NewResponse(res), nil
 }
 
-// addAwaitingChild adds the flow inside another that is waiting for a signal, if there is one.
+// addAwaitingChild helps a sender whose message has gone to a flow that is not waiting for its signal.
+// If a child of that flow is waiting for it, the response names the child.
 func (s *workflowService) addAwaitingChild(ctx context.Context, outer uid.Job, signal string, res *heddlev1.PostResponse) {
 	inner, err := s.pages.AwaitedAt(ctx, outer, signal)
 	if err != nil { // the message is stored all the same
 		s.errors.log.WarnContext(ctx, "cannot read which flow is waiting for a message", "workflow", outer.Workflow, "error", err)
 	}
-	res.AwaitedAt, res.AwaitedNode = inner.GetPath(), inner.GetNode()
+	res.AwaitedAt = inner.GetPath()
+	res.AwaitedNode = inner.GetNode()
 }
 
-// convertPost checks and converts a message.
-func (s *workflowService) convertPost(ctx context.Context, m *heddlev1.PostRequest) (p model.Post, err error) {
-	p = model.Post{Key: m.GetUnique(), Signal: m.GetSignal(), ID: m.GetId(), By: access.From(ctx).Name}
-	p.Value, err = s.limits.Value(m.GetValue(), m.GetValueJson())
+// convertPost checks and converts a message, and finds out which flow it is for.
+func (s *workflowService) convertPost(ctx context.Context, m *heddlev1.PostRequest) (post model.Post, err error) {
+	post = model.Post{Key: m.GetUnique(), Signal: m.GetSignal(), ID: m.GetId(), By: access.From(ctx).Name}
+	post.Value, err = s.limits.Value(m.GetValue(), m.GetValueJson())
 	if err != nil {
-		return p, err
+		return post, err
 	}
-	p.Wait, err = wire.Duration("wait", m.GetWait(), maxWait)
+	post.Wait, err = wire.Duration("wait", m.GetWait(), maxWait)
 	if err != nil {
-		return p, err
+		return post, err
 	}
-	if err := errors.Join(wire.CheckKnownFields(m), wire.Text("signal", p.Signal), wire.Key("id", p.ID), wire.Key("unique", p.Key)); err != nil {
-		return p, err
+	if err := errors.Join(wire.CheckKnownFields(m), wire.Text("signal", post.Signal), wire.Key("id", post.ID), wire.Key("unique", post.Key)); err != nil {
+		return post, err
 	}
-	if p.ID == "" {
-		p.ID = uuid.NewString()
+	if post.ID == "" {
+		post.ID = uuid.NewString()
 	}
-	inside := m.GetPath() != "" || m.GetNode() != 0
+	err = s.setRecipient(ctx, m, &post)
+	return post, err
+}
+
+// setRecipient sets which flow gets a message. A request names it in one of three ways: by the id
+// of its run, by its unique key, or by a submission that starts it if its key is free. With the
+// first two, a path or a number may name a flow inside that run.
+func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequest, post *model.Post) (err error) {
+	namesInnerFlow := m.GetPath() != "" || m.GetNode() != 0
 	switch start := m.GetStart(); {
-	case start != nil && (m.GetWorkflowId() != "" || p.Key != "" || inside):
-		return p, wire.Invalid("start", "is set, but so is workflow_id, unique, path or node; the unique key of start names the flow")
+	case start != nil && (m.GetWorkflowId() != "" || post.Key != "" || namesInnerFlow):
+		return wire.Invalid("start", "is set, but so is workflow_id, unique, path or node; the unique key of start names the flow")
 	case start != nil:
-		p.Start, err = s.convertStart(start)
-		p.Key = start.GetUnique()
-		return p, wire.Within("start", err)
-	case p.Key != "" && m.GetWorkflowId() != "":
-		return p, wire.Invalid("unique", "%q is set, but so is workflow_id; set only one of them", p.Key)
-	case p.Key != "" && !inside:
-		return p, nil
-	case p.Key != "":
-		run, _, err := s.reader.Find(ctx, p.Key)
+		post.Start, err = s.convertStart(start)
+		post.Key = start.GetUnique()
+		return wire.Within("start", err)
+	case post.Key != "" && m.GetWorkflowId() != "":
+		return wire.Invalid("unique", "%q is set, but so is workflow_id; set only one of them", post.Key)
+	case post.Key != "" && !namesInnerFlow:
+		return nil // the store finds the run when it stores the message
+	case post.Key != "":
+		// A path can only be resolved in a known run, so the key is replaced by that run's id.
+		run, _, err := s.reader.Find(ctx, post.Key)
 		if err != nil {
-			return p, err
+			return err
 		}
-		p.Key, m.WorkflowId = "", run.String()
+		post.Key = ""
+		m.WorkflowId = run.String()
 	case m.GetWorkflowId() == "":
-		return p, wire.Invalid("workflow_id", "is empty, and so are unique and start; set one of them")
+		return wire.Invalid("workflow_id", "is empty, and so are unique and start; set one of them")
 	}
 	id, node, err := s.resolveTarget(ctx, m)
 	if errors.Is(err, model.ErrNotFound) {
 		err = fmt.Errorf("%w; a child flow has a mailbox only once its parent has started it, so check the path, post again later, or post to the parent", err)
 	}
-	p.To = uid.Job{Workflow: id, Node: int32(node)}
-	return p, err
+	post.To = uid.Job{Workflow: id, Node: int32(node)}
+	return err
 }
 
-// convertStart converts the flow that a message starts if its key is free.
+// convertStart checks and converts the flow that a message starts if no run holds its unique key.
 func (s *workflowService) convertStart(m *heddlev1.Submission) (*model.Submission, error) {
 	switch {
 	case m.GetFlow() == nil:
@@ -112,34 +126,37 @@ func (s *workflowService) convertStart(m *heddlev1.Submission) (*model.Submissio
 	return &sub, err
 }
 
-// awaitReply reads what has become of a message, until that is final or the time is over.
-func (s *workflowService) awaitReply(ctx context.Context, p *model.Post, posted model.Posted) (*heddlev1.PostResponse, error) {
-	over := time.NewTimer(p.Wait)
-	defer over.Stop()
+// awaitReply reads the state of a message after each change of its flow. It returns once that state
+// is final, such as with a reply, or once post.Wait is over.
+func (s *workflowService) awaitReply(ctx context.Context, post *model.Post, posted model.Posted) (*heddlev1.PostResponse, error) {
+	timeout := time.NewTimer(post.Wait)
+	defer timeout.Stop()
 	run := posted.Run
-	sub := s.watcher.Subscribe(run)
-	defer func() { sub.Stop() }()
-	for last := false; ; {
-		res, err := s.flows.MessageState(ctx, posted.Scope, p.Signal, p.ID)
-		if err != nil || last || res.GetState() > heddlev1.MessageState_MESSAGE_STATE_RECEIVED {
+	changes := s.watcher.Subscribe(run)
+	defer func() { changes.Stop() }()
+	timedOut := false
+	for {
+		res, err := s.flows.MessageState(ctx, posted.Scope, post.Signal, post.ID)
+		isFinal := res.GetState() > heddlev1.MessageState_MESSAGE_STATE_RECEIVED
+		if err != nil || timedOut || isFinal {
 			return res, err
 		}
-		if res.GetWorkflowId() != run.String() { // it has moved to the next run
+		if res.GetWorkflowId() != run.String() { // the mailbox has moved to the next run of the chain
 			run, err = wire.WorkflowID("workflow_id", res.GetWorkflowId())
 			if err != nil {
 				return nil, err
 			}
-			sub.Stop()
-			sub = s.watcher.Subscribe(run)
+			changes.Stop()
+			changes = s.watcher.Subscribe(run)
 			continue
 		}
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-over.C:
-			last = true
-		case <-sub.Ended:
-		case <-sub.Touched:
+		case <-timeout.C:
+			timedOut = true
+		case <-changes.Ended:
+		case <-changes.Touched:
 		case <-time.After(recheckInterval):
 		}
 	}
@@ -148,7 +165,7 @@ func (s *workflowService) awaitReply(ctx context.Context, p *model.Post, posted 
 // Published returns the state that a flow has published.
 func (s *workflowService) Published(ctx context.Context, req *connect.Request[heddlev1.PublishedRequest]) (*connect.Response[heddlev1.PublishedResponse], error) {
 	m := req.Msg
-	named := &heddlev1.PostRequest{WorkflowId: m.GetWorkflowId(), Path: m.GetPath()}
+	target := &heddlev1.PostRequest{WorkflowId: m.GetWorkflowId(), Path: m.GetPath()}
 	if key := m.GetUnique(); key != "" {
 		if err := wire.Text("unique", key); err != nil {
 			return nil, err
@@ -160,9 +177,9 @@ func (s *workflowService) Published(ctx context.Context, req *connect.Request[he
 		if err != nil {
 			return nil, err
 		}
-		named.WorkflowId = run.String()
+		target.WorkflowId = run.String()
 	}
-	id, node, err := s.resolveTarget(ctx, named)
+	id, node, err := s.resolveTarget(ctx, target)
 	if err == nil && node == dag.Root {
 		id, err = s.flows.LastRun(ctx, id)
 	}

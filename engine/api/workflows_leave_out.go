@@ -16,7 +16,8 @@ import (
 	"github.com/heddle-io/heddle/internal/leftout"
 )
 
-// LeaveOut keeps jobs from ever starting again.
+// LeaveOut keeps jobs from ever starting again. The request names existing jobs by their numbers,
+// and jobs that are added later by keys. With only_ask, it just returns which keys are left out.
 func (s *workflowService) LeaveOut(ctx context.Context, req *connect.Request[heddlev1.LeaveOutRequest]) (*connect.Response[heddlev1.LeaveOutResponse], error) {
 	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
@@ -26,34 +27,35 @@ func (s *workflowService) LeaveOut(ctx context.Context, req *connect.Request[hed
 	if err != nil {
 		return nil, err
 	}
-	asked, err := convertLeaveOut(req.Msg)
+	leaveOut, err := convertLeaveOut(req.Msg)
 	if err != nil {
 		return nil, err
 	}
 	if req.Msg.GetOnlyAsk() {
-		keys, err := s.commander.LeftOutKeys(ctx, id, asked.Keys)
+		keys, err := s.commander.LeftOutKeys(ctx, id, leaveOut.Keys)
 		return respond(&heddlev1.LeaveOutResponse{Remembered: keys}, err)
 	}
-	answer, err := s.commander.LeaveOut(ctx, id, asked)
-	return respond(&heddlev1.LeaveOutResponse{Succeeded: answer.Succeeded, Running: answer.Running}, err)
+	result, err := s.commander.LeaveOut(ctx, id, leaveOut)
+	return respond(&heddlev1.LeaveOutResponse{Succeeded: result.Succeeded, Running: result.Running}, err)
 }
 
+// convertLeaveOut checks and converts a request. It sorts the jobs, and removes duplicates.
 func convertLeaveOut(m *heddlev1.LeaveOutRequest) (model.LeaveOut, error) {
-	asked := model.LeaveOut{Keys: m.GetKeys(), Reason: m.GetReason()}
+	leaveOut := model.LeaveOut{Keys: m.GetKeys(), Reason: m.GetReason()}
 	switch nodes, keys := len(m.GetNodes()), len(m.GetKeys()); {
 	case m.GetOnlyAsk() && nodes > 0:
-		return asked, wire.Invalid("only_ask", "is set, but so is nodes; set only one of them")
+		return leaveOut, wire.Invalid("only_ask", "is set, but so is nodes; set only one of them")
 	case nodes+keys == 0 && !m.GetOnlyAsk():
-		return asked, wire.Invalid("nodes", "is empty, and so is keys; set at least one of them")
+		return leaveOut, wire.Invalid("nodes", "is empty, and so is keys; set at least one of them")
 	case nodes > leftout.MostJobs:
-		return asked, wire.Invalid("nodes", "has %d jobs, but at most %d are allowed; make several calls", nodes, leftout.MostJobs)
+		return leaveOut, wire.Invalid("nodes", "has %d jobs, but at most %d are allowed; make several calls", nodes, leftout.MostJobs)
 	case keys > leftout.MostKeys:
-		return asked, wire.Invalid("keys", "has %d keys, but at most %d are allowed; make several calls", keys, leftout.MostKeys)
+		return leaveOut, wire.Invalid("keys", "has %d keys, but at most %d are allowed; make several calls", keys, leftout.MostKeys)
 	}
-	unfit := func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
-	for _, key := range asked.Keys {
-		if key == "" || len(key) > leftout.KeyBytes || strings.ContainsFunc(key, unfit) {
-			return asked, wire.Invalid("keys", "has %.80q; a key has 1 to %d bytes, and no spaces", key, leftout.KeyBytes)
+	isSpaceOrControl := func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
+	for _, key := range leaveOut.Keys {
+		if key == "" || len(key) > leftout.KeyBytes || strings.ContainsFunc(key, isSpaceOrControl) {
+			return leaveOut, wire.Invalid("keys", "has %.80q; a key has 1 to %d bytes, and no spaces", key, leftout.KeyBytes)
 		}
 	}
 	var fault error
@@ -61,7 +63,7 @@ func convertLeaveOut(m *heddlev1.LeaveOutRequest) (model.LeaveOut, error) {
 		if node < 1 {
 			fault = wire.Invalid("nodes", "has %d; the numbers of jobs begin with 1", node)
 		}
-		asked.Jobs = append(asked.Jobs, dag.ID(node))
+		leaveOut.Jobs = append(leaveOut.Jobs, dag.ID(node))
 	}
-	return asked, errors.Join(fault, wire.Key("reason", asked.Reason))
+	return leaveOut, errors.Join(fault, wire.Key("reason", leaveOut.Reason))
 }

@@ -14,37 +14,45 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Retry takes outcomes back.
+// Retry runs a job again, or what has failed or was cancelled in a batch or a workflow. It can also
+// rewind a flow to one of its calls.
 func (s *workflowService) Retry(ctx context.Context, req *connect.Request[heddlev1.RetryRequest]) (*connect.Response[heddlev1.RetryResponse], error) {
 	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	m, jobs := req.Msg, 0
-	id, node, err := s.resolveTarget(ctx, m)
-	switch {
-	case len(m.GetExcept()) > 0:
-		if err == nil {
-			jobs, err = s.retryExcept(ctx, id, node, m)
-		}
-	case m.GetFromCall() != "":
-		jobs, err = s.retryFromCall(ctx, m)
-	case errors.Is(err, model.ErrNotFound) && m.GetDownstream():
-		if n, failed := s.retryFromCall(ctx, m); !errors.Is(failed, model.ErrNotFound) {
-			jobs, err = n, failed
-		}
-	case err == nil:
-		jobs, err = s.commander.Retry(ctx, id, node, m.GetDownstream(), m.GetFresh())
-	}
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&heddlev1.RetryResponse{Jobs: int32(jobs)}), nil
+	jobs, err := s.retry(ctx, req.Msg)
+	return respond(&heddlev1.RetryResponse{Jobs: int32(jobs)}, err)
 }
 
-// maxExceptedJobs bounds the jobs that a retry leaves out.
+// retry chooses the sort of retry that a request asks for, and returns how many jobs run again.
+func (s *workflowService) retry(ctx context.Context, m *heddlev1.RetryRequest) (jobs int, err error) {
+	id, node, targetErr := s.resolveTarget(ctx, m)
+	switch {
+	case len(m.GetExcept()) > 0:
+		if targetErr != nil {
+			return 0, targetErr
+		}
+		return s.retryExcept(ctx, id, node, m)
+	case m.GetFromCall() != "":
+		return s.retryFromCall(ctx, m)
+	case errors.Is(targetErr, model.ErrNotFound) && m.GetDownstream():
+		// The path leads to no node, but it may name a call without one, such as a step.
+		jobs, err = s.retryFromCall(ctx, m)
+		if errors.Is(err, model.ErrNotFound) {
+			return 0, targetErr
+		}
+		return jobs, err
+	case targetErr != nil:
+		return 0, targetErr
+	}
+	return s.commander.Retry(ctx, id, node, m.GetDownstream(), m.GetFresh())
+}
+
+// maxExceptedJobs bounds the list of jobs that a retry must not run again.
 const maxExceptedJobs = 10_000
 
+// retryExcept retries a batch or a workflow without the jobs that the request lists.
 func (s *workflowService) retryExcept(ctx context.Context, id uid.Workflow, node dag.ID, m *heddlev1.RetryRequest) (jobs int, err error) {
 	switch n := len(m.GetExcept()); {
 	case m.GetDownstream() || m.GetFresh() || m.GetFromCall() != "":
@@ -59,17 +67,18 @@ func (s *workflowService) retryExcept(ctx context.Context, id uid.Workflow, node
 	return s.commander.RetryExcept(ctx, id, node, except)
 }
 
-// retryFromCall is Retry for a call of a flow. Steps, sleeps and the like have no node, so a path that leads
-// to none may still name a call: after the path of its flow, if that has one.
+// retryFromCall makes a flow forget a call and all later ones, and run again. The request names the
+// call in from_call, or at the end of its path. Only the first way also works for an open flow.
 func (s *workflowService) retryFromCall(ctx context.Context, m *heddlev1.RetryRequest) (jobs int, err error) {
 	if err := wire.Key("from_call", m.GetFromCall()); err != nil {
 		return 0, err
 	}
-	of, call := &heddlev1.RetryRequest{WorkflowId: m.GetWorkflowId(), Path: m.GetPath(), Node: m.GetNode()}, m.GetFromCall()
+	target := &heddlev1.RetryRequest{WorkflowId: m.GetWorkflowId(), Path: m.GetPath(), Node: m.GetNode()}
+	call := m.GetFromCall()
 	if call == "" {
-		of.Path, call = s.splitPath(ctx, m.GetWorkflowId(), m.GetPath())
+		target.Path, call = s.splitPath(ctx, m.GetWorkflowId(), m.GetPath())
 	}
-	id, node, err := s.resolveTarget(ctx, of)
+	id, node, err := s.resolveTarget(ctx, target)
 	if err != nil {
 		return 0, err
 	}

@@ -18,16 +18,10 @@ import (
 
 var errSignalToFlow = fmt.Errorf("%w: a flow takes messages, not signals; use Post, or the command \"heddle post\"", model.ErrRefused)
 
-// Signal ends a node that waits for one.
+// Signal ends a node that waits for a signal. The node succeeds with the value, or fails if the request rejects.
 func (s *workflowService) Signal(ctx context.Context, req *connect.Request[heddlev1.SignalRequest]) (*connect.Response[heddlev1.SignalResponse], error) {
 	m := req.Msg
-	value, err := s.limits.Value(m.GetValue(), m.GetValueJson())
-	if err == nil && len(value) > 0 && m.GetReject() != "" {
-		err = wire.Invalid("reject", "is set, but so is the value; set only one of them")
-	}
-	if err == nil {
-		err = errors.Join(wire.Note("reject", m.GetReject()), wire.Key("signal", m.GetSignal()))
-	}
+	signal, err := s.convertSignal(m)
 	if err != nil {
 		return nil, err
 	}
@@ -38,25 +32,37 @@ func (s *workflowService) Signal(ctx context.Context, req *connect.Request[heddl
 	if err != nil {
 		return nil, s.explainSignalError(ctx, m, err)
 	}
-	a, err := s.commander.Signal(ctx, uid.Job{Workflow: id, Node: int32(node)}, model.Signal{Name: m.GetSignal(), Value: value, Reject: m.GetReject()})
+	target := uid.Job{Workflow: id, Node: int32(node)}
+	result, err := s.commander.Signal(ctx, target, signal)
 	if errors.Is(err, model.ErrRefused) {
-		if j, unread := s.reader.Job(ctx, uid.Job{Workflow: id, Node: int32(node)}); unread == nil && strings.HasPrefix(j.GetKind(), flow.Prefix) {
+		if job, readErr := s.reader.Job(ctx, target); readErr == nil && strings.HasPrefix(job.GetKind(), flow.Prefix) {
 			return nil, errSignalToFlow
 		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&heddlev1.SignalResponse{State: a.State, Error: a.Error, NotTaken: a.NotTaken}), nil
+	return respond(&heddlev1.SignalResponse{State: result.State, Error: result.Error, NotTaken: result.NotTaken}, err)
 }
 
-// explainSignalError explains why a signal has found no node, if that is because its run is a flow.
+func (s *workflowService) convertSignal(m *heddlev1.SignalRequest) (model.Signal, error) {
+	value, err := s.limits.Value(m.GetValue(), m.GetValueJson())
+	if err != nil {
+		return model.Signal{}, err
+	}
+	if len(value) > 0 && m.GetReject() != "" {
+		return model.Signal{}, wire.Invalid("reject", "is set, but so is the value; set only one of them")
+	}
+	err = errors.Join(wire.Note("reject", m.GetReject()), wire.Key("signal", m.GetSignal()))
+	return model.Signal{Name: m.GetSignal(), Value: value, Reject: m.GetReject()}, err
+}
+
+// explainSignalError returns errSignalToFlow if a signal has found no node because the run is a
+// flow. Otherwise it returns err.
 func (s *workflowService) explainSignalError(ctx context.Context, m *heddlev1.SignalRequest, err error) error {
-	id, invalid := wire.WorkflowID("workflow_id", m.GetWorkflowId())
-	if invalid != nil || !errors.Is(err, model.ErrNotFound) && (m.GetPath() != "" || m.GetNode() != 0) {
+	id, idErr := wire.WorkflowID("workflow_id", m.GetWorkflowId())
+	if idErr != nil {
 		return err
 	}
-	if w, unread := s.reader.Workflow(ctx, id); unread == nil && w.GetFlow() {
+	namesNoNode := m.GetPath() == "" && m.GetNode() == 0
+	if (namesNoNode || errors.Is(err, model.ErrNotFound)) && s.isTopLevelFlow(ctx, id) {
 		return errSignalToFlow
 	}
 	return err

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -12,66 +13,71 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// maxSubmissions is the most workflows of one unary call.
+// maxSubmissions bounds the workflows in one call of Submit.
 const maxSubmissions = 10_000
 
-// Submit writes workflows. One that is at fault does not keep the others from
-// being written; only when none could be, for a reason that passes, does the
-// call itself fail.
+// Submit stores workflows, and returns a result for each. An invalid one does not keep the others
+// from being stored. The call as a whole fails only if all of them have failed for a transient
+// reason, so that the client repeats it.
 func (s *workflowService) Submit(ctx context.Context, req *connect.Request[heddlev1.SubmitRequest]) (*connect.Response[heddlev1.SubmitResponse], error) {
-	in := req.Msg.GetSubmissions()
-	if len(in) == 0 {
+	messages := req.Msg.GetSubmissions()
+	if len(messages) == 0 {
 		return nil, wire.Invalid("submissions", "is empty")
 	}
-	if len(in) > maxSubmissions {
-		return nil, wire.Invalid("submissions", "%d submissions are over the limit of %d", len(in), maxSubmissions)
+	if len(messages) > maxSubmissions {
+		return nil, wire.Invalid("submissions", "%d submissions are over the limit of %d", len(messages), maxSubmissions)
 	}
-	results := make([]*heddlev1.SubmitResult, len(in))
-	subs := make([]model.Submission, 0, len(in))
-	places := make([]int, 0, len(in))
-	for i, m := range in {
+	results := make([]*heddlev1.SubmitResult, len(messages))
+	valid := make([]model.Submission, 0, len(messages))
+	requestIndexes := make([]int, 0, len(messages)) // where each valid submission is in the request
+	for i, m := range messages {
 		sub, err := s.limits.Submission(m)
 		if err != nil {
 			results[i] = refusedResult(m.GetId(), toConnectError(wire.Within(fmt.Sprintf("submissions[%d]", i), err)))
 			continue
 		}
-		subs = append(subs, sub)
-		places = append(places, i)
+		valid = append(valid, sub)
+		requestIndexes = append(requestIndexes, i)
 	}
-	if len(subs) == 0 {
+	if len(valid) == 0 {
 		return connect.NewResponse(&heddlev1.SubmitResponse{Results: results}), nil
 	}
-	var passing *connect.Error
-	failed := 0
-	for j, done := range s.submitter.Submit(ctx, subs) {
-		id := subs[j].ID.String()
-		if done.Err == nil {
-			results[places[j]] = &heddlev1.SubmitResult{Id: id, Created: done.Created, Open: done.Open}
-			if u := subs[j].Unique; u != nil {
-				results[places[j]] = &heddlev1.SubmitResult{Id: done.Run.String(), Created: done.Created, Open: done.Open, Submitted: done.How, Unique: u.Key}
-			}
+	var lastTransientErr *connect.Error
+	transientFailures := 0
+	for i, submitted := range s.submitter.Submit(ctx, valid) {
+		if submitted.Err == nil {
+			results[requestIndexes[i]] = acceptedResult(&valid[i], submitted)
 			continue
 		}
-		e := s.errors.convertAndLog(ctx, req.Spec().Procedure, done.Err)
-		results[places[j]] = refusedResult(id, e)
-		if isTransient(e) {
-			passing = e
-			failed++
+		err := s.errors.convertAndLog(ctx, req.Spec().Procedure, submitted.Err)
+		results[requestIndexes[i]] = refusedResult(valid[i].ID.String(), err)
+		if isTransient(err) {
+			lastTransientErr = err
+			transientFailures++
 		}
 	}
-	if failed == len(in) {
-		return nil, passing
+	if transientFailures == len(messages) {
+		return nil, lastTransientErr
 	}
 	return connect.NewResponse(&heddlev1.SubmitResponse{Results: results}), nil
 }
 
-// refusedResult is the result of a submission that was not written.
+// acceptedResult returns the result of a submission that has succeeded. With a unique key, it has
+// the id of the run that does the work, which may be an earlier one.
+func acceptedResult(sub *model.Submission, submitted model.Submitted) *heddlev1.SubmitResult {
+	if sub.Unique == nil {
+		return &heddlev1.SubmitResult{Id: sub.ID.String(), Created: submitted.Created, Open: submitted.Open}
+	}
+	return &heddlev1.SubmitResult{Id: submitted.Run.String(), Created: submitted.Created, Open: submitted.Open, Submitted: submitted.How, Unique: sub.Unique.Key}
+}
+
+// refusedResult returns the result of a submission that was not stored.
 func refusedResult(id string, e *connect.Error) *heddlev1.SubmitResult {
 	return &heddlev1.SubmitResult{Id: id, Code: e.Code().String(), Message: e.Message()}
 }
 
-// SubmitStream writes one workflow of any size. A part at fault ends the
-// transaction.
+// SubmitStream stores one workflow of any size, which arrives as a header and then chunks of its
+// graph. It is still one transaction, so an invalid chunk rolls back all of it.
 func (s *workflowService) SubmitStream(ctx context.Context, stream *connect.ClientStream[heddlev1.SubmitStreamRequest]) (*connect.Response[heddlev1.SubmitStreamResponse], error) {
 	if !stream.Receive() {
 		if err := stream.Err(); err != nil {
@@ -83,43 +89,39 @@ func (s *workflowService) SubmitStream(ctx context.Context, stream *connect.Clie
 	if !ok {
 		return nil, wire.Invalid("header", "is missing: it must be the first message")
 	}
-	parts, header, err := s.limits.DecodeSubmission(first.Header)
+	decoder, sub, err := s.limits.DecodeSubmission(first.Header)
 	if err != nil {
 		return nil, wire.Within("header", err)
 	}
-	var fault error
-	last := false
-	done, err := s.submitter.SubmitStream(ctx, header, func() (*model.Chunk, error) {
-		if last {
+	var chunkErr error // it says more than the error that the submitter makes of it
+	gotLastChunk := false
+	submitted, err := s.submitter.SubmitStream(ctx, sub, func() (*model.Chunk, error) {
+		if gotLastChunk {
 			return nil, io.EOF
 		}
 		var chunk *model.Chunk
-		chunk, fault = nextChunk(stream, parts)
-		if fault != nil {
-			return nil, fault
+		chunk, chunkErr = nextChunk(stream, decoder)
+		if chunkErr != nil {
+			return nil, chunkErr
 		}
-		last = stream.Msg().GetLast()
+		gotLastChunk = stream.Msg().GetLast()
 		return chunk, nil
 	})
-	if fault != nil {
-		return nil, fault
-	}
-	if err == nil {
-		err = done.Err
-	}
-	if err != nil {
+	if err := cmp.Or(chunkErr, err, submitted.Err); err != nil {
 		return nil, err
 	}
-	res := &heddlev1.SubmitStreamResponse{Id: header.ID.String(), Created: done.Created, Nodes: int64(parts.Nodes())}
-	if header.Unique != nil {
-		res.Id, res.Submitted, res.Unique = done.Run.String(), done.How, header.Unique.Key
+	res := &heddlev1.SubmitStreamResponse{Id: sub.ID.String(), Created: submitted.Created, Nodes: int64(decoder.Nodes())}
+	if sub.Unique != nil {
+		res.Id = submitted.Run.String()
+		res.Submitted = submitted.How
+		res.Unique = sub.Unique.Key
 	}
 	return connect.NewResponse(res), nil
 }
 
-// nextChunk receives and converts the next part of a stream. A stream that ends
-// here was cut off by something between its sender and us: what came of it must
-// not pass for the whole (I8).
+// nextChunk receives and converts the next chunk of a stream. It is an error if the stream ends
+// instead. Something such as a proxy has cut it off then, and a part of a graph must not be stored
+// as the whole (I8).
 func nextChunk(stream *connect.ClientStream[heddlev1.SubmitStreamRequest], parts *wire.SubmissionDecoder) (*model.Chunk, error) {
 	if !stream.Receive() {
 		if err := stream.Err(); err != nil {

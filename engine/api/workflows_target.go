@@ -9,15 +9,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// nodeRequest are the requests that name a node of a workflow.
+// nodeRequest is a request that names a node of a workflow, by its path or by its number.
 type nodeRequest interface {
 	GetWorkflowId() string
 	GetPath() string
 	GetNode() int32
 }
 
-// resolveTarget finds what a command is about: by path, by number, or the whole
-// workflow.
+// resolveTarget returns the workflow and the node that a request names. If the request has neither
+// a path nor a number, the node is dag.Root, which stands for the whole workflow.
 func (s *workflowService) resolveTarget(ctx context.Context, m nodeRequest) (uid.Workflow, dag.ID, error) {
 	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
 	if err != nil {
@@ -39,7 +39,7 @@ func (s *workflowService) resolveTarget(ctx context.Context, m nodeRequest) (uid
 
 var errNoNode = wire.Invalid("path", "is empty, and node is 0; set one of them")
 
-// resolveSingleNode is target for commands that need a single node. That of a lone job is 1.
+// resolveSingleNode is like resolveTarget, but refuses the whole workflow. A lone job must be named as node 1.
 func (s *workflowService) resolveSingleNode(ctx context.Context, m nodeRequest) (uid.Workflow, dag.ID, error) {
 	id, node, err := s.resolveTarget(ctx, m)
 	if err == nil && node == dag.Root {
@@ -48,7 +48,7 @@ func (s *workflowService) resolveSingleNode(ctx context.Context, m nodeRequest) 
 	return id, node, err
 }
 
-// resolveBatch finds a batch by its path.
+// resolveBatch returns the batch at a path. field is the name of the path in the request, for errors.
 func (s *workflowService) resolveBatch(ctx context.Context, id uid.Workflow, field, path string) (dag.ID, error) {
 	if err := wire.Path(field, path); err != nil {
 		return 0, err
@@ -63,22 +63,24 @@ func (s *workflowService) resolveBatch(ctx context.Context, id uid.Workflow, fie
 	return node, nil
 }
 
-// splitPath splits a path after the last node that it leads through. The name of a step may contain slashes.
-func (s *workflowService) splitPath(ctx context.Context, workflow, path string) (around, name string) {
-	name = path
+// splitPath splits a path into its longest prefix that is the path of a node, and the rest. The rest
+// names something without a node, such as a step of a flow, whose name may itself contain slashes.
+func (s *workflowService) splitPath(ctx context.Context, workflowID, path string) (nodePath, rest string) {
+	rest = path
 	for i := range path {
 		if path[i] != '/' {
 			continue
 		}
-		if _, _, err := s.resolveTarget(ctx, &heddlev1.RetryRequest{WorkflowId: workflow, Path: path[:i]}); err != nil {
+		if _, _, err := s.resolveTarget(ctx, &heddlev1.RetryRequest{WorkflowId: workflowID, Path: path[:i]}); err != nil {
 			break
 		}
-		around, name = path[:i], path[i+1:]
+		nodePath = path[:i]
+		rest = path[i+1:]
 	}
-	return around, name
+	return nodePath, rest
 }
 
-// isTopLevelFlow reports whether a run is a flow that was submitted alone.
+// isTopLevelFlow reports whether a run is a flow that was submitted alone. It reports false if the read fails.
 func (s *workflowService) isTopLevelFlow(ctx context.Context, id uid.Workflow) bool {
 	w, err := s.reader.Workflow(ctx, id)
 	return err == nil && w.GetFlow()

@@ -8,12 +8,12 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Mosaic shows the states of a card's members.
+// Mosaic returns the states of the members of a card, one byte for each.
 func (s *workflowService) Mosaic(ctx context.Context, req *connect.Request[heddlev1.MosaicRequest]) (*connect.Response[heddlev1.MosaicResponse], error) {
 	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Mosaic)
 }
 
-// Members pages through a card's members.
+// Members returns a page of the members of a card.
 func (s *workflowService) Members(ctx context.Context, req *connect.Request[heddlev1.MembersRequest]) (*connect.Response[heddlev1.MembersResponse], error) {
 	if err := checkStates(req.Msg.GetStates()); err != nil {
 		return nil, err
@@ -21,22 +21,22 @@ func (s *workflowService) Members(ctx context.Context, req *connect.Request[hedd
 	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Members)
 }
 
-// Lineage shows what a node stands on and what stands on it.
+// Lineage returns a node with its ancestors and descendants, laid out as a graph.
 func (s *workflowService) Lineage(ctx context.Context, req *connect.Request[heddlev1.LineageRequest]) (*connect.Response[heddlev1.LineageResponse], error) {
 	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Lineage)
 }
 
-// CriticalPath shows what the workflow's end waited for.
+// CriticalPath returns the chain of nodes that has determined how long the workflow takes.
 func (s *workflowService) CriticalPath(ctx context.Context, req *connect.Request[heddlev1.CriticalPathRequest]) (*connect.Response[heddlev1.CriticalPathResponse], error) {
 	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.CriticalPath)
 }
 
-// Timeline shows when the nodes ran.
+// Timeline returns when the nodes of a workflow ran.
 func (s *workflowService) Timeline(ctx context.Context, req *connect.Request[heddlev1.TimelineRequest]) (*connect.Response[heddlev1.TimelineResponse], error) {
 	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.TimelineOf)
 }
 
-// Events pages through what happened.
+// Events returns a page of what has happened in a workflow.
 func (s *workflowService) Events(ctx context.Context, req *connect.Request[heddlev1.EventsRequest]) (*connect.Response[heddlev1.EventsResponse], error) {
 	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Events)
 }

@@ -18,18 +18,14 @@ import (
 const (
 	defaultWait = 30 * time.Second
 	maxWait     = 10 * time.Minute
-	// minWatchInterval is the shortest time between two states sent to a watcher, and
-	// between two reads of one who waits for a node.
-	minWatchInterval    = 250 * time.Millisecond
+	// minWaitReadInterval is the shortest time between two reads for a caller that waits for a node.
 	minWaitReadInterval = 50 * time.Millisecond
-	// recheckInterval is when a state is read again without news of a change.
+	// recheckInterval is how often a waiting caller reads the state again if no notification comes.
 	recheckInterval = 10 * time.Second
-	// leaseCheckInterval is how often a watcher looks for jobs that have started, of
-	// which no transaction tells.
-	leaseCheckInterval = time.Second
 )
 
-// Wait answers when a node has ended, or with its present state.
+// Wait returns when a workflow or one of its nodes has ended. After the timeout, it returns the
+// current state instead.
 func (s *workflowService) Wait(ctx context.Context, req *connect.Request[heddlev1.WaitRequest]) (*connect.Response[heddlev1.WaitResponse], error) {
 	m := req.Msg
 	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
@@ -40,11 +36,12 @@ func (s *workflowService) Wait(ctx context.Context, req *connect.Request[heddlev
 	if err != nil {
 		return nil, err
 	}
-	lease, err := callingJob(m.GetLease())
+	caller, err := callingJob(m.GetLease())
 	if err != nil {
 		return nil, err
 	}
-	node, isBatch := dag.Root, true
+	node := dag.Root
+	isBatch := true
 	if m.GetPath() != "" {
 		if err := wire.Path("path", m.GetPath()); err != nil {
 			return nil, err
@@ -54,29 +51,29 @@ func (s *workflowService) Wait(ctx context.Context, req *connect.Request[heddlev
 			return nil, err
 		}
 	}
-	if lease != nil && lease.Workflow == id {
-		if err := s.checkHandlerMayWait(ctx, *lease, node, isBatch); err != nil {
-			return nil, err
+	if caller != nil {
+		if caller.Workflow == id {
+			if err := s.checkHandlerMayWait(ctx, *caller, node, isBatch); err != nil {
+				return nil, err
+			}
 		}
+		remove := s.waitingHandlers.add(*caller, id)
+		defer remove()
 	}
-	if lease != nil {
-		defer s.waitingHandlers.add(*lease, id)()
-	}
-	res, err := s.awaitLiveRun(ctx, id, node, timeout)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(res), nil
+	return respond(s.awaitLiveRun(ctx, id, node, timeout))
 }
 
-// awaitLiveRun is await, but goes on with the runs that Again starts from a flow.
+// awaitLiveRun is like awaitNode, but follows a chain. If the run is a flow that ends with Again, it
+// goes on to wait for the live run.
 func (s *workflowService) awaitLiveRun(ctx context.Context, id uid.Workflow, node dag.ID, timeout time.Duration) (*heddlev1.WaitResponse, error) {
-	end := time.Now().Add(timeout)
-	for run := id; ; {
-		res, err := s.awaitNode(ctx, run, node, time.Until(end))
-		if errors.Is(err, model.ErrNotFound) && node == dag.Root { // retention removes the first run first
-			if last, unread := s.flows.LastRun(ctx, run); unread == nil && last != run {
-				run = last
+	deadline := time.Now().Add(timeout)
+	run := id
+	for {
+		res, err := s.awaitNode(ctx, run, node, time.Until(deadline))
+		if errors.Is(err, model.ErrNotFound) && node == dag.Root {
+			// Retention removes the oldest runs of a chain first, so a later one may still exist.
+			if live, readErr := s.flows.LastRun(ctx, run); readErr == nil && live != run {
+				run = live
 				continue
 			}
 		}
@@ -89,53 +86,55 @@ func (s *workflowService) awaitLiveRun(ctx context.Context, id uid.Workflow, nod
 		if _, continued := flow.ContinuedBy(res.GetResult()); !continued || node != dag.Root {
 			return res, nil
 		}
-		last, err := s.flows.LastRun(ctx, run)
-		if err != nil || last == run {
+		live, err := s.flows.LastRun(ctx, run)
+		if err != nil || live == run {
 			return res, err
 		}
-		run = last
+		run = live
 	}
 }
 
-// awaitNode reads a node's state until it has ended or the time is over. Who waits
-// for a workflow reads when it ends; who waits for a node in it reads after
-// changes, but not more often than waitEvery.
+// awaitNode reads the state of a node until it has ended or the timeout is over. For a whole
+// workflow, it reads again when the workflow ends. For a node inside one, it reads after any change
+// of the workflow, but at most once in minWaitReadInterval.
 func (s *workflowService) awaitNode(ctx context.Context, id uid.Workflow, node dag.ID, timeout time.Duration) (*heddlev1.WaitResponse, error) {
-	sub := s.watcher.Subscribe(id)
-	defer sub.Stop()
-	over := time.NewTimer(timeout)
-	defer over.Stop()
-	again := time.NewTicker(recheckInterval)
-	defer again.Stop()
-	pause := time.NewTimer(0)
-	defer pause.Stop()
-	touched := sub.Touched
+	changes := s.watcher.Subscribe(id)
+	defer changes.Stop()
+	deadline := time.NewTimer(timeout)
+	defer deadline.Stop()
+	recheck := time.NewTicker(recheckInterval)
+	defer recheck.Stop()
+	throttle := time.NewTimer(0)
+	defer throttle.Stop()
+	touched := changes.Touched
 	if node == dag.Root {
 		touched = nil
 	}
-	for last := false; ; {
+	timedOut := false
+	for {
 		res, err := s.reader.NodeState(ctx, id, node)
 		if err != nil {
 			return nil, err
 		}
-		if res.GetEnded() || last {
-			res.State = s.stateWithLease(uid.Job{Workflow: id, Node: max(int32(node), 1)}, res.GetState()) // 0 may be a lone job: 1
+		if res.GetEnded() || timedOut {
+			job := uid.Job{Workflow: id, Node: max(int32(node), 1)} // the root may stand for a lone job, which is node 1
+			res.State = s.stateWithLease(job, res.GetState())
 			return res, nil
 		}
-		pause.Reset(minWaitReadInterval)
+		throttle.Reset(minWaitReadInterval)
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-over.C:
-			last = true
-		case <-sub.Ended:
-		case <-again.C:
+		case <-deadline.C:
+			timedOut = true
+		case <-changes.Ended:
+		case <-recheck.C:
 		case <-touched:
 			select {
-			case <-pause.C:
-			case <-sub.Ended:
-			case <-over.C:
-				last = true
+			case <-throttle.C:
+			case <-changes.Ended:
+			case <-deadline.C:
+				timedOut = true
 			case <-ctx.Done():
 				return nil, ctx.Err()
 			}
@@ -143,7 +142,7 @@ func (s *workflowService) awaitNode(ctx context.Context, id uid.Workflow, node d
 	}
 }
 
-// stateWithLease is a node's state, running if it is a leased job.
+// stateWithLease returns "running" for a job that has a lease, and otherwise the stored state.
 func (s *workflowService) stateWithLease(job uid.Job, state heddlev1.State) heddlev1.State {
 	if mayBeLeased(state) {
 		if _, _, leased := s.scheduler.LeaseOf(job); leased {

@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// callingJob names the job of the handler that calls; nil: no handler does.
+// callingJob returns the job whose handler calls Wait, or nil if the request names no lease.
 func callingJob(m *heddlev1.LeaseRef) (*uid.Job, error) {
 	if m == nil {
 		return nil, nil
@@ -24,50 +24,51 @@ func callingJob(m *heddlev1.LeaseRef) (*uid.Job, error) {
 	return &job, nil
 }
 
-// checkHandlerMayWait refuses a handler that waits for what cannot end before it (W2): its
-// own job, and the batches around it.
-func (s *workflowService) checkHandlerMayWait(ctx context.Context, own uid.Job, node dag.ID, isBatch bool) error {
+// checkHandlerMayWait refuses a handler that waits for something that cannot end before the handler
+// does (W2). That is its own job, a batch around it, or its workflow.
+func (s *workflowService) checkHandlerMayWait(ctx context.Context, caller uid.Job, node dag.ID, isBatch bool) error {
 	refuse := func(what string) error {
-		return fmt.Errorf("%w: job %s cannot wait for %s, which ends after it", model.ErrRefused, own, what)
+		return fmt.Errorf("%w: job %s cannot wait for %s, which ends after it", model.ErrRefused, caller, what)
 	}
 	if node == dag.Root {
 		return refuse("its own workflow")
 	}
-	if node == dag.ID(own.Node) {
+	if node == dag.ID(caller.Node) {
 		return refuse("itself")
 	}
 	if !isBatch {
 		return nil
 	}
-	j, err := s.reader.Job(ctx, own)
+	job, err := s.reader.Job(ctx, caller)
 	if err != nil {
 		return err
 	}
-	w, err := s.reader.Workflow(ctx, own.Workflow)
+	workflow, err := s.reader.Workflow(ctx, caller.Workflow)
 	if err != nil {
 		return err
 	}
-	around := make(map[int32]int32, len(w.GetBatches()))
-	for _, b := range w.GetBatches() {
-		around[b.GetNode()] = b.GetParent()
+	containerOf := make(map[int32]int32, len(workflow.GetBatches()))
+	for _, batch := range workflow.GetBatches() {
+		containerOf[batch.GetNode()] = batch.GetParent()
 	}
-	for b := j.GetBatch(); b > 0; b = around[b] {
-		if dag.ID(b) == node {
+	for batch := job.GetBatch(); batch > 0; batch = containerOf[batch] {
+		if dag.ID(batch) == node {
 			return refuse("its own batch")
 		}
 	}
 	return nil
 }
 
-// waitingHandlers knows which handlers are waiting for the end of other work, by their calls of Wait
-// at this node. The zero value knows none.
+// waitingHandlers knows which running handlers are in a call of Wait at this engine. Explain uses it
+// to recognize deadlocks. The zero value is ready to use.
 type waitingHandlers struct {
-	mu        sync.Mutex
+	mu sync.Mutex
+	// waitCalls counts the open calls of Wait, by the job that calls and the workflow that it waits for.
 	waitCalls map[uid.Job]map[uid.Workflow]int
 }
 
-// add notes that a job's handler waits for something of a workflow, until leave is called.
-func (w *waitingHandlers) add(job uid.Job, awaited uid.Workflow) (leave func()) {
+// add records that the handler of a job waits for a workflow or a node in it, until remove is called.
+func (w *waitingHandlers) add(job uid.Job, awaited uid.Workflow) (remove func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.waitCalls == nil {
@@ -90,8 +91,8 @@ func (w *waitingHandlers) add(job uid.Job, awaited uid.Workflow) (leave func()) 
 	}
 }
 
-// isWaiting reports whether a job's handler waits for anything, and whether for a certain workflow.
-func (w *waitingHandlers) isWaiting(job uid.Job, awaited uid.Workflow) (anything, that bool) {
+// isWaiting reports whether the handler of a job waits for anything, and whether it waits for the workflow awaited.
+func (w *waitingHandlers) isWaiting(job uid.Job, awaited uid.Workflow) (forAnything, forAwaited bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.waitCalls[job]) > 0, w.waitCalls[job][awaited] > 0

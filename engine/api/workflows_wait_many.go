@@ -13,20 +13,24 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Ends knows how runs have ended lately.
+// Ends remembers how runs have ended recently, so that WaitMany needs no read from Postgres.
 type Ends interface {
-	// Await returns when one of the runs has ended, or ctx has. It also answers for runs whose
-	// end it may have missed, because they were submitted too long ago.
+	// Await returns when one of the runs has ended, or when ctx has. submitted says when each run
+	// was submitted. A run that is older than what Ends remembers is returned too, without an
+	// outcome, since its end may have been missed.
 	Await(ctx context.Context, runs []uid.Workflow, submitted []time.Time) []*heddlev1.RunEnd
 }
 
-// maxTransitTime is how long a call is taken to have been under way at most. If it took longer, and
-// the leader has changed meanwhile, its caller waits until the timeout.
+// maxTransitTime is the longest time that a request is assumed to take from the client to here. If it
+// took longer and the leader has changed meanwhile, an end may be missed. The caller then waits until
+// its timeout.
 const maxTransitTime = 100 * time.Millisecond
 
-// WaitMany answers when one of some runs has ended that were submitted a moment ago.
+// WaitMany returns when at least one of many recently submitted runs has ended. A run that it lists
+// without an outcome is one for which the caller has to call Wait.
 func (s *workflowService) WaitMany(ctx context.Context, req *connect.Request[heddlev1.WaitManyRequest]) (*connect.Response[heddlev1.WaitManyResponse], error) {
-	m, now := req.Msg, time.Now()
+	m := req.Msg
+	sentAt := time.Now().Add(-maxTransitTime)
 	timeout, err := durationOrDefault("timeout", m.GetTimeout(), defaultWait, maxLongPoll)
 	if err != nil {
 		return nil, err
@@ -34,25 +38,28 @@ func (s *workflowService) WaitMany(ctx context.Context, req *connect.Request[hed
 	if n := len(m.GetRuns()); n == 0 || n > maxItemsPerCall {
 		return nil, wire.Invalid("runs", "%d runs are not in 1..%d", n, maxItemsPerCall)
 	}
-	runs, submitted := make([]uid.Workflow, len(m.GetRuns())), make([]time.Time, len(m.GetRuns()))
-	for i, r := range m.GetRuns() {
-		job, err := wire.JobFromBytes(r.GetWorkflowId(), 1)
+	runs := make([]uid.Workflow, len(m.GetRuns()))
+	submittedAt := make([]time.Time, len(m.GetRuns()))
+	for i, run := range m.GetRuns() {
+		job, err := wire.JobFromBytes(run.GetWorkflowId(), 1)
 		if err != nil {
 			return nil, wire.Within(fmt.Sprintf("runs[%d]", i), err)
 		}
-		age := min(max(r.GetAgeUs(), 0), time.Hour.Microseconds())
-		runs[i], submitted[i] = job.Workflow, now.Add(-maxTransitTime-time.Duration(age)*time.Microsecond)
+		ageMicros := min(max(run.GetAgeUs(), 0), time.Hour.Microseconds())
+		runs[i] = job.Workflow
+		submittedAt[i] = sentAt.Add(-time.Duration(ageMicros) * time.Microsecond)
 	}
 	res := &heddlev1.WaitManyResponse{}
 	if _, leading := s.scheduler.Leader(); !leading || s.ends == nil {
+		// Only the leader sees runs end, so the caller has to call Wait for each.
 		for i := range runs {
 			res.Ends = append(res.Ends, &heddlev1.RunEnd{Place: int32(i)})
 		}
 		return connect.NewResponse(res), nil
 	}
-	waiting, cancel := context.WithTimeout(ctx, timeout)
+	waitCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	intake.ReleaseMemory(ctx)
-	res.Ends = s.ends.Await(waiting, runs, submitted)
+	res.Ends = s.ends.Await(waitCtx, runs, submittedAt)
 	return connect.NewResponse(res), ctx.Err()
 }

@@ -12,7 +12,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Watch sends a workflow's state now, after changes, and last after its end.
+const (
+	// minWatchInterval is the shortest time between two messages of Watch.
+	minWatchInterval = 250 * time.Millisecond
+	// leaseCheckInterval is how often Watch checks whether jobs have started. A start is no
+	// transaction, so the Watcher does not announce it.
+	leaseCheckInterval = time.Second
+)
+
+// Watch streams the state of a workflow: at once, after each change, and a last time after its end.
 func (s *workflowService) Watch(ctx context.Context, req *connect.Request[heddlev1.WatchRequest], stream *connect.ServerStream[heddlev1.WatchResponse]) error {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
@@ -21,24 +29,24 @@ func (s *workflowService) Watch(ctx context.Context, req *connect.Request[heddle
 	return s.watch(ctx, id, stream.Send)
 }
 
-// watch is Watch with any way to send.
+// watch is Watch without Connect's stream, so that tests can call it.
 func (s *workflowService) watch(ctx context.Context, id uid.Workflow, send func(*heddlev1.WatchResponse) error) error {
-	sub := s.watcher.Subscribe(id)
-	defer sub.Stop()
-	again := time.NewTicker(recheckInterval)
-	defer again.Stop()
-	leases := time.NewTicker(leaseCheckInterval)
-	defer leases.Stop()
+	changes := s.watcher.Subscribe(id)
+	defer changes.Stop()
+	recheck := time.NewTicker(recheckInterval)
+	defer recheck.Stop()
+	leaseCheck := time.NewTicker(leaseCheckInterval)
+	defer leaseCheck.Stop()
 	for {
-		seen := s.leaseChecksum(id)
-		w, err := s.reader.Workflow(ctx, id)
+		leasesAtRead := s.leaseChecksum(id)
+		workflow, err := s.reader.Workflow(ctx, id)
 		if err != nil {
 			return err
 		}
-		if err := send(&heddlev1.WatchResponse{Workflow: w}); err != nil {
+		if err := send(&heddlev1.WatchResponse{Workflow: workflow}); err != nil {
 			return err
 		}
-		if hasEnded(w.GetState()) {
+		if hasEnded(workflow.GetState()) {
 			return nil
 		}
 		if err := pace.Sleep(ctx, minWatchInterval); err != nil {
@@ -48,20 +56,20 @@ func (s *workflowService) watch(ctx context.Context, id uid.Workflow, send func(
 			select {
 			case <-ctx.Done():
 				return ctx.Err()
-			case <-sub.Ended:
+			case <-changes.Ended:
 				changed = true
-			case <-sub.Touched:
+			case <-changes.Touched:
 				changed = true
-			case <-again.C:
+			case <-recheck.C:
 				changed = true
-			case <-leases.C:
-				changed = s.leaseChecksum(id) != seen
+			case <-leaseCheck.C:
+				changed = s.leaseChecksum(id) != leasesAtRead
 			}
 		}
 	}
 }
 
-// leaseChecksum changes when the leases of a workflow do.
+// leaseChecksum returns a hash of the leases of a workflow that does not depend on their order.
 func (s *workflowService) leaseChecksum(id uid.Workflow) (sum uint64) {
 	for _, l := range s.scheduler.Leased(id) {
 		sum += l.ID*0x9e3779b97f4a7c15 ^ uint64(l.Job.Node)
