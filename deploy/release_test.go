@@ -13,13 +13,10 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
+	"github.com/heddle-io/heddle/internal/test/tutorial"
 )
 
 const module = "github.com/heddle-io/heddle"
@@ -62,7 +59,7 @@ func TestArchiveRunsTheCampaign(t *testing.T) {
 	wantLicenses(t, dir, dir)
 	wantText(t, read(filepath.Join(dir, "deploy/systemd/heddle-engine.service")), "ExecStart")
 	wantText(t, read(filepath.Join(dir, "docs/operations/upgrades.md")), "Going back")
-	wantCampaign(t, filepath.Join(dir, "heddle"), filepath.Join(dir, "examples/files"))
+	wantCampaign(t, dir, filepath.Join(dir, "examples/files"))
 }
 
 // "go install" refuses a module whose go.mod has a replace directive, and sees no file of a module inside it.
@@ -82,7 +79,7 @@ func TestGoInstallRunsTheCampaign(t *testing.T) {
 	check(os.RemoveAll(repository))
 
 	wantPrograms(t, dir)
-	wantCampaign(t, filepath.Join(dir, "heddle"), filepath.Join(dir, "files"))
+	wantCampaign(t, dir, filepath.Join(dir, "files"))
 }
 
 func wantPrograms(t *testing.T, dir string) {
@@ -107,32 +104,14 @@ func wantLicenses(t *testing.T, dir, bin string) {
 	}
 }
 
-// wantCampaign does what the README says, in dir.
-func wantCampaign(t *testing.T, heddle, dir string) {
+// wantCampaign follows the first part of the tutorial in dir, with the programs in bin. The tests in docs follow all of it.
+func wantCampaign(t *testing.T, bin, dir string) {
 	t.Helper()
-	addrs := porttest.Addrs(t, 2)
-	dev := launch(t, command(t.Context(), dir, nil, heddle, "dev", "--ephemeral", "--listen", addrs[0], "--mail-listen", addrs[1]))
-	dev.says(t, "http://"+addrs[1])
-	cmd := command(t.Context(), dir, []string{"HEDDLE_ENGINE=http://" + addrs[0]}, heddle, "run", "spring-news.yaml")
-	cmd.Stdin = typed(t, "yes\n")
-	campaign := launch(t, cmd)
-	campaign.wait(t, limit)
-	wantText(t, campaign.log.String(), "Send the spring letter to 7 people?",
-		"mails: 8 rows read = 1 left out + 7 succeeded + 0 failed + 0 cancelled + 0 skipped + 0 open")
-	dev.stop(t, limit)
-}
-
-// typed returns a terminal at which somebody has typed a text.
-func typed(t *testing.T, text string) *os.File {
-	keys := must(os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0))
-	check(unix.IoctlSetPointerInt(int(keys.Fd()), unix.TIOCSPTLCK, 0))
-	terminal := must(os.OpenFile(fmt.Sprint("/dev/pts/", must(unix.IoctlGetUint32(int(keys.Fd()), unix.TIOCGPTN))), os.O_RDWR|syscall.O_NOCTTY, 0))
-	t.Cleanup(func() {
-		terminal.Close()
-		keys.Close()
-	})
-	must(keys.WriteString(text))
-	return terminal
+	example, _, found := strings.Cut(read("../docs/tutorial-campaign.md"), "\n## Your own campaign\n")
+	if !found {
+		t.Fatal("the tutorial no longer has the heading at which this test stops")
+	}
+	tutorial.NewReader(t, bin, dir).Follow(example)
 }
 
 func TestLicensesOfThePage(t *testing.T) {

@@ -1,9 +1,18 @@
 package docs
 
 import (
+	"io"
+	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
+
+	"github.com/emersion/go-sasl"
+	"github.com/emersion/go-smtp"
 
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -31,4 +40,77 @@ func TestTutorials(t *testing.T) {
 		reader.Replace("go mod init shop", `go mod init shop && go mod edit -replace "github.com/heddle-io/heddle=$CHECKOUT" && cp "$CHECKOUT/go.sum" .`)
 		reader.Follow(read(t, "tutorial.md"))
 	})
+
+	t.Run("campaign", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS("../examples/files")); err != nil {
+			t.Fatal(err)
+		}
+		reader, provider := tutorial.NewReader(t, bin, dir), &provider{}
+		reader.Replace("--smtp-addr smtp.example.com:587", "--smtp-addr "+provider.start(t)+" --smtp-security none")
+		page := read(t, "tutorial-campaign.md")
+		if strings.Count(page, "--smtp-addr") != strings.Count(page, "--smtp-addr smtp.example.com:587") {
+			t.Fatal("the page names a mail server that the test does not replace")
+		}
+		reader.Follow(page)
+
+		want := []string{"ada", "grace", "ken", "ken", "me", "me", "me"} // the letter, Ken's reminder and the trial
+		if got := provider.recipients(); !slices.Equal(got, want) {
+			t.Errorf("the provider has mails for %q, want %q", got, want)
+		}
+		wantRow := "linus@example.com,Linus,5b18,left out,"
+		if account := read(t, filepath.Join(dir, "account.csv")); !strings.Contains(account, wantRow) {
+			t.Errorf("the export lacks %q:\n%s", wantRow, account)
+		}
+	})
 }
+
+// provider stands in for the reader's mail provider. It is the server, and also each of its sessions.
+type provider struct {
+	mu    sync.Mutex
+	names []string
+}
+
+func (p *provider) start(t *testing.T) (addr string) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return p, nil }))
+	server.AllowInsecureAuth = true
+	go server.Serve(l)
+	t.Cleanup(func() { server.Close() })
+	return l.Addr().String()
+}
+
+// recipients returns the sorted addresses of all mails, without their domain.
+func (p *provider) recipients() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Sorted(slices.Values(p.names))
+}
+
+func (p *provider) AuthMechanisms() []string { return []string{sasl.Plain} }
+
+func (p *provider) Auth(string) (sasl.Server, error) {
+	return sasl.NewPlainServer(func(_, user, password string) error {
+		if user != "shop" || password != "your password" {
+			return smtp.ErrAuthFailed
+		}
+		return nil
+	}), nil
+}
+
+func (p *provider) Rcpt(to string, _ *smtp.RcptOptions) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.names = append(p.names, strings.TrimSuffix(to, "@example.com"))
+	return nil
+}
+
+func (p *provider) Mail(string, *smtp.MailOptions) error { return nil }
+func (p *provider) Data(io.Reader) error                 { return nil }
+func (p *provider) Reset()                               {}
+func (p *provider) Logout() error                        { return nil }
