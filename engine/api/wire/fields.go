@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -9,6 +10,45 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
+
+// invalid makes a FieldError.
+func invalid(field, format string, args ...any) error {
+	return &FieldError{Field: field, Problem: fmt.Sprintf(format, args...)}
+}
+
+// between checks a whole number.
+func between(field string, v, low, high int32) error {
+	if v < low || v > high {
+		return invalid(field, "%d is not in %d..%d", v, low, high)
+	}
+	return nil
+}
+
+// moment checks a time; unset gives the zero time.
+func moment(field string, ts *timestamppb.Timestamp) (time.Time, error) {
+	if ts == nil {
+		return time.Time{}, nil
+	}
+	if err := ts.CheckValid(); err != nil {
+		return time.Time{}, invalid(field, "%ds %dns is not a valid time", ts.GetSeconds(), ts.GetNanos())
+	}
+	if ts.GetSeconds() < 0 {
+		return time.Time{}, invalid(field, "%s is before 1970", ts.AsTime().Format(time.RFC3339))
+	}
+	return ts.AsTime(), nil
+}
+
+// Text checks a string that is needed and of at most 200 bytes.
+func Text(field, s string) error { return checkRequiredText(field, s, maxTextBytes) }
+
+// Key checks a key that may be empty.
+func Key(field, s string) error { return checkText(field, s, maxTextBytes) }
+
+// Path checks a path of names.
+func Path(field, s string) error { return checkText(field, s, 16*(maxTextBytes+1)) }
+
+// Note checks free text of an operator.
+func Note(field, s string) error { return checkText(field, s, maxHeaderValueBytes) }
 
 // checkText checks a string that Postgres keeps: no NUL, valid UTF-8, not too long.
 func checkText(field, s string, limit int) error {
@@ -40,26 +80,16 @@ func checkName(field, s string) error {
 	return checkText(field, s, maxTextBytes)
 }
 
-// Invalid makes a FieldError.
-func Invalid(field, format string, args ...any) error { return invalid(field, format, args...) }
-
 // Between checks a whole number.
 func Between(field string, v, low, high int32) error { return between(field, v, low, high) }
 
-// Text checks a string that is needed and of at most 200 bytes.
-func Text(field, s string) error { return checkRequiredText(field, s, maxTextBytes) }
-
-// Path checks a path of names.
-func Path(field, s string) error { return checkText(field, s, 16*(maxTextBytes+1)) }
-
-// Note checks free text of an operator.
-func Note(field, s string) error { return checkText(field, s, maxHeaderValueBytes) }
-
-// Key checks a key that may be empty.
-func Key(field, s string) error { return checkText(field, s, maxTextBytes) }
-
-// Moment checks a time; unset gives the zero time.
-func Moment(field string, ts *timestamppb.Timestamp) (time.Time, error) { return moment(field, ts) }
+// checkFloatRange checks a number between 0 and limit.
+func checkFloatRange(field string, v, limit float64) error {
+	if math.IsNaN(v) || v < 0 || v > limit {
+		return invalid(field, "%v is not in 0..%v", v, limit)
+	}
+	return nil
+}
 
 // Duration checks a duration that may not be negative; unset gives zero.
 func Duration(field string, d *durationpb.Duration, limit time.Duration) (time.Duration, error) {
@@ -79,35 +109,8 @@ func Duration(field string, d *durationpb.Duration, limit time.Duration) (time.D
 	return v, nil
 }
 
-// moment checks a time; unset gives the zero time.
-func moment(field string, ts *timestamppb.Timestamp) (time.Time, error) {
-	if ts == nil {
-		return time.Time{}, nil
-	}
-	if err := ts.CheckValid(); err != nil {
-		return time.Time{}, invalid(field, "%ds %dns is not a valid time", ts.GetSeconds(), ts.GetNanos())
-	}
-	if ts.GetSeconds() < 0 {
-		return time.Time{}, invalid(field, "%s is before 1970", ts.AsTime().Format(time.RFC3339))
-	}
-	return ts.AsTime(), nil
-}
-
-// checkFloatRange checks a number between 0 and limit.
-func checkFloatRange(field string, v, limit float64) error {
-	if math.IsNaN(v) || v < 0 || v > limit {
-		return invalid(field, "%v is not in 0..%v", v, limit)
-	}
-	return nil
-}
-
-// between checks a whole number.
-func between(field string, v, low, high int32) error {
-	if v < low || v > high {
-		return invalid(field, "%d is not in %d..%d", v, low, high)
-	}
-	return nil
-}
+// Moment checks a time; unset gives the zero time.
+func Moment(field string, ts *timestamppb.Timestamp) (time.Time, error) { return moment(field, ts) }
 
 // sanitizeText makes a text of any origin fit to be kept: valid UTF-8, no NUL, at most
 // limit bytes.

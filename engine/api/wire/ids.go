@@ -77,11 +77,3 @@ func Node(field string, n int32) (dag.ID, error) {
 	}
 	return dag.ID(n), nil
 }
-
-// clipForError bounds a value that is repeated in an error.
-func clipForError(s string) string {
-	if len(s) > maxTextBytes {
-		return sanitizeText(s, maxTextBytes) + "..."
-	}
-	return s
-}

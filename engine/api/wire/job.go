@@ -1,20 +1,26 @@
 package wire
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/retry"
 )
+
+// args picks the arguments of a job and checks their size.
+func (l Limits) args(spec *heddlev1.JobSpec) ([]byte, error) {
+	return l.bytesOrJSON("args", spec.GetArgs(), spec.GetArgsJson())
+}
 
 // optionsEncoding of options is deterministic: the digest of a repeated submission
 // must be that of the first.
@@ -88,6 +94,24 @@ func (l Limits) convertJob(spec *heddlev1.JobSpec, d *jobDefaults, out *model.Jo
 	return Within("options", convertOptions(spec.Options, d, out))
 }
 
+// convertFlow converts the description of a flow.
+func (l Limits) convertFlow(spec *heddlev1.JobSpec, d *jobDefaults, out *model.Job) error {
+	if err := checkRequiredText("kind", spec.GetKind(), maxTextBytes-len(flow.Prefix)); err != nil {
+		return err
+	}
+	if strings.HasPrefix(spec.GetKind(), flow.Prefix) {
+		return invalid("kind", "%q begins with %q, which the engine adds; leave that out", spec.GetKind(), flow.Prefix)
+	}
+	if len(spec.GetUses()) > 0 {
+		return invalid("uses", "%q is set, but a flow holds nothing while it waits; give it to the jobs that the flow starts", spec.GetUses())
+	}
+	if err := l.convertJob(spec, d, out); err != nil {
+		return err
+	}
+	out.Kind, out.Flow = flow.Prefix+out.Kind, true
+	return nil
+}
+
 // packKey packs the key of a job with its tenant and resources.
 func packKey(spec *heddlev1.JobSpec) (string, error) {
 	if err := checkText("key", spec.GetKey(), maxTextBytes); err != nil {
@@ -99,56 +123,6 @@ func packKey(spec *heddlev1.JobSpec) (string, error) {
 		return "", invalid(fault.Field, "%s", fault.Problem)
 	}
 	return lane.Pack(), nil
-}
-
-// args picks the arguments of a job and checks their size.
-func (l Limits) args(spec *heddlev1.JobSpec) ([]byte, error) {
-	return l.bytesOrJSON("args", spec.GetArgs(), spec.GetArgsJson())
-}
-
-// bytesOrJSON gives what one of two fields holds: name, bytes as they are, and
-// name_json, JSON as text.
-func (l Limits) bytesOrJSON(name string, raw []byte, text string) ([]byte, error) {
-	if text == "" {
-		return raw, l.checkBodySize(name, len(raw))
-	}
-	field := name + "_json"
-	if len(raw) > 0 {
-		return nil, invalid(field, "is set, but so is %s; set only one of them", name)
-	}
-	if err := l.checkBodySize(field, len(text)); err != nil {
-		return nil, err
-	}
-	body := []byte(text)
-	if !json.Valid(body) {
-		return nil, invalid(field, "%q is not JSON", clipForError(text))
-	}
-	return body, nil
-}
-
-// checkBodySize checks the size of arguments or a result.
-func (l Limits) checkBodySize(field string, size int) error {
-	if size > l.MaxBody {
-		return invalid(field, "%d bytes are over the limit of %d", size, l.MaxBody)
-	}
-	return nil
-}
-
-// Result picks the result of a job, given as bytes or as JSON text, and checks
-// its size.
-func (l Limits) Result(result []byte, text string) ([]byte, error) {
-	return l.bytesOrJSON("result", result, text)
-}
-
-// Args picks the arguments of a job, given as bytes or as JSON text, and checks their size.
-func (l Limits) Args(args []byte, text string) ([]byte, error) {
-	return l.bytesOrJSON("args", args, text)
-}
-
-// Value picks what is sent with a signal, given as bytes or as JSON text, and checks its
-// size.
-func (l Limits) Value(value []byte, text string) ([]byte, error) {
-	return l.bytesOrJSON("value", value, text)
 }
 
 // convertOptions checks a job's options, merges the headers of the submission into
@@ -194,19 +168,6 @@ func convertOptions(o *heddlev1.JobOptions, d *jobDefaults, out *model.Job) erro
 	return encodeOptions(o, d, out)
 }
 
-// checkTags checks the tags of a submission or job.
-func checkTags(tags []string) error {
-	if len(tags) > maxTags {
-		return invalid("tags", "%d tags are over the limit of %d", len(tags), maxTags)
-	}
-	for i, tag := range tags {
-		if err := checkRequiredText(fmt.Sprintf("tags[%d]", i), tag, maxTextBytes); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // encodeOptions writes the merged options into out.
 func encodeOptions(o *heddlev1.JobOptions, d *jobDefaults, out *model.Job) error {
 	if len(o.GetHeaders()) == 0 {
@@ -223,6 +184,19 @@ func encodeOptions(o *heddlev1.JobOptions, d *jobDefaults, out *model.Job) error
 	out.Opts = nil
 	if len(encoded) > 0 {
 		out.Opts = encoded
+	}
+	return nil
+}
+
+// checkTags checks the tags of a submission or job.
+func checkTags(tags []string) error {
+	if len(tags) > maxTags {
+		return invalid("tags", "%d tags are over the limit of %d", len(tags), maxTags)
+	}
+	for i, tag := range tags {
+		if err := checkRequiredText(fmt.Sprintf("tags[%d]", i), tag, maxTextBytes); err != nil {
+			return err
+		}
 	}
 	return nil
 }

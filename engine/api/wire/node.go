@@ -1,8 +1,6 @@
 package wire
 
 import (
-	"math"
-
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -62,51 +60,4 @@ func convertBatch(spec *heddlev1.BatchSpec) (model.NewBatch, error) {
 		Open:      spec.GetOpen(),
 		Priority:  int16(spec.GetPriority()),
 	}, nil
-}
-
-// convertOutcomes adds up the outcomes that fire an edge; none: succeeded.
-func convertOutcomes(on []heddlev1.Outcome) (dag.Outcome, error) {
-	var set dag.Outcome
-	for _, o := range on {
-		switch o {
-		case heddlev1.Outcome_OUTCOME_SUCCEEDED, heddlev1.Outcome_OUTCOME_FAILED,
-			heddlev1.Outcome_OUTCOME_CANCELLED, heddlev1.Outcome_OUTCOME_SKIPPED:
-			set |= dag.Outcome(o)
-		default:
-			return 0, invalid("on", "%d is not an outcome", int32(o))
-		}
-	}
-	if set == 0 {
-		set = dag.Succeeded
-	}
-	return set, nil
-}
-
-// convertEdge converts an edge by numbers between low and high; 0 is no end of one.
-func convertEdge(e *heddlev1.Edge, low, high int32) (dag.Edge, error) {
-	if p := e.GetParent(); p < low || p > high || p == 0 {
-		return dag.Edge{}, invalid("parent", "%d is not a node of the graph%s", p, describeRange(low, high))
-	}
-	if c := e.GetChild(); c < low || c > high || c == 0 {
-		return dag.Edge{}, invalid("child", "%d is not a node of the graph%s", c, describeRange(low, high))
-	}
-	if e.GetOn() > uint32(dag.Always) {
-		return dag.Edge{}, invalid("on", "%d is not in 1..%d", e.GetOn(), dag.Always)
-	}
-	on := dag.Outcome(e.GetOn())
-	if on == 0 {
-		on = dag.Succeeded
-	}
-	return dag.Edge{Parent: dag.ID(e.GetParent()), Child: dag.ID(e.GetChild()), On: on}, nil
-}
-
-// describeRange words the numbers that an edge may name.
-func describeRange(low, high int32) string {
-	switch {
-	case low > high || high == 0:
-		return ", which has none"
-	case high == math.MaxInt32:
-		return ""
-	}
-	return " (" + itoa(low) + " to " + itoa(high) + ")"
 }

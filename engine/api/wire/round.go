@@ -2,7 +2,6 @@ package wire
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -13,23 +12,8 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// convertFlow converts the description of a flow.
-func (l Limits) convertFlow(spec *heddlev1.JobSpec, d *jobDefaults, out *model.Job) error {
-	if err := checkRequiredText("kind", spec.GetKind(), maxTextBytes-len(flow.Prefix)); err != nil {
-		return err
-	}
-	if strings.HasPrefix(spec.GetKind(), flow.Prefix) {
-		return invalid("kind", "%q begins with %q, which the engine adds; leave that out", spec.GetKind(), flow.Prefix)
-	}
-	if len(spec.GetUses()) > 0 {
-		return invalid("uses", "%q is set, but a flow holds nothing while it waits; give it to the jobs that the flow starts", spec.GetUses())
-	}
-	if err := l.convertJob(spec, d, out); err != nil {
-		return err
-	}
-	out.Kind, out.Flow = flow.Prefix+out.Kind, true
-	return nil
-}
+// maxCalls is how many calls a flow may have, with those of its undo functions and the one that begins the undoing.
+const maxCalls = 2*flow.Calls + 1
 
 // Round checks and converts what a round of a flow stores. It may change the options in r.
 func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
@@ -106,9 +90,6 @@ func checkRoundLists(r *heddlev1.Round) error {
 	}
 	return nil
 }
-
-// maxCalls is how many calls a flow may have, with those of its undo functions and the one that begins the undoing.
-const maxCalls = 2*flow.Calls + 1
 
 func (l Limits) convertCall(c *heddlev1.Call) (model.Call, error) {
 	if err := l.checkCall(c); err != nil {

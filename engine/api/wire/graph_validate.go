@@ -9,25 +9,6 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// nodeDef gives the rules' view of a node; number is the one of its container.
-func nodeDef(n *model.NewNode, container dag.ID) dag.Def {
-	d := dag.Def{
-		Name: n.Name, Batch: container, Join: n.Join, Hold: n.Hold, Cleanup: n.Cleanup,
-		Parents: n.Parents, Children: n.Children,
-	}
-	if n.Batch != nil {
-		d.IsBatch, d.Open, d.Tolerance = true, n.Batch.Open, n.Batch.Tolerance
-	} else {
-		d.Kind = n.Job.Kind
-	}
-	return d
-}
-
-// graphLimits are the limits of the rules: nodes are counted here already.
-func graphLimits() dag.Limits {
-	return dag.Limits{Nodes: math.MaxInt32, NameBytes: maxTextBytes}
-}
-
 // validateGraph asks the rules whether a new graph is sound.
 func validateGraph(root model.NewBatch, nodes []model.NewNode, edges []dag.Edge) error {
 	g := dag.Graph{
@@ -52,6 +33,25 @@ func validateAppendedGraph(nodes []model.NewNode, edges []dag.Edge) error {
 	}
 	_, _, err := g.Grow(dag.Into{Batch: dag.Root, First: firstAppendedNumber}, graphLimits())
 	return graphError(err)
+}
+
+// nodeDef gives the rules' view of a node; number is the one of its container.
+func nodeDef(n *model.NewNode, container dag.ID) dag.Def {
+	d := dag.Def{
+		Name: n.Name, Batch: container, Join: n.Join, Hold: n.Hold, Cleanup: n.Cleanup,
+		Parents: n.Parents, Children: n.Children,
+	}
+	if n.Batch != nil {
+		d.IsBatch, d.Open, d.Tolerance = true, n.Batch.Open, n.Batch.Tolerance
+	} else {
+		d.Kind = n.Job.Kind
+	}
+	return d
+}
+
+// graphLimits are the limits of the rules: nodes are counted here already.
+func graphLimits() dag.Limits {
+	return dag.Limits{Nodes: math.MaxInt32, NameBytes: maxTextBytes}
 }
 
 // graphError words what the rules refuse.

@@ -6,29 +6,10 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
+func itoa(n int32) string { return strconv.Itoa(int(n)) }
+
 // maxPathBytes bounds the bytes of a path; what lies deeper has none.
 const maxPathBytes = 16 * (maxTextBytes + 1)
-
-// openBatches follows the batches that enclose the present place of a depth-first
-// list of nodes. The zero value stands in the root.
-type openBatches struct {
-	stack []int32 // numbers of the enclosing batches, outermost first; the root is left out
-}
-
-// enter places the node of that number into container and reports whether the
-// list may go on there: only in a batch that is still open.
-func (n *openBatches) enter(number, container int32, isBatch bool) bool {
-	for len(n.stack) > 0 && n.stack[len(n.stack)-1] != container {
-		n.stack = n.stack[:len(n.stack)-1]
-	}
-	if len(n.stack) == 0 && container != 0 {
-		return false
-	}
-	if isBatch {
-		n.stack = append(n.stack, number)
-	}
-	return true
-}
 
 // graphOrder is where the nodes of a graph belong. Nodes are named by their number
 // in the order given, from 1; 0 is what encloses them all.
@@ -82,26 +63,6 @@ func containerNumber(n *heddlev1.NodeSpec, count int32, grown bool) (int32, erro
 	return c, nil
 }
 
-// keepRequestOrder keeps the order of the request, which must be depth first.
-func (s *graphOrder) keepRequestOrder(nodes []*heddlev1.NodeSpec) error {
-	var n openBatches
-	s.depthFirst = make([]int32, len(nodes))
-	s.numberOf = make([]int32, len(nodes)+1)
-	for i, spec := range nodes {
-		g := int32(i + 1)
-		if !n.enter(g, s.containerOf[g], spec.GetBatch() != nil) {
-			return withinItem("nodes", i, misplacedError(spec.GetContainer()))
-		}
-		s.depthFirst[i], s.numberOf[g] = g, g
-	}
-	return nil
-}
-
-// misplacedError says that the members of a batch do not follow it.
-func misplacedError(container int32) error {
-	return invalid("container", "%d does not contain this node: the members of a batch must follow it directly", container)
-}
-
 // resolvePaths gives each named node its path and resolves containers by path.
 func (s *graphOrder) resolvePaths(nodes []*heddlev1.NodeSpec) error {
 	texts := make([]string, len(nodes)+1)
@@ -142,6 +103,21 @@ func (s *graphOrder) resolvePaths(nodes []*heddlev1.NodeSpec) error {
 			return withinItem("nodes", i, invalid("in", "%q is a job, not a batch", n.GetIn()))
 		}
 		s.containerOf[i+1] = c
+	}
+	return nil
+}
+
+// keepRequestOrder keeps the order of the request, which must be depth first.
+func (s *graphOrder) keepRequestOrder(nodes []*heddlev1.NodeSpec) error {
+	var n openBatches
+	s.depthFirst = make([]int32, len(nodes))
+	s.numberOf = make([]int32, len(nodes)+1)
+	for i, spec := range nodes {
+		g := int32(i + 1)
+		if !n.enter(g, s.containerOf[g], spec.GetBatch() != nil) {
+			return withinItem("nodes", i, misplacedError(spec.GetContainer()))
+		}
+		s.depthFirst[i], s.numberOf[g] = g, g
 	}
 	return nil
 }
@@ -190,4 +166,28 @@ func (s *graphOrder) sortDepthFirst(nodes []*heddlev1.NodeSpec) error {
 	return nil
 }
 
-func itoa(n int32) string { return strconv.Itoa(int(n)) }
+// openBatches follows the batches that enclose the present place of a depth-first
+// list of nodes. The zero value stands in the root.
+type openBatches struct {
+	stack []int32 // numbers of the enclosing batches, outermost first; the root is left out
+}
+
+// enter places the node of that number into container and reports whether the
+// list may go on there: only in a batch that is still open.
+func (n *openBatches) enter(number, container int32, isBatch bool) bool {
+	for len(n.stack) > 0 && n.stack[len(n.stack)-1] != container {
+		n.stack = n.stack[:len(n.stack)-1]
+	}
+	if len(n.stack) == 0 && container != 0 {
+		return false
+	}
+	if isBatch {
+		n.stack = append(n.stack, number)
+	}
+	return true
+}
+
+// misplacedError says that the members of a batch do not follow it.
+func misplacedError(container int32) error {
+	return invalid("container", "%d does not contain this node: the members of a batch must follow it directly", container)
+}
