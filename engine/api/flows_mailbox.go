@@ -35,7 +35,7 @@ func (s *flowService) DropMessages(ctx context.Context, req *connect.Request[hed
 func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request[heddlev1.FlowServiceRedirectMessagesRequest]) (*connect.Response[heddlev1.FlowServiceRedirectMessagesResponse], error) {
 	m := req.Msg
 	ctx, err := withAuditNote(ctx, m)
-	err = errors.Join(err, wire.Key("to_signal", m.GetToSignal()))
+	err = errors.Join(err, wire.OptionalText("to_signal", m.GetToSignal()))
 	if err != nil {
 		return nil, err
 	}
@@ -77,5 +77,5 @@ func convertUnreadSelection(m *heddlev1.UnreadSelection) (model.UnreadMove, erro
 	case len(move.Numbers) > maxMessageNumbers:
 		return move, wire.Invalid("messages.numbers", "%d numbers are over the limit of %d; name their signal instead", len(move.Numbers), maxMessageNumbers)
 	}
-	return move, wire.Key("messages.signal", move.Signal)
+	return move, wire.OptionalText("messages.signal", move.Signal)
 }

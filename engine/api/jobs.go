@@ -49,10 +49,10 @@ func (s *jobService) List(ctx context.Context, req *connect.Request[heddlev1.Job
 	if err := checkStates(m.GetStates()); err != nil {
 		return nil, err
 	}
-	if err := wire.Key("kind", m.GetKind()); err != nil {
+	if err := wire.OptionalText("kind", m.GetKind()); err != nil {
 		return nil, err
 	}
-	if err := wire.Key("queue", m.GetQueue()); err != nil {
+	if err := wire.OptionalText("queue", m.GetQueue()); err != nil {
 		return nil, err
 	}
 	if m.GetWorkflowId() != "" {

@@ -53,7 +53,7 @@ func anyClosed(resources []dispatch.Resource) bool {
 	return slices.ContainsFunc(resources, func(r dispatch.Resource) bool { return r.Closed })
 }
 
-// explainResource returns FullText, followed by the cause if the resource is closed.
+// explainResource says why a job that uses a resource cannot start, with the cause if it is closed.
 func (c closingCauses) explainResource(r dispatch.Resource, now time.Time) string {
 	if cause := c[r.Name]; cause != "" && r.Closed {
 		return FullText(r, now) + "; the cause: " + cause

@@ -47,7 +47,7 @@ func (s *operationService) Count(ctx context.Context, req *connect.Request[heddl
 	if err := checkFromCall(req.Msg.GetAction(), req.Msg.GetFromCall()); err != nil {
 		return nil, err
 	}
-	if err := wire.Key("signal", req.Msg.GetSignal()); err != nil {
+	if err := wire.OptionalText("signal", req.Msg.GetSignal()); err != nil {
 		return nil, err
 	}
 	res, err := s.operations.Count(ctx, req.Msg)

@@ -16,7 +16,7 @@ import (
 type Schedules interface {
 	Put(ctx context.Context, req *heddlev1.ScheduleServicePutRequest) (changed bool, view *heddlev1.ScheduleView, err error)
 	Apply(ctx context.Context, req *heddlev1.ScheduleServiceApplyRequest) (*heddlev1.ScheduleServiceApplyResponse, error)
-	// Trigger returns the run that does the work. That is id, unless the new run has joined an open one.
+	// Trigger returns the run that does the work. That is id, unless the submission has joined an existing run.
 	Trigger(ctx context.Context, name string, id uid.Workflow) (run uid.Workflow, err error)
 	Pause(ctx context.Context, name, note string) error
 	Resume(ctx context.Context, name string, catchUp bool) error
@@ -103,7 +103,7 @@ func (s *scheduleService) Calendar(ctx context.Context, req *connect.Request[hed
 	return respond(s.schedules.Calendar(ctx, req.Msg))
 }
 
-// Trigger starts a run of a schedule now, outside of its times.
+// Trigger starts a run of a schedule now, even beside another run or during a pause.
 func (s *scheduleService) Trigger(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceTriggerRequest]) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
 	if err := wire.Text("name", req.Msg.GetName()); err != nil {
 		return nil, err

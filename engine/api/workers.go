@@ -54,10 +54,10 @@ func (s *workerService) OpenSession(ctx context.Context, req *connect.Request[he
 	if err := wire.Text("worker", m.GetWorker()); err != nil {
 		return nil, err
 	}
-	if err := wire.Key("version", m.GetVersion()); err != nil {
+	if err := wire.OptionalText("version", m.GetVersion()); err != nil {
 		return nil, err
 	}
-	if err := wire.Key("process", m.GetProcess()); err != nil {
+	if err := wire.OptionalText("process", m.GetProcess()); err != nil {
 		return nil, err
 	}
 	if err := wire.Between("slots", m.GetSlots(), 1, maxSlots); err != nil {

@@ -32,7 +32,7 @@ func (s *workerService) ReadSteps(ctx context.Context, req *connect.Request[hedd
 	if err != nil {
 		return nil, wire.Within("lease", err)
 	}
-	if err := wire.Key("after", m.GetAfter()); err != nil {
+	if err := wire.OptionalText("after", m.GetAfter()); err != nil {
 		return nil, err
 	}
 	if s.ownership.isForeignSession(ctx, m.GetSession()) {

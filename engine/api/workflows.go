@@ -56,7 +56,7 @@ func (s *workflowService) List(ctx context.Context, req *connect.Request[heddlev
 	if err := checkStates(m.GetStates()); err != nil {
 		return nil, err
 	}
-	if err := wire.Key("name", m.GetName()); err != nil {
+	if err := wire.OptionalText("name", m.GetName()); err != nil {
 		return nil, err
 	}
 	res, err := s.reader.Workflows(ctx, m)

@@ -21,7 +21,7 @@ func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddl
 	if err != nil {
 		return nil, err
 	}
-	if err := wire.Key("key", m.GetKey()); err != nil {
+	if err := wire.OptionalText("key", m.GetKey()); err != nil {
 		return nil, err
 	}
 	lease, err := convertLeaseRef(id, m.GetLease())

@@ -43,7 +43,7 @@ func (s *workflowService) Dismiss(ctx context.Context, req *connect.Request[hedd
 	if err != nil {
 		return nil, err
 	}
-	if err := wire.Key("step", m.GetStep()); err != nil {
+	if err := wire.OptionalText("step", m.GetStep()); err != nil {
 		return nil, err
 	}
 	ctx, err = withAuditNote(ctx, m)

@@ -67,7 +67,7 @@ func (s *workflowService) convertPost(ctx context.Context, m *heddlev1.PostReque
 	if err != nil {
 		return post, err
 	}
-	if err := errors.Join(wire.CheckKnownFields(m), wire.Text("signal", post.Signal), wire.Key("id", post.ID), wire.Key("unique", post.Key)); err != nil {
+	if err := errors.Join(wire.CheckKnownFields(m), wire.Text("signal", post.Signal), wire.OptionalText("id", post.ID), wire.OptionalText("unique", post.Key)); err != nil {
 		return post, err
 	}
 	if post.ID == "" {

@@ -65,5 +65,5 @@ func convertLeaveOut(m *heddlev1.LeaveOutRequest) (model.LeaveOut, error) {
 		}
 		leaveOut.Jobs = append(leaveOut.Jobs, dag.ID(node))
 	}
-	return leaveOut, errors.Join(fault, wire.Key("reason", leaveOut.Reason))
+	return leaveOut, errors.Join(fault, wire.OptionalText("reason", leaveOut.Reason))
 }

@@ -70,7 +70,7 @@ func (s *workflowService) retryExcept(ctx context.Context, id uid.Workflow, node
 // retryFromCall makes a flow forget a call and all later ones, and run again. The request names the
 // call in from_call, or at the end of its path. Only the first way also works for an open flow.
 func (s *workflowService) retryFromCall(ctx context.Context, m *heddlev1.RetryRequest) (jobs int, err error) {
-	if err := wire.Key("from_call", m.GetFromCall()); err != nil {
+	if err := wire.OptionalText("from_call", m.GetFromCall()); err != nil {
 		return 0, err
 	}
 	target := &heddlev1.RetryRequest{WorkflowId: m.GetWorkflowId(), Path: m.GetPath(), Node: m.GetNode()}

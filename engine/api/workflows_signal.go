@@ -50,7 +50,7 @@ func (s *workflowService) convertSignal(m *heddlev1.SignalRequest) (model.Signal
 	if len(value) > 0 && m.GetReject() != "" {
 		return model.Signal{}, wire.Invalid("reject", "is set, but so is the value; set only one of them")
 	}
-	err = errors.Join(wire.Note("reject", m.GetReject()), wire.Key("signal", m.GetSignal()))
+	err = errors.Join(wire.Note("reject", m.GetReject()), wire.OptionalText("signal", m.GetSignal()))
 	return model.Signal{Name: m.GetSignal(), Value: value, Reject: m.GetReject()}, err
 }
 

@@ -26,7 +26,7 @@ func (s *workflowService) Lineage(ctx context.Context, req *connect.Request[hedd
 	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.Lineage)
 }
 
-// CriticalPath returns the chain of nodes that has determined how long the workflow takes.
+// CriticalPath returns the chain of nodes that released each other, and so determined how long the workflow took.
 func (s *workflowService) CriticalPath(ctx context.Context, req *connect.Request[heddlev1.CriticalPathRequest]) (*connect.Response[heddlev1.CriticalPathResponse], error) {
 	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.CriticalPath)
 }

@@ -2,47 +2,46 @@ package wire
 
 import "encoding/json"
 
-// Args picks the arguments of a job, given as bytes or as JSON text, and checks their size.
+// Args returns the arguments of a job from whichever of the fields args and args_json is set, and
+// checks their size.
 func (l Limits) Args(args []byte, text string) ([]byte, error) {
 	return l.bytesOrJSON("args", args, text)
 }
 
-// Result picks the result of a job, given as bytes or as JSON text, and checks
-// its size.
+// Result is like Args, for the fields result and result_json.
 func (l Limits) Result(result []byte, text string) ([]byte, error) {
 	return l.bytesOrJSON("result", result, text)
 }
 
-// Value picks what is sent with a signal, given as bytes or as JSON text, and checks its
-// size.
+// Value is like Args, for the fields value and value_json of a signal or a message.
 func (l Limits) Value(value []byte, text string) ([]byte, error) {
 	return l.bytesOrJSON("value", value, text)
 }
 
-// bytesOrJSON gives what one of two fields holds: name, bytes as they are, and
-// name_json, JSON as text.
+// bytesOrJSON returns a body that a message can have in two forms: as bytes in the field called
+// name, or as text in name_json. People who write JSON by hand use the second, to avoid base64.
 func (l Limits) bytesOrJSON(name string, raw []byte, text string) ([]byte, error) {
 	if text == "" {
 		return raw, l.checkBodySize(name, len(raw))
 	}
 	field := name + "_json"
 	if len(raw) > 0 {
-		return nil, invalid(field, "is set, but so is %s; set only one of them", name)
+		return nil, Invalid(field, "is set, but so is %s; set only one of them", name)
 	}
 	if err := l.checkBodySize(field, len(text)); err != nil {
 		return nil, err
 	}
 	body := []byte(text)
 	if !json.Valid(body) {
-		return nil, invalid(field, "%q is not JSON", clipForError(text))
+		return nil, Invalid(field, "%q is not JSON", clipForError(text))
 	}
 	return body, nil
 }
 
-// checkBodySize checks the size of arguments or a result.
+// checkBodySize checks the size in bytes of arguments, a result or another body.
 func (l Limits) checkBodySize(field string, size int) error {
 	if size > l.MaxBody {
-		return invalid(field, "%d bytes are over the limit of %d", size, l.MaxBody)
+		return Invalid(field, "%d bytes are over the limit of %d", size, l.MaxBody)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"fmt"
 	"math"
 
 	"github.com/heddle-io/heddle/dag"
@@ -10,36 +11,37 @@ import (
 // maxNodeNumber is the highest number a node can have.
 const maxNodeNumber = math.MaxInt32
 
-// convertEdge converts an edge by numbers between low and high; 0 is no end of one.
-func convertEdge(e *heddlev1.Edge, low, high int32) (dag.Edge, error) {
-	if p := e.GetParent(); p < low || p > high || p == 0 {
-		return dag.Edge{}, invalid("parent", "%d is not a node of the graph%s", p, describeRange(low, high))
+// convertEdge converts an edge whose ends must be between low and high. Neither end may be 0, which
+// is the root. An edge without outcomes waits for success.
+func convertEdge(m *heddlev1.Edge, low, high int32) (dag.Edge, error) {
+	if p := m.GetParent(); p < low || p > high || p == 0 {
+		return dag.Edge{}, Invalid("parent", "%d is not a node of the graph%s", p, describeRange(low, high))
 	}
-	if c := e.GetChild(); c < low || c > high || c == 0 {
-		return dag.Edge{}, invalid("child", "%d is not a node of the graph%s", c, describeRange(low, high))
+	if c := m.GetChild(); c < low || c > high || c == 0 {
+		return dag.Edge{}, Invalid("child", "%d is not a node of the graph%s", c, describeRange(low, high))
 	}
-	if e.GetOn() > uint32(dag.Always) {
-		return dag.Edge{}, invalid("on", "%d is not in 1..%d", e.GetOn(), dag.Always)
+	if m.GetOn() > uint32(dag.Always) {
+		return dag.Edge{}, Invalid("on", "%d is not in 1..%d", m.GetOn(), dag.Always)
 	}
-	on := dag.Outcome(e.GetOn())
+	on := dag.Outcome(m.GetOn())
 	if on == 0 {
 		on = dag.Succeeded
 	}
-	return dag.Edge{Parent: dag.ID(e.GetParent()), Child: dag.ID(e.GetChild()), On: on}, nil
+	return dag.Edge{Parent: dag.ID(m.GetParent()), Child: dag.ID(m.GetChild()), On: on}, nil
 }
 
-// describeRange words the numbers that an edge may name.
+// describeRange returns the end of an error message that says which nodes an edge may name.
 func describeRange(low, high int32) string {
 	switch {
 	case low > high || high == 0:
 		return ", which has none"
-	case high == math.MaxInt32:
+	case high == maxNodeNumber:
 		return ""
 	}
-	return " (" + itoa(low) + " to " + itoa(high) + ")"
+	return fmt.Sprintf(" (%d to %d)", low, high)
 }
 
-// convertOutcomes adds up the outcomes that fire an edge; none: succeeded.
+// convertOutcomes combines the outcomes that an edge waits for into one set. An empty list means success.
 func convertOutcomes(on []heddlev1.Outcome) (dag.Outcome, error) {
 	var set dag.Outcome
 	for _, o := range on {
@@ -48,7 +50,7 @@ func convertOutcomes(on []heddlev1.Outcome) (dag.Outcome, error) {
 			heddlev1.Outcome_OUTCOME_CANCELLED, heddlev1.Outcome_OUTCOME_SKIPPED:
 			set |= dag.Outcome(o)
 		default:
-			return 0, invalid("on", "%d is not an outcome", int32(o))
+			return 0, Invalid("on", "%d is not an outcome", int32(o))
 		}
 	}
 	if set == 0 {
@@ -57,28 +59,37 @@ func convertOutcomes(on []heddlev1.Outcome) (dag.Outcome, error) {
 	return set, nil
 }
 
-// convertParentRef converts a parent named by its path; the child is filled in by the
-// caller. existing finds nodes outside the graph; nil: there are none.
-func convertParentRef(p *heddlev1.ParentRef, s *graphOrder, existing func(path string) (dag.ID, error)) (dag.Edge, error) {
-	on, err := convertOutcomes(p.GetOn())
+// parentRef is a parent that a node names by its path, in the field after.
+type parentRef struct {
+	// node is the parent's depth-first number among the new nodes, from 1. If isExisting is true, it
+	// is instead the number of a node that the workflow already has.
+	node       dag.ID
+	isExisting bool
+	on         dag.Outcome
+}
+
+// convertParentRef finds the parent that m names. It searches the new nodes first, and then calls
+// findExisting, unless that is nil.
+func convertParentRef(m *heddlev1.ParentRef, order *graphOrder, findExisting func(path string) (dag.ID, error)) (parentRef, error) {
+	on, err := convertOutcomes(m.GetOn())
 	if err != nil {
-		return dag.Edge{}, err
+		return parentRef{}, err
 	}
-	if g, ok := s.byPath[p.GetPath()]; ok {
-		return dag.Edge{Parent: dag.ID(s.numberOf[g]), On: on}, nil
+	if position, ok := order.byPath[m.GetPath()]; ok {
+		return parentRef{node: dag.ID(order.numberOf[position]), on: on}, nil
 	}
-	if err := checkRequiredText("path", p.GetPath(), maxPathBytes); err != nil {
-		return dag.Edge{}, err
+	if err := checkRequiredText("path", m.GetPath(), maxPathBytes); err != nil {
+		return parentRef{}, err
 	}
-	if existing == nil {
-		return dag.Edge{}, invalid("path", "%q is not the path of a node of the graph", p.GetPath())
+	if findExisting == nil {
+		return parentRef{}, Invalid("path", "%q is not the path of a node of the graph", m.GetPath())
 	}
-	id, err := existing(p.GetPath())
+	node, err := findExisting(m.GetPath())
 	if err != nil {
-		return dag.Edge{}, err
+		return parentRef{}, err
 	}
-	if id == dag.Root {
-		return dag.Edge{}, invalid("path", "%q is the workflow itself, which no node can wait for", p.GetPath())
+	if node == dag.Root {
+		return parentRef{}, Invalid("path", "%q is the workflow itself, which no node can wait for", m.GetPath())
 	}
-	return dag.Edge{Parent: -id, On: on}, nil
+	return parentRef{node: node, isExisting: true, on: on}, nil
 }

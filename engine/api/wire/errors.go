@@ -18,7 +18,7 @@ type FieldError struct {
 	Cause   error
 }
 
-// Error gives "field: problem".
+// Error returns "<field>: <problem>".
 func (e *FieldError) Error() string {
 	if e.Field == "" {
 		return e.Problem
@@ -26,7 +26,7 @@ func (e *FieldError) Error() string {
 	return e.Field + ": " + e.Problem
 }
 
-// Unwrap gives model.ErrInvalid and the cause.
+// Unwrap returns model.ErrInvalid, and the cause if there is one.
 func (e *FieldError) Unwrap() []error {
 	if e.Cause == nil {
 		return []error{model.ErrInvalid}
@@ -34,42 +34,47 @@ func (e *FieldError) Unwrap() []error {
 	return []error{model.ErrInvalid, e.Cause}
 }
 
-// Invalid makes a FieldError.
-func Invalid(field, format string, args ...any) error { return invalid(field, format, args...) }
+// Invalid returns a *FieldError for a field, with the formatted text as its problem. An empty field
+// stands for the message as a whole.
+func Invalid(field, format string, args ...any) error {
+	return &FieldError{Field: field, Problem: fmt.Sprintf(format, args...)}
+}
 
-// wrapAsFieldError makes a FieldError of an error of another package.
+// wrapAsFieldError returns a *FieldError whose problem and cause is an error of another package.
 func wrapAsFieldError(field string, err error) error {
 	return &FieldError{Field: field, Problem: err.Error(), Cause: err}
 }
 
-// Within puts the name of the enclosing message before the field of err.
+// Within puts the name of an enclosing field before the field of a *FieldError, so that "kind"
+// becomes "job.kind". It returns any other error, and nil, as it is.
 func Within(field string, err error) error {
-	var fe *FieldError
-	if !errors.As(err, &fe) || field == "" {
+	var inner *FieldError
+	if !errors.As(err, &inner) || field == "" {
 		return err
 	}
-	if fe.Field != "" {
-		field += "." + fe.Field
+	if inner.Field != "" {
+		field += "." + inner.Field
 	}
-	return &FieldError{Field: field, Problem: fe.Problem, Cause: fe.Cause}
+	return &FieldError{Field: field, Problem: inner.Problem, Cause: inner.Cause}
 }
 
-// withinItem is Within for an item of a repeated field.
+// withinItem is like Within, for an item of a repeated field, such as "nodes[5]".
 func withinItem(field string, index int, err error) error {
 	return Within(fmt.Sprintf("%s[%d]", field, index), err)
 }
 
-// withinNode is withinItem for a node; it adds the name people gave it.
+// withinNode is like withinItem for a node. It also adds the node's name to the problem, since people
+// know their nodes by name and not by index.
 func withinNode(index int, spec *heddlev1.NodeSpec, err error) error {
 	err = withinItem("nodes", index, err)
-	var fe *FieldError
-	if errors.As(err, &fe) && spec.GetName() != "" && len(spec.GetName()) <= maxTextBytes {
-		fe.Problem += fmt.Sprintf(" (node %q)", spec.GetName())
+	var fieldErr *FieldError
+	if errors.As(err, &fieldErr) && spec.GetName() != "" && len(spec.GetName()) <= maxTextBytes {
+		fieldErr.Problem += fmt.Sprintf(" (node %q)", spec.GetName())
 	}
 	return err
 }
 
-// clipForError bounds a value that is repeated in an error.
+// clipForError shortens a value that an error message quotes.
 func clipForError(s string) string {
 	if len(s) > maxTextBytes {
 		return sanitizeText(s, maxTextBytes) + "..."

@@ -6,67 +6,79 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// convertGraph converts the nodes and edges of a new workflow.
-func (l Limits) convertGraph(g *heddlev1.Graph, d *jobDefaults, sub *model.Submission) error {
-	nodes, s, err := l.convertNodes(g, d, false)
+// graphKind says how the messages of a graph number its nodes.
+type graphKind bool
+
+const (
+	// newGraph is a whole workflow. Its nodes are 1, 2, ...
+	newGraph graphKind = false
+	// appendedGraph is added to a workflow. Its nodes are -1, -2, ..., since the positive numbers
+	// stand for the nodes that the workflow already has.
+	appendedGraph graphKind = true
+)
+
+// convertGraph checks the nodes and edges of a new workflow, and writes them to sub.
+func (l Limits) convertGraph(graph *heddlev1.Graph, defaults *jobDefaults, sub *model.Submission) error {
+	nodes, order, err := l.convertNodes(graph, defaults, newGraph)
 	if err != nil {
 		return err
 	}
-	edges := make([]dag.Edge, 0, len(g.GetEdges()))
-	for i, e := range g.GetEdges() {
-		x, err := convertEdge(e, 1, int32(len(nodes)))
+	edges := make([]dag.Edge, 0, len(graph.GetEdges()))
+	for i, message := range graph.GetEdges() {
+		edge, err := convertEdge(message, 1, int32(len(nodes)))
 		if err != nil {
 			return withinItem("edges", i, err)
 		}
-		x.Parent, x.Child = dag.ID(s.numberOf[x.Parent]), dag.ID(s.numberOf[x.Child])
-		edges = append(edges, x)
+		edge.Parent = dag.ID(order.numberOf[edge.Parent])
+		edge.Child = dag.ID(order.numberOf[edge.Child])
+		edges = append(edges, edge)
 	}
-	for i, spec := range g.GetNodes() {
-		for j, p := range spec.GetAfter() {
-			x, err := convertParentRef(p, s, nil)
+	for i, spec := range graph.GetNodes() {
+		for j, message := range spec.GetAfter() {
+			parent, err := convertParentRef(message, order, nil)
 			if err != nil {
 				return withinItem("nodes", i, withinItem("after", j, err))
 			}
-			x.Child = dag.ID(s.numberOf[i+1])
-			edges = append(edges, x)
+			edges = append(edges, dag.Edge{Parent: parent.node, Child: dag.ID(order.numberOf[i+1]), On: parent.on})
 		}
 	}
-	for _, x := range edges {
-		nodes[x.Parent-1].Children++
-		nodes[x.Child-1].Parents++
+	for _, edge := range edges {
+		nodes[edge.Parent-1].Children++
+		nodes[edge.Child-1].Parents++
 	}
 	if err := validateGraph(sub.Root, nodes, edges); err != nil {
 		return err
 	}
-	sub.Nodes, sub.Edges = nodes, edges
+	sub.Nodes = nodes
+	sub.Edges = edges
 	return nil
 }
 
-// convertNodes converts the nodes of a graph into depth-first order. In a grown graph
-// their containers are negative.
-func (l Limits) convertNodes(g *heddlev1.Graph, d *jobDefaults, grown bool) ([]model.NewNode, *graphOrder, error) {
-	if err := known(g); err != nil {
+// convertNodes checks the nodes of a graph, and returns them in depth-first order. The graphOrder
+// translates the request's positions to their new numbers, which the edges need.
+func (l Limits) convertNodes(graph *heddlev1.Graph, defaults *jobDefaults, kind graphKind) ([]model.NewNode, *graphOrder, error) {
+	if err := CheckKnownFields(graph); err != nil {
 		return nil, nil, err
 	}
-	if err := l.CheckNodeCount(len(g.GetNodes())); err != nil {
+	if err := l.CheckNodeCount(len(graph.GetNodes())); err != nil {
 		return nil, nil, err
 	}
-	s, err := orderNodes(g.GetNodes(), grown)
+	order, err := orderNodes(graph.GetNodes(), kind)
 	if err != nil {
 		return nil, nil, err
 	}
-	nodes := make([]model.NewNode, len(g.GetNodes()))
-	jobs := make([]model.Job, len(g.GetNodes()))
-	for i, given := range s.depthFirst {
-		spec := g.GetNodes()[given-1]
-		if err := l.convertNode(spec, d, &jobs[i], &nodes[i]); err != nil {
-			return nil, nil, withinNode(int(given-1), spec, err)
+	nodes := make([]model.NewNode, len(graph.GetNodes()))
+	jobs := make([]model.Job, len(graph.GetNodes()))
+	for i, position := range order.depthFirst {
+		spec := graph.GetNodes()[position-1]
+		if err := l.convertNode(spec, defaults, &jobs[i], &nodes[i]); err != nil {
+			return nil, nil, withinNode(int(position-1), spec, err)
 		}
-		container := s.numberOf[s.containerOf[given]]
-		if grown {
+		container := order.numberOf[order.containerOf[position]]
+		if kind == appendedGraph {
 			container = -container
 		}
 		nodes[i].Container = dag.ID(container)
 	}
-	return nodes, s, nil
+	return nodes, order, nil
 }

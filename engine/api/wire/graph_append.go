@@ -6,43 +6,47 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Then converts the graph that a job returned. Its nodes are -1, -2, ... in
-// depth-first order; nodes that exist already are named by their number.
-func (l Limits) Then(g *heddlev1.Graph) (*model.Chunk, error) {
-	return l.Append(g, nil)
+// Then converts the graph that a handler has returned. It is Append without paths of existing nodes.
+func (l Limits) Then(graph *heddlev1.Graph) (*model.Chunk, error) {
+	return l.Append(graph, nil)
 }
 
-// Append converts a graph that continues a workflow, as Then. existing finds
-// nodes of the workflow by path; nil: they have to be named by number.
-func (l Limits) Append(g *heddlev1.Graph, existing func(path string) (dag.ID, error)) (*model.Chunk, error) {
-	if len(g.GetNodes()) == 0 {
-		return nil, invalid("nodes", "is empty")
+// Append checks and converts a graph that is added to a workflow. In the result, the new nodes are
+// -1, -2, ... in depth-first order, and existing nodes have their own numbers. findExisting returns
+// the existing node at a path. If it is nil, the graph can name such nodes only by number.
+func (l Limits) Append(graph *heddlev1.Graph, findExisting func(path string) (dag.ID, error)) (*model.Chunk, error) {
+	if len(graph.GetNodes()) == 0 {
+		return nil, Invalid("nodes", "is empty")
 	}
-	nodes, s, err := l.convertNodes(g, new(jobDefaults), true)
+	nodes, order, err := l.convertNodes(graph, new(jobDefaults), appendedGraph)
 	if err != nil {
 		return nil, err
 	}
-	edges := make([]dag.Edge, 0, len(g.GetEdges()))
-	for i, e := range g.GetEdges() {
-		x, err := s.convertAppendedEdge(e)
+	edges := make([]dag.Edge, 0, len(graph.GetEdges()))
+	for i, message := range graph.GetEdges() {
+		edge, err := order.convertAppendedEdge(message)
 		if err != nil {
 			return nil, withinItem("edges", i, err)
 		}
-		edges = append(edges, x)
+		edges = append(edges, edge)
 	}
-	for i, spec := range g.GetNodes() {
-		for j, p := range spec.GetAfter() {
-			x, err := convertParentRef(p, s, existing)
+	for i, spec := range graph.GetNodes() {
+		for j, message := range spec.GetAfter() {
+			parent, err := convertParentRef(message, order, findExisting)
 			if err != nil {
 				return nil, withinItem("nodes", i, withinItem("after", j, err))
 			}
-			edges = append(edges, dag.Edge{Parent: -x.Parent, Child: dag.ID(-s.numberOf[i+1]), On: x.On})
+			edge := dag.Edge{Parent: parent.node, Child: dag.ID(-order.numberOf[i+1]), On: parent.on}
+			if !parent.isExisting {
+				edge.Parent = -parent.node
+			}
+			edges = append(edges, edge)
 		}
 	}
-	for _, x := range edges {
-		nodes[-x.Child-1].Parents++
-		if x.Parent < 0 {
-			nodes[-x.Parent-1].Children++
+	for _, edge := range edges {
+		nodes[-edge.Child-1].Parents++
+		if edge.Parent < 0 {
+			nodes[-edge.Parent-1].Children++
 		}
 	}
 	if err := validateAppendedGraph(nodes, edges); err != nil {
@@ -51,18 +55,19 @@ func (l Limits) Append(g *heddlev1.Graph, existing func(path string) (dag.ID, er
 	return &model.Chunk{Nodes: nodes, Edges: edges}, nil
 }
 
-// convertAppendedEdge converts an edge into a new node.
-func (s *graphOrder) convertAppendedEdge(e *heddlev1.Edge) (dag.Edge, error) {
-	if c := e.GetChild(); c >= 0 {
-		return dag.Edge{}, invalid("child", "%d is not new: edges lead into new nodes only (-1 to -%d)", c, len(s.depthFirst))
+// convertAppendedEdge converts an edge of an appended graph, and gives its new nodes their
+// depth-first numbers. The child must be new, while the parent may be an existing node.
+func (o *graphOrder) convertAppendedEdge(m *heddlev1.Edge) (dag.Edge, error) {
+	if child := m.GetChild(); child >= 0 {
+		return dag.Edge{}, Invalid("child", "%d is not new: edges lead into new nodes only (-1 to -%d)", child, len(o.depthFirst))
 	}
-	x, err := convertEdge(e, -int32(len(s.depthFirst)), maxNodeNumber)
+	edge, err := convertEdge(m, -int32(len(o.depthFirst)), maxNodeNumber)
 	if err != nil {
-		return x, err
+		return edge, err
 	}
-	x.Child = dag.ID(-s.numberOf[-x.Child])
-	if x.Parent < 0 {
-		x.Parent = dag.ID(-s.numberOf[-x.Parent])
+	edge.Child = dag.ID(-o.numberOf[-edge.Child])
+	if edge.Parent < 0 {
+		edge.Parent = dag.ID(-o.numberOf[-edge.Parent])
 	}
-	return x, nil
+	return edge, nil
 }

@@ -1,193 +1,212 @@
 package wire
 
 import (
-	"strconv"
+	"slices"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-func itoa(n int32) string { return strconv.Itoa(int(n)) }
-
-// maxPathBytes bounds the bytes of a path; what lies deeper has none.
+// maxPathBytes bounds the length of a path. A node that is nested deeper cannot be named by a path.
 const maxPathBytes = 16 * (maxTextBytes + 1)
 
-// graphOrder is where the nodes of a graph belong. Nodes are named by their number
-// in the order given, from 1; 0 is what encloses them all.
+// graphOrder has the depth-first order of the nodes of a request, in which the members of each batch
+// follow it directly. The engine numbers the nodes in that order.
+//
+// A position is where a node stands in the request, and a number is where it stands in depth-first
+// order. Both count from 1, and 0 is the root, which contains all nodes.
 type graphOrder struct {
-	containerOf []int32          // by given number
-	byPath      map[string]int32 // of named nodes; nil if nothing is addressed by path
-	depthFirst  []int32          // given numbers, depth first
-	numberOf    []int32          // by given number: number in that order
+	containerOf []int32          // from the position of a node to that of its batch
+	numberOf    []int32          // from the position of a node to its number
+	depthFirst  []int32          // the positions, sorted by number
+	byPath      map[string]int32 // from a path to a position; nil if the request uses no paths
 }
 
-// orderNodes finds the containers of the nodes and their depth-first order. In a
-// grown graph containers by number are negative.
-func orderNodes(nodes []*heddlev1.NodeSpec, grown bool) (*graphOrder, error) {
-	s := &graphOrder{containerOf: make([]int32, len(nodes)+1)}
-	byPath := false
-	for i, n := range nodes {
-		byPath = byPath || n.GetIn() != "" || len(n.GetAfter()) > 0
-		c, err := containerNumber(n, int32(len(nodes)), grown)
+// orderNodes finds the batch of each node, and the depth-first order. A request that names nodes only
+// by number must be in that order already. One that uses paths may list its nodes in any order.
+func orderNodes(nodes []*heddlev1.NodeSpec, kind graphKind) (*graphOrder, error) {
+	order := &graphOrder{containerOf: make([]int32, len(nodes)+1)}
+	usesPaths := false
+	for i, spec := range nodes {
+		usesPaths = usesPaths || spec.GetIn() != "" || len(spec.GetAfter()) > 0
+		container, err := containerPosition(spec, int32(len(nodes)), kind)
 		if err != nil {
 			return nil, withinItem("nodes", i, err)
 		}
-		if c > 0 && nodes[c-1].GetBatch() == nil {
-			return nil, withinItem("nodes", i, invalid("container", "%d is not a batch", n.GetContainer()))
+		if container > 0 && nodes[container-1].GetBatch() == nil {
+			return nil, withinItem("nodes", i, Invalid("container", "%d is not a batch", spec.GetContainer()))
 		}
-		s.containerOf[i+1] = c
+		order.containerOf[i+1] = container
 	}
-	if !byPath {
-		return s, s.keepRequestOrder(nodes)
+	if !usesPaths {
+		return order, order.keepRequestOrder(nodes)
 	}
-	if err := s.resolvePaths(nodes); err != nil {
+	if err := order.indexPaths(nodes); err != nil {
 		return nil, err
 	}
-	return s, s.sortDepthFirst(nodes)
+	if err := order.resolveContainerPaths(nodes); err != nil {
+		return nil, err
+	}
+	return order, order.sortDepthFirst(nodes)
 }
 
-// containerNumber checks the number of a node's container.
-func containerNumber(n *heddlev1.NodeSpec, count int32, grown bool) (int32, error) {
-	c := n.GetContainer()
-	if n.GetIn() != "" && c != 0 {
-		return 0, invalid("in", "%q is set, but so is container, %d; set only one of them", n.GetIn(), c)
+// containerPosition checks the field container of a node, and returns the position that it names.
+func containerPosition(spec *heddlev1.NodeSpec, nodeCount int32, kind graphKind) (int32, error) {
+	container := spec.GetContainer()
+	if spec.GetIn() != "" && container != 0 {
+		return 0, Invalid("in", "%q is set, but so is container, %d; set only one of them", spec.GetIn(), container)
 	}
-	if grown {
-		if c > 0 || c < -count {
-			return 0, invalid("container", "%d is not a new batch (use -1 to -%d, or 0 for the batch that grows)", c, count)
+	if kind == appendedGraph {
+		if container > 0 || container < -nodeCount {
+			return 0, Invalid("container", "%d is not a new batch (use -1 to -%d, or 0 for the batch that grows)", container, nodeCount)
 		}
-		return -c, nil
+		return -container, nil
 	}
-	if c < 0 || c > count {
-		return 0, invalid("container", "%d is not a node of the graph%s", c, describeRange(1, count))
+	if container < 0 || container > nodeCount {
+		return 0, Invalid("container", "%d is not a node of the graph%s", container, describeRange(1, nodeCount))
 	}
-	return c, nil
+	return container, nil
 }
 
-// resolvePaths gives each named node its path and resolves containers by path.
-func (s *graphOrder) resolvePaths(nodes []*heddlev1.NodeSpec) error {
-	texts := make([]string, len(nodes)+1)
-	known := make([]bool, len(nodes)+1)
-	known[0] = true
-	s.byPath = make(map[string]int32, len(nodes))
-	var chain []int32
-	for i := range nodes {
-		chain = chain[:0]
-		for g := int32(i + 1); !known[g]; g = s.containerOf[g] {
-			if len(chain) == len(nodes) {
-				return withinItem("nodes", i, invalid("container", "%d is inside itself", nodes[i].GetContainer()))
-			}
-			chain = append(chain, g)
-			if nodes[g-1].GetIn() != "" {
-				break
-			}
-		}
-		for j := len(chain) - 1; j >= 0; j-- {
-			g := chain[j]
-			known[g] = true
-			p := nodePath(nodes[g-1], texts[s.containerOf[g]], s.containerOf[g] == 0)
-			texts[g] = p
-			if _, twice := s.byPath[p]; p != "" && !twice {
-				s.byPath[p] = g
-			}
-		}
-	}
-	for i, n := range nodes {
-		if n.GetIn() == "" {
-			continue
-		}
-		c, ok := s.byPath[n.GetIn()]
-		if !ok {
-			return withinItem("nodes", i, invalid("in", "%q is not the path of a batch of the graph", clipForError(n.GetIn())))
-		}
-		if nodes[c-1].GetBatch() == nil {
-			return withinItem("nodes", i, invalid("in", "%q is a job, not a batch", n.GetIn()))
-		}
-		s.containerOf[i+1] = c
-	}
-	return nil
-}
-
-// keepRequestOrder keeps the order of the request, which must be depth first.
-func (s *graphOrder) keepRequestOrder(nodes []*heddlev1.NodeSpec) error {
-	var n openBatches
-	s.depthFirst = make([]int32, len(nodes))
-	s.numberOf = make([]int32, len(nodes)+1)
+// keepRequestOrder checks that the request is in depth-first order, and gives each node its position as its number.
+func (o *graphOrder) keepRequestOrder(nodes []*heddlev1.NodeSpec) error {
+	var open openBatches
+	o.depthFirst = make([]int32, len(nodes))
+	o.numberOf = make([]int32, len(nodes)+1)
 	for i, spec := range nodes {
-		g := int32(i + 1)
-		if !n.enter(g, s.containerOf[g], spec.GetBatch() != nil) {
+		position := int32(i + 1)
+		if !open.enter(position, o.containerOf[position], spec.GetBatch() != nil) {
 			return withinItem("nodes", i, misplacedError(spec.GetContainer()))
 		}
-		s.depthFirst[i], s.numberOf[g] = g, g
+		o.depthFirst[i] = position
+		o.numberOf[position] = position
 	}
 	return nil
 }
 
-// nodePath gives the path of a node; empty: it has none.
-func nodePath(n *heddlev1.NodeSpec, container string, outermost bool) string {
-	switch {
-	case n.GetName() == "" || len(container)+len(n.GetIn())+len(n.GetName())+1 > maxPathBytes:
-		return ""
-	case n.GetIn() != "":
-		return n.GetIn() + "/" + n.GetName()
-	case outermost:
-		return n.GetName()
-	case container == "":
-		return ""
+// indexPaths fills in byPath. If two nodes have the same path, it keeps the one that it reaches first.
+func (o *graphOrder) indexPaths(nodes []*heddlev1.NodeSpec) error {
+	pathOf := make([]string, len(nodes)+1) // by position, as is isIndexed
+	isIndexed := make([]bool, len(nodes)+1)
+	isIndexed[0] = true
+	o.byPath = make(map[string]int32, len(nodes))
+	var pending []int32
+	for i := range nodes {
+		// The path of a node needs that of its batch, which may come later in the request. So
+		// collect the node and the batches around it, up to one whose path is known.
+		pending = pending[:0]
+		for position := int32(i + 1); !isIndexed[position]; position = o.containerOf[position] {
+			if len(pending) == len(nodes) {
+				return withinItem("nodes", i, Invalid("container", "%d is inside itself", nodes[i].GetContainer()))
+			}
+			pending = append(pending, position)
+			if nodes[position-1].GetIn() != "" {
+				break // the field in spells out the path of this node's batch
+			}
+		}
+		// Then compute their paths, from the outermost inwards.
+		for _, position := range slices.Backward(pending) {
+			container := o.containerOf[position]
+			path := nodePath(nodes[position-1], pathOf[container], container == 0)
+			pathOf[position] = path
+			isIndexed[position] = true
+			if _, isTaken := o.byPath[path]; path != "" && !isTaken {
+				o.byPath[path] = position
+			}
+		}
 	}
-	return container + "/" + n.GetName()
+	return nil
 }
 
-// sortDepthFirst finds the depth-first order; siblings keep the order given.
-func (s *graphOrder) sortDepthFirst(nodes []*heddlev1.NodeSpec) error {
-	count := len(nodes)
-	first, next := make([]int32, count+1), make([]int32, count+1)
-	for g := int32(count); g > 0; g-- {
-		c := s.containerOf[g]
-		first[c], next[g] = g, first[c]
+// nodePath returns the path of a node. It returns "" if the node has none, because the node or a batch
+// around it has no name, or because the path would be too long.
+func nodePath(spec *heddlev1.NodeSpec, containerPath string, isInRoot bool) string {
+	switch {
+	case spec.GetName() == "" || len(containerPath)+len(spec.GetIn())+len(spec.GetName())+1 > maxPathBytes:
+		return ""
+	case spec.GetIn() != "":
+		return spec.GetIn() + "/" + spec.GetName()
+	case isInRoot:
+		return spec.GetName()
+	case containerPath == "":
+		return ""
 	}
-	s.depthFirst = make([]int32, 0, count)
-	s.numberOf = make([]int32, count+1)
-	stack := []int32{first[0]}
-	for len(stack) > 0 {
-		g := stack[len(stack)-1]
-		stack = stack[:len(stack)-1]
-		if g == 0 {
+	return containerPath + "/" + spec.GetName()
+}
+
+// resolveContainerPaths fills in containerOf for the nodes that name their batch by its path, in the field in.
+func (o *graphOrder) resolveContainerPaths(nodes []*heddlev1.NodeSpec) error {
+	for i, spec := range nodes {
+		if spec.GetIn() == "" {
 			continue
 		}
-		s.depthFirst = append(s.depthFirst, g)
-		s.numberOf[g] = int32(len(s.depthFirst))
-		stack = append(stack, next[g], first[g])
+		container, ok := o.byPath[spec.GetIn()]
+		if !ok {
+			return withinItem("nodes", i, Invalid("in", "%q is not the path of a batch of the graph", clipForError(spec.GetIn())))
+		}
+		if nodes[container-1].GetBatch() == nil {
+			return withinItem("nodes", i, Invalid("in", "%q is a job, not a batch", spec.GetIn()))
+		}
+		o.containerOf[i+1] = container
 	}
-	for g := 1; g <= count && len(s.depthFirst) < count; g++ {
-		if s.numberOf[g] == 0 {
-			return withinItem("nodes", g-1, invalid("container", "%d is inside itself", nodes[g-1].GetContainer()))
+	return nil
+}
+
+// sortDepthFirst fills in depthFirst and numberOf. The members of a batch keep the order of the request.
+func (o *graphOrder) sortDepthFirst(nodes []*heddlev1.NodeSpec) error {
+	count := len(nodes)
+	// The members of each batch form a linked list of positions, which ends with 0.
+	firstMember := make([]int32, count+1)
+	nextSibling := make([]int32, count+1)
+	for position := int32(count); position > 0; position-- {
+		container := o.containerOf[position]
+		nextSibling[position] = firstMember[container]
+		firstMember[container] = position
+	}
+	o.depthFirst = make([]int32, 0, count)
+	o.numberOf = make([]int32, count+1)
+	stack := []int32{firstMember[0]}
+	for len(stack) > 0 {
+		position := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
+		if position == 0 {
+			continue
+		}
+		o.depthFirst = append(o.depthFirst, position)
+		o.numberOf[position] = int32(len(o.depthFirst))
+		stack = append(stack, nextSibling[position], firstMember[position])
+	}
+	// The walk from the root misses a node only if batches around it contain each other.
+	for position := 1; position <= count && len(o.depthFirst) < count; position++ {
+		if o.numberOf[position] == 0 {
+			return withinItem("nodes", position-1, Invalid("container", "%d is inside itself", nodes[position-1].GetContainer()))
 		}
 	}
 	return nil
 }
 
-// openBatches follows the batches that enclose the present place of a depth-first
-// list of nodes. The zero value stands in the root.
+// openBatches checks that a list of nodes is in depth-first order, one node at a time. It has the
+// batches that can still get members: those around the last node, and that node if it is a batch.
+// The zero value is ready for the first node.
 type openBatches struct {
-	stack []int32 // numbers of the enclosing batches, outermost first; the root is left out
+	stack []int32 // the numbers of those batches, the outermost first, without the root
 }
 
-// enter places the node of that number into container and reports whether the
-// list may go on there: only in a batch that is still open.
-func (n *openBatches) enter(number, container int32, isBatch bool) bool {
-	for len(n.stack) > 0 && n.stack[len(n.stack)-1] != container {
-		n.stack = n.stack[:len(n.stack)-1]
+// enter adds the next node, which closes all batches inside its container. It reports false if the
+// container is not open, so that the node is out of order.
+func (b *openBatches) enter(number, container int32, isBatch bool) bool {
+	for len(b.stack) > 0 && b.stack[len(b.stack)-1] != container {
+		b.stack = b.stack[:len(b.stack)-1]
 	}
-	if len(n.stack) == 0 && container != 0 {
+	if len(b.stack) == 0 && container != 0 {
 		return false
 	}
 	if isBatch {
-		n.stack = append(n.stack, number)
+		b.stack = append(b.stack, number)
 	}
 	return true
 }
 
-// misplacedError says that the members of a batch do not follow it.
+// misplacedError returns the error for a node that is not in depth-first order.
 func misplacedError(container int32) error {
-	return invalid("container", "%d does not contain this node: the members of a batch must follow it directly", container)
+	return Invalid("container", "%d does not contain this node: the members of a batch must follow it directly", container)
 }

@@ -9,59 +9,64 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// validateGraph asks the rules whether a new graph is sound.
+// validateGraph lets package dag check a new graph as a whole, such as for cycles.
 func validateGraph(root model.NewBatch, nodes []model.NewNode, edges []dag.Edge) error {
-	g := dag.Graph{
+	graph := dag.Graph{
 		Nodes: make([]dag.Def, len(nodes)), Edges: edges,
 		Tolerance: root.Tolerance, Open: root.Open,
 	}
 	for i := range nodes {
-		g.Nodes[i] = nodeDef(&nodes[i], nodes[i].Container)
+		graph.Nodes[i] = nodeDef(&nodes[i], nodes[i].Container)
 	}
-	return graphError(g.Validate(graphLimits()))
+	return graphError(graph.Validate(graphLimits()))
 }
 
-// firstAppendedNumber stands for the first number that new nodes will take: above all
-// numbers of nodes that exist.
+// firstAppendedNumber stands in for the number of the first appended node, which only the store
+// knows. It just has to be higher than the numbers of all existing nodes.
 const firstAppendedNumber = 1 << 30
 
-// validateAppendedGraph asks the rules whether the new part of a graph is sound by itself.
+// validateAppendedGraph lets package dag check an appended graph by itself. The store checks later
+// whether it fits the workflow.
 func validateAppendedGraph(nodes []model.NewNode, edges []dag.Edge) error {
-	g := dag.Graph{Nodes: make([]dag.Def, len(nodes)), Edges: edges}
+	graph := dag.Graph{Nodes: make([]dag.Def, len(nodes)), Edges: edges}
 	for i := range nodes {
-		g.Nodes[i] = nodeDef(&nodes[i], nodes[i].Container)
+		graph.Nodes[i] = nodeDef(&nodes[i], nodes[i].Container)
 	}
-	_, _, err := g.Grow(dag.Into{Batch: dag.Root, First: firstAppendedNumber}, graphLimits())
+	_, _, err := graph.Grow(dag.Into{Batch: dag.Root, First: firstAppendedNumber}, graphLimits())
 	return graphError(err)
 }
 
-// nodeDef gives the rules' view of a node; number is the one of its container.
-func nodeDef(n *model.NewNode, container dag.ID) dag.Def {
-	d := dag.Def{
-		Name: n.Name, Batch: container, Join: n.Join, Hold: n.Hold, Cleanup: n.Cleanup,
-		Parents: n.Parents, Children: n.Children,
+// nodeDef returns a node in the form that package dag checks. container is the number of its batch.
+func nodeDef(node *model.NewNode, container dag.ID) dag.Def {
+	def := dag.Def{
+		Name: node.Name, Batch: container, Join: node.Join, Hold: node.Hold, Cleanup: node.Cleanup,
+		Parents: node.Parents, Children: node.Children,
 	}
-	if n.Batch != nil {
-		d.IsBatch, d.Open, d.Tolerance = true, n.Batch.Open, n.Batch.Tolerance
+	if node.Batch != nil {
+		def.IsBatch = true
+		def.Open = node.Batch.Open
+		def.Tolerance = node.Batch.Tolerance
 	} else {
-		d.Kind = n.Job.Kind
+		def.Kind = node.Job.Kind
 	}
-	return d
+	return def
 }
 
-// graphLimits are the limits of the rules: nodes are counted here already.
+// graphLimits returns the limits for package dag. They do not bound the number of nodes, because
+// CheckNodeCount has done that already.
 func graphLimits() dag.Limits {
 	return dag.Limits{Nodes: math.MaxInt32, NameBytes: maxTextBytes}
 }
 
-// graphError words what the rules refuse.
+// graphError converts an error of package dag, which has one line for each fault, to a *FieldError of
+// one line. It returns nil for nil.
 func graphError(err error) error {
 	if err == nil {
 		return nil
 	}
-	var said []string
+	var faults []string
 	for line := range strings.Lines(err.Error()) {
-		said = append(said, strings.TrimPrefix(strings.TrimSpace(line), dag.ErrInvalid.Error()+": "))
+		faults = append(faults, strings.TrimPrefix(strings.TrimSpace(line), dag.ErrInvalid.Error()+": "))
 	}
-	return &FieldError{Problem: strings.Join(said, "; "), Cause: errors.Join(err)}
+	return &FieldError{Problem: strings.Join(faults, "; "), Cause: errors.Join(err)}
 }

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,20 +18,18 @@ import (
 	"github.com/heddle-io/heddle/internal/retry"
 )
 
-// args picks the arguments of a job and checks their size.
-func (l Limits) args(spec *heddlev1.JobSpec) ([]byte, error) {
-	return l.bytesOrJSON("args", spec.GetArgs(), spec.GetArgsJson())
-}
-
-// optionsEncoding of options is deterministic: the digest of a repeated submission
-// must be that of the first.
+// optionsEncoding always gives the same bytes for the same options. Otherwise a repeated submission
+// could have another digest than the first, and would count as different work.
 var optionsEncoding = proto.MarshalOptions{Deterministic: true}
 
-// jobDefaults are what a submission hands down to its jobs.
+// jobDefaults are the settings of a submission that apply to all of its jobs.
 type jobDefaults struct {
-	headers        map[string]string
-	encodedOptions []byte // JobOptions with only the headers; nil: none
-	runAt          time.Time
+	headers map[string]string
+	// encodedOptions are JobOptions with only those headers, or nil if there are none. All jobs
+	// without options of their own share them.
+	encodedOptions []byte
+	// runAt is the time before which no job starts.
+	runAt time.Time
 }
 
 // newJobDefaults checks and encodes the headers of a submission.
@@ -48,9 +47,9 @@ func newJobDefaults(headers map[string]string) (jobDefaults, error) {
 	return jobDefaults{headers: headers, encodedOptions: encoded}, nil
 }
 
-// convertJob converts a job's description. It may change the options in spec.
-func (l Limits) convertJob(spec *heddlev1.JobSpec, d *jobDefaults, out *model.Job) error {
-	if err := known(spec); err != nil {
+// convertJob checks a job and writes it to out. It may change the options in spec.
+func (l Limits) convertJob(spec *heddlev1.JobSpec, defaults *jobDefaults, out *model.Job) error {
+	if err := CheckKnownFields(spec); err != nil {
 		return err
 	}
 	if err := checkRequiredText("kind", spec.GetKind(), maxTextBytes); err != nil {
@@ -60,59 +59,58 @@ func (l Limits) convertJob(spec *heddlev1.JobSpec, d *jobDefaults, out *model.Jo
 		return err
 	}
 	if spec.GetQueue() == model.WaitQueue {
-		return invalid("queue", "%q has no workers; to wait for a signal or a time, set wait instead of job", spec.GetQueue())
+		return Invalid("queue", "%q has no workers; to wait for a signal or a time, set wait instead of job", spec.GetQueue())
 	}
-	if err := between("priority", spec.GetPriority(), 0, 4); err != nil {
+	if err := Between("priority", spec.GetPriority(), 0, 4); err != nil {
 		return err
 	}
 	key, err := packKey(spec)
 	if err != nil {
 		return err
 	}
-	at, err := moment("run_at", spec.GetRunAt())
+	runAt, err := Moment("run_at", spec.GetRunAt())
 	if err != nil {
 		return err
 	}
-	if at.Before(d.runAt) {
-		at = d.runAt
+	if runAt.Before(defaults.runAt) {
+		runAt = defaults.runAt
 	}
-	args, err := l.args(spec)
+	args, err := l.Args(spec.GetArgs(), spec.GetArgsJson())
 	if err != nil {
 		return err
 	}
 	*out = model.Job{
-		Kind: spec.GetKind(), Queue: spec.GetQueue(), Key: key,
-		Priority: int16(spec.GetPriority()), RunAt: at, Args: args,
-		MaxAttempts: retry.DefaultAttempts, Opts: d.encodedOptions,
-	}
-	if out.Queue == "" {
-		out.Queue = defaultQueue
+		Kind: spec.GetKind(), Queue: cmp.Or(spec.GetQueue(), defaultQueue), Key: key,
+		Priority: int16(spec.GetPriority()), RunAt: runAt, Args: args,
+		MaxAttempts: retry.DefaultAttempts, Opts: defaults.encodedOptions,
 	}
 	if spec.Options == nil {
 		return nil
 	}
-	return Within("options", convertOptions(spec.Options, d, out))
+	return Within("options", convertOptions(spec.Options, defaults, out))
 }
 
-// convertFlow converts the description of a flow.
-func (l Limits) convertFlow(spec *heddlev1.JobSpec, d *jobDefaults, out *model.Job) error {
+// convertFlow is like convertJob for a flow. A flow is stored as a job whose kind has flow.Prefix.
+func (l Limits) convertFlow(spec *heddlev1.JobSpec, defaults *jobDefaults, out *model.Job) error {
 	if err := checkRequiredText("kind", spec.GetKind(), maxTextBytes-len(flow.Prefix)); err != nil {
 		return err
 	}
 	if strings.HasPrefix(spec.GetKind(), flow.Prefix) {
-		return invalid("kind", "%q begins with %q, which the engine adds; leave that out", spec.GetKind(), flow.Prefix)
+		return Invalid("kind", "%q begins with %q, which the engine adds; leave that out", spec.GetKind(), flow.Prefix)
 	}
 	if len(spec.GetUses()) > 0 {
-		return invalid("uses", "%q is set, but a flow holds nothing while it waits; give it to the jobs that the flow starts", spec.GetUses())
+		return Invalid("uses", "%q is set, but a flow holds nothing while it waits; give it to the jobs that the flow starts", spec.GetUses())
 	}
-	if err := l.convertJob(spec, d, out); err != nil {
+	if err := l.convertJob(spec, defaults, out); err != nil {
 		return err
 	}
-	out.Kind, out.Flow = flow.Prefix+out.Kind, true
+	out.Kind = flow.Prefix + out.Kind
+	out.Flow = true
 	return nil
 }
 
-// packKey packs the key of a job with its tenant and resources.
+// packKey checks the key, the tenant and the resources of a job, and packs them into the one string
+// that its row has for them.
 func packKey(spec *heddlev1.JobSpec) (string, error) {
 	if err := checkText("key", spec.GetKey(), maxTextBytes); err != nil {
 		return "", err
@@ -120,66 +118,68 @@ func packKey(spec *heddlev1.JobSpec) (string, error) {
 	lane := resource.Lane{Key: spec.GetKey(), Tenant: spec.GetTenant(), Uses: spec.GetUses()}
 	var fault *resource.Fault
 	if errors.As(lane.Check(), &fault) {
-		return "", invalid(fault.Field, "%s", fault.Problem)
+		return "", Invalid(fault.Field, "%s", fault.Problem)
 	}
 	return lane.Pack(), nil
 }
 
-// convertOptions checks a job's options, merges the headers of the submission into
-// them, and encodes them unless they are empty.
-func convertOptions(o *heddlev1.JobOptions, d *jobDefaults, out *model.Job) error {
-	if err := known(o); err != nil {
+// convertOptions checks the options of a job, and stores them in out in encoded form. Those by which
+// the engine decides also go into fields of their own.
+func convertOptions(options *heddlev1.JobOptions, defaults *jobDefaults, out *model.Job) error {
+	if err := CheckKnownFields(options); err != nil {
 		return err
 	}
-	o.KeyStamp = nil // a job that is submitted with the options of another one is other work
-	if r := o.GetRetry(); r != nil {
-		if err := checkRetry(r); err != nil {
+	// A client may have copied these options from a lease. The new job must not get that job's idempotency key.
+	options.KeyStamp = nil
+	if policy := options.GetRetry(); policy != nil {
+		if err := checkRetry(policy); err != nil {
 			return Within("retry", err)
 		}
-		if n := r.GetAttempts(); n > 0 {
+		if n := policy.GetAttempts(); n > 0 {
 			out.MaxAttempts = int16(n)
 		}
 	}
-	if _, err := Duration("timeout", o.GetTimeout(), maxDuration); err != nil {
+	if _, err := Duration("timeout", options.GetTimeout(), maxDuration); err != nil {
 		return err
 	}
-	if _, err := Duration("heartbeat_timeout", o.GetHeartbeatTimeout(), maxDuration); err != nil {
+	if _, err := Duration("heartbeat_timeout", options.GetHeartbeatTimeout(), maxDuration); err != nil {
 		return err
 	}
 	var err error
-	out.WaitTimeout, err = Duration("wait_timeout", o.GetWaitTimeout(), maxDuration)
+	out.WaitTimeout, err = Duration("wait_timeout", options.GetWaitTimeout(), maxDuration)
 	if err != nil {
 		return err
 	}
-	out.Deadline, err = Duration("deadline", o.GetDeadline(), maxDuration)
+	out.Deadline, err = Duration("deadline", options.GetDeadline(), maxDuration)
 	if err != nil {
 		return err
 	}
-	out.Delay, err = Duration("delay", o.GetDelay(), maxDuration)
+	out.Delay, err = Duration("delay", options.GetDelay(), maxDuration)
 	if err != nil {
 		return err
 	}
-	if err := checkHeaders(o.GetHeaders()); err != nil {
+	if err := checkHeaders(options.GetHeaders()); err != nil {
 		return err
 	}
-	if err := checkTags(o.GetTags()); err != nil {
+	if err := checkTags(options.GetTags()); err != nil {
 		return err
 	}
-	return encodeOptions(o, d, out)
+	return encodeOptions(options, defaults, out)
 }
 
-// encodeOptions writes the merged options into out.
-func encodeOptions(o *heddlev1.JobOptions, d *jobDefaults, out *model.Job) error {
-	if len(o.GetHeaders()) == 0 {
-		o.Headers = d.headers
-	} else if len(d.headers) > 0 {
-		merged := maps.Clone(d.headers)
-		maps.Copy(merged, o.Headers)
-		o.Headers = merged
+// encodeOptions adds the headers of the submission to a job's options, and sets out.Opts to the
+// result, or to nil if that is empty. A header of the job wins over one of the submission.
+func encodeOptions(options *heddlev1.JobOptions, defaults *jobDefaults, out *model.Job) error {
+	if len(options.GetHeaders()) == 0 {
+		options.Headers = defaults.headers
+	} else if len(defaults.headers) > 0 {
+		merged := maps.Clone(defaults.headers)
+		maps.Copy(merged, options.Headers)
+		options.Headers = merged
 	}
-	encoded, err := optionsEncoding.Marshal(o)
+	encoded, err := optionsEncoding.Marshal(options)
 	if err != nil {
-		return invalid("", "cannot be encoded: %v", err)
+		return Invalid("", "cannot be encoded: %v", err)
 	}
 	out.Opts = nil
 	if len(encoded) > 0 {
@@ -191,7 +191,7 @@ func encodeOptions(o *heddlev1.JobOptions, d *jobDefaults, out *model.Job) error
 // checkTags checks the tags of a submission or job.
 func checkTags(tags []string) error {
 	if len(tags) > maxTags {
-		return invalid("tags", "%d tags are over the limit of %d", len(tags), maxTags)
+		return Invalid("tags", "%d tags are over the limit of %d", len(tags), maxTags)
 	}
 	for i, tag := range tags {
 		if err := checkRequiredText(fmt.Sprintf("tags[%d]", i), tag, maxTextBytes); err != nil {
@@ -204,11 +204,11 @@ func checkTags(tags []string) error {
 // checkHeaders checks the headers of a submission or job.
 func checkHeaders(headers map[string]string) error {
 	if len(headers) > maxHeaders {
-		return invalid("headers", "%d headers are over the limit of %d", len(headers), maxHeaders)
+		return Invalid("headers", "%d headers are over the limit of %d", len(headers), maxHeaders)
 	}
 	for _, key := range slices.Sorted(maps.Keys(headers)) {
 		if key == "" {
-			return invalid("headers", "the name of one of them is empty")
+			return Invalid("headers", "the name of one of them is empty")
 		}
 		if err := checkText("headers", key, maxTextBytes); err != nil {
 			return err
@@ -221,12 +221,12 @@ func checkHeaders(headers map[string]string) error {
 }
 
 // checkRetry checks a retry policy.
-func checkRetry(r *heddlev1.RetryPolicy) error {
-	if err := known(r); err != nil {
+func checkRetry(policy *heddlev1.RetryPolicy) error {
+	if err := CheckKnownFields(policy); err != nil {
 		return err
 	}
-	if faults := retry.Faults(r); len(faults) > 0 {
-		return invalid(faults[0].Field, "%s", faults[0].Problem)
+	if faults := retry.Faults(policy); len(faults) > 0 {
+		return Invalid(faults[0].Field, "%s", faults[0].Problem)
 	}
 	return nil
 }

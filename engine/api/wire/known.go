@@ -2,14 +2,11 @@ package wire
 
 import "google.golang.org/protobuf/proto"
 
-// known refuses a message with fields of a newer version. In what is submitted, a field
-// that is passed over may mean that a job starts too early, or twice.
-func known(m proto.Message) error {
+// CheckKnownFields refuses a message that has fields of a newer release. Ignoring such a field in a
+// submission could make a job start too early, or twice. It does not look into nested messages.
+func CheckKnownFields(m proto.Message) error {
 	if len(m.ProtoReflect().GetUnknown()) > 0 {
-		return invalid("", "has a field that this engine does not know; upgrade all engines of the cluster, or leave out what is new")
+		return Invalid("", "has a field that this engine does not know; upgrade all engines of the cluster, or leave out what is new")
 	}
 	return nil
 }
-
-// CheckKnownFields refuses a message with fields of a newer version.
-func CheckKnownFields(m proto.Message) error { return known(m) }

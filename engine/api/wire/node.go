@@ -6,53 +6,54 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// convertNode converts one node but for its container and its edges. job is where a
-// job is put, so that many nodes can share one allocation.
-func (l Limits) convertNode(spec *heddlev1.NodeSpec, d *jobDefaults, job *model.Job, out *model.NewNode) error {
-	if err := known(spec); err != nil {
+// convertNode checks a node and writes it to out, except for its container and its edges. Unless the
+// node is a batch, out.Job is set to job. The caller provides that, so that the jobs of a graph can
+// share one allocation.
+func (l Limits) convertNode(spec *heddlev1.NodeSpec, defaults *jobDefaults, job *model.Job, out *model.NewNode) error {
+	if err := CheckKnownFields(spec); err != nil {
 		return err
 	}
 	if err := checkName("name", spec.GetName()); err != nil {
 		return err
 	}
 	if spec.GetJoin() < 0 {
-		return invalid("join", "%d is negative", spec.GetJoin())
+		return Invalid("join", "%d is negative", spec.GetJoin())
 	}
 	*out = model.NewNode{Name: spec.GetName(), Join: spec.GetJoin(), Hold: spec.GetHold(), Cleanup: spec.GetCleanup()}
 	switch work := spec.GetNode().(type) {
 	case *heddlev1.NodeSpec_Job:
 		out.Job = job
-		return Within("job", l.convertJob(work.Job, d, job))
+		return Within("job", l.convertJob(work.Job, defaults, job))
 	case *heddlev1.NodeSpec_Flow:
 		out.Job = job
-		return Within("flow", l.convertFlow(work.Flow, d, job))
+		return Within("flow", l.convertFlow(work.Flow, defaults, job))
 	case *heddlev1.NodeSpec_Batch:
-		b, err := convertBatch(work.Batch)
-		out.Batch = &b
+		batch, err := convertBatch(work.Batch)
+		out.Batch = &batch
 		return Within("batch", err)
 	case *heddlev1.NodeSpec_Wait:
 		out.Job = job
-		return Within("wait", convertWait(work.Wait, d, job))
+		return Within("wait", convertWait(work.Wait, defaults, job))
 	}
-	return invalid("", "has no job, flow, batch or wait; set one of them")
+	return Invalid("", "has no job, flow, batch or wait; set one of them")
 }
 
-// convertBatch converts the options of a batch.
+// convertBatch checks and converts the options of a batch.
 func convertBatch(spec *heddlev1.BatchSpec) (model.NewBatch, error) {
-	if err := known(spec); err != nil {
+	if err := CheckKnownFields(spec); err != nil {
 		return model.NewBatch{}, err
 	}
 	if spec.GetToleranceCount() < 0 {
-		return model.NewBatch{}, invalid("tolerance_count", "%d is negative", spec.GetToleranceCount())
+		return model.NewBatch{}, Invalid("tolerance_count", "%d is negative", spec.GetToleranceCount())
 	}
 	if err := checkFloatRange("tolerance_percent", spec.GetTolerancePercent(), 100); err != nil {
 		return model.NewBatch{}, err
 	}
 	if spec.GetToleranceCount() > 0 && spec.GetTolerancePercent() > 0 {
-		return model.NewBatch{}, invalid("tolerance_percent", "%v is set, but so is tolerance_count, %d; set only one of them",
+		return model.NewBatch{}, Invalid("tolerance_percent", "%v is set, but so is tolerance_count, %d; set only one of them",
 			spec.GetTolerancePercent(), spec.GetToleranceCount())
 	}
-	if err := between("priority", spec.GetPriority(), 0, 4); err != nil {
+	if err := Between("priority", spec.GetPriority(), 0, 4); err != nil {
 		return model.NewBatch{}, err
 	}
 	return model.NewBatch{

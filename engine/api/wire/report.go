@@ -10,11 +10,11 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// endings are those that a worker may report.
+// endings maps the ways in which a worker may report that an attempt has ended.
 var endings = map[heddlev1.Ending]model.Ending{
 	heddlev1.Ending_ENDING_SUCCEEDED:       model.EndSucceeded,
 	heddlev1.Ending_ENDING_FAILED:          model.EndFailed,
-	heddlev1.Ending_ENDING_FAILED_NO_RETRY: model.EndFailed, // and Final
+	heddlev1.Ending_ENDING_FAILED_NO_RETRY: model.EndFailed, // the report also gets Final
 	heddlev1.Ending_ENDING_SNOOZED:         model.EndSnoozed,
 	heddlev1.Ending_ENDING_CANCELLED:       model.EndCancelled,
 	heddlev1.Ending_ENDING_RELEASED:        model.EndReleased,
@@ -22,83 +22,104 @@ var endings = map[heddlev1.Ending]model.Ending{
 	heddlev1.Ending_ENDING_PARKED:          model.EndParked,
 }
 
-// Report checks and converts one report, and makes its error fit to be kept. Only
-// a report of a success may have a result or a graph. What is wrong with the graph
-// itself is noted in the report.
-func (l Limits) Report(r *heddlev1.AttemptReport) (model.Report, error) {
-	return l.ReportWithPaths(r, nil)
+// Report is ReportWithPaths for a report whose graph names existing nodes only by number.
+func (l Limits) Report(m *heddlev1.AttemptReport) (model.Report, error) {
+	return l.ReportWithPaths(m, nil)
 }
 
-// ReportWithPaths is Report for graphs that may name nodes of their workflow by path. existing finds those.
-func (l Limits) ReportWithPaths(r *heddlev1.AttemptReport, existing func(id uid.Workflow, path string) (dag.ID, error)) (model.Report, error) {
-	job, err := JobFromBytes(r.GetWorkflowId(), r.GetNode())
+// ReportWithPaths checks and converts the report of an attempt. The error text of the attempt is
+// never refused, but shortened and repaired.
+//
+// The report of a success may have a graph that continues the job. findExisting returns the existing
+// nodes that this graph names by path, and may be nil. If the graph is invalid, its error is not
+// returned. It goes into the report's Fault, and the completer deals with it.
+func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id uid.Workflow, path string) (dag.ID, error)) (model.Report, error) {
+	job, err := JobFromBytes(m.GetWorkflowId(), m.GetNode())
 	if err != nil {
 		return model.Report{}, err
 	}
-	ending, known := endings[r.GetEnding()]
-	if !known {
-		return model.Report{}, invalid("ending", "%d is unknown", int32(r.GetEnding()))
+	ending, isKnown := endings[m.GetEnding()]
+	if !isKnown {
+		return model.Report{}, Invalid("ending", "%d is unknown", int32(m.GetEnding()))
 	}
-	after, err := Duration("after", r.GetAfter(), maxDuration)
+	delay, err := Duration("after", m.GetAfter(), maxDuration)
 	if err != nil {
 		return model.Report{}, err
 	}
-	if err := l.checkBodySize("result", len(r.GetResult())); err != nil {
+	if err := l.checkReportFields(m, ending); err != nil {
 		return model.Report{}, err
 	}
-	if ending != model.EndSucceeded {
-		if len(r.GetResult()) > 0 {
-			return model.Report{}, invalid("result", "is set, but the attempt did not succeed")
+	report := model.Report{
+		Job:       job,
+		Lease:     m.GetLease(),
+		Steps:     m.GetSteps(),
+		Done:      m.GetDone(),
+		Ending:    ending,
+		Final:     m.GetEnding() == heddlev1.Ending_ENDING_FAILED_NO_RETRY,
+		Result:    m.GetResult(),
+		Ran:       time.Duration(m.GetRanUs()) * time.Microsecond,
+		Ago:       time.Duration(m.GetEndedUsAgo()) * time.Microsecond,
+		Throttled: m.GetThrottled(),
+		CutOff:    m.GetCutOff(),
+		Undos:     m.Undos,
+	}
+	if m.GetThrottled() != "" {
+		delay = min(delay, resource.MaxPer) // no resource is closed for longer
+	}
+	if m.GetAfter() != nil {
+		report.After = new(delay) // with &delay, every report would allocate, and most have no delay
+	}
+	if m.GetError() != "" {
+		report.Error = sanitizeText(m.GetError(), maxErrorBytes)
+	}
+	if m.GetRound() != nil {
+		if m.GetThen() != nil {
+			return model.Report{}, Invalid("then", "is set, but so is round; a flow adds nodes with its calls")
 		}
-		if r.GetThen() != nil {
-			return model.Report{}, invalid("then", "is set, but the attempt did not succeed")
-		}
-	}
-	if r.GetRanUs() < 0 {
-		return model.Report{}, invalid("ran_us", "%d is negative", r.GetRanUs())
-	}
-	if r.GetThrottled() != "" {
-		if ending != model.EndSnoozed {
-			return model.Report{}, invalid("throttled", "is set, but the attempt did not end as snoozed")
-		}
-		if err := resource.CheckName(r.GetThrottled()); err != nil {
-			return model.Report{}, invalid("throttled", "%v", err)
-		}
-		after = min(after, resource.MaxPer)
-	}
-	if r.GetEndedUsAgo() < 0 {
-		return model.Report{}, invalid("ended_us_ago", "%d is negative", r.GetEndedUsAgo())
-	}
-	out := model.Report{
-		Job: job, Lease: r.GetLease(), Steps: r.GetSteps(), Done: r.GetDone(), Ending: ending, Final: r.GetEnding() == heddlev1.Ending_ENDING_FAILED_NO_RETRY,
-		Result: r.GetResult(), Ran: time.Duration(r.GetRanUs()) * time.Microsecond, Ago: time.Duration(r.GetEndedUsAgo()) * time.Microsecond,
-		Throttled: r.GetThrottled(), CutOff: r.GetCutOff(), Undos: r.Undos,
-	}
-	if r.GetUndos() < 0 {
-		return model.Report{}, invalid("undos", "%d is negative", r.GetUndos())
-	}
-	if r.GetAfter() != nil {
-		d := after // on its own: most reports have none
-		out.After = &d
-	}
-	if r.GetError() != "" {
-		out.Error = sanitizeText(r.GetError(), maxErrorBytes)
-	}
-	if r.GetRound() != nil {
-		if r.GetThen() != nil {
-			return model.Report{}, invalid("then", "is set, but so is round; a flow adds nodes with its calls")
-		}
-		out.Round, err = l.Round(r.GetRound())
+		report.Round, err = l.Round(m.GetRound())
 		if err != nil {
 			return model.Report{}, Within("round", err)
 		}
 	}
 	switch {
-	case r.GetThen() == nil:
-	case existing == nil:
-		out.Then, out.Fault = l.Then(r.GetThen())
+	case m.GetThen() == nil:
+	case findExisting == nil:
+		report.Then, report.Fault = l.Then(m.GetThen())
 	default:
-		out.Then, out.Fault = l.Append(r.GetThen(), func(path string) (dag.ID, error) { return existing(job.Workflow, path) })
+		report.Then, report.Fault = l.Append(m.GetThen(), func(path string) (dag.ID, error) { return findExisting(job.Workflow, path) })
 	}
-	return out, nil
+	return report, nil
+}
+
+// checkReportFields checks the plain fields of a report, and that they fit its ending.
+func (l Limits) checkReportFields(m *heddlev1.AttemptReport, ending model.Ending) error {
+	if err := l.checkBodySize("result", len(m.GetResult())); err != nil {
+		return err
+	}
+	if ending != model.EndSucceeded {
+		if len(m.GetResult()) > 0 {
+			return Invalid("result", "is set, but the attempt did not succeed")
+		}
+		if m.GetThen() != nil {
+			return Invalid("then", "is set, but the attempt did not succeed")
+		}
+	}
+	if m.GetRanUs() < 0 {
+		return Invalid("ran_us", "%d is negative", m.GetRanUs())
+	}
+	if m.GetThrottled() != "" {
+		if ending != model.EndSnoozed {
+			return Invalid("throttled", "is set, but the attempt did not end as snoozed")
+		}
+		if err := resource.CheckName(m.GetThrottled()); err != nil {
+			return Invalid("throttled", "%v", err)
+		}
+	}
+	if m.GetEndedUsAgo() < 0 {
+		return Invalid("ended_us_ago", "%d is negative", m.GetEndedUsAgo())
+	}
+	if m.GetUndos() < 0 {
+		return Invalid("undos", "%d is negative", m.GetUndos())
+	}
+	return nil
 }

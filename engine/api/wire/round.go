@@ -12,193 +12,223 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// maxCalls is how many calls a flow may have, with those of its undo functions and the one that begins the undoing.
+// maxCalls bounds the calls of a flow: flow.Calls of its function, as many of its undo functions, and
+// the one that marks the beginning of the undoing.
 const maxCalls = 2*flow.Calls + 1
 
-// Round checks and converts what a round of a flow stores. It may change the options in r.
-func (l Limits) Round(r *heddlev1.Round) (*model.Round, error) {
-	if err := known(r); err != nil {
+// Round checks and converts what a round of a flow stores. It may change the options in m.
+func (l Limits) Round(m *heddlev1.Round) (*model.Round, error) {
+	if err := CheckKnownFields(m); err != nil {
 		return nil, err
 	}
-	out := &model.Round{
-		Writes: r.GetWrites(), Replies: r.GetReplies(), Published: r.Published, Unreached: r.GetUnreached(),
-		Stopping: r.GetStopping(), Awaited: r.GetAwaited(), ContinueArgs: r.Again, Undos: r.GetUndos(), Undoing: r.GetUndoing(), Size: proto.Size(r),
+	round := &model.Round{
+		Writes:       m.GetWrites(),
+		Replies:      m.GetReplies(),
+		Published:    m.Published,
+		Unreached:    m.GetUnreached(),
+		Stopping:     m.GetStopping(),
+		Awaited:      m.GetAwaited(),
+		ContinueArgs: m.Again,
+		Undos:        m.GetUndos(),
+		Undoing:      m.GetUndoing(),
+		Size:         proto.Size(m),
 	}
-	if err := checkRoundLists(r); err != nil {
+	if err := checkRoundLists(m); err != nil {
 		return nil, err
 	}
-	calls := make(map[int32]*heddlev1.Call, len(r.GetCalls()))
-	for i, c := range r.GetCalls() {
-		call, err := l.convertCall(c)
-		if err == nil && calls[c.GetPlace()] != nil {
-			err = invalid("place", "%d is there twice", c.GetPlace())
+	callByPlace := make(map[int32]*heddlev1.Call, len(m.GetCalls()))
+	for i, message := range m.GetCalls() {
+		call, err := l.convertCall(message)
+		if err == nil && callByPlace[message.GetPlace()] != nil {
+			err = Invalid("place", "%d is there twice", message.GetPlace())
 		}
 		if err != nil {
 			return nil, withinItem("calls", i, err)
 		}
-		calls[c.GetPlace()], out.Calls = c, append(out.Calls, call)
+		callByPlace[message.GetPlace()] = message
+		round.Calls = append(round.Calls, call)
 	}
-	opened := map[int32]bool{}
-	for i, n := range r.GetNodes() {
-		add, err := l.convertCallNodes(n, calls[n.GetPlace()], opened[n.GetPlace()])
+	getsNode := map[int32]bool{} // the places of the calls whose own node this round creates
+	for i, message := range m.GetNodes() {
+		place := message.GetPlace()
+		nodes, err := l.convertCallNodes(message, callByPlace[place], getsNode[place])
 		if err != nil {
 			return nil, withinItem("nodes", i, err)
 		}
-		opened[add.Place], out.Nodes = opened[add.Place] || add.Into < 0, append(out.Nodes, add)
+		if nodes.Into < 0 {
+			getsNode[place] = true
+		}
+		round.Nodes = append(round.Nodes, nodes)
 	}
-	for _, node := range r.GetAbandoned() {
-		out.Abandoned = append(out.Abandoned, dag.ID(node))
+	for _, node := range m.GetAbandoned() {
+		round.Abandoned = append(round.Abandoned, dag.ID(node))
 	}
-	for i, reply := range r.GetReplies() {
+	for i, reply := range m.GetReplies() {
 		if err := l.checkReply(reply); err != nil {
 			return nil, withinItem("replies", i, err)
 		}
 	}
-	if err := checkAwaited(r.GetAwaited(), opened); err != nil {
+	if err := checkAwaited(m.GetAwaited(), getsNode); err != nil {
 		return nil, Within("awaited", err)
 	}
-	if err := l.checkBodySize("published", len(r.Published)); err != nil {
+	if err := l.checkBodySize("published", len(m.Published)); err != nil {
 		return nil, err
 	}
-	if spec := r.GetAgainWith(); spec != nil {
-		out.ContinueOptions = &model.Job{}
-		if err := l.convertFlow(spec, &jobDefaults{}, out.ContinueOptions); err != nil {
+	if spec := m.GetAgainWith(); spec != nil {
+		round.ContinueOptions = &model.Job{}
+		if err := l.convertFlow(spec, &jobDefaults{}, round.ContinueOptions); err != nil {
 			return nil, Within("again_with", err)
 		}
-		out.ContinueOptions.Queue = spec.GetQueue()
+		round.ContinueOptions.Queue = spec.GetQueue() // here, an empty queue means the current one, and not the default
 	}
-	return out, l.checkBodySize("again", len(r.Again))
+	return round, l.checkBodySize("again", len(m.Again))
 }
 
-// checkRoundLists bounds the lists that the engine stores or walks as they are.
-func checkRoundLists(r *heddlev1.Round) error {
+// checkRoundLists bounds the lists of a round that the engine stores or loops over without converting them.
+func checkRoundLists(m *heddlev1.Round) error {
 	for _, list := range []struct {
-		field        string
-		length, most int
+		field             string
+		length, maxLength int
 	}{
-		{"abandoned", len(r.GetAbandoned()), maxCalls},
-		{"replies", len(r.GetReplies()), maxCalls + flow.Messages},
-		{"unreached.places", len(r.GetUnreached().GetPlaces()), maxCalls},
-		{"undos.positions", len(r.GetUndos().GetPositions()), flow.UndoPositions},
+		{"abandoned", len(m.GetAbandoned()), maxCalls},
+		{"replies", len(m.GetReplies()), maxCalls + flow.Messages},
+		{"unreached.places", len(m.GetUnreached().GetPlaces()), maxCalls},
+		{"undos.positions", len(m.GetUndos().GetPositions()), flow.UndoPositions},
 	} {
-		if list.length > list.most {
-			return invalid(list.field, "%d entries are over the limit of %d", list.length, list.most)
+		if list.length > list.maxLength {
+			return Invalid(list.field, "%d entries are over the limit of %d", list.length, list.maxLength)
 		}
 	}
-	if count := r.GetUndos().GetCount(); count < 0 {
-		return invalid("undos.count", "%d is negative", count)
+	if count := m.GetUndos().GetCount(); count < 0 {
+		return Invalid("undos.count", "%d is negative", count)
 	}
 	return nil
 }
 
-func (l Limits) convertCall(c *heddlev1.Call) (model.Call, error) {
-	if err := l.checkCall(c); err != nil {
+func (l Limits) convertCall(call *heddlev1.Call) (model.Call, error) {
+	if err := l.checkCall(call); err != nil {
 		return model.Call{}, err
 	}
-	out, err := model.NewCall(c)
+	out, err := model.NewCall(call)
 	switch {
 	case err != nil:
-		return out, invalid("", "cannot be encoded: %v", err)
+		return out, Invalid("", "cannot be encoded: %v", err)
 	case len(out.EncodedNotes) > flow.NotesBytes:
-		return out, invalid("notes", "%d bytes are over the limit of %d", len(out.EncodedNotes), flow.NotesBytes)
+		return out, Invalid("notes", "%d bytes are over the limit of %d", len(out.EncodedNotes), flow.NotesBytes)
 	}
 	return out, nil
 }
 
-func (l Limits) checkCall(c *heddlev1.Call) error {
-	if err := between("place", c.GetPlace(), 0, maxCalls-1); err != nil {
+func (l Limits) checkCall(call *heddlev1.Call) error {
+	if err := Between("place", call.GetPlace(), 0, maxCalls-1); err != nil {
 		return err
 	}
-	if err := checkRequiredText("name", c.GetName(), maxTextBytes); err != nil {
+	if err := checkRequiredText("name", call.GetName(), maxTextBytes); err != nil {
 		return err
 	}
-	if _, known := heddlev1.CallType_name[int32(c.GetType())]; !known || c.GetType() == 0 {
-		return invalid("type", "%d is unknown", c.GetType())
+	if _, known := heddlev1.CallType_name[int32(call.GetType())]; !known || call.GetType() == 0 {
+		return Invalid("type", "%d is unknown", call.GetType())
 	}
-	if err := checkText("kind", c.GetKind(), maxTextBytes); err != nil {
+	if err := checkText("kind", call.GetKind(), maxTextBytes); err != nil {
 		return err
 	}
-	if err := checkText("error", c.GetError(), maxErrorBytes); err != nil {
+	if err := checkText("error", call.GetError(), maxErrorBytes); err != nil {
 		return err
 	}
-	if n := len(c.GetEvents()); n > flow.Events {
-		return invalid("events", "%d events are over the limit of %d", n, flow.Events)
+	if n := len(call.GetEvents()); n > flow.Events {
+		return Invalid("events", "%d events are over the limit of %d", n, flow.Events)
 	}
-	for _, place := range c.GetAfter() {
-		if place < 0 || place >= c.GetPlace() {
-			return invalid("after", "%d is not the place of a call before this one, which has the place %d", place, c.GetPlace())
+	for _, place := range call.GetAfter() {
+		if place < 0 || place >= call.GetPlace() {
+			return Invalid("after", "%d is not the place of a call before this one, which has the place %d", place, call.GetPlace())
 		}
 	}
-	if len(c.GetArgs())+len(c.GetMembers()) > 0 || c.GetCounts() != nil || c.GetMayHaveRun() {
-		return invalid("", "has args, members, counts or may_have_run, which the engine takes from the call's node; leave them out")
+	if len(call.GetArgs())+len(call.GetMembers()) > 0 || call.GetCounts() != nil || call.GetMayHaveRun() {
+		return Invalid("", "has args, members, counts or may_have_run, which the engine takes from the call's node; leave them out")
 	}
-	return l.checkBodySize("result", len(c.GetResult()))
+	return l.checkBodySize("result", len(call.GetResult()))
 }
 
-// convertCallNodes converts nodes for a call. opened: this round has brought the call's own node before.
-func (l Limits) convertCallNodes(n *heddlev1.CallNodes, c *heddlev1.Call, opened bool) (model.CallNodes, error) {
-	out := model.CallNodes{Place: n.GetPlace(), Into: -1}
+// convertCallNodes checks and converts nodes that a round creates for a call. If m.Into is not set,
+// they are the call's own node with its members. Otherwise they are more members for a batch of the
+// call. call is nil if the round has no call at that place. hasNewNode is true if an earlier entry of
+// this round has created the call's own node.
+func (l Limits) convertCallNodes(m *heddlev1.CallNodes, call *heddlev1.Call, hasNewNode bool) (model.CallNodes, error) {
+	out := model.CallNodes{Place: m.GetPlace(), Into: -1}
+	isOwnNode := m.Into == nil
+	hasNode := hasNewNode || call.GetNode() > 0
 	switch {
-	case !flow.HasNode(c.GetType()):
-		return out, invalid("place", "%d is not that of a call in this round that has a node", n.GetPlace())
-	case n.Into == nil && opened:
-		return out, invalid("into", "is not set, but call %d has its node already", n.GetPlace())
-	case n.Into != nil && (n.GetInto() < 0 || !opened && c.GetNode() <= 0):
-		return out, invalid("into", "%d does not lead to a batch of call %d", n.GetInto(), n.GetPlace())
-	case n.Into != nil:
-		out.Into = n.GetInto()
-		if len(n.GetGraph().GetNodes()) == 0 {
+	case !flow.HasNode(call.GetType()):
+		return out, Invalid("place", "%d is not that of a call in this round that has a node", m.GetPlace())
+	case isOwnNode && hasNewNode:
+		return out, Invalid("into", "is not set, but call %d has its node already", m.GetPlace())
+	case !isOwnNode && (m.GetInto() < 0 || !hasNode):
+		return out, Invalid("into", "%d does not lead to a batch of call %d", m.GetInto(), m.GetPlace())
+	case !isOwnNode:
+		out.Into = m.GetInto()
+		if len(m.GetGraph().GetNodes()) == 0 {
 			return out, nil
 		}
 	}
-	chunk, err := l.Append(n.GetGraph(), nil)
+	chunk, err := l.Append(m.GetGraph(), nil)
 	if err != nil {
 		return out, Within("graph", err)
 	}
 	out.Chunk = *chunk
-	for _, e := range chunk.Edges {
-		if e.Parent >= 0 {
-			return out, invalid("graph", "has an edge from the existing node %d; a call can only connect its own nodes", e.Parent)
+	for _, edge := range chunk.Edges {
+		if edge.Parent >= 0 {
+			return out, Invalid("graph", "has an edge from the existing node %d; a call can only connect its own nodes", edge.Parent)
 		}
 	}
-	for i, node := range chunk.Nodes {
-		if n.Into == nil && (i == 0) != (node.Container >= 0) {
-			return out, invalid("graph", "must be one node, with all others inside it")
-		}
-	}
-	if n.Into == nil && chunk.Nodes[0].Name != c.GetName() {
-		return out, invalid("graph", "begins with a node named %q, but the call is %q", chunk.Nodes[0].Name, c.GetName())
+	if isOwnNode {
+		return out, checkOwnNode(chunk.Nodes, call.GetName())
 	}
 	return out, nil
 }
 
-func (l Limits) checkReply(r *heddlev1.Reply) error {
-	if len(r.GetValue()) > 0 && r.GetError() != "" {
-		return invalid("error", "is set, but so is the value; set only one of them")
+// checkOwnNode checks that the first of the nodes has the name of their call, and contains all others.
+func checkOwnNode(nodes []model.NewNode, callName string) error {
+	for i, node := range nodes {
+		isOutermost := node.Container >= 0 // the new batches have negative numbers
+		if isOutermost != (i == 0) {
+			return Invalid("graph", "must be one node, with all others inside it")
+		}
 	}
-	if err := checkText("error", r.GetError(), maxErrorBytes); err != nil {
-		return err
+	if nodes[0].Name != callName {
+		return Invalid("graph", "begins with a node named %q, but the call is %q", nodes[0].Name, callName)
 	}
-	return l.checkBodySize("value", len(r.GetValue()))
+	return nil
 }
 
-// checkAwaited checks what a flow waits for. opened are the places of the calls that get their nodes now.
-func checkAwaited(a *heddlev1.Awaited, opened map[int32]bool) error {
-	if n := len(a.GetNodes()) + len(a.GetPlaces()) + len(a.GetSignals()); n > flow.Events {
-		return invalid("", "%d events are over the limit of %d", n, flow.Events)
+// checkReply checks what a flow sends back to the sender of a message.
+func (l Limits) checkReply(reply *heddlev1.Reply) error {
+	if len(reply.GetValue()) > 0 && reply.GetError() != "" {
+		return Invalid("error", "is set, but so is the value; set only one of them")
 	}
-	for i, signal := range a.GetSignals() {
+	if err := checkText("error", reply.GetError(), maxErrorBytes); err != nil {
+		return err
+	}
+	return l.checkBodySize("value", len(reply.GetValue()))
+}
+
+// checkAwaited checks the events that a parked flow waits for. A call whose node this round creates
+// has no node number yet, so it is named by its place. getsNode has those places.
+func checkAwaited(awaited *heddlev1.Awaited, getsNode map[int32]bool) error {
+	if n := len(awaited.GetNodes()) + len(awaited.GetPlaces()) + len(awaited.GetSignals()); n > flow.Events {
+		return Invalid("", "%d events are over the limit of %d", n, flow.Events)
+	}
+	for i, signal := range awaited.GetSignals() {
 		if err := checkRequiredText(fmt.Sprintf("signals[%d]", i), signal, maxTextBytes); err != nil {
 			return err
 		}
 	}
-	for _, place := range a.GetPlaces() {
-		if !opened[place] {
-			return invalid("places", "%d is not that of a call whose node comes with this round", place)
+	for _, place := range awaited.GetPlaces() {
+		if !getsNode[place] {
+			return Invalid("places", "%d is not that of a call whose node comes with this round", place)
 		}
 	}
-	if until := a.GetUntilUs(); until < 0 || until > model.Never.UnixMicro() {
-		return invalid("until_us", "%s is out of range", time.UnixMicro(until).UTC())
+	if until := awaited.GetUntilUs(); until < 0 || until > model.Never.UnixMicro() {
+		return Invalid("until_us", "%s is out of range", time.UnixMicro(until).UTC())
 	}
 	return nil
 }

@@ -6,11 +6,10 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// SubmissionDecoder converts a workflow that arrives in parts: nodes first, depth first,
-// then edges. It checks each part by itself; whether the whole graph is sound,
-// and has the edges that its nodes announce, is for whoever writes it. It keeps
-// only counters and the batches that enclose the present place, and is for one
-// goroutine.
+// SubmissionDecoder converts a workflow that arrives in chunks: first all nodes in depth-first order,
+// then all edges. It checks each chunk by itself, and keeps none of them. So it is up to the store to
+// check the graph as a whole, and that each node has as many edges as it announces. A decoder is not
+// safe for concurrent use.
 type SubmissionDecoder struct {
 	limits      Limits
 	defaults    jobDefaults
@@ -19,30 +18,31 @@ type SubmissionDecoder struct {
 	edgeCount   int
 }
 
-// DecodeSubmission begins with the header, which holds no work.
+// DecodeSubmission converts the first message of a stream, which is a submission without nodes. It
+// returns the decoder for the chunks that follow.
 func (l Limits) DecodeSubmission(header *heddlev1.Submission) (*SubmissionDecoder, model.Submission, error) {
-	sub, d, err := l.convertHeader(header)
+	sub, defaults, err := l.convertHeader(header)
 	if err != nil {
 		return nil, sub, err
 	}
 	if header.GetWork() != nil {
-		return nil, sub, invalid("", "has a job or a graph; in a stream, send the graph in the chunks that follow")
+		return nil, sub, Invalid("", "has a job or a graph; in a stream, send the graph in the chunks that follow")
 	}
-	return &SubmissionDecoder{limits: l, defaults: d}, sub, nil
+	return &SubmissionDecoder{limits: l, defaults: defaults}, sub, nil
 }
 
-// Nodes is the number of nodes so far.
+// Nodes returns how many nodes have been converted so far.
 func (d *SubmissionDecoder) Nodes() int { return d.nodeCount }
 
-// Chunk converts the next part. Errors count nodes and edges over the whole
-// stream.
-func (d *SubmissionDecoder) Chunk(g *heddlev1.Graph) (*model.Chunk, error) {
-	nodes, err := d.addNodes(g.GetNodes())
+// Chunk converts the next chunk. In its errors, the indexes of nodes and edges count from the
+// beginning of the stream.
+func (d *SubmissionDecoder) Chunk(graph *heddlev1.Graph) (*model.Chunk, error) {
+	nodes, err := d.addNodes(graph.GetNodes())
 	if err != nil {
 		return nil, err
 	}
-	edges := make([]dag.Edge, len(g.GetEdges()))
-	for i, e := range g.GetEdges() {
+	edges := make([]dag.Edge, len(graph.GetEdges()))
+	for i, e := range graph.GetEdges() {
 		edges[i], err = convertEdge(e, 1, int32(d.nodeCount))
 		if err != nil {
 			return nil, withinItem("edges", d.edgeCount, err)
@@ -58,7 +58,7 @@ func (d *SubmissionDecoder) addNodes(specs []*heddlev1.NodeSpec) ([]model.NewNod
 		return nil, nil
 	}
 	if d.edgeCount > 0 {
-		return nil, withinItem("nodes", d.nodeCount, invalid("", "comes after the first edge; send all nodes first"))
+		return nil, withinItem("nodes", d.nodeCount, Invalid("", "comes after the first edge; send all nodes first"))
 	}
 	if err := d.limits.CheckNodeCount(d.nodeCount + len(specs)); err != nil {
 		return nil, err
@@ -74,31 +74,34 @@ func (d *SubmissionDecoder) addNodes(specs []*heddlev1.NodeSpec) ([]model.NewNod
 	return nodes, nil
 }
 
-// addNode converts one node and its place.
+// addNode converts the next node, and checks that it continues the depth-first order.
 func (d *SubmissionDecoder) addNode(spec *heddlev1.NodeSpec, job *model.Job, out *model.NewNode) error {
 	if spec.GetIn() != "" {
-		return invalid("in", "%q is set; in a stream, set container to the number of the batch instead", clipForError(spec.GetIn()))
+		return Invalid("in", "%q is set; in a stream, set container to the number of the batch instead", clipForError(spec.GetIn()))
 	}
 	if len(spec.GetAfter()) > 0 {
-		return invalid("after", "is set; in a stream, send edges instead")
+		return Invalid("after", "is set; in a stream, send edges instead")
 	}
 	if spec.GetParents() < 0 {
-		return invalid("parents", "%d is negative", spec.GetParents())
+		return Invalid("parents", "%d is negative", spec.GetParents())
 	}
 	if spec.GetChildren() < 0 {
-		return invalid("children", "%d is negative", spec.GetChildren())
+		return Invalid("children", "%d is negative", spec.GetChildren())
 	}
-	// Each edge of a node leads to another one.
+	// Each edge of a node leads to a different node, so too many edges already prove too many nodes.
 	if err := d.limits.CheckNodeCount(1 + int(max(spec.GetParents(), spec.GetChildren()))); err != nil {
 		return err
 	}
-	number, container := int32(d.nodeCount+1), spec.GetContainer()
+	number := int32(d.nodeCount + 1)
+	container := spec.GetContainer()
 	if container < 0 || container >= number || !d.openBatches.enter(number, container, spec.GetBatch() != nil) {
 		return misplacedError(container)
 	}
 	if err := d.limits.convertNode(spec, &d.defaults, job, out); err != nil {
 		return err
 	}
-	out.Container, out.Parents, out.Children = dag.ID(container), spec.GetParents(), spec.GetChildren()
+	out.Container = dag.ID(container)
+	out.Parents = spec.GetParents()
+	out.Children = spec.GetChildren()
 	return nil
 }

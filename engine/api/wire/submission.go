@@ -9,37 +9,38 @@ import (
 	"github.com/heddle-io/heddle/internal/submission"
 )
 
-// Submission converts one workflow of a unary request, whole. It may change
-// the options in s.
+// Submission checks and converts a submission that has its job, flow or whole graph in it. It may
+// change s, such as by adding the submission's headers to the options of its jobs.
 func (l Limits) Submission(s *heddlev1.Submission) (model.Submission, error) {
-	sub, d, err := l.convertHeader(s)
+	sub, defaults, err := l.convertHeader(s)
 	if err != nil {
 		return sub, err
 	}
 	switch work := s.GetWork().(type) {
 	case *heddlev1.Submission_Job, *heddlev1.Submission_Flow:
-		err = l.convertLoneJob(s, &d, &sub)
+		err = l.convertLoneJob(s, &defaults, &sub)
 	case *heddlev1.Submission_Graph:
-		err = Within("graph", l.convertGraph(work.Graph, &d, &sub))
+		err = Within("graph", l.convertGraph(work.Graph, &defaults, &sub))
 	default:
-		err = invalid("", "has no job, flow or graph; set one of them")
+		err = Invalid("", "has no job, flow or graph; set one of them")
 	}
 	return sub, err
 }
 
-// Decode converts the encoded heddle.v1.Submission that a user's own
-// transaction left in the inbox.
+// Decode is like Submission for an encoded heddle.v1.Submission, such as one that a user's own
+// transaction has written to the inbox.
 func (l Limits) Decode(body []byte) (model.Submission, error) {
 	s, err := submission.Decode(body)
 	if err != nil {
-		return model.Submission{}, invalid("", "cannot be decoded as a submission: %v", err)
+		return model.Submission{}, Invalid("", "cannot be decoded as a submission: %v", err)
 	}
 	return l.Submission(s)
 }
 
-// convertHeader converts everything but the work.
+// convertHeader converts all fields of a submission except its job, flow or graph. It also returns
+// the settings that apply to all of its jobs.
 func (l Limits) convertHeader(s *heddlev1.Submission) (model.Submission, jobDefaults, error) {
-	if err := known(s); err != nil {
+	if err := CheckKnownFields(s); err != nil {
 		return model.Submission{}, jobDefaults{}, err
 	}
 	id, err := NewID("id", s.GetId())
@@ -50,40 +51,42 @@ func (l Limits) convertHeader(s *heddlev1.Submission) (model.Submission, jobDefa
 	if err := checkName("name", s.GetName()); err != nil {
 		return sub, jobDefaults{}, err
 	}
+	// convertUnique removes a header that the jobs must not get, so it comes before newJobDefaults.
 	sub.Unique, err = convertUnique(s, id.String())
-	if err != nil { // it takes its header out
+	if err != nil {
 		return sub, jobDefaults{}, err
 	}
-	d, err := newJobDefaults(s.GetHeaders())
+	defaults, err := newJobDefaults(s.GetHeaders())
 	if err != nil {
-		return sub, d, err
+		return sub, defaults, err
 	}
-	d.runAt, err = moment("run_at", s.GetRunAt())
+	defaults.runAt, err = Moment("run_at", s.GetRunAt())
 	if err != nil {
-		return sub, d, err
+		return sub, defaults, err
 	}
-	sub.Headers = d.encodedOptions
+	sub.Headers = defaults.encodedOptions
 	sub.Tagged = len(s.GetTags()) > 0
 	if sub.Tagged {
 		if err := checkTags(s.GetTags()); err != nil {
-			return sub, d, err
+			return sub, defaults, err
 		}
 		sub.Headers, err = optionsEncoding.Marshal(&heddlev1.JobOptions{Headers: s.GetHeaders(), Tags: s.GetTags()})
 		if err != nil {
-			return sub, d, wrapAsFieldError("tags", err)
+			return sub, defaults, wrapAsFieldError("tags", err)
 		}
 	}
 	sub.Root, err = convertBatch(s.GetRoot())
-	return sub, d, Within("root", err)
+	return sub, defaults, Within("root", err)
 }
 
-// convertLoneJob makes the workflow of a single job or flow.
-func (l Limits) convertLoneJob(s *heddlev1.Submission, d *jobDefaults, sub *model.Submission) error {
+// convertLoneJob converts a submission of a single job or flow, which becomes the only node of sub.
+// A lone job has no workflow row, so the headers and tags of the submission go into its own options.
+func (l Limits) convertLoneJob(s *heddlev1.Submission, defaults *jobDefaults, sub *model.Submission) error {
 	if s.GetName() != "" {
-		return invalid("name", "%q is set, but only a graph has a name", s.GetName())
+		return Invalid("name", "%q is set, but only a graph has a name", s.GetName())
 	}
 	if proto.Size(s.GetRoot()) > 0 {
-		return invalid("root", "is set, but only a graph has options of its own")
+		return Invalid("root", "is set, but only a graph has options of its own")
 	}
 	job := new(model.Job)
 	convert, field := l.convertJob, "job"
@@ -95,10 +98,11 @@ func (l Limits) convertLoneJob(s *heddlev1.Submission, d *jobDefaults, sub *mode
 		spec = proto.CloneOf(spec)
 		proto.Merge(spec, &heddlev1.JobSpec{Options: &heddlev1.JobOptions{Tags: s.GetTags()}})
 	}
-	if err := convert(spec, d, job); err != nil {
+	if err := convert(spec, defaults, job); err != nil {
 		return Within(field, err)
 	}
-	sub.Lone, sub.Headers = true, nil
+	sub.Lone = true
+	sub.Headers = nil
 	sub.Nodes = []model.NewNode{{Job: job}}
 	return nil
 }

@@ -10,59 +10,74 @@ import (
 	"github.com/heddle-io/heddle/internal/header"
 )
 
-// maxNodesOfWaitingRun is the most nodes of a submission that may wait for another run's end.
+// maxNodesOfWaitingRun bounds a submission that may have to wait until the holder of its unique key
+// has ended. Such a submission is stored as one encoded message until then.
 const maxNodesOfWaitingRun = 10_000
 
-// convertUnique converts the unique key of a submission; nil: it has none.
+// convertUnique checks and converts the unique key of a submission, and returns nil if it has none.
+// id is the id of the submission. In either case, it removes from s the header by which a handler
+// names its own run.
 func convertUnique(s *heddlev1.Submission, id string) (*model.Unique, error) {
-	how, from := s.GetOnConflict(), header.TakeOrigin(s)
+	onConflict := s.GetOnConflict()
+	originRun := header.TakeOrigin(s)
 	if s.GetUnique() == "" {
-		if s.GetUniqueFor() != nil {
-			return nil, invalid("unique_for", "is set, but unique is empty")
-		}
-		if how != heddlev1.OnConflict_ON_CONFLICT_UNSPECIFIED {
-			return nil, invalid("on_conflict", "is set, but unique is empty")
-		}
-		if s.GetFreeOnFailure() {
-			return nil, invalid("free_on_failure", "is set, but unique is empty")
-		}
-		return nil, nil
+		return nil, checkNoUniqueOptions(s)
 	}
 	if err := checkText("unique", s.GetUnique(), maxTextBytes); err != nil {
 		return nil, err
 	}
-	if _, known := heddlev1.OnConflict_name[int32(how)]; !known {
-		return nil, invalid("on_conflict", "%d is not a way to treat a conflict", int32(how))
+	if _, isKnown := heddlev1.OnConflict_name[int32(onConflict)]; !isKnown {
+		return nil, Invalid("on_conflict", "%d is not a way to treat a conflict", int32(onConflict))
 	}
 	period, err := Duration("unique_for", s.GetUniqueFor(), math.MaxInt64)
 	if err != nil {
 		return nil, err
 	}
-	u := &model.Unique{Key: s.GetUnique(), Work: "workflow " + s.GetName(), For: period, Conflict: how, FreeOnFailure: s.GetFreeOnFailure()}
-	if from != "" {
-		u.From, err = WorkflowID("headers["+header.Origin+"]", from)
+	unique := &model.Unique{Key: s.GetUnique(), Work: describeWork(s), For: period, Conflict: onConflict, FreeOnFailure: s.GetFreeOnFailure()}
+	if originRun != "" {
+		unique.From, err = WorkflowID("headers["+header.Origin+"]", originRun)
 		if err != nil {
 			return nil, err
 		}
 	}
-	if s.GetWork() != nil {
-		u.Message = s
+	if s.GetWork() != nil { // the header of a stream has none
+		unique.Message = s
 	}
-	if job := s.GetJob(); job != nil {
-		u.Work = "job " + job.GetKind()
-	} else if job := s.GetFlow(); job != nil {
-		u.Work = "flow " + job.GetKind()
-	}
-	if how != heddlev1.OnConflict_ON_CONFLICT_REPLACE && how != heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN {
-		return u, nil
+	mayWaitForHolder := onConflict == heddlev1.OnConflict_ON_CONFLICT_REPLACE || onConflict == heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN
+	if !mayWaitForHolder {
+		return unique, nil
 	}
 	if n := len(s.GetGraph().GetNodes()); n > maxNodesOfWaitingRun {
-		return nil, invalid("on_conflict", "the graph has %d nodes, but one that may have to wait for another run can have at most %d; join the run instead, or divide the graph", n, maxNodesOfWaitingRun)
+		return nil, Invalid("on_conflict", "the graph has %d nodes, but one that may have to wait for another run can have at most %d; join the run instead, or divide the graph", n, maxNodesOfWaitingRun)
 	}
-	s.Id = id // the engine may have chosen it
-	u.Body, err = proto.Marshal(s)
+	s.Id = id // if the engine has chosen the id, the run must get the same one when it starts later
+	unique.Body, err = proto.Marshal(s)
 	if err != nil {
-		return nil, invalid("", "cannot be encoded: %v", err)
+		return nil, Invalid("", "cannot be encoded: %v", err)
 	}
-	return u, nil
+	return unique, nil
+}
+
+// checkNoUniqueOptions refuses the options of a unique key in a submission that has no such key.
+func checkNoUniqueOptions(s *heddlev1.Submission) error {
+	switch {
+	case s.GetUniqueFor() != nil:
+		return Invalid("unique_for", "is set, but unique is empty")
+	case s.GetOnConflict() != heddlev1.OnConflict_ON_CONFLICT_UNSPECIFIED:
+		return Invalid("on_conflict", "is set, but unique is empty")
+	case s.GetFreeOnFailure():
+		return Invalid("free_on_failure", "is set, but unique is empty")
+	}
+	return nil
+}
+
+// describeWork says what a submission starts, such as "job send" or "workflow campaign".
+func describeWork(s *heddlev1.Submission) string {
+	switch {
+	case s.GetJob() != nil:
+		return "job " + s.GetJob().GetKind()
+	case s.GetFlow() != nil:
+		return "flow " + s.GetFlow().GetKind()
+	}
+	return "workflow " + s.GetName()
 }

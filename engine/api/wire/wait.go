@@ -12,13 +12,15 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// immediateDeadline is the shortest deadline: a wait ends as soon as it is due.
+// immediateDeadline is the shortest possible deadline. It makes a wait expire as soon as it is due.
 const immediateDeadline = time.Microsecond
 
-// convertWait converts a node that waits for a signal, a decision or a time. Such a job is due when its
-// time is over, and its deadline ends it there.
-func convertWait(spec *heddlev1.WaitSpec, d *jobDefaults, out *model.Job) error {
-	if err := known(spec); err != nil {
+// convertWait checks a node that waits for a signal, a decision or a time, and writes it to out.
+//
+// A wait is stored as a job in a queue that no worker polls. The job becomes due when the time of
+// the wait is over, and then its deadline ends it at once. A wait without a time never becomes due.
+func convertWait(spec *heddlev1.WaitSpec, defaults *jobDefaults, out *model.Job) error {
+	if err := CheckKnownFields(spec); err != nil {
 		return err
 	}
 	if err := checkText("signal", spec.GetSignal(), maxTextBytes); err != nil {
@@ -28,64 +30,76 @@ func convertWait(spec *heddlev1.WaitSpec, d *jobDefaults, out *model.Job) error 
 	if err != nil {
 		return err
 	}
-	until, err := moment("until", spec.GetUntil())
-	somebody := spec.GetSignal() != "" || spec.GetQuestion() != nil
-	switch {
-	case err != nil:
-		return err
-	case spec.GetSignal() != "" && spec.GetQuestion() != nil:
-		return invalid("question", "is set, but so is signal, %q; set only one of them", spec.GetSignal())
-	case !somebody && length == 0 && until.IsZero():
-		return invalid("", "waits for nothing; set signal, question, for or until")
-	case somebody && spec.GetFor() != nil && length == 0:
-		return invalid("for", "0s leaves no time for it; leave it out to wait without a limit")
-	}
-	*out = model.Job{Kind: model.KindSleep, Queue: model.WaitQueue, Priority: model.WaitPriority, RunAt: until, MaxAttempts: 1}
-	switch {
-	case spec.GetSignal() != "":
-		out.Kind = model.KindSignal
-		out.Args, err = json.Marshal(spec.GetSignal())
-		err = Within("signal", err)
-	case spec.GetQuestion() != nil:
-		out.Kind = model.KindApproval
-		out.Args, err = encodeQuestion(spec.GetQuestion())
-	}
+	until, err := Moment("until", spec.GetUntil())
 	if err != nil {
 		return err
 	}
-	if somebody && length == 0 && until.IsZero() {
+	awaitsEvent := spec.GetSignal() != "" || spec.GetQuestion() != nil
+	hasTime := length != 0 || !until.IsZero()
+	switch {
+	case spec.GetSignal() != "" && spec.GetQuestion() != nil:
+		return Invalid("question", "is set, but so is signal, %q; set only one of them", spec.GetSignal())
+	case !awaitsEvent && !hasTime:
+		return Invalid("", "waits for nothing; set signal, question, for or until")
+	case awaitsEvent && spec.GetFor() != nil && length == 0:
+		return Invalid("for", "0s leaves no time for it; leave it out to wait without a limit")
+	}
+
+	*out = model.Job{Queue: model.WaitQueue, Priority: model.WaitPriority, RunAt: until, MaxAttempts: 1}
+	out.Kind, out.Args, err = waitKindAndArgs(spec)
+	if err != nil {
+		return err
+	}
+	if !hasTime {
 		out.RunAt = model.Never
 		return nil
 	}
-	if begin := d.runAt.Add(length); length > 0 && !d.runAt.IsZero() && begin.After(until) {
-		out.RunAt = begin
+	// If the workflow starts later, the length of the wait counts from then at the earliest.
+	if earliestEnd := defaults.runAt.Add(length); length > 0 && !defaults.runAt.IsZero() && earliestEnd.After(until) {
+		out.RunAt = earliestEnd
 	}
-	out.Delay, out.Deadline = length, immediateDeadline
-	o := &heddlev1.JobOptions{Deadline: durationpb.New(immediateDeadline)}
+	out.Delay = length
+	out.Deadline = immediateDeadline
+	options := &heddlev1.JobOptions{Deadline: durationpb.New(immediateDeadline)}
 	if length > 0 {
-		o.Delay = durationpb.New(length)
+		options.Delay = durationpb.New(length)
 	}
-	out.Opts, err = optionsEncoding.Marshal(o)
+	out.Opts, err = optionsEncoding.Marshal(options)
 	if err != nil {
 		return wrapAsFieldError("", err)
 	}
 	return nil
 }
 
-// encodeQuestion checks and encodes a question.
+// waitKindAndArgs returns the kind of the job that stands for a wait. Its arguments are the name of
+// the signal, or the question of the approval.
+func waitKindAndArgs(spec *heddlev1.WaitSpec) (kind string, args []byte, err error) {
+	switch {
+	case spec.GetSignal() != "":
+		args, err = json.Marshal(spec.GetSignal())
+		return model.KindSignal, args, Within("signal", err)
+	case spec.GetQuestion() != nil:
+		args, err = encodeQuestion(spec.GetQuestion())
+		return model.KindApproval, args, err
+	}
+	return model.KindSleep, nil, nil
+}
+
+// encodeQuestion checks and encodes the question of an approval.
 func encodeQuestion(q *heddlev1.Question) ([]byte, error) {
-	if err := known(q); err != nil {
+	if err := CheckKnownFields(q); err != nil {
 		return nil, Within("question", err)
 	}
 	args, err := approval.Encode(q)
 	return args, ApprovalError("question", err)
 }
 
-// ApprovalError words what is wrong with a question or an answer.
+// ApprovalError converts an *approval.Fault in a question or a decision to a *FieldError within field.
+// It returns any other error, and nil, as it is.
 func ApprovalError(field string, err error) error {
-	var f *approval.Fault
-	if errors.As(err, &f) {
-		return Within(field, invalid(f.Field, "%s", f.Problem))
+	var fault *approval.Fault
+	if errors.As(err, &fault) {
+		return Within(field, Invalid(fault.Field, "%s", fault.Problem))
 	}
 	return err
 }

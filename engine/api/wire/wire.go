@@ -1,36 +1,38 @@
-// Package wire (internal to the engine, not API) turns messages of the API into values of
-// the engine and refuses those that are not sound. It is pure: no network, no database, no
-// clock. Its errors wrap model.ErrInvalid and name the field, in the words of the proto,
-// and the value. The handlers of engine/api use it, and the import of submissions written
-// in users' own transactions.
+// Package wire (internal to the engine, not API) checks the messages of the API, and converts them
+// to the values of package model. It uses no network and no database. Its errors wrap
+// model.ErrInvalid, and name the value and the field as the .proto files spell it.
+//
+// The handlers of engine/api call it. So does the engine for submissions that it reads from
+// Postgres, such as those that users write in their own transactions.
 package wire
 
 import "github.com/heddle-io/heddle/internal/bounds"
 
-// Bounds of what people write by hand; none of them is configurable.
+// These bound the fields of messages. Unlike Limits, they cannot be configured.
 const (
-	maxTextBytes        = bounds.Text
+	maxTextBytes        = bounds.Text // of a name, kind, queue, key or tag
 	maxTags             = bounds.Tags
 	maxHeaders          = bounds.Headers
 	maxHeaderValueBytes = bounds.HeaderValue
 	maxDuration         = bounds.Duration
-	maxErrorBytes       = 64 << 10 // bytes of an attempt's error that are kept
+	maxErrorBytes       = 64 << 10 // of the error text of an attempt, a call or a reply
 )
 
-// defaultQueue takes the jobs that name none.
+// defaultQueue is the queue of a job that names none.
 const defaultQueue = "default"
 
-// Limits bounds what is accepted. The zero value refuses every body; see
-// DefaultLimits.
+// Limits has the configurable bounds: the size of arguments and results, which are called bodies,
+// and the number of nodes in a graph. Its methods convert the messages that these bounds apply to.
+// The zero value refuses every body, so start from DefaultLimits.
 type Limits bounds.Engine
 
-// DefaultLimits are those of an engine that is given none.
+// DefaultLimits returns the limits of an engine whose configuration sets none.
 func DefaultLimits() Limits { return Limits(bounds.DefaultEngine()) }
 
-// CheckNodeCount refuses a graph that has too many nodes.
+// CheckNodeCount refuses a graph that has more than MaxNodes nodes.
 func (l Limits) CheckNodeCount(nodes int) error {
 	if nodes > l.MaxNodes {
-		return invalid("nodes", "%d nodes are over the limit of %d; divide the workflow, or start the engine with a larger --max-nodes", nodes, l.MaxNodes)
+		return Invalid("nodes", "%d nodes are over the limit of %d; divide the workflow, or start the engine with a larger --max-nodes", nodes, l.MaxNodes)
 	}
 	return nil
 }

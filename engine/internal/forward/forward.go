@@ -31,7 +31,7 @@ const (
 	// AnyNode means that the engine that receives the call answers it.
 	AnyNode ServedBy = iota
 	// NeedsLeases means that the response shows which jobs are running. It counts as PreferLeader
-	// if only the leader knows the leases (Routing.Blind), and as AnyNode otherwise.
+	// if only the leader knows the leases (see Routing), and as AnyNode otherwise.
 	NeedsLeases
 	// PreferLeader means that the leader gives the best response. If there is no leader, the
 	// engine that receives the call answers it.
