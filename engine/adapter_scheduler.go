@@ -171,7 +171,7 @@ func (s scheduler) fullFor(lane dispatch.LanePriority) string {
 	if err != nil || len(full) == 0 {
 		return ""
 	}
-	return api.FullText(full[0], time.UnixMicro(s.e.clock.now()))
+	return api.ExplainFullResource(full[0], time.UnixMicro(s.e.clock.now()))
 }
 
 // sessionNames remembers the worker of each session. Safe for concurrent use.

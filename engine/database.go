@@ -35,11 +35,11 @@ func (e *Engine) openStore(ctx context.Context) error {
 			return nil
 		case ctx.Err() != nil:
 			return fmt.Errorf("waiting for postgres: %w (%w)", context.Cause(ctx), err)
-		case !store.Away(err):
+		case !store.WorthWaitingAtStart(err):
 			return err
 		}
 		if pause.Tries() == 0 {
-			e.log.Warn("postgres cannot be reached, waiting for it", "error", store.Advised(err))
+			e.log.Warn("postgres cannot be reached, waiting for it", "error", store.WithAdvice(err))
 		}
 		pause.Sleep(ctx.Done())
 	}

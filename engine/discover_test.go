@@ -305,7 +305,7 @@ func TestReplicasOnIslands(t *testing.T) {
 	eventually(t, "it is known to be cut off", func() bool {
 		island.cluster.Peers().Transport().CloseIdleConnections()
 		p, _ := island.cluster.Leadership().Leader()
-		return p.Cut
+		return p.Unreachable
 	})
 	echo := heddle.NewKind[int, int]("echo")
 	run, err := inside(t, island).Submit(t.Context(), echo.Job(7))

@@ -103,12 +103,12 @@ func (f *front) open() error {
 	config.PublicURL, config.Prefix, config.Gate, config.Page, config.Dev = e.cfg.PublicURL, e.cfg.Prefix, e.gate, e.page, e.cfg.Demo != nil
 	handler, err := api.New(config, api.Deps{
 		Reader: reader{e.views, e.store, e.pg.Read, e.work}, IDs: ids.New(e.pg), Submitter: e.work.Submitter(), Scheduler: e.scheduler(), Completer: e.completer, Steps: e.steps, Logs: e.logs, News: e.news,
-		Commander: e.work.Commander(), Watcher: e.watchers, Pages: e.views, Live: e.pages, Sessions: looks{e}, Operations: e.work.Operations(), Schedules: e.work.Schedules(), Limits: e.pages.Limits(e.work.Limits()), Ping: e.cluster.Ping, Cluster: e.cluster, Metrics: e.meters.handler(), Parts: e.store,
+		Commander: e.work.Commander(), Watcher: e.watchers, Views: e.views, Live: e.pages, Sessions: looks{e}, Operations: e.work.Operations(), Schedules: e.work.Schedules(), Limits: e.pages.Limits(e.work.Limits()), Ping: e.cluster.Ping, Cluster: e.cluster, Metrics: e.meters.handler(), Parts: e.store,
 		Ends:     e.work.Ends(),
 		Backlogs: backlogs{e.views, e.pages, e.node},
 		Flows:    flowReader{flows.New(e.pg.Main), e.store, e.work},
 		Owners:   owners.New(e.node, e.views),
-		Routing:  api.Routing{Node: e.cfg.NodeID, Blind: e.cfg.Discover, Leadership: e.cluster.Leadership(), Transport: e.cluster.Peers().Transport()},
+		Routing:  api.Routing{Node: e.cfg.NodeID, OnlyLeaderKnowsLeases: e.cfg.Discover, Leadership: e.cluster.Leadership(), Transport: e.cluster.Peers().Transport()},
 	})
 	if err != nil {
 		return fmt.Errorf("api: %w", err)

@@ -94,7 +94,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 		scheduler: deps.Scheduler,
 		reader:    deps.Reader,
 		ids:       deps.IDs,
-		pages:     deps.Pages,
+		views:     deps.Views,
 		submitter: deps.Submitter,
 		commander: deps.Commander,
 		flows:     deps.Flows,
@@ -104,7 +104,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	jobs := &jobService{
 		limits:          config.Limits,
 		reader:          deps.Reader,
-		pages:           deps.Pages,
+		views:           deps.Views,
 		backlogs:        deps.Backlogs,
 		scheduler:       deps.Scheduler,
 		commander:       deps.Commander,
@@ -137,17 +137,17 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	mux.Handle(rpc.NewProgressServiceHandler(progress, compressed))
 	mux.Handle(rpc.NewWorkerServiceHandler(workers, uncompressed))
 	mux.Handle(rpc.NewAccessServiceHandler(&accessService{gate: config.Gate, dev: config.Dev}, compressed))
-	mux.Handle(rpc.NewApprovalServiceHandler(&approvalService{workflows, deps.Pages, config.PublicURL}, compressed))
-	mux.Handle(rpc.NewAuditServiceHandler(&auditService{deps.Pages}, compressed))
-	mux.Handle(rpc.NewBatchServiceHandler(&batchService{deps.Pages, deps.Backlogs, deps.Scheduler}, compressed))
-	mux.Handle(rpc.NewFlowServiceHandler(&flowService{deps.Pages, deps.Flows, deps.Commander, config.Limits}, compressed))
+	mux.Handle(rpc.NewApprovalServiceHandler(&approvalService{workflows, deps.Views, config.PublicURL}, compressed))
+	mux.Handle(rpc.NewAuditServiceHandler(&auditService{deps.Views}, compressed))
+	mux.Handle(rpc.NewBatchServiceHandler(&batchService{deps.Views, deps.Backlogs, deps.Scheduler}, compressed))
+	mux.Handle(rpc.NewFlowServiceHandler(&flowService{deps.Views, deps.Flows, deps.Commander, config.Limits}, compressed))
 	mux.Handle(rpc.NewLimitServiceHandler(&limitService{deps.Limits, deps.Backlogs}, compressed))
 	mux.Handle(rpc.NewLiveServiceHandler(&liveService{deps.Live}, compressed))
 	mux.Handle(rpc.NewOperationServiceHandler(&operationService{deps.Operations, workflows, jobs}, compressed))
 	mux.Handle(rpc.NewQueueServiceHandler(&queueService{deps.Reader, deps.Scheduler, deps.Commander}, compressed))
 	mux.Handle(rpc.NewScheduleServiceHandler(&scheduleService{deps.Schedules}, compressed))
 	mux.Handle(rpc.NewSessionServiceHandler(&sessionService{deps.Sessions, deps.Commander}, compressed))
-	mux.Handle(rpc.NewStatsServiceHandler(&statsService{deps.Pages}, compressed))
+	mux.Handle(rpc.NewStatsServiceHandler(&statsService{deps.Views}, compressed))
 	if deps.Cluster != nil {
 		mux.Handle(rpc.NewClusterServiceHandler(&clusterService{deps.Cluster}, compressed))
 		path, peers := rpc.NewPeerServiceHandler(&peerService{deps.Cluster, deps.Commander, config.Limits}, uncompressed)

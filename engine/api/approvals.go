@@ -49,7 +49,7 @@ func (s *approvalService) Decide(ctx context.Context, req *connect.Request[heddl
 	}
 	decision := req.Msg.GetDecision()
 	if by := decision.GetBy(); by != "" {
-		if err := wire.Text("decision.by", by); err != nil {
+		if err := wire.RequiredText("decision.by", by); err != nil {
 			return nil, err
 		}
 		caller := access.From(ctx)
@@ -65,7 +65,7 @@ func (s *approvalService) Link(ctx context.Context, req *connect.Request[heddlev
 	if s.publicURL == "" {
 		return nil, fmt.Errorf("%w: the engine does not know the address at which people reach it; set --public-url or Config.PublicURL, such as https://heddle.example.com", model.ErrRefused)
 	}
-	if err := wire.Text("by", req.Msg.GetBy()); err != nil {
+	if err := wire.RequiredText("by", req.Msg.GetBy()); err != nil {
 		return nil, err
 	}
 	id, node, err := s.resolveSingleNode(ctx, req.Msg)

@@ -12,7 +12,7 @@ import (
 
 // batchService implements the BatchService.
 type batchService struct {
-	pages     Pages
+	views     Views
 	backlogs  Backlogs
 	scheduler Scheduler
 }
@@ -24,7 +24,7 @@ func (s *batchService) List(ctx context.Context, req *connect.Request[heddlev1.B
 	if err := checkStates(req.Msg.GetStates()); err != nil {
 		return nil, err
 	}
-	return respondFrom(ctx, req, s.pages.Batches)
+	return respondFrom(ctx, req, s.views.Batches)
 }
 
 // Get returns one batch. Node 0 is the workflow itself.
@@ -37,7 +37,7 @@ func (s *batchService) Get(ctx context.Context, req *connect.Request[heddlev1.Ba
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.pages.Batch(ctx, id, int32(node))
+	res, err := s.views.Batch(ctx, id, int32(node))
 	if err != nil {
 		return nil, err
 	}

@@ -67,7 +67,7 @@ func (s *clusterService) Status(ctx context.Context, req *connect.Request[heddle
 
 // Remove takes a member out of the cluster.
 func (s *clusterService) Remove(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceRemoveRequest]) (*connect.Response[heddlev1.ClusterServiceRemoveResponse], error) {
-	if err := wire.Text("id", req.Msg.GetId()); err != nil {
+	if err := wire.RequiredText("id", req.Msg.GetId()); err != nil {
 		return nil, err
 	}
 	if err := s.cluster.Remove(ctx, req.Msg.GetId()); err != nil {
@@ -87,7 +87,7 @@ func (s *clusterService) Transfer(ctx context.Context, req *connect.Request[hedd
 
 // Adopt makes this cluster the owner of a database that belongs to another one.
 func (s *clusterService) Adopt(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceAdoptRequest]) (*connect.Response[heddlev1.ClusterServiceAdoptResponse], error) {
-	if err := wire.Text("owner", req.Msg.GetOwner()); err != nil {
+	if err := wire.RequiredText("owner", req.Msg.GetOwner()); err != nil {
 		return nil, err
 	}
 	if err := s.cluster.Adopt(ctx, req.Msg.GetOwner()); err != nil {

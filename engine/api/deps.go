@@ -33,7 +33,7 @@ var (
 // says otherwise.
 type Deps struct {
 	Reader     Reader
-	Pages      Pages
+	Views      Views
 	IDs        IDs
 	Live       Live
 	Backlogs   Backlogs

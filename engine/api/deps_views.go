@@ -7,10 +7,10 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Pages reads what only people look at, on the admin page or the command line. Like Reader, it
+// Views reads what only people look at, on the admin page or the command line. Like Reader, it
 // shows leased jobs as running. It checks the fields of the requests itself, and the comments of
 // the RPCs in proto/ say what each method returns. *views.Views implements it.
-type Pages interface {
+type Views interface {
 	Approvals
 
 	Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.MosaicRequest) (*heddlev1.MosaicResponse, error)

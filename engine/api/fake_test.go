@@ -365,13 +365,13 @@ func (f *fake) Subscribe(uid.Workflow) Subscription {
 }
 
 func (f *fake) deps() Deps {
-	return Deps{Flows: fakeFlows{}, Reader: f, Submitter: f, Scheduler: f, Completer: f, Commander: f, Watcher: f, Pages: fakePages{f: f}, Live: fakePages{f: f}, Sessions: fakePages{f: f},
+	return Deps{Flows: fakeFlows{}, Reader: f, Submitter: f, Scheduler: f, Completer: f, Commander: f, Watcher: f, Views: fakePages{f: f}, Live: fakePages{f: f}, Sessions: fakePages{f: f},
 		Ping: func(context.Context) error { return f.err }}
 }
 
 // service gives the workflow service over the fake, without HTTP.
 func (f *fake) service() *workflowService {
-	return &workflowService{errors: errorInterceptor{slog.New(slog.DiscardHandler)}, limits: wire.DefaultLimits(), scheduler: f, reader: f, pages: fakePages{f: f}, submitter: f, commander: f, watcher: f}
+	return &workflowService{errors: errorInterceptor{slog.New(slog.DiscardHandler)}, limits: wire.DefaultLimits(), scheduler: f, reader: f, views: fakePages{f: f}, submitter: f, commander: f, watcher: f}
 }
 
 // grant gives the grant of a job of the workflow.

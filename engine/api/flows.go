@@ -12,7 +12,7 @@ import (
 
 // flowService implements the FlowService, by which people inspect flows and their mailboxes.
 type flowService struct {
-	pages     Pages
+	views     Views
 	flows     Flows
 	commander Commander
 	limits    wire.Limits
@@ -26,7 +26,7 @@ func (s *flowService) Get(ctx context.Context, req *connect.Request[heddlev1.Flo
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.pages.Flow(ctx, id, req.Msg)
+	res, err := s.views.Flow(ctx, id, req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -35,12 +35,12 @@ func (s *flowService) Get(ctx context.Context, req *connect.Request[heddlev1.Flo
 
 // Runs returns a page of the runs in a flow's chain.
 func (s *flowService) Runs(ctx context.Context, req *connect.Request[heddlev1.FlowServiceRunsRequest]) (*connect.Response[heddlev1.FlowServiceRunsResponse], error) {
-	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.pages.FlowRuns)
+	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.views.FlowRuns)
 }
 
 // Export returns a page of open flows, as their next rounds would find them.
 func (s *flowService) Export(ctx context.Context, req *connect.Request[heddlev1.FlowServiceExportRequest]) (*connect.Response[heddlev1.FlowServiceExportResponse], error) {
-	res, err := s.pages.OpenFlows(ctx, req.Msg)
+	res, err := s.views.OpenFlows(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (s *flowService) Export(ctx context.Context, req *connect.Request[heddlev1.
 
 // Standings counts the open flows by the calls that they stand at.
 func (s *flowService) Standings(ctx context.Context, req *connect.Request[heddlev1.FlowServiceStandingsRequest]) (*connect.Response[heddlev1.FlowServiceStandingsResponse], error) {
-	res, err := s.pages.Standings(ctx, req.Msg)
+	res, err := s.views.Standings(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 type jobService struct {
 	limits          wire.Limits
 	reader          Reader
-	pages           Pages
+	views           Views
 	backlogs        Backlogs
 	scheduler       Scheduler
 	commander       Commander
@@ -71,7 +71,7 @@ func (s *jobService) Groups(ctx context.Context, req *connect.Request[heddlev1.J
 	if err := checkStates(req.Msg.GetFilter().GetStates()); err != nil {
 		return nil, err
 	}
-	return respondFrom(ctx, req, s.pages.JobGroups)
+	return respondFrom(ctx, req, s.views.JobGroups)
 }
 
 // Keys lists the idempotency keys of jobs and their steps.
@@ -79,7 +79,7 @@ func (s *jobService) Keys(ctx context.Context, req *connect.Request[heddlev1.Job
 	if err := checkStates(req.Msg.GetFilter().GetStates()); err != nil {
 		return nil, err
 	}
-	return respondFrom(ctx, req, s.pages.IdempotencyKeys)
+	return respondFrom(ctx, req, s.views.IdempotencyKeys)
 }
 
 // Relatives returns the parents and the continuations of a node.
@@ -88,7 +88,7 @@ func (s *jobService) Relatives(ctx context.Context, req *connect.Request[heddlev
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.pages.Relatives(ctx, id)
+	res, err := s.views.Relatives(ctx, id)
 	if err != nil {
 		return nil, err
 	}

@@ -267,7 +267,7 @@ func (s *jobService) jobOfCall(ctx context.Context, call uid.Job) (name string, 
 	if !errors.Is(err, model.ErrNotFound) {
 		return single.GetName(), call, err
 	}
-	batch, err := s.pages.Batch(ctx, call.Workflow, call.Node)
+	batch, err := s.views.Batch(ctx, call.Workflow, call.Node)
 	isUnfinished := func(j *heddlev1.Job) bool { return !hasEnded(j.GetState()) }
 	if i := slices.IndexFunc(batch.GetBlockers(), isUnfinished); i >= 0 {
 		job = uid.Job{Workflow: call.Workflow, Node: batch.GetBlockers()[i].GetNode()}

@@ -9,8 +9,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// FullText returns a sentence that says why a job that uses a resource cannot start now.
-func FullText(r dispatch.Resource, now time.Time) string {
+// ExplainFullResource returns a sentence that says why a job that uses a resource cannot start now.
+func ExplainFullResource(r dispatch.Resource, now time.Time) string {
 	opensAt := now.Add(time.Duration(r.OpensIn) * time.Microsecond).UTC().Format("2006-01-02 15:04:05 UTC")
 	limitName := "its limit"
 	if r.By != r.Name {
@@ -56,7 +56,7 @@ func anyClosed(resources []dispatch.Resource) bool {
 // explainResource says why a job that uses a resource cannot start, with the cause if it is closed.
 func (c closingCauses) explainResource(r dispatch.Resource, now time.Time) string {
 	if cause := c[r.Name]; cause != "" && r.Closed {
-		return FullText(r, now) + "; the cause: " + cause
+		return ExplainFullResource(r, now) + "; the cause: " + cause
 	}
-	return FullText(r, now)
+	return ExplainFullResource(r, now)
 }

@@ -91,7 +91,7 @@ func (s *operationService) Start(ctx context.Context, req *connect.Request[heddl
 func checkFromCall(action heddlev1.Action, call string) error {
 	switch {
 	case action == heddlev1.Action_ACTION_RETRY_FROM:
-		return wire.Text("from_call", call)
+		return wire.RequiredText("from_call", call)
 	case call != "":
 		return wire.Invalid("from_call", "is %q, but the action is %v; use ACTION_RETRY_FROM, or leave it out", call, action)
 	}
@@ -103,7 +103,7 @@ func (s *operationService) checkPostFields(m *heddlev1.OperationServiceStartRequ
 	switch {
 	case m.GetAction() == heddlev1.Action_ACTION_POST:
 		_, err := s.workflows.limits.Value(nil, m.GetValueJson())
-		return errors.Join(wire.Text("signal", m.GetSignal()), err)
+		return errors.Join(wire.RequiredText("signal", m.GetSignal()), err)
 	case m.GetSignal() != "" || m.GetValueJson() != "":
 		return wire.Invalid("signal", "or value_json is set, but the action is %v; use ACTION_POST, or leave them out", m.GetAction())
 	}

@@ -41,13 +41,13 @@ func (s *peerService) Meet(ctx context.Context, req *connect.Request[heddlev1.Pe
 // Join adds an engine to the cluster.
 func (s *peerService) Join(ctx context.Context, req *connect.Request[heddlev1.PeerServiceJoinRequest]) (*connect.Response[heddlev1.PeerServiceJoinResponse], error) {
 	member := req.Msg.GetMember()
-	if err := wire.Text("member.id", member.GetId()); err != nil {
+	if err := wire.RequiredText("member.id", member.GetId()); err != nil {
 		return nil, err
 	}
-	if err := wire.Text("member.address", member.GetAddress()); err != nil {
+	if err := wire.RequiredText("member.address", member.GetAddress()); err != nil {
 		return nil, err
 	}
-	if err := wire.Text("member.api", member.GetApi()); err != nil {
+	if err := wire.RequiredText("member.api", member.GetApi()); err != nil {
 		return nil, err
 	}
 	// The request comes from the new member itself, or from a member that passes it on to the leader.

@@ -52,7 +52,7 @@ func (s *queueService) Resume(ctx context.Context, req *connect.Request[heddlev1
 }
 
 func (s *queueService) setPaused(ctx context.Context, queue string, paused bool) error {
-	if err := wire.Text("queue", queue); err != nil {
+	if err := wire.RequiredText("queue", queue); err != nil {
 		return err
 	}
 	return s.commander.SetQueuePaused(ctx, queue, paused)

@@ -54,7 +54,7 @@ func (s *scheduleService) Apply(ctx context.Context, req *connect.Request[heddle
 
 // Get returns one schedule.
 func (s *scheduleService) Get(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceGetRequest]) (*connect.Response[heddlev1.ScheduleServiceGetResponse], error) {
-	if err := wire.Text("name", req.Msg.GetName()); err != nil {
+	if err := wire.RequiredText("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
 	view, err := s.schedules.Get(ctx, req.Msg.GetName())
@@ -76,7 +76,7 @@ func (s *scheduleService) List(ctx context.Context, req *connect.Request[heddlev
 
 // Runs returns a page of a schedule's past times, each with its fate and its run.
 func (s *scheduleService) Runs(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceRunsRequest]) (*connect.Response[heddlev1.ScheduleServiceRunsResponse], error) {
-	if err := wire.Text("name", req.Msg.GetName()); err != nil {
+	if err := wire.RequiredText("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
 	var err error
@@ -105,7 +105,7 @@ func (s *scheduleService) Calendar(ctx context.Context, req *connect.Request[hed
 
 // Trigger starts a run of a schedule now, even beside another run or during a pause.
 func (s *scheduleService) Trigger(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceTriggerRequest]) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
-	if err := wire.Text("name", req.Msg.GetName()); err != nil {
+	if err := wire.RequiredText("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
 	id, err := wire.NewID("workflow_id", req.Msg.GetWorkflowId())
@@ -121,7 +121,7 @@ func (s *scheduleService) Trigger(ctx context.Context, req *connect.Request[hedd
 
 // Pause keeps a schedule from starting runs until it is resumed.
 func (s *scheduleService) Pause(ctx context.Context, req *connect.Request[heddlev1.ScheduleServicePauseRequest]) (*connect.Response[heddlev1.ScheduleServicePauseResponse], error) {
-	if err := wire.Text("name", req.Msg.GetName()); err != nil {
+	if err := wire.RequiredText("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
 	if err := wire.Note("note", req.Msg.GetNote()); err != nil {
@@ -132,7 +132,7 @@ func (s *scheduleService) Pause(ctx context.Context, req *connect.Request[heddle
 
 // Resume ends the pause of a schedule.
 func (s *scheduleService) Resume(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceResumeRequest]) (*connect.Response[heddlev1.ScheduleServiceResumeResponse], error) {
-	if err := wire.Text("name", req.Msg.GetName()); err != nil {
+	if err := wire.RequiredText("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
 	return respond(&heddlev1.ScheduleServiceResumeResponse{}, s.schedules.Resume(ctx, req.Msg.GetName(), req.Msg.GetCatchUp()))
@@ -140,7 +140,7 @@ func (s *scheduleService) Resume(ctx context.Context, req *connect.Request[heddl
 
 // Delete removes a schedule.
 func (s *scheduleService) Delete(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceDeleteRequest]) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
-	if err := wire.Text("name", req.Msg.GetName()); err != nil {
+	if err := wire.RequiredText("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
 	return respond(&heddlev1.ScheduleServiceDeleteResponse{}, s.schedules.Delete(ctx, req.Msg.GetName()))
@@ -148,7 +148,7 @@ func (s *scheduleService) Delete(ctx context.Context, req *connect.Request[heddl
 
 // Backfill starts runs for past times of a schedule that have none.
 func (s *scheduleService) Backfill(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceBackfillRequest]) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
-	if err := wire.Text("name", req.Msg.GetName()); err != nil {
+	if err := wire.RequiredText("name", req.Msg.GetName()); err != nil {
 		return nil, err
 	}
 	times, err := s.schedules.Backfill(ctx, req.Msg)

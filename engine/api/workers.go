@@ -51,7 +51,7 @@ var _ heddlev1connect.WorkerServiceHandler = (*workerService)(nil)
 // address of this one, so that the worker can call the leader directly.
 func (s *workerService) OpenSession(ctx context.Context, req *connect.Request[heddlev1.OpenSessionRequest]) (*connect.Response[heddlev1.OpenSessionResponse], error) {
 	m := req.Msg
-	if err := wire.Text("worker", m.GetWorker()); err != nil {
+	if err := wire.RequiredText("worker", m.GetWorker()); err != nil {
 		return nil, err
 	}
 	if err := wire.OptionalText("version", m.GetVersion()); err != nil {

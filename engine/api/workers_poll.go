@@ -73,7 +73,7 @@ func convertPoll(m *heddlev1.PollRequest) (raftsched.PollRequest, error) {
 		return raftsched.PollRequest{}, wire.Invalid("kinds", "%d kinds are not in 1..%d", n, maxKinds)
 	}
 	for i, kind := range m.GetKinds() {
-		if err := wire.Text("", kind); err != nil {
+		if err := wire.RequiredText("", kind); err != nil {
 			return raftsched.PollRequest{}, wire.Within(fmt.Sprintf("kinds[%d]", i), err)
 		}
 	}
@@ -106,7 +106,7 @@ func convertPollQueues(in []*heddlev1.QueueWeight) ([]raftsched.Queue, error) {
 
 // checkPollQueue checks one queue of a poll. It must have a weight if, and only if, the first queue has one.
 func checkPollQueue(q, first *heddlev1.QueueWeight) error {
-	if err := wire.Text("queue", q.GetQueue()); err != nil {
+	if err := wire.RequiredText("queue", q.GetQueue()); err != nil {
 		return err
 	}
 	if err := wire.Between("weight", q.GetWeight(), 0, maxQueueWeight); err != nil {

@@ -101,7 +101,7 @@ func (s *workerService) convertStep(m *heddlev1.StepResult) (model.Step, error) 
 	if err != nil {
 		return model.Step{}, wire.Within("lease", err)
 	}
-	if err := wire.Text("step.name", m.GetStep().GetName()); err != nil {
+	if err := wire.RequiredText("step.name", m.GetStep().GetName()); err != nil {
 		return model.Step{}, err
 	}
 	result, err := s.limits.Result(m.GetStep().GetResult(), "")

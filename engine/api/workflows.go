@@ -22,7 +22,7 @@ type workflowService struct {
 	scheduler       Scheduler
 	reader          Reader
 	ids             IDs
-	pages           Pages
+	views           Views
 	submitter       Submitter
 	commander       Commander
 	flows           Flows

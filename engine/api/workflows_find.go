@@ -11,7 +11,7 @@ import (
 
 // Find returns the run that holds a unique key. If none does, it returns the newest run that had it.
 func (s *workflowService) Find(ctx context.Context, req *connect.Request[heddlev1.FindRequest]) (*connect.Response[heddlev1.FindResponse], error) {
-	if err := wire.Text("unique", req.Msg.GetUnique()); err != nil {
+	if err := wire.RequiredText("unique", req.Msg.GetUnique()); err != nil {
 		return nil, err
 	}
 	run, holds, err := s.reader.Find(ctx, req.Msg.GetUnique())

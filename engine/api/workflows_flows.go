@@ -48,7 +48,7 @@ func (s *workflowService) Post(ctx context.Context, req *connect.Request[heddlev
 // addAwaitingChild helps a sender whose message has gone to a flow that is not waiting for its signal.
 // If a child of that flow is waiting for it, the response names the child.
 func (s *workflowService) addAwaitingChild(ctx context.Context, outer uid.Job, signal string, res *heddlev1.PostResponse) {
-	inner, err := s.pages.AwaitedAt(ctx, outer, signal)
+	inner, err := s.views.AwaitedAt(ctx, outer, signal)
 	if err != nil { // the message is stored all the same
 		s.errors.log.WarnContext(ctx, "cannot read which flow is waiting for a message", "workflow", outer.Workflow, "error", err)
 	}
@@ -67,7 +67,7 @@ func (s *workflowService) convertPost(ctx context.Context, m *heddlev1.PostReque
 	if err != nil {
 		return post, err
 	}
-	if err := errors.Join(wire.CheckKnownFields(m), wire.Text("signal", post.Signal), wire.OptionalText("id", post.ID), wire.OptionalText("unique", post.Key)); err != nil {
+	if err := errors.Join(wire.CheckKnownFields(m), wire.RequiredText("signal", post.Signal), wire.OptionalText("id", post.ID), wire.OptionalText("unique", post.Key)); err != nil {
 		return post, err
 	}
 	if post.ID == "" {
@@ -167,7 +167,7 @@ func (s *workflowService) Published(ctx context.Context, req *connect.Request[he
 	m := req.Msg
 	target := &heddlev1.PostRequest{WorkflowId: m.GetWorkflowId(), Path: m.GetPath()}
 	if key := m.GetUnique(); key != "" {
-		if err := wire.Text("unique", key); err != nil {
+		if err := wire.RequiredText("unique", key); err != nil {
 			return nil, err
 		}
 		if m.GetWorkflowId() != "" {

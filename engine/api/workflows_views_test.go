@@ -141,8 +141,8 @@ func (p fakePages) Sessions(_ context.Context, only uint64) ([]*heddlev1.Session
 // state is refused before.
 func TestPages(t *testing.T) {
 	f := &fake{}
-	w, j, p := f.service(), &jobService{reader: f, pages: fakePages{f: f}, scheduler: f}, fakePages{f: f}
-	b, st, l, se := &batchService{pages: p}, &statsService{p}, &liveService{p}, &sessionService{sessions: p}
+	w, j, p := f.service(), &jobService{reader: f, views: fakePages{f: f}, scheduler: f}, fakePages{f: f}
+	b, st, l, se := &batchService{views: p}, &statsService{p}, &liveService{p}, &sessionService{sessions: p}
 	wrong := []heddlev1.State{99}
 	for name, c := range map[string]struct {
 		good, bad func() error // bad: nil if nothing can be wrong here

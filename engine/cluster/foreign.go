@@ -123,7 +123,7 @@ func (f *foreign) refused(err error) {
 	if foreign := (*takeover.ForeignError)(nil); errors.As(err, &foreign) {
 		f.log.Error("no jobs are handed out: the database belongs to another cluster", "owner", foreign.Owner.String(), "cluster", foreign.Cluster.String())
 	} else {
-		f.log.Error("no jobs are handed out: postgres refuses what the leader needs", "error", store.Advised(err))
+		f.log.Error("no jobs are handed out: postgres refuses what the leader needs", "error", store.WithAdvice(err))
 	}
 }
 
@@ -147,5 +147,5 @@ func (f *foreign) trouble() string {
 	if foreign := (*takeover.ForeignError)(nil); errors.As(f.now, &foreign) {
 		return fmt.Sprintf("%v: give this cluster its own database or, if the other cluster is gone for good, run \"engine cluster adopt --owner %s\"; jobs that were running there then run again", foreign, foreign.Owner)
 	}
-	return store.Advised(f.now).Error()
+	return store.WithAdvice(f.now).Error()
 }

@@ -94,7 +94,7 @@ func unusable(err error) string {
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("postgres has not answered within %v", examineTime)
 	case errors.As(err, &refusal):
-		return "postgres: " + store.Advised(refusal).Error()
+		return "postgres: " + store.WithAdvice(refusal).Error()
 	}
 	// Anybody may read this at /readyz, so it names neither host nor role.
 	var errno syscall.Errno
@@ -152,10 +152,10 @@ func (c *Cluster) Stalled(ctx context.Context) string {
 // askLeader asks another node that leads why it hands out no jobs.
 func (c *Cluster) askLeader(ctx context.Context) (string, error) {
 	place, _ := c.leadership.Leader()
-	if place.Elsewhere() == "" {
+	if place.ForwardURL() == "" {
 		return "", nil // it has just changed; Led tells whether there is one
 	}
-	leader, err := c.peers.examine(ctx, place.Elsewhere())
+	leader, err := c.peers.examine(ctx, place.ForwardURL())
 	switch {
 	case err != nil:
 		return "", err

@@ -67,11 +67,11 @@ func (l *leadership) look() {
 	case ready:
 		p.Leads, p.Ready, leader.ID = true, true, own
 	case known && leader.ID != own:
-		p.API, p.Way = leader.APIAddr, l.c.way(leader.ID, leader.APIAddr)
+		p.API, p.InternalURL = leader.APIAddr, l.c.way(leader.ID, leader.APIAddr)
 	default:
 		leader.ID = ""
 	}
-	p.Members, p.Cut = l.members()
+	p.Members, p.Unreachable = l.members()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -85,7 +85,7 @@ func (l *leadership) look() {
 		l.leader = leader.ID
 	}
 	taking := p
-	taking.Leads, taking.API, taking.Way = true, "", ""
+	taking.Leads, taking.API, taking.InternalURL = true, "", ""
 	l.place, l.taking = &p, &taking
 	close(l.changed)
 	l.changed = make(chan struct{})
@@ -111,5 +111,5 @@ func (l *leadership) members() (list string, cut bool) {
 // known reports whether some node leads.
 func (l *leadership) known() bool {
 	place, _ := l.Leader()
-	return place.Ready || place.Elsewhere() != ""
+	return place.Ready || place.ForwardURL() != ""
 }

@@ -57,13 +57,13 @@ func (s *stray) run(ctx context.Context) {
 // look tells whether there is nothing more to find out before another node leads.
 // A leader that dispatches has written its epoch into its database.
 func (s *stray) look(ctx context.Context, place *api.LeaderLocation) (settled bool) {
-	if !place.Ready && place.Elsewhere() == "" {
+	if !place.Ready && place.ForwardURL() == "" {
 		return true
 	}
 	if !place.Ready {
 		ctx, cancel := context.WithTimeout(ctx, 2*describeTime)
 		defer cancel()
-		leader, err := s.c.peers.describe(ctx, place.Elsewhere())
+		leader, err := s.c.peers.describe(ctx, place.ForwardURL())
 		if err != nil || !leader.GetDispatching() {
 			return false
 		}

@@ -24,7 +24,7 @@ type GraphPlanner struct {
 
 // NewGraphPlanner begins with what is known of a graph before its nodes.
 func NewGraphPlanner(r Rules, sub *model.Submission, now time.Time) (*GraphPlanner, error) {
-	if err := tables.CheckText("name of the workflow", sub.Name, tables.MaxName); err != nil {
+	if err := tables.CheckText("name of the workflow", sub.Name, tables.MaxNameBytes); err != nil {
 		return nil, err
 	}
 	if len(sub.Headers) > bounds.Options {
@@ -79,7 +79,7 @@ func (g *GraphPlanner) Node(n *model.NewNode) (*JobRow, error) {
 }
 
 func (g *GraphPlanner) batch(n *model.NewNode, node dag.Node, inherited int16) error {
-	if err := tables.CheckText("name", n.Name, tables.MaxName); err != nil {
+	if err := tables.CheckText("name", n.Name, tables.MaxNameBytes); err != nil {
 		return fmt.Errorf("%s: %w", NodeText(g.Number, n.Name), err)
 	}
 	if p := n.Batch.Priority; p < 0 || p > 4 {
@@ -143,7 +143,7 @@ func (g *GraphPlanner) Finish(p *Plan) error {
 	p.Batches = g.Batches
 	p.Nodes = g.Number
 	p.Digest = g.digest.Finish()
-	if p.Nodes > tables.LazyNodes || p.Nodes < 2 { // views take a run of one node without cards for a lone job
+	if p.Nodes > tables.MaxNodesWithLazyCards || p.Nodes < 2 { // views take a run of one node without cards for a lone job
 		p.Cards = LayOut(g.structure)
 	}
 	return nil

@@ -111,7 +111,7 @@ func (p *Planner) Job(number int32, n *model.NewNode, batch int32, inherited int
 	fail := func(err error) (JobRow, error) {
 		return JobRow{}, fmt.Errorf("%s: %w", NodeText(number, n.Name), err)
 	}
-	if err := errors.Join(tables.CheckText("name", n.Name, tables.MaxName), tables.CheckText("key", j.Key, resource.MaxRow)); err != nil {
+	if err := errors.Join(tables.CheckText("name", n.Name, tables.MaxNameBytes), tables.CheckText("key", j.Key, resource.MaxRow)); err != nil {
 		return fail(err)
 	}
 	if len(j.Args) > p.Rules.MaxBody {
@@ -215,7 +215,7 @@ func RoutesOf(names []Route, first int32, nodes []model.NewNode) ([]Route, error
 		if len(names) > 0 && names[len(names)-1] == name {
 			continue
 		}
-		err := errors.Join(tables.CheckText("kind", name.Kind, tables.MaxName), tables.CheckText("queue", name.Queue, tables.MaxName))
+		err := errors.Join(tables.CheckText("kind", name.Kind, tables.MaxNameBytes), tables.CheckText("queue", name.Queue, tables.MaxNameBytes))
 		if name.Kind == "" {
 			err = tables.Invalid("kind is empty")
 		}

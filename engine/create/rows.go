@@ -44,7 +44,7 @@ func (j *JobRow) Ready(id uid.Workflow) dispatch.Row {
 		Lane: dispatch.Lane{Route: j.Route, Key: j.key}, Priority: j.priority,
 		RunAt: j.RunAt, ExpiresAt: j.ExpiresAt, DeadlineAt: j.DeadlineAt,
 		MaxAttempts: j.maxAttempts, Batch: j.batch, Flags: j.Flags, Name: j.name, Args: j.Args, Opts: j.opts,
-		ArgsElsewhere: tables.ArgsElsewhere(j.Flags),
+		ArgsElsewhere: tables.ArgsBytesInPayloads(j.Flags),
 	}
 }
 

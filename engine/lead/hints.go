@@ -96,8 +96,8 @@ func (h *hints) run(ctx context.Context) {
 			case place.Leads:
 				h.own(h.take())
 				sent = true
-			case place.Elsewhere() != "":
-				sent = h.send(ctx, place.Elsewhere(), changed)
+			case place.ForwardURL() != "":
+				sent = h.send(ctx, place.ForwardURL(), changed)
 			default:
 				select {
 				case <-changed:
@@ -142,7 +142,7 @@ func (h *hints) send(ctx context.Context, leader string, changed <-chan struct{}
 
 // leads: the node at this address is still taken for the leader.
 func leads(place *api.LeaderLocation, leader string) bool {
-	return !place.Leads && place.Elsewhere() == leader
+	return !place.Leads && place.ForwardURL() == leader
 }
 
 // Hint takes a hint of another node, as the leader.

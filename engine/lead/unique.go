@@ -19,12 +19,12 @@ import (
 func (w *Leader) replace(ctx context.Context, holder uid.Workflow, sub *model.Submission) (run uid.Workflow, err error) {
 	if _, leading := w.cfg.Reign(); !leading {
 		place, _ := w.cfg.Leadership.Leader()
-		if place.Elsewhere() == "" {
+		if place.ForwardURL() == "" {
 			return run, api.ErrNotLeader
 		}
 		ctx, cancel := context.WithTimeout(ctx, commandTime)
 		defer cancel()
-		run, err = w.cfg.Replace(ctx, place.Elsewhere(), holder, sub.Unique.Body, access.From(ctx).Name)
+		run, err = w.cfg.Replace(ctx, place.ForwardURL(), holder, sub.Unique.Body, access.From(ctx).Name)
 	} else {
 		run, err = commander{w}.Replace(ctx, holder, sub)
 	}

@@ -259,10 +259,10 @@ func progressParams(rows []row) db.StoreProgressParams {
 			places[r.job] = i
 			p.Ids, p.Nodes, p.Batches = append(p.Ids, r.job.Workflow), append(p.Nodes, r.job.Node), append(p.Batches, r.batch)
 			p.Attempts, p.Leases = append(p.Attempts, 0), append(p.Leases, 0)
-			p.Dones, p.Totals, p.Notes, p.ToldAts = append(p.Dones, 0), append(p.Totals, 0), append(p.Notes, ""), append(p.ToldAts, tables.Timestamp(time.UnixMicro(r.at)))
+			p.Dones, p.Totals, p.Notes, p.ToldAts = append(p.Dones, 0), append(p.Totals, 0), append(p.Notes, ""), append(p.ToldAts, tables.TimeParam(time.UnixMicro(r.at)))
 		}
 		p.Attempts[i], p.Leases[i] = r.attempt, int64(r.lease)
-		p.Dones[i], p.Totals[i], p.Notes[i], p.ToldAts[i] = r.is.GetDone(), r.is.GetTotal(), r.is.GetNote(), tables.Timestamp(time.UnixMicro(r.at))
+		p.Dones[i], p.Totals[i], p.Notes[i], p.ToldAts[i] = r.is.GetDone(), r.is.GetTotal(), r.is.GetNote(), tables.TimeParam(time.UnixMicro(r.at))
 	}
 	return p
 }

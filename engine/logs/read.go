@@ -161,7 +161,7 @@ func show(body []byte, job int32) (lines []*heddlev1.LogLine) {
 			for _, s := range stored.GetLines() {
 				lines = append(lines, &heddlev1.LogLine{
 					Node: n.GetLease().GetNode(), Attempt: n.GetAttempt(), Lease: n.GetLease().GetLease(), Number: s.GetNumber(),
-					At: tables.At(time.UnixMicro(s.GetAtUs())), Level: strings.ToLower(slog.Level(s.GetLevel()).String()),
+					At: tables.ProtoTime(time.UnixMicro(s.GetAtUs())), Level: strings.ToLower(slog.Level(s.GetLevel()).String()),
 					Text: strings.ToValidUTF8(string(s.GetText()), "\uFFFD"),
 				})
 			}

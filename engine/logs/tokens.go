@@ -20,7 +20,7 @@ func (l *Logs) CreateToken(ctx context.Context, id uid.Workflow, until time.Time
 	token, hash := access.NewSecret(api.ReadTokenPrefix)
 	expires := pgtype.Timestamptz{}
 	if !until.IsZero() {
-		expires = tables.Timestamp(until)
+		expires = tables.TimeParam(until)
 	}
 	if err := db.New(l.cfg.Write).StoreReadToken(ctx, db.StoreReadTokenParams{Hash: hash, WorkflowID: id, ExpiresAt: expires}); err != nil {
 		return "", fmt.Errorf("read token for workflow %s: %w", id, err)

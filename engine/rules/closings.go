@@ -32,7 +32,7 @@ func (r *Rules) Closed(ctx context.Context) ([]dispatch.Closed, error) {
 // audit, what jobs close is not.
 func (r *Rules) Close(ctx context.Context, reign model.Reign, resource string, until time.Time, person bool) error {
 	err := r.store.Within(ctx, reign, func(tx pgx.Tx) error {
-		if err := db.New(tx).CloseResource(ctx, db.CloseResourceParams{Resource: resource, Until: tables.Timestamp(until)}); err != nil || !person {
+		if err := db.New(tx).CloseResource(ctx, db.CloseResourceParams{Resource: resource, Until: tables.TimeParam(until)}); err != nil || !person {
 			return err
 		}
 		return audit(ctx, tx, "close resource", fmt.Sprintf("%s until %s", resource, until.UTC().Format(time.RFC3339)))

@@ -26,7 +26,7 @@ func (r *Rules) KeepStarts(ctx context.Context, reign model.Reign, all []dispatc
 		p := db.KeepStartsParams{}
 		for _, k := range chunk {
 			p.Resources = append(p.Resources, k.Resource)
-			p.OverAts = append(p.OverAts, tables.Timestamp(time.UnixMicro(k.Last+k.Per)))
+			p.OverAts = append(p.OverAts, tables.TimeParam(time.UnixMicro(k.Last+k.Per)))
 			p.PersUs = append(p.PersUs, k.Per)
 			p.Runs = append(p.Runs, "{"+strings.Trim(strings.ReplaceAll(fmt.Sprint(k.Runs), " ", ","), "[]")+"}")
 		}

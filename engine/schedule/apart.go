@@ -31,7 +31,7 @@ const asidePause = time.Hour
 // oneByOne gives each schedule a transaction of its own, after a shared one has failed.
 // The error is the first of those that another try may cure.
 func (k *Keeper) oneByOne(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
-	due, err := k.read.DueSchedules(ctx, db.DueSchedulesParams{Now: tables.Timestamp(now), MaxRows: schedulesPerTurn, Woken: woken})
+	due, err := k.read.DueSchedules(ctx, db.DueSchedulesParams{Now: tables.TimeParam(now), MaxRows: schedulesPerTurn, Woken: woken})
 	if err != nil {
 		return nil, fmt.Errorf("schedules: %w", err)
 	}
@@ -86,7 +86,7 @@ func final(ctx context.Context, err error) bool {
 // setAside puts off a schedule that has a fault, and says why among its fates.
 func (t *tick) setAside(ctx context.Context, tx pgx.Tx, l *locked) error {
 	n, err := db.New(tx).SetScheduleAside(ctx, db.SetScheduleAsideParams{
-		ID: l.id, Now: tables.Timestamp(t.now), Until: tables.Timestamp(t.now.Add(asidePause)), Reason: reason(l.fault),
+		ID: l.id, Now: tables.TimeParam(t.now), Until: tables.TimeParam(t.now.Add(asidePause)), Reason: reason(l.fault),
 	})
 	if err != nil || n == 0 {
 		return err

@@ -200,7 +200,7 @@ func (p *put) differs(old *db.Schedule, overwrite bool) bool {
 
 func (c *change) insert(ctx context.Context, p *put, owner string, digest []byte) error {
 	ids, err := c.q.InsertSchedule(ctx, db.InsertScheduleParams{
-		Now: tables.Timestamp(c.now), Nodes: p.nodes, Name: p.name, Owner: owner, PutDigest: digest, Spec: p.spec, Work: p.work,
+		Now: tables.TimeParam(c.now), Nodes: p.nodes, Name: p.name, Owner: owner, PutDigest: digest, Spec: p.spec, Work: p.work,
 	})
 	if err == nil && len(ids) == 0 {
 		return model.ErrOutdated // somebody has put it a moment ago
@@ -209,7 +209,7 @@ func (c *change) insert(ctx context.Context, p *put, owner string, digest []byte
 		return err
 	}
 	if !p.onCreate.IsZero() { // the schedule is due now, so the next turn starts it
-		fills := db.FillFiresParams{Schedule: ids[0], FireAts: timestamps([]time.Time{p.onCreate}), Now: tables.Timestamp(c.now), Filled: int16(recur.ByClock)}
+		fills := db.FillFiresParams{Schedule: ids[0], FireAts: timestamps([]time.Time{p.onCreate}), Now: tables.TimeParam(c.now), Filled: int16(recur.ByClock)}
 		if _, err := c.q.FillFires(ctx, fills); err != nil {
 			return err
 		}
@@ -223,7 +223,7 @@ func (c *change) replace(ctx context.Context, old *db.Schedule, p *put, owner st
 		digest = old.PutDigest
 	}
 	err := c.q.ChangeSchedule(ctx, db.ChangeScheduleParams{
-		ID: old.ID, Now: tables.Timestamp(c.now), Nodes: p.nodes, Owner: owner, PutDigest: digest, Spec: p.spec, Work: p.work,
+		ID: old.ID, Now: tables.TimeParam(c.now), Nodes: p.nodes, Owner: owner, PutDigest: digest, Spec: p.spec, Work: p.work,
 	})
 	if err != nil {
 		return err
@@ -242,7 +242,7 @@ var errDry = errors.New("dry run")
 
 // Apply makes the schedules of an owner those given.
 func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, owner string, schedules []*heddlev1.Schedule, dry bool) (*Applied, *Turned, error) {
-	if err := wire.Text("owner", owner); err != nil {
+	if err := wire.RequiredText("owner", owner); err != nil {
 		return nil, nil, err
 	}
 	if len(schedules) > maxApplied {
@@ -368,7 +368,7 @@ func (k *Keeper) Pause(ctx context.Context, reign model.Reign, now time.Time, na
 		if err := c.upToNow(ctx, []db.Schedule{*row}); err != nil {
 			return err
 		}
-		at := tables.Timestamp(now)
+		at := tables.TimeParam(now)
 		if err := c.q.SetSchedulePaused(ctx, db.SetSchedulePausedParams{
 			ID: row.ID, PausedAt: at, PausedBy: access.From(ctx).Name, PauseNote: note, DecidedTo: at,
 		}); err != nil {
@@ -391,12 +391,12 @@ func (k *Keeper) Resume(ctx context.Context, reign model.Reign, now time.Time, n
 			return err
 		}
 		if passed := rules.Last(row.PausedAt.Time, now); catchUp && !passed.IsZero() {
-			fills := db.FillFiresParams{Schedule: row.ID, FireAts: timestamps([]time.Time{passed}), Now: tables.Timestamp(now), Filled: int16(recur.ByClock)}
+			fills := db.FillFiresParams{Schedule: row.ID, FireAts: timestamps([]time.Time{passed}), Now: tables.TimeParam(now), Filled: int16(recur.ByClock)}
 			if _, err := c.q.FillFires(ctx, fills); err != nil {
 				return err
 			}
 		}
-		at := tables.Timestamp(now)
+		at := tables.TimeParam(now)
 		if err := c.q.SetSchedulePaused(ctx, db.SetSchedulePausedParams{ID: row.ID, DueAt: at, DecidedTo: at}); err != nil {
 			return err
 		}

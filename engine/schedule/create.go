@@ -77,7 +77,7 @@ func (t *tick) create(ctx context.Context, tx pgx.Tx, all []decided) error {
 		case b.Joined:
 			s.Fate, s.Reason = heddlev1.Fate_FATE_JOINED, keyHeld
 		case s.Asked == recur.ByClock && !s.startBy.IsZero():
-			timely.Runs, timely.StartBys = append(timely.Runs, s.Run), append(timely.StartBys, tables.Timestamp(s.startBy))
+			timely.Runs, timely.StartBys = append(timely.Runs, s.Run), append(timely.StartBys, tables.TimeParam(s.startBy))
 			timely.Reasons = append(timely.Reasons, s.rules.TooLate())
 		}
 	}
@@ -95,7 +95,7 @@ func findLastRuns(ctx context.Context, q *db.Queries, starts []*starting) error 
 	}
 	var ask db.LastTimesThatRanParams
 	for _, s := range starts {
-		ask.Schedules, ask.FireAts = append(ask.Schedules, s.row.id), append(ask.FireAts, tables.Timestamp(s.At))
+		ask.Schedules, ask.FireAts = append(ask.Schedules, s.row.id), append(ask.FireAts, tables.TimeParam(s.At))
 	}
 	rows, err := q.LastTimesThatRan(ctx, ask)
 	if err != nil {

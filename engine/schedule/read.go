@@ -186,7 +186,7 @@ func stamp(t pgtype.Timestamptz) *timestamppb.Timestamp {
 	if !t.Valid || t.InfinityModifier != pgtype.Finite {
 		return nil
 	}
-	return tables.At(t.Time)
+	return tables.ProtoTime(t.Time)
 }
 
 // fire shows what became of a time, and of its run.
@@ -216,11 +216,11 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 	if len(rows) == 0 {
 		return nil, unknown(req.GetName())
 	}
-	from, err := wire.Moment("from", req.GetFrom())
+	from, err := wire.Timestamp("from", req.GetFrom())
 	if err != nil {
 		return nil, err
 	}
-	to, err := wire.Moment("to", req.GetTo())
+	to, err := wire.Timestamp("to", req.GetTo())
 	if err != nil {
 		return nil, err
 	}
@@ -234,7 +234,7 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 		if err != nil {
 			return nil, wire.Invalid("page_token", "%q is not one that Runs has returned", token)
 		}
-		ask.Before, ask.BeforeTimes = tables.Timestamp(at), times
+		ask.Before, ask.BeforeTimes = tables.TimeParam(at), times
 	}
 	found, err := k.read.ListFires(ctx, ask)
 	if err != nil {
@@ -292,11 +292,11 @@ const (
 
 // Calendar shows the coming times of all schedules, those of an hour together.
 func (k *Keeper) Calendar(ctx context.Context, now time.Time, req *heddlev1.ScheduleServiceCalendarRequest) (*heddlev1.ScheduleServiceCalendarResponse, error) {
-	from, err := wire.Moment("from", req.GetFrom())
+	from, err := wire.Timestamp("from", req.GetFrom())
 	if err != nil {
 		return nil, err
 	}
-	to, err := wire.Moment("to", req.GetTo())
+	to, err := wire.Timestamp("to", req.GetTo())
 	if err != nil {
 		return nil, err
 	}
@@ -342,7 +342,7 @@ func hours(name string, rules *recur.Rules, from, to time.Time) []*heddlev1.Cale
 			end = to
 		}
 		n := rules.Count(at.Add(-time.Second), end.Add(-time.Nanosecond))
-		out = append(out, &heddlev1.CalendarEntry{Name: name, At: tables.At(at), Times: int32(min(n, math.MaxInt32))})
+		out = append(out, &heddlev1.CalendarEntry{Name: name, At: tables.ProtoTime(at), Times: int32(min(n, math.MaxInt32))})
 		at = rules.Next(end.Add(-time.Nanosecond))
 	}
 	return out

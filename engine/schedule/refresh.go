@@ -24,11 +24,11 @@ const refreshPage = 1000
 func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now time.Time) error {
 	err := k.store.Within(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)
-		ids, err := q.TakeBackSchedules(ctx, db.TakeBackSchedulesParams{Now: tables.Timestamp(now), LimitAt: tables.Timestamp(now.Add(recur.Grace))})
+		ids, err := q.TakeBackSchedules(ctx, db.TakeBackSchedulesParams{Now: tables.TimeParam(now), LimitAt: tables.TimeParam(now.Add(recur.Grace))})
 		if err != nil || len(ids) == 0 {
 			return err
 		}
-		return q.ForgetFires(ctx, db.ForgetFiresParams{Ids: ids, Now: tables.Timestamp(now)})
+		return q.ForgetFires(ctx, db.ForgetFiresParams{Ids: ids, Now: tables.TimeParam(now)})
 	})
 	for after := int64(0); err == nil; {
 		var rows []db.SchedulesAfterRow
@@ -57,7 +57,7 @@ func (k *Keeper) setDue(ctx context.Context, reign model.Reign, now time.Time, r
 		if err != nil {
 			continue // the next turn says so
 		}
-		if r.DueAt.Valid && !r.DueAt.Time.After(now) || r.DueAt.Valid == !due.IsZero() && r.DueAt.Time.Equal(tables.Timestamp(due).Time) {
+		if r.DueAt.Valid && !r.DueAt.Time.After(now) || r.DueAt.Valid == !due.IsZero() && r.DueAt.Time.Equal(tables.TimeParam(due).Time) {
 			continue
 		}
 		set.Ids, set.DecidedTos, set.DueAts = append(set.Ids, r.ID), append(set.DecidedTos, r.DecidedTo), append(set.DueAts, orNever(due))
@@ -82,9 +82,9 @@ func (l *locked) due() (at time.Time, err error) {
 // schedule, and schedules that were removed long before it.
 func (k *Keeper) Retain(ctx context.Context, before time.Time) error {
 	err := errors.Join(
-		k.read.RetainFires(ctx, tables.Timestamp(before)),
+		k.read.RetainFires(ctx, tables.TimeParam(before)),
 		k.read.RetainTimelyRuns(ctx),
-		k.read.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Before: tables.Timestamp(before.Add(-keepRemoved))}),
+		k.read.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Before: tables.TimeParam(before.Add(-keepRemoved))}),
 	)
 	if err != nil {
 		return fmt.Errorf("remove fates of schedules: %w", err)

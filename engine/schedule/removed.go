@@ -24,7 +24,7 @@ func (c *change) setApart(ctx context.Context, ids []int64, names []string) erro
 	if err := c.q.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Names: names, Before: orBefore(time.Time{})}); err != nil {
 		return err
 	}
-	if err := c.q.RemoveSchedules(ctx, db.RemoveSchedulesParams{Ids: ids, Now: tables.Timestamp(c.now)}); err != nil {
+	if err := c.q.RemoveSchedules(ctx, db.RemoveSchedulesParams{Ids: ids, Now: tables.TimeParam(c.now)}); err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -49,7 +49,7 @@ func (c *change) forgetRemoved(ctx context.Context, name string) error {
 // restore brings back the removed schedules of these names, and returns which there were.
 // The times in between are missed, and only a backfill starts them.
 func (c *change) restore(ctx context.Context, owner string, names []string) (map[string]bool, error) {
-	rows, err := c.q.RestoreSchedules(ctx, db.RestoreSchedulesParams{Names: names, Owner: owner, Now: tables.Timestamp(c.now)})
+	rows, err := c.q.RestoreSchedules(ctx, db.RestoreSchedulesParams{Names: names, Owner: owner, Now: tables.TimeParam(c.now)})
 	if err != nil {
 		return nil, err
 	}

@@ -86,11 +86,11 @@ func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time,
 	default:
 		return 0, nil, wire.Invalid("overlap", "past times run one after the other (queue) or beside each other (allow)")
 	}
-	from, err := wire.Moment("from", req.GetFrom())
+	from, err := wire.Timestamp("from", req.GetFrom())
 	if err != nil {
 		return 0, nil, err
 	}
-	to, err := wire.Moment("to", req.GetTo())
+	to, err := wire.Timestamp("to", req.GetTo())
 	if err != nil {
 		return 0, nil, err
 	}
@@ -109,11 +109,11 @@ func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time,
 		if err != nil || n == 0 || req.GetDryRun() {
 			return err
 		}
-		fills := db.FillFiresParams{Schedule: row.ID, FireAts: timestamps(times), Now: tables.Timestamp(now), Filled: int16(how)}
+		fills := db.FillFiresParams{Schedule: row.ID, FireAts: timestamps(times), Now: tables.TimeParam(now), Filled: int16(how)}
 		if _, err := c.q.FillFires(ctx, fills); err != nil {
 			return err
 		}
-		if err := c.q.WakeSchedule(ctx, db.WakeScheduleParams{ID: row.ID, Now: tables.Timestamp(now)}); err != nil {
+		if err := c.q.WakeSchedule(ctx, db.WakeScheduleParams{ID: row.ID, Now: tables.TimeParam(now)}); err != nil {
 			return err
 		}
 		return c.note(ctx, "backfill schedule", row.Name, fmt.Sprintf("%d times from %s to %s", n, from.Format(time.RFC3339), to.Format(time.RFC3339)))
@@ -140,7 +140,7 @@ func (c *change) missing(ctx context.Context, name string, from, to time.Time) (
 	if err != nil {
 		return nil, nil, err
 	}
-	ran, err := c.q.FatesOfTimes(ctx, db.FatesOfTimesParams{Schedule: row.ID, First: tables.Timestamp(from), Last: tables.Timestamp(to)})
+	ran, err := c.q.FatesOfTimes(ctx, db.FatesOfTimesParams{Schedule: row.ID, First: tables.TimeParam(from), Last: tables.TimeParam(to)})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -164,7 +164,7 @@ func (c *change) missing(ctx context.Context, name string, from, to time.Time) (
 func timestamps(times []time.Time) []pgtype.Timestamptz {
 	out := make([]pgtype.Timestamptz, len(times))
 	for i, t := range times {
-		out[i] = tables.Timestamp(t)
+		out[i] = tables.TimeParam(t)
 	}
 	return out
 }

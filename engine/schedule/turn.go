@@ -90,7 +90,7 @@ func (k *Keeper) turn(ctx context.Context, reign model.Reign, t *tick, woken []i
 	}
 	err := k.store.Within(ctx, reign, func(tx pgx.Tx) (err error) {
 		defer survive(&err)
-		rows, err := db.New(tx).LockDueSchedules(ctx, db.LockDueSchedulesParams{Now: tables.Timestamp(t.now), MaxRows: limit, Woken: woken})
+		rows, err := db.New(tx).LockDueSchedules(ctx, db.LockDueSchedulesParams{Now: tables.TimeParam(t.now), MaxRows: limit, Woken: woken})
 		if err != nil {
 			return err
 		}

@@ -28,7 +28,7 @@ func write(ctx context.Context, q *db.Queries, now time.Time, all []decided) err
 	for _, d := range all {
 		rows.add(d.row.id, d.out.Fires...)
 		moved.Ids = append(moved.Ids, d.row.id)
-		moved.DecidedTos = append(moved.DecidedTos, tables.Timestamp(d.out.DecidedTo))
+		moved.DecidedTos = append(moved.DecidedTos, tables.TimeParam(d.out.DecidedTo))
 		moved.DueAts = append(moved.DueAts, orNever(d.out.Due))
 		moved.Runs = append(moved.Runs, array(d.runs))
 	}
@@ -41,12 +41,12 @@ func write(ctx context.Context, q *db.Queries, now time.Time, all []decided) err
 // fires are rows to write.
 type fires db.AddFiresParams
 
-func newFires(now time.Time) *fires { return &fires{Now: tables.Timestamp(now)} }
+func newFires(now time.Time) *fires { return &fires{Now: tables.TimeParam(now)} }
 
 func (r *fires) add(schedule int64, all ...recur.Fire) {
 	for _, f := range all {
 		r.Schedules = append(r.Schedules, schedule)
-		r.FireAts = append(r.FireAts, tables.Timestamp(f.At))
+		r.FireAts = append(r.FireAts, tables.TimeParam(f.At))
 		r.Sinces = append(r.Sinces, orBefore(f.Since))
 		r.Times = append(r.Times, f.Times)
 		r.Fates = append(r.Fates, int16(f.Fate))
@@ -72,14 +72,14 @@ func orNever(t time.Time) pgtype.Timestamptz {
 	if t.IsZero() {
 		return pgtype.Timestamptz{InfinityModifier: pgtype.Infinity, Valid: true}
 	}
-	return tables.Timestamp(t)
+	return tables.TimeParam(t)
 }
 
 func orBefore(t time.Time) pgtype.Timestamptz {
 	if t.IsZero() {
 		return pgtype.Timestamptz{InfinityModifier: pgtype.NegativeInfinity, Valid: true}
 	}
-	return tables.Timestamp(t)
+	return tables.TimeParam(t)
 }
 
 // array is the text of a Postgres array.

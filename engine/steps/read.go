@@ -87,7 +87,7 @@ func Show(ctx context.Context, from db.DBTX, job uid.Job) ([]*heddlev1.Step, err
 	for _, r := range rows {
 		name, failed := failedstep.Cut(r.Name)
 		steps = append(steps, &heddlev1.Step{
-			Name: name, Failed: failed, StoredAt: tables.Stamp(r.StoredAt), Ran: durationpb.New(time.Duration(r.RanUs) * time.Microsecond), Result: r.Result, Size: r.Size,
+			Name: name, Failed: failed, StoredAt: tables.ProtoTimeOfColumn(r.StoredAt), Ran: durationpb.New(time.Duration(r.RanUs) * time.Microsecond), Result: r.Result, Size: r.Size,
 		})
 	}
 	return steps, nil

@@ -46,7 +46,7 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	fail := func(err error) (dag.ID, int32, bool, model.Effects, error) {
 		return 0, 0, false, model.Effects{}, fmt.Errorf("append to workflow %s: %w", req.ID, err)
 	}
-	if err := tables.CheckText("key", req.Key, tables.MaxName); err != nil {
+	if err := tables.CheckText("key", req.Key, tables.MaxNameBytes); err != nil {
 		return fail(err)
 	}
 	if strings.HasPrefix(req.Key, keyOfJob) {
@@ -123,7 +123,7 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		tx.queue(db.PutAppendKeySQL, req.ID, req.Key, int32(first), n)
 	}
 	if req.Lease == nil { // what running jobs add, they are the authors of
-		tx.queue(db.AddAuditSQL, req.ID, int32(first), "append", fmt.Sprintf(tables.AppendNote, n), access.From(ctx).Name)
+		tx.queue(db.AddAuditSQL, req.ID, int32(first), "append", fmt.Sprintf(tables.AppendNoteFormat, n), access.From(ctx).Name)
 	}
 	if err := tx.commit(ctx); err != nil {
 		return fail(err)

@@ -68,7 +68,7 @@ func (s *Store) knowChunk(ctx context.Context, chunk *model.Chunk) error {
 		if n.Batch == nil {
 			continue
 		}
-		err := tables.CheckText("name", n.Name, tables.MaxName)
+		err := tables.CheckText("name", n.Name, tables.MaxNameBytes)
 		if p := n.Batch.Priority; p < 0 || p > 4 {
 			err = tables.Invalid("priority is %d, must be 1 to 4", p)
 		}

@@ -35,7 +35,7 @@ func (cmd *lockedCommand) loadNodes(nodes ...dag.ID) error {
 		}
 	}
 	if len(ask.ids) > 0 {
-		queueQuery(cmd.tx, tables.OfOneDay(db.NodesByNumberQuery, ask.ids), ask.ids, ask.nodes).forEach(cmd.graphs.putNode)
+		queueQuery(cmd.tx, tables.WithDayPartitions(db.NodesByNumberQuery, ask.ids), ask.ids, ask.nodes).forEach(cmd.graphs.putNode)
 	}
 	return cmd.tx.send(cmd.ctx)
 }

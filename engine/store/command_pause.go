@@ -18,7 +18,7 @@ func (s *Store) SetQueuePaused(ctx context.Context, reign model.Reign, queue str
 	if queue == "" {
 		return tables.Invalid("queue is empty")
 	}
-	if err := tables.CheckText("queue", queue, tables.MaxName); err != nil {
+	if err := tables.CheckText("queue", queue, tables.MaxNameBytes); err != nil {
 		return err
 	}
 	set, name := db.ResumeQueueSQL, "resume queue"

@@ -27,9 +27,9 @@ func Transient(err error) bool {
 		errors.Is(err, model.ErrFlowLocked)
 }
 
-// Away reports whether an error during the start of an engine is worth waiting for, as when Postgres is down or still
+// WorthWaitingAtStart reports whether an error during the start of an engine is worth waiting for, as when Postgres is down or still
 // starting. A wrong password or a missing database is not.
-func Away(err error) bool {
+func WorthWaitingAtStart(err error) bool {
 	if state := pg.Code(err); state != "" {
 		return sqlstate.Of(state).Passes()
 	}
@@ -43,8 +43,8 @@ func Lasting(err error) bool {
 	return state != "" && !errors.Is(err, takeover.ErrFenced) && !sqlstate.Of(state).Passes()
 }
 
-// Advised returns an error of Postgres with advice on what to do, if there is any for its code.
-func Advised(err error) error {
+// WithAdvice returns an error of Postgres with advice on what to do, if there is any for its code.
+func WithAdvice(err error) error {
 	if advice := sqlstate.Of(pg.Code(err)).Cure; advice != "" {
 		return fmt.Errorf("%w; %s", err, advice)
 	}

@@ -88,7 +88,7 @@ func (p *largeResults) add(item *model.Finish) {
 // queue must come after the statement that moves the jobs: PutResults skips a job whose end is not in the history.
 func (p *largeResults) queue(tx *pipelinedTx) {
 	if len(p.Ids) > 0 {
-		tx.queue(tables.OfOneDay(db.PutResultsSQL, p.Ids), p.Ids, p.Nodes, p.Turns, p.Bodies)
+		tx.queue(tables.WithDayPartitions(db.PutResultsSQL, p.Ids), p.Ids, p.Nodes, p.Turns, p.Bodies)
 	}
 }
 

@@ -90,12 +90,12 @@ func (f *flush) readStoredJobs(ctx context.Context, tx *pipelinedTx, todo []int)
 			exists: true, turn: row.Turn(), flags: row.Flags(), batch: row.BatchOr(noBatch), state: row.State(),
 		}
 	})
-	queueQuery(tx, tables.OfOneDay(db.FindFinishedQuery, p.Ids), p.Ords, p.Ids, p.Nodes).forEach(func(row db.FindFinishedView) {
+	queueQuery(tx, tables.WithDayPartitions(db.FindFinishedQuery, p.Ids), p.Ords, p.Ids, p.Nodes).forEach(func(row db.FindFinishedView) {
 		jobs[row.Ord()].finished = finishedJobRow{
 			exists: true, turn: row.Turn(), flags: row.Flags(), batch: row.BatchOr(noBatch), outcome: dag.Outcome(row.Outcome()),
 		}
 	})
-	queueQuery(tx, tables.OfOneDay(db.FindAttemptsQuery, p.Ids), p.Ords, p.Ids, p.Nodes, p.Turns).forEach(func(row db.FindAttemptsView) {
+	queueQuery(tx, tables.WithDayPartitions(db.FindAttemptsQuery, p.Ids), p.Ords, p.Ids, p.Nodes, p.Turns).forEach(func(row db.FindAttemptsView) {
 		jobs[row.Ord()].attemptEnding = model.Ending(row.How())
 	})
 	return jobs, tx.send(ctx)

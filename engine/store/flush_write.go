@@ -43,7 +43,7 @@ func (f *flush) write(ctx context.Context, todo []int) (unsettled []int, err err
 		}
 	}
 	if p := &plan.stepResultsToDrop; len(p.Ids) > 0 {
-		tx.queue(tables.OfOneDay(db.DropStepResultsSQL, p.Ids), p.Ids, p.Nodes, p.Turns)
+		tx.queue(tables.WithDayPartitions(db.DropStepResultsSQL, p.Ids), p.Ids, p.Nodes, p.Turns)
 	}
 	plan.lone.uniqueKeys.Queue(tx.batch)
 	if err := tx.commit(ctx); err != nil {
@@ -293,7 +293,7 @@ func (e *nodeEnds) queueEdgeReads(tx *pipelinedTx, graphs *graphSet) map[uid.Job
 		return nil
 	}
 	edgesByParent := map[uid.Job][]dag.Edge{}
-	query := tables.OfOneDay(db.EdgesOfEndsQuery, p.BatchIds, p.Ids)
+	query := tables.WithDayPartitions(db.EdgesOfEndsQuery, p.BatchIds, p.Ids)
 	queueQuery(tx, query, p.BatchIds, p.Batches, p.Lims, p.Ids, p.Nodes).forEach(func(row db.EdgesOfEndsView) {
 		parent := uid.Job{Workflow: row.WorkflowID(), Node: row.Parent()}
 		edge := dag.Edge{Parent: dag.ID(row.Parent()), Child: dag.ID(row.Node()), On: dag.Outcome(row.OnSet())}

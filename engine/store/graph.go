@@ -230,7 +230,7 @@ func (graphs *graphSet) putNode(row db.NodeView) { graphs.get(row.WorkflowID()).
 // queueNodeReads queues the read of nodes of any kind.
 func (graphs *graphSet) queueNodeReads(tx *pipelinedTx, nodes jobList) {
 	if len(nodes.ids) > 0 {
-		queueQuery(tx, tables.OfOneDay(db.NodesByNumberQuery, nodes.ids), nodes.ids, nodes.nodes).forEach(graphs.putNode)
+		queueQuery(tx, tables.WithDayPartitions(db.NodesByNumberQuery, nodes.ids), nodes.ids, nodes.nodes).forEach(graphs.putNode)
 	}
 }
 

@@ -26,7 +26,7 @@ func (s *Store) LayOut(ctx context.Context, id uid.Workflow, structure layout.St
 		if err != nil {
 			return err
 		}
-		if len(stored) > 0 && tables.LaidOut(stored[0].Los) >= int32(structure.Len()) {
+		if len(stored) > 0 && tables.NodesCoveredByCards(stored[0].Los) >= int32(structure.Len()) {
 			return nil // another caller was faster
 		}
 		for _, remove := range []func(context.Context, []uid.Workflow) error{q.RemoveGroups, q.RemoveGroupEdges, q.RemoveGroupRanges} {

@@ -185,7 +185,7 @@ func (graphs *graphSet) loadMissing(ctx context.Context, tx *pipelinedTx, reques
 
 func queueEdgeReads(tx *pipelinedTx, request *loadRequest, result *loadResult) {
 	if parents := request.edgesFrom; len(parents.ids) > 0 {
-		queueQuery(tx, tables.OfOneDay(db.EdgesOutQuery, parents.ids), parents.ids, parents.nodes).forEach(func(row db.EdgeView) {
+		queueQuery(tx, tables.WithDayPartitions(db.EdgesOutQuery, parents.ids), parents.ids, parents.nodes).forEach(func(row db.EdgeView) {
 			edge := edgeOf(row)
 			parent := nodeKey{row.WorkflowID(), edge.Parent}
 			result.edgesFrom[parent] = append(result.edgesFrom[parent], edge)
@@ -193,7 +193,7 @@ func queueEdgeReads(tx *pipelinedTx, request *loadRequest, result *loadResult) {
 		})
 	}
 	if children := request.edgesInto; len(children.ids) > 0 {
-		queueQuery(tx, tables.OfOneDay(db.EdgesInQuery, children.ids), children.ids, children.nodes).forEach(func(row db.EdgeView) {
+		queueQuery(tx, tables.WithDayPartitions(db.EdgesInQuery, children.ids), children.ids, children.nodes).forEach(func(row db.EdgeView) {
 			edge := edgeOf(row)
 			child := nodeKey{row.WorkflowID(), edge.Child}
 			result.edgesInto[child] = append(result.edgesInto[child], edge)
@@ -213,13 +213,13 @@ func (graphs *graphSet) queueMemberReads(tx *pipelinedTx, request *loadRequest, 
 		result.members[batch] = append(result.members[batch], id)
 	}
 	if p := &request.calls; len(p.Ids) > 0 {
-		queueQuery(tx, tables.OfOneDay(db.CallNodesQuery, p.Ids), p.Ids, p.Flows, p.Troubled).forEach(putMember)
+		queueQuery(tx, tables.WithDayPartitions(db.CallNodesQuery, p.Ids), p.Ids, p.Flows, p.Troubled).forEach(putMember)
 	}
 	if p := &request.members; len(p.Ids) > 0 {
 		for _, a := range request.askers {
 			a.graph.readAdditions(tx) // putEdgesAndMembers needs to know which members others have added
 		}
-		queueQuery(tx, tables.OfOneDay(db.MembersOfQuery, p.Ids), p.Ids, p.Batches, p.Los, p.His, p.Troubled).forEach(putMember)
+		queueQuery(tx, tables.WithDayPartitions(db.MembersOfQuery, p.Ids), p.Ids, p.Batches, p.Los, p.His, p.Troubled).forEach(putMember)
 	}
 }
 

@@ -47,7 +47,7 @@ func TestPlansBehindAnEmptyTable(t *testing.T) {
 // The same of a plan that was made in a new database: it looks ends and steps up by their workflows.
 func TestPlanThatDropsStepResults(t *testing.T) {
 	s := openStore(t)
-	for _, sql := range []string{db.DropStepResultsSQL, tables.OfOneDay(db.DropStepResultsSQL, []uid.Workflow{newID()})} {
+	for _, sql := range []string{db.DropStepResultsSQL, tables.WithDayPartitions(db.DropStepResultsSQL, []uid.Workflow{newID()})} {
 		if plan := genericPlan(t, s.flushPool, sql); strings.Count(plan, "Index Scan") != strings.Count(plan, "Index Cond: ((workflow_id = ") {
 			t.Errorf("a table is walked through in\n%s", plan)
 		}

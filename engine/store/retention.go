@@ -62,7 +62,7 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 	if err != nil {
 		return removed, err
 	}
-	err = errors.Join(s.queries.RemoveOperations(ctx, tables.Timestamp(cutoff)), s.queries.RemoveOldAudit(ctx, tables.Timestamp(cutoff)), s.Keys.Retain(ctx, tables.DayOf(cutoff).First()))
+	err = errors.Join(s.queries.RemoveOperations(ctx, tables.TimeParam(cutoff)), s.queries.RemoveOldAudit(ctx, tables.TimeParam(cutoff)), s.Keys.Retain(ctx, tables.DayOf(cutoff).First()))
 	if err != nil {
 		return removed, fmt.Errorf("retention of operations: %w", err)
 	}
@@ -128,7 +128,7 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 }
 
 func (s *Store) retainDay(ctx context.Context, d tables.Day, cutoff time.Time) (removed int64, err error) {
-	span := db.DayPinnedParams{First: d.First(), Last: (d + 1).First(), Cutoff: tables.Timestamp(cutoff)}
+	span := db.DayPinnedParams{First: d.First(), Last: (d + 1).First(), Cutoff: tables.TimeParam(cutoff)}
 	pinned, err := s.queries.DayPinned(ctx, span)
 	if err != nil {
 		return 0, err
@@ -253,7 +253,7 @@ func (s *Store) retainMerged(ctx context.Context, cutoff time.Time) (removed int
 			continue
 		}
 		first, last := p.first.First(), (p.last + 1).First()
-		n, err := s.retainRows(ctx, db.DayPinnedParams{First: first, Last: last, Cutoff: tables.Timestamp(cutoff)})
+		n, err := s.retainRows(ctx, db.DayPinnedParams{First: first, Last: last, Cutoff: tables.TimeParam(cutoff)})
 		removed += n
 		if err == nil {
 			err = s.removeLeftovers(ctx, first, last)

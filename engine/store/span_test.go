@@ -63,12 +63,12 @@ func TestOneRecentDayIsReadByItsName(t *testing.T) {
 		db.TextFindLoneJobs, db.FindFinishedSQL, db.FindAttemptsSQL, db.PutResultsSQL,
 	} {
 		for _, other := range [][]uid.Workflow{nil, {at(today), at(today - 1)}, {at(today - 2)}, {at(today + 2)}} {
-			if got := tables.OfOneDay(sql, other); got != sql {
+			if got := tables.WithDayPartitions(sql, other); got != sql {
 				t.Errorf("%v: %s", other, got)
 			}
 		}
 		for d := today - 1; d <= today+1; d++ {
-			plan := genericPlan(t, s.flushPool, tables.OfOneDay(sql, []uid.Workflow{at(d)}, nil, []uid.Workflow{d.First()}))
+			plan := genericPlan(t, s.flushPool, tables.WithDayPartitions(sql, []uid.Workflow{at(d)}, nil, []uid.Workflow{d.First()}))
 			if rest := strings.ReplaceAll(plan, d.Suffix(), ""); rest == plan || anyDay.MatchString(rest) {
 				t.Errorf("of %s:\n%s", d.Suffix(), plan)
 			}

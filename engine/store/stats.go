@@ -33,7 +33,7 @@ func (s *Store) AddMinutes(ctx context.Context, sums []MinuteSum) error {
 	p := db.AddMinutesParams{}
 	for i := range sums {
 		m := &sums[i]
-		p.Minutes = append(p.Minutes, tables.Timestamp(m.Minute.UTC().Truncate(time.Minute)))
+		p.Minutes = append(p.Minutes, tables.TimeParam(m.Minute.UTC().Truncate(time.Minute)))
 		p.Routes = append(p.Routes, m.Route)
 		p.Succeeded = append(p.Succeeded, m.Succeeded)
 		p.Failed = append(p.Failed, m.Failed)
@@ -58,12 +58,12 @@ func (s *Store) RetainMinutes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.queries.RemoveMinutes(ctx, tables.Timestamp(now.Add(-statsKept))); err != nil {
+	if _, err := s.queries.RemoveMinutes(ctx, tables.TimeParam(now.Add(-statsKept))); err != nil {
 		return fmt.Errorf("remove old statistics: %w", err)
 	}
-	before := now.Add(-tables.StatsFine).Truncate(time.Hour)
+	before := now.Add(-tables.StatsByMinuteFor).Truncate(time.Hour)
 	for {
-		oldest, err := s.queries.OldestMinute(ctx, tables.Timestamp(before))
+		oldest, err := s.queries.OldestMinute(ctx, tables.TimeParam(before))
 		if err != nil {
 			return fmt.Errorf("sum up old statistics: %w", err)
 		}
@@ -75,7 +75,7 @@ func (s *Store) RetainMinutes(ctx context.Context) error {
 		if to.After(before) {
 			to = before
 		}
-		if err := s.queries.SumHours(ctx, db.SumHoursParams{FromAt: tables.Timestamp(from), ToAt: tables.Timestamp(to)}); err != nil {
+		if err := s.queries.SumHours(ctx, db.SumHoursParams{FromAt: tables.TimeParam(from), ToAt: tables.TimeParam(to)}); err != nil {
 			return fmt.Errorf("sum up the statistics of %s: %w", from.Format(time.RFC3339), err)
 		}
 	}

@@ -86,7 +86,7 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 		return err
 	}
 	all := tables.SpanOf(ids(lone))
-	batch.Queue(tables.OfOneDay(db.TextDeleteResurrectedJobs, all.Ids), all.Ids, all.First, all.Last).Query(collect)
+	batch.Queue(tables.WithDayPartitions(db.TextDeleteResurrectedJobs, all.Ids), all.Ids, all.First, all.Last).Query(collect)
 	batch.Queue(db.TextDeleteMisplacedJobs, all.Ids).Query(collect)
 	s.clock.Take(&batch.Batch)
 	pg.TakeWarning(conn.Conn().PgConn())
@@ -243,12 +243,12 @@ func (s *Store) probe(ctx context.Context, tx pgx.Tx, graphs, lone []uid.Workflo
 	}
 	if len(lone) > 0 {
 		all := tables.SpanOf(lone)
-		batch.Queue(tables.OfOneDay(db.TextDeleteResurrectedJobs, lone), all.Ids, all.First, all.Last).Query(collect)
+		batch.Queue(tables.WithDayPartitions(db.TextDeleteResurrectedJobs, lone), all.Ids, all.First, all.Last).Query(collect)
 		batch.Queue(db.TextDeleteMisplacedJobs, lone).Query(collect)
 	}
 	if len(graphs) > 0 {
 		all := tables.SpanOf(graphs)
-		batch.Queue(tables.OfOneDay(db.TextFindLoneJobs, graphs), all.Ids, all.First, all.Last).Query(collect)
+		batch.Queue(tables.WithDayPartitions(db.TextFindLoneJobs, graphs), all.Ids, all.First, all.Last).Query(collect)
 	}
 	s.clock.Take(batch)
 	err := tx.SendBatch(ctx, batch).Close()

@@ -84,9 +84,9 @@ func ArgsFlags(argsBytes int) int32 {
 // WithoutArgsFlags clears the bits that ArgsFlags sets.
 func WithoutArgsFlags(flags int32) int32 { return flags &^ (FlagArgsInPayloads | argsSizeMask) }
 
-// ArgsElsewhere estimates how many bytes of arguments a job with these flags has in payloads. It rounds up to a power of
+// ArgsBytesInPayloads estimates how many bytes of arguments a job with these flags has in payloads. It rounds up to a power of
 // two, and returns 0 if the arguments are in the job's row.
-func ArgsElsewhere(flags int32) int32 {
+func ArgsBytesInPayloads(flags int32) int32 {
 	if flags&FlagArgsInPayloads == 0 {
 		return 0
 	}

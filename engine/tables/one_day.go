@@ -7,14 +7,14 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// OfOneDay rewrites a statement so that it reads the partitions of one day directly, in place of the tables finished_jobs,
+// WithDayPartitions rewrites a statement so that it reads the partitions of one day directly, in place of the tables finished_jobs,
 // attempts and edges. Through the whole table, Postgres would lock the partitions of all days for each statement.
 //
 // It does so only if all ids are of the same day, and that day is yesterday, today or tomorrow. Those partitions exist,
 // because retention keeps at least 48 hours. Otherwise it returns the statement as it is.
 //
 // The statement must call the three tables by the aliases f, a and e.
-func OfOneDay[SQL ~string](sql SQL, idLists ...[]uid.Workflow) SQL {
+func WithDayPartitions[SQL ~string](sql SQL, idLists ...[]uid.Workflow) SQL {
 	day, isOneDay := commonDay(idLists)
 	if !isOneDay {
 		return sql

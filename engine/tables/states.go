@@ -34,16 +34,16 @@ func BatchState(state, outcome int16) heddlev1.State {
 // endedCodeBase is what the query NodeStates adds to the outcome of a node that has ended.
 const endedCodeBase = 10
 
-// CodedState decodes the column state of the query NodeStates. For an open node, that is the number of a heddlev1.State.
-func CodedState(code int32) heddlev1.State {
+// DecodeNodeState decodes the column state of the query NodeStates. For an open node, that is the number of a heddlev1.State.
+func DecodeNodeState(code int32) heddlev1.State {
 	if code > endedCodeBase {
 		return OutcomeState(int16(code - endedCodeBase))
 	}
 	return heddlev1.State(code)
 }
 
-// Count adds n to the field of c that counts the nodes in a state.
-func Count(c *heddlev1.Counts, state heddlev1.State, n int64) {
+// AddToCounts adds n to the field of c that counts the nodes in a state.
+func AddToCounts(c *heddlev1.Counts, state heddlev1.State, n int64) {
 	switch state {
 	case heddlev1.State_STATE_BLOCKED:
 		c.Blocked += n

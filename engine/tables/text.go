@@ -8,8 +8,8 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// MaxName is the largest size of a name, in bytes.
-const MaxName = 200
+// MaxNameBytes is the largest size of a name, in bytes.
+const MaxNameBytes = 200
 
 // CheckText returns model.ErrInvalid if a text is too long, or if PostgreSQL cannot store it. The error names the field.
 func CheckText(field, text string, maxBytes int) error {

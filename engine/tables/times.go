@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// StatsFine is how long statistics are kept for each minute. Older ones are kept for each hour.
-const StatsFine = 48 * time.Hour
+// StatsByMinuteFor is how long statistics are kept for each minute. Older ones are kept for each hour.
+const StatsByMinuteFor = 48 * time.Hour
 
 // Times has two histograms: how long attempts ran, and how long they waited before that. It maps a bucket to its count.
 // The buckets of run times begin at 0, and those of waits at firstWaitBucket.

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// Timestamp converts a time into a parameter of a statement.
-func Timestamp(t time.Time) pgtype.Timestamptz {
+// TimeParam converts a time into a parameter of a statement.
+func TimeParam(t time.Time) pgtype.Timestamptz {
 	return pgtype.Timestamptz{Time: t, Valid: true}
 }
 
@@ -16,23 +16,23 @@ func Timestamp(t time.Time) pgtype.Timestamptz {
 // the Unix epoch.
 const PostgresEpoch = 946_684_800_000_000
 
-// Stamp converts the value of a column into a time for the API, within the years 1 to 9999. It returns nil for NULL.
-func Stamp(t pgtype.Timestamptz) *timestamppb.Timestamp {
+// ProtoTimeOfColumn converts the value of a column into a time for the API, within the years 1 to 9999. It returns nil for NULL.
+func ProtoTimeOfColumn(t pgtype.Timestamptz) *timestamppb.Timestamp {
 	if !t.Valid {
 		return nil
 	}
 	if t.InfinityModifier == pgtype.Infinity {
-		return At(latestProtoTime)
+		return ProtoTime(latestProtoTime)
 	}
-	return At(t.Time)
+	return ProtoTime(t.Time)
 }
 
 // latestProtoTime is the latest time that a protobuf Timestamp may have. The earliest is the zero time.Time.
 var latestProtoTime = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 
-// At converts a stored time into a time for the API. A time outside the years 1 to 9999 becomes the nearest one
+// ProtoTime converts a stored time into a time for the API. A time outside the years 1 to 9999 becomes the nearest one
 // inside them. Otherwise the whole response could not be written as JSON.
-func At(t time.Time) *timestamppb.Timestamp {
+func ProtoTime(t time.Time) *timestamppb.Timestamp {
 	switch {
 	case t.Unix() > latestProtoTime.Unix():
 		t = latestProtoTime

@@ -107,7 +107,7 @@ func (s *Reader) takeBearings(ctx context.Context, reign model.Reign, own Noted)
 	if back {
 		until := was.Add(margin)
 		jobs, err = q.TakeBackJobs(ctx, db.TakeBackJobsParams{
-			Was: tables.Timestamp(until), TrulyWas: tables.Timestamp(until.Add(-own.ahead)), SeenAt: row.SeenAt, SeenXid: row.SeenXid,
+			Was: tables.TimeParam(until), TrulyWas: tables.TimeParam(until.Add(-own.ahead)), SeenAt: row.SeenAt, SeenXid: row.SeenXid,
 		})
 		if err != nil {
 			return b, err
@@ -158,7 +158,7 @@ func movement(r db.BearingsRow, timeline int32) string {
 // anew: the clock has gone back since last, or the reign is over.
 func (s *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (time.Time, error) {
 	seen, err := s.fdb.NoteTime(ctx, db.NoteTimeParams{
-		Earliest: tables.Timestamp(last.wouldBe().Add(-clockSlack)), Epoch: int64(reign.Epoch), Timeline: reign.Timeline,
+		Earliest: tables.TimeParam(last.wouldBe().Add(-clockSlack)), Epoch: int64(reign.Epoch), Timeline: reign.Timeline,
 	})
 	if errors.Is(err, pgx.ErrNoRows) {
 		err = ErrFenced

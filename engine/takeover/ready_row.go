@@ -26,6 +26,6 @@ func ReadyRow(row db.ReadyView) dispatch.Row {
 		Name:          row.Name(),
 		Args:          row.Args(),
 		Opts:          row.Opts(),
-		ArgsElsewhere: tables.ArgsElsewhere(row.Flags()),
+		ArgsElsewhere: tables.ArgsBytesInPayloads(row.Flags()),
 	}
 }

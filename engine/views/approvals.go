@@ -27,7 +27,7 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 			return nil, err
 		}
 	}
-	rows, err := v.rdb.OpenApprovals(ctx, db.OpenApprovalsParams{RunAt: tables.Timestamp(at.At), ID: at.ID, Node: at.Node, MaxRows: size + 1})
+	rows, err := v.rdb.OpenApprovals(ctx, db.OpenApprovalsParams{RunAt: tables.TimeParam(at.At), ID: at.ID, Node: at.Node, MaxRows: size + 1})
 	if err != nil {
 		return nil, fmt.Errorf("list approvals: %w", err)
 	}
@@ -41,7 +41,7 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 		}
 		a := &heddlev1.Approval{WorkflowId: r.WorkflowID.String(), Node: r.Node, Name: r.Name, Workflow: r.Workflow}
 		if r.RunAt.Time.Before(model.Never) {
-			a.Until = tables.Stamp(r.RunAt)
+			a.Until = tables.ProtoTimeOfColumn(r.RunAt)
 		}
 		args := r.Args
 		if r.Flags&tables.FlagArgsInPayloads != 0 {

@@ -40,7 +40,7 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 	var last db.ListAuditRow
 	var workflows []uid.Workflow
 	for read, step := 0, size+1; res.NextPageToken == ""; step = min(8*step, auditRead) {
-		rows, err := v.rdb.ListAudit(ctx, db.ListAuditParams{At: tables.Timestamp(at), ID: id, MaxRows: step})
+		rows, err := v.rdb.ListAudit(ctx, db.ListAuditParams{At: tables.TimeParam(at), ID: id, MaxRows: step})
 		if err != nil {
 			return nil, fmt.Errorf("list the audit: %w", err)
 		}
@@ -77,7 +77,7 @@ func sameDeed(newer, r *db.ListAuditRow) bool {
 }
 
 func deedOf(r *db.ListAuditRow) *heddlev1.Deed {
-	d := &heddlev1.Deed{Id: strconv.FormatInt(r.ID, 10), At: tables.Stamp(r.At), Action: r.Action, Author: r.Author, Note: r.Note}
+	d := &heddlev1.Deed{Id: strconv.FormatInt(r.ID, 10), At: tables.ProtoTimeOfColumn(r.At), Action: r.Action, Author: r.Author, Note: r.Note}
 	if r.WorkflowID != (uid.Workflow{}) {
 		d.WorkflowId, d.Node, d.Nodes = r.WorkflowID.String(), r.Node, 1
 	}
@@ -124,7 +124,7 @@ func (v *Views) formerArgs(ctx context.Context, id uid.Job, actions []*heddlev1.
 		return nil, fmt.Errorf("former arguments of job %s: %w", id, err)
 	}
 	for _, r := range rows {
-		all = append(all, &heddlev1.FormerArgs{ChangedAt: tables.Stamp(r.At), ChangedBy: r.Author, Note: r.Note, Args: r.Args})
+		all = append(all, &heddlev1.FormerArgs{ChangedAt: tables.ProtoTimeOfColumn(r.At), ChangedBy: r.Author, Note: r.Note, Args: r.Args})
 	}
 	return all, nil
 }

@@ -32,7 +32,7 @@ func (v *Views) actions(ctx context.Context, id uid.Job, job *heddlev1.Job) ([]*
 		until = job.FinishedAt.AsTime()
 	}
 	rows, err := v.rdb.JobActions(ctx, db.JobActionsParams{
-		WorkflowID: id.Workflow, Node: id.Node, Around: around, Until: tables.Timestamp(until), MaxRows: actionsShown,
+		WorkflowID: id.Workflow, Node: id.Node, Around: around, Until: tables.TimeParam(until), MaxRows: actionsShown,
 	})
 	if err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func (v *Views) around(ctx context.Context, id uid.Workflow, batch int32) ([]int
 // appended tells whether an append has added a node.
 func appended(r *db.JobActionsRow, node int32) bool {
 	var n int32
-	_, err := fmt.Sscanf(r.Note, tables.AppendNote, &n)
+	_, err := fmt.Sscanf(r.Note, tables.AppendNoteFormat, &n)
 	return err == nil && node < r.Node+n
 }
 
@@ -88,7 +88,7 @@ func unexplained(attempts []*heddlev1.Attempt, actions []db.JobActionsRow) []pgt
 	var ats []pgtype.Timestamptz
 	for _, a := range attempts {
 		if a.UndoneAt != nil && !known[a.UndoneAt.AsTime()] {
-			ats = append(ats, tables.Timestamp(a.UndoneAt.AsTime()))
+			ats = append(ats, tables.TimeParam(a.UndoneAt.AsTime()))
 		}
 	}
 	return ats

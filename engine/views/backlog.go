@@ -68,7 +68,7 @@ func (v *Views) backlog(ctx context.Context, id uid.Workflow, node int32) (*fore
 		b.Unknown = "more jobs may be added until it is sealed"
 	}
 	rows, err := v.rdb.BacklogOf(ctx, db.BacklogOfParams{
-		WorkflowID: id, Batch: node, Lo: row.Lo, Hi: row.Hi, Now: tables.Timestamp(now), Leased: v.leasedNodes(id), MostLanes: backlogLanes, MostKeys: backlogKeys,
+		WorkflowID: id, Batch: node, Lo: row.Lo, Hi: row.Hi, Now: tables.TimeParam(now), Leased: v.leasedNodes(id), MostLanes: backlogLanes, MostKeys: backlogKeys,
 	})
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (v *Views) backlog(ctx context.Context, id uid.Workflow, node int32) (*fore
 			b.Keys[resource.Key+lane.Key] = jobs
 		}
 	}
-	lately, err := v.rdb.RanLately(ctx, db.RanLatelyParams{WorkflowID: id, Lo: row.Lo, Hi: row.Hi, Since: tables.Timestamp(now.Add(-pacePeriod))})
+	lately, err := v.rdb.RanLately(ctx, db.RanLatelyParams{WorkflowID: id, Lo: row.Lo, Hi: row.Hi, Since: tables.TimeParam(now.Add(-pacePeriod))})
 	for _, r := range lately {
 		if i, open := kinds[r.Route]; open && r.Route >= 0 {
 			k := &b.Kinds[i]
@@ -137,7 +137,7 @@ func (v *Views) Due(ctx context.Context) (*forecast.Due, error) {
 	if err != nil {
 		return nil, err
 	}
-	streams, err := v.rdb.DueByStream(ctx, db.DueByStreamParams{Now: tables.Timestamp(now), MostStreams: streamsCounted, MaxRows: counted})
+	streams, err := v.rdb.DueByStream(ctx, db.DueByStreamParams{Now: tables.TimeParam(now), MostStreams: streamsCounted, MaxRows: counted})
 	if err != nil {
 		return nil, fmt.Errorf("count the due jobs: %w", err)
 	}

@@ -42,7 +42,7 @@ func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListReque
 	if err != nil {
 		return nil, err
 	}
-	if err := tables.CheckText("name", req.GetName(), tables.MaxName); err != nil {
+	if err := tables.CheckText("name", req.GetName(), tables.MaxNameBytes); err != nil {
 		return nil, err
 	}
 	floor := paging.Key{}
@@ -64,7 +64,7 @@ func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListReque
 	if next != nil {
 		resp.NextPageToken = paging.Token(*next)
 		if len(found) < int(size) {
-			resp.SearchedBackTo = tables.At(uid.Time(next.ID))
+			resp.SearchedBackTo = tables.ProtoTime(uid.Time(next.ID))
 		}
 	}
 	resp.Batches, err = v.viewBatches(ctx, found)
@@ -133,7 +133,7 @@ func (v *Views) viewBatches(ctx context.Context, rows []db.Batch) ([]*heddlev1.B
 	for i := range rows {
 		id := rows[i].WorkflowID
 		out[i] = &heddlev1.BatchOf{
-			WorkflowId: id.String(), Workflow: named[id].Name, CreatedAt: tables.At(uid.Time(id)), Batch: viewBatch(&rows[i]),
+			WorkflowId: id.String(), Workflow: named[id].Name, CreatedAt: tables.ProtoTime(uid.Time(id)), Batch: viewBatch(&rows[i]),
 			WorkflowPaused: named[id].Flags&tables.FlagPaused != 0,
 		}
 	}
@@ -194,7 +194,7 @@ func (v *Views) countMembers(ctx context.Context, rows []db.Batch, ids []uid.Wor
 	if err != nil {
 		return err
 	}
-	few := db.MemberCountsParams{Now: tables.Timestamp(now)}
+	few := db.MemberCountsParams{Now: tables.TimeParam(now)}
 	byKey := make(map[paging.Key]*heddlev1.Counts, len(rows))
 	for i := range rows {
 		b := &rows[i]
@@ -221,7 +221,7 @@ func (v *Views) countMembers(ctx context.Context, rows []db.Batch, ids []uid.Wor
 			return err
 		}
 		for _, n := range counts {
-			tables.Count(out[n.Ord].Batch.Members, heddlev1.State(n.State), n.Jobs)
+			tables.AddToCounts(out[n.Ord].Batch.Members, heddlev1.State(n.State), n.Jobs)
 		}
 	}
 	leased := db.LeasedMembersParams{}
@@ -278,7 +278,7 @@ func (v *Views) batch(ctx context.Context, id uid.Workflow, node int32) (*heddle
 		b.Path = paths[0]
 	}
 	resp := &heddlev1.BatchServiceGetResponse{Batch: &heddlev1.BatchOf{
-		WorkflowId: id.String(), Workflow: text(w.Name), CreatedAt: tables.Stamp(w.CreatedAt), Batch: b,
+		WorkflowId: id.String(), Workflow: text(w.Name), CreatedAt: tables.ProtoTimeOfColumn(w.CreatedAt), Batch: b,
 		WorkflowPaused: w.Flags&tables.FlagPaused != 0,
 	}}
 	if node != 0 {
@@ -340,23 +340,23 @@ func rootBatch(w *db.Workflow) *db.Batch {
 func (v *Views) openBatch(ctx context.Context, row *db.Batch, resp *heddlev1.BatchServiceGetResponse, now time.Time) error {
 	c := resp.Batch.Batch.Members
 	jobs, err := v.rdb.BatchJobCounts(ctx, db.BatchJobCountsParams{
-		WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, Now: tables.Timestamp(now), Leased: v.leasedNodes(row.WorkflowID),
+		WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, Now: tables.TimeParam(now), Leased: v.leasedNodes(row.WorkflowID),
 	})
 	if err != nil {
 		return err
 	}
 	for _, n := range jobs {
-		tables.Count(c, heddlev1.State(n.State), n.Jobs)
+		tables.AddToCounts(c, heddlev1.State(n.State), n.Jobs)
 	}
 	batches, err := v.rdb.NestedCounts(ctx, db.NestedCountsParams{WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node})
 	if err != nil {
 		return err
 	}
 	for _, n := range batches {
-		tables.Count(c, tables.BatchState(n.State, 0), n.Batches)
+		tables.AddToCounts(c, tables.BatchState(n.State, 0), n.Batches)
 	}
 	ended, err := v.rdb.EndedSince(ctx, db.EndedSinceParams{
-		WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, Since: tables.Timestamp(now.Add(-ratePeriod)),
+		WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, Since: tables.TimeParam(now.Add(-ratePeriod)),
 	})
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ func (v *Views) showCauses(ctx context.Context, ids []uid.Workflow, workflows []
 		}
 		failed[ids[i]] = w
 		ask.Ids, ask.Sizes = append(ask.Ids, ids[i]), append(ask.Sizes, w.GetNodes())
-		ask.Ends = append(ask.Ends, tables.Timestamp(w.GetFinishedAt().AsTime()))
+		ask.Ends = append(ask.Ends, tables.TimeParam(w.GetFinishedAt().AsTime()))
 	}
 	if len(failed) == 0 {
 		return nil

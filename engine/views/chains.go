@@ -111,7 +111,7 @@ func (v *Views) impliedRow(ctx context.Context, job *viewRow) (db.Workflow, erro
 	route, err := v.writer.Route(ctx, job.Route)
 	row := db.Workflow{
 		Name: new(strings.TrimPrefix(route.Kind, flow.Prefix)), Flags: job.Flags & (tables.FlagFlow | tables.FlagUnique),
-		CreatedAt: tables.Timestamp(uid.Time(job.WorkflowID)), FinishedAt: job.FinishedAt,
+		CreatedAt: tables.TimeParam(uid.Time(job.WorkflowID)), FinishedAt: job.FinishedAt,
 		State: max(job.State, tables.StateReleased), Outcome: job.Outcome, NextNode: 2, Total: 1,
 	}
 	switch dag.Outcome(job.Outcome) {

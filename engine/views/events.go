@@ -49,11 +49,11 @@ func (k eventKey) compare(o eventKey) int {
 func (k eventKey) bound(source int8) (at pgtype.Timestamptz, node int32, sub int64) {
 	switch {
 	case source > k.source: // its rows of that instant are still to come
-		return tables.Timestamp(k.at), math.MaxInt32, math.MaxInt64
+		return tables.TimeParam(k.at), math.MaxInt32, math.MaxInt64
 	case source < k.source:
-		return tables.Timestamp(k.at), math.MinInt32, math.MinInt64
+		return tables.TimeParam(k.at), math.MinInt32, math.MinInt64
 	}
-	return tables.Timestamp(k.at), k.node, k.sub
+	return tables.TimeParam(k.at), k.node, k.sub
 }
 
 func (k eventKey) token() string {
@@ -134,7 +134,7 @@ func (v *Views) Events(ctx context.Context, id uid.Workflow, req *heddlev1.Event
 		return nil, fmt.Errorf("events of workflow %s: %w", id, err)
 	}
 	for _, e := range all {
-		e.event.At = tables.At(e.key.at)
+		e.event.At = tables.ProtoTime(e.key.at)
 		resp.Events = append(resp.Events, e.event)
 	}
 	return resp, nil
@@ -191,7 +191,7 @@ func (v *Views) events(ctx context.Context, id uid.Workflow, only int32, from ev
 
 func actionEvent(r *db.AuditEventsRow) happened {
 	return happened{eventKey{r.At.Time, eventAudit, 0, r.ID}, 0, &heddlev1.Event{
-		At: tables.Stamp(r.At), What: r.Action, Node: r.Node, Note: r.Note, Author: r.Author,
+		At: tables.ProtoTimeOfColumn(r.At), What: r.Action, Node: r.Node, Note: r.Note, Author: r.Author,
 	}}
 }
 

@@ -59,7 +59,7 @@ func (v *Views) Failures(ctx context.Context, req *heddlev1.StatsServiceFailures
 		return nil, fmt.Errorf("failures: %w", err)
 	}
 	if back := later(read.failedBack, read.retryingBack); !back.IsZero() {
-		resp.SearchedBackTo = tables.At(back)
+		resp.SearchedBackTo = tables.ProtoTime(back)
 	}
 	resp.Groups = mostFrequent(causes)[:min(limit, len(causes))]
 	return resp, nil
@@ -117,8 +117,8 @@ func (read *failures) addFailed(ctx context.Context, q *db.Queries, f *jobFilter
 		Bound: otherBound(q, f, dag.Failed, paging.EndKey{At: time.Unix(0, 0)}),
 		Between: func(ctx context.Context, from, low paging.EndKey, limit int) ([]db.FailedErrorsRow, error) {
 			return q.FailedErrors(ctx, db.FailedErrorsParams{
-				FinishedAt: tables.Timestamp(from.At), WorkflowID: from.ID, Node: from.Node,
-				LowFinishedAt: tables.Timestamp(low.At), LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes, MaxRows: int32(limit),
+				FinishedAt: tables.TimeParam(from.At), WorkflowID: from.ID, Node: from.Node,
+				LowFinishedAt: tables.TimeParam(low.At), LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes, MaxRows: int32(limit),
 			})
 		},
 		Position: func(r *db.FailedErrorsRow) paging.EndKey {
@@ -187,7 +187,7 @@ func (v *Views) causes(ctx context.Context, read *failures) ([]*cause, error) {
 		c := byKey[key]
 		if c == nil {
 			c = &cause{began: f.first, FailureGroup: &heddlev1.FailureGroup{
-				Kind: key[0], Error: key[1], Jobs: &heddlev1.Count{}, First: tables.At(f.first), Last: tables.At(f.last), Example: f.job.String(), Uses: uses,
+				Kind: key[0], Error: key[1], Jobs: &heddlev1.Count{}, First: tables.ProtoTime(f.first), Last: tables.ProtoTime(f.last), Example: f.job.String(), Uses: uses,
 			}}
 			byKey[key], causes = c, append(causes, c)
 		}
@@ -203,7 +203,7 @@ func (v *Views) causes(ctx context.Context, read *failures) ([]*cause, error) {
 		c.repeated = c.repeated || f.attempts != 1
 		c.Uses = slices.DeleteFunc(c.Uses, func(name string) bool { return !slices.Contains(uses, name) })
 		if f.first.Before(c.First.AsTime()) {
-			c.First = tables.At(f.first)
+			c.First = tables.ProtoTime(f.first)
 		}
 		if f.first.Before(c.began) && c.began.Sub(f.last) < causeGap {
 			c.began = f.first
@@ -296,7 +296,7 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 		back = later(back, left)
 	}
 	if !back.IsZero() {
-		resp.SearchedBackTo = tables.At(back)
+		resp.SearchedBackTo = tables.ProtoTime(back)
 	}
 	slices.SortFunc(resp.Groups, func(a, b *heddlev1.JobGroup) int {
 		return cmp.Or(cmp.Compare(b.Jobs, a.Jobs), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Kind, b.Kind))

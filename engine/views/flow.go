@@ -166,7 +166,7 @@ func (v *Views) flowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowSer
 		return fmt.Errorf("calls of flow %s: %w", id, err)
 	}
 	for node, f := range facts {
-		byNode[node].State, byNode[node].FinishedAt = f.state, tables.Stamp(f.FinishedAt)
+		byNode[node].State, byNode[node].FinishedAt = f.state, tables.ProtoTimeOfColumn(f.FinishedAt)
 		if f.kind == model.KindApproval && f.outcome() == 0 {
 			byNode[node].State = heddlev1.State_STATE_BLOCKED // it waits for people, not for its time
 		}
@@ -260,7 +260,7 @@ func atMicros(us int64) *timestamppb.Timestamp {
 	if us == 0 {
 		return nil
 	}
-	return tables.At(time.UnixMicro(us))
+	return tables.ProtoTime(time.UnixMicro(us))
 }
 
 // flowMessages adds the mailbox. passed is the last call that has received a message.
@@ -279,7 +279,7 @@ func (v *Views) flowMessages(ctx context.Context, id uid.Job, req *heddlev1.Flow
 	for _, r := range rows[:min(len(rows), int(limit))] {
 		taken := r.TakenBy != nil
 		m := &heddlev1.FlowMessage{
-			Number: r.Number, Signal: r.Signal, Id: r.ID, SentBy: r.SentBy, SentAt: tables.Stamp(r.SentAt), Value: r.Body, ValueSize: r.Size,
+			Number: r.Number, Signal: r.Signal, Id: r.ID, SentBy: r.SentBy, SentAt: tables.ProtoTimeOfColumn(r.SentAt), Value: r.Body, ValueSize: r.Size,
 			State: flows.StateOf(taken, r.ReplySize >= 0, r.Rejected, resp.Job.FinishedAt == nil, taken && *r.TakenBy < max(passed, 0)),
 		}
 		if r.Rejected {

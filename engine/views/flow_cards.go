@@ -106,7 +106,7 @@ func (v *Views) ownPicture(ctx context.Context, id uid.Workflow, maxCards int, b
 	}
 	known := int32(1)
 	if len(ranges) > 0 {
-		known = tables.LaidOut(ranges[0].Los)
+		known = tables.NodesCoveredByCards(ranges[0].Los)
 	}
 	added, err := behind(known)
 	if err != nil {

@@ -21,7 +21,7 @@ func (v *Views) unreadSignals(ctx context.Context, id uid.Job) ([]*heddlev1.Unre
 	}
 	signals := make([]*heddlev1.UnreadSignal, len(rows))
 	for i, r := range rows {
-		signals[i] = &heddlev1.UnreadSignal{Signal: r.Signal, Messages: r.Messages, Bytes: r.Bytes, Oldest: tables.Stamp(r.Oldest), Filling: r.Filling}
+		signals[i] = &heddlev1.UnreadSignal{Signal: r.Signal, Messages: r.Messages, Bytes: r.Bytes, Oldest: tables.ProtoTimeOfColumn(r.Oldest), Filling: r.Filling}
 	}
 	return signals, nil
 }

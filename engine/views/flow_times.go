@@ -50,7 +50,7 @@ func (v *Views) showStart(ctx context.Context, row *viewRow, job *heddlev1.Job) 
 	}
 	at, ok := madeAt(rows[0].Head)
 	if ok && (job.StartedAt == nil || at.Before(job.StartedAt.AsTime())) {
-		job.StartedAt = tables.At(at)
+		job.StartedAt = tables.ProtoTime(at)
 	}
 	return ok, nil
 }
@@ -88,7 +88,7 @@ func (v *Views) fillFlows(ctx context.Context, id uid.Workflow, t *strips, grant
 		}
 		t.change(t.rows[card], min(bucket(began), until), 1)
 		t.change(t.rows[card], until, -1)
-		extend(t.rows[card], tables.Timestamp(began), pgtype.Timestamptz{})
+		extend(t.rows[card], tables.TimeParam(began), pgtype.Timestamptz{})
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func viewStuck(r *db.FlowTroublesRow) *heddlev1.Stuck {
 		return nil
 	}
 	return &heddlev1.Stuck{
-		Since: tables.Stamp(r.StuckAt), Error: s.Error, UndosOwed: s.Owed, UndosRegistered: s.Registered,
+		Since: tables.ProtoTimeOfColumn(r.StuckAt), Error: s.Error, UndosOwed: s.Owed, UndosRegistered: s.Registered,
 		Waivable: s.CheckWaiver() == nil, CancelWaits: s.CancelWaits(), WaysOut: s.WaysOut(),
 	}
 }

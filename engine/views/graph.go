@@ -114,7 +114,7 @@ func viewCard(group int32, c *layout.Card) *heddlev1.Card {
 // countCards counts the jobs of every card by state, which is that of a card
 // for a single job.
 func (v *Views) countCards(ctx context.Context, id uid.Workflow, resp *heddlev1.GraphResponse, p *picture, now time.Time) error {
-	counts, err := v.rdb.GroupCounts(ctx, db.GroupCountsParams{WorkflowID: id, Los: p.los, LastNode: p.nodes, Now: tables.Timestamp(now), Leased: v.leasedNodes(id)})
+	counts, err := v.rdb.GroupCounts(ctx, db.GroupCountsParams{WorkflowID: id, Los: p.los, LastNode: p.nodes, Now: tables.TimeParam(now), Leased: v.leasedNodes(id)})
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (v *Views) countCards(ctx context.Context, id uid.Workflow, resp *heddlev1.
 		if c.State > 10 {
 			state = tables.OutcomeState(int16(c.State - 10))
 		}
-		tables.Count(card.Counts, state, c.Jobs)
+		tables.AddToCounts(card.Counts, state, c.Jobs)
 		card.Counts.Total += c.Jobs
 		if card.Node != 0 {
 			card.State = state
@@ -182,7 +182,7 @@ func (v *Views) stateCards(ctx context.Context, id uid.Workflow, resp *heddlev1.
 		if at < 0 || resp.Cards[at].Node != 0 {
 			continue
 		}
-		tables.Count(resp.Cards[at].Counts, tables.BatchState(n.State, n.Outcome), n.Batches)
+		tables.AddToCounts(resp.Cards[at].Counts, tables.BatchState(n.State, n.Outcome), n.Batches)
 		resp.Cards[at].Counts.Total += n.Batches
 	}
 	return nil

@@ -86,7 +86,7 @@ func (v *Views) picture(ctx context.Context, id uid.Workflow, maxCards int, node
 	}
 	known := int32(1)
 	if len(ranges) > 0 {
-		known = tables.LaidOut(ranges[0].Los)
+		known = tables.NodesCoveredByCards(ranges[0].Los)
 	}
 	if nodes > known {
 		if err := v.layOutAgain(ctx, id, nodes, len(ranges) > 0); err != nil {
@@ -109,7 +109,7 @@ func (v *Views) picture(ctx context.Context, id uid.Workflow, maxCards int, node
 
 func newPicture(nodes int32, ranges *db.GroupRange, stored *layout.Picture, maxCards int) *picture {
 	shown, to := stored.Merge(maxCards)
-	p := &picture{all: nodes, nodes: nodes, known: tables.LaidOut(ranges.Los), groups: ranges.Groups, merged: ranges.Merged}
+	p := &picture{all: nodes, nodes: nodes, known: tables.NodesCoveredByCards(ranges.Los), groups: ranges.Groups, merged: ranges.Merged}
 	if shown != stored {
 		shown.Place()
 		p.merged = string(shown.Merged)

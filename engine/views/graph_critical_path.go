@@ -41,7 +41,7 @@ func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1
 		f := walk.facts[node]
 		resp.Steps = append(resp.Steps, &heddlev1.PathStep{
 			Node: node, Group: w.picture.cardOf(node), Name: f.Name, Kind: f.kind, IsBatch: f.IsBatch, State: f.state,
-			ReleasedAt: walk.released(f), StartedAt: tables.Stamp(f.StartedAt), FinishedAt: tables.Stamp(f.FinishedAt),
+			ReleasedAt: walk.released(f), StartedAt: tables.ProtoTimeOfColumn(f.StartedAt), FinishedAt: tables.ProtoTimeOfColumn(f.FinishedAt),
 		})
 	}
 	return resp, nil
@@ -142,7 +142,7 @@ func (p *pathWalk) last(ctx context.Context) (int32, error) {
 	if p.w.picture.lone {
 		return 1, nil
 	}
-	open, err := p.v.rdb.LastReleased(ctx, db.LastReleasedParams{WorkflowID: p.w.id, Now: tables.Timestamp(p.w.now)})
+	open, err := p.v.rdb.LastReleased(ctx, db.LastReleasedParams{WorkflowID: p.w.id, Now: tables.TimeParam(p.w.now)})
 	if err != nil {
 		return 0, err
 	}
@@ -199,7 +199,7 @@ func (p *pathWalk) released(f *fact) *timestamppb.Timestamp {
 			at = around.StartedAt
 		}
 	default:
-		return tables.At(later(uid.Time(p.w.id), time.Unix(0, 0)))
+		return tables.ProtoTime(later(uid.Time(p.w.id), time.Unix(0, 0)))
 	}
-	return tables.Stamp(at)
+	return tables.ProtoTimeOfColumn(at)
 }

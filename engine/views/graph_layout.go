@@ -63,7 +63,7 @@ func (v *Views) layOutAgain(ctx context.Context, id uid.Workflow, n int32, hasCa
 // layOutFirst stores the cards that a graph would have had if somebody had looked at it while it was small.
 // Its first n nodes are no calls of flows.
 func (v *Views) layOutFirst(ctx context.Context, id uid.Workflow, n int32) (stored bool, err error) {
-	n = min(n, tables.LazyNodes)
+	n = min(n, tables.MaxNodesWithLazyCards)
 	g, _, err := v.readSpans(ctx, id, []db.MemberSpansRow{{Lo: 1, Hi: n}})
 	if g == nil {
 		return false, err

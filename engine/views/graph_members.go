@@ -121,7 +121,7 @@ func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.Mosai
 		var in []cardSpan
 		in, rest = window(rest)
 		rows, err := v.rdb.NodeStates(ctx, db.NodeStatesParams{
-			WorkflowID: id, Lo: in[0].lo, Hi: in[len(in)-1].hi, Leased: leased, Now: tables.Timestamp(w.now),
+			WorkflowID: id, Lo: in[0].lo, Hi: in[len(in)-1].hi, Leased: leased, Now: tables.TimeParam(w.now),
 		})
 		if err != nil {
 			return nil, fmt.Errorf("mosaic of workflow %s: %w", id, err)
@@ -140,7 +140,7 @@ func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.Mosai
 				resp.Gaps = append(resp.Gaps, r.Node-last)
 				even = even && r.Node == last+1
 			}
-			resp.States = append(resp.States, byte(tables.CodedState(r.State)))
+			resp.States = append(resp.States, byte(tables.DecodeNodeState(r.State)))
 			last = r.Node
 		}
 	}

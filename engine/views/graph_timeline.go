@@ -64,7 +64,7 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 		to = w.FinishedAt.AsTime()
 	}
 	to = later(to, from.Add(leastStripTime))
-	resp := &heddlev1.TimelineResponse{From: tables.At(from), To: tables.At(to)}
+	resp := &heddlev1.TimelineResponse{From: tables.ProtoTime(from), To: tables.ProtoTime(to)}
 	if req.Group != nil {
 		nodes, next, err := v.members(ctx, shown, req.GetGroup(), tables.NewStateSet(nil), after.Node, int(size))
 		if err != nil {
@@ -142,10 +142,10 @@ func newStrips(p *picture, from, to time.Time, buckets int) *strips {
 // extend widens the span of a row.
 func extend(row *heddlev1.TimelineRow, first, last pgtype.Timestamptz) {
 	if first.Valid && (row.FirstStart == nil || first.Time.Before(row.FirstStart.AsTime())) {
-		row.FirstStart = tables.Stamp(first)
+		row.FirstStart = tables.ProtoTimeOfColumn(first)
 	}
 	if last.Valid && (row.LastEnd == nil || last.Time.After(row.LastEnd.AsTime())) {
-		row.LastEnd = tables.Stamp(last)
+		row.LastEnd = tables.ProtoTimeOfColumn(last)
 	}
 }
 
@@ -184,7 +184,7 @@ func (t *strips) runs(lease fsm.Lease) {
 	if began.Before(t.to) {
 		t.change(t.rows[card], int32(max(began.Sub(t.from).Seconds(), 0)/t.width), 1)
 	}
-	extend(t.rows[card], tables.Timestamp(began), pgtype.Timestamptz{})
+	extend(t.rows[card], tables.TimeParam(began), pgtype.Timestamptz{})
 }
 
 func (t *strips) done() []*heddlev1.TimelineRow {
@@ -200,7 +200,7 @@ func (t *strips) done() []*heddlev1.TimelineRow {
 
 func (v *Views) fillStrips(ctx context.Context, id uid.Workflow, t *strips) error {
 	finished, err := v.rdb.FinishedStrips(ctx, db.FinishedStripsParams{
-		WorkflowID: id, Cards: t.picture.grps, Los: t.picture.los, FromAt: tables.Timestamp(t.from), Width: t.width, Buckets: int32(t.buckets), MaxRows: stripRows,
+		WorkflowID: id, Cards: t.picture.grps, Los: t.picture.los, FromAt: tables.TimeParam(t.from), Width: t.width, Buckets: int32(t.buckets), MaxRows: stripRows,
 		LastNode: t.picture.nodes,
 	})
 	if err != nil {
@@ -210,7 +210,7 @@ func (v *Views) fillStrips(ctx context.Context, id uid.Workflow, t *strips) erro
 		t.add(&finished[i])
 	}
 	attempts, err := v.rdb.AttemptStrips(ctx, db.AttemptStripsParams{
-		WorkflowID: id, Cards: t.picture.grps, Los: t.picture.los, FromAt: tables.Timestamp(t.from), Width: t.width, Buckets: int32(t.buckets), MaxRows: stripRows,
+		WorkflowID: id, Cards: t.picture.grps, Los: t.picture.los, FromAt: tables.TimeParam(t.from), Width: t.width, Buckets: int32(t.buckets), MaxRows: stripRows,
 		LastNode: t.picture.nodes,
 	})
 	if err != nil {
@@ -303,7 +303,7 @@ func (v *Views) spans(ctx context.Context, w *shown, nodes []oneNode) ([]*heddle
 func batchSpan(b *db.Batch) *heddlev1.TimelineJob {
 	t := &heddlev1.TimelineJob{Node: b.Node, Name: text(b.Name), State: tables.BatchState(b.State, b.Outcome)}
 	if b.StartedAt.Valid {
-		t.Spans = []*heddlev1.Span{{From: tables.Stamp(b.StartedAt), To: tables.Stamp(b.FinishedAt), What: "attempt", How: stateWord(t.State)}}
+		t.Spans = []*heddlev1.Span{{From: tables.ProtoTimeOfColumn(b.StartedAt), To: tables.ProtoTimeOfColumn(b.FinishedAt), What: "attempt", How: stateWord(t.State)}}
 	}
 	return t
 }
@@ -332,10 +332,10 @@ func jobSpans(row *viewRow, job *heddlev1.Job, attempts []db.AttemptsOfRow, now 
 	var last time.Time // end of what is known so far
 	put := func(from, to time.Time, what, how, worker string) {
 		from = later(from, last)
-		span := &heddlev1.Span{From: tables.At(from), What: what, How: how, Worker: worker}
+		span := &heddlev1.Span{From: tables.ProtoTime(from), What: what, How: how, Worker: worker}
 		if !to.IsZero() {
 			to = later(to, from)
-			span.To = tables.At(to)
+			span.To = tables.ProtoTime(to)
 		}
 		spans = append(spans, span)
 		last = to

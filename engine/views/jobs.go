@@ -66,7 +66,7 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 	for _, a := range attempts {
 		job.Attempts = append(job.Attempts, &heddlev1.Attempt{
 			Attempt: int32(a.Attempt), How: attemptWords[a.How], Worker: a.Worker, Error: a.Error,
-			StartedAt: tables.Stamp(a.StartedAt), FinishedAt: tables.Stamp(a.FinishedAt), UndoneAt: tables.Stamp(a.UndoneAt),
+			StartedAt: tables.ProtoTimeOfColumn(a.StartedAt), FinishedAt: tables.ProtoTimeOfColumn(a.FinishedAt), UndoneAt: tables.ProtoTimeOfColumn(a.UndoneAt),
 		})
 	}
 	job.Actions, err = v.actions(ctx, id, job)

@@ -52,8 +52,8 @@ type jobFilter struct {
 // jobFilter reads a request, whose older fields and filter hold both.
 func (v *Views) jobFilter(ctx context.Context, req *heddlev1.JobServiceListRequest) (*jobFilter, error) {
 	m := req.GetFilter()
-	if err := errors.Join(checkFilter(m), checkCondition("kind", req.Kind, tables.MaxName),
-		checkCondition("queue", req.Queue, tables.MaxName), checkCondition("workflow_id", req.WorkflowId, tables.MaxName)); err != nil {
+	if err := errors.Join(checkFilter(m), checkCondition("kind", req.Kind, tables.MaxNameBytes),
+		checkCondition("queue", req.Queue, tables.MaxNameBytes), checkCondition("workflow_id", req.WorkflowId, tables.MaxNameBytes)); err != nil {
 		return nil, err
 	}
 	f := &jobFilter{
@@ -104,10 +104,10 @@ func checkFilter(m *heddlev1.JobFilter) error {
 		text  *string
 		most  int
 	}{
-		{"filter.kind", m.Kind, tables.MaxName}, {"filter.queue", m.Queue, tables.MaxName}, {"filter.name", m.Name, tables.MaxName},
-		{"filter.tag", m.Tag, tables.MaxName}, {"filter.error", m.Error, longestError}, {"filter.error_group", m.ErrorGroup, longestError},
-		{"filter.workflow_id", m.WorkflowId, tables.MaxName}, {"filter.id", m.Id, tables.MaxName}, {"filter.unique", m.Unique, tables.MaxName},
-		{"filter.uses", m.Uses, 2 * tables.MaxName}, {"filter.key", m.Key, tables.MaxName}, {"filter.tenant", m.Tenant, tables.MaxName}, {"filter.args", m.Args, longestError},
+		{"filter.kind", m.Kind, tables.MaxNameBytes}, {"filter.queue", m.Queue, tables.MaxNameBytes}, {"filter.name", m.Name, tables.MaxNameBytes},
+		{"filter.tag", m.Tag, tables.MaxNameBytes}, {"filter.error", m.Error, longestError}, {"filter.error_group", m.ErrorGroup, longestError},
+		{"filter.workflow_id", m.WorkflowId, tables.MaxNameBytes}, {"filter.id", m.Id, tables.MaxNameBytes}, {"filter.unique", m.Unique, tables.MaxNameBytes},
+		{"filter.uses", m.Uses, 2 * tables.MaxNameBytes}, {"filter.key", m.Key, tables.MaxNameBytes}, {"filter.tenant", m.Tenant, tables.MaxNameBytes}, {"filter.args", m.Args, longestError},
 	} {
 		if err := checkCondition(c.field, c.text, c.most); err != nil {
 			return err
@@ -230,7 +230,7 @@ func (f *jobFilter) readRoutes(ctx context.Context, v *Views, pairs ...[2]string
 		if p[0] == "" && p[1] == "" {
 			continue
 		}
-		if err := errors.Join(tables.CheckText("queue", p[0], tables.MaxName), tables.CheckText("kind", p[1], tables.MaxName)); err != nil {
+		if err := errors.Join(tables.CheckText("queue", p[0], tables.MaxNameBytes), tables.CheckText("kind", p[1], tables.MaxNameBytes)); err != nil {
 			return err
 		}
 		routes, err := v.rdb.MatchingRoutes(ctx, db.MatchingRoutesParams{Queue: p[0], Kind: p[1]})

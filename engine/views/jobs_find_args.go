@@ -91,7 +91,7 @@ func (v *Views) readArgs(ctx context.Context, p db.ArgsOfJobsParams) ([][]byte, 
 func fitArgs(rows []viewRow) int {
 	size := 0
 	for i := range rows {
-		size += int(tables.ArgsElsewhere(rows[i].Flags))
+		size += int(tables.ArgsBytesInPayloads(rows[i].Flags))
 		if size > argsOfPage && i > 0 {
 			return i
 		}

@@ -49,7 +49,7 @@ func checkStanding(m *heddlev1.JobFilter) error {
 	if m.WaitingFor != nil && (m.GetWaitingFor() == 0 || heddlev1.WaitingFor_name[int32(m.GetWaitingFor())] == "") {
 		return tables.Invalid("filter.waiting_for is %v, which is not something that flows wait for; give one such as WAITING_FOR_MESSAGE, or leave it out", m.GetWaitingFor())
 	}
-	return errors.Join(tables.CheckText("filter.at", m.GetAt(), tables.MaxName),
+	return errors.Join(tables.CheckText("filter.at", m.GetAt(), tables.MaxNameBytes),
 		tables.CheckTime("filter.standing_from", m.GetStandingFrom()), tables.CheckTime("filter.standing_to", m.GetStandingTo()))
 }
 

@@ -83,7 +83,7 @@ func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
 	if found.token != "" && len(found.rows) < int(size) && !byDue {
-		resp.SearchedBackTo = tables.At(found.back)
+		resp.SearchedBackTo = tables.ProtoTime(found.back)
 	}
 	return resp, nil
 }
@@ -171,7 +171,7 @@ func (v *Views) readyKeys(ctx context.Context, f *jobFilter) (keys []paging.Key,
 	}
 	if !f.states.Available && !f.states.Running {
 		rows, err := v.rdb.LaterKeys(ctx, db.LaterKeysParams{
-			Now: tables.Timestamp(f.now), AnyRoute: f.anyRoute, Routes: f.routes, MostStreams: streamsRead + 1, MaxRows: laterFew + 1,
+			Now: tables.TimeParam(f.now), AnyRoute: f.anyRoute, Routes: f.routes, MostStreams: streamsRead + 1, MaxRows: laterFew + 1,
 		})
 		if err != nil || len(rows) > laterFew || rows[0].Streams > streamsRead {
 			return nil, false, err
@@ -321,7 +321,7 @@ func againBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key,
 	return func(ctx context.Context, from, low paging.Key, limit int) ([]viewRow, error) {
 		rows, err := q.JobsAgainBetween(ctx, db.JobsAgainBetweenParams{
 			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
-			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Now: tables.Timestamp(f.now), MaxRows: int32(limit),
+			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Now: tables.TimeParam(f.now), MaxRows: int32(limit),
 		})
 		views := make([]viewRow, len(rows))
 		for i, r := range rows {
@@ -338,7 +338,7 @@ func openBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, 
 			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint,
 			Blocked: f.states.Blocked, Available: f.states.Available || f.states.Running,
 			Scheduled: f.states.Scheduled || f.states.Running, Retryable: f.states.Retryable || f.states.Running,
-			Now: tables.Timestamp(f.now), MaxRows: int32(limit),
+			Now: tables.TimeParam(f.now), MaxRows: int32(limit),
 		})
 		views := make([]viewRow, len(rows))
 		for i, r := range rows {
@@ -414,7 +414,7 @@ func anyTime(at *time.Time, without pgtype.InfinityModifier) pgtype.Timestamptz 
 	if at == nil {
 		return pgtype.Timestamptz{InfinityModifier: without, Valid: true}
 	}
-	return tables.Timestamp(*at)
+	return tables.TimeParam(*at)
 }
 
 func rowEnd(r *viewRow) paging.EndKey { return paging.EndKey{At: r.FinishedAt.Time, Key: rowKey(r)} }
@@ -422,7 +422,7 @@ func rowEnd(r *viewRow) paging.EndKey { return paging.EndKey{At: r.FinishedAt.Ti
 func otherBound(q *db.Queries, f *jobFilter, outcome dag.Outcome, floor paging.EndKey) func(context.Context, paging.EndKey, int32) (paging.EndKey, bool, error) {
 	return func(ctx context.Context, from paging.EndKey, step int32) (paging.EndKey, bool, error) {
 		rows, err := q.EndedOtherBound(ctx, db.EndedOtherBoundParams{
-			Outcome: int16(outcome), FinishedAt: tables.Timestamp(from.At), WorkflowID: from.ID, Node: from.Node,
+			Outcome: int16(outcome), FinishedAt: tables.TimeParam(from.At), WorkflowID: from.ID, Node: from.Node,
 			FirstID: f.floor.ID, LastID: f.top.ID, Rows: step,
 		})
 		if err != nil || len(rows) == 0 {
@@ -439,8 +439,8 @@ func otherBound(q *db.Queries, f *jobFilter, outcome dag.Outcome, floor paging.E
 func otherBetween(q *db.Queries, f *jobFilter, outcome dag.Outcome) func(context.Context, paging.EndKey, paging.EndKey, int) ([]viewRow, error) {
 	return func(ctx context.Context, from, low paging.EndKey, limit int) ([]viewRow, error) {
 		rows, err := q.EndedOtherBetween(ctx, db.EndedOtherBetweenParams{
-			Outcome: int16(outcome), FinishedAt: tables.Timestamp(from.At), WorkflowID: from.ID, Node: from.Node,
-			LowFinishedAt: tables.Timestamp(low.At), LowWorkflowID: low.ID, LowNode: low.Node, FirstID: f.floor.ID, LastID: f.top.ID,
+			Outcome: int16(outcome), FinishedAt: tables.TimeParam(from.At), WorkflowID: from.ID, Node: from.Node,
+			LowFinishedAt: tables.TimeParam(low.At), LowWorkflowID: low.ID, LowNode: low.Node, FirstID: f.floor.ID, LastID: f.top.ID,
 			AnyRoute: f.anyRoute, Routes: f.routes, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Errors: f.patterns, MaxRows: int32(limit),
 		})
 		views := make([]viewRow, len(rows))

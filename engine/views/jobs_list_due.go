@@ -36,7 +36,7 @@ func (v *Views) findByDue(ctx context.Context, f *jobFilter, token string, size 
 		}
 	}
 	later, err := v.rdb.LaterKeys(ctx, db.LaterKeysParams{
-		Now: tables.Timestamp(f.now), AnyRoute: f.anyRoute, Routes: f.routes, MostStreams: streamsRead + 1, MaxRows: laterFew + 1,
+		Now: tables.TimeParam(f.now), AnyRoute: f.anyRoute, Routes: f.routes, MostStreams: streamsRead + 1, MaxRows: laterFew + 1,
 	})
 	if err != nil || len(later) > laterFew || later[0].Streams > streamsRead {
 		return nil, err

@@ -38,7 +38,7 @@ func (v *Views) Kinds(ctx context.Context, req *heddlev1.StatsServiceKindsReques
 	}
 	width := time.Duration(minutes) * time.Minute
 	rows, err := v.rdb.KindPeriods(ctx, db.KindPeriodsParams{
-		FromAt: tables.Timestamp(now.Truncate(time.Minute).Add(-width)), Width: pgtype.Interval{Microseconds: width.Microseconds(), Valid: true}, AnyRoute: f.anyRoute, Routes: f.routes,
+		FromAt: tables.TimeParam(now.Truncate(time.Minute).Add(-width)), Width: pgtype.Interval{Microseconds: width.Microseconds(), Valid: true}, AnyRoute: f.anyRoute, Routes: f.routes,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("statistics of kinds: %w", err)
@@ -71,7 +71,7 @@ func kindStats(kind string, rows [3]*db.KindPeriodsRow) *heddlev1.KindStats {
 		if r == nil {
 			continue
 		}
-		p := &heddlev1.KindPeriod{From: tables.Stamp(r.Began), Succeeded: r.Succeeded, Failed: r.Failed, Retried: r.Retried, Cancelled: r.Cancelled}
+		p := &heddlev1.KindPeriod{From: tables.ProtoTimeOfColumn(r.Began), Succeeded: r.Succeeded, Failed: r.Failed, Retried: r.Retried, Cancelled: r.Cancelled}
 		periods[i], times[i] = p, tables.UnpackTimes(r.Times)
 		if len(r.Times) > 0 {
 			ran, waited := times[i].Percentile(50)

@@ -105,7 +105,7 @@ type oneNode struct {
 // members of a batch or all. more says that there are others.
 func (v *Views) nodesBetween(ctx context.Context, id uid.Workflow, batch dag.ID, f tables.StateSet, after, until int32, size int, now time.Time) (found []oneNode, more bool, err error) {
 	jobs, err := v.rdb.NodeJobs(ctx, db.NodeJobsParams{
-		WorkflowID: id, After: after, Until: until, Batch: int32(batch), MaxRows: int32(size) + 1, Now: tables.Timestamp(now), Leased: v.leasedNodes(id),
+		WorkflowID: id, After: after, Until: until, Batch: int32(batch), MaxRows: int32(size) + 1, Now: tables.TimeParam(now), Leased: v.leasedNodes(id),
 		Blocked: f.Blocked, Running: f.Running, Available: f.Available, Scheduled: f.Scheduled, Retryable: f.Retryable, Outcomes: f.Outcomes,
 	})
 	if err != nil {

@@ -27,12 +27,12 @@ func (v *Views) facts(ctx context.Context, id uid.Workflow, nodes []int32, now t
 	if len(nodes) == 0 {
 		return facts, nil
 	}
-	rows, err := v.rdb.NodeFacts(ctx, db.NodeFactsParams{WorkflowID: id, Nodes: nodes, Leased: v.leasedNodes(id), Now: tables.Timestamp(now)})
+	rows, err := v.rdb.NodeFacts(ctx, db.NodeFactsParams{WorkflowID: id, Nodes: nodes, Leased: v.leasedNodes(id), Now: tables.TimeParam(now)})
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range rows {
-		f := &fact{NodeFactsRow: r, state: tables.CodedState(r.State)}
+		f := &fact{NodeFactsRow: r, state: tables.DecodeNodeState(r.State)}
 		if !r.IsBatch {
 			route, err := v.writer.Route(ctx, r.Route)
 			if err != nil {
@@ -41,7 +41,7 @@ func (v *Views) facts(ctx context.Context, id uid.Workflow, nodes []int32, now t
 			f.kind = route.Kind
 			if f.state == heddlev1.State_STATE_RUNNING {
 				if lease, _, ok := v.leases().LeaseOf(uid.Job{Workflow: id, Node: r.Node}); ok {
-					f.StartedAt = tables.Timestamp(time.UnixMicro(lease.GrantedAt))
+					f.StartedAt = tables.TimeParam(time.UnixMicro(lease.GrantedAt))
 				}
 			}
 		}

@@ -52,7 +52,7 @@ func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []
 // says: no clock and no id is asked.
 func (v *Views) matchedThen(ctx context.Context, op *RunningOperation, rows []viewRow) ([]viewRow, error) {
 	ended := db.EndedThenParams{Seen: op.Seen}
-	open := db.OpenThenParams{Seen: op.Seen, At: tables.Timestamp(op.At), WithError: op.filter.ofErrors()}
+	open := db.OpenThenParams{Seen: op.Seen, At: tables.TimeParam(op.At), WithError: op.filter.ofErrors()}
 	for i := range rows {
 		r := &rows[i]
 		if r.State == tables.StateEnded {

@@ -186,7 +186,7 @@ func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
 	return &heddlev1.Operation{
 		Tried: tried, Trying: req.GetTryFirst() > 0 && !passed && !row.FinishedAt.Valid && !row.Stop,
 		Id: row.ID.String(), Action: req.GetAction(), Selection: req.GetSelection(), Note: req.GetNote(), Author: row.Author,
-		CreatedAt: tables.Stamp(row.CreatedAt), FinishedAt: tables.Stamp(row.FinishedAt), Total: total, More: more,
+		CreatedAt: tables.ProtoTimeOfColumn(row.CreatedAt), FinishedAt: tables.ProtoTimeOfColumn(row.FinishedAt), Total: total, More: more,
 		Done: row.Done, Changed: row.Changed, PassedOver: row.PassedOver, Failed: row.Failed, Error: text(row.Error),
 		Force: req.GetForce(), Signal: req.GetSignal(), FromCall: req.GetFromCall(),
 		StopRequested: row.Stop, StoppedBy: text(row.StoppedBy),

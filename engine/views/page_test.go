@@ -146,9 +146,9 @@ func addCounts(to, c *heddlev1.Counts) {
 	to.Total += c.GetTotal()
 	for state := heddlev1.State_STATE_BLOCKED; state <= heddlev1.State_STATE_SKIPPED; state++ {
 		one := &heddlev1.Counts{}
-		tables.Count(one, state, 1)
+		tables.AddToCounts(one, state, 1)
 		one.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
-			tables.Count(to, state, c.ProtoReflect().Get(f).Int())
+			tables.AddToCounts(to, state, c.ProtoReflect().Get(f).Int())
 			return true
 		})
 	}
@@ -177,7 +177,7 @@ func checkCard(t *testing.T, s *opened, id uid.Workflow, maxCards int32, card *h
 		}
 		seen[node] = true
 		numbers = append(numbers, node)
-		tables.Count(counts, heddlev1.State(b), 1)
+		tables.AddToCounts(counts, heddlev1.State(b), 1)
 		counts.Total++
 	}
 	single := card.GetNode() != 0
@@ -403,14 +403,14 @@ func TestTimelineOfNoTime(t *testing.T) {
 
 // Two leaders whose clocks differ have written of one job: its spans do not overlap.
 func TestSpansOfTwoClocks(t *testing.T) {
-	at := func(ms int) pgtype.Timestamptz { return tables.Timestamp(time.UnixMilli(int64(ms))) }
+	at := func(ms int) pgtype.Timestamptz { return tables.TimeParam(time.UnixMilli(int64(ms))) }
 	attempts := []db.AttemptsOfRow{
 		{Attempt: 1, StartedAt: at(100), FinishedAt: at(200)},
 		{Attempt: 2, StartedAt: at(150), FinishedAt: at(300)},
 		{Attempt: 3, StartedAt: at(180), FinishedAt: at(250)},
 	}
 	row := &viewRow{State: tables.StateReleased, RunAt: at(260)}
-	job := &heddlev1.Job{State: heddlev1.State_STATE_RUNNING, StartedAt: tables.Stamp(at(280))}
+	job := &heddlev1.Job{State: heddlev1.State_STATE_RUNNING, StartedAt: tables.ProtoTimeOfColumn(at(280))}
 	var got []string
 	for _, s := range jobSpans(row, job, attempts, time.UnixMilli(400)) {
 		to := "now"

@@ -79,7 +79,7 @@ func (v *Views) failing(ctx context.Context, search model.ProblemSearch, found *
 		since := found.At.Sub(c.Last.AsTime())
 		p := &heddlev1.Problem{
 			Type: heddlev1.ProblemType_PROBLEM_TYPE_FAILURES, Subject: c.Kind, Title: c.Kind + " fails", Cause: c.Error, Count: c.Jobs,
-			First: tables.At(c.began), Last: c.Last, Ongoing: c.Retrying > 0 || c.owed || since < stillFailing, Path: failuresPath(c.FailureGroup), Failures: c.FailureGroup,
+			First: tables.ProtoTime(c.began), Last: c.Last, Ongoing: c.Retrying > 0 || c.owed || since < stillFailing, Path: failuresPath(c.FailureGroup), Failures: c.FailureGroup,
 		}
 		found.All = append(found.All, p)
 		if !p.Ongoing && since < stillBroken {
@@ -95,7 +95,7 @@ func (v *Views) markBroken(ctx context.Context, quiet []*heddlev1.Problem) error
 		return nil
 	}
 	minute := func(p *heddlev1.Problem) time.Time { return p.Last.AsTime().Truncate(time.Minute) }
-	ask := db.LastSuccessesParams{Since: tables.Timestamp(minute(quiet[len(quiet)-1]))}
+	ask := db.LastSuccessesParams{Since: tables.TimeParam(minute(quiet[len(quiet)-1]))}
 	for _, p := range quiet {
 		ask.Kinds = append(ask.Kinds, p.Subject)
 	}
@@ -161,7 +161,7 @@ func (v *Views) withoutWorker(ctx context.Context, search model.ProblemSearch, f
 		p := problems[route.Queue]
 		if p == nil {
 			p = &heddlev1.Problem{
-				Type: heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER, Subject: route.Queue, Count: &heddlev1.Count{}, First: tables.Stamp(r.Oldest), Ongoing: true,
+				Type: heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER, Subject: route.Queue, Count: &heddlev1.Count{}, First: tables.ProtoTimeOfColumn(r.Oldest), Ongoing: true,
 				Path: "/jobs?state=available&q=" + url.QueryEscape(searchWord("queue", route.Queue)),
 			}
 			problems[route.Queue], found.All = p, append(found.All, p)
@@ -169,7 +169,7 @@ func (v *Views) withoutWorker(ctx context.Context, search model.ProblemSearch, f
 		p.Count.N += r.Jobs
 		p.Count.More = p.Count.More || r.Jobs == int64(ask.MaxRows)
 		if r.Oldest.Time.Before(p.First.AsTime()) {
-			p.First = tables.Stamp(r.Oldest)
+			p.First = tables.ProtoTimeOfColumn(r.Oldest)
 		}
 		kinds[route.Queue] = append(kinds[route.Queue], route.Kind)
 	}

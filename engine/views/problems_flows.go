@@ -68,7 +68,7 @@ func (v *Views) markedFlows(ctx context.Context, _ model.ProblemSearch, found *m
 		if p == nil {
 			p = &heddlev1.Problem{
 				Type: heddlev1.ProblemType_PROBLEM_TYPE_MARKED, Subject: route.Kind, Title: title, Cause: r.Reason, Count: &heddlev1.Count{More: more}, Mark: mark,
-				First: tables.Stamp(r.First), Last: tables.Stamp(r.Last), Ongoing: true,
+				First: tables.ProtoTimeOfColumn(r.First), Last: tables.ProtoTimeOfColumn(r.Last), Ongoing: true,
 				Path: "/jobs?q=" + url.QueryEscape(searchWord("kind", route.Kind)+" undo:"+flow.MarkWords[mark]+" problem:mark"),
 			}
 			byTitle[title], found.All = p, append(found.All, p)
@@ -78,9 +78,9 @@ func (v *Views) markedFlows(ctx context.Context, _ model.ProblemSearch, found *m
 			p.Cause = "the flows have different reasons"
 		}
 		if r.First.Time.Before(p.First.AsTime()) {
-			p.First = tables.Stamp(r.First)
+			p.First = tables.ProtoTimeOfColumn(r.First)
 		}
-		p.Last = tables.At(later(p.Last.AsTime(), r.Last.Time))
+		p.Last = tables.ProtoTime(later(p.Last.AsTime(), r.Last.Time))
 	}
 	return nil
 }

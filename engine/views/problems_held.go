@@ -146,15 +146,15 @@ func (v *Views) heldBack(ctx context.Context, later *sample, found *model.Proble
 		if p == nil {
 			p = &heddlev1.Problem{
 				Type: heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK, Subject: route.Kind, Title: route.Kind + " is held back", Count: &heddlev1.Count{},
-				First: tables.Stamp(r.Since), Ongoing: true, Path: "/jobs?state=scheduled,retryable&q=" + url.QueryEscape(searchWord("kind", route.Kind)),
+				First: tables.ProtoTimeOfColumn(r.Since), Ongoing: true, Path: "/jobs?state=scheduled,retryable&q=" + url.QueryEscape(searchWord("kind", route.Kind)),
 			}
 			byKind[route.Kind], found.All = p, append(found.All, p)
 		}
 		p.Count.N += r.Jobs
 		p.Count.More = p.Count.More || r.Jobs == int64(later.MaxRows)
-		p.Cause, p.Last = refusal(r.Error), tables.Stamp(r.FinishedAt)
+		p.Cause, p.Last = refusal(r.Error), tables.ProtoTimeOfColumn(r.FinishedAt)
 		if r.Since.Time.Before(p.First.AsTime()) {
-			p.First = tables.Stamp(r.Since)
+			p.First = tables.ProtoTimeOfColumn(r.Since)
 		}
 	}
 	return nil
@@ -162,7 +162,7 @@ func (v *Views) heldBack(ctx context.Context, later *sample, found *model.Proble
 
 // HeldMails returns mails that the ready-made worker has put off before a time, and that are not due yet.
 func (v *Views) HeldMails(ctx context.Context, before time.Time, maxJobs int32) ([]model.OperationJob, error) {
-	rows, err := v.db.HeldMails(ctx, db.HeldMailsParams{Kind: retry.MailKind, Mark: retry.MailsHeld, Before: tables.Timestamp(before), MaxRows: maxJobs})
+	rows, err := v.db.HeldMails(ctx, db.HeldMailsParams{Kind: retry.MailKind, Mark: retry.MailsHeld, Before: tables.TimeParam(before), MaxRows: maxJobs})
 	jobs := make([]model.OperationJob, len(rows))
 	for i, r := range rows {
 		jobs[i].ID = uid.Job{Workflow: r.WorkflowID, Node: r.Node}

@@ -50,13 +50,13 @@ func (v *Views) fillingMailboxes(ctx context.Context, _ model.ProblemSearch, fou
 			p = &heddlev1.Problem{
 				Type: heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX, Subject: route.Kind, Title: route.Kind + " has a mailbox that is filling up",
 				Cause: fmt.Sprintf("messages of the signal %q are not received as quickly as they come", r.Signal), Count: &heddlev1.Count{More: more},
-				First: tables.At(found.At), Ongoing: true, Path: "/jobs?q=" + url.QueryEscape(searchWord("kind", route.Kind)+" problem:mailbox"),
+				First: tables.ProtoTime(found.At), Ongoing: true, Path: "/jobs?q=" + url.QueryEscape(searchWord("kind", route.Kind)+" problem:mailbox"),
 			}
 			byKind[route.Kind], found.All = p, append(found.All, p)
 		}
 		p.Count.N++
 		if r.Oldest.Valid && r.Oldest.Time.Before(p.First.AsTime()) {
-			p.First = tables.Stamp(r.Oldest)
+			p.First = tables.ProtoTimeOfColumn(r.Oldest)
 		}
 	}
 	return nil

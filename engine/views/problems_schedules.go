@@ -119,9 +119,9 @@ func judgeSchedule(name string, fires []db.ScheduleFire, states map[uid.Workflow
 		return nil
 	}
 	p.Count = &heddlev1.Count{N: s.times, More: !s.over && len(fires) == most}
-	p.First, p.Last, p.Cause = tables.Stamp(s.first.FireAt), tables.Stamp(s.last.FireAt), text(s.last.Reason)
+	p.First, p.Last, p.Cause = tables.ProtoTimeOfColumn(s.first.FireAt), tables.ProtoTimeOfColumn(s.last.FireAt), text(s.last.Reason)
 	if s.first.Since.Valid {
-		p.First = tables.Stamp(s.first.Since)
+		p.First = tables.ProtoTimeOfColumn(s.first.Since)
 	}
 	if heddlev1.Fate(s.last.Fate) == heddlev1.Fate_FATE_STARTED {
 		p.Cause = "its last run has failed"

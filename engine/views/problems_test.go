@@ -151,7 +151,7 @@ func TestJudgeSchedule(t *testing.T) {
 		states := map[uid.Workflow]heddlev1.State{}
 		for i, letter := range letters {
 			run := uid.Workflow{byte(i)}
-			f := db.ScheduleFire{FireAt: tables.Timestamp(time.Unix(int64(100-i), 0)), Times: 1, Fate: int16(fates[letter])}
+			f := db.ScheduleFire{FireAt: tables.TimeParam(time.Unix(int64(100-i), 0)), Times: 1, Fate: int16(fates[letter])}
 			if state, ran := ends[letter]; ran {
 				f.Fate, f.Run, states[run] = int16(heddlev1.Fate_FATE_STARTED), &run, state
 			}

@@ -65,7 +65,7 @@ func (v *Views) QueuesUpTo(ctx context.Context, upTo int64) ([]*heddlev1.Queue, 
 	for i, r := range routes {
 		ids[i], queueOf[r.ID] = r.ID, r.Queue
 	}
-	p := db.QueuesWaitingParams{Routes: ids, Now: tables.Timestamp(now), LeasedIds: []uid.Workflow{}, LeasedNodes: []int32{}}
+	p := db.QueuesWaitingParams{Routes: ids, Now: tables.TimeParam(now), LeasedIds: []uid.Workflow{}, LeasedNodes: []int32{}}
 	for _, l := range v.leases().LeasedBefore(uid.Job{Workflow: paging.LastKey.ID, Node: paging.LastKey.Node}, leasesRead) {
 		p.LeasedIds, p.LeasedNodes = append(p.LeasedIds, l.Job.Workflow), append(p.LeasedNodes, l.Job.Node)
 	}
@@ -84,7 +84,7 @@ func (v *Views) QueuesUpTo(ctx context.Context, upTo int64) ([]*heddlev1.Queue, 
 		if q.Available >= upTo {
 			q.Available, q.More = upTo, true
 		}
-		if oldest := tables.Stamp(w.Oldest); oldest != nil && (q.Oldest == nil || oldest.AsTime().Before(q.Oldest.AsTime())) {
+		if oldest := tables.ProtoTimeOfColumn(w.Oldest); oldest != nil && (q.Oldest == nil || oldest.AsTime().Before(q.Oldest.AsTime())) {
 			q.Oldest = oldest
 		}
 	}
@@ -118,7 +118,7 @@ func (v *Views) waitingByRoute(ctx context.Context, p db.QueuesWaitingParams, up
 
 // endedPerSecond is the pace of each route over the last one to two minutes.
 func (v *Views) endedPerSecond(ctx context.Context, now time.Time) (map[int32]float64, error) {
-	rows, err := v.rdb.EndedByRoute(ctx, tables.Timestamp(now))
+	rows, err := v.rdb.EndedByRoute(ctx, tables.TimeParam(now))
 	if err != nil {
 		return nil, fmt.Errorf("pace of queues: %w", err)
 	}

@@ -167,7 +167,7 @@ func (v *Views) Results(ctx context.Context, id uid.Workflow, from dag.ID, path 
 	}
 	for {
 		rows, err := v.db.Results(ctx, db.ResultsParams{
-			WorkflowID: id, Batch: int32(node), After: after, Hi: hi, AsOf: tables.Timestamp(asOf), MaxRows: resultsPage,
+			WorkflowID: id, Batch: int32(node), After: after, Hi: hi, AsOf: tables.TimeParam(asOf), MaxRows: resultsPage,
 		})
 		if err != nil {
 			return true, fmt.Errorf("results of batch %d of workflow %s: %w", node, id, err)

@@ -56,9 +56,9 @@ func (v *Views) viewJob(ctx context.Context, r *viewRow, now time.Time) (*heddle
 		State:       jobState(r, now),
 		Attempt:     int32(r.Attempt),
 		MaxAttempts: int32(r.MaxAttempts),
-		CreatedAt:   tables.At(uid.Time(r.WorkflowID)),
-		StartedAt:   tables.Stamp(r.StartedAt),
-		FinishedAt:  tables.Stamp(r.FinishedAt),
+		CreatedAt:   tables.ProtoTime(uid.Time(r.WorkflowID)),
+		StartedAt:   tables.ProtoTimeOfColumn(r.StartedAt),
+		FinishedAt:  tables.ProtoTimeOfColumn(r.FinishedAt),
 		Worker:      r.Worker,
 		Error:       r.Error,
 		Batch:       max(r.Batch, 0),
@@ -69,7 +69,7 @@ func (v *Views) viewJob(ctx context.Context, r *viewRow, now time.Time) (*heddle
 		Dismissed:       r.State == tables.StateEnded && dag.Outcome(r.Outcome) == dag.Succeeded && !r.StartedAt.Valid,
 	}
 	if r.State != tables.StateBlocked {
-		job.RunAt = tables.Stamp(r.RunAt)
+		job.RunAt = tables.ProtoTimeOfColumn(r.RunAt)
 	}
 	if r.Route < 0 {
 		return asWait(job), nil
@@ -103,7 +103,7 @@ func viewBatch(b *db.Batch) *heddlev1.Batch {
 		Open:             b.Flags&tables.FlagOpen != 0,
 		Hold:             b.Flags&tables.FlagHold != 0,
 		TolerancePercent: b.TolerancePercent, ToleranceCount: b.ToleranceCount,
-		StartedAt: tables.Stamp(b.StartedAt), FinishedAt: tables.Stamp(b.FinishedAt),
+		StartedAt: tables.ProtoTimeOfColumn(b.StartedAt), FinishedAt: tables.ProtoTimeOfColumn(b.FinishedAt),
 	}
 }
 

@@ -50,7 +50,7 @@ func (v *Views) showStandings(ctx context.Context, ids []uid.Workflow, nodes []i
 func viewStanding(r *db.StandingsOfRow) *heddlev1.Standing {
 	return &heddlev1.Standing{
 		Call: r.Call, Undoing: r.Undoing, Stopping: r.Flags&(tables.FlagStopping|tables.FlagCancelled) != 0,
-		WaitingFor: heddlev1.WaitingFor(r.WaitingFor), Since: tables.Stamp(r.Since), Error: firstLine(r.Error),
+		WaitingFor: heddlev1.WaitingFor(r.WaitingFor), Since: tables.ProtoTimeOfColumn(r.Since), Error: firstLine(r.Error),
 	}
 }
 

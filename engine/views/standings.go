@@ -29,7 +29,7 @@ type kindStandings struct {
 // Standings counts flows by where they stand, for one kind or all. Every count is bounded.
 func (v *Views) Standings(ctx context.Context, req *heddlev1.FlowServiceStandingsRequest) (*heddlev1.FlowServiceStandingsResponse, error) {
 	kind := req.GetKind()
-	if err := tables.CheckText("kind", kind, tables.MaxName); err != nil {
+	if err := tables.CheckText("kind", kind, tables.MaxNameBytes); err != nil {
 		return nil, err
 	}
 	if kind != "" && !strings.HasPrefix(kind, flow.Prefix) {
@@ -151,7 +151,7 @@ func (k *kindStandings) sums() *heddlev1.FlowKindStandings {
 		marked.add(*c)
 	}
 	return &heddlev1.FlowKindStandings{
-		Kind: k.kind, Open: open.count(), Stuck: stuck.count(), Undoing: undoing.count(), OpenMarks: marked.count(), Oldest: tables.Stamp(open.oldest),
+		Kind: k.kind, Open: open.count(), Stuck: stuck.count(), Undoing: undoing.count(), OpenMarks: marked.count(), Oldest: tables.ProtoTimeOfColumn(open.oldest),
 	}
 }
 
@@ -162,7 +162,7 @@ func (k *kindStandings) row(c *standCount) *heddlev1.StandingRow {
 		filter.WaitingFor = new(c.waitingFor)
 	}
 	return &heddlev1.StandingRow{
-		Standing: &heddlev1.Standing{Call: c.call, Undoing: c.undoing, WaitingFor: c.waitingFor, Since: tables.Stamp(c.oldest)},
+		Standing: &heddlev1.Standing{Call: c.call, Undoing: c.undoing, WaitingFor: c.waitingFor, Since: tables.ProtoTimeOfColumn(c.oldest)},
 		Flows:    c.count(), Filter: filter,
 	}
 }
@@ -172,7 +172,7 @@ func (k *kindStandings) markRows() []*heddlev1.StandingRow {
 	for _, mark := range slices.Sorted(maps.Keys(k.marks)) {
 		c := k.marks[mark]
 		rows = append(rows, &heddlev1.StandingRow{
-			Mark: mark, EndedAt: tables.Stamp(c.oldest), Flows: c.count(), Filter: &heddlev1.JobFilter{Kind: new(k.kind), Mark: new(mark), MarkOpen: true},
+			Mark: mark, EndedAt: tables.ProtoTimeOfColumn(c.oldest), Flows: c.count(), Filter: &heddlev1.JobFilter{Kind: new(k.kind), Mark: new(mark), MarkOpen: true},
 		})
 	}
 	return rows

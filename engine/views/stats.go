@@ -49,7 +49,7 @@ func (v *Views) History(ctx context.Context, req *heddlev1.StatsServiceHistoryRe
 	}
 	// What is kept by the hour fits into points of whole hours.
 	unit := time.Minute
-	if from.Before(now.Add(-tables.StatsFine)) {
+	if from.Before(now.Add(-tables.StatsByMinuteFor)) {
 		unit = time.Hour
 	}
 	from, to = from.Truncate(unit), to.Truncate(time.Minute)
@@ -97,14 +97,14 @@ func (v *Views) LastDay(ctx context.Context) (*heddlev1.Minute, error) {
 
 func (v *Views) minutes(ctx context.Context, from time.Time, n int, width time.Duration, anyRoute bool, routes []int32) ([]*heddlev1.Minute, error) {
 	sums, err := v.rdb.SumMinutes(ctx, db.SumMinutesParams{
-		FromAt: tables.Timestamp(from), ToAt: tables.Timestamp(from.Add(time.Duration(n) * width)), Width: int32(width / time.Second), AnyRoute: anyRoute, Routes: routes,
+		FromAt: tables.TimeParam(from), ToAt: tables.TimeParam(from.Add(time.Duration(n) * width)), Width: int32(width / time.Second), AnyRoute: anyRoute, Routes: routes,
 	})
 	if err != nil {
 		return nil, err
 	}
 	points := make([]*heddlev1.Minute, n)
 	for i := range points {
-		points[i] = &heddlev1.Minute{At: tables.At(from.Add(time.Duration(i) * width))}
+		points[i] = &heddlev1.Minute{At: tables.ProtoTime(from.Add(time.Duration(i) * width))}
 	}
 	for _, sum := range sums {
 		if sum.Point < 0 || int(sum.Point) >= n {

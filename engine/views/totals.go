@@ -46,7 +46,7 @@ func (v *Views) totals(ctx context.Context) (*heddlev1.Totals, error) {
 	// Leased jobs are among the due ones, so that many more are counted, and some
 	// for those that start meanwhile.
 	maxDue := int64(counted + counted/10 + min(v.leases().LeaseCount(), leasesRead))
-	ready, err := v.rdb.ReadyCounts(ctx, db.ReadyCountsParams{Now: tables.Timestamp(now), MaxDue: int32(maxDue), MaxRows: counted + 1, MostStreams: streamsRead + 1})
+	ready, err := v.rdb.ReadyCounts(ctx, db.ReadyCountsParams{Now: tables.TimeParam(now), MaxDue: int32(maxDue), MaxRows: counted + 1, MostStreams: streamsRead + 1})
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (v *Views) totals(ctx context.Context) (*heddlev1.Totals, error) {
 	if err != nil {
 		return nil, err
 	}
-	others, err := v.rdb.OtherCounts(ctx, db.OtherCountsParams{Since: tables.Timestamp(now.Add(-dayBack)), MaxRows: counted + 1})
+	others, err := v.rdb.OtherCounts(ctx, db.OtherCountsParams{Since: tables.TimeParam(now.Add(-dayBack)), MaxRows: counted + 1})
 	if err != nil {
 		return nil, err
 	}

@@ -64,6 +64,6 @@ func (v *Views) showLease(id uid.Job, j *heddlev1.Job) {
 	}
 	if lease, worker, ok := v.leases().LeaseOf(id); ok {
 		j.State, j.Worker = heddlev1.State_STATE_RUNNING, worker
-		j.StartedAt = tables.At(time.UnixMicro(lease.GrantedAt))
+		j.StartedAt = tables.ProtoTime(time.UnixMicro(lease.GrantedAt))
 	}
 }

@@ -87,16 +87,16 @@ func (v *Views) workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 // countOpen adds what has not ended: to jobs all jobs outside flows, to members the direct
 // members of each batch, or only of the root when there are too many.
 func (v *Views) countOpen(ctx context.Context, id uid.Workflow, now time.Time, each bool, own ownBatches, jobs *heddlev1.Counts, members map[int32]*heddlev1.Counts) error {
-	open, err := v.rdb.OpenJobCounts(ctx, db.OpenJobCountsParams{WorkflowID: id, Now: tables.Timestamp(now), Each: each || own != nil, Leased: v.leasedNodes(id)})
+	open, err := v.rdb.OpenJobCounts(ctx, db.OpenJobCountsParams{WorkflowID: id, Now: tables.TimeParam(now), Each: each || own != nil, Leased: v.leasedNodes(id)})
 	if err != nil {
 		return err
 	}
 	for _, c := range open {
 		if own.has(c.InBatch) {
-			tables.Count(jobs, heddlev1.State(c.State), c.Jobs)
+			tables.AddToCounts(jobs, heddlev1.State(c.State), c.Jobs)
 		}
 		if m := members[c.InBatch]; m != nil && (each || c.InBatch == 0) {
-			tables.Count(m, heddlev1.State(c.State), c.Jobs)
+			tables.AddToCounts(m, heddlev1.State(c.State), c.Jobs)
 		}
 	}
 	batches, err := v.rdb.OpenBatchCounts(ctx, db.OpenBatchCountsParams{WorkflowID: id, Each: each})
@@ -105,7 +105,7 @@ func (v *Views) countOpen(ctx context.Context, id uid.Workflow, now time.Time, e
 	}
 	for _, c := range batches {
 		if m := members[c.InBatch]; m != nil {
-			tables.Count(m, heddlev1.State(c.State), c.Batches)
+			tables.AddToCounts(m, heddlev1.State(c.State), c.Batches)
 		}
 	}
 	return nil
@@ -126,7 +126,7 @@ func sumOf(sums []db.BatchSumsRow, id uid.Workflow) db.BatchSumsRow {
 func viewWorkflow(r *db.Workflow, sum db.BatchSumsRow) *heddlev1.Workflow {
 	return &heddlev1.Workflow{
 		Id: r.ID.String(), Name: text(r.Name), State: tables.BatchState(r.State, r.Outcome), Paused: r.Flags&tables.FlagPaused != 0, Open: r.Flags&tables.FlagOpen != 0,
-		CreatedAt: tables.Stamp(r.CreatedAt), FinishedAt: tables.Stamp(r.FinishedAt), Nodes: r.NextNode - 1, Flow: r.Flags&tables.FlagFlow != 0,
+		CreatedAt: tables.ProtoTimeOfColumn(r.CreatedAt), FinishedAt: tables.ProtoTimeOfColumn(r.FinishedAt), Nodes: r.NextNode - 1, Flow: r.Flags&tables.FlagFlow != 0,
 		Tags:    tagsIn(r.Headers),
 		Members: ended(r.Total, r.Succeeded, r.Failed, r.Cancelled, r.Skipped),
 		Jobs: &heddlev1.Counts{
@@ -152,8 +152,8 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 		state = heddlev1.State_STATE_RUNNING
 	}
 	w := &heddlev1.Workflow{
-		Id: id.String(), Name: rows[0].Name, State: heddlev1.State_STATE_RUNNING, CreatedAt: tables.At(uid.Time(id)),
-		FinishedAt: tables.Stamp(rows[0].FinishedAt), Tags: tagsIn(rows[0].Opts), Nodes: 1, Jobs: &heddlev1.Counts{Total: 1}, Members: &heddlev1.Counts{Total: 1},
+		Id: id.String(), Name: rows[0].Name, State: heddlev1.State_STATE_RUNNING, CreatedAt: tables.ProtoTime(uid.Time(id)),
+		FinishedAt: tables.ProtoTimeOfColumn(rows[0].FinishedAt), Tags: tagsIn(rows[0].Opts), Nodes: 1, Jobs: &heddlev1.Counts{Total: 1}, Members: &heddlev1.Counts{Total: 1},
 	}
 	w.Flow = rows[0].Flags&tables.FlagFlow != 0
 	if w.Flow {
@@ -163,8 +163,8 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 		}
 		w.Name = strings.TrimPrefix(route.Kind, flow.Prefix) // as after its first child
 	}
-	tables.Count(w.Jobs, state, 1)
-	tables.Count(w.Members, state, 1)
+	tables.AddToCounts(w.Jobs, state, 1)
+	tables.AddToCounts(w.Members, state, 1)
 	if rows[0].State == tables.StateEnded {
 		w.State = state
 	}
@@ -191,10 +191,10 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(tables.CheckText("name", req.GetName(), tables.MaxName), tables.CheckText("unique", req.GetUnique(), tables.MaxName)); err != nil {
+	if err := errors.Join(tables.CheckText("name", req.GetName(), tables.MaxNameBytes), tables.CheckText("unique", req.GetUnique(), tables.MaxNameBytes)); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(tables.CheckText("tag", req.GetTag(), tables.MaxName), tables.CheckText("name_start", req.GetNameStart(), tables.MaxName)); err != nil {
+	if err := errors.Join(tables.CheckText("tag", req.GetTag(), tables.MaxNameBytes), tables.CheckText("name_start", req.GetNameStart(), tables.MaxNameBytes)); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(tables.CheckTime("from", req.GetFrom()), tables.CheckTime("to", req.GetTo())); err != nil {
@@ -212,7 +212,7 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 	if next != nil {
 		resp.NextPageToken = paging.Token(*next)
 		if len(found) < int(size) {
-			resp.SearchedBackTo = tables.At(uid.Time(next.ID))
+			resp.SearchedBackTo = tables.ProtoTime(uid.Time(next.ID))
 		}
 	}
 	return resp, nil
@@ -387,13 +387,13 @@ func (v *Views) countSome(ctx context.Context, rows []db.Workflow, own map[uid.W
 	if len(ids) == 0 {
 		return nil
 	}
-	counts, err := v.rdb.SomeOpenJobCounts(ctx, db.SomeOpenJobCountsParams{Ids: ids, Now: tables.Timestamp(now), MaxRows: 2 * openCounted})
+	counts, err := v.rdb.SomeOpenJobCounts(ctx, db.SomeOpenJobCountsParams{Ids: ids, Now: tables.TimeParam(now), MaxRows: 2 * openCounted})
 	if err != nil {
 		return err
 	}
 	for _, n := range counts {
 		if own[n.WorkflowID].has(n.Batch) {
-			tables.Count(byID[n.WorkflowID], heddlev1.State(n.State), n.Jobs)
+			tables.AddToCounts(byID[n.WorkflowID], heddlev1.State(n.State), n.Jobs)
 		}
 	}
 	for _, c := range byID {

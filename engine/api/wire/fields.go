@@ -12,8 +12,8 @@ import (
 	"github.com/heddle-io/heddle/internal/textcut"
 )
 
-// Text checks a name, kind or the like that must be set. It may have up to 200 bytes.
-func Text(field, s string) error { return checkRequiredText(field, s, maxTextBytes) }
+// RequiredText checks a name, kind or the like that must be set. It may have up to 200 bytes.
+func RequiredText(field, s string) error { return checkRequiredText(field, s, maxTextBytes) }
 
 // OptionalText checks a name, key or the like that may be empty. It may have up to 200 bytes.
 func OptionalText(field, s string) error { return checkText(field, s, maxTextBytes) }
@@ -88,9 +88,9 @@ func Duration(field string, d *durationpb.Duration, limit time.Duration) (time.D
 	return v, nil
 }
 
-// Moment checks and converts a time, which must not be before 1970. It returns the zero time if the
+// Timestamp checks and converts a time, which must not be before 1970. It returns the zero time if the
 // field is not set.
-func Moment(field string, ts *timestamppb.Timestamp) (time.Time, error) {
+func Timestamp(field string, ts *timestamppb.Timestamp) (time.Time, error) {
 	if ts == nil {
 		return time.Time{}, nil
 	}

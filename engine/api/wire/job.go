@@ -68,7 +68,7 @@ func (l Limits) convertJob(spec *heddlev1.JobSpec, defaults *jobDefaults, out *m
 	if err != nil {
 		return err
 	}
-	runAt, err := Moment("run_at", spec.GetRunAt())
+	runAt, err := Timestamp("run_at", spec.GetRunAt())
 	if err != nil {
 		return err
 	}

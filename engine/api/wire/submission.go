@@ -60,7 +60,7 @@ func (l Limits) convertHeader(s *heddlev1.Submission) (model.Submission, jobDefa
 	if err != nil {
 		return sub, defaults, err
 	}
-	defaults.runAt, err = Moment("run_at", s.GetRunAt())
+	defaults.runAt, err = Timestamp("run_at", s.GetRunAt())
 	if err != nil {
 		return sub, defaults, err
 	}

@@ -30,7 +30,7 @@ func convertWait(spec *heddlev1.WaitSpec, defaults *jobDefaults, out *model.Job)
 	if err != nil {
 		return err
 	}
-	until, err := Moment("until", spec.GetUntil())
+	until, err := Timestamp("until", spec.GetUntil())
 	if err != nil {
 		return err
 	}

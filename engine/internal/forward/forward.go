@@ -49,9 +49,9 @@ type Routing struct {
 	Node string
 	// Leadership knows the leader. If it is nil, no call is forwarded.
 	Leadership Leadership
-	// Blind is true if only the leader knows the leases, as among replicas. Calls that show
+	// OnlyLeaderKnowsLeases is true if only the leader knows the leases, as among replicas. Calls that show
 	// running jobs are then forwarded too, unless the leader cannot be reached.
-	Blind bool
+	OnlyLeaderKnowsLeases bool
 	// Transport carries calls to other engines. It must speak HTTP/2, and must not limit how long
 	// a response takes.
 	Transport http.RoundTripper
@@ -111,7 +111,7 @@ func New(local http.Handler, config Config) *Handler {
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	servedBy := h.config.ServedBy(r.URL.Path)
-	if servedBy == NeedsLeases && h.config.Blind {
+	if servedBy == NeedsLeases && h.config.OnlyLeaderKnowsLeases {
 		servedBy = PreferLeader
 	}
 	if servedBy == AnyNode || servedBy == NeedsLeases {
@@ -132,7 +132,7 @@ func (h *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, servedBy
 	defer waiter.stop()
 	for {
 		leader, changed := h.config.Leadership.Leader()
-		otherLeads := leader.Elsewhere() != ""
+		otherLeads := leader.ForwardURL() != ""
 		switch {
 		case leader.Ready, leader.Leads && isHeartbeat:
 			h.serveAsLeader(w, r, servedBy, leader)
@@ -157,14 +157,14 @@ func (h *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, servedBy
 			if h.tryForward(w, r, body, servedBy, leader) {
 				return
 			}
-			if servedBy == PreferLeader && h.config.Blind {
+			if servedBy == PreferLeader && h.config.OnlyLeaderKnowsLeases {
 				r.Body = io.NopCloser(bytes.NewReader(body))
 				h.local.ServeHTTP(w, r)
 				return
 			}
 		}
 		if err := waiter.wait(r.Context(), changed); err != nil {
-			if leader.Cut && errors.Is(err, errNoLeader) {
+			if leader.Unreachable && errors.Is(err, errNoLeader) {
 				err = errLeaderUnreachable
 			}
 			h.refuse(w, r, leader, err)

@@ -22,11 +22,11 @@ type LeaderLocation struct {
 	// API is the URL of the leader's API, which responses pass on to the callers. It is empty
 	// unless another engine is known to lead.
 	API string
-	// Way is the URL at which this engine calls the leader. Replicas reach each other by other
+	// InternalURL is the URL at which this engine calls the leader. Replicas reach each other by other
 	// URLs than those of their APIs. If it is empty, API is used.
-	Way string
-	// Cut is true if another engine leads, but this one cannot reach it.
-	Cut bool
+	InternalURL string
+	// Unreachable is true if another engine leads, but this one cannot reach it.
+	Unreachable bool
 	// Term ends when an engine other than the one at API has become the leader. It does not end
 	// while no leader is known, because the same one may come back.
 	Term context.Context
@@ -38,6 +38,6 @@ type LeaderLocation struct {
 	Members string
 }
 
-// Elsewhere returns the URL to which this engine forwards calls. It is empty unless another
+// ForwardURL returns the URL to which this engine forwards calls. It is empty unless another
 // engine is known to lead.
-func (l *LeaderLocation) Elsewhere() string { return cmp.Or(l.Way, l.API) }
+func (l *LeaderLocation) ForwardURL() string { return cmp.Or(l.InternalURL, l.API) }

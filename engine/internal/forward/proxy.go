@@ -38,7 +38,7 @@ func proxiedCallOf(r *http.Request) *proxiedCall {
 // leader has certainly received nothing. Nothing has been written to w then, and the call may be
 // sent to the next leader.
 func (h *Handler) tryForward(w http.ResponseWriter, r *http.Request, body []byte, servedBy ServedBy, leader *LeaderLocation) (answered bool) {
-	leaderURL, ok := h.parseLeaderURL(leader.Elsewhere())
+	leaderURL, ok := h.parseLeaderURL(leader.ForwardURL())
 	if !ok {
 		return false // the call waits, as if no leader were known
 	}

@@ -54,7 +54,7 @@ func (t *Teller) Look(ctx context.Context, reign model.Reign, w *Watch) ([]model
 		if err := q.LockProblems(ctx); err != nil { // the commit of an earlier look may still be under way
 			return err
 		}
-		if err := q.ForgetProblems(ctx, tables.Timestamp(found.At.Add(-remembered))); err != nil {
+		if err := q.ForgetProblems(ctx, tables.TimeParam(found.At.Add(-remembered))); err != nil {
 			return err
 		}
 		known, err := readTold(ctx, q)
@@ -126,7 +126,7 @@ func keepTold(ctx context.Context, q *db.Queries, changed []*told) error {
 			return err
 		}
 		p.Keys, p.Returns, p.Bodies = append(p.Keys, c.key), append(p.Returns, c.returns), append(p.Bodies, body)
-		p.SeenAts = append(p.SeenAts, tables.Timestamp(c.seen))
+		p.SeenAts = append(p.SeenAts, tables.TimeParam(c.seen))
 		p.EndedAts = append(p.EndedAts, pgtype.Timestamptz{Time: c.ended, Valid: !c.ended.IsZero()})
 	}
 	return q.KeepProblems(ctx, p)
