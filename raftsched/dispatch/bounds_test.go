@@ -118,7 +118,7 @@ func TestPoisonIsBounded(t *testing.T) {
 		rows[i].Losses = 2
 	}
 	r.ready(rows...)
-	if n := r.d.Stats().Rows; n != maxApart {
+	if n := r.d.Stats().Rows; n != maxIsolated {
 		t.Fatalf("%d rows are kept", n)
 	}
 	left := len(rows)
@@ -147,13 +147,13 @@ func TestPoisonOfOthersMakesRoom(t *testing.T) {
 	}
 	t.Run("unserved", func(t *testing.T) {
 		r := newRig(t, Config{Window: 5_000})
-		r.ready(lost(r.rows(1, maxApart))...)
+		r.ready(lost(r.rows(1, maxIsolated))...)
 		r.wait(1, 1, Queue{Name: "b"})
 		one := lost(r.rows(3, 1))
 		r.ready(one...)
 		r.wantRows(r.take(9), one)
 		// Those that made room are found once somebody serves them.
-		left := maxApart
+		left := maxIsolated
 		for range 6_000 {
 			r.wait(2, 9)
 			r.serve()
@@ -172,13 +172,13 @@ func TestPoisonOfOthersMakesRoom(t *testing.T) {
 		r.wait(1, 1, Queue{Name: "a"})
 		r.ready(lost(r.rows(1, 1))...)
 		r.take(1) // session 1 is busy with it from now on
-		r.ready(lost(r.rows(1, maxApart))...)
+		r.ready(lost(r.rows(1, maxIsolated))...)
 		r.wait(1, 1, Queue{Name: "a"})
 		r.wait(2, 1, Queue{Name: "b"})
 		one := lost(r.rows(3, 1))
 		r.ready(one...)
 		r.wantRows(r.take(9), one)
-		if n := r.d.Stats().Rows; n > maxApart {
+		if n := r.d.Stats().Rows; n > maxIsolated {
 			t.Errorf("%d rows are kept", n)
 		}
 	})
@@ -198,7 +198,7 @@ func TestAnswersAreBoundedBySize(t *testing.T) {
 	r.ready(rows...)
 	r.wait(1, 1000)
 	got := r.take(1000)
-	if len(got) != pollBytes>>20 {
+	if len(got) != maxPollBytes>>20 {
 		t.Errorf("one poll got %d jobs of a megabyte", len(got))
 	}
 	for _, want := range []int{64, 64, 64, 5} {
@@ -214,7 +214,7 @@ func TestAnswersAreBoundedBySize(t *testing.T) {
 		}
 	}
 	large := r.row(1, 0)
-	large.ArgsElsewhere = 2 * allBytes
+	large.ArgsElsewhere = 2 * maxMatchBytes
 	r.ready(large)
 	if got := r.take(1000); len(got) != 1 {
 		t.Error("a job larger than the bound does not run")
@@ -249,7 +249,7 @@ func TestFullMemory(t *testing.T) {
 		r.wantRows(r.take(9), nil)
 		free := keyed(r.row(1, 5), "free")
 		r.store(free)
-		r.d.Hint([]LanePriority{free.stream()})
+		r.d.Hint([]LanePriority{free.streamID()})
 		r.serveAll()
 		r.wantRows(r.take(9), []Row{free})
 	})
@@ -266,7 +266,7 @@ func TestFullMemory(t *testing.T) {
 		r.waitFor(2, "y", 1)
 		other := r.row(2, 5)
 		r.store(other)
-		r.d.Hint([]LanePriority{other.stream()})
+		r.d.Hint([]LanePriority{other.streamID()})
 		r.serveAll()
 		r.wantRows(r.take(9), []Row{other})
 	})

@@ -2,83 +2,89 @@ package dispatch
 
 import "github.com/heddle-io/heddle/internal/uid"
 
-// trials is how many jobs may run at once before a resource that was closed is trusted
-// again.
-const trials = 1_000
+// maxTrialLimit is the trial limit beyond which a resource that was closed is trusted again.
+const maxTrialLimit = 1_000
 
-// closing keeps a resource closed that turned jobs away, or that a person closed: no job
-// starts until it opens. Then one may run, and one more for each that ends.
+// closing is the state of a resource that has turned jobs away, or that a person has closed.
+// No job starts until it opens. Then it is on trial: one job may run, and one more for each that ends.
 type closing struct {
-	until int64 // by the time of Tick
-	allow int   // 0: no trial goes on
-	since int   // jobs that started after it opened
+	until        int64 // when it opens, in tick time
+	trialLimit   int   // how many jobs may run at once, or 0 if the trial is over
+	trialRunning int   // how many of the running jobs started after it opened
 }
 
-func (c *closing) room(now int64) (bool, int64) {
+// allowsStart has the results of limiter.allowsStart.
+func (c *closing) allowsStart(now int64) (allowed bool, opensAt int64) {
 	if now < c.until {
 		return false, c.until
 	}
-	return c.allow == 0 || c.since < c.allow, 0
+	return c.trialLimit == 0 || c.trialRunning < c.trialLimit, 0
 }
 
-// began counts a job that started at an instant.
-func (c *closing) began(at int64) {
-	if c.allow > 0 && at >= c.until {
-		c.since++
+func (c *closing) jobStarted(at int64) {
+	if c.isOnTrial() && at >= c.until {
+		c.trialRunning++
 	}
 }
 
-// ended counts a job that started at an instant. never: it did not reach its worker.
-func (c *closing) ended(started int64, never bool) {
-	if c.allow == 0 || started < c.until {
+// jobStopped raises the trial limit after a job of the trial. A job that never reached its worker
+// proves nothing, and only frees its permit.
+func (c *closing) jobStopped(startedAt int64, undelivered bool) {
+	if !c.isOnTrial() || startedAt < c.until {
 		return
 	}
-	c.since = max(c.since-1, 0)
-	if !never {
-		c.allow++
-		if c.allow > trials {
-			c.allow = 0
-		}
+	c.trialRunning = max(c.trialRunning-1, 0)
+	if undelivered {
+		return
+	}
+	c.trialLimit++
+	if c.trialLimit > maxTrialLimit {
+		c.trialLimit = 0
 	}
 }
 
-// going: it is closed, or on trial.
-func (c *closing) going(now int64) bool { return now < c.until || c.allow > 0 }
+// isOnTrial reports whether a trial is going on, or will begin when the resource opens.
+func (c *closing) isOnTrial() bool { return c.trialLimit > 0 }
 
-// Close a resource until an instant, by the time of Tick. started is when the job began
-// that was told to come later; 0: a person closes it. False: the job began before the
-// resource opened last, and has old news.
-func (d *Dispatcher) Close(resource string, until, started int64) bool {
-	g := d.gates[resource]
-	if g == nil {
-		g = &gate{name: resource}
-		d.rule(g)
-		d.gates[resource] = g
-		d.limits.concern(resource)
+func (c *closing) isClosedOrOnTrial(now int64) bool { return now < c.until || c.isOnTrial() }
+
+// Close lets no job start that uses a resource, until a tick time. jobStartedAt is when the job
+// started that the resource has turned away, or 0 if a person closes it.
+//
+// If that job started before the resource last opened, its refusal is about the earlier closing.
+// Nothing changes then, and the result is false.
+func (d *Dispatcher) Close(resource string, until, jobStartedAt int64) bool {
+	lim := d.limiters[resource]
+	if lim == nil {
+		lim = &limiter{name: resource}
+		d.configureLimiter(lim)
+		d.limiters[resource] = lim
+		d.limitSet.addNamespacesOf(resource)
 	}
-	if c := &g.closing; started != 0 && c.until <= d.elapsed && started < c.until {
+	isOpen := lim.closing.until <= d.tickTime
+	if isOpen && jobStartedAt != 0 && jobStartedAt < lim.closing.until {
 		return false
 	}
-	g.closing = closing{until: max(until, g.closing.until, d.elapsed), allow: 1}
-	if g.lanes == 0 {
-		d.rebind()
+	lim.closing = closing{until: max(until, lim.closing.until, d.tickTime), trialLimit: 1}
+	if lim.numLanes == 0 { // the lanes that use the resource may not know of the limiter yet
+		d.rebindLanes()
 	}
-	d.swing(g)
+	d.updateLimiter(lim)
 	return true
 }
 
-// Started tells when a job began that runs, by the time of Tick; 0: it is not known.
+// Started returns the tick time at which a running job started, or 0 if that is not known.
 func (d *Dispatcher) Started(id uid.Job) int64 {
-	if e := d.index.Find(id); e != nil && e.job != nil && e.job.lane != nil {
-		return e.job.started
+	if entry := d.index.Find(id); entry != nil && entry.job != nil && entry.job.lane != nil {
+		return entry.job.startedAt
 	}
 	return 0
 }
 
-// Open a resource now, for as many jobs as its limits allow.
+// Open ends the closing of a resource now, without a trial.
 func (d *Dispatcher) Open(resource string) {
-	if g := d.gates[resource]; g != nil {
-		g.closing = closing{}
-		d.swing(g)
+	if lim := d.limiters[resource]; lim != nil {
+		lim.closing = closing{}
+		d.updateLimiter(lim)
 	}
 }

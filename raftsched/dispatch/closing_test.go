@@ -76,7 +76,7 @@ func TestOldNewsAndOpening(t *testing.T) {
 	}
 	r.wait(1, 9)
 	r.wantRows(r.take(9), nil)
-	if got := r.d.KeptBackBy(rows[2].stream()); len(got) != 1 || got[0].OpensIn != 60*second {
+	if got := r.d.KeptBackBy(rows[2].streamID()); len(got) != 1 || got[0].OpensIn != 60*second {
 		t.Errorf("%+v", got)
 	}
 	r.now += 60 * second
@@ -90,7 +90,7 @@ func TestOldNewsAndOpening(t *testing.T) {
 	r.wantRows(r.take(9), rows[3:5]) // one more for each that ends
 	r.limited(one("smtp"))           // full and closed
 	r.d.Close("smtp", r.now+60*second, 0)
-	if got := r.d.KeptBackBy(rows[5].stream()); len(got) != 1 || !got[0].Closed || got[0].OpensIn != 60*second {
+	if got := r.d.KeptBackBy(rows[5].streamID()); len(got) != 1 || !got[0].Closed || got[0].OpensIn != 60*second {
 		t.Errorf("%+v", got)
 	}
 	r.limited()

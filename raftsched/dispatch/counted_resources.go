@@ -2,44 +2,51 @@ package dispatch
 
 import "github.com/heddle-io/heddle/raftsched/fsm"
 
-// crowdedFor is when a resource is looked at again that rates cannot count yet, in
-// microseconds.
-const crowdedFor = 10_000_000
+// The log counts the starts of each resource that has a rate, so that a new leader knows them.
+// Config.MaxCounted bounds the number of such resources. Beyond it, jobs of further ones wait.
 
-// SetCounted tells of how many resources the log counts starts, when all of them are in it.
-// The log forgets what is over only with an entry that has starts: if it is full, it gets
-// one.
+const (
+	// uncountedRetryMicros is how long a resource waits before it checks again whether the log can count its starts.
+	uncountedRetryMicros = 10_000_000
+	// pruneEveryMicros is how often a full log is made to forget old starts.
+	pruneEveryMicros = 1_000_000
+)
+
+// SetCounted sets the number of resources whose starts the log counts. Call it when the log has
+// applied all starts so far.
+//
+// The log forgets old starts only when it applies an entry with starts. So if it is at its limit,
+// the dispatcher adds an empty record to the next entry.
 func (d *Dispatcher) SetCounted(n int) {
-	d.counted = n
-	if n >= d.config.MaxCounted && d.elapsed >= d.cleared+lookEvery {
-		d.cleared = d.elapsed
-		d.starts = append(d.starts, fsm.Starts{Per: 1, At: d.elapsed})
+	d.countedResources = n
+	if n >= d.config.MaxCounted && d.tickTime >= d.pruneRequestedAt+pruneEveryMicros {
+		d.pruneRequestedAt = d.tickTime
+		d.pendingStarts = append(d.pendingStarts, fsm.Starts{Per: 1, At: d.tickTime})
 	}
 }
 
-// crowded: the log would have to count the starts of one more resource than it may.
-func (d *Dispatcher) crowded(g *gate) bool {
-	return g.rate > 0 && d.counted >= d.config.MaxCounted && !g.window.Counts(d.elapsed)
+// cannotCountStart reports whether a start at this limiter would make the log count more resources than it may.
+func (d *Dispatcher) cannotCountStart(lim *limiter) bool {
+	return lim.rate > 0 && d.countedResources >= d.config.MaxCounted && !lim.starts.Counts(d.tickTime)
 }
 
-// room says whether one more job may use a resource now, and if not, when time alone may
-// change that; 0: it does not.
-func (d *Dispatcher) room(g *gate) (bool, int64) {
-	if d.crowded(g) {
-		return false, d.elapsed + crowdedFor
+// limiterAllowsStart is limiter.allowsStart, but also says no if the log could not count the start.
+func (d *Dispatcher) limiterAllowsStart(lim *limiter) (allowed bool, opensAt int64) {
+	if d.cannotCountStart(lim) {
+		return false, d.tickTime + uncountedRetryMicros
 	}
-	return g.room(d.elapsed)
+	return lim.allowsStart(d.tickTime)
 }
 
-// countable says whether all that a stream uses can be counted. Others may have filled the
-// log since its gates were looked at.
-func (d *Dispatcher) countable(s *stream) bool {
-	if d.counted < d.config.MaxCounted {
+// confirmStartsCanBeCounted reports whether the log can count a start at all limiters of a stream.
+// Other resources may have filled the log since these were updated. If so, it hides the stream.
+func (d *Dispatcher) confirmStartsCanBeCounted(s *stream) bool {
+	if d.countedResources < d.config.MaxCounted {
 		return true
 	}
-	for _, g := range s.lane.gates {
-		if d.crowded(g) {
-			d.swing(g)
+	for _, lim := range s.lane.limiters {
+		if d.cannotCountStart(lim) {
+			d.updateLimiter(lim)
 			return false
 		}
 	}

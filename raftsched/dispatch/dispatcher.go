@@ -7,15 +7,16 @@ import (
 
 // Config bounds a Dispatcher. A field that is zero takes its default.
 type Config struct {
-	// Window is how many rows of one stream are kept. Default 2,000.
+	// Window is how many rows of one stream are kept in memory. Default 2,000.
 	Window int
-	// MaxRows is how many rows of all streams are kept together; windows shrink
-	// to their share, down to a handful. Default 131,072.
+	// MaxRows is how many rows of all streams are kept together. Each window gets
+	// an equal part of them, but at least four rows. Default 131,072.
 	MaxRows int
-	// MaxStreams is how many streams are known at once. Further ones are left
-	// to be found when there is room. Default 200,000.
+	// MaxStreams is how many streams are known at once. Scans find the others
+	// later. Default 200,000.
 	MaxStreams int
-	// Horizon in microseconds: rows due later stay in the database. Default 60 s.
+	// Horizon is how far ahead rows are read, in microseconds. Rows that are due
+	// later stay in the database. Default 60 s.
 	Horizon int64
 	// SweepEvery is the time in microseconds between the periodic sweeps of a
 	// stream that somebody polls for. Default 1 s.
@@ -24,128 +25,106 @@ type Config struct {
 	// anybody polls. Default 1.2 s.
 	ScanEvery int64
 	// MaxPast is how many ended jobs are remembered for the sake of open marks.
-	// Beyond it the oldest mark is void: its rows are read again. Default 262,144.
+	// Beyond it the oldest mark becomes void, and its rows are read again. Default 262,144.
 	MaxPast int
-	// MaxCounted is of how many resources the log may count starts. Others have to wait.
-	// Default 1,000,000.
+	// MaxCounted is the number of resources whose starts the log may count. Jobs that
+	// use further resources with a rate have to wait. Default 1,000,000.
 	MaxCounted int
 }
 
-const (
-	minWindow = 4         // rows of a stream, however many streams there are
-	aloneFrom = 2         // losses from which a job runs alone
-	maxApart  = 1_000     // rows kept that run alone
-	maxStrays = 1_000     // streams remembered whose route is unknown
-	maxLoads  = 1_000     // loads in one answer of Wants
-	maxAsked  = 20_000    // rows asked for in it
-	scanLimit = 1_000     // streams in one scan
-	scanSoon  = 20_000    // microseconds between scans that are in a hurry
-	firstPage = 128       // rows of a sweep's first page; each further one doubles
-	maxPages  = 8         // pages of a sweep without a pause
-	idleAfter = 2_000_000 // microseconds without a poll until a class's streams are left alone
-	loneNode  = 1         // the number of a lone job
-	slabSize  = 32        // jobs allocated at once
-)
-
-const (
-	// pollBytes bounds the answer to a poll. gRPC clients take 4 MiB unless they are told
-	// otherwise; the rest is for the envelope, and for compression that makes it larger.
-	pollBytes = 4<<20 - 4<<10
-	// leaseBytes is more than the id, the numbers and the framing of a lease take.
-	leaseBytes = 192
-	// allBytes is the size of all answers from which a Match gives no more jobs.
-	allBytes = 64 << 20
-)
-
-// Dispatcher decides which poll gets which job. It is not safe for concurrent
-// use: one loop owns it. Times are microseconds of the database's clock, as the
-// owner estimates it; they may go backwards.
+// Dispatcher decides which poll gets which job. It is not safe for concurrent use: one loop owns it.
+//
+// It goes by two clocks, both in microseconds. When jobs are due is compared with the database's
+// clock, as the owner estimates it and passes it to Match and Wants; that clock may go backwards.
+// Rates, closings and shares go by tick time, which the owner passes to Tick, and which never does.
 type Dispatcher struct {
 	config Config
-	now    int64
 	fault  fault
 
-	// The jobs that are kept or remembered.
-	index    fsm.JobMap[entry]
-	rows     int // waiting in windows
-	granting int
-	leased   int
-	apart    []*job // in order
-	free     []*job
-	graphs   map[uid.Workflow]*graph
-	marks    marks
-	past     fifo[past]
+	now       int64 // the database's clock
+	tickTime  int64 // the earliest that tick time can be now
+	tickError int64 // how much later it can be
 
-	// The streams, and who serves them.
-	routes  map[int32]*route
-	queues  map[string]*queue
-	streams map[LanePriority]*stream
-	all     []*stream
-	hand    int    // walks over all, looking for what may shrink or go
-	ready   int    // streams with a due row
-	turn    uint64 // counts what is served, for the turns of keys
-	elapsed int64  // the time of Tick
-	doubt   int64
-	timers  timers
-	partial bool // there may be unknown streams with rows
-	latest  *stream
+	// The jobs.
+	index             fsm.JobMap[indexEntry]
+	windowRows        int // in the windows of all streams
+	numGranting       int
+	numLeased         int
+	isolated          []*job // the waiting jobs that must run alone, in the order of their cursors
+	freeJobs          []*job // unused ones, to save allocations
+	waitingByWorkflow map[uid.Workflow]*workflowJobs
+	lastWorkflow      *workflowJobs // caches the last look-up in waitingByWorkflow
+	marks             marks
+	tombstones        fifo[tombstone] // oldest first
 
-	latestGraph *graph
+	// The streams.
+	routes       map[int32]*route
+	queues       map[string]*queue
+	streams      map[LanePriority]*stream
+	lastStream   *stream // caches the last look-up in streams
+	streamList   []*stream
+	streamCursor int // goes round streamList in search of streams to trim or evict
+	dueStreams   int // how many streams have a due row
+	streamTimers streamTimers
+	// hasUnknownStreams says that the database may have rows of streams that were left out for MaxStreams.
+	hasUnknownStreams bool
 
 	// The polls.
-	sessions   map[uint64]*session
-	classes    []*class
-	classByKey map[string]*class
-	polls      int
-	arrivals   uint64
-	active     int      // classes that poll
-	order      []*class // of a match
-	unmatched  bool     // the last match broke off at its limit
-	matched    int      // bytes that it gave away
+	sessions      map[uint64]*session
+	classes       []*class
+	classByKey    map[string]*class
+	activeClasses int    // how many classes have polled lately
+	numPolls      int    // that are waiting
+	pollsArrived  uint64 // since the Reset
+
+	// The current or last call of Match.
+	matchOrder    []*class // the classes with polls, by their oldest poll
+	matchedBytes  int
+	matchCutShort bool // it stopped at a limit, so more jobs may be ready
 
 	// What to read.
-	todo         fifo[*stream]
-	round        fifo[*stream]
-	scan         scan
-	routesWanted bool
-	strays       map[LanePriority]struct{}
+	loadQueue       fifo[*stream] // the streams that need a load now
+	sweepQueue      fifo[*stream] // the streams that wait for their next sweep
+	scan            scanState
+	routesWanted    bool
+	unroutedStreams map[LanePriority]struct{} // to be created when SetRoutes brings their routes
 
-	// Who may use what.
-	limits      rules
-	lanes       map[Lane]*lane
-	gates       map[string]*gate
-	uses        map[string]*LimitUse // by match
-	laneList    []*lane
-	several     []*stream // that use more than one limited resource
-	severalHand int
-	keeping     []*stream // for which places are kept
-	looked      int64
-	opening     openings
-	windows     func(resource string) fsm.Window
-	starts      []fsm.Starts // for the next entry of the log
-	counted     int          // resources of which the log counts starts
-	cleared     int64        // when it was told to forget what is over
-	lost        Lost
-	unkept      []*gate
+	// Limits and shares.
+	limitSet      limitSet
+	limiters      map[string]*limiter  // by resource
+	limitUses     map[string]*LimitUse // by Limit.Match
+	limiterTimers limiterTimers
+	lanes         map[Lane]*lane
+	laneList      []*lane
+	shareSequence uint64 // rises with each start in a queue that several keys share
+	reservations  reservations
 
-	// What is kept back.
-	bars      map[uid.Workflow]*bar
-	holds     map[HoldID]*hold
-	releasing fifo[*hold]
-	lastHold  HoldID
+	// The starts that rates count.
+	loggedStarts     func(resource string) fsm.Window
+	pendingStarts    []fsm.Starts // for the next entry of the log
+	countedResources int          // the number of resources whose starts the log counts
+	pruneRequestedAt int64        // when the log was last made to forget old starts, in tick time
+	lostStarts       Lost
+	unsavedLimiters  []*limiter // those with starts that the owner has yet to save
+
+	// Holds and paused workflows.
+	suspensions   map[uid.Workflow]*suspension
+	holds         map[HoldID]*hold
+	releasedHolds fifo[*hold] // they still apply to older reads
+	lastHoldID    HoldID
 }
 
 // fault switches a rule off, to show that the tests notice.
 type fault uint8
 
 const (
-	faultNone     fault = iota
-	faultNoMarks        // ends are not remembered
-	faultNoHolds        // a released hold does not wait for older reads
-	faultNoSweeps       // nothing is searched periodically
+	faultNone         fault = iota
+	faultNoTombstones       // ends are not remembered
+	faultNoHolds            // a released hold does not apply to older reads
+	faultNoSweeps           // nothing is searched periodically
 )
 
-// New makes an empty dispatcher.
+// New returns an empty dispatcher.
 func New(c Config) *Dispatcher {
 	setDefault(&c.Window, 2_000)
 	setDefault(&c.MaxRows, 131_072)
@@ -160,55 +139,55 @@ func New(c Config) *Dispatcher {
 	return d
 }
 
-func setDefault[T int | int64](v *T, to T) {
-	if *v <= 0 {
-		*v = to
+func setDefault[T int | int64](field *T, value T) {
+	if *field <= 0 {
+		*field = value
 	}
 }
 
-// Reset forgets everything: a reign has ended. What is handed in under marks
-// begun before it is ignored.
+// Reset forgets everything, at the end of a reign. Marks and holds go on counting upwards,
+// so rows that are handed in under an earlier mark are ignored.
 func (d *Dispatcher) Reset() {
-	lastMark, lastHold := d.marks.last, d.lastHold
+	lastMark, lastHoldID := d.marks.last, d.lastHoldID
 	*d = Dispatcher{
-		config:     d.config,
-		fault:      d.fault,
-		graphs:     map[uid.Workflow]*graph{},
-		routes:     map[int32]*route{},
-		queues:     map[string]*queue{},
-		streams:    map[LanePriority]*stream{},
-		lanes:      map[Lane]*lane{},
-		gates:      map[string]*gate{},
-		uses:       map[string]*LimitUse{},
-		sessions:   map[uint64]*session{},
-		classByKey: map[string]*class{},
-		bars:       map[uid.Workflow]*bar{},
-		holds:      map[HoldID]*hold{},
-		marks:      marks{last: lastMark},
-		lastHold:   lastHold,
+		config:            d.config,
+		fault:             d.fault,
+		waitingByWorkflow: map[uid.Workflow]*workflowJobs{},
+		routes:            map[int32]*route{},
+		queues:            map[string]*queue{},
+		streams:           map[LanePriority]*stream{},
+		lanes:             map[Lane]*lane{},
+		limiters:          map[string]*limiter{},
+		limitUses:         map[string]*LimitUse{},
+		sessions:          map[uint64]*session{},
+		classByKey:        map[string]*class{},
+		suspensions:       map[uid.Workflow]*suspension{},
+		holds:             map[HoldID]*hold{},
+		marks:             marks{last: lastMark},
+		lastHoldID:        lastHoldID,
 	}
 }
 
-// Stats counts what a dispatcher holds.
+// Stats counts what a dispatcher has in memory.
 type Stats struct {
 	Streams  int
-	Rows     int // waiting
-	Polls    int
-	Granting int
+	Rows     int // jobs that wait for a poll
+	Polls    int // polls that wait for a job
+	Granting int // jobs that are matched, but whose grant is not applied yet
 	Leased   int
-	Past     int // ends remembered for open marks
-	Marks    int // open
+	Past     int // ended jobs that are remembered for the sake of open marks
+	Marks    int // marks that are open
 }
 
-// Stats counts what is held now.
+// Stats returns the current counts.
 func (d *Dispatcher) Stats() Stats {
 	return Stats{
-		Streams:  len(d.all),
-		Rows:     d.rows + len(d.apart),
-		Polls:    d.polls,
-		Granting: d.granting,
-		Leased:   d.leased,
-		Past:     d.past.len(),
-		Marks:    d.marks.n,
+		Streams:  len(d.streamList),
+		Rows:     d.windowRows + len(d.isolated),
+		Polls:    d.numPolls,
+		Granting: d.numGranting,
+		Leased:   d.numLeased,
+		Past:     d.tombstones.len(),
+		Marks:    d.marks.numOpen,
 	}
 }

@@ -1,24 +1,25 @@
 package dispatch
 
-// crowd is what a stream waits for together with others: a full resource, or a route
-// without a free worker. The zero crowd waits for nothing.
-type crowd struct {
-	gate  *gate
-	route *route
-	size  int
+// bottleneck is what keeps the jobs of several streams from starting: a full resource, or a route
+// without a free worker. The zero value says that nothing does.
+type bottleneck struct {
+	limiter *limiter
+	route   *route
+	waiters int // how many lanes use the resource, or how many streams the route has
 }
 
-// crowdOf gives the largest one that a job of the lane would wait in.
-func (d *Dispatcher) crowdOf(ln *lane, priority int16) (c crowd) {
+// bottleneckOf returns the bottleneck with the most waiters among those that a job of the lane faces.
+func (d *Dispatcher) bottleneckOf(ln *lane, priority int16) bottleneck {
+	var b bottleneck
 	if !d.hasFreeWorker(ln.route) {
-		c = crowd{route: ln.route, size: len(ln.route.streams)}
+		b = bottleneck{route: ln.route, waiters: len(ln.route.streams)}
 	}
-	for _, g := range ln.gates {
-		if g.shutTo(priority) && g.lanes > c.size {
-			c = crowd{gate: g, size: g.lanes}
+	for _, lim := range ln.limiters {
+		if lim.isFullFor(priority) && lim.numLanes > b.waiters {
+			b = bottleneck{limiter: lim, waiters: lim.numLanes}
 		}
 	}
-	return c
+	return b
 }
 
 func (d *Dispatcher) hasFreeWorker(r *route) bool {
@@ -30,35 +31,50 @@ func (d *Dispatcher) hasFreeWorker(r *route) bool {
 	return false
 }
 
-// evict looks at a few streams in turn for one to make room for another: nobody serves it,
-// it is empty, or it waits in the larger crowd, or in the same one and is less urgent.
-// Scans find it again.
-func (d *Dispatcher) evict(ln *lane, priority int16) bool {
-	own := d.crowdOf(ln, priority)
-	var worst *stream
-	var most crowd
-	for range min(16, len(d.all)) {
-		d.hand = (d.hand + 1) % len(d.all)
-		s := d.all[d.hand]
-		if !s.quiet() {
+// evictStreamFor tries to drop a stream in favour of a new one of this lane and priority, and reports
+// whether it did. Of a small sample, it takes a stream that is empty or that nobody polls for.
+// Failing that, it takes one whose bottleneck has more waiters than that of the new stream, or a less
+// urgent one at the same bottleneck. Scans find an evicted stream again.
+func (d *Dispatcher) evictStreamFor(ln *lane, priority int16) bool {
+	const sampleSize = 16
+	own := d.bottleneckOf(ln, priority)
+	var victim *stream
+	var worst bottleneck // that of victim
+	for range min(sampleSize, len(d.streamList)) {
+		s := d.nextStreamInRotation()
+		if !s.hasNoReads() {
 			continue
 		}
-		empty := s.end && s.window.len() == 0
-		if empty || s.route.active == 0 {
-			d.partial = d.partial || !empty
-			d.scan.full = d.scan.full || !empty
-			d.drop(s)
+		if s.isEmpty() {
+			d.dropStream(s)
 			return true
 		}
-		c := d.crowdOf(s.lane, s.id.Priority)
-		if c.size > most.size || c.size > 0 && c == most && s.id.Priority > worst.id.Priority {
-			worst, most = s, c
+		if s.route.activeClasses == 0 {
+			d.noteStreamLeftOut()
+			d.dropStream(s)
+			return true
+		}
+		b := d.bottleneckOf(s.lane, s.id.Priority)
+		lessUrgentAtSame := b.waiters > 0 && b == worst && s.id.Priority > victim.id.Priority
+		if b.waiters > worst.waiters || lessUrgentAtSame {
+			victim = s
+			worst = b
 		}
 	}
-	if worst == nil || most.size <= own.size && !(most == own && worst.id.Priority > priority) {
+	if victim == nil {
 		return false
 	}
-	d.partial, d.scan.full = true, true
-	d.drop(worst)
+	lessUrgentAtSame := worst == own && victim.id.Priority > priority
+	if worst.waiters <= own.waiters && !lessUrgentAtSame {
+		return false
+	}
+	d.noteStreamLeftOut()
+	d.dropStream(victim)
 	return true
+}
+
+// noteStreamLeftOut notes that the database has rows of a stream that the dispatcher does not keep.
+func (d *Dispatcher) noteStreamLeftOut() {
+	d.hasUnknownStreams = true
+	d.scan.leftStreamsOut = true
 }

@@ -1,66 +1,56 @@
 package dispatch
 
 import (
+	"math"
+	"slices"
+
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// HoldID names a hold.
+// HoldID names a hold. A hold keeps jobs from being matched while a command, such as a cancel,
+// changes their rows (C14). It has nothing to do with the hold of a failed node's edges.
 type HoldID uint64
 
-// bar keeps back jobs of a workflow: it is paused, or commands hold some of its
-// nodes. Rows that are kept back are not kept in memory: their streams are read
-// again when the bar is lifted.
-type bar struct {
-	id      uid.Workflow
-	paused  bool
-	holds   []*hold
-	skipped map[LanePriority]Cursor // the first row kept back of each stream
+// suspension keeps jobs of one workflow from being matched, because the workflow is paused or commands
+// hold some of its nodes. Their rows are not kept in memory, but are read again afterwards.
+type suspension struct {
+	workflow     uid.Workflow
+	paused       bool
+	holds        []*hold
+	firstSkipped map[LanePriority]Cursor // the first row of each stream that has to be read again
 }
 
-// hold covers the nodes lo to hi. Once released, it still covers rows read
-// under marks up to at.
+// hold covers the nodes from lo to hi. After its release, it still covers the rows of reads that
+// began before that, since these may be from before the command.
 type hold struct {
-	id       HoldID
-	bar      *bar
-	lo, hi   int32
-	released bool
-	at       Mark
+	id         HoldID
+	suspension *suspension
+	lo, hi     int32
+	released   bool
+	releasedAt Mark // the last mark that was given before the release
 }
 
-// covers says whether a row of the node, read under m, is kept back. Mark 0
-// stands for rows from memory.
-func (b *bar) covers(node int32, m Mark) bool {
-	if b.paused {
+// covers reports whether a node's row that was read under m must not be matched.
+func (su *suspension) covers(node int32, m Mark) bool {
+	if su.paused {
 		return true
 	}
-	for _, h := range b.holds {
-		if node >= h.lo && node <= h.hi && (!h.released || m <= h.at) {
+	for _, h := range su.holds {
+		if node >= h.lo && node <= h.hi && (!h.released || m <= h.releasedAt) {
 			return true
 		}
 	}
 	return false
 }
 
-// barred says whether the row is kept back, and notes it if so.
-func (d *Dispatcher) barred(row *Row, m Mark) bool {
-	if len(d.bars) == 0 {
-		return false
-	}
-	b := d.bars[row.Job.Workflow]
-	if b == nil || !b.covers(row.Job.Node, m) {
-		return false
-	}
-	b.skip(row)
-	return true
-}
-
-func (b *bar) skip(row *Row) {
-	id := LanePriority{Lane: row.Lane, Priority: row.Priority}
-	if first, ok := b.skipped[id]; !ok || row.cursor().Compare(first) < 0 {
-		if b.skipped == nil {
-			b.skipped = map[LanePriority]Cursor{}
+// noteSkipped remembers that a row has to be read again.
+func (su *suspension) noteSkipped(row *Row) {
+	id := row.streamID()
+	if first, ok := su.firstSkipped[id]; !ok || row.cursor().Compare(first) < 0 {
+		if su.firstSkipped == nil {
+			su.firstSkipped = map[LanePriority]Cursor{}
 		}
-		b.skipped[id] = row.cursor()
+		su.firstSkipped[id] = row.cursor()
 	}
 }
 
@@ -69,119 +59,130 @@ func (d *Dispatcher) HoldJob(id uid.Job) HoldID {
 	return d.HoldNodes(id.Workflow, id.Node, id.Node)
 }
 
-// HoldWorkflow holds all jobs of a workflow.
+// HoldWorkflow keeps all jobs of a workflow from being matched until the hold is released.
 func (d *Dispatcher) HoldWorkflow(id uid.Workflow) HoldID {
-	return d.HoldNodes(id, 0, 1<<31-1)
+	return d.HoldNodes(id, 0, math.MaxInt32)
 }
 
-// HoldNodes holds the jobs numbered lo to hi of a workflow. What is granting or
-// leased already is the caller's to know.
+// HoldNodes keeps the jobs of a workflow with numbers from lo to hi from being matched until the hold
+// is released. It does not affect jobs that are already granting or leased.
 func (d *Dispatcher) HoldNodes(id uid.Workflow, lo, hi int32) HoldID {
-	b := d.bar(id)
-	d.lastHold++
-	h := &hold{id: d.lastHold, bar: b, lo: lo, hi: hi}
-	b.holds = append(b.holds, h)
+	su := d.suspensionFor(id)
+	d.lastHoldID++
+	h := &hold{id: d.lastHoldID, suspension: su, lo: lo, hi: hi}
+	su.holds = append(su.holds, h)
 	d.holds[h.id] = h
-	d.keepBack(b)
+	d.discardSuspendedJobs(su)
 	return h.id
 }
 
-// ReleaseHold ends a hold after its command was committed or given up. It stays
-// in force for rows read under marks that are open now. What it kept back is
-// read again from the database, as the command left it.
+// ReleaseHold ends a hold, after its command was committed or given up. The hold still applies to the
+// reads that are open now. Its rows are read again from the database, as the command has left them.
 func (d *Dispatcher) ReleaseHold(id HoldID) {
 	h := d.holds[id]
 	if h == nil {
 		return
 	}
 	delete(d.holds, id)
-	h.released, h.at = true, d.marks.last
+	h.released = true
+	h.releasedAt = d.marks.last
 	if d.fault == faultNoHolds {
-		h.at = 0
+		h.releasedAt = 0
 	}
-	d.releasing.push(h)
-	d.resume(h.bar)
-	d.purge()
+	d.releasedHolds.push(h)
+	d.rereadSkipped(h.suspension)
+	d.forgetBeforeOldestMark()
 }
 
-// settle removes a released hold when the reads older than it are through.
-func (d *Dispatcher) settle(h *hold) {
-	b := h.bar
-	for i, other := range b.holds {
-		if other == h {
-			b.holds = append(b.holds[:i], b.holds[i+1:]...)
-			break
-		}
+// removeHold removes a released hold, once the reads that are older than its release have ended.
+func (d *Dispatcher) removeHold(h *hold) {
+	su := h.suspension
+	if i := slices.Index(su.holds, h); i >= 0 {
+		su.holds = slices.Delete(su.holds, i, i+1)
 	}
-	d.resume(b)
-	d.lift(b)
+	d.rereadSkipped(su)
+	d.forgetSuspensionIfUnused(su)
 }
 
-// PauseWorkflow stops or resumes a workflow. While it is paused its rows are
-// passed over.
+// PauseWorkflow pauses or resumes a workflow. While it is paused, none of its jobs is matched.
 func (d *Dispatcher) PauseWorkflow(id uid.Workflow, paused bool) {
-	b := d.bars[id]
 	if paused {
-		b = d.bar(id)
-		b.paused = true
-		d.keepBack(b)
+		su := d.suspensionFor(id)
+		su.paused = true
+		d.discardSuspendedJobs(su)
 		return
 	}
-	if b == nil || !b.paused {
+	su := d.suspensions[id]
+	if su == nil || !su.paused {
 		return
 	}
-	b.paused = false
-	d.resume(b)
-	d.lift(b)
+	su.paused = false
+	d.rereadSkipped(su)
+	d.forgetSuspensionIfUnused(su)
 }
 
-func (d *Dispatcher) bar(id uid.Workflow) *bar {
-	b := d.bars[id]
-	if b == nil {
-		b = &bar{id: id}
-		d.bars[id] = b
+// suspensionFor returns the suspension of a workflow, which it creates if there is none.
+func (d *Dispatcher) suspensionFor(id uid.Workflow) *suspension {
+	su := d.suspensions[id]
+	if su == nil {
+		su = &suspension{workflow: id}
+		d.suspensions[id] = su
 	}
-	return b
+	return su
 }
 
-// lift forgets a bar that bars nothing.
-func (d *Dispatcher) lift(b *bar) {
-	if !b.paused && len(b.holds) == 0 {
-		delete(d.bars, b.id)
+func (d *Dispatcher) forgetSuspensionIfUnused(su *suspension) {
+	if !su.paused && len(su.holds) == 0 {
+		delete(d.suspensions, su.workflow)
 	}
 }
 
-// resume has the streams read again from where rows were kept back.
-func (d *Dispatcher) resume(b *bar) {
-	skipped := b.skipped
-	b.skipped = nil
-	for id, pos := range skipped {
-		if s := d.find(id); s == nil {
-			d.discover(id)
+// skipIfSuspended reports whether a row that was read under m is held or paused. If so, it notes
+// that the row has to be read again.
+func (d *Dispatcher) skipIfSuspended(row *Row, m Mark) bool {
+	if len(d.suspensions) == 0 {
+		return false
+	}
+	su := d.suspensions[row.Job.Workflow]
+	if su == nil || !su.covers(row.Job.Node, m) {
+		return false
+	}
+	su.noteSkipped(row)
+	return true
+}
+
+// rereadSkipped has each stream searched from the first row that the suspension has skipped.
+func (d *Dispatcher) rereadSkipped(su *suspension) {
+	firstSkipped := su.firstSkipped
+	su.firstSkipped = nil
+	for id, pos := range firstSkipped {
+		if s := d.findStream(id); s == nil {
+			d.createAndLoadStream(id)
 		} else {
-			d.search(s, pos.before())
+			d.searchNow(s, pos.justBefore())
 		}
 	}
 }
 
-// keepBack takes the waiting rows that the bar covers out of their windows.
-func (d *Dispatcher) keepBack(b *bar) {
-	if g := d.graphs[b.id]; g != nil {
-		for j := g.first; j != nil; {
+// discardSuspendedJobs forgets the waiting jobs that a suspension covers.
+func (d *Dispatcher) discardSuspendedJobs(su *suspension) {
+	if list := d.waitingByWorkflow[su.workflow]; list != nil {
+		for j := list.first; j != nil; {
 			next := j.next
-			d.keepBackJob(b, j)
+			d.discardIfSuspended(su, j)
 			j = next
 		}
 	}
-	if e, _ := d.index.Get(uid.Job{Workflow: b.id, Node: loneNode}); e.job != nil && e.job.graph == nil {
-		d.keepBackJob(b, e.job)
+	// A lone job is in no list.
+	entry, _ := d.index.Get(uid.Job{Workflow: su.workflow, Node: loneNode})
+	if entry.job != nil && entry.job.workflow == nil {
+		d.discardIfSuspended(su, entry.job)
 	}
 }
 
-func (d *Dispatcher) keepBackJob(b *bar, j *job) {
-	if (j.state == waiting || j.state == apart) && b.covers(j.row.Job.Node, 0) {
-		b.skip(&j.row)
-		d.takeOut(j)
-		d.release(j)
+func (d *Dispatcher) discardIfSuspended(su *suspension, j *job) {
+	if j.isWaiting() && su.covers(j.row.Job.Node, fromMemory) {
+		su.noteSkipped(&j.row)
+		d.discardWaiting(j)
 	}
 }

@@ -28,7 +28,7 @@ func TestHoldAndRelease(t *testing.T) {
 	r.wantRows(r.take(9), nil)
 	r.serveAll()
 	r.wantRows(r.take(9), []Row{lone, n2, n3})
-	if len(r.d.bars) != 0 {
+	if len(r.d.suspensions) != 0 {
 		t.Fatal("a bar is left")
 	}
 	r.d.ReleaseHold(h1) // once more: nothing

@@ -8,219 +8,227 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Jobs that were lost repeatedly may be what kills their workers. They wait
-// apart from the windows, in order, and are granted to a session that holds
-// nothing, which then gets nothing beside until they end. Neither emptying a
-// session nor keeping it for one job lasts longer than HoldBackTime. The jobs
-// that it holds after that are long ones, and no longer count.
+// A job that was lost repeatedly may be what kills its workers, and must not take other jobs with it.
+// So it is isolated: it waits outside the windows, and goes to a session without jobs, which gets no
+// other job until this one has ended. If no session is empty, one is drained: it gets no new jobs.
+//
+// A session is held back like this for at most HoldBackTime. The jobs that it still has then are
+// long-running, and an isolated job may start beside them.
 
-// HoldBackTime is how long a session gets no other jobs while it is emptied for a job that runs alone, and again
+// HoldBackTime is how long a session gets no other jobs while it is drained for a job that runs alone, and again
 // while it runs that job.
 const HoldBackTime = 30 * time.Second
 
 const (
+	// isolateFromLosses is the number of losses from which a job is isolated.
+	isolateFromLosses = 2
+	// maxIsolated is how many isolated jobs are kept in memory.
+	maxIsolated = 1_000
 	// thirdLossWait is how long a job that was lost three times waits for an empty session. Each further loss doubles
-	// it, at most mostDoublings times.
+	// it, at most maxDoublings times.
 	thirdLossWait = 5 * time.Minute
-	mostDoublings = 8
+	maxDoublings  = 8
 )
 
-// besideLongFrom returns when a job that runs alone may start beside long jobs. If it keeps killing its workers, it
-// takes those with it less and less often.
-func besideLongFrom(row *Row) int64 {
-	if row.Losses <= aloneFrom {
+// startBesideLongJobsAt returns from when an isolated job may start beside long-running jobs. If it
+// keeps killing its workers, it takes those jobs with it less and less often.
+func startBesideLongJobsAt(row *Row) int64 {
+	if row.Losses <= isolateFromLosses {
 		return row.RunAt
 	}
-	return row.RunAt + thirdLossWait.Microseconds()<<min(row.Losses-aloneFrom-1, mostDoublings)
+	doublings := min(row.Losses-isolateFromLosses-1, maxDoublings)
+	return row.RunAt + thirdLossWait.Microseconds()<<doublings
 }
 
-// enterApart lets a row in among those that run alone. If there are too many,
-// it is left in the database, where the next sweep sees it, unless another one
-// should make room.
-func (d *Dispatcher) enterApart(s *stream, row *Row, e entry) {
-	if len(d.apart) >= maxApart && !d.makeRoom(s) {
+// holdsBack reports whether a session of the class gets no ordinary jobs, for the sake of an isolated one.
+func (c *class) holdsBack(s *session) bool { return s.runsIsolated || c.draining == s }
+
+// addIsolated adds a row to the isolated jobs. If there are too many and none can be evicted,
+// the row stays in the database, where the next sweep finds it.
+func (d *Dispatcher) addIsolated(s *stream, row *Row, entry indexEntry) {
+	if len(d.isolated) >= maxIsolated && !d.evictIsolatedFor(s.route) {
 		return
 	}
-	j := d.newJob(row, s, e)
-	j.state = apart
+	j := d.indexNewJob(row, s, entry)
+	j.state = waitingIsolated
 	pos := row.cursor()
-	i := sort.Search(len(d.apart), func(i int) bool { return d.apart[i].row.cursor().Compare(pos) > 0 })
-	d.apart = append(d.apart, nil)
-	copy(d.apart[i+1:], d.apart[i:])
-	d.apart[i] = j
+	i := sort.Search(len(d.isolated), func(i int) bool { return d.isolated[i].row.cursor().Compare(pos) > 0 })
+	d.isolated = slices.Insert(d.isolated, i, j)
 }
 
-// makeRoom takes one of the jobs that run alone out again, for one of a stream
-// that somebody serves: the last that nobody serves, or of the route that has
-// the most, if that is not the stream's own.
-func (d *Dispatcher) makeRoom(s *stream) bool {
-	if !s.served() {
+// evictIsolatedFor tries to discard an isolated job in favour of one of this route, and reports whether
+// it did. It takes the last job that nobody polls for, or else the last one of the route that has the most.
+func (d *Dispatcher) evictIsolatedFor(own *route) bool {
+	if !own.isServed() {
 		return false
 	}
 	counts := map[*route]int{}
-	most := s.route
-	for i := len(d.apart) - 1; i >= 0; i-- {
-		r := d.routes[d.apart[i].row.Lane.Route]
-		if r.active == 0 || r.queue.paused {
-			d.leave(d.apart[i])
+	largest := own
+	for _, j := range slices.Backward(d.isolated) {
+		r := d.routes[j.row.Lane.Route]
+		if !r.isServed() {
+			d.discardWaiting(j)
 			return true
 		}
 		counts[r]++
-		if counts[r] > counts[most] {
-			most = r
+		if counts[r] > counts[largest] {
+			largest = r
 		}
 	}
-	if counts[most] <= counts[s.route]+1 {
-		return false // they have their shares
+	if counts[largest] <= counts[own]+1 {
+		return false // an eviction would not make the parts of the routes more even
 	}
-	for i := len(d.apart) - 1; ; i-- {
-		if j := d.apart[i]; j.row.Lane.Route == most.ID {
-			d.leave(j)
+	for i := len(d.isolated) - 1; ; i-- {
+		if j := d.isolated[i]; j.row.Lane.Route == largest.ID {
+			d.discardWaiting(j)
 			return true
 		}
 	}
 }
 
-// leave forgets a waiting job; its row stays in the database.
-func (d *Dispatcher) leave(j *job) {
-	d.takeOut(j)
-	d.release(j)
-}
-
-// matchApart gives due jobs that run alone to sessions that hold nothing, and
-// has sessions emptied for what remains: one of each class at a time. A session
-// that had such a job takes ordinary ones first, so that neither starves.
-func (d *Dispatcher) matchApart(end int, into []Match) []Match {
-	for _, c := range d.order {
-		d.endHoldBacks(c)
-		// waits says that a job has found no session, and besideLong that it would also take one with long jobs.
-		waits, besideLong := false, false
-		for i := 0; i < len(d.apart) && len(into) < end; {
-			j := d.apart[i]
-			if j.row.RunAt > d.now {
-				break
-			}
-			r := d.routes[j.row.Lane.Route]
-			if expired(&j.row, d.now) {
-				d.takeOut(j)
-				d.release(j)
-				continue
-			}
-			takesLong := besideLongFrom(&j.row) <= d.now
-			if waits && !takesLong || r.queue.paused || !c.serves(r) || !d.hasRoom(&j.row) {
-				i++
-				continue
-			}
-			p := d.idle(c, takesLong)
-			if p == nil {
-				waits, besideLong = true, takesLong
-				if besideLong {
-					break
-				}
-				i++
-				continue
-			}
-			d.takeOut(j)
-			d.occupy(j, d.laneOf(j.row.Lane))
-			p.session.alone, p.session.hadAlone = true, true
-			p.session.heldBack = d.now
-			if c.reserved == p.session {
-				c.reserved = nil
-			}
-			into = append(into, d.give(j, p, leaseSize(&j.row, r)))
+// matchIsolated gives due isolated jobs to the empty sessions of a class, until into has maxLen elements.
+// If a job finds no session, one session of the class is drained.
+func (d *Dispatcher) matchIsolated(c *class, maxLen int, into []Match) []Match {
+	d.endOverdueHoldBacks(c)
+	needsDrain := false      // a job has found no session
+	drainAllowsLong := false // that job may start beside long-running jobs
+	for i := 0; i < len(d.isolated) && len(into) < maxLen; {
+		j := d.isolated[i]
+		if j.row.RunAt > d.now {
+			break
 		}
-		if !waits {
-			c.reserved = nil
-		} else if c.reserved == nil {
-			d.reserve(c, besideLong)
+		if j.row.isExpired(d.now) {
+			d.discardWaiting(j)
+			continue
 		}
+		r := d.routes[j.row.Lane.Route]
+		allowLong := startBesideLongJobsAt(&j.row) <= d.now
+		knownToFail := needsDrain && !allowLong // an earlier job has found no empty session
+		if knownToFail || r.queue.paused || !c.serves(r) || !d.limitsAllowRow(&j.row) {
+			i++
+			continue
+		}
+		if p := d.findPollForIsolated(c, allowLong); p != nil {
+			into = append(into, d.assignIsolated(j, p, r)) // this removes d.isolated[i]
+			continue
+		}
+		needsDrain = true
+		drainAllowsLong = allowLong
+		if allowLong {
+			break // no later job can find a session either
+		}
+		i++
+	}
+	if !needsDrain {
+		c.draining = nil
+	} else if c.draining == nil {
+		d.beginDrain(c, drainAllowsLong)
 	}
 	return into
 }
 
-// endHoldBacks lets the sessions take jobs again that have had none for HoldBackTime.
-func (d *Dispatcher) endHoldBacks(c *class) {
+// assignIsolated gives an isolated job to a poll, and holds the poll's session back.
+func (d *Dispatcher) assignIsolated(j *job, p *waitingPoll, r *route) Match {
+	d.removeWaiting(j)
+	d.countAsStarted(j, d.laneFor(j.row.Lane))
+	s := p.session
+	s.runsIsolated = true
+	s.lastWasIsolated = true
+	s.heldBackSince = d.now
+	if s.class.draining == s {
+		s.class.draining = nil
+	}
+	return d.assign(j, p, leaseBytes(&j.row, r))
+}
+
+// endOverdueHoldBacks lets the sessions take jobs again that have been held back for HoldBackTime.
+// The jobs that they have count as long-running from then on.
+func (d *Dispatcher) endOverdueHoldBacks(c *class) {
 	for _, p := range c.polls {
 		s := p.session
-		if !s.alone && c.reserved != s {
+		if !c.holdsBack(s) {
 			continue
 		}
-		if s.heldBack == 0 { // its job was found at the takeover
-			s.heldBack = d.now
+		if s.heldBackSince == 0 { // its job was found at the takeover
+			s.heldBackSince = d.now
 		}
-		if !apartBy(d.now, s.heldBack, HoldBackTime.Microseconds()) {
+		if !differByMoreThan(d.now, s.heldBackSince, HoldBackTime.Microseconds()) {
 			continue
 		}
-		s.era++
-		s.recent, s.alone = 0, false
-		if c.reserved == s {
-			c.reserved = nil
+		s.generation++
+		s.recentJobs = 0
+		s.runsIsolated = false
+		if c.draining == s {
+			c.draining = nil
 		}
 	}
 }
 
-// hasRoom says whether all that a job uses has room.
-func (d *Dispatcher) hasRoom(row *Row) bool {
-	ln := d.laneOf(row.Lane)
-	defer d.forget(ln)
-	return d.open(ln, row.Priority, nil)
+// limitsAllowRow reports whether all resources that a job uses let it start now.
+func (d *Dispatcher) limitsAllowRow(row *Row) bool {
+	ln := d.laneFor(row.Lane)
+	defer d.forgetLaneIfUnused(ln)
+	return d.limitsAllowStart(ln, row.Priority, nil)
 }
 
-// idle finds a poll of a session that holds nothing. If there is none and besideLong is set, one with only long jobs
-// will do.
-func (d *Dispatcher) idle(c *class, besideLong bool) *poll {
-	var withLong *poll
-	busy := -1 // unknown whether there are ordinary jobs
+// findPollForIsolated returns a poll of a session without jobs. If there is none and allowLong is set,
+// a session with only long-running jobs will do. A session whose last job was isolated is passed over
+// while there are ordinary jobs, so that these do not starve.
+func (d *Dispatcher) findPollForIsolated(c *class, allowLong bool) *waitingPoll {
+	var withLongJobs *waitingPoll
+	var hasOrdinaryJob, ordinaryChecked bool
 	for _, p := range c.polls {
 		s := p.session
-		if s.recent > 0 || s.alone || s.held > 0 && (!besideLong || withLong != nil) {
+		if s.recentJobs > 0 || s.runsIsolated {
 			continue
 		}
-		if s.hadAlone {
-			if busy < 0 {
-				busy = 0
-				if d.has(c) {
-					busy = 1
-				}
+		if s.numJobs > 0 && (!allowLong || withLongJobs != nil) {
+			continue
+		}
+		if s.lastWasIsolated {
+			if !ordinaryChecked {
+				hasOrdinaryJob = d.hasOrdinaryJobFor(c)
+				ordinaryChecked = true
 			}
-			if busy == 1 {
+			if hasOrdinaryJob {
 				continue
 			}
 		}
-		if s.held == 0 {
+		if s.numJobs == 0 {
 			return p
 		}
-		withLong = p
+		withLongJobs = p
 	}
-	return withLong
+	return withLongJobs
 }
 
-// has says whether the class has a due ordinary job.
-func (d *Dispatcher) has(c *class) bool {
+// hasOrdinaryJobFor reports whether a job that is not isolated could start in the class now.
+func (d *Dispatcher) hasOrdinaryJobFor(c *class) bool {
 	for i := range c.queues {
-		if d.pickIn(c, &c.queues[i]) != nil {
+		if d.pickInQueue(c, &c.queues[i]) != nil {
 			return true
 		}
 	}
 	return false
 }
 
-// reserve chooses the session that holds least to be emptied. One with long jobs will do only if besideLong is set.
-func (d *Dispatcher) reserve(c *class, besideLong bool) {
-	var least *session
+// beginDrain stops giving jobs to the session of a class that has the fewest recent ones.
+// A session with long-running jobs is chosen only if allowLong is set.
+func (d *Dispatcher) beginDrain(c *class, allowLong bool) {
+	var emptiest *session
 	for _, p := range c.polls {
 		s := p.session
-		hasLong := s.held > s.recent
-		if s.alone || s.hadAlone || hasLong && !besideLong {
+		hasLongJobs := s.numJobs > s.recentJobs
+		if s.runsIsolated || s.lastWasIsolated || hasLongJobs && !allowLong {
 			continue
 		}
-		if least == nil || s.recent < least.recent {
-			least = s
+		if emptiest == nil || s.recentJobs < emptiest.recentJobs {
+			emptiest = s
 		}
 	}
-	c.reserved = least
-	if least != nil {
-		least.heldBack = d.now
+	c.draining = emptiest
+	if emptiest != nil {
+		emptiest.heldBackSince = d.now
 	}
 }
 
@@ -228,23 +236,25 @@ func (d *Dispatcher) reserve(c *class, besideLong bool) {
 type Isolation struct {
 	// Losses is how often the job itself was lost, if it waits to run alone. Otherwise it is 0.
 	Losses int
-	// BesideLongIn is how long the job still waits for a session without any job.
+	// BesideLongIn is how long the job still insists on an empty session. After that, it may
+	// start beside long-running jobs.
 	BesideLongIn time.Duration
-	// HeldBack are the sessions that could take the job, but are being emptied or run another job alone.
+	// HeldBack are the sessions that could take the job, but are being drained or run another job alone.
 	HeldBack []uint64
 }
 
 // Isolation returns how jobs that run alone affect a waiting job of a route.
 func (d *Dispatcher) Isolation(job uid.Job, route int32) Isolation {
 	var found Isolation
-	if e, _ := d.index.Get(job); e.job != nil && e.job.state == apart {
-		found.Losses = int(e.job.row.Losses)
-		found.BesideLongIn = time.Duration(max(besideLongFrom(&e.job.row)-d.now, 0)) * time.Microsecond
+	if entry, _ := d.index.Get(job); entry.job != nil && entry.job.state == waitingIsolated {
+		row := &entry.job.row
+		found.Losses = int(row.Losses)
+		found.BesideLongIn = time.Duration(max(startBesideLongJobsAt(row)-d.now, 0)) * time.Microsecond
 		return found
 	}
 	r := d.routes[route]
 	for id, s := range d.sessions {
-		if r != nil && s.class != nil && s.class.serves(r) && (s.alone || s.class.reserved == s) {
+		if r != nil && s.class != nil && s.class.serves(r) && s.class.holdsBack(s) {
 			found.HeldBack = append(found.HeldBack, id)
 		}
 	}

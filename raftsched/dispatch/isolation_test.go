@@ -9,8 +9,8 @@ import (
 // takeAfter lets time pass, and returns what session 1 gets then.
 func (r *rig) takeAfter(passed time.Duration) []Row {
 	r.now += passed.Microseconds()
-	r.d.ClosePolls(1, r.d.arrivals)
-	r.d.Poll(Poll{Session: 1, Poll: r.d.arrivals + 1, Max: 9, Queues: r.d.sessions[1].config.Queues, Kinds: r.d.sessions[1].config.Kinds})
+	r.d.ClosePolls(1, r.d.pollsArrived)
+	r.d.Poll(Poll{Session: 1, Poll: r.d.pollsArrived + 1, Max: 9, Queues: r.d.sessions[1].lastPoll.Queues, Kinds: r.d.sessions[1].lastPoll.Kinds})
 	var rows []Row
 	for _, m := range r.d.Match(r.now, 9, nil) {
 		r.d.Granted(&m)

@@ -6,184 +6,196 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// jobState tells where a known job is.
+const (
+	// loneNode is the node number of a lone job.
+	loneNode = 1
+	// jobsPerAllocation is how many jobs are allocated at once.
+	jobsPerAllocation = 32
+)
+
+// jobState says how far a job has come on its way to a worker.
 type jobState uint8
 
 const (
-	waiting  jobState = iota // in its stream's window
-	apart                    // waiting in the list of jobs that run alone
-	granting                 // matched; its grant is on its way
+	waiting         jobState = iota // in its stream's window
+	waitingIsolated                 // in Dispatcher.isolated
+	granting                        // matched with a poll, but its grant is not applied yet
 	leased
 )
 
-// job is what the dispatcher knows of a job that it keeps. Jobs are recycled:
-// nothing may point at one that left the index.
+// job is what the dispatcher knows of a ready or running job. Jobs are recycled, so
+// nothing may keep a pointer to one that has left the index.
 type job struct {
-	row     Row
-	stream  *stream  // while waiting in a window
-	session *session // while granting or leased
-	lane    *lane    // while granting or leased
-	started int64    // the time of Tick at which it was matched, at the latest
-	era     uint32   // of its session when it got the job
-	never   bool     // its grant did not reach a worker
-	state   jobState
-	gone    bool // granting: the row is no longer available, do not take it back
-	again   bool // granting, leased: a newer turn of the row was seen and dropped, or may be there
-	// The waiting jobs of one graph form a list.
-	graph      *graph
+	row    Row
+	stream *stream // set while it waits in a window
+
+	// These are set while the job is granting or leased.
+	session     *session
+	lane        *lane  // nil if the takeover did not know its row or route
+	startedAt   int64  // the latest tick time at which it can have been matched
+	generation  uint32 // session.generation when the session got it
+	undelivered bool   // its grant did not reach a worker
+
+	state jobState
+	// rowGone says that the row is no longer available, so a rejected grant must not put it back.
+	rowGone bool
+	// mayHaveNewerRow says that the database may have a later turn of the row, which could not enter
+	// while this one was granting or leased. Its stream has to be searched when this job leaves.
+	mayHaveNewerRow bool
+
+	// The waiting jobs of one workflow form a doubly linked list.
+	workflow   *workflowJobs
 	next, prev *job
 }
 
-// graph lists the waiting jobs of a workflow of more than one node, so that a
-// hold or a pause finds them.
-type graph struct {
+// isWaiting reports whether the job has not been matched with a poll.
+func (j *job) isWaiting() bool { return j.state == waiting || j.state == waitingIsolated }
+
+// workflowJobs lists the waiting jobs of a workflow, so that a hold or a pause finds them.
+// A lone job has no such list, because the index finds it by the workflow's id.
+type workflowJobs struct {
 	id    uid.Workflow
 	first *job
 }
 
-// verdict on a row that is handed in.
-type verdict uint8
-
-const (
-	fresh  verdict = iota // unknown: it may enter
-	known                 // waiting, apart, granting, leased or kept back
-	outran                // older than an end, or past its expiry
-)
-
-// judge compares a row read under m with what is known of its job (C3).
-func (d *Dispatcher) judge(row *Row, m Mark) (verdict, entry) {
-	e, _ := d.index.Get(row.Job)
-	if e.shadows(m, row.Turn) {
-		return outran, e
+// screenRow reports whether a row that was read under m may start to wait (C3). It may not if its
+// job is already here, has ended since the read began, has expired, or is held or paused.
+// If an older turn of the job is waiting, screenRow removes that.
+//
+// It also returns the job's entry in the index, which addWaiting needs.
+func (d *Dispatcher) screenRow(row *Row, m Mark) (admissible bool, entry indexEntry) {
+	entry, _ = d.index.Get(row.Job)
+	if entry.endedSince(m, row.Turn) {
+		return false, entry
 	}
-	if j := e.job; j != nil {
+	if j := entry.job; j != nil {
 		switch {
 		case row.Turn <= j.row.Turn:
-			return known, e
-		case j.state == waiting || j.state == apart: // its place may have changed
-			d.takeOut(j)
-			d.release(j)
-			e.job = nil
-		default: // the fact is written, its end not yet heard of
-			j.again = true
-			return known, e
+			return false, entry
+		case j.isWaiting(): // the newer row may belong at another position
+			d.discardWaiting(j)
+			entry.job = nil
+		default: // the attempt's end is in the database, but the dispatcher has not heard of it yet
+			j.mayHaveNewerRow = true
+			return false, entry
 		}
 	}
-	if expired(row, d.now) {
-		return outran, e
+	if row.isExpired(d.now) || d.skipIfSuspended(row, m) {
+		return false, entry
 	}
-	if d.barred(row, m) {
-		return known, e
-	}
-	return fresh, e
+	return true, entry
 }
 
-// expired: the row's wait is over; it fails without being run.
-func expired(row *Row, now int64) bool {
-	return row.ExpiresAt != 0 && row.ExpiresAt <= now || row.DeadlineAt != 0 && row.DeadlineAt <= now
-}
-
-// enter puts a fresh row into its stream's window.
-func (d *Dispatcher) enter(s *stream, row *Row, e entry) {
-	if row.Losses >= aloneFrom {
-		d.enterApart(s, row, e)
+// addWaiting puts an admissible row into its stream's window, or among the isolated jobs.
+func (d *Dispatcher) addWaiting(s *stream, row *Row, entry indexEntry) {
+	if row.Losses >= isolateFromLosses {
+		d.addIsolated(s, row, entry)
 		return
 	}
-	j := d.newJob(row, s, e)
-	j.state, j.stream = waiting, s
-	s.window.insert(slot{pos: row.cursor(), job: j})
-	d.rows++
+	j := d.indexNewJob(row, s, entry)
+	j.state = waiting
+	j.stream = s
+	s.window.insert(windowEntry{pos: row.cursor(), job: j})
+	d.windowRows++
 }
 
-// newJob indexes a row that starts to wait.
-func (d *Dispatcher) newJob(row *Row, s *stream, e entry) *job {
-	j := d.blank()
+// indexNewJob makes the job for a row that starts to wait, and adds it to the index and to its workflow's list.
+func (d *Dispatcher) indexNewJob(row *Row, s *stream, entry indexEntry) *job {
+	j := d.allocJob()
 	j.row = *row
-	j.row.Lane = s.id.Lane // one copy of the key
-	e.job = j
-	d.index.Put(row.Job, e)
-	d.link(j)
+	j.row.Lane = s.id.Lane // so that all jobs of the stream share one copy of the key
+	entry.job = j
+	d.index.Put(row.Job, entry)
+	d.linkToWorkflow(j)
 	return j
 }
 
-// blank gives an empty job.
-func (d *Dispatcher) blank() *job {
-	if len(d.free) == 0 {
-		slab := make([]job, slabSize)
-		for i := range slab {
-			d.free = append(d.free, &slab[i])
-		}
-	}
-	n := len(d.free)
-	j := d.free[n-1]
-	d.free = d.free[:n-1]
-	return j
-}
-
-// recycle takes a job back that nothing points at any more.
-func (d *Dispatcher) recycle(j *job) {
-	*j = job{}
-	if len(d.free) < d.config.MaxRows {
-		d.free = append(d.free, j)
-	}
-}
-
-// link lists a waiting job of a graph under its workflow.
-func (d *Dispatcher) link(j *job) {
-	id := j.row.Job.Workflow
-	if j.row.Batch < 0 && j.row.Job.Node == loneNode {
-		return
-	}
-	g := d.latestGraph
-	if g == nil || g.id != id {
-		g = d.graphs[id]
-		if g == nil {
-			g = &graph{id: id}
-			d.graphs[id] = g
-		}
-		d.latestGraph = g
-	}
-	j.graph, j.next = g, g.first
-	if g.first != nil {
-		g.first.prev = j
-	}
-	g.first = j
-}
-
-func (d *Dispatcher) unlink(j *job) {
-	g := j.graph
-	if g == nil {
-		return
-	}
-	if j.prev != nil {
-		j.prev.next = j.next
-	} else {
-		g.first = j.next
-	}
-	if j.next != nil {
-		j.next.prev = j.prev
-	}
-	j.graph, j.next, j.prev = nil, nil, nil
-	if g.first == nil {
-		delete(d.graphs, g.id)
-		if d.latestGraph == g {
-			d.latestGraph = nil
-		}
-	}
-}
-
-// takeOut takes a waiting job out of where it waits. It stays in the index.
-func (d *Dispatcher) takeOut(j *job) {
-	d.unlink(j)
-	if j.state == apart {
-		i := slices.Index(d.apart, j)
-		d.apart = slices.Delete(d.apart, i, i+1)
+// removeWaiting takes a job out of its window, or out of the isolated jobs. It stays in the index.
+func (d *Dispatcher) removeWaiting(j *job) {
+	d.unlinkFromWorkflow(j)
+	if j.state == waitingIsolated {
+		i := slices.Index(d.isolated, j)
+		d.isolated = slices.Delete(d.isolated, i, i+1)
 		return
 	}
 	s := j.stream
 	s.window.remove(j.row.cursor())
 	j.stream = nil
-	d.rows--
-	d.place(s)
-	d.consider(s)
+	d.windowRows--
+	d.refreshStream(s)
+	d.queueLoadIfNeeded(s)
+}
+
+// discardWaiting forgets a waiting job that has not ended. A later read may bring its row again.
+func (d *Dispatcher) discardWaiting(j *job) {
+	d.removeWaiting(j)
+	d.unindexJob(j)
+}
+
+// allocJob returns a zero job.
+func (d *Dispatcher) allocJob() *job {
+	if len(d.freeJobs) == 0 {
+		slab := make([]job, jobsPerAllocation)
+		for i := range slab {
+			d.freeJobs = append(d.freeJobs, &slab[i])
+		}
+	}
+	last := len(d.freeJobs) - 1
+	j := d.freeJobs[last]
+	d.freeJobs = d.freeJobs[:last]
+	return j
+}
+
+// recycleJob keeps a job that is no longer used for allocJob.
+func (d *Dispatcher) recycleJob(j *job) {
+	*j = job{}
+	if len(d.freeJobs) < d.config.MaxRows {
+		d.freeJobs = append(d.freeJobs, j)
+	}
+}
+
+// linkToWorkflow adds a waiting job to the list of its workflow, unless it is a lone job.
+func (d *Dispatcher) linkToWorkflow(j *job) {
+	if j.row.Batch < 0 && j.row.Job.Node == loneNode {
+		return
+	}
+	id := j.row.Job.Workflow
+	list := d.lastWorkflow
+	if list == nil || list.id != id {
+		list = d.waitingByWorkflow[id]
+		if list == nil {
+			list = &workflowJobs{id: id}
+			d.waitingByWorkflow[id] = list
+		}
+		d.lastWorkflow = list
+	}
+	j.workflow = list
+	j.next = list.first
+	if list.first != nil {
+		list.first.prev = j
+	}
+	list.first = j
+}
+
+// unlinkFromWorkflow takes a job out of the list of its workflow, and forgets the list if it becomes empty.
+func (d *Dispatcher) unlinkFromWorkflow(j *job) {
+	list := j.workflow
+	if list == nil {
+		return
+	}
+	if j.prev != nil {
+		j.prev.next = j.next
+	} else {
+		list.first = j.next
+	}
+	if j.next != nil {
+		j.next.prev = j.prev
+	}
+	j.workflow, j.next, j.prev = nil, nil, nil
+	if list.first == nil {
+		delete(d.waitingByWorkflow, list.id)
+		if d.lastWorkflow == list {
+			d.lastWorkflow = nil
+		}
+	}
 }

@@ -6,26 +6,29 @@ import (
 	"github.com/heddle-io/heddle/internal/resource"
 )
 
-// lane is what the jobs of a route and a row's key have in common: they use the same.
+// lane holds what the jobs of one route and key have in common: their shares and their limited resources.
 type lane struct {
-	id     Lane
-	route  *route
-	shares [2]*share // its tenant's and its key's, or its key's alone
+	id    Lane
+	route *route
+	// shares are those of the tenant and of the key. Without a tenant, they are that of the key, and nil.
+	shares [2]*share
 
-	// The limited resources: all of them, and the places of those above its streams.
-	gates       []*gate
-	common      int // the first of them are its queue's and its kind's
-	tenant, key *gate
-	uses        []*gate
+	// limiters are all limiters that apply to the lane. The first numRouteLimiters are those of its
+	// queue and kind. They apply to a whole tree, and so have no nodes in it.
+	limiters         []*limiter
+	numRouteLimiters int
+	// These are the rest of limiters, by their roles. The first two may be nil.
+	tenantLimiter, keyLimiter *limiter
+	otherLimiters             []*limiter
 
-	nth     int // in the dispatcher's list
-	running int
-	ready   int // streams with a due row
-	streams int
+	listIndex  int // in Dispatcher.laneList
+	running    int // how many of its jobs are granting or leased
+	dueStreams int // how many of its streams have a due row
+	numStreams int
 }
 
-// laneOf finds or makes the lane of a row; nil if its route is unknown.
-func (d *Dispatcher) laneOf(id Lane) *lane {
+// laneFor returns a lane, which it creates if it is unknown. It returns nil if the route is unknown.
+func (d *Dispatcher) laneFor(id Lane) *lane {
 	if ln := d.lanes[id]; ln != nil {
 		return ln
 	}
@@ -33,145 +36,155 @@ func (d *Dispatcher) laneOf(id Lane) *lane {
 	if r == nil {
 		return nil
 	}
-	ln := &lane{id: id, route: r, nth: len(d.laneList)}
+	ln := &lane{id: id, route: r, listIndex: len(d.laneList)}
 	d.lanes[id] = ln
 	d.laneList = append(d.laneList, ln)
 	names := resource.Unpack(id.Key)
-	ln.shares[0], ln.shares[1] = d.sharesOf(r.queue, &names)
-	for _, s := range ln.shares {
-		if s != nil {
-			s.lanes++
+	ln.shares = d.sharesFor(r.queue, &names)
+	for _, sh := range ln.shares {
+		if sh != nil {
+			sh.numLanes++
 		}
 	}
-	d.bind(ln, &names)
+	d.bindLimiters(ln, &names)
 	return ln
 }
 
-// forget a lane that has neither streams nor running jobs.
-func (d *Dispatcher) forget(ln *lane) {
-	if ln.streams > 0 || ln.running > 0 {
+// forgetLaneIfUnused forgets a lane that has neither streams nor running jobs.
+func (d *Dispatcher) forgetLaneIfUnused(ln *lane) {
+	if ln.numStreams > 0 || ln.running > 0 {
 		return
 	}
 	delete(d.lanes, ln.id)
-	last := d.laneList[len(d.laneList)-1]
-	d.laneList[ln.nth], last.nth = last, ln.nth
-	d.laneList[len(d.laneList)-1] = nil
-	d.laneList = d.laneList[:len(d.laneList)-1]
-	for _, g := range ln.gates {
-		d.leaveGate(g)
+	moved := swapRemove(&d.laneList, ln.listIndex)
+	moved.listIndex = ln.listIndex
+	for _, lim := range ln.limiters {
+		lim.numLanes--
+		d.forgetLimiterIfUnused(lim)
 	}
-	for _, s := range ln.shares {
-		if s != nil {
-			s.leave()
+	for _, sh := range ln.shares {
+		if sh != nil {
+			sh.removeLane()
 		}
 	}
 }
 
-// bind finds the lane's limited resources, and says whether they are others than before.
-// Then its streams must be planted again.
-func (d *Dispatcher) bind(ln *lane, names *resource.Lane) bool {
-	before := ln.gates
-	ln.gates, ln.uses, ln.tenant, ln.key, ln.common = nil, nil, nil, nil, 0
-	if d.limits.classes != 0 {
-		d.findGates(ln, names)
+// bindLimiters finds the limiters of a lane, and moves the lane's counts to them. It reports whether
+// they have changed. If so, the caller has to put the lane's streams into the tree again.
+func (d *Dispatcher) bindLimiters(ln *lane, names *resource.Lane) (changed bool) {
+	before := ln.limiters
+	ln.limiters = nil
+	ln.numRouteLimiters = 0
+	ln.tenantLimiter, ln.keyLimiter, ln.otherLimiters = nil, nil, nil
+	if d.limitSet.namespaces != 0 {
+		d.findLimiters(ln, names)
 	}
-	for _, g := range ln.gates {
-		g.lanes++
-		g.count(ln.running, ln.ready)
+	for _, lim := range ln.limiters {
+		lim.numLanes++
+		lim.addCounts(ln.running, ln.dueStreams)
 	}
-	for _, g := range before {
-		g.count(-ln.running, -ln.ready)
-		d.leaveGate(g)
+	for _, lim := range before {
+		lim.addCounts(-ln.running, -ln.dueStreams)
+		lim.numLanes--
+		d.forgetLimiterIfUnused(lim)
 	}
-	return !slices.Equal(before, ln.gates)
+	return !slices.Equal(before, ln.limiters)
 }
 
-func (d *Dispatcher) findGates(ln *lane, names *resource.Lane) {
-	find := func(class nameClass, begin, name string) *gate {
-		if d.limits.classes&class == 0 {
+// findLimiters fills a lane's fields for limiters.
+func (d *Dispatcher) findLimiters(ln *lane, names *resource.Lane) {
+	// The name comes in two parts, so that they are joined only if a limit may match it.
+	addIfLimited := func(namespace namespaces, prefix, name string) *limiter {
+		if d.limitSet.namespaces&namespace == 0 {
 			return nil
 		}
-		g := d.gateOf(begin + name)
-		if g != nil {
-			ln.gates = append(ln.gates, g)
+		lim := d.limiterFor(prefix + name)
+		if lim != nil {
+			ln.limiters = append(ln.limiters, lim)
 		}
-		return g
+		return lim
 	}
-	find(queueNames, resource.Queue, ln.route.Queue)
-	find(kindNames, resource.Kind, ln.route.Kind)
-	ln.common = len(ln.gates)
-	key := ln.shares[0] // which has the name of the resource
+	addIfLimited(queueNames, resource.Queue, ln.route.Queue)
+	addIfLimited(kindNames, resource.Kind, ln.route.Kind)
+	ln.numRouteLimiters = len(ln.limiters)
+	keyShare := ln.shares[0] // a share has the full name of its resource
 	if names.Tenant != "" {
-		ln.tenant, key = find(tenantNames, "", key.name), ln.shares[1]
+		ln.tenantLimiter = addIfLimited(tenantNames, "", ln.shares[0].name)
+		keyShare = ln.shares[1]
 	}
 	if names.Key != "" {
-		ln.key = find(keyNames, "", key.name)
+		ln.keyLimiter = addIfLimited(keyNames, "", keyShare.name)
 	}
 	for _, name := range names.Uses {
-		if g := find(otherNames, "", name); g != nil {
-			ln.uses = append(ln.uses, g)
+		if lim := addIfLimited(otherNames, "", name); lim != nil {
+			ln.otherLimiters = append(ln.otherLimiters, lim)
 		}
 	}
 }
 
-// occupy counts a job that was matched.
-func (d *Dispatcher) occupy(j *job, ln *lane) {
-	for _, g := range ln.gates {
-		d.start(g)
+// countAsStarted counts a job that is matched now, both in the rates of its resources and as running.
+func (d *Dispatcher) countAsStarted(j *job, ln *lane) {
+	for _, lim := range ln.limiters {
+		d.countStartInRate(lim)
 	}
-	d.adopt(j, ln, d.elapsed+d.doubt)
+	d.countAsRunning(j, ln, d.tickTime+d.tickError)
 }
 
-// adopt counts a job that started at an instant.
-func (d *Dispatcher) adopt(j *job, ln *lane, at int64) {
-	j.lane, j.started = ln, at
+// countAsRunning counts a job as running in its lane, its shares and its limiters.
+func (d *Dispatcher) countAsRunning(j *job, ln *lane, startedAt int64) {
+	j.lane = ln
+	j.startedAt = startedAt
 	ln.running++
-	d.spend(ln, 1)
-	for _, g := range ln.gates {
-		g.running++
-		g.under.Running++
-		g.closing.began(at)
-		if !g.roomy() {
-			d.swing(g)
+	d.countInShares(ln, 1)
+	for _, lim := range ln.limiters {
+		lim.running++
+		lim.limitUse.Running++
+		lim.closing.jobStarted(startedAt)
+		if !lim.isCertainlyNotFull() {
+			d.updateLimiter(lim)
 		}
 	}
 }
 
-// vacate counts a job that runs no longer.
-func (d *Dispatcher) vacate(j *job) {
+// countAsStopped takes back what countAsRunning has counted.
+func (d *Dispatcher) countAsStopped(j *job) {
 	ln := j.lane
 	if ln == nil {
 		return
 	}
 	j.lane = nil
 	ln.running--
-	d.spend(ln, -1)
-	for _, g := range ln.gates {
-		g.running--
-		g.under.Running--
-		g.closing.ended(j.started, j.never)
-		if g.shut || g.tight {
-			d.swing(g)
+	d.countInShares(ln, -1)
+	for _, lim := range ln.limiters {
+		lim.running--
+		lim.limitUse.Running--
+		lim.closing.jobStopped(j.startedAt, j.undelivered)
+		if lim.full || lim.onlyReservedLeft {
+			d.updateLimiter(lim)
 		}
 	}
-	d.forget(ln)
+	d.forgetLaneIfUnused(ln)
 }
 
-// shut: the queue or the kind is full, for all its streams alike.
-func (ln *lane) shut(priority int16) bool {
-	for _, g := range ln.gates[:ln.common] {
-		if g.shutTo(priority) {
+// isQueueOrKindFull reports whether a limit on the lane's queue or kind keeps jobs of this priority from starting.
+func (ln *lane) isQueueOrKindFull(priority int16) bool {
+	for _, lim := range ln.limiters[:ln.numRouteLimiters] {
+		if lim.isFullFor(priority) {
 			return true
 		}
 	}
 	return false
 }
 
-// open says whether all that a job of the lane uses has room. keeper is the stream for
-// which places may be kept.
-func (d *Dispatcher) open(ln *lane, priority int16, keeper *stream) bool {
-	for _, g := range ln.gates {
-		if room, _ := d.room(g); !room || g.shutTo(priority) && (keeper == nil || g.kept != keeper) {
+// limitsAllowStart reports whether all limiters of a lane let a job of this priority start now.
+// s is the job's stream, which may use the permits that are reserved for it. It may be nil.
+func (d *Dispatcher) limitsAllowStart(ln *lane, priority int16, s *stream) bool {
+	for _, lim := range ln.limiters {
+		if allowed, _ := d.limiterAllowsStart(lim); !allowed {
+			return false
+		}
+		hasReservation := s != nil && lim.reservedFor == s
+		if lim.isFullFor(priority) && !hasReservation {
 			return false
 		}
 	}

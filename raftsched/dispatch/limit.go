@@ -9,176 +9,179 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Unlimited as a limit's Running lifts that of a wider one.
+// Unlimited, as the Running of a Limit, exempts its resources from a less specific limit.
 const Unlimited = -1
 
-// Limit is a rule about the resources that match it. A field that is zero says
-// nothing: there a wider rule decides.
+// Limit is a rule for each resource that it matches. If a field is zero, the next less specific limit decides.
 type Limit struct {
-	Match   string  // a name, or a prefix and a star
-	Running int32   // how many jobs that use the resource run at once
-	Rate    int32   // how many may start in any window of length Per
-	Per     int64   // microseconds
-	Smooth  bool    // they start evenly, not as soon as there is room
-	Weight  float64 // of a key's or tenant's share of the slots; 1 if no rule says otherwise
+	Match   string  // the name of a resource, or a prefix followed by a star
+	Running int32   // how many jobs that use the resource may run at once
+	Rate    int32   // how many may start in any span of Per
+	Per     int64   // in microseconds
+	Smooth  bool    // the starts are spread evenly, and do not come as early as Rate allows
+	Weight  float64 // of a key's or tenant's share of the slots; 1 if no limit sets it
 }
 
-// SetLimits replaces all rules. Jobs that run already go on, and count.
+// SetLimits replaces all limits. Jobs that are already running go on, and count towards the new limits.
 func (d *Dispatcher) SetLimits(limits []Limit) {
-	d.limits = newRules(limits)
-	old := d.gates
-	d.gates, d.uses = map[string]*gate{}, map[string]*LimitUse{}
-	for name, g := range old {
-		d.rule(g)
-		if g.most <= 0 && g.rate <= 0 && !g.closing.going(d.elapsed) {
-			g.under = &LimitUse{}
+	d.limitSet = newLimitSet(limits)
+	old := d.limiters
+	d.limiters = map[string]*limiter{}
+	d.limitUses = map[string]*LimitUse{}
+	for name, lim := range old {
+		d.configureLimiter(lim)
+		if lim.maxRunning <= 0 && lim.rate <= 0 && !lim.closing.isClosedOrOnTrial(d.tickTime) {
+			lim.limitUse = &LimitUse{} // its lanes are about to leave it, which must not change the real totals
 			continue
 		}
-		d.gates[name] = g
-		d.limits.concern(name)
-		g.under.Running += g.running
-		g.under.Waiting += g.ready
-		if g.shut {
-			g.under.Full++
+		d.limiters[name] = lim
+		d.limitSet.addNamespacesOf(name)
+		lim.limitUse.Running += lim.running
+		lim.limitUse.Waiting += lim.dueStreams
+		if lim.full {
+			lim.limitUse.Full++
 		}
 	}
-	d.rebind()
+	d.rebindLanes()
 	for _, q := range d.queues {
-		d.weigh(&q.all)
+		d.updateWeights(&q.rootShare)
 	}
 }
 
-// rebind has all lanes find their limited resources again.
-func (d *Dispatcher) rebind() {
-	for _, s := range slices.Clone(d.keeping) {
-		d.letGo(s)
+// rebindLanes finds the limiters of all lanes again, and moves their streams in the trees to match.
+func (d *Dispatcher) rebindLanes() {
+	for _, s := range slices.Clone(d.reservations.holders) {
+		d.cancelReservation(s)
 	}
-	moved := map[*lane]bool{}
+	changed := map[*lane]bool{}
 	for _, ln := range d.lanes {
 		names := resource.Unpack(ln.id.Key)
-		if d.bind(ln, &names) {
-			moved[ln] = true
+		if d.bindLimiters(ln, &names) {
+			changed[ln] = true
 		}
 	}
-	for _, s := range d.all {
-		if moved[s.lane] {
-			d.uproot(s)
-			d.plant(s)
-			d.show(s)
+	for _, s := range d.streamList {
+		if changed[s.lane] {
+			d.removeFromTree(s)
+			d.addToTree(s)
+			s.updateLeaf()
 		}
 	}
-	for _, g := range d.gates {
-		d.swing(g)
+	for _, lim := range d.limiters {
+		d.updateLimiter(lim)
 	}
 }
 
-// weigh gives the parts of a share their weights.
-func (d *Dispatcher) weigh(s *share) {
-	for _, p := range s.parts {
-		if w := d.limits.weight(p.name); w != p.weight {
-			p.weight = w
-			d.rank(p)
-		}
-		d.weigh(p)
-	}
-}
-
-// Resource is what jobs use, as the leader knows it.
+// Resource describes the limits of a resource, and how jobs use it now.
 type Resource struct {
-	Name    string
-	Limit   Limit  // what the rules say of it together; Match is the one that sets Running
-	By      string // the match of the rule that keeps it full
-	Running int
-	Started int   // in the window of its rate that ends now
-	Waiting int   // streams that have a due job and use it
-	Full    bool  // no further job may start
-	OpensIn int64 // microseconds until time alone makes room; 0: it does not
-	Closed  bool  // nobody may use it until then
-	Crowded bool  // rates count the starts of so many resources that it has to wait
-	Trial   int   // after that, so many may run at once, and one more for each that ends; 0: no matter how many
+	Name string
+	// Limit combines all limits that match the resource. Its Match is that of the limit that sets
+	// Running, or else of the one that sets Rate.
+	Limit   Limit
+	By      string // the Match of the limit that keeps it full
+	Running int    // how many jobs use it
+	Started int    // how many jobs have started within the span of its rate
+	Waiting int    // how many streams that use it have a due job
+	Full    bool   // no further job may start
+	OpensIn int64  // microseconds until it is no longer full or closed; 0 if time does not change that
+	Closed  bool   // no job may use it until OpensIn has passed
+	Crowded bool   // its jobs wait because the log already counts the starts of Config.MaxCounted resources
+	// Trial is how many jobs may run at once after a closing. It rises with each job that ends,
+	// and is 0 if there is no such bound.
+	Trial int
 }
 
-// Closed is a resource that nobody may use until an instant, in microseconds of the
-// database's clock.
+// Closed says that no job may use a resource until a time, in microseconds of the database's clock.
 type Closed struct {
 	Resource string
 	Until    int64
 }
 
-// LimitUse is what the jobs do together that use the resources of one limit.
+// LimitUse has the totals over all resources of one limit: how many jobs are running, how many
+// streams have a due job waiting, and how many of the resources are full.
 type LimitUse struct {
 	Match                  string
-	Running, Waiting, Full int // Waiting counts streams, Full resources
+	Running, Waiting, Full int
 }
 
-// Limited sums up what jobs do under each limit, by match.
+// Limited returns the totals of each limit that is in use, in the order of Match.
 func (d *Dispatcher) Limited() []LimitUse {
-	var out []LimitUse
-	for _, match := range slices.Sorted(maps.Keys(d.uses)) {
-		if u := d.uses[match]; u.Running+u.Waiting+u.Full > 0 {
-			out = append(out, *u)
+	var uses []LimitUse
+	for _, match := range slices.Sorted(maps.Keys(d.limitUses)) {
+		if use := d.limitUses[match]; use.Running+use.Waiting+use.Full > 0 {
+			uses = append(uses, *use)
 		}
 	}
-	return out
+	return uses
 }
 
-// Describe returns what the rules say about resources, and how full they are.
+// Describe returns the limits of these resources, and how full they are.
 func (d *Dispatcher) Describe(names []string) []Resource {
-	out := make([]Resource, len(names))
+	resources := make([]Resource, len(names))
 	for i, name := range names {
-		out[i] = d.describe(name)
+		resources[i] = d.describeResource(name)
 	}
-	return out
+	return resources
 }
 
-// describe a resource by its rules, and as its gate has it.
-func (d *Dispatcher) describe(name string) Resource {
-	most, match := d.limits.running(name)
-	rate := d.limits.rate(name)
+// describeResource fills all of a Resource but Waiting. Without a limiter, it knows only the limits.
+func (d *Dispatcher) describeResource(name string) Resource {
+	maxRunning, runningMatch := d.limitSet.maxRunningOf(name)
+	rate := d.limitSet.rateOf(name)
 	r := Resource{Name: name, Limit: Limit{
-		Match: cmp.Or(match, rate.Match), Running: int32(most), Rate: rate.Rate, Per: rate.Per, Smooth: rate.Smooth, Weight: d.limits.weight(name),
+		Match:   cmp.Or(runningMatch, rate.Match),
+		Running: int32(maxRunning),
+		Rate:    rate.Rate,
+		Per:     rate.Per,
+		Smooth:  rate.Smooth,
+		Weight:  d.limitSet.weightOf(name),
 	}}
-	if g := d.gates[name]; g != nil {
-		r.By = match
-		if !g.crowded() {
-			r.By = rate.Match
-		}
-		room, opens := d.room(g)
-		r.Running, r.Full, r.Started = g.running, !room, int(g.window.Count(d.elapsed, g.per))
-		if opens > 0 {
-			r.OpensIn = opens - d.elapsed
-		}
-		r.Closed = d.elapsed < g.closing.until
-		if r.Closed {
-			r.OpensIn = g.closing.until - d.elapsed // also if it is full besides
-		}
-		r.Crowded, r.Trial = d.crowded(g), g.closing.allow
+	lim := d.limiters[name]
+	if lim == nil {
+		return r
 	}
+	r.By = rate.Match
+	if lim.allPermitsTaken() {
+		r.By = runningMatch
+	}
+	allowed, opensAt := d.limiterAllowsStart(lim)
+	r.Running = lim.running
+	r.Full = !allowed
+	r.Started = int(lim.starts.Count(d.tickTime, lim.per))
+	if opensAt > 0 {
+		r.OpensIn = opensAt - d.tickTime
+	}
+	r.Closed = d.tickTime < lim.closing.until
+	if r.Closed {
+		r.OpensIn = lim.closing.until - d.tickTime // even if all its permits are taken too
+	}
+	r.Crowded = d.cannotCountStart(lim)
+	r.Trial = lim.closing.trialLimit
 	return r
 }
 
-// KeptBackBy gives the full resources that keep a stream's first job from starting.
+// KeptBackBy returns the full resources that keep a stream's first job from starting.
 func (d *Dispatcher) KeptBackBy(id LanePriority) []Resource {
-	ln := d.laneOf(id.Lane)
+	ln := d.laneFor(id.Lane)
 	if ln == nil {
 		return nil
 	}
-	defer d.forget(ln)
-	var out []Resource
-	for _, g := range ln.gates {
-		if g.shutTo(id.Priority) {
-			out = append(out, d.describe(g.name))
+	defer d.forgetLaneIfUnused(ln)
+	var full []Resource
+	for _, lim := range ln.limiters {
+		if lim.isFullFor(id.Priority) {
+			full = append(full, d.describeResource(lim.name))
 		}
 	}
-	return out
+	return full
 }
 
-// Places names the resources at which a running job has one of a limited number of places.
+// Places returns the resources of a running job that limit how many jobs run at once.
 func (d *Dispatcher) Places(id uid.Job) (names []string) {
-	if e, _ := d.index.Get(id); e.job != nil && e.job.lane != nil {
-		for _, g := range e.job.lane.gates {
-			if g.most > 0 {
-				names = append(names, g.name)
+	if entry, _ := d.index.Get(id); entry.job != nil && entry.job.lane != nil {
+		for _, lim := range entry.job.lane.limiters {
+			if lim.maxRunning > 0 {
+				names = append(names, lim.name)
 			}
 		}
 	}

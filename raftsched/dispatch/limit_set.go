@@ -1,122 +1,127 @@
 package dispatch
 
 import (
+	"iter"
 	"slices"
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/resource"
 )
 
-// rules are all limits, to be looked up by a resource's name.
-type rules struct {
-	exact    map[string]Limit
-	prefixes map[string]Limit // without their stars
-	lengths  []int            // of the prefixes, the longest first
-	weights  bool             // some have one
-	classes  nameClass        // of the names that they may match, and of what is closed
+// limitSet holds all limits, and finds those that match the name of a resource.
+type limitSet struct {
+	byName        map[string]Limit
+	byPrefix      map[string]Limit // the limits that end in a star; both the key and Match are without it
+	prefixLengths []int            // the lengths of the keys of byPrefix, the longest first
+	hasWeights    bool
+	namespaces    namespaces // those in which a resource may have a limit or be closed
 }
 
-// nameClass is a sort of names. New lanes come all the time: where no rule is about their sort,
-// their names are not even made.
-type nameClass uint8
+// namespaces is a set of the sorts of resources, which the prefixes of their names tell apart. New lanes
+// come all the time. In a namespace without limits, their names need not be built and looked up.
+type namespaces uint8
 
 const (
-	queueNames nameClass = 1 << iota
+	queueNames namespaces = 1 << iota
 	kindNames
 	keyNames
 	tenantNames
 	otherNames
 )
 
-func newRules(limits []Limit) rules {
-	r := rules{exact: map[string]Limit{}, prefixes: map[string]Limit{}}
-	for _, l := range limits {
-		prefix, star := strings.CutSuffix(l.Match, "*")
-		r.weights = r.weights || l.Weight > 0
-		r.concern(l.Match)
-		if !star {
-			r.exact[l.Match] = l
+// namespacePrefixes are in the order of the bits above.
+var namespacePrefixes = [...]string{resource.Queue, resource.Kind, resource.Key, resource.Tenant}
+
+func newLimitSet(limits []Limit) limitSet {
+	set := limitSet{byName: map[string]Limit{}, byPrefix: map[string]Limit{}}
+	for _, limit := range limits {
+		set.hasWeights = set.hasWeights || limit.Weight > 0
+		set.addNamespacesOf(limit.Match)
+		prefix, hasStar := strings.CutSuffix(limit.Match, "*")
+		if !hasStar {
+			set.byName[limit.Match] = limit
 			continue
 		}
-		l.Match = prefix
-		r.prefixes[prefix] = l
-		if !slices.Contains(r.lengths, len(prefix)) {
-			r.lengths = append(r.lengths, len(prefix))
+		limit.Match = prefix
+		set.byPrefix[prefix] = limit
+		if !slices.Contains(set.prefixLengths, len(prefix)) {
+			set.prefixLengths = append(set.prefixLengths, len(prefix))
 		}
 	}
-	slices.SortFunc(r.lengths, func(a, b int) int { return b - a })
-	return r
+	slices.SortFunc(set.prefixLengths, func(a, b int) int { return b - a })
+	return set
 }
 
-// concern notes which names a match is about.
-func (r *rules) concern(match string) {
-	prefix, star := strings.CutSuffix(match, "*")
+// addNamespacesOf notes the namespaces in which a name, or a prefix with a star, can match.
+func (set *limitSet) addNamespacesOf(match string) {
+	prefix, hasStar := strings.CutSuffix(match, "*")
 	own := otherNames
-	for i, begin := range []string{resource.Queue, resource.Kind, resource.Key, resource.Tenant} {
-		if strings.HasPrefix(prefix, begin) {
+	for i, namespacePrefix := range namespacePrefixes {
+		if strings.HasPrefix(prefix, namespacePrefix) {
 			own = 1 << i
-		} else if star && strings.HasPrefix(begin, prefix) {
-			r.classes |= 1 << i
+		} else if hasStar && strings.HasPrefix(namespacePrefix, prefix) { // such as "k*"
+			set.namespaces |= 1 << i
 		}
 	}
-	r.classes |= own
+	set.namespaces |= own
 }
 
-// most specific first, those that match a name.
-func (r *rules) of(name string) func(func(Limit, string) bool) {
+// matching yields the limits that match a name, the most specific first. The second value is the
+// limit's Match as it was given, with its star.
+func (set *limitSet) matching(name string) iter.Seq2[Limit, string] {
 	return func(yield func(Limit, string) bool) {
-		if l, ok := r.exact[name]; ok && !yield(l, l.Match) {
+		if limit, ok := set.byName[name]; ok && !yield(limit, limit.Match) {
 			return
 		}
-		for _, n := range r.lengths {
+		for _, n := range set.prefixLengths {
 			if n > len(name) {
 				continue
 			}
-			if l, ok := r.prefixes[name[:n]]; ok && !yield(l, l.Match+"*") {
+			if limit, ok := set.byPrefix[name[:n]]; ok && !yield(limit, limit.Match+"*") {
 				return
 			}
 		}
 	}
 }
 
-// any says whether a rule matches a name.
-func (r *rules) any(name string) bool {
-	for range r.of(name) {
+// matchesAny reports whether any limit matches a name.
+func (set *limitSet) matchesAny(name string) bool {
+	for range set.matching(name) {
 		return true
 	}
 	return false
 }
 
-// running gives how many jobs may use a resource at once, and which rule says so; 0 or
-// less: there is no limit.
-func (r *rules) running(name string) (most int, match string) {
-	for l, match := range r.of(name) {
-		if l.Running != 0 {
-			return int(l.Running), match
+// maxRunningOf returns how many jobs may use a resource at once, and the Match of the limit that says so.
+// A number of 0 or less means any number.
+func (set *limitSet) maxRunningOf(name string) (maxRunning int, match string) {
+	for limit, match := range set.matching(name) {
+		if limit.Running != 0 {
+			return int(limit.Running), match
 		}
 	}
 	return 0, ""
 }
 
-// rate gives the rule that says how many jobs may start in a time; a zero one if none does.
-func (r *rules) rate(name string) Limit {
-	for l, match := range r.of(name) {
-		if l.Rate != 0 {
-			l.Match = match
-			return l
+// rateOf returns the limit that sets the rate of a resource, or a zero Limit if none does.
+func (set *limitSet) rateOf(name string) Limit {
+	for limit, match := range set.matching(name) {
+		if limit.Rate != 0 {
+			limit.Match = match
+			return limit
 		}
 	}
 	return Limit{}
 }
 
-// weight of a key or tenant.
-func (r *rules) weight(name string) float64 {
-	if !r.weights {
+// weightOf returns the weight of a key or tenant.
+func (set *limitSet) weightOf(name string) float64 {
+	if !set.hasWeights {
 		return 1
 	}
-	for l := range r.of(name) {
-		if l.Weight > 0 {
-			return l.Weight
+	for limit := range set.matching(name) {
+		if limit.Weight > 0 {
+			return limit.Weight
 		}
 	}
 	return 1

@@ -2,130 +2,140 @@ package dispatch
 
 import "cmp"
 
-// gate is a resource with a limit.
-type gate struct {
-	name    string
-	under   *LimitUse // of the rule that it is shown under
-	most    int       // jobs at once; 0: any number
-	running int
-	pace
-	closing closing
-	lanes   int
-	ready   int // their streams with a due row
-	nodes   []*node
-	shut    bool
+// limiter decides whether another job may use a resource that has a limit or is closed.
+// Each running job takes one of the resource's maxRunning permits.
+type limiter struct {
+	name       string    // of the resource
+	limitUse   *LimitUse // the totals of the limit under which it is reported
+	maxRunning int       // 0 means any number
+	running    int
+	rateLimit
+	closing    closing
+	numLanes   int         // how many lanes use the resource
+	dueStreams int         // how many of their streams have a due row
+	nodes      []*treeNode // those that are hidden while it is full
+	full       bool        // no job may start, as of the last call of updateLimiter
 
-	kept  *stream // one place is kept for it, from all that are not more urgent
-	tight bool    // only that place is left
-	last  start
+	// These fields serve reservations; see reservation.go.
+	reservedFor      *stream // one permit is kept for this stream, and for more urgent ones
+	onlyReservedLeft bool    // all other permits are taken
+	lastStart        startRank
 }
 
-// gateOf finds or makes the gate of a resource; nil if it has no limit.
-func (d *Dispatcher) gateOf(name string) *gate {
-	if g := d.gates[name]; g != nil {
-		return g
+// limiterFor returns the limiter of a resource, which it creates if needed. It returns nil if the resource has no limit.
+func (d *Dispatcher) limiterFor(name string) *limiter {
+	if lim := d.limiters[name]; lim != nil {
+		return lim
 	}
-	if !d.limits.any(name) {
+	if !d.limitSet.matchesAny(name) {
 		return nil
 	}
-	if most, _ := d.limits.running(name); most <= 0 && d.limits.rate(name).Rate <= 0 {
+	if maxRunning, _ := d.limitSet.maxRunningOf(name); maxRunning <= 0 && d.limitSet.rateOf(name).Rate <= 0 {
 		return nil
 	}
-	g := &gate{name: name}
-	d.rule(g)
-	d.gates[name] = g
-	d.swing(g) // the log may know of starts
-	return g
+	lim := &limiter{name: name}
+	d.configureLimiter(lim)
+	d.limiters[name] = lim
+	d.updateLimiter(lim) // the starts in the log may already make it full
+	return lim
 }
 
-// rule gives a gate what the rules say of it.
-func (d *Dispatcher) rule(g *gate) {
-	most, match := d.limits.running(g.name)
-	rate := d.limits.rate(g.name)
-	g.most, g.under = max(0, most), d.useOf(cmp.Or(match, rate.Match))
-	d.setPace(g, rate)
+// configureLimiter gives a limiter the values of the limits that match its resource.
+func (d *Dispatcher) configureLimiter(lim *limiter) {
+	maxRunning, match := d.limitSet.maxRunningOf(lim.name)
+	rate := d.limitSet.rateOf(lim.name)
+	lim.maxRunning = max(0, maxRunning)
+	lim.limitUse = d.limitUseFor(cmp.Or(match, rate.Match))
+	d.setRate(lim, rate)
 }
 
-// useOf sums up what jobs do under a rule; empty: the resource is closed, and has none.
-func (d *Dispatcher) useOf(match string) *LimitUse {
-	u := d.uses[match]
-	if u == nil {
-		u = (&LimitUse{Match: match})
+// limitUseFor returns the totals of the limit with this Match. A resource that is only closed
+// has an empty match, and gets totals that are not reported.
+func (d *Dispatcher) limitUseFor(match string) *LimitUse {
+	use := d.limitUses[match]
+	if use == nil {
+		use = &LimitUse{Match: match}
 		if match != "" {
-			d.uses[match] = u
+			d.limitUses[match] = use
 		}
 	}
-	return u
+	return use
 }
 
-// count running jobs, and streams with a due row, that are more or fewer than before.
-func (g *gate) count(running, ready int) {
-	g.running += running
-	g.ready += ready
-	g.under.Running += running
-	g.under.Waiting += ready
+// addCounts changes the numbers of running jobs and of due streams.
+func (lim *limiter) addCounts(running, dueStreams int) {
+	lim.running += running
+	lim.dueStreams += dueStreams
+	lim.limitUse.Running += running
+	lim.limitUse.Waiting += dueStreams
 }
 
-// leaveGate forgets one that no lane uses. Starts that count are remembered, and closings.
-func (d *Dispatcher) leaveGate(g *gate) {
-	g.lanes--
-	if g.lanes == 0 && d.gates[g.name] == g {
-		over := g.closing.until
-		if g.rate > 0 {
-			over = max(over, g.window.Last()+g.per)
-		}
-		if over > d.elapsed {
-			d.wakeGate(g, over)
-			return
-		}
-		delete(d.gates, g.name)
-		if g.shut {
-			g.under.Full--
-		}
-		g.under = &LimitUse{} // a timer may still know it
+// forgetLimiterIfUnused forgets a limiter that no lane uses. If it is closed, or has starts that
+// still count for its rate, a timer forgets it later.
+func (d *Dispatcher) forgetLimiterIfUnused(lim *limiter) {
+	if lim.numLanes != 0 || d.limiters[lim.name] != lim {
+		return
 	}
+	neededUntil := lim.closing.until
+	if lim.rate > 0 {
+		neededUntil = max(neededUntil, lim.starts.Last()+lim.per)
+	}
+	if neededUntil > d.tickTime {
+		d.setLimiterTimer(lim, neededUntil)
+		return
+	}
+	delete(d.limiters, lim.name)
+	if lim.full {
+		lim.limitUse.Full--
+	}
+	lim.limitUse = &LimitUse{} // a timer may still update it, which must not change the real totals
 }
 
-// room says whether one more job may use it now, and if not, when time alone changes that;
-// 0: it does not.
-func (g *gate) room(now int64) (bool, int64) {
-	if g.crowded() {
+// allowsStart reports whether one more job may use the resource now. If not, opensAt is the tick time
+// at which that changes by itself, or 0 if a job has to end first.
+func (lim *limiter) allowsStart(now int64) (allowed bool, opensAt int64) {
+	if lim.allPermitsTaken() {
 		return false, 0
 	}
-	if open, opens := g.closing.room(now); !open {
-		return false, opens
+	if allowed, opensAt := lim.closing.allowsStart(now); !allowed {
+		return false, opensAt
 	}
-	return g.pace.room(now)
+	return lim.rateLimit.allowsStart(now)
 }
 
-// roomy: it stays open without a look at the time.
-func (g *gate) roomy() bool {
-	return !g.shut && g.kept == nil && g.closing.allow == 0 && (g.most == 0 || g.running < g.most) && (g.rate == 0 || g.spare > 0 && !g.smooth)
+// isCertainlyNotFull reports whether the counters alone show that updateLimiter would change nothing.
+func (lim *limiter) isCertainlyNotFull() bool {
+	return !lim.full && lim.reservedFor == nil && !lim.closing.isOnTrial() && !lim.allPermitsTaken() &&
+		(lim.rate == 0 || lim.spareStarts > 0 && !lim.smooth)
 }
 
-// crowded: as many jobs run as may.
-func (g *gate) crowded() bool { return g.most > 0 && g.running >= g.most }
-
-// shutTo says whether a job of a priority has to wait here.
-func (g *gate) shutTo(priority int16) bool {
-	return g.shut || g.tight && priority >= g.kept.id.Priority
+func (lim *limiter) allPermitsTaken() bool {
+	return lim.maxRunning > 0 && lim.running >= lim.maxRunning
 }
 
-// swing opens or shuts a gate.
-func (d *Dispatcher) swing(g *gate) {
-	room, opens := d.room(g)
-	if opens > 0 {
-		d.wakeGate(g, opens)
+// isFullFor reports whether a job of this priority has to wait, unless its stream has the reservation.
+func (lim *limiter) isFullFor(priority int16) bool {
+	return lim.full || lim.onlyReservedLeft && priority >= lim.reservedFor.id.Priority
+}
+
+// updateLimiter finds out whether a limiter is full now, and hides or shows its nodes in the trees.
+func (d *Dispatcher) updateLimiter(lim *limiter) {
+	allowed, opensAt := d.limiterAllowsStart(lim)
+	if opensAt > 0 {
+		d.setLimiterTimer(lim, opensAt)
 	}
-	shut, tight := !room, g.kept != nil && g.most > 0 && g.running >= g.most-1
-	if g.shut != shut {
-		g.under.Full++
-		if !shut {
-			g.under.Full -= 2
-		}
+	full := !allowed
+	onlyReservedLeft := lim.reservedFor != nil && lim.maxRunning > 0 && lim.running >= lim.maxRunning-1
+	if full == lim.full && onlyReservedLeft == lim.onlyReservedLeft {
+		return
 	}
-	if g.shut != shut || g.tight != tight {
-		g.shut, g.tight = shut, tight
-		settleAll(g.nodes)
+	switch {
+	case full && !lim.full:
+		lim.limitUse.Full++
+	case !full && lim.full:
+		lim.limitUse.Full--
 	}
+	lim.full = full
+	lim.onlyReservedLeft = onlyReservedLeft
+	propagateAll(lim.nodes)
 }

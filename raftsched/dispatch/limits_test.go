@@ -200,11 +200,11 @@ func TestWhatKeepsAJobBack(t *testing.T) {
 	r.ready(a, b)
 	r.wait(1, 9)
 	r.wantRows(r.take(9), []Row{a})
-	if got := r.d.KeptBackBy(b.stream()); len(got) != 1 || got[0].Name != "smtp/y" || got[0].Limit.Match != "smtp/*" || got[0].Running != 1 {
+	if got := r.d.KeptBackBy(b.streamID()); len(got) != 1 || got[0].Name != "smtp/y" || got[0].Limit.Match != "smtp/*" || got[0].Running != 1 {
 		t.Errorf("%+v", got)
 	}
 	plain := r.row(1, 1)
-	if got := r.d.KeptBackBy(plain.stream()); got != nil {
+	if got := r.d.KeptBackBy(plain.streamID()); got != nil {
 		t.Errorf("nothing keeps it back, but %+v", got)
 	}
 	for _, res := range r.d.Resources("", 100) {

@@ -2,53 +2,58 @@ package dispatch
 
 import "github.com/heddle-io/heddle/raftsched/fsm"
 
-// KeptFrom is the length of a window, in microseconds, above which its starts are kept
-// outside the log too.
+// The log counts the starts for rates, but a log can be lost. So that a rate per day does not begin
+// again at zero then, the owner also saves the starts of long rates in the database.
+
+// KeptFrom is the span of a rate, in microseconds, above which its starts are also saved in the database.
 const KeptFrom = 60_000_000
 
-// Lost is what is known of the starts that an earlier log knew, if that was lost.
+// Lost is what the database knows of the starts that a lost log had counted.
 type Lost struct {
-	At      int64                 // when, in microseconds of the database's clock; 0: none was lost
-	Windows map[string]fsm.Window // of the resources whose windows are longer than KeptFrom
+	At      int64                 // when the log was lost, in microseconds of the database's clock; 0 if none was
+	Windows map[string]fsm.Window // the saved starts, by resource
 }
 
-// add the starts that a resource's own window does not know. Nobody has kept those of short
-// windows: as many are taken as the rate allows, which makes a pause of one window.
-func (l *Lost) add(w *fsm.Window, name string, rule Limit) {
-	switch earlier, kept := l.Windows[name]; {
-	case l.At == 0:
-	case rule.Per <= KeptFrom:
-		w.Follow(fsm.NewWindow(rule.Per, []int64{l.At, int64(rule.Rate)}))
-	case kept:
-		w.Follow(earlier)
+// SetLost sets what is known of a lost log. Call it before SetLimits.
+func (d *Dispatcher) SetLost(l Lost) { d.lostStarts = l }
+
+// addTo adds the starts that the lost log had counted for a resource to those of the current log.
+func (l *Lost) addTo(starts *fsm.Window, resource string, limit Limit) {
+	if l.At == 0 {
+		return
+	}
+	if limit.Per <= KeptFrom {
+		// The starts of short rates are not saved. Assume that the rate was used up, which
+		// makes the jobs pause for one span.
+		starts.Follow(fsm.NewWindow(limit.Per, []int64{l.At, int64(limit.Rate)}))
+	} else if saved, ok := l.Windows[resource]; ok {
+		starts.Follow(saved)
 	}
 }
 
-// SetLost tells what was lost. It comes before the limits.
-func (d *Dispatcher) SetLost(l Lost) { d.lost = l }
-
-// Kept is a window to be kept outside the log.
+// Kept holds the recent starts of a resource, to be saved in the database.
 type Kept struct {
 	Resource string
-	Per      int64 // microseconds
-	Runs     []int64
-	Last     int64 // the last start
+	Per      int64   // the span of the rate, in microseconds
+	Runs     []int64 // the starts, as fsm.Window.Runs encodes them
+	Last     int64   // the time of the last start
 }
 
-func (d *Dispatcher) keepLater(g *gate) {
-	if g.rate > 0 && g.per > KeptFrom && !g.unkept {
-		g.unkept = true
-		d.unkept = append(d.unkept, g)
+// noteUnsaved notes that a limiter has new starts, if its rate is long enough for them to be saved.
+func (d *Dispatcher) noteUnsaved(lim *limiter) {
+	if lim.rate > 0 && lim.per > KeptFrom && !lim.unsaved {
+		lim.unsaved = true
+		d.unsavedLimiters = append(d.unsavedLimiters, lim)
 	}
 }
 
-// Unkept gives the windows with starts since the last call, once.
+// Unkept returns what is to be saved of the resources that have had starts since the last call.
 func (d *Dispatcher) Unkept() []Kept {
-	out := make([]Kept, len(d.unkept))
-	for i, g := range d.unkept {
-		g.unkept = false
-		out[i] = Kept{Resource: g.name, Per: g.per, Runs: g.window.Runs(), Last: g.window.Last()}
+	toSave := make([]Kept, len(d.unsavedLimiters))
+	for i, lim := range d.unsavedLimiters {
+		lim.unsaved = false
+		toSave[i] = Kept{Resource: lim.name, Per: lim.per, Runs: lim.starts.Runs(), Last: lim.starts.Last()}
 	}
-	d.unkept = nil
-	return out
+	d.unsavedLimiters = nil
+	return toSave
 }

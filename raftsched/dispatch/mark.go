@@ -4,162 +4,144 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Mark is the start of a read or a transaction whose rows are handed in later.
+// A read that began before a job ended may return after that, with the job's old row. The
+// dispatcher must not hand that row out again (C3). So each read and transaction gets a number
+// before it begins, its mark. The end of a job leaves a tombstone with the last mark given so far.
+// A row is ignored if its mark is not newer than the tombstone.
+
+// Mark identifies a read or a transaction whose rows are handed in later. Marks count from 1.
 type Mark uint64
 
-// marks numbers the reads and transactions under way. An event happens "at" the
-// last mark given before it: a read of mark m was begun before the event if
-// m <= at.
+// fromMemory stands in for the mark of a row that the dispatcher already had. It is older than all marks.
+const fromMemory Mark = 0
+
+// Begin opens a mark. Call it before the read or the transaction begins. Exactly one call of
+// Loaded, Walked, Commit or EndMark must close the mark.
+func (d *Dispatcher) Begin() Mark { return d.marks.begin() }
+
+// End closes a mark without handing in rows, as when the read or transaction did not happen,
+// or has changed nothing that matters here.
+func (d *Dispatcher) End(m Mark) {
+	d.marks.close(m)
+	d.forgetBeforeOldestMark()
+}
+
+// marks gives out marks, and knows which of them are open.
 type marks struct {
-	last Mark   // given last
-	base Mark   // the mark of open[0]
-	open []bool // from base on
-	n    int    // open ones
+	last    Mark   // the mark that was given last
+	base    Mark   // the oldest open mark, if there is one
+	open    []bool // open[i] says whether the mark base+i is open
+	numOpen int
 }
 
-func (m *marks) begin() Mark {
-	m.last++
-	if len(m.open) == 0 {
-		m.base = m.last
+func (ms *marks) begin() Mark {
+	ms.last++
+	if len(ms.open) == 0 {
+		ms.base = ms.last
 	}
-	m.open = append(m.open, true)
-	m.n++
-	return m.last
+	ms.open = append(ms.open, true)
+	ms.numOpen++
+	return ms.last
 }
 
-func (m *marks) isOpen(k Mark) bool {
-	return k >= m.base && k-m.base < Mark(len(m.open)) && m.open[k-m.base]
+func (ms *marks) isOpen(m Mark) bool {
+	return m >= ms.base && m-ms.base < Mark(len(ms.open)) && ms.open[m-ms.base]
 }
 
-func (m *marks) close(k Mark) {
-	if !m.isOpen(k) {
+func (ms *marks) close(m Mark) {
+	if !ms.isOpen(m) {
 		return
 	}
-	m.open[k-m.base] = false
-	m.n--
-	i := 0
-	for i < len(m.open) && !m.open[i] {
-		i++
+	ms.open[m-ms.base] = false
+	ms.numOpen--
+	firstOpen := 0
+	for firstOpen < len(ms.open) && !ms.open[firstOpen] {
+		firstOpen++
 	}
-	if i == len(m.open) {
-		m.open = m.open[:0]
+	if firstOpen == len(ms.open) {
+		ms.open = ms.open[:0]
 		return
 	}
-	m.open, m.base = m.open[i:], m.base+Mark(i)
+	ms.open = ms.open[firstOpen:]
+	ms.base += Mark(firstOpen)
 }
 
-// oldest is the oldest open mark, or the next one to be given.
-func (m *marks) oldest() Mark {
-	if m.n == 0 {
-		return m.last + 1
+// oldest returns the oldest open mark. If none is open, it returns the next one to be given.
+func (ms *marks) oldest() Mark {
+	if ms.numOpen == 0 {
+		return ms.last + 1
 	}
-	return m.base
+	return ms.base
 }
 
-// entry is what the index knows of a job: the job itself while it is kept, and
-// the highest turn that ended (or went) with the mark at that time, while a
-// mark so old is open.
-type entry struct {
-	job  *job
-	at   Mark
-	turn int32
+// indexEntry is what the index knows of a job: the job itself, its tombstone, or both.
+type indexEntry struct {
+	job       *job  // nil unless it is waiting, granting or leased
+	endedAt   Mark  // the last mark that was given before its end; 0 if there is no tombstone
+	endedTurn int32 // the highest turn that has ended
 }
 
-// past refers to an entry that may be dropped once no mark <= at is open.
-type past struct {
-	job uid.Job
-	at  Mark
+// endedSince reports whether this turn of the job has ended since the read with the mark m began.
+func (e indexEntry) endedSince(m Mark, turn int32) bool {
+	return e.endedAt != 0 && e.endedAt >= m && e.endedTurn >= turn
 }
 
-// shadows says whether a row read under m is older than what the entry
-// remembers.
-func (e entry) shadows(m Mark, turn int32) bool { return e.at != 0 && e.at >= m && e.turn >= turn }
+// tombstone names an entry of the index that can go once all marks up to endedAt are closed.
+type tombstone struct {
+	job     uid.Job
+	endedAt Mark
+}
 
-// remember notes that turn of a job is over now; j is the job if it is still
-// kept. Without an open mark there is nobody to be protected from.
-func (d *Dispatcher) remember(id uid.Job, e entry, j *job, turn int32) {
-	if d.marks.n == 0 || d.fault == faultNoMarks {
-		if j == nil {
+// needsTombstone reports whether a read that began before the entry's end is still open.
+func (d *Dispatcher) needsTombstone(e *indexEntry) bool {
+	return e.endedAt != 0 && e.endedAt >= d.marks.oldest()
+}
+
+// recordEnd updates the index after a turn of a job has ended, and leaves a tombstone if a mark is open.
+// old is the job's entry so far. remaining is the job that stays in the index, or nil.
+func (d *Dispatcher) recordEnd(id uid.Job, old indexEntry, remaining *job, turn int32) {
+	if d.marks.numOpen == 0 || d.fault == faultNoTombstones {
+		if remaining == nil {
 			d.index.Delete(id)
 		} else {
-			d.index.Put(id, entry{job: j})
+			d.index.Put(id, indexEntry{job: remaining})
 		}
 		return
 	}
-	if e.at != 0 && e.at >= d.marks.oldest() {
-		turn = max(turn, e.turn)
+	if d.needsTombstone(&old) {
+		turn = max(turn, old.endedTurn)
 	}
-	d.index.Put(id, entry{job: j, at: d.marks.last, turn: turn})
-	d.past.push(past{job: id, at: d.marks.last})
-	if d.past.len() > d.config.MaxPast {
+	d.index.Put(id, indexEntry{job: remaining, endedAt: d.marks.last, endedTurn: turn})
+	d.tombstones.push(tombstone{job: id, endedAt: d.marks.last})
+	if d.tombstones.len() > d.config.MaxPast {
+		// One slow reader must not use up the memory. Its mark becomes void, and its rows are read again.
 		d.marks.close(d.marks.oldest())
-		d.purge()
+		d.forgetBeforeOldestMark()
 	}
 }
 
-// release drops a job that left the windows without an end: its row may come
-// again with any read, but those that are older than an end still remembered.
-func (d *Dispatcher) release(j *job) {
+// unindexJob takes a job that has not ended out of the index, and recycles it. The tombstone of
+// an earlier turn stays.
+func (d *Dispatcher) unindexJob(j *job) {
 	id := j.row.Job
-	if e := d.index.Find(id); e != nil && e.at != 0 && e.at >= d.marks.oldest() {
-		e.job = nil
+	if entry := d.index.Find(id); entry != nil && d.needsTombstone(entry) {
+		entry.job = nil
 	} else {
 		d.index.Delete(id)
 	}
-	d.recycle(j)
+	d.recycleJob(j)
 }
 
-// purge forgets what only closed marks needed, and ends the holds that waited
-// for them.
-func (d *Dispatcher) purge() {
+// forgetBeforeOldestMark removes the tombstones and released holds that no open mark needs any more.
+func (d *Dispatcher) forgetBeforeOldestMark() {
 	oldest := d.marks.oldest()
-	for d.past.len() > 0 && d.past.front().at < oldest {
-		p := d.past.pop()
-		if e := d.index.Find(p.job); e != nil && e.job == nil && e.at == p.at {
-			d.index.Delete(p.job)
+	for d.tombstones.len() > 0 && d.tombstones.front().endedAt < oldest {
+		t := d.tombstones.pop()
+		if entry := d.index.Find(t.job); entry != nil && entry.job == nil && entry.endedAt == t.endedAt {
+			d.index.Delete(t.job)
 		}
 	}
-	for d.releasing.len() > 0 && (*d.releasing.front()).at < oldest {
-		d.settle(d.releasing.pop())
+	for d.releasedHolds.len() > 0 && d.releasedHolds.front().releasedAt < oldest {
+		d.removeHold(d.releasedHolds.pop())
 	}
-}
-
-// Begin opens a mark. Call it before the read or the transaction begins. Every
-// mark is ended by exactly one of Loaded, Walked, Commit or End.
-func (d *Dispatcher) Begin() Mark { return d.marks.begin() }
-
-// End closes a mark under which nothing is handed in: the read or transaction
-// did not happen, or changed nothing here.
-func (d *Dispatcher) End(m Mark) {
-	d.marks.close(m)
-	d.purge()
-}
-
-// fifo is a queue over a slice.
-type fifo[T any] struct {
-	items []T
-	head  int
-}
-
-func (q *fifo[T]) len() int  { return len(q.items) - q.head }
-func (q *fifo[T]) front() *T { return &q.items[q.head] }
-
-func (q *fifo[T]) push(v T) {
-	if q.head > 0 && len(q.items) == cap(q.items) && q.head >= len(q.items)/2 {
-		n := copy(q.items, q.items[q.head:])
-		clear(q.items[n:])
-		q.items, q.head = q.items[:n], 0
-	}
-	q.items = append(q.items, v)
-}
-
-func (q *fifo[T]) pop() T {
-	v := q.items[q.head]
-	var none T
-	q.items[q.head] = none
-	q.head++
-	if q.head == len(q.items) {
-		q.items, q.head = q.items[:0], 0
-	}
-	return v
 }

@@ -5,7 +5,17 @@ import (
 	"slices"
 )
 
-// Match is a job matched with a poll, to be proposed as a grant.
+const (
+	// maxPollBytes bounds the response to a poll. gRPC clients accept 4 MiB by default.
+	// The rest is for the envelope, and for compression that makes the response larger.
+	maxPollBytes = 4<<20 - 4<<10
+	// leaseOverheadBytes is more than the id, the numbers and the framing of a lease need.
+	leaseOverheadBytes = 192
+	// maxMatchBytes is the size of all responses together at which a call of Match stops.
+	maxMatchBytes = 64 << 20
+)
+
+// Match is a job that is matched with a poll. The owner proposes it to the log as a grant.
 type Match struct {
 	Session uint64
 	Poll    uint64
@@ -13,235 +23,246 @@ type Match struct {
 	job     *job
 }
 
-// Match appends to into at most limit matches of waiting polls with due rows.
-// The rows leave their windows; Granted or Rejected must follow for each. A
-// poll that got any job waits no longer. It gets only so many that its answer stays
-// within pollBytes, however many it asks for; one job always fits.
+// Match gives due jobs to waiting polls, and appends at most limit such matches to into. The owner
+// must call Granted or Rejected for each. A poll that gets a job no longer waits. It gets only as
+// many as fit into maxPollBytes, but at least one.
 //
-// A poll takes by queue, then priority, then keys in turn, then time. Polls
-// that could take the same job get one each in the order of their arrival,
-// round after round, so that idle workers share a burst.
+// The next job for a poll is chosen by queue, then by priority, then by the shares of tenants and
+// keys, and then by when it was due. The polls get one job each in the order of their arrival,
+// and then a second one, and so on, so that idle workers share a burst.
 func (d *Dispatcher) Match(now int64, limit int, into []Match) []Match {
 	d.now = now
-	d.fire()
-	d.unmatched, d.matched = false, 0
-	if d.polls == 0 || d.ready == 0 && len(d.apart) == 0 {
+	d.fireStreamTimers()
+	d.matchCutShort = false
+	d.matchedBytes = 0
+	if d.numPolls == 0 || d.dueStreams == 0 && len(d.isolated) == 0 {
 		return into
 	}
-	end := len(into) + limit
-	d.order = d.order[:0]
-	for _, c := range d.classes {
-		if len(c.polls) > 0 {
-			c.live = append(c.live[:0], c.polls...)
-			d.order = append(d.order, c)
+	maxLen := len(into) + limit
+	d.prepareClasses()
+	d.reviewReservations()
+	for _, c := range d.matchOrder {
+		into = d.matchIsolated(c, maxLen, into)
+	}
+	for progress := true; progress && d.dueStreams > 0; {
+		progress = false
+		maxPriority := d.priorityOfPass()
+		for _, c := range d.matchOrder {
+			matchesBefore, unfilledBefore := len(into), len(c.unfilled)
+			into = d.matchOneJobPerPoll(c, maxPriority, maxLen, into)
+			progress = progress || len(into) > matchesBefore || len(c.unfilled) < unfilledBefore
 		}
 	}
-	slices.SortFunc(d.order, func(a, b *class) int {
-		if a.polls[0].order < b.polls[0].order {
+	d.matchCutShort = len(into) == maxLen || d.matchedBytes >= maxMatchBytes
+	for _, c := range d.matchOrder {
+		d.removeMatchedPolls(c)
+	}
+	return into
+}
+
+// prepareClasses puts the classes that have polls into matchOrder, and fills their lists of unfilled polls.
+func (d *Dispatcher) prepareClasses() {
+	d.matchOrder = d.matchOrder[:0]
+	for _, c := range d.classes {
+		if len(c.polls) > 0 {
+			c.unfilled = append(c.unfilled[:0], c.polls...)
+			d.matchOrder = append(d.matchOrder, c)
+		}
+	}
+	slices.SortFunc(d.matchOrder, func(a, b *class) int {
+		if a.polls[0].arrival < b.polls[0].arrival {
 			return -1
 		}
 		return 1
 	})
-	d.look()
-	into = d.matchApart(end, into)
-	for progress := true; progress && d.ready > 0; {
-		progress = false
-		urgent := d.urgent()
-		for _, c := range d.order {
-			n, live := len(into), len(c.live)
-			into = d.matchRound(c, urgent, end, into)
-			progress = progress || len(into) > n || len(c.live) < live
-		}
-	}
-	d.unmatched = len(into) == end || d.matched >= allBytes
-	for _, c := range d.order {
-		d.settlePolls(c)
-	}
-	return into
 }
 
-// urgent is the priority that goes first: where workers take jobs that use the same
-// limited resource, the most urgent one gets its place, whoever asked first.
-func (d *Dispatcher) urgent() int16 {
-	if len(d.gates) == 0 || len(d.order) < 2 {
-		return math.MaxInt16
+// priorityOfPass returns the least urgent priority that the next pass over the classes may match.
+// Jobs of different classes may compete for a limited resource, and the most urgent one must get it,
+// whichever class polled first. Without limits, or with only one class, any priority may be matched.
+func (d *Dispatcher) priorityOfPass() int16 {
+	priority := int16(math.MaxInt16)
+	if len(d.limiters) == 0 || len(d.matchOrder) < 2 {
+		return priority
 	}
-	urgent := int16(math.MaxInt16)
-	for _, c := range d.order {
-		if len(c.live) > 0 {
-			if _, s := d.pick(c); s != nil {
-				urgent = min(urgent, s.id.Priority)
+	for _, c := range d.matchOrder {
+		if len(c.unfilled) > 0 {
+			if _, s := d.pickStream(c); s != nil {
+				priority = min(priority, s.id.Priority)
 			}
 		}
 	}
-	return urgent
+	return priority
 }
 
-// matchRound gives each of the class's polls that has room one job, as long as they are
-// urgent.
-func (d *Dispatcher) matchRound(c *class, urgent int16, end int, into []Match) []Match {
-	kept := 0
-	for i, p := range c.live {
-		s := p.session
-		if s.alone || c.reserved == s {
-			continue // dropped from live: it gets nothing more
-		}
-		if len(into) == end || d.matched >= allBytes {
-			return into
-		}
-		q, st := d.pick(c)
-		if st == nil {
-			kept = 0 // nothing is left for this class
-			break
-		}
-		if st.id.Priority > urgent { // others come first
-			kept += copy(c.live[kept:], c.live[i:])
-			break
-		}
-		size := leaseSize(&st.window.front().job.row, st.route)
-		if p.got > 0 && p.bytes+size > pollBytes {
-			continue // the job stays the first, for the next poll
-		}
-		c.charge(q)
-		j := d.serve(st)
-		into = append(into, d.give(j, p, size))
-		s.hadAlone = false
-		if p.got < p.max {
-			c.live[kept] = p
-			kept++
-		}
-	}
-	clear(c.live[kept:])
-	c.live = c.live[:kept]
-	return into
-}
-
-// leaseSize is at least how many bytes a job takes in the answer to a poll.
-func leaseSize(row *Row, r *route) int {
-	return leaseBytes + len(r.Queue) + len(r.Kind) + len(row.Name) + len(row.Lane.Key) + len(row.Opts) + len(row.Args) + int(row.ArgsElsewhere)
-}
-
-// give moves a job that waits no longer to a poll.
-func (d *Dispatcher) give(j *job, p *poll, size int) Match {
-	s := p.session
-	j.state, j.stream = granting, nil
-	d.granting++
-	s.hold(j)
-	p.got++
-	p.bytes += size
-	d.matched += size
-	return Match{Session: s.id, Poll: p.number, Row: j.row, job: j}
-}
-
-// settlePolls takes the polls that got something out of the class.
-func (d *Dispatcher) settlePolls(c *class) {
-	clear(c.live)
-	c.live = c.live[:0]
-	kept := 0
-	for i, p := range c.polls {
-		if p.got == 0 {
-			if kept != i {
-				c.polls[kept] = p
-			}
-			kept++
+// matchOneJobPerPoll gives each unfilled poll of a class one job, and takes the polls out of
+// c.unfilled that can get no more. It stops at a job that is less urgent than maxPriority, and
+// when into has maxLen elements.
+func (d *Dispatcher) matchOneJobPerPoll(c *class, maxPriority int16, maxLen int, into []Match) []Match {
+	numUnfilled := 0
+	for i, p := range c.unfilled {
+		if c.holdsBack(p.session) {
 			continue
 		}
-		s := p.session
-		i := slices.Index(s.polls, p)
-		s.polls = slices.Delete(s.polls, i, i+1)
+		if len(into) == maxLen || d.matchedBytes >= maxMatchBytes {
+			return into
+		}
+		cq, s := d.pickStream(c)
+		if s == nil {
+			numUnfilled = 0 // nothing is left for this class
+			break
+		}
+		if s.id.Priority > maxPriority { // another class comes first, so the other polls wait for the next pass
+			numUnfilled += copy(c.unfilled[numUnfilled:], c.unfilled[i:])
+			break
+		}
+		size := leaseBytes(&s.window.front().job.row, s.route)
+		if p.matchedJobs > 0 && p.matchedBytes+size > maxPollBytes {
+			continue // the job stays the first one, for the next poll
+		}
+		c.chargeQueue(cq)
+		j := d.startFirstJob(s)
+		into = append(into, d.assign(j, p, size))
+		p.session.lastWasIsolated = false
+		if p.matchedJobs < p.maxJobs {
+			c.unfilled[numUnfilled] = p
+			numUnfilled++
+		}
 	}
-	if kept == len(c.polls) {
-		return
-	}
-	d.polls -= len(c.polls) - kept
-	clear(c.polls[kept:])
-	c.polls = c.polls[:kept]
-	c.seen = d.now
+	clear(c.unfilled[numUnfilled:])
+	c.unfilled = c.unfilled[:numUnfilled]
+	return into
 }
 
-// serve takes the first job of a stream.
-func (d *Dispatcher) serve(s *stream) *job {
-	d.started(s)
+// leaseBytes returns an upper bound for the size of a job in the response to a poll.
+func leaseBytes(row *Row, r *route) int {
+	return leaseOverheadBytes + len(r.Queue) + len(r.Kind) + len(row.Name) + len(row.Lane.Key) + len(row.Opts) + len(row.Args) + int(row.ArgsElsewhere)
+}
+
+// startFirstJob takes the first job out of a stream, and counts it as running.
+func (d *Dispatcher) startFirstJob(s *stream) *job {
+	d.noteStartForReservations(s)
 	j := s.window.popFront().job
-	d.unlink(j)
-	d.rows--
-	d.place(s)
-	d.occupy(j, s.lane)
-	d.consider(s)
+	d.unlinkFromWorkflow(j)
+	d.windowRows--
+	d.refreshStream(s)
+	d.countAsStarted(j, s.lane)
+	d.queueLoadIfNeeded(s)
 	return j
 }
 
-// pick gives the stream whose first job a class takes next, and its queue; nil if there is
-// none that may start.
-func (d *Dispatcher) pick(c *class) (*classQueue, *stream) {
+// assign gives a job that no longer waits to a poll.
+func (d *Dispatcher) assign(j *job, p *waitingPoll, sizeBytes int) Match {
+	j.state = granting
+	j.stream = nil
+	d.numGranting++
+	p.session.addJob(j)
+	p.matchedJobs++
+	p.matchedBytes += sizeBytes
+	d.matchedBytes += sizeBytes
+	return Match{Session: p.session.id, Poll: p.number, Row: j.row, job: j}
+}
+
+// removeMatchedPolls takes the polls that have got a job out of a class and out of their sessions.
+func (d *Dispatcher) removeMatchedPolls(c *class) {
+	clear(c.unfilled)
+	c.unfilled = c.unfilled[:0]
+	numWaiting := 0
+	for i, p := range c.polls {
+		if p.matchedJobs == 0 {
+			if numWaiting != i {
+				c.polls[numWaiting] = p
+			}
+			numWaiting++
+			continue
+		}
+		s := p.session
+		inSession := slices.Index(s.polls, p)
+		s.polls = slices.Delete(s.polls, inSession, inSession+1)
+	}
+	if numWaiting == len(c.polls) {
+		return
+	}
+	d.numPolls -= len(c.polls) - numWaiting
+	clear(c.polls[numWaiting:])
+	c.polls = c.polls[:numWaiting]
+	c.lastPolledAt = d.now
+}
+
+// pickStream returns the stream whose first job a class gets next, and its queue.
+// Both are nil if no job for the class may start.
+func (d *Dispatcher) pickStream(c *class) (*classQueue, *stream) {
 	if c.weighted {
-		if q, s := d.pickWeighted(c); s != nil {
-			return q, s
+		if cq, s := d.pickByWeight(c); s != nil {
+			return cq, s
 		}
 	}
 	for i := range c.queues {
-		if q := &c.queues[i]; q.weight == 0 || !c.weighted {
-			if s := d.pickIn(c, q); s != nil {
-				return q, s
+		if cq := &c.queues[i]; cq.weight == 0 || !c.weighted {
+			if s := d.pickInQueue(c, cq); s != nil {
+				return cq, s
 			}
 		}
 	}
 	return nil, nil
 }
 
-// pickWeighted picks by smooth weighted round robin.
-func (d *Dispatcher) pickWeighted(c *class) (best *classQueue, first *stream) {
+// pickByWeight picks among the queues that have a weight, by smooth weighted round robin.
+// The pick counts only once chargeQueue is called.
+func (d *Dispatcher) pickByWeight(c *class) (best *classQueue, bestStream *stream) {
 	for i := range c.queues {
-		q := &c.queues[i]
-		q.offers = false
-		if q.weight == 0 {
+		cq := &c.queues[i]
+		cq.hadJob = false
+		if cq.weight == 0 {
 			continue
 		}
-		s := d.pickIn(c, q)
+		s := d.pickInQueue(c, cq)
 		if s == nil {
 			continue
 		}
-		q.offers = true
-		if best == nil || q.credit+q.weight > best.credit+best.weight {
-			best, first = q, s
+		cq.hadJob = true
+		if best == nil || cq.credit+cq.weight > best.credit+best.weight {
+			best = cq
+			bestStream = s
 		}
 	}
-	return best, first
+	return best, bestStream
 }
 
-// charge a queue for the job that was picked from it last.
-func (c *class) charge(picked *classQueue) {
+// chargeQueue advances the round robin, after the job of the last pick was taken: each queue that
+// had a job gains its weight, and the picked one pays for all of them.
+func (c *class) chargeQueue(picked *classQueue) {
 	if picked.weight == 0 {
 		return
 	}
 	for i := range c.queues {
-		if q := &c.queues[i]; q.offers {
-			q.credit += q.weight
-			picked.credit -= q.weight
+		if cq := &c.queues[i]; cq.hadJob {
+			cq.credit += cq.weight
+			picked.credit -= cq.weight
 		}
 	}
 }
 
-// pickIn is pick within one queue: the first priority that has a due job for the class
-// whose resources have room, there the tenant and key that have used least, of them the
-// first job.
-func (d *Dispatcher) pickIn(c *class, q *classQueue) *stream {
-	if q.queue.paused || q.queue.ready == 0 {
+// pickInQueue returns the stream of one queue whose first job a class gets next, or nil. It takes the
+// most urgent priority that has a job which may start. There, a stream with a reservation comes first.
+func (d *Dispatcher) pickInQueue(c *class, cq *classQueue) *stream {
+	if cq.queue.paused || cq.queue.dueStreams == 0 {
 		return nil
 	}
-	for i, lv := range q.queue.levels {
-		if lv.ready == 0 {
+	for levelIndex, level := range cq.queue.levels {
+		if level.dueStreams == 0 {
 			continue
 		}
-		if s := d.keptPlace(c, q.queue, lv.priority); s != nil {
+		if s := d.pickReservationHolder(c, cq.queue, level.priority); s != nil {
 			return s
 		}
 		for {
-			s := first(q.routes, i, lv.priority)
+			s := firstInTrees(cq.routes, levelIndex, level.priority)
 			if s == nil {
 				break
 			}
-			if d.fit(s) && d.countable(s) && !d.behind(s) {
+			// The trees may be out of date. A check that fails corrects them, so the loop ends.
+			if d.confirmFirstRow(s) && d.confirmStartsCanBeCounted(s) && d.confirmShareRanks(s) {
 				return s
 			}
 		}
@@ -249,32 +270,35 @@ func (d *Dispatcher) pickIn(c *class, q *classQueue) *stream {
 	return nil
 }
 
-// first stream of a level in the order, of these routes.
-func first(routes []*route, level int, priority int16) *stream {
-	var best *node
+// firstInTrees returns the stream that ranks first in the trees of these routes at one priority, or nil.
+func firstInTrees(routes []*route, levelIndex int, priority int16) *stream {
+	var best *treeNode
 	for _, r := range routes {
-		if root := r.roots[level]; len(root.kids) > 0 && (best == nil || root.kids[0].rank.before(&best.rank, false)) && !root.kids[0].top.lane.shut(priority) {
-			best = root.kids[0]
+		root := r.roots[levelIndex]
+		if len(root.heap) == 0 {
+			continue
+		}
+		first := root.heap[0]
+		if (best == nil || first.rank.precedes(&best.rank, acrossTenants)) && !first.firstStream.lane.isQueueOrKindFull(priority) {
+			best = first
 		}
 	}
 	if best == nil {
 		return nil
 	}
-	return best.top
+	return best.firstStream
 }
 
-// fit says whether a stream's first row may be served. Rows that are not due are left from
-// before the clock was set back, and go elsewhere; expired ones are not run.
-func (d *Dispatcher) fit(s *stream) bool {
-	f := s.window.front()
-	if f.pos.RunAt > d.now {
-		d.place(s)
+// confirmFirstRow reports whether a stream's first row may start now. If the row has expired, it is
+// discarded. If it is no longer due, because the clock was set back, the stream goes back to its timer.
+func (d *Dispatcher) confirmFirstRow(s *stream) bool {
+	first := s.window.front()
+	if first.pos.RunAt > d.now {
+		d.refreshStream(s)
 		return false
 	}
-	if expired(&f.job.row, d.now) {
-		j := f.job
-		d.takeOut(j)
-		d.release(j)
+	if first.job.row.isExpired(d.now) {
+		d.discardWaiting(first.job)
 		return false
 	}
 	return true

@@ -36,7 +36,7 @@ func TestReadOlderThanTheEnd(t *testing.T) {
 			answers := r.load(loads)
 			if !sweep {
 				r.ready(row)
-				r.d.Hint([]LanePriority{row.stream()})
+				r.d.Hint([]LanePriority{row.streamID()})
 				other := r.d.Begin() // a search by other means finds it first
 				r.d.Walked(other, r.load(loads))
 			}
@@ -177,7 +177,7 @@ func TestLateHint(t *testing.T) {
 	r.finished(row)
 	r.wait(1, 1)
 	for range 2 {
-		r.d.Hint([]LanePriority{row.stream()})
+		r.d.Hint([]LanePriority{row.streamID()})
 		r.now += 5 * second
 		r.serveAll()
 		r.wantRows(r.take(1), nil)
@@ -341,7 +341,7 @@ func TestHintIsServedAtOnce(t *testing.T) {
 	r.wait(1, 9)
 	more := r.row(1, 7) // committed late, in front of the cursor
 	r.store(more, unknown)
-	r.d.Hint([]LanePriority{more.stream(), unknown.stream()})
+	r.d.Hint([]LanePriority{more.streamID(), unknown.streamID()})
 	if w := r.serve(); len(w.Loads) != 2 {
 		t.Fatalf("wants %+v", w)
 	}
@@ -354,12 +354,12 @@ func TestHintDuringARead(t *testing.T) {
 	r.wait(1, 9)
 	r.serveAll()
 	row := r.row(1, 5)
-	r.d.Hint([]LanePriority{row.stream()})
+	r.d.Hint([]LanePriority{row.streamID()})
 	w := r.d.Wants(r.now)
 	m := r.d.Begin()
 	answers := r.load(w.Loads)
 	r.store(row)
-	r.d.Hint([]LanePriority{row.stream()})
+	r.d.Hint([]LanePriority{row.streamID()})
 	r.d.Loaded(m, w.Loads, answers)
 	r.serveAll()
 	r.wantRows(r.take(9), []Row{row})

@@ -6,149 +6,158 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// smoothBurst is how far ahead of an even pace jobs may start, in microseconds: grants
-// come in groups.
+// smoothBurst is how many microseconds ahead of an even pace jobs may start, since grants come in groups.
 const smoothBurst = 100_000
 
-// pace is how fast jobs that use a resource may start. Its times are the dispatcher's own,
-// which only pass: a leader reads a window with the earliest time that it may be, and dates
-// starts with the latest.
-type pace struct {
-	rate, per int64 // 0: any number
-	smooth    bool
-	window    fsm.Window
-	spare     int64 // so many more may start, whatever the time is
-	even      int64 // when the next one starts at an even pace
-	noted     int   // its place in the dispatcher's starts, counted from 1
-	timer     int64 // when it is looked at next
-	unkept    bool  // it is in the dispatcher's list
+// rateLimit lets at most rate jobs start in any span of per microseconds of tick time.
+//
+// Tick time is not exact. To stay below the rate anyway, a start is dated with the latest time that
+// it can be, and the starts are counted as of the earliest.
+type rateLimit struct {
+	rate, per     int64      // a rate of 0 means any number
+	smooth        bool       // the starts are spread evenly
+	starts        fsm.Window // the recent starts
+	spareStarts   int64      // how many more may start without counting the recent ones again
+	nextEvenStart int64      // when the next job would start at an even pace
+	pendingNumber int        // its last record in Dispatcher.pendingStarts, counted from 1; may be stale
+	timerAt       int64      // when its limiter is updated next; timers for other times are stale
+	unsaved       bool       // its limiter is in Dispatcher.unsavedLimiters
 }
 
-func (p *pace) room(now int64) (bool, int64) {
-	if p.rate == 0 {
+// allowsStart has the results of limiter.allowsStart.
+func (r *rateLimit) allowsStart(now int64) (allowed bool, opensAt int64) {
+	if r.rate == 0 {
 		return true, 0
 	}
-	opens := now
-	if p.spare <= 0 {
-		opens = p.window.Next(now, p.rate, p.per)
-		p.spare = max(0, p.rate-p.window.Count(now, p.per))
+	opensAt = now
+	if r.spareStarts <= 0 {
+		opensAt = r.starts.Next(now, r.rate, r.per)
+		r.spareStarts = max(0, r.rate-r.starts.Count(now, r.per))
 	}
-	if p.smooth {
-		opens = max(opens, p.even-smoothBurst)
+	if r.smooth {
+		opensAt = max(opensAt, r.nextEvenStart-smoothBurst)
 	}
-	if opens > now {
-		return false, opens
+	if opensAt > now {
+		return false, opensAt
 	}
 	return true, 0
 }
 
-// setPace follows a rule. A resource that had no rate yet takes over the starts that are
-// known.
-func (d *Dispatcher) setPace(g *gate, l Limit) {
-	begins := l.Rate > 0 && g.rate == 0 && d.windows != nil
-	g.rate, g.per, g.smooth, g.spare = max(0, int64(l.Rate)), l.Per, l.Smooth, 0
-	if !begins {
+// setRate gives a limiter the rate of a limit. If it had none so far, it gets the earlier starts of its resource.
+func (d *Dispatcher) setRate(lim *limiter, limit Limit) {
+	getsFirstRate := limit.Rate > 0 && lim.rate == 0
+	lim.rate = max(0, int64(limit.Rate))
+	lim.per = limit.Per
+	lim.smooth = limit.Smooth
+	lim.spareStarts = 0
+	if !getsFirstRate || d.loggedStarts == nil {
 		return
 	}
-	g.window = d.windows(g.name)
-	d.lost.add(&g.window, g.name, l)
-	if g.window.Last() > 0 {
-		d.keepLater(g) // an earlier leader may not have come to it
+	lim.starts = d.loggedStarts(lim.name)
+	d.lostStarts.addTo(&lim.starts, lim.name, limit)
+	if lim.starts.Last() > 0 {
+		d.noteUnsaved(lim) // an earlier leader may not have saved them
 	}
 }
 
-// start counts a job that uses the resource.
-func (d *Dispatcher) start(g *gate) {
-	if g.rate == 0 {
+// countStartInRate counts a job that starts now in a limiter's rate, and notes the start for the log.
+func (d *Dispatcher) countStartInRate(lim *limiter) {
+	if lim.rate == 0 {
 		return
 	}
-	at := d.elapsed + d.doubt
-	counts := g.window.Last() == at || g.window.Counts(d.elapsed)
-	g.window.Add(at, 1, g.per)
-	g.spare--
-	if g.smooth {
-		g.even = max(g.even, d.elapsed) + g.per/g.rate
+	at := d.tickTime + d.tickError
+	alreadyCounted := lim.starts.Last() == at || lim.starts.Counts(d.tickTime)
+	lim.starts.Add(at, 1, lim.per)
+	lim.spareStarts--
+	if lim.smooth {
+		lim.nextEvenStart = max(lim.nextEvenStart, d.tickTime) + lim.per/lim.rate
 	}
-	if i := g.noted - 1; i >= 0 && i < len(d.starts) && d.starts[i].At == at && d.starts[i].Resource == g.name && d.starts[i].N > 0 {
-		d.starts[i].N++
-		return
+	// Starts of one resource at the same time share one record.
+	if i := lim.pendingNumber - 1; i >= 0 && i < len(d.pendingStarts) {
+		if record := &d.pendingStarts[i]; record.At == at && record.Resource == lim.name && record.N > 0 {
+			record.N++
+			return
+		}
 	}
-	d.starts = append(d.starts, fsm.Starts{Resource: g.name, Per: g.per, At: at, N: 1})
-	g.noted = len(d.starts)
-	d.keepLater(g)
-	if !counts {
-		d.counted++
+	d.pendingStarts = append(d.pendingStarts, fsm.Starts{Resource: lim.name, Per: lim.per, At: at, N: 1})
+	lim.pendingNumber = len(d.pendingStarts)
+	d.noteUnsaved(lim)
+	if !alreadyCounted {
+		d.countedResources++
 	}
 }
 
-// unstart takes the start of a job back that never reached its worker.
-func (d *Dispatcher) unstart(j *job) {
-	j.never = true
+// refundStart notes that a job never reached its worker, and takes its start out of the rates.
+func (d *Dispatcher) refundStart(j *job) {
+	j.undelivered = true
 	if j.lane == nil {
 		return
 	}
-	for _, g := range j.lane.gates {
-		if g.rate > 0 && g.window.Back(j.started) {
-			d.starts = append(d.starts, fsm.Starts{Resource: g.name, Per: g.per, At: j.started, N: -1})
+	for _, lim := range j.lane.limiters {
+		if lim.rate > 0 && lim.starts.Back(j.startedAt) {
+			d.pendingStarts = append(d.pendingStarts, fsm.Starts{Resource: lim.name, Per: lim.per, At: j.startedAt, N: -1})
 		}
 	}
 }
 
-// SetWindows tells where the starts are that the log knows. It comes before the limits.
-func (d *Dispatcher) SetWindows(of func(resource string) fsm.Window) { d.windows = of }
+// SetWindows sets the function that returns the starts of a resource that the log has counted.
+// Call it before SetLimits.
+func (d *Dispatcher) SetWindows(loggedStarts func(resource string) fsm.Window) {
+	d.loggedStarts = loggedStarts
+}
 
-// Starts gives what the next entry of the log has to say of starts, once.
+// Starts returns the starts for the next entry of the log, and forgets them.
 func (d *Dispatcher) Starts() []fsm.Starts {
-	s := d.starts
-	d.starts = nil
-	return s
+	starts := d.pendingStarts
+	d.pendingStarts = nil
+	return starts
 }
 
-// HasStarts says whether Starts has something to give.
-func (d *Dispatcher) HasStarts() bool { return len(d.starts) > 0 }
+// HasStarts reports whether there are starts for the next entry of the log.
+func (d *Dispatcher) HasStarts() bool { return len(d.pendingStarts) > 0 }
 
-// Tick tells the time that rates and shares go by: it only passes, whatever becomes of the
-// database's clock. It is the earliest that it can be now, and doubt later at most.
-func (d *Dispatcher) Tick(now, doubt int64) {
-	d.elapsed, d.doubt = max(d.elapsed, now), doubt
-	for len(d.opening) > 0 && d.opening[0].at <= d.elapsed {
-		t := heap.Pop(&d.opening).(opening)
-		if t.gate.timer != t.at {
-			continue
+// Tick sets the tick time, by which rates, closings and shares go. Unlike the database's clock,
+// it never goes backwards. The true time is between now and now+maxError.
+func (d *Dispatcher) Tick(now, maxError int64) {
+	d.tickTime = max(d.tickTime, now)
+	d.tickError = maxError
+	for len(d.limiterTimers) > 0 && d.limiterTimers[0].at <= d.tickTime {
+		timer := heap.Pop(&d.limiterTimers).(limiterTimer)
+		lim := timer.limiter
+		if lim.timerAt != timer.at {
+			continue // a later call of setLimiterTimer has replaced it
 		}
-		t.gate.timer = 0
-		d.swing(t.gate)
-		if t.gate.lanes == 0 && d.gates[t.gate.name] == t.gate {
-			t.gate.lanes++
-			d.leaveGate(t.gate)
-		}
+		lim.timerAt = 0
+		d.updateLimiter(lim)
+		d.forgetLimiterIfUnused(lim)
 	}
 }
 
-// wakeGate has a gate looked at when it may open.
-func (d *Dispatcher) wakeGate(g *gate, at int64) {
-	if g.timer != at {
-		g.timer = at
-		heap.Push(&d.opening, opening{at, g})
+// setLimiterTimer has a limiter updated at a tick time. It replaces the limiter's earlier timer.
+func (d *Dispatcher) setLimiterTimer(lim *limiter, at int64) {
+	if lim.timerAt != at {
+		lim.timerAt = at
+		heap.Push(&d.limiterTimers, limiterTimer{at: at, limiter: lim})
 	}
 }
 
-// opening is a gate that time alone opens.
-type opening struct {
-	at   int64
-	gate *gate
+// limiterTimer is a tick time at which a limiter may open, or can be forgotten.
+type limiterTimer struct {
+	at      int64
+	limiter *limiter
 }
 
-type openings []opening
+// limiterTimers implements heap.Interface, with the earliest timer first.
+type limiterTimers []limiterTimer
 
-func (h openings) Len() int           { return len(h) }
-func (h openings) Less(i, j int) bool { return h[i].at < h[j].at }
-func (h openings) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *openings) Push(x any)        { *h = append(*h, x.(opening)) }
-func (h *openings) Pop() any {
-	o := *h
-	t := o[len(o)-1]
-	o[len(o)-1] = opening{}
-	*h = o[:len(o)-1]
-	return t
+func (h limiterTimers) Len() int           { return len(h) }
+func (h limiterTimers) Less(i, j int) bool { return h[i].at < h[j].at }
+func (h limiterTimers) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *limiterTimers) Push(x any)        { *h = append(*h, x.(limiterTimer)) }
+func (h *limiterTimers) Pop() any {
+	last := len(*h) - 1
+	timer := (*h)[last]
+	(*h)[last] = limiterTimer{}
+	*h = (*h)[:last]
+	return timer
 }

@@ -1,247 +1,300 @@
 package dispatch
 
-// Scan asks for the next streams that have rows, in order.
+// The dispatcher asks for four sorts of reads:
+//
+//   - A refill reads the rows of a stream behind its cursor.
+//   - A search reads a stream from a position in front of its cursor, for rows that it has missed.
+//   - A sweep is a search that every stream gets periodically, while somebody polls for it.
+//   - A scan lists the streams that have rows.
+
+const (
+	// These bound the loads that one call of Wants returns, and also its sweeps.
+	maxLoadsPerBatch = 1_000
+	maxRowsPerBatch  = 20_000
+
+	firstPageRows  = 128 // of a search; each further page has twice as many
+	maxSearchPages = 8   // after so many, a search pauses until the next sweep
+
+	streamsPerScan        = 1_000
+	urgentScanEveryMicros = 20_000 // replaces Config.ScanEvery while scans are urgent
+)
+
+// Scan asks for at most Limit streams that have rows, in order, from behind After.
 type Scan struct {
 	After LanePriority
-	First bool // from the start; After says nothing
+	First bool // begin at the first stream, and ignore After
 	Limit int
-	// Soon: there are streams that had no room, and a worker is free.
+	// Soon says that the scan should not wait: a worker is free, and streams were left out for MaxStreams.
 	Soon bool
 }
 
-// Wants is what the dispatcher asks its owner to read. Loads and Sweeps are two
-// batches for the store; each is answered by Loaded under a mark begun before
-// the read.
+// Wants is what the dispatcher asks its owner to read. Loads and Sweeps are two batches for the store.
+// The owner opens a mark before each, and hands the results to Loaded.
 type Wants struct {
-	Loads  []Load // somebody waits for these: refills, new streams, hints
-	Sweeps []Load // the periodic search for rows that nobody told of
-	Scan   *Scan  // nil: none now; answered by Found
-	Routes bool   // said once: rows named routes that are not in the dictionary; SetRoutes
+	Loads  []Load // refills and searches, for which workers may be waiting
+	Sweeps []Load // periodic searches for rows that nobody has announced
+	Scan   *Scan  // nil if none is due; its result goes to Scanned
+	Routes bool   // rows have named unknown routes, so SetRoutes is needed; this is said only once
 }
 
-// scan is the state of the round robin search for streams.
-type scan struct {
-	after LanePriority
-	asked bool
-	due   int64
-	full  bool // since the round began, there was no room for a stream
+// scanState is the progress of the scans, which go over all streams in passes.
+type scanState struct {
+	after          LanePriority // where the next scan begins
+	inFlight       bool
+	due            int64
+	leftStreamsOut bool // a stream with rows was refused or evicted during this pass
 }
 
-// Wants says what to read now. A load is asked for once, until it is answered:
-// by Loaded, also if the read failed; a scan likewise by Found.
+// Wants returns what to read now. It asks for each read only once, so the owner must call Loaded
+// or Scanned even if the read fails.
 func (d *Dispatcher) Wants(now int64) Wants {
 	d.now = now
-	d.fire()
-	d.rest()
+	d.fireStreamTimers()
+	d.deactivateIdleClasses()
 	w := Wants{Routes: d.routesWanted}
 	d.routesWanted = false
-	if d.active == 0 {
+	if d.activeClasses == 0 {
 		return w
 	}
-	rows := 0
-	for n := d.todo.len(); n > 0 && rows < maxAsked && len(w.Loads) < maxLoads; n-- {
-		s := d.todo.pop()
-		s.inTodo = false
-		if d.needs(s) {
-			l := d.askLoad(s)
-			w.Loads = append(w.Loads, l)
-			rows += l.Limit
-		}
+	w.Loads = d.beginLoads()
+	if d.fault != faultNoSweeps {
+		w.Sweeps = d.beginSweeps()
 	}
-	rows = 0
-	for d.fault != faultNoSweeps && d.round.len() > 0 && rows < maxAsked && len(w.Sweeps) < maxLoads {
-		// Whatever is due soon goes along, so that one batch serves all.
-		s := *d.round.front()
-		if !s.dead && !dueBy(now+d.config.SweepEvery/4, s.due, d.config.SweepEvery) {
-			break
-		}
-		d.round.pop()
-		s.inRound = false
-		if s.dead || !s.served() {
-			continue // woken, it joins again
-		}
-		if s.end && d.shut(s) {
-			s.due = now + d.config.SweepEvery
-			d.joinRound(s) // what comes meanwhile cannot start either
-			continue
-		}
-		l := d.askSweep(s)
-		w.Sweeps = append(w.Sweeps, l)
-		rows += l.Limit
-	}
-	if !d.scan.asked && dueBy(now, d.scan.due, d.config.ScanEvery) {
-		d.scan.asked = true
-		w.Scan = &Scan{After: d.scan.after, First: d.scan.after == (LanePriority{}), Limit: scanLimit, Soon: d.hurried()}
+	if !d.scan.inFlight && isDue(now, d.scan.due, d.config.ScanEvery) {
+		d.scan.inFlight = true
+		w.Scan = &Scan{After: d.scan.after, First: d.scan.after == (LanePriority{}), Limit: streamsPerScan, Soon: d.isScanUrgent()}
 	}
 	return w
 }
 
-// dueBy says whether something that recurs every span is due. An instant
-// further ahead than two spans comes from a clock that was set back since.
-func dueBy(now, due, span int64) bool { return due <= now || due > now+2*span }
+// isDue reports whether something that recurs with this period is due. A due time more than two
+// periods ahead also counts, since the clock must have been set back.
+func isDue(now, due, period int64) bool { return due <= now || due > now+2*period }
 
-// needs says whether a stream needs a load now.
-func (d *Dispatcher) needs(s *stream) bool {
-	return !s.dead && !s.load.asked && s.served() && (d.hungry(s) || s.searchNow())
+// beginLoads returns a batch of loads for the streams in loadQueue.
+func (d *Dispatcher) beginLoads() []Load {
+	var loads []Load
+	rows := 0
+	for left := d.loadQueue.len(); left > 0 && rows < maxRowsPerBatch && len(loads) < maxLoadsPerBatch; left-- {
+		s := d.loadQueue.pop()
+		s.inLoadQueue = false
+		if d.needsLoad(s) {
+			load := d.beginLoad(s)
+			loads = append(loads, load)
+			rows += load.Limit
+		}
+	}
+	return loads
 }
 
-// searchNow: a search is wanted, and did not go on for too long already.
-func (s *stream) searchNow() bool { return s.searchWanted && s.pages < maxPages }
+// needsLoad reports whether a stream needs a refill or a search, and can have it now.
+func (d *Dispatcher) needsLoad(s *stream) bool {
+	return !s.dropped && !s.load.inFlight && s.route.isServed() && (d.needsRefill(s) || s.needsSearch())
+}
 
-// askLoad makes the load of a stream that needs one. Refills and searches take
-// turns.
-func (d *Dispatcher) askLoad(s *stream) Load {
-	limit := d.limit()
-	s.searched = s.searchNow() && !(s.searched && d.hungry(s))
-	s.load = reading{asked: true, after: s.cursor}
-	if s.searched {
-		s.load.after, s.searchWanted = s.searchAt, false
-		limit = min(limit, firstPage<<s.pages)
+// needsRefill reports whether a window is less than half full, and the database may have more rows within the horizon.
+func (d *Dispatcher) needsRefill(s *stream) bool {
+	return !s.atEnd && s.resumeReadAt == 0 && s.window.len() < (d.windowLimit()+1)/2
+}
+
+// needsSearch reports whether a search is wanted, and is not pausing after maxSearchPages.
+func (s *stream) needsSearch() bool { return s.searchWanted && s.searchPages < maxSearchPages }
+
+// beginLoad returns the load of a stream that needs one. If it needs both, refills and searches alternate.
+func (d *Dispatcher) beginLoad(s *stream) Load {
+	limit := d.windowLimit()
+	isSearch := s.needsSearch() && !(s.lastLoadWasSearch && d.needsRefill(s))
+	s.lastLoadWasSearch = isSearch
+	after := s.cursor
+	if isSearch {
+		after = s.searchFrom
+		s.searchWanted = false
+		limit = min(limit, firstPageRows<<s.searchPages)
 	} else {
 		limit = max(1, limit-s.window.len())
 	}
-	return Load{Lane: s.id, After: s.load.after, Limit: limit}
+	s.load = pendingRead{inFlight: true, after: after}
+	return Load{Lane: s.id, After: after, Limit: limit}
 }
 
-// askSweep makes the load of a periodic sweep: from the stream's start, or from
-// where the last search broke off.
-func (d *Dispatcher) askSweep(s *stream) Load {
-	s.sweep = reading{asked: true}
-	if s.searchWanted {
-		if s.pages >= maxPages && s.end {
-			s.end = false // what is known is much: look behind it too
-			d.consider(s)
+// beginSweeps returns a batch of the sweeps that are due.
+func (d *Dispatcher) beginSweeps() []Load {
+	// Sweeps that are nearly due go along, so that there are fewer batches.
+	soon := d.now + d.config.SweepEvery/4
+	var sweeps []Load
+	rows := 0
+	for d.sweepQueue.len() > 0 && rows < maxRowsPerBatch && len(sweeps) < maxLoadsPerBatch {
+		s := d.sweepQueue.front()
+		if !s.dropped && !isDue(soon, s.sweepDue, d.config.SweepEvery) {
+			break
 		}
-		s.sweep.after, s.searchWanted = s.searchAt, false
+		d.sweepQueue.pop()
+		s.inSweepQueue = false
+		if s.dropped || !s.route.isServed() {
+			continue // resumeReads queues it again when somebody polls for it
+		}
+		if s.atEnd && !d.limitsAllowStart(s.lane, s.id.Priority, s) {
+			// What the sweep might find could not start either.
+			s.sweepDue = d.now + d.config.SweepEvery
+			d.queueSweep(s)
+			continue
+		}
+		sweep := d.beginSweep(s)
+		sweeps = append(sweeps, sweep)
+		rows += sweep.Limit
 	}
-	s.pages = 0
-	return Load{Lane: s.id, After: s.sweep.after, Limit: min(d.limit(), firstPage), Sweep: true}
+	return sweeps
 }
 
-// consider lists a stream among those to be read now if it needs a read.
-func (d *Dispatcher) consider(s *stream) {
-	if !s.inTodo && d.needs(s) {
-		s.inTodo = true
-		d.todo.push(s)
+// beginSweep returns the load of a sweep. It begins at the start of the stream, or goes on with a search that is wanted.
+func (d *Dispatcher) beginSweep(s *stream) Load {
+	s.sweep = pendingRead{inFlight: true}
+	if s.searchWanted {
+		if s.searchPages >= maxSearchPages && s.atEnd {
+			// The search has many known rows to get through. Let a refill look behind them meanwhile.
+			s.atEnd = false
+			d.queueLoadIfNeeded(s)
+		}
+		s.sweep.after = s.searchFrom
+		s.searchWanted = false
 	}
+	s.searchPages = 0
+	return Load{Lane: s.id, After: s.sweep.after, Limit: min(d.windowLimit(), firstPageRows), Sweep: true}
 }
 
-// joinRound adds a stream to those that are swept periodically. While its sweep
-// is under way it waits for the answer.
-func (d *Dispatcher) joinRound(s *stream) {
-	if !s.inRound && !s.sweep.asked {
-		s.inRound = true
-		d.round.push(s)
-	}
-}
-
-// wantSearch notes that a search is to begin at pos, or in front of it.
-func (s *stream) wantSearch(pos Cursor) {
-	if !s.searchWanted || pos.Compare(s.searchAt) < 0 {
-		s.searchWanted, s.searchAt = true, pos
-	}
-}
-
-// search has a stream searched now, from pos on.
-func (d *Dispatcher) search(s *stream, pos Cursor) {
-	s.pages = 0
-	s.wantSearch(pos)
-	d.consider(s)
-}
-
-// Hint says that another node added rows to these streams. It is a wake-up: the
-// rows are read (C4).
-func (d *Dispatcher) Hint(lanes []LanePriority) {
-	for _, id := range lanes {
-		d.hint(id)
+func (d *Dispatcher) queueLoadIfNeeded(s *stream) {
+	if !s.inLoadQueue && d.needsLoad(s) {
+		s.inLoadQueue = true
+		d.loadQueue.push(s)
 	}
 }
 
-func (d *Dispatcher) hint(id LanePriority) {
-	s := d.find(id)
+// queueSweep makes a stream wait for its next sweep. If one is in flight, finishLoad does that later.
+func (d *Dispatcher) queueSweep(s *stream) {
+	if !s.inSweepQueue && !s.sweep.inFlight {
+		s.inSweepQueue = true
+		d.sweepQueue.push(s)
+	}
+}
+
+// resumeReads has the streams of a route swept and refilled, after a time in which nobody polled for them.
+func (d *Dispatcher) resumeReads(r *route) {
+	for _, s := range r.streams {
+		s.sweepDue = d.now
+		d.queueSweep(s)
+		d.queueLoadIfNeeded(s)
+	}
+}
+
+// wantSearchFrom notes that the next search must begin at pos or before it.
+func (s *stream) wantSearchFrom(pos Cursor) {
+	if !s.searchWanted || pos.Compare(s.searchFrom) < 0 {
+		s.searchWanted = true
+		s.searchFrom = pos
+	}
+}
+
+// searchNow has a stream searched from pos, even if its last search is pausing.
+func (d *Dispatcher) searchNow(s *stream, pos Cursor) {
+	s.searchPages = 0
+	s.wantSearchFrom(pos)
+	d.queueLoadIfNeeded(s)
+}
+
+// Hint says that these streams may have new rows, such as from another engine. A hint only causes
+// a read, and never carries rows, so it does no harm if it comes late (C4).
+func (d *Dispatcher) Hint(streams []LanePriority) {
+	for _, id := range streams {
+		d.hintStream(id)
+	}
+}
+
+func (d *Dispatcher) hintStream(id LanePriority) {
+	s := d.findStream(id)
 	switch {
 	case s == nil:
-		d.discover(id)
-	case !s.end && s.wake == 0 && !s.load.asked:
-		d.consider(s) // more is known to lie behind the window: refills get there
+		d.createAndLoadStream(id)
+	case !s.atEnd && s.resumeReadAt == 0 && !s.load.inFlight:
+		d.queueLoadIfNeeded(s) // the stream has unread rows anyway, and refills will get to the new ones
 	default:
-		d.search(s, Cursor{})
+		d.searchNow(s, Cursor{})
 	}
 }
 
-// Found answers a scan with the streams in order. ok false: the scan failed.
-func (d *Dispatcher) Found(scan Scan, lanes []LanePriority, ok bool) {
-	if !d.scan.asked {
+// Found hands in the streams that a scan has found, in order. ok is false if the scan has failed.
+func (d *Dispatcher) Found(scan Scan, streams []LanePriority, ok bool) {
+	if !d.scan.inFlight {
 		return
 	}
-	d.scan.asked = false
+	d.scan.inFlight = false
 	d.scan.due = d.now + d.config.ScanEvery
-	if d.hurried() {
-		d.scan.due = d.now + scanSoon
+	if d.isScanUrgent() {
+		d.scan.due = d.now + urgentScanEveryMicros
 	}
 	if !ok {
 		return
 	}
 	if scan.First {
-		d.scan.full = false
+		d.scan.leftStreamsOut = false
 	}
-	for _, id := range lanes {
-		if d.find(id) == nil {
-			d.discover(id)
+	for _, id := range streams {
+		if d.findStream(id) == nil {
+			d.createAndLoadStream(id)
 		}
 	}
-	if len(lanes) >= scan.Limit {
-		d.scan.after = lanes[len(lanes)-1]
-	} else {
-		d.scan.after = LanePriority{}
-		d.partial = d.scan.full
+	if len(streams) >= scan.Limit {
+		d.scan.after = streams[len(streams)-1]
+		return
 	}
+	// The pass is complete. If it has left no stream out, all are known now.
+	d.scan.after = LanePriority{}
+	d.hasUnknownStreams = d.scan.leftStreamsOut
 }
 
-// hurried: there are streams that had no room, and somebody waits for jobs.
-func (d *Dispatcher) hurried() bool { return d.partial && d.polls > 0 }
+// isScanUrgent reports whether polls are waiting while unknown streams may have jobs for them.
+func (d *Dispatcher) isScanUrgent() bool { return d.hasUnknownStreams && d.numPolls > 0 }
 
-// Next is the next instant at which Match or Wants may have something new to
-// say without an event in between; false: there is none. An instant that has
-// passed means now.
+// Next returns when Match or Wants may return something new although nothing has been handed in.
+// That time may have passed already. ok is false if there is no such time.
 func (d *Dispatcher) Next(now int64) (wake int64, ok bool) {
 	wake = noTimer
-	if d.polls > 0 {
-		if d.unmatched {
+	if d.numPolls > 0 {
+		if d.matchCutShort {
 			return now, true
 		}
-		if len(d.timers) > 0 {
-			wake = d.timers[0].timerAt
+		if len(d.streamTimers) > 0 {
+			wake = d.streamTimers[0].timerAt
 		}
-		if len(d.opening) > 0 {
-			wake = min(wake, now+max(0, d.opening[0].at-d.elapsed))
+		if len(d.limiterTimers) > 0 {
+			wake = min(wake, now+max(0, d.limiterTimers[0].at-d.tickTime))
 		}
-		for _, j := range d.apart {
+		for _, j := range d.isolated {
 			if j.row.RunAt > d.now {
 				wake = min(wake, j.row.RunAt)
 				break
 			}
 		}
 	}
-	if len(d.keeping) > 0 {
-		wake = min(wake, now+lookEvery) // to give places up that nobody takes
+	if len(d.reservations.holders) > 0 {
+		wake = min(wake, now+reviewEveryMicros) // to cancel reservations that nobody uses
 	}
-	if d.active > 0 {
-		if d.todo.len() > 0 || d.routesWanted {
+	if d.activeClasses > 0 {
+		if d.loadQueue.len() > 0 || d.routesWanted {
 			return now, true
 		}
-		if d.round.len() > 0 {
-			wake = min(wake, wakeAt(now, (*d.round.front()).due, d.config.SweepEvery))
+		if d.sweepQueue.len() > 0 {
+			wake = min(wake, nowIfDue(now, d.sweepQueue.front().sweepDue, d.config.SweepEvery))
 		}
-		if !d.scan.asked {
-			wake = min(wake, wakeAt(now, d.scan.due, d.config.ScanEvery))
+		if !d.scan.inFlight {
+			wake = min(wake, nowIfDue(now, d.scan.due, d.config.ScanEvery))
 		}
 	}
 	return wake, wake != noTimer
 }
 
-func wakeAt(now, due, span int64) int64 {
-	if dueBy(now, due, span) {
+// nowIfDue returns now if isDue says so, and otherwise the due time.
+func nowIfDue(now, due, period int64) int64 {
+	if isDue(now, due, period) {
 		return now
 	}
 	return due

@@ -2,150 +2,197 @@ package dispatch
 
 import "slices"
 
-// Each of several full resources has room now and then, but never all at once, since
-// others take what comes free. So one place at each of them is kept for a job that is
-// passed over: at all of them in one step, so that two jobs never hold what the other needs.
+// A job that uses several full resources can starve. Each of them has a free permit now and then,
+// but other jobs take it before all have one at the same time. So a stream that keeps being overtaken
+// gets a reservation: one permit at each of its resources. It gets all of them in one step, so that
+// two streams never each have what the other needs.
 const (
-	lookEvery = 1_000_000
-	keepAfter = 2_000_000 // a job has waited so long
-	keepLooks = 2         // and others were seen to start before it so often
-	unused    = 2_000_000 // then a place is given up that no worker takes
-	maxLooks  = 1_000     // streams looked at together
+	reviewEveryMicros  = 1_000_000
+	maxReviewedStreams = 1_000 // in one review
+
+	// A stream gets a reservation once its job has waited reserveAfterMicros, and at
+	// minContendedResources of its resources, minOvertakes reviews have seen it overtaken.
+	reserveAfterMicros    = 2_000_000
+	minOvertakes          = 2
+	minContendedResources = 2
+
+	// cancelUnusedAfterMicros is how long all reserved permits may be free without a worker taking the job.
+	cancelUnusedAfterMicros = 2_000_000
 )
 
-// start is a job that started, as it stood in the order.
-type start struct {
+// reservations is the dispatcher's state for reservations.
+type reservations struct {
+	candidates []*stream // the streams that have more than one limiter
+	cursor     int       // goes round candidates
+	holders    []*stream // the streams that have a reservation
+	reviewedAt int64     // in tick time
+}
+
+// contention is the state of a stream that has more than one limiter.
+type contention struct {
+	isCandidate    bool
+	candidateIndex int   // in reservations.candidates
+	lastStartAt    int64 // when its last job started, by the database's clock
+	overtakes      []int // for each of lane.limiters, how many reviews have seen it overtaken
+	usableSince    int64 // the tick time at which it got its reservation, or last could not use it
+}
+
+// startRank records where a job stood in the order when it started.
+type startRank struct {
 	lane     *lane
 	priority int16
 	rank     rank
 }
 
-// several is what is noted of a stream that uses more than one limited resource.
-type several struct {
-	listed bool
-	nth    int // in the dispatcher's list
-	served int64
-	passed []int // how often it was seen to be passed over, for each of its lane's gates
-	since  int64 // when places began to be kept, or when all were there
+func (s *stream) startRank() startRank {
+	return startRank{lane: s.lane, priority: s.id.Priority, rank: s.currentRank()}
 }
 
-// look sees to those that use several full resources, once a second.
-func (d *Dispatcher) look() {
-	if len(d.several) == 0 && len(d.keeping) == 0 || d.elapsed < d.looked+lookEvery {
-		return
-	}
-	d.looked = d.elapsed
-	for _, s := range slices.Clone(d.keeping) {
-		switch {
-		case !s.ready || !d.contested(s):
-			d.letGo(s)
-		case !d.open(s.lane, s.id.Priority, s):
-			s.several.since = d.elapsed
-		case d.elapsed-s.several.since >= unused:
-			d.letGo(s)
-			clear(s.several.passed)
-		}
-	}
-	for range min(maxLooks, len(d.several)) {
-		d.severalHand = (d.severalHand + 1) % len(d.several)
-		s := d.several[d.severalHand]
-		if s.ready && d.now-max(s.window.front().pos.RunAt, s.several.served) >= keepAfter &&
-			!slices.Contains(d.keeping, s) && d.passedOver(s) && d.contested(s) {
-			d.keep(s)
-		}
-	}
-}
-
-// keep a place for a stream at each of its resources.
-func (d *Dispatcher) keep(s *stream) {
-	d.keeping = append(d.keeping, s)
-	s.several.since = d.elapsed
-	for _, g := range s.lane.gates {
-		g.kept = s
-		d.swing(g)
-	}
-}
-
-// letGo gives up the places that are kept for a stream.
-func (d *Dispatcher) letGo(s *stream) {
-	i := slices.Index(d.keeping, s)
-	if i < 0 {
-		return
-	}
-	d.keeping = slices.Delete(d.keeping, i, i+1)
-	for _, g := range s.lane.gates {
-		if g.kept == s {
-			g.kept = nil
-			d.swing(g)
-		}
-	}
-}
-
-// contested: nothing but running jobs keeps the stream back, and no place of its resources
-// is kept for another one.
-func (d *Dispatcher) contested(s *stream) bool {
-	return !slices.ContainsFunc(s.lane.gates, func(g *gate) bool {
-		open, _ := g.pace.room(d.elapsed)
-		return !open || g.closing.going(d.elapsed) || g.kept != nil && g.kept != s
-	})
-}
-
-// passedOver: at two full resources or more, the last job to start stood behind the
-// stream in the order, and not just once.
-func (d *Dispatcher) passedOver(s *stream) bool {
-	if s.route.queue.shared {
-		for _, sh := range s.lane.shares {
-			if sh != nil {
-				d.rank(sh)
-			}
-		}
-	}
-	own, over := start{lane: s.lane, priority: s.id.Priority, rank: s.rank()}, 0
-	if s.several.passed == nil {
-		s.several.passed = make([]int, len(s.lane.gates))
-	}
-	for i, g := range s.lane.gates {
-		if g.crowded() && g.last.lane != nil && own.before(&g.last) {
-			s.several.passed[i]++
-		}
-		if s.several.passed[i] >= keepLooks {
-			over++
-		}
-	}
-	return over >= 2
-}
-
-func (a *start) before(b *start) bool {
+// precedes reports whether a should have started before b.
+func (a *startRank) precedes(b *startRank) bool {
 	if a.priority != b.priority {
 		return a.priority < b.priority
 	}
 	for i := range a.lane.shares {
 		if a.lane.shares[i] != b.lane.shares[i] {
-			return a.rank.turns[i].before(b.rank.turns[i])
+			return a.rank.shares[i].precedes(b.rank.shares[i])
 		}
 	}
 	return a.rank.pos.Compare(b.rank.pos) < 0
 }
 
-// started notes the first job of a stream, which begins, for those that may wait behind it.
-func (d *Dispatcher) started(s *stream) {
-	if len(d.several) == 0 {
+func (r *reservations) addCandidate(s *stream) {
+	s.contention = contention{isCandidate: true, candidateIndex: len(r.candidates)}
+	r.candidates = append(r.candidates, s)
+}
+
+func (r *reservations) removeCandidate(s *stream) {
+	moved := swapRemove(&r.candidates, s.contention.candidateIndex)
+	moved.contention.candidateIndex = s.contention.candidateIndex
+	s.contention = contention{}
+}
+
+// reviewReservations cancels the reservations that are of no use, and makes new ones for starving
+// streams. It does so at most once in reviewEveryMicros.
+func (d *Dispatcher) reviewReservations() {
+	r := &d.reservations
+	if len(r.candidates) == 0 && len(r.holders) == 0 || d.tickTime < r.reviewedAt+reviewEveryMicros {
 		return
 	}
-	for _, g := range s.lane.gates {
-		g.last = start{lane: s.lane, priority: s.id.Priority, rank: s.rank()}
+	r.reviewedAt = d.tickTime
+	for _, s := range slices.Clone(r.holders) {
+		switch {
+		case !s.hasDueRow || !d.reservationWouldHelp(s):
+			d.cancelReservation(s)
+		case !d.limitsAllowStart(s.lane, s.id.Priority, s):
+			s.contention.usableSince = d.tickTime
+		case d.tickTime-s.contention.usableSince >= cancelUnusedAfterMicros:
+			d.cancelReservation(s)
+			clear(s.contention.overtakes)
+		}
 	}
-	if len(s.lane.gates) > 1 {
-		s.several.served = d.now
-		clear(s.several.passed)
-		d.letGo(s)
+	for range min(maxReviewedStreams, len(r.candidates)) {
+		r.cursor = (r.cursor + 1) % len(r.candidates)
+		s := r.candidates[r.cursor]
+		if !s.hasDueRow || slices.Contains(r.holders, s) {
+			continue
+		}
+		waitingSince := max(s.window.front().pos.RunAt, s.contention.lastStartAt)
+		if d.now-waitingSince < reserveAfterMicros {
+			continue
+		}
+		contendedResources := d.countOvertakes(s)
+		if contendedResources >= minContendedResources && d.reservationWouldHelp(s) {
+			d.reservePermits(s)
+		}
 	}
 }
 
-// keptPlace finds a stream that may start because places were kept for it.
-func (d *Dispatcher) keptPlace(c *class, q *queue, priority int16) *stream {
-	for _, s := range d.keeping {
-		if s.route.queue == q && s.id.Priority == priority && c.serves(s.route) && s.ready && d.open(s.lane, priority, s) && d.fit(s) {
+// reservePermits reserves a permit for a stream at each of its limiters.
+func (d *Dispatcher) reservePermits(s *stream) {
+	d.reservations.holders = append(d.reservations.holders, s)
+	s.contention.usableSince = d.tickTime
+	for _, lim := range s.lane.limiters {
+		lim.reservedFor = s
+		d.updateLimiter(lim)
+	}
+}
+
+// cancelReservation frees the permits that are reserved for a stream, if there are any.
+func (d *Dispatcher) cancelReservation(s *stream) {
+	i := slices.Index(d.reservations.holders, s)
+	if i < 0 {
+		return
+	}
+	d.reservations.holders = slices.Delete(d.reservations.holders, i, i+1)
+	for _, lim := range s.lane.limiters {
+		if lim.reservedFor == s {
+			lim.reservedFor = nil
+			d.updateLimiter(lim)
+		}
+	}
+}
+
+// reservationWouldHelp reports whether only running jobs keep a stream from starting, and not a rate,
+// a closing, or the reservation of another stream.
+func (d *Dispatcher) reservationWouldHelp(s *stream) bool {
+	for _, lim := range s.lane.limiters {
+		rateAllows, _ := lim.rateLimit.allowsStart(d.tickTime)
+		reservedForOther := lim.reservedFor != nil && lim.reservedFor != s
+		if !rateAllows || lim.closing.isClosedOrOnTrial(d.tickTime) || reservedForOther {
+			return false
+		}
+	}
+	return true
+}
+
+// countOvertakes counts an overtake at each full resource whose last job should have started after the
+// stream's first one. It returns at how many resources the stream now has minOvertakes.
+func (d *Dispatcher) countOvertakes(s *stream) (contendedResources int) {
+	if s.route.queue.shared {
+		for _, sh := range s.lane.shares {
+			if sh != nil {
+				d.updateShareRank(sh)
+			}
+		}
+	}
+	own := s.startRank()
+	if s.contention.overtakes == nil {
+		s.contention.overtakes = make([]int, len(s.lane.limiters))
+	}
+	for i, lim := range s.lane.limiters {
+		if lim.allPermitsTaken() && lim.lastStart.lane != nil && own.precedes(&lim.lastStart) {
+			s.contention.overtakes[i]++
+		}
+		if s.contention.overtakes[i] >= minOvertakes {
+			contendedResources++
+		}
+	}
+	return contendedResources
+}
+
+// noteStartForReservations records that the first job of a stream is about to start, so that
+// countOvertakes can compare others with it. The start uses up the stream's reservation.
+func (d *Dispatcher) noteStartForReservations(s *stream) {
+	if len(d.reservations.candidates) == 0 {
+		return
+	}
+	for _, lim := range s.lane.limiters {
+		lim.lastStart = s.startRank()
+	}
+	if len(s.lane.limiters) > 1 {
+		s.contention.lastStartAt = d.now
+		clear(s.contention.overtakes)
+		d.cancelReservation(s)
+	}
+}
+
+// pickReservationHolder returns a stream of this queue and priority that can use its reservation
+// for a poll of the class now, or nil. The trees do not offer it, since they hide its nearly full resources.
+func (d *Dispatcher) pickReservationHolder(c *class, q *queue, priority int16) *stream {
+	for _, s := range d.reservations.holders {
+		eligible := s.route.queue == q && s.id.Priority == priority && c.serves(s.route) && s.hasDueRow
+		if eligible && d.limitsAllowStart(s.lane, priority, s) && d.confirmFirstRow(s) {
 			return s
 		}
 	}

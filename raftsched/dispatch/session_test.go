@@ -53,7 +53,7 @@ func TestLeasesFoundAtTheTakeover(t *testing.T) {
 	r.leases[rows[1].Job] = &modelLease{session: 2, row: rows[1], granted: true}
 	r.lonely[1] = rows[0].Job
 	m := r.d.Begin()
-	r.d.Walked(m, r.load([]Load{{Lane: rows[0].stream(), Limit: 10}}))
+	r.d.Walked(m, r.load([]Load{{Lane: rows[0].streamID(), Limit: 10}}))
 	r.wait(1, 9)
 	r.wantRows(r.take(9), nil) // session 1 runs a job alone
 	r.wait(2, 9)

@@ -7,172 +7,201 @@ import (
 )
 
 const (
-	shareFades = 60_000_000 // microseconds in which slot time fades to about a third
-	shareAhead = 1_000_000  // what a running job counts before it has used anything
+	// usageDecayMicros is the time constant with which used slot time decays: to about a third within it.
+	usageDecayMicros = 60_000_000
+	// advanceChargeMicros is the slot time that each running job counts in advance. Otherwise
+	// many slots that come free together would all go to one key.
+	advanceChargeMicros = 1_000_000
 )
 
-// share is the slot time that a tenant or a key has used of its queue lately. The one
-// that has used least goes first. The queue itself is the share that all others are in.
+// share counts the slot time that a tenant or a key has lately used in a queue. The share that has
+// used the least, for its weight, gets the next slot. Shares form a tree: the queue's root share holds
+// those of the tenants and of the keys without a tenant, and a tenant's holds those of its keys.
 type share struct {
-	name  string // of the resource that rules know it by
-	in    *share
-	parts map[string]*share
-	lanes int
+	name     string // of the tenant or key as a resource, such as "key/7"
+	parent   *share
+	children map[string]*share
+	numLanes int
 
-	weight  float64
-	used    float64 // faded, as of at
-	running int
-	at      int64
-	turn    turn
-	nodes   []*node
+	weight    float64
+	usage     float64 // microseconds of slot time, decayed as of usageAsOf
+	running   int
+	usageAsOf int64 // in tick time
+	rank      shareRank
+	nodes     []*treeNode // those whose order depends on rank
 
-	// The part that was served last, as it stood then: its cost, and how much of that it
-	// had used.
-	lastCost, lastUsed float64
-	lastAt             int64
+	lastServed servedChild
 }
 
-// turn says when a share is served: the least first. Its score is on a scale on which
-// those that are idle stand still and all others only rise: an old value is never too
-// high, but for the end of a job, which corrects it.
-type turn struct {
-	score  float64
-	served uint64 // when it was served last, in turns
+// servedChild records the child of a share that last started a job, as it was just before.
+type servedChild struct {
+	cost           float64
+	usagePerWeight float64
+	at             int64 // in tick time
 }
 
-func (a turn) before(b turn) bool {
+// shareRank is the position of a share among its siblings. The lowest is served first.
+//
+// The score is the logarithm of the cost, plus a term that makes up for the decay. So the score of an
+// idle share stays the same, and that of a busy one rises. A stored score is therefore never too
+// high, and only the share that seems to be first has to be checked. The end of a job is the
+// exception: it lowers the score, and updates it at once.
+type shareRank struct {
+	score        float64
+	lastSequence uint64 // Dispatcher.shareSequence when the share was last served; it breaks ties
+}
+
+func (a shareRank) precedes(b shareRank) bool {
 	if a.score != b.score {
 		return a.score < b.score
 	}
-	return a.served < b.served
+	return a.lastSequence < b.lastSequence
 }
 
-// move brings what was used up to now.
-func (a *share) move(now int64) {
-	if now <= a.at {
+// updateUsage lets the usage decay until now, and adds the time of the jobs that ran meanwhile.
+func (sh *share) updateUsage(now int64) {
+	if now <= sh.usageAsOf {
 		return
 	}
-	e := math.Exp(-float64(now-a.at) / shareFades)
-	a.used = a.used*e + float64(a.running)*shareFades*(1-e)
-	a.at = now
+	decay := math.Exp(-float64(now-sh.usageAsOf) / usageDecayMicros)
+	sh.usage = sh.usage*decay + float64(sh.running)*usageDecayMicros*(1-decay)
+	sh.usageAsOf = now
 }
 
-// cost of the next slot: the lowest is next.
-func (a *share) cost(now int64) float64 {
-	a.move(now)
-	return (a.used + shareAhead*float64(a.running)) / a.weight
+// cost updates the usage, and returns what the share has used for its weight, with the advance for its running jobs.
+func (sh *share) cost(now int64) float64 {
+	sh.updateUsage(now)
+	return (sh.usage + advanceChargeMicros*float64(sh.running)) / sh.weight
 }
 
-// claim bounds what a share can have saved up while it did not wait, or waited for a
-// full resource: whoever comes below the one served last, by more than a job, has used
-// no less than that one. How many jobs it runs still counts.
-func (a *share) claim(now int64) {
-	fade := math.Exp(-float64(now-a.in.lastAt) / shareFades)
-	if a.cost(now) < a.in.lastCost*fade-shareAhead/a.weight {
-		a.used = max(a.used, a.in.lastUsed*fade*a.weight)
+// forfeitSavings keeps a share from getting all slots after it had no jobs, or waited for a full resource.
+// If its cost is more than one job below that of the sibling that was served last, it takes over that
+// sibling's usage. Its own running jobs still count on top.
+func (sh *share) forfeitSavings(now int64) {
+	last := &sh.parent.lastServed
+	decay := math.Exp(-float64(now-last.at) / usageDecayMicros)
+	if sh.cost(now) < last.cost*decay-advanceChargeMicros/sh.weight {
+		sh.usage = max(sh.usage, last.usagePerWeight*decay*sh.weight)
 	}
 }
 
-// part finds or makes a share of a share.
-func (d *Dispatcher) part(in *share, name string) *share {
-	s := in.parts[name]
-	if s == nil {
-		if in.parts == nil {
-			in.parts = map[string]*share{}
+// childShare returns a child of a share, which it creates if it is unknown.
+func (d *Dispatcher) childShare(parent *share, name string) *share {
+	sh := parent.children[name]
+	if sh == nil {
+		if parent.children == nil {
+			parent.children = map[string]*share{}
 		}
-		s = &share{name: name, in: in, weight: d.limits.weight(name), at: d.elapsed, turn: turn{score: math.Inf(-1)}}
-		in.parts[name] = s
+		sh = &share{name: name, parent: parent, weight: d.limitSet.weightOf(name), usageAsOf: d.tickTime, rank: shareRank{score: math.Inf(-1)}}
+		parent.children[name] = sh
 	}
-	return s
+	return sh
 }
 
-// sharesOf a lane: its tenant's and its key's, or its key's alone.
-func (d *Dispatcher) sharesOf(q *queue, l *resource.Lane) (first, second *share) {
-	key := resource.Key + l.Key
-	if l.Tenant == "" {
-		first = d.part(&q.all, key)
+// sharesFor returns the value of lane.shares for a new lane.
+func (d *Dispatcher) sharesFor(q *queue, names *resource.Lane) (shares [2]*share) {
+	key := resource.Key + names.Key
+	if names.Tenant == "" {
+		shares[0] = d.childShare(&q.rootShare, key)
 	} else {
-		first = d.part(&q.all, resource.Tenant+l.Tenant)
-		second = d.part(first, key)
+		shares[0] = d.childShare(&q.rootShare, resource.Tenant+names.Tenant)
+		shares[1] = d.childShare(shares[0], key)
 	}
-	if !q.shared && (len(q.all.parts) > 1 || len(first.parts) > 1) {
-		q.shared = true // with one there is nothing to share, and no slot time is counted
-		for _, s := range q.all.parts {
-			d.beginShare(s)
+	// As long as a queue has only one key, there is nothing to share, and no slot time is counted.
+	if !q.shared && (len(q.rootShare.children) > 1 || len(shares[0].children) > 1) {
+		q.shared = true
+		for _, sh := range q.rootShare.children {
+			d.beginCountingUsage(sh)
 		}
 	}
-	return first, second
+	return shares
 }
 
-// beginShare counts slot time from now on.
-func (d *Dispatcher) beginShare(s *share) {
-	s.used, s.at = 0, d.elapsed
-	for _, p := range s.parts {
-		d.beginShare(p)
+// beginCountingUsage counts the slot time of a share and its children from now on.
+func (d *Dispatcher) beginCountingUsage(sh *share) {
+	sh.usage = 0
+	sh.usageAsOf = d.tickTime
+	for _, child := range sh.children {
+		d.beginCountingUsage(child)
 	}
-	settleAll(s.nodes)
+	propagateAll(sh.nodes)
 }
 
-// leave forgets a share that no lane is in.
-func (a *share) leave() {
-	a.lanes--
-	if a.lanes == 0 {
-		delete(a.in.parts, a.name)
+// removeLane counts one lane less, and forgets the share if that was its last one.
+func (sh *share) removeLane() {
+	sh.numLanes--
+	if sh.numLanes == 0 {
+		delete(sh.parent.children, sh.name)
 	}
 }
 
-// rank brings a share's place in the order up to date; false: it was.
-func (d *Dispatcher) rank(s *share) bool {
-	cost := s.cost(d.elapsed)
-	score := float64(s.at)/shareFades + math.Log(cost) // of nothing: -Inf, before all others
-	if old := s.turn.score; score == old || math.Abs(score-old) < 1e-7 {
-		return false // or rounding
+// updateWeights gives all shares below one the weights that the limits set.
+func (d *Dispatcher) updateWeights(parent *share) {
+	for _, sh := range parent.children {
+		if weight := d.limitSet.weightOf(sh.name); weight != sh.weight {
+			sh.weight = weight
+			d.updateShareRank(sh)
+		}
+		d.updateWeights(sh)
 	}
-	s.turn.score = score
-	settleAll(s.nodes)
+}
+
+// updateShareRank computes the score of a share again, and moves its nodes in the trees.
+// It reports whether the score has changed.
+func (d *Dispatcher) updateShareRank(sh *share) (changed bool) {
+	const roundingError = 1e-7
+	cost := sh.cost(d.tickTime)
+	score := float64(sh.usageAsOf)/usageDecayMicros + math.Log(cost) // a cost of 0 gives -Inf, which comes first
+	if old := sh.rank.score; score == old || math.Abs(score-old) < roundingError {
+		return false
+	}
+	sh.rank.score = score
+	propagateAll(sh.nodes)
 	return true
 }
 
-// behind says whether the share of a stream is further behind in the order than it
-// seemed, and puts it there.
-func (d *Dispatcher) behind(s *stream) bool {
+// confirmShareRanks reports whether the ranks of a stream's shares were up to date. If one was not,
+// it updates that one, and another stream may now be first.
+func (d *Dispatcher) confirmShareRanks(s *stream) bool {
 	if !s.route.queue.shared {
-		return false
+		return true
 	}
 	for _, sh := range s.lane.shares {
 		if sh == nil {
 			continue
 		}
-		sh.claim(d.elapsed)
-		if d.rank(sh) {
-			return true
+		sh.forfeitSavings(d.tickTime)
+		if d.updateShareRank(sh) {
+			return false
 		}
 	}
-	return false
+	return true
 }
 
-// spend counts a job that starts, or with -1 one that runs no longer.
-func (d *Dispatcher) spend(ln *lane, n int) {
+// countInShares counts a job of a lane that starts, with a delta of 1, or that stops, with -1.
+func (d *Dispatcher) countInShares(ln *lane, delta int) {
 	shared := ln.route.queue.shared
-	if shared && n > 0 {
-		d.turn++
+	starts := delta > 0
+	if shared && starts {
+		d.shareSequence++
 	}
-	for _, s := range ln.shares {
-		if s == nil {
+	for _, sh := range ln.shares {
+		if sh == nil {
 			continue
 		}
 		if !shared {
-			s.running += n
+			sh.running += delta
 			continue
 		}
-		if n > 0 {
-			s.in.lastCost, s.in.lastUsed, s.in.lastAt = s.cost(d.elapsed), s.used/s.weight, d.elapsed
-			s.turn.served = d.turn
+		sh.updateUsage(d.tickTime)
+		if starts {
+			sh.parent.lastServed = servedChild{cost: sh.cost(d.tickTime), usagePerWeight: sh.usage / sh.weight, at: d.tickTime}
+			sh.rank.lastSequence = d.shareSequence
 		}
-		s.move(d.elapsed)
-		s.running += n
-		if !d.rank(s) && n > 0 {
-			settleAll(s.nodes)
+		sh.running += delta
+		scoreChanged := d.updateShareRank(sh)
+		if starts && !scoreChanged {
+			propagateAll(sh.nodes) // for the new lastSequence
 		}
 	}
 }

@@ -1,249 +1,264 @@
 package dispatch
 
-// stream is what is known of one LanePriority: its window, which reaches up to
-// the cursor, and the reads it waits for.
+// maxUnroutedStreams is how many streams are remembered while their routes are unknown.
+const maxUnroutedStreams = 1_000
+
+// stream is what the dispatcher knows of the ready jobs of one lane and priority: a window with
+// the first rows, a cursor up to which it has read, and the reads that are under way.
 //
-// What lies up to the cursor is in the window, or was seen and is granting,
-// leased, apart or kept back by a hold, or was committed late and is found by a
-// sweep. What lies behind it is in the database; end says that nothing does.
+// A row up to the cursor is in the window, unless it is granting, leased, isolated, held or paused,
+// or was committed so late that only a sweep finds it. Rows behind the cursor are only in the database.
 type stream struct {
-	id    LanePriority
-	route *route
-	level int // of the queue
-	lane  *lane
+	id         LanePriority
+	route      *route
+	levelIndex int // of its priority, in queue.levels and route.roots
+	lane       *lane
 
-	window window
-	cursor Cursor
-	end    bool
-	dead   bool // dropped from the dispatcher
+	window  window
+	cursor  Cursor
+	atEnd   bool // the database has no rows behind the cursor
+	dropped bool // the dispatcher has forgotten it, but loadQueue or sweepQueue may still have it
 
-	ready   bool // it has a due row
-	leaf    node
-	several several
+	hasDueRow  bool
+	leaf       treeNode
+	contention contention
 
-	wake    int64 // when rows beyond the horizon come near; 0: there are none known
-	timerAt int64
-	timer   int // its place in the timer heap, -1: none
+	// resumeReadAt is when to read on, if the next row in the database is beyond the horizon. Otherwise it is 0.
+	resumeReadAt int64
+	timerAt      int64
+	timerIndex   int // in Dispatcher.streamTimers, or -1
 
-	load     reading // a refill, or a search that is wanted at once
-	searched bool    // the last one was a search: they alternate
-	sweep    reading // a periodic search
+	load              pendingRead // a refill, or a search that is wanted at once
+	lastLoadWasSearch bool        // refills and searches alternate if both are needed
+	sweep             pendingRead // a periodic search
 
 	searchWanted bool
-	searchAt     Cursor
-	pages        int // searches in a row that went on where the last one stopped
+	searchFrom   Cursor
+	searchPages  int // how many pages the current search has read
 
-	due     int64 // of the next periodic sweep
-	inRound bool  // in the dispatcher's round of periodic sweeps
-	inTodo  bool  // in the dispatcher's list of streams that need a read now
+	sweepDue     int64
+	inSweepQueue bool
+	inLoadQueue  bool
 
-	nth, routeNth int // places in the dispatcher's and the route's lists
+	listIndex  int // in Dispatcher.streamList
+	routeIndex int // in route.streams
 }
 
-// reading is a read of a stream that is under way.
-type reading struct {
-	asked bool
-	after Cursor
-	// Rows were left in the database that it may not see, from missedAt on.
-	missed   bool
-	missedAt Cursor
+// pendingRead is the state of a read of a stream, from Wants until Loaded.
+type pendingRead struct {
+	inFlight bool
+	after    Cursor // where it begins
+	// mayMissRows says that rows were left in the database while the read was in flight. It may be
+	// too old to see them, so the stream has to be searched from missedFrom afterwards.
+	mayMissRows bool
+	missedFrom  Cursor
 }
 
-// miss notes that a row at pos was left in the database.
-func (r *reading) miss(pos Cursor) {
-	pos = pos.before()
-	if r.asked && (!r.missed || pos.Compare(r.missedAt) < 0) {
-		r.missed, r.missedAt = true, pos
+func (r *pendingRead) noteRowLeftInDatabase(pos Cursor) {
+	from := pos.justBefore()
+	if r.inFlight && (!r.mayMissRows || from.Compare(r.missedFrom) < 0) {
+		r.mayMissRows = true
+		r.missedFrom = from
 	}
 }
 
-// miss notes that a row at pos was left in the database, for the reads under
-// way.
-func (s *stream) miss(pos Cursor) {
-	s.load.miss(pos)
-	s.sweep.miss(pos)
+// noteRowLeftInDatabase keeps the reads in flight from moving the cursor past a new row for good.
+func (s *stream) noteRowLeftInDatabase(pos Cursor) {
+	s.load.noteRowLeftInDatabase(pos)
+	s.sweep.noteRowLeftInDatabase(pos)
 }
 
-// quiet: no read of the stream is under way or wanted.
-func (s *stream) quiet() bool { return !s.load.asked && !s.sweep.asked && !s.searchWanted }
+// isEmpty reports whether the stream has no waiting rows, as far as is known.
+func (s *stream) isEmpty() bool { return s.atEnd && s.window.len() == 0 }
 
-// limit is how many rows a stream may keep: a share of all.
-func (d *Dispatcher) limit() int {
-	n := max(1, len(d.all))
-	return max(min(d.config.Window, d.config.MaxRows/n), min(minWindow, d.config.Window))
+// hasNoReads reports whether no read of the stream is in flight, and no search is wanted.
+func (s *stream) hasNoReads() bool { return !s.load.inFlight && !s.sweep.inFlight && !s.searchWanted }
+
+// advanceCursor moves the cursor forward to pos. It never moves it back.
+func (s *stream) advanceCursor(pos Cursor) {
+	if pos.Compare(s.cursor) > 0 {
+		s.cursor = pos
+	}
 }
 
-// find gives a known stream. Rows come in runs of one stream.
-func (d *Dispatcher) find(id LanePriority) *stream {
-	if s := d.latest; s != nil && s.id == id {
+// rewindCursor moves the cursor back to pos. The window must have no rows behind pos.
+func (s *stream) rewindCursor(pos Cursor) {
+	s.cursor = pos
+	s.atEnd = false
+	s.resumeReadAt = 0
+}
+
+// findStream returns a known stream, or nil. It caches the result, since rows come in runs of one stream.
+func (d *Dispatcher) findStream(id LanePriority) *stream {
+	if s := d.lastStream; s != nil && s.id == id {
 		return s
 	}
 	s := d.streams[id]
 	if s != nil {
-		d.latest = s
+		d.lastStream = s
 	}
 	return s
 }
 
-// create makes a stream; nil if its route is unknown or there is no room.
-func (d *Dispatcher) create(id LanePriority) *stream {
+// createStream adds a stream. It returns nil if the route is unknown, or if there are MaxStreams
+// and none can be evicted.
+func (d *Dispatcher) createStream(id LanePriority) *stream {
 	if id.Route < 0 {
 		return nil // no worker runs such jobs
 	}
 	r := d.routes[id.Route]
 	if r == nil {
-		d.routesWanted = true
-		if d.strays == nil {
-			d.strays = map[LanePriority]struct{}{}
-		}
-		if len(d.strays) < maxStrays {
-			d.strays[id] = struct{}{}
-		}
+		d.noteUnrouted(id)
 		return nil
 	}
-	ln := d.laneOf(id.Lane)
-	ln.streams++ // whoever makes room may be its last one
-	if len(d.all) >= d.config.MaxStreams && !d.evict(ln, id.Priority) {
-		d.partial, d.scan.full = true, true
-		ln.streams--
-		d.forget(ln)
+	ln := d.laneFor(id.Lane)
+	ln.numStreams++ // before the eviction, which would forget the lane if it took its last stream
+	if len(d.streamList) >= d.config.MaxStreams && !d.evictStreamFor(ln, id.Priority) {
+		d.noteStreamLeftOut()
+		ln.numStreams--
+		d.forgetLaneIfUnused(ln)
 		return nil
 	}
-	i := r.queue.level(id.Priority)
-	s := &stream{id: id, route: r, level: i, lane: ln,
-		timer: -1, nth: len(d.all), routeNth: len(r.streams), due: d.now + d.config.SweepEvery}
-	d.plant(s)
+	levelIndex := r.queue.levelIndexFor(id.Priority)
+	s := &stream{
+		id:         id,
+		route:      r,
+		levelIndex: levelIndex,
+		lane:       ln,
+		timerIndex: -1,
+		listIndex:  len(d.streamList),
+		routeIndex: len(r.streams),
+		sweepDue:   d.now + d.config.SweepEvery,
+	}
+	d.addToTree(s)
 	r.streams = append(r.streams, s)
-	d.all = append(d.all, s)
+	d.streamList = append(d.streamList, s)
 	d.streams[id] = s
-	d.latest = s
-	d.joinRound(s)
+	d.lastStream = s
+	d.queueSweep(s)
 	return s
 }
 
-// discover makes a stream that is to be read from its start.
-func (d *Dispatcher) discover(id LanePriority) {
-	if s := d.create(id); s != nil {
-		d.consider(s)
+// noteUnrouted asks the owner for the routes, and remembers a stream until they arrive.
+func (d *Dispatcher) noteUnrouted(id LanePriority) {
+	d.routesWanted = true
+	if d.unroutedStreams == nil {
+		d.unroutedStreams = map[LanePriority]struct{}{}
+	}
+	if len(d.unroutedStreams) < maxUnroutedStreams {
+		d.unroutedStreams[id] = struct{}{}
 	}
 }
 
-// drop forgets a stream and its rows.
-func (d *Dispatcher) drop(s *stream) {
+// createAndLoadStream adds a stream, and has it read from its start.
+func (d *Dispatcher) createAndLoadStream(id LanePriority) {
+	if s := d.createStream(id); s != nil {
+		d.queueLoadIfNeeded(s)
+	}
+}
+
+// dropStream forgets a stream and its rows.
+func (d *Dispatcher) dropStream(s *stream) {
 	for s.window.len() > 0 {
-		d.evictBack(s)
+		d.dropLastRow(s)
 	}
-	d.place(s)
-	s.wake = 0
-	d.setTimer(s, noTimer)
-	s.dead = true
+	d.refreshStream(s)
+	s.resumeReadAt = 0
+	d.setStreamTimer(s, noTimer)
+	s.dropped = true
 	delete(d.streams, s.id)
-	if d.latest == s {
-		d.latest = nil
+	if d.lastStream == s {
+		d.lastStream = nil
 	}
-	last := d.all[len(d.all)-1]
-	d.all[s.nth], last.nth = last, s.nth
-	d.all[len(d.all)-1] = nil
-	d.all = d.all[:len(d.all)-1]
-	r := s.route
-	last = r.streams[len(r.streams)-1]
-	r.streams[s.routeNth], last.routeNth = last, s.routeNth
-	r.streams[len(r.streams)-1] = nil
-	r.streams = r.streams[:len(r.streams)-1]
-	d.letGo(s)
-	d.uproot(s)
-	s.lane.streams--
-	d.forget(s.lane)
+	moved := swapRemove(&d.streamList, s.listIndex)
+	moved.listIndex = s.listIndex
+	moved = swapRemove(&s.route.streams, s.routeIndex)
+	moved.routeIndex = s.routeIndex
+	d.cancelReservation(s)
+	d.removeFromTree(s)
+	s.lane.numStreams--
+	d.forgetLaneIfUnused(s.lane)
 }
 
-// trim drops the last rows of a window that is too long; they stay behind the
-// cursor, in the database.
-func (d *Dispatcher) trim(s *stream) {
-	if limit := d.limit(); s.window.len() > limit {
+// windowLimit returns how many rows each stream may keep.
+func (d *Dispatcher) windowLimit() int {
+	equalPart := d.config.MaxRows / max(1, len(d.streamList))
+	return min(d.config.Window, max(equalPart, minWindow))
+}
+
+// trimWindow drops the last rows of a window that is too long, and moves the cursor back in front of them.
+func (d *Dispatcher) trimWindow(s *stream) {
+	if limit := d.windowLimit(); s.window.len() > limit {
 		for s.window.len() > limit {
-			d.evictBack(s)
+			d.dropLastRow(s)
 		}
-		s.cutTo(s.window.back().pos)
+		s.rewindCursor(s.window.back().pos)
 	}
 }
 
-// cutTo moves the cursor back to pos; the window has nothing behind it.
-func (s *stream) cutTo(pos Cursor) {
-	s.cursor, s.end, s.wake = pos, false, 0
-}
-
-// evictBack drops the last row of a window.
-func (d *Dispatcher) evictBack(s *stream) {
+// dropLastRow forgets the last row of a window. The caller has to move the cursor.
+func (d *Dispatcher) dropLastRow(s *stream) {
 	j := s.window.popBack().job
-	d.unlink(j)
-	d.rows--
-	d.release(j)
+	d.unlinkFromWorkflow(j)
+	d.windowRows--
+	d.unindexJob(j)
 }
 
-// shrink brings windows down to their share when all rows together are too
-// many, a few streams at a time.
-func (d *Dispatcher) shrink() {
-	if d.rows <= max(d.config.MaxRows, minWindow*len(d.all)) {
+// trimSomeWindows trims the next few windows, if all windows together have too many rows.
+// That happens when new streams have lowered the limit for the older ones.
+func (d *Dispatcher) trimSomeWindows() {
+	const streamsPerCall = 8
+	if d.windowRows <= max(d.config.MaxRows, minWindow*len(d.streamList)) {
 		return
 	}
-	for range min(8, len(d.all)) {
-		d.hand = (d.hand + 1) % len(d.all)
-		s := d.all[d.hand]
+	for range min(streamsPerCall, len(d.streamList)) {
+		s := d.nextStreamInRotation()
 		before := s.window.len()
-		d.trim(s)
+		d.trimWindow(s)
 		if s.window.len() != before {
-			d.place(s)
+			d.refreshStream(s)
 		}
 	}
 }
 
-// place puts a stream where its first row belongs: into the tree when it is due, else to
-// the timers. It must be called after every change of the front.
-func (d *Dispatcher) place(s *stream) {
-	has := s.window.len() > 0
-	due := has && s.window.front().pos.RunAt <= d.now
-	if s.ready != due {
-		n := 1
-		s.ready = due
-		if !due {
-			n = -1
-		}
-		s.lane.ready += n
-		for _, g := range s.lane.gates {
-			g.ready += n
-			g.under.Waiting += n
-		}
-		s.route.queue.levels[s.level].ready += n
-		s.route.queue.ready += n
-		d.ready += n
-	}
-	d.show(s)
-	at := int64(noTimer)
-	if has && !due {
-		at = s.window.front().pos.RunAt
-	}
-	if s.wake != 0 {
-		at = min(at, s.wake)
-	}
-	d.setTimer(s, at)
+// nextStreamInRotation returns all streams one after the other, and then begins again.
+func (d *Dispatcher) nextStreamInRotation() *stream {
+	d.streamCursor = (d.streamCursor + 1) % len(d.streamList)
+	return d.streamList[d.streamCursor]
 }
 
-// show tells the tree whether the stream has a due row, and which.
-func (d *Dispatcher) show(s *stream) {
-	s.leaf.top = nil
-	if s.ready {
-		s.leaf.top = s
+// refreshStream must be called whenever the first row of a stream may have changed. If that row
+// is due, it offers the stream in the tree. Otherwise it sets the stream's timer.
+func (d *Dispatcher) refreshStream(s *stream) {
+	hasRows := s.window.len() > 0
+	due := hasRows && s.window.front().pos.RunAt <= d.now
+	if s.hasDueRow != due {
+		s.hasDueRow = due
+		if due {
+			d.countDueStream(s, 1)
+		} else {
+			d.countDueStream(s, -1)
+		}
 	}
-	s.leaf.settle()
+	s.updateLeaf()
+	wakeAt := int64(noTimer)
+	if hasRows && !due {
+		wakeAt = s.window.front().pos.RunAt
+	}
+	if s.resumeReadAt != 0 {
+		wakeAt = min(wakeAt, s.resumeReadAt)
+	}
+	d.setStreamTimer(s, wakeAt)
 }
 
-// served: somebody polls for its jobs.
-func (s *stream) served() bool { return s.route.active > 0 && !s.route.queue.paused }
-
-// shut: what its jobs use is full.
-func (d *Dispatcher) shut(s *stream) bool { return !d.open(s.lane, s.id.Priority, s) }
-
-// hungry: the window is running low and more lies behind it.
-func (d *Dispatcher) hungry(s *stream) bool {
-	return !s.end && s.wake == 0 && s.window.len() < (d.limit()+1)/2
+// countDueStream adds delta to all counts of due streams that include s.
+func (d *Dispatcher) countDueStream(s *stream, delta int) {
+	s.lane.dueStreams += delta
+	for _, lim := range s.lane.limiters {
+		lim.dueStreams += delta
+		lim.limitUse.Waiting += delta
+	}
+	s.route.queue.levels[s.levelIndex].dueStreams += delta
+	s.route.queue.dueStreams += delta
+	d.dueStreams += delta
 }

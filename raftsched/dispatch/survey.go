@@ -8,137 +8,144 @@ import (
 	"github.com/heddle-io/heddle/internal/resource"
 )
 
-// surveyed is how many lanes one look of a survey takes in: the loop has to go on.
-const surveyed = 2_000
+// lanesPerSample is how many lanes a survey copies at a time, so that it does not hold up the owner's loop.
+const lanesPerSample = 2_000
 
-// Survey sums up what jobs use, in looks that are short for the owner of the dispatcher: Look
-// is the owner's, and Sum runs elsewhere. Meanwhile jobs start and end, so that numbers may be
-// off by some.
+// Survey adds up how jobs use resources, over all lanes. The owner's loop copies a few lanes at a time
+// into it, and after each copy, another goroutine calls Sum. Jobs start and end meanwhile, so the
+// totals may be slightly off.
 type Survey struct {
-	prefix string
-	next   int // the first lane of the next look
-	lanes  []laneUse
-	byName map[string]*use
+	prefix   string
+	nextLane int          // the index in Dispatcher.laneList at which to go on
+	samples  []laneSample // those that Sum has not added yet
+	totals   map[string]*resourceTotal
 }
 
-// laneUse is a lane as it was seen.
-type laneUse struct {
-	queue, kind, key string
-	running, ready   int
-	keyed            bool // its key has a limit
-	full             []string
+// laneSample is a copy of the counts of a lane.
+type laneSample struct {
+	queue, kind, key    string
+	running, dueStreams int
+	keyHasLimit         bool
+	fullResources       []string
 }
 
-// use is what jobs do with one resource.
-type use struct {
-	name           string
-	running, ready int
-	full           bool
+// resourceTotal adds up the lanes that use one resource.
+type resourceTotal struct {
+	name                string
+	running, dueStreams int
+	full                bool
 }
 
-// NewSurvey begins one of the resources whose names begin with prefix.
-func NewSurvey(prefix string) *Survey { return &Survey{prefix: prefix, byName: map[string]*use{}} }
+// NewSurvey begins a survey of the resources whose names begin with prefix.
+func NewSurvey(prefix string) *Survey {
+	return &Survey{prefix: prefix, totals: map[string]*resourceTotal{}}
+}
 
-// Look takes in the next lanes. It says whether they were the last ones.
-func (d *Dispatcher) Look(s *Survey) (over bool) {
-	until := min(s.next+surveyed, len(d.laneList))
-	for ; s.next < until; s.next++ {
-		ln := d.laneList[s.next]
-		if ln.running == 0 && ln.ready == 0 {
+// Look copies the counts of the next lanes into a survey, and reports whether they were the last ones.
+func (d *Dispatcher) Look(s *Survey) (done bool) {
+	end := min(s.nextLane+lanesPerSample, len(d.laneList))
+	for ; s.nextLane < end; s.nextLane++ {
+		ln := d.laneList[s.nextLane]
+		if ln.running == 0 && ln.dueStreams == 0 {
 			continue
 		}
-		l := laneUse{queue: ln.route.Queue, kind: ln.route.Kind, key: ln.id.Key, running: ln.running, ready: ln.ready, keyed: ln.key != nil}
-		for _, g := range ln.gates {
-			if g.shut {
-				l.full = append(l.full, g.name)
+		sample := laneSample{
+			queue: ln.route.Queue, kind: ln.route.Kind, key: ln.id.Key,
+			running: ln.running, dueStreams: ln.dueStreams, keyHasLimit: ln.keyLimiter != nil,
+		}
+		for _, lim := range ln.limiters {
+			if lim.full {
+				sample.fullResources = append(sample.fullResources, lim.name)
 			}
 		}
-		s.lanes = append(s.lanes, l)
+		s.samples = append(s.samples, sample)
 	}
-	return s.next >= len(d.laneList)
+	return s.nextLane >= len(d.laneList)
 }
 
-// Sum adds up what was seen last.
+// Sum adds the lanes that were copied last to the totals of their resources.
 func (s *Survey) Sum() {
-	for i := range s.lanes {
-		l := &s.lanes[i]
-		s.add(l, resource.Queue+l.queue)
-		s.add(l, resource.Kind+l.kind)
-		names := resource.Unpack(l.key)
+	for i := range s.samples {
+		sample := &s.samples[i]
+		s.addToTotal(sample, resource.Queue+sample.queue)
+		s.addToTotal(sample, resource.Kind+sample.kind)
+		names := resource.Unpack(sample.key)
 		for _, name := range names.Names() {
-			// Of keys there are very many: without a limit, they are shown to who asks for them.
-			if s.prefix != "" || l.keyed || !strings.HasPrefix(name, resource.Key) {
-				s.add(l, name)
+			// There can be very many keys. Those without a limit are listed only if a prefix asks for them.
+			if s.prefix != "" || sample.keyHasLimit || !strings.HasPrefix(name, resource.Key) {
+				s.addToTotal(sample, name)
 			}
 		}
 	}
-	clear(s.lanes)
-	s.lanes = s.lanes[:0]
+	clear(s.samples)
+	s.samples = s.samples[:0]
 }
 
-func (s *Survey) add(l *laneUse, name string) {
+func (s *Survey) addToTotal(sample *laneSample, name string) {
 	if !strings.HasPrefix(name, s.prefix) {
 		return
 	}
-	u := s.byName[name]
-	if u == nil {
-		u = &use{name: name}
-		s.byName[name] = u
+	total := s.totals[name]
+	if total == nil {
+		total = &resourceTotal{name: name}
+		s.totals[name] = total
 	}
-	u.running += l.running
-	u.ready += l.ready
-	u.full = u.full || slices.Contains(l.full, name)
+	total.running += sample.running
+	total.dueStreams += sample.dueStreams
+	total.full = total.full || slices.Contains(sample.fullResources, name)
 }
 
-// compare puts the full ones first, then those with the most running jobs.
-func (u *use) compare(o *use) int {
-	if u.full != o.full {
-		if u.full {
+// busiestFirst orders the full resources first, then those with the most running jobs.
+func busiestFirst(a, b *resourceTotal) int {
+	if a.full != b.full {
+		if a.full {
 			return -1
 		}
 		return 1
 	}
-	return cmp.Or(cmp.Compare(o.running, u.running), cmp.Compare(o.ready, u.ready), cmp.Compare(u.name, o.name))
+	return cmp.Or(cmp.Compare(b.running, a.running), cmp.Compare(b.dueStreams, a.dueStreams), cmp.Compare(a.name, b.name))
 }
 
-// first gives at most so many, in order, without sorting all.
-func (s *Survey) first(most int) []*use {
-	var first []*use
-	var last *use // of so many: whoever comes behind it is out
-	for _, u := range s.byName {
-		if last != nil && u.compare(last) > 0 {
+// busiest returns at most limit totals in the order of busiestFirst. It never sorts more than twice that many at once.
+func (s *Survey) busiest(limit int) []*resourceTotal {
+	var top []*resourceTotal
+	var cutoff *resourceTotal // a total that comes after this one cannot be among the busiest
+	for _, total := range s.totals {
+		if cutoff != nil && busiestFirst(total, cutoff) > 0 {
 			continue
 		}
-		first = append(first, u)
-		if len(first) == 2*most {
-			slices.SortFunc(first, (*use).compare)
-			first, last = first[:most], first[most-1]
+		top = append(top, total)
+		if len(top) == 2*limit {
+			slices.SortFunc(top, busiestFirst)
+			top = top[:limit]
+			cutoff = top[limit-1]
 		}
 	}
-	slices.SortFunc(first, (*use).compare)
-	return first[:min(most, len(first))]
+	slices.SortFunc(top, busiestFirst)
+	return top[:min(limit, len(top))]
 }
 
-// Resources describes what a survey has found, at most so many: the full ones first, then by
-// how many jobs run.
-func (s *Survey) Resources(most int) func(*Dispatcher) []Resource {
-	first := s.first(most)
+// Resources selects at most limit resources of a finished survey: the full ones first, then those with
+// the most running jobs. It returns a function that describes them, which the owner's loop must call.
+func (s *Survey) Resources(limit int) func(*Dispatcher) []Resource {
+	busiest := s.busiest(limit)
 	return func(d *Dispatcher) []Resource {
-		out := make([]Resource, len(first))
-		for i, u := range first {
-			out[i] = d.describe(u.name)
-			out[i].Running, out[i].Waiting = u.running, u.ready
+		resources := make([]Resource, len(busiest))
+		for i, total := range busiest {
+			resources[i] = d.describeResource(total.name)
+			resources[i].Running = total.running
+			resources[i].Waiting = total.dueStreams
 		}
-		return out
+		return resources
 	}
 }
 
-// Resources is a survey at one go.
-func (d *Dispatcher) Resources(prefix string, most int) []Resource {
+// Resources does a whole survey in one call.
+func (d *Dispatcher) Resources(prefix string, limit int) []Resource {
 	s := NewSurvey(prefix)
-	for over := false; !over; {
-		over = d.Look(s)
+	for done := false; !done; {
+		done = d.Look(s)
 		s.Sum()
 	}
-	return s.Resources(most)(d)
+	return s.Resources(limit)(d)
 }

@@ -2,75 +2,82 @@ package dispatch
 
 import "math"
 
+// noTimer is a time that never comes.
 const noTimer = math.MaxInt64
 
-// setTimer puts a stream at its place in the heap of those that wait for a
-// time, or takes it out.
-func (d *Dispatcher) setTimer(s *stream, at int64) {
-	h := d.timers
+// setStreamTimer sets when a stream is to be refreshed next, by the database's clock. noTimer stops its timer.
+func (d *Dispatcher) setStreamTimer(s *stream, at int64) {
+	isSet := s.timerIndex >= 0
 	switch {
-	case at == noTimer && s.timer < 0:
-		return
 	case at == noTimer:
-		i, last := s.timer, len(h)-1
-		h.swap(i, last)
-		h[last] = nil
-		d.timers = h[:last]
-		s.timer = -1
-		if i < last {
-			d.timers.fix(i)
+		if isSet {
+			d.streamTimers.remove(s)
 		}
-	case s.timer < 0:
-		s.timer, s.timerAt = len(h), at
-		d.timers = append(h, s)
-		d.timers.fix(s.timer)
+	case !isSet:
+		s.timerAt = at
+		s.timerIndex = len(d.streamTimers)
+		d.streamTimers = append(d.streamTimers, s)
+		d.streamTimers.fix(s.timerIndex)
 	case s.timerAt != at:
 		s.timerAt = at
-		h.fix(s.timer)
+		d.streamTimers.fix(s.timerIndex)
 	}
 }
 
-// fire wakes what has become due.
-func (d *Dispatcher) fire() {
-	for len(d.timers) > 0 && d.timers[0].timerAt <= d.now {
-		s := d.timers[0]
-		if s.wake != 0 && s.wake <= d.now {
-			s.wake = 0
-			d.consider(s)
+// fireStreamTimers refreshes the streams whose first row has become due, or that are to be read on.
+func (d *Dispatcher) fireStreamTimers() {
+	for len(d.streamTimers) > 0 && d.streamTimers[0].timerAt <= d.now {
+		s := d.streamTimers[0]
+		if s.resumeReadAt != 0 && s.resumeReadAt <= d.now {
+			s.resumeReadAt = 0
+			d.queueLoadIfNeeded(s)
 		}
-		d.place(s)
+		d.refreshStream(s) // this moves or stops the timer
 	}
 }
 
-// timers is a binary heap by timerAt; streams know their places.
-type timers []*stream
+// streamTimers is a binary min-heap of streams by timerAt. Each stream knows its index in it.
+type streamTimers []*stream
 
-func (h timers) swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].timer, h[j].timer = i, j
+func (h *streamTimers) remove(s *stream) {
+	i, last := s.timerIndex, len(*h)-1
+	h.swap(i, last)
+	(*h)[last] = nil
+	*h = (*h)[:last]
+	s.timerIndex = -1
+	if i < last {
+		h.fix(i)
+	}
 }
 
-func (h timers) fix(i int) {
+func (h streamTimers) swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].timerIndex = i
+	h[j].timerIndex = j
+}
+
+// fix moves element i up or down until the heap is in order.
+func (h streamTimers) fix(i int) {
 	for i > 0 {
-		up := (i - 1) / 2
-		if h[up].timerAt <= h[i].timerAt {
+		parent := (i - 1) / 2
+		if h[parent].timerAt <= h[i].timerAt {
 			break
 		}
-		h.swap(i, up)
-		i = up
+		h.swap(i, parent)
+		i = parent
 	}
 	for {
-		low := 2*i + 1
-		if low >= len(h) {
+		child := 2*i + 1
+		if child >= len(h) {
 			return
 		}
-		if right := low + 1; right < len(h) && h[right].timerAt < h[low].timerAt {
-			low = right
+		if right := child + 1; right < len(h) && h[right].timerAt < h[child].timerAt {
+			child = right
 		}
-		if h[i].timerAt <= h[low].timerAt {
+		if h[i].timerAt <= h[child].timerAt {
 			return
 		}
-		h.swap(i, low)
-		i = low
+		h.swap(i, child)
+		i = child
 	}
 }

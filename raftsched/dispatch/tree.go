@@ -6,231 +6,253 @@ import (
 	"slices"
 )
 
-// node is a place in the tree of a route and a priority. Its leaves are the streams,
-// above them stand the tenants and the limited resources that they use, the most widely
-// used on top. A node whose resource is full, or that has nothing due below, is not among
-// its parent's kids: so the first kid of a root leads to the job that is next, and a
-// resource that gets room shows all its streams again at once.
-type node struct {
-	parent   *node
-	gate     *gate // nil: nothing limits it
-	share    *share
-	priority int16
-	tenant   bool // all below are of one tenant
+// treeNode is a node of the tree that finds the next job of one route and priority. The leaves are the
+// streams. Above them are the tenants and the limited resources that they use, the most widely used on top.
+//
+// Each node keeps its visible children in a heap. A child is hidden if its resource is full, or if no stream
+// below it has a job to offer. So the first child of the root leads to the next job. When a resource
+// is no longer full, showing one node again shows all streams below it. DESIGN.md has a picture.
+type treeNode struct {
+	parent       *treeNode
+	limiter      *limiter // hides the node while it is full; may be nil
+	share        *share   // that of the node's tenant, or of a leaf's key; may be nil
+	priority     int16
+	withinTenant bool // all streams below belong to one tenant
 
-	top  *stream // the first below
-	rank rank    // of top, as it was when this node was settled last
-	kids []*node // a heap of those that show something
-	at   int     // its place in the parent's kids, -1: none
+	firstStream *stream     // the stream below whose job is next, or nil
+	rank        rank        // that of firstStream, as of the last call of propagate
+	heap        []*treeNode // the visible children, by rank
+	heapIndex   int         // in parent.heap, or notInHeap
 
-	below           map[step]*node
-	members         int // below, and streams right below
-	inGate, inShare int // its places in their lists
+	innerChildren map[branch]*treeNode
+	numChildren   int // inner ones and leaves, whether visible or not
+	limiterIndex  int // in limiter.nodes
+	shareIndex    int // in share.nodes
 }
 
-// step is a way down from a node.
-type step struct {
-	gate  *gate
-	share *share
+// notInHeap is the heapIndex of a hidden node.
+const notInHeap = -1
+
+// branch identifies a child of a node by its limiter and its share. One of them may be nil.
+type branch struct {
+	limiter *limiter
+	share   *share
 }
 
-// rank is a stream's place in the order. Nodes keep copies: a heap must not change its
-// mind about several of its members at once.
+// rank is a stream's position in the order. Nodes keep copies of it, because a heap can only
+// be repaired if its elements change one at a time.
 type rank struct {
-	turns [2]turn // of its tenant and key, or its key alone
-	pos   Cursor
+	shares [2]shareRank // those of lane.shares
+	pos    Cursor       // of its first row
 }
 
-func (s *stream) rank() rank {
+// currentRank returns the rank of a stream that has rows.
+func (s *stream) currentRank() rank {
 	r := rank{pos: s.window.front().pos}
 	if s.route.queue.shared {
 		for i, sh := range s.lane.shares {
 			if sh != nil {
-				r.turns[i] = sh.turn
+				r.shares[i] = sh.rank
 			}
 		}
 	}
 	return r
 }
 
-// before skips what all that are compared have in common: below the node of a tenant its
-// own turn, of which old copies may lie around there, says nothing.
-func (r *rank) before(o *rank, tenant bool) bool {
-	if !tenant && r.turns[0] != o.turns[0] {
-		return r.turns[0].before(o.turns[0])
+// acrossTenants is the argument of precedes for streams that may belong to different tenants.
+const acrossTenants = false
+
+// precedes reports whether r comes before other. Within a tenant it ignores the tenant's rank,
+// since the copies of that may differ in age.
+func (r *rank) precedes(other *rank, withinTenant bool) bool {
+	if !withinTenant && r.shares[0] != other.shares[0] {
+		return r.shares[0].precedes(other.shares[0])
 	}
-	if r.turns[1] != o.turns[1] {
-		return r.turns[1].before(o.turns[1])
+	if r.shares[1] != other.shares[1] {
+		return r.shares[1].precedes(other.shares[1])
 	}
-	return r.pos.Compare(o.pos) < 0
+	return r.pos.Compare(other.pos) < 0
 }
 
-// plant puts a stream into the tree of its route and priority.
-func (d *Dispatcher) plant(s *stream) {
-	n, ln := s.route.roots[s.level], s.lane
-	key, steps := step{gate: ln.key, share: ln.shares[0]}, make([]step, 0, 4)
-	if ln.shares[1] != nil {
-		key.share = ln.shares[1]
-		steps = append(steps, step{gate: ln.tenant, share: ln.shares[0]})
+// addToTree adds a stream to the tree of its route and priority, as a hidden leaf.
+func (d *Dispatcher) addToTree(s *stream) {
+	ln := s.lane
+	leaf := branch{limiter: ln.keyLimiter, share: ln.shares[0]}
+	path := make([]branch, 0, 4)
+	if hasTenant := ln.shares[1] != nil; hasTenant {
+		leaf.share = ln.shares[1]
+		path = append(path, branch{limiter: ln.tenantLimiter, share: ln.shares[0]})
 	}
-	for _, g := range ln.uses {
-		steps = append(steps, step{gate: g})
+	for _, lim := range ln.otherLimiters {
+		path = append(path, branch{limiter: lim})
 	}
-	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(b.width(), a.width()) })
-	for _, st := range steps {
-		n = n.under(st)
+	slices.SortStableFunc(path, func(a, b branch) int { return cmp.Compare(b.popularity(), a.popularity()) })
+
+	parent := s.route.roots[s.levelIndex]
+	for _, b := range path {
+		parent = parent.childFor(b)
 	}
-	s.leaf = node{parent: n, priority: n.priority, at: -1}
-	s.leaf.enter(key)
-	n.members++
-	if len(ln.gates) > 1 {
-		s.several = several{nth: len(d.several), listed: true}
-		d.several = append(d.several, s)
+	s.leaf = treeNode{parent: parent, priority: parent.priority, heapIndex: notInHeap}
+	s.leaf.register(leaf)
+	parent.numChildren++
+	if len(ln.limiters) > 1 {
+		d.reservations.addCandidate(s)
 	}
 }
 
-// width is how many lanes use it, in powers of four: it need not be exact.
-func (s step) width() int {
-	if s.gate != nil {
-		return bits.Len(uint(s.gate.lanes)) / 2
+// popularity says roughly how many lanes use a branch: it rises by one for four times as many.
+func (b branch) popularity() int {
+	if b.limiter != nil {
+		return bits.Len(uint(b.limiter.numLanes)) / 2
 	}
-	return bits.Len(uint(s.share.lanes)) / 2
+	return bits.Len(uint(b.share.numLanes)) / 2
 }
 
-// under finds or makes the node of a step below n.
-func (n *node) under(st step) *node {
-	k := n.below[st]
-	if k == nil {
-		k = &node{parent: n, priority: n.priority, tenant: n.tenant || st.share != nil, at: -1}
-		k.enter(st)
-		if n.below == nil {
-			n.below = map[step]*node{}
+// childFor returns the inner child of n for a branch, which it creates if there is none.
+func (n *treeNode) childFor(b branch) *treeNode {
+	child := n.innerChildren[b]
+	if child == nil {
+		child = &treeNode{parent: n, priority: n.priority, withinTenant: n.withinTenant || b.share != nil, heapIndex: notInHeap}
+		child.register(b)
+		if n.innerChildren == nil {
+			n.innerChildren = map[branch]*treeNode{}
 		}
-		n.below[st] = k
-		n.members++
+		n.innerChildren[b] = child
+		n.numChildren++
 	}
-	return k
+	return child
 }
 
-// enter lists a node under its resource and its share.
-func (n *node) enter(st step) {
-	n.gate, n.share = st.gate, st.share
-	if n.gate != nil {
-		n.inGate = len(n.gate.nodes)
-		n.gate.nodes = append(n.gate.nodes, n)
+// register gives a node its limiter and its share, and lists it with them, so that their changes reach it.
+func (n *treeNode) register(b branch) {
+	n.limiter = b.limiter
+	n.share = b.share
+	if n.limiter != nil {
+		n.limiterIndex = len(n.limiter.nodes)
+		n.limiter.nodes = append(n.limiter.nodes, n)
 	}
 	if n.share != nil {
-		n.inShare = len(n.share.nodes)
+		n.shareIndex = len(n.share.nodes)
 		n.share.nodes = append(n.share.nodes, n)
 	}
 }
 
-// quit takes it out of those lists.
-func (n *node) quit() {
-	if g := n.gate; g != nil {
-		last := g.nodes[len(g.nodes)-1]
-		g.nodes[n.inGate], last.inGate = last, n.inGate
-		g.nodes[len(g.nodes)-1] = nil
-		g.nodes = g.nodes[:len(g.nodes)-1]
+// unregister takes a node out of the lists of its limiter and its share.
+func (n *treeNode) unregister() {
+	if n.limiter != nil {
+		moved := swapRemove(&n.limiter.nodes, n.limiterIndex)
+		moved.limiterIndex = n.limiterIndex
 	}
-	if s := n.share; s != nil {
-		last := s.nodes[len(s.nodes)-1]
-		s.nodes[n.inShare], last.inShare = last, n.inShare
-		s.nodes[len(s.nodes)-1] = nil
-		s.nodes = s.nodes[:len(s.nodes)-1]
+	if n.share != nil {
+		moved := swapRemove(&n.share.nodes, n.shareIndex)
+		moved.shareIndex = n.shareIndex
 	}
 }
 
-// uproot takes a stream out of the tree, with the nodes that led to it alone.
-func (d *Dispatcher) uproot(s *stream) {
-	s.leaf.top = nil
-	s.leaf.settle()
-	s.leaf.quit()
+// removeFromTree takes a stream out of its tree, with the inner nodes that lead to no other stream.
+func (d *Dispatcher) removeFromTree(s *stream) {
+	s.leaf.firstStream = nil
+	s.leaf.propagate()
+	s.leaf.unregister()
 	n := s.leaf.parent
-	for n.members--; n.members == 0 && n.parent != nil; n.members-- {
-		n.quit()
-		delete(n.parent.below, step{gate: n.gate, share: n.share})
+	n.numChildren--
+	for n.numChildren == 0 && n.parent != nil {
+		n.unregister()
+		delete(n.parent.innerChildren, branch{limiter: n.limiter, share: n.share})
 		n = n.parent
+		n.numChildren--
 	}
-	s.leaf = node{at: -1}
-	if s.several.listed {
-		last := d.several[len(d.several)-1]
-		d.several[s.several.nth], last.several.nth = last, s.several.nth
-		d.several[len(d.several)-1] = nil
-		d.several = d.several[:len(d.several)-1]
-		s.several = several{}
+	s.leaf = treeNode{heapIndex: notInHeap}
+	if s.contention.isCandidate {
+		d.reservations.removeCandidate(s)
 	}
 }
 
-// settleAll follows a change of what these nodes have in common.
-func settleAll(nodes []*node) {
+// updateLeaf shows a stream in its tree, at the rank of its first row, or hides it if no row is due.
+func (s *stream) updateLeaf() {
+	s.leaf.firstStream = nil
+	if s.hasDueRow {
+		s.leaf.firstStream = s
+	}
+	s.leaf.propagate()
+}
+
+func propagateAll(nodes []*treeNode) {
 	for _, n := range nodes {
-		n.settle()
+		n.propagate()
 	}
 }
 
-// settle follows a change of what a node shows, up to where it makes no more difference.
-func (n *node) settle() {
+// propagate must be called when a node's first stream, rank or limiter has changed. It shows, moves or
+// hides the node in its parent's heap, and goes on upwards as long as the change concerns a first child.
+func (n *treeNode) propagate() {
 	for ; n.parent != nil; n = n.parent {
-		p := n.parent
-		show := n.top != nil && !(n.gate != nil && n.gate.shutTo(n.priority))
-		led := len(p.kids) > 0 && p.kids[0] == n
-		if show {
-			n.rank = n.top.rank()
-		}
+		parent := n.parent
+		visible := n.firstStream != nil && (n.limiter == nil || !n.limiter.isFullFor(n.priority))
+		wasVisible := n.heapIndex != notInHeap
+		wasFirst := parent.hasFirstChild(n)
 		switch {
-		case show && n.at < 0:
-			n.at = len(p.kids)
-			p.kids = append(p.kids, n)
-			p.fix(n.at)
-		case show:
-			p.fix(n.at)
-		case n.at >= 0:
-			i, last := n.at, len(p.kids)-1
-			p.swap(i, last)
-			p.kids[last] = nil
-			p.kids = p.kids[:last]
-			n.at = -1
-			if i < last {
-				p.fix(i)
+		case visible:
+			n.rank = n.firstStream.currentRank()
+			if !wasVisible {
+				n.heapIndex = len(parent.heap)
+				parent.heap = append(parent.heap, n)
 			}
+			parent.fixHeap(n.heapIndex)
+		case wasVisible:
+			parent.removeFromHeap(n)
 		default:
 			return
 		}
-		if !led && (len(p.kids) == 0 || p.kids[0] != n) {
+		if !wasFirst && !parent.hasFirstChild(n) {
 			return
 		}
-		p.top = nil
-		if len(p.kids) > 0 {
-			p.top = p.kids[0].top
+		parent.firstStream = nil
+		if len(parent.heap) > 0 {
+			parent.firstStream = parent.heap[0].firstStream
 		}
 	}
 }
 
-func (n *node) swap(i, j int) {
-	k := n.kids
-	k[i], k[j] = k[j], k[i]
-	k[i].at, k[j].at = i, j
+func (n *treeNode) hasFirstChild(child *treeNode) bool { return len(n.heap) > 0 && n.heap[0] == child }
+
+func (n *treeNode) removeFromHeap(child *treeNode) {
+	i, last := child.heapIndex, len(n.heap)-1
+	n.swapInHeap(i, last)
+	n.heap[last] = nil
+	n.heap = n.heap[:last]
+	child.heapIndex = notInHeap
+	if i < last {
+		n.fixHeap(i)
+	}
 }
 
-func (n *node) fix(i int) {
-	k := n.kids
-	for i > 0 && k[i].rank.before(&k[(i-1)/2].rank, n.tenant) {
-		n.swap(i, (i-1)/2)
+func (n *treeNode) swapInHeap(i, j int) {
+	h := n.heap
+	h[i], h[j] = h[j], h[i]
+	h[i].heapIndex = i
+	h[j].heapIndex = j
+}
+
+// fixHeap moves element i of n.heap up or down until the heap is in order.
+func (n *treeNode) fixHeap(i int) {
+	h := n.heap
+	for i > 0 && h[i].rank.precedes(&h[(i-1)/2].rank, n.withinTenant) {
+		n.swapInHeap(i, (i-1)/2)
 		i = (i - 1) / 2
 	}
 	for {
-		c := 2*i + 1
-		if c >= len(k) {
+		child := 2*i + 1
+		if child >= len(h) {
 			return
 		}
-		if c+1 < len(k) && k[c+1].rank.before(&k[c].rank, n.tenant) {
-			c++
+		if right := child + 1; right < len(h) && h[right].rank.precedes(&h[child].rank, n.withinTenant) {
+			child = right
 		}
-		if !k[c].rank.before(&k[i].rank, n.tenant) {
+		if !h[child].rank.precedes(&h[i].rank, n.withinTenant) {
 			return
 		}
-		n.swap(i, c)
-		i = c
+		n.swapInHeap(i, child)
+		i = child
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"sort"
 )
 
-// Compare orders cursors as the ready index does: by time, workflow, node.
+// Compare orders cursors as the index of ready jobs does: by time, then workflow, then node.
 func (c Cursor) Compare(o Cursor) int {
 	switch {
 	case c.RunAt != o.RunAt:
@@ -15,6 +15,7 @@ func (c Cursor) Compare(o Cursor) int {
 		}
 		return 1
 	case c.Job.Workflow != o.Job.Workflow:
+		// Two numbers compare faster than 16 bytes.
 		a, b := binary.BigEndian.Uint64(c.Job.Workflow[:8]), binary.BigEndian.Uint64(o.Job.Workflow[:8])
 		if a == b {
 			a, b = binary.BigEndian.Uint64(c.Job.Workflow[8:]), binary.BigEndian.Uint64(o.Job.Workflow[8:])
@@ -31,104 +32,104 @@ func (c Cursor) Compare(o Cursor) int {
 	return 0
 }
 
-// before is the position right in front of c.
-func (c Cursor) before() Cursor {
+// justBefore returns the position right in front of c. A read from there begins with the row at c.
+func (c Cursor) justBefore() Cursor {
 	c.Job.Node--
 	return c
 }
 
-// cursor is the row's position in its stream.
-func (r *Row) cursor() Cursor { return Cursor{RunAt: r.RunAt, Job: r.Job} }
-
-// slot is a row in a window. The position stands beside the pointer, so that
-// searching touches no row.
-type slot struct {
+// windowEntry is a job in a window. It has a copy of the job's position, so that a search does not
+// have to follow the pointer.
+type windowEntry struct {
 	pos Cursor
 	job *job
 }
 
-// window keeps the known ready rows of a stream in order. It is a slice that is
-// consumed at its front.
+// minWindow is how many rows a stream may keep, however many streams there are.
+const minWindow = 4
+
+// window holds the first ready rows of a stream, in order. Jobs are usually taken from its front.
 type window struct {
-	slots []slot
-	head  int
+	buf  []windowEntry
+	head int // where the window begins in buf
 }
 
-func (w *window) len() int     { return len(w.slots) - w.head }
-func (w *window) front() *slot { return &w.slots[w.head] }
-func (w *window) back() *slot  { return &w.slots[len(w.slots)-1] }
+func (w *window) len() int            { return len(w.buf) - w.head }
+func (w *window) front() *windowEntry { return &w.buf[w.head] }
+func (w *window) back() *windowEntry  { return &w.buf[len(w.buf)-1] }
 
-// live is the window's content in order.
-func (w *window) live() []slot { return w.slots[w.head:] }
+// entries returns the content of the window, in order.
+func (w *window) entries() []windowEntry { return w.buf[w.head:] }
 
-func (w *window) popFront() slot {
-	s := w.slots[w.head]
-	w.slots[w.head] = slot{}
+func (w *window) popFront() windowEntry {
+	e := w.buf[w.head]
+	w.buf[w.head] = windowEntry{}
 	w.head++
-	if w.head == len(w.slots) {
-		w.slots, w.head = w.slots[:0], 0
+	if w.head == len(w.buf) {
+		w.buf, w.head = w.buf[:0], 0
 	}
-	return s
+	return e
 }
 
-func (w *window) popBack() slot {
-	last := len(w.slots) - 1
-	s := w.slots[last]
-	w.slots[last] = slot{}
-	w.slots = w.slots[:last]
+func (w *window) popBack() windowEntry {
+	last := len(w.buf) - 1
+	e := w.buf[last]
+	w.buf[last] = windowEntry{}
+	w.buf = w.buf[:last]
 	if w.head == last {
-		w.slots, w.head = w.slots[:0], 0
+		w.buf, w.head = w.buf[:0], 0
 	}
-	return s
+	return e
 }
 
-// search gives the index in live of the first slot that is not before pos.
+// search returns the index in entries of the first one that is not before pos.
 func (w *window) search(pos Cursor) int {
-	live := w.live()
-	return sort.Search(len(live), func(i int) bool { return live[i].pos.Compare(pos) >= 0 })
+	entries := w.entries()
+	return sort.Search(len(entries), func(i int) bool { return entries[i].pos.Compare(pos) >= 0 })
 }
 
-func (w *window) insert(s slot) {
-	if cap(w.slots) == 0 {
-		w.slots = make([]slot, 0, minWindow)
+// insert adds an entry at its position.
+func (w *window) insert(e windowEntry) {
+	if cap(w.buf) == 0 {
+		w.buf = make([]windowEntry, 0, minWindow)
 	}
-	if w.len() == 0 || w.back().pos.Compare(s.pos) < 0 {
-		w.makeRoom()
-		w.slots = append(w.slots, s)
+	if w.len() == 0 || w.back().pos.Compare(e.pos) < 0 {
+		w.compact()
+		w.buf = append(w.buf, e)
 		return
 	}
-	i := w.search(s.pos)
-	if w.head > 0 && i < w.len()/2 {
+	i := w.search(e.pos)
+	if w.head > 0 && i < w.len()/2 { // it is cheaper to move the entries before it
 		w.head--
-		copy(w.slots[w.head:], w.slots[w.head+1:w.head+1+i])
-		w.slots[w.head+i] = s
+		copy(w.buf[w.head:], w.buf[w.head+1:w.head+1+i])
+		w.buf[w.head+i] = e
 		return
 	}
-	w.makeRoom()
-	w.slots = slices.Insert(w.slots, w.head+i, s)
+	w.compact()
+	w.buf = slices.Insert(w.buf, w.head+i, e)
 }
 
-// makeRoom moves the content to the front of a full slice that was half
-// consumed, so that appending does not grow it.
-func (w *window) makeRoom() {
-	if len(w.slots) < cap(w.slots) || w.head < len(w.slots)/2 || w.head == 0 {
+// compact moves the entries to the front of the buffer, if that is full and at least half of it
+// is unused. The next append then need not grow it.
+func (w *window) compact() {
+	if len(w.buf) < cap(w.buf) || w.head < len(w.buf)/2 || w.head == 0 {
 		return
 	}
-	n := copy(w.slots, w.live())
-	clear(w.slots[n:])
-	w.slots, w.head = w.slots[:n], 0
+	n := copy(w.buf, w.entries())
+	clear(w.buf[n:])
+	w.buf, w.head = w.buf[:n], 0
 }
 
-// remove takes out the slot at pos; false if there is none.
+// remove takes out the entry at pos, and reports whether there was one.
 func (w *window) remove(pos Cursor) bool {
 	i := w.search(pos)
-	if i == w.len() || w.live()[i].pos != pos {
+	if i == w.len() || w.entries()[i].pos != pos {
 		return false
 	}
 	if i == 0 {
 		w.popFront()
 		return true
 	}
-	w.slots = slices.Delete(w.slots, w.head+i, w.head+i+1)
+	w.buf = slices.Delete(w.buf, w.head+i, w.head+i+1)
 	return true
 }

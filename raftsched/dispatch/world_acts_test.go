@@ -33,7 +33,7 @@ func (w *world) submit() {
 	}
 	var lanes []LanePriority
 	for i := range rows {
-		lanes = append(lanes, rows[i].stream())
+		lanes = append(lanes, rows[i].streamID())
 	}
 	copies := w.choose(3, "hints")
 	w.send(insert, func() {
@@ -94,7 +94,7 @@ func (w *world) load(loads []Load) []Loaded {
 	for _, l := range loads {
 		a := Loaded{Lane: l.Lane, Now: w.now}
 		for _, r := range w.table {
-			if r.stream() == l.Lane && r.cursor().Compare(l.After) > 0 {
+			if r.streamID() == l.Lane && r.cursor().Compare(l.After) > 0 {
 				a.Rows = append(a.Rows, *r)
 			}
 		}
@@ -124,7 +124,7 @@ func compareLanes(a, b LanePriority) int {
 func (w *world) lanes(s Scan) []LanePriority {
 	var all []LanePriority
 	for _, r := range w.table {
-		if id := r.stream(); s.First || compareLanes(id, s.After) > 0 {
+		if id := r.streamID(); s.First || compareLanes(id, s.After) > 0 {
 			all = append(all, id)
 		}
 	}
@@ -361,8 +361,8 @@ func (w *world) quiet() {
 	if n := w.d.index.Len(); n != 0 {
 		w.failf("%d jobs left in the index", n)
 	}
-	if len(w.d.bars) != 0 || len(w.d.graphs) != 0 || w.d.ready != 0 {
-		w.failf("left behind: %d bars, %d graphs, %d ready streams", len(w.d.bars), len(w.d.graphs), w.d.ready)
+	if len(w.d.suspensions) != 0 || len(w.d.waitingByWorkflow) != 0 || w.d.dueStreams != 0 {
+		w.failf("left behind: %d bars, %d graphs, %d ready streams", len(w.d.suspensions), len(w.d.waitingByWorkflow), w.d.dueStreams)
 	}
 }
 

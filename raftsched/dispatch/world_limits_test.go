@@ -78,10 +78,10 @@ func (d *Dispatcher) inOrder() error {
 		for i, root := range r.roots {
 			var first *stream
 			for _, s := range r.streams {
-				open := s.level == i && s.ready
+				open := s.levelIndex == i && s.hasDueRow
 				if open {
-					for _, g := range s.lane.gates[s.lane.common:] {
-						open = open && !g.shutTo(s.id.Priority)
+					for _, g := range s.lane.limiters[s.lane.numRouteLimiters:] {
+						open = open && !g.isFullFor(s.id.Priority)
 					}
 				}
 				if !open {
@@ -89,29 +89,29 @@ func (d *Dispatcher) inOrder() error {
 				}
 				if first == nil {
 					first = s
-				} else if a, b := s.rank(), first.rank(); a.before(&b, false) {
+				} else if a, b := s.currentRank(), first.currentRank(); a.precedes(&b, false) {
 					first = s
 				}
 			}
-			if root.top != first {
-				return fmt.Errorf("first of %s/%s at priority %d is %v, the tree has %v", r.Queue, r.Kind, root.priority, named(first), named(root.top))
+			if root.firstStream != first {
+				return fmt.Errorf("first of %s/%s at priority %d is %v, the tree has %v", r.Queue, r.Kind, root.priority, named(first), named(root.firstStream))
 			}
 		}
 	}
-	running, ready := map[*gate]int{}, map[*gate]int{}
+	running, ready := map[*limiter]int{}, map[*limiter]int{}
 	runs, waits := map[string]int{}, map[string]int{}
 	for _, ln := range d.lanes {
-		if ln.running == 0 && ln.streams == 0 {
+		if ln.running == 0 && ln.numStreams == 0 {
 			return fmt.Errorf("lane %v is kept for nothing", ln.id)
 		}
-		for _, g := range ln.gates {
+		for _, g := range ln.limiters {
 			running[g] += ln.running
-			ready[g] += ln.ready
+			ready[g] += ln.dueStreams
 		}
 		names := resource.Unpack(ln.id.Key)
 		for _, name := range append(names.Names(), resource.Queue+ln.route.Queue, resource.Kind+ln.route.Kind) {
 			runs[name] += ln.running
-			waits[name] += ln.ready
+			waits[name] += ln.dueStreams
 		}
 	}
 	prefix := []string{"", "k", "smtp/", "key/k"}[len(d.lanes)%4]
@@ -123,7 +123,7 @@ func (d *Dispatcher) inOrder() error {
 		}
 	}
 	for name := range runs {
-		if runs[name]+waits[name] > 0 && strings.HasPrefix(name, prefix) && (prefix != "" || !strings.HasPrefix(name, resource.Key) || d.gates[name] != nil) {
+		if runs[name]+waits[name] > 0 && strings.HasPrefix(name, prefix) && (prefix != "" || !strings.HasPrefix(name, resource.Key) || d.limiters[name] != nil) {
 			shown--
 		}
 	}
@@ -131,14 +131,14 @@ func (d *Dispatcher) inOrder() error {
 		return fmt.Errorf("%d more resources are shown that begin with %q than there are", shown, prefix)
 	}
 	byMatch := map[string]LimitUse{}
-	for name, g := range d.gates {
-		u := byMatch[g.under.Match]
-		u.Running, u.Waiting = u.Running+g.running, u.Waiting+g.ready
-		if g.shut {
+	for name, g := range d.limiters {
+		u := byMatch[g.limitUse.Match]
+		u.Running, u.Waiting = u.Running+g.running, u.Waiting+g.dueStreams
+		if g.full {
 			u.Full++
 		}
-		byMatch[g.under.Match] = u
-		if room, _ := g.room(d.elapsed); g.running != running[g] || g.ready != ready[g] || g.shut == room || g.lanes == 0 && g.rate == 0 {
+		byMatch[g.limitUse.Match] = u
+		if room, _ := g.allowsStart(d.tickTime); g.running != running[g] || g.dueStreams != ready[g] || g.full == room || g.numLanes == 0 && g.rate == 0 {
 			return fmt.Errorf("%s counts %d jobs, there are %d", name, g.running, running[g])
 		}
 	}

@@ -194,7 +194,7 @@ func (w *world) check(m Match, got map[[2]uint64]int) {
 		w.failf("%v turn %d matched; it is not in the table (%s)", id, m.Row.Turn, w.status[id])
 	case r.Turn != m.Row.Turn:
 		w.failf("%v matched with turn %d; the table has %d", id, m.Row.Turn, r.Turn)
-	case r.cursor() != m.Row.cursor() || r.stream() != m.Row.stream():
+	case r.cursor() != m.Row.cursor() || r.streamID() != m.Row.streamID():
 		w.failf("%v matched as it was before a command moved it", id)
 	case m.Row.RunAt > w.now:
 		w.failf("%v matched %d us early", id, m.Row.RunAt-w.now)
@@ -263,11 +263,11 @@ func (d *Dispatcher) consistent() error {
 		return err
 	}
 	rows, ready := 0, 0
-	for i, s := range d.all {
-		if s.nth != i || d.streams[s.id] != s {
+	for i, s := range d.streamList {
+		if s.listIndex != i || d.streams[s.id] != s {
 			return fmt.Errorf("stream %v is out of its lists", s.id)
 		}
-		live := s.window.live()
+		live := s.window.entries()
 		rows += len(live)
 		for i, sl := range live {
 			if i > 0 && live[i-1].pos.Compare(sl.pos) >= 0 {
@@ -277,26 +277,26 @@ func (d *Dispatcher) consistent() error {
 				return fmt.Errorf("%v in a window is not indexed as waiting", sl.pos.Job)
 			}
 		}
-		if s.ready {
+		if s.hasDueRow {
 			ready++
 			if len(live) == 0 {
 				return fmt.Errorf("stream %v is ready without a row", s.id)
 			}
 		}
-		if s.timer >= 0 && d.timers[s.timer] != s {
+		if s.timerIndex >= 0 && d.streamTimers[s.timerIndex] != s {
 			return fmt.Errorf("stream %v is out of the timers", s.id)
 		}
 	}
-	if rows != d.rows || ready != d.ready {
-		return fmt.Errorf("rows %d counted %d, ready %d counted %d", rows, d.rows, ready, d.ready)
+	if rows != d.windowRows || ready != d.dueStreams {
+		return fmt.Errorf("rows %d counted %d, ready %d counted %d", rows, d.windowRows, ready, d.dueStreams)
 	}
 	held, polls := 0, 0
 	for _, s := range d.sessions {
-		held += s.held
+		held += s.numJobs
 		polls += len(s.polls)
 	}
-	if held != d.granting+d.leased || polls != d.polls {
-		return fmt.Errorf("held %d, granting %d, leased %d; polls %d counted %d", held, d.granting, d.leased, polls, d.polls)
+	if held != d.numGranting+d.numLeased || polls != d.numPolls {
+		return fmt.Errorf("held %d, granting %d, leased %d; polls %d counted %d", held, d.numGranting, d.numLeased, polls, d.numPolls)
 	}
 	return nil
 }
