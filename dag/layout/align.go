@@ -5,40 +5,52 @@ import (
 	"slices"
 )
 
-// rounds of moving the cards of a box towards their neighbours.
-const alignments = 6
+// alignPasses is how often the cards of a box move towards their neighbours. The passes look to the
+// left and to the right in turn, except for the last two, which look both ways.
+const alignPasses = 6
 
-// aligner moves what is stacked in a box up and down, its order kept, so that
-// edges run straight and a card stands in the middle of its neighbours.
+// aligner moves the cards of one box up and down without changing their order, so that edges run
+// straight and each card is in the middle of its neighbours.
 type aligner struct {
-	ties        [][]tie   // by box + 1: the edges between what stands in it
-	ends        [][]int32 // by card: its ties in its box, by place
-	left, right []int32   // by card: its first and last column
+	links                   [][]link  // by Card.Box+1, the links between the cards directly in that box
+	linksOfCard             [][]int32 // by card, its links, as indexes into those of its box
+	firstColumn, lastColumn []int32   // by card
 
-	// The box at hand: what stands directly above what, and what is in its
-	// columns, of which the first is from, from the top down.
-	above   [][2]int32
-	columns [][]int32
-	from    int32
+	// stackCards sets these for the box that is being aligned.
+	stacked        []stackedPair // in an order from the top down
+	boxColumns     [][]int32     // the cards in each of its columns, from the top down
+	boxFirstColumn int32         // the column of boxColumns[0]
 
-	// By card: where its top would like to be, and ways to settle that.
-	want, down, up, best []float64
+	// These have an upper edge for each card.
+	wantedTop            []float64 // where its edges would be straightest, even if cards overlap
+	pushedDown, pushedUp []float64 // two ways to remove the overlaps
+	bestTop              []float64 // the result of the best pass so far
 
-	some []float64 // for medians
+	medianBuf []float64
 }
 
-// tie is an edge between two cards of a box or things in them.
-type tie struct {
-	from, to     int32 // cards of the box; from lies to the left
-	first, last  int32 // the ends of the edge, which may lie further in
-	above, below float64
+// stackedPair is a card and one that is directly below it.
+type stackedPair struct{ upper, lower int32 }
+
+// link is an edge as seen from the innermost box that holds both of its ends.
+type link struct {
+	left, right             int32   // the two cards directly in that box
+	leftEnd, rightEnd       int32   // the ends of the edge, which are these cards or lie inside them
+	leftOffset, rightOffset float64 // how far the middle of each end is below the top of its card
 }
 
-// tie finds, for every edge, the innermost box that holds both of its ends.
-func (a *aligner) tie(p *Picture) {
+// sides says which neighbours a pass takes into account.
+type sides struct{ left, right bool }
+
+// findLinks makes a link for each edge, and allocates the aligner's other slices.
+func (a *aligner) findLinks(p *Picture) {
 	n := len(p.Cards)
-	a.ties, a.ends = make([][]tie, n+1), make([][]int32, n)
-	a.want, a.down, a.up, a.best = make([]float64, n), make([]float64, n), make([]float64, n), make([]float64, n)
+	a.links = make([][]link, n+1)
+	a.linksOfCard = make([][]int32, n)
+	a.wantedTop = make([]float64, n)
+	a.pushedDown = make([]float64, n)
+	a.pushedUp = make([]float64, n)
+	a.bestTop = make([]float64, n)
 	depth := make([]int32, n)
 	for i := range p.Cards {
 		if box := p.Cards[i].Box; box >= 0 {
@@ -46,6 +58,7 @@ func (a *aligner) tie(p *Picture) {
 		}
 	}
 	for _, e := range p.Edges {
+		// Go outwards from both ends until they are in the same box.
 		from, to := e.From, e.To
 		for depth[from] > depth[to] {
 			from = p.Cards[from].Box
@@ -54,160 +67,174 @@ func (a *aligner) tie(p *Picture) {
 			to = p.Cards[to].Box
 		}
 		for p.Cards[from].Box != p.Cards[to].Box {
-			from, to = p.Cards[from].Box, p.Cards[to].Box
+			from = p.Cards[from].Box
+			to = p.Cards[to].Box
 		}
-		if a.left[from] == a.left[to] {
-			continue // one is the other, or they stand one above the other
+		if a.firstColumn[from] == a.firstColumn[to] {
+			continue // they are the same card, or one is above the other, so the edge cannot be straight
 		}
-		t := tie{from: from, to: to, first: e.From, last: e.To}
-		if a.left[from] > a.left[to] {
-			t = tie{from: to, to: from, first: e.To, last: e.From}
+		l := link{left: from, right: to, leftEnd: e.From, rightEnd: e.To}
+		if a.firstColumn[from] > a.firstColumn[to] {
+			l = link{left: to, right: from, leftEnd: e.To, rightEnd: e.From}
 		}
-		box := p.Cards[from].Box + 1
-		at := int32(len(a.ties[box]))
-		a.ties[box] = append(a.ties[box], t)
-		a.ends[from] = append(a.ends[from], at)
-		a.ends[to] = append(a.ends[to], at)
+		box := p.Cards[from].Box
+		index := int32(len(a.links[box+1]))
+		a.links[box+1] = append(a.links[box+1], l)
+		a.linksOfCard[from] = append(a.linksOfCard[from], index)
+		a.linksOfCard[to] = append(a.linksOfCard[to], index)
 	}
 }
 
-// align moves the cards of a box whose contents are in place, and gives the
-// height they take.
-func (a *aligner) align(box int, cards []int32, p *Picture, top []float64) float64 {
-	ties := a.ties[box]
-	depthOf := func(end, card int32) float64 {
-		y := p.Cards[end].Height / 2
+// align changes top for the cards of one box, and returns the height that they then need.
+// The boxes among these cards must already be arranged.
+func (a *aligner) align(cards []int32, links []link, p *Picture, top []float64) (height float64) {
+	offsetIn := func(card, end int32) float64 {
+		offset := p.Cards[end].Height / 2
 		for ; end != card; end = p.Cards[end].Box {
-			y += top[end] + boxTitle
+			offset += top[end] + boxTitleHeight
 		}
-		return y
+		return offset
 	}
-	for i := range ties {
-		t := &ties[i]
-		t.above, t.below = depthOf(t.first, t.from), depthOf(t.last, t.to)
+	for i := range links {
+		l := &links[i]
+		l.leftOffset = offsetIn(l.left, l.leftEnd)
+		l.rightOffset = offsetIn(l.right, l.rightEnd)
 	}
-	best := math.Inf(1)
-	for round := range alignments {
+	bestCost := math.Inf(1)
+	for pass := range alignPasses {
 		for _, i := range cards {
-			a.want[i] = top[i]
+			a.wantedTop[i] = top[i]
 		}
-		both := round >= alignments-2
-		toLeft, toRight := both || round%2 == 0, both || round%2 == 1
-		for step := range a.columns {
-			if toLeft {
-				a.pass(step, a.left, ties, p, toLeft, toRight)
+		both := pass >= alignPasses-2
+		towards := sides{left: both || pass%2 == 0, right: both || pass%2 == 1}
+		for i := range a.boxColumns {
+			if towards.left {
+				a.alignColumn(i, a.firstColumn, links, p, towards)
 			} else {
-				a.pass(len(a.columns)-1-step, a.right, ties, p, toLeft, toRight)
+				a.alignColumn(len(a.boxColumns)-1-i, a.lastColumn, links, p, towards)
 			}
 		}
-		a.settle(cards, p, top)
-		if length := bends(ties, top); length < best {
-			best = length
+		a.removeOverlaps(cards, p, top)
+		if cost := linkCost(links, top); cost < bestCost {
+			bestCost = cost
 			for _, i := range cards {
-				a.best[i] = top[i]
+				a.bestTop[i] = top[i]
 			}
 		}
 	}
-	highest, lowest := math.Inf(1), math.Inf(-1)
+	upperEdge, lowerEdge := math.Inf(1), math.Inf(-1)
 	for _, i := range cards {
-		highest = min(highest, a.best[i])
-		lowest = max(lowest, a.best[i]+p.Cards[i].Height)
+		upperEdge = min(upperEdge, a.bestTop[i])
+		lowerEdge = max(lowerEdge, a.bestTop[i]+p.Cards[i].Height)
 	}
 	for _, i := range cards {
-		top[i] = a.best[i] - highest
+		top[i] = a.bestTop[i] - upperEdge
 	}
-	return lowest - highest
+	return lowerEdge - upperEdge
 }
 
-// pass moves the cards that begin, or end, in a column, which lie in begins,
-// towards their neighbours to the left, to the right, or both.
-func (a *aligner) pass(column int, begins []int32, ties []tie, p *Picture, toLeft, toRight bool) {
-	cards := a.columns[column]
+// alignColumn sets wantedTop for the cards in one column of the box. A card that spans several columns
+// moves only in the first of them that the pass comes to, which entryColumn has for each card.
+func (a *aligner) alignColumn(boxColumn int, entryColumn []int32, links []link, p *Picture, towards sides) {
+	cards := a.boxColumns[boxColumn]
+	column := a.boxFirstColumn + int32(boxColumn)
 	for _, i := range cards {
-		if begins[i] == a.from+int32(column) {
-			a.move(i, ties, toLeft, toRight)
+		if entryColumn[i] == column {
+			a.moveToMedian(i, links, towards)
 		}
-		a.down[i], a.up[i] = a.want[i], a.want[i]
+		a.pushedDown[i] = a.wantedTop[i]
+		a.pushedUp[i] = a.wantedTop[i]
 	}
-	for at := 1; at < len(cards); at++ {
-		over, under := cards[at-1], cards[at]
-		a.down[under] = max(a.down[under], a.down[over]+p.Cards[over].Height+gap)
+	for k := 1; k < len(cards); k++ {
+		a.pushDown(stackedPair{upper: cards[k-1], lower: cards[k]}, p)
 	}
-	for at := len(cards) - 1; at > 0; at-- {
-		over, under := cards[at-1], cards[at]
-		a.up[over] = min(a.up[over], a.up[under]-p.Cards[over].Height-gap)
+	for k := len(cards) - 1; k > 0; k-- {
+		a.pushUp(stackedPair{upper: cards[k-1], lower: cards[k]}, p)
 	}
 	for _, i := range cards {
-		if begins[i] == a.from+int32(column) {
-			a.want[i] = (a.down[i] + a.up[i]) / 2
+		if entryColumn[i] == column {
+			a.wantedTop[i] = (a.pushedDown[i] + a.pushedUp[i]) / 2
 		}
 	}
 }
 
-// move lets a card want the median of the places that would make its edges
-// straight: those to the left, to the right, or all. Of two in the middle it
-// takes the mean; looking both ways it stays where it is between them, lest a
-// chain that must bend somewhere bends everywhere.
-func (a *aligner) move(i int32, ties []tie, left, right bool) {
-	a.some = a.some[:0]
-	for _, at := range a.ends[i] {
-		t := &ties[at]
+// moveToMedian sets a card's wantedTop to the median of the positions that would make its links straight.
+//
+// If there are two medians, it takes their mean. But a pass that looks both ways leaves the card anywhere
+// between them. Otherwise a chain that has to bend once would bend at every card.
+func (a *aligner) moveToMedian(card int32, links []link, towards sides) {
+	tops := a.medianBuf[:0]
+	for _, i := range a.linksOfCard[card] {
+		l := &links[i]
 		switch {
-		case t.to == i && left:
-			a.some = append(a.some, a.want[t.from]+t.above-t.below)
-		case t.from == i && right:
-			a.some = append(a.some, a.want[t.to]+t.below-t.above)
+		case l.right == card && towards.left:
+			tops = append(tops, a.wantedTop[l.left]+l.leftOffset-l.rightOffset)
+		case l.left == card && towards.right:
+			tops = append(tops, a.wantedTop[l.right]+l.rightOffset-l.leftOffset)
 		}
 	}
-	n := len(a.some)
-	if n == 0 {
+	a.medianBuf = tops
+	if len(tops) == 0 {
 		return
 	}
-	slices.Sort(a.some)
-	low, high := a.some[(n-1)/2], a.some[n/2]
-	if left && right {
-		a.want[i] = min(max(a.want[i], low), high)
+	slices.Sort(tops)
+	low, high := tops[(len(tops)-1)/2], tops[len(tops)/2]
+	if towards.left && towards.right {
+		a.wantedTop[card] = min(max(a.wantedTop[card], low), high)
 	} else {
-		a.want[i] = (low + high) / 2
+		a.wantedTop[card] = (low + high) / 2
 	}
 }
 
-// settle gives the cards places near those they want where they do not overlap.
-// Pushing down what is too close together is such an arrangement, pushing up
-// another, and so is the mean of both.
-func (a *aligner) settle(cards []int32, p *Picture, top []float64) {
+// removeOverlaps sets top close to wantedTop, but so that no cards overlap. Pushing the lower of two
+// cards down achieves that, and so does pushing the upper one up. It takes the mean of both, which
+// has no overlaps either.
+func (a *aligner) removeOverlaps(cards []int32, p *Picture, top []float64) {
 	for _, i := range cards {
-		a.down[i], a.up[i] = a.want[i], a.want[i]
+		a.pushedDown[i] = a.wantedTop[i]
+		a.pushedUp[i] = a.wantedTop[i]
 	}
-	for _, pair := range a.above {
-		over, under := pair[0], pair[1]
-		a.down[under] = max(a.down[under], a.down[over]+p.Cards[over].Height+gap)
+	for _, pair := range a.stacked {
+		a.pushDown(pair, p)
 	}
-	for _, pair := range slices.Backward(a.above) {
-		over, under := pair[0], pair[1]
-		a.up[over] = min(a.up[over], a.up[under]-p.Cards[over].Height-gap)
+	for _, pair := range slices.Backward(a.stacked) {
+		a.pushUp(pair, p)
 	}
 	for _, i := range cards {
-		top[i] = (a.down[i] + a.up[i]) / 2
+		top[i] = (a.pushedDown[i] + a.pushedUp[i]) / 2
 	}
 }
 
-// bends sums up how far ties are from being straight.
-func bends(ties []tie, top []float64) float64 {
-	sum := 0.0
-	for i := range ties {
-		t := &ties[i]
-		sum += bend(top[t.from] + t.above - top[t.to] - t.below)
-	}
-	return sum
+// pushDown moves the lower card of a pair down in pushedDown, until it is clear of the upper one.
+func (a *aligner) pushDown(pair stackedPair, p *Picture) {
+	a.pushedDown[pair.lower] = max(a.pushedDown[pair.lower], a.pushedDown[pair.upper]+p.Cards[pair.upper].Height+verticalGap)
 }
 
-// bend weighs a difference of rows: two bends are worse than one of the same
-// length.
-func bend(rows float64) float64 {
+// pushUp moves the upper card of a pair up in pushedUp, until it is clear of the lower one.
+func (a *aligner) pushUp(pair stackedPair, p *Picture) {
+	a.pushedUp[pair.upper] = min(a.pushedUp[pair.upper], a.pushedUp[pair.lower]-p.Cards[pair.upper].Height-verticalGap)
+}
+
+// linkCost adds up the bendCost of links.
+func linkCost(links []link, top []float64) float64 {
+	cost := 0.0
+	for i := range links {
+		l := &links[i]
+		cost += bendCost(top[l.left] + l.leftOffset - top[l.right] - l.rightOffset)
+	}
+	return cost
+}
+
+// bendCost returns the cost of an edge whose ends are so many rows apart. Each visible bend costs
+// extra, so that one large bend is better than two small ones.
+func bendCost(rows float64) float64 {
+	const (
+		invisibleRows = 0.02
+		costPerBend   = 0.3
+	)
 	rows = math.Abs(rows)
-	if rows > 0.02 {
-		rows += 0.3
+	if rows > invisibleRows {
+		return rows + costPerBend
 	}
 	return rows
 }

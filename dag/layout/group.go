@@ -2,118 +2,121 @@ package layout
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/heddle-io/heddle/dag"
 )
 
-// rounds bounds the refinement. Every round tells more nodes apart; stopping
-// early leaves nodes together whose difference lies further away. Ranks, which
-// tell chains apart, are compared from the start.
-const rounds = 8
+const (
+	// maxRefinements bounds the passes of refineByNeighbours. Each pass finds differences that are one
+	// edge further away. Long chains do not need many, because their ranks tell them apart from the start.
+	maxRefinements = 8
+	// maxNameSplits bounds how often classes are split by names. Each split may make other classes differ.
+	maxNameSplits = 3
+)
 
-// Group puts the nodes into groups: those of the same batch and kind whose
-// parents and children are in the same groups, unless their names tell a few
-// different steps. Where that makes very many groups, those of one step share one.
-// A batch is always a group of its
-// own, in whose box its members' groups stand. The cards have ranks, but no
-// places yet.
+// Group returns a picture with one card for each group of similar nodes. The cards have ranks, but
+// no positions yet; see Place.
+//
+// Jobs are similar if they have the same batch and kind, and their parents and children are in the same
+// groups. But if such jobs have a few different names, each name gets a group. If all this makes very
+// many groups, those with the same name, kind, batch and rank are joined again. A batch is always a
+// group of its own, and is drawn as a box around the cards of its members.
 func Group(s Structure) *Picture {
 	out, in := adjacencies(s)
-	r := rank(s, &out, &in)
-	classes := first(s, &out, &in, &r)
-	refine(s, &out, &in, classes)
-	for range namings {
-		if !tellNames(s, classes) {
+	r := computeRanks(s, &out, &in)
+	// classes has a number for each node. The nodes with the same number will share a card.
+	classes := initialClasses(s, &out, &in, &r)
+	refineByNeighbours(s, &out, &in, classes)
+	for range maxNameSplits {
+		if !splitByNames(s, classes) {
 			break
 		}
-		refine(s, &out, &in, classes) // what stands before and after them differs now
+		refineByNeighbours(s, &out, &in, classes)
 	}
-	joinSteps(s, classes, &r)
-	return draw(s, classes, &out, &r)
+	joinByNames(s, classes, &r)
+	return newPicture(s, classes, &out, &r)
 }
 
-// first gives nodes their first class: what they have without looking at their
-// neighbours.
-func first(s Structure, out, in *adjacency, r *ranks) []int32 {
-	n := int32(s.Len() + 1)
+// initialClasses gives each batch a class of its own, and sorts the jobs into classes by their batch,
+// kind and ranks. Classes count from 1.
+func initialClasses(s Structure, out, in *adjacency, r *ranks) []int32 {
 	type key struct {
-		batch         dag.ID
-		kind          int32
-		before, after int32 // -1: no edges of its own
+		batch            dag.ID
+		kind             int32
+		start, remaining int32 // -1 for a job without edges
 	}
+	n := int32(s.Len() + 1)
 	classes := make([]int32, n)
-	seen := make(map[key]int32)
-	next := int32(1)
-	last, lastClass := key{}, int32(0)
+	classByKey := make(map[key]int32)
+	nextClass := int32(1)
+	var lastKey key
+	var lastClass int32
 	for id := int32(1); id < n; id++ {
 		if s.IsBatch(dag.ID(id)) {
-			classes[id] = next
-			next++
+			classes[id] = nextClass
+			nextClass++
 			continue
 		}
-		k := key{batch: s.Batch(dag.ID(id)), kind: s.Kind(dag.ID(id)), before: -1, after: -1}
-		if connected(out, in, id) {
-			k.before, k.after = r.before[id], r.after[id]
+		k := key{batch: s.Batch(dag.ID(id)), kind: s.Kind(dag.ID(id)), start: -1, remaining: -1}
+		if hasEdges(out, in, id) {
+			k.start = r.start[id]
+			k.remaining = r.remaining[id]
 		}
-		if k == last && lastClass != 0 { // members of a batch mostly come alike
+		if k == lastKey && lastClass != 0 { // most jobs are like the one before, which saves a look-up
 			classes[id] = lastClass
 			continue
 		}
-		class, ok := seen[k]
+		class, ok := classByKey[k]
 		if !ok {
-			class = next
-			seen[k] = class
-			next++
+			class = nextClass
+			classByKey[k] = class
+			nextClass++
 		}
 		classes[id] = class
-		last, lastClass = k, class
+		lastKey = k
+		lastClass = class
 	}
 	return classes
 }
 
-func connected(out, in *adjacency, id int32) bool {
-	return out.first[id] < out.first[id+1] || in.first[id] < in.first[id+1]
-}
+func hasEdges(out, in *adjacency, id int32) bool { return out.degree(id) > 0 || in.degree(id) > 0 }
 
-// refine splits classes by the classes of parents and children until that makes
-// no difference. Only jobs with edges of their own are looked at.
-func refine(s Structure, out, in *adjacency, classes []int32) {
-	var ids []int32
+// refineByNeighbours splits the classes whose jobs have parents or children in different classes.
+// It repeats that until nothing changes, or maxRefinements times.
+func refineByNeighbours(s Structure, out, in *adjacency, classes []int32) {
+	var jobs []int32 // those with edges
 	for id := int32(1); int(id) < len(classes); id++ {
-		if !s.IsBatch(dag.ID(id)) && connected(out, in, id) {
-			ids = append(ids, id)
+		if !s.IsBatch(dag.ID(id)) && hasEdges(out, in, id) {
+			jobs = append(jobs, id)
 		}
 	}
-	highest := slices.Max(classes)
-	signs := make([]uint64, len(ids))
-	seen := make(map[uint64]int32, len(ids)/4)
-	taken := make([]bool, highest+1)
-	var around []uint64
-	for range rounds {
-		clear(seen)
-		taken = append(taken[:0], make([]bool, highest+1)...)
-		for i, id := range ids {
-			signs[i], around = sign(classes, out, in, id, around)
+	highestClass := slices.Max(classes)
+	signatures := make([]uint64, len(jobs))
+	classBySignature := make(map[uint64]int32, len(jobs)/4)
+	numberTaken := make([]bool, highestClass+1)
+	var buf []uint64
+	for range maxRefinements {
+		clear(classBySignature)
+		numberTaken = append(numberTaken[:0], make([]bool, highestClass+1)...)
+		for i, id := range jobs {
+			signatures[i], buf = signature(classes, out, in, id, buf)
 		}
 		split := false
-		for i, id := range ids {
-			class, ok := seen[signs[i]]
+		for i, id := range jobs {
+			class, ok := classBySignature[signatures[i]]
 			if !ok {
+				// The first signature in a class keeps its number, and each further one gets a new number.
 				class = classes[id]
-				if taken[class] { // someone else of the class keeps its number
-					highest++
-					class = highest
+				if numberTaken[class] {
+					highestClass++
+					class = highestClass
 					split = true
 				} else {
-					taken[class] = true
+					numberTaken[class] = true
 				}
-				seen[signs[i]] = class
+				classBySignature[signatures[i]] = class
 			}
-			signs[i] = uint64(class)
-		}
-		for i, id := range ids {
-			classes[id] = int32(signs[i])
+			classes[id] = class
 		}
 		if !split {
 			return
@@ -121,133 +124,34 @@ func refine(s Structure, out, in *adjacency, classes []int32) {
 	}
 }
 
-// sign is a number for a node's class and the set of its neighbours' classes.
-func sign(classes []int32, out, in *adjacency, id int32, around []uint64) (uint64, []uint64) {
-	around = around[:0]
-	for way, a := range [...]*adjacency{out, in} {
-		to, on := a.of(id)
-		for i, other := range to {
-			v := uint64(uint32(classes[other]))<<8 | uint64(on[i])<<1 | uint64(way)
-			if n := len(around); n > 0 && around[n-1] == v {
-				continue
+// signature returns a hash of a node's class and of the set of its edges, each given by its direction,
+// its condition and the class at its other end. It also returns buf, for the next call to reuse.
+func signature(classes []int32, out, in *adjacency, id int32, buf []uint64) (uint64, []uint64) {
+	edges := buf[:0]
+	for direction, a := range [...]*adjacency{out, in} {
+		neighbours, conditions := a.of(id)
+		for i, other := range neighbours {
+			edge := uint64(uint32(classes[other]))<<8 | uint64(conditions[i])<<1 | uint64(direction)
+			if n := len(edges); n > 0 && edges[n-1] == edge {
+				continue // a wide fan has many equal edges in a row, which need not be sorted
 			}
-			around = append(around, v)
+			edges = append(edges, edge)
 		}
 	}
-	slices.Sort(around)
-	h := mix(uint64(uint32(classes[id])))
-	var last uint64
-	for i, v := range around {
-		if i == 0 || v != last {
-			h = mix(h ^ v)
+	slices.Sort(edges)
+	hash := mixBits(uint64(uint32(classes[id])))
+	for i, edge := range edges {
+		if i == 0 || edge != edges[i-1] {
+			hash = mixBits(hash ^ edge)
 		}
-		last = v
 	}
-	return h, around
+	return hash, edges
 }
 
-// mix scatters the bits of a number (the finalizer of splitmix64).
-func mix(x uint64) uint64 {
+// mixBits is the finalizer of splitmix64.
+func mixBits(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
-}
-
-// draw makes cards of classes, in the order of their first nodes.
-func draw(s Structure, classes []int32, out *adjacency, r *ranks) *Picture {
-	n := int32(len(classes))
-	p := &Picture{}
-	group := make([]int32, slices.Max(classes)+1)
-	of := make([]int32, n)
-	of[0] = -1
-	last := int32(-1)
-	var names []common
-	for id := int32(1); id < n; id++ {
-		node := dag.ID(id)
-		g := group[classes[id]] - 1
-		if g < 0 {
-			g = int32(len(p.Cards))
-			group[classes[id]] = g + 1
-			batch := s.Batch(node)
-			p.Cards = append(p.Cards, Card{
-				Batch: batch, Box: of[batch], IsBatch: s.IsBatch(node), Kind: s.KindName(s.Kind(node)),
-				Node: node, First: node, Rank: r.before[id], LastRank: r.until[id],
-			})
-			names = append(names, common{})
-		}
-		c := &p.Cards[g]
-		c.Size++
-		c.Last = node
-		names[g].add(s.Name(node))
-		of[id] = g
-		if g != last {
-			p.Los = append(p.Los, node)
-			p.Grps = append(p.Grps, g)
-			last = g
-		}
-	}
-	for i := range p.Cards {
-		c := &p.Cards[i]
-		c.Label = label(c, names[i].text())
-		if c.Size > 1 {
-			c.Node = 0
-		}
-	}
-	p.Groups = len(p.Cards)
-	p.Edges = edges(out, of)
-	return p
-}
-
-// label is the name that the nodes of a card have in common, else their kind.
-func label(c *Card, name string) string {
-	switch {
-	case name != "":
-		return name
-	case c.IsBatch:
-		return "batch " + strconv.Itoa(int(c.First))
-	case c.Kind != "":
-		return c.Kind
-	}
-	return "node " + strconv.Itoa(int(c.First))
-}
-
-// edges sums the edges of nodes up to edges of cards.
-func edges(out *adjacency, of []int32) []Edge {
-	place := make(map[[2]int32]int32)
-	var sum []Edge
-	var last [2]int32
-	at := int32(-1)
-	for id := int32(1); int(id) < len(of); id++ {
-		to, on := out.of(id)
-		for i, c := range to {
-			pair := [2]int32{of[id], of[c]}
-			if pair[0] == pair[1] {
-				continue
-			}
-			if pair != last || at < 0 {
-				var ok bool
-				at, ok = place[pair]
-				if !ok {
-					at = int32(len(sum))
-					place[pair] = at
-					sum = append(sum, Edge{From: pair[0], To: pair[1]})
-				}
-				last = pair
-			}
-			sum[at].On |= on[i]
-			sum[at].Size++
-		}
-	}
-	sortEdges(sum)
-	return sum
-}
-
-func sortEdges(edges []Edge) {
-	slices.SortFunc(edges, func(a, b Edge) int {
-		if a.From != b.From {
-			return int(a.From - b.From)
-		}
-		return int(a.To - b.To)
-	})
 }

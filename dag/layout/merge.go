@@ -2,117 +2,126 @@ package layout
 
 import "strconv"
 
-// Merge gives a picture of at most limit cards and says in it how far it had to
-// go: groups of the same rank and kind in the same box become one, and with
-// boxes what is in them; if that is not enough, all of a rank, neighbouring
-// ranks too where there are more ranks than cards allowed. The second result
-// gives, for each group, the card it is in. A picture that is small enough comes
-// back as it is. The places of merged cards are still to be found.
+// Merge returns a picture with at most limit cards, and for each card of p, the index of the card that
+// it has become. If p is small enough, it returns p itself. Otherwise the new picture still needs Place.
+//
+// Merge first tries to join the cards that have the same rank and kind and are in the same box, or in boxes
+// that it has joined. If that is not enough, it joins all cards of a rank, or of several ranks next to
+// each other. Picture.Merged says which it did.
 func (p *Picture) Merge(limit int) (*Picture, []int32) {
 	limit = max(limit, 1)
 	if len(p.Cards) <= limit {
-		same := make([]int32, len(p.Cards))
-		for i := range same {
-			same[i] = int32(i)
+		identity := make([]int32, len(p.Cards))
+		for i := range identity {
+			identity[i] = int32(i)
 		}
-		return p, same
+		return p, identity
 	}
-	if to, n := p.alike(); n <= limit {
-		return p.merge(to, n, ByRankAndKind), to
+	if targets, numTargets := p.targetsByRankAndKind(); numTargets <= limit {
+		return p.mergeInto(targets, numTargets, ByRankAndKind), targets
 	}
-	to, n := p.ranked(limit)
-	return p.merge(to, n, ByRank), to
+	targets, numTargets := p.targetsByRank(limit)
+	return p.mergeInto(targets, numTargets, ByRank), targets
 }
 
-// alike puts cards of the same box, rank and kind together. A box comes before
-// what is in it, so that boxes are merged by the time their cards are.
-func (p *Picture) alike() (to []int32, n int) {
+// targetsByRankAndKind returns the index of each card in a picture that is merged ByRankAndKind.
+// A box comes before the cards in it, so its target is known by the time that they need it.
+func (p *Picture) targetsByRankAndKind() (targets []int32, numTargets int) {
 	type key struct {
 		box     int32
 		rank    int32
 		isBatch bool
 		kind    string
 	}
-	to = make([]int32, len(p.Cards))
-	seen := make(map[key]int32)
+	targets = make([]int32, len(p.Cards))
+	numbers := make(map[key]int32)
 	for i := range p.Cards {
 		c := &p.Cards[i]
-		k := key{box: -1, rank: c.Rank, isBatch: c.IsBatch, kind: c.Kind}
+		k := key{box: noBox, rank: c.Rank, isBatch: c.IsBatch, kind: c.Kind}
 		if c.Box >= 0 {
-			k.box = to[c.Box]
+			k.box = targets[c.Box]
 		}
-		at, ok := seen[k]
-		if !ok {
-			at = int32(n)
-			seen[k] = at
-			n++
-		}
-		to[i] = at
+		targets[i] = numberFor(numbers, k)
 	}
-	return to, n
+	return targets, len(numbers)
 }
 
-// ranked puts all cards of a rank together, or of a span of ranks.
-func (p *Picture) ranked(limit int) (to []int32, n int) {
-	last := int32(0)
+// targetsByRank returns the index of each card in a picture that is merged ByRank into at most limit cards.
+func (p *Picture) targetsByRank(limit int) (targets []int32, numTargets int) {
+	numRanks := int32(1)
 	for i := range p.Cards {
-		last = max(last, p.Cards[i].Rank)
+		numRanks = max(numRanks, p.Cards[i].Rank+1)
 	}
-	span := (last + 1 + int32(limit) - 1) / int32(limit)
-	to = make([]int32, len(p.Cards))
-	seen := make(map[int32]int32)
+	ranksPerCard := (numRanks + int32(limit) - 1) / int32(limit)
+	targets = make([]int32, len(p.Cards))
+	numbers := make(map[int32]int32)
 	for i := range p.Cards {
-		at, ok := seen[p.Cards[i].Rank/span]
-		if !ok {
-			at = int32(n)
-			seen[p.Cards[i].Rank/span] = at
-			n++
-		}
-		to[i] = at
+		targets[i] = numberFor(numbers, p.Cards[i].Rank/ranksPerCard)
 	}
-	return to, n
+	return targets, len(numbers)
 }
 
-// merge makes cards of cards. Ranks are renumbered without gaps by Place.
-func (p *Picture) merge(to []int32, n int, how Merged) *Picture {
-	m := &Picture{Cards: make([]Card, n), Groups: len(p.Cards), Merged: how}
-	groups := make([]int, n)
+// numberFor numbers keys from 0, in the order in which they first occur.
+func numberFor[K comparable](numbers map[K]int32, key K) int32 {
+	number, ok := numbers[key]
+	if !ok {
+		number = int32(len(numbers))
+		numbers[key] = number
+	}
+	return number
+}
+
+// mergeInto returns a picture in which card i of p is part of card targets[i].
+// The ranks of the new cards may have gaps, which Place closes.
+func (p *Picture) mergeInto(targets []int32, numTargets int, how Merged) *Picture {
+	merged := &Picture{Cards: make([]Card, numTargets), Groups: len(p.Cards), Merged: how}
+	numSources := make([]int, numTargets)
 	for i := range p.Cards {
-		c, at := &p.Cards[i], to[i]
-		t := &m.Cards[at]
-		groups[at]++
-		if groups[at] == 1 {
-			*t = *c
-			t.X, t.Y, t.Width, t.Height = 0, 0, 0, 0
-			if how == ByRank {
-				t.Box, t.Batch = -1, 0
-			} else if c.Box >= 0 {
-				t.Box = to[c.Box]
-			}
+		source := &p.Cards[i]
+		target := &merged.Cards[targets[i]]
+		numSources[targets[i]]++
+		if numSources[targets[i]] > 1 {
+			target.absorb(source)
 			continue
 		}
-		t.Node = 0
-		t.First, t.Last = min(t.First, c.First), max(t.Last, c.Last)
-		t.Size += c.Size
-		t.Rank, t.LastRank = min(t.Rank, c.Rank), max(t.LastRank, c.LastRank)
-		if t.Kind != c.Kind {
-			t.Kind = ""
+		*target = *source
+		target.X, target.Y, target.Width, target.Height = 0, 0, 0, 0
+		if how == ByRank { // such a picture has no boxes
+			target.Box = noBox
+			target.Batch = 0
+		} else if source.Box >= 0 {
+			target.Box = targets[source.Box]
 		}
-		t.IsBatch = t.IsBatch && c.IsBatch
 	}
-	for i := range m.Cards {
-		if t := &m.Cards[i]; groups[i] > 1 {
-			t.Label = merged(t)
+	for i := range merged.Cards {
+		if c := &merged.Cards[i]; numSources[i] > 1 {
+			c.Label = mergedLabel(c)
 			if how == ByRank {
-				t.IsBatch, t.LastRank = false, t.Rank
+				c.IsBatch = false
+				c.LastRank = c.Rank
 			}
 		}
 	}
-	m.Edges = regroup(p.Edges, to)
-	return m
+	merged.Edges = mergeEdges(p.Edges, targets)
+	return merged
 }
 
-func merged(c *Card) string {
+// absorb adds the nodes of another card to c.
+func (c *Card) absorb(other *Card) {
+	c.Node = 0
+	c.First = min(c.First, other.First)
+	c.Last = max(c.Last, other.Last)
+	c.Size += other.Size
+	c.Rank = min(c.Rank, other.Rank)
+	c.LastRank = max(c.LastRank, other.LastRank)
+	if c.Kind != other.Kind {
+		c.Kind = ""
+	}
+	c.IsBatch = c.IsBatch && other.IsBatch
+}
+
+// mergedLabel returns the label of a card that was merged from several.
+func mergedLabel(c *Card) string {
 	switch {
 	case c.IsBatch:
 		return strconv.Itoa(int(c.Size)) + " batches"
@@ -122,24 +131,22 @@ func merged(c *Card) string {
 	return strconv.Itoa(int(c.Size)) + " nodes"
 }
 
-// regroup sums edges of groups up to edges of merged cards.
-func regroup(old []Edge, to []int32) []Edge {
-	place := make(map[[2]int32]int)
-	var sum []Edge
-	for _, e := range old {
-		pair := [2]int32{to[e.From], to[e.To]}
-		if pair[0] == pair[1] {
+// mergeEdges combines edges into one for each pair of merged cards.
+func mergeEdges(edges []Edge, targets []int32) []Edge {
+	var merged []Edge
+	indexOfPair := make(map[[2]int32]int32)
+	for _, e := range edges {
+		from, to := targets[e.From], targets[e.To]
+		if from == to {
 			continue
 		}
-		at, ok := place[pair]
-		if !ok {
-			at = len(sum)
-			place[pair] = at
-			sum = append(sum, Edge{From: pair[0], To: pair[1]})
+		i := numberFor(indexOfPair, [2]int32{from, to})
+		if int(i) == len(merged) {
+			merged = append(merged, Edge{From: from, To: to})
 		}
-		sum[at].On |= e.On
-		sum[at].Size += e.Size
+		merged[i].On |= e.On
+		merged[i].Size += e.Size
 	}
-	sortEdges(sum)
-	return sum
+	sortEdges(merged)
+	return merged
 }

@@ -7,35 +7,35 @@ import (
 	"github.com/heddle-io/heddle/dag"
 )
 
-// fewNames is the number of different names up to which the jobs of a class are
-// steps of their own, and get a card for each name. More names than that say what
-// each copy of one step is about.
-const fewNames = 12
+const (
+	// maxDistinctNames is how many different names the jobs of a class may have, for each name to get a card.
+	// A few names, such as "build" and "test", stand for different tasks. Many names, such as addresses,
+	// only say what each copy of one task is about.
+	maxDistinctNames = 12
+	// maxGroupsUnjoined is the number of groups up to which joinByNames changes nothing.
+	maxGroupsUnjoined = 100
+)
 
-// namings bounds how often classes are split by names: each time may tell others
-// apart.
-const namings = 3
-
-// tellNames splits classes whose jobs have few different names, and reports
-// whether there were any. Numbers in names make no difference: "part 1" and
-// "part 27" are copies.
-func tellNames(s Structure, classes []int32) (split bool) {
-	names := make([][]uint64, slices.Max(classes)+1)
+// splitByNames splits the classes whose jobs have a few different names, and reports whether there were any.
+// Names that differ only in their numbers, such as "part 1" and "part 27", count as one.
+func splitByNames(s Structure, classes []int32) (split bool) {
+	namesOfClass := make([][]uint64, slices.Max(classes)+1)
 	for id := 1; id < len(classes); id++ {
-		known := &names[classes[id]]
-		if s.IsBatch(dag.ID(id)) || len(*known) > fewNames {
+		names := &namesOfClass[classes[id]]
+		if s.IsBatch(dag.ID(id)) || len(*names) > maxDistinctNames {
 			continue
 		}
-		if n := shape(s.Name(dag.ID(id))); !slices.Contains(*known, n) {
-			*known = append(*known, n)
+		if name := hashWithoutNumbers(s.Name(dag.ID(id))); !slices.Contains(*names, name) {
+			*names = append(*names, name)
 		}
 	}
-	next := int32(len(names))
-	others := make([]int32, len(names)) // the class of a class's second name; its first one keeps the class
-	for class, known := range names {
-		if len(known) > 1 && len(known) <= fewNames {
-			others[class] = next
-			next += int32(len(known)) - 1
+	// The first name keeps the class. The others get new classes, which count up from firstNewClass.
+	firstNewClass := make([]int32, len(namesOfClass))
+	nextClass := int32(len(namesOfClass))
+	for class, names := range namesOfClass {
+		if len(names) > 1 && len(names) <= maxDistinctNames {
+			firstNewClass[class] = nextClass
+			nextClass += int32(len(names)) - 1
 			split = true
 		}
 	}
@@ -44,64 +44,63 @@ func tellNames(s Structure, classes []int32) (split bool) {
 	}
 	for id := 1; id < len(classes); id++ {
 		class := classes[id]
-		if others[class] == 0 {
+		if firstNewClass[class] == 0 {
 			continue
 		}
-		if i := slices.Index(names[class], shape(s.Name(dag.ID(id)))); i > 0 {
-			classes[id] = others[class] + int32(i) - 1
+		if i := slices.Index(namesOfClass[class], hashWithoutNumbers(s.Name(dag.ID(id)))); i > 0 {
+			classes[id] = firstNewClass[class] + int32(i) - 1
 		}
 	}
 	return true
 }
 
-// roomy is the number of groups up to which a graph is drawn as it is.
-const roomy = 100
-
-// joinSteps puts the copies of a step into one class where a graph has very many,
-// although what stands around them differs: with the same name, kind, batch and
-// rank they are the same step for another sample. A name that comes in many ranks
-// names no step: of "task 1" to "task 900" the edges say more.
-func joinSteps(s Structure, classes []int32, r *ranks) {
-	type step struct {
-		batch        dag.ID
-		kind, before int32
-		name         uint64
+// joinByNames joins the classes with the same name, kind, batch and rank, if a graph has very many classes.
+// They are likely the same task for different inputs, even if their neighbours differ.
+//
+// It does nothing if names recur in many ranks, as with "task 1" to "task 900". Such names do not
+// stand for tasks, and the edges say more.
+func joinByNames(s Structure, classes []int32, r *ranks) {
+	type task struct {
+		batch      dag.ID
+		kind, rank int32
+		name       uint64
 	}
-	steps, names := make(map[step]int32), make(map[uint64]bool)
-	joined := make([]int32, slices.Max(classes)+1) // 0: the class has not come yet
-	groups, left := 0, 0
+	classOfTask := make(map[task]int32)
+	names := make(map[uint64]bool)
+	joinedClass := make([]int32, slices.Max(classes)+1) // 0 until the first node of the class has come
+	numClasses := 0
 	for id := int32(1); int(id) < len(classes); id++ {
-		class := classes[id]
-		if joined[class] != 0 {
+		node, class := dag.ID(id), classes[id]
+		if joinedClass[class] != 0 {
 			continue
 		}
-		joined[class] = class
-		groups++
-		left++
-		name := shape(s.Name(dag.ID(id)))
-		if s.IsBatch(dag.ID(id)) || name == 0 {
+		joinedClass[class] = class
+		numClasses++
+		name := hashWithoutNumbers(s.Name(node))
+		if s.IsBatch(node) || name == 0 {
 			continue
 		}
 		names[name] = true
-		k := step{s.Batch(dag.ID(id)), s.Kind(dag.ID(id)), r.before[id], name}
-		if first, known := steps[k]; known {
-			joined[class] = first
-			left--
+		t := task{batch: s.Batch(node), kind: s.Kind(node), rank: r.start[id], name: name}
+		if first, known := classOfTask[t]; known {
+			joinedClass[class] = first
 		} else {
-			steps[k] = class
+			classOfTask[t] = class
 		}
 	}
-	if groups <= roomy || len(steps) >= 2*len(names) {
+	namesRecur := len(classOfTask) >= 2*len(names)
+	if numClasses <= maxGroupsUnjoined || namesRecur {
 		return
 	}
-	for id := range classes[1:] {
-		classes[id+1] = joined[classes[id+1]]
+	for id := 1; id < len(classes); id++ {
+		classes[id] = joinedClass[classes[id]]
 	}
 }
 
-// shape is a number for a name without its numbers; 0: there is no name.
-func shape(name string) uint64 {
-	h := uint64(0)
+// hashWithoutNumbers returns a hash of a name in which each run of digits counts as "0". It is 0 for an empty name.
+func hashWithoutNumbers(name string) uint64 {
+	const fnvPrime = 0x100000001b3
+	hash := uint64(0)
 	for i := 0; i < len(name); i++ {
 		c := name[i]
 		if isDigit(c) {
@@ -110,48 +109,57 @@ func shape(name string) uint64 {
 			}
 			c = '0'
 		}
-		h = h*0x100000001b3 + uint64(c) + 1
+		hash = hash*fnvPrime + uint64(c) + 1
 	}
-	return h
+	return hash
 }
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-// common is what the names of a card's nodes have in common.
-type common struct {
-	first string
-	shape uint64
-	mixed bool // their shapes differ: nothing
-	// differs marks the numbers in the names that are not the same in all.
-	differs uint64
+// maxNumbersInName is how many numbers of a name are compared: one for each bit of commonName.varyingNumbers.
+const maxNumbersInName = 64
+
+// commonName finds what the names of a card's nodes have in common.
+type commonName struct {
+	first     string // the first name that was added
+	firstHash uint64 // its hashWithoutNumbers
+	unrelated bool   // the names differ in more than numbers, or one is empty
+	// Bit i of varyingNumbers is set if the i-th number is not the same in all names.
+	varyingNumbers uint64
 }
 
-func (c *common) add(name string) {
+func (c *commonName) add(name string) {
 	switch {
-	case c.mixed:
+	case c.unrelated:
 	case c.first == "":
-		c.first, c.shape = name, shape(name)
-		c.mixed = name == ""
-	case shape(name) != c.shape:
-		c.mixed = true
+		c.first = name
+		c.firstHash = hashWithoutNumbers(name)
+		c.unrelated = name == ""
+	case hashWithoutNumbers(name) != c.firstHash:
+		c.unrelated = true
 	default:
-		a, b := c.first, name
-		for i := range 64 {
-			var x, y string
-			x, a = number(a)
-			if x == "" {
-				return
-			}
-			y, b = number(b)
-			if x != y {
-				c.differs |= 1 << i
-			}
+		c.compareNumbers(name)
+	}
+}
+
+// compareNumbers notes in which numbers a name differs from the first one.
+func (c *commonName) compareNumbers(name string) {
+	first := c.first
+	for i := range maxNumbersInName {
+		var inFirst, inName string
+		inFirst, first = cutNumber(first)
+		if inFirst == "" {
+			return
+		}
+		inName, name = cutNumber(name)
+		if inFirst != inName {
+			c.varyingNumbers |= 1 << i
 		}
 	}
 }
 
-// number gives the first number in a text, and what follows it.
-func number(text string) (digits, rest string) {
+// cutNumber returns the first run of digits in a text, and what follows it. Both are empty if there is none.
+func cutNumber(text string) (digits, rest string) {
 	from := strings.IndexFunc(text, func(r rune) bool { return r < 0x80 && isDigit(byte(r)) })
 	if from < 0 {
 		return "", ""
@@ -163,29 +171,30 @@ func number(text string) (digits, rest string) {
 	return text[from:to], text[to:]
 }
 
-// text is the name of all, with … for the numbers that differ, unless they stand
-// at its end; "" if there is none.
-func (c *common) text() string {
-	if c.mixed {
+// text returns the common name, or "" if there is none. Numbers that vary become "…", or are left
+// out if they come last: "part 1 of 9" and "part 2 of 9" give "part … of 9", "part 1" and "part 2" give "part".
+func (c *commonName) text() string {
+	if c.unrelated {
 		return ""
 	}
 	var b strings.Builder
 	rest := c.first
-	for i := range 64 {
-		digits, after := number(rest)
+	for i := range maxNumbersInName {
+		digits, after := cutNumber(rest)
 		if digits == "" {
 			break
 		}
 		b.WriteString(rest[:len(rest)-len(after)-len(digits)])
-		if c.differs&(1<<i) != 0 {
+		if c.varyingNumbers&(1<<i) != 0 {
 			digits = "…"
 		}
 		b.WriteString(digits)
 		rest = after
 	}
 	text := b.String() + rest
-	if short := strings.TrimRight(text, " .,:;#/()[]_-"); strings.HasSuffix(short, "…") {
-		short = strings.TrimRight(short, "… .,:;#/()[]_-")
+	const separators = " .,:;#/()[]_-"
+	if short := strings.TrimRight(text, separators); strings.HasSuffix(short, "…") {
+		short = strings.TrimRight(short, "…"+separators)
 		if short != "" {
 			return short
 		}

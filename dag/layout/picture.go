@@ -1,76 +1,80 @@
-// Package layout makes a picture of a graph: it puts like nodes into groups that
-// are drawn as one card each, merges groups where there are too many, and gives
-// the cards places. It is pure: it knows the structure of a graph, not how its
-// nodes fare, so that a picture is made once and recoloured ever after.
+// Package layout makes the picture of a graph for the admin page. Group puts similar nodes on one card,
+// Picture.Merge joins cards if there are too many, and Picture.Place gives them positions.
+//
+// The functions are pure. They know the structure of a graph but not the states of its nodes, so a
+// picture is made once, and only its colours change afterwards.
 package layout
 
 import "github.com/heddle-io/heddle/dag"
 
-// Structure is what a layout needs to know of a graph; a dag.Builder is one.
-// Nodes are 1 to Len, depth first but for what was appended later; node 0 is the
-// root, in which every node lies.
+// Structure is what a layout needs to know of a graph. A *dag.Builder implements it.
+// The nodes have the numbers 1 to Len, in depth-first order except for those that were appended.
+// Node 0 is the root, which holds all others.
 type Structure interface {
 	Len() int
 	Batch(id dag.ID) dag.ID
 	IsBatch(id dag.ID) bool
 	Name(id dag.ID) string
-	Kind(id dag.ID) int32 // the same number for the same kind
+	Kind(id dag.ID) int32 // the same number for all nodes of one kind
 	KindName(kind int32) string
 	NumEdges() int
 	Edge(i int) dag.Edge
 }
 
-// Card is a group of nodes drawn as one.
+// noBox is the Box of a card that is in no box.
+const noBox = -1
+
+// Card is a group of nodes that is drawn as one. The card of a batch is a box around the cards of its members.
 type Card struct {
-	// Batch is the batch the card stands in; of a merged card the first of the
-	// batches its nodes lie in, whose cards were merged too.
+	// Batch is the batch that the nodes are in. If Merge has joined several batches, it is the first of them.
 	Batch dag.ID
-	// Box is the place of that batch's card; -1: the card stands in no box.
+	// Box is the index of that batch's card in Picture.Cards, or -1 if the card is in no box.
 	Box     int32
 	IsBatch bool
 	Label   string
 	Kind    string
-	// Node is the node the card stands for, if it is one only; else 0.
+	// Node is the card's node if it has only one. Otherwise it is 0.
 	Node dag.ID
-	// First and Last are the smallest and the largest number in the group;
-	// others may lie between them.
+	// First and Last are the smallest and the largest number of its nodes.
+	// Nodes of other cards may have numbers between them.
 	First, Last dag.ID
-	// Size is the number of nodes.
+	// Size is the number of its nodes.
 	Size int32
-	// Rank is the column: how many nodes run one after the other before it
-	// starts. LastRank is the column in which a box ends.
+	// Rank is how many nodes must run one after the other before the card's nodes start, and decides
+	// the column. LastRank is the rank at which a box ends.
 	Rank, LastRank int32
-	// X, Y are the middle of the card, in columns and rows; Width and Height its
-	// extent, of a box with what is in it.
+	// X and Y are the middle of the card. X and Width are in columns, Y and Height in rows.
+	// The size of a box includes the cards in it.
 	X, Y, Width, Height float64
 }
 
-// Edge is all edges from the nodes of one card to those of another.
+// Edge stands for all edges from the nodes of one card to those of another.
 type Edge struct {
-	From, To int32       // places of the cards
-	On       dag.Outcome // every outcome on which one of them fires
-	Size     int32
+	From, To int32       // indexes into Picture.Cards
+	On       dag.Outcome // every outcome on which one of the edges fires
+	Size     int32       // the number of edges
 }
 
-// Merged says how far groups were merged.
+// Merged says which cards Merge has joined.
 type Merged string
 
-// From not at all to wholly.
+// The values of Merged, from the finest picture to the coarsest.
 const (
 	Unmerged      Merged = ""
 	ByRankAndKind Merged = "rank and kind"
 	ByRank        Merged = "rank"
 )
 
-// Picture is a graph as cards. A card's group is its place in Cards. A box
-// comes before the cards in it, and cards of the same box are in the order of
-// their first nodes.
+// Picture is a graph as cards.
 type Picture struct {
+	// Cards has each box before the cards in it. The cards of one box are in the order of their
+	// first nodes. The index of a card is the number of its group.
 	Cards []Card
-	Edges []Edge // ordered by From, To; none from a card to itself
-	// Los and Grps say which node is in which group: those from Los[i] on to
-	// before Los[i+1] are in group Grps[i]. Empty in a merged picture, for which
-	// Merge gives where each group went.
+	// Edges are sorted by From, then To. None leads from a card to itself.
+	Edges []Edge
+	// Los and Grps say which node is in which group: the nodes from Los[i] up to, but not including,
+	// Los[i+1] are in the group Grps[i]. They are empty in a merged picture; use the second result
+	// of Merge with those of the original.
 	Los  []dag.ID
 	Grps []int32
 	// Groups is the number of cards before merging.

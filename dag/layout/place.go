@@ -6,325 +6,355 @@ import (
 	"slices"
 )
 
-// Extents, in columns and rows.
+// Widths are in columns, and heights in rows.
 const (
-	cardWidth  = 0.74
-	cardHeight = 0.7
-	gap        = 1 - cardHeight // between what stands one above the other
-	boxMargin  = 0.15           // below what is in a box
-	boxTitle   = 0.35
-	boxSide    = 0.06 // left and right of what is in a box
+	cardWidth        = 0.74
+	cardHeight       = 0.7
+	verticalGap      = 1 - cardHeight // between two cards in a column
+	boxBottomPadding = 0.15
+	boxTitleHeight   = 0.35
+	boxSidePadding   = 0.06
 )
 
-// sweeps is how often rows are put in order by their neighbours.
-const sweeps = 8
+// maxSweeps is how often the cards are sorted by their neighbours, from the left and from the right in turn.
+const maxSweeps = 8
 
-// Place gives every card a place: its column by rank, its row so that neighbours
-// lie close, edges run straight where they can and nothing overlaps. A box spans
-// the columns of what is in it. It takes about n log n for n cards, unless very
-// many boxes span very many columns.
+// Place gives every card a position and a size. The column follows from the rank. The row is chosen
+// so that neighbours are close, edges run straight where they can, and nothing overlaps. A box spans
+// the columns of the cards in it.
+//
+// It takes time in proportion to n log n for n cards, unless very many boxes span very many columns.
 func (p *Picture) Place() {
 	if len(p.Cards) == 0 {
 		return
 	}
-	l := newPlacer(p)
-	l.arrange()
-	best, places := l.length(), l.keep()
-	same := 0
-	for sweep := range sweeps {
-		l.wish(sweep%2 == 0)
-		if !l.arrange() {
-			same++
-			if same == 2 { // neither neighbours before nor behind change the order
+	pl := newPlacer(p)
+	pl.arrange()
+	bestCost := pl.edgeCost()
+	best := pl.copyRects()
+	sweepsWithoutChange := 0
+	for sweep := range maxSweeps {
+		fromLeft := sweep%2 == 0
+		pl.chooseTargetRows(fromLeft)
+		if reordered := pl.arrange(); !reordered {
+			sweepsWithoutChange++
+			if sweepsWithoutChange == 2 { // neither direction changes the order any more
 				break
 			}
 			continue
 		}
-		same = 0
-		if length := l.length(); length < best {
-			best, places = length, l.keep()
+		sweepsWithoutChange = 0
+		if cost := pl.edgeCost(); cost < bestCost {
+			bestCost = cost
+			best = pl.copyRects()
 		}
 	}
-	l.restore(places)
+	pl.applyRects(best)
 }
 
-// placer holds the boxes as a tree: inside[i+1] lists the cards in box i,
-// inside[0] those in none.
+// placer is the working state of Place. Cards are named by their index in picture.Cards, and most
+// slices have an element for each card.
 type placer struct {
-	p      *Picture
-	inside [][]int32
-	wishes []float64 // the row a card would like, to order by
-	around [][]int32 // neighbours along edges
-	order  []int32   // by column
-	middle []float64 // of a column
-	nested [2][]int32
-	top    []float64 // in the box
-	column []int32   // the column at hand
+	picture *Picture
+	// contents lists the cards directly in each box, from the top down. It is indexed by Card.Box+1,
+	// so its first element has the cards outside all boxes.
+	contents   [][]int32
+	neighbours [][]int32 // the cards at the other ends of a card's edges
+	byRank     []int32   // all cards, sorted by rank
+
+	columnX []float64 // by column, its middle
+	// leftNesting and rightNesting count the borders on each side of a card: its own, if it is a box
+	// with cards in it, and those of the boxes inside it that begin, or end, in the same column.
+	leftNesting, rightNesting []int32
+
+	targetRow []float64 // the row that would suit a card; it decides the order within a box
+	top       []float64 // a card's upper edge, relative to the contents of its box
+	columnBuf []int32   // for separateTargets
 	aligner
 }
 
 func newPlacer(p *Picture) *placer {
 	n := len(p.Cards)
-	l := &placer{
-		p: p, inside: make([][]int32, n+1), wishes: make([]float64, n), around: make([][]int32, n),
-		top: make([]float64, n),
+	pl := &placer{
+		picture:    p,
+		contents:   make([][]int32, n+1),
+		neighbours: make([][]int32, n),
+		byRank:     make([]int32, n),
+		targetRow:  make([]float64, n),
+		top:        make([]float64, n),
 	}
-	l.left, l.right = make([]int32, n), make([]int32, n)
-	columns, count := l.number()
 	for i := range p.Cards {
-		c := &p.Cards[i]
-		l.wishes[i] = float64(i)
-		l.left[i], l.right[i] = columns[c.Rank], columns[c.Rank]
-		l.inside[c.Box+1] = append(l.inside[c.Box+1], int32(i))
+		box := p.Cards[i].Box
+		pl.contents[box+1] = append(pl.contents[box+1], int32(i))
+		pl.targetRow[i] = float64(i)
+		pl.byRank[i] = int32(i)
 	}
-	for i := n - 1; i >= 0; i-- { // what is in a box comes after it
-		if box := p.Cards[i].Box; box >= 0 {
-			l.left[box] = min(l.left[box], l.left[i])
-			l.right[box] = max(l.right[box], l.right[i])
-		}
-	}
-	l.spread(count)
-	l.order = make([]int32, n)
-	for i := range l.order {
-		l.order[i] = int32(i)
-	}
-	slices.SortStableFunc(l.order, func(a, b int32) int { return cmp.Compare(p.Cards[a].Rank, p.Cards[b].Rank) })
+	slices.SortStableFunc(pl.byRank, func(a, b int32) int { return cmp.Compare(p.Cards[a].Rank, p.Cards[b].Rank) })
 	for _, e := range p.Edges {
-		l.around[e.From] = append(l.around[e.From], e.To)
-		l.around[e.To] = append(l.around[e.To], e.From)
+		pl.neighbours[e.From] = append(pl.neighbours[e.From], e.To)
+		pl.neighbours[e.To] = append(pl.neighbours[e.To], e.From)
 	}
-	l.tie(p)
-	return l
+	numColumns := pl.assignColumns()
+	pl.positionColumns(numColumns)
+	pl.findLinks(p)
+	return pl
 }
 
-// number gives numbers to the ranks that occur, without gaps.
-func (l *placer) number() (columns map[int32]int32, count int32) {
-	var used []int32
-	columns = make(map[int32]int32)
-	for i := range l.p.Cards {
-		if r := l.p.Cards[i].Rank; columns[r] == 0 {
-			columns[r] = 1
-			used = append(used, r)
+// assignColumns gives each rank that occurs a column, and each card its first and last column.
+func (pl *placer) assignColumns() (numColumns int) {
+	cards := pl.picture.Cards
+	pl.firstColumn = make([]int32, len(cards))
+	pl.lastColumn = make([]int32, len(cards))
+	columnOfRank := make(map[int32]int32)
+	for _, i := range pl.byRank {
+		column := numberFor(columnOfRank, cards[i].Rank)
+		pl.firstColumn[i] = column
+		pl.lastColumn[i] = column
+	}
+	for i := len(cards) - 1; i >= 0; i-- { // backwards, since the cards in a box come after it
+		if box := cards[i].Box; box >= 0 {
+			pl.firstColumn[box] = min(pl.firstColumn[box], pl.firstColumn[i])
+			pl.lastColumn[box] = max(pl.lastColumn[box], pl.lastColumn[i])
 		}
 	}
-	slices.Sort(used)
-	for i, r := range used {
-		columns[r] = int32(i)
-	}
-	return columns, int32(len(used))
+	return len(columnOfRank)
 }
 
-// spread gives columns their middles: one apart, and further where boxes begin
-// or end between them. nested counts, for both sides of a box, the boxes that
-// begin or end in the same column, one in the other, itself included.
-func (l *placer) spread(count int32) {
-	n := len(l.p.Cards)
-	begin, end := make([]int32, count), make([]int32, count)
-	l.nested = [2][]int32{make([]int32, n), make([]int32, n)}
-	holds := make([]bool, n)
-	for i := n - 1; i >= 0; i-- {
-		if holds[i] {
-			l.nested[0][i]++
-			l.nested[1][i]++
+// positionColumns sets columnX, leftNesting and rightNesting. Columns are 1 apart, and further where
+// the borders of boxes run between them.
+func (pl *placer) positionColumns(numColumns int) {
+	cards := pl.picture.Cards
+	pl.leftNesting = make([]int32, len(cards))
+	pl.rightNesting = make([]int32, len(cards))
+	bordersLeft := make([]int32, numColumns)
+	bordersRight := make([]int32, numColumns)
+	for i := len(cards) - 1; i >= 0; i-- {
+		if pl.hasContents(int32(i)) {
+			pl.leftNesting[i]++
+			pl.rightNesting[i]++
 		}
-		begin[l.left[i]] = max(begin[l.left[i]], l.nested[0][i])
-		end[l.right[i]] = max(end[l.right[i]], l.nested[1][i])
-		box := l.p.Cards[i].Box
+		first, last := pl.firstColumn[i], pl.lastColumn[i]
+		bordersLeft[first] = max(bordersLeft[first], pl.leftNesting[i])
+		bordersRight[last] = max(bordersRight[last], pl.rightNesting[i])
+		box := cards[i].Box
 		if box < 0 {
 			continue
 		}
-		holds[box] = true
-		if l.left[box] == l.left[i] {
-			l.nested[0][box] = max(l.nested[0][box], l.nested[0][i])
+		if pl.firstColumn[box] == first {
+			pl.leftNesting[box] = max(pl.leftNesting[box], pl.leftNesting[i])
 		}
-		if l.right[box] == l.right[i] {
-			l.nested[1][box] = max(l.nested[1][box], l.nested[1][i])
+		if pl.lastColumn[box] == last {
+			pl.rightNesting[box] = max(pl.rightNesting[box], pl.rightNesting[i])
 		}
 	}
-	l.middle = make([]float64, count)
-	for column := range l.middle {
-		l.middle[column] = boxSide * float64(begin[column])
+	pl.columnX = make([]float64, numColumns)
+	for column := range pl.columnX {
+		pl.columnX[column] = boxSidePadding * float64(bordersLeft[column])
 		if column > 0 {
-			l.middle[column] += l.middle[column-1] + 1 + boxSide*float64(end[column-1])
+			pl.columnX[column] += pl.columnX[column-1] + 1 + boxSidePadding*float64(bordersRight[column-1])
 		}
 	}
 }
 
-// arrange stacks the cards of every box, from the innermost boxes out, and then
-// gives every card its place, from the outermost in. It tells whether the order
-// of cards has changed anywhere.
-func (l *placer) arrange() (changed bool) {
-	for box := len(l.p.Cards); box >= 0; box-- {
-		height, other := l.stack(l.inside[box])
-		changed = changed || other
-		if len(l.inside[box]) > 1 && len(l.ties[box]) > 0 {
-			height = l.align(box, l.inside[box], l.p, l.top)
+// hasContents reports whether a card is a box with cards in it.
+func (pl *placer) hasContents(card int32) bool { return len(pl.contents[card+1]) > 0 }
+
+// arrange positions all cards in the order of their target rows, and reports whether that order has
+// changed in any box. It begins with the innermost boxes, since the outer ones need their heights.
+func (pl *placer) arrange() (reordered bool) {
+	cards := pl.picture.Cards
+	for box := len(cards) - 1; box >= noBox; box-- {
+		contents := pl.contents[box+1]
+		if pl.sortByTargetRow(contents) {
+			reordered = true
 		}
-		if box > 0 {
-			c := &l.p.Cards[box-1]
-			c.Height = cardHeight
-			if len(l.inside[box]) > 0 {
-				c.Height = height + boxTitle + boxMargin
-			}
+		height := pl.stackCards(contents)
+		if links := pl.links[box+1]; len(contents) > 1 && len(links) > 0 {
+			height = pl.align(contents, links, pl.picture, pl.top)
+		}
+		if box == noBox {
+			continue
+		}
+		cards[box].Height = cardHeight
+		if len(contents) > 0 {
+			cards[box].Height = height + boxTitleHeight + boxBottomPadding
 		}
 	}
-	for i := range l.p.Cards {
-		c := &l.p.Cards[i]
-		top := l.top[i]
-		if c.Box >= 0 {
-			box := &l.p.Cards[c.Box]
-			top += box.Y - box.Height/2 + boxTitle
-		}
-		from := l.middle[l.left[i]] - cardWidth/2 - boxSide*float64(l.nested[0][i])
-		to := l.middle[l.right[i]] + cardWidth/2 + boxSide*float64(l.nested[1][i])
-		c.X, c.Width = (from+to)/2, to-from
-		c.Y = top + c.Height/2
-	}
-	return changed
+	pl.setCoordinates()
+	return reordered
 }
 
-// stack puts cards into the first free rows of their columns, in the order they
-// wish for, and gives the height that takes. It notes for the aligner what came
-// to stand in each column.
-func (l *placer) stack(cards []int32) (height float64, changed bool) {
-	l.above = l.above[:0]
+func (pl *placer) sortByTargetRow(cards []int32) (reordered bool) {
+	byTarget := func(a, b int32) int { return cmp.Compare(pl.targetRow[a], pl.targetRow[b]) }
+	if slices.IsSortedFunc(cards, byTarget) {
+		return false
+	}
+	slices.SortStableFunc(cards, byTarget)
+	return true
+}
+
+// stackCards puts the cards of one box, in order, as high as their columns allow, and returns the height
+// that they need. It notes for align which cards are in each column, and which is directly above which.
+func (pl *placer) stackCards(cards []int32) (height float64) {
+	pl.stacked = pl.stacked[:0]
 	if len(cards) == 0 {
-		return 0, false
+		return 0
 	}
-	byWish := func(a, b int32) int { return cmp.Compare(l.wishes[a], l.wishes[b]) }
-	if !slices.IsSortedFunc(cards, byWish) {
-		slices.SortStableFunc(cards, byWish)
-		changed = true
-	}
-	from, to := l.left[cards[0]], l.right[cards[0]]
+	first, last := pl.firstColumn[cards[0]], pl.lastColumn[cards[0]]
 	for _, i := range cards {
-		from, to = min(from, l.left[i]), max(to, l.right[i])
+		first = min(first, pl.firstColumn[i])
+		last = max(last, pl.lastColumn[i])
 	}
-	free := make([]float64, to-from+1)
-	l.from = from
-	l.columns = append(l.columns[:0], make([][]int32, to-from+1)...)
+	freeFrom := make([]float64, last-first+1) // by column of the box
+	pl.boxFirstColumn = first
+	pl.boxColumns = append(pl.boxColumns[:0], make([][]int32, last-first+1)...)
 	for _, i := range cards {
-		span := free[l.left[i]-from : l.right[i]-from+1]
-		top := slices.Max(span)
-		l.top[i] = top
-		bottom := top + l.p.Cards[i].Height + gap
-		before := int32(-1)
-		for column := l.left[i] - from; column <= l.right[i]-from; column++ {
-			free[column] = bottom
-			above := l.columns[column]
-			if n := len(above); n > 0 && above[n-1] != before {
-				before = above[n-1]
-				l.above = append(l.above, [2]int32{before, i})
+		from, to := pl.firstColumn[i]-first, pl.lastColumn[i]-first
+		pl.top[i] = slices.Max(freeFrom[from : to+1])
+		bottom := pl.top[i] + pl.picture.Cards[i].Height + verticalGap
+		lastUpper := int32(-1)
+		for column := from; column <= to; column++ {
+			freeFrom[column] = bottom
+			above := pl.boxColumns[column]
+			if n := len(above); n > 0 && above[n-1] != lastUpper {
+				lastUpper = above[n-1]
+				pl.stacked = append(pl.stacked, stackedPair{upper: lastUpper, lower: i})
 			}
-			l.columns[column] = append(above, i)
+			pl.boxColumns[column] = append(above, i)
 		}
 		height = max(height, bottom)
 	}
-	return height - gap, changed
+	return height - verticalGap
 }
 
-// wish lets every card wish for the middle row of its neighbours in earlier
-// columns, or in later ones, which have wished before it; a box for that of what
-// is in it, too. Of a column not all can have the same wish: they are moved apart.
-func (l *placer) wish(earlier bool) {
-	n := len(l.p.Cards)
-	for i := range n {
-		l.wishes[i] = l.p.Cards[i].Y
+// setCoordinates sets X, Y and Width of all cards. A box comes before its contents, so its own are known by then.
+func (pl *placer) setCoordinates() {
+	cards := pl.picture.Cards
+	for i := range cards {
+		c := &cards[i]
+		top := pl.top[i]
+		if c.Box >= 0 {
+			box := &cards[c.Box]
+			top += box.Y - box.Height/2 + boxTitleHeight
+		}
+		left := pl.columnX[pl.firstColumn[i]] - cardWidth/2 - boxSidePadding*float64(pl.leftNesting[i])
+		right := pl.columnX[pl.lastColumn[i]] + cardWidth/2 + boxSidePadding*float64(pl.rightNesting[i])
+		c.X = (left + right) / 2
+		c.Width = right - left
+		c.Y = top + c.Height/2
 	}
-	sum, count := make([]float64, n), make([]float64, n)
-	for step := 0; step < n; {
-		from := step
-		rank := l.p.Cards[l.stepAt(from, earlier)].Rank
-		for step < n && l.p.Cards[l.stepAt(step, earlier)].Rank == rank {
-			i := l.stepAt(step, earlier)
-			for _, other := range l.around[i] {
-				if l.before(other, i) == earlier {
-					sum[i] += l.wishes[other]
+}
+
+// chooseTargetRows goes through the ranks from one side. Each card's target becomes the mean target of
+// its neighbours on that side (the barycentre heuristic). A box's target also includes those of its contents.
+func (pl *placer) chooseTargetRows(fromLeft bool) {
+	cards := pl.picture.Cards
+	n := len(cards)
+	for i := range n {
+		pl.targetRow[i] = cards[i].Y
+	}
+	sum := make([]float64, n)
+	count := make([]float64, n)
+	for pos := 0; pos < n; {
+		firstOfRank := pos
+		rank := cards[pl.cardInSweep(pos, fromLeft)].Rank
+		for ; pos < n && cards[pl.cardInSweep(pos, fromLeft)].Rank == rank; pos++ {
+			i := pl.cardInSweep(pos, fromLeft)
+			for _, other := range pl.neighbours[i] {
+				if isLeft := cards[other].Rank < rank; isLeft == fromLeft {
+					sum[i] += pl.targetRow[other]
 					count[i]++
 				}
 			}
 			if count[i] > 0 {
-				l.wishes[i] = sum[i] / count[i]
+				pl.targetRow[i] = sum[i] / count[i]
 			}
-			step++
 		}
-		l.part(from, step, earlier)
+		pl.separateTargets(firstOfRank, pos, fromLeft)
 	}
-	for i := n - 1; i >= 0; i-- {
+	for i := n - 1; i >= 0; i-- { // backwards, so that the contents of a box come before it
 		if count[i] > 0 {
-			sum[i] = l.wishes[i] * count[i]
+			sum[i] = pl.targetRow[i] * count[i] // separateTargets may have moved it
 		}
-		if box := l.p.Cards[i].Box; box >= 0 {
+		if box := cards[i].Box; box >= 0 {
 			sum[box] += sum[i]
 			count[box] += count[i]
-			l.wishes[box] = sum[box] / max(count[box], 1)
-			if count[box] == 0 {
-				l.wishes[box] = l.p.Cards[box].Y
+			if count[box] > 0 {
+				pl.targetRow[box] = sum[box] / count[box]
+			} else {
+				pl.targetRow[box] = cards[box].Y
 			}
 		}
 	}
 }
 
-// stepAt gives the cards in the order of their columns, or against it.
-func (l *placer) stepAt(step int, earlier bool) int32 {
-	if earlier {
-		return l.order[step]
+// cardInSweep returns the card at a position of a sweep, which goes through byRank forwards or backwards.
+func (pl *placer) cardInSweep(pos int, fromLeft bool) int32 {
+	if fromLeft {
+		return pl.byRank[pos]
 	}
-	return l.order[len(l.order)-1-step]
+	return pl.byRank[len(pl.byRank)-1-pos]
 }
 
-// part moves wishes of cards of one column, boxes left out, a row apart.
-func (l *placer) part(from, to int, earlier bool) {
-	column := l.column[:0]
-	for step := from; step < to; step++ {
-		if i := l.stepAt(step, earlier); len(l.inside[i+1]) == 0 {
+// separateTargets moves the targets of the cards of one rank at least a row apart. They are at the
+// positions [from, to) of the sweep, and boxes are left out. Without this, all cards that descend
+// from one card would have its row as their target, and nothing to be sorted by.
+func (pl *placer) separateTargets(from, to int, fromLeft bool) {
+	cards := pl.picture.Cards
+	column := pl.columnBuf[:0]
+	for pos := from; pos < to; pos++ {
+		if i := pl.cardInSweep(pos, fromLeft); !pl.hasContents(i) {
 			column = append(column, i)
 		}
 	}
-	l.column = column
+	pl.columnBuf = column
 	slices.SortFunc(column, func(a, b int32) int {
-		return cmp.Or(cmp.Compare(l.wishes[a], l.wishes[b]), cmp.Compare(l.p.Cards[a].Y, l.p.Cards[b].Y), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(pl.targetRow[a], pl.targetRow[b]), cmp.Compare(cards[a].Y, cards[b].Y), cmp.Compare(a, b))
 	})
-	down, up := math.Inf(-1), math.Inf(1)
+	// Each target becomes the mean of pushing the cards down and of pushing them up.
+	down := math.Inf(-1)
 	for _, i := range column {
-		down = max(down+1, l.wishes[i])
-		l.down[i] = down
+		down = max(down+1, pl.targetRow[i])
+		pl.pushedDown[i] = down
 	}
+	up := math.Inf(1)
 	for _, i := range slices.Backward(column) {
-		up = min(up-1, l.wishes[i])
-		l.wishes[i] = (l.down[i] + up) / 2
+		up = min(up-1, pl.targetRow[i])
+		pl.targetRow[i] = (pl.pushedDown[i] + up) / 2
 	}
 }
 
-func (l *placer) before(a, b int32) bool { return l.p.Cards[a].Rank < l.p.Cards[b].Rank }
-
-// length is how far the edges reach across rows, all together: it grows with
-// crossings and with distance.
-func (l *placer) length() float64 {
-	sum := 0.0
-	for _, e := range l.p.Edges {
-		sum += bend(l.p.Cards[e.From].Y - l.p.Cards[e.To].Y)
+// edgeCost adds up the bendCost of all edges. It grows with their crossings and their lengths.
+func (pl *placer) edgeCost() float64 {
+	cards := pl.picture.Cards
+	cost := 0.0
+	for _, e := range pl.picture.Edges {
+		cost += bendCost(cards[e.From].Y - cards[e.To].Y)
 	}
-	return sum
+	return cost
 }
 
-type place struct{ x, y, width, height float64 }
+// rect is the position and the size of a card.
+type rect struct{ x, y, width, height float64 }
 
-func (l *placer) keep() []place {
-	places := make([]place, len(l.p.Cards))
-	for i := range places {
-		c := &l.p.Cards[i]
-		places[i] = place{c.X, c.Y, c.Width, c.Height}
+func (pl *placer) copyRects() []rect {
+	rects := make([]rect, len(pl.picture.Cards))
+	for i := range rects {
+		c := &pl.picture.Cards[i]
+		rects[i] = rect{c.X, c.Y, c.Width, c.Height}
 	}
-	return places
+	return rects
 }
 
-func (l *placer) restore(places []place) {
-	for i, at := range places {
-		c := &l.p.Cards[i]
-		c.X, c.Y, c.Width, c.Height = round(at.x), round(at.y), round(at.width), round(at.height)
+// applyRects gives the cards their final positions and sizes. It rounds them, since more digits
+// cannot be seen and would only make the response longer.
+func (pl *placer) applyRects(rects []rect) {
+	round := func(x float64) float64 { return math.Round(x*1000) / 1000 }
+	for i, r := range rects {
+		c := &pl.picture.Cards[i]
+		c.X = round(r.x)
+		c.Y = round(r.y)
+		c.Width = round(r.width)
+		c.Height = round(r.height)
 	}
 }
-
-// round leaves what the eye can see and an answer has room for.
-func round(x float64) float64 { return math.Round(x*1000) / 1000 }

@@ -1,137 +1,171 @@
 package layout
 
-import "github.com/heddle-io/heddle/dag"
+import (
+	"slices"
 
-// ranks orders the starts and ends of nodes. before[n] is how many nodes run one
-// after the other before node n can start, until[n] the same for the last member
-// of batch n (of a job: before[n]), after[n] how many run one after the other
-// from the start of n on. Of a graph with a cycle the cycle is left at 0.
+	"github.com/heddle-io/heddle/dag"
+)
+
+// ranks holds the lengths of the longest paths through each node, counted in nodes that run one
+// after the other. The slices are indexed by the numbers of the nodes. Nodes in a cycle get no proper values.
 type ranks struct {
-	before, until, after []int32
+	start     []int32 // the longest path before the node starts
+	end       []int32 // for a job, the same as start; for a batch, the highest start in it
+	remaining []int32 // the longest path from the node's start to the end of the graph
 }
 
-// adjacency lists the edges of each node.
+// adjacency holds the edges of all nodes in one direction, in the form of compressed sparse rows.
 type adjacency struct {
-	first []int32
-	to    []int32 // the other end
-	on    []dag.Outcome
+	offsets    []int32 // where the edges of each node begin, followed by the number of all edges
+	neighbours []int32 // the other end of each edge
+	conditions []dag.Outcome
 }
 
-func (a *adjacency) of(id int32) (to []int32, on []dag.Outcome) {
-	from, end := a.first[id], a.first[id+1]
-	return a.to[from:end], a.on[from:end]
+func (a *adjacency) of(id int32) (neighbours []int32, conditions []dag.Outcome) {
+	from, to := a.offsets[id], a.offsets[id+1]
+	return a.neighbours[from:to], a.conditions[from:to]
 }
 
-// adjacencies gives the edges out of and into each node.
+func (a *adjacency) degree(id int32) int32 { return a.offsets[id+1] - a.offsets[id] }
+
+// adjacencies returns the edges out of and into each node.
 func adjacencies(s Structure) (out, in adjacency) {
-	n, m := s.Len()+1, s.NumEdges()
+	numNodes, numEdges := s.Len()+1, s.NumEdges()
 	for _, a := range [...]*adjacency{&out, &in} {
-		a.first = make([]int32, n+1)
-		a.to = make([]int32, m)
-		a.on = make([]dag.Outcome, m)
+		a.offsets = make([]int32, numNodes+1)
+		a.neighbours = make([]int32, numEdges)
+		a.conditions = make([]dag.Outcome, numEdges)
 	}
-	for i := range m {
+	for i := range numEdges {
 		e := s.Edge(i)
-		out.first[e.Parent+1]++
-		in.first[e.Child+1]++
+		out.offsets[e.Parent+1]++
+		in.offsets[e.Child+1]++
 	}
-	for i := 1; i <= n; i++ {
-		out.first[i] += out.first[i-1]
-		in.first[i] += in.first[i-1]
+	for i := 1; i <= numNodes; i++ {
+		out.offsets[i] += out.offsets[i-1]
+		in.offsets[i] += in.offsets[i-1]
 	}
-	atOut, atIn := make([]int32, n), make([]int32, n)
-	copy(atOut, out.first)
-	copy(atIn, in.first)
-	for i := range m {
+	nextOut := slices.Clone(out.offsets)
+	nextIn := slices.Clone(in.offsets)
+	for i := range numEdges {
 		e := s.Edge(i)
-		out.to[atOut[e.Parent]], out.on[atOut[e.Parent]] = int32(e.Child), e.On
-		atOut[e.Parent]++
-		in.to[atIn[e.Child]], in.on[atIn[e.Child]] = int32(e.Parent), e.On
-		atIn[e.Child]++
+		out.neighbours[nextOut[e.Parent]] = int32(e.Child)
+		out.conditions[nextOut[e.Parent]] = e.On
+		nextOut[e.Parent]++
+		in.neighbours[nextIn[e.Child]] = int32(e.Parent)
+		in.conditions[nextIn[e.Child]] = e.On
+		nextIn[e.Child]++
 	}
 	return out, in
 }
 
-// rank walks the events of the graph in an order in which they can happen:
-// event 2n is the start of node n, 2n+1 its end.
-func rank(s Structure, out, in *adjacency) ranks {
+// nesting says which batch each node is in, and which direct members each batch has.
+type nesting struct {
+	batchOf []int32
+	offsets []int32 // as in adjacency
+	members []int32
+}
+
+func newNesting(s Structure) nesting {
 	n := int32(s.Len() + 1)
-	batch := make([]int32, n)
-	members := make([]int32, n+1) // first, counted up, as in adjacency
+	t := nesting{batchOf: make([]int32, n), offsets: make([]int32, n+1), members: make([]int32, n)}
 	for id := int32(1); id < n; id++ {
-		batch[id] = int32(s.Batch(dag.ID(id)))
-		members[batch[id]+1]++
+		t.batchOf[id] = int32(s.Batch(dag.ID(id)))
+		t.offsets[t.batchOf[id]+1]++
 	}
 	for i := int32(1); i <= n; i++ {
-		members[i] += members[i-1]
+		t.offsets[i] += t.offsets[i-1]
 	}
-	at := make([]int32, n)
-	copy(at, members)
-	member := make([]int32, n)
+	next := slices.Clone(t.offsets)
 	for id := int32(1); id < n; id++ {
-		member[at[batch[id]]] = id
-		at[batch[id]]++
+		t.members[next[t.batchOf[id]]] = id
+		next[t.batchOf[id]]++
 	}
+	return t
+}
 
-	waits := make([]int32, 2*n)
-	for id := int32(0); id < n; id++ {
-		if id > 0 {
-			waits[2*id] = 1 + in.first[id+1] - in.first[id]
-		}
-		waits[2*id+1] = 1 + members[id+1] - members[id]
-	}
-	depth := make([]int32, 2*n)
-	order := make([]int32, 1, 2*n)
-	follow := func(event, from, weight int32) {
-		depth[event] = max(depth[event], depth[from]+weight)
-		waits[event]--
-		if waits[event] == 0 {
-			order = append(order, event)
-		}
-	}
-	for head := 0; head < len(order); head++ {
-		event := order[head]
-		id := event / 2
-		if event%2 == 0 {
-			follow(event+1, event, 1)
-			for _, m := range member[members[id]:members[id+1]] {
-				follow(2*m, event, 0)
-			}
-			continue
-		}
-		if id > 0 {
-			follow(2*batch[id]+1, event, 0)
-		}
-		to, _ := out.of(id)
-		for _, c := range to {
-			follow(2*c, event, 0)
-		}
-	}
+func (t *nesting) membersOf(batch int32) []int32 {
+	return t.members[t.offsets[batch]:t.offsets[batch+1]]
+}
 
-	r := ranks{before: make([]int32, n), until: make([]int32, n), after: make([]int32, n)}
-	height := make([]int32, 2*n)
-	for i := len(order) - 1; i >= 0; i-- {
-		event := order[i]
-		id := event / 2
-		if event%2 == 1 {
-			h := int32(0)
+// vertex is the start or the end of a node. Paths run over both, because a batch starts before its
+// members but ends after them.
+type vertex int32
+
+func startOf(id int32) vertex { return vertex(2 * id) }
+func endOf(id int32) vertex   { return vertex(2*id + 1) }
+
+func (v vertex) node() int32 { return int32(v / 2) }
+func (v vertex) isEnd() bool { return v%2 == 1 }
+
+// computeRanks finds the longest paths: forwards in a topological order, and then backwards.
+func computeRanks(s Structure, out, in *adjacency) ranks {
+	n := int32(s.Len() + 1)
+	nest := newNesting(s)
+	order, pathTo := sortTopologically(&nest, out, in)
+
+	r := ranks{start: make([]int32, n), end: make([]int32, n), remaining: make([]int32, n)}
+	pathFrom := make([]int32, 2*n)
+	for _, v := range slices.Backward(order) {
+		id := v.node()
+		if v.isEnd() {
 			if id > 0 {
-				h = height[2*batch[id]+1]
+				pathFrom[v] = pathFrom[endOf(nest.batchOf[id])]
 			}
-			to, _ := out.of(id)
-			for _, c := range to {
-				h = max(h, height[2*c])
+			children, _ := out.of(id)
+			for _, child := range children {
+				pathFrom[v] = max(pathFrom[v], pathFrom[startOf(child)])
 			}
-			height[event] = h
-			r.until[id] = depth[event] - 1
+			r.end[id] = pathTo[v] - 1
 			continue
 		}
-		h := height[event+1] + 1
-		for _, m := range member[members[id]:members[id+1]] {
-			h = max(h, height[2*m])
+		pathFrom[v] = pathFrom[endOf(id)] + 1
+		for _, member := range nest.membersOf(id) {
+			pathFrom[v] = max(pathFrom[v], pathFrom[startOf(member)])
 		}
-		height[event] = h
-		r.before[id], r.after[id] = depth[event], h
+		r.start[id] = pathTo[v]
+		r.remaining[id] = pathFrom[v]
 	}
 	return r
+}
+
+// sortTopologically returns the vertices in an order in which they can happen, and the length of the
+// longest path to each. Only the step from a node's start to its own end has a length, which is 1.
+func sortTopologically(nest *nesting, out, in *adjacency) (order []vertex, pathTo []int32) {
+	n := int32(len(nest.batchOf))
+	waitsFor := make([]int32, 2*n) // by vertex, how many of its predecessors have not been visited
+	for id := range n {
+		if id > 0 {
+			waitsFor[startOf(id)] = 1 + in.degree(id)
+		}
+		waitsFor[endOf(id)] = 1 + int32(len(nest.membersOf(id)))
+	}
+	pathTo = make([]int32, 2*n)
+	order = append(make([]vertex, 0, 2*n), startOf(int32(dag.Root)))
+	arrive := func(v vertex, pathLength int32) {
+		pathTo[v] = max(pathTo[v], pathLength)
+		waitsFor[v]--
+		if waitsFor[v] == 0 {
+			order = append(order, v)
+		}
+	}
+	for i := 0; i < len(order); i++ {
+		v := order[i]
+		id := v.node()
+		if !v.isEnd() {
+			arrive(endOf(id), pathTo[v]+1)
+			for _, member := range nest.membersOf(id) {
+				arrive(startOf(member), pathTo[v])
+			}
+			continue
+		}
+		if id > 0 {
+			arrive(endOf(nest.batchOf[id]), pathTo[v])
+		}
+		children, _ := out.of(id)
+		for _, child := range children {
+			arrive(startOf(child), pathTo[v])
+		}
+	}
+	return order, pathTo
 }
