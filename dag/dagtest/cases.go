@@ -9,17 +9,16 @@ import (
 	"github.com/heddle-io/heddle/dag"
 )
 
-// Case is a line of the table of cases: a graph, what happens to it, and what
-// it comes to.
+// Case is a line of the table of cases: a graph, the events that happen to it, and the expected result.
 type Case struct {
-	Name   string // with its number
-	Graph  string
-	Events string // "cycle": the graph is refused
-	Expect string
+	Name   string // begins with its number
+	Graph  string // in the notation of Parse
+	Events string // separated by spaces; or "cycle" if the graph must be refused
+	Expect string // the states at the end, such as "a=S,b=K"
 }
 
-// ParseCases reads a table: "number name | graph | events | expected" a line,
-// "//" begins a comment.
+// ParseCases reads a table of cases. Each line has the form "number name | graph | events | expected",
+// and "//" begins a comment.
 func ParseCases(text string) ([]Case, error) {
 	var cases []Case
 	for i, line := range strings.Split(text, "\n") {
@@ -39,7 +38,7 @@ func ParseCases(text string) ([]Case, error) {
 	return cases, nil
 }
 
-// Engine is what a case can be run on.
+// Engine is what a case can be run on, such as a *Sim.
 type Engine interface {
 	Apply(events ...dag.Event) (dag.Decision, error)
 	Start(job dag.ID) error
@@ -48,8 +47,8 @@ type Engine interface {
 	Starts(id dag.ID) int
 }
 
-// Run plays the case on a new engine and says where it differs. After every
-// event it calls after, if that is not nil.
+// Run plays the case on an engine that open creates, and returns an error if the result differs from the
+// expected one. If after is not nil, Run calls it after each event.
 func (c Case) Run(open func(*dag.Graph) (Engine, error), after func() error) error {
 	g, ids, err := Parse(c.Graph)
 	if err != nil {
@@ -70,9 +69,9 @@ func (c Case) Run(open func(*dag.Graph) (Engine, error), after func() error) err
 	if err != nil {
 		return err
 	}
-	r := &run{engine: engine, ids: ids}
+	r := &caseRunner{engine: engine, ids: ids}
 	for _, event := range strings.Fields(c.Events) {
-		if err := r.play(event); err != nil {
+		if err := r.playEvent(event); err != nil {
 			return fmt.Errorf("at %q: %w", event, err)
 		}
 		if after != nil {
@@ -81,51 +80,73 @@ func (c Case) Run(open func(*dag.Graph) (Engine, error), after func() error) err
 			}
 		}
 	}
-	return r.expect(c.Expect)
+	return r.checkStates(c.Expect)
 }
 
-type run struct {
+// caseRunner plays the events of one case. ids has the numbers of the nodes by their names.
+type caseRunner struct {
 	engine Engine
 	ids    map[string]dag.ID
 }
 
-func (r *run) play(event string) error {
+// playEvent plays one word of Case.Events. "[a=S]" checks states on the way, and an event with "!"
+// before it must be refused.
+func (r *caseRunner) playEvent(event string) error {
 	if strings.HasPrefix(event, "[") {
-		return r.expect(strings.Trim(event, "[]"))
+		return r.checkStates(strings.Trim(event, "[]"))
 	}
 	if refused, ok := strings.CutPrefix(event, "!"); ok {
-		err := r.do(refused)
+		err := r.applyEvent(refused)
 		if !errors.Is(err, dag.ErrRefused) {
 			return fmt.Errorf("should be refused: %v", err)
 		}
 		return nil
 	}
-	return r.do(event)
+	return r.applyEvent(event)
 }
 
-func (r *run) do(event string) error {
+// applyEvent applies an append such as "+B{x;y<x}", a command such as "c:a", or an event of a job such as "a+".
+func (r *caseRunner) applyEvent(event string) error {
 	if batch, ok := strings.CutPrefix(event, "+"); ok {
 		batch, text, _ := strings.Cut(strings.TrimSuffix(batch, "}"), "{")
-		return r.grow(batch, text)
+		return r.appendGraph(batch, text)
 	}
 	if verb, name, ok := strings.Cut(event, ":"); ok {
-		id, err := r.id(name)
-		if err != nil {
-			return err
-		}
-		e, ok := map[string]dag.Event{
-			"c": {Kind: dag.Cancel}, "C": {Kind: dag.Cancel, Force: true},
-			"r": {Kind: dag.Retry}, "R": {Kind: dag.Retry, Downstream: true},
-			"d": {Kind: dag.Dismiss}, "g": {Kind: dag.GiveUp}, "s": {Kind: dag.Seal}, "l": {Kind: dag.LeaveOut},
-		}[verb]
-		if !ok {
-			return fmt.Errorf("no event %q", verb)
-		}
-		e.Node = id
-		_, err = r.engine.Apply(e)
+		return r.applyCommand(verb, name)
+	}
+	return r.applyJobEvent(event)
+}
+
+// commands are the events of the form "verb:node", by their verbs.
+var commands = map[string]dag.Event{
+	"c": {Kind: dag.Cancel},
+	"C": {Kind: dag.Cancel, Force: true},
+	"r": {Kind: dag.Retry},
+	"R": {Kind: dag.Retry, Downstream: true},
+	"d": {Kind: dag.Dismiss},
+	"g": {Kind: dag.GiveUp},
+	"s": {Kind: dag.Seal},
+	"l": {Kind: dag.LeaveOut},
+}
+
+func (r *caseRunner) applyCommand(verb, name string) error {
+	id, err := r.idOf(name)
+	if err != nil {
 		return err
 	}
-	id, err := r.id(event[:len(event)-1])
+	e, ok := commands[verb]
+	if !ok {
+		return fmt.Errorf("no event %q", verb)
+	}
+	e.Node = id
+	_, err = r.engine.Apply(e)
+	return err
+}
+
+// applyJobEvent starts a job if it is not running yet. After "a>" it goes on running, after "a+" it
+// has succeeded, and after "a-" it has failed.
+func (r *caseRunner) applyJobEvent(event string) error {
+	id, err := r.idOf(event[:len(event)-1])
 	if err != nil {
 		return err
 	}
@@ -147,8 +168,8 @@ func (r *run) do(event string) error {
 	return err
 }
 
-func (r *run) grow(batch, text string) error {
-	id, err := r.id(batch)
+func (r *caseRunner) appendGraph(batch, text string) error {
+	id, err := r.idOf(batch)
 	if err != nil {
 		return err
 	}
@@ -156,17 +177,18 @@ func (r *run) grow(batch, text string) error {
 	if err != nil {
 		return err
 	}
-	first, err := r.engine.Append(id, &g, false)
+	const inside = false
+	first, err := r.engine.Append(id, &g, inside)
 	if err != nil {
 		return err
 	}
-	for name, n := range names {
-		r.ids[name] = first - n - 1
+	for name, negativeID := range names { // -1 becomes first, -2 the next number, and so on
+		r.ids[name] = first - negativeID - 1
 	}
 	return nil
 }
 
-func (r *run) id(name string) (dag.ID, error) {
+func (r *caseRunner) idOf(name string) (dag.ID, error) {
 	id, ok := r.ids[name]
 	if !ok {
 		return 0, fmt.Errorf("no node %q", name)
@@ -174,29 +196,31 @@ func (r *run) id(name string) (dag.ID, error) {
 	return id, nil
 }
 
-// expect compares states: "a=S#1,B=N".
-func (r *run) expect(text string) error {
+// checkStates compares nodes with a list such as "a=S#1,B=N". Each has the Letter of its state,
+// and may have after "#" how often it must have started.
+func (r *caseRunner) checkStates(text string) error {
 	var wrong []error
 	for _, field := range strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ' ' }) {
 		name, want, _ := strings.Cut(field, "=")
-		id, err := r.id(name)
+		id, err := r.idOf(name)
 		if err != nil {
 			return err
 		}
-		want, starts, counted := strings.Cut(want, "#")
+		want, wantStarts, hasStarts := strings.Cut(want, "#")
 		if got := Letter(r.engine.Node(id)); got != want {
 			wrong = append(wrong, fmt.Errorf("%s is %s, not %s", name, got, want))
 		}
-		if counted {
-			if got := strconv.Itoa(r.engine.Starts(id)); got != starts {
-				wrong = append(wrong, fmt.Errorf("%s started %s times, not %s", name, got, starts))
+		if hasStarts {
+			if got := strconv.Itoa(r.engine.Starts(id)); got != wantStarts {
+				wrong = append(wrong, fmt.Errorf("%s started %s times, not %s", name, got, wantStarts))
 			}
 		}
 	}
 	return errors.Join(wrong...)
 }
 
-// Letter is the state of a node in the table of cases.
+// Letter returns the state of a node as the table of cases writes it: B for blocked, P for parked, R for
+// ready, N for running, S for succeeded, F for failed, C for cancelled and K for skipped.
 func Letter(n dag.Node) string {
 	switch {
 	case n.State == dag.Blocked:

@@ -7,65 +7,67 @@ import (
 	"github.com/heddle-io/heddle/dag"
 )
 
-// Check compares every stored counter with the equation it stands for (I2, I3)
-// and every state with what the rules demand, and reports what differs. While a
-// cascade is pending only the counters of batches are checked.
+// Check counts again what each stored counter stands for (I2, I3), compares each state with what the rules
+// require, and returns the differences. While a cascade is pending, it does not check the counters
+// of edges, nor whether a node should have started or ended.
 func (s *Sim) Check() error {
-	var faults []error
+	var errs []error
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		if n.State == dag.Ended == (n.Outcome == dag.None) {
-			faults = append(faults, fmt.Errorf("node %d is %s and its outcome %s", n.ID, n.State, n.Outcome))
+		if hasOutcome := n.Outcome != dag.None; hasOutcome != (n.State == dag.Ended) {
+			errs = append(errs, fmt.Errorf("node %d is %s and its outcome %s", n.ID, n.State, n.Outcome))
 		}
 		if n.LeftOut && !n.IsBatch && n.State == dag.Released && !n.Running {
-			faults = append(faults, fmt.Errorf("job %d was left out, but is available", n.ID))
+			errs = append(errs, fmt.Errorf("job %d was left out, but is available", n.ID))
 		}
 		if n.IsBatch {
-			faults = append(faults, s.checkMembers(n))
+			errs = append(errs, s.checkMembers(n))
 		}
 		if n.Flow {
-			faults = append(faults, s.checkFlow(n))
+			errs = append(errs, s.checkFlow(n))
 		}
 		if len(s.cascades) == 0 {
-			faults = append(faults, s.checkWaiting(n), s.checkRace(n))
+			errs = append(errs, s.checkNothingIsOverdue(n), s.checkRace(n))
 		}
 	}
-	for l, n := range s.begun {
-		if n > 1 {
-			faults = append(faults, fmt.Errorf("node %d was released %d times in life %d", l.node, n, l.life))
+	for life, releases := range s.releasesPerLife {
+		if releases > 1 {
+			errs = append(errs, fmt.Errorf("node %d was released %d times in life %d", life.node, releases, life.life))
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
+// checkMembers compares the range, the counters and the state of a batch with its members.
 func (s *Sim) checkMembers(n *dag.Node) error {
-	var by [9]int32
+	var byOutcome [dag.Skipped + 1]int32
 	for _, id := range s.members[n.ID] {
 		m := &s.nodes[id]
 		if m.State == dag.Ended {
-			by[m.Outcome]++
+			byOutcome[m.Outcome]++
 		}
 		if id < n.Lo || id > n.Hi {
 			return fmt.Errorf("member %d lies outside %d..%d of batch %d", id, n.Lo, n.Hi, n.ID)
 		}
-		if m.Released && !n.Released && m.Outcome != dag.Skipped && !m.LeftOut { // else it was dropped or left out
+		droppedOrLeftOut := m.Outcome == dag.Skipped || m.LeftOut // such a job only counts as released
+		if m.Released && !n.Released && !droppedOrLeftOut {
 			return fmt.Errorf("node %d was released before its batch %d", id, n.ID)
 		}
 		if n.State == dag.Ended && m.State != dag.Ended {
 			return fmt.Errorf("batch %d ended before its member %d", n.ID, id)
 		}
 	}
-	if n.Total != int32(len(s.members[n.ID])) || n.NumSucceeded != by[dag.Succeeded] || n.NumFailed != by[dag.Failed] ||
-		n.NumCancelled != by[dag.Cancelled] || n.NumSkipped != by[dag.Skipped] {
+	if n.Total != int32(len(s.members[n.ID])) || n.NumSucceeded != byOutcome[dag.Succeeded] || n.NumFailed != byOutcome[dag.Failed] ||
+		n.NumCancelled != byOutcome[dag.Cancelled] || n.NumSkipped != byOutcome[dag.Skipped] {
 		return fmt.Errorf("batch %d counts %d: %d %d %d %d, its members are %d: %v", n.ID,
-			n.Total, n.NumSucceeded, n.NumFailed, n.NumCancelled, n.NumSkipped, len(s.members[n.ID]), by)
+			n.Total, n.NumSucceeded, n.NumFailed, n.NumCancelled, n.NumSkipped, len(s.members[n.ID]), byOutcome)
 	}
 	return nil
 }
 
 // checkFlow compares a flow with its calls.
 func (s *Sim) checkFlow(n *dag.Node) error {
-	switch open := s.unended(n.ID); {
+	switch open := s.countUnended(n.ID); {
 	case int(n.Total) != open:
 		return fmt.Errorf("flow %d counts %d open calls, but has %d", n.ID, n.Total, open)
 	case n.State != dag.Released && (open > 0 || n.Parked):
@@ -82,57 +84,63 @@ func (s *Sim) checkFlow(n *dag.Node) error {
 	return nil
 }
 
-func (s *Sim) checkWaiting(n *dag.Node) error {
+// checkNothingIsOverdue returns an error if a node should have been released or ended by now,
+// or if its counters do not match its edges.
+func (s *Sim) checkNothingIsOverdue(n *dag.Node) error {
 	switch n.State {
 	case dag.Released:
-		if n.IsBatch && s.unended(n.ID) == 0 && (!n.Open || n.Cancelled) {
+		if n.IsBatch && s.countUnended(n.ID) == 0 && (!n.Open || n.Cancelled) {
 			return fmt.Errorf("batch %d runs on without members to wait for", n.ID)
 		}
 	case dag.Blocked:
 		fired, dead, edges := s.Edges(n.ID)
-		k := n.Join
-		if k == 0 {
-			k = edges
+		required := n.Join
+		if required == 0 {
+			required = edges
 		}
-		if n.Need != k-fired || n.Slack != edges-k-dead {
-			return fmt.Errorf("node %d has need %d and slack %d, its edges say %d and %d", n.ID, n.Need, n.Slack, k-fired, edges-k-dead)
+		if n.Need != required-fired || n.Slack != edges-required-dead {
+			return fmt.Errorf("node %d has need %d and slack %d, its edges say %d and %d", n.ID, n.Need, n.Slack, required-fired, edges-required-dead)
 		}
 		batch := s.nodes[n.Batch]
 		switch {
 		case n.Cancelled:
 			return fmt.Errorf("node %d is cancelled and waits", n.ID)
-		case edges-dead < k:
+		case edges-dead < required:
 			return fmt.Errorf("node %d is hopeless and waits", n.ID)
 		case batch.State == dag.Ended:
 			return fmt.Errorf("node %d waits in batch %d, which has ended", n.ID, batch.ID)
-		case batch.Released && fired >= k && !n.Filling:
+		case batch.Released && fired >= required && !n.Filling:
 			return fmt.Errorf("node %d is ready and waits", n.ID)
 		}
 	}
 	return nil
 }
 
-// checkRace reports a wait that goes on although nothing needs it.
+// checkRace returns an error if a wait goes on although none of its children needs it.
 func (s *Sim) checkRace(n *dag.Node) error {
 	if !n.Wait || n.State == dag.Ended || len(s.out[n.ID]) == 0 {
 		return nil
 	}
 	for _, e := range s.out[n.ID] {
-		if c := &s.nodes[e.Child]; !c.Withdrawn && (!c.Released || c.Join == 0 || c.Outcome == dag.Skipped && !c.IsBatch && !c.LeftOut) {
+		child := &s.nodes[e.Child]
+		dropped := child.Outcome == dag.Skipped && !child.IsBatch && !child.LeftOut
+		startedWithout := child.Released && child.Join != 0 && !dropped
+		if !startedWithout && !child.Withdrawn {
 			return nil
 		}
 	}
 	return fmt.Errorf("node %d has lost its race and waits", n.ID)
 }
 
-func (s *Sim) unended(batch dag.ID) int {
-	left := 0
+// countUnended returns how many direct members of a batch or flow have not ended.
+func (s *Sim) countUnended(batch dag.ID) int {
+	unended := 0
 	for _, id := range s.members[batch] {
 		if s.nodes[id].State != dag.Ended {
-			left++
+			unended++
 		}
 	}
-	return left
+	return unended
 }
 
 // Edges counts the edges into a node: those that have fired, those that have
@@ -142,7 +150,9 @@ func (s *Sim) Edges(id dag.ID) (fired, dead, all int32) {
 		p := &s.nodes[e.Parent]
 		switch {
 		case p.State != dag.Ended:
+			// The edge is still open.
 		case p.Outcome == dag.Failed && p.Hold && e.On&dag.Failed == 0:
+			// The parent holds the edge open.
 		case p.ForEdges()&e.On != 0:
 			fired++
 		default:

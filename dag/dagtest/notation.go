@@ -8,35 +8,38 @@ import (
 	"github.com/heddle-io/heddle/dag"
 )
 
-// Parse reads a graph in the notation of the table of cases: nodes separated by
-// spaces, each
+// Parse reads a graph in the notation of the table of cases. It also returns the numbers of the nodes by
+// their names, with "wf" for the root. Nodes are separated by spaces, and each has this form:
 //
-//	name [%n ~ ^ ! *] [(members)] [<[k/]parent[:conditions],...]
+//	name[options][(members)][<[k/]parent[:conditions],...]
 //
-// with %n for a tolerated number of failures, ~ for open, ^ for hold, ! for
-// cleanup, * for a flow; conditions are letters of "sfck", x for finished, a for always, and
-// success when left out. Parents may be named before they come. The names' ids
-// are given beside the graph; "wf" is the root.
+// The options are %n for a tolerance of n failures, ~ for open, ^ for hold, ! for cleanup, ? for a wait
+// and * for a flow. With k/, k of the edges are enough. The conditions are letters: s for succeeded,
+// f for failed, c for cancelled, k for skipped, x for finished and a for always. The default is s.
+// A parent may be named before it is defined.
 func Parse(text string) (dag.Graph, map[string]dag.ID, error) {
 	p := &parser{text: text, ids: map[string]dag.ID{"wf": dag.Root}}
-	p.nodes(dag.Root)
-	if p.err == nil && p.at < len(p.text) {
-		p.fail("unexpected %q", p.text[p.at])
+	p.parseNodes(dag.Root)
+	if p.err == nil && p.pos < len(p.text) {
+		p.fail("unexpected %q", p.text[p.pos])
 	}
-	p.resolve(func(name string) (dag.ID, bool) { id, ok := p.ids[name]; return id, ok })
+	p.resolveParents(func(name string) (dag.ID, bool) {
+		id, ok := p.ids[name]
+		return id, ok
+	})
 	return p.graph, p.ids, p.err
 }
 
-// ParseAppended reads nodes separated by semicolons that are to be appended to
-// batch: new nodes are -1, -2, ... as in Graph.Grow, known are the older ones.
+// ParseAppended reads nodes that are to be appended to batch. They are separated by semicolons, and get
+// the numbers -1, -2 and so on, as for Graph.Grow. known has the numbers of the existing nodes.
 func ParseAppended(text string, batch dag.ID, known map[string]dag.ID) (dag.Graph, map[string]dag.ID, error) {
 	p := &parser{text: strings.ReplaceAll(text, ";", " "), ids: make(map[string]dag.ID)}
-	p.nodes(dag.Root)
+	p.parseNodes(dag.Root)
 	names := make(map[string]dag.ID)
 	for name, id := range p.ids {
 		names[name] = -id
 	}
-	p.resolve(func(name string) (dag.ID, bool) {
+	p.resolveParents(func(name string) (dag.ID, bool) {
 		if id, ok := names[name]; ok {
 			return id, true
 		}
@@ -57,52 +60,59 @@ func ParseAppended(text string, batch dag.ID, known map[string]dag.ID) (dag.Grap
 	return p.graph, names, p.err
 }
 
+// parser reads the notation of Parse. It keeps only its first error.
 type parser struct {
 	text  string
-	at    int
+	pos   int
 	graph dag.Graph
 	ids   map[string]dag.ID
-	// names[i] is the parent of edge i, not yet resolved.
-	names []string
-	err   error
+	// parentNames[i] is the name of the parent of edge i, until resolveParents has looked it up.
+	parentNames []string
+	err         error
 }
 
 func (p *parser) fail(format string, args ...any) {
 	if p.err == nil {
-		p.err = fmt.Errorf("%q at %d: %s", p.text, p.at, fmt.Sprintf(format, args...))
+		p.err = fmt.Errorf("%q at %d: %s", p.text, p.pos, fmt.Sprintf(format, args...))
 	}
 }
 
+// peek returns the next byte, or 0 at the end of the text.
 func (p *parser) peek() byte {
-	if p.at < len(p.text) {
-		return p.text[p.at]
+	if p.pos < len(p.text) {
+		return p.text[p.pos]
 	}
 	return 0
 }
 
-func (p *parser) word() string {
-	from := p.at
-	for p.at < len(p.text) && (p.text[p.at] >= 'a' && p.text[p.at] <= 'z' || p.text[p.at] >= 'A' && p.text[p.at] <= 'Z' ||
-		p.text[p.at] >= '0' && p.text[p.at] <= '9') {
-		p.at++
+// readWord reads a run of letters and digits, which may be empty.
+func (p *parser) readWord() string {
+	from := p.pos
+	for isLetterOrDigit(p.peek()) {
+		p.pos++
 	}
-	return p.text[from:p.at]
+	return p.text[from:p.pos]
 }
 
-func (p *parser) nodes(batch dag.ID) {
+func isLetterOrDigit(c byte) bool {
+	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+}
+
+// parseNodes reads the members of a batch, up to a closing parenthesis or the end of the text.
+func (p *parser) parseNodes(batch dag.ID) {
 	for p.err == nil {
 		for p.peek() == ' ' {
-			p.at++
+			p.pos++
 		}
 		if c := p.peek(); c == 0 || c == ')' {
 			return
 		}
-		p.node(batch)
+		p.parseNode(batch)
 	}
 }
 
-func (p *parser) node(batch dag.ID) {
-	name := p.word()
+func (p *parser) parseNode(batch dag.ID) {
+	name := p.readWord()
 	if name == "" {
 		p.fail("a name is missing")
 		return
@@ -110,72 +120,74 @@ func (p *parser) node(batch dag.ID) {
 	if _, twice := p.ids[name]; twice {
 		p.fail("%q is there already", name)
 	}
-	at := len(p.graph.Nodes)
-	id := dag.ID(at + 1)
+	index := len(p.graph.Nodes)
+	id := dag.ID(index + 1)
 	p.ids[name] = id
 	p.graph.Nodes = append(p.graph.Nodes, dag.Def{Name: name, Kind: name, Batch: batch})
-	def := &p.graph.Nodes[at]
-	for ; ; p.at++ {
+	def := &p.graph.Nodes[index]
+	p.parseOptions(def)
+	if p.peek() == '(' {
+		p.pos++
+		def.IsBatch = true
+		p.parseNodes(id)
+		if p.peek() != ')' {
+			p.fail("a parenthesis is not closed")
+		}
+		p.pos++
+	}
+	if p.peek() == '<' {
+		p.pos++
+		p.parseParents(index, id)
+	}
+}
+
+// parseOptions reads the signs behind the name of a node.
+func (p *parser) parseOptions(def *dag.Def) {
+	for {
 		switch p.peek() {
 		case '%':
-			p.at++
-			n, err := strconv.Atoi(p.word())
+			p.pos++
+			n, err := strconv.Atoi(p.readWord())
 			if err != nil {
 				p.fail("%v", err)
 			}
 			def.Tolerance.Count = int32(n)
-			p.at--
 			continue
 		case '~':
 			def.Open = true
-			continue
 		case '^':
 			def.Hold = true
-			continue
 		case '?':
 			def.Wait = true
-			continue
 		case '*':
 			def.Flow = true
-			continue
 		case '!':
 			def.Cleanup = true
-			continue
+		default:
+			return
 		}
-		break
-	}
-	if p.peek() == '(' {
-		p.at++
-		def.IsBatch = true
-		p.nodes(id)
-		if p.peek() != ')' {
-			p.fail("a parenthesis is not closed")
-		}
-		p.at++
-	}
-	if p.peek() == '<' {
-		p.at++
-		p.parents(at, id)
+		p.pos++
 	}
 }
 
-func (p *parser) parents(at int, child dag.ID) {
+// parseParents reads the edges into a node, which has this index in p.graph.Nodes.
+func (p *parser) parseParents(index int, child dag.ID) {
 	for {
-		name := p.word()
+		name := p.readWord()
 		if p.peek() == '/' {
 			k, err := strconv.Atoi(name)
 			if err != nil {
 				p.fail("%v", err)
 			}
-			p.graph.Nodes[at].Join = int32(k)
-			p.at++
-			name = p.word()
+			p.graph.Nodes[index].Join = int32(k)
+			p.pos++
+			name = p.readWord()
 		}
 		on := dag.Succeeded
 		if p.peek() == ':' {
-			p.at++
+			p.pos++
 			on = dag.None
-			for _, c := range p.word() {
+			for _, c := range p.readWord() {
 				i := strings.IndexRune("sfckxa", c)
 				if i < 0 {
 					p.fail("no condition %q", c)
@@ -185,16 +197,17 @@ func (p *parser) parents(at int, child dag.ID) {
 			}
 		}
 		p.graph.Edges = append(p.graph.Edges, dag.Edge{Child: child, On: on})
-		p.names = append(p.names, name)
+		p.parentNames = append(p.parentNames, name)
 		if p.peek() != ',' {
 			return
 		}
-		p.at++
+		p.pos++
 	}
 }
 
-func (p *parser) resolve(find func(string) (dag.ID, bool)) {
-	for i, name := range p.names {
+// resolveParents gives the edges the numbers of their parents, once all nodes are known.
+func (p *parser) resolveParents(find func(string) (dag.ID, bool)) {
+	for i, name := range p.parentNames {
 		id, ok := find(name)
 		if !ok {
 			p.fail("no node %q", name)

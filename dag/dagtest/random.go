@@ -4,38 +4,37 @@ import "github.com/heddle-io/heddle/dag"
 
 // Shape bounds random graphs.
 type Shape struct {
-	Nodes int // at least 1
-	Edges int
-	// Plain leaves out what the outcome of a batch or an edge depends on beyond
-	// successes: every join is "all", every condition success, no options.
+	Nodes int // the largest number of nodes; at least 1
+	Edges int // the largest number of edges
+	// Plain makes every node wait for the success of all its parents, and sets no options.
 	Plain bool
-	// Cyclic lets edges in that make the graph invalid.
+	// Cyclic allows edges that make the graph invalid.
 	Cyclic bool
-	// Waits lets batches be open and nodes hold.
+	// Waits allows open batches and nodes with Hold, which can make a graph wait for a command.
 	Waits bool
-	// Races lets jobs be waits, which can lose a race.
+	// Races allows jobs that are waits, which can lose a race.
 	Races bool
 }
 
-// Random draws a graph. intn(n) draws from 0 to n-1. Kinds are a few letters, so
-// that some nodes are alike.
+// Random returns a random graph. intn(n) must return a random number from 0 to n-1. There are only
+// three kinds, so that some nodes are similar.
 func Random(intn func(int) int, shape Shape) dag.Graph {
 	g := dag.Graph{Nodes: make([]dag.Def, 1+intn(shape.Nodes))}
 	if !shape.Plain && intn(4) == 0 {
-		g.Tolerance = tolerance(intn)
+		g.Tolerance = randomTolerance(intn)
 	}
-	stack := []dag.ID{dag.Root}
+	openBatches := []dag.ID{dag.Root}
 	for i := range g.Nodes {
-		stack = stack[:1+intn(len(stack))]
-		if intn(3) > 0 && len(stack) == 1 && i > 0 && g.Nodes[i-1].IsBatch {
-			stack = append(stack, dag.ID(i)) // else most batches are empty
+		openBatches = openBatches[:1+intn(len(openBatches))]
+		if intn(3) > 0 && len(openBatches) == 1 && i > 0 && g.Nodes[i-1].IsBatch {
+			openBatches = append(openBatches, dag.ID(i)) // without this, most batches would be empty
 		}
 		def := &g.Nodes[i]
-		def.Batch = stack[len(stack)-1]
+		def.Batch = openBatches[len(openBatches)-1]
 		def.Kind = string(rune('a' + intn(3)))
 		if intn(5) < 2 {
 			def.IsBatch = true
-			stack = append(stack, dag.ID(i+1))
+			openBatches = append(openBatches, dag.ID(i+1))
 		}
 		if shape.Plain {
 			continue
@@ -46,26 +45,26 @@ func Random(intn func(int) int, shape Shape) dag.Graph {
 		if def.IsBatch {
 			def.Open = shape.Waits && intn(6) == 0
 			if intn(3) == 0 {
-				def.Tolerance = tolerance(intn)
+				def.Tolerance = randomTolerance(intn)
 			}
 		}
 	}
-	connect(intn, shape, &g)
+	addRandomEdges(intn, shape, &g)
 	if !shape.Plain {
-		joins(intn, &g)
+		setRandomJoins(intn, &g)
 	}
 	return g
 }
 
-func tolerance(intn func(int) int) dag.Tolerance {
+func randomTolerance(intn func(int) int) dag.Tolerance {
 	if intn(2) == 0 {
 		return dag.Tolerance{Count: int32(1 + intn(2))}
 	}
 	return dag.Tolerance{Percent: float64(10 * (1 + intn(6)))}
 }
 
-// connect draws edges, leaving out those that the graph would be refused for.
-func connect(intn func(int) int, shape Shape, g *dag.Graph) {
+// addRandomEdges adds edges between random nodes. Unless shape.Cyclic is set, it keeps the graph valid.
+func addRandomEdges(intn func(int) int, shape Shape, g *dag.Graph) {
 	n := len(g.Nodes)
 	taken := make(map[[2]dag.ID]bool)
 	for range intn(shape.Edges + 1) {
@@ -89,7 +88,8 @@ func connect(intn func(int) int, shape Shape, g *dag.Graph) {
 	}
 }
 
-func joins(intn func(int) int, g *dag.Graph) {
+// setRandomJoins lets about a third of the nodes with parents start after a random number of them.
+func setRandomJoins(intn func(int) int, g *dag.Graph) {
 	parents := make([]int, len(g.Nodes)+1)
 	for _, e := range g.Edges {
 		parents[e.Child]++

@@ -1,11 +1,10 @@
-// Package dagtest runs whole graphs in memory through the rules of package dag.
-// It is for tests: of the rules themselves, of stores that must agree with
-// them, and of users' workflows. It starts no goroutine; its values belong to
-// one goroutine each.
+// Package dagtest runs whole graphs in memory through the rules of package dag. It serves the tests of
+// the rules themselves, of stores that must agree with them, and of users' workflows.
+//
+// It starts no goroutine, and its values are not safe for concurrent use.
 package dagtest
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,51 +15,52 @@ import (
 // Sim holds all nodes of one graph, applies events through Region.Decide, and
 // loads into each region no more than it asks for.
 type Sim struct {
-	// CascadeLimit is handed to every region; 0: the engine's.
+	// CascadeLimit is passed to every region. If it is 0, dag.CascadeLimit applies.
 	CascadeLimit int32
 
-	nodes    []dag.Node
-	out, in  map[dag.ID][]dag.Edge
-	members  map[dag.ID][]dag.ID
-	starts   []int
-	begun    map[life]int
-	cascades []cascade
-	rounds   int
+	nodes           []dag.Node
+	out, in         map[dag.ID][]dag.Edge
+	members         map[dag.ID][]dag.ID
+	releases        []int // by node, over all its lives
+	releasesPerLife map[nodeLife]int
+	cascades        []pendingCascade // the oldest first
+	loads           int              // how often a region had something missing
 }
 
-type life struct {
+// nodeLife names one life of one node.
+type nodeLife struct {
 	node dag.ID
 	life int32
 }
 
-// cascade is what the engine keeps in a row: members up to cursor are done.
-type cascade struct {
+// pendingCascade is what the engine keeps in a row of the table cascades. The members up to cursor are done.
+type pendingCascade struct {
 	batch  dag.ID
 	cursor dag.ID
 }
 
-// New begins a graph as a submit does: written, then its empty batches settled.
-// The graph should be valid; a cyclic one simply never ends.
+// New starts a graph as a submit does: it stores the nodes, and then settles the empty batches.
+// It does not validate the graph. One with a cycle never ends.
 func New(g *dag.Graph, cascadeLimit int32) (*Sim, error) {
 	nodes, empty := g.Initial()
 	s := &Sim{
-		CascadeLimit: cascadeLimit,
-		nodes:        nodes,
-		out:          make(map[dag.ID][]dag.Edge),
-		in:           make(map[dag.ID][]dag.Edge),
-		members:      make(map[dag.ID][]dag.ID),
-		starts:       make([]int, len(nodes)),
-		begun:        make(map[life]int),
+		CascadeLimit:    cascadeLimit,
+		nodes:           nodes,
+		out:             make(map[dag.ID][]dag.Edge),
+		in:              make(map[dag.ID][]dag.Edge),
+		members:         make(map[dag.ID][]dag.ID),
+		releases:        make([]int, len(nodes)),
+		releasesPerLife: make(map[nodeLife]int),
 	}
 	for _, n := range nodes {
 		if n.Batch != dag.NoBatch {
 			s.members[n.Batch] = append(s.members[n.Batch], n.ID)
 		}
 		if n.Released {
-			s.begin(n)
+			s.countRelease(n)
 		}
 	}
-	s.connect(g.Edges)
+	s.addEdges(g.Edges)
 	events := make([]dag.Event, len(empty))
 	for i, id := range empty {
 		events[i] = dag.Event{Kind: dag.Settle, Node: id}
@@ -69,50 +69,50 @@ func New(g *dag.Graph, cascadeLimit int32) (*Sim, error) {
 	return s, err
 }
 
-func (s *Sim) connect(edges []dag.Edge) {
+func (s *Sim) addEdges(edges []dag.Edge) {
 	for _, e := range edges {
 		s.out[e.Parent] = append(s.out[e.Parent], e)
 		s.in[e.Child] = append(s.in[e.Child], e)
 	}
 }
 
-func (s *Sim) begin(n dag.Node) {
-	s.starts[n.ID]++
-	s.begun[life{n.ID, n.Life}]++
+func (s *Sim) countRelease(n dag.Node) {
+	s.releases[n.ID]++
+	s.releasesPerLife[nodeLife{n.ID, n.Life}]++
 }
 
-// Node gives a node; the root is node 0.
+// Node returns a node; the root is node 0.
 func (s *Sim) Node(id dag.ID) dag.Node { return s.nodes[id] }
 
-// Nodes gives all nodes by number. The slice is the simulation's own.
+// Nodes returns all nodes, indexed by their numbers. The slice is not a copy.
 func (s *Sim) Nodes() []dag.Node { return s.nodes }
 
-// In gives the edges into a node.
+// In returns the edges into a node.
 func (s *Sim) In(id dag.ID) []dag.Edge { return s.in[id] }
 
-// Out gives the edges out of a node.
+// Out returns the edges out of a node.
 func (s *Sim) Out(id dag.ID) []dag.Edge { return s.out[id] }
 
-// Members gives the direct members of a batch.
+// Members returns the direct members of a batch.
 func (s *Sim) Members(id dag.ID) []dag.ID { return s.members[id] }
 
-// Starts is how often a node has been released, over all lives.
-func (s *Sim) Starts(id dag.ID) int { return s.starts[id] }
+// Starts returns how often a node has been released, over all its lives.
+func (s *Sim) Starts(id dag.ID) int { return s.releases[id] }
 
-// Rounds is how often regions had to be loaded further, over all events.
-func (s *Sim) Rounds() int { return s.rounds }
+// Rounds returns how often Region.Decide has asked for more to be loaded, over all events.
+func (s *Sim) Rounds() int { return s.loads }
 
 // Ready lists the released jobs that nobody runs, apart from parked flows.
 func (s *Sim) Ready() []dag.ID {
-	return s.jobs(func(n *dag.Node) bool { return n.State == dag.Released && !n.Running && !n.Parked })
+	return s.jobsWhere(func(n *dag.Node) bool { return n.State == dag.Released && !n.Running && !n.Parked })
 }
 
-// Running lists the jobs under way.
+// Running lists the jobs that were started and have not ended.
 func (s *Sim) Running() []dag.ID {
-	return s.jobs(func(n *dag.Node) bool { return n.State == dag.Released && n.Running })
+	return s.jobsWhere(func(n *dag.Node) bool { return n.State == dag.Released && n.Running })
 }
 
-func (s *Sim) jobs(want func(*dag.Node) bool) []dag.ID {
+func (s *Sim) jobsWhere(want func(*dag.Node) bool) []dag.ID {
 	var ids []dag.ID
 	for i := range s.nodes {
 		if n := &s.nodes[i]; !n.IsBatch && want(n) {
@@ -122,7 +122,7 @@ func (s *Sim) jobs(want func(*dag.Node) bool) []dag.ID {
 	return ids
 }
 
-// Start leases a released job.
+// Start marks a released job as running, as a lease does.
 func (s *Sim) Start(id dag.ID) error {
 	n := &s.nodes[id]
 	if n.IsBatch || n.State != dag.Released || n.Running || n.Parked {
@@ -132,13 +132,13 @@ func (s *Sim) Start(id dag.ID) error {
 	return nil
 }
 
-// Stop takes the lease of a running job back, uncounted.
+// Stop takes the lease of a running job back, so that it is available again.
 func (s *Sim) Stop(id dag.ID) { s.nodes[id].Running = false }
 
 // Begin notes that a round of a flow has stored something. From then on, a cancel lets the flow undo its work.
 func (s *Sim) Begin(flow dag.ID) { s.nodes[flow].Begun = true }
 
-// Apply decides events and carries the changes out.
+// Apply decides events and stores the changes.
 func (s *Sim) Apply(events ...dag.Event) (dag.Decision, error) {
 	decision, err := s.Decide(events...)
 	if err != nil {
@@ -146,18 +146,18 @@ func (s *Sim) Apply(events ...dag.Event) (dag.Decision, error) {
 	}
 	for i, e := range events {
 		if (e.Kind == dag.Append || e.Kind == dag.Call) && !slices.Contains(decision.Dropped, i) {
-			s.connect(e.Edges)
+			s.addEdges(e.Edges)
 		}
 	}
 	for _, c := range decision.Changes {
-		if err := s.change(c); err != nil {
+		if err := s.applyChange(c); err != nil {
 			return dag.Decision{}, err
 		}
 	}
 	return decision, nil
 }
 
-// Decide loads and decides, and changes nothing.
+// Decide returns what the events would change, and stores nothing.
 func (s *Sim) Decide(events ...dag.Event) (dag.Decision, error) {
 	region := dag.NewRegion()
 	region.CascadeLimit = s.CascadeLimit
@@ -166,16 +166,16 @@ func (s *Sim) Decide(events ...dag.Event) (dag.Decision, error) {
 		if err != nil || decision.Missing.Empty() {
 			return decision, err
 		}
-		s.rounds++
-		if err := s.load(region, decision.Missing); err != nil {
+		s.loads++
+		if err := s.loadMissing(region, decision.Missing); err != nil {
 			return dag.Decision{}, err
 		}
 	}
 }
 
-// load puts what a region misses. Asking for a thing twice is a fault of the
-// rules that would keep an engine busy for ever.
-func (s *Sim) load(region *dag.Region, missing dag.Missing) error {
+// loadMissing puts into a region what it has asked for. It returns an error if the region already has
+// one of these parts, because an engine would then load it again and again.
+func (s *Sim) loadMissing(region *dag.Region, missing dag.Missing) error {
 	put := func(ids []dag.ID) {
 		for _, id := range ids {
 			region.Put(s.nodes[id])
@@ -231,49 +231,56 @@ func (s *Sim) load(region *dag.Region, missing dag.Missing) error {
 	return nil
 }
 
-// change carries one change out, and checks that its flags tell a store all it
-// has to know.
-func (s *Sim) change(c dag.Change) error {
+// applyChange checks and stores one change.
+func (s *Sim) applyChange(c dag.Change) error {
 	n := c.Node
 	if c.New {
 		if int(n.ID) != len(s.nodes) {
 			return fmt.Errorf("new node %d should be %d", n.ID, len(s.nodes))
 		}
 		s.nodes = append(s.nodes, n)
-		s.starts = append(s.starts, 0)
+		s.releases = append(s.releases, 0)
 		s.members[n.Batch] = append(s.members[n.Batch], n.ID)
 	} else {
-		was := s.nodes[n.ID]
-		switch {
-		case was.State == dag.Ended && n.State != dag.Ended && !c.Reset:
-			return fmt.Errorf("node %d is open again without a reset", n.ID)
-		case was.State == dag.Blocked && n.State == dag.Released && !c.Released:
-			return fmt.Errorf("node %d is released without saying so", n.ID)
-		case was.State == dag.Ended && n.State == dag.Ended && was.Outcome != n.Outcome && !c.Reset:
-			return fmt.Errorf("node %d has another outcome without a reset", n.ID)
-		case was.Parked && n.State == dag.Released && !n.Parked && !c.Woken:
-			return fmt.Errorf("flow %d is woken without saying so", n.ID)
-		case n.Life < was.Life:
-			return fmt.Errorf("node %d goes back to life %d", n.ID, n.Life)
-		case was.Cascade != n.Cascade && n.Cascade != dag.NoCascade && !c.Cascade:
-			return fmt.Errorf("batch %d has a cascade that was not started", n.ID)
+		if err := checkFlags(&s.nodes[n.ID], &c); err != nil {
+			return err
 		}
 		s.nodes[n.ID] = n
 	}
 	if c.Released {
-		s.begin(n)
+		s.countRelease(n)
 	}
 	if c.Cascade || n.Cascade == dag.NoCascade {
-		s.cascades = slices.DeleteFunc(s.cascades, func(c cascade) bool { return c.batch == n.ID })
+		s.cascades = slices.DeleteFunc(s.cascades, func(p pendingCascade) bool { return p.batch == n.ID })
 	}
 	if n.Cascade != dag.NoCascade && c.Cascade {
-		s.cascades = append(s.cascades, cascade{batch: n.ID})
+		s.cascades = append(s.cascades, pendingCascade{batch: n.ID})
 	}
 	return nil
 }
 
-// Append puts a graph into a batch; its new nodes are numbered as in Graph.Grow.
-// It gives the number of the first.
+// checkFlags returns an error if the flags of a change do not tell a store what has happened to the node.
+func checkFlags(was *dag.Node, c *dag.Change) error {
+	n := &c.Node
+	switch {
+	case was.State == dag.Ended && n.State != dag.Ended && !c.Reset:
+		return fmt.Errorf("node %d is open again without a reset", n.ID)
+	case was.State == dag.Blocked && n.State == dag.Released && !c.Released:
+		return fmt.Errorf("node %d is released without saying so", n.ID)
+	case was.State == dag.Ended && n.State == dag.Ended && was.Outcome != n.Outcome && !c.Reset:
+		return fmt.Errorf("node %d has another outcome without a reset", n.ID)
+	case was.Parked && n.State == dag.Released && !n.Parked && !c.Woken:
+		return fmt.Errorf("flow %d is woken without saying so", n.ID)
+	case n.Life < was.Life:
+		return fmt.Errorf("node %d goes back to life %d", n.ID, n.Life)
+	case was.Cascade != n.Cascade && n.Cascade != dag.NoCascade && !c.Cascade:
+		return fmt.Errorf("batch %d has a cascade that was not started", n.ID)
+	}
+	return nil
+}
+
+// Append adds a graph to a batch, and returns the number of its first node. The graph is numbered as for
+// Graph.Grow. inside is Event.Inside.
 func (s *Sim) Append(batch dag.ID, g *dag.Graph, inside bool) (dag.ID, error) {
 	first := dag.ID(len(s.nodes))
 	nodes, edges, err := g.Grow(dag.Into{Batch: batch, First: first}, dag.Limits{})
@@ -293,11 +300,11 @@ func (s *Sim) Cascades() []dag.ID {
 	return ids
 }
 
-// Step hands the cascade at place i of Cascades down to up to chunk members.
+// Step advances the cascade with index i in Cascades by at most chunk members.
 func (s *Sim) Step(i, chunk int) error {
 	c := &s.cascades[i]
 	members := slices.Clone(s.members[c.batch])
-	slices.SortFunc(members, func(a, b dag.ID) int { return cmp.Compare(a, b) })
+	slices.Sort(members)
 	members = slices.DeleteFunc(members, func(id dag.ID) bool {
 		return id <= c.cursor || s.nodes[id].State == dag.Ended
 	})
@@ -312,12 +319,13 @@ func (s *Sim) Step(i, chunk int) error {
 	return err
 }
 
-// ErrEndless: cascades that never come to an end.
+// ErrEndless means that Drain gave up, because cascades kept being pending.
 var ErrEndless = errors.New("cascades do not end")
 
-// Drain steps until no cascade is pending.
+// Drain calls Step until no cascade is pending.
 func (s *Sim) Drain(chunk int) error {
-	for range 10*len(s.nodes) + 100 {
+	maxSteps := 10*len(s.nodes) + 100
+	for range maxSteps {
 		if len(s.cascades) == 0 {
 			return nil
 		}
