@@ -38,8 +38,8 @@ func NewToken(name string, role Role) (secret, line string, err error) {
 	return access.NewToken(name, role)
 }
 
-// minSecret is the shortest secret of a cluster, in bytes.
-const minSecret = 16
+// minSecretBytes is the shortest secret of a cluster, in bytes.
+const minSecretBytes = 16
 
 func (c Config) validateAccess(fault func(string, ...any)) {
 	if c.Prefix != "" && (!strings.HasPrefix(c.Prefix, "/") || strings.HasSuffix(c.Prefix, "/")) {
@@ -54,8 +54,8 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 	if c.Anonymous > access.Admin {
 		fault("Anonymous: %q is not one of viewer, operator, admin", c.Anonymous)
 	}
-	if c.ClusterSecret != "" && len(c.ClusterSecret) < minSecret {
-		fault("ClusterSecret: too short; it needs at least %d bytes", minSecret)
+	if c.ClusterSecret != "" && len(c.ClusterSecret) < minSecretBytes {
+		fault("ClusterSecret: too short; it needs at least %d bytes", minSecretBytes)
 	}
 	if len(c.Peers) > 0 && c.TLSCA == "" && c.ClusterSecret == "" && (c.Tokens != "" || c.Authorize != nil) {
 		fault("ClusterSecret: empty, and there are no certificates; this engine checks who calls it, so give all nodes the same secret, or set TLSCert, TLSKey and TLSCA")
@@ -78,8 +78,8 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 	}
 }
 
-// origins are Config.AllowOrigins as browsers write them.
-func (c Config) origins() []string {
+// lowerCaseOrigins are Config.AllowOrigins as browsers write them.
+func (c Config) lowerCaseOrigins() []string {
 	all := make([]string, len(c.AllowOrigins))
 	for i, origin := range c.AllowOrigins {
 		all[i] = strings.ToLower(origin)
@@ -101,22 +101,22 @@ func (e *Engine) newGate() (*access.Gate, error) {
 		c.Tokens = tokens
 	}
 	if e.cfg.TLSCA != "" {
-		c.PeerCert = peerCert
+		c.PeerCert = hasPeerCert
 	}
 	return access.NewGate(c), nil
 }
 
-// peerCert tells whether a request came over a connection on which a node of
+// hasPeerCert tells whether a request came over a connection on which a node of
 // that id, "" any, has shown its certificate.
-func peerCert(r *http.Request, node string) bool {
+func hasPeerCert(r *http.Request, node string) bool {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return false
 	}
 	return node == "" || port.Names(r.TLS.PeerCertificates[0], node) == nil
 }
 
-// page is the admin page.
-func (e *Engine) page(welcome http.Handler) (http.Handler, error) {
+// newAdminPage is the admin page.
+func (e *Engine) newAdminPage(welcome http.Handler) (http.Handler, error) {
 	h, err := admin.New(admin.Config{Demo: e.cfg.Demo, Welcome: welcome})
 	if err != nil {
 		return nil, fmt.Errorf("admin page: %w", err)

@@ -14,26 +14,26 @@ import (
 // flowReader reads for rounds only while their leases are valid, and looks into the inbox as reader does.
 type flowReader struct {
 	*flows.Reader
-	store *store.Store
-	work  *lead.Leader
+	store  *store.Store
+	leader *lead.Leader
 }
 
 var _ api.Flows = flowReader{}
 
 // Read implements api.Flows.
 func (r flowReader) Read(ctx context.Context, lease api.LeaseRef, from int32) (*heddlev1.FlowState, error) {
-	if _, err := r.work.Admit(lease); err != nil {
+	if _, err := r.leader.Admit(lease); err != nil {
 		return nil, err
 	}
 	return r.Reader.Read(ctx, lease.Job, from)
 }
 
 // KeepsNotes implements api.Flows.
-func (r flowReader) KeepsNotes() bool { return r.work.KeepsFlowNotes() }
+func (r flowReader) KeepsNotes() bool { return r.leader.KeepsFlowNotes() }
 
 // Path implements api.Flows.
 func (r flowReader) Path(ctx context.Context, lease api.LeaseRef) (*string, error) {
-	if _, err := r.work.Admit(lease); err != nil {
+	if _, err := r.leader.Admit(lease); err != nil {
 		return nil, err
 	}
 	return r.Reader.Path(ctx, lease.Job)
@@ -41,7 +41,7 @@ func (r flowReader) Path(ctx context.Context, lease api.LeaseRef) (*string, erro
 
 // Published implements api.Flows.
 func (r flowReader) Published(ctx context.Context, flow uid.Job) ([]byte, error) {
-	return lead.Find(ctx, r.work, flow.Workflow, func() ([]byte, error) { return r.Reader.Published(ctx, flow) })
+	return lead.Find(ctx, r.leader, flow.Workflow, func() ([]byte, error) { return r.Reader.Published(ctx, flow) })
 }
 
 // LastRun implements api.Flows.

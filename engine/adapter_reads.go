@@ -21,39 +21,39 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// reader reads what the views show. A workflow it does not find may still lie in the
+// viewReader reads what the views show. A workflow it does not find may still lie in the
 // inbox, committed by its user's own transaction a moment ago: the inbox is
 // imported before not_found is answered. Lists are read as they are, unless they are of one workflow.
-type reader struct {
+type viewReader struct {
 	*views.Views
-	store *store.Store
-	read  *pgxpool.Pool
-	work  *lead.Leader
+	store    *store.Store
+	readPool *pgxpool.Pool
+	leader   *lead.Leader
 }
 
-var _ api.Reader = reader{}
+var _ api.Reader = viewReader{}
 
-func (r reader) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
+func (r viewReader) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
 	res, err := r.Views.Jobs(ctx, req)
 	if err != nil || len(res.GetJobs()) > 0 {
 		return res, err
 	}
-	if changed, err := r.work.FollowFilter(ctx, req.GetFilter()); err != nil || !changed {
+	if changed, err := r.leader.FollowFilter(ctx, req.GetFilter()); err != nil || !changed {
 		return res, err
 	}
 	return r.Views.Jobs(ctx, req)
 }
 
-// newest is lead.Find for what may be the refusal of a submission: another one of the
+// findUnlessRefused is lead.Find for what may be the refusal of a submission: another one of the
 // same id may lie in the inbox, and takes its place.
-func newest[T any](ctx context.Context, r reader, id uid.Workflow, read func() (T, error), refusal func(T) bool) (T, error) {
-	v, err := lead.Find(ctx, r.work, id, read)
-	if err != nil || !refusal(v) {
+func findUnlessRefused[T any](ctx context.Context, r viewReader, id uid.Workflow, read func() (T, error), isRefusal func(T) bool) (T, error) {
+	v, err := lead.Find(ctx, r.leader, id, read)
+	if err != nil || !isRefusal(v) {
 		return v, err
 	}
-	waits, err := r.store.Submitted(ctx, id)
-	if err == nil && waits {
-		err = r.work.ImportFor(ctx, id)
+	inInbox, err := r.store.Submitted(ctx, id)
+	if err == nil && inInbox {
+		err = r.leader.ImportFor(ctx, id)
 	}
 	if err != nil {
 		return v, err
@@ -62,40 +62,40 @@ func newest[T any](ctx context.Context, r reader, id uid.Workflow, read func() (
 }
 
 // Workflow implements api.Reader.
-func (r reader) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
-	return newest(ctx, r, id, func() (*heddlev1.Workflow, error) { return r.Views.Workflow(ctx, id) },
+func (r viewReader) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
+	return findUnlessRefused(ctx, r, id, func() (*heddlev1.Workflow, error) { return r.Views.Workflow(ctx, id) },
 		func(w *heddlev1.Workflow) bool {
 			return w.GetState() == heddlev1.State_STATE_FAILED && w.GetNodes() == 1
 		})
 }
 
 // Graph implements api.Reader.
-func (r reader) Graph(ctx context.Context, id uid.Workflow, maxCards int) (*heddlev1.GraphResponse, error) {
-	return lead.Find(ctx, r.work, id, func() (*heddlev1.GraphResponse, error) { return r.Views.Graph(ctx, id, maxCards) })
+func (r viewReader) Graph(ctx context.Context, id uid.Workflow, maxCards int) (*heddlev1.GraphResponse, error) {
+	return lead.Find(ctx, r.leader, id, func() (*heddlev1.GraphResponse, error) { return r.Views.Graph(ctx, id, maxCards) })
 }
 
 // Nodes implements api.Reader.
-func (r reader) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest) (*heddlev1.NodesResponse, error) {
-	return lead.Find(ctx, r.work, id, func() (*heddlev1.NodesResponse, error) { return r.Views.Nodes(ctx, id, batch, req) })
+func (r viewReader) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest) (*heddlev1.NodesResponse, error) {
+	return lead.Find(ctx, r.leader, id, func() (*heddlev1.NodesResponse, error) { return r.Views.Nodes(ctx, id, batch, req) })
 }
 
 // Job implements api.Reader.
-func (r reader) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
-	job, err := lead.Find(ctx, r.work, id.Workflow, func() (*heddlev1.Job, error) { return r.Views.Job(ctx, id) })
+func (r viewReader) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
+	job, err := lead.Find(ctx, r.leader, id.Workflow, func() (*heddlev1.Job, error) { return r.Views.Job(ctx, id) })
 	if err == nil {
-		job.Steps, err = steps.Show(ctx, r.read, id)
+		job.Steps, err = steps.Show(ctx, r.readPool, id)
 	}
 	return job, err
 }
 
 // Results implements api.Reader.
-func (r reader) Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, send func([]*heddlev1.Result) error) (bool, error) {
-	return lead.Find(ctx, r.work, id, func() (bool, error) { return r.Views.Results(ctx, id, from, path, send) })
+func (r viewReader) Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, send func([]*heddlev1.Result) error) (bool, error) {
+	return lead.Find(ctx, r.leader, id, func() (bool, error) { return r.Views.Results(ctx, id, from, path, send) })
 }
 
 // Resolve implements api.Reader.
-func (r reader) Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path string) (node dag.ID, isBatch bool, err error) {
-	node, err = lead.Find(ctx, r.work, id, func() (n dag.ID, err error) {
+func (r viewReader) Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path string) (node dag.ID, isBatch bool, err error) {
+	node, err = lead.Find(ctx, r.leader, id, func() (n dag.ID, err error) {
 		n, isBatch, err = r.Views.Resolve(ctx, id, from, path)
 		return n, err
 	})
@@ -103,8 +103,8 @@ func (r reader) Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path 
 }
 
 // NodeState implements api.Reader.
-func (r reader) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.WaitResponse, error) {
-	res, err := newest(ctx, r, id, func() (*heddlev1.WaitResponse, error) { return r.Views.NodeState(ctx, id, node) },
+func (r viewReader) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.WaitResponse, error) {
+	res, err := findUnlessRefused(ctx, r, id, func() (*heddlev1.WaitResponse, error) { return r.Views.NodeState(ctx, id, node) },
 		(*heddlev1.WaitResponse).GetRefused)
 	var waits *model.WaitsError
 	if errors.As(err, &waits) {
@@ -115,10 +115,10 @@ func (r reader) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 
 // Find implements api.Reader. What has just been committed with the key may lie in
 // the inbox.
-func (r reader) Find(ctx context.Context, key string) (run uid.Workflow, holds bool, err error) {
+func (r viewReader) Find(ctx context.Context, key string) (run uid.Workflow, holds bool, err error) {
 	run, holds, err = r.store.Keys.Find(ctx, key)
 	if errors.Is(err, model.ErrNotFound) {
-		if _, err := r.work.Import(ctx); err != nil {
+		if _, err := r.leader.Import(ctx); err != nil {
 			return run, false, err
 		}
 		run, holds, err = r.store.Keys.Find(ctx, key)
@@ -130,19 +130,19 @@ func (r reader) Find(ctx context.Context, key string) (run uid.Workflow, holds b
 }
 
 // Explain implements api.Reader.
-func (r reader) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceExplainResponse, error) {
-	return lead.Find(ctx, r.work, id.Workflow, func() (*heddlev1.JobServiceExplainResponse, error) { return r.Views.Explain(ctx, id) })
+func (r viewReader) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceExplainResponse, error) {
+	return lead.Find(ctx, r.leader, id.Workflow, func() (*heddlev1.JobServiceExplainResponse, error) { return r.Views.Explain(ctx, id) })
 }
 
-// backlogs implements api.Backlogs.
-type backlogs struct {
+// backlogReader implements api.Backlogs.
+type backlogReader struct {
 	*views.Views
 	pages *live.Pages
 	node  *raftsched.Current
 }
 
-func (b backlogs) Due(ctx context.Context) (*forecast.Due, error) { return b.pages.Due(ctx) }
+func (b backlogReader) Due(ctx context.Context) (*forecast.Due, error) { return b.pages.Due(ctx) }
 
-func (b backlogs) Describe(ctx context.Context, names []string) ([]dispatch.Resource, error) {
+func (b backlogReader) Describe(ctx context.Context, names []string) ([]dispatch.Resource, error) {
 	return b.node.Describe(ctx, names)
 }

@@ -20,101 +20,103 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// scheduler is the node with what the rest of the engine has to know of its
+// schedulerAdapter is the node with what the rest of the engine has to know of its
 // workers.
-type scheduler struct {
+type schedulerAdapter struct {
 	*raftsched.Current
-	e *Engine
+	engine *Engine
 }
 
 var (
-	_ api.Scheduler = scheduler{}
-	_ lead.Workers  = scheduler{}
+	_ api.Scheduler = schedulerAdapter{}
+	_ lead.Workers  = schedulerAdapter{}
 )
 
-func (e *Engine) scheduler() scheduler { return scheduler{e.node, e} }
+func (e *Engine) scheduler() schedulerAdapter { return schedulerAdapter{e.node, e} }
 
 // OpenSession implements api.Scheduler. A worker in this very process is noted
 // as one: it dies with the engine. A caller without a name does not become the
 // owner: its session must go on when the engine begins to ask for tokens.
-func (s scheduler) OpenSession(ctx context.Context, w raftsched.Worker) (uint64, uint64, error) {
+func (s schedulerAdapter) OpenSession(ctx context.Context, w raftsched.Worker) (uint64, uint64, error) {
 	if strings.HasPrefix(w.Process, process.ID()) {
-		w.Process = inProcess + s.e.cfg.NodeID + ":" + w.Process
+		w.Process = inProcessPrefix + s.engine.cfg.NodeID + ":" + w.Process
 	}
 	if owner := access.From(ctx).Name; owner != "" && owner != access.Anonymous {
 		w.Process = fsm.WithOwner(w.Process, owner)
 	}
-	w.At = s.e.clock.now()
+	w.At = s.engine.clock.now()
 	session, epoch, err := s.Current.OpenSession(ctx, w)
 	if err == nil {
-		s.e.sessions.put(session, w.Name)
+		s.engine.workerNames.put(session, w.Name)
 	}
 	return session, epoch, err
 }
 
-// settleTime bounds how long the end of a session waits for its steps.
-const settleTime = 500 * time.Millisecond
+// stepSettleTimeout bounds how long the end of a session waits for its steps.
+const stepSettleTimeout = 500 * time.Millisecond
 
 // CloseSession implements api.Scheduler. Steps that have arrived are stored first: whoever
 // runs the jobs next finds them.
-func (s scheduler) CloseSession(ctx context.Context, session, pollsClosed uint64) error {
-	settle, cancel := context.WithTimeout(ctx, settleTime)
-	s.e.steps.Settle(settle)
+func (s schedulerAdapter) CloseSession(ctx context.Context, session, pollsClosed uint64) error {
+	settle, cancel := context.WithTimeout(ctx, stepSettleTimeout)
+	s.engine.steps.Settle(settle)
 	cancel()
 	err := s.Current.CloseSession(ctx, session, pollsClosed)
-	if err == nil && s.deposed(ctx) {
+	if err == nil && s.lostSeat(ctx) {
 		return raftsched.ErrNotLeader // it may have closed nothing
 	}
 	return err
 }
 
-// deposed asks whether another replica has taken the seat from this one meanwhile. If
+// lostSeat asks whether another replica has taken the seat from this one meanwhile. If
 // this one stood still, it takes the sessions of its successor for ones that are gone.
-func (s scheduler) deposed(ctx context.Context) bool { return s.e.seat != nil && !s.e.seat.Holds(ctx) }
+func (s schedulerAdapter) lostSeat(ctx context.Context) bool {
+	return s.engine.seat != nil && !s.engine.seat.Holds(ctx)
+}
 
-// known passes on that a session is gone only if this node can know it.
-func (s scheduler) known(ctx context.Context, err error) error {
-	if errors.Is(err, raftsched.ErrUnknownSession) && s.deposed(ctx) {
+// unlessDeposed passes on that a session is gone only if this node can know it.
+func (s schedulerAdapter) unlessDeposed(ctx context.Context, err error) error {
+	if errors.Is(err, raftsched.ErrUnknownSession) && s.lostSeat(ctx) {
 		return raftsched.ErrNotLeader
 	}
 	return err
 }
 
 // Heartbeat implements api.Scheduler.
-func (s scheduler) Heartbeat(ctx context.Context, hb raftsched.Heartbeat) (raftsched.Commands, error) {
+func (s schedulerAdapter) Heartbeat(ctx context.Context, hb raftsched.Heartbeat) (raftsched.Commands, error) {
 	commands, err := s.Current.Heartbeat(ctx, hb)
-	return commands, s.known(ctx, err)
+	return commands, s.unlessDeposed(ctx, err)
 }
 
 // Poll implements api.Scheduler. What a report will need is noted before the
 // worker learns of its jobs.
-func (s scheduler) Poll(ctx context.Context, req raftsched.PollRequest) ([]raftsched.Grant, uint64, error) {
+func (s schedulerAdapter) Poll(ctx context.Context, req raftsched.PollRequest) ([]raftsched.Grant, uint64, error) {
 	grants, epoch, err := s.Current.Poll(ctx, req)
-	s.e.completer.Granted(grants)
-	grants = s.e.completer.WithoutStopped(ctx, grants)
-	s.e.meters.granted.Add(float64(len(grants)))
-	touched := make([]uid.Workflow, len(grants))
+	s.engine.completer.Granted(grants)
+	grants = s.engine.completer.WithoutStopped(ctx, grants)
+	s.engine.metrics.grants.Add(float64(len(grants)))
+	workflows := make([]uid.Workflow, len(grants))
 	for i := range grants {
-		touched[i] = grants[i].Lease.Job.Workflow
+		workflows[i] = grants[i].Lease.Job.Workflow
 	}
-	s.e.watchers.Notify(touched, nil)
-	s.e.tally.Started(s.e.clock.now(), len(grants))
-	return grants, epoch, s.known(ctx, err)
+	s.engine.watchers.Notify(workflows, nil)
+	s.engine.tally.Started(s.engine.clock.now(), len(grants))
+	return grants, epoch, s.unlessDeposed(ctx, err)
 }
 
 // Ready implements api.Scheduler.
-func (s scheduler) Ready() bool { return s.e.cluster.Led() }
+func (s schedulerAdapter) Ready() bool { return s.engine.cluster.Led() }
 
 // Now implements api.Scheduler.
-func (s scheduler) Now() int64 { return s.e.clock.now() }
+func (s schedulerAdapter) Now() int64 { return s.engine.clock.now() }
 
 // Running implements api.Scheduler.
-func (s scheduler) Running() map[string]int {
+func (s schedulerAdapter) Running() map[string]int {
 	out := make(map[string]int)
-	ctx, cancel := context.WithTimeout(s.e.life, 5*time.Second)
+	ctx, cancel := context.WithTimeout(s.engine.backgroundCtx, 5*time.Second)
 	defer cancel()
 	for id, n := range s.Current.Running() {
-		if r, err := s.e.store.Route(ctx, id); err == nil {
+		if r, err := s.engine.store.Route(ctx, id); err == nil {
 			out[r.Queue] += n
 		}
 	}
@@ -122,7 +124,7 @@ func (s scheduler) Running() map[string]int {
 }
 
 // Serving implements api.Scheduler.
-func (s scheduler) Serving(queue, kind string) api.Serving {
+func (s schedulerAdapter) Serving(queue, kind string) api.Serving {
 	var out api.Serving
 	for _, info := range s.Sessions() {
 		if info.Closing || !slices.Contains(info.Queues, queue) {
@@ -138,8 +140,8 @@ func (s scheduler) Serving(queue, kind string) api.Serving {
 }
 
 // KeptBackBy implements api.Scheduler. Who shows a job knows its route.
-func (s scheduler) KeptBackBy(j *heddlev1.Job) ([]dispatch.Resource, error) {
-	route, ok := s.e.store.RouteID(j.GetQueue(), j.GetKind())
+func (s schedulerAdapter) KeptBackBy(j *heddlev1.Job) ([]dispatch.Resource, error) {
+	route, ok := s.engine.store.RouteID(j.GetQueue(), j.GetKind())
 	if !ok {
 		return nil, nil
 	}
@@ -148,53 +150,53 @@ func (s scheduler) KeptBackBy(j *heddlev1.Job) ([]dispatch.Resource, error) {
 }
 
 // Isolation implements api.Scheduler.
-func (s scheduler) Isolation(id uid.Job, j *heddlev1.Job) (dispatch.Isolation, error) {
-	route, ok := s.e.store.RouteID(j.GetQueue(), j.GetKind())
+func (s schedulerAdapter) Isolation(id uid.Job, j *heddlev1.Job) (dispatch.Isolation, error) {
+	route, ok := s.engine.store.RouteID(j.GetQueue(), j.GetKind())
 	if !ok {
 		return dispatch.Isolation{}, nil
 	}
 	return s.Current.Isolation(id, route)
 }
 
-// hasPlace reports whether a running job keeps others from starting. So it does if this node no longer leads and
+// blocksOthers reports whether a running job keeps others from starting. So it does if this node no longer leads and
 // cannot know: the next leader decides.
-func (s scheduler) hasPlace(ctx context.Context, job uid.Job) (bool, error) {
+func (s schedulerAdapter) blocksOthers(ctx context.Context, job uid.Job) (bool, error) {
 	if _, places, err := s.Holding(job); err != nil || len(places) > 0 {
 		return true, nil
 	}
-	return s.e.views.Excludes(ctx, job.Workflow)
+	return s.engine.views.Excludes(ctx, job.Workflow)
 }
 
-// fullFor says what keeps the jobs of a stream back; empty: nothing does.
-func (s scheduler) fullFor(lane dispatch.LanePriority) string {
+// explainKeptBack says what keeps the jobs of a stream back; empty: nothing does.
+func (s schedulerAdapter) explainKeptBack(lane dispatch.LanePriority) string {
 	full, err := s.Current.KeptBackBy(lane)
 	if err != nil || len(full) == 0 {
 		return ""
 	}
-	return api.ExplainFullResource(full[0], time.UnixMicro(s.e.clock.now()))
+	return api.ExplainFullResource(full[0], time.UnixMicro(s.engine.clock.now()))
 }
 
-// sessionNames remembers the worker of each session. Safe for concurrent use.
-type sessionNames struct {
-	mu     sync.RWMutex
-	worker map[uint64]string
+// workerNames remembers the worker of each session. Safe for concurrent use.
+type workerNames struct {
+	mu        sync.RWMutex
+	bySession map[uint64]string
 }
 
-func (s *sessionNames) put(session uint64, worker string) {
+func (s *workerNames) put(session uint64, worker string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.worker == nil {
-		s.worker = make(map[uint64]string)
+	if s.bySession == nil {
+		s.bySession = make(map[uint64]string)
 	}
-	s.worker[session] = worker
+	s.bySession[session] = worker
 }
 
 // Name implements lead.Workers. Sessions opened before this start are asked of the
 // node.
-func (s scheduler) Name(session uint64) string {
-	names := &s.e.sessions
+func (s schedulerAdapter) Name(session uint64) string {
+	names := &s.engine.workerNames
 	names.mu.RLock()
-	worker, ok := names.worker[session]
+	worker, ok := names.bySession[session]
 	names.mu.RUnlock()
 	if ok {
 		return worker
@@ -202,7 +204,7 @@ func (s scheduler) Name(session uint64) string {
 	s.Forget()
 	names.mu.RLock()
 	defer names.mu.RUnlock()
-	worker, ok = names.worker[session]
+	worker, ok = names.bySession[session]
 	if !ok {
 		return "unknown"
 	}
@@ -211,12 +213,12 @@ func (s scheduler) Name(session uint64) string {
 
 // Forget implements lead.Workers. It reads the names of the sessions there are;
 // others are dropped.
-func (s scheduler) Forget() {
+func (s schedulerAdapter) Forget() {
 	known := make(map[uint64]string)
 	for _, info := range s.Sessions() {
 		known[info.ID] = info.Worker
 	}
-	s.e.sessions.mu.Lock()
-	defer s.e.sessions.mu.Unlock()
-	s.e.sessions.worker = known
+	s.engine.workerNames.mu.Lock()
+	defer s.engine.workerNames.mu.Unlock()
+	s.engine.workerNames.bySession = known
 }

@@ -20,26 +20,26 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// contactLost is the silence after which a member counts as out of reach.
-const contactLost = 3 * time.Second
+// contactTimeout is the silence after which a member counts as out of reach.
+const contactTimeout = 3 * time.Second
 
-// looks shows this node to people.
-type looks struct{ e *Engine }
+// statusAdapter shows this node to people.
+type statusAdapter struct{ engine *Engine }
 
 var (
-	_ live.Node    = looks{}
-	_ api.Sessions = looks{}
+	_ live.Node    = statusAdapter{}
+	_ api.Sessions = statusAdapter{}
 )
 
 // Health implements live.Node.
-func (l looks) Health() *heddlev1.Health {
-	l.e.cluster.ExamineSoon()
-	here := l.e.cluster.Here()
+func (a statusAdapter) Health() *heddlev1.Health {
+	a.engine.cluster.ExamineSoon()
+	here := a.engine.cluster.Here()
 	h := &heddlev1.Health{
-		Node: here.GetNode(), Version: l.e.cfg.Version, Leader: here.GetLeader(), Dispatching: here.GetDispatching(),
-		Members: int32(len(here.GetMembers())), Trouble: here.GetTrouble(), ReadOnly: l.e.cfg.ReadOnly,
+		Node: here.GetNode(), Version: a.engine.cfg.Version, Leader: here.GetLeader(), Dispatching: here.GetDispatching(),
+		Members: int32(len(here.GetMembers())), Trouble: here.GetTrouble(), ReadOnly: a.engine.cfg.ReadOnly,
 	}
-	if moved, fresh := l.e.cluster.Moved(); fresh {
+	if moved, fresh := a.engine.cluster.Moved(); fresh {
 		h.Moved = moved
 	}
 	if here.GetLeader() != here.GetNode() {
@@ -54,7 +54,7 @@ func (l looks) Health() *heddlev1.Health {
 		if m.GetSuffrage() != heddlev1.Suffrage_SUFFRAGE_VOTER {
 			continue
 		}
-		if m.GetId() == here.GetNode() || m.GetLastContact() != nil && m.GetLastContact().AsDuration() < contactLost {
+		if m.GetId() == here.GetNode() || m.GetLastContact() != nil && m.GetLastContact().AsDuration() < contactTimeout {
 			h.Reachable++
 		}
 	}
@@ -62,48 +62,50 @@ func (l looks) Health() *heddlev1.Health {
 }
 
 // Workers implements live.Node.
-func (l looks) Workers() int { return len(l.e.node.Sessions()) }
+func (a statusAdapter) Workers() int { return len(a.engine.node.Sessions()) }
 
 // Serves implements live.Node.
-func (l looks) Serves(queue, kind string) (polled, handled bool) {
-	served := l.e.scheduler().Serving(queue, kind)
+func (a statusAdapter) Serves(queue, kind string) (polled, handled bool) {
+	served := a.engine.scheduler().Serving(queue, kind)
 	return served.Queue, served.Kind
 }
 
 // Running implements live.Node.
-func (l looks) Running() map[string]int { return l.e.scheduler().Running() }
+func (a statusAdapter) Running() map[string]int { return a.engine.scheduler().Running() }
 
 // Succeeded implements live.Node.
-func (l looks) Succeeded() (all, settled int64) { return l.e.tally.Succeeded() }
+func (a statusAdapter) Succeeded() (all, settled int64) { return a.engine.tally.Succeeded() }
 
 // Rates implements live.Node.
-func (l looks) Rates() []*heddlev1.Rate { return l.e.tally.Rates(l.e.clock.now()) }
+func (a statusAdapter) Rates() []*heddlev1.Rate { return a.engine.tally.Rates(a.engine.clock.now()) }
 
 // Leads implements live.Node.
-func (l looks) Leads() bool {
-	_, leading := l.e.node.Leader()
+func (a statusAdapter) Leads() bool {
+	_, leading := a.engine.node.Leader()
 	return leading
 }
 
 // Subscribe implements live.Node.
-func (l looks) Subscribe(id uid.Workflow) api.Subscription { return l.e.watchers.Subscribe(id) }
+func (a statusAdapter) Subscribe(id uid.Workflow) api.Subscription {
+	return a.engine.watchers.Subscribe(id)
+}
 
 // Now implements live.Node.
-func (l looks) Now() time.Time { return time.UnixMicro(l.e.clock.now()).UTC() }
+func (a statusAdapter) Now() time.Time { return time.UnixMicro(a.engine.clock.now()).UTC() }
 
 // Jobs shown of a session among others, and of one by itself.
 const (
-	sessionJobs     = 20
-	sessionJobsMost = 1000
+	maxJobsPerListedSession = 20
+	maxJobsOfSingleSession  = 1000
 )
 
 // Sessions implements api.Sessions.
-func (l looks) Sessions(ctx context.Context, only uint64) ([]*heddlev1.Session, error) {
-	infos := l.e.node.Sessions()
-	most := sessionJobs
+func (a statusAdapter) Sessions(ctx context.Context, only uint64) ([]*heddlev1.Session, error) {
+	infos := a.engine.node.Sessions()
+	maxJobs := maxJobsPerListedSession
 	if only != 0 {
 		infos = slices.DeleteFunc(infos, func(i raftsched.SessionInfo) bool { return i.ID != only })
-		most = sessionJobsMost
+		maxJobs = maxJobsOfSingleSession
 		if len(infos) == 0 {
 			return nil, fmt.Errorf("session %d: %w", only, model.ErrNotFound)
 		}
@@ -114,7 +116,7 @@ func (l looks) Sessions(ctx context.Context, only uint64) ([]*heddlev1.Session, 
 	var ids []uid.Job
 	for i, info := range infos {
 		s := &heddlev1.Session{
-			Id: info.ID, Worker: info.Worker, Process: strings.TrimPrefix(info.Process, inProcess), Closing: info.Closing, Draining: info.Draining,
+			Id: info.ID, Worker: info.Worker, Process: strings.TrimPrefix(info.Process, inProcessPrefix), Closing: info.Closing, Draining: info.Draining,
 			Running: int32(info.Leases), Queues: info.Queues, Kinds: info.Kinds, Version: info.Version, Slots: int32(info.Capacity),
 		}
 		if info.OpenedAt != 0 {
@@ -124,12 +126,12 @@ func (l looks) Sessions(ctx context.Context, only uint64) ([]*heddlev1.Session, 
 			s.HeartbeatAge = durationpb.New(info.HeartbeatAge)
 		}
 		out[i] = s
-		for _, lease := range l.e.node.SessionLeases(info.ID, most) {
+		for _, lease := range a.engine.node.SessionLeases(info.ID, maxJobs) {
 			byJob[lease.Job], leases[lease.Job] = s, lease
 			ids = append(ids, lease.Job)
 		}
 	}
-	jobs, err := l.e.views.JobsByID(ctx, ids)
+	jobs, err := a.engine.views.JobsByID(ctx, ids)
 	if err != nil {
 		return nil, err
 	}

@@ -209,7 +209,7 @@ func TestPausedCopy(t *testing.T) {
 			if paused != 1 {
 				t.Error("the schedule is not paused")
 			}
-			for where, moved := range map[string]string{"status": e.cluster.Status(t.Context()).GetMoved(), "page": looks{e}.Health().GetMoved()} {
+			for where, moved := range map[string]string{"status": e.cluster.Status(t.Context()).GetMoved(), "page": statusAdapter{e}.Health().GetMoved()} {
 				if !strings.Contains(moved, "copied or restored") || !strings.Contains(moved, "its tables come from the database") {
 					t.Errorf("the %s says %q", where, moved)
 				}
@@ -236,7 +236,7 @@ func TestPausedBesideALeader(t *testing.T) {
 	eventually(t, "the leader takes over anew", func() bool {
 		_ = c.ResumeQueue(t.Context(), "staging") // any write tells it
 		now, leads := leader.cluster.Reign()
-		return leads && now != before || other.leads()
+		return leads && now != before || other.isDispatching()
 	})
 	serveEcho(t, leader, "default", "staging")
 	succeeds(t, c, submitted(t, c, echo.Job(1, heddle.JobOptions{Queue: "staging"})))
@@ -258,7 +258,7 @@ func TestCallersLearnOnlyOfReplicasThatAnswer(t *testing.T) {
 	}
 	production, dsn := start(enginetest.Database(t)), enginetest.Database(t)
 	pgtest.Exec(t, dsn, `INSERT INTO heddle.replicas (name, seen_at, version, api, addresses, key, features) VALUES ($1, now() + interval '1 h', '', $2, $3, $4, '{}')`,
-		production.cfg.NodeID, production.URL(), []string{production.members.Addr().String()}, production.link.Key())
+		production.cfg.NodeID, production.URL(), []string{production.replicaListener.Addr().String()}, production.link.Key())
 	pgtest.Exec(t, dsn, "UPDATE heddle.seat SET holder = $1", production.cfg.NodeID)
 	a, b := start(dsn), start(dsn)
 	c := enginetest.Dial(t, a.Addr())

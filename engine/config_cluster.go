@@ -16,13 +16,13 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// maxExpect is the largest cluster that is begun at once: each further voter
+// maxClusterExpect is the largest cluster that is begun at once: each further voter
 // makes every grant slower.
-const maxExpect = 9
+const maxClusterExpect = 9
 
-// plainID is what a node that others know may be called: it stands in
+// clusterNodeID is what a node that others know may be called: it stands in
 // certificates and addresses.
-var plainID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
+var clusterNodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 // validateCluster checks what concerns the network and other nodes.
 func (c Config) validateCluster(fault func(format string, args ...any)) {
@@ -44,14 +44,14 @@ func (c Config) validateCluster(fault func(format string, args ...any)) {
 	if c.Advertise != "" {
 		if host, port, err := splitAddr(c.Advertise); err != nil {
 			fault("Advertise: %w", err)
-		} else if unspecified(host) || zoned(host) || port == 0 {
+		} else if isUnspecified(host) || hasZone(host) || port == 0 {
 			fault("Advertise: %q is not an address that others can call; give the host:port at which they reach this node", c.Advertise)
 		}
 	}
 	for i, p := range c.Peers {
 		if host, port, err := splitAddr(p); err != nil {
 			fault("Peers: %w", err)
-		} else if unspecified(host) || zoned(host) || port == 0 {
+		} else if isUnspecified(host) || hasZone(host) || port == 0 {
 			fault("Peers: %q is not an address that can be called; give the host:port of a node", p)
 		} else if slices.Contains(c.Peers[:i], p) {
 			fault("Peers: %q is listed twice", p)
@@ -61,14 +61,14 @@ func (c Config) validateCluster(fault func(format string, args ...any)) {
 		fault("Peers: an ephemeral engine forgets its votes and cannot be a member of a cluster; give it a DataDir")
 	}
 	switch own, known := c.ownAddr(); {
-	case c.ClusterExpect < 0 || c.ClusterExpect > maxExpect:
-		fault("ClusterExpect: %d is not between 0 and %d", c.ClusterExpect, maxExpect)
+	case c.ClusterExpect < 0 || c.ClusterExpect > maxClusterExpect:
+		fault("ClusterExpect: %d is not between 0 and %d", c.ClusterExpect, maxClusterExpect)
 	case c.ClusterExpect > 1 && len(c.Peers) == 0:
 		fault("ClusterExpect: %d nodes should form a cluster, but Peers is empty; list the addresses of all of them", c.ClusterExpect)
 	case c.ClusterExpect > 1 && known && !slices.ContainsFunc(c.Peers, func(p string) bool { return p != own }):
 		fault("Peers: only this node, %q, is listed, but ClusterExpect is %d; add the addresses of the others", own, c.ClusterExpect)
 	}
-	if (len(c.Peers) > 0 || c.TLSCA != "") && !plainID.MatchString(c.NodeID) {
+	if (len(c.Peers) > 0 || c.TLSCA != "") && !clusterNodeID.MatchString(c.NodeID) {
 		fault("NodeID: %q is not usable in a cluster; use only letters, digits, dots, dashes and underscores", c.NodeID)
 	}
 	if (c.TLSCert == "") != (c.TLSKey == "") {
@@ -107,7 +107,7 @@ func (c Config) validateListen(fault func(format string, args ...any)) {
 		fault("Listen: %q can be reached from other machines, so anybody there could read and change everything; "+
 			"set TLSCert and TLSKey, or AllowPlaintext if you trust the network", c.Listen)
 	}
-	if (unspecified(host) || zoned(host)) && c.Advertise == "" && len(c.Peers) > 0 {
+	if (isUnspecified(host) || hasZone(host)) && c.Advertise == "" && len(c.Peers) > 0 {
 		fault("Advertise: empty, and other nodes cannot call the Listen address %q; give the host:port at which they reach this one", c.Listen)
 	}
 }
@@ -133,17 +133,17 @@ func (c Config) ownAddr() (addr string, known bool) {
 		return c.Advertise, true
 	}
 	host, port, err := splitAddr(c.Listen)
-	return c.Listen, err == nil && port != 0 && !unspecified(host)
+	return c.Listen, err == nil && port != 0 && !isUnspecified(host)
 }
 
-// advertised is the address of a node that listens at addr, "" if only people
+// advertisedAddr is the address of a node that listens at addr, "" if only people
 // can tell it.
-func (c Config) advertised(addr net.Addr) string {
+func (c Config) advertisedAddr(addr net.Addr) string {
 	if c.Advertise != "" {
 		return c.Advertise
 	}
 	host, _, err := splitAddr(c.Listen)
-	if err != nil || unspecified(host) {
+	if err != nil || isUnspecified(host) {
 		return ""
 	}
 	_, port, err := net.SplitHostPort(addr.String())
@@ -171,13 +171,13 @@ func splitAddr(addr string) (host string, port int, err error) {
 	return host, port, nil
 }
 
-func unspecified(host string) bool {
+func isUnspecified(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()
 }
 
-// zoned is an address that means something on one machine only.
-func zoned(host string) bool { return strings.Contains(host, "%") }
+// hasZone is an address that means something on one machine only.
+func hasZone(host string) bool { return strings.Contains(host, "%") }
 
 func loopback(host string) bool {
 	ip := net.ParseIP(host)
@@ -189,8 +189,8 @@ func (e *Engine) openCluster() error {
 	c := cluster.Config{
 		Node: e.cfg.NodeID, Peers: e.cfg.Peers, DataDir: e.cfg.DataDir, Ephemeral: e.cfg.Ephemeral, Adopt: e.cfg.Adopt, Paused: e.cfg.Paused,
 		Secret: e.cfg.ClusterSecret, Answer: e.cfg.timings().Answer, Observe: e.clock.observe, Logger: e.log,
-		Hint:  func(hint api.Hint) { e.work.Hint(hint) },
-		Stuck: func() string { return e.work.Trouble() },
+		Hint:  func(hint api.Hint) { e.leader.Hint(hint) },
+		Stuck: func() string { return e.leader.Trouble() },
 	}
 	fields := "TLSCert, TLSKey, TLSCA"
 	if e.cfg.TLSCert != "" {

@@ -114,7 +114,7 @@ func TestAdvertised(t *testing.T) {
 		{"[::1]:0", "", "[::1]:9"},
 		{":0", "engine.example:1", "engine.example:1"},
 	} {
-		if got := (Config{Listen: c.listen, Advertise: c.advertise}).advertised(at); got != c.want {
+		if got := (Config{Listen: c.listen, Advertise: c.advertise}).advertisedAddr(at); got != c.want {
 			t.Errorf("listen %q, advertise %q: %q, want %q", c.listen, c.advertise, got, c.want)
 		}
 	}

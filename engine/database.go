@@ -21,12 +21,12 @@ import (
 // jobs.
 var ErrForeign = takeover.ErrForeign
 
-// openStore migrates and opens the store, and makes the partitions of these days,
+// openDatabase migrates and opens the store, and makes the partitions of these days,
 // as soon as Postgres answers.
-func (e *Engine) openStore(ctx context.Context) error {
+func (e *Engine) openDatabase(ctx context.Context) error {
 	pause := pace.NewBackoff(200*time.Millisecond, 5*time.Second)
 	for {
-		err := e.tryStore(ctx)
+		err := e.tryOpenDatabase(ctx)
 		switch {
 		case err == nil:
 			if pause.Tries() > 0 {
@@ -45,21 +45,21 @@ func (e *Engine) openStore(ctx context.Context) error {
 	}
 }
 
-func (e *Engine) tryStore(ctx context.Context) error {
-	most := max(e.cfg.MaxConns, minConns)
-	d, err := e.connect(ctx, most)
+func (e *Engine) tryOpenDatabase(ctx context.Context) error {
+	maxConns := max(e.cfg.MaxConns, minConns)
+	d, err := e.connect(ctx, maxConns)
 	if errors.Is(err, schema.ErrOlder) && !e.cfg.SkipMigrate {
 		if err := schema.MigrateWith(ctx, e.cfg.Postgres, e.cfg.Schema, e.cfg.BeforeConnect); err != nil {
 			return err
 		}
-		d, err = e.connect(ctx, most)
+		d, err = e.connect(ctx, maxConns)
 	}
 	if err != nil {
 		return err
 	}
-	if room := e.room(ctx, d.pg, most); room < most {
+	if allowed := e.allowedConns(ctx, d.pg, maxConns); allowed < maxConns {
 		d.close()
-		d, err = e.connect(ctx, room)
+		d, err = e.connect(ctx, allowed)
 		if err != nil {
 			return err
 		}
@@ -79,20 +79,20 @@ type database struct {
 	views *views.Views
 }
 
-func (e *Engine) connect(ctx context.Context, most int32) (d database, err error) {
-	main, flush, read := share(most)
+func (e *Engine) connect(ctx context.Context, maxConns int32) (d database, err error) {
+	main, flush, read := splitConns(maxConns)
 	var idle time.Duration
 	if e.cfg.Discover {
-		flush, idle = flush+1, replicaIdle // one writes the log
+		flush, idle = flush+1, replicaConnIdleTime // one writes the log
 	}
 	d.pg, err = pg.Open(ctx, pg.Config{
 		DSN: e.cfg.Postgres, Schema: e.cfg.Schema, MaxConns: main, FlushConns: flush, ReadConns: read, IdleTime: idle,
-		BeforeConnect: e.cfg.BeforeConnect, Leads: e.reigns, AnswerTime: e.cfg.timings().Answer, Logger: e.log,
+		BeforeConnect: e.cfg.BeforeConnect, Leads: e.hasReign, AnswerTime: e.cfg.timings().Answer, Logger: e.log,
 	})
 	if err != nil {
 		return d, err
 	}
-	d.store, err = store.Open(ctx, d.pg, store.Config{MaxBody: e.cfg.MaxBody, MaxNodes: e.cfg.MaxNodes, WentBack: e.wentBack, Logger: e.log})
+	d.store, err = store.Open(ctx, d.pg, store.Config{MaxBody: e.cfg.MaxBody, MaxNodes: e.cfg.MaxNodes, WentBack: e.endReignAfterDataLoss, Logger: e.log})
 	if err != nil {
 		d.pg.Close()
 		return d, err
@@ -101,11 +101,11 @@ func (e *Engine) connect(ctx context.Context, most int32) (d database, err error
 	return d, nil
 }
 
-// reigns reports whether this node leads, also while it is taking over. It may be called
+// hasReign reports whether this node leads, also while it is taking over. It may be called
 // before the engine has a node.
-func (e *Engine) reigns() bool {
+func (e *Engine) hasReign() bool {
 	select {
-	case <-e.led:
+	case <-e.firstReign:
 		epoch, _ := e.node.Leader()
 		return epoch != 0
 	default:
@@ -121,43 +121,43 @@ func (d database) close() {
 const (
 	// minConns are the connections without which calls would wait for each other.
 	minConns = 6
-	// poolless connections of a node: one listens for submissions, one asks whether
+	// connsOutsidePools connections of a node: one listens for submissions, one asks whether
 	// the server still answers.
-	poolless = 2
+	connsOutsidePools = 2
 )
 
-// share divides the connections of a node among its pools: for submissions and
+// splitConns divides the connections of a node among its pools: for submissions and
 // commands, for the scheduler and group commit, for what people look at.
-func share(most int32) (main, flush, read int32) {
-	flush, read = min(most*2/5, 8), min(most/5, 4)
-	return most - flush - read, flush, read
+func splitConns(total int32) (main, flush, read int32) {
+	flush, read = min(total*2/5, 8), min(total/5, 4)
+	return total - flush - read, flush, read
 }
 
-// room is how many connections this node takes so that it gets all of them, at most
+// allowedConns is how many connections this node takes so that it gets all of them, at most
 // most. Otherwise one pool would take what the others need.
-func (e *Engine) room(ctx context.Context, server *pg.Server, most int32) int32 {
+func (e *Engine) allowedConns(ctx context.Context, server *pg.Server, wanted int32) int32 {
 	role, allowed, err := server.ConnectionLimit(ctx)
 	nodes := int32(max(len(e.cfg.Peers), e.cfg.ClusterExpect, 1))
-	if err != nil || nodes*(most+poolless) <= allowed {
-		return most
+	if err != nil || nodes*(wanted+connsOutsidePools) <= allowed {
+		return wanted
 	}
-	room := max(allowed/nodes-poolless, minConns)
+	perNode := max(allowed/nodes-connsOutsidePools, minConns)
 	e.log.Warn("postgres allows fewer connections than the nodes may open", "role", role, "allowed", allowed,
-		"nodes", nodes, "max_conns", most, "used", room, "needed", nodes*(minConns+poolless),
+		"nodes", nodes, "max_conns", wanted, "used", perNode, "needed", nodes*(minConns+connsOutsidePools),
 		"advice", "raise the CONNECTION LIMIT of the role or the database or max_connections, or lower MaxConns on all nodes")
-	return min(room, most)
+	return min(perNode, wanted)
 }
 
-// wentBack has this node, if it leads, take the database over anew: what it knows
+// endReignAfterDataLoss has this node, if it leads, take the database over anew: what it knows
 // of it may not be there any more.
-func (e *Engine) wentBack() {
+func (e *Engine) endReignAfterDataLoss() {
 	if epoch, _ := e.node.Leader(); epoch != 0 {
 		e.node.Fenced(epoch)
 	}
 }
 
-// examine warns of what is wrong with the server, though it can be used.
-func (e *Engine) examine(ctx context.Context) {
+// warnOfDatabaseSettings warns of what is wrong with the server, though it can be used.
+func (e *Engine) warnOfDatabaseSettings(ctx context.Context) {
 	if losing, err := e.pg.Losing(ctx); err == nil && len(losing) > 0 && !e.cfg.Ephemeral {
 		e.log.Warn("postgres may lose acknowledged data in a crash or a failover, because of its settings", "settings", strings.Join(losing, ", "))
 	}

@@ -10,39 +10,39 @@ import (
 	"github.com/heddle-io/heddle/internal/searchpath"
 )
 
-// neighbourTime is how long after its start the engine looks at its neighbours: that takes a
+// foreignTablesCheckDelay is how long after its start the engine looks at its neighbours: that takes a
 // connection and a large query, and is not urgent.
-const neighbourTime = 5 * time.Second
+const foreignTablesCheckDelay = 5 * time.Second
 
-// warnNeighbours says so where the tables of other programs get mixed with the
+// warnOfForeignTables says so where the tables of other programs get mixed with the
 // engine's, and how to part them.
-func (e *Engine) warnNeighbours() {
-	if !pace.Wait(e.life, nil, neighbourTime) {
+func (e *Engine) warnOfForeignTables() {
+	if !pace.Wait(e.backgroundCtx, nil, foreignTablesCheckDelay) {
 		return
 	}
-	place, err := searchpath.Look(e.life, e.cfg.Postgres, e.cfg.BeforeConnect, e.cfg.Schema)
+	found, err := searchpath.Look(e.backgroundCtx, e.cfg.Postgres, e.cfg.BeforeConnect, e.cfg.Schema)
 	if err != nil {
 		e.log.Debug("did not find out whose tables lie beside the engine's", "error", err)
 		return
 	}
-	var run, twice []string
-	for _, s := range place.Strangers {
+	var statements, duplicates []string
+	for _, s := range found.Strangers {
 		if s.Twice {
-			twice = append(twice, s.Name)
+			duplicates = append(duplicates, s.Name)
 		} else {
-			run = append(run, s.Move)
+			statements = append(statements, s.Move)
 		}
 	}
-	if place.Mixed {
-		run = append(run, "ALTER ROLE "+pgx.Identifier{place.Role}.Sanitize()+" SET search_path = public")
+	if found.Mixed {
+		statements = append(statements, "ALTER ROLE "+pgx.Identifier{found.Role}.Sanitize()+" SET search_path = public")
 	}
-	if len(run)+len(twice) == 0 {
+	if len(statements)+len(duplicates) == 0 {
 		return
 	}
-	says := []any{"role", place.Role, "schema", e.cfg.Schema}
-	if len(twice) > 0 {
-		says = append(says, "first merge with the tables of the same name in public", strings.Join(twice, ", "))
+	attrs := []any{"role", found.Role, "schema", e.cfg.Schema}
+	if len(duplicates) > 0 {
+		attrs = append(attrs, "first merge with the tables of the same name in public", strings.Join(duplicates, ", "))
 	}
-	says = append(says, "run", strings.Join(run, "; "))
-	e.log.Warn("other programs that use the engine's role find and create their tables among the engine's; part them, then restart those programs", says...)
+	attrs = append(attrs, "run", strings.Join(statements, "; "))
+	e.log.Warn("other programs that use the engine's role find and create their tables among the engine's; part them, then restart those programs", attrs...)
 }

@@ -81,7 +81,7 @@ func TestStandbyNamedFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	standby(t, b, int(config.Port))
-	eventually(t, "the engine works on the new primary", func() bool { return e.leads() && e.cluster.Trouble(e.node.Status()) == "" })
+	eventually(t, "the engine works on the new primary", func() bool { return e.isDispatching() && e.cluster.Trouble(e.node.Status()) == "" })
 	for range 40 {
 		c.WantThrough(c.Put(Lone("k", "", nil))[0], stateSucceeded)
 	}
@@ -175,11 +175,11 @@ func TestLastingFaultAtTheTakeover(t *testing.T) {
 // The pools together hold what they may, and none of them is left without.
 func TestShare(t *testing.T) {
 	for most := int32(minConns); most <= 1000; most++ {
-		if main, flush, read := share(most); main+flush+read != most || main < 3 || flush < 2 || read < 1 {
+		if main, flush, read := splitConns(most); main+flush+read != most || main < 3 || flush < 2 || read < 1 {
 			t.Fatalf("%d connections are %d, %d and %d", most, main, flush, read)
 		}
 	}
-	if main, flush, read := share(20); main != 8 || flush != 8 || read != 4 {
+	if main, flush, read := splitConns(20); main != 8 || flush != 8 || read != 4 {
 		t.Errorf("by default: %d, %d and %d", main, flush, read)
 	}
 }
@@ -194,7 +194,7 @@ func TestFewConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	role := strings.TrimPrefix(u.Path, "/")
-	const allowed = minConns + poolless
+	const allowed = minConns + connsOutsidePools
 	pgtest.Exec(t, dsn, `CREATE ROLE `+role+` LOGIN PASSWORD 'p' CONNECTION LIMIT 8`)
 	t.Cleanup(func() {
 		pgtest.Exec(t, dsn, `DROP OWNED BY `+role+` CASCADE`)
@@ -225,7 +225,7 @@ func TestFewConnections(t *testing.T) {
 	for _, p := range e.pg.Pools() {
 		most += p.Max
 	}
-	if most+poolless > allowed {
+	if most+connsOutsidePools > allowed {
 		t.Errorf("the pools hold up to %d connections of %d", most, allowed)
 	}
 	if _, limit, err := e.pg.ConnectionLimit(t.Context()); err != nil || limit != allowed {

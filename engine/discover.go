@@ -27,23 +27,23 @@ import (
 )
 
 const (
-	// voter is the id under which every replica votes in the log: it is the same log,
+	// sharedVoterID is the id under which every replica votes in the log: it is the same log,
 	// with one voter, whoever leads.
-	voter = "engine"
-	// voteTime is how long a node waits for other voters that nobody can join. There are none.
-	voteTime = 10 * time.Millisecond
-	// replicaIdle is how long a replica that does not lead keeps connections to Postgres
+	sharedVoterID = "engine"
+	// soleVoterTimeout is how long a node waits for other voters that nobody can join. There are none.
+	soleVoterTimeout = 10 * time.Millisecond
+	// replicaConnIdleTime is how long a replica that does not lead keeps connections to Postgres
 	// that it does not need. There may be fifty of them.
-	replicaIdle = 4 * time.Second
-	// leaderTime bounds how long a start waits for a leader.
-	leaderTime = 2 * time.Second
+	replicaConnIdleTime = 4 * time.Second
+	// awaitLeaderTimeout bounds how long a start waits for a leader.
+	awaitLeaderTimeout = 2 * time.Second
 )
 
 // discovery is what an engine has that finds others in its database.
 type discovery struct {
-	link    *link.Link
-	members net.Listener // where other replicas call
-	seat    *seat.Seat
+	link            *link.Link
+	replicaListener net.Listener // where other replicas call
+	seat            *seat.Seat
 }
 
 // validateDiscover checks what does not go with engines that find each other.
@@ -79,7 +79,7 @@ func (c Config) validateDiscover(fault func(format string, args ...any)) {
 	}
 	if host, port, err := splitAddr(c.DiscoverAdvertise); err != nil {
 		fault("DiscoverAdvertise: %w", err)
-	} else if unspecified(host) || port == 0 {
+	} else if isUnspecified(host) || port == 0 {
 		fault("DiscoverAdvertise: %q is not an address that others can call; name a host and a port, such as 203.0.113.7:7401", c.DiscoverAdvertise)
 	}
 	if _, port, err := splitAddr(cmp.Or(c.DiscoverListen, ":0")); err == nil && port == 0 {
@@ -109,13 +109,13 @@ func (e *Engine) listenForReplicas() error {
 	if err != nil {
 		return fmt.Errorf("listen for other engines: %w", err)
 	}
-	e.members = l
+	e.replicaListener = l
 	return nil
 }
 
 // replicaAddresses are those at which other replicas try to reach this one, in order.
 func (e *Engine) replicaAddresses() []string {
-	own := link.Addresses(e.members.Addr())
+	own := link.Addresses(e.replicaListener.Addr())
 	if a := e.cfg.DiscoverAdvertise; a != "" {
 		return append([]string{a}, slices.DeleteFunc(own, func(o string) bool { return o == a })...)
 	}
@@ -143,8 +143,8 @@ func (e *Engine) openSeat(ctx context.Context) error {
 	}
 	var err error
 	e.seat, err = seat.Open(ctx, seat.Config{
-		Server: e.pg, Reign: e.reign, Reaches: e.cluster.Answers, Logger: e.log,
-		Workers: func() bool { return e.node.SessionCount() > 0 }, Called: e.front.workersCalled,
+		Server: e.pg, Reign: e.leadFromSeat, Reaches: e.cluster.Answers, Logger: e.log,
+		Workers: func() bool { return e.node.SessionCount() > 0 }, Called: e.server.workersCalled,
 		Self: seat.Replica{
 			Name: e.cfg.NodeID, Version: e.cfg.Version, API: api, Features: features,
 			Addresses: e.replicaAddresses(), Key: e.link.Key(),
@@ -155,24 +155,24 @@ func (e *Engine) openSeat(ctx context.Context) error {
 		return err
 	}
 	e.link.Replicas = e.seat
-	if err := e.ownDatabase(ctx); err != nil {
+	if err := e.claimDatabase(ctx); err != nil {
 		return err
 	}
-	e.front.run(e.link.Listener(e.members), plain(&e.front), access.OfReplicas)
+	e.server.serveAPI(e.link.Listener(e.replicaListener), withoutTLSState(&e.server), access.OfReplicas)
 	return nil
 }
 
-// plain hides from the API that replicas call by TLS: it would ask for certificates
+// withoutTLSState hides from the API that replicas call by TLS: it would ask for certificates
 // that a CA has signed.
-func plain(next http.Handler) http.Handler {
+func withoutTLSState(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.TLS = nil
 		next.ServeHTTP(w, r)
 	})
 }
 
-// ownDatabase refuses a database that belongs to a configured cluster, or takes it.
-func (e *Engine) ownDatabase(ctx context.Context) error {
+// claimDatabase refuses a database that belongs to a configured cluster, or takes it.
+func (e *Engine) claimDatabase(ctx context.Context) error {
 	owner, _, err := e.store.Owner(ctx)
 	own := e.seat.Cluster()
 	if err != nil || owner == (uid.Workflow{}) || owner == own {
@@ -189,18 +189,18 @@ func (e *Engine) ownDatabase(ctx context.Context) error {
 	return err
 }
 
-// others are the replicas beside this one, if it looks for any.
-func (e *Engine) others() raftsched.Others {
+// otherReplicas are the replicas beside this one, if it looks for any.
+func (e *Engine) otherReplicas() raftsched.Others {
 	if e.seat == nil {
 		return nil
 	}
 	return e.seat
 }
 
-// replicaConfig is that of a node whose log others have written before, and will go
+// adjustForReplica is that of a node whose log others have written before, and will go
 // on with.
-func (e *Engine) replicaConfig(c *raftsched.Config) {
-	c.ID, c.Dir, c.Ephemeral = voter, "", true
+func (e *Engine) adjustForReplica(c *raftsched.Config) {
+	c.ID, c.Dir, c.Ephemeral = sharedVoterID, "", true
 	c.Network, c.Peers = nil, nil
 	// Each term numbers its sessions anew: a server that was promoted may not know the
 	// last ones of the term before.
@@ -210,8 +210,8 @@ func (e *Engine) replicaConfig(c *raftsched.Config) {
 	c.Agree = e.seat.Agree
 }
 
-// reign leads over the replicas' log until ctx ends or it fails.
-func (e *Engine) reign(ctx context.Context, log *raftsched.Disk) error {
+// leadFromSeat leads over the replicas' log until ctx ends or it fails.
+func (e *Engine) leadFromSeat(ctx context.Context, log *raftsched.Disk) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	c := e.nodeConfig()
@@ -235,7 +235,7 @@ func (e *Engine) reign(ctx context.Context, log *raftsched.Disk) error {
 // awaitLeader gives a start the time in which a leader is found as a rule. Calls wait
 // for one, too.
 func (e *Engine) awaitLeader(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, leaderTime)
+	ctx, cancel := context.WithTimeout(ctx, awaitLeaderTimeout)
 	defer cancel()
 	for !e.cluster.Led() {
 		_, changed := e.cluster.Leadership().Leader()
@@ -252,22 +252,24 @@ func (e *Engine) awaitLeader(ctx context.Context) {
 
 // leaveSeat lets another replica lead, if there is one.
 func (e *Engine) leaveSeat(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	if err := e.seat.Leave(ctx); err != nil {
 		e.log.Warn("leadership not handed over", "error", err)
 	}
 }
 
-// workerCalls is how long a worker counts as one of this engine after a call. It tries
+// workerCallWindow is how long a worker counts as one of this engine after a call. It tries
 // to open a session more often than that.
-const workerCalls = 10 * time.Second
+const workerCallWindow = 10 * time.Second
 
-// noteWorker notes a call of a worker that comes here first, and not from another engine.
-func (f *front) noteWorker(r *http.Request) {
+// noteWorkerCall notes a call of a worker that comes here first, and not from another engine.
+func (s *server) noteWorkerCall(r *http.Request) {
 	if strings.Contains(r.URL.Path, "/"+heddlev1connect.WorkerServiceName+"/") && r.Header.Get(header.Forwarded) == "" {
-		f.worked.Store(time.Now().UnixNano())
+		s.lastWorkerCall.Store(time.Now().UnixNano())
 	}
 }
 
-func (f *front) workersCalled() bool { return time.Since(time.Unix(0, f.worked.Load())) < workerCalls }
+func (s *server) workersCalled() bool {
+	return time.Since(time.Unix(0, s.lastWorkerCall.Load())) < workerCallWindow
+}

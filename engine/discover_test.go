@@ -54,7 +54,7 @@ func replicas(t *testing.T, dsn string, n int) []*Engine {
 	})
 	eventually(t, "one of them leads", func() bool {
 		for i, e := range all {
-			if e.leads() {
+			if e.isDispatching() {
 				all[0], all[i] = all[i], all[0]
 				return true
 			}
@@ -144,7 +144,7 @@ func TestSessionsOutliveTheLeader(t *testing.T) {
 	t.Parallel()
 	all := replicas(t, enginetest.Database(t), 2)
 	var sessions []uint64
-	for _, process := range []string{"in-process:engine:" + strings.Repeat("0", 32), inProcess + all[1].cfg.NodeID + ":" + strings.Repeat("1", 32)} {
+	for _, process := range []string{"in-process:engine:" + strings.Repeat("0", 32), inProcessPrefix + all[1].cfg.NodeID + ":" + strings.Repeat("1", 32)} {
 		s, _, err := all[0].node.OpenSession(t.Context(), raftsched.Worker{Name: "w", Process: process})
 		if err != nil {
 			t.Fatal(err)
@@ -152,10 +152,10 @@ func TestSessionsOutliveTheLeader(t *testing.T) {
 		sessions = append(sessions, s)
 	}
 	eventually(t, "the other one leads", func() bool {
-		if all[0].leads() {
+		if all[0].isDispatching() {
 			_, _ = all[0].cluster.Transfer(t.Context(), all[1].cfg.NodeID) // on a busy machine it may take another try
 		}
-		return all[1].leads()
+		return all[1].isDispatching()
 	})
 	for _, s := range all[1].node.Sessions() {
 		if s.Closing {
@@ -216,7 +216,7 @@ func TestIdleReplicaKeepsOneConnection(t *testing.T) {
 	another.Release()
 	opened := idle.pg.Main.Stat().NewConnsCount()
 	select {
-	case <-idle.led: // on a busy machine it may have led
+	case <-idle.firstReign: // on a busy machine it may have led
 	default:
 		if opened > 0 {
 			t.Errorf("it has opened %d connections for submissions", opened)
@@ -249,7 +249,7 @@ func TestDiscoverRefusals(t *testing.T) {
 	c := replicaOf(t, dsn)
 	c.Adopt = true
 	e := startEngine(t, c)
-	eventually(t, "it leads", e.leads)
+	eventually(t, "it leads", e.isDispatching)
 	refused(testConfig(t, dsn), ErrForeign, "Adopt")
 	c = testConfig(t, dsn)
 	c.DataDir, c.Ephemeral = "", true
@@ -299,7 +299,7 @@ func TestReplicasOnIslands(t *testing.T) {
 	t.Parallel()
 	all := replicas(t, enginetest.Database(t), 2)
 	for _, e := range all {
-		e.members.Close()
+		e.replicaListener.Close()
 	}
 	island := all[1]
 	eventually(t, "it is known to be cut off", func() bool {

@@ -56,48 +56,48 @@ type Engine struct {
 	cfg Config
 	log *slog.Logger
 
-	lock      *dirLock
-	database  // once it is connected
-	node      *raftsched.Current
-	newNode   func(raftsched.Config) (*raftsched.Node, error)
-	discovery // empty unless Config.Discover
-	memory    memory
-	completer *finish.Completer
-	watchers  *live.Watchers
-	clock     *dbClock
-	sessions  sessionNames
-	work      *lead.Leader
-	tally     live.Tally
-	pages     *live.Pages
-	front     front
-	gate      *access.Gate
-	cluster   *cluster.Cluster
-	rules     *rules.Rules
-	steps     *steps.Steps
-	logs      *logs.Logs
-	news      *live.Watchers // of what jobs tell
-	meters    *meters
+	dataDirLock  *dirLock
+	database     // once it is connected
+	node         *raftsched.Current
+	newNode      func(raftsched.Config) (*raftsched.Node, error)
+	discovery    // empty unless Config.Discover
+	inProcess    inProcessTransport
+	completer    *finish.Completer
+	watchers     *live.Watchers
+	clock        *dbClock
+	workerNames  workerNames
+	leader       *lead.Leader
+	tally        live.Tally
+	pages        *live.Pages
+	server       server
+	gate         *access.Gate
+	cluster      *cluster.Cluster
+	limits       *rules.Rules
+	steps        *steps.Steps
+	logs         *logs.Logs
+	newsWatchers *live.Watchers // of what jobs tell
+	metrics      *engineMetrics
 
-	starting sync.Mutex      // held by Start
-	aborted  context.Context // ends a start under way
-	abort    context.CancelFunc
+	startMu    sync.Mutex      // held by Start
+	startCtx   context.Context // ends a start under way
+	abortStart context.CancelFunc
 
-	life   context.Context // of the goroutines that stop last
-	end    context.CancelFunc
-	wg     sync.WaitGroup
-	led    chan struct{} // closed at the first reign
-	ledOne sync.Once
-	fatal  chan error // why the engine stopped itself; holds one
-	times  runTimes   // of Run
+	backgroundCtx  context.Context // of the goroutines that stop last
+	stopBackground context.CancelFunc
+	background     sync.WaitGroup
+	firstReign     chan struct{} // closed at the first reign
+	firstReignOnce sync.Once
+	fatal          chan error  // why the engine stopped itself; holds one
+	runTimeouts    runTimeouts // of Run
 
 	state atomic.Int32 // stateNew, stateStarted, stateStopped
 }
 
 const (
-	// stopTime bounds a stop whose context has no end of its own.
-	stopTime = 30 * time.Second
-	// handOverTime bounds how long a stop waits for another leader.
-	handOverTime = 5 * time.Second
+	// stopTimeout bounds a stop whose context has no end of its own.
+	stopTimeout = 30 * time.Second
+	// handOverTimeout bounds how long a stop waits for another leader.
+	handOverTimeout = 5 * time.Second
 )
 
 const (
@@ -117,17 +117,17 @@ func New(cfg Config) (*Engine, error) {
 	if cfg.Discover {
 		cfg.NodeID = replicaName(cfg.NodeID)
 	}
-	e := &Engine{cfg: cfg, log: cfg.Logger, clock: newDBClock(), led: make(chan struct{}), fatal: make(chan error, 1), times: runLimits}
+	e := &Engine{cfg: cfg, log: cfg.Logger, clock: newDBClock(), firstReign: make(chan struct{}), fatal: make(chan error, 1), runTimeouts: defaultRunTimeouts}
 	gate, err := e.newGate()
 	if err != nil {
 		return nil, fmt.Errorf("engine: %w", err)
 	}
 	e.gate = gate
-	e.life, e.end = context.WithCancel(context.Background())
-	e.aborted, e.abort = context.WithCancel(context.Background())
-	e.front.init(e)
-	e.memory.init()
-	e.meters = newMeters(e)
+	e.backgroundCtx, e.stopBackground = context.WithCancel(context.Background())
+	e.startCtx, e.abortStart = context.WithCancel(context.Background())
+	e.server.init(e)
+	e.inProcess.init()
+	e.metrics = newEngineMetrics(e)
 	return e, nil
 }
 
@@ -142,11 +142,11 @@ func (e *Engine) Start(ctx context.Context) error {
 		return errors.New("engine: already started or stopped; create another one with New")
 	}
 	err := func() error {
-		e.starting.Lock()
-		defer e.starting.Unlock()
+		e.startMu.Lock()
+		defer e.startMu.Unlock()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer context.AfterFunc(e.aborted, cancel)()
+		defer context.AfterFunc(e.startCtx, cancel)()
 		return e.start(ctx)
 	}()
 	if err != nil {
@@ -165,20 +165,20 @@ func (e *Engine) start(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		e.lock = lock
+		e.dataDirLock = lock
 	}
 	if err := e.openCluster(); err != nil {
 		return err
 	}
 	// The addresses are taken first: a second engine fails before it touches
 	// anything.
-	if err := e.front.listen(); err != nil {
+	if err := e.server.listen(); err != nil {
 		return err
 	}
 	for _, w := range e.cfg.warnings() {
 		e.log.Warn(w)
 	}
-	if err := e.openStore(ctx); err != nil {
+	if err := e.openDatabase(ctx); err != nil {
 		return err
 	}
 	if err := e.openSeat(ctx); err != nil {
@@ -187,68 +187,68 @@ func (e *Engine) start(ctx context.Context) error {
 	if now, err := e.pg.Clock.Read(ctx); err == nil {
 		e.clock.observe(now.UnixMicro())
 	}
-	e.examine(ctx)
+	e.warnOfDatabaseSettings(ctx)
 	if err := e.store.PublishLimits(ctx, bounds.Engine{MaxBody: e.cfg.MaxBody, MaxNodes: e.cfg.MaxNodes}); err != nil {
 		e.log.Warn("programs that submit in their own transactions do not learn of this engine's limits", "error", err)
 	}
-	e.watchers = live.NewWatchers(e.log, e.leads, e.views.Ended)
-	e.wg.Go(func() { e.watchers.Run(e.life) })
-	e.pages = live.NewPages(e.life, e.views, looks{e})
-	e.meters.work.start()
-	e.meters.flows.start()
-	e.wg.Go(func() { e.tally.Run(e.life, e.store.AddMinutes, e.log) })
+	e.watchers = live.NewWatchers(e.log, e.isDispatching, e.views.Ended)
+	e.background.Go(func() { e.watchers.Run(e.backgroundCtx) })
+	e.pages = live.NewPages(e.backgroundCtx, e.views, statusAdapter{e})
+	e.metrics.work.start()
+	e.metrics.flows.start()
+	e.background.Go(func() { e.tally.Run(e.backgroundCtx, e.store.AddMinutes, e.log) })
 
-	e.rules = rules.New(e.store, e.pg)
+	e.limits = rules.New(e.store, e.pg)
 	e.completer = finish.New(finish.Config{
-		Store: measured{e.store, e.meters}, Reign: e.cluster.Reign, Now: e.clock.now,
+		Store: measuredStore{e.store, e.metrics}, Reign: e.cluster.Reign, Now: e.clock.now,
 		Worker:       func(session uint64) string { return e.scheduler().Name(session) },
-		KeptBack:     func(lane dispatch.LanePriority) string { return e.scheduler().fullFor(lane) },
+		KeptBack:     func(lane dispatch.LanePriority) string { return e.scheduler().explainKeptBack(lane) },
 		Done:         func(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) { return e.steps.Done(ctx, jobs) },
-		BlocksOthers: func(ctx context.Context, job uid.Job) (bool, error) { return e.scheduler().hasPlace(ctx, job) },
+		BlocksOthers: func(ctx context.Context, job uid.Job) (bool, error) { return e.scheduler().blocksOthers(ctx, job) },
 		Wait:         e.cfg.ReportWait, Logger: e.log,
 		Written: func(finishes []model.Finish, flushed []model.Flushed) {
 			e.tally.Ended(e.clock.now(), finishes, flushed)
 		},
-		WakeFlows:   func(ctx context.Context, jobs []uid.Job) error { return e.work.WakeFlows(ctx, jobs) },
-		StopOverdue: func(ctx context.Context, job uid.Job) error { return e.work.StopOverdue(ctx, job) },
-		Effects:     func(eff *model.Effects) { e.work.Effects(eff) },
+		WakeFlows:   func(ctx context.Context, jobs []uid.Job) error { return e.leader.WakeFlows(ctx, jobs) },
+		StopOverdue: func(ctx context.Context, job uid.Job) error { return e.leader.StopOverdue(ctx, job) },
+		Effects:     func(eff *model.Effects) { e.leader.Effects(eff) },
 		Throttled: func(ctx context.Context, job uid.Job, lane dispatch.Lane, resource string, wait time.Duration) (bool, error) {
-			return e.work.Throttled(ctx, job, lane, resource, wait)
+			return e.leader.Throttled(ctx, job, lane, resource, wait)
 		},
-		Refusals: e.rules.Refusals,
+		Refusals: e.limits.Refusals,
 	})
 	if e.cfg.features != nil {
 		e.store.Abilities = e.cfg.features[fsm.Abilities]
 	}
-	facts := e.cluster.Open(e.pg, e.store, e.rules)
+	facts := e.cluster.Open(e.pg, e.store, e.limits)
 	e.newNode = func(c raftsched.Config) (*raftsched.Node, error) { return raftsched.New(c, facts, e.completer) }
 	first, err := e.newNode(e.nodeConfig())
 	if err != nil {
 		return err
 	}
-	node := raftsched.NewCurrent(first, e.others())
+	node := raftsched.NewCurrent(first, e.otherReplicas())
 	e.node = node
 	e.steps = steps.New(steps.Config{
 		Handlers: e.pg.Main, Ends: e.pg.Flush, Pipeline: e.store.Pipeline, Reign: e.cluster.Reign, Admit: node.Admit, Wait: e.cfg.ReportWait, Logger: e.log,
-		May: func(ctx context.Context) error { return e.work.MaySteps(ctx) }, Renewed: e.completer.Renewed, IsNew: e.completer.IsNew,
+		May: func(ctx context.Context) error { return e.leader.MaySteps(ctx) }, Renewed: e.completer.Renewed, IsNew: e.completer.IsNew,
 	})
-	e.news = live.NewWatchers(e.log, e.leads, nil) // nothing else touches them: Run is not needed
+	e.newsWatchers = live.NewWatchers(e.log, e.isDispatching, nil) // nothing else touches them: Run is not needed
 	e.logs = logs.New(logs.Config{
-		Write: e.pg.Main, Read: e.pg.Read, Reign: e.cluster.Reign, Now: e.clock.now, Logger: e.log, Told: func(ids []uid.Workflow) { e.news.Notify(ids, nil) },
+		Write: e.pg.Main, Read: e.pg.Read, Reign: e.cluster.Reign, Now: e.clock.now, Logger: e.log, Told: func(ids []uid.Workflow) { e.newsWatchers.Notify(ids, nil) },
 		Leased: node.Leased,
 		LeaseOf: func(job uid.Job) (uint64, bool) {
 			lease, _, leased := node.LeaseOf(job)
 			return lease.ID, leased
 		},
 	})
-	e.wg.Go(func() { e.logs.Run(e.life) })
-	teller, err := e.teller()
+	e.background.Go(func() { e.logs.Run(e.backgroundCtx) })
+	teller, err := e.newProblemTeller()
 	if err != nil {
 		return err
 	}
-	e.work = lead.New(lead.Config{
-		Store: e.store, Views: e.views, Schedules: schedule.New(e.store, e.cfg.limits(), e.pg), Fired: e.meters.fired, Rules: e.rules, Waits: waits.New(e.store, e.pg), Node: node, Completer: e.completer, Watchers: e.watchers, Workers: e.scheduler(),
-		Reign: e.cluster.Reign, Now: e.clock.now, Limits: e.cfg.limits(), Retention: e.cfg.Retention, Problems: teller,
+	e.leader = lead.New(lead.Config{
+		Store: e.store, Views: e.views, Schedules: schedule.New(e.store, e.cfg.sizeLimits(), e.pg), Fired: e.metrics.countScheduleTimes, Rules: e.limits, Waits: waits.New(e.store, e.pg), Node: node, Completer: e.completer, Watchers: e.watchers, Workers: e.scheduler(),
+		Reign: e.cluster.Reign, Now: e.clock.now, Limits: e.cfg.sizeLimits(), Retention: e.cfg.Retention, Problems: teller,
 		Leadership: e.cluster.Leadership(), Tell: e.cluster.Peers().Hint, Replace: e.cluster.Peers().Replace, Abilities: e.cluster.Abilities(), Logger: e.log,
 	})
 	e.cluster.Enter(node)
@@ -263,8 +263,8 @@ func (e *Engine) start(ctx context.Context) error {
 		e.node = nil
 		return err
 	}
-	e.wg.Go(func() { e.cluster.Run(e.life) })
-	e.wg.Go(func() { e.work.Run(e.life) })
+	e.background.Go(func() { e.cluster.Run(e.backgroundCtx) })
+	e.background.Go(func() { e.leader.Run(e.backgroundCtx) })
 	if err := e.cluster.Within(); err != nil {
 		return err
 	}
@@ -272,7 +272,7 @@ func (e *Engine) start(ctx context.Context) error {
 		e.awaitLeader(ctx)
 	} else if e.cluster.Alone() {
 		select {
-		case <-e.led:
+		case <-e.firstReign:
 		case err := <-e.cluster.Refused():
 			if !errors.Is(err, ErrForeign) {
 				return fmt.Errorf("this node cannot lead: %w", err)
@@ -284,16 +284,16 @@ func (e *Engine) start(ctx context.Context) error {
 			return fmt.Errorf("waiting for the scheduler: %w", ctx.Err())
 		}
 	}
-	if err := e.front.open(); err != nil {
+	if err := e.server.openAPI(); err != nil {
 		return err
 	}
-	e.wg.Go(e.warnNeighbours)
+	e.background.Go(e.warnOfForeignTables)
 	e.log.Info("engine started", "listen", e.Addr(), "advertise", e.cluster.Address(), "node", e.cfg.NodeID, "data_dir", e.cfg.DataDir, "version", e.cfg.Version)
 	return nil
 }
 
-// inProcess marks sessions of workers that live in an engine's own process.
-const inProcess = "in-process:"
+// inProcessPrefix marks sessions of workers that live in an engine's own process.
+const inProcessPrefix = "in-process:"
 
 func (e *Engine) nodeConfig() raftsched.Config {
 	c := raftsched.DefaultConfig()
@@ -304,19 +304,19 @@ func (e *Engine) nodeConfig() raftsched.Config {
 	c.Timings = e.cfg.timings()
 	c.APIAddr, c.SessionTTL, c.Logger = e.cluster.API(), e.cfg.SessionTTL, e.log
 	if e.cluster.Joinable() {
-		c.Network, c.Address, c.Peers = e.front.port.Raft(), e.cluster.Address(), e.cluster.Peers()
+		c.Network, c.Address, c.Peers = e.server.port.Raft(), e.cluster.Address(), e.cluster.Peers()
 		c.PeerAddrs, c.Expect = e.cfg.Peers, e.cfg.ClusterExpect
 	} else {
-		c.Timings.Heartbeat, c.Timings.LeaderLease = voteTime, voteTime
+		c.Timings.Heartbeat, c.Timings.LeaderLease = soleVoterTimeout, soleVoterTimeout
 	}
 	c.Features, c.MayLead = e.cfg.features, e.cluster.Abilities().MayLead
 	c.TimeoutOf = func(opts []byte) time.Duration { return retry.Decode(opts).Timeout }
 	c.Untimed = tables.FlagFlow // their timeouts apply to each step
 	c.CancelTold = func(flags int32) bool { return flags&tables.FlagCancelled != 0 }
-	c.DeadProcess = e.deadProcess
+	c.DeadProcess = e.isDeadProcess
 	c.Lead = func(ctx context.Context, epoch uint64) {
-		e.ledOne.Do(func() { close(e.led) })
-		e.work.Lead(ctx, epoch)
+		e.firstReignOnce.Do(func() { close(e.firstReign) })
+		e.leader.Lead(ctx, epoch)
 	}
 	c.Fatal = func(err error) {
 		e.log.Error("engine stopped itself", "error", err)
@@ -326,16 +326,16 @@ func (e *Engine) nodeConfig() raftsched.Config {
 		}
 	}
 	if e.cfg.Discover {
-		e.replicaConfig(&c)
+		e.adjustForReplica(&c)
 	}
 	return c
 }
 
-// deadProcess reports whether a worker's process has certainly ended. Whoever holds
+// isDeadProcess reports whether a worker's process has certainly ended. Whoever holds
 // the directory's lock knows that the engine before it has ended, and with it the
 // workers in its process.
-func (e *Engine) deadProcess(p string) bool {
-	mark := inProcess + e.cfg.NodeID + ":"
+func (e *Engine) isDeadProcess(p string) bool {
+	mark := inProcessPrefix + e.cfg.NodeID + ":"
 	return strings.HasPrefix(p, mark) && !strings.HasPrefix(p, mark+process.ID())
 }
 
@@ -349,10 +349,10 @@ func (e *Engine) Stop(ctx context.Context) error {
 	if e.state.Swap(stateStopped) == stateStopped {
 		return nil
 	}
-	e.abort()
-	e.starting.Lock()
-	defer e.starting.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, stopTime)
+	e.abortStart()
+	e.startMu.Lock()
+	defer e.startMu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	if e.pg != nil {
 		// Not even a COMMIT is waited for any longer.
@@ -361,7 +361,7 @@ func (e *Engine) Stop(ctx context.Context) error {
 	var errs []error
 	var left int
 	e.handOver(ctx)
-	calls := e.front.drain(ctx)
+	calls := e.server.drain(ctx)
 	if e.completer != nil {
 		left = e.completer.Stop(ctx)
 	}
@@ -377,12 +377,12 @@ func (e *Engine) Stop(ctx context.Context) error {
 	if e.node != nil {
 		errs = append(errs, e.node.Stop(ctx))
 	}
-	e.front.close(ctx)
+	e.server.close(ctx)
 	if e.cluster != nil {
 		e.cluster.Close()
 	}
-	e.end()
-	e.wg.Wait()
+	e.stopBackground()
+	e.background.Wait()
 	if e.pages != nil {
 		e.pages.Wait()
 	}
@@ -392,8 +392,8 @@ func (e *Engine) Stop(ctx context.Context) error {
 	if ctx.Err() != nil && calls+left > 0 {
 		errs = append(errs, fmt.Errorf("%d calls and %d finished attempts were abandoned, and may or may not have been recorded: %w", calls, left, ctx.Err()))
 	}
-	if e.lock != nil {
-		errs = append(errs, e.lock.release())
+	if e.dataDirLock != nil {
+		errs = append(errs, e.dataDirLock.release())
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("engine: stop: %w", err)
@@ -412,7 +412,7 @@ func (e *Engine) handOver(ctx context.Context) {
 	if e.node == nil || !e.node.Ready() || len(e.node.Status().Members) < 2 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	if leader, err := e.node.Transfer(ctx, ""); err != nil {
 		e.log.Warn("leadership not handed over", "error", err)
@@ -435,21 +435,21 @@ func (e *Engine) handOver(ctx context.Context) {
 // Do not serve http.DefaultServeMux to others. This package imports Prometheus's
 // client, which puts /debug/vars there, and that shows your program's command line,
 // with any password in it.
-func (e *Engine) Handler() http.Handler { return &e.front }
+func (e *Engine) Handler() http.Handler { return &e.server }
 
 // Addr returns the address at which the engine's own API server listens, or ""
 // if it has none.
-func (e *Engine) Addr() string { return e.front.addr() }
+func (e *Engine) Addr() string { return e.server.addr() }
 
 // URL returns where workers and other nodes call this engine's API: the address
 // it advertises, or else the one it listens on. It is "" if the engine has no
 // server of its own.
 func (e *Engine) URL() string {
-	if e.front.port == nil {
+	if e.server.port == nil {
 		return ""
 	}
 	return e.cluster.Peers().Scheme() + cmp.Or(e.cluster.Address(), e.Addr())
 }
 
-// leads reports whether this node leads and dispatches.
-func (e *Engine) leads() bool { return e.node != nil && e.node.Ready() }
+// isDispatching reports whether this node leads and dispatches.
+func (e *Engine) isDispatching() bool { return e.node != nil && e.node.Ready() }

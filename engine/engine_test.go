@@ -16,13 +16,13 @@ func TestDeadProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	for id, want := range map[string]bool{
-		inProcess + "engine:0123456789abcdef/w":      true,
-		inProcess + "engine:" + process.ID() + "/w1": false,
-		inProcess + "other:0123456789abcdef/w":       false,
-		"0123456789abcdef/w":                         false,
-		"":                                           false,
+		inProcessPrefix + "engine:0123456789abcdef/w":      true,
+		inProcessPrefix + "engine:" + process.ID() + "/w1": false,
+		inProcessPrefix + "other:0123456789abcdef/w":       false,
+		"0123456789abcdef/w":                               false,
+		"":                                                 false,
 	} {
-		if got := e.deadProcess(id); got != want {
+		if got := e.isDeadProcess(id); got != want {
 			t.Errorf("process %q is dead: %t, want %t", id, got, want)
 		}
 	}

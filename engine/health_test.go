@@ -60,7 +60,7 @@ func allWell(t *testing.T, all []*Engine) (leader *Engine) {
 			if s := e.cluster.Status(t.Context()); code != http.StatusOK || !s.GetDispatching() || s.GetStalled() != "" || metric(t, e, "heddle_trouble") != 0 {
 				return false
 			}
-			if e.leads() {
+			if e.isDispatching() {
 				leader = e
 			}
 		}
@@ -179,7 +179,7 @@ func TestAlarmsOfLeadership(t *testing.T) {
 				}
 				eventually(t, "the leadership is handed over", func() bool {
 					_, err := leader.cluster.Transfer(t.Context(), "")
-					return err == nil || !leader.leads()
+					return err == nil || !leader.isDispatching()
 				})
 				for _, e := range all {
 					eventually(t, e.cfg.NodeID+" counts the term", func() bool {

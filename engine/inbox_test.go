@@ -46,13 +46,13 @@ func TestInboxWithOneThatHasToWait(t *testing.T) {
 		exec("INSERT INTO submissions (workflow_id, part, parts, body) VALUES ($1, 0, 1, $2)", [16]byte(uuid.MustParse(sub.GetId())), body)
 	}
 	put("busy")
-	if n, err := e.work.Import(t.Context()); n != 0 || err == nil || !strings.Contains(err.Error(), "busy") {
+	if n, err := e.leader.Import(t.Context()); n != 0 || err == nil || !strings.Contains(err.Error(), "busy") {
 		t.Errorf("%d imported, %v", n, err)
 	}
 	// The engine imports by itself, too: what counts is what lies where afterwards.
 	imported := func(want string) {
 		t.Helper()
-		_, failed := e.work.Import(t.Context())
+		_, failed := e.leader.Import(t.Context())
 		var keys string
 		if err := conn.QueryRow(t.Context(), "SELECT coalesce(string_agg(key, ' ' ORDER BY key), '') FROM jobs").Scan(&keys); err != nil {
 			t.Fatal(err)

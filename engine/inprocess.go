@@ -15,40 +15,40 @@ import (
 // others send. Calls wait until the engine has started.
 //
 //	heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://engine"}, HTTPClient: e.HTTPClient()})
-func (e *Engine) HTTPClient() *http.Client { return e.memory.client }
+func (e *Engine) HTTPClient() *http.Client { return e.inProcess.client }
 
-// memory is a listener whose connections begin and end in this process.
-type memory struct {
-	client *http.Client
-	wire   *http.Transport
+// inProcessTransport is a listener whose connections begin and end in this process.
+type inProcessTransport struct {
+	client   *http.Client
+	overPipe *http.Transport
 	// handler takes calls without a connection, while it is set; calls is their context.
-	handler  atomic.Pointer[http.Handler]
-	calls    context.Context
-	endCalls context.CancelFunc
+	handler     atomic.Pointer[http.Handler]
+	callsCtx    context.Context
+	cancelCalls context.CancelFunc
 
-	conns chan net.Conn
-	done  chan struct{}
-	once  sync.Once
+	conns     chan net.Conn
+	closed    chan struct{}
+	closeOnce sync.Once
 }
 
-var _ net.Listener = (*memory)(nil)
+var _ net.Listener = (*inProcessTransport)(nil)
 
-func (m *memory) init() {
-	m.conns, m.done = make(chan net.Conn), make(chan struct{})
+func (t *inProcessTransport) init() {
+	t.conns, t.closed = make(chan net.Conn), make(chan struct{})
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
 	// Workers are told the addresses of the engines, which may begin with https.
-	m.wire = &http.Transport{Protocols: &protocols, DialContext: m.dial, DialTLSContext: m.dial}
-	m.client = &http.Client{Transport: m}
-	m.calls, m.endCalls = context.WithCancel(context.Background())
+	t.overPipe = &http.Transport{Protocols: &protocols, DialContext: t.dial, DialTLSContext: t.dial}
+	t.client = &http.Client{Transport: t}
+	t.callsCtx, t.cancelCalls = context.WithCancel(context.Background())
 }
 
-func (m *memory) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (t *inProcessTransport) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	ours, theirs := net.Pipe()
 	select {
-	case m.conns <- theirs:
+	case t.conns <- theirs:
 		return ours, nil
-	case <-m.done:
+	case <-t.closed:
 		return nil, &net.OpError{Op: "dial", Net: "memory", Err: errors.New("the engine has stopped")}
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -56,21 +56,21 @@ func (m *memory) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 }
 
 // Accept implements net.Listener.
-func (m *memory) Accept() (net.Conn, error) {
+func (t *inProcessTransport) Accept() (net.Conn, error) {
 	select {
-	case c := <-m.conns:
+	case c := <-t.conns:
 		return c, nil
-	case <-m.done:
+	case <-t.closed:
 		return nil, net.ErrClosed
 	}
 }
 
 // Close implements net.Listener.
-func (m *memory) Close() error {
-	m.handler.Store(nil)
-	m.once.Do(func() { close(m.done) })
+func (t *inProcessTransport) Close() error {
+	t.handler.Store(nil)
+	t.closeOnce.Do(func() { close(t.closed) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (m *memory) Addr() net.Addr { return &net.UnixAddr{Name: "memory", Net: "unix"} }
+func (t *inProcessTransport) Addr() net.Addr { return &net.UnixAddr{Name: "memory", Net: "unix"} }

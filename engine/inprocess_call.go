@@ -15,19 +15,19 @@ import (
 
 // RoundTrip implements http.RoundTripper. A call with one message each way goes straight to the engine's
 // handler, since HTTP/2 would cost more than most calls do. Streams and the page use a connection.
-func (m *memory) RoundTrip(req *http.Request) (*http.Response, error) {
-	h := m.handler.Load()
+func (t *inProcessTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	h := t.handler.Load()
 	if h == nil || req.Method != http.MethodPost || req.Header.Get("Content-Type") != "application/proto" || req.ContentLength < 0 {
-		return m.wire.RoundTrip(req)
+		return t.overPipe.RoundTrip(req)
 	}
 	// As over a connection, the handler sees none of the caller's values, and the caller does not wait for it to give up.
-	ctx, cancel := context.WithCancel(access.OfProcess(m.calls, nil))
+	ctx, cancel := context.WithCancel(access.OfProcess(t.callsCtx, nil))
 	defer cancel()
-	r, err := received(ctx, req)
+	r, err := toServerRequest(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	w, done := &answer{header: http.Header{}}, make(chan any, 1)
+	w, done := &responseRecorder{header: http.Header{}}, make(chan any, 1)
 	go func() {
 		pace.GrowStack()
 		defer func() { done <- recover() }()
@@ -36,21 +36,21 @@ func (m *memory) RoundTrip(req *http.Request) (*http.Response, error) {
 	select {
 	case <-req.Context().Done():
 		return nil, req.Context().Err()
-	case <-m.calls.Done():
+	case <-t.callsCtx.Done():
 		return nil, errors.New("the engine has stopped")
-	case fault := <-done:
-		if fault != nil {
-			return nil, fmt.Errorf("the engine broke off its answer: %v", fault)
+	case panicked := <-done:
+		if panicked != nil {
+			return nil, fmt.Errorf("the engine broke off its answer: %v", panicked)
 		}
 		return w.response(req), nil
 	}
 }
 
 // CloseIdleConnections is what http.Client calls.
-func (m *memory) CloseIdleConnections() { m.wire.CloseIdleConnections() }
+func (t *inProcessTransport) CloseIdleConnections() { t.overPipe.CloseIdleConnections() }
 
-// received returns a request as a server sees it. It shares no memory with the caller's.
-func received(ctx context.Context, req *http.Request) (*http.Request, error) {
+// toServerRequest returns a request as a server sees it. It shares no memory with the caller's.
+func toServerRequest(ctx context.Context, req *http.Request) (*http.Request, error) {
 	var body bytes.Buffer
 	if req.Body != nil {
 		defer req.Body.Close()
@@ -66,25 +66,25 @@ func received(ctx context.Context, req *http.Request) (*http.Request, error) {
 	return r.WithContext(ctx), nil
 }
 
-// answer is an http.ResponseWriter that keeps what it is given.
-type answer struct {
+// responseRecorder is an http.ResponseWriter that keeps what it is given.
+type responseRecorder struct {
 	bytes.Buffer
 	header http.Header
 	status int
 }
 
-func (a *answer) Header() http.Header { return a.header }
+func (w *responseRecorder) Header() http.Header { return w.header }
 
-func (a *answer) WriteHeader(status int) {
-	if a.status == 0 && status >= http.StatusOK {
-		a.status = status
+func (w *responseRecorder) WriteHeader(status int) {
+	if w.status == 0 && status >= http.StatusOK {
+		w.status = status
 	}
 }
 
-func (a *answer) response(to *http.Request) *http.Response {
-	a.WriteHeader(http.StatusOK)
+func (w *responseRecorder) response(to *http.Request) *http.Response {
+	w.WriteHeader(http.StatusOK)
 	return &http.Response{
-		Status: fmt.Sprintf("%d %s", a.status, http.StatusText(a.status)), StatusCode: a.status, Proto: "HTTP/2.0", ProtoMajor: 2,
-		Header: a.header, Body: io.NopCloser(&a.Buffer), ContentLength: int64(a.Len()), Request: to,
+		Status: fmt.Sprintf("%d %s", w.status, http.StatusText(w.status)), StatusCode: w.status, Proto: "HTTP/2.0", ProtoMajor: 2,
+		Header: w.header, Body: io.NopCloser(&w.Buffer), ContentLength: int64(w.Len()), Request: to,
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // callOf makes a call that needs no connection.
-func callOf(ctx context.Context, m *memory, h http.HandlerFunc) (status int, body string, err error) {
+func callOf(ctx context.Context, m *inProcessTransport, h http.HandlerFunc) (status int, body string, err error) {
 	handler := http.Handler(h)
 	m.handler.Store(&handler)
 	req, _ := http.NewRequestWithContext(ctx, http.MethodPost, "https://elsewhere/service/Method", strings.NewReader("question"))
@@ -28,8 +28,8 @@ func callOf(ctx context.Context, m *memory, h http.HandlerFunc) (status int, bod
 // A call within the process behaves like one over a connection.
 func TestCallsWithoutAConnection(t *testing.T) {
 	type callersKey struct{}
-	for name, play := range map[string]func(t *testing.T, m *memory){
-		"the handler sees the request, and none of the caller's values": func(t *testing.T, m *memory) {
+	for name, play := range map[string]func(t *testing.T, m *inProcessTransport){
+		"the handler sees the request, and none of the caller's values": func(t *testing.T, m *inProcessTransport) {
 			status, body, err := callOf(context.WithValue(t.Context(), callersKey{}, 1), m, func(w http.ResponseWriter, r *http.Request) {
 				if r.Context().Value(callersKey{}) != nil {
 					t.Error("the handler has the caller's context")
@@ -42,7 +42,7 @@ func TestCallsWithoutAConnection(t *testing.T) {
 				t.Errorf("%d, %q, %v", status, body, err)
 			}
 		},
-		"a caller that gives up does not wait for the handler": func(t *testing.T, m *memory) {
+		"a caller that gives up does not wait for the handler": func(t *testing.T, m *inProcessTransport) {
 			ctx, giveUp := context.WithCancel(t.Context())
 			returned := make(chan struct{})
 			_, _, err := callOf(ctx, m, func(_ http.ResponseWriter, r *http.Request) {
@@ -55,10 +55,10 @@ func TestCallsWithoutAConnection(t *testing.T) {
 				t.Error(err)
 			}
 		},
-		"the stop ends a call": func(t *testing.T, m *memory) {
+		"the stop ends a call": func(t *testing.T, m *inProcessTransport) {
 			returned := make(chan struct{})
 			_, _, err := callOf(t.Context(), m, func(_ http.ResponseWriter, r *http.Request) {
-				m.endCalls()
+				m.cancelCalls()
 				<-r.Context().Done()
 				<-returned
 			})
@@ -67,7 +67,7 @@ func TestCallsWithoutAConnection(t *testing.T) {
 				t.Errorf("%v, want an error that is not the caller's own", err)
 			}
 		},
-		"a panic does not end the program": func(t *testing.T, m *memory) {
+		"a panic does not end the program": func(t *testing.T, m *inProcessTransport) {
 			if _, _, err := callOf(t.Context(), m, func(http.ResponseWriter, *http.Request) { panic("broken") }); err == nil || !strings.Contains(err.Error(), "broken") {
 				t.Error(err)
 			}
@@ -75,9 +75,9 @@ func TestCallsWithoutAConnection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var m memory
+				var m inProcessTransport
 				m.init()
-				defer m.endCalls()
+				defer m.cancelCalls()
 				play(t, &m)
 			})
 		})

@@ -107,7 +107,7 @@ func TestPprof(t *testing.T) {
 	t.Parallel()
 	e, _ := newEngine(t, func(c *Config) { c.Pprof = "127.0.0.1:0" })
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	if code, body := get(t, "http://"+e.front.profiles.Addr().String()+"/debug/pprof/"); code != http.StatusOK || !strings.Contains(body, "goroutine") {
+	if code, body := get(t, "http://"+e.server.pprofListener.Addr().String()+"/debug/pprof/"); code != http.StatusOK || !strings.Contains(body, "goroutine") {
 		t.Errorf("profiles: %d %s", code, body)
 	}
 	if code, _ := get(t, "http://"+e.Addr()+"/debug/pprof/"); code != http.StatusNotFound {
@@ -149,7 +149,7 @@ func TestStopEndsLongCalls(t *testing.T) {
 	}()
 	begin := time.Now()
 	stopEngine(t, e)
-	if d := time.Since(begin); d >= drainTime {
+	if d := time.Since(begin); d >= drainTimeout {
 		t.Errorf("the stop took %s: it waited for the long calls", d)
 	}
 	for range 3 {

@@ -19,16 +19,16 @@ import (
 
 // The names of calls may come from data. So many have series of their own for one kind, and so many for all kinds.
 const (
-	mostCallsOfKind = 20
-	mostCalls       = 500
+	maxCallLabelsPerKind = 20
+	maxCallLabels        = 500
 )
 
 var (
-	placeLabels = []string{"kind", "call", "waiting_for", "undoing"}
-	kindLabel   = []string{"kind"}
+	standingLabels = []string{"kind", "call", "waiting_for", "undoing"}
+	kindLabel      = []string{"kind"}
 
-	openFlowsDesc = prometheus.NewDesc("heddle_flows_open", "Open flows by the call at which they stand, counted up to 10,000; only on the leader.", placeLabels, nil)
-	standingDesc  = prometheus.NewDesc("heddle_flows_longest_wait_seconds", "How long the oldest of the open flows has stood at its call; only on the leader.", placeLabels, nil)
+	openFlowsDesc = prometheus.NewDesc("heddle_flows_open", "Open flows by the call at which they stand, counted up to 10,000; only on the leader.", standingLabels, nil)
+	standingDesc  = prometheus.NewDesc("heddle_flows_longest_wait_seconds", "How long the oldest of the open flows has stood at its call; only on the leader.", standingLabels, nil)
 	stuckDesc     = prometheus.NewDesc("heddle_flows_stuck", "Flows whose rounds fail through their code; only on the leader.", kindLabel, nil)
 	owingDesc     = prometheus.NewDesc("heddle_flows_owing_undo",
 		"Flows that are undoing their work, or have ended with an open mark because their undoing failed or was skipped; only on the leader.", kindLabel, nil)
@@ -37,9 +37,9 @@ var (
 	fillingDesc   = prometheus.NewDesc("heddle_flows_filling_mailboxes", "Open flows in whose mailbox a signal takes at least half of its room; only on the leader.", kindLabel, nil)
 )
 
-// flowMeters measures where flows stand, and which of them need somebody.
-type flowMeters struct {
-	e      *Engine
+// flowCollector measures where flows stand, and which of them need somebody.
+type flowCollector struct {
+	engine *Engine
 	counts *pace.Reading[*flowCounts]
 
 	mu    sync.Mutex
@@ -54,10 +54,10 @@ type flowCounts struct {
 }
 
 // start is called once the engine has its database.
-func (m *flowMeters) start() { m.counts = live.Share(m.e.pages, time.Second, m.read) }
+func (c *flowCollector) start() { c.counts = live.Share(c.engine.pages, time.Second, c.read) }
 
-func (m *flowMeters) read(ctx context.Context) (*flowCounts, error) {
-	kinds, err := m.e.views.StandingsOfAllKinds(ctx)
+func (c *flowCollector) read(ctx context.Context) (*flowCounts, error) {
+	kinds, err := c.engine.views.StandingsOfAllKinds(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -66,44 +66,44 @@ func (m *flowMeters) read(ctx context.Context) (*flowCounts, error) {
 	for _, k := range kinds {
 		slices.SortFunc(k.Rows, func(a, b *heddlev1.StandingRow) int { return cmp.Compare(b.GetFlows().GetN(), a.GetFlows().GetN()) })
 	}
-	mail, err := m.e.views.MailByKind(ctx)
-	return &flowCounts{at: looks{m.e}.Now(), kinds: kinds, mail: mail}, err
+	mail, err := c.engine.views.MailByKind(ctx)
+	return &flowCounts{at: statusAdapter{c.engine}.Now(), kinds: kinds, mail: mail}, err
 }
 
 // Describe implements prometheus.Collector.
-func (m *flowMeters) Describe(out chan<- *prometheus.Desc) {
+func (c *flowCollector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{openFlowsDesc, standingDesc, stuckDesc, owingDesc, openMarksDesc, unreadDesc, fillingDesc} {
 		out <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
-func (m *flowMeters) Collect(out chan<- prometheus.Metric) {
-	if !m.e.leads() {
+func (c *flowCollector) Collect(out chan<- prometheus.Metric) {
+	if !c.engine.isDispatching() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(m.e.life, scrapeWait)
+	ctx, cancel := context.WithTimeout(c.engine.backgroundCtx, scrapeTimeout)
 	defer cancel()
-	counts, err := m.counts.Recent(ctx)
+	counts, err := c.counts.Recent(ctx)
 	if err != nil {
 		return
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for s, value := range counts.gauges(&m.names) {
-		out <- prometheus.MustNewConstMetric(s.desc, prometheus.GaugeValue, value, s.values[:s.labels]...)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for s, value := range counts.gauges(&c.names) {
+		out <- prometheus.MustNewConstMetric(s.desc, prometheus.GaugeValue, value, s.values[:s.labelCount]...)
 	}
 }
 
 // flowSeries names one series.
 type flowSeries struct {
-	desc   *prometheus.Desc
-	labels int
-	values [4]string
+	desc       *prometheus.Desc
+	labelCount int
+	values     [4]string
 }
 
 func seriesOf(desc *prometheus.Desc, values ...string) flowSeries {
-	s := flowSeries{desc: desc, labels: len(values)}
+	s := flowSeries{desc: desc, labelCount: len(values)}
 	copy(s.values[:], values)
 	return s
 }
@@ -123,17 +123,17 @@ func (c *flowCounts) gauges(names *flowLabels) map[flowSeries]float64 {
 			}
 		}
 		for _, r := range k.GetRows() {
-			flows, at := float64(r.GetFlows().GetN()), r.GetStanding()
-			if at == nil {
+			flows, standing := float64(r.GetFlows().GetN()), r.GetStanding()
+			if standing == nil {
 				all[seriesOf(openMarksDesc, kind, flow.MarkWords[r.GetMark()])] += flows
-				all[seriesOf(owingDesc, kind)] += flows * flag(r.GetMark() != heddlev1.Mark_MARK_UNSURE)
+				all[seriesOf(owingDesc, kind)] += flows * oneIf(r.GetMark() != heddlev1.Mark_MARK_UNSURE)
 				continue
 			}
-			place := []string{kind, names.ofCall(kind, at.GetCall()), flow.WaitingWords[at.GetWaitingFor()], strconv.FormatBool(at.GetUndoing())}
-			all[seriesOf(openFlowsDesc, place...)] += flows
-			if at.GetSince() != nil {
-				longest := seriesOf(standingDesc, place...)
-				all[longest] = max(all[longest], c.at.Sub(at.GetSince().AsTime()).Seconds())
+			labelValues := []string{kind, names.ofCall(kind, standing.GetCall()), flow.WaitingWords[standing.GetWaitingFor()], strconv.FormatBool(standing.GetUndoing())}
+			all[seriesOf(openFlowsDesc, labelValues...)] += flows
+			if standing.GetSince() != nil {
+				longest := seriesOf(standingDesc, labelValues...)
+				all[longest] = max(all[longest], c.at.Sub(standing.GetSince().AsTime()).Seconds())
 			}
 		}
 	}
@@ -143,16 +143,16 @@ func (c *flowCounts) gauges(names *flowLabels) map[flowSeries]float64 {
 // flowLabels bounds the values of the labels kind and call. A name keeps its value for good, so that names which come
 // and go do not leave ever more series in Prometheus.
 type flowLabels struct {
-	kinds     labels
-	calls     map[string]labels // by kind
+	kinds     labelSet
+	calls     map[string]labelSet // by kind
 	callCount int
 }
 
 func (l *flowLabels) ofKind(kind string) string {
 	if l.kinds == nil {
-		l.kinds, l.calls = labels{}, map[string]labels{}
+		l.kinds, l.calls = labelSet{}, map[string]labelSet{}
 	}
-	return l.kinds.of(kind)
+	return l.kinds.valueFor(kind)
 }
 
 func (l *flowLabels) ofCall(kind, call string) string {
@@ -160,10 +160,10 @@ func (l *flowLabels) ofCall(kind, call string) string {
 	switch {
 	case call == "" || known[call]:
 		return call
-	case len(known) >= mostCallsOfKind || l.callCount >= mostCalls:
+	case len(known) >= maxCallLabelsPerKind || l.callCount >= maxCallLabels:
 		return otherLabel
 	case known == nil:
-		known = labels{}
+		known = labelSet{}
 		l.calls[kind] = known
 	}
 	known[call] = true

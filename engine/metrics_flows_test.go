@@ -33,7 +33,7 @@ func TestNamesOfCallsDoNotMultiplySeries(t *testing.T) {
 			t.Errorf("the series of scrape %d add up to %v flows", scrape, open)
 		}
 	}
-	if len(everSeen) > mostCalls+50 {
+	if len(everSeen) > maxCallLabels+50 {
 		t.Errorf("there were %d series", len(everSeen))
 	}
 }

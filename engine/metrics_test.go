@@ -42,7 +42,7 @@ func TestMetrics(t *testing.T) {
 		}
 	}
 	// Raft's own have the names of their library.
-	own, err := e.meters.registry.Gather()
+	own, err := e.metrics.registry.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,7 @@ func TestOldReplicaDoesNotLead(t *testing.T) {
 	t.Parallel()
 	dsn := enginetest.Database(t)
 	first := replicas(t, dsn, 1)[0]
-	if !first.work.KeepsFlowNotes() {
+	if !first.leader.KeepsFlowNotes() {
 		t.Error("a new leader hands out rounds before it keeps their notes")
 	}
 	second := startEngine(t, replicaOf(t, dsn))
@@ -42,17 +42,17 @@ func TestOldReplicaDoesNotLead(t *testing.T) {
 	if heir, err := first.node.Transfer(t.Context(), ""); err != nil || heir != second.cfg.NodeID {
 		t.Errorf("the heir is %q, %v; want %s", heir, err, second.cfg.NodeID)
 	}
-	eventually(t, "the heir leads", second.leads)
+	eventually(t, "the heir leads", second.isDispatching)
 	if err := submitFlow(t, second); err != nil {
 		t.Errorf("a flow beside the old replica: %v", err)
 	}
 	stopEngine(t, first)
 	stopEngine(t, second)
 	eventually(t, "the old replica says what to do", func() bool { return strings.Contains(old.cluster.Here().GetTrouble(), "upgrade it") })
-	if old.leads() {
+	if old.isDispatching() {
 		t.Error("the old replica leads")
 	}
-	eventually(t, "a new replica leads", startEngine(t, replicaOf(t, dsn)).leads)
+	eventually(t, "a new replica leads", startEngine(t, replicaOf(t, dsn)).isDispatching)
 }
 
 // During an upgrade, the level in use is that of the oldest member, whoever leads.
@@ -60,7 +60,7 @@ func TestOldReplicaLeadsDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
 	dsn := enginetest.Database(t)
 	old := startEngine(t, atLevel(replicaOf(t, dsn), fsm.AbilitiesTags))
-	eventually(t, "the old replica leads", old.leads)
+	eventually(t, "the old replica leads", old.isDispatching)
 	pgtest.Exec(t, dsn, `UPDATE heddle.seat SET features = features - 'abilities'`) // as a release that stores no level leaves it
 	upgraded := startEngine(t, replicaOf(t, dsn))
 	if err := submitFlow(t, upgraded); err != nil {
@@ -70,13 +70,13 @@ func TestOldReplicaLeadsDuringAnUpgrade(t *testing.T) {
 		if _, err := move[0].node.Transfer(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the other one leads", move[1].leads)
-		if level := upgraded.cluster.Abilities().InUse(); level != fsm.AbilitiesTags || upgraded.work.KeepsFlowNotes() {
+		eventually(t, "the other one leads", move[1].isDispatching)
+		if level := upgraded.cluster.Abilities().InUse(); level != fsm.AbilitiesTags || upgraded.leader.KeepsFlowNotes() {
 			t.Errorf("level %d is in use", level)
 		}
 	}
 	stopEngine(t, old)
-	eventually(t, "the level rises", upgraded.work.KeepsFlowNotes)
+	eventually(t, "the level rises", upgraded.leader.KeepsFlowNotes)
 }
 
 // A member of a configured cluster that is set back to an earlier release does not lead.
@@ -86,7 +86,7 @@ func TestOldMemberDoesNotLead(t *testing.T) {
 	r.start("a", "b", "c")
 	r.voters("a", "b", "c")
 	for id, e := range r.engines {
-		eventually(t, id+" knows the level", e.work.KeepsFlowNotes)
+		eventually(t, id+" knows the level", e.leader.KeepsFlowNotes)
 	}
 	r.stop("b")
 	old := atLevel(r.configs["b"], fsm.AbilitiesNow-1)
@@ -124,7 +124,7 @@ func TestOldEngineLeadsAfterGoingBack(t *testing.T) {
 	if err := schema.Migrate(t.Context(), dsn, ""); err != nil {
 		t.Fatal(err)
 	}
-	if !startEngine(t, config).work.KeepsFlowNotes() {
+	if !startEngine(t, config).leader.KeepsFlowNotes() {
 		t.Error("the level is not in use again")
 	}
 }

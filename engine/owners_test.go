@@ -128,12 +128,12 @@ func TestOwnersOutlastTheLeader(t *testing.T) {
 			c.Listen = "127.0.0.1:0"
 			byName(&c)
 			first := startEngine(t, c)
-			eventually(t, "the first one leads", first.leads)
+			eventually(t, "the first one leads", first.isDispatching)
 			user{t, first, "other"}.hire("keeps the leader")
 			second := startEngine(t, c)
 			return second, func() {
 				stopEngine(t, first)
-				eventually(t, "the second one leads", second.leads)
+				eventually(t, "the second one leads", second.isDispatching)
 			}
 		},
 		"cluster": func(t *testing.T) (*Engine, func()) {
@@ -146,7 +146,7 @@ func TestOwnersOutlastTheLeader(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), limit)
 					defer cancel()
 					_, _ = leader.node.Transfer(ctx, next) // refused until it votes
-					return r.engines[next].leads()
+					return r.engines[next].isDispatching()
 				})
 			}
 		},

@@ -52,7 +52,7 @@ func TestReplicasWithAPrefix(t *testing.T) {
 	c := replicaOf(t, enginetest.Database(t))
 	c.Prefix, c.Listen = testPrefix, "127.0.0.1:0"
 	leader := startEngine(t, c)
-	eventually(t, "the first one leads", leader.leads)
+	eventually(t, "the first one leads", leader.isDispatching)
 	// A leader without workers would give way.
 	enginetest.Dial(t, leader.Addr()).Work(1, succeeding("other"))
 	eventually(t, "its worker has a session", func() bool { return leader.node.SessionCount() > 0 })

@@ -22,7 +22,7 @@ type ProblemJob struct {
 }
 
 func (c Config) problemJob() (*problems.Job, error) {
-	return problems.NewJob(c.OnProblem.Kind, c.OnProblem.Queue, c.OnProblem.Args, c.limits())
+	return problems.NewJob(c.OnProblem.Kind, c.OnProblem.Queue, c.OnProblem.Args, c.sizeLimits())
 }
 
 func (c Config) validateOnProblem(fault func(format string, args ...any)) {
@@ -37,11 +37,11 @@ func (c Config) validateOnProblem(fault func(format string, args ...any)) {
 	}
 }
 
-// teller returns what tells of problems, or nil if the configuration names no job.
-func (e *Engine) teller() (teller *problems.Teller, err error) {
+// newProblemTeller returns what tells of problems, or nil if the configuration names no job.
+func (e *Engine) newProblemTeller() (teller *problems.Teller, err error) {
 	if e.cfg.OnProblem != nil {
 		teller = &problems.Teller{Store: e.store, Pool: e.pg.Read, Find: func(ctx context.Context) (*model.Problems, error) {
-			return e.views.Problems(ctx, model.ProblemSearch{Serves: looks{e}.Serves, WithoutKey: problems.Key})
+			return e.views.Problems(ctx, model.ProblemSearch{Serves: statusAdapter{e}.Serves, WithoutKey: problems.Key})
 		}}
 		teller.Job, err = e.cfg.problemJob()
 		if err == nil {

@@ -47,7 +47,7 @@ func TestSomebodyIsTold(t *testing.T) {
 		var looks sync.WaitGroup
 		for range 3 {
 			looks.Go(func() {
-				if err := e.work.TellProblems(t.Context(), &problems.Watch{}); err != nil {
+				if err := e.leader.TellProblems(t.Context(), &problems.Watch{}); err != nil {
 					t.Error(err)
 				}
 			})
@@ -81,7 +81,7 @@ func TestMetricsOfWork(t *testing.T) {
 	t.Parallel()
 	e, c := newEngine(t, nil)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	const many = mostLabels + 20
+	const many = maxLabelValues + 20
 	handlers := map[string]enginetest.Handler{}
 	var subs []*heddlev1.Submission
 	for i := range many {
@@ -108,8 +108,8 @@ func TestMetricsOfWork(t *testing.T) {
 		return strings.Contains(body, "heddle_problems{") && strings.Contains(body, "heddle_postgres_oldest_transaction_seconds ")
 	})
 	for series, want := range map[string][2]float64{
-		`heddle_attempts_total{.*"succeeded"}`: {mostLabels + 1, many}, `heddle_attempts_total{.*"failed"}`: {mostLabels + 1, 0},
-		`heddle_queue_waiting_jobs{.*}`: {mostLabels + 1, many}, `heddle_problems{type="no_worker"}`: {1, many},
+		`heddle_attempts_total{.*"succeeded"}`: {maxLabelValues + 1, many}, `heddle_attempts_total{.*"failed"}`: {maxLabelValues + 1, 0},
+		`heddle_queue_waiting_jobs{.*}`: {maxLabelValues + 1, many}, `heddle_problems{type="no_worker"}`: {1, many},
 	} {
 		if lines, sum := sum(body, series); float64(lines) != want[0] || sum != want[1] {
 			t.Errorf("%s: %d series with the sum %v, want %v", series, lines, sum, want)

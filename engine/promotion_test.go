@@ -72,10 +72,10 @@ func TestPromotedStandby(t *testing.T) {
 				}
 				// Another one leads, with other sessions, and works.
 				eventually(t, "another one leads", func() bool {
-					if all[0].leads() {
+					if all[0].isDispatching() {
 						_, _ = all[0].cluster.Transfer(t.Context(), all[2].cfg.NodeID)
 					}
-					return all[2].leads()
+					return all[2].isDispatching()
 				})
 				for i, e := range all {
 					works(e, i)

@@ -298,7 +298,7 @@ func TestWorkerFollowsTheLeader(t *testing.T) {
 func submissions(t *testing.T, c Config, in ...*heddlev1.Submission) (out []model.Submission) {
 	t.Helper()
 	for _, m := range in {
-		s, err := c.limits().Submission(m)
+		s, err := c.sizeLimits().Submission(m)
 		if err != nil {
 			t.Fatal(err)
 		}

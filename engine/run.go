@@ -10,14 +10,14 @@ import (
 	"github.com/heddle-io/heddle/internal/stoptime"
 )
 
-// runLimits are what Run leaves the functions beside the engine, and then the
+// defaultRunTimeouts are what Run leaves the functions beside the engine, and then the
 // engine: together less than the 30 seconds that Kubernetes waits.
-var runLimits = runTimes{
+var defaultRunTimeouts = runTimeouts{
 	functions: stoptime.Limits{Handlers: 15 * time.Second, Grace: 3 * time.Second, Reports: 4 * time.Second, Close: time.Second},
 	engine:    5 * time.Second,
 }
 
-type runTimes struct {
+type runTimeouts struct {
 	functions stoptime.Limits
 	engine    time.Duration
 }
@@ -47,50 +47,50 @@ func (e *Engine) Run(ctx context.Context, functions ...func(context.Context) err
 			return err
 		}
 	}
-	life, end := context.WithCancel(stoptime.With(ctx, e.times.functions))
-	defer end()
+	functionsCtx, stopFunctions := context.WithCancel(stoptime.With(ctx, e.runTimeouts.functions))
+	defer stopFunctions()
 	returned := make(chan error, len(functions))
 	for _, f := range functions {
-		go func() { returned <- f(life) }()
+		go func() { returned <- f(functionsCtx) }()
 	}
 	running := len(functions)
 	var errs []error
-	for len(errs) == 0 && life.Err() == nil {
+	for len(errs) == 0 && functionsCtx.Err() == nil {
 		select {
 		case err := <-returned:
 			running--
-			errs = append(errs, complaint(life, err)...)
+			errs = append(errs, unexpectedErrors(functionsCtx, err)...)
 		case err := <-e.fatal:
 			errs = append(errs, err)
 		case <-ctx.Done():
 		}
 	}
-	end()
+	stopFunctions()
 
 	begun := time.Now()
-	late := time.NewTimer(e.times.functions.Total())
-	defer late.Stop()
+	timeout := time.NewTimer(e.runTimeouts.functions.Total())
+	defer timeout.Stop()
 	for running > 0 {
 		select {
 		case err := <-returned:
 			running--
-			errs = append(errs, complaint(life, err)...)
-		case <-late.C:
-			errs = append(errs, fmt.Errorf("engine: %d of the functions beside it did not return within %s of being told to stop, and were abandoned", running, e.times.functions.Total()))
+			errs = append(errs, unexpectedErrors(functionsCtx, err)...)
+		case <-timeout.C:
+			errs = append(errs, fmt.Errorf("engine: %d of the functions beside it did not return within %s of being told to stop, and were abandoned", running, e.runTimeouts.functions.Total()))
 			running = 0
 		}
 	}
 	// What the functions have not used is the engine's.
-	rest := e.times.functions.Total() + e.times.engine - time.Since(begun)
-	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), rest)
+	rest := e.runTimeouts.functions.Total() + e.runTimeouts.engine - time.Since(begun)
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rest)
 	defer cancel()
-	return errors.Join(append(errs, e.Stop(within))...)
+	return errors.Join(append(errs, e.Stop(stopCtx))...)
 }
 
-// complaint is what a function returned, if that is more than that it was told to
+// unexpectedErrors is what a function returned, if that is more than that it was told to
 // stop.
-func complaint(life context.Context, err error) []error {
-	if stopped := life.Err(); err == nil || stopped != nil && (errors.Is(err, stopped) || errors.Is(err, http.ErrServerClosed)) {
+func unexpectedErrors(ctx context.Context, err error) []error {
+	if stopped := ctx.Err(); err == nil || stopped != nil && (errors.Is(err, stopped) || errors.Is(err, http.ErrServerClosed)) {
 		return nil
 	}
 	return []error{err}

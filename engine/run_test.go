@@ -137,12 +137,12 @@ func TestRunAbandons(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.times.functions = stoptime.Limits{Handlers: 10 * time.Millisecond}
+	e.runTimeouts.functions = stoptime.Limits{Handlers: 10 * time.Millisecond}
 	ctx, stop := context.WithCancel(t.Context())
 	free := make(chan struct{})
 	defer close(free)
 	err = e.Run(ctx, func(ctx context.Context) error {
-		if l, ok := stoptime.From(ctx); !ok || l != e.times.functions {
+		if l, ok := stoptime.From(ctx); !ok || l != e.runTimeouts.functions {
 			t.Errorf("a worker would have %+v, %t", l, ok)
 		}
 		stop()
@@ -156,7 +156,7 @@ func TestRunAbandons(t *testing.T) {
 
 // The times that the documentation promises.
 func TestRunTimes(t *testing.T) {
-	if all := runLimits.functions.Total() + runLimits.engine; all != 28*time.Second {
+	if all := defaultRunTimeouts.functions.Total() + defaultRunTimeouts.engine; all != 28*time.Second {
 		t.Errorf("a stop takes up to %s", all)
 	}
 }

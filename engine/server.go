@@ -23,103 +23,103 @@ import (
 )
 
 const (
-	// drainTime bounds how long a stop waits for calls under way.
-	drainTime = 5 * time.Second
-	// lateTime bounds how long a stop waits for connections that have just been
+	// drainTimeout bounds how long a stop waits for calls under way.
+	drainTimeout = 5 * time.Second
+	// newConnDrainTimeout bounds how long a stop waits for connections that have just been
 	// made.
-	lateTime = 250 * time.Millisecond
+	newConnDrainTimeout = 250 * time.Millisecond
 	// maxStreams is how many calls one HTTP/2 connection may have open.
 	maxStreams = 4096
-	// maxHeader bounds the head of a request, which is read before anybody is refused.
-	maxHeader = 64 << 10
+	// maxHeaderBytes bounds the head of a request, which is read before anybody is refused.
+	maxHeaderBytes = 64 << 10
 )
 
-// front is where calls come in: the engine's handler, and its own servers if
+// server is where calls come in: the engine's handler, and its own servers if
 // it has any. It counts the calls under way, so that a stop can end the long
 // ones and wait for the others, whoever's server they came through.
-type front struct {
-	e        *Engine
-	api      atomic.Pointer[http.Handler]
-	refuse   *connect.ErrorWriter
-	port     *port.Port // nil: none of its own
-	profiles net.Listener
-	servers  []*http.Server
-	wg       sync.WaitGroup
+type server struct {
+	engine        *Engine
+	api           atomic.Pointer[http.Handler]
+	errorWriter   *connect.ErrorWriter
+	port          *port.Port // nil: none of its own
+	pprofListener net.Listener
+	httpServers   []*http.Server
+	wg            sync.WaitGroup
 
-	long    context.Context // of polls and watches; ends when the engine drains
-	endLong context.CancelCauseFunc
+	longCallsCtx context.Context // of polls and watches; ends when the engine drains
+	endLongCalls context.CancelCauseFunc
 
-	worked atomic.Int64 // when a worker has called here last, in Unix nanoseconds
+	lastWorkerCall atomic.Int64 // when a worker has called here last, in Unix nanoseconds
 
-	mu       sync.Mutex
-	active   int
-	draining bool
-	idle     chan struct{} // closed when draining and no call is left
+	mu          sync.Mutex
+	activeCalls int
+	draining    bool
+	idle        chan struct{} // closed when draining and no call is left
 }
 
-func (f *front) init(e *Engine) {
-	f.e, f.refuse, f.idle = e, connect.NewErrorWriter(), make(chan struct{})
-	f.long, f.endLong = context.WithCancelCause(context.Background())
+func (s *server) init(e *Engine) {
+	s.engine, s.errorWriter, s.idle = e, connect.NewErrorWriter(), make(chan struct{})
+	s.longCallsCtx, s.endLongCalls = context.WithCancelCause(context.Background())
 }
 
 // listen takes the addresses and serves them; calls are refused until open.
-func (f *front) listen() error {
+func (s *server) listen() error {
 	var err error
-	if a := f.e.cfg.Listen; a != "" {
+	if a := s.engine.cfg.Listen; a != "" {
 		l, err := net.Listen("tcp", a)
 		if err != nil {
 			return fmt.Errorf("listen: %w", err)
 		}
-		f.port = port.New(l, port.Config{Node: f.e.cfg.NodeID, Identity: f.e.cluster.Identity(), Logger: f.e.log})
-		f.e.cluster.Listens(f.e.cfg.advertised(f.port.Addr()))
-		f.run(f.port.API(), f, access.Remember)
+		s.port = port.New(l, port.Config{Node: s.engine.cfg.NodeID, Identity: s.engine.cluster.Identity(), Logger: s.engine.log})
+		s.engine.cluster.Listens(s.engine.cfg.advertisedAddr(s.port.Addr()))
+		s.serveAPI(s.port.API(), s, access.Remember)
 	}
-	if f.e.cfg.Discover {
-		if err := f.e.listenForReplicas(); err != nil {
+	if s.engine.cfg.Discover {
+		if err := s.engine.listenForReplicas(); err != nil {
 			return err
 		}
 	}
-	if a := f.e.cfg.Pprof; a != "" {
-		f.profiles, err = net.Listen("tcp", a)
+	if a := s.engine.cfg.Pprof; a != "" {
+		s.pprofListener, err = net.Listen("tcp", a)
 		if err != nil {
 			return fmt.Errorf("listen for pprof: %w", err)
 		}
-		f.serve(f.profiles, profiles.Handler(), access.Remember)
+		s.serve(s.pprofListener, profiles.Handler(), access.Remember)
 	}
-	h := alsoAtRoot(f.e.cfg.Prefix, f)
-	f.e.memory.handler.Store(&h)
-	f.serve(&f.e.memory, h, access.OfProcess)
+	h := alsoAtRoot(s.engine.cfg.Prefix, s)
+	s.engine.inProcess.handler.Store(&h)
+	s.serve(&s.engine.inProcess, h, access.OfProcess)
 	return nil
 }
 
-// open lets calls in.
-func (f *front) open() error {
-	e := f.e
+// openAPI lets calls in.
+func (s *server) openAPI() error {
+	e := s.engine
 	config := api.DefaultConfig()
-	config.Limits, config.SessionTTL, config.Logger = e.cfg.limits(), e.cfg.SessionTTL, e.log
+	config.Limits, config.SessionTTL, config.Logger = e.cfg.sizeLimits(), e.cfg.SessionTTL, e.log
 	config.MaxRequest = max(config.MaxRequest, 2*e.cfg.MaxBody+64<<10)
-	config.AllowOrigins = e.cfg.origins()
-	config.Interceptors = []connect.Interceptor{stopping{}, e.cluster.Guard()}
-	config.PublicURL, config.Prefix, config.Gate, config.Page, config.Dev = e.cfg.PublicURL, e.cfg.Prefix, e.gate, e.page, e.cfg.Demo != nil
+	config.AllowOrigins = e.cfg.lowerCaseOrigins()
+	config.Interceptors = []connect.Interceptor{stopInterceptor{}, e.cluster.Guard()}
+	config.PublicURL, config.Prefix, config.Gate, config.Page, config.Dev = e.cfg.PublicURL, e.cfg.Prefix, e.gate, e.newAdminPage, e.cfg.Demo != nil
 	handler, err := api.New(config, api.Deps{
-		Reader: reader{e.views, e.store, e.pg.Read, e.work}, IDs: ids.New(e.pg), Submitter: e.work.Submitter(), Scheduler: e.scheduler(), Completer: e.completer, Steps: e.steps, Logs: e.logs, News: e.news,
-		Commander: e.work.Commander(), Watcher: e.watchers, Views: e.views, Live: e.pages, Sessions: looks{e}, Operations: e.work.Operations(), Schedules: e.work.Schedules(), Limits: e.pages.Limits(e.work.Limits()), Ping: e.cluster.Ping, Cluster: e.cluster, Metrics: e.meters.handler(), Parts: e.store,
-		Ends:     e.work.Ends(),
-		Backlogs: backlogs{e.views, e.pages, e.node},
-		Flows:    flowReader{flows.New(e.pg.Main), e.store, e.work},
+		Reader: viewReader{e.views, e.store, e.pg.Read, e.leader}, IDs: ids.New(e.pg), Submitter: e.leader.Submitter(), Scheduler: e.scheduler(), Completer: e.completer, Steps: e.steps, Logs: e.logs, News: e.newsWatchers,
+		Commander: e.leader.Commander(), Watcher: e.watchers, Views: e.views, Live: e.pages, Sessions: statusAdapter{e}, Operations: e.leader.Operations(), Schedules: e.leader.Schedules(), Limits: e.pages.Limits(e.leader.Limits()), Ping: e.cluster.Ping, Cluster: e.cluster, Metrics: e.metrics.handler(), Parts: e.store,
+		Ends:     e.leader.Ends(),
+		Backlogs: backlogReader{e.views, e.pages, e.node},
+		Flows:    flowReader{flows.New(e.pg.Main), e.store, e.leader},
 		Owners:   owners.New(e.node, e.views),
 		Routing:  api.Routing{Node: e.cfg.NodeID, OnlyLeaderKnowsLeases: e.cfg.Discover, Leadership: e.cluster.Leadership(), Transport: e.cluster.Peers().Transport()},
 	})
 	if err != nil {
 		return fmt.Errorf("api: %w", err)
 	}
-	f.api.Store(&handler)
+	s.api.Store(&handler)
 	return nil
 }
 
-// run serves the API on a listener of the engine's own.
-func (f *front) run(l net.Listener, h http.Handler, mark func(context.Context, net.Conn) context.Context) {
-	f.serve(l, alsoAtRoot(f.e.cfg.Prefix, h), mark)
+// serveAPI serves the API on a listener of the engine's own.
+func (s *server) serveAPI(l net.Listener, h http.Handler, connContext func(context.Context, net.Conn) context.Context) {
+	s.serve(l, alsoAtRoot(s.engine.cfg.Prefix, h), connContext)
 }
 
 // alsoAtRoot lets programs leave out the prefix under which next is mounted. Other
@@ -143,145 +143,145 @@ func alsoAtRoot(prefix string, next http.Handler) http.Handler {
 	})
 }
 
-func (f *front) serve(l net.Listener, h http.Handler, mark func(context.Context, net.Conn) context.Context) {
+func (s *server) serve(l net.Listener, h http.Handler, connContext func(context.Context, net.Conn) context.Context) {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	s := &http.Server{
+	httpServer := &http.Server{
 		Handler: h, Protocols: &protocols, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		MaxHeaderBytes: maxHeader,
+		MaxHeaderBytes: maxHeaderBytes,
 		HTTP2:          &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
-		ConnContext:    mark,
+		ConnContext:    connContext,
 	}
-	f.servers = append(f.servers, s)
-	f.wg.Go(func() {
-		if err := s.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			f.e.log.Error("server stopped", "listen", l.Addr().String(), "error", err)
+	s.httpServers = append(s.httpServers, httpServer)
+	s.wg.Go(func() {
+		if err := httpServer.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
+			s.engine.log.Error("server stopped", "listen", l.Addr().String(), "error", err)
 		}
 	})
 }
 
-func (f *front) addr() string {
-	if f.port == nil {
+func (s *server) addr() string {
+	if s.port == nil {
 		return ""
 	}
-	return f.port.Addr().String()
+	return s.port.Addr().String()
 }
 
 // ServeHTTP implements http.Handler.
-func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	h := f.api.Load()
-	if h == nil || !f.enter() {
-		f.unavailable(w, r)
+func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := s.api.Load()
+	if h == nil || !s.beginCall() {
+		s.respondUnavailable(w, r)
 		return
 	}
-	defer f.leave()
-	f.noteWorker(r)
+	defer s.endCall()
+	s.noteWorkerCall(r)
 	if api.IsLong(r.URL.Path) {
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
-		stop := context.AfterFunc(f.long, func() { cancel(ErrStopped) })
+		stop := context.AfterFunc(s.longCallsCtx, func() { cancel(ErrStopped) })
 		defer stop()
 		r = r.WithContext(ctx)
 	}
 	(*h).ServeHTTP(w, r)
 }
 
-// unavailable answers calls before the start and after the stop. The process
+// respondUnavailable answers calls before the start and after the stop. The process
 // is healthy all the same.
-func (f *front) unavailable(w http.ResponseWriter, r *http.Request) {
+func (s *server) respondUnavailable(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/healthz") {
 		_, _ = fmt.Fprintln(w, "ok")
 		return
 	}
 	err := connect.NewError(connect.CodeUnavailable, errors.New("the engine is not running"))
 	err.Meta().Set("Retry-After", "1")
-	if f.refuse.IsSupported(r) {
-		_ = f.refuse.Write(w, r, err) // the caller has gone if this fails
+	if s.errorWriter.IsSupported(r) {
+		_ = s.errorWriter.Write(w, r, err) // the caller has gone if this fails
 		return
 	}
 	w.Header().Set("Retry-After", "1")
 	http.Error(w, err.Message(), http.StatusServiceUnavailable)
 }
 
-func (f *front) enter() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.draining {
+func (s *server) beginCall() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.draining {
 		return false
 	}
-	f.active++
+	s.activeCalls++
 	return true
 }
 
-func (f *front) leave() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.active--
-	if f.active == 0 && f.draining {
-		close(f.idle)
+func (s *server) endCall() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.activeCalls--
+	if s.activeCalls == 0 && s.draining {
+		close(s.idle)
 	}
 }
 
 // drain takes no more calls, ends the long ones, and waits for the others a
 // bounded time. It tells how many are left.
-func (f *front) drain(ctx context.Context) (left int) {
-	f.mu.Lock()
-	f.draining = true
-	if f.active == 0 {
-		close(f.idle)
+func (s *server) drain(ctx context.Context) (left int) {
+	s.mu.Lock()
+	s.draining = true
+	if s.activeCalls == 0 {
+		close(s.idle)
 	}
-	f.mu.Unlock()
-	f.endLong(ErrStopped)
-	t := time.NewTimer(drainTime)
+	s.mu.Unlock()
+	s.endLongCalls(ErrStopped)
+	t := time.NewTimer(drainTimeout)
 	defer t.Stop()
 	select {
-	case <-f.idle:
+	case <-s.idle:
 	case <-t.C:
 	case <-ctx.Done():
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.active
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.activeCalls
 }
 
 // close closes the servers and waits for them.
-func (f *front) close(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, drainTime)
+func (s *server) close(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	if f.port != nil {
+	if s.port != nil {
 		// A call that has just been sent is told that the engine stops.
-		late, cancel := context.WithTimeout(ctx, lateTime)
-		f.port.Drain(late)
+		drainCtx, cancel := context.WithTimeout(ctx, newConnDrainTimeout)
+		s.port.Drain(drainCtx)
 		cancel()
 	}
-	for _, s := range f.servers {
-		if s.Shutdown(ctx) != nil {
-			s.Close()
+	for _, httpServer := range s.httpServers {
+		if httpServer.Shutdown(ctx) != nil {
+			httpServer.Close()
 		}
 	}
-	f.wg.Wait()
-	f.e.memory.endCalls()
-	f.e.memory.Close() // closed already, as all of these, if it was served
-	if f.e.members != nil {
-		f.e.members.Close()
+	s.wg.Wait()
+	s.engine.inProcess.cancelCalls()
+	s.engine.inProcess.Close() // closed already, as all of these, if it was served
+	if s.engine.replicaListener != nil {
+		s.engine.replicaListener.Close()
 	}
-	if f.port != nil {
-		f.port.Close()
+	if s.port != nil {
+		s.port.Close()
 	}
-	if f.profiles != nil {
-		f.profiles.Close()
+	if s.pprofListener != nil {
+		s.pprofListener.Close()
 	}
 }
 
-// stopping tells callers whose call was ended by the stop that the engine is
+// stopInterceptor tells callers whose call was ended by the stop that the engine is
 // away, rather than that they hung up.
-type stopping struct{}
+type stopInterceptor struct{}
 
-var _ connect.Interceptor = stopping{}
+var _ connect.Interceptor = stopInterceptor{}
 
-func stopped(ctx context.Context, err error) error {
+func unavailableIfStopped(ctx context.Context, err error) error {
 	if err != nil && errors.Is(context.Cause(ctx), ErrStopped) {
 		return connect.NewError(connect.CodeUnavailable, ErrStopped)
 	}
@@ -289,10 +289,10 @@ func stopped(ctx context.Context, err error) error {
 }
 
 // WrapUnary implements connect.Interceptor.
-func (stopping) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (stopInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, req)
-		err = stopped(ctx, err)
+		err = unavailableIfStopped(ctx, err)
 		if err != nil {
 			return nil, err
 		}
@@ -301,13 +301,13 @@ func (stopping) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 }
 
 // WrapStreamingClient implements connect.Interceptor.
-func (stopping) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+func (stopInterceptor) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
 	return next
 }
 
 // WrapStreamingHandler implements connect.Interceptor.
-func (stopping) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+func (stopInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
-		return stopped(ctx, next(ctx, conn))
+		return unavailableIfStopped(ctx, next(ctx, conn))
 	}
 }

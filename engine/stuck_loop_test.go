@@ -29,11 +29,11 @@ func TestLockedScheduleIsTrouble(t *testing.T) {
 	if _, err := conn.Exec(t.Context(), "BEGIN; SELECT FROM heddle.schedules WHERE name = 'locked' FOR UPDATE"); err != nil {
 		t.Fatal(err)
 	}
-	for late := time.After(5 * time.Minute); !strings.Contains(e.work.Trouble(), "schedule"); {
+	for late := time.After(5 * time.Minute); !strings.Contains(e.leader.Trouble(), "schedule"); {
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-late:
-			t.Fatalf("the trouble is %q", e.work.Trouble())
+			t.Fatalf("the trouble is %q", e.leader.Trouble())
 		}
 	}
 	var ahead bool
@@ -42,5 +42,5 @@ func TestLockedScheduleIsTrouble(t *testing.T) {
 		t.Errorf("the other schedule has not gone on: %v", err)
 	}
 	conn.Close(t.Context())
-	eventually(t, "the trouble is over", func() bool { return e.work.Trouble() == "" })
+	eventually(t, "the trouble is over", func() bool { return e.leader.Trouble() == "" })
 }

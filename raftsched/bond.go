@@ -24,26 +24,26 @@ var (
 type bond struct {
 	// cluster it belongs to; zero: none.
 	cluster uid.Workflow
-	// founding, while the cluster is only promised: those who begin it, sorted.
+	// founders, while the cluster is only promised: those who begin it, sorted.
 	// The first is the founder, the only one who carries the beginning out. A
 	// cluster's id is drawn for each try, so the founder is the only one, too,
 	// who can say that a promise is void: by making another.
-	founding []string
+	founders []string
 }
 
-func (b bond) none() bool { return b.cluster == uid.Workflow{} }
+func (b bond) isZero() bool { return b.cluster == uid.Workflow{} }
 
 func (b bond) founder() string {
-	if len(b.founding) == 0 {
+	if len(b.founders) == 0 {
 		return ""
 	}
-	return b.founding[0]
+	return b.founders[0]
 }
 
 func (b bond) encode() []byte {
 	out := append([]byte{1}, b.cluster[:]...)
-	out = binary.AppendUvarint(out, uint64(len(b.founding)))
-	for _, id := range b.founding {
+	out = binary.AppendUvarint(out, uint64(len(b.founders)))
+	for _, id := range b.founders {
 		out = append(binary.AppendUvarint(out, uint64(len(id))), id...)
 	}
 	return out
@@ -69,7 +69,7 @@ func decodeBond(in []byte) (b bond, err error) {
 		var size int
 		size, ok = number()
 		if ok {
-			b.founding = append(b.founding, string(in[:size]))
+			b.founders = append(b.founders, string(in[:size]))
 			in = in[size:]
 		}
 	}
@@ -79,21 +79,21 @@ func decodeBond(in []byte) (b bond, err error) {
 	return b, nil
 }
 
-// bonds keeps a node's bond, on disk first.
-type bonds struct {
-	mu     sync.Mutex
-	stable raft.StableStore
-	now    bond
+// bondStore keeps a node's bond, on disk first.
+type bondStore struct {
+	mu      sync.Mutex
+	stable  raft.StableStore
+	current bond
 }
 
-func openBonds(stable raft.StableStore) (*bonds, error) {
-	b := &bonds{stable: stable}
+func openBondStore(stable raft.StableStore) (*bondStore, error) {
+	b := &bondStore{stable: stable}
 	saved, err := readKey(stable, keyBond)
 	if err != nil {
 		return nil, fmt.Errorf("read which cluster this node belongs to: %w", err)
 	}
 	if saved != nil {
-		b.now, err = decodeBond(saved)
+		b.current, err = decodeBond(saved)
 		if err != nil {
 			return nil, err
 		}
@@ -113,27 +113,27 @@ func readKey(stable raft.StableStore, key []byte) ([]byte, error) {
 	return v, nil
 }
 
-func (b *bonds) get() bond {
+func (b *bondStore) get() bond {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.now
+	return b.current
 }
 
 // set ties the node to a cluster.
-func (b *bonds) set(to bond) error {
+func (b *bondStore) set(to bond) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.save(to)
 }
 
-func (b *bonds) save(to bond) error {
-	if b.now.cluster == to.cluster && slices.Equal(b.now.founding, to.founding) {
+func (b *bondStore) save(to bond) error {
+	if b.current.cluster == to.cluster && slices.Equal(b.current.founders, to.founders) {
 		return nil
 	}
 	if err := b.stable.Set(keyBond, to.encode()); err != nil {
 		return fmt.Errorf("note which cluster this node belongs to: %w", err)
 	}
-	b.now = to
+	b.current = to
 	return nil
 }
 
@@ -141,20 +141,20 @@ var errPromised = errors.New("promised to another founder")
 
 // promise ties a fresh node to a cluster that is about to begin. One promise
 // stands at a time; only its own founder may replace it.
-func (b *bonds) promise(to bond) error {
+func (b *bondStore) promise(to bond) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.now.none() && b.now.cluster != to.cluster && b.now.founder() != to.founder() {
+	if !b.current.isZero() && b.current.cluster != to.cluster && b.current.founder() != to.founder() {
 		return errPromised
 	}
 	return b.save(to)
 }
 
 // release a promise that its founder has given up, as its introduction shows.
-func (b *bonds) release(from Introduction) error {
+func (b *bondStore) release(from Introduction) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.now.none() || b.now.founder() != from.ID || from.Cluster == (uid.Workflow{}) || from.Cluster == b.now.cluster {
+	if b.current.isZero() || b.current.founder() != from.ID || from.Cluster == (uid.Workflow{}) || from.Cluster == b.current.cluster {
 		return nil
 	}
 	return b.save(bond{})

@@ -125,7 +125,7 @@ func outcomeAfterClose(t *testing.T, w *world, inFlight bool) {
 	}
 
 	var before, after uint64
-	w.node.replica.read(func(s *fsm.State) { before = s.Index() })
+	w.node.state.read(func(s *fsm.State) { before = s.Index() })
 	var wg sync.WaitGroup
 	var got []Grant
 	wg.Go(func() {
@@ -138,7 +138,7 @@ func outcomeAfterClose(t *testing.T, w *world, inFlight bool) {
 	})
 	time.Sleep(10 * time.Second)
 	second.mustBeat()
-	w.node.replica.read(func(s *fsm.State) { after = s.Index() })
+	w.node.state.read(func(s *fsm.State) { after = s.Index() })
 	if after-before > uint64(2+len(fsm.Features())) { // each feature comes into use by one
 		t.Errorf("%d entries while the job could not be granted", after-before)
 	}
@@ -184,7 +184,7 @@ func TestLeaderHeldUp(t *testing.T) {
 		k := w.worker("p0")
 		w.submit(1)
 		g := k.poll(1, time.Second)[0]
-		w.node.reign.Load().put(func(*loop) { time.Sleep(w.cfg.SessionTTL + 5*time.Second) })
+		w.node.reign.Load().post(func(*loop) { time.Sleep(w.cfg.SessionTTL + 5*time.Second) })
 		time.Sleep(w.cfg.SessionTTL + 6*time.Second)
 		for range 5 {
 			k.mustBeat()

@@ -410,12 +410,12 @@ func TestOldEntriesDoNotCount(t *testing.T) {
 	r.Apply(nil, time.Minute) // the other nodes have stopped, and cannot store it
 	s.await("an entry that is not committed", func() bool { return r.LastIndex() > r.CommitIndex() })
 	for _, id := range others {
-		leader.node.heard.Note(raft.ServerID(id), r.LastIndex())
+		leader.node.contacts.Note(raft.ServerID(id), r.LastIndex())
 	}
-	if err := leader.node.stalled(0); err == nil || errors.Is(err, errNotStored) {
+	if err := leader.node.diagnoseStall(0); err == nil || errors.Is(err, errNotStored) {
 		t.Errorf("all have an entry of this leader: %v", err)
 	}
-	if err := leader.node.stalled(r.LastIndex()); !errors.Is(err, errNotStored) {
+	if err := leader.node.diagnoseStall(r.LastIndex()); !errors.Is(err, errNotStored) {
 		t.Errorf("all have entries of an earlier leader: %v", err)
 	}
 }

@@ -174,13 +174,13 @@ func (c *Config) address() string {
 	return c.Address
 }
 
-// alone: a fresh node begins a cluster of its own at once.
-func (c *Config) alone() bool {
+// formsClusterAlone: a fresh node begins a cluster of its own at once.
+func (c *Config) formsClusterAlone() bool {
 	return c.Network == nil || c.Expect <= 1 && len(c.PeerAddrs) == 0
 }
 
-// record of this node as a member.
-func (c *Config) record() fsm.Member {
+// memberRecord of this node as a member.
+func (c *Config) memberRecord() fsm.Member {
 	return fsm.Member{ID: c.ID, RaftAddr: c.address(), APIAddr: c.APIAddr, Version: c.Version, Features: c.Features}
 }
 

@@ -13,33 +13,33 @@ import (
 // failover or began anew (C16). Numbers cannot tell the two apart. A commit can: only the
 // true leader gets an entry committed, and the true leader knows all numbers of its history.
 
-// confirmTime bounds how long a report waits for such a commit.
-const confirmTime = 2 * time.Second
+// confirmTimeout bounds how long a report waits for such a commit.
+const confirmTimeout = 2 * time.Second
 
-// confirms reports whether this node was still the leader at some moment of the call.
-func (n *Node) confirms() bool {
-	r, err := n.current()
+// confirmLeadership reports whether this node was still the leader at some moment of the call.
+func (n *Node) confirmLeadership() bool {
+	r, err := n.activeReign()
 	if err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, confirmTime)
+	ctx, cancel := context.WithTimeout(r.ctx, confirmTimeout)
 	defer cancel()
 	res, err := r.commitContext(ctx, &fsm.Schedule{Epoch: r.epoch.Load()})
 	return err == nil && !res.Refused
 }
 
-// confirm runs then on the loop if this node was still the leader at some moment after the
+// afterLeadershipConfirmed runs then on the loop if this node was still the leader at some moment after the
 // call. A session has one confirmation under way at most; its next heartbeat asks again.
-func (l *loop) confirm(s *session, then func()) {
+func (l *loop) afterLeadershipConfirmed(s *session, then func()) {
 	if s.confirming {
 		return
 	}
 	s.confirming = true
-	l.r.proposer.propose(&fsm.Schedule{Epoch: l.r.epoch.Load()}, func(res *fsm.Result, err error) {
-		l.r.put(func(l *loop) {
+	l.reign.proposer.propose(&fsm.Schedule{Epoch: l.reign.epoch.Load()}, func(res *fsm.Result, err error) {
+		l.reign.post(func(l *loop) {
 			s.confirming = false
 			if err != nil {
-				l.failed(err)
+				l.commitFailed(err)
 			} else if !res.Refused {
 				then()
 			}
@@ -47,29 +47,29 @@ func (l *loop) confirm(s *session, then func()) {
 	})
 }
 
-// disown tells a worker that leases of another history are lost.
-func (l *loop) disown(s *session, leases []HeldLease) {
+// declareLeasesLost tells a worker that leases of another history are lost.
+func (l *loop) declareLeasesLost(s *session, leases []HeldLease) {
 	l.cfg.Logger.Warn("a worker holds jobs that the log does not know: the database was restored, or has lost its last moments", "worker", s.worker, "jobs", len(leases))
 	for _, h := range leases {
-		s.number++
-		s.lost[h] = s.number
+		s.lastCommand++
+		s.lostLeases[h] = s.lastCommand
 	}
-	l.answerBeat(s)
+	l.respondToHeartbeat(s)
 }
 
-// renumber lets the commands of a session continue above a number of another history. The
+// renumberCommands lets the commands of a session continue above a number of another history. The
 // worker would take them for ones that it has carried out.
-func (l *loop) renumber(s *session, seen uint64) {
-	s.number, s.astray = max(s.number, seen)+1, false
-	s.issued = max(s.issued, seen)
+func (l *loop) renumberCommands(s *session, seen uint64) {
+	s.lastCommand, s.needsRenumbering = max(s.lastCommand, seen)+1, false
+	s.maxSentCommand = max(s.maxSentCommand, seen)
 	for h := range s.cancels {
-		s.cancels[h] = s.number
+		s.cancels[h] = s.lastCommand
 	}
-	for h := range s.lost {
-		s.lost[h] = s.number
+	for h := range s.lostLeases {
+		s.lostLeases[h] = s.lastCommand
 	}
-	if s.drain != 0 {
-		s.drain = s.number
+	if s.drainCommand != 0 {
+		s.drainCommand = s.lastCommand
 	}
-	l.answerBeat(s)
+	l.respondToHeartbeat(s)
 }

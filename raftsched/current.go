@@ -16,9 +16,9 @@ import (
 // one each time they come to lead, or cease to; in between it is not started, and
 // knows nothing.
 type Current struct {
-	node   atomic.Pointer[Node]
-	others Others // nil: Raft knows them
-	news   news
+	node    atomic.Pointer[Node]
+	others  Others // nil: Raft knows them
+	changes changeNotifier
 }
 
 // Others knows the replicas beside this one.
@@ -42,21 +42,21 @@ func NewCurrent(n *Node, others Others) *Current {
 
 // Replace puts a node that has not started in the place of one that has stopped.
 func (c *Current) Replace(n *Node) {
-	n.news.above = c.news.tell
+	n.changes.onChange = c.changes.notify
 	c.node.Store(n)
-	c.news.tell()
+	c.changes.notify()
 }
 
-func (c *Current) now() *Node { return c.node.Load() }
+func (c *Current) load() *Node { return c.node.Load() }
 
 // Changed is closed at the next change of LeaderHint or Ready, as far as the node
 // knows, and when there is another node. Ask for it first, then look.
-func (c *Current) Changed() <-chan struct{} { return c.news.next() }
+func (c *Current) Changed() <-chan struct{} { return c.changes.next() }
 
 // LeaderHint tells who leads, with its addresses. This node itself is told only
 // once it dispatches.
 func (c *Current) LeaderHint() (leader fsm.Member, known bool) {
-	if n := c.now(); c.others == nil || n.Ready() {
+	if n := c.load(); c.others == nil || n.Ready() {
 		return n.LeaderHint()
 	}
 	return c.others.Leader()
@@ -64,7 +64,7 @@ func (c *Current) LeaderHint() (leader fsm.Member, known bool) {
 
 // Status of the node, and of the others.
 func (c *Current) Status() Status {
-	st := c.now().Status()
+	st := c.load().Status()
 	if c.others != nil {
 		c.others.Describe(&st)
 	}
@@ -76,7 +76,7 @@ func (c *Current) Cluster() uid.Workflow {
 	if c.others != nil {
 		return c.others.Cluster()
 	}
-	return c.now().Cluster()
+	return c.load().Cluster()
 }
 
 // Transfer hands the leadership to another node.
@@ -84,7 +84,7 @@ func (c *Current) Transfer(ctx context.Context, to string) (string, error) {
 	if c.others != nil {
 		return c.others.Transfer(ctx, to)
 	}
-	return c.now().Transfer(ctx, to)
+	return c.load().Transfer(ctx, to)
 }
 
 // Remove takes a member out for good.
@@ -92,101 +92,101 @@ func (c *Current) Remove(ctx context.Context, id string) error {
 	if c.others != nil {
 		return fmt.Errorf("%q: replicas that find each other leave when they stop, and need not be removed", id)
 	}
-	return c.now().Remove(ctx, id)
+	return c.load().Remove(ctx, id)
 }
 
 // Moved tells those who wait for Changed that the others have something new.
-func (c *Current) Moved() { c.news.tell() }
+func (c *Current) Moved() { c.changes.notify() }
 
 // What the engine tells and asks.
 
-func (c *Current) Begin() (m Mark)                          { return c.now().Begin() }
-func (c *Current) End(m Mark)                               { c.now().End(m) }
-func (c *Current) Done(d Done)                              { c.now().Done(d) }
-func (c *Current) Hint(lanes []dispatch.LanePriority)       { c.now().Hint(lanes) }
-func (c *Current) ClockBack(micros int64)                   { c.now().ClockBack(micros) }
-func (c *Current) Tell(jobs []uid.Job)                      { c.now().Tell(jobs) }
-func (c *Current) Drain(session uint64) (ok bool)           { return c.now().Drain(session) }
-func (c *Current) SetQueuePaused(queue string, paused bool) { c.now().SetQueuePaused(queue, paused) }
+func (c *Current) Begin() (m Mark)                          { return c.load().Begin() }
+func (c *Current) End(m Mark)                               { c.load().End(m) }
+func (c *Current) Done(d Done)                              { c.load().Done(d) }
+func (c *Current) Hint(lanes []dispatch.LanePriority)       { c.load().Hint(lanes) }
+func (c *Current) ClockBack(micros int64)                   { c.load().ClockBack(micros) }
+func (c *Current) Tell(jobs []uid.Job)                      { c.load().Tell(jobs) }
+func (c *Current) Drain(session uint64) (ok bool)           { return c.load().Drain(session) }
+func (c *Current) SetQueuePaused(queue string, paused bool) { c.load().SetQueuePaused(queue, paused) }
 func (c *Current) SetWorkflowPaused(id uid.Workflow, paused bool) {
-	c.now().SetWorkflowPaused(id, paused)
+	c.load().SetWorkflowPaused(id, paused)
 }
 func (c *Current) HoldJob(ctx context.Context, id uid.Job) (release func(), leased []fsm.Lease, err error) {
-	return c.now().HoldJob(ctx, id)
+	return c.load().HoldJob(ctx, id)
 }
 func (c *Current) HoldWorkflow(ctx context.Context, id uid.Workflow) (release func(), leased []fsm.Lease, err error) {
-	return c.now().HoldWorkflow(ctx, id)
+	return c.load().HoldWorkflow(ctx, id)
 }
-func (c *Current) SetLimits(limits []dispatch.Limit) { c.now().SetLimits(limits) }
+func (c *Current) SetLimits(limits []dispatch.Limit) { c.load().SetLimits(limits) }
 func (c *Current) CloseResource(resource string, d time.Duration, job uid.Job) (bool, error) {
-	return c.now().CloseResource(resource, d, job)
+	return c.load().CloseResource(resource, d, job)
 }
-func (c *Current) OpenResource(resource string) { c.now().OpenResource(resource) }
+func (c *Current) OpenResource(resource string) { c.load().OpenResource(resource) }
 func (c *Current) Resources(ctx context.Context, prefix string, limit int) ([]dispatch.Resource, error) {
-	return c.now().Resources(ctx, prefix, limit)
+	return c.load().Resources(ctx, prefix, limit)
 }
 func (c *Current) Describe(ctx context.Context, names []string) ([]dispatch.Resource, error) {
-	return c.now().Describe(ctx, names)
+	return c.load().Describe(ctx, names)
 }
-func (c *Current) Holders(resource string, most int) ([]Holder, error) {
-	return c.now().Holders(resource, most)
+func (c *Current) Holders(resource string, limit int) ([]Holder, error) {
+	return c.load().Holders(resource, limit)
 }
 func (c *Current) Holding(job uid.Job) (h Holder, places []string, err error) {
-	return c.now().Holding(job)
+	return c.load().Holding(job)
 }
-func (c *Current) Unkept() ([]dispatch.Kept, error)      { return c.now().Unkept() }
-func (c *Current) Limited() ([]dispatch.LimitUse, error) { return c.now().Limited() }
+func (c *Current) Unkept() ([]dispatch.Kept, error)      { return c.load().Unkept() }
+func (c *Current) Limited() ([]dispatch.LimitUse, error) { return c.load().Limited() }
 func (c *Current) Isolation(job uid.Job, route int32) (dispatch.Isolation, error) {
-	return c.now().Isolation(job, route)
+	return c.load().Isolation(job, route)
 }
 func (c *Current) KeptBackBy(lane dispatch.LanePriority) ([]dispatch.Resource, error) {
-	return c.now().KeptBackBy(lane)
+	return c.load().KeptBackBy(lane)
 }
 
 // The calls of workers.
 
 func (c *Current) OpenSession(ctx context.Context, w Worker) (session, epoch uint64, err error) {
-	return c.now().OpenSession(ctx, w)
+	return c.load().OpenSession(ctx, w)
 }
 func (c *Current) CloseSession(ctx context.Context, session, pollsClosed uint64) error {
-	return c.now().CloseSession(ctx, session, pollsClosed)
+	return c.load().CloseSession(ctx, session, pollsClosed)
 }
 func (c *Current) Poll(ctx context.Context, req PollRequest) ([]Grant, uint64, error) {
-	return c.now().Poll(ctx, req)
+	return c.load().Poll(ctx, req)
 }
 func (c *Current) Heartbeat(ctx context.Context, hb Heartbeat) (Commands, error) {
-	return c.now().Heartbeat(ctx, hb)
+	return c.load().Heartbeat(ctx, hb)
 }
 func (c *Current) Admit(session uint64, leases []HeldLease) ([]Admission, []fsm.Lease) {
-	return c.now().Admit(session, leases)
+	return c.load().Admit(session, leases)
 }
 
 // What is read.
 
-func (c *Current) Sessions() []SessionInfo                  { return c.now().Sessions() }
-func (c *Current) Leased(id uid.Workflow) (out []fsm.Lease) { return c.now().Leased(id) }
+func (c *Current) Sessions() []SessionInfo                  { return c.load().Sessions() }
+func (c *Current) Leased(id uid.Workflow) (out []fsm.Lease) { return c.load().Leased(id) }
 func (c *Current) LeaseOf(job uid.Job) (l fsm.Lease, worker string, ok bool) {
-	return c.now().LeaseOf(job)
+	return c.load().LeaseOf(job)
 }
-func (c *Current) Running() map[int32]int  { return c.now().Running() }
-func (c *Current) LeaseCount() (count int) { return c.now().LeaseCount() }
-func (c *Current) SessionCount() int       { return c.now().SessionCount() }
+func (c *Current) Running() map[int32]int  { return c.load().Running() }
+func (c *Current) LeaseCount() (count int) { return c.load().LeaseCount() }
+func (c *Current) SessionCount() int       { return c.load().SessionCount() }
 func (c *Current) LeasedBefore(at uid.Job, limit int) []fsm.Lease {
-	return c.now().LeasedBefore(at, limit)
+	return c.load().LeasedBefore(at, limit)
 }
 func (c *Current) SessionLeases(session uint64, limit int) []fsm.Lease {
-	return c.now().SessionLeases(session, limit)
+	return c.load().SessionLeases(session, limit)
 }
 
 // Who leads.
 
-func (c *Current) Stop(ctx context.Context) error       { return c.now().Stop(ctx) }
-func (c *Current) Ready() bool                          { return c.now().Ready() }
-func (c *Current) Leader() (epoch uint64, leading bool) { return c.now().Leader() }
-func (c *Current) Fenced(epoch uint64)                  { c.now().Fenced(epoch) }
+func (c *Current) Stop(ctx context.Context) error       { return c.load().Stop(ctx) }
+func (c *Current) Ready() bool                          { return c.load().Ready() }
+func (c *Current) Leader() (epoch uint64, leading bool) { return c.load().Leader() }
+func (c *Current) Fenced(epoch uint64)                  { c.load().Fenced(epoch) }
 func (c *Current) Meet(from Introduction, founding []string) Introduction {
-	return c.now().Meet(from, founding)
+	return c.load().Meet(from, founding)
 }
 func (c *Current) Join(ctx context.Context, req JoinRequest) (cluster uid.Workflow, err error) {
-	return c.now().Join(ctx, req)
+	return c.load().Join(ctx, req)
 }

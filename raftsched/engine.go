@@ -14,9 +14,9 @@ import (
 // to this one.
 const markBits = 40
 
-func (r *reign) mark(m dispatch.Mark) Mark { return Mark(r.number<<markBits | uint64(m)) }
+func (r *reign) exportMark(m dispatch.Mark) Mark { return Mark(r.number<<markBits | uint64(m)) }
 
-func (r *reign) unmark(m Mark) (dispatch.Mark, bool) {
+func (r *reign) importMark(m Mark) (dispatch.Mark, bool) {
 	return dispatch.Mark(m & (1<<markBits - 1)), m != 0 && uint64(m)>>markBits == r.number
 }
 
@@ -24,19 +24,19 @@ func (r *reign) unmark(m Mark) (dispatch.Mark, bool) {
 // in by Done, or given up by End. Call it before the transaction begins. It is
 // 0 when this node does not dispatch.
 func (n *Node) Begin() (m Mark) {
-	r, err := n.current()
+	r, err := n.activeReign()
 	if err != nil {
 		return 0
 	}
-	m, _ = ask(context.Background(), r, func(l *loop) Mark { return r.mark(l.d.Begin()) })
+	m, _ = queryLoop(context.Background(), r, func(l *loop) Mark { return r.exportMark(l.dispatcher.Begin()) })
 	return m
 }
 
 // End gives up a mark under which nothing is handed in.
 func (n *Node) End(m Mark) {
 	if r := n.reign.Load(); r != nil {
-		if k, ok := r.unmark(m); ok {
-			r.put(func(l *loop) { l.d.End(k) })
+		if k, ok := r.importMark(m); ok {
+			r.post(func(l *loop) { l.dispatcher.End(k) })
 		}
 	}
 }
@@ -50,32 +50,32 @@ func (n *Node) Done(d Done) {
 	if r == nil {
 		return
 	}
-	r.put(func(l *loop) {
+	r.post(func(l *loop) {
 		ended := make([]fsm.Lease, 0, len(d.Ended))
 		for _, lease := range d.Ended {
 			// Its session may have given it back meanwhile, and the job been
 			// granted anew: then that lease keeps the job until it ends itself.
 			a := l.running.Find(lease.Job)
-			if a == nil || a.id == lease.ID {
+			if a == nil || a.leaseID == lease.ID {
 				ended = append(ended, lease)
 			}
-			l.ended(lease.Job, a, lease.ID)
+			l.releaseEnded(lease.Job, a, lease.ID)
 		}
-		mark, ok := r.unmark(d.Mark)
+		mark, ok := r.importMark(d.Mark)
 		ready := d.Ready
 		if !ok || !l.clock.known {
-			l.d.Hint(streams(ready))
+			l.dispatcher.Hint(streamsOf(ready))
 			ready = nil
 		}
 		if !ok {
-			mark = l.d.Begin()
+			mark = l.dispatcher.Begin()
 		}
-		l.d.Commit(mark, ended, d.Gone, ready)
+		l.dispatcher.Commit(mark, ended, d.Gone, ready)
 	})
 }
 
-// streams of rows, each once where they stand together.
-func streams(rows []dispatch.Row) []dispatch.LanePriority {
+// streamsOf of rows, each once where they stand together.
+func streamsOf(rows []dispatch.Row) []dispatch.LanePriority {
 	var out []dispatch.LanePriority
 	for i := range rows {
 		s := dispatch.LanePriority{Lane: rows[i].Lane, Priority: rows[i].Priority}
@@ -90,7 +90,7 @@ func streams(rows []dispatch.Row) []dispatch.LanePriority {
 // that does not lead it does nothing.
 func (n *Node) Hint(lanes []dispatch.LanePriority) {
 	if r := n.reign.Load(); r != nil && len(lanes) > 0 {
-		r.put(func(l *loop) { l.d.Hint(lanes) })
+		r.post(func(l *loop) { l.dispatcher.Hint(lanes) })
 	}
 }
 
@@ -99,7 +99,7 @@ func (n *Node) Hint(lanes []dispatch.LanePriority) {
 func (n *Node) ClockBack(micros int64) {
 	if r := n.reign.Load(); r != nil {
 		at := time.Now()
-		r.put(func(l *loop) { l.clock.atMost(at, micros) })
+		r.post(func(l *loop) { l.clock.setBackTo(at, micros) })
 	}
 }
 
@@ -107,26 +107,26 @@ func (n *Node) ClockBack(micros int64) {
 // leased are passed over.
 func (n *Node) Tell(jobs []uid.Job) {
 	if r := n.reign.Load(); r != nil && len(jobs) > 0 {
-		r.put(func(l *loop) { l.tell(jobs) })
+		r.post(func(l *loop) { l.requestCancels(jobs) })
 	}
 }
 
 // Drain has a session's worker told to take no more jobs and to stop when its
 // running ones have ended. False: this leader does not know the session.
 func (n *Node) Drain(session uint64) (ok bool) {
-	r, err := n.current()
+	r, err := n.activeReign()
 	if err != nil {
 		return false
 	}
-	ok, err = ask(r.ctx, r, func(l *loop) bool {
-		s, err := l.find(session)
+	ok, err = queryLoop(r.ctx, r, func(l *loop) bool {
+		s, err := l.findSession(session)
 		if err != nil {
 			return false
 		}
-		if s.drain == 0 {
-			s.number++
-			s.drain = s.number
-			l.answerBeat(s)
+		if s.drainCommand == 0 {
+			s.lastCommand++
+			s.drainCommand = s.lastCommand
+			l.respondToHeartbeat(s)
 		}
 		return true
 	})
@@ -136,14 +136,14 @@ func (n *Node) Drain(session uint64) (ok bool) {
 // SetQueuePaused follows a queue's pause, after it was written.
 func (n *Node) SetQueuePaused(queue string, paused bool) {
 	if r := n.reign.Load(); r != nil {
-		r.put(func(l *loop) { l.d.PauseQueue(queue, paused) })
+		r.post(func(l *loop) { l.dispatcher.PauseQueue(queue, paused) })
 	}
 }
 
 // SetWorkflowPaused follows a workflow's pause, after it was written.
 func (n *Node) SetWorkflowPaused(id uid.Workflow, paused bool) {
 	if r := n.reign.Load(); r != nil {
-		r.put(func(l *loop) { l.d.PauseWorkflow(id, paused) })
+		r.post(func(l *loop) { l.dispatcher.PauseWorkflow(id, paused) })
 	}
 }
 
@@ -152,9 +152,9 @@ func (n *Node) SetWorkflowPaused(id uid.Workflow, paused bool) {
 // whose end is written is not leased any more. release must be called once,
 // after the command's commit or failure; calls after that do nothing.
 func (n *Node) HoldJob(ctx context.Context, id uid.Job) (release func(), leased []fsm.Lease, err error) {
-	return n.hold(ctx, func(l *loop) dispatch.HoldID { return l.d.HoldJob(id) }, func(l *loop) []fsm.Lease {
-		return l.standing(func(yield func(fsm.Lease) bool) {
-			l.n.replica.read(func(s *fsm.State) {
+	return n.excludeFromGrants(ctx, func(l *loop) dispatch.HoldID { return l.dispatcher.HoldJob(id) }, func(l *loop) []fsm.Lease {
+		return l.runningLeases(func(yield func(fsm.Lease) bool) {
+			l.node.state.read(func(s *fsm.State) {
 				if lease, ok := s.Lease(id); ok {
 					yield(lease)
 				}
@@ -165,9 +165,9 @@ func (n *Node) HoldJob(ctx context.Context, id uid.Job) (release func(), leased 
 
 // HoldWorkflow holds all jobs of a workflow, as HoldJob does one.
 func (n *Node) HoldWorkflow(ctx context.Context, id uid.Workflow) (release func(), leased []fsm.Lease, err error) {
-	return n.hold(ctx, func(l *loop) dispatch.HoldID { return l.d.HoldWorkflow(id) }, func(l *loop) []fsm.Lease {
-		return l.standing(func(yield func(fsm.Lease) bool) {
-			l.n.replica.read(func(s *fsm.State) {
+	return n.excludeFromGrants(ctx, func(l *loop) dispatch.HoldID { return l.dispatcher.HoldWorkflow(id) }, func(l *loop) []fsm.Lease {
+		return l.runningLeases(func(yield func(fsm.Lease) bool) {
+			l.node.state.read(func(s *fsm.State) {
 				for lease := range s.Leases {
 					if lease.Job.Workflow == id && !yield(lease) {
 						return
@@ -178,20 +178,20 @@ func (n *Node) HoldWorkflow(ctx context.Context, id uid.Workflow) (release func(
 	})
 }
 
-// standing are the leases whose end is neither written nor under way back.
-func (l *loop) standing(leases func(func(fsm.Lease) bool)) (out []fsm.Lease) {
+// runningLeases are the leases whose end is neither written nor under way back.
+func (l *loop) runningLeases(leases func(func(fsm.Lease) bool)) (out []fsm.Lease) {
 	for lease := range leases {
-		if a := l.running.Find(lease.Job); a != nil && a.id == lease.ID {
+		if a := l.running.Find(lease.Job); a != nil && a.leaseID == lease.ID {
 			out = append(out, lease)
 		}
 	}
 	return out
 }
 
-// hold puts a hold, waits for the entry in flight, for it may grant what is
+// excludeFromGrants puts a hold, waits for the entry in flight, for it may grant what is
 // held, and tells what is leased.
-func (n *Node) hold(ctx context.Context, put func(*loop) dispatch.HoldID, leased func(*loop) []fsm.Lease) (func(), []fsm.Lease, error) {
-	r, err := n.current()
+func (n *Node) excludeFromGrants(ctx context.Context, begin func(*loop) dispatch.HoldID, leased func(*loop) []fsm.Lease) (func(), []fsm.Lease, error) {
+	r, err := n.activeReign()
 	if err != nil || !r.ready.Load() {
 		return func() {}, nil, ErrNotLeader
 	}
@@ -200,13 +200,13 @@ func (n *Node) hold(ctx context.Context, put func(*loop) dispatch.HoldID, leased
 		leased []fsm.Lease
 	}
 	got := make(chan answer, 1)
-	taken := make(chan struct{})
-	if !r.put(func(l *loop) {
-		id := put(l)
-		l.afterFlight(func() {
+	abandoned := make(chan struct{})
+	if !r.post(func(l *loop) {
+		id := begin(l)
+		l.afterEntryInFlight(func() {
 			select {
-			case <-taken: // nobody waits any more
-				l.d.ReleaseHold(id)
+			case <-abandoned: // nobody waits any more
+				l.dispatcher.ReleaseHold(id)
 			default:
 				got <- answer{id, leased(l)}
 			}
@@ -215,15 +215,15 @@ func (n *Node) hold(ctx context.Context, put func(*loop) dispatch.HoldID, leased
 		return func() {}, nil, ErrNotLeader
 	}
 	release := func(id dispatch.HoldID) func() {
-		return sync.OnceFunc(func() { r.put(func(l *loop) { l.d.ReleaseHold(id) }) })
+		return sync.OnceFunc(func() { r.post(func(l *loop) { l.dispatcher.ReleaseHold(id) }) })
 	}
 	giveUp := func(err error) (func(), []fsm.Lease, error) {
-		close(taken)
+		close(abandoned)
 		// The answer may have crossed; then the hold is ended here.
-		r.put(func(l *loop) {
+		r.post(func(l *loop) {
 			select {
 			case a := <-got:
-				l.d.ReleaseHold(a.id)
+				l.dispatcher.ReleaseHold(a.id)
 			default:
 			}
 		})

@@ -96,8 +96,8 @@ func TestTransferOfAYoungLeader(t *testing.T) {
 		_, p := others[0].now()
 		p.setDatabase(silent)
 		node, _ := leader.now()
-		node.heard.Forget()
-		node.heard.Note(raft.ServerID(others[0].id), 1)
+		node.contacts.Forget()
+		node.contacts.Note(raft.ServerID(others[0].id), 1)
 		if to, err := node.Transfer(t.Context(), ""); err != nil || to != others[1].id {
 			t.Errorf("handed over to %q: %v", to, err)
 		}
@@ -244,7 +244,7 @@ func TestStepAsideOutOfTime(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		begun := time.Now()
-		node.stepAside(ctx)
+		node.handOverBeforeStop(ctx)
 		if d := time.Since(begun); d >= lan.Answer {
 			t.Errorf("it stepped aside for %v", d)
 		}

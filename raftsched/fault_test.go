@@ -122,13 +122,13 @@ func TestDiskIsFullForLong(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 10 {
-			n.storedLog(errors.New("no space left"))
+			n.recordStoreResult(errors.New("no space left"))
 			time.Sleep(10 * time.Second)
 			if trouble := n.Status().Trouble; trouble != "store the log: no space left" {
 				t.Fatalf("it says %q", trouble)
 			}
 		}
-		n.storedLog(nil)
+		n.recordStoreResult(nil)
 		if trouble := n.Status().Trouble; trouble != "" {
 			t.Errorf("it has stored, and says %q", trouble)
 		}
@@ -165,8 +165,8 @@ func TestLostAndRegained(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.open = func(Config) (*disk.Disk, error) { return w.disk, nil }
-		n.leadership = func(*raft.Raft) <-chan bool { return changes }
+		n.openDisk = func(Config) (*disk.Disk, error) { return w.disk, nil }
+		n.leaderCh = func(*raft.Raft) <-chan bool { return changes }
 		w.node = n
 		if err := n.Start(t.Context()); err != nil {
 			t.Fatal(err)

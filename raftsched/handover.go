@@ -14,15 +14,15 @@ import (
 	"github.com/heddle-io/heddle/raftsched/internal/transport"
 )
 
-// handover asks the goroutine that follows the leadership to give it to a
+// handoverRequest asks the goroutine that follows the leadership to give it to a
 // voter.
-type handover struct {
+type handoverRequest struct {
 	to     raft.Server
-	answer chan error
+	result chan error
 }
 
-// stepAsideWait bounds how long a stop waits for another leader.
-const stepAsideWait = 5 * time.Second
+// handOverTimeout bounds how long a stop waits for another leader.
+const handOverTimeout = 5 * time.Second
 
 // Transfer hands the leadership to a voter, the one that is furthest if to is
 // empty, and tells its id. Leader only. The reign ends first: nothing more is
@@ -30,73 +30,73 @@ const stepAsideWait = 5 * time.Second
 // returns. If the voter does not take the leadership, this node begins another
 // reign.
 func (n *Node) Transfer(ctx context.Context, to string) (string, error) {
-	r, err := n.current()
+	r, err := n.activeReign()
 	if err != nil {
 		return "", err
 	}
-	s, err := n.successor(ctx, to)
+	s, err := n.chooseSuccessor(ctx, to)
 	if err != nil {
 		return "", err
 	}
-	h := handover{to: s, answer: make(chan error, 1)}
+	h := handoverRequest{to: s, result: make(chan error, 1)}
 	select {
 	case n.handovers <- h:
-	case <-r.over: // for another reason, and nobody may take it any more
+	case <-r.loopEnded: // for another reason, and nobody may take it any more
 		return "", ErrNotLeader
-	case <-n.done:
+	case <-n.leadershipDone:
 		return "", ErrNotLeader
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
 	select {
-	case err := <-h.answer:
+	case err := <-h.result:
 		if err != nil {
 			return "", fmt.Errorf("node %q did not take the leadership: %w; check which node leads now, and try again", s.ID, err)
 		}
 		return string(s.ID), nil
-	case <-n.done:
+	case <-n.leadershipDone:
 		return "", ErrNotLeader
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
 }
 
-// successor is the voter that shall lead: the one that is named, or else the
+// chooseSuccessor is the voter that shall lead: the one that is named, or else the
 // furthest; one whom the database answers, if there is a choice.
-func (n *Node) successor(ctx context.Context, to string) (raft.Server, error) {
-	others, err := n.candidates(to)
+func (n *Node) chooseSuccessor(ctx context.Context, to string) (raft.Server, error) {
+	others, err := n.successorCandidates(to)
 	if err != nil {
 		return raft.Server{}, err
 	}
 	if len(others) > 1 {
-		if reach := n.reaching(ctx, others); len(reach) > 0 {
+		if reach := n.serversWithDatabase(ctx, others); len(reach) > 0 {
 			others = reach
 		}
 	}
-	return n.furthest(others), nil
+	return n.mostUpToDate(others), nil
 }
 
-// candidates are the other voters that may answer, or the one that is named. If
+// successorCandidates are the other voters that may answer, or the one that is named. If
 // there is none, the error says why.
-func (n *Node) candidates(to string) (others []raft.Server, err error) {
+func (n *Node) successorCandidates(to string) (others []raft.Server, err error) {
 	if to == n.cfg.ID {
 		return nil, fmt.Errorf("node %q is already the leader", to)
 	}
-	for _, s := range members(n.raft) {
+	for _, s := range raftServers(n.raft) {
 		if s.ID == raft.ServerID(n.cfg.ID) || to != "" && s.ID != raft.ServerID(to) {
 			continue
 		}
 		if to != "" && s.Suffrage != raft.Voter {
 			return nil, fmt.Errorf("node %q is not a voter yet", to)
 		}
-		if to != "" && !n.perhaps(s.ID) {
+		if to != "" && !n.mayBeAlive(s.ID) {
 			return nil, fmt.Errorf("node %q does not answer", to)
 		}
 		refusal := n.mayLead(s.ID)
 		if to != "" && refusal != nil {
 			return nil, refusal
 		}
-		if s.Suffrage == raft.Voter && n.perhaps(s.ID) && refusal == nil {
+		if s.Suffrage == raft.Voter && n.mayBeAlive(s.ID) && refusal == nil {
 			others = append(others, s)
 		}
 	}
@@ -115,45 +115,45 @@ func (n *Node) mayLead(id raft.ServerID) error {
 		return nil
 	}
 	var member fsm.Member
-	n.replica.read(func(s *fsm.State) { member, _ = s.Member(string(id)) })
+	n.state.read(func(s *fsm.State) { member, _ = s.Member(string(id)) })
 	return n.cfg.MayLead(member)
 }
 
-// furthest of servers that answer: the one that has stored most.
-func (n *Node) furthest(servers []raft.Server) raft.Server {
+// mostUpToDate of servers that answer: the one that has stored most.
+func (n *Node) mostUpToDate(servers []raft.Server) raft.Server {
 	return slices.MaxFunc(servers, func(a, b raft.Server) int {
-		x, y := n.heard.Of(a.ID), n.heard.Of(b.ID)
-		just := func(c transport.Contact) int { return min(int(time.Since(c.At)/n.cfg.Timings.Heartbeat), 1) }
-		return cmp.Or(cmp.Compare(just(y), just(x)), cmp.Compare(x.Match, y.Match))
+		x, y := n.contacts.Of(a.ID), n.contacts.Of(b.ID)
+		staleness := func(c transport.Contact) int { return min(int(time.Since(c.At)/n.cfg.Timings.Heartbeat), 1) }
+		return cmp.Or(cmp.Compare(staleness(y), staleness(x)), cmp.Compare(x.Match, y.Match))
 	})
 }
 
 var errNoSuccessor = errors.New("no other voter answers")
 
-// transfer the leadership, with no reign on.
-func (n *Node) transfer(to raft.Server) error {
+// transferRaftLeadership the leadership, with no reign on.
+func (n *Node) transferRaftLeadership(to raft.Server) error {
 	return n.raft.LeadershipTransferToServer(to.ID, to.Address).Error()
 }
 
-// yield hands the leadership to another voter, if the database answers one: a
+// handOverAfterFailure hands the leadership to another voter, if the database answers one: a
 // leader whose reign failed gives it up.
-func (n *Node) yield(ctx context.Context) {
-	s, err := n.heir(ctx)
+func (n *Node) handOverAfterFailure(ctx context.Context) {
+	s, err := n.successorWithDatabase(ctx)
 	if err != nil {
 		return
 	}
-	if err := n.transfer(s); err != nil {
+	if err := n.transferRaftLeadership(s); err != nil {
 		n.cfg.Logger.Warn("leadership not transferred", "to", string(s.ID), "error", err)
 	}
 }
 
-// stepAside hands the leadership over before a stop, so that the others need
+// handOverBeforeStop hands the leadership over before a stop, so that the others need
 // not miss this node first. If ctx ends, they will have to.
-func (n *Node) stepAside(ctx context.Context) {
-	if n.raft.State() != raft.Leader || len(members(n.raft)) < 2 {
+func (n *Node) handOverBeforeStop(ctx context.Context) {
+	if n.raft.State() != raft.Leader || len(raftServers(n.raft)) < 2 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepAsideWait)
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	to, err := n.Transfer(ctx, "")
 	switch {
@@ -164,18 +164,18 @@ func (n *Node) stepAside(ctx context.Context) {
 	}
 }
 
-// handOver the leadership, with no reign on, and tells whether this node leads
+// serveHandover the leadership, with no reign on, and tells whether this node leads
 // after that.
-func (n *Node) handOver(ctx context.Context, h handover, changes <-chan bool) bool {
-	err := n.transfer(h.to)
-	h.answer <- err
+func (n *Node) serveHandover(ctx context.Context, h handoverRequest, changes <-chan bool) bool {
+	err := n.transferRaftLeadership(h.to)
+	h.result <- err
 	if err != nil {
 		return n.raft.State() == raft.Leader
 	}
 	select {
 	case leading := <-changes:
 		return leading
-	case <-n.dead:
+	case <-n.failed:
 	case <-ctx.Done():
 	}
 	return false

@@ -15,18 +15,18 @@ type Holder struct {
 }
 
 // Holders lists running jobs that have a place at a limited resource, at most most.
-func (n *Node) Holders(resource string, most int) ([]Holder, error) {
-	r, err := n.current()
+func (n *Node) Holders(resource string, limit int) ([]Holder, error) {
+	r, err := n.activeReign()
 	if err != nil {
 		return nil, err
 	}
-	all, err := ask(r.ctx, r, func(l *loop) (all []Holder) {
+	all, err := queryLoop(r.ctx, r, func(l *loop) (all []Holder) {
 		for job, a := range l.running.All() {
-			if !slices.Contains(l.d.Places(job), resource) {
+			if !slices.Contains(l.dispatcher.Places(job), resource) {
 				continue
 			}
 			all = append(all, l.holder(job, a))
-			if len(all) == most {
+			if len(all) == limit {
 				break
 			}
 		}
@@ -39,7 +39,7 @@ func (n *Node) Holders(resource string, most int) ([]Holder, error) {
 // Holding describes a running job, and names the resources at which it has one of a limited
 // number of places. The Holder is zero if the job does not run.
 func (n *Node) Holding(job uid.Job) (h Holder, places []string, err error) {
-	r, err := n.current()
+	r, err := n.activeReign()
 	if err != nil {
 		return h, nil, err
 	}
@@ -47,9 +47,9 @@ func (n *Node) Holding(job uid.Job) (h Holder, places []string, err error) {
 		Holder
 		places []string
 	}
-	got, err := ask(r.ctx, r, func(l *loop) holding {
+	got, err := queryLoop(r.ctx, r, func(l *loop) holding {
 		if a := l.running.Find(job); a != nil {
-			return holding{l.holder(job, a), l.d.Places(job)}
+			return holding{l.holder(job, a), l.dispatcher.Places(job)}
 		}
 		return holding{}
 	})

@@ -20,7 +20,7 @@ func TestUnknownToWhomItIsAhead(t *testing.T) {
 		k := w.worker("p0")
 		var index uint64
 		var cluster uid.Workflow
-		w.node.replica.read(func(s *fsm.State) { index, cluster = s.Index(), s.Cluster() })
+		w.node.state.read(func(s *fsm.State) { index, cluster = s.Index(), s.Cluster() })
 		ahead := k.session&^(1<<40-1) + index + 1000
 		for what, call := range map[string]func(session uint64) error{
 			"heartbeat": func(session uint64) error {

@@ -92,7 +92,7 @@ func TestRemoveKeepsQuorum(t *testing.T) {
 			t.Error("transferred to a node that does not answer")
 		}
 		r.alone(others[0], false)
-		r.await(10*time.Second, "it answers", func() bool { return node.alive(others[0].id) })
+		r.await(10*time.Second, "it answers", func() bool { return node.isAlive(others[0].id) })
 		if to, err := node.Transfer(context.Background(), others[0].id); err != nil || to != others[0].id {
 			t.Fatalf("transfer to %s: %q, %v", others[0].id, to, err)
 		}
@@ -107,7 +107,7 @@ func TestRemoveKeepsQuorum(t *testing.T) {
 		third, _ := r.lead(next).now()
 		r.await(10*time.Second, "its record goes", func() bool {
 			known := true
-			third.replica.read(func(s *fsm.State) { _, known = s.Member(next.id) })
+			third.state.read(func(s *fsm.State) { _, known = s.Member(next.id) })
 			return !known && len(third.Status().Members) == 2
 		})
 	})
@@ -130,7 +130,7 @@ func TestLostDisk(t *testing.T) {
 		fresh, _ := poor.now()
 		nonvoter := false
 		r.await(20*time.Second, "it votes again", func() bool {
-			if server, ok := node.server(poor.id); !ok || server.Suffrage == raft.Nonvoter {
+			if server, ok := node.raftServer(poor.id); !ok || server.Suffrage == raft.Nonvoter {
 				nonvoter = true
 			}
 			return nonvoter && len(node.Status().Members) == 3 && node.Status().Quorum == 2 && poor.at().leases() == 1
@@ -311,7 +311,7 @@ func forgetKeys(t *testing.T, path string) {
 }
 
 func TestBondCodec(t *testing.T) {
-	for _, b := range []bond{{}, {cluster: uid.Workflow{1}}, {cluster: uid.Workflow{2}, founding: []string{"a", "", "long name"}}} {
+	for _, b := range []bond{{}, {cluster: uid.Workflow{1}}, {cluster: uid.Workflow{2}, founders: []string{"a", "", "long name"}}} {
 		in := b.encode()
 		got, err := decodeBond(in)
 		if err != nil || fmt.Sprint(got) != fmt.Sprint(b) {

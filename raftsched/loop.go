@@ -14,37 +14,37 @@ import (
 // releases to come, reads under way. It never waits for I/O: reads, entries and
 // the engine's transactions come back as messages.
 type loop struct {
-	r     *reign
-	n     *Node
-	cfg   *Config
-	d     *dispatch.Dispatcher
-	clock clock
+	reign      *reign
+	node       *Node
+	cfg        *Config
+	dispatcher *dispatch.Dispatcher
+	clock      clock
 
-	dispatching bool
-	now         time.Time // of this turn
-	ticks       bool      // the time of rates is known
-	latest      int64     // what that may be by now
+	dispatching      bool
+	now              time.Time // of this turn
+	rateClockStarted bool      // the time of rates is known
+	latestRateTime   int64     // what that may be by now
 
 	routes   map[int32]dispatch.Route
 	sessions map[uint64]*session
 	// running has the leases of the state, as this leader knows them, until their
 	// release is piled up.
-	running fsm.JobMap[attempt]
-	counts  map[int32]int // running attempts by route
-	timed   int           // running attempts with a deadline
+	running             fsm.JobMap[attempt]
+	runningByRoute      map[int32]int // running attempts by route
+	runningWithDeadline int           // running attempts with a deadline
 
-	unreported map[uid.Job]unreported
+	unreported map[uid.Job]unreportedCount
 
-	schedule schedule
-	reads    reads
+	entries entryQueue
+	reads   readState
 
-	nextExpiry time.Time // when the sessions are looked through again
-	nextSilent time.Time // when the attempts are
+	nextSessionCheck time.Time // when the sessions are looked through again
+	nextOverdueCheck time.Time // when the attempts are
 }
 
 // attempt is a lease and what only its leader needs to know of it.
 type attempt struct {
-	id       uint64
+	leaseID  uint64
 	session  uint64
 	turn     int32
 	route    int32 // 0: unknown
@@ -55,15 +55,15 @@ type attempt struct {
 
 func newLoop(r *reign) *loop {
 	l := &loop{
-		r: r, n: r.n, cfg: &r.n.cfg,
-		d:        dispatch.New(dispatch.Config{Window: r.n.cfg.Window}),
-		clock:    clock{base: time.Now()},
-		routes:   map[int32]dispatch.Route{},
-		sessions: map[uint64]*session{},
-		counts:   map[int32]int{},
+		reign: r, node: r.node, cfg: &r.node.cfg,
+		dispatcher:     dispatch.New(dispatch.Config{Window: r.node.cfg.Window}),
+		clock:          clock{base: time.Now()},
+		routes:         map[int32]dispatch.Route{},
+		sessions:       map[uint64]*session{},
+		runningByRoute: map[int32]int{},
 	}
 	l.now = l.clock.base
-	l.schedule.fetching = map[pollKey]int{}
+	l.entries.awaitingArgs = map[pollKey]int{}
 	return l
 }
 
@@ -75,20 +75,20 @@ func (l *loop) run() {
 	var due time.Time // when this turn had to begin at the latest; zero: any time
 	for {
 		select {
-		case <-l.r.inbox.wake:
+		case <-l.reign.queue.wake:
 		case <-timer.C:
-		case <-l.r.over:
+		case <-l.reign.loopEnded:
 			return
 		}
-		items = l.r.inbox.take(items)
+		items = l.reign.queue.drain(items)
 		l.now = time.Now()
-		if !due.IsZero() && l.now.Sub(due) > l.cfg.SessionTTL/heldUpPart {
-			l.heldUp()
+		if !due.IsZero() && l.now.Sub(due) > l.cfg.SessionTTL/minTicksPerTTL {
+			l.extendSessionsAfterStall()
 		}
 		for _, f := range items {
 			f()
 		}
-		if wake, ok := l.turn(); ok {
+		if wake, ok := l.tick(); ok {
 			due = wake
 			timer.Reset(max(wake.Sub(l.now), 0))
 		} else {
@@ -98,60 +98,60 @@ func (l *loop) run() {
 	}
 }
 
-// turn does what the time and the news ask for, and tells when it must run
+// tick does what the time and the news ask for, and tells when it must run
 // again without any.
-func (l *loop) turn() (wake time.Time, ok bool) {
-	at := func(t time.Time) {
+func (l *loop) tick() (wake time.Time, ok bool) {
+	wakeBy := func(t time.Time) {
 		if !t.IsZero() && (!ok || t.Before(wake)) {
 			wake, ok = t, true
 		}
 	}
-	if !l.dispatching || l.r.ctx.Err() != nil {
+	if !l.dispatching || l.reign.ctx.Err() != nil {
 		l.dispatching = false
-		at(l.pile(nil)) // releases still go out
+		wakeBy(l.proposeIfDue(nil)) // releases still go out
 		return wake, ok
 	}
-	l.tick()
-	at(l.expireSessions())
-	at(l.endSilent())
-	at(l.read())
-	if l.schedule.flight == nil {
-		at(l.propose())
+	l.advanceRateClock()
+	wakeBy(l.expireSessions())
+	wakeBy(l.endOverdueAttempts())
+	wakeBy(l.startReads())
+	if l.entries.inFlight == nil {
+		wakeBy(l.matchAndPropose())
 	}
-	if t, later := l.d.Next(l.clock.now()); later && l.clock.known {
+	if t, later := l.dispatcher.Next(l.clock.now()); later && l.clock.known {
 		// At or before now: it waits for the entry in flight or a database that
 		// does not answer, which wake the loop themselves, or for the pace.
 		d := time.Duration(t-l.clock.now()) * time.Microsecond
 		if d > 0 {
-			at(l.now.Add(d))
-		} else if l.schedule.flight == nil && !l.now.Before(l.reads.after) {
-			at(l.now.Add(max(l.schedule.nextEntry.Sub(l.now), pause)))
+			wakeBy(l.now.Add(d))
+		} else if l.entries.inFlight == nil && !l.now.Before(l.reads.retryAt) {
+			wakeBy(l.now.Add(max(l.entries.nextEntry.Sub(l.now), minTickInterval)))
 		}
 	}
 	return wake, ok
 }
 
-// tick tells the dispatcher the time that rates go by.
-func (l *loop) tick() {
+// advanceRateClock tells the dispatcher the time that rates go by.
+func (l *loop) advanceRateClock() {
 	if !l.clock.known {
 		return
 	}
-	if !l.ticks {
-		l.ticks = true
-		l.n.replica.read(func(s *fsm.State) { l.clock.follow(s.LastStart()) })
+	if !l.rateClockStarted {
+		l.rateClockStarted = true
+		l.node.state.read(func(s *fsm.State) { l.clock.catchUpWithLog(s.LastStart()) })
 	}
-	now, doubt := l.clock.passing()
-	l.d.Tick(now, doubt)
-	l.latest = now + doubt
+	now, uncertainty := l.clock.rateTime()
+	l.dispatcher.Tick(now, uncertainty)
+	l.latestRateTime = now + uncertainty
 }
 
-// learn the pauses.
-func (l *loop) learn(queues []string, workflows []uid.Workflow) {
+// setPauses the pauses.
+func (l *loop) setPauses(queues []string, workflows []uid.Workflow) {
 	for _, q := range queues {
-		l.d.PauseQueue(q, true)
+		l.dispatcher.PauseQueue(q, true)
 	}
 	for _, w := range workflows {
-		l.d.PauseWorkflow(w, true)
+		l.dispatcher.PauseWorkflow(w, true)
 	}
 }
 
@@ -159,95 +159,95 @@ func (l *loop) setRoutes(routes []dispatch.Route) {
 	for _, r := range routes {
 		l.routes[r.ID] = r
 	}
-	l.d.SetRoutes(routes)
+	l.dispatcher.SetRoutes(routes)
 }
 
 // adoptLeases takes over leases that stand, with the ordinals of their grants.
-func (l *loop) adoptLeases(held []LeaseFact, ordinals []uint32) {
-	stands := make([]bool, len(held))
-	l.n.replica.read(func(s *fsm.State) {
-		for i := range held {
-			lease, ok := s.Lease(held[i].Lease.Job)
-			stands[i] = ok && lease.ID == held[i].Lease.ID
+func (l *loop) adoptLeases(facts []LeaseFact, ordinals []uint32) {
+	stands := make([]bool, len(facts))
+	l.node.state.read(func(s *fsm.State) {
+		for i := range facts {
+			lease, ok := s.Lease(facts[i].Lease.Job)
+			stands[i] = ok && lease.ID == facts[i].Lease.ID
 		}
 	})
-	for i := range held {
+	for i := range facts {
 		if !stands[i] {
 			continue // its session was closed since it was looked up
 		}
-		f := &held[i]
-		a := attempt{id: f.Lease.ID, session: f.Lease.Session, turn: f.Lease.Turn, ordinal: ordinals[i]}
+		f := &facts[i]
+		a := attempt{leaseID: f.Lease.ID, session: f.Lease.Session, turn: f.Lease.Turn, ordinal: ordinals[i]}
 		if f.Row != nil {
 			a.route = f.Row.Lane.Route
-			a.deadline = l.deadline(f.Row, f.Lease.GrantedAt)
+			a.deadline = l.attemptDeadline(f.Row, f.Lease.GrantedAt)
 		}
-		l.start(f.Lease.Job, a)
-		l.d.Leased(f.Lease, f.Row)
+		l.trackAttempt(f.Lease.Job, a)
+		l.dispatcher.Leased(f.Lease, f.Row)
 		if f.Row != nil && l.cfg.CancelTold != nil && l.cfg.CancelTold(f.Row.Flags) {
-			l.tell([]uid.Job{f.Lease.Job})
+			l.requestCancels([]uid.Job{f.Lease.Job})
 		}
 	}
 }
 
-// begin dispatching: the state, the rows and the streams are known.
-func (l *loop) begin() {
+// beginDispatching dispatching: the state, the rows and the streams are known.
+func (l *loop) beginDispatching() {
 	var sessions []fsm.Session
-	l.n.replica.read(func(s *fsm.State) { sessions = s.Sessions() })
+	l.node.state.read(func(s *fsm.State) { sessions = s.Sessions() })
 	for _, se := range sessions {
-		s := l.session(se)
-		s.deadline = l.now.Add(l.cfg.SessionTTL)
-		s.closing = se.Closing || s.leaving
+		s := l.ensureSession(se)
+		s.expiresAt = l.now.Add(l.cfg.SessionTTL)
+		s.closing = se.Closing || s.graceful
 	}
-	l.nextExpiry = l.now
+	l.nextSessionCheck = l.now
 	l.dispatching = true
-	l.r.ready.Store(true)
+	l.reign.ready.Store(true)
 	for _, s := range l.sessions {
-		if !s.closing && s.snapshot != nil {
-			l.takeBack(s, s.snapshot)
+		if !s.closing && s.deferredHeartbeat != nil {
+			l.compareLeases(s, s.deferredHeartbeat)
 		}
-		s.snapshot = nil
+		s.deferredHeartbeat = nil
 	}
 }
 
-// start, stop: every lease enters and leaves running here.
-func (l *loop) start(job uid.Job, a attempt) {
+// trackAttempt, stop: every lease enters and leaves running here.
+func (l *loop) trackAttempt(job uid.Job, a attempt) {
 	p := l.running.At(job)
-	if p.id != 0 {
-		l.uncount(p)
+	if p.leaseID != 0 {
+		l.decrementCounts(p)
 	}
 	*p = a
-	l.counts[a.route]++
+	l.runningByRoute[a.route]++
 	if a.deadline != 0 {
-		l.timed++
+		l.runningWithDeadline++
 	}
 }
 
-func (l *loop) stop(job uid.Job) {
+func (l *loop) untrackAttempt(job uid.Job) {
 	if a, ok := l.running.Take(job); ok {
-		l.uncount(&a)
+		l.decrementCounts(&a)
 	}
 }
 
-func (l *loop) uncount(a *attempt) {
-	l.counts[a.route]--
-	if l.counts[a.route] == 0 {
-		delete(l.counts, a.route)
+func (l *loop) decrementCounts(a *attempt) {
+	l.runningByRoute[a.route]--
+	if l.runningByRoute[a.route] == 0 {
+		delete(l.runningByRoute, a.route)
 	}
 	if a.deadline != 0 {
-		l.timed--
+		l.runningWithDeadline--
 	}
 }
 
-// deadline of an attempt, by which its holder should have reported: its own
+// attemptDeadline of an attempt, by which its holder should have reported: its own
 // timeout or the end of all attempts, and the grace.
-func (l *loop) deadline(row *dispatch.Row, granted int64) int64 {
+func (l *loop) attemptDeadline(row *dispatch.Row, startMicros int64) int64 {
 	if row.Flags&l.cfg.Untimed != 0 {
 		return 0
 	}
 	end := row.DeadlineAt
 	if l.cfg.TimeoutOf != nil && len(row.Opts) > 0 {
 		if t := l.cfg.TimeoutOf(row.Opts); t > 0 {
-			if own := granted + t.Microseconds(); end == 0 || own < end {
+			if own := startMicros + t.Microseconds(); end == 0 || own < end {
 				end = own
 			}
 		}
@@ -258,44 +258,44 @@ func (l *loop) deadline(row *dispatch.Row, granted int64) int64 {
 	return end + l.cfg.SilentGrace.Microseconds()
 }
 
-// failed ends the reign: an entry was not committed.
-func (l *loop) failed(err error) {
+// commitFailed ends the reign: an entry was not committed.
+func (l *loop) commitFailed(err error) {
 	if !errors.Is(err, ErrNotLeader) {
-		l.r.end(errors.Join(errCommit, err))
+		l.reign.end(errors.Join(errCommit, err))
 	}
 }
 
 const (
-	pause       = 2 * time.Millisecond
-	silentEvery = time.Second
-	againAfter  = 30 * time.Second // an end that was not written is asked for again
+	minTickInterval      = 2 * time.Millisecond
+	overdueCheckInterval = time.Second
+	endRetryInterval     = 30 * time.Second // an end that was not written is asked for again
 )
 
-// endSilent ends the attempts whose holders should have reported long ago.
-func (l *loop) endSilent() time.Time {
-	if l.timed == 0 {
+// endOverdueAttempts ends the attempts whose holders should have reported long ago.
+func (l *loop) endOverdueAttempts() time.Time {
+	if l.runningWithDeadline == 0 {
 		return time.Time{}
 	}
-	if l.now.Before(l.nextSilent) {
-		return l.nextSilent
+	if l.now.Before(l.nextOverdueCheck) {
+		return l.nextOverdueCheck
 	}
 	var ends []End
 	now := l.clock.now()
 	for job, a := range l.running.All() {
 		if a.deadline != 0 && a.deadline <= now {
-			a.deadline, a.overdue = now+againAfter.Microseconds(), true
+			a.deadline, a.overdue = now+endRetryInterval.Microseconds(), true
 			ends = append(ends, l.endOf(job, a, EndTimeout))
 		}
 	}
-	l.tellSink(ends)
-	l.nextSilent = l.now.Add(max(silentEvery, time.Duration(l.running.Len())*20*time.Microsecond))
-	return l.nextSilent
+	l.sendToSink(ends)
+	l.nextOverdueCheck = l.now.Add(max(overdueCheckInterval, time.Duration(l.running.Len())*20*time.Microsecond))
+	return l.nextOverdueCheck
 }
 
 func (l *loop) endOf(job uid.Job, a *attempt, why EndReason) End {
-	e := End{Reason: why, Lease: fsm.Lease{Job: job, ID: a.id, Session: a.session, Turn: a.turn}}
-	l.n.replica.read(func(s *fsm.State) {
-		if lease, ok := s.Lease(job); ok && lease.ID == a.id {
+	e := End{Reason: why, Lease: fsm.Lease{Job: job, ID: a.leaseID, Session: a.session, Turn: a.turn}}
+	l.node.state.read(func(s *fsm.State) {
+		if lease, ok := s.Lease(job); ok && lease.ID == a.leaseID {
 			e.Lease = lease
 		}
 	})
@@ -305,8 +305,8 @@ func (l *loop) endOf(job uid.Job, a *attempt, why EndReason) End {
 	return e
 }
 
-func (l *loop) tellSink(ends []End) {
+func (l *loop) sendToSink(ends []End) {
 	if len(ends) > 0 {
-		l.r.spawn(func() { l.n.sink.End(ends) })
+		l.reign.spawn(func() { l.node.sink.End(ends) })
 	}
 }

@@ -23,7 +23,7 @@ func TestVoterLosesItsDisk(t *testing.T) {
 		behind, lost := others[0], others[1]
 		k := leader.at().worker("p0")
 		r.await(20*time.Second, "all know each other", func() bool {
-			return leader.at().node.settled() && behind.at().node.settled() && lost.at().node.settled()
+			return leader.at().node.recordIsCurrent() && behind.at().node.recordIsCurrent() && lost.at().node.recordIsCurrent()
 		})
 		r.alone(behind, true)
 		leader.at().submit(1)
@@ -54,7 +54,7 @@ func TestVoterLosesItsDisk(t *testing.T) {
 		}
 		r.heal()
 		next := r.lead()
-		next.at().node.replica.read(func(s *fsm.State) {
+		next.at().node.state.read(func(s *fsm.State) {
 			if lease, ok := s.Lease(g.Lease.Job); !ok || lease.ID != g.Lease.ID {
 				t.Errorf("the lease %+v that was committed is %+v now", g.Lease, lease)
 			}
@@ -76,15 +76,15 @@ func TestIDOfAVoterNotHeardYet(t *testing.T) {
 	three(t, func(t *testing.T, r *ring) {
 		leader := r.lead()
 		other, third := r.others(leader)[0], r.others(leader)[1]
-		r.await(20*time.Second, "all know each other", leader.at().node.settled)
+		r.await(20*time.Second, "all know each other", leader.at().node.recordIsCurrent)
 		node := leader.at().node
-		node.heard.Forget()
-		node.heard.Note(raft.ServerID(third.id), 1)
+		node.contacts.Forget()
+		node.contacts.Note(raft.ServerID(third.id), 1)
 		mistake := fsm.Member{ID: other.id, RaftAddr: "elsewhere:1", APIAddr: "http://elsewhere:1"}
 		if _, err := node.Join(t.Context(), JoinRequest{Member: mistake}); err == nil || errors.Is(err, ErrNotLeader) {
 			t.Errorf("joined: %v", err)
 		}
-		if s, known := node.server(other.id); !known || string(s.Address) != other.addr {
+		if s, known := node.raftServer(other.id); !known || string(s.Address) != other.addr {
 			t.Errorf("the voter is %v now", s)
 		}
 	})

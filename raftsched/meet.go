@@ -19,22 +19,22 @@ import (
 )
 
 const (
-	meetFirst   = 50 * time.Millisecond // between rounds of meeting, growing
-	meetMost    = time.Second
-	meetSettled = time.Second      // between looks at whether the members know this node right
-	lookAround  = 30 * time.Second // between looks at whether all peers belong here
-	meetTimeout = 2 * time.Second
-	joinTimeout = 10 * time.Second
+	minMeetPause        = 50 * time.Millisecond // between rounds of meeting, growing
+	maxMeetPause        = time.Second
+	recordCheckInterval = time.Second      // between looks at whether the members know this node right
+	peerCheckInterval   = 30 * time.Second // between looks at whether all peers belong here
+	meetTimeout         = 2 * time.Second
+	joinTimeout         = 10 * time.Second
 )
 
-// fresh: no cluster has taken this node in yet, nor has it begun one.
-func (n *Node) fresh() bool { return len(members(n.raft)) == 0 }
+// isFresh: no cluster has taken this node in yet, nor has it begun one.
+func (n *Node) isFresh() bool { return len(raftServers(n.raft)) == 0 }
 
 // introduction of this node.
 func (n *Node) introduction() Introduction {
 	addr, _ := n.raft.LeaderWithID()
 	return Introduction{
-		ID: n.cfg.ID, Address: n.cfg.address(), Fresh: n.fresh(), Cluster: n.bonds.get().cluster, Leader: string(addr),
+		ID: n.cfg.ID, Address: n.cfg.address(), Fresh: n.isFresh(), Cluster: n.bondStore.get().cluster, Leader: string(addr),
 	}
 }
 
@@ -42,12 +42,12 @@ func (n *Node) introduction() Introduction {
 // the promise to begin a cluster with exactly these nodes. The answer of a node
 // that has not started has no id.
 func (n *Node) Meet(from Introduction, founding []string) Introduction {
-	if !n.running() {
+	if !n.isStarted() {
 		return Introduction{}
 	}
-	n.learnOf(from)
+	n.notePeer(from)
 	promised := false
-	if len(founding) > 0 && n.fresh() {
+	if len(founding) > 0 && n.isFresh() {
 		promised = n.promise(from, founding)
 	}
 	me := n.introduction()
@@ -55,26 +55,26 @@ func (n *Node) Meet(from Introduction, founding []string) Introduction {
 	return me
 }
 
-// learnOf another node: where a member has moved, and that a founder has given up
+// notePeer another node: where a member has moved, and that a founder has given up
 // what this node promised.
-func (n *Node) learnOf(from Introduction) {
+func (n *Node) notePeer(from Introduction) {
 	if from.ID == n.cfg.ID {
 		return
 	}
-	if !n.fresh() {
-		n.learnMove(from)
+	if !n.isFresh() {
+		n.notePeerAddress(from)
 		return
 	}
-	if err := n.bonds.release(from); err != nil {
+	if err := n.bondStore.release(from); err != nil {
 		n.cfg.Logger.Error("promise not released", "error", err)
 	}
 }
 
-// learnMove notes where a member has moved, also one that has no log yet. While
+// notePeerAddress notes where a member has moved, also one that has no log yet. While
 // there is a leader, it is to be told by the member.
-func (n *Node) learnMove(from Introduction) {
-	s, known := n.server(from.ID)
-	if !known || from.Cluster == (uid.Workflow{}) || from.Cluster != n.bonds.get().cluster {
+func (n *Node) notePeerAddress(from Introduction) {
+	s, known := n.raftServer(from.ID)
+	if !known || from.Cluster == (uid.Workflow{}) || from.Cluster != n.bondStore.get().cluster {
 		return
 	}
 	// A member that is where Raft has it undoes an earlier move from there.
@@ -89,38 +89,38 @@ func (n *Node) promise(from Introduction, founding []string) bool {
 	if len(set) != n.cfg.Expect || set[0] != from.ID || from.ID == n.cfg.ID || from.Cluster == (uid.Workflow{}) || !slices.Contains(set, n.cfg.ID) {
 		return false
 	}
-	err := n.bonds.promise(bond{cluster: from.Cluster, founding: set})
+	err := n.bondStore.promise(bond{cluster: from.Cluster, founders: set})
 	if err != nil && !errors.Is(err, errPromised) {
 		n.cfg.Logger.Error("promise not given", "error", err)
 	}
 	return err == nil
 }
 
-// acquaint finds a fresh node its cluster, or begins one with others, and later
+// maintainMembership finds a fresh node its cluster, or begins one with others, and later
 // keeps what the members know of this node right.
-func (n *Node) acquaint(ctx context.Context) {
-	wait := meetFirst
-	var looked time.Time
-	var strange error // what was seen then
+func (n *Node) maintainMembership(ctx context.Context) {
+	wait := minMeetPause
+	var peersCheckedAt time.Time
+	var foreignErr error // what was seen then
 	for {
-		pause := meetSettled
-		if n.settled() {
-			n.seeking(strange)
-			if time.Since(looked) >= lookAround {
-				looked = time.Now()
-				strange = n.strangers(ctx)
-				n.seeking(strange)
+		pause := recordCheckInterval
+		if n.recordIsCurrent() {
+			n.setSeekTrouble(foreignErr)
+			if time.Since(peersCheckedAt) >= peerCheckInterval {
+				peersCheckedAt = time.Now()
+				foreignErr = n.checkForForeignPeers(ctx)
+				n.setSeekTrouble(foreignErr)
 			}
-			wait = meetFirst
+			wait = minMeetPause
 		} else {
-			n.seeking(n.meet(ctx))
+			n.setSeekTrouble(n.findCluster(ctx))
 			pause = wait
-			wait = min(wait*3/2, meetMost)
+			wait = min(wait*3/2, maxMeetPause)
 		}
 		timer := time.NewTimer(pause/2 + mrand.N(pause/2+1))
 		select {
 		case <-timer.C:
-		case <-n.dead:
+		case <-n.failed:
 			timer.Stop()
 			return
 		case <-ctx.Done():
@@ -130,56 +130,56 @@ func (n *Node) acquaint(ctx context.Context) {
 	}
 }
 
-// settled: the members know this node, by its present record.
-func (n *Node) settled() bool {
-	if n.fresh() {
+// recordIsCurrent: the members know this node, by its present record.
+func (n *Node) recordIsCurrent() bool {
+	if n.isFresh() {
 		return false
 	}
 	_, leader := n.raft.LeaderWithID()
-	servers := members(n.raft)
+	servers := raftServers(n.raft)
 	if leader == raft.ServerID(n.cfg.ID) || len(servers) == 1 && servers[0].ID == raft.ServerID(n.cfg.ID) {
 		return true // its steward sees to that
 	}
 	var known fsm.Member
-	n.replica.read(func(s *fsm.State) { known, _ = s.Member(n.cfg.ID) })
+	n.state.read(func(s *fsm.State) { known, _ = s.Member(n.cfg.ID) })
 	// A leader that is known reaches this node, wherever Raft has it.
-	return leader != "" && known.Equal(n.cfg.record())
+	return leader != "" && known.Equal(n.cfg.memberRecord())
 }
 
-// meet all known addresses once and act on the answers. The error says what
+// findCluster all known addresses once and act on the answers. The error says what
 // this node waits for.
-func (n *Node) meet(ctx context.Context) error {
-	met, faults := n.callOn(ctx, n.addresses())
+func (n *Node) findCluster(ctx context.Context) error {
+	met, faults := n.meetAll(ctx, n.peerAddresses())
 	if ctx.Err() != nil {
 		return nil
 	}
 	for _, m := range met {
-		n.learnOf(m)
+		n.notePeer(m)
 	}
-	var in, fresh []Introduction
+	var clustered, fresh []Introduction
 	for _, m := range met {
 		if m.Fresh {
 			fresh = append(fresh, m)
 		} else if m.Cluster != (uid.Workflow{}) {
-			in = append(in, m)
+			clustered = append(clustered, m)
 		}
 	}
-	if !n.fresh() {
-		return n.announce(ctx, in, errors.Join(n.blank(fresh), faults))
+	if !n.isFresh() {
+		return n.announceRecord(ctx, clustered, errors.Join(n.lostDataError(fresh), faults))
 	}
-	if len(in) > 0 {
-		return n.enter(ctx, in, faults)
+	if len(clustered) > 0 {
+		return n.joinAsFreshNode(ctx, clustered, faults)
 	}
-	return n.begin(ctx, fresh, faults)
+	return n.tryToFormCluster(ctx, fresh, faults)
 }
 
-// addresses of all who may be there, but for this node's own.
-func (n *Node) addresses() []string {
+// peerAddresses of all who may be there, but for this node's own.
+func (n *Node) peerAddresses() []string {
 	all := map[string]bool{}
 	for _, a := range n.cfg.PeerAddrs {
 		all[a] = true
 	}
-	for _, s := range members(n.raft) {
+	for _, s := range raftServers(n.raft) {
 		if s.ID != raft.ServerID(n.cfg.ID) {
 			all[string(s.Address)] = true
 		}
@@ -188,9 +188,9 @@ func (n *Node) addresses() []string {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// callOn the nodes at addresses, side by side. Each is answered for once; the
+// meetAll the nodes at addresses, side by side. Each is answered for once; the
 // faults are of those that did not answer.
-func (n *Node) callOn(ctx context.Context, addrs []string) (met []Introduction, faults error) {
+func (n *Node) meetAll(ctx context.Context, addrs []string) (met []Introduction, faults error) {
 	me := n.introduction()
 	answers := make([]Introduction, len(addrs))
 	errs := make([]error, len(addrs))
@@ -223,18 +223,18 @@ func (n *Node) callOn(ctx context.Context, addrs []string) (met []Introduction, 
 	return met, errors.Join(errs...)
 }
 
-// announce this member's present record to its cluster.
-func (n *Node) announce(ctx context.Context, in []Introduction, faults error) error {
-	mine := n.bonds.get().cluster
+// announceRecord this member's present record to its cluster.
+func (n *Node) announceRecord(ctx context.Context, clustered []Introduction, faults error) error {
+	mine := n.bondStore.get().cluster
 	err := faults
-	for _, m := range in {
+	for _, m := range clustered {
 		if m.Cluster != mine {
-			err = errors.Join(err, stranger(m, mine))
+			err = errors.Join(err, foreignPeerError(m, mine))
 			continue
 		}
-		if _, joined := n.join(ctx, m, mine); joined == nil {
+		if _, joined := n.requestJoin(ctx, m, mine); joined == nil {
 			return nil
-		} else if err = alsoUnlessSaid(err, joined); ctx.Err() != nil {
+		} else if err = joinIfNew(err, joined); ctx.Err() != nil {
 			return nil
 		}
 	}
@@ -247,17 +247,17 @@ func (n *Node) announce(ctx context.Context, in []Introduction, faults error) er
 	return fmt.Errorf("no leader is known: %w", err)
 }
 
-// blank voters have lost their logs: none of them counts before a leader has
+// lostDataError voters have lost their logs: none of them counts before a leader has
 // taken it in again. One that is bound to this cluster has not had a log yet.
-func (n *Node) blank(fresh []Introduction) error {
+func (n *Node) lostDataError(fresh []Introduction) error {
 	var ids []string
 	for _, m := range fresh {
-		if s, known := n.server(m.ID); known && s.Suffrage == raft.Voter && m.Cluster != n.bonds.get().cluster {
+		if s, known := n.raftServer(m.ID); known && s.Suffrage == raft.Voter && m.Cluster != n.bondStore.get().cluster {
 			ids = append(ids, m.ID)
 		}
 	}
 	voters := 0
-	for _, s := range members(n.raft) {
+	for _, s := range raftServers(n.raft) {
 		if s.Suffrage == raft.Voter {
 			voters++
 		}
@@ -273,62 +273,62 @@ func (n *Node) blank(fresh []Introduction) error {
 	}
 }
 
-// strangers among the peers of a node that has its cluster.
-func (n *Node) strangers(ctx context.Context) error {
+// checkForForeignPeers among the peers of a node that has its cluster.
+func (n *Node) checkForForeignPeers(ctx context.Context) error {
 	var err error
-	mine := n.bonds.get().cluster
-	met, _ := n.callOn(ctx, n.addresses())
+	mine := n.bondStore.get().cluster
+	met, _ := n.meetAll(ctx, n.peerAddresses())
 	for _, m := range met {
-		n.learnOf(m)
+		n.notePeer(m)
 		if !m.Fresh && m.Cluster != mine && m.Cluster != (uid.Workflow{}) {
-			err = errors.Join(err, stranger(m, mine))
+			err = errors.Join(err, foreignPeerError(m, mine))
 		}
 	}
 	return err
 }
 
-func stranger(m Introduction, mine uid.Workflow) error {
+func foreignPeerError(m Introduction, mine uid.Workflow) error {
 	return fmt.Errorf("%w: %q at %s belongs to cluster %v, but this node belongs to %v; correct --peers, or delete the data directory of the node that is wrong",
 		ErrForeignCluster, m.ID, m.Address, m.Cluster, mine)
 }
 
-// join by way of a member, at its leader if it knows one.
-func (n *Node) join(ctx context.Context, m Introduction, mine uid.Workflow) (uid.Workflow, error) {
+// requestJoin by way of a member, at its leader if it knows one.
+func (n *Node) requestJoin(ctx context.Context, m Introduction, mine uid.Workflow) (uid.Workflow, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	addr := cmp.Or(m.Leader, m.Address)
-	id, err := n.cfg.Peers.Join(ctx, addr, JoinRequest{Member: n.cfg.record(), Cluster: mine})
+	id, err := n.cfg.Peers.Join(ctx, addr, JoinRequest{Member: n.cfg.memberRecord(), Cluster: mine})
 	if err != nil {
 		return id, fmt.Errorf("join by %s: %w", addr, err)
 	}
 	return id, nil
 }
 
-// enter the cluster that peers belong to, as a fresh node.
-func (n *Node) enter(ctx context.Context, in []Introduction, faults error) error {
-	for _, m := range in[1:] {
-		if m.Cluster != in[0].Cluster {
-			return fmt.Errorf("the peers belong to different clusters: %q to %v, %q to %v; correct --peers", in[0].ID, in[0].Cluster, m.ID, m.Cluster)
+// joinAsFreshNode the cluster that peers belong to, as a fresh node.
+func (n *Node) joinAsFreshNode(ctx context.Context, clustered []Introduction, faults error) error {
+	for _, m := range clustered[1:] {
+		if m.Cluster != clustered[0].Cluster {
+			return fmt.Errorf("the peers belong to different clusters: %q to %v, %q to %v; correct --peers", clustered[0].ID, clustered[0].Cluster, m.ID, m.Cluster)
 		}
 	}
-	if b := n.bonds.get(); !b.none() && b.founder() != n.cfg.ID {
-		if b.cluster != in[0].Cluster {
-			return n.bound(b)
+	if b := n.bondStore.get(); !b.isZero() && b.founder() != n.cfg.ID {
+		if b.cluster != clustered[0].Cluster {
+			return n.promiseError(b)
 		}
 		// It is a member without a log, and may have moved since it became one.
-		return cmp.Or(n.announce(ctx, in, faults), errors.New("waiting for the leader of the new cluster"))
+		return cmp.Or(n.announceRecord(ctx, clustered, faults), errors.New("waiting for the leader of the new cluster"))
 	}
 	err := faults
-	for _, m := range in {
-		id, joined := n.join(ctx, m, uid.Workflow{})
-		if joined == nil {
-			if err := n.bonds.set(bond{cluster: id}); err != nil {
+	for _, m := range clustered {
+		id, joinErr := n.requestJoin(ctx, m, uid.Workflow{})
+		if joinErr == nil {
+			if err := n.bondStore.set(bond{cluster: id}); err != nil {
 				return err
 			}
 			n.cfg.Logger.Info("joined cluster", "cluster", id)
 			return nil
 		}
-		err = alsoUnlessSaid(err, joined)
+		err = joinIfNew(err, joinErr)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -336,21 +336,21 @@ func (n *Node) enter(ctx context.Context, in []Introduction, faults error) error
 	return err
 }
 
-// alsoUnlessSaid joins an error that says something new: several members pass a
+// joinIfNew joins an error that says something new: several members pass a
 // request on to the same leader.
-func alsoUnlessSaid(err, also error) error {
+func joinIfNew(err, also error) error {
 	if err != nil && slices.Contains(strings.Split(err.Error(), "\n"), also.Error()) {
 		return err
 	}
 	return errors.Join(err, also)
 }
 
-func (n *Node) bound(b bond) error {
-	return fmt.Errorf("this node has agreed to let %q form the cluster of %q, and is waiting for it; start that node, or delete the data directory of this one", b.founder(), b.founding)
+func (n *Node) promiseError(b bond) error {
+	return fmt.Errorf("this node has agreed to let %q form the cluster of %q, and is waiting for it; start that node, or delete the data directory of this one", b.founder(), b.founders)
 }
 
-// begin a cluster once as many fresh nodes as expected have met.
-func (n *Node) begin(ctx context.Context, fresh []Introduction, faults error) error {
+// tryToFormCluster a cluster once as many fresh nodes as expected have met.
+func (n *Node) tryToFormCluster(ctx context.Context, fresh []Introduction, faults error) error {
 	if n.cfg.Expect == 0 {
 		return errors.Join(errors.New("none of the peers belongs to a cluster yet; start a node that does, or set --cluster-expect to the number of nodes that form a new one"), faults)
 	}
@@ -366,24 +366,24 @@ func (n *Node) begin(ctx context.Context, fresh []Introduction, faults error) er
 	}
 	set := slices.Sorted(maps.Keys(addrs))[:n.cfg.Expect]
 	if set[0] != n.cfg.ID {
-		if b := n.bonds.get(); !b.none() && b.founder() != set[0] {
-			return n.bound(b)
+		if b := n.bondStore.get(); !b.isZero() && b.founder() != set[0] {
+			return n.promiseError(b)
 		}
 		return fmt.Errorf("waiting for %q to form the cluster of %s", set[0], strings.Join(set, ", "))
 	}
-	return n.found(ctx, set, addrs)
+	return n.formCluster(ctx, set, addrs)
 }
 
-// found a cluster of these nodes, all of which must have promised themselves to
+// formCluster a cluster of these nodes, all of which must have promised themselves to
 // it. Every promise is on its node's disk before it is given, this node's own
 // first, so of two sets that share a node at most one can begin.
-func (n *Node) found(ctx context.Context, set []string, addrs map[string]string) error {
-	b := n.bonds.get()
-	if b.none() || !slices.Equal(b.founding, set) {
-		b = bond{cluster: newCluster(), founding: set}
+func (n *Node) formCluster(ctx context.Context, set []string, addrs map[string]string) error {
+	b := n.bondStore.get()
+	if b.isZero() || !slices.Equal(b.founders, set) {
+		b = bond{cluster: newClusterID(), founders: set}
 	}
-	if err := n.bonds.promise(b); err != nil {
-		return n.bound(n.bonds.get())
+	if err := n.bondStore.promise(b); err != nil {
+		return n.promiseError(n.bondStore.get())
 	}
 	servers := []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: raft.ServerAddress(n.cfg.Address)}}
 	me := n.introduction()
@@ -399,7 +399,7 @@ func (n *Node) found(ctx context.Context, set []string, addrs map[string]string)
 		}
 		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(m.Address)})
 	}
-	if n.bonds.get().cluster != b.cluster {
+	if n.bondStore.get().cluster != b.cluster {
 		return errors.New("another node is already forming the cluster")
 	}
 	if err := n.raft.BootstrapCluster(raft.Configuration{Servers: servers}).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {

@@ -58,10 +58,10 @@ func TestMoveBeforeFirstEntry(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRing(t, 3, 1)
 				defer r.close()
-				r.await(10*time.Second, "n1 has begun the cluster", func() bool { return !r.nodes[0].at().node.fresh() })
+				r.await(10*time.Second, "n1 has begun the cluster", func() bool { return !r.nodes[0].at().node.isFresh() })
 				var nodes []*ringNode
 				for _, i := range movers {
-					if i > 0 && !r.nodes[i].at().node.fresh() {
+					if i > 0 && !r.nodes[i].at().node.isFresh() {
 						t.Fatalf("%s already has a log", r.nodes[i].id)
 					}
 					nodes = append(nodes, r.nodes[i])
@@ -80,8 +80,8 @@ func TestMoveWhileJoining(t *testing.T) {
 		n := &ringNode{r: r, id: "n4", addr: "n4:1", peers: r.nodes[0].peers, shelf: newShelf()}
 		r.nodes = append(r.nodes, n)
 		n.startAs(&process{joined: func(err error) { r.alone(n, err == nil) }})
-		r.await(10*time.Second, "n4 is taken in", func() bool { return n.at().node.bonds.get().cluster != uid.Workflow{} })
-		if !n.at().node.fresh() {
+		r.await(10*time.Second, "n4 is taken in", func() bool { return n.at().node.bondStore.get().cluster != uid.Workflow{} })
+		if !n.at().node.isFresh() {
 			t.Fatal("n4 already has a log")
 		}
 		r.move(n)

@@ -26,42 +26,42 @@ type Node struct {
 	store Store
 	sink  Sink
 
-	disk      *disk.Disk
-	raft      *raft.Raft
-	closeWire func() error
-	replica   replica
-	bonds     *bonds
-	heard     transport.Contacts
-	moves     transport.Moves
+	disk           *disk.Disk
+	raft           *raft.Raft
+	closeTransport func() error
+	state          replicatedState
+	bondStore      *bondStore
+	contacts       transport.Contacts
+	moves          transport.Moves
 
-	stop   context.CancelFunc
-	done   chan struct{}  // closed when the leadership goroutine has ended
-	others sync.WaitGroup // the goroutine that finds the cluster
+	stop           context.CancelFunc
+	leadershipDone chan struct{}  // closed when the leadership goroutine has ended
+	membershipWG   sync.WaitGroup // the goroutine that finds the cluster
 
-	reign     atomic.Pointer[reign] // the current one, nil when none
-	handovers chan handover
-	changing  chan struct{} // holds a token while members are being changed
+	reign            atomic.Pointer[reign] // the current one, nil when none
+	handovers        chan handoverRequest
+	memberChangeLock chan struct{} // holds a token while members are being changed
 
-	health    health
-	news      news
+	health    logHealth
+	changes   changeNotifier
 	elections atomic.Uint64
 	terms     atomic.Uint64
 
 	failOnce sync.Once
-	dead     chan struct{} // closed by fail
+	failed   chan struct{} // closed by fail
 	started  chan struct{} // closed when Start has set raft, or failed
 	shutdown func() raft.Future
 	stopOnce sync.Once
 	stopErr  error
 
 	// Tests put themselves between here.
-	open       func(Config) (*disk.Disk, error)
-	leadership func(*raft.Raft) <-chan bool
+	openDisk func(Config) (*disk.Disk, error)
+	leaderCh func(*raft.Raft) <-chan bool
 }
 
-// reigns begun in this process so far: their numbers tell the marks of one from
+// reignCounter begun in this process so far: their numbers tell the marks of one from
 // those of another, also if it was another node's.
-var reigns atomic.Uint64
+var reignCounter atomic.Uint64
 
 // New makes a node that does nothing before Start.
 func New(cfg Config, store Store, sink Sink) (*Node, error) {
@@ -75,13 +75,13 @@ func New(cfg Config, store Store, sink Sink) (*Node, error) {
 		cfg.Features = fsm.Features()
 	}
 	n := &Node{
-		cfg: cfg, store: store, sink: sink, open: openDisk, leadership: (*raft.Raft).LeaderCh,
-		done: make(chan struct{}), dead: make(chan struct{}), started: make(chan struct{}),
-		handovers: make(chan handover), changing: make(chan struct{}, 1),
+		cfg: cfg, store: store, sink: sink, openDisk: openDisk, leaderCh: (*raft.Raft).LeaderCh,
+		leadershipDone: make(chan struct{}), failed: make(chan struct{}), started: make(chan struct{}),
+		handovers: make(chan handoverRequest), memberChangeLock: make(chan struct{}, 1),
 	}
-	n.replica.state = fsm.NewUnderstanding(cfg.Features)
-	n.replica.halted = func(err error) { n.fail(fmt.Errorf("replicated state: %w", err)) }
-	n.replica.changed = n.stateChanged
+	n.state.fsm = fsm.NewUnderstanding(cfg.Features)
+	n.state.onHalt = func(err error) { n.fail(fmt.Errorf("replicated state: %w", err)) }
+	n.state.onMembersChanged = n.stateChanged
 	return n, nil
 }
 
@@ -92,34 +92,34 @@ func (n *Node) Start(ctx context.Context) error {
 		return err
 	}
 	defer close(n.started)
-	d, err := n.open(n.cfg)
+	d, err := n.openDisk(n.cfg)
 	if err != nil {
 		return err
 	}
-	n.bonds, err = openBonds(d.Stable)
+	n.bondStore, err = openBondStore(d.Stable)
 	if err != nil {
 		return errors.Join(err, d.Close())
 	}
-	addr, wire, closeWire := transport.Open(transport.Config{
+	addr, raftTransport, closeTransport := transport.Open(transport.Config{
 		ID: n.cfg.ID, Address: n.cfg.address(), Network: n.cfg.Network, Heartbeat: n.cfg.Timings.Heartbeat, Logger: n.cfg.Logger,
-		Cluster: func() uid.Workflow { return n.bonds.get().cluster }, Moves: &n.moves, Heard: &n.heard,
+		Cluster: func() uid.Workflow { return n.bondStore.get().cluster }, Moves: &n.moves, Heard: &n.contacts,
 	})
-	r, err := openRaft(n.cfg, &n.replica, d, n.bonds, addr, wire, n.watchDisk())
+	r, err := openRaft(n.cfg, &n.state, d, n.bondStore, addr, raftTransport, n.watchDisk())
 	if err != nil {
-		return errors.Join(err, n.replica.state.Halted(), closeWire(), d.Close())
+		return errors.Join(err, n.state.fsm.Halted(), closeTransport(), d.Close())
 	}
-	n.replica.running.Store(true)
-	n.disk, n.raft, n.closeWire = d, r, closeWire
+	n.state.running.Store(true)
+	n.disk, n.raft, n.closeTransport = d, r, closeTransport
 	n.shutdown = sync.OnceValue(r.Shutdown)
 	r.RegisterObserver(raft.NewObserver(nil, false, n.observe))
 	run, stop := context.WithCancel(context.Background())
 	n.stop = stop
 	if n.cfg.Network != nil {
-		n.others.Go(func() { n.acquaint(run) })
+		n.membershipWG.Go(func() { n.maintainMembership(run) })
 	}
 	go func() {
-		defer close(n.done)
-		n.follow(run)
+		defer close(n.leadershipDone)
+		n.watchLeadership(run)
 	}()
 	return nil
 }
@@ -136,11 +136,11 @@ func (n *Node) Stop(ctx context.Context) error {
 	go func() {
 		defer close(closed)
 		n.stopOnce.Do(func() {
-			n.stepAside(ctx)
+			n.handOverBeforeStop(ctx)
 			n.stop()
-			<-n.done
-			n.others.Wait()
-			n.stopErr = errors.Join(n.shutdown().Error(), n.closeWire(), n.disk.Close())
+			<-n.leadershipDone
+			n.membershipWG.Wait()
+			n.stopErr = errors.Join(n.shutdown().Error(), n.closeTransport(), n.disk.Close())
 		})
 	}()
 	select {
@@ -157,19 +157,19 @@ var (
 	errHandsOver = errors.New("leadership is handed over")
 )
 
-// follow watches the leadership. One reign ends entirely before the next one
+// watchLeadership watches the leadership. One reign ends entirely before the next one
 // begins; true after true means that it was lost and regained in between.
-func (n *Node) follow(ctx context.Context) {
-	changes := n.leadership(n.raft)
+func (n *Node) watchLeadership(ctx context.Context) {
+	changes := n.leaderCh(n.raft)
 	leading := false
 	failures := 0
-	defer n.heard.End()
+	defer n.contacts.End()
 	for {
 		if !leading {
-			n.heard.End()
+			n.contacts.End()
 			select {
 			case leading = <-changes:
-			case <-n.dead:
+			case <-n.failed:
 				<-ctx.Done()
 				return
 			case <-ctx.Done():
@@ -179,17 +179,17 @@ func (n *Node) follow(ctx context.Context) {
 		}
 		r := n.newReign(ctx)
 		if failures > 0 {
-			r.linger = backoff(failures, 20*time.Millisecond, 2*time.Second)
+			r.delayAfterFailure = backoff(failures, 20*time.Millisecond, 2*time.Second)
 		}
 		ended := make(chan error, 1)
 		go func() { ended <- r.run() }()
 		var err error
-		var hand *handover
+		var handover *handoverRequest
 		select {
 		case leading = <-changes:
 			r.end(errDeposed)
 			err = <-ended
-		case <-n.dead:
+		case <-n.failed:
 			r.end(errStopped)
 			<-ended
 			leading = false
@@ -199,14 +199,14 @@ func (n *Node) follow(ctx context.Context) {
 			<-ended
 			return
 		case h := <-n.handovers:
-			hand = &h
+			handover = &h
 			r.end(errHandsOver)
 			err = <-ended
 		case err = <-ended:
 		}
 		n.cfg.Logger.Info("leadership ended", "epoch", r.epoch.Load(), "reason", err)
-		if hand != nil {
-			leading = n.handOver(ctx, *hand, changes)
+		if handover != nil {
+			leading = n.serveHandover(ctx, *handover, changes)
 			continue
 		}
 		if r.dispatched {
@@ -214,8 +214,8 @@ func (n *Node) follow(ctx context.Context) {
 		}
 		if leading {
 			failures++
-			n.troubled(fmt.Errorf("this node is the leader but cannot hand out jobs: %w", err))
-			n.yield(ctx) // another node may reach what this one does not
+			n.setTrouble(fmt.Errorf("this node is the leader but cannot hand out jobs: %w", err))
+			n.handOverAfterFailure(ctx) // another node may reach what this one does not
 			leading = n.stillLeads(ctx, changes)
 		}
 	}
@@ -231,16 +231,16 @@ func (n *Node) stillLeads(ctx context.Context, changes <-chan bool) bool {
 		return leading
 	case <-pause.C:
 		return n.raft.State() == raft.Leader
-	case <-n.dead:
+	case <-n.failed:
 	case <-ctx.Done():
 	}
 	return false
 }
 
 // backoff grows with the number of failures from first to most, with jitter.
-func backoff(failures int, first, most time.Duration) time.Duration {
+func backoff(failures int, first, limit time.Duration) time.Duration {
 	d := first << min(failures-1, 16)
-	d = min(d, most)
+	d = min(d, limit)
 	return d/2 + mrand.N(d/2+1)
 }
 
@@ -270,20 +270,20 @@ func (n *Node) Fenced(epoch uint64) {
 
 // Cluster is the id of the cluster, zero before its first leader.
 func (n *Node) Cluster() (id uid.Workflow) {
-	n.replica.read(func(s *fsm.State) { id = s.Cluster() })
+	n.state.read(func(s *fsm.State) { id = s.Cluster() })
 	return id
 }
 
-// firstCluster is the id of a cluster that this node begins.
-func firstCluster(cfg Config) uid.Workflow {
+// firstClusterID is the id of a cluster that this node begins.
+func firstClusterID(cfg Config) uid.Workflow {
 	if cfg.Cluster != (uid.Workflow{}) {
 		return cfg.Cluster
 	}
-	return newCluster()
+	return newClusterID()
 }
 
-// newCluster draws a cluster id: random, in the form of a UUIDv4.
-func newCluster() (id uid.Workflow) {
+// newClusterID draws a cluster id: random, in the form of a UUIDv4.
+func newClusterID() (id uid.Workflow) {
 	_, _ = rand.Read(id[:]) // never fails
 	id[6] = id[6]&0x0f | 0x40
 	id[8] = id[8]&0x3f | 0x80

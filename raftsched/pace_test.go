@@ -8,7 +8,7 @@ import (
 func TestPace(t *testing.T) {
 	const interval = 2 * time.Millisecond
 	count := func(grants int, length time.Duration) int {
-		var p pace
+		var p entryPacer
 		start := time.Unix(0, 0)
 		entries := 0
 		for now := start; now.Sub(start) < length; entries++ {
@@ -27,7 +27,7 @@ func TestPace(t *testing.T) {
 		t.Errorf("%d small entries in 50 ms, want one each 100 µs", n)
 	}
 	// In the long run small ones keep the pace as well.
-	if n, most := count(1, 10*time.Second), 10*500+paceSaved+1; n > most {
+	if n, most := count(1, 10*time.Second), 10*500+maxEntryBurst+1; n > most {
 		t.Errorf("%d small entries in 10 s, want at most %d", n, most)
 	}
 }

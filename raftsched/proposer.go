@@ -14,21 +14,21 @@ import (
 // the order proposed. One goroutine proposes, one waits. It belongs to a reign
 // and ends when told, after its last entry has its outcome.
 type proposer struct {
-	raft   *raft.Raft
-	before uint64 // the last entry when the reign began
-	// outcome is told the error of every entry, nil for a commit.
-	outcome func(error)
-	// dead is closed when Raft was stopped beneath us: it may then owe outcomes
+	raft         *raft.Raft
+	indexAtStart uint64 // the last entry when the reign began
+	// onOutcome is told the error of every entry, nil for a commit.
+	onOutcome func(error)
+	// raftFailed is closed when Raft was stopped beneath us: it may then owe outcomes
 	// that it will never tell.
-	dead <-chan struct{}
+	raftFailed <-chan struct{}
 
 	mu     sync.Mutex
 	queue  []proposal
 	closed bool
 	wake   chan struct{}
 
-	proposed, outcomes atomic.Uint64 // counted
-	ended              chan struct{} // closed when the last one has its outcome
+	proposed, completed atomic.Uint64 // counted
+	ended               chan struct{} // closed when the last one has its outcome
 
 	wg sync.WaitGroup
 }
@@ -41,7 +41,7 @@ type proposal struct {
 }
 
 func newProposer(n *Node) *proposer {
-	p := &proposer{raft: n.raft, before: n.raft.LastIndex(), outcome: n.outcome, dead: n.dead, wake: make(chan struct{}, 1), ended: make(chan struct{})}
+	p := &proposer{raft: n.raft, indexAtStart: n.raft.LastIndex(), onOutcome: n.recordCommitResult, raftFailed: n.failed, wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	waiting := make(chan proposal, 64)
 	p.wg.Go(func() {
 		defer close(waiting)
@@ -53,7 +53,7 @@ func newProposer(n *Node) *proposer {
 			p.await(w)
 		}
 	})
-	p.wg.Go(func() { p.watch(n) })
+	p.wg.Go(func() { p.watchForStall(n) })
 	return p
 }
 
@@ -108,11 +108,11 @@ func (p *proposer) await(w proposal) {
 	var err error
 	select {
 	case err = <-outcome:
-	case <-p.dead:
+	case <-p.raftFailed:
 		err = raft.ErrRaftShutdown
 	}
-	p.outcomes.Add(1)
-	p.outcome(err)
+	p.completed.Add(1)
+	p.onOutcome(err)
 	if err != nil {
 		w.done(nil, fmt.Errorf("commit: %w", err))
 		return

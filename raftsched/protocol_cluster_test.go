@@ -349,7 +349,7 @@ func TestSchedule19Nodes(t *testing.T) {
 		sums := map[string]bool{}
 		for _, n := range r.nodes {
 			node, _ := n.now()
-			node.replica.read(func(s *fsm.State) { sums[fmt.Sprint(s.Index(), s.Sum(), s.Len())] = true })
+			node.state.read(func(s *fsm.State) { sums[fmt.Sprint(s.Index(), s.Sum(), s.Len())] = true })
 		}
 		if len(sums) != 1 {
 			t.Errorf("I11: %v", sums)
@@ -365,10 +365,10 @@ func TestStatesAreCompared(t *testing.T) {
 		node, p := odd.now()
 		halted := make(chan error, 1)
 		node.cfg.Fatal = func(err error) { halted <- err }
-		time.Sleep(checkEvery + time.Second) // all have noted a hash
-		node.replica.mu.Lock()
-		_, err := node.replica.state.Apply(node.replica.state.Index()+1, fsm.OpenSession{Worker: "nobody"}.Append(nil))
-		node.replica.mu.Unlock()
+		time.Sleep(stateCheckInterval + time.Second) // all have noted a hash
+		node.state.mu.Lock()
+		_, err := node.state.fsm.Apply(node.state.fsm.Index()+1, fsm.OpenSession{Worker: "nobody"}.Append(nil))
+		node.state.mu.Unlock()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -382,7 +382,7 @@ func TestStatesAreCompared(t *testing.T) {
 		leader = heir
 		r.lead()
 		k := leader.at().worker("p0")
-		for range 3 * checkEvery / time.Second {
+		for range 3 * stateCheckInterval / time.Second {
 			k.mustBeat()
 			leader.at().worker("p1")
 			time.Sleep(time.Second)

@@ -74,7 +74,7 @@ func TestSchedule3(t *testing.T) {
 				bubble(t, nil, func(t *testing.T, w *world) {
 					if read == "sweep" {
 						// Too much for a walk: sweeps load stream by stream.
-						w.node.reign.Load().put(func(l *loop) { l.reads.noWalk = l.now.Add(time.Hour) })
+						w.node.reign.Load().post(func(l *loop) { l.reads.noWalkUntil = l.now.Add(time.Hour) })
 					}
 					k, idle := w.worker("p0"), w.worker("p1")
 					w.submit(1)

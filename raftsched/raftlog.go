@@ -18,10 +18,10 @@ var ErrLocked = disk.ErrLocked
 type Disk = disk.Disk
 
 const (
-	snapshotEvery   = 5 * time.Second // deleting 100k entries at once stalls grants 0.2 s
-	snapshotEntries = 4096
-	trailingEntries = 8192
-	loneEntries     = 64 // where nobody follows
+	snapshotInterval         = 5 * time.Second // deleting 100k entries at once stalls grants 0.2 s
+	snapshotEntries          = 4096
+	trailingEntries          = 8192
+	trailingEntriesOfOwnDisk = 64 // where nobody follows
 )
 
 // raftConfig has the settings of the design.
@@ -32,11 +32,11 @@ func raftConfig(cfg Config) *raft.Config {
 	c.ElectionTimeout = cfg.Timings.Heartbeat
 	c.LeaderLeaseTimeout = cfg.Timings.LeaderLease
 	c.CommitTimeout = cfg.Timings.Commit
-	c.SnapshotInterval = snapshotEvery
+	c.SnapshotInterval = snapshotInterval
 	c.SnapshotThreshold = snapshotEntries
 	c.TrailingLogs = trailingEntries
 	if cfg.Disk != nil {
-		c.TrailingLogs = loneEntries
+		c.TrailingLogs = trailingEntriesOfOwnDisk
 	}
 	c.ShutdownOnRemove = false
 	c.Logger = disk.QuietLog(cfg.Logger)
@@ -45,18 +45,18 @@ func raftConfig(cfg Config) *raft.Config {
 
 // openRaft starts the node's Raft. A fresh node that is to begin a cluster alone
 // does so; any other one has no members until a cluster takes it in.
-func openRaft(cfg Config, fsm raft.FSM, d *disk.Disk, bonds *bonds, addr raft.ServerAddress, t raft.Transport, watch disk.Watch) (*raft.Raft, error) {
+func openRaft(cfg Config, fsm raft.FSM, d *disk.Disk, bonds *bondStore, addr raft.ServerAddress, t raft.Transport, watch disk.Watch) (*raft.Raft, error) {
 	c := raftConfig(cfg)
-	has, err := raft.HasExistingState(d.Log, d.Stable, d.Snapshots)
+	hasState, err := raft.HasExistingState(d.Log, d.Stable, d.Snapshots)
 	if err != nil {
 		return nil, fmt.Errorf("read raft log: %w", err)
 	}
-	known, err := ownsDisk(cfg, d.Stable)
+	claimed, err := checkDiskOwner(cfg, d.Stable)
 	if err != nil {
 		return nil, err
 	}
-	if !has && cfg.alone() && (bonds.get().none() || bonds.get().founder() == cfg.ID) {
-		if err := bonds.set(bond{cluster: firstCluster(cfg), founding: []string{cfg.ID}}); err != nil {
+	if !hasState && cfg.formsClusterAlone() && (bonds.get().isZero() || bonds.get().founder() == cfg.ID) {
+		if err := bonds.set(bond{cluster: firstClusterID(cfg), founders: []string{cfg.ID}}); err != nil {
 			return nil, err
 		}
 		err := raft.BootstrapCluster(c, d.Log, d.Stable, d.Snapshots, t, raft.Configuration{
@@ -70,8 +70,8 @@ func openRaft(cfg Config, fsm raft.FSM, d *disk.Disk, bonds *bonds, addr raft.Se
 	if err != nil {
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
-	if !known {
-		err := adoptDisk(cfg, d.Stable, members(r))
+	if !claimed {
+		err := claimDisk(cfg, d.Stable, raftServers(r))
 		if err != nil {
 			return nil, errors.Join(err, r.Shutdown().Error())
 		}
@@ -79,8 +79,8 @@ func openRaft(cfg Config, fsm raft.FSM, d *disk.Disk, bonds *bonds, addr raft.Se
 	return r, nil
 }
 
-// members of Raft's newest configuration.
-func members(r *raft.Raft) []raft.Server {
+// raftServers of Raft's newest configuration.
+func raftServers(r *raft.Raft) []raft.Server {
 	f := r.GetConfiguration()
 	if f.Error() != nil {
 		return nil // it never fails
@@ -88,8 +88,8 @@ func members(r *raft.Raft) []raft.Server {
 	return f.Configuration().Servers
 }
 
-// ownsDisk tells whether the directory is known to be this node's.
-func ownsDisk(cfg Config, stable raft.StableStore) (known bool, err error) {
+// checkDiskOwner tells whether the directory is known to be this node's.
+func checkDiskOwner(cfg Config, stable raft.StableStore) (known bool, err error) {
 	owner, err := readKey(stable, keyNode)
 	switch {
 	case err != nil:
@@ -103,9 +103,9 @@ func ownsDisk(cfg Config, stable raft.StableStore) (known bool, err error) {
 	return true, nil
 }
 
-// adoptDisk notes that the directory is this node's: it is fresh, or of before
+// claimDisk notes that the directory is this node's: it is fresh, or of before
 // ids were kept in it.
-func adoptDisk(cfg Config, stable raft.StableStore, servers []raft.Server) error {
+func claimDisk(cfg Config, stable raft.StableStore, servers []raft.Server) error {
 	var ids []raft.ServerID
 	for _, s := range servers {
 		ids = append(ids, s.ID)

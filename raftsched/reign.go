@@ -17,35 +17,35 @@ import (
 var errCommit = errors.New("log entry not committed")
 
 const (
-	leaseChunk  = 5000 // leases compared with their rows in one read
-	walkRows    = 5000 // rows of one page of the takeover's walk
-	walkPages   = 40   // pages it reads at most; scans find the rest
-	floorRounds = 5    // proposals of Lead until the epoch is above the floor
+	leaseBatchSize = 5000 // leases compared with their rows in one read
+	walkPageRows   = 5000 // rows of one page of the takeover's walk
+	maxWalkPages   = 40   // pages it reads at most; scans find the rest
+	maxEpochRaises = 5    // proposals of Lead until the epoch is above the floor
 )
 
 // reign is one leadership of this node, from the proposal of Lead to the end.
 // Everything volatile belongs to it and is dropped with it.
 type reign struct {
-	n      *Node
+	node   *Node
 	number uint64 // of the reigns of this process
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
 	epoch atomic.Uint64
 	ready atomic.Bool
-	// linger: a takeover that failed is followed by so much time in which
+	// delayAfterFailure: a takeover that failed is followed by so much time in which
 	// heartbeats are heard; then the reign ends.
-	linger time.Duration
+	delayAfterFailure time.Duration
 	// dispatched: it came to dispatching; read after run has returned.
 	dispatched bool
 
-	doubted chan struct{} // holds one: the database may answer others only
+	probeNow chan struct{} // holds one: the database may answer others only
 
-	inbox    *inbox
+	queue    *loopQueue
 	proposer *proposer
 	loop     *loop
-	// over is closed when the loop has ended: nothing is answered any more.
-	over chan struct{}
+	// loopEnded is closed when the loop has ended: nothing is answered any more.
+	loopEnded chan struct{}
 
 	// work: reads, sink calls, the engine's own work. None begins once ending.
 	work   sync.WaitGroup
@@ -63,10 +63,10 @@ func (r *reign) spawn(f func()) {
 	}
 }
 
-// finish waits for all work. The next leader does not wait for what a database
+// waitForWork waits for all work. The next leader does not wait for what a database
 // leaves unanswered: that is broken off, and the fence ends what of it is still
 // on its way.
-func (r *reign) finish() {
+func (r *reign) waitForWork() {
 	r.workMu.Lock()
 	r.ending = true
 	r.workMu.Unlock()
@@ -75,23 +75,23 @@ func (r *reign) finish() {
 		r.work.Wait()
 		close(done)
 	}()
-	look := time.NewTicker(silenceLook)
-	defer look.Stop()
+	ticker := time.NewTicker(silenceCheckInterval)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-done:
 			return
-		case <-look.C:
-			if r.n.store.Silence() >= r.n.cfg.Timings.Silence {
-				r.n.store.Break()
+		case <-ticker.C:
+			if r.node.store.Silence() >= r.node.cfg.Timings.Silence {
+				r.node.store.Break()
 			}
 		}
 	}
 }
 
 func (n *Node) newReign(ctx context.Context) *reign {
-	n.heard.Forget()
-	r := &reign{n: n, number: reigns.Add(1), inbox: newInbox(), doubted: make(chan struct{}, 1), over: make(chan struct{})}
+	n.contacts.Forget()
+	r := &reign{node: n, number: reignCounter.Add(1), queue: newLoopQueue(), probeNow: make(chan struct{}, 1), loopEnded: make(chan struct{})}
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	return r
 }
@@ -101,10 +101,10 @@ func (r *reign) end(why error) { r.cancel(why) }
 
 // run reigns until the reign ends, and tells why it did.
 func (r *reign) run() error {
-	n := r.n
+	n := r.node
 	r.proposer = newProposer(n)
 	defer r.proposer.close()
-	if err := r.lead(0); err != nil {
+	if err := r.beginEpoch(0); err != nil {
 		r.end(err)
 		return context.Cause(r.ctx)
 	}
@@ -117,12 +117,12 @@ func (r *reign) run() error {
 	}()
 	r.spawn(r.watchDatabase)
 	if err := r.takeOver(); err != nil {
-		r.wait(r.linger)
+		r.sleep(r.delayAfterFailure)
 		r.end(err)
 	} else {
 		r.dispatched = true
-		n.troubled(nil)
-		n.news.tell()
+		n.setTrouble(nil)
+		n.changes.notify()
 		n.cfg.Logger.Info("dispatching", "epoch", r.epoch.Load())
 		if n.cfg.Lead != nil {
 			r.spawn(func() { n.cfg.Lead(r.ctx, r.epoch.Load()) })
@@ -130,17 +130,17 @@ func (r *reign) run() error {
 		<-r.ctx.Done()
 	}
 	r.ready.Store(false)
-	n.news.tell()
-	r.finish() // the completer's last Done still reaches the loop
-	_ = r.callContext(context.Background(), func(l *loop) { l.releaseAll() })
-	r.inbox.close()
-	close(r.over)
+	n.changes.notify()
+	r.waitForWork() // the completer's last Done still reaches the loop
+	_ = r.callContext(context.Background(), func(l *loop) { l.flushReleases() })
+	r.queue.close()
+	close(r.loopEnded)
 	<-loopDone
 	n.reign.Store(nil)
 	return context.Cause(r.ctx)
 }
 
-func (r *reign) wait(d time.Duration) {
+func (r *reign) sleep(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -174,9 +174,9 @@ func (r *reign) commitContext(ctx context.Context, c fsm.Command) (*fsm.Result, 
 	}
 }
 
-// lead begins the epoch: applied here, so the state is complete up to it.
-func (r *reign) lead(floor uint64) error {
-	res, err := r.commit(fsm.Lead{Node: r.n.cfg.ID, Floor: floor})
+// beginEpoch begins the epoch: applied here, so the state is complete up to it.
+func (r *reign) beginEpoch(floor uint64) error {
+	res, err := r.commit(fsm.Lead{Node: r.node.cfg.ID, Floor: floor})
 	if err != nil {
 		return fmt.Errorf("begin reign: %w", err)
 	}
@@ -187,36 +187,36 @@ func (r *reign) lead(floor uint64) error {
 // takeOver makes this reign the only writer, then learns what is true, then
 // lets the loop dispatch. The order of the steps is the protocol.
 func (r *reign) takeOver() error {
-	cluster, err := r.introduce()
+	cluster, err := r.recordClusterAndSelf()
 	if err != nil {
 		return err
 	}
-	r.spawn(r.steward)
+	r.spawn(r.runSteward)
 	if err := r.fence(cluster); err != nil {
 		return err
 	}
-	if err := r.learnRules(); err != nil {
+	if err := r.loadRoutesAndLimits(); err != nil {
 		return err
 	}
-	if err := r.reconcile(); err != nil {
+	if err := r.reconcileLeases(); err != nil {
 		return err
 	}
-	if err := r.buryProcesses(); err != nil {
+	if err := r.closeDeadSessions(); err != nil {
 		return err
 	}
-	if err := r.load(); err != nil {
+	if err := r.loadReadyJobs(); err != nil {
 		return err
 	}
-	return r.call(func(l *loop) { l.begin() })
+	return r.call(func(l *loop) { l.beginDispatching() })
 }
 
-// introduce sees that the cluster has its id and this member its record.
-func (r *reign) introduce() (uid.Workflow, error) {
-	cfg := &r.n.cfg
-	self := cfg.record()
+// recordClusterAndSelf sees that the cluster has its id and this member its record.
+func (r *reign) recordClusterAndSelf() (uid.Workflow, error) {
+	cfg := &r.node.cfg
+	self := cfg.memberRecord()
 	var cluster uid.Workflow
 	var known fsm.Member
-	r.n.replica.read(func(s *fsm.State) {
+	r.node.state.read(func(s *fsm.State) {
 		cluster = s.Cluster()
 		known, _ = s.Member(cfg.ID)
 	})
@@ -225,9 +225,9 @@ func (r *reign) introduce() (uid.Workflow, error) {
 	case cfg.Cluster != uid.Workflow{}:
 		want = cfg.Cluster
 	case cluster == uid.Workflow{}:
-		want = r.n.bonds.get().cluster
+		want = r.node.bondStore.get().cluster
 		if want == (uid.Workflow{}) {
-			want = newCluster()
+			want = newClusterID()
 		}
 	}
 	if want != cluster {
@@ -246,9 +246,9 @@ func (r *reign) introduce() (uid.Workflow, error) {
 // fence shuts out every older reign's transactions (I6). A database that has
 // seen a higher epoch names it; the epoch is then raised above it.
 func (r *reign) fence(cluster uid.Workflow) error {
-	for range floorRounds {
+	for range maxEpochRaises {
 		epoch := r.epoch.Load()
-		floor, err := r.n.store.Takeover(r.ctx, cluster, epoch)
+		floor, err := r.node.store.Takeover(r.ctx, cluster, epoch)
 		if err != nil {
 			// Also in doubt: the next reign proposes an epoch of its own.
 			return fmt.Errorf("take over the database: %w", err)
@@ -256,28 +256,28 @@ func (r *reign) fence(cluster uid.Workflow) error {
 		if floor < epoch {
 			return nil
 		}
-		if err := r.lead(floor); err != nil {
+		if err := r.beginEpoch(floor); err != nil {
 			return err
 		}
 		// Workers that were told the lower epoch hear of this one.
-		if err := r.call(func(l *loop) { l.retell() }); err != nil {
+		if err := r.call(func(l *loop) { l.announceEpoch() }); err != nil {
 			return err
 		}
 	}
 	return errors.New("take over the database: its epoch keeps rising")
 }
 
-// learnRules reads what says who uses which resources, and how many at once: the leases
+// loadRoutesAndLimits reads what says who uses which resources, and how many at once: the leases
 // that come next count.
-func (r *reign) learnRules() error {
-	routes, err := r.n.store.Routes(r.ctx)
+func (r *reign) loadRoutesAndLimits() error {
+	routes, err := r.node.store.Routes(r.ctx)
 	if err != nil {
 		return fmt.Errorf("read routes: %w", err)
 	}
 	var limits []dispatch.Limit
 	var closed []dispatch.Closed
 	var lost dispatch.Lost
-	if store, ok := r.n.store.(LimitStore); ok {
+	if store, ok := r.node.store.(LimitStore); ok {
 		limits, err = store.Limits(r.ctx)
 		if err != nil {
 			return fmt.Errorf("read limits: %w", err)
@@ -293,24 +293,24 @@ func (r *reign) learnRules() error {
 	}
 	return r.call(func(l *loop) {
 		l.setRoutes(routes)
-		l.d.SetWindows(func(resource string) (w fsm.Window) {
-			l.n.replica.read(func(s *fsm.State) { w = s.Window(resource) })
+		l.dispatcher.SetWindows(func(resource string) (w fsm.Window) {
+			l.node.state.read(func(s *fsm.State) { w = s.Window(resource) })
 			return w
 		})
-		l.d.SetLost(lost)
-		l.d.SetLimits(limits)
+		l.dispatcher.SetLost(lost)
+		l.dispatcher.SetLimits(limits)
 		for _, c := range closed {
-			l.d.Close(c.Resource, c.Until, 0)
+			l.dispatcher.Close(c.Resource, c.Until, 0)
 		}
 	})
 }
 
-// reconcile compares every lease with its row. A lease whose row is gone or has
+// reconcileLeases compares every lease with its row. A lease whose row is gone or has
 // another turn has its fact written already: it is released here, before any
 // row is read for a window.
-func (r *reign) reconcile() error {
+func (r *reign) reconcileLeases() error {
 	var leases []fsm.Lease
-	r.n.replica.read(func(s *fsm.State) {
+	r.node.state.read(func(s *fsm.State) {
 		leases = make([]fsm.Lease, 0, s.Len())
 		for l := range s.Leases {
 			leases = append(leases, l)
@@ -318,9 +318,9 @@ func (r *reign) reconcile() error {
 	})
 	var stale []fsm.Release
 	for len(leases) > 0 {
-		chunk := leases[:min(leaseChunk, len(leases))]
+		chunk := leases[:min(leaseBatchSize, len(leases))]
 		leases = leases[len(chunk):]
-		facts, err := r.n.store.Leases(r.ctx, chunk)
+		facts, err := r.node.store.Leases(r.ctx, chunk)
 		if err != nil {
 			return fmt.Errorf("read leased jobs: %w", err)
 		}
@@ -329,7 +329,7 @@ func (r *reign) reconcile() error {
 		}
 		var held []LeaseFact
 		var ordinals []uint32
-		r.n.replica.read(func(s *fsm.State) {
+		r.node.state.read(func(s *fsm.State) {
 			for i := range facts {
 				rel, ok := s.Release(chunk[i].Job, chunk[i].ID)
 				switch {
@@ -354,16 +354,16 @@ func (r *reign) reconcile() error {
 	return nil
 }
 
-// buryProcesses closes, as lost, the sessions of processes that have certainly
+// closeDeadSessions closes, as lost, the sessions of processes that have certainly
 // ended: workers that lived in an engine that died.
-func (r *reign) buryProcesses() error {
-	if r.n.cfg.DeadProcess == nil {
+func (r *reign) closeDeadSessions() error {
+	if r.node.cfg.DeadProcess == nil {
 		return nil
 	}
 	var sessions []fsm.Session
-	r.n.replica.read(func(s *fsm.State) { sessions = s.Sessions() })
+	r.node.state.read(func(s *fsm.State) { sessions = s.Sessions() })
 	for _, se := range sessions {
-		if !se.Closing && r.n.cfg.DeadProcess(se.Process) {
+		if !se.Closing && r.node.cfg.DeadProcess(se.Process) {
 			if _, err := r.commit(fsm.CloseSession{Session: se.ID, Lost: true}); err != nil {
 				return fmt.Errorf("close session %d of a dead process: %w", se.ID, err)
 			}
@@ -372,35 +372,35 @@ func (r *reign) buryProcesses() error {
 	return nil
 }
 
-// load reads the pauses, and by one ordered walk the streams and the front of each.
-func (r *reign) load() error {
-	store := r.n.store
+// loadReadyJobs reads the pauses, and by one ordered walk the streams and the front of each.
+func (r *reign) loadReadyJobs() error {
+	store := r.node.store
 	queues, workflows, err := store.Paused(r.ctx)
 	if err != nil {
 		return fmt.Errorf("read pauses: %w", err)
 	}
-	if err := r.call(func(l *loop) { l.learn(queues, workflows) }); err != nil {
+	if err := r.call(func(l *loop) { l.setPauses(queues, workflows) }); err != nil {
 		return err
 	}
 	var after dispatch.LanePriority
-	for page := range walkPages {
+	for page := range maxWalkPages {
 		var mark dispatch.Mark
-		if err := r.call(func(l *loop) { mark = l.d.Begin() }); err != nil {
+		if err := r.call(func(l *loop) { mark = l.dispatcher.Begin() }); err != nil {
 			return err
 		}
 		asked := time.Now()
-		loaded, more, err := store.Walk(r.ctx, after, page == 0, r.n.cfg.Window, walkRows)
+		loaded, more, err := store.Walk(r.ctx, after, page == 0, r.node.cfg.Window, walkPageRows)
 		if err != nil {
 			return fmt.Errorf("walk the ready jobs: %w", err)
 		}
 		if err := r.call(func(l *loop) {
-			l.clock.learn(asked, loaded)
-			l.d.Walked(mark, loaded)
+			l.clock.sampleFromRead(asked, loaded)
+			l.dispatcher.Walked(mark, loaded)
 		}); err != nil {
 			return err
 		}
 		if page == 0 && len(loaded) == 0 {
-			return r.learnClock()
+			return r.readDatabaseClock()
 		}
 		if !more || len(loaded) == 0 {
 			return nil
@@ -410,15 +410,15 @@ func (r *reign) load() error {
 	return nil
 }
 
-// learnClock reads a stream that has no rows, for the time that comes with the answer.
+// readDatabaseClock reads a stream that has no rows, for the time that comes with the answer.
 // Without a clock no sweep is ever due, and only a hint would bring the first job.
-func (r *reign) learnClock() error {
+func (r *reign) readDatabaseClock() error {
 	asked := time.Now()
-	loaded, err := r.n.store.Load(r.ctx, []dispatch.Load{{Limit: 1}})
+	loaded, err := r.node.store.Load(r.ctx, []dispatch.Load{{Limit: 1}})
 	if err != nil {
 		return fmt.Errorf("read the database's clock: %w", err)
 	}
-	return r.call(func(l *loop) { l.clock.learn(asked, loaded) })
+	return r.call(func(l *loop) { l.clock.sampleFromRead(asked, loaded) })
 }
 
 // call runs f on the loop and waits for it.
@@ -428,13 +428,13 @@ func (r *reign) call(f func(*loop)) error {
 
 func (r *reign) callContext(ctx context.Context, f func(*loop)) error {
 	done := make(chan struct{})
-	if !r.inbox.put(func() { f(r.loop); close(done) }) {
+	if !r.queue.put(func() { f(r.loop); close(done) }) {
 		return ErrNotLeader
 	}
 	select {
 	case <-done:
 		return nil
-	case <-r.over:
+	case <-r.loopEnded:
 		return ErrNotLeader
 	case <-ctx.Done():
 		if cause := context.Cause(r.ctx); cause != nil && ctx == r.ctx {
@@ -444,24 +444,24 @@ func (r *reign) callContext(ctx context.Context, f func(*loop)) error {
 	}
 }
 
-// ask runs f on the loop and hands back what it answers.
-func ask[T any](ctx context.Context, r *reign, f func(*loop) T) (T, error) {
+// queryLoop runs f on the loop and hands back what it answers.
+func queryLoop[T any](ctx context.Context, r *reign, f func(*loop) T) (T, error) {
 	got := make(chan T, 1)
 	var zero T
-	if !r.put(func(l *loop) { got <- f(l) }) {
+	if !r.post(func(l *loop) { got <- f(l) }) {
 		return zero, ErrNotLeader
 	}
 	select {
 	case v := <-got:
 		return v, nil
-	case <-r.over:
+	case <-r.loopEnded:
 		return zero, ErrNotLeader
 	case <-ctx.Done():
 		return zero, ctx.Err()
 	}
 }
 
-// put hands f to the loop and does not wait.
-func (r *reign) put(f func(*loop)) bool {
-	return r.inbox.put(func() { f(r.loop) })
+// post hands f to the loop and does not wait.
+func (r *reign) post(f func(*loop)) bool {
+	return r.queue.put(func() { f(r.loop) })
 }

@@ -10,69 +10,69 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// replica is the replicated state under a lock, as hashicorp/raft drives it.
+// replicatedState is the replicated state under a lock, as hashicorp/raft drives it.
 // Raft's own goroutine is its only writer.
-type replica struct {
-	mu    sync.RWMutex
-	state *fsm.State
-	// halted is told once that this node cannot follow the log any further.
-	halted func(error)
+type replicatedState struct {
+	mu  sync.RWMutex
+	fsm *fsm.State
+	// onHalt is told once that this node cannot follow the log any further.
+	onHalt func(error)
 	// running: Raft has started; before, Restore's error is the start's.
 	running atomic.Bool
-	// changed is told when members or the cluster's id may have changed.
-	changed func()
-	// applied, if set, is told of every entry, with the state locked: for tests.
-	applied func(index uint64, s *fsm.State)
+	// onMembersChanged is told when members or the cluster's id may have changed.
+	onMembersChanged func()
+	// onApplied, if set, is told of every entry, with the state locked: for tests.
+	onApplied func(index uint64, s *fsm.State)
 }
 
 // Apply answers with an *fsm.Result, or the error that halted the state.
-func (r *replica) Apply(l *raft.Log) any {
+func (r *replicatedState) Apply(l *raft.Log) any {
 	r.mu.Lock()
-	res, err := r.state.Apply(l.Index, l.Data)
-	if r.applied != nil && err == nil {
-		r.applied(l.Index, r.state)
+	res, err := r.fsm.Apply(l.Index, l.Data)
+	if r.onApplied != nil && err == nil {
+		r.onApplied(l.Index, r.fsm)
 	}
 	r.mu.Unlock()
 	if err != nil {
-		r.halted(err)
+		r.onHalt(err)
 		return err
 	}
 	if res.Members {
-		r.changed()
+		r.onMembersChanged()
 	}
 	return res
 }
 
-func (r *replica) Snapshot() (raft.FSMSnapshot, error) {
+func (r *replicatedState) Snapshot() (raft.FSMSnapshot, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	s, err := r.state.Snapshot()
+	s, err := r.fsm.Snapshot()
 	if err != nil {
 		return nil, err
 	}
 	return snapshot{s}, nil
 }
 
-func (r *replica) Restore(from io.ReadCloser) error {
+func (r *replicatedState) Restore(from io.ReadCloser) error {
 	defer from.Close()
 	r.mu.Lock()
-	err := r.state.Restore(from)
+	err := r.fsm.Restore(from)
 	r.mu.Unlock()
 	if err != nil {
 		if r.running.Load() {
-			r.halted(err)
+			r.onHalt(err)
 		}
 		return err
 	}
-	r.changed()
+	r.onMembersChanged()
 	return nil
 }
 
 // read runs f with the state locked for reading; f must be short.
-func (r *replica) read(f func(*fsm.State)) {
+func (r *replicatedState) read(f func(*fsm.State)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	f(r.state)
+	f(r.fsm)
 }
 
 type snapshot struct{ *fsm.Snapshot }

@@ -130,7 +130,7 @@ func TestFarApart(t *testing.T) {
 			for range 3 {
 				old := r.lead()
 				node, _ := old.now()
-				ctx, cancel := context.WithTimeout(t.Context(), stepAsideWait)
+				ctx, cancel := context.WithTimeout(t.Context(), handOverTimeout)
 				to, err := node.Transfer(ctx, "")
 				cancel()
 				if err != nil {

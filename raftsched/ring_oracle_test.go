@@ -63,13 +63,13 @@ func (o *ringOracle) truth(f func(*fsm.State)) {
 	var most uint64
 	for _, n := range o.r.nodes {
 		node, _ := n.now()
-		node.replica.read(func(s *fsm.State) {
+		node.state.read(func(s *fsm.State) {
 			if best == nil || s.Index() > most {
 				best, most = node, s.Index()
 			}
 		})
 	}
-	best.replica.read(f)
+	best.state.read(f)
 }
 
 // applied compares the states of all nodes at the same index (I11), and counts the jobs

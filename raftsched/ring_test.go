@@ -147,11 +147,11 @@ func (n *ringNode) startAs(p *process) {
 		n.r.t.Fatal(err)
 	}
 	sink.node = node
-	node.open = func(Config) (*disk.Disk, error) {
+	node.openDisk = func(Config) (*disk.Disk, error) {
 		stores := gatedStores{n.shelf.mem, p}
 		return &disk.Disk{Log: stores, Stable: stores, Snapshots: n.shelf.snapshots, Close: func() error { return nil }}, nil
 	}
-	node.replica.applied = func(index uint64, s *fsm.State) { n.r.oracle.applied(life, index, s) }
+	node.state.onApplied = func(index uint64, s *fsm.State) { n.r.oracle.applied(life, index, s) }
 	n.node, n.process = node, p
 	if err := node.Start(context.Background()); err != nil {
 		n.r.t.Fatal(err)
@@ -447,7 +447,7 @@ func (r *ring) rest() {
 		node, _ := n.now()
 		left := 0
 		r.db.set(func() { left = len(r.db.rows) })
-		node.replica.read(func(s *fsm.State) { left += s.Len() })
+		node.state.read(func(s *fsm.State) { left += s.Len() })
 		r.settled = left == 0
 		return r.settled
 	})

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// silenceLook is the time between two looks at whether the database is silent.
-const silenceLook = 100 * time.Millisecond
+// silenceCheckInterval is the time between two looks at whether the database is silent.
+const silenceCheckInterval = 100 * time.Millisecond
 
 var errSilentDatabase = errors.New("the database does not answer this node")
 
@@ -21,87 +21,87 @@ var errSilentDatabase = errors.New("the database does not answer this node")
 // the others ask it for themselves. If it answers nobody, there is nothing to be
 // gained by another leader.
 func (r *reign) watchDatabase() {
-	n := r.n
-	look := time.NewTicker(silenceLook)
-	defer look.Stop()
-	alone := false // nobody else reaches it either, and it was said
+	n := r.node
+	ticker := time.NewTicker(silenceCheckInterval)
+	defer ticker.Stop()
+	silentForAll := false // nobody else reaches it either, and it was said
 	for {
 		select {
-		case <-look.C:
-			if !alone && n.store.Silence() < n.cfg.Timings.Silence {
+		case <-ticker.C:
+			if !silentForAll && n.store.Silence() < n.cfg.Timings.Silence {
 				continue
 			}
-		case <-r.doubted:
+		case <-r.probeNow:
 		case <-r.ctx.Done():
 			return
 		}
-		heir, own, others := n.elsewhere(r.ctx)
+		successor, ownErr, othersErr := n.probeDatabase(r.ctx)
 		switch {
 		case r.ctx.Err() != nil:
 			return
-		case own == nil:
-			if alone {
-				n.troubled(nil)
+		case ownErr == nil:
+			if silentForAll {
+				n.setTrouble(nil)
 			}
-			alone = false
-		case others == nil:
-			r.end(fmt.Errorf("%w, and answers %q: %w", errSilentDatabase, heir.ID, own))
+			silentForAll = false
+		case othersErr == nil:
+			r.end(fmt.Errorf("%w, and answers %q: %w", errSilentDatabase, successor.ID, ownErr))
 			return
 		default:
-			err := fmt.Errorf("%w: %w; %w", errSilentDatabase, own, others)
-			n.troubled(err)
-			if !alone {
+			err := fmt.Errorf("%w: %w; %w", errSilentDatabase, ownErr, othersErr)
+			n.setTrouble(err)
+			if !silentForAll {
 				n.cfg.Logger.Warn("database is silent", "epoch", r.epoch.Load(), "error", err)
 			}
-			alone = true
-			r.wait(n.cfg.Timings.Answer)
+			silentForAll = true
+			r.sleep(n.cfg.Timings.Answer)
 		}
 	}
 }
 
-// doubt has the watch ask now.
-func (r *reign) doubt() {
+// requestDatabaseProbe has the watch ask now.
+func (r *reign) requestDatabaseProbe() {
 	select {
-	case r.doubted <- struct{}{}:
+	case r.probeNow <- struct{}{}:
 	default:
 	}
 }
 
-// elsewhere asks the database for an answer, here and on the other voters at
+// probeDatabase asks the database for an answer, here and on the other voters at
 // once. others is nil if one of them has got it: heir.
-func (n *Node) elsewhere(ctx context.Context) (heir raft.Server, own, others error) {
+func (n *Node) probeDatabase(ctx context.Context) (successor raft.Server, ownErr, othersErr error) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timings.Answer)
 	defer cancel()
 	var asking sync.WaitGroup
 	asking.Go(func() {
-		own = n.store.Answers(ctx)
-		if own == nil {
+		ownErr = n.store.Answers(ctx)
+		if ownErr == nil {
 			cancel() // then it does not matter
 		}
 	})
-	heir, others = n.heir(ctx)
+	successor, othersErr = n.successorWithDatabase(ctx)
 	asking.Wait()
-	return heir, own, others
+	return successor, ownErr, othersErr
 }
 
 var errNobodyReaches = errors.New("it does not answer any other voter either")
 
-// heir is the voter that shall lead: the furthest of those that the database
+// successorWithDatabase is the voter that shall lead: the furthest of those that the database
 // answers now.
-func (n *Node) heir(ctx context.Context) (raft.Server, error) {
-	others, err := n.candidates("")
+func (n *Node) successorWithDatabase(ctx context.Context) (raft.Server, error) {
+	others, err := n.successorCandidates("")
 	if err != nil {
 		return raft.Server{}, err
 	}
-	others = n.reaching(ctx, others)
+	others = n.serversWithDatabase(ctx, others)
 	if len(others) == 0 {
 		return raft.Server{}, errNobodyReaches
 	}
-	return n.furthest(others), nil
+	return n.mostUpToDate(others), nil
 }
 
-// reaching are those of the servers that the database answers now.
-func (n *Node) reaching(ctx context.Context, servers []raft.Server) (reach []raft.Server) {
+// serversWithDatabase are those of the servers that the database answers now.
+func (n *Node) serversWithDatabase(ctx context.Context, servers []raft.Server) (reach []raft.Server) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timings.Answer)
 	defer cancel()
 	answers := make([]error, len(servers))

@@ -68,7 +68,7 @@ func TestSnapshotsStaySmall(t *testing.T) {
 		indexes := map[uint64]bool{}
 		clear(sums)
 		for _, m := range s.all {
-			m.node.replica.read(func(st *fsm.State) {
+			m.node.state.read(func(st *fsm.State) {
 				indexes[st.Index()] = true
 				sums[st.Sum()] = true
 			})

@@ -13,24 +13,24 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// news wakes those who wait for a change.
-type news struct {
-	mu      sync.Mutex
-	changed chan struct{}
-	above   func() // told as well, unless nil
+// changeNotifier wakes those who wait for a change.
+type changeNotifier struct {
+	mu       sync.Mutex
+	changed  chan struct{}
+	onChange func() // told as well, unless nil
 
-	seek, suffer error     // trouble: in finding a cluster; else
-	suffered     time.Time // when suffer was noted
-	unread       error     // why the dispatcher has been unable to read for a while
-	unreadAt     time.Time // when it last was
-	sought       time.Time // since when it looks for one
-	said         string    // of that, in the log
+	seekErr, leadErr error     // trouble: in finding a cluster; else
+	leadErrAt        time.Time // when suffer was noted
+	readErr          error     // why the dispatcher has been unable to read for a while
+	readErrAt        time.Time // when it last was
+	seekingSince     time.Time // since when it looks for one
+	loggedSeekErr    string    // of that, in the log
 }
 
-// sayAfter is how long a node looks for its cluster before it says so.
-const sayAfter = 500 * time.Millisecond
+// seekLogDelay is how long a node looks for its cluster before it says so.
+const seekLogDelay = 500 * time.Millisecond
 
-func (w *news) next() <-chan struct{} {
+func (w *changeNotifier) next() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.changed == nil {
@@ -39,53 +39,53 @@ func (w *news) next() <-chan struct{} {
 	return w.changed
 }
 
-func (w *news) tell() {
+func (w *changeNotifier) notify() {
 	w.mu.Lock()
 	if w.changed != nil {
 		close(w.changed)
 		w.changed = nil
 	}
 	w.mu.Unlock()
-	if w.above != nil {
-		w.above()
+	if w.onChange != nil {
+		w.onChange()
 	}
 }
 
-// troubled notes what this node suffers from; nil: nothing.
-func (n *Node) troubled(err error) {
-	n.news.mu.Lock()
-	defer n.news.mu.Unlock()
-	n.news.suffer, n.news.suffered = err, time.Now()
+// setTrouble notes what this node suffers from; nil: nothing.
+func (n *Node) setTrouble(err error) {
+	n.changes.mu.Lock()
+	defer n.changes.mu.Unlock()
+	n.changes.leadErr, n.changes.leadErrAt = err, time.Now()
 }
 
-// cannotRead notes that the dispatcher's reads keep failing; nil: they work.
-func (n *Node) cannotRead(err error) {
-	n.news.mu.Lock()
-	defer n.news.mu.Unlock()
-	n.news.unread, n.news.unreadAt = err, time.Now()
+// setReadTrouble notes that the dispatcher's reads keep failing; nil: they work.
+func (n *Node) setReadTrouble(err error) {
+	n.changes.mu.Lock()
+	defer n.changes.mu.Unlock()
+	n.changes.readErr, n.changes.readErrAt = err, time.Now()
 }
 
-// unreadShown is how long that counts. A dispatcher without workers reads nothing, and so
+// readErrShownFor is how long that counts. A dispatcher without workers reads nothing, and so
 // never learns that the trouble is over.
-const unreadShown = 3 * readMostWait
+const readErrShownFor = 3 * maxReadBackoff
 
-// sufferShown is how long a reign's failure is shown after this node lost the
+// leadErrShownFor is how long a reign's failure is shown after this node lost the
 // leadership: the next leader may do better.
-const sufferShown = 10 * time.Second
+const leadErrShownFor = 10 * time.Second
 
-// seeking notes what keeps this node from its cluster, and logs it once.
-func (n *Node) seeking(err error) {
-	w := &n.news
+// setSeekTrouble notes what keeps this node from its cluster, and logs it once.
+func (n *Node) setSeekTrouble(err error) {
+	w := &n.changes
 	w.mu.Lock()
-	w.seek = err
+	w.seekErr = err
 	say := false
 	switch {
 	case err == nil:
-		w.sought, w.said = time.Time{}, ""
-	case w.sought.IsZero():
-		w.sought = time.Now()
-	case time.Since(w.sought) >= sayAfter && w.said != err.Error():
-		w.said, say = err.Error(), true
+		w.seekingSince, w.loggedSeekErr = time.Time{}, ""
+	case w.seekingSince.IsZero():
+		w.seekingSince = time.Now()
+	case time.Since(w.seekingSince) >= seekLogDelay && w.loggedSeekErr != err.Error():
+		w.loggedSeekErr, say = err.Error(), true
 	}
 	w.mu.Unlock()
 	if say {
@@ -97,25 +97,25 @@ func (n *Node) seeking(err error) {
 func (n *Node) observe(o *raft.Observation) bool {
 	switch v := o.Data.(type) {
 	case raft.LeaderObservation:
-		n.news.tell()
+		n.changes.notify()
 	case raft.RaftState:
 		if v == raft.Candidate {
 			n.elections.Add(1)
 		}
 	case raft.PeerObservation:
-		n.heard.Peer(v.Peer.ID, v.Removed)
+		n.contacts.Peer(v.Peer.ID, v.Removed)
 	case raft.FailedHeartbeatObservation:
-		n.missing(v.PeerID, true)
+		n.logMemberContact(v.PeerID, true)
 	case raft.ResumedHeartbeatObservation:
-		n.missing(v.PeerID, false)
+		n.logMemberContact(v.PeerID, false)
 	}
 	return false
 }
 
-// missing logs once that a member does not answer this leader, and that it does
+// logMemberContact logs once that a member does not answer this leader, and that it does
 // again.
-func (n *Node) missing(id raft.ServerID, gone bool) {
-	if !n.heard.Lose(id, gone) {
+func (n *Node) logMemberContact(id raft.ServerID, gone bool) {
+	if !n.contacts.Lose(id, gone) {
 		return
 	}
 	if gone {
@@ -128,17 +128,17 @@ func (n *Node) missing(id raft.ServerID, gone bool) {
 // stateChanged is told when the members or the cluster's id have changed.
 func (n *Node) stateChanged() {
 	var cluster uid.Workflow
-	n.replica.read(func(s *fsm.State) { cluster = s.Cluster() })
+	n.state.read(func(s *fsm.State) { cluster = s.Cluster() })
 	if cluster != (uid.Workflow{}) {
-		if err := n.bonds.set(bond{cluster: cluster}); err != nil {
+		if err := n.bondStore.set(bond{cluster: cluster}); err != nil {
 			n.fail(err)
 		}
 	}
-	n.news.tell()
+	n.changes.notify()
 }
 
-// running: Start has come to its end, well.
-func (n *Node) running() bool {
+// isStarted: Start has come to its end, well.
+func (n *Node) isStarted() bool {
 	select {
 	case <-n.started:
 		return n.raft != nil
@@ -150,48 +150,48 @@ func (n *Node) running() bool {
 // LeaderHint tells who leads as this node knows, with its addresses. This node
 // itself is told only once it dispatches.
 func (n *Node) LeaderHint() (leader fsm.Member, known bool) {
-	if !n.running() {
+	if !n.isStarted() {
 		return leader, false
 	}
 	_, id := n.raft.LeaderWithID()
 	if id == "" || string(id) == n.cfg.ID && !n.Ready() {
 		return leader, false
 	}
-	n.replica.read(func(s *fsm.State) { leader, known = s.Member(string(id)) })
+	n.state.read(func(s *fsm.State) { leader, known = s.Member(string(id)) })
 	return leader, known
 }
 
 // Changed is closed at the next change of LeaderHint or Ready. Ask for it
 // first, then look.
-func (n *Node) Changed() <-chan struct{} { return n.news.next() }
+func (n *Node) Changed() <-chan struct{} { return n.changes.next() }
 
 // Status of this node.
 func (n *Node) Status() Status {
 	st := Status{Node: n.cfg.ID, State: "stopped", Elections: n.elections.Load(), Terms: n.terms.Load()}
-	n.news.mu.Lock()
-	seek, suffer := n.news.seek, n.news.suffer
-	if time.Since(n.news.suffered) > sufferShown && n.running() && n.raft.State() == raft.Follower {
-		suffer = nil
+	n.changes.mu.Lock()
+	seekErr, leadErr := n.changes.seekErr, n.changes.leadErr
+	if time.Since(n.changes.leadErrAt) > leadErrShownFor && n.isStarted() && n.raft.State() == raft.Follower {
+		leadErr = nil
 	}
-	var unread error
-	if time.Since(n.news.unreadAt) < unreadShown {
-		unread = n.news.unread
+	var readErr error
+	if time.Since(n.changes.readErrAt) < readErrShownFor {
+		readErr = n.changes.readErr
 	}
-	n.news.mu.Unlock()
-	disk := n.health.disk()
-	st.Hindered = suffer != nil || disk != nil || unread != nil
-	for _, err := range []error{suffer, disk, unread, seek} {
+	n.changes.mu.Unlock()
+	diskErr := n.health.diskError()
+	st.Hindered = leadErr != nil || diskErr != nil || readErr != nil
+	for _, err := range []error{leadErr, diskErr, readErr, seekErr} {
 		if err != nil && st.Trouble == "" {
 			st.Trouble = strings.ReplaceAll(err.Error(), "\n", "; ")
 		}
 	}
-	if !n.running() {
+	if !n.isStarted() {
 		return st
 	}
 	n.describeRaft(&st)
 	n.describeState(&st)
 	if st.Cluster == (uid.Workflow{}) && len(st.Members) > 0 {
-		st.Cluster = n.bonds.get().cluster // the log waits for a leader to tell how much of it counts
+		st.Cluster = n.bondStore.get().cluster // the log waits for a leader to tell how much of it counts
 	}
 	if st.Trouble == "" && st.Leader.ID == "" && (st.State == "follower" || st.State == "candidate") {
 		st.Trouble = "no leader is known; a majority of the voters must be running and able to reach each other"
@@ -215,7 +215,7 @@ func (n *Node) describeRaft(st *Status) {
 	addr, leader := r.LeaderWithID()
 	st.Leader = fsm.Member{ID: string(leader), RaftAddr: string(addr)}
 	voters := 0
-	for _, s := range members(r) {
+	for _, s := range raftServers(r) {
 		m := MemberStatus{
 			Member: fsm.Member{ID: string(s.ID), RaftAddr: n.moves.Of(string(s.ID), string(s.Address))},
 			Voter:  s.Suffrage == raft.Voter, Leader: s.ID == leader, LastContact: -1,
@@ -223,7 +223,7 @@ func (n *Node) describeRaft(st *Status) {
 		if m.Voter {
 			voters++
 		}
-		switch c := n.heard.Of(s.ID); {
+		switch c := n.contacts.Of(s.ID); {
 		case m.ID == n.cfg.ID:
 			m.LastContact, m.Match = 0, st.LastIndex
 		case st.State == "leader" && !c.At.IsZero():
@@ -241,7 +241,7 @@ func (n *Node) describeRaft(st *Status) {
 }
 
 func (n *Node) describeState(st *Status) {
-	n.replica.read(func(s *fsm.State) {
+	n.state.read(func(s *fsm.State) {
 		st.Cluster, st.Epoch, st.Leases, st.Sessions = s.Cluster(), s.Epoch(), s.Len(), s.SessionCount()
 		st.Features = s.FeatureLevels()
 		check := s.Checked()

@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	stewardEvery = 250 * time.Millisecond
-	// caughtUp: a non-voter that misses at most so many entries, at two looks in
+	stewardInterval = 250 * time.Millisecond
+	// maxPromotionLag: a non-voter that misses at most so many entries, at two looks in
 	// a row, is made a voter.
-	caughtUp   = 64
-	checkEvery = 10 * time.Second
+	maxPromotionLag    = 64
+	stateCheckInterval = 10 * time.Second
 )
 
-// steward keeps the cluster's house while this node leads: addresses, voters,
+// runSteward keeps the cluster's house while this node leads: addresses, voters,
 // members' records, features, and the comparison of the states. What it does
 // not manage is looked at again at its next round.
-func (r *reign) steward() {
-	tick := time.NewTicker(stewardEvery)
+func (r *reign) runSteward() {
+	tick := time.NewTicker(stewardInterval)
 	defer tick.Stop()
-	near := map[raft.ServerID]bool{} // non-voters that had caught up at the last look
+	caughtUp := map[raft.ServerID]bool{} // non-voters that had caught up at the last look
 	checked := time.Now()
 	for {
 		select {
@@ -31,29 +31,29 @@ func (r *reign) steward() {
 			return
 		case <-tick.C:
 		}
-		err := r.n.change(r.ctx, func(ctx context.Context, _ *reign) error { return r.keepMembers(ctx, near) })
+		err := r.node.changeMembers(r.ctx, func(ctx context.Context, _ *reign) error { return r.maintainMembers(ctx, caughtUp) })
 		if err == nil {
 			err = r.raiseFeatures()
 		}
-		if err == nil && time.Since(checked) >= checkEvery {
+		if err == nil && time.Since(checked) >= stateCheckInterval {
 			checked = time.Now()
-			err = r.compare()
+			err = r.compareStates()
 		}
 		if err != nil && r.ctx.Err() == nil {
-			r.n.cfg.Logger.Warn("cannot bring the members up to date", "error", err)
+			r.node.cfg.Logger.Warn("cannot bring the members up to date", "error", err)
 		}
 	}
 }
 
-// keepMembers corrects this node's address, promotes who has caught up, and
+// maintainMembers corrects this node's address, promotes who has caught up, and
 // drops records of who has gone.
-func (r *reign) keepMembers(ctx context.Context, near map[raft.ServerID]bool) error {
-	n := r.n
-	servers := members(n.raft)
-	there := make(map[string]bool, len(servers))
+func (r *reign) maintainMembers(ctx context.Context, caughtUp map[raft.ServerID]bool) error {
+	n := r.node
+	servers := raftServers(n.raft)
+	isMember := make(map[string]bool, len(servers))
 	last := n.raft.LastIndex()
 	for _, s := range servers {
-		there[string(s.ID)] = true
+		isMember[string(s.ID)] = true
 		if s.ID == raft.ServerID(n.cfg.ID) && string(s.Address) != n.cfg.address() {
 			if err := r.addVoter(ctx, n.cfg.ID, n.cfg.address()); err != nil {
 				return err
@@ -62,24 +62,24 @@ func (r *reign) keepMembers(ctx context.Context, near map[raft.ServerID]bool) er
 		if s.Suffrage == raft.Voter {
 			continue
 		}
-		if !n.alive(string(s.ID)) || n.heard.Of(s.ID).Match+caughtUp < last {
-			delete(near, s.ID)
+		if !n.isAlive(string(s.ID)) || n.contacts.Of(s.ID).Match+maxPromotionLag < last {
+			delete(caughtUp, s.ID)
 			continue
 		}
-		if !near[s.ID] {
-			near[s.ID] = true
+		if !caughtUp[s.ID] {
+			caughtUp[s.ID] = true
 			continue
 		}
-		delete(near, s.ID)
+		delete(caughtUp, s.ID)
 		if err := r.addVoter(ctx, string(s.ID), string(s.Address)); err != nil {
 			return err
 		}
 		n.cfg.Logger.Info("member became a voter", "member", string(s.ID))
 	}
 	var records []fsm.Member
-	n.replica.read(func(s *fsm.State) { records = s.Members() })
+	n.state.read(func(s *fsm.State) { records = s.Members() })
 	for _, m := range records {
-		if !there[m.ID] {
+		if !isMember[m.ID] {
 			if _, err := r.commitContext(ctx, fsm.RemoveMember{ID: m.ID}); err != nil {
 				return err
 			}
@@ -90,10 +90,10 @@ func (r *reign) keepMembers(ctx context.Context, near map[raft.ServerID]bool) er
 
 // raiseFeatures to what all members understand by their records.
 func (r *reign) raiseFeatures() error {
-	n := r.n
-	servers := members(n.raft)
+	n := r.node
+	servers := raftServers(n.raft)
 	raise := map[string]uint64{}
-	n.replica.read(func(s *fsm.State) {
+	n.state.read(func(s *fsm.State) {
 		for name, level := range n.cfg.Features {
 			for _, server := range servers {
 				m, _ := s.Member(string(server.ID))
@@ -120,12 +120,12 @@ func (r *reign) raiseFeatures() error {
 	return nil
 }
 
-// compare has all nodes compare their states (I11), if anything has happened
+// compareStates has all nodes compare their states (I11), if anything has happened
 // since the last time.
-func (r *reign) compare() error {
+func (r *reign) compareStates() error {
 	var c fsm.Check
 	due := false
-	r.n.replica.read(func(s *fsm.State) {
+	r.node.state.read(func(s *fsm.State) {
 		c = s.Checked()
 		due = s.Feature(fsm.FeatureCheck) > 0 && s.Index() > c.Index
 	})

@@ -37,7 +37,7 @@ type SessionInfo struct {
 // Sessions by id. On a node that does not lead, only what the state says.
 func (n *Node) Sessions() []SessionInfo {
 	var out []SessionInfo
-	n.replica.read(func(s *fsm.State) {
+	n.state.read(func(s *fsm.State) {
 		for _, se := range s.Sessions() {
 			out = append(out, SessionInfo{
 				ID: se.ID, Worker: se.Worker, Process: se.Process, Version: se.Version, Capacity: int(se.Slots), OpenedAt: se.OpenedAt,
@@ -45,12 +45,12 @@ func (n *Node) Sessions() []SessionInfo {
 			})
 		}
 	})
-	r, err := n.current()
+	r, err := n.activeReign()
 	if err != nil {
 		return out
 	}
 	known := slices.Clone(out)
-	described, err := ask(r.ctx, r, func(l *loop) []SessionInfo {
+	described, err := queryLoop(r.ctx, r, func(l *loop) []SessionInfo {
 		for i := range known {
 			if s := l.sessions[known[i].ID]; s != nil {
 				s.describe(&known[i], l.now)
@@ -70,15 +70,15 @@ func (s *session) describe(info *SessionInfo, now time.Time) {
 	for _, w := range s.polls {
 		info.Slots += w.req.Max
 	}
-	info.Draining = s.drain != 0
-	if !s.beat.IsZero() {
-		info.HeartbeatAge = now.Sub(s.beat)
+	info.Draining = s.drainCommand != 0
+	if !s.lastHeartbeat.IsZero() {
+		info.HeartbeatAge = now.Sub(s.lastHeartbeat)
 	}
 }
 
 // Leased lists the leases of a workflow's jobs by their numbers.
 func (n *Node) Leased(id uid.Workflow) (out []fsm.Lease) {
-	n.replica.read(func(s *fsm.State) {
+	n.state.read(func(s *fsm.State) {
 		for l := range s.Leases {
 			if l.Job.Workflow == id {
 				out = append(out, l)
@@ -91,7 +91,7 @@ func (n *Node) Leased(id uid.Workflow) (out []fsm.Lease) {
 
 // LeaseOf tells a job's lease and the worker that holds it.
 func (n *Node) LeaseOf(job uid.Job) (l fsm.Lease, worker string, ok bool) {
-	n.replica.read(func(s *fsm.State) {
+	n.state.read(func(s *fsm.State) {
 		l, ok = s.Lease(job)
 		if ok {
 			se, _ := s.Session(l.Session)
@@ -104,24 +104,24 @@ func (n *Node) LeaseOf(job uid.Job) (l fsm.Lease, worker string, ok bool) {
 // Running counts the leases by route, those of an unknown one under 0. Nil on a
 // node that does not lead.
 func (n *Node) Running() map[int32]int {
-	r, err := n.current()
+	r, err := n.activeReign()
 	if err != nil {
 		return nil
 	}
-	counts, _ := ask(r.ctx, r, func(l *loop) map[int32]int { return maps.Clone(l.counts) })
+	counts, _ := queryLoop(r.ctx, r, func(l *loop) map[int32]int { return maps.Clone(l.runningByRoute) })
 	return counts
 }
 
 // Served tells whether a worker serves a route, and whether one with a free
 // slot is waiting. Both false on a node that does not lead.
 func (n *Node) Served(route int32) (worker, freeSlot bool) {
-	r, err := n.current()
+	r, err := n.activeReign()
 	if err != nil {
 		return false, false
 	}
 	type served struct{ worker, free bool }
-	s, _ := ask(r.ctx, r, func(l *loop) served {
-		worker, free := l.d.Served(route)
+	s, _ := queryLoop(r.ctx, r, func(l *loop) served {
+		worker, free := l.dispatcher.Served(route)
 		return served{worker, free}
 	})
 	return s.worker, s.free

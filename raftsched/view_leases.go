@@ -10,13 +10,13 @@ import (
 
 // LeaseCount is the number of leases.
 func (n *Node) LeaseCount() (count int) {
-	n.replica.read(func(s *fsm.State) { count = s.Len() })
+	n.state.read(func(s *fsm.State) { count = s.Len() })
 	return count
 }
 
 // SessionCount is the number of sessions.
 func (n *Node) SessionCount() (count int) {
-	n.replica.read(func(s *fsm.State) { count = s.SessionCount() })
+	n.state.read(func(s *fsm.State) { count = s.SessionCount() })
 	return count
 }
 
@@ -24,7 +24,7 @@ func (n *Node) SessionCount() (count int) {
 // (workflow, node), the last of them first.
 func (n *Node) LeasedBefore(at uid.Job, limit int) []fsm.Lease {
 	var out []fsm.Lease
-	n.replica.read(func(s *fsm.State) {
+	n.state.read(func(s *fsm.State) {
 		for l := range s.Leases {
 			if compareJobs(l.Job, at) < 0 {
 				out = append(out, l)
@@ -38,7 +38,7 @@ func (n *Node) LeasedBefore(at uid.Job, limit int) []fsm.Lease {
 // SessionLeases lists up to limit leases of a session, the oldest first.
 func (n *Node) SessionLeases(session uint64, limit int) []fsm.Lease {
 	var out []fsm.Lease
-	n.replica.read(func(s *fsm.State) {
+	n.state.read(func(s *fsm.State) {
 		for l := range s.SessionLeases(session) {
 			out = append(out, l)
 		}

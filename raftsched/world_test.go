@@ -142,7 +142,7 @@ func (w *world) boot() {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	n.open = func(Config) (*disk.Disk, error) { return w.disk, nil }
+	n.openDisk = func(Config) (*disk.Disk, error) { return w.disk, nil }
 	w.node = n
 	if err := n.Start(w.t.Context()); err != nil {
 		w.t.Fatal(err)
@@ -285,7 +285,7 @@ func (k *worker) report(g Grant, again func(*dispatch.Row)) Admission {
 
 func (w *world) leases() int {
 	n := 0
-	w.node.replica.read(func(s *fsm.State) { n = s.Len() })
+	w.node.state.read(func(s *fsm.State) { n = s.Len() })
 	return n
 }
 

@@ -17,7 +17,7 @@ import (
 
 // Closed reads what is closed, by name.
 func (r *Rules) Closed(ctx context.Context) ([]dispatch.Closed, error) {
-	rows, err := r.read.ListClosings(ctx)
+	rows, err := r.queries.ListClosings(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read what is closed: %w", err)
 	}
@@ -30,12 +30,12 @@ func (r *Rules) Closed(ctx context.Context) ([]dispatch.Closed, error) {
 
 // Close writes that a resource is closed until an instant. What a person closes is in the
 // audit, what jobs close is not.
-func (r *Rules) Close(ctx context.Context, reign model.Reign, resource string, until time.Time, person bool) error {
+func (r *Rules) Close(ctx context.Context, reign model.Reign, resource string, until time.Time, byPerson bool) error {
 	err := r.store.Within(ctx, reign, func(tx pgx.Tx) error {
-		if err := db.New(tx).CloseResource(ctx, db.CloseResourceParams{Resource: resource, Until: tables.TimeParam(until)}); err != nil || !person {
+		if err := db.New(tx).CloseResource(ctx, db.CloseResourceParams{Resource: resource, Until: tables.TimeParam(until)}); err != nil || !byPerson {
 			return err
 		}
-		return audit(ctx, tx, "close resource", fmt.Sprintf("%s until %s", resource, until.UTC().Format(time.RFC3339)))
+		return addAudit(ctx, tx, "close resource", fmt.Sprintf("%s until %s", resource, until.UTC().Format(time.RFC3339)))
 	})
 	if err != nil {
 		return fmt.Errorf("close %s: %w", resource, err)
@@ -53,7 +53,7 @@ func (r *Rules) Open(ctx context.Context, reign model.Reign, resource string) er
 		if err != nil {
 			return err
 		}
-		return audit(ctx, tx, "open resource", resource)
+		return addAudit(ctx, tx, "open resource", resource)
 	})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", resource, err)
@@ -64,11 +64,11 @@ func (r *Rules) Open(ctx context.Context, reign model.Reign, resource string) er
 // Refusals says how often a job was throttled since its last attempt that counted, and since
 // when.
 func (r *Rules) Refusals(ctx context.Context, job uid.Job) (times int, since time.Time, err error) {
-	row, err := r.read.Refusals(ctx, db.RefusalsParams{ID: job.Workflow, Node: job.Node})
+	row, err := r.queries.Refusals(ctx, db.RefusalsParams{ID: job.Workflow, Node: job.Node})
 	return int(row.Times), row.Since.Time, err
 }
 
-func audit(ctx context.Context, tx pgx.Tx, action, note string) error {
+func addAudit(ctx context.Context, tx pgx.Tx, action, note string) error {
 	_, err := tx.Exec(ctx, db.AddAuditSQL, uid.Workflow{}, nil, action, note, access.From(ctx).Name)
 	return err
 }

@@ -18,19 +18,19 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// maxRules is the most that there may be: each change makes the dispatcher look at all.
-const maxRules = 10_000
+// maxLimits is the most that there may be: each change makes the dispatcher look at all.
+const maxLimits = 10_000
 
 // Rules reads and writes them.
 type Rules struct {
-	store *store.Store
-	read  *db.Queries
-	known atomic.Pointer[[]dispatch.Limit]
+	store   *store.Store
+	queries *db.Queries
+	known   atomic.Pointer[[]dispatch.Limit]
 }
 
 // New gives the rules of a database.
 func New(s *store.Store, server *pg.Server) *Rules {
-	r := &Rules{store: s, read: db.New(server.Flush)}
+	r := &Rules{store: s, queries: db.New(server.Flush)}
 	r.known.Store(new([]dispatch.Limit))
 	return r
 }
@@ -49,14 +49,14 @@ func (r *Rules) Known() []dispatch.Limit { return *r.known.Load() }
 
 // All reads the rules, by match.
 func (r *Rules) All(ctx context.Context) ([]dispatch.Limit, error) {
-	all, err := list(ctx, r.read)
+	all, err := listLimits(ctx, r.queries)
 	if err != nil {
 		return nil, fmt.Errorf("read the limits: %w", err)
 	}
 	return all, nil
 }
 
-func list(ctx context.Context, q *db.Queries) ([]dispatch.Limit, error) {
+func listLimits(ctx context.Context, q *db.Queries) ([]dispatch.Limit, error) {
 	rows, err := q.ListLimits(ctx)
 	all := make([]dispatch.Limit, len(rows))
 	for i, row := range rows {
@@ -68,7 +68,7 @@ func list(ctx context.Context, q *db.Queries) ([]dispatch.Limit, error) {
 // Put writes a rule in the place of that of the same match. Unless overwrite is set, it
 // is a program's: if that is what somebody has overwritten, their rule stays. Put returns the
 // rule that counts, and all rules; nil if nothing has changed.
-func (r *Rules) Put(ctx context.Context, reign model.Reign, l dispatch.Limit, overwrite bool) (counts dispatch.Limit, all []dispatch.Limit, err error) {
+func (r *Rules) Put(ctx context.Context, reign model.Reign, l dispatch.Limit, overwrite bool) (inForce dispatch.Limit, all []dispatch.Limit, err error) {
 	note := l.Match
 	if l.Running != 0 {
 		note += fmt.Sprintf(", running %d", l.Running)
@@ -79,16 +79,16 @@ func (r *Rules) Put(ctx context.Context, reign model.Reign, l dispatch.Limit, ov
 	if l.Weight != 0 {
 		note += fmt.Sprintf(", weight %v", l.Weight)
 	}
-	all, err = r.change(ctx, reign, "set limit", note, func(q *db.Queries) (int64, error) {
-		was, programs, err := current(ctx, q, l.Match)
+	all, err = r.changeLimits(ctx, reign, "set limit", note, func(q *db.Queries) (int64, error) {
+		stored, fromProgram, err := lockLimit(ctx, q, l.Match)
 		if err != nil {
 			return 0, err
 		}
-		if !overwrite && programs == settings(l) {
-			counts = was
+		if !overwrite && fromProgram == encodeSettings(l) {
+			inForce = stored
 			return 0, nil
 		}
-		counts = l
+		inForce = l
 		n, err := q.PutLimit(ctx, db.PutLimitParams{
 			Match: l.Match, Running: l.Running, Rate: l.Rate, PerUs: l.Per, Smooth: l.Smooth, Weight: l.Weight,
 		})
@@ -96,17 +96,17 @@ func (r *Rules) Put(ctx context.Context, reign model.Reign, l dispatch.Limit, ov
 			return 0, err
 		}
 		mark := db.SetOverwrittenLimitParams{Match: l.Match}
-		if overwrite && programs != settings(l) {
-			mark.Overwritten = &programs
+		if overwrite && fromProgram != encodeSettings(l) {
+			mark.Overwritten = &fromProgram
 		}
 		return n, q.SetOverwrittenLimit(ctx, mark)
 	})
-	return counts, all, err
+	return inForce, all, err
 }
 
-// current locks a rule. It returns the rule, and the settings that a program put last; they
+// lockLimit locks a rule. It returns the rule, and the settings that a program put last; they
 // are empty if none has.
-func current(ctx context.Context, q *db.Queries, match string) (l dispatch.Limit, programs string, err error) {
+func lockLimit(ctx context.Context, q *db.Queries, match string) (l dispatch.Limit, fromProgram string, err error) {
 	rows, err := q.LockLimit(ctx, match)
 	if err != nil || len(rows) == 0 {
 		return l, "", err
@@ -116,17 +116,17 @@ func current(ctx context.Context, q *db.Queries, match string) (l dispatch.Limit
 	if row.Overwritten != nil {
 		return l, *row.Overwritten, nil
 	}
-	return l, settings(l), nil
+	return l, encodeSettings(l), nil
 }
 
-// settings is the form in which a rule is remembered. It is stored, and must not change.
-func settings(l dispatch.Limit) string {
+// encodeSettings is the form in which a rule is remembered. It is stored, and must not change.
+func encodeSettings(l dispatch.Limit) string {
 	return fmt.Sprintf("running=%d rate=%d per_us=%d smooth=%t weight=%v", l.Running, l.Rate, l.Per, l.Smooth, l.Weight)
 }
 
 // Delete removes a rule, and returns the others.
 func (r *Rules) Delete(ctx context.Context, reign model.Reign, match string) ([]dispatch.Limit, error) {
-	return r.change(ctx, reign, "delete limit", match, func(q *db.Queries) (int64, error) {
+	return r.changeLimits(ctx, reign, "delete limit", match, func(q *db.Queries) (int64, error) {
 		n, err := q.DeleteLimit(ctx, match)
 		if err == nil && n == 0 {
 			err = fmt.Errorf("%w: there is no limit for %q", model.ErrNotFound, match)
@@ -135,21 +135,21 @@ func (r *Rules) Delete(ctx context.Context, reign model.Reign, match string) ([]
 	})
 }
 
-func (r *Rules) change(ctx context.Context, reign model.Reign, action, note string, write func(q *db.Queries) (int64, error)) (all []dispatch.Limit, err error) {
+func (r *Rules) changeLimits(ctx context.Context, reign model.Reign, action, note string, write func(q *db.Queries) (int64, error)) (all []dispatch.Limit, err error) {
 	err = r.store.Within(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		n, err := write(q)
 		if err != nil || n == 0 {
 			return err
 		}
-		all, err = list(ctx, q)
+		all, err = listLimits(ctx, q)
 		if err != nil {
 			return err
 		}
-		if len(all) > maxRules {
-			return fmt.Errorf("%w: there are already %d limits; delete some, or replace several with one that ends in *", model.ErrRefused, maxRules)
+		if len(all) > maxLimits {
+			return fmt.Errorf("%w: there are already %d limits; delete some, or replace several with one that ends in *", model.ErrRefused, maxLimits)
 		}
-		return audit(ctx, tx, action, note)
+		return addAudit(ctx, tx, action, note)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", action, err)

@@ -17,12 +17,12 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// keptAtOnce is how many windows are written in one statement.
-const keptAtOnce = 10_000
+// startsBatchSize is how many windows are written in one statement.
+const startsBatchSize = 10_000
 
 // KeepStarts writes the windows of rates, in case the log is lost.
 func (r *Rules) KeepStarts(ctx context.Context, reign model.Reign, all []dispatch.Kept) error {
-	for chunk := range slices.Chunk(all, keptAtOnce) {
+	for chunk := range slices.Chunk(all, startsBatchSize) {
 		p := db.KeepStartsParams{}
 		for _, k := range chunk {
 			p.Resources = append(p.Resources, k.Resource)
@@ -38,16 +38,16 @@ func (r *Rules) KeepStarts(ctx context.Context, reign model.Reign, all []dispatc
 }
 
 // ForgetStarts removes what no rate counts any more.
-func (r *Rules) ForgetStarts(ctx context.Context) error { return r.read.ForgetStarts(ctx) }
+func (r *Rules) ForgetStarts(ctx context.Context) error { return r.queries.ForgetStarts(ctx) }
 
 // Lost reads what is left of the starts that a lost log knew. What was written since then is
 // in the log of today.
 func (r *Rules) Lost(ctx context.Context) (lost dispatch.Lost, err error) {
-	adopted, err := r.read.AdoptedAt(ctx)
+	adopted, err := r.queries.AdoptedAt(ctx)
 	if err != nil || !adopted.Valid || time.Since(adopted.Time) > 2*resource.MaxPer {
 		return lost, err
 	}
-	rows, err := r.read.ListStarts(ctx)
+	rows, err := r.queries.ListStarts(ctx)
 	if err != nil {
 		return lost, err
 	}
