@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/engine/pg"
 )
 
 // One transaction takes so many of the things that gather, with about so many bytes.
@@ -66,7 +66,7 @@ func writeGroup[Q, A any](group []*groupMember[Q, A], write func([]Q) ([]A, erro
 		asked[i] = g.asked
 	}
 	out, err := write(asked)
-	if len(group) > 1 && store.OfData(err) {
+	if len(group) > 1 && pg.CausedByData(err) {
 		writeGroup(group[:len(group)/2], write)
 		writeGroup(group[len(group)/2:], write)
 		return

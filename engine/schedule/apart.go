@@ -65,7 +65,7 @@ func (k *Keeper) oneByOne(ctx context.Context, reign model.Reign, now time.Time,
 func (k *Keeper) alone(ctx context.Context, reign model.Reign, now time.Time, id int64, name string) (*Turned, error) {
 	own := func(err error) bool { return err != nil && !final(ctx, err) && !store.Transient(err) }
 	done, err := k.turn(ctx, reign, &tick{k: k, now: now}, []int64{id}, 0)
-	if own(err) || store.OfData(err) {
+	if own(err) {
 		done, err = k.turn(ctx, reign, &tick{k: k, now: now, fault: err}, []int64{id}, 0)
 	}
 	if !own(err) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/pg"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
@@ -104,4 +105,39 @@ func TestBacklogStopsNoOther(t *testing.T) {
 		l.must(l.Turn(l.ctx, l.reign, clock(0, 1).Add(time.Duration(i)*time.Second), nil))
 	}
 	l.want("other", "00:01 started")
+}
+
+// A missing right or table is not the fault of a schedule. Its time must not fail, but start after the repair.
+func TestTimeOutlastsAFaultOfTheDatabase(t *testing.T) {
+	for name, code := range map[string]string{"missing right": "42501", "missing table": "42P01"} {
+		t.Run(name, func(t *testing.T) {
+			l := lead(t)
+			l.put(&heddlev1.Schedule{Name: "hourly", Cron: "0 * * * *"})
+			l.refuseJobs(code)
+			if _, err := l.Turn(l.ctx, l.reign, clock(1, 0), nil); pg.Code(err) != code {
+				t.Errorf("the error is %v, want %s", err, code)
+			}
+			l.want("hourly", "")
+
+			l.exec("DROP TRIGGER refuse ON heddle.jobs")
+			l.at(clock(1, 0).Add(time.Second))
+			l.want("hourly", "01:00 started")
+		})
+	}
+}
+
+// A run that Postgres cannot hold would be refused at every try, so its time fails.
+func TestTimeFailsThroughItsData(t *testing.T) {
+	l := lead(t)
+	l.put(&heddlev1.Schedule{Name: "hourly", Cron: "0 * * * *"})
+	l.refuseJobs("22P05")
+	l.at(clock(1, 0))
+	l.want("hourly", "01:00 failed")
+}
+
+// refuseJobs makes Postgres answer every new job with the error of that SQLSTATE.
+func (l *leader) refuseJobs(code string) {
+	l.t.Helper()
+	l.exec(`CREATE FUNCTION heddle.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'refused' USING ERRCODE = '` + code + `'; END $$;
+		CREATE TRIGGER refuse BEFORE INSERT ON heddle.jobs FOR EACH ROW EXECUTE FUNCTION heddle.refuse()`)
 }

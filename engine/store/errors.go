@@ -51,22 +51,6 @@ func WithAdvice(err error) error {
 	return err
 }
 
-// OfData tells the errors of the database that a submission may cause by what it
-// holds.
-func OfData(err error) bool {
-	code := pg.Code(err)
-	return code != "" && ofData(code)
-}
-
-// ofData tells their SQLSTATEs.
-func ofData(code string) bool {
-	switch code[:2] {
-	case "22", "23", "42", "54":
-		return true
-	}
-	return false
-}
-
 // isCallersFault reports whether an error says that a request is invalid, is refused, or names something that does not exist.
 func isCallersFault(err error) bool {
 	return errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrRefused) || errors.Is(err, model.ErrNotFound)

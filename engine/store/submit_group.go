@@ -61,7 +61,7 @@ func (s *Store) commitGroup(group []*create.Plan) {
 			again = true
 		case pg.LostConnection(err), sqlstate.Of(code).Renew:
 			again = s.pause(try) // before the COMMIT
-		case len(group) > 1 && ofData(code):
+		case len(group) > 1 && pg.CausedByData(err):
 			for _, p := range group { // find out whose fault it is
 				s.commitGroup([]*create.Plan{p})
 			}

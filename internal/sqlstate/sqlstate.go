@@ -10,7 +10,8 @@ const (
 	// Lasting stays until somebody changes something: a right, a setting, an
 	// address. To try again does not help.
 	Lasting Kind = iota
-	// Data is the fault of what was written or read, and comes again with it.
+	// Data is the fault of the values that were written or read, and comes again with them. Class 42 is
+	// not of this kind: values travel as parameters, so its errors are about the schema or the rights.
 	Data
 	// Conflict: another transaction was in the way, or the connection was. The same
 	// may succeed at once.
@@ -57,11 +58,11 @@ var meanings = map[string]Meaning{
 	"08H01": {Kind: Away, Cure: "the engine's log has the error that Config.BeforeConnect returned"},
 	"08P01": {Cure: "a pooler such as PgBouncer rejects settings in --postgres that it does not know, and loses the engine's own in transaction mode; use its session mode, or connect to Postgres directly"},
 
-	"21": {Kind: Data},
-	"22": {Kind: Data},
-	"23": {Kind: Data},
-	"44": {Kind: Data},
-	"54": {Kind: Data},
+	"21": {Kind: Data}, // cardinality violation, such as one key twice in an upsert
+	"22": {Kind: Data}, // data exception
+	"23": {Kind: Data}, // integrity constraint violation
+	"44": {Kind: Data}, // WITH CHECK OPTION violation
+	"54": {Kind: Data}, // program limit exceeded, such as by a value that is too long for an index
 
 	"25006": {Kind: ReadOnly, Renew: true, Cure: "end the read-only mode of Postgres (default_transaction_read_only), or name the primary in --postgres"},
 	"25P02": {Kind: Conflict},
