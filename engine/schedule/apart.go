@@ -21,6 +21,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/textcut"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -134,5 +135,5 @@ func damaged(err error) error {
 // reason returns the first line of an error, as a text that Postgres takes.
 func reason(err error) string {
 	line, _, _ := strings.Cut(err.Error(), "\n")
-	return strings.ReplaceAll(strings.ToValidUTF8(line, "\uFFFD"), "\x00", "\uFFFD")
+	return textcut.ForPostgres(line)
 }

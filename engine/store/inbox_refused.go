@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/textcut"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -53,7 +54,7 @@ func refusalText(why error) string {
 	if len(text) > maxRefusal {
 		text = text[:maxRefusal] + "..."
 	}
-	return strings.ReplaceAll(strings.ToValidUTF8(text, "\uFFFD"), "\x00", "\uFFFD")
+	return textcut.ForPostgres(text)
 }
 
 // isRefusal reports whether what looks like a lone job stands for a submission

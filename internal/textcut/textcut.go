@@ -13,11 +13,20 @@ func Excerpt(text string) string {
 	if len(text) <= limit {
 		return text
 	}
-	cut := limit
-	for cut > 0 && !utf8.RuneStart(text[cut]) {
-		cut--
+	return ExactPrefix(text, limit) + "…"
+}
+
+// ExactPrefix returns at most the first maxBytes bytes of a text, and does not divide a character. Unlike
+// Prefix, it keeps bytes that are not UTF-8, so the rest of the text begins at the length of the result.
+func ExactPrefix(text string, maxBytes int) string {
+	if len(text) <= maxBytes {
+		return text
 	}
-	return text[:cut] + "…"
+	end := maxBytes
+	for end > 0 && !utf8.RuneStart(text[end]) {
+		end--
+	}
+	return text[:end]
 }
 
 // Prefix returns the first maxBytes bytes of a text, or all of it if it is shorter. It leaves out

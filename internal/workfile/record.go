@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/leftout"
 	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/textcut"
 )
 
 // Record is the arguments of a job of the kind template. The batch of an entry with rows begins with one that has
@@ -112,15 +113,7 @@ func RowOf(headers map[string]string) (row Row, ok bool) {
 }
 
 // clip returns the beginning of a text with at most n bytes.
-func clip(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
-}
+func clip(s string, n int) string { return textcut.ExactPrefix(s, n) }
 
 var inName = strings.NewReplacer("%", "%25", "/", "%2F", "\x00", "%00")
 
