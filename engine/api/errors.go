@@ -136,12 +136,17 @@ func toConnectError(err error) *connect.Error {
 }
 
 // publicError returns the error whose text the caller gets. The cause of a transient error may
-// contain SQL or addresses, so the caller then gets only the sentinel.
+// contain SQL or addresses, so the caller then gets only the sentinel, or what model.Explain has
+// added to it.
 func publicError(mapping errorMapping, err error) error {
 	if errors.Is(mapping.sentinel, model.ErrMailboxFull) { // the store writes this whole text for the sender
 		return err
 	}
 	if mapping.code == connect.CodeUnavailable || mapping.code == connect.CodeResourceExhausted {
+		var explained *model.ExplainedError
+		if errors.As(err, &explained) {
+			return explained
+		}
 		return mapping.sentinel
 	}
 	return err

@@ -111,6 +111,7 @@ func TestCodes(t *testing.T) {
 		{fmt.Errorf("%w: %w", model.ErrDoubt, pgError{"XX000"}), connect.CodeUnavailable, "commit in doubt", time.Second},
 		{fmt.Errorf("submit x: %w", model.ErrOutdated), connect.CodeUnavailable, "the database has gone back to an earlier state", 200 * time.Millisecond},
 		{ErrOverloaded, connect.CodeResourceExhausted, "overloaded", time.Second},
+		{fmt.Errorf("at 10.0.0.1: %w: %w", model.Explain(ErrUnavailable, "try later"), pgError{"XX000"}), connect.CodeUnavailable, "unavailable: try later", time.Second},
 		{context.DeadlineExceeded, connect.CodeDeadlineExceeded, "context deadline exceeded", 0},
 		{context.Canceled, connect.CodeCanceled, "context canceled", 0},
 		{pgError{"42P01"}, connect.CodeInternal, errInternal.Error(), 0},

@@ -3,12 +3,14 @@ package api
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"testing/iotest"
 
@@ -167,4 +169,46 @@ func TestIntakeClasses(t *testing.T) {
 			t.Errorf("%s has class %d, want %d", path, intakeClassOf(path, d), class)
 		}
 	})
+}
+
+// stalledBody is the body of a request that never arrives. It sends on reading when the engine waits for it.
+type stalledBody struct {
+	ctx     context.Context
+	reading chan<- struct{}
+}
+
+func (b stalledBody) Read([]byte) (int, error) {
+	select {
+	case b.reading <- struct{}{}:
+	case <-b.ctx.Done():
+	}
+	<-b.ctx.Done()
+	return 0, io.ErrUnexpectedEOF
+}
+
+func TestCallerLearnsThatLargeRequestsFillTheMemory(t *testing.T) {
+	h, _ := gated(t, access.Operator)
+	var calls sync.WaitGroup
+	t.Cleanup(calls.Wait)
+	const maxCalls = 100
+	reading, answers := make(chan struct{}), make(chan string, maxCalls)
+	for range maxCalls {
+		calls.Go(func() {
+			r := httptest.NewRequest(http.MethodPost, submitPath, stalledBody{t.Context(), reading})
+			r.Header.Set("Content-Type", "application/json")
+			r.ContentLength = 3 << 20
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, r)
+			answers <- w.Body.String()
+		})
+		select {
+		case <-reading:
+		case answer := <-answers:
+			if want := "overloaded: too many large requests are under way; try again in a moment"; !strings.Contains(answer, want) {
+				t.Errorf("the answer is %s, want %q", answer, want)
+			}
+			return
+		}
+	}
+	t.Error("no request was refused")
 }

@@ -150,7 +150,7 @@ func (p *Peers) Replace(ctx context.Context, leader string, holder uid.Workflow,
 	case connect.CodeOf(err) == connect.CodeNotFound, connect.CodeOf(err) == connect.CodeFailedPrecondition:
 		return run, fmt.Errorf("%w: %w", model.ErrNotFound, err)
 	case err != nil:
-		return run, fmt.Errorf("%w: the leader did not replace the run that holds the unique key: %v", api.ErrUnavailable, err)
+		return run, fmt.Errorf("%w: %v", model.Explain(api.ErrUnavailable, "the leader did not replace the run that holds the unique key"), err)
 	}
 	return wire.WorkflowID("run", res.Msg.GetRun())
 }

@@ -72,7 +72,7 @@ func (w *Leader) commandError(reign model.Reign, err error) error {
 		// It may commit yet, and what it changes would be dispatched as it was.
 		// The next reign begins when its fate is known, and knows nothing else.
 		w.node.Fenced(reign.Epoch)
-		return fmt.Errorf("%w: the call may or may not have taken effect: %w", api.ErrUnavailable, err)
+		return fmt.Errorf("%w: %w", model.Explain(api.ErrUnavailable, "the call may or may not have taken effect"), err)
 	}
 	return err
 }

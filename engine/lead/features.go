@@ -139,7 +139,7 @@ func (w *Leader) uses(ctx context.Context, f *feature) error {
 			}
 		}
 		if time.Now().After(until) || !pace.Wait(ctx, nil, 20*time.Millisecond) {
-			return fmt.Errorf("%w: the engines do not use %s yet; try again in a moment", api.ErrUnavailable, f.what)
+			return model.Explain(api.ErrUnavailable, "the engines do not use "+f.what+" yet; try again in a moment")
 		}
 	}
 	return nil
@@ -162,7 +162,7 @@ func (w *Leader) mayUse(ctx context.Context, level uint64, what string) error {
 			return err
 		}
 		if time.Now().After(until) || !pace.Wait(ctx, nil, 50*time.Millisecond) {
-			return fmt.Errorf("%w: the engines do not use %s yet; try again in a moment", api.ErrUnavailable, what)
+			return model.Explain(api.ErrUnavailable, "the engines do not use "+what+" yet; try again in a moment")
 		}
 	}
 	return nil

@@ -78,7 +78,7 @@ func (w *Leader) WakeFlows(ctx context.Context, jobs []uid.Job) error {
 // If it was in doubt, the scheduler finds those jobs by itself.
 func (w *Leader) repeatable(reign model.Reign, err error) error {
 	if errors.Is(err, model.ErrDoubt) && !errors.Is(err, takeover.ErrFenced) {
-		return fmt.Errorf("%w: the call may or may not have taken effect: %w", api.ErrUnavailable, err)
+		return fmt.Errorf("%w: %w", model.Explain(api.ErrUnavailable, "the call may or may not have taken effect"), err)
 	}
 	return w.commandError(reign, err)
 }

@@ -9,7 +9,6 @@ package logs
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -118,7 +117,7 @@ func (l *Logs) push(c *call) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.pending) > 0 && l.bytes+c.bytes > pendingBytes {
-		return fmt.Errorf("%w: too many log lines are waiting", api.ErrOverloaded)
+		return model.Explain(api.ErrOverloaded, "too many log lines are waiting")
 	}
 	l.bytes += c.bytes
 	l.pending = append(l.pending, c)
@@ -143,7 +142,7 @@ func (l *Logs) run() {
 			if l.said.News("not stored") {
 				l.cfg.Logger.Warn("log lines not stored, workers send them again", "error", err)
 			}
-			err = fmt.Errorf("%w: the database has not confirmed the log lines", api.ErrUnavailable)
+			err = model.Explain(api.ErrUnavailable, "the database has not confirmed the log lines")
 		}
 		for _, c := range group {
 			c.done <- err

@@ -16,13 +16,13 @@ package owners
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/api"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -32,7 +32,7 @@ import (
 const generation = 1 << 15
 
 // errUnclaimed passes with the session's next heartbeat, or with its end.
-var errUnclaimed = fmt.Errorf("%w: the leader has not yet heard from the worker that runs the job; try again in a moment", api.ErrUnavailable)
+var errUnclaimed = model.Explain(api.ErrUnavailable, "the leader has not yet heard from the worker that runs the job; try again in a moment")
 
 // Log is the replicated state. *raftsched.Current is one.
 type Log interface {

@@ -3,11 +3,12 @@ package intake
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/heddle-io/heddle/engine/model"
 )
 
 // memoryWaitTimeout is how long a message waits for memory before its call is refused.
@@ -16,7 +17,7 @@ const memoryWaitTimeout = 5 * time.Second
 // ErrOverloaded means that the engine has more work under way than it takes on.
 var ErrOverloaded = errors.New("overloaded")
 
-var errNoMemory = fmt.Errorf("%w: too many large requests are under way; try again in a moment", ErrOverloaded)
+var errNoMemory = model.Explain(ErrOverloaded, "too many large requests are under way; try again in a moment")
 
 // memoryPool is the memory that the calls of a Class share. A message always reserves from
 // reading first and from decoded second, so two calls cannot wait for each other.
