@@ -3,13 +3,9 @@ import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Icon } from "./components/icon.tsx";
 import { toast } from "./components/toast.tsx";
+import type { Source } from "./csv/source.ts";
 import { number } from "./format.ts";
-import type { JobFilter } from "./gen/api.ts";
-import type { ReadPage } from "./page.ts";
 import { explain, isAbort } from "./rpc.ts";
-
-/** What is exported: the pages of a list, rows that are all there, the jobs of a filter, or their idempotency keys. */
-export type Source = ReadPage<unknown> | readonly unknown[] | { jobs: JobFilter } | { keysOf: JobFilter };
 
 export function Export({ name, from }: { name: string; from: Source }): JSX.Element {
   const [rows, setRows] = useState<number | undefined>(undefined);

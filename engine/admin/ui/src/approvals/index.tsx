@@ -14,6 +14,7 @@ import { href, param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { Ask } from "./ask.tsx";
 import { Linked } from "./linked.tsx";
+import { outcome } from "./outcome.ts";
 
 /** Questions shown at once; more on demand. */
 const ROWS = 50;
@@ -83,16 +84,6 @@ function Decide({ id }: { id: string }): JSX.Element {
       </Loading>
     </Dialog>
   );
-}
-
-/** What has become of the node. */
-export function outcome(state: string | undefined, error = "", notTaken = false): string {
-  switch (state) {
-    case "STATE_SUCCEEDED": return notTaken ? "Already approved: the first answer counts" : "Approved";
-    case "STATE_SKIPPED": return "The workflow no longer needs an answer";
-    case "STATE_BLOCKED": return notTaken ? "Already answered: the first answer counts" : "Kept: the workflow takes the answer when it gets there";
-    default: return `The workflow got a no: ${error}`;
-  }
 }
 
 function First(): JSX.Element {

@@ -4,7 +4,7 @@ import { Loading } from "../components/notice.tsx";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
 import { Ask } from "./ask.tsx";
-import { outcome } from "./index.tsx";
+import { outcome } from "./outcome.ts";
 
 /** The question of a link, for somebody without an account. */
 export function Linked({ link }: { link: string }): JSX.Element {

@@ -1,6 +1,5 @@
 // Saves all rows of a list as CSV.
 import { parseJson, type Json } from "../components/json.tsx";
-import type { Source } from "../export.tsx";
 import { plural } from "../format.ts";
 import type { Job, KeyedWork } from "../gen/api.ts";
 import type { ReadPage } from "../page.ts";
@@ -8,6 +7,7 @@ import { call } from "../rpc.ts";
 import { saveFile } from "../save.ts";
 import { stateName } from "../state.ts";
 import { Sheet } from "./sheet.ts";
+import type { Source } from "./source.ts";
 
 type Cells = [string, string][];
 

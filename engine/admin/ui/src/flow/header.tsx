@@ -4,12 +4,12 @@ import type { Action } from "../actions.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { Ago, Took } from "../components/time.tsx";
 import { token } from "../filter.ts";
-import type { FlowOf } from "../flow.tsx";
 import { FlowState } from "../flowrow.tsx";
 import { useLoad } from "../load.ts";
 import { href } from "../router.ts";
 import { call } from "../rpc.ts";
 import { flowKindName } from "../standing.ts";
+import type { FlowOf } from "./props.ts";
 import type { Subject } from "./subject.ts";
 
 export function Header({ subject, of, actions }: { subject: Subject; of: FlowOf; actions: Action[] }): JSX.Element {

@@ -1,8 +1,8 @@
 // The flow that the page is about, put together from what several calls say of it.
-import type { FlowOf } from "../flow.tsx";
 import type { FlowServiceGetResponse, Job } from "../gen/api.ts";
 import { keyedLabel } from "../jobrow.tsx";
 import { flowKindName } from "../standing.ts";
+import type { FlowOf } from "./props.ts";
 
 export interface Subject {
   /** Its job, as it was read together with its calls. */
