@@ -51,10 +51,3 @@ func TestCasesOfThePage(t *testing.T) {
 		}
 	}
 }
-
-// The page shows which of two words it has kept. A command line cannot, so it takes neither.
-func TestANameTwiceIsRefused(t *testing.T) {
-	if f, err := Read([]string{"error:no", "such", "user"}, time.Now()); err == nil || !strings.Contains(err.Error(), `"such" and "user" both set kind:`) {
-		t.Errorf("%v, %v", f, err)
-	}
-}

@@ -33,6 +33,9 @@ func TestFiltersNarrowOrAreRefused(t *testing.T) {
 	p.visit("/jobs?q=kind:card.charge")
 	rows(3)
 	p.until(tab + ` === "3"`)
+	p.visit("/jobs?q=kind:other%20kind:card.charge") // a saved address with a name twice
+	p.sees(`"kind:other" and "kind:card.charge" both set kind:`)
+	rows(3)
 	p.visit("/jobs")
 	rows(4)
 	p.until(tab + ` === "4"`)

@@ -1,7 +1,7 @@
 import { deepEqual, equal, match } from "node:assert/strict";
 import { test } from "node:test";
 import shared from "../../../../internal/cli/search/testdata/cases.json" with { type: "json" };
-import { filterOf, parseTokens, readSpan, readTime, sought, statesOf, token, tokensOf, writeTokens } from "./filter.ts";
+import { filterOf, parseTokens, readSpan, readTime, repeatedName, sought, statesOf, token, tokensOf, writeTokens } from "./filter.ts";
 
 const id = "0199a0b0-0000-7000-8000-000000000001";
 
@@ -20,7 +20,7 @@ test("a quotation that is not closed goes to the end", () => {
   deepEqual(parseTokens('queue:q error:"no such user'), [{ name: "queue", value: "q" }, { name: "error", value: "no such user" }]);
 });
 
-test("of several tokens of a name the last counts, and is the one that is shown", () => {
+test("an address with a name twice still opens: the last counts, and is the one that is shown", () => {
   deepEqual(parseTokens("kind:a queue:q b"), [{ name: "queue", value: "q" }, { name: "kind", value: "b" }]);
 });
 
@@ -67,7 +67,7 @@ test("a token narrows the list or is an error that says what to write", () => {
 
 test("a line means the same here and on the command line", () => {
   for (const c of shared.cases) {
-    const got = filterOf(parseTokens(c.line), [], Date.parse(shared.now));
+    const got = repeatedName(c.line) ?? filterOf(parseTokens(c.line), [], Date.parse(shared.now));
     deepEqual(typeof got === "string" ? got.slice(0, c.error?.length) : got, c.error ?? c.filter, c.line);
   }
 });
@@ -94,5 +94,5 @@ test("the top box looks everywhere unless the line has filters of jobs", () => {
   deepEqual(["anna@gmx.example", " Anna Schmidt ", '"kind:x"', "https://a.example/b", "unique:order-7", 'tag:"a b"'].map(sought), [
     { text: "anna@gmx.example" }, { text: "Anna Schmidt" }, { text: "kind:x" }, { text: "https://a.example/b" }, { text: "order-7", as: "unique" }, { text: "a b", as: "tag" },
   ]);
-  for (const line of ["", "kind:mail", "mail error:timeout", "tag:a queue:b", "tag:", "state:failed"]) equal(sought(line), undefined, line);
+  for (const line of ["", "kind:mail", "mail error:timeout", "tag:a queue:b", "tag:a tag:b", "tag:", "state:failed"]) equal(sought(line), undefined, line);
 });

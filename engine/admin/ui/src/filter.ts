@@ -78,18 +78,36 @@ function known(name: string): name is TokenName {
   return tokenNames.includes(name as TokenName);
 }
 
-/** Reads a search line. A word without a name is an id if it looks like one, else a kind. Of several tokens of a name the last counts. */
-export function parseTokens(text: string): Token[] {
-  const out: Token[] = [];
-  for (const m of text.matchAll(/(?:([a-z]+):)?(?:"((?:[^"\\]|\\.)*)(?:"|\\?$)|([^\s"]\S*))/gi)) {
-    const value = m[2] !== undefined ? m[2].replace(/\\(.)/g, "$1") : m[3]!;
-    const lower = m[1]?.toLowerCase() ?? "";
-    const alone = /^([a-z]+):$/i.exec(m[3] ?? ""); // nothing follows the colon
-    if (m[1]) out.push({ name: known(lower) || lower in instead ? lower : m[1], value });
-    else if (alone) out.push({ name: alone[1]!.toLowerCase(), value: "" });
-    else out.push({ name: uuid.test(value) ? "workflow" : jobId.test(value) ? "id" : "kind", value });
+/**
+ * Splits a search line into its tokens, each with the word that it was read from. A word without a name is an id if it
+ * looks like one, and otherwise a kind. An id must be whole: only the command line takes the beginning of one.
+ */
+function readWords(line: string): [token: Token, word: string][] {
+  return [...line.matchAll(/(?:([a-z]+):)?(?:"((?:[^"\\]|\\.)*)(?:"|\\?$)|([^\s"]\S*))/gi)].map(([, name, quoted, bare = ""]) => {
+    const value = quoted?.replace(/\\(.)/g, "$1") ?? bare;
+    if (name) {
+      const lower = name.toLowerCase();
+      return [{ name: known(lower) || lower in instead ? lower : name, value }, `${name}:${value}`];
+    }
+    const nothingFollowsColon = /^[a-z]+:$/i.test(bare);
+    if (nothingFollowsColon) return [{ name: bare.slice(0, -1).toLowerCase(), value: "" }, value];
+    return [{ name: uuid.test(value) ? "workflow" : jobId.test(value) ? "id" : "kind", value }, value];
+  });
+}
+
+/** Reads a search line. Of several tokens of one name the last counts, so that saved addresses still open; repeatedName reports them. */
+export function parseTokens(line: string): Token[] {
+  return readWords(line).map(([t]) => t).reduce(withToken, []);
+}
+
+/** Says what is wrong if two words of a line set the same name, as the command line does. */
+export function repeatedName(line: string): string | undefined {
+  const seen = new Map<string, string>();
+  for (const [{ name }, word] of readWords(line)) {
+    if (seen.has(name)) return `"${seen.get(name)}" and "${word}" both set ${name}:, but a job has to match all words; use one of them, and put a value with spaces in quotes`;
+    seen.set(name, word);
   }
-  return out.filter((t, i) => out.findLastIndex((o) => o.name === t.name) === i);
+  return undefined;
 }
 
 /**
@@ -99,7 +117,7 @@ export function parseTokens(text: string): Token[] {
 export function sought(line: string): { text: string; as?: "tag" | "unique" } | undefined {
   const [tokens, text] = [parseTokens(line), line.trim()];
   const [first] = tokens;
-  if (tokens.length === 1 && first?.value.trim() && (first.name === "tag" || first.name === "unique")) return { text: first.value, as: first.name };
+  if (tokens.length === 1 && !repeatedName(line) && first?.value.trim() && (first.name === "tag" || first.name === "unique")) return { text: first.value, as: first.name };
   const quoted = /^"([^"]*\S[^"]*)"$/.exec(text)?.[1];
   if (quoted) return { text: quoted };
   const filters = [...text.matchAll(/(?:^|\s)([a-z]+):/gi)].some((m) => known(m[1]!.toLowerCase()) || Object.hasOwn(instead, m[1]!.toLowerCase()));

@@ -8,7 +8,7 @@ import { now } from "./clock.ts";
 import { Dialog, Questions } from "./components/dialog.tsx";
 import { Icon, type IconName } from "./components/icon.tsx";
 import { toast, Toasts } from "./components/toast.tsx";
-import { filterOf, parseTokens, sought } from "./filter.ts";
+import { filterOf, parseTokens, repeatedName, sought } from "./filter.ts";
 import { age, capital, short, shortCount } from "./format.ts";
 import type { Totals } from "./gen/api.ts";
 import { boundKeys, useKeys } from "./keyboard.ts";
@@ -179,7 +179,7 @@ function loopback(name: string): boolean {
 function Search({ field }: { field: { current: HTMLInputElement | null } }): JSX.Element {
   const submit = (text: string): void => {
     const tokens = parseTokens(text);
-    const only = tokens.length === 1 && typeof filterOf(tokens, [], 0) !== "string" ? tokens[0] : undefined;
+    const only = tokens.length === 1 && !repeatedName(text) && typeof filterOf(tokens, [], 0) !== "string" ? tokens[0] : undefined;
     if (only?.name === "id") go(`/jobs/${only.value}`);
     else if (only?.name === "workflow") go(`/workflows/${only.value}`);
     else if (sought(text)) go("/find", { q: text.trim() });

@@ -1,7 +1,8 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { parseTokens, tokenHelp, tokenNames, writeTokens, type Token } from "../filter.ts";
+import { parseTokens, repeatedName, tokenHelp, tokenNames, withToken, writeTokens, type Token } from "../filter.ts";
 import { Icon } from "./icon.tsx";
+import { toast } from "./toast.tsx";
 
 /** A line for tokens, with the tokens in force as chips that can be taken away. */
 export function TokenSearch({ value, set }: { value: string; set: (text: string) => void }): JSX.Element {
@@ -13,8 +14,13 @@ export function TokenSearch({ value, set }: { value: string; set: (text: string)
   const word = text.split(/\s+/).at(-1) ?? "";
   const offers = word.includes(":") ? [] : tokenNames.filter((n) => n.startsWith(word.toLowerCase()));
   const add = (): void => {
+    const problem = repeatedName(text);
+    if (problem) {
+      toast(problem, "error"); // the text stays in the field, to be corrected
+      return;
+    }
     const added = parseTokens(text);
-    if (added.length > 0) set(writeTokens([...tokens.filter((t) => !added.some((a) => a.name === t.name)), ...added]));
+    if (added.length > 0) set(writeTokens(added.reduce(withToken, tokens)));
   };
   return (
     <form class="search" role="search" aria-label="Filter" onSubmit={(e) => { e.preventDefault(); add(); }}

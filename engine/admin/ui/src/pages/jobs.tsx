@@ -13,7 +13,7 @@ import { Table } from "../components/table.tsx";
 import { Tabs, type Tab } from "../components/tabs.tsx";
 import { At } from "../components/time.tsx";
 import { Export } from "../export.tsx";
-import { filterOf, NO_CALL, parseTokens, statesOf, withToken, writeTokens, type Token } from "../filter.ts";
+import { filterOf, NO_CALL, parseTokens, repeatedName, statesOf, withToken, writeTokens, type Token } from "../filter.ts";
 import { number, shortCount } from "../format.ts";
 import type { Count, Job, JobFilter, JobGroup } from "../gen/api.ts";
 import { jobColumns, jobHref } from "../jobrow.tsx";
@@ -57,6 +57,7 @@ export function JobsPage(): JSX.Element {
   const tokens = parseTokens(q);
   const { states, wrong } = statesOf(state);
   const filter = wrong ?? filterOf(tokens, states, thisInstant());
+  const repeated = repeatedName(q);
   const counts = useCounts(q, tokens);
   const tabs: Tab[] = [{ value: "", label: "All" }, ...shown.map((s) => ({ value: s, label: <StateBadge state={s} />, ...counts(s) }))];
   return (
@@ -78,6 +79,7 @@ export function JobsPage(): JSX.Element {
         </label>
         {typeof filter === "string" ? null : <><Export name="jobs" from={{ jobs: filter }} /><Export name="keys" from={{ keysOf: filter }} /></>}
       </div>
+      {repeated ? <Notice kind="warn">{repeated}. The last one is used.</Notice> : null}
       {typeof filter === "string" ? <Notice kind="warn">{filter}</Notice> : by ? <Groups filter={filter} by={by} tokens={tokens} /> : <Jobs filter={filter} state={state} q={q} tokens={tokens} />}
     </>
   );
