@@ -6,6 +6,7 @@ linters:
     - depguard       # who imports whom; internal/arch checks what is reached indirectly
     - durationcheck  # a duration times a duration
     - errorlint      # errors.Is and As instead of == and type assertions
+    - gocritic       # only the checks below; internal/arch has more rules of style
     - govet
     - ineffassign
     - rowserrcheck   # Err of rows
@@ -16,6 +17,10 @@ linters:
     - usestdlibvars
     - wastedassign
   settings:
+    gocritic:
+      disable-all: true
+      enabled-checks:
+        - initClause # a call or the like in the head of an if or a switch
     errorlint:
       errorf: false # an error in a sentence for people need not be wrapped
     staticcheck:

@@ -293,7 +293,10 @@ func (s *Seat) ended(r *reign, why error) {
 	s.reign = nil
 	if errors.Is(why, errTaken) || errors.Is(why, errGiven) || time.Since(r.begun) > shortReign {
 		s.failures, s.failure = 0, ""
-	} else if s.failures++; s.failures > 1 {
+	} else {
+		s.failures++
+	}
+	if s.failures > 1 {
 		s.failure = fmt.Sprintf("this engine cannot lead: %v", why)
 		// Meanwhile it does not beat, and others may do better.
 		s.waits = time.Now().Add(min(time.Second<<min(s.failures-2, 8), 10*time.Second))

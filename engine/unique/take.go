@@ -93,8 +93,11 @@ func take(ctx context.Context, q *db.Queries, fresh []*create.Plan) (won []*crea
 		run := p.ID
 		if mine[p.ID] {
 			won = append(won, p)
-		} else if run = meet(p, holders[p.Unique.Key]); run == (uid.Workflow{}) {
-			continue
+		} else {
+			run = meet(p, holders[p.Unique.Key])
+			if run == (uid.Workflow{}) {
+				continue
+			}
 		}
 		notes.Ids, notes.Runs = append(notes.Ids, p.ID), append(notes.Runs, run)
 		notes.Keys, notes.Works = append(notes.Keys, p.Unique.Key), append(notes.Works, p.Unique.Work)

@@ -97,7 +97,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 			return err
 		}
 		defer os.RemoveAll(o.dir)
-	} else if err = os.MkdirAll(o.dir, 0o755); err != nil {
+	} else if err := os.MkdirAll(o.dir, 0o755); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "starting Postgres, three engine nodes and two workers …")

@@ -39,9 +39,9 @@ func (a *AgainError) check(kind string, maxBytes int) error {
 // finish does what has to follow the end of the flow's function, and returns how the round ends.
 func (r *Round) finish(end *exit) *exit {
 	r.previewReturn(end)
-	var again *AgainError
-	if end.kind == exitReturned && (end.err == nil || errors.As(end.err, &again)) {
-		end = r.checkSuccess(end, again)
+	var againErr *AgainError
+	if end.kind == exitReturned && (end.err == nil || errors.As(end.err, &againErr)) {
+		end = r.checkSuccess(end, againErr)
 	}
 	switch {
 	case end.kind == exitParked, end.kind == exitFailed:
@@ -49,22 +49,22 @@ func (r *Round) finish(end *exit) *exit {
 	case end.kind == exitStuck && !r.stopsWhereCodeFails():
 		return end
 	case end.kind == exitReturned && end.err == nil:
-		return r.succeed(end.result, again)
+		return r.succeed(end.result, againErr)
 	}
 	return r.endWithoutSuccess(end)
 }
 
 // checkSuccess decides whether it counts as a success that the function has returned nil or Again.
 // If so, it returns an exit without an error. Otherwise the flow is stopped or stuck.
-func (r *Round) checkSuccess(end *exit, again *AgainError) *exit {
+func (r *Round) checkSuccess(end *exit, againErr *AgainError) *exit {
 	// If stored calls lie ahead, the flow had more work to do when it was cancelled, even if today's code returns here.
-	cancelledEarly := r.stopping && (again != nil || r.position.isBehind())
+	cancelledEarly := r.stopping && (againErr != nil || r.position.isBehind())
 	if r.hasUndoMarker || cancelledEarly {
 		return &exit{kind: exitStopped}
 	}
 	err := r.checkMayProceed("returns")
-	if err == nil && again != nil {
-		err = again.check(r.attempt.Lease.GetKind(), r.MaxBodyBytes())
+	if err == nil && againErr != nil {
+		err = againErr.check(r.attempt.Lease.GetKind(), r.MaxBodyBytes())
 	}
 	if err != nil {
 		return &exit{kind: exitStuck, err: err}
@@ -79,20 +79,20 @@ func (r *Round) stopsWhereCodeFails() bool {
 }
 
 // succeed ends the flow with a result. If children are still open, it parks the flow until they have ended.
-func (r *Round) succeed(result []byte, again *AgainError) *exit {
+func (r *Round) succeed(result []byte, againErr *AgainError) *exit {
 	if wait := r.awaitOpenNodes(mayNeverEnd); wait != nil {
 		return wait
 	}
 	if len(result) > r.MaxBodyBytes() {
 		result = attempt.LostResult(fmt.Sprintf("the result has %d bytes, but at most %d are allowed", len(result), r.MaxBodyBytes()))
 	}
-	if again == nil {
+	if againErr == nil {
 		r.pending.undosWritten = len(r.undos) // a flow that has succeeded owes nothing
 	}
 	end := r.attachPending(&exit{kind: exitReturned, result: result})
-	if again != nil && end.kind == exitReturned {
-		end.round.Again = append([]byte{}, again.Args...) // never nil, because nil means that the flow does not continue
-		end.round.AgainWith = again.Options
+	if againErr != nil && end.kind == exitReturned {
+		end.round.Again = append([]byte{}, againErr.Args...) // never nil, because nil means that the flow does not continue
+		end.round.AgainWith = againErr.Options
 	}
 	return end
 }
