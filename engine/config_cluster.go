@@ -1,18 +1,11 @@
 package engine
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
-	"net"
 	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 
-	"github.com/heddle-io/heddle/engine/api"
-	"github.com/heddle-io/heddle/engine/cluster"
-	"github.com/heddle-io/heddle/engine/link"
-	"github.com/heddle-io/heddle/internal/port"
 	"github.com/heddle-io/heddle/raftsched"
 )
 
@@ -127,91 +120,43 @@ func (c Config) warnings() (w []string) {
 	return w
 }
 
-// ownAddr is the address of this node as far as the configuration tells it.
-func (c Config) ownAddr() (addr string, known bool) {
-	if c.Advertise != "" {
-		return c.Advertise, true
-	}
-	host, port, err := splitAddr(c.Listen)
-	return c.Listen, err == nil && port != 0 && !isUnspecified(host)
-}
-
-// advertisedAddr is the address of a node that listens at addr, "" if only people
-// can tell it.
-func (c Config) advertisedAddr(addr net.Addr) string {
-	if c.Advertise != "" {
-		return c.Advertise
-	}
-	host, _, err := splitAddr(c.Listen)
-	if err != nil || isUnspecified(host) {
-		return ""
-	}
-	_, port, err := net.SplitHostPort(addr.String())
-	if err != nil {
-		return ""
-	}
-	return net.JoinHostPort(host, port)
-}
-
-func splitAddr(addr string) (host string, port int, err error) {
-	if strings.Contains(addr, "://") || strings.ContainsAny(addr, " \t") {
-		return "", 0, fmt.Errorf("%q is not an address; use host:port, without a scheme and without spaces", addr)
-	}
-	host, p, err := net.SplitHostPort(addr)
-	if why := (*net.AddrError)(nil); errors.As(err, &why) {
-		return "", 0, fmt.Errorf("%q: %s; use host:port, with an IPv6 address in brackets", addr, why.Err)
-	}
-	if err != nil {
-		return "", 0, err
-	}
-	port, err = strconv.Atoi(p)
-	if err != nil || port < 0 || port > 65535 {
-		return "", 0, fmt.Errorf("%q: the port %q is not between 0 and 65535", addr, p)
-	}
-	return host, port, nil
-}
-
-func isUnspecified(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "" || ip != nil && ip.IsUnspecified()
-}
-
-// hasZone is an address that means something on one machine only.
-func hasZone(host string) bool { return strings.Contains(host, "%") }
-
-func loopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
-}
-
-// openCluster makes this node's part in its cluster.
-func (e *Engine) openCluster() error {
-	c := cluster.Config{
-		Node: e.cfg.NodeID, Peers: e.cfg.Peers, DataDir: e.cfg.DataDir, Ephemeral: e.cfg.Ephemeral, Adopt: e.cfg.Adopt, Paused: e.cfg.Paused,
-		Secret: e.cfg.ClusterSecret, Answer: e.cfg.timings().Answer, Observe: e.clock.observe, Logger: e.log,
-		Hint:  func(hint api.Hint) { e.leader.Hint(hint) },
-		Stuck: func() string { return e.leader.Trouble() },
-	}
-	fields := "TLSCert, TLSKey, TLSCA"
-	if e.cfg.TLSCert != "" {
-		c.Files = &port.Files{
-			Cert: e.cfg.TLSCert, Key: e.cfg.TLSKey, CA: e.cfg.TLSCA, PublicCert: e.cfg.PublicTLSCert, PublicKey: e.cfg.PublicTLSKey,
+// validateDiscover checks what does not go with engines that find each other.
+func (c Config) validateDiscover(fault func(format string, args ...any)) {
+	if !c.Discover {
+		if c.DiscoverListen != "" {
+			fault("DiscoverListen: %q is set, but Discover is not", c.DiscoverListen)
 		}
-		if e.cfg.PublicTLSCert != "" {
-			fields += ", PublicTLSCert, PublicTLSKey"
+		if c.DiscoverAdvertise != "" {
+			fault("DiscoverAdvertise: %q is set, but Discover is not", c.DiscoverAdvertise)
+		}
+		return
+	}
+	for _, f := range []struct {
+		name  string
+		value any
+		given bool
+	}{
+		{"DataDir", c.DataDir, c.DataDir != ""}, {"Ephemeral", c.Ephemeral, c.Ephemeral},
+		{"Peers", c.Peers, len(c.Peers) > 0}, {"ClusterExpect", c.ClusterExpect, c.ClusterExpect != 0},
+	} {
+		if f.given {
+			fault("%s: %v is set, but so is Discover; engines that find each other keep everything in the database, so leave %s out", f.name, f.value, f.name)
 		}
 	}
-	var err error
-	if e.cfg.Discover {
-		e.link, err = link.New()
-		if err != nil {
-			return err
+	if c.DiscoverListen != "" {
+		if _, _, err := splitAddr(c.DiscoverListen); err != nil {
+			fault("DiscoverListen: %w", err)
 		}
-		c.Link = e.link
 	}
-	e.cluster, err = cluster.New(c)
-	if err != nil {
-		return fmt.Errorf("%s: %w", fields, err)
+	if c.DiscoverAdvertise == "" {
+		return
 	}
-	return nil
+	if host, port, err := splitAddr(c.DiscoverAdvertise); err != nil {
+		fault("DiscoverAdvertise: %w", err)
+	} else if isUnspecified(host) || port == 0 {
+		fault("DiscoverAdvertise: %q is not an address that others can call; name a host and a port, such as 203.0.113.7:7401", c.DiscoverAdvertise)
+	}
+	if _, port, err := splitAddr(cmp.Or(c.DiscoverListen, ":0")); err == nil && port == 0 {
+		fault("DiscoverAdvertise: %q is set, but the engine would listen on a random port; set DiscoverListen, such as :7401", c.DiscoverAdvertise)
+	}
 }

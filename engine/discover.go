@@ -19,8 +19,6 @@ import (
 	"github.com/heddle-io/heddle/engine/link"
 	"github.com/heddle-io/heddle/engine/seat"
 	"github.com/heddle-io/heddle/engine/takeover"
-	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -44,47 +42,6 @@ type discovery struct {
 	link            *link.Link
 	replicaListener net.Listener // where other replicas call
 	seat            *seat.Seat
-}
-
-// validateDiscover checks what does not go with engines that find each other.
-func (c Config) validateDiscover(fault func(format string, args ...any)) {
-	if !c.Discover {
-		if c.DiscoverListen != "" {
-			fault("DiscoverListen: %q is set, but Discover is not", c.DiscoverListen)
-		}
-		if c.DiscoverAdvertise != "" {
-			fault("DiscoverAdvertise: %q is set, but Discover is not", c.DiscoverAdvertise)
-		}
-		return
-	}
-	for _, f := range []struct {
-		name  string
-		value any
-		given bool
-	}{
-		{"DataDir", c.DataDir, c.DataDir != ""}, {"Ephemeral", c.Ephemeral, c.Ephemeral},
-		{"Peers", c.Peers, len(c.Peers) > 0}, {"ClusterExpect", c.ClusterExpect, c.ClusterExpect != 0},
-	} {
-		if f.given {
-			fault("%s: %v is set, but so is Discover; engines that find each other keep everything in the database, so leave %s out", f.name, f.value, f.name)
-		}
-	}
-	if c.DiscoverListen != "" {
-		if _, _, err := splitAddr(c.DiscoverListen); err != nil {
-			fault("DiscoverListen: %w", err)
-		}
-	}
-	if c.DiscoverAdvertise == "" {
-		return
-	}
-	if host, port, err := splitAddr(c.DiscoverAdvertise); err != nil {
-		fault("DiscoverAdvertise: %w", err)
-	} else if isUnspecified(host) || port == 0 {
-		fault("DiscoverAdvertise: %q is not an address that others can call; name a host and a port, such as 203.0.113.7:7401", c.DiscoverAdvertise)
-	}
-	if _, port, err := splitAddr(cmp.Or(c.DiscoverListen, ":0")); err == nil && port == 0 {
-		fault("DiscoverAdvertise: %q is set, but the engine would listen on a random port; set DiscoverListen, such as :7401", c.DiscoverAdvertise)
-	}
 }
 
 // replicaName is new for each start. It begins with the host's name, unless the
@@ -257,19 +214,4 @@ func (e *Engine) leaveSeat(ctx context.Context) {
 	if err := e.seat.Leave(ctx); err != nil {
 		e.log.Warn("leadership not handed over", "error", err)
 	}
-}
-
-// workerCallWindow is how long a worker counts as one of this engine after a call. It tries
-// to open a session more often than that.
-const workerCallWindow = 10 * time.Second
-
-// noteWorkerCall notes a call of a worker that comes here first, and not from another engine.
-func (s *server) noteWorkerCall(r *http.Request) {
-	if strings.Contains(r.URL.Path, "/"+heddlev1connect.WorkerServiceName+"/") && r.Header.Get(header.Forwarded) == "" {
-		s.lastWorkerCall.Store(time.Now().UnixNano())
-	}
-}
-
-func (s *server) workersCalled() bool {
-	return time.Since(time.Unix(0, s.lastWorkerCall.Load())) < workerCallWindow
 }

@@ -139,34 +139,3 @@ func (c *flowCounts) gauges(names *flowLabels) map[flowSeries]float64 {
 	}
 	return all
 }
-
-// flowLabels bounds the values of the labels kind and call. A name keeps its value for good, so that names which come
-// and go do not leave ever more series in Prometheus.
-type flowLabels struct {
-	kinds     labelSet
-	calls     map[string]labelSet // by kind
-	callCount int
-}
-
-func (l *flowLabels) ofKind(kind string) string {
-	if l.kinds == nil {
-		l.kinds, l.calls = labelSet{}, map[string]labelSet{}
-	}
-	return l.kinds.valueFor(kind)
-}
-
-func (l *flowLabels) ofCall(kind, call string) string {
-	known := l.calls[kind]
-	switch {
-	case call == "" || known[call]:
-		return call
-	case len(known) >= maxCallLabelsPerKind || l.callCount >= maxCallLabels:
-		return otherLabel
-	case known == nil:
-		known = labelSet{}
-		l.calls[kind] = known
-	}
-	known[call] = true
-	l.callCount++
-	return call
-}

@@ -35,26 +35,6 @@ var (
 	transactionDesc = prometheus.NewDesc("heddle_postgres_oldest_transaction_seconds", "Age of the oldest open transaction that the engine's role can see; only on the leader.", nil, nil)
 )
 
-// labelSet bounds the values of a label. A name keeps its value for good, so that no counter falls.
-type labelSet map[string]bool
-
-// valueFor returns the value for a name.
-func (l labelSet) valueFor(name string) string {
-	if !l[name] && len(l) >= maxLabelValues {
-		return otherLabel
-	}
-	l[name] = true
-	return name
-}
-
-// reserve makes room for a name that has nothing to count yet, since Prometheus sees no increase in
-// the first sample of a series. Half of the room stays for the names that turn out to be in use.
-func (l labelSet) reserve(name string) {
-	if len(l) < maxLabelValues/2 {
-		l[name] = true
-	}
-}
-
 // workCollector measures the users' work: attempts, queues, schedules and problems.
 type workCollector struct {
 	engine  *Engine

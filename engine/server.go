@@ -19,6 +19,8 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/internal/profiles"
 	"github.com/heddle-io/heddle/engine/owners"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/port"
 )
 
@@ -310,4 +312,19 @@ func (stopInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) c
 	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
 		return unavailableIfStopped(ctx, next(ctx, conn))
 	}
+}
+
+// workerCallWindow is how long a worker counts as one of this engine after a call. It tries
+// to open a session more often than that.
+const workerCallWindow = 10 * time.Second
+
+// noteWorkerCall notes a call of a worker that comes here first, and not from another engine.
+func (s *server) noteWorkerCall(r *http.Request) {
+	if strings.Contains(r.URL.Path, "/"+heddlev1connect.WorkerServiceName+"/") && r.Header.Get(header.Forwarded) == "" {
+		s.lastWorkerCall.Store(time.Now().UnixNano())
+	}
+}
+
+func (s *server) workersCalled() bool {
+	return time.Since(time.Unix(0, s.lastWorkerCall.Load())) < workerCallWindow
 }

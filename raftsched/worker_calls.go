@@ -10,14 +10,6 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// activeReign is the reign that answers calls, if there is one.
-func (n *Node) activeReign() (*reign, error) {
-	if r := n.reign.Load(); r != nil && r.ctx.Err() == nil {
-		return r, nil
-	}
-	return nil, ErrNotLeader
-}
-
 // OpenSession opens a session for a worker.
 func (n *Node) OpenSession(ctx context.Context, w Worker) (session, epoch uint64, err error) {
 	r, err := n.activeReign()
@@ -94,30 +86,6 @@ func (n *Node) CloseLost(ctx context.Context, prefix string) error {
 			}
 		}
 	})
-}
-
-// commitOnLoop proposes an entry in the order of the loop's own entries, has done run
-// on the loop with its outcome, and waits for that.
-func (r *reign) commitOnLoop(ctx context.Context, c fsm.Command, done func(*loop, *fsm.Result)) (*fsm.Result, error) {
-	got := make(chan *fsm.Result, 1)
-	r.proposer.propose(c, func(res *fsm.Result, err error) {
-		r.post(func(l *loop) {
-			if err != nil {
-				l.commitFailed(err)
-				return
-			}
-			done(l, res)
-			got <- res
-		})
-	})
-	select {
-	case res := <-got:
-		return res, nil
-	case <-r.ctx.Done():
-		return nil, ErrNotLeader
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
 }
 
 // Poll waits for jobs: until one was granted, req.Wait is over, the poll was

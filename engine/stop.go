@@ -1,0 +1,97 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+const (
+	// stopTimeout bounds a stop whose context has no end of its own.
+	stopTimeout = 30 * time.Second
+	// handOverTimeout bounds how long a stop waits for another leader.
+	handOverTimeout = 5 * time.Second
+)
+
+// Stop stops the engine. It ends long calls, writes the reports that are
+// waiting, closes the scheduler's log and leaves no goroutine behind. Workers
+// keep their jobs until the next start. If ctx ends first, Stop abandons what
+// is still waiting and returns an error that says how much: workers report it
+// again, and a COMMIT that was under way may or may not have succeeded. Stop
+// also aborts a Start in progress. Further calls do nothing.
+func (e *Engine) Stop(ctx context.Context) error {
+	if e.state.Swap(stateStopped) == stateStopped {
+		return nil
+	}
+	e.abortStart()
+	e.startMu.Lock()
+	defer e.startMu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	if e.pg != nil {
+		// Not even a COMMIT is waited for any longer.
+		defer context.AfterFunc(ctx, e.pg.Cut)()
+	}
+	var errs []error
+	var left int
+	e.handOver(ctx)
+	calls := e.server.drain(ctx)
+	if e.completer != nil {
+		left = e.completer.Stop(ctx)
+	}
+	if e.steps != nil {
+		e.steps.Wait()
+	}
+	if e.logs != nil {
+		e.logs.Wait()
+	}
+	if e.seat != nil {
+		errs = append(errs, e.seat.Close(ctx))
+	}
+	if e.node != nil {
+		errs = append(errs, e.node.Stop(ctx))
+	}
+	e.server.close(ctx)
+	if e.cluster != nil {
+		e.cluster.Close()
+	}
+	e.stopBackground()
+	e.background.Wait()
+	if e.pages != nil {
+		e.pages.Wait()
+	}
+	if e.pg != nil {
+		e.database.close()
+	}
+	if ctx.Err() != nil && calls+left > 0 {
+		errs = append(errs, fmt.Errorf("%d calls and %d finished attempts were abandoned, and may or may not have been recorded: %w", calls, left, ctx.Err()))
+	}
+	if e.dataDirLock != nil {
+		errs = append(errs, e.dataDirLock.release())
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("engine: stop: %w", err)
+	}
+	e.log.Info("engine stopped")
+	return nil
+}
+
+// handOver lets another node lead before this one stops, so that the others wait
+// for nothing that it still has to do.
+func (e *Engine) handOver(ctx context.Context) {
+	if e.seat != nil {
+		e.leaveSeat(ctx)
+		return
+	}
+	if e.node == nil || !e.node.Ready() || len(e.node.Status().Members) < 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	if leader, err := e.node.Transfer(ctx, ""); err != nil {
+		e.log.Warn("leadership not handed over", "error", err)
+	} else {
+		e.log.Info("leadership handed over", "leader", leader)
+	}
+}
