@@ -48,7 +48,9 @@ func startEngine(t *testing.T, change func(*engine.Config)) (string, *Client) {
 func letters(c *Client, emails int, more ...*heddlev1.NodeSpec) string {
 	nodes := []*heddlev1.NodeSpec{Batch("emails"), in("emails", Job("letter", "render"))}
 	for range emails {
-		nodes = append(nodes, in("emails", Job("", "smtp")))
+		mail := Job("", "smtp")
+		mail.GetJob().Args = []byte(`{"to": "ada@example.com"}`)
+		nodes = append(nodes, in("emails", mail))
 	}
 	graph := Graph(append(append(nodes, Job("report", "report", After("emails"))), more...)...)
 	graph.Name = "campaign"

@@ -29,6 +29,8 @@ type runSearch struct {
 	found    leftOutRun
 	// rows are left out in few calls. Each of the single mails has its own, since the engine may refuse it.
 	rows, singles []*leftOutCase
+	// unknown are the lists and single mails whose recipients the command cannot tell.
+	unknown []string
 }
 
 // leaveOutOf leaves the people out of a run, or of a part of it. The run first remembers them, and only then are its
@@ -56,6 +58,7 @@ func (l *leaving) leaveOutOf(ctx context.Context, target node) error {
 	if err := run.Each(ctx, false, func(line account.Line) error { return s.take(ctx, line) }); err != nil {
 		return err
 	}
+	s.noteUnknown()
 	if !l.dry {
 		if err := s.send(ctx); err != nil {
 			return err
@@ -174,7 +177,20 @@ func (s *runSearch) noteProblems(line account.Line, audience workfile.Audience) 
 		}
 	}
 	if audience.Unknown {
-		s.problem("cannot tell whom %s goes to, since that comes from another job or is hidden from you; it may still go to these addresses", where)
+		s.unknown = append(s.unknown, where)
+	}
+}
+
+// noteUnknown notes one problem for all mails with unknown recipients, since a graph can have thousands of them.
+func (s *runSearch) noteUnknown() {
+	places := slices.Compact(s.unknown) // The rows of a list follow each other.
+	switch len(places) {
+	case 0:
+	case 1:
+		s.problem("cannot tell whom %s goes to, since that comes from another job or is hidden from you; it may still go to these addresses", places[0])
+	default:
+		s.problem("cannot tell whom %s and %s more go to, since that comes from another job or is hidden from you; they may still go to these addresses",
+			places[0], number(len(places)-1))
 	}
 }
 

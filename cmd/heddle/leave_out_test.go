@@ -99,6 +99,10 @@ func TestLeaveOut(t *testing.T) {
 		o.want(o.heddle("", "leave-out", id, "ann@example.com, bob@example.com"), exitUsage, "is not one address")
 		o.want(o.heddle("", "leave-out", "ann@example.com", "bob@example.com"), exitUsage, "name the run first")
 		o.want(o.heddle("", "leave-out", id, "--file", o.write("none.txt", "")), exitUsage, "no address")
+
+		toAnswer := "{after: ok, kind: smtp, args: {to: '${ok.values.to}', text: Hi}}"
+		id = o.id(o.write("answer.yaml", "name: answer\njobs:\n  ok: {ask: Who, form: {to: text}}\n  a: "+toAnswer+"\n  b: "+toAnswer+"\n  c: "+toAnswer+"\n"))
+		o.want(o.heddle("", "leave-out", id, "ann@example.com"), exitRefused, "/a and 2 more go to")
 	})
 
 	t.Run("a retry asks before it sends cancelled rows", func(t *testing.T) {

@@ -100,6 +100,8 @@ var (
 		"heddle trigger":      {"RUN", "workflow:RUN kind:flow:sell"},
 		"heddle delete":       {"RUN"},
 		"heddle post":         {"workflow:RUN packed"},
+		// These scenes have no mails. The tests in leave_out_test.go compare its dry run with the real one.
+		"heddle leave-out": nil,
 		// These change no job that exists.
 		"heddle run": nil, "heddle schedule apply": nil, "heddle schedule backfill": nil,
 	}
