@@ -209,6 +209,9 @@ func (r *exceptReader) add(text string, line int, mayBeTitle bool) {
 	x := r.note(whole, text, line, mayBeTitle)
 	id := Identity(trimCell(plain))
 	x.form = formOf(id)
+	if key := digestOf(id); r.exact[key] == nil { // it has to match even if revise gives up the loose ids
+		r.exact[key] = x
+	}
 	if key := digestOf(cmp.Or(plainNumber(id), id)); (id != whole || x.form == numberForm) && !slices.Contains(r.loose[key], x) {
 		r.loose[key] = append(r.loose[key], x)
 	}

@@ -63,6 +63,7 @@ func TestExceptSaysWhatItMatched(t *testing.T) {
 		{customers, "email", "ann@example.com\ncy(at)example.com\n", "Bo Cy\n", `warning: m: except: x.csv: line 2: "cy(at)example.com" is not a mail address`},
 		{customers, "customer", "customer\n4.2E+11\n", all, `warning: m: except: x.csv: line 2: "4.2E+11" is not like the cells in the column "customer"`},
 		{"id,email,name\n7,a@x.de,A\n007,b@x.de,B\n", "id", "7\n", "B\n", "1 id, 1 in the list"},
+		{"id,email,name\n7,a@x.de,A\n007,b@x.de,B\n8,c@x.de,C\n", "id", "7\n8 # moved\n", "B\n", "2 ids, 2 in the list"},
 		{"id,email,name\n#1,a@x.de,A\n#2,b@x.de,B\n", "id", "#1\n", "B\n", "1 id, 1 in the list"},
 		{"id,email,name\n1,a@x.de,A\n2,a@x.de,B\n", "id", "id,email\n1,a@x.de\n", "B\n", "1 id, 1 in the list"},
 		{"id,email,name\n+49 30,a@x.de,A\n2,b@x.de,B\n", "id", "id,heddle_status\n'+49 30,failed\n", "B\n", "1 id, 1 in the list"},
