@@ -116,8 +116,8 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*changes, erro
 		}
 		if line.List == nil && outline == nil {
 			outline = workfile.OutlineOf(line.Job.GetOptions().GetHeaders())
-		} else if line.List != nil && lists[line.List.List.Entry] != nil {
-			lists[line.List.List.Entry].take(line)
+		} else if line.List != nil && lists[line.List.Name()] != nil {
+			lists[line.List.Name()].take(line)
 		}
 		return nil
 	})

@@ -121,3 +121,16 @@ func TestReplacingARunLosesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestRunningAgainTellsListsOfOneNameApart(t *testing.T) {
+	o := chainOffice(t)
+	o.write("people.csv", people("ada"))
+	o.write("later.csv", people("bob"))
+	o.write("later.yaml", letter("Later", "{file: later.csv, id: email}"))
+	file := o.write("news.yaml", campaign("twins", "")+"  remind: {after: mails, run: later.yaml}\n")
+	o.want(o.heddle("", "run", file), exitDone, "remind/mails: 1 row read")
+	o.wantMails("ada", "bob")
+	o.want(o.heddle("", "run", file), exitDone, "what can be compared has not changed")
+	o.write("people.csv", people("ada", "bob"))
+	o.want(o.heddle("", "run", file), exitDone, "1 new id; only --add-rows adds them to the run (bob@example.com)")
+}
