@@ -1,10 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -88,12 +86,8 @@ func (s *runSearch) findOnlyPath(ctx context.Context) error {
 		return nil
 	}
 	job, err := getJob(ctx, s.e, node{s.run.ID, s.only})
-	s.onlyPath = s.pathOf(job)
+	s.onlyPath = s.run.PathOf(job)
 	return err
-}
-
-func (s *runSearch) pathOf(job *heddlev1.Job) string {
-	return path.Join(s.batches[job.GetBatch()].GetPath(), cmp.Or(job.GetName(), decimal(job.GetNode())))
 }
 
 // covers reports whether a job lies in what the id names.
@@ -165,7 +159,7 @@ func (s *runSearch) noteProblems(line account.Line, audience workfile.Audience) 
 	if len(audience.Fixed) == 0 && !audience.Unknown {
 		return
 	}
-	where := s.pathOf(line.Job)
+	where := s.run.PathOf(line.Job)
 	if line.List != nil {
 		where = line.List.Name()
 	}
@@ -206,7 +200,7 @@ func (s *runSearch) add(line account.Line, who string, isShared bool) {
 		s.found.Jobs = append(s.found.Jobs, &leftOutCase{Who: who, Path: line.List.Name(), Status: caseBefore, Note: line.Error})
 		return
 	}
-	c := &leftOutCase{Who: who, Path: s.pathOf(job), Job: job.GetId(), Status: caseLeftOut, node: job.GetNode()}
+	c := &leftOutCase{Who: who, Path: s.run.PathOf(job), Job: job.GetId(), Status: caseLeftOut, node: job.GetNode()}
 	var notes []string
 	switch {
 	case line.Status == account.Succeeded:

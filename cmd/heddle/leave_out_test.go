@@ -89,6 +89,17 @@ func TestLeaveOut(t *testing.T) {
 		o.wantMails("other")
 	})
 
+	t.Run("a retry cannot turn a single mail of a later file to somebody who is left out", func(t *testing.T) {
+		o.t = t
+		o.write("thanks.yaml", "name: thanks\njobs: {thanks: {kind: smtp, args: {to: gone@example.com, text: Thanks}}}\n")
+		file := o.write("outer.yaml", "name: outer\nonce: single\njobs: {next: {run: thanks.yaml}}\n")
+		id := o.id(file)
+		o.client.Want(id, "", heddlev1.State_STATE_FAILED)
+		o.want(o.heddle("", "leave-out", id+"/next", "bob@example.com"), exitDone)
+		o.want(o.heddle("", "retry", id+"/next/thanks", "--set", "to=bob@example.com"), exitRefused, "bob@example.com was left out")
+		o.wantMails()
+	})
+
 	t.Run("what cannot be left out is an error", func(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob"))

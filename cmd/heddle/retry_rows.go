@@ -101,7 +101,7 @@ func (r *retrying) refuseLeftOut(ctx context.Context, n node, args string) error
 		return err
 	}
 	var mailing *workfile.Mailing
-	path := job.GetName()
+	path := run.PathOf(job)
 	if list := run.ListOf(job); list != nil {
 		mailing, path = run.MailingOf(list), list.Name()
 	}

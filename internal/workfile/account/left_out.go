@@ -2,7 +2,9 @@ package account
 
 import (
 	"cmp"
+	"path"
 	"slices"
+	"strconv"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/leftout"
@@ -22,6 +24,17 @@ func whyLeftOut(job *heddlev1.Job, lastError string) string {
 		why += "; before that: " + lastError
 	}
 	return why
+}
+
+// PathOf returns the path of a job. One without a name goes by its number.
+func (r *Run) PathOf(job *heddlev1.Job) string {
+	name := cmp.Or(job.GetName(), strconv.Itoa(int(job.GetNode())))
+	for _, batch := range r.Workflow.GetBatches() {
+		if batch.GetNode() == job.GetBatch() {
+			return path.Join(batch.GetPath(), name)
+		}
+	}
+	return name
 }
 
 // ListOf returns the list that a job lies in, or nil.
