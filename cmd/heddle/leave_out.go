@@ -163,7 +163,8 @@ func (l *leaving) readPeople(args []string) error {
 	return nil
 }
 
-// peopleIn returns the lines of a text, without comments, and without the header of a column of addresses.
+// peopleIn returns the lines of a text, without comments, and without the header of a column of addresses. A first
+// line with a digit is the id of a row.
 func peopleIn(text string) []string {
 	var people []string
 	for _, line := range strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
@@ -175,7 +176,7 @@ func peopleIn(text string) []string {
 			people = append(people, line)
 		}
 	}
-	if len(people) > 1 && !strings.Contains(people[0], "@") && strings.Contains(people[1], "@") {
+	if len(people) > 1 && !strings.ContainsAny(people[0], "@0123456789") && strings.Contains(people[1], "@") {
 		return people[1:]
 	}
 	return people

@@ -100,6 +100,14 @@ func TestLeaveOut(t *testing.T) {
 		o.wantMails()
 	})
 
+	t.Run("an id in the first line of a file is not a header", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", "customer,email\n17,ann@example.com\n18,bob@example.com\n")
+		id := o.id(o.write("news.yaml", staged("mixed", "{file: people.csv, id: customer}", "")))
+		list := o.write("gone.txt", "17\nbob@example.com\n")
+		o.want(o.heddle("", "leave-out", id, "--file", list), exitDone, "left out: mails/stage-1/17", "left out: mails/stage-1/18")
+	})
+
 	t.Run("what cannot be left out is an error", func(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob"))
