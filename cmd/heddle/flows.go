@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -159,18 +158,8 @@ func rowWords(r *heddlev1.StandingRow) string {
 	return strings.Join(append(words, "undo:no"), " ")
 }
 
-var plainForShell = regexp.MustCompile(`^[\w.:/@%+=,-]+$`)
-
 // shellWord returns a search word as it has to be typed in a shell.
-func shellWord(name, value string) string { return name + ":" + forShell(value) }
-
-// forShell returns a value as it has to be typed in a shell.
-func forShell(value string) string {
-	if plainForShell.MatchString(value) {
-		return value
-	}
-	return "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
-}
+func shellWord(name, value string) string { return name + ":" + output.ShellWord(value) }
 
 func countText(c *heddlev1.Count) string { return atLeast(c.GetN(), c.GetMore()) }
 

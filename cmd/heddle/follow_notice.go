@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -74,7 +75,7 @@ func (f *follower) wait(r *heddlev1.Reason, now time.Time) {
 	switch {
 	case !f.told[key] && isClosed:
 		name, _, _ := strings.Cut(r.GetText(), " is closed until ")
-		f.line.Say(r.GetText(), "  to open it now:  "+f.p.command("limit", "open", forShell(name)))
+		f.line.Say(r.GetText(), "  to open it now:  "+f.p.command("limit", "open", output.ShellWord(name)))
 	case !f.told[key], isOutdated && !isShortRate:
 		f.line.Say(r.GetText())
 	default:

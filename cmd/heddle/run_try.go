@@ -123,7 +123,7 @@ func (r *fileRun) checkOpen(ctx context.Context, resources []string) error {
 	}
 	for _, c := range res.Msg.GetClosed() {
 		if slices.Contains(resources, c.GetResource()) {
-			return exitError{exitFailed, fmt.Errorf("%s\nto open it now: %s", r.closedText(c), r.command("limit", "open", forShell(c.GetResource())))}
+			return exitError{exitFailed, fmt.Errorf("%s\nto open it now: %s", r.closedText(c), r.command("limit", "open", output.ShellWord(c.GetResource())))}
 		}
 	}
 	return nil
