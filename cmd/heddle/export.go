@@ -96,7 +96,8 @@ heddle export --keys attempt:cutoff created:2d`,
 				return err
 			}
 			if results {
-				if x.results, err = p.readResults(cmd.Context(), e, run, x); err != nil {
+				x.results, err = p.readResults(cmd.Context(), e, run, x)
+				if err != nil {
 					return err
 				}
 				defer x.results.Close()
@@ -136,8 +137,9 @@ func exportedOf(run *account.Run, batch int32) (*exported, error) {
 		return nil, usage("%s/%d is not a batch; name a workflow or a batch", run.ID, batch)
 	}
 	for _, l := range run.Lists {
-		// An entry's name also selects the rows that were added to it.
-		if x.whole[l] = batch == 0 || batch == l.Batch.GetNode() || all[at].GetPath() == l.Name() || strings.HasPrefix(l.Name(), all[at].GetPath()+"/"); x.whole[l] {
+		// An entry's name also selects the rows that were added to it, and the lists of the file that it runs.
+		x.whole[l] = batch == 0 || batch == l.Batch.GetNode() || strings.HasPrefix(l.Name()+"/", all[at].GetPath()+"/")
+		if x.whole[l] {
 			x.batches[l.Batch.GetNode()] = true
 		} else if all[at].GetParent() != l.Batch.GetNode() {
 			continue
