@@ -23,8 +23,6 @@ type RowChange struct {
 	Change Change
 	// Reason is set for NowLeftOut: it is Hidden, Where, Excepted or Bad.
 	Reason string
-	// Why says in words why the row would get no job. It is set for Gone and NowLeftOut.
-	Why string
 }
 
 // RowComparison compares the rows of a run with a list as it is now. It keeps a few bytes for each row of the list,
@@ -109,7 +107,7 @@ func (c *RowComparison) noteLeftOut() error {
 			return err
 		}
 		for _, row := range record.LeftOut {
-			c.leftOut[c.key(c.rows.Columns, row)] = RowChange{Change: NowLeftOut, Reason: row.Reason, Why: row.Why}
+			c.leftOut[c.key(c.rows.Columns, row)] = RowChange{Change: NowLeftOut, Reason: row.Reason}
 		}
 	}
 	return nil
@@ -163,10 +161,7 @@ func (c *RowComparison) Of(list *List, row Row) RowChange {
 	if change, isLeftOut := c.leftOut[key]; isLeftOut {
 		return change
 	}
-	if c.rows.ID == "" {
-		return RowChange{Change: Gone, Why: c.rows.File + " no longer has a row with these cells"}
-	}
-	return RowChange{Change: Gone, Why: c.rows.File + " no longer has the id"}
+	return RowChange{Change: Gone}
 }
 
 // EachNew calls a function with each row of the list that would get a job, and that Of has not seen. Call it once, at the end.

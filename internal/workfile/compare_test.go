@@ -15,15 +15,12 @@ func TestCompareRows(t *testing.T) {
 			name: "by id", each: "id: id, except: x.csv, where: {ok: y}",
 			before: "id,ok,name\na,y,A\nb,y,B\nc,y,C\nd,y,D\ne,y,E\nf,n,F\ng,y,G\n",
 			after:  "Name,id,ok,city\nF,f,y,x\nA,a,y,x\nB2,b,y,x\nD,d,y,x\nE,e,n,x\nA,a,y,x\n,g,y,x\n",
-			want: []string{
-				"3 1  ", "4 2  p.csv no longer has the id", "5 3 except the id is listed in except", `6 3 where ok is "n", not y`,
-				`8 3 bad ${row.name} is empty or missing; to allow that, write ${row.name|or "text"}`, "new 2", "columns [city] []",
-			},
+			want:   []string{"3 1 ", "4 2 ", "5 3 except", "6 3 where", "8 3 bad", "new 2", "columns [city] []"},
 		},
 		{
 			name: "without an id, a row that moves is the same", each: "hidden: use",
 			before: "name,city\nA,x\nB,x\nC,x\nC,x\n", after: "name\nB\nC\nD\n",
-			want: []string{"2 2  p.csv no longer has a row with these cells", "5 2  p.csv no longer has a row with these cells", "new 4", "columns [] [city]"},
+			want: []string{"2 2 ", "5 2 ", "new 4", "columns [] [city]"},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -44,7 +41,7 @@ func TestCompareRows(t *testing.T) {
 			var got []string
 			err = (&RowComparison{rows: ofRun}).eachKept(func(row Row) {
 				if change := comparison.Of(&ofRun.List, row); change.Change != Unchanged {
-					got = append(got, fmt.Sprintf("%d %d %s %s", row.Number, change.Change, change.Reason, change.Why))
+					got = append(got, fmt.Sprintf("%d %d %s", row.Number, change.Change, change.Reason))
 				}
 			})
 			if err == nil {
