@@ -12,21 +12,21 @@ import (
 	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
-// step is the place of an entry among the others.
-type step struct {
+// orderedEntry says what an entry waits for.
+type orderedEntry struct {
 	After []Parent `json:"after,omitempty"`
 	Need  int32    `json:"need,omitempty"`
 	// Sleep is set if the entry sleeps for a duration.
 	Sleep time.Duration `json:"sleep,omitempty"`
 }
 
-// order has the steps of a file or a run, by the names of their entries.
-type order map[string]step
+// order has the entries of a file or a run, by their names.
+type order map[string]orderedEntry
 
 func (f *File) order() order {
 	o := order{}
 	for _, e := range f.Entries {
-		s := step{After: e.After, Need: e.Need}
+		s := orderedEntry{After: e.After, Need: e.Need}
 		if e.Wait.GetQuestion() == nil && e.Wait.GetSignal() == "" {
 			s.Sleep = e.Wait.GetFor().AsDuration()
 		}

@@ -47,7 +47,7 @@ const (
 	Where    = "where"
 	Excepted = "except"
 	Bad      = "bad"
-	// Later is for a row that had a job.
+	// Later is for a row whose job was left out during the run.
 	Later = "later"
 )
 

@@ -20,7 +20,7 @@ type rehearsal struct {
 	forRows  bool
 	// args is nil if there is nothing to check.
 	args *placeholder.Args
-	// replacedRecipient is set if a recipient is not known, so that only cannot be compared with them.
+	// replacedRecipient is set if a recipient is not known, so that the argument "only" cannot be compared with them.
 	replacedRecipient bool
 }
 
@@ -135,7 +135,7 @@ func (r *rehearsal) reduceNamed(value any, standIn func(name string) string) {
 func emptyText(string) string { return "" }
 
 func (r *rehearsal) reduceMail(args map[string]any) {
-	delete(args, "subject") // every text is one
+	delete(args, "subject") // any text is a valid subject
 	r.replace(args, "from", nil)
 	r.replace(args, "bounce_to", nil)
 	for _, name := range []string{"to", "cc", "bcc", "only"} {

@@ -14,7 +14,8 @@ func told(t *testing.T, text string, others ...string) string {
 	}
 	var lines []string
 	tell := func(line string) { lines = append(lines, line) }
-	if err = (ListCheck{Tell: tell}).ReadAll(t.Context(), f); err == nil {
+	err = ListCheck{Tell: tell}.ReadAll(t.Context(), f)
+	if err == nil {
 		err = f.LookAhead(t.Context(), now, tell)
 	}
 	if err != nil {
