@@ -112,8 +112,8 @@ func (c *connection) reset() {
 	c.dirty = false
 }
 
-// rehearse asks whether the server would take a mail by a route, and sends none. The recipient may be empty.
-func (c *connection) rehearse(ctx context.Context, r route) *setback {
+// rehearse asks whether the server would take a mail with these addresses, and sends none. The recipient may be empty.
+func (c *connection) rehearse(ctx context.Context, r addressPair) *setback {
 	c.watch(ctx)
 	defer c.release()
 	c.begin()

@@ -27,11 +27,11 @@ type evidence struct {
 
 	// Of the accepted mails: when the newest one began, when the last one was answered, and its addresses.
 	acceptedBegan, acceptedAt time.Time
-	acceptedRoute             route
+	acceptedPair              addressPair
 }
 
-// route is the sender and one recipient of an envelope.
-type route struct{ sender, recipient string }
+// addressPair is the sender and one recipient of an envelope.
+type addressPair struct{ sender, recipient string }
 
 // replyRecord is what is known of one reply.
 type replyRecord struct {
@@ -59,8 +59,8 @@ type refusal struct {
 	refusedElsewhere time.Time
 }
 
-// finding is what follows from a refusal.
-type finding struct {
+// ruling is what follows from a refusal.
+type ruling struct {
 	// charged says that the reply is about this mail. Otherwise the mail waits, and its attempt does not count.
 	charged bool
 	times   int // how often in a row the mail has got the reply
@@ -74,10 +74,10 @@ func newEvidence() *evidence {
 }
 
 // accepted notes a mail that the server has taken.
-func (e *evidence) accepted(job string, began time.Time, r route) {
+func (e *evidence) accepted(job string, began time.Time, r addressPair) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.acceptedAt, e.acceptedRoute = time.Now(), r
+	e.acceptedAt, e.acceptedPair = time.Now(), r
 	if began.After(e.acceptedBegan) {
 		e.acceptedBegan = began
 	}
@@ -88,10 +88,10 @@ func (e *evidence) accepted(job string, began time.Time, r route) {
 }
 
 // lastAccepted returns addresses that the server has taken. ok is false if it has taken none from this worker.
-func (e *evidence) lastAccepted() (r route, ok bool) {
+func (e *evidence) lastAccepted() (r addressPair, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.acceptedRoute, !e.acceptedAt.IsZero()
+	return e.acceptedPair, !e.acceptedAt.IsZero()
 }
 
 // disproved returns the reply that a job got last, if other mails have shown that it is not about the account.
@@ -109,7 +109,7 @@ func (e *evidence) disproved(job string) (reply string) {
 }
 
 // weigh notes a refusal, and says what follows from it.
-func (e *evidence) weigh(r refusal) finding {
+func (e *evidence) weigh(r refusal) ruling {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	reply := e.noteReply(r.reply)
@@ -126,7 +126,7 @@ func (e *evidence) weigh(r refusal) finding {
 	// A quota or a throttle lets some mails through, so those do not speak against it.
 	isLimit := reply.general && (r.accountSuspected || r.temporary)
 
-	f := finding{times: before.times + 1}
+	f := ruling{times: before.times + 1}
 	switch {
 	case disproved:
 		f.charged = !isLimit

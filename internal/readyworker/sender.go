@@ -28,11 +28,11 @@ func messageID(job heddle.Info, from *mail.Address) string {
 	return fmt.Sprintf("<%s.%d@%s>", job.WorkflowID, job.Node, domain)
 }
 
-// goodRoute returns addresses that the server should take: those of the last accepted mail, else the worker's own.
-func (m mailer) goodRoute(d *handover) (good route, ok bool) {
+// goodPair returns addresses that the server should take: those of the last accepted mail, else the worker's own.
+func (m mailer) goodPair(d *handover) (good addressPair, ok bool) {
 	good, ok = m.evidence.lastAccepted()
 	if !ok {
-		good = route{sender: d.Bounce, recipient: d.From.Address}
+		good = addressPair{sender: d.Bounce, recipient: d.From.Address}
 		if from, err := compose.ParseAddress("", m.from); err == nil {
 			good.sender, _ = m.defaults().BounceAddress(letter{}, from) // check has looked at it
 			good.recipient = from.Address

@@ -86,7 +86,7 @@ func (m mailer) charge(ctx context.Context, d *handover, err error) error {
 // crossCheck asks the server whether it would take an envelope that should be good, and sends no mail. If it would,
 // the refusal is about the addresses of this mail. That settles a dead address at once, however many follow it.
 func (m mailer) crossCheck(ctx context.Context, s *seat, d *handover, back *setback, blamed blame) blame {
-	good, ok := m.goodRoute(d)
+	good, ok := m.goodPair(d)
 	switch {
 	case !ok, s.conn == nil, s.conn.broken:
 		return blamed
