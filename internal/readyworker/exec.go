@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/compose"
+	"github.com/heddle-io/heddle/internal/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -127,7 +128,7 @@ func (p programs) run(ctx context.Context, c command) (output, error) {
 	case errors.As(err, &exit) && out.Stderr == "":
 		return out, fmt.Errorf("%s: %w", c.Program, err)
 	case errors.As(err, &exit):
-		return out, fmt.Errorf("%s: %w: %s", c.Program, err, excerpt(out.Stderr))
+		return out, fmt.Errorf("%s: %w: %s", c.Program, err, textcut.Excerpt(out.Stderr))
 	case errors.Is(err, syscall.E2BIG):
 		return out, heddle.NoRetry(fmt.Errorf("args and env: too long to start %s; pass the data in stdin: %w", c.Program, err))
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/compose"
+	"github.com/heddle-io/heddle/internal/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -56,7 +57,7 @@ func (d *handover) run(ctx context.Context, c *connection) error {
 		}
 	}
 	if header := d.headerBeyondASCII(); !utf8 && header != "" {
-		return heddle.NoRetry(fmt.Errorf("it does not take the address in %s, because it lacks SMTPUTF8; use one with only ASCII before the @", excerpt(header)))
+		return heddle.NoRetry(fmt.Errorf("it does not take the address in %s, because it lacks SMTPUTF8; use one with only ASCII before the @", textcut.Excerpt(header)))
 	}
 	d.unexplained = nil
 	body := compose.Write(d.headers, d.Envelope, d.content, utf8)
@@ -130,7 +131,7 @@ func (d *handover) transaction(ctx context.Context, c *connection, body []byte) 
 			}
 			return s
 		}
-		d.reply = cmp.Or(d.reply, excerpt(said(&c.reply)))
+		d.reply = cmp.Or(d.reply, textcut.Excerpt(said(&c.reply)))
 	}
 	d.todo, d.accepted = rest, append(d.accepted, now.accepted...)
 	maps.Copy(d.refused, now.refused)
@@ -199,5 +200,5 @@ func answers(all ...map[string]string) string {
 			lines = append(lines, to+": "+some[to])
 		}
 	}
-	return excerpt(strings.Join(lines, "; "))
+	return textcut.Excerpt(strings.Join(lines, "; "))
 }

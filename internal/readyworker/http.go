@@ -103,7 +103,7 @@ func callURL(ctx context.Context, r request) (response, error) {
 	if r.expected(res.StatusCode) {
 		return out, nil
 	}
-	err = fmt.Errorf("%s returned %s: %s", call, res.Status, excerpt(out.Body))
+	err = fmt.Errorf("%s returned %s: %s", call, res.Status, textcut.Excerpt(out.Body))
 	wait, invited := retryAfter(res.Header.Get("Retry-After"), time.Now())
 	if !invited && !worthRetrying(res.StatusCode) {
 		return out, heddle.NoRetry(err)
@@ -175,6 +175,3 @@ func retryAfter(header string, now time.Time) (time.Duration, bool) {
 	}
 	return max(0, at.Sub(now)), true
 }
-
-// excerpt is the beginning of a text, for an error message.
-func excerpt(text string) string { return textcut.Excerpt(text) }

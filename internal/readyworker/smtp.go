@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/compose"
+	"github.com/heddle-io/heddle/internal/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -102,7 +103,7 @@ func (d *handover) doubt(err error) error {
 		others = fmt.Sprintf("; it was delivered to %d others, and not sent to %d", len(d.accepted), len(d.Rcpts)-len(d.accepted)-len(d.unknown))
 	}
 	return fmt.Errorf("the mail to %s %s: it was sent in full, but not answered: %w%s; look for %s in the server's log before you retry the job",
-		excerpt(strings.Join(d.unknown, ", ")), MayHaveBeenDelivered, err, others, d.headers["Message-Id"])
+		textcut.Excerpt(strings.Join(d.unknown, ", ")), MayHaveBeenDelivered, err, others, d.headers["Message-Id"])
 }
 
 // hand takes a connection and hands the mail over. If the trouble lies with a connection, it
