@@ -196,4 +196,14 @@ func TestDropRows(t *testing.T) {
 		o.want(o.heddle("yes\n", "run", file, "--drop-rows", "--yes"), exitDone, "next/mails: left out 2 rows")
 		o.wantMails("cy")
 	})
+
+	t.Run("it fails while the rows of a large file are still to be added", func(t *testing.T) {
+		o.t = t
+		o.write("large.csv", "id,note\n"+strings.Repeat("r,"+strings.Repeat("x", 10_000)+"\n", 250))
+		o.write("large.yaml", "name: large\njobs: {rows: {kind: own, each: large.csv}}")
+		// The limit lets the job read the file, and keeps back the one that adds its rows.
+		file := o.write("outer.yaml", "name: outer\nonce: large\nlimits: {kind/heddle-run: {rate: 1/1h}}\njobs: {next: {run: large.yaml}}\n")
+		o.client.Want(o.id(file), "next/large.yaml", heddlev1.State_STATE_SUCCEEDED)
+		o.want(o.heddle("", "run", file, "--drop-rows", "--no-wait"), exitRefused, "next/add.rows has not added all its rows yet")
+	})
 }

@@ -8,6 +8,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/leftout"
+	"github.com/heddle-io/heddle/internal/placeholder"
 	"github.com/heddle-io/heddle/internal/workfile"
 	"github.com/heddle-io/heddle/internal/workfile/account"
 )
@@ -87,7 +88,7 @@ func (r *fileRun) dropUnwanted(ctx context.Context, run *account.Run) error {
 	if err != nil {
 		return usage("%w\nno row was dropped", err)
 	}
-	drops, err := r.findDrops(ctx, run, append(files, r.file))
+	drops, adding, err := r.findDrops(ctx, run, append(files, r.file))
 	if err != nil {
 		return err
 	}
@@ -101,7 +102,20 @@ func (r *fileRun) dropUnwanted(ctx context.Context, run *account.Run) error {
 			return err
 		}
 	}
+	if adding != "" {
+		return fmt.Errorf("%s has not added all its rows yet, and the rest were not dropped; repeat the command once that job has succeeded, or use heddle leave-out", adding)
+	}
 	return nil
+}
+
+// isAddingRows reports whether a job may add rows that it has read before now. That is a job that is reading its file, or
+// the one that adds the rows of a large file.
+func isAddingRows(run *account.Run, line account.Line) bool {
+	if line.Job.GetKind() != placeholder.RunKind || line.Status == account.Succeeded {
+		return false
+	}
+	isReader := slices.ContainsFunc(run.Readers, func(reader account.Reader) bool { return reader.Job.GetNode() == line.Job.GetNode() })
+	return !isReader || line.Job.GetState() == heddlev1.State_STATE_RUNNING
 }
 
 // filesOf reads the files again that jobs of the run have read, with the inputs of then.
@@ -128,8 +142,8 @@ func (r *fileRun) filesOf(run *account.Run) (files []*workfile.File, err error) 
 	return files, nil
 }
 
-func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*workfile.File) ([]*listDrop, error) {
-	var drops []*listDrop
+// findDrops compares the rows of the run with the files. adding is the path of a job whose rows it could not see, if there is one.
+func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*workfile.File) (drops []*listDrop, adding string, err error) {
 	byPath := map[string]*listDrop{}
 	for _, file := range files {
 		for _, e := range file.Lists() {
@@ -140,19 +154,21 @@ func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*work
 					ofRun, d.badBefore = append(ofRun, l.List), d.badBefore+l.List.LeftOut[workfile.Bad]
 				}
 			}
-			var err error
 			d.RowComparison, err = r.listCheck().Compare(ctx, e, ofRun)
 			if err != nil {
-				return nil, usage("%w\nno row was dropped", err)
+				return nil, "", usage("%w\nno row was dropped", err)
 			}
 			drops, byPath[e.Path()] = append(drops, d), d
 		}
 	}
 	if len(drops)+len(run.Readers) == 0 {
-		return nil, usage("%s has no each, so it has no rows to drop", r.file.Path)
+		return nil, "", usage("%s has no each, so it has no rows to drop", r.file.Path)
 	}
 	unknown := map[string]bool{}
-	err := run.Each(ctx, false, func(line account.Line) error {
+	err = run.Each(ctx, false, func(line account.Line) error {
+		if isAddingRows(run, line) {
+			adding = run.PathOf(line.Job)
+		}
 		if line.List == nil || line.Job == nil {
 			return nil
 		}
@@ -165,7 +181,7 @@ func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*work
 		}
 		return nil
 	})
-	return drops, err
+	return drops, adding, err
 }
 
 // confirmDrop says what is about to be dropped, and stops if that may be a mistake.
