@@ -2,10 +2,12 @@ package main
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
 // staged returns a file that asks, and then mails the rows of a list in stages of two.
@@ -106,6 +108,27 @@ func TestLeaveOut(t *testing.T) {
 		id := o.id(o.write("news.yaml", staged("mixed", "{file: people.csv, id: customer}", "")))
 		list := o.write("gone.txt", "17\nbob@example.com\n")
 		o.want(o.heddle("", "leave-out", id, "--file", list), exitDone, "left out: mails/stage-1/17", "left out: mails/stage-1/18")
+	})
+
+	t.Run("a file that is read during the search adds no jobs to it", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", people("ann", "bob"))
+		o.write("later.yaml", letter("Later", byEmail))
+		file := o.write("chain.yaml", "name: late\nonce: late\njobs:\n  ok: {ask: Go}\n  remind: {after: ok, run: later.yaml}\n")
+		run := &account.Run{Workflows: o.client.WorkflowServiceClient, Jobs: o.client.Jobs, ID: o.id(file), Again: func(error) bool { return false }}
+		if err := run.Load(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		o.want(o.heddle("yes\n", "run", file), exitDone, "2 succeeded")
+		o.wantMails("ann", "bob")
+		var names []string
+		err := run.Each(t.Context(), false, func(line account.Line) error {
+			names = append(names, line.Job.GetName())
+			return nil
+		})
+		if err != nil || !slices.Equal(names, []string{"ok", "later.yaml"}) {
+			t.Errorf("the search has found %q, %v", names, err)
+		}
 	})
 
 	t.Run("what cannot be left out is an error", func(t *testing.T) {

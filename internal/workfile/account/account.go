@@ -181,6 +181,9 @@ func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error 
 			return err
 		}
 		for _, job := range page.GetJobs() {
+			if s.lists[job.GetBatch()] == nil && r.wasAddedSinceLoad(job) {
+				continue
+			}
 			if err := s.take(ctx, job); err != nil {
 				return err
 			}
@@ -193,6 +196,13 @@ func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error 
 		}
 	}
 	return s.enter(ctx, nil)
+}
+
+// wasAddedSinceLoad reports whether a run of a file has got a job after Load. If its list is new too, each of
+// its rows would pass for a single job.
+func (r *Run) wasAddedSinceLoad(job *heddlev1.Job) bool {
+	isOfFile := len(r.Lists)+len(r.Readers) > 0
+	return isOfFile && job.GetNode() > r.Workflow.GetNodes()
 }
 
 // scan is one call of Each.
