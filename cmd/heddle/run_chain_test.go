@@ -185,7 +185,7 @@ func TestAJobRunsAnotherFile(t *testing.T) {
 			"name: n\njobs: {a: {run: " + outside + "}}",
 		} {
 			o.write("nosy.yaml", text)
-			o.want(o.heddle("", "run", o.write("outer.yaml", fmt.Sprintf("name: n%d\njobs: {a: {run: nosy.yaml}}", i))), exitFailed,
+			o.want(o.heddle("", "run", o.write("outer.yaml", fmt.Sprintf("name: n%d\nonce: false\njobs: {a: {run: nosy.yaml}}", i))), exitFailed,
 				"secret.yaml is outside the folders", "--allow-run "+filepath.Dir(outside))
 		}
 		o.wantMails()
@@ -305,7 +305,7 @@ func TestALargeFileIsAddedOnceAndFromOneReading(t *testing.T) {
 	}
 	o.write("large.yaml", "name: large\njobs: {rows: {kind: own, each: {file: large.csv, id: id}}}")
 	writeList("first")
-	id := o.id(o.write("chain.yaml", "name: chain\njobs: {next: {run: large.yaml}}"))
+	id := o.id(o.write("chain.yaml", "name: chain\nonce: false\njobs: {next: {run: large.yaml}}"))
 
 	// stopAfterAppends runs a worker until the engine has taken so many of its appends to this batch.
 	stopAfterAppends := func(batch string, appends int32) {

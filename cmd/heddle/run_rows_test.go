@@ -49,10 +49,10 @@ func TestAnAttachmentForEachRow(t *testing.T) {
 	wantInvoice(o.wantMails("cy"), "cy", "A4")
 
 	o.write("people.csv", "email,number\ndan@example.com,A4\n")
-	o.want(o.heddle("", "run", o.write("chain.yaml", "name: chain\njobs: {next: {run: invoices.yaml}}")), exitDone)
+	o.want(o.heddle("", "run", o.write("chain.yaml", "name: chain\nonce: false\njobs: {next: {run: invoices.yaml}}")), exitDone)
 	wantInvoice(o.wantMails("dan"), "dan", "A4")
 	o.write("invoices.yaml", strings.Replace(text, "!file invoices/", "!file ../", 1))
-	o.want(o.heddle("", "run", o.write("chain.yaml", "name: chain\njobs: {next: {run: invoices.yaml}}")), exitFailed, "outside the folders that this worker may read")
+	o.want(o.heddle("", "run", o.write("chain.yaml", "name: chain\nonce: false\njobs: {next: {run: invoices.yaml}}")), exitFailed, "outside the folders that this worker may read")
 }
 
 func TestTheSameRowsResult(t *testing.T) {
@@ -77,7 +77,7 @@ func TestTheSameRowsResult(t *testing.T) {
 	o.wantIn(o.wantMails("bob"), "bob", "BOB of 3.")
 
 	o.write("codes.yaml", text("codes", `${coupon.json.code|or "none"}`))
-	o.want(o.heddle("", "run", o.write("chain.yaml", "name: chain\njobs: {next: {run: codes.yaml}}")), exitDone)
+	o.want(o.heddle("", "run", o.write("chain.yaml", "name: chain\nonce: false\njobs: {next: {run: codes.yaml}}")), exitDone)
 	mails = o.wantMails("a/b", "ada", "bob", "eve", "nobody")
 	for person, code := range map[string]string{"ada": "ADA", "bob": "BOB", "eve": "none", "nobody": "none"} {
 		o.wantIn(mails, person, code+" of 4.")

@@ -149,6 +149,8 @@ func (r *reader) once(n *yaml.Node) {
 	}
 	for _, e := range f.Entries {
 		switch {
+		case e.Run != nil && n == nil && f.Schedule == nil && !r.byJob:
+			r.fault(e.at, "a file with run needs once, so that running it twice does not repeat the rows of the other file; add a line such as once: %s-%d, or once: false", f.Name, r.now.Year())
 		case e.Each == nil, r.byJob:
 		case f.Schedule != nil:
 			r.fault(e.Each.at, "a file with a schedule cannot have each, because no engine can read your list later; move %s into a file of its own, and write here: %[1]s: {run: %[1]s.yaml}", e.Name)

@@ -76,6 +76,7 @@ func TestMistakes(t *testing.T) {
 		top + "  a: {kind: k, after: b}\n":       `3:23: after: there is no job "b"`,
 		top + "  a: {kind: k, timeout: 10}\n":    `3:25: timeout: "10" is not a duration`,
 		top + "  a: {kind: k, each: p.csv}\n":    "3:22: a file with each needs once",
+		top + "  a: {run: next.yaml}\n":          "a file with run needs once",
 		top + "  a: {kind: k, key: ${row.a}}\n":  "3:1: this is not YAML: did not find expected ',' or '}'; inside [ ] or { }, a value with a placeholder needs quotes",
 		top + "  a: {ask: '${run.id}'}\n":        "3:13: ${run.id}: ask is filled before the run starts",
 
