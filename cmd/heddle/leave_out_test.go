@@ -193,6 +193,18 @@ func TestDropRows(t *testing.T) {
 		o.want(o.heddle("", "run", file, "--drop-rows"), exitDone, "left out 0 rows; already sent: 1")
 	})
 
+	t.Run("a row that is corrected in the run and in the list is not added again", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", people("ann", "gone"))
+		file := o.write("news.yaml", staged("corrected", byEmail, ""))
+		id := o.id(file)
+		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 failed")
+		o.want(o.heddle("", "retry", id+"/mails/stage-1/gone@example.com", "--set", "email=tom@example.com", "--wait"), exitDone)
+		o.write("people.csv", people("ann", "Tom"))
+		o.want(o.heddle("yes\n", "run", file, "--add-rows"), exitDone, "there is no row to add")
+		o.wantMails("ann", "tom")
+	})
+
 	t.Run("rows without an id are matched by their cells", func(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob", "cy"))

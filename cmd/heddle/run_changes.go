@@ -65,8 +65,8 @@ type listChanges struct {
 	leftOut              map[string]*rowGroup // by reason
 }
 
-func (l *listChanges) take(line account.Line) {
-	change := l.Of(line.List.List, line.Row)
+func (l *listChanges) take(line account.Line, current workfile.Row) {
+	change := l.Of(line.List.List, line.Row, current)
 	if line.Status == account.LeftOut {
 		return
 	}
@@ -117,7 +117,11 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*changes, erro
 		if line.List == nil && outline == nil {
 			outline = workfile.OutlineOf(line.Job.GetOptions().GetHeaders())
 		} else if line.List != nil && lists[line.List.Name()] != nil {
-			lists[line.List.Name()].take(line)
+			current, err := run.CurrentRow(ctx, line)
+			if err != nil {
+				return err
+			}
+			lists[line.List.Name()].take(line, current)
 		}
 		return nil
 	})

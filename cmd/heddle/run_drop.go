@@ -34,8 +34,8 @@ type listDrop struct {
 	sent int
 }
 
-func (d *listDrop) take(line account.Line) {
-	change := d.Of(line.List.List, line.Row)
+func (d *listDrop) take(line account.Line, current workfile.Row) {
+	change := d.Of(line.List.List, line.Row, current)
 	d.rows++
 	reason := change.Reason
 	if change.Change == workfile.Gone {
@@ -174,7 +174,11 @@ func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*work
 		}
 		name := line.List.Name()
 		if d := byPath[name]; d != nil {
-			d.take(line)
+			current, err := run.CurrentRow(ctx, line)
+			if err != nil {
+				return err
+			}
+			d.take(line, current)
 		} else if line.Status == account.Open && !unknown[name] {
 			unknown[name] = true
 			r.tell("warning: the files no longer have the list %s, so its rows stay; to stop them: %s", name, r.command("cancel", r.short(run.ID)+"/"+name))

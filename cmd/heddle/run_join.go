@@ -138,7 +138,14 @@ func knownRows(ctx context.Context, run *account.Run, newcomers *workfile.Newcom
 		if l.List == nil || l.List.Batch.GetParent() != 0 {
 			return nil
 		}
+		current, err := run.CurrentRow(ctx, l)
+		if err != nil {
+			return err
+		}
 		known[l.List.Name()].Add(l.Row)
+		if current.ID != l.Row.ID { // The list may have got the same correction.
+			known[l.List.Name()].Add(current)
+		}
 		if l.Job != nil {
 			newcomers.HasRow(l.List.List, paths[l.Job.GetBatch()], l.Row)
 		}

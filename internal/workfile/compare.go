@@ -145,8 +145,17 @@ func (c *RowComparison) key(columns []string, row Row) digest {
 }
 
 // Of returns what the files now say about a row of one of the run's lists. Call it once for each row that has a job,
-// whatever has become of that job.
-func (c *RowComparison) Of(list *List, row Row) RowChange {
+// whatever has become of that job. current is the row with the cells that the job has now.
+func (c *RowComparison) Of(list *List, row, current Row) RowChange {
+	change := c.ofRow(list, row)
+	_, isKept := c.kept[c.key(list.Columns, current)]
+	if isKept && current.ID != row.ID { // The list has the id that a retry has given the job.
+		change = c.ofRow(list, current)
+	}
+	return change
+}
+
+func (c *RowComparison) ofRow(list *List, row Row) RowChange {
 	key := c.key(list.Columns, row)
 	kept, isKept := c.kept[key]
 	if isKept && (kept.unmatched > 0 || c.rows.ID != "") {

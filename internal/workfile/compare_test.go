@@ -40,7 +40,7 @@ func TestCompareRows(t *testing.T) {
 			}
 			var got []string
 			err = (&RowComparison{rows: ofRun}).eachKept(func(row Row) {
-				if change := comparison.Of(&ofRun.List, row); change.Change != Unchanged {
+				if change := comparison.Of(&ofRun.List, row, row); change.Change != Unchanged {
 					got = append(got, fmt.Sprintf("%d %d %s", row.Number, change.Change, change.Reason))
 				}
 			})
