@@ -131,6 +131,20 @@ func TestLeaveOut(t *testing.T) {
 		}
 	})
 
+	t.Run("a corrected address is held against the other rows", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", people("ann", "gone", "una"))
+		o.write("except.csv", people("una", "zed"))
+		file := o.write("news.yaml", staged("set", "{file: people.csv, id: email, except: except.csv}", ""))
+		gone := o.id(file) + "/mails/stage-1/gone@example.com"
+		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 failed")
+		o.want(o.heddle("", "retry", gone, "--set", "email=Una@example.com"), exitRefused, "una@example.com was left out")
+		o.want(o.heddle("no\n", "retry", gone, "--set", "email=ann@example.com"), exitRefused, "would get the mail twice", "all the same?")
+		o.want(o.heddle("", "retry", gone, "--set", "email=zed@example.com", "--dry-run"), exitDone, "that except does not have zed@")
+		o.want(o.heddle("", "dismiss", gone), exitDone)
+		o.wantMails("ann")
+	})
+
 	t.Run("what cannot be left out is an error", func(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob"))

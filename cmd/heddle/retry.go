@@ -142,6 +142,11 @@ func (r *retrying) reviewPlan(ctx context.Context, pl *plan) error {
 		}
 		return nil // the plan names the calls that would be repeated
 	}
+	if other {
+		if err := r.reviewRecipients(ctx, pl.named[0]); err != nil {
+			return err
+		}
+	}
 	if err := r.reviewCancelledRows(ctx, pl); err != nil {
 		return err
 	}

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/heddle-io/heddle/internal/workfile"
+	"github.com/heddle-io/heddle/internal/workfile/account"
+)
+
+// reviewRecipients holds the addresses that --set or --args give to a row against the other rows of its run. It refuses
+// one that the row's list has left out. It warns of one that may not be meant and, on a terminal, asks.
+func (r *retrying) reviewRecipients(ctx context.Context, s sight) error {
+	job, err := getJob(ctx, r.e, s.node)
+	if err != nil || job.GetKind() != "smtp" {
+		return err
+	}
+	command, err := r.withOtherArgs(ctx, s)
+	if err != nil {
+		return err
+	}
+	run, err := r.p.loadRun(ctx, r.e, s.node.workflow)
+	if err != nil {
+		return err
+	}
+	list := run.ListOf(job)
+	if list == nil {
+		return nil
+	}
+	mailing := run.MailingOf(list)
+	before := mailing.OfArgs(job.GetArgs()).Own
+	added := mailing.OfArgs([]byte(command.GetRetryWith().GetArgsJson())).Own
+	added = slices.DeleteFunc(added, func(who string) bool { return slices.Contains(before, who) })
+	if len(added) == 0 {
+		return nil
+	}
+	doubts, err := doubtsAbout(ctx, run, list, added)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(list.List.Except, func(c workfile.ExceptCount) bool { return c.IDs > c.Found }) {
+		r.p.say("warning: the run knows only those in except who were in its list; see for yourself that except does not have " + added[0])
+	}
+	r.p.say(doubts...)
+	if len(doubts) == 0 || !r.p.asks || r.dryRun {
+		return nil
+	}
+	r.p.in = bufio.NewReader(r.p.in) // Later questions get what is typed ahead.
+	return r.p.confirm(r.yes, "Send it all the same?")
+}
+
+// doubtsAbout returns warnings about sending a mail of a list to these addresses, or an error if it must not go there.
+func doubtsAbout(ctx context.Context, run *account.Run, list *account.List, addresses []string) (doubts []string, err error) {
+	mailings := map[*account.List]*workfile.Mailing{}
+	for _, l := range run.Lists {
+		if l.List.Kind == "smtp" {
+			mailings[l] = run.MailingOf(l)
+		}
+	}
+	err = run.Each(ctx, false, func(line account.Line) error {
+		if mailings[line.List] == nil {
+			return nil
+		}
+		row, err := run.CurrentRow(ctx, line)
+		if err != nil {
+			return err
+		}
+		own := mailings[line.List].OfCells(line.List.List.Columns, row).Own
+		at := slices.IndexFunc(own, func(who string) bool { return slices.Contains(addresses, who) })
+		if at < 0 {
+			return nil
+		}
+		who, name := own[at], line.List.Name()
+		isExcluded := row.Reason == workfile.Excepted || line.Job.GetLeftOut()
+		doubt := ""
+		switch {
+		case isExcluded && name == list.Name() && len(own) == 1: // With several, it may be for the sake of another one.
+			return fmt.Errorf("%s was left out of %s, so no mail of it may go there; nothing was changed", who, name)
+		case isExcluded:
+			doubt = fmt.Sprintf("warning: a row for %s was left out of %s", who, name)
+		case line.Job != nil && name == list.Name():
+			doubt = fmt.Sprintf("warning: another row of %s goes to %s, who would get the mail twice", name, who)
+		}
+		if doubt != "" && !slices.Contains(doubts, doubt) {
+			doubts = append(doubts, doubt)
+		}
+		return nil
+	})
+	return doubts, err
+}
