@@ -31,6 +31,7 @@ type leaving struct {
 	people      []string          // as they were typed
 	typed       map[string]string // by their Identity
 	haveMatched map[string]bool   // by what was typed
+	respelled   []string          // the numbers among the people, as the run spells them
 
 	result leftOutResult
 }
@@ -243,7 +244,7 @@ func (p *program) rememberedKeys(ctx context.Context, run *account.Run, keys []s
 
 // remember has a run leave the people out of the rows that it gets later.
 func (l *leaving) remember(ctx context.Context, run *account.Run, path string) error {
-	for people := range slices.Chunk(l.people, leftout.MostKeys) {
+	for people := range slices.Chunk(slices.Concat(l.people, l.respelled), leftout.MostKeys) {
 		keys := mapped(people, func(who string) string { return workfile.LeaveOutKey(path, who) })
 		if _, err := l.sendLeaveOut(ctx, run, &heddlev1.LeaveOutRequest{Keys: keys, Note: l.note}); err != nil {
 			return err
@@ -290,7 +291,10 @@ func (l *leaving) printJobs() error {
 
 func (l *leaving) printLines(searched int) error {
 	var lines []string
-	yet := ""
+	yet, proviso := "", ""
+	if slices.ContainsFunc(l.people, func(who string) bool { return !workfile.IsAddress(workfile.Identity(who)) }) {
+		proviso = "; but an id only counts in a list that has the same id, spelled alike, so give the address as well"
+	}
 	for _, run := range l.result.Runs {
 		lines = append(lines, fmt.Sprintf("%s%s %s:", l.on(), l.short(run.ID), run.Name))
 		for _, c := range run.Jobs {
@@ -305,7 +309,7 @@ func (l *leaving) printLines(searched int) error {
 			if l.dry {
 				will = "would"
 			}
-			lines, yet = append(lines, fmt.Sprintf("  %s has yet to read its file, and %s leave them out too", entry, will)), " yet"
+			lines, yet = append(lines, fmt.Sprintf("  %s has yet to read its file, and %s leave them out too%s", entry, will, proviso)), " yet"
 		}
 	}
 	if unmatched := l.result.Unmatched; len(unmatched) > 0 {

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/leftout"
 	"github.com/heddle-io/heddle/internal/workfile"
@@ -46,6 +47,9 @@ func (l *leaving) leaveOutOf(ctx context.Context, target node) error {
 			return err
 		}
 	}
+	if err := s.respellNumbers(ctx); err != nil {
+		return err
+	}
 	isOfFile := len(run.Lists)+len(run.Readers) > 0 || run.Workflow.GetUnique() != "" && !run.Workflow.GetFlow()
 	if isOfFile && !l.dry {
 		if err := l.remember(ctx, run, s.onlyPath); err != nil {
@@ -71,6 +75,36 @@ func (l *leaving) leaveOutOf(ctx context.Context, target node) error {
 		l.result.Runs = append(l.result.Runs, &s.found)
 	}
 	return nil
+}
+
+// respellNumbers lets 42 stand for the id 0042, as in except, unless the run has that number in several spellings.
+func (s *runSearch) respellNumbers(ctx context.Context) error {
+	spellings := map[string][]string{} // by the plain number
+	for _, who := range s.people {
+		spellings[workfile.PlainNumber(who)] = nil
+	}
+	delete(spellings, "")
+	if len(spellings) == 0 {
+		return nil
+	}
+	err := s.run.Each(ctx, false, func(line account.Line) error {
+		plain, id := workfile.PlainNumber(line.Row.ID), workfile.Identity(line.Row.ID)
+		known, isAsked := spellings[plain]
+		if isAsked && !slices.Contains(known, id) {
+			spellings[plain] = append(known, id)
+		}
+		return nil
+	})
+	for _, who := range s.people {
+		switch ids := spellings[workfile.PlainNumber(who)]; {
+		case len(ids) == 0, slices.Contains(ids, workfile.Identity(who)):
+		case len(ids) > 1:
+			s.problem("%s is not left out, since the run has the ids %s; give the one that you mean", who, strings.Join(ids, " and "))
+		case s.typed[ids[0]] == "":
+			s.typed[ids[0]], s.respelled = who, append(s.respelled, ids[0])
+		}
+	}
+	return err
 }
 
 func (s *runSearch) noteBatches() {
@@ -117,6 +151,7 @@ func (s *runSearch) take(ctx context.Context, line account.Line) error {
 	if line.Row.ID != "" && line.List != nil {
 		people = append([]string{workfile.Identity(line.Row.ID)}, people...)
 	}
+	untyped := slices.DeleteFunc(slices.Clone(audience.Own), func(address string) bool { return s.typed[address] != "" })
 	people = slices.DeleteFunc(people, func(identity string) bool { return s.typed[identity] == "" })
 	if len(people) == 0 {
 		if maySend {
@@ -128,6 +163,11 @@ func (s *runSearch) take(ctx context.Context, line account.Line) error {
 		s.haveMatched[s.typed[identity]] = true
 	}
 	s.add(line, s.typed[people[0]], len(audience.Own) > 1)
+	hasOtherLists := len(s.run.Readers) > 0 || len(s.run.Lists) > 1
+	if len(untyped) > 0 && len(untyped) == len(audience.Own) && hasOtherLists && s.only == 0 {
+		s.tell("warning: %s is an id, so lists with other ids may still mail %s; to prevent that: %s",
+			s.typed[people[0]], untyped[0], s.command("leave-out", s.short(s.run.ID), output.ShellWord(untyped[0])))
+	}
 	return nil
 }
 

@@ -145,6 +145,16 @@ func TestLeaveOut(t *testing.T) {
 		o.wantMails("ann")
 	})
 
+	t.Run("an id matches without its zeros, and does not stand for the address", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", "customer,email\n0042,ann@example.com\n07,bob@example.com\n007,cy@example.com\n")
+		o.write("later.yaml", letter("Later", byEmail))
+		id := o.id(o.write("news.yaml", staged("zeros", "{file: people.csv, id: customer}", "")+"  remind: {after: mails, run: later.yaml}\n"))
+		o.want(o.heddle("", "leave-out", id, "42"), exitDone, "left out: mails/stage-1/0042", "may still mail ann@example.com", "give the address as well")
+		o.want(o.heddle("", "leave-out", id, "7"), exitRefused, "the run has the ids 07 and 007")
+		o.wantTable(o.table(id, "heddle_status"), "left out", "open", "open")
+	})
+
 	t.Run("what cannot be left out is an error", func(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob"))

@@ -68,3 +68,6 @@ func formattedDigits(text string) string {
 	}
 	return ""
 }
+
+// PlainNumber returns the one spelling of ids such as 42, 0042 and 42.0, or an empty text if the id is not a whole number.
+func PlainNumber(id string) string { return plainNumber(Identity(id)) }
