@@ -229,6 +229,20 @@ func TestDropRows(t *testing.T) {
 		o.wantMails("ann", "tom")
 	})
 
+	t.Run("except is held against the address that the run has", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", "customer,email\n1,old@example.com\n2,typo@example.com\n3,cy@example.com\n4,dee@example.com\n")
+		o.write("except.csv", "email\n")
+		file := o.write("news.yaml", staged("moved", "{file: people.csv, id: customer, except: except.csv}", ""))
+		id := o.id(file)
+		o.want(o.heddle("", "cancel", id+"/mails/stage-1/2"), exitDone)
+		o.want(o.heddle("", "retry", id+"/mails/stage-1/2", "--set", "email=tom@example.com"), exitDone)
+		o.write("people.csv", "customer,email\n1,new@example.com\n2,typo@example.com\n3,cy@example.com\n4,dee@example.com\n")
+		o.write("except.csv", people("old", "tom"))
+		o.want(o.heddle("yes\n", "run", file, "--drop-rows"), exitDone, "2 unsent rows now in except (1, 2)")
+		o.wantMails("cy", "dee")
+	})
+
 	t.Run("rows without an id are matched by their cells", func(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob", "cy"))

@@ -148,9 +148,13 @@ func (c *RowComparison) key(columns []string, row Row) digest {
 // whatever has become of that job. current is the row with the cells that the job has now.
 func (c *RowComparison) Of(list *List, row, current Row) RowChange {
 	change := c.ofRow(list, row)
-	_, isKept := c.kept[c.key(list.Columns, current)]
+	kept, isKept := c.kept[c.key(list.Columns, current)]
 	if isKept && current.ID != row.ID { // The list has the id that a retry has given the job.
 		change = c.ofRow(list, current)
+	}
+	isAsInList := isKept && kept.cells == c.cells(list.Columns, current)
+	if !isAsInList && c.rows.except.hasRecipient(list.Columns, current) {
+		return RowChange{Change: NowLeftOut, Reason: Excepted}
 	}
 	return change
 }

@@ -252,6 +252,24 @@ func (all *exceptions) match(row table.Row) (why string, err error) {
 	return why, nil
 }
 
+// hasRecipient reports whether a file lists an address that the mail of a run's row goes to.
+func (all *exceptions) hasRecipient(columns []string, row Row) bool {
+	for _, column := range all.recipients {
+		at := columnAt(columns, column)
+		if at < 0 || at >= len(row.Cells) {
+			continue
+		}
+		address := Identity(strings.TrimSpace(row.Cells[at]))
+		for _, f := range all.files {
+			isAboutColumn := f.column == "" || fold(f.column) == fold(column)
+			if isAboutColumn && IsAddress(address) && f.exact[digestOf(address)] != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // revise reports whether the list has to be read again.
 func (all *exceptions) revise() bool {
 	revised := false

@@ -39,6 +39,7 @@ type Rows struct {
 	results []*placeholder.Ref  // that read the result of a row
 	places  map[digest]rowPlace // nil until rowPlaces is called
 
+	except        *exceptions
 	whereCells    cellCounts
 	kept, records spool
 	pending       []json.RawMessage // the rows of the next record
@@ -61,6 +62,7 @@ func (e *Entry) ReadRows(ctx context.Context, known *Known) error {
 			return err
 		}
 	}
+	e.Rows.except = except
 	e.Rows.Unfilled = e.unfilled()
 	e.Rows.Warnings = append(e.Rows.Warnings, e.idleValues()...)
 	return errors.Join(except.report(e.Rows), e.Rows.flush())
