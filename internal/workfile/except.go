@@ -60,6 +60,8 @@ type exceptFile struct {
 	exact     map[digest]*exception   // by Identity
 	loose     map[digest][]*exception // without comments, dates and leading zeros
 	forms     idForm                  // of ids
+	// mentioned has the lines of the addresses in the other columns of a table. They leave out nobody.
+	mentioned map[digest]int
 
 	listHasRows    bool
 	comparedForms  idForm // of the cells that were compared
@@ -250,6 +252,25 @@ func (all *exceptions) match(row table.Row) (why string, err error) {
 		why = cmp.Or(why, f.match(row, id, all.recipients))
 	}
 	return why, nil
+}
+
+// mention says where a file has the address in a cell, or returns an empty text.
+func (all *exceptions) mention(cell string) string {
+	address := Identity(cell)
+	if !IsAddress(address) {
+		return ""
+	}
+	key := digestOf(address)
+	for _, f := range all.files {
+		line := f.mentioned[key]
+		if x := f.exact[key]; x != nil {
+			line = x.line
+		}
+		if line > 0 {
+			return fmt.Sprintf("%s: line %d has %s", f.path, line, address)
+		}
+	}
+	return ""
 }
 
 // hasRecipient reports whether a file lists an address that the mail of a run's row goes to.

@@ -52,7 +52,7 @@ var (
 )
 
 func (r *exceptReader) begin(path, column string) {
-	r.exceptFile = &exceptFile{path: path, exact: map[digest]*exception{}, loose: map[digest][]*exception{}}
+	r.exceptFile = &exceptFile{path: path, exact: map[digest]*exception{}, loose: map[digest][]*exception{}, mentioned: map[digest]int{}}
 	r.setHeader(column)
 }
 
@@ -151,6 +151,11 @@ func (r *exceptReader) readColumn(column, encoding string) error {
 		if err != nil {
 			return err
 		}
+		for _, other := range row.All() {
+			for _, address := range addressesIn(other) {
+				r.mentioned[digestOf(Identity(address))] = row.Number
+			}
+		}
 		cell := row.Get(column)
 		if cell != "" {
 			r.add(cell, row.Number, false)
@@ -191,7 +196,8 @@ func (r *exceptReader) readAboveHeader(text, column string) {
 func (r *exceptReader) add(text string, line int, mayBeTitle bool) {
 	whole := Identity(text)
 	if IsAddress(whole) && addressInLine.FindString(whole) == whole {
-		r.note(whole, text, line, mayBeTitle)
+		x := r.note(cmp.Or(withoutApostrophe(whole), whole), text, line, mayBeTitle)
+		r.exact[digestOf(whole)] = x
 		return
 	}
 	plain := text
@@ -215,6 +221,16 @@ func (r *exceptReader) add(text string, line int, mayBeTitle bool) {
 	if key := digestOf(cmp.Or(plainNumber(id), id)); (id != whole || x.form == numberForm) && !slices.Contains(r.loose[key], x) {
 		r.loose[key] = append(r.loose[key], x)
 	}
+}
+
+// withoutApostrophe returns an address without the mark by which a spreadsheet keeps a cell as text. It returns an
+// empty text if no address remains.
+func withoutApostrophe(address string) string {
+	address = strings.TrimLeft(address, "'")
+	if !IsAddress(address) {
+		return ""
+	}
+	return address
 }
 
 // addressesIn returns the addresses that a line lists. Those in its comment, in a URL or in an error are not listed.

@@ -26,7 +26,7 @@ func readExcept(t *testing.T, people, id, except string) string {
 
 func TestExceptLeavesOutAnnHoweverSheIsWritten(t *testing.T) {
 	addresses := []string{
-		"ann@example.com", "email\nANN@example.com\n", "Address\nann@example.com\n", "E-Mail\n\"ann@example.com\"\n", "'ann@example.com'",
+		"ann@example.com", "email\nANN@example.com\n", "Address\nann@example.com\n", "E-Mail\n\"ann@example.com\"\n", "'ann@example.com'", "email\n'ann@example.com\n",
 		"ann@example.com 2027-01-12\n", "2027-01-12 ann@example.com\n", "ann@example.com,2027-01-12\n", "ann@example.com\u00a0left\n",
 		"ann@example.com # asked cy@example.com\n", "ann@example.com#spam\n", "# who has left, by date\nann@example.com\n# cy@example.com\n",
 		"Ann <ann@example.com>\n", "<ann@example.com>\n", "\"Berg, Ann\" <ann@example.com>;\n", "mailto:ann@example.com\n", "ann@example.com.\n",
@@ -56,6 +56,8 @@ func TestExceptSaysWhatItMatched(t *testing.T) {
 		{customers, "customer", "email\nzoe@example.com\n", all, "x.csv: 1 id, 0 in the list, by its column email"},
 		{customers, "customer", "order\n42\n", "Ann Cy\n", "1 id, 1 in the list, by its column order"},
 		{customers, "customer", "name\n00042\n", "Bo Cy\n", "1 id, 1 in the list"},
+		{customers, "customer", "customer,email\n9,ann@example.com\n", all, "x.csv: line 2 has ann@example.com, who gets the mail"},
+		{customers, "email", "email,name\nzoe@example.com,Zoe\n,cy@example.com\n", all, "x.csv: line 3 has cy@example.com, who gets the mail"},
 		{customers, "email", "email\n", all, "x.csv: 0 ids, 0 in the list"},
 		{customers, "email", "E-Mail address\n", all, "x.csv: 0 ids, 0 in the list"},
 		{customers, "email", "# nobody yet\n", all, "x.csv: 0 ids, 0 in the list"},
@@ -88,6 +90,21 @@ func TestExceptSaysWhatItMatched(t *testing.T) {
 		if got := readExcept(t, c.people, c.id, c.except); !strings.HasPrefix(got, c.gets) || !strings.Contains(got, c.says) {
 			t.Errorf("id: %s, except: %q\n%s\nwant %q, %s", c.id, c.except, got, c.gets, c.says)
 		}
+	}
+}
+
+func TestExceptWarnsOfACopy(t *testing.T) {
+	const file = "name: n\nonce: o\njobs: {m: {kind: smtp, each: {file: p.csv, id: email, except: x.csv}, args: {to: '${row.email}', cc: '${row.boss}', text: Hi}}}"
+	f, err := load(t, file, "p.csv", "email,boss\nann@example.com,bo@example.com\n", "x.csv", "bo@example.com\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Entries[0].ReadRows(t.Context(), &Known{}); err != nil {
+		t.Fatal(err)
+	}
+	rows := f.Entries[0].Rows
+	if rows.Jobs != 1 || !strings.Contains(strings.Join(rows.Warnings, "\n"), `by the column "boss"`) {
+		t.Errorf("%d jobs, with the warnings %q", rows.Jobs, rows.Warnings)
 	}
 }
 

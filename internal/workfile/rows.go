@@ -76,6 +76,11 @@ func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) 
 		return err
 	}
 	l := listReader{Entry: e, known: known, seen: map[digest]int32{}, places: map[string]int{}, worker: worker, except: except, inOneLine: e.cellsInOneLine()}
+	e.args.Each(func(path []string, ref *placeholder.Ref) {
+		if e.Kind == "smtp" && ref.Source == placeholder.Row && !ref.InName && slices.Contains([]string{"to", "cc", "bcc"}, path[0]) {
+			l.addressCells = append(l.addressCells, ref)
+		}
+	})
 	e.Rows.numbers, e.Rows.results = l.seen, e.rowResults()
 	for row, err := range table.Read(e.Each.File, l.options()) {
 		if err == nil {
@@ -84,6 +89,10 @@ func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) 
 		if err != nil {
 			return err
 		}
+	}
+	if l.mailedDespiteExcept > 0 {
+		e.Rows.Warnings = append(e.Rows.Warnings, fmt.Sprintf("except does not leave out %s with an address that it has; %s",
+			Count(l.mailedDespiteExcept, "row"), l.firstDespiteExcept))
 	}
 	return nil
 }
@@ -127,6 +136,12 @@ type listReader struct {
 	// inOneLine are the cells in html that have had no line break so far.
 	inOneLine         []*placeholder.Ref
 	warnedOfExtraCell bool
+
+	// addressCells are the placeholders in to, cc and bcc.
+	addressCells []*placeholder.Ref
+	// mailedDespiteExcept counts the rows whose mail goes to an address in a file of except.
+	mailedDespiteExcept int
+	firstDespiteExcept  string
 }
 
 func (l *listReader) options() table.Options {
@@ -172,6 +187,7 @@ func (l *listReader) take(from table.Row) error {
 		line := placeholder.JSON(row)
 		if len(line) <= maxRow {
 			l.seen[identity] = int32(row.Number)
+			l.noticeExceptedAddress(from)
 			if rows.Read, rows.Jobs = rows.Read+1, rows.Jobs+1; rows.Jobs <= samples {
 				rows.Samples = append(rows.Samples, row)
 			}
@@ -217,6 +233,26 @@ func (l *listReader) notice(from table.Row, row Row) {
 		}
 		return hasBreak
 	})
+}
+
+// noticeExceptedAddress counts a row that gets a job although except has one of its addresses, such as under another
+// id, or the one in cc. To leave the row out would be a guess.
+func (l *listReader) noticeExceptedAddress(from table.Row) {
+	if len(l.except.files) == 0 {
+		return
+	}
+	for _, ref := range l.addressCells {
+		mention := l.except.mention(from.Get(ref.Field))
+		if mention == "" {
+			continue
+		}
+		if l.mailedDespiteExcept == 0 {
+			l.firstDespiteExcept = fmt.Sprintf("%s, who gets the mail of %s in %s by the column %q; to prevent that, list the id of that row, or change that cell",
+				mention, from.Where(), l.Rows.File, ref.Field)
+		}
+		l.mailedDespiteExcept++
+		return
+	}
 }
 
 // keepsBreaks matches HTML in which line breaks may show by themselves.
