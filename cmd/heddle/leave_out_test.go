@@ -155,6 +155,19 @@ func TestLeaveOut(t *testing.T) {
 		o.wantTable(o.table(id, "heddle_status"), "left out", "open", "open")
 	})
 
+	t.Run("a retry says that it starts what was skipped for a row that is left out", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", people("ann", "bob", "cy"))
+		file := o.write("news.yaml", staged("skipped", byEmail, ""))
+		id := o.id(file)
+		o.want(o.heddle("", "cancel", id+"/mails/stage-1/ann@example.com"), exitDone)
+		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 cancelled + 1 skipped")
+		o.want(o.heddle("", "leave-out", id, "ann@example.com"), exitDone)
+		o.want(o.heddle("", "retry", id, "--dry-run"), exitDone, "1 left-out row (ann@example.com), but it starts all that was skipped")
+		o.want(o.heddle("", "retry", id, "--wait"), exitDone, "it starts all that was skipped")
+		o.wantMails("bob", "cy")
+	})
+
 	t.Run("what cannot be left out is an error", func(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob"))

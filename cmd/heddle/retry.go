@@ -150,6 +150,9 @@ func (r *retrying) reviewPlan(ctx context.Context, pl *plan) error {
 	if err := r.reviewCancelledRows(ctx, pl); err != nil {
 		return err
 	}
+	if err := r.warnOfSkippedWork(ctx, pl); err != nil {
+		return err
+	}
 	delivered, err := r.delivered(ctx, pl)
 	if err != nil || len(delivered) == 0 {
 		return err

@@ -90,6 +90,37 @@ func (r *retrying) reviewCancelledRows(ctx context.Context, pl *plan) error {
 	return nil
 }
 
+// warnOfSkippedWork is for a batch or run with rows that were left out after they had failed or were cancelled. Its
+// retry takes those outcomes back, and so starts what was skipped for them. The engine counts neither among the jobs.
+func (r *retrying) warnOfSkippedWork(ctx context.Context, pl *plan) error {
+	if pl.many || !slices.ContainsFunc(pl.named, func(s sight) bool { return s.counts != nil }) {
+		return nil
+	}
+	var rows rowGroup
+	searched := 0
+	for _, sel := range pl.selections {
+		err := r.eachJob(ctx, sel.GetFilter(), func(j *heddlev1.Job) error {
+			row, isRow := workfile.RowOf(j.GetOptions().GetHeaders())
+			if isRow && j.GetLeftOut() {
+				rows.add(row, true)
+			}
+			searched++
+			if searched > mostSearched {
+				return errSearchedEnough
+			}
+			return nil
+		})
+		if err != nil && !errors.Is(err, errSearchedEnough) {
+			return err
+		}
+	}
+	if rows.count > 0 {
+		r.p.say(fmt.Sprintf("warning: this retry does not send %s %s, but it starts all that was skipped for that, such as later stages; those jobs are not in its count",
+			workfile.Count(rows.count, "left-out row"), rows.names()))
+	}
+	return nil
+}
+
 // refuseLeftOut refuses new arguments that would send a row to somebody whom its run leaves out.
 func (r *retrying) refuseLeftOut(ctx context.Context, n node, args string) error {
 	job, err := getJob(ctx, r.e, n)
