@@ -92,7 +92,7 @@ heddle leave-out --all --file unsubscribed.csv`,
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&l.all, "all", false, "every run with a mail that has not been sent, or a file that has not been read")
-	flags.StringVar(&l.file, "file", "", "read the addresses from this `file`: one on each line, or a table with one column")
+	flags.StringVar(&l.file, "file", "", "read the addresses from this `file`: one on each line, or a table with a column of them")
 	flags.BoolVar(&l.dry, "dry-run", false, "only say what would change")
 	flags.StringVar(&l.note, "note", "", "`why`, for the record")
 	return p.calls(cmd, l.start)
@@ -141,7 +141,11 @@ func (l *leaving) readPeople(args []string) error {
 		if err != nil {
 			return err
 		}
-		args = append(args, peopleIn(text)...)
+		people, err := workfile.PeopleIn(text)
+		if err != nil {
+			return usage("%s: %w; nobody was left out", file, err)
+		}
+		args = append(args, people...)
 	}
 	for _, who := range args {
 		who = strings.TrimSpace(who)
@@ -162,25 +166,6 @@ func (l *leaving) readPeople(args []string) error {
 		return usage("there is no address to leave out")
 	}
 	return nil
-}
-
-// peopleIn returns the lines of a text, without comments, and without the header of a column of addresses. A first
-// line with a digit is the id of a row.
-func peopleIn(text string) []string {
-	var people []string
-	for _, line := range strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		line = strings.TrimSpace(line)
-		if len(line) > 1 && line[0] == '"' && line[len(line)-1] == '"' {
-			line = line[1 : len(line)-1]
-		}
-		if line != "" && !strings.HasPrefix(line, "#") {
-			people = append(people, line)
-		}
-	}
-	if len(people) > 1 && !strings.ContainsAny(people[0], "@0123456789") && strings.Contains(people[1], "@") {
-		return people[1:]
-	}
-	return people
 }
 
 // findRuns returns what an id names or, with --all, the runs that could still send a mail.

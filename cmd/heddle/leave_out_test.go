@@ -168,6 +168,22 @@ func TestLeaveOut(t *testing.T) {
 		o.wantMails("bob", "cy")
 	})
 
+	t.Run("a file may be a table, as for except", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", people("ann", "bob"))
+		id := o.id(o.write("news.yaml", staged("table", byEmail, "")))
+		for _, text := range []string{
+			"email,date\nAnn@example.com,2027-01-12\n", "by;Email\nbob@example.com;'ann@example.com\n", "ann@example.com 2027-01-12 # not bob@example.com\n",
+		} {
+			got := o.heddle("", "leave-out", id, "--dry-run", "--file", o.write("gone.csv", text))
+			o.want(got, exitDone, "would be left out: mails/stage-1/ann@")
+			if strings.Contains(got.out, "bob@") {
+				t.Errorf("%q:\n%s", text, got.out)
+			}
+		}
+		o.want(o.heddle("", "leave-out", id, "--file", o.write("gone.csv", "email,name\nann@example.com,Ann\n,Bob\n")), exitUsage, "has no address in the column")
+	})
+
 	t.Run("what cannot be left out is an error", func(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob"))
