@@ -305,7 +305,7 @@ func (l *leaving) printLines(searched int) error {
 		lines = append(lines, fmt.Sprintf("matched nobody%s: %s", yet, named))
 	}
 	if l.all {
-		lines = append(lines, fmt.Sprintf("searched %s that could still send; runs that you submit later need the addresses in except", workfile.Count(searched, "run")))
+		lines = append(lines, fmt.Sprintf("searched %s that could still send, and none that has sent everything; also put the addresses in except, or --add-rows and later runs may mail them", workfile.Count(searched, "run")))
 	}
 	if l.dry {
 		lines = append(lines, "nothing was changed")

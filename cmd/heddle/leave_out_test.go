@@ -36,7 +36,7 @@ func TestLeaveOut(t *testing.T) {
 
 		o.want(o.heddle("", "cancel", id), exitDone)
 		o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)
-		o.want(o.heddle("", "leave-out", "--all", "eve@example.com"), exitDone, "left out: mails/stage-3/eve@", "searched 1 run")
+		o.want(o.heddle("", "leave-out", "--all", "eve@example.com"), exitDone, "left out: mails/stage-3/eve@", "searched 1 run", "or --add-rows and later runs may mail them")
 		o.want(o.heddle("", "retry", id), exitDone, "this retry sends 1 cancelled row (ann@example.com)")
 		o.want(o.heddle("yes\n", "run", file), exitDone, "5 rows read = 4 left out + 1 succeeded + 0 failed + 0 cancelled + 0 skipped", "left out: 4 later")
 		o.wantMails("ann")
