@@ -103,6 +103,7 @@ func TestAJobRunsAnotherFile(t *testing.T) {
 		o.want(o.heddle("yes\n", "run", file), exitFailed, "has not run late.yaml (failed)", "1 bad row", "skip-bad-rows: true")
 		o.wantIn(o.wantMails("team"), "team", "0 of 0, 0 failed")
 		o.write("late.csv", people("ann", "bob"))
+		o.want(o.heddle("", "run", file, "--no-wait"), exitDone, "without repeating what has succeeded: heddle retry")
 		o.want(o.heddle("", "retry", id), exitDone)
 		o.client.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
 		o.wantMails("ann", "bob")

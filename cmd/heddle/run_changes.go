@@ -260,9 +260,13 @@ func (c *changes) report() (lines []string) {
 // waysOut says how the edits can take effect, and how a run that stands still can continue.
 func (r *fileRun) waysOut(run *account.Run, c *changes) (lines []string) {
 	id := r.short(run.ID)
-	if hasEnded(run.Workflow.GetState()) {
+	switch state := run.Workflow.GetState(); {
+	case state == heddlev1.State_STATE_SUCCEEDED:
 		lines = append(lines, "it has ended, and nothing runs again; to start afresh, change once, or use: "+r.command("delete", id))
-	} else if run.Workflow.GetPaused() {
+	case hasEnded(state):
+		lines = append(lines, "it has ended without success; to continue it without repeating what has succeeded: "+r.command("retry", id),
+			"with another once, or after heddle delete, all of it would run again")
+	case run.Workflow.GetPaused():
 		lines = append(lines, "it is paused; to let it continue: "+r.command("resume", id))
 	}
 	switch {
