@@ -153,7 +153,7 @@ func TestAJobRunsAnotherFile(t *testing.T) {
 		o.wantMails("ann", "bob", "cy", "team")
 		o.write("twice.yaml", letter("New", "{file: late.csv, id: email}"))
 		o.want(o.heddle("", "retry", o.id(file)+"/ok", "--downstream", "--yes"), exitDone)
-		o.want(o.heddle("yes\n", "run", file), exitDone, "next/mails: 2 rows read", "3 rows read")
+		o.want(o.heddle("yes\n", "run", file), exitDone, "next/mails: 2 rows read", "3 rows read", "2 may have gone twice")
 		o.wantIn(o.wantMails("ann", "bob", "team"), "ann", "Subject: New")
 	})
 

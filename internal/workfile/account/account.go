@@ -165,7 +165,7 @@ func recordOf(job *heddlev1.Job) (record workfile.Record, err error) {
 // Each calls a function with each row, in the order of its list, and with each job that is not a row. With
 // doubts, it also reads the earlier attempts of jobs that have had several.
 func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error {
-	s := scan{Run: r, doubts: doubts, do: do, lists: map[int32]*List{}, records: map[*List][]int32{}}
+	s := scan{Run: r, doubts: doubts, do: do, lists: map[int32]*List{}, records: map[*List][]int32{}, replaced: map[string]bool{}}
 	for _, l := range r.Lists {
 		s.lists[l.Batch.GetNode()] = l
 	}
@@ -215,6 +215,8 @@ type scan struct {
 	list    *List             // that the scan is in
 	records map[*List][]int32 // the numbers of the jobs with rows that were left out, until they are read
 	leftOut []workfile.Row    // the rest of the last record
+	// replaced has the rows that may have been done before their file was read again.
+	replaced map[string]bool
 }
 
 func (s *scan) take(ctx context.Context, job *heddlev1.Job) error {
@@ -235,6 +237,9 @@ func (s *scan) take(ctx context.Context, job *heddlev1.Job) error {
 	}
 	if err := s.lookBack(ctx, &line); err != nil {
 		return err
+	}
+	if s.doubts && line.List != nil {
+		s.noteRepetition(&line)
 	}
 	if line.Status == LeftOut {
 		line.Error = whyLeftOut(job, line.Error)

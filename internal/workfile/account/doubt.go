@@ -1,10 +1,14 @@
 package account
 
 import (
+	"cmp"
 	"context"
+	"regexp"
+	"strings"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/workfile"
 )
 
 // InDoubt reports whether the account names a job among those whose work may have been done, once or twice.
@@ -14,4 +18,29 @@ func InDoubt(ctx context.Context, jobs heddlev1connect.JobServiceClient, job *he
 	line := Line{Job: job, Status: statusOf(job)}
 	err := s.lookBack(ctx, &line)
 	return line.Doubt != "", err
+}
+
+// renamed is in the path of a batch that has been replaced, because a retry with downstream has read its file again.
+var renamed = regexp.MustCompile(`~\d+`)
+
+// noteRepetition puts a row in doubt that an earlier reading of its file has done too. The scan meets that one first.
+func (s *scan) noteRepetition(line *Line) {
+	path := line.List.Batch.GetPath()
+	isReplaced := strings.Contains(path, "~")
+	mayBeDone := line.Status == Succeeded || line.Doubt != ""
+	if !mayBeDone || !isReplaced && len(s.replaced) == 0 {
+		return
+	}
+	who := cmp.Or(workfile.Identity(line.Row.ID), strings.Join(line.Row.Cells, "\x00"))
+	key := renamed.ReplaceAllString(path, "") + "\x00" + who
+	switch {
+	case !s.replaced[key]:
+	case line.Job.GetKind() == "smtp":
+		line.Doubt = MayHaveGoneTwice
+	default:
+		line.Doubt = MayHaveRunTwice
+	}
+	if isReplaced {
+		s.replaced[key] = true
+	}
 }
