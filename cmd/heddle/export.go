@@ -26,9 +26,9 @@ func (p *program) export() *cobra.Command {
 		Use:   "export ID | --flows [WORD...] | --keys [WORD...]",
 		Short: "a table with the status of each row or job, idempotency keys, or open flows",
 		Long: `Prints each row of a run's lists with its columns, and then heddle_status, heddle_attempts, heddle_error,
-heddle_doubt and heddle_job. Rows that were left out are there too. If the workflow has no lists, it prints a row
-for each job. The table is CSV or, with --output json, JSON Lines. In CSV, a cell that a spreadsheet would take
-for a formula begins with '.
+heddle_doubt, heddle_job and heddle_list. Rows that were left out are there too. If the workflow has no lists, it
+prints a row for each job. The table is CSV or, with --output json, JSON Lines. In CSV, a cell that a spreadsheet
+would take for a formula begins with '.
 
 With --results, the fields of each job's result follow, in columns such as result.status and result.json.code.
 The table can be the list of the next file.
@@ -117,7 +117,7 @@ heddle export --keys attempt:cutoff created:2d`,
 	return cmd
 }
 
-var ownColumns = []string{"heddle_status", "heddle_attempts", "heddle_error", "heddle_doubt", "heddle_job"}
+var ownColumns = []string{"heddle_status", "heddle_attempts", "heddle_error", "heddle_doubt", "heddle_job", "heddle_list"}
 
 // exported is the part of a run that is exported.
 type exported struct {
@@ -177,7 +177,11 @@ func (x *exported) cells(l account.Line) []string {
 	for i, cell := range l.Row.Cells[:min(len(places), len(l.Row.Cells))] {
 		cells[places[i]] = cell
 	}
-	return append(cells, l.Status, strconv.Itoa(int(l.Job.GetAttempt())), l.Error, l.Doubt, l.Job.GetId())
+	list := ""
+	if l.List != nil {
+		list = l.List.Name()
+	}
+	return append(cells, l.Status, strconv.Itoa(int(l.Job.GetAttempt())), l.Error, l.Doubt, l.Job.GetId(), list)
 }
 
 func (p *program) exportRun(ctx context.Context, run *account.Run, x *exported, out io.Writer) error {

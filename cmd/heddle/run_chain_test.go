@@ -87,10 +87,7 @@ func TestAJobRunsAnotherFile(t *testing.T) {
 		o.wantIn(mails, "ann", "Subject: From ${secret.x}")
 		o.wantIn(mails, "team", "2 of 2")
 		o.wantTable(o.table(id+"/remind", "email", "heddle_status"), "ann@example.com|succeeded", "bob@example.com|left out", "cy@example.com|succeeded")
-		all := o.table(id, "email")
-		if len(all) != 6 {
-			t.Errorf("the export of the run has the rows %q", all)
-		}
+		o.wantTable(o.table(id, "heddle_list"), "mails", "mails", "mails", "remind/mails", "remind/mails", "remind/mails")
 	})
 
 	t.Run("a bad list fails the job, and a retry reads it again", func(t *testing.T) {
