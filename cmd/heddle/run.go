@@ -76,7 +76,7 @@ heddle run close-day.yaml region=us`,
 	f.SortFlags = false
 	f.BoolVar(&r.check, "check", false, "only check the file and its rows; needs no engine")
 	f.BoolVar(&r.dry, "dry-run", false, "check, and show the graph, three finished jobs, the counts and the shortest time")
-	f.StringVar(&r.tryTo, "try", "", "send the first three mails to this `address` alone, and nothing else")
+	f.StringVar(&r.tryTo, "try", "", "send the first three mails of each list to this `address` alone")
 	f.BoolVar(&r.addRows, "add-rows", false, "add the rows that are new to the run that exists, after a new approval")
 	f.BoolVar(&r.dropRows, "drop-rows", false, "leave out, for good, the unsent rows of the run that the files now leave out")
 	f.BoolVarP(&r.yes, "yes", "y", false, "let --drop-rows drop a large part of a list without asking")
