@@ -197,6 +197,9 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 	if err := r.checkReaders(ctx, r.e, r.file); err != nil {
 		return "", err
 	}
+	if err := r.offerLimits(ctx, r.file.AllLimits()); err != nil {
+		return "", err
+	}
 	if err := r.createLimits(ctx, r.e, r.file.AllLimits()); err != nil {
 		return "", err
 	}

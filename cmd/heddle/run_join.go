@@ -111,6 +111,9 @@ func (r *fileRun) addNewRows(ctx context.Context, run *account.Run, outline *wor
 	if r.dry {
 		return nil
 	}
+	if err := r.offerLimits(ctx, f.Limits); err != nil {
+		return err
+	}
 	if err := r.createLimits(ctx, r.e, f.Limits); err != nil {
 		return err
 	}

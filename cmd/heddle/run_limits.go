@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"slices"
@@ -30,6 +31,36 @@ func (p *program) missingLimits(ctx context.Context, e *dial.Engine, wanted []*h
 		}
 	}
 	return missing, existing, err
+}
+
+// offerLimits lets somebody at a terminal change the engine's limits to those of the file. A limit that still differs
+// afterwards stops the run.
+func (r *fileRun) offerLimits(ctx context.Context, wanted []*heddlev1.Limit) error {
+	if !r.asks || len(wanted) == 0 {
+		return nil
+	}
+	res, err := r.e.Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
+	if err != nil {
+		return err
+	}
+	r.in = bufio.NewReader(r.in) // Later questions get what is typed ahead.
+	for _, is := range res.Msg.GetLimits() {
+		i := slices.IndexFunc(wanted, func(l *heddlev1.Limit) bool { return l.GetMatch() == is.GetMatch() })
+		if i < 0 || proto.Equal(is, wanted[i]) {
+			continue
+		}
+		l := wanted[i]
+		refusal := r.confirm(false, "%sThe limit %s is %s in the engine, and other workflows may share it. Change it to %s, as in the file?",
+			r.on(), l.GetMatch(), limittext.Whole(is), limittext.Whole(l))
+		if refusal != nil {
+			return ctx.Err()
+		}
+		if _, err := r.e.Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: l})); err != nil {
+			return err
+		}
+		r.tell("%schanged the limit %s: %s", r.on(), l.GetMatch(), limittext.Whole(l))
+	}
+	return nil
 }
 
 func (p *program) createLimits(ctx context.Context, e *dial.Engine, wanted []*heddlev1.Limit) error {

@@ -390,5 +390,8 @@ func TestRunInStagesAndAddRows(t *testing.T) {
 	o.want(o.heddle("", "run", file, "--add-rows"), exitUsage, "mails was skipped, so no rows can be added")
 	o.write("news.yaml", campaign("other", "limits: {smtp/a: {running: 2}}\n"))
 	o.want(o.heddle("", "run", file, "--skip-bad-rows"), exitRefused, "heddle limit set smtp/a --running 2 --rate ''")
+	o.want(o.heddle("no\n", "run", file, "--skip-bad-rows"), exitRefused, "as in the file?", "heddle limit set smtp/a")
+	o.write("news.yaml", campaign("other", "    after: ok\n  ok: {ask: 'Send?'}\nlimits: {smtp/a: {running: 2}}\n"))
+	o.want(o.heddle("yes\nno\n", "run", file, "--skip-bad-rows"), exitFailed, "changed the limit smtp/a", "ok: rejected")
 	o.wantMails()
 }
