@@ -26,9 +26,9 @@ func (p *program) export() *cobra.Command {
 		Use:   "export ID | --flows [WORD...] | --keys [WORD...]",
 		Short: "a table with the status of each row or job, idempotency keys, or open flows",
 		Long: `Prints each row of a run's lists with its columns, and then heddle_status, heddle_attempts, heddle_error,
-heddle_doubt and heddle_job. Rows that were left out are there too. If the workflow has no lists, it prints a row
-for each job. The table is CSV or, with --output json, JSON Lines. In CSV, a cell that a spreadsheet would take
-for a formula begins with '.
+heddle_doubt, heddle_job and heddle_list. Rows that were left out are there too. If the workflow has no lists, it
+prints a row for each job. The table is CSV or, with --output json, JSON Lines. In CSV, a cell that a spreadsheet
+would take for a formula begins with '.
 
 With --results, the fields of each job's result follow, in columns such as result.status and result.json.code.
 The table can be the list of the next file.
@@ -96,7 +96,8 @@ heddle export --keys attempt:cutoff created:2d`,
 				return err
 			}
 			if results {
-				if x.results, err = p.readResults(cmd.Context(), e, run, x); err != nil {
+				x.results, err = p.readResults(cmd.Context(), e, run, x)
+				if err != nil {
 					return err
 				}
 				defer x.results.Close()
@@ -116,7 +117,7 @@ heddle export --keys attempt:cutoff created:2d`,
 	return cmd
 }
 
-var ownColumns = []string{"heddle_status", "heddle_attempts", "heddle_error", "heddle_doubt", "heddle_job"}
+var ownColumns = []string{"heddle_status", "heddle_attempts", "heddle_error", "heddle_doubt", "heddle_job", "heddle_list"}
 
 // exported is the part of a run that is exported.
 type exported struct {
@@ -136,8 +137,9 @@ func exportedOf(run *account.Run, batch int32) (*exported, error) {
 		return nil, usage("%s/%d is not a batch; name a workflow or a batch", run.ID, batch)
 	}
 	for _, l := range run.Lists {
-		// An entry's name also selects the rows that were added to it.
-		if x.whole[l] = batch == 0 || batch == l.Batch.GetNode() || all[at].GetPath() == l.Name() || strings.HasPrefix(l.Name(), all[at].GetPath()+"/"); x.whole[l] {
+		// An entry's name also selects the rows that were added to it, and the lists of the file that it runs.
+		x.whole[l] = batch == 0 || batch == l.Batch.GetNode() || strings.HasPrefix(l.Name()+"/", all[at].GetPath()+"/")
+		if x.whole[l] {
 			x.batches[l.Batch.GetNode()] = true
 		} else if all[at].GetParent() != l.Batch.GetNode() {
 			continue
@@ -175,7 +177,11 @@ func (x *exported) cells(l account.Line) []string {
 	for i, cell := range l.Row.Cells[:min(len(places), len(l.Row.Cells))] {
 		cells[places[i]] = cell
 	}
-	return append(cells, l.Status, strconv.Itoa(int(l.Job.GetAttempt())), l.Error, l.Doubt, l.Job.GetId())
+	list := ""
+	if l.List != nil {
+		list = l.List.Name()
+	}
+	return append(cells, l.Status, strconv.Itoa(int(l.Job.GetAttempt())), l.Error, l.Doubt, l.Job.GetId(), list)
 }
 
 func (p *program) exportRun(ctx context.Context, run *account.Run, x *exported, out io.Writer) error {

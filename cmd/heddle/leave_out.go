@@ -31,6 +31,7 @@ type leaving struct {
 	people      []string          // as they were typed
 	typed       map[string]string // by their Identity
 	haveMatched map[string]bool   // by what was typed
+	respelled   []string          // the numbers among the people, as the run spells them
 
 	result leftOutResult
 }
@@ -91,7 +92,7 @@ heddle leave-out --all --file unsubscribed.csv`,
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&l.all, "all", false, "every run with a mail that has not been sent, or a file that has not been read")
-	flags.StringVar(&l.file, "file", "", "read the addresses from this `file`: one on each line, or a table with one column")
+	flags.StringVar(&l.file, "file", "", "read the addresses from this `file`: one on each line, or a table with a column of them")
 	flags.BoolVar(&l.dry, "dry-run", false, "only say what would change")
 	flags.StringVar(&l.note, "note", "", "`why`, for the record")
 	return p.calls(cmd, l.start)
@@ -140,7 +141,11 @@ func (l *leaving) readPeople(args []string) error {
 		if err != nil {
 			return err
 		}
-		args = append(args, peopleIn(text)...)
+		people, err := workfile.PeopleIn(text)
+		if err != nil {
+			return usage("%s: %w; nobody was left out", file, err)
+		}
+		args = append(args, people...)
 	}
 	for _, who := range args {
 		who = strings.TrimSpace(who)
@@ -161,24 +166,6 @@ func (l *leaving) readPeople(args []string) error {
 		return usage("there is no address to leave out")
 	}
 	return nil
-}
-
-// peopleIn returns the lines of a text, without comments, and without the header of a column of addresses.
-func peopleIn(text string) []string {
-	var people []string
-	for _, line := range strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		line = strings.TrimSpace(line)
-		if len(line) > 1 && line[0] == '"' && line[len(line)-1] == '"' {
-			line = line[1 : len(line)-1]
-		}
-		if line != "" && !strings.HasPrefix(line, "#") {
-			people = append(people, line)
-		}
-	}
-	if len(people) > 1 && !strings.Contains(people[0], "@") && strings.Contains(people[1], "@") {
-		return people[1:]
-	}
-	return people
 }
 
 // findRuns returns what an id names or, with --all, the runs that could still send a mail.
@@ -242,7 +229,7 @@ func (p *program) rememberedKeys(ctx context.Context, run *account.Run, keys []s
 
 // remember has a run leave the people out of the rows that it gets later.
 func (l *leaving) remember(ctx context.Context, run *account.Run, path string) error {
-	for people := range slices.Chunk(l.people, leftout.MostKeys) {
+	for people := range slices.Chunk(slices.Concat(l.people, l.respelled), leftout.MostKeys) {
 		keys := mapped(people, func(who string) string { return workfile.LeaveOutKey(path, who) })
 		if _, err := l.sendLeaveOut(ctx, run, &heddlev1.LeaveOutRequest{Keys: keys, Note: l.note}); err != nil {
 			return err
@@ -289,7 +276,10 @@ func (l *leaving) printJobs() error {
 
 func (l *leaving) printLines(searched int) error {
 	var lines []string
-	yet := ""
+	yet, proviso := "", ""
+	if slices.ContainsFunc(l.people, func(who string) bool { return !workfile.IsAddress(workfile.Identity(who)) }) {
+		proviso = "; but an id only counts in a list that has the same id, spelled alike, so give the address as well"
+	}
 	for _, run := range l.result.Runs {
 		lines = append(lines, fmt.Sprintf("%s%s %s:", l.on(), l.short(run.ID), run.Name))
 		for _, c := range run.Jobs {
@@ -304,7 +294,7 @@ func (l *leaving) printLines(searched int) error {
 			if l.dry {
 				will = "would"
 			}
-			lines, yet = append(lines, fmt.Sprintf("  %s has yet to read its file, and %s leave them out too", entry, will)), " yet"
+			lines, yet = append(lines, fmt.Sprintf("  %s has yet to read its file, and %s leave them out too%s", entry, will, proviso)), " yet"
 		}
 	}
 	if unmatched := l.result.Unmatched; len(unmatched) > 0 {
@@ -315,7 +305,7 @@ func (l *leaving) printLines(searched int) error {
 		lines = append(lines, fmt.Sprintf("matched nobody%s: %s", yet, named))
 	}
 	if l.all {
-		lines = append(lines, fmt.Sprintf("searched %s that could still send; runs that you submit later need the addresses in except", workfile.Count(searched, "run")))
+		lines = append(lines, fmt.Sprintf("searched %s that could still send, and none that has sent everything; also put the addresses in except, or --add-rows and later runs may mail them", workfile.Count(searched, "run")))
 	}
 	if l.dry {
 		lines = append(lines, "nothing was changed")

@@ -1,15 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/leftout"
 	"github.com/heddle-io/heddle/internal/workfile"
@@ -29,6 +28,8 @@ type runSearch struct {
 	found    leftOutRun
 	// rows are left out in few calls. Each of the single mails has its own, since the engine may refuse it.
 	rows, singles []*leftOutCase
+	// unknown are the lists and single mails whose recipients the command cannot tell.
+	unknown []string
 }
 
 // leaveOutOf leaves the people out of a run, or of a part of it. The run first remembers them, and only then are its
@@ -46,6 +47,9 @@ func (l *leaving) leaveOutOf(ctx context.Context, target node) error {
 			return err
 		}
 	}
+	if err := s.respellNumbers(ctx); err != nil {
+		return err
+	}
 	isOfFile := len(run.Lists)+len(run.Readers) > 0 || run.Workflow.GetUnique() != "" && !run.Workflow.GetFlow()
 	if isOfFile && !l.dry {
 		if err := l.remember(ctx, run, s.onlyPath); err != nil {
@@ -56,6 +60,7 @@ func (l *leaving) leaveOutOf(ctx context.Context, target node) error {
 	if err := run.Each(ctx, false, func(line account.Line) error { return s.take(ctx, line) }); err != nil {
 		return err
 	}
+	s.noteUnknown()
 	if !l.dry {
 		if err := s.send(ctx); err != nil {
 			return err
@@ -72,6 +77,36 @@ func (l *leaving) leaveOutOf(ctx context.Context, target node) error {
 	return nil
 }
 
+// respellNumbers lets 42 stand for the id 0042, as in except, unless the run has that number in several spellings.
+func (s *runSearch) respellNumbers(ctx context.Context) error {
+	spellings := map[string][]string{} // by the plain number
+	for _, who := range s.people {
+		spellings[workfile.PlainNumber(who)] = nil
+	}
+	delete(spellings, "")
+	if len(spellings) == 0 {
+		return nil
+	}
+	err := s.run.Each(ctx, false, func(line account.Line) error {
+		plain, id := workfile.PlainNumber(line.Row.ID), workfile.Identity(line.Row.ID)
+		known, isAsked := spellings[plain]
+		if isAsked && !slices.Contains(known, id) {
+			spellings[plain] = append(known, id)
+		}
+		return nil
+	})
+	for _, who := range s.people {
+		switch ids := spellings[workfile.PlainNumber(who)]; {
+		case len(ids) == 0, slices.Contains(ids, workfile.Identity(who)):
+		case len(ids) > 1:
+			s.problem("%s is not left out, since the run has the ids %s; give the one that you mean", who, strings.Join(ids, " and "))
+		case s.typed[ids[0]] == "":
+			s.typed[ids[0]], s.respelled = who, append(s.respelled, ids[0])
+		}
+	}
+	return err
+}
+
 func (s *runSearch) noteBatches() {
 	s.batches = map[int32]*heddlev1.Batch{}
 	for _, b := range s.run.Workflow.GetBatches() {
@@ -85,12 +120,8 @@ func (s *runSearch) findOnlyPath(ctx context.Context) error {
 		return nil
 	}
 	job, err := getJob(ctx, s.e, node{s.run.ID, s.only})
-	s.onlyPath = s.pathOf(job)
+	s.onlyPath = s.run.PathOf(job)
 	return err
-}
-
-func (s *runSearch) pathOf(job *heddlev1.Job) string {
-	return path.Join(s.batches[job.GetBatch()].GetPath(), cmp.Or(job.GetName(), decimal(job.GetNode())))
 }
 
 // covers reports whether a job lies in what the id names.
@@ -120,6 +151,7 @@ func (s *runSearch) take(ctx context.Context, line account.Line) error {
 	if line.Row.ID != "" && line.List != nil {
 		people = append([]string{workfile.Identity(line.Row.ID)}, people...)
 	}
+	untyped := slices.DeleteFunc(slices.Clone(audience.Own), func(address string) bool { return s.typed[address] != "" })
 	people = slices.DeleteFunc(people, func(identity string) bool { return s.typed[identity] == "" })
 	if len(people) == 0 {
 		if maySend {
@@ -131,6 +163,11 @@ func (s *runSearch) take(ctx context.Context, line account.Line) error {
 		s.haveMatched[s.typed[identity]] = true
 	}
 	s.add(line, s.typed[people[0]], len(audience.Own) > 1)
+	hasOtherLists := len(s.run.Readers) > 0 || len(s.run.Lists) > 1
+	if len(untyped) > 0 && len(untyped) == len(audience.Own) && hasOtherLists && s.only == 0 {
+		s.tell("warning: %s is an id, so lists with other ids may still mail %s; to prevent that: %s",
+			s.typed[people[0]], untyped[0], s.command("leave-out", s.short(s.run.ID), output.ShellWord(untyped[0])))
+	}
 	return nil
 }
 
@@ -162,7 +199,7 @@ func (s *runSearch) noteProblems(line account.Line, audience workfile.Audience) 
 	if len(audience.Fixed) == 0 && !audience.Unknown {
 		return
 	}
-	where := s.pathOf(line.Job)
+	where := s.run.PathOf(line.Job)
 	if line.List != nil {
 		where = line.List.Name()
 	}
@@ -174,7 +211,20 @@ func (s *runSearch) noteProblems(line account.Line, audience workfile.Audience) 
 		}
 	}
 	if audience.Unknown {
-		s.problem("cannot tell whom %s goes to, since that comes from another job or is hidden from you; it may still go to these addresses", where)
+		s.unknown = append(s.unknown, where)
+	}
+}
+
+// noteUnknown notes one problem for all mails with unknown recipients, since a graph can have thousands of them.
+func (s *runSearch) noteUnknown() {
+	places := slices.Compact(s.unknown) // The rows of a list follow each other.
+	switch len(places) {
+	case 0:
+	case 1:
+		s.problem("cannot tell whom %s goes to, since that comes from another job or is hidden from you; it may still go to these addresses", places[0])
+	default:
+		s.problem("cannot tell whom %s and %s more go to, since that comes from another job or is hidden from you; they may still go to these addresses",
+			places[0], number(len(places)-1))
 	}
 }
 
@@ -190,7 +240,7 @@ func (s *runSearch) add(line account.Line, who string, isShared bool) {
 		s.found.Jobs = append(s.found.Jobs, &leftOutCase{Who: who, Path: line.List.Name(), Status: caseBefore, Note: line.Error})
 		return
 	}
-	c := &leftOutCase{Who: who, Path: s.pathOf(job), Job: job.GetId(), Status: caseLeftOut, node: job.GetNode()}
+	c := &leftOutCase{Who: who, Path: s.run.PathOf(job), Job: job.GetId(), Status: caseLeftOut, node: job.GetNode()}
 	var notes []string
 	switch {
 	case line.Status == account.Succeeded:

@@ -2,10 +2,12 @@ package main
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
 // staged returns a file that asks, and then mails the rows of a list in stages of two.
@@ -34,7 +36,7 @@ func TestLeaveOut(t *testing.T) {
 
 		o.want(o.heddle("", "cancel", id), exitDone)
 		o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)
-		o.want(o.heddle("", "leave-out", "--all", "eve@example.com"), exitDone, "left out: mails/stage-3/eve@", "searched 1 run")
+		o.want(o.heddle("", "leave-out", "--all", "eve@example.com"), exitDone, "left out: mails/stage-3/eve@", "searched 1 run", "or --add-rows and later runs may mail them")
 		o.want(o.heddle("", "retry", id), exitDone, "this retry sends 1 cancelled row (ann@example.com)")
 		o.want(o.heddle("yes\n", "run", file), exitDone, "5 rows read = 4 left out + 1 succeeded + 0 failed + 0 cancelled + 0 skipped", "left out: 4 later")
 		o.wantMails("ann")
@@ -89,6 +91,99 @@ func TestLeaveOut(t *testing.T) {
 		o.wantMails("other")
 	})
 
+	t.Run("a retry cannot turn a single mail of a later file to somebody who is left out", func(t *testing.T) {
+		o.t = t
+		o.write("thanks.yaml", "name: thanks\njobs: {thanks: {kind: smtp, args: {to: gone@example.com, text: Thanks}}}\n")
+		file := o.write("outer.yaml", "name: outer\nonce: single\njobs: {next: {run: thanks.yaml}}\n")
+		id := o.id(file)
+		o.client.Want(id, "", heddlev1.State_STATE_FAILED)
+		o.want(o.heddle("", "leave-out", id+"/next", "bob@example.com"), exitDone)
+		o.want(o.heddle("", "retry", id+"/next/thanks", "--set", "to=bob@example.com"), exitRefused, "bob@example.com was left out")
+		o.wantMails()
+	})
+
+	t.Run("an id in the first line of a file is not a header", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", "customer,email\n17,ann@example.com\n18,bob@example.com\n")
+		id := o.id(o.write("news.yaml", staged("mixed", "{file: people.csv, id: customer}", "")))
+		list := o.write("gone.txt", "17\nbob@example.com\n")
+		o.want(o.heddle("", "leave-out", id, "--file", list), exitDone, "left out: mails/stage-1/17", "left out: mails/stage-1/18")
+	})
+
+	t.Run("a file that is read during the search adds no jobs to it", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", people("ann", "bob"))
+		o.write("later.yaml", letter("Later", byEmail))
+		file := o.write("chain.yaml", "name: late\nonce: late\njobs:\n  ok: {ask: Go}\n  remind: {after: ok, run: later.yaml}\n")
+		run := &account.Run{Workflows: o.client.WorkflowServiceClient, Jobs: o.client.Jobs, ID: o.id(file), Again: func(error) bool { return false }}
+		if err := run.Load(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		o.want(o.heddle("yes\n", "run", file), exitDone, "2 succeeded")
+		o.wantMails("ann", "bob")
+		var names []string
+		err := run.Each(t.Context(), false, func(line account.Line) error {
+			names = append(names, line.Job.GetName())
+			return nil
+		})
+		if err != nil || !slices.Equal(names, []string{"ok", "later.yaml"}) {
+			t.Errorf("the search has found %q, %v", names, err)
+		}
+	})
+
+	t.Run("a corrected address is held against the other rows", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", people("ann", "gone", "una"))
+		o.write("except.csv", people("una", "zed"))
+		file := o.write("news.yaml", staged("set", "{file: people.csv, id: email, except: except.csv}", ""))
+		gone := o.id(file) + "/mails/stage-1/gone@example.com"
+		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 failed")
+		o.want(o.heddle("", "retry", gone, "--set", "email=Una@example.com"), exitRefused, "una@example.com was left out")
+		o.want(o.heddle("no\n", "retry", gone, "--set", "email=ann@example.com"), exitRefused, "would get the mail twice", "all the same?")
+		o.want(o.heddle("", "retry", gone, "--set", "email=zed@example.com", "--dry-run"), exitDone, "that except does not have zed@")
+		o.want(o.heddle("", "dismiss", gone), exitDone)
+		o.wantMails("ann")
+	})
+
+	t.Run("an id matches without its zeros, and does not stand for the address", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", "customer,email\n0042,ann@example.com\n07,bob@example.com\n007,cy@example.com\n")
+		o.write("later.yaml", letter("Later", byEmail))
+		id := o.id(o.write("news.yaml", staged("zeros", "{file: people.csv, id: customer}", "")+"  remind: {after: mails, run: later.yaml}\n"))
+		o.want(o.heddle("", "leave-out", id, "42"), exitDone, "left out: mails/stage-1/0042", "may still mail ann@example.com", "give the address as well")
+		o.want(o.heddle("", "leave-out", id, "7"), exitRefused, "the run has the ids 07 and 007")
+		o.wantTable(o.table(id, "heddle_status"), "left out", "open", "open")
+	})
+
+	t.Run("a retry says that it starts what was skipped for a row that is left out", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", people("ann", "bob", "cy"))
+		file := o.write("news.yaml", staged("skipped", byEmail, ""))
+		id := o.id(file)
+		o.want(o.heddle("", "cancel", id+"/mails/stage-1/ann@example.com"), exitDone)
+		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 cancelled + 1 skipped")
+		o.want(o.heddle("", "leave-out", id, "ann@example.com"), exitDone)
+		o.want(o.heddle("", "retry", id, "--dry-run"), exitDone, "1 left-out row (ann@example.com), but it starts all that was skipped")
+		o.want(o.heddle("", "retry", id, "--wait"), exitDone, "it starts all that was skipped")
+		o.wantMails("bob", "cy")
+	})
+
+	t.Run("a file may be a table, as for except", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", people("ann", "bob"))
+		id := o.id(o.write("news.yaml", staged("table", byEmail, "")))
+		for _, text := range []string{
+			"email,date\nAnn@example.com,2027-01-12\n", "by;Email\nbob@example.com;'ann@example.com\n", "ann@example.com 2027-01-12 # not bob@example.com\n",
+		} {
+			got := o.heddle("", "leave-out", id, "--dry-run", "--file", o.write("gone.csv", text))
+			o.want(got, exitDone, "would be left out: mails/stage-1/ann@")
+			if strings.Contains(got.out, "bob@") {
+				t.Errorf("%q:\n%s", text, got.out)
+			}
+		}
+		o.want(o.heddle("", "leave-out", id, "--file", o.write("gone.csv", "email,name\nann@example.com,Ann\n,Bob\n")), exitUsage, "has no address in the column")
+	})
+
 	t.Run("what cannot be left out is an error", func(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob"))
@@ -99,6 +194,10 @@ func TestLeaveOut(t *testing.T) {
 		o.want(o.heddle("", "leave-out", id, "ann@example.com, bob@example.com"), exitUsage, "is not one address")
 		o.want(o.heddle("", "leave-out", "ann@example.com", "bob@example.com"), exitUsage, "name the run first")
 		o.want(o.heddle("", "leave-out", id, "--file", o.write("none.txt", "")), exitUsage, "no address")
+
+		toAnswer := "{after: ok, kind: smtp, args: {to: '${ok.values.to}', text: Hi}}"
+		id = o.id(o.write("answer.yaml", "name: answer\njobs:\n  ok: {ask: Who, form: {to: text}}\n  a: "+toAnswer+"\n  b: "+toAnswer+"\n  c: "+toAnswer+"\n"))
+		o.want(o.heddle("", "leave-out", id, "ann@example.com"), exitRefused, "/a and 2 more go to")
 	})
 
 	t.Run("a retry asks before it sends cancelled rows", func(t *testing.T) {
@@ -147,6 +246,32 @@ func TestDropRows(t *testing.T) {
 		o.want(o.heddle("", "run", file, "--drop-rows"), exitDone, "left out 0 rows; already sent: 1")
 	})
 
+	t.Run("a row that is corrected in the run and in the list is not added again", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", people("ann", "gone"))
+		file := o.write("news.yaml", staged("corrected", byEmail, ""))
+		id := o.id(file)
+		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 failed")
+		o.want(o.heddle("", "retry", id+"/mails/stage-1/gone@example.com", "--set", "email=tom@example.com", "--wait"), exitDone)
+		o.write("people.csv", people("ann", "Tom"))
+		o.want(o.heddle("yes\n", "run", file, "--add-rows"), exitDone, "there is no row to add")
+		o.wantMails("ann", "tom")
+	})
+
+	t.Run("except is held against the address that the run has", func(t *testing.T) {
+		o.t = t
+		o.write("people.csv", "customer,email\n1,old@example.com\n2,typo@example.com\n3,cy@example.com\n4,dee@example.com\n")
+		o.write("except.csv", "email\n")
+		file := o.write("news.yaml", staged("moved", "{file: people.csv, id: customer, except: except.csv}", ""))
+		id := o.id(file)
+		o.want(o.heddle("", "cancel", id+"/mails/stage-1/2"), exitDone)
+		o.want(o.heddle("", "retry", id+"/mails/stage-1/2", "--set", "email=tom@example.com"), exitDone)
+		o.write("people.csv", "customer,email\n1,new@example.com\n2,typo@example.com\n3,cy@example.com\n4,dee@example.com\n")
+		o.write("except.csv", people("old", "tom"))
+		o.want(o.heddle("yes\n", "run", file, "--drop-rows"), exitDone, "2 unsent rows now in except (1, 2)")
+		o.wantMails("cy", "dee")
+	})
+
 	t.Run("rows without an id are matched by their cells", func(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob", "cy"))
@@ -172,5 +297,15 @@ func TestDropRows(t *testing.T) {
 		o.want(o.heddle("", "run", file, "--drop-rows"), exitUsage, "2 of the run's 3 rows", "add --yes")
 		o.want(o.heddle("yes\n", "run", file, "--drop-rows", "--yes"), exitDone, "next/mails: left out 2 rows")
 		o.wantMails("cy")
+	})
+
+	t.Run("it fails while the rows of a large file are still to be added", func(t *testing.T) {
+		o.t = t
+		o.write("large.csv", "id,note\n"+strings.Repeat("r,"+strings.Repeat("x", 10_000)+"\n", 250))
+		o.write("large.yaml", "name: large\njobs: {rows: {kind: own, each: large.csv}}")
+		// The limit lets the job read the file, and keeps back the one that adds its rows.
+		file := o.write("outer.yaml", "name: outer\nonce: large\nlimits: {kind/heddle-run: {rate: 1/1h}}\njobs: {next: {run: large.yaml}}\n")
+		o.client.Want(o.id(file), "next/large.yaml", heddlev1.State_STATE_SUCCEEDED)
+		o.want(o.heddle("", "run", file, "--drop-rows", "--no-wait"), exitRefused, "next/add.rows has not added all its rows yet")
 	})
 }

@@ -142,7 +142,15 @@ func (r *retrying) reviewPlan(ctx context.Context, pl *plan) error {
 		}
 		return nil // the plan names the calls that would be repeated
 	}
+	if other {
+		if err := r.reviewRecipients(ctx, pl.named[0]); err != nil {
+			return err
+		}
+	}
 	if err := r.reviewCancelledRows(ctx, pl); err != nil {
+		return err
+	}
+	if err := r.warnOfSkippedWork(ctx, pl); err != nil {
 		return err
 	}
 	delivered, err := r.delivered(ctx, pl)

@@ -87,10 +87,7 @@ func TestAJobRunsAnotherFile(t *testing.T) {
 		o.wantIn(mails, "ann", "Subject: From ${secret.x}")
 		o.wantIn(mails, "team", "2 of 2")
 		o.wantTable(o.table(id+"/remind", "email", "heddle_status"), "ann@example.com|succeeded", "bob@example.com|left out", "cy@example.com|succeeded")
-		all := o.table(id, "email")
-		if len(all) != 6 {
-			t.Errorf("the export of the run has the rows %q", all)
-		}
+		o.wantTable(o.table(id, "heddle_list"), "mails", "mails", "mails", "remind/mails", "remind/mails", "remind/mails")
 	})
 
 	t.Run("a bad list fails the job, and a retry reads it again", func(t *testing.T) {
@@ -103,6 +100,7 @@ func TestAJobRunsAnotherFile(t *testing.T) {
 		o.want(o.heddle("yes\n", "run", file), exitFailed, "has not run late.yaml (failed)", "1 bad row", "skip-bad-rows: true")
 		o.wantIn(o.wantMails("team"), "team", "0 of 0, 0 failed")
 		o.write("late.csv", people("ann", "bob"))
+		o.want(o.heddle("", "run", file, "--no-wait"), exitDone, "without repeating what has succeeded: heddle retry")
 		o.want(o.heddle("", "retry", id), exitDone)
 		o.client.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
 		o.wantMails("ann", "bob")
@@ -152,7 +150,7 @@ func TestAJobRunsAnotherFile(t *testing.T) {
 		o.wantMails("ann", "bob", "cy", "team")
 		o.write("twice.yaml", letter("New", "{file: late.csv, id: email}"))
 		o.want(o.heddle("", "retry", o.id(file)+"/ok", "--downstream", "--yes"), exitDone)
-		o.want(o.heddle("yes\n", "run", file), exitDone, "next/mails: 2 rows read", "3 rows read")
+		o.want(o.heddle("yes\n", "run", file), exitDone, "next/mails: 2 rows read", "3 rows read", "2 may have gone twice")
 		o.wantIn(o.wantMails("ann", "bob", "team"), "ann", "Subject: New")
 	})
 
@@ -185,7 +183,7 @@ func TestAJobRunsAnotherFile(t *testing.T) {
 			"name: n\njobs: {a: {run: " + outside + "}}",
 		} {
 			o.write("nosy.yaml", text)
-			o.want(o.heddle("", "run", o.write("outer.yaml", fmt.Sprintf("name: n%d\njobs: {a: {run: nosy.yaml}}", i))), exitFailed,
+			o.want(o.heddle("", "run", o.write("outer.yaml", fmt.Sprintf("name: n%d\nonce: false\njobs: {a: {run: nosy.yaml}}", i))), exitFailed,
 				"secret.yaml is outside the folders", "--allow-run "+filepath.Dir(outside))
 		}
 		o.wantMails()
@@ -305,7 +303,7 @@ func TestALargeFileIsAddedOnceAndFromOneReading(t *testing.T) {
 	}
 	o.write("large.yaml", "name: large\njobs: {rows: {kind: own, each: {file: large.csv, id: id}}}")
 	writeList("first")
-	id := o.id(o.write("chain.yaml", "name: chain\njobs: {next: {run: large.yaml}}"))
+	id := o.id(o.write("chain.yaml", "name: chain\nonce: false\njobs: {next: {run: large.yaml}}"))
 
 	// stopAfterAppends runs a worker until the engine has taken so many of its appends to this batch.
 	stopAfterAppends := func(batch string, appends int32) {

@@ -65,8 +65,8 @@ type listChanges struct {
 	leftOut              map[string]*rowGroup // by reason
 }
 
-func (l *listChanges) take(line account.Line) {
-	change := l.Of(line.List.List, line.Row)
+func (l *listChanges) take(line account.Line, current workfile.Row) {
+	change := l.Of(line.List.List, line.Row, current)
 	if line.Status == account.LeftOut {
 		return
 	}
@@ -116,8 +116,12 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*changes, erro
 		}
 		if line.List == nil && outline == nil {
 			outline = workfile.OutlineOf(line.Job.GetOptions().GetHeaders())
-		} else if line.List != nil && lists[line.List.List.Entry] != nil {
-			lists[line.List.List.Entry].take(line)
+		} else if line.List != nil && lists[line.List.Name()] != nil {
+			current, err := run.CurrentRow(ctx, line)
+			if err != nil {
+				return err
+			}
+			lists[line.List.Name()].take(line, current)
 		}
 		return nil
 	})
@@ -256,9 +260,13 @@ func (c *changes) report() (lines []string) {
 // waysOut says how the edits can take effect, and how a run that stands still can continue.
 func (r *fileRun) waysOut(run *account.Run, c *changes) (lines []string) {
 	id := r.short(run.ID)
-	if hasEnded(run.Workflow.GetState()) {
+	switch state := run.Workflow.GetState(); {
+	case state == heddlev1.State_STATE_SUCCEEDED:
 		lines = append(lines, "it has ended, and nothing runs again; to start afresh, change once, or use: "+r.command("delete", id))
-	} else if run.Workflow.GetPaused() {
+	case hasEnded(state):
+		lines = append(lines, "it has ended without success; to continue it without repeating what has succeeded: "+r.command("retry", id),
+			"with another once, or after heddle delete, all of it would run again")
+	case run.Workflow.GetPaused():
 		lines = append(lines, "it is paused; to let it continue: "+r.command("resume", id))
 	}
 	switch {

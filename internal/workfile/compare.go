@@ -23,8 +23,6 @@ type RowChange struct {
 	Change Change
 	// Reason is set for NowLeftOut: it is Hidden, Where, Excepted or Bad.
 	Reason string
-	// Why says in words why the row would get no job. It is set for Gone and NowLeftOut.
-	Why string
 }
 
 // RowComparison compares the rows of a run with a list as it is now. It keeps a few bytes for each row of the list,
@@ -109,7 +107,7 @@ func (c *RowComparison) noteLeftOut() error {
 			return err
 		}
 		for _, row := range record.LeftOut {
-			c.leftOut[c.key(c.rows.Columns, row)] = RowChange{Change: NowLeftOut, Reason: row.Reason, Why: row.Why}
+			c.leftOut[c.key(c.rows.Columns, row)] = RowChange{Change: NowLeftOut, Reason: row.Reason}
 		}
 	}
 	return nil
@@ -147,8 +145,21 @@ func (c *RowComparison) key(columns []string, row Row) digest {
 }
 
 // Of returns what the files now say about a row of one of the run's lists. Call it once for each row that has a job,
-// whatever has become of that job.
-func (c *RowComparison) Of(list *List, row Row) RowChange {
+// whatever has become of that job. current is the row with the cells that the job has now.
+func (c *RowComparison) Of(list *List, row, current Row) RowChange {
+	change := c.ofRow(list, row)
+	kept, isKept := c.kept[c.key(list.Columns, current)]
+	if isKept && current.ID != row.ID { // The list has the id that a retry has given the job.
+		change = c.ofRow(list, current)
+	}
+	isAsInList := isKept && kept.cells == c.cells(list.Columns, current)
+	if !isAsInList && c.rows.except.hasRecipient(list.Columns, current) {
+		return RowChange{Change: NowLeftOut, Reason: Excepted}
+	}
+	return change
+}
+
+func (c *RowComparison) ofRow(list *List, row Row) RowChange {
 	key := c.key(list.Columns, row)
 	kept, isKept := c.kept[key]
 	if isKept && (kept.unmatched > 0 || c.rows.ID != "") {
@@ -163,10 +174,7 @@ func (c *RowComparison) Of(list *List, row Row) RowChange {
 	if change, isLeftOut := c.leftOut[key]; isLeftOut {
 		return change
 	}
-	if c.rows.ID == "" {
-		return RowChange{Change: Gone, Why: c.rows.File + " no longer has a row with these cells"}
-	}
-	return RowChange{Change: Gone, Why: c.rows.File + " no longer has the id"}
+	return RowChange{Change: Gone}
 }
 
 // EachNew calls a function with each row of the list that would get a job, and that Of has not seen. Call it once, at the end.
