@@ -49,7 +49,7 @@ func TestAhead(t *testing.T) {
 		SELECT workflow_id, g, route, state, priority, run_at - interval '1 s', turn, attempt, losses, max_attempts, key FROM jobs, generate_series(2, 20000) g WHERE workflow_id = $1`, last.Workflow)
 	e := &storetest.Explainer{T: t}
 	e.On = traceReads(t, s, e)
-	s.db = s.rdb
+	s.mainDB = s.readDB
 	asked := time.Now()
 	if n := ahead(1001); n != 1001 {
 		t.Errorf("%d of at most 1001", n)

@@ -27,7 +27,7 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 			return nil, err
 		}
 	}
-	rows, err := v.rdb.OpenApprovals(ctx, db.OpenApprovalsParams{RunAt: tables.TimeParam(at.At), ID: at.ID, Node: at.Node, MaxRows: size + 1})
+	rows, err := v.readDB.OpenApprovals(ctx, db.OpenApprovalsParams{RunAt: tables.TimeParam(at.At), ID: at.ID, Node: at.Node, MaxRows: size + 1})
 	if err != nil {
 		return nil, fmt.Errorf("list approvals: %w", err)
 	}
@@ -45,7 +45,7 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 		}
 		args := r.Args
 		if r.Flags&tables.FlagArgsInPayloads != 0 {
-			args, _, err = v.bodies(ctx, uid.Job{Workflow: r.WorkflowID, Node: r.Node}, r.Flags)
+			args, _, err = v.readArgsAndResult(ctx, uid.Job{Workflow: r.WorkflowID, Node: r.Node}, r.Flags)
 			if err != nil {
 				return nil, fmt.Errorf("list approvals: %w", err)
 			}
@@ -59,9 +59,9 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 	return resp, nil
 }
 
-// Linked finds what a link is for, by the hash of its secret.
+// Linked returns the approval that a link decides, and for whom the link was made. hash is the hash of the link's secret.
 func (v *Views) Linked(ctx context.Context, hash []byte) (job uid.Job, madeFor string, err error) {
-	rows, err := v.rdb.FindLink(ctx, hash)
+	rows, err := v.readDB.FindLink(ctx, hash)
 	switch {
 	case err != nil:
 		return uid.Job{}, "", fmt.Errorf("find a link: %w", err)

@@ -16,21 +16,22 @@ import (
 )
 
 const (
-	// auditRead bounds the rows behind one page, since a change of many jobs has a row for each.
-	auditRead = 10_000
-	// Rows that say the same of different nodes are one deed, if they follow each other within deedGap.
-	deedGap = 2 * time.Second
-	// formerShown bounds the former arguments in the answer about a job.
-	formerShown = 10
+	// maxAuditRowsRead bounds the rows that are read for one page, since a change of many jobs has a row for each.
+	maxAuditRowsRead = 10_000
+	// maxDeedGap is how closely rows must follow each other to be shown as one deed. See isSameDeed.
+	maxDeedGap = 2 * time.Second
+	// maxFormerArgs bounds how many earlier versions of its arguments are shown with a job.
+	maxFormerArgs = 10
 )
 
-// Deeds lists what people did, newest first.
+// Deeds returns a page of the audit log, newest first. A deed is something that a person did,
+// such as a retry. The rows of one change of many nodes are shown as one deed.
 func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest) (*heddlev1.AuditServiceListResponse, error) {
 	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
-	// The id of a row takes the place of a workflow's in the token.
+	// The token has the id of an audit row where other tokens have the id of a workflow.
 	from, err := paging.ReadEndToken(req.GetPageToken())
 	if err != nil {
 		return nil, err
@@ -39,15 +40,15 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 	res := &heddlev1.AuditServiceListResponse{}
 	var last db.ListAuditRow
 	var workflows []uid.Workflow
-	for read, step := 0, size+1; res.NextPageToken == ""; step = min(8*step, auditRead) {
-		rows, err := v.rdb.ListAudit(ctx, db.ListAuditParams{At: tables.TimeParam(at), ID: id, MaxRows: step})
+	for read, chunkSize := 0, size+1; res.NextPageToken == ""; chunkSize = min(8*chunkSize, maxAuditRowsRead) {
+		rows, err := v.readDB.ListAudit(ctx, db.ListAuditParams{At: tables.TimeParam(at), ID: id, MaxRows: chunkSize})
 		if err != nil {
 			return nil, fmt.Errorf("list the audit: %w", err)
 		}
 		for _, r := range rows {
-			same := sameDeed(&last, &r)
+			same := isSameDeed(&last, &r)
 			read++
-			if read > auditRead || !same && len(res.Deeds) == int(size) {
+			if read > maxAuditRowsRead || !same && len(res.Deeds) == int(size) {
 				next := paging.EndKey{At: at}
 				binary.BigEndian.PutUint64(next.ID[:], uint64(id))
 				res.NextPageToken = paging.EndToken(next)
@@ -64,16 +65,18 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 			}
 			last, at, id = r, r.At.Time, r.ID
 		}
-		if len(rows) < int(step) {
+		if len(rows) < int(chunkSize) {
 			break
 		}
 	}
-	return res, v.nameDeeds(ctx, res.Deeds, workflows)
+	return res, v.showDeedWorkflows(ctx, res.Deeds, workflows)
 }
 
-func sameDeed(newer, r *db.ListAuditRow) bool {
-	return r.Node > 0 && newer.Node > 0 && (r.WorkflowID != newer.WorkflowID || r.Node != newer.Node) &&
-		r.Action == newer.Action && r.Author == newer.Author && r.Note == newer.Note && newer.At.Time.Sub(r.At.Time) < deedGap
+// isSameDeed reports whether two successive rows record the same change by the same person, of different nodes.
+func isSameDeed(newer, r *db.ListAuditRow) bool {
+	ofDifferentNodes := r.Node > 0 && newer.Node > 0 && (r.WorkflowID != newer.WorkflowID || r.Node != newer.Node)
+	sameChange := r.Action == newer.Action && r.Author == newer.Author && r.Note == newer.Note
+	return ofDifferentNodes && sameChange && newer.At.Time.Sub(r.At.Time) < maxDeedGap
 }
 
 func deedOf(r *db.ListAuditRow) *heddlev1.Deed {
@@ -84,27 +87,28 @@ func deedOf(r *db.ListAuditRow) *heddlev1.Deed {
 	return d
 }
 
-func (v *Views) nameDeeds(ctx context.Context, deeds []*heddlev1.Deed, workflows []uid.Workflow) error {
-	rows, err := v.runRows(ctx, workflows)
+// showDeedWorkflows fills in the name and the unique key of each deed's workflow. workflows[i] is that of deeds[i].
+func (v *Views) showDeedWorkflows(ctx context.Context, deeds []*heddlev1.Deed, workflows []uid.Workflow) error {
+	rows, err := v.readRunRows(ctx, workflows)
 	if err != nil {
 		return fmt.Errorf("list the audit: %w", err)
 	}
-	keys := keyed{}
+	keys := uniqueKeyFields{}
 	for i, d := range deeds {
 		if d.GetWorkflowId() != "" {
-			d.Workflow = text(rows[i].Name)
-			keys.add(workflows[i], tables.FlagUnique, &d.Unique) // the row of a lone job has no flags
+			d.Workflow = textOrEmpty(rows[i].Name)
+			keys.add(workflows[i], tables.FlagUnique, &d.Unique) // a lone job has no row with flags here, so always look for a key
 		}
 	}
-	return keys.show(ctx, v.rdb)
+	return keys.fill(ctx, v.readDB)
 }
 
-// whoCancelled adds who has cancelled a workflow.
-func (v *Views) whoCancelled(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) error {
+// showWhoCancelled fills in who cancelled a workflow, with their note, if the workflow was cancelled.
+func (v *Views) showWhoCancelled(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) error {
 	if w.GetState() != heddlev1.State_STATE_CANCELLED {
 		return nil
 	}
-	rows, err := v.rdb.LastCancel(ctx, id)
+	rows, err := v.readDB.LastCancel(ctx, id)
 	if err != nil {
 		return fmt.Errorf("workflow %s: %w", id, err)
 	}
@@ -114,12 +118,13 @@ func (v *Views) whoCancelled(ctx context.Context, id uid.Workflow, w *heddlev1.W
 	return nil
 }
 
-// formerArgs reads the arguments that retries among the actions on a job have replaced.
-func (v *Views) formerArgs(ctx context.Context, id uid.Job, actions []*heddlev1.Event) (all []*heddlev1.FormerArgs, err error) {
+// readFormerArgs reads the arguments that a job had before retries replaced them. It needs no query
+// if none of the job's actions is a retry.
+func (v *Views) readFormerArgs(ctx context.Context, id uid.Job, actions []*heddlev1.Event) (all []*heddlev1.FormerArgs, err error) {
 	if !slices.ContainsFunc(actions, func(e *heddlev1.Event) bool { return e.GetWhat() == "retry" }) {
 		return nil, nil
 	}
-	rows, err := v.rdb.FormerArgs(ctx, db.FormerArgsParams{WorkflowID: id.Workflow, Node: id.Node, MaxRows: formerShown})
+	rows, err := v.readDB.FormerArgs(ctx, db.FormerArgsParams{WorkflowID: id.Workflow, Node: id.Node, MaxRows: maxFormerArgs})
 	if err != nil {
 		return nil, fmt.Errorf("former arguments of job %s: %w", id, err)
 	}

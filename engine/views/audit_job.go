@@ -16,14 +16,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// actionsShown bounds the actions in the answer about a job.
-const actionsShown = 1000
+// maxJobActions bounds the actions that are shown with a job.
+const maxJobActions = 1000
 
-// actions tells what people did to a job, and what they did to the batches and
-// the workflow around it until it ended, the latest first. A retry of another
-// node counts if it made the job run again.
-func (v *Views) actions(ctx context.Context, id uid.Job, job *heddlev1.Job) ([]*heddlev1.Event, error) {
-	around, err := v.around(ctx, id.Workflow, job.Batch)
+// readJobActions returns what people did to a job, newest first. That includes what they did to the
+// batches and the workflow around it until it ended, and a retry of another node that made the job run again.
+func (v *Views) readJobActions(ctx context.Context, id uid.Job, job *heddlev1.Job) ([]*heddlev1.Event, error) {
+	around, err := v.enclosingBatches(ctx, id.Workflow, job.Batch)
 	if err != nil {
 		return nil, err
 	}
@@ -31,15 +30,15 @@ func (v *Views) actions(ctx context.Context, id uid.Job, job *heddlev1.Job) ([]*
 	if job.FinishedAt != nil {
 		until = job.FinishedAt.AsTime()
 	}
-	rows, err := v.rdb.JobActions(ctx, db.JobActionsParams{
-		WorkflowID: id.Workflow, Node: id.Node, Around: around, Until: tables.TimeParam(until), MaxRows: actionsShown,
+	rows, err := v.readDB.JobActions(ctx, db.JobActionsParams{
+		WorkflowID: id.Workflow, Node: id.Node, Around: around, Until: tables.TimeParam(until), MaxRows: maxJobActions,
 	})
 	if err != nil {
 		return nil, err
 	}
-	rows = slices.DeleteFunc(rows, func(r db.JobActionsRow) bool { return r.Action == "append" && !appended(&r, id.Node) })
-	if ats := unexplained(job.Attempts, rows); len(ats) > 0 {
-		others, err := v.rdb.RetriesAt(ctx, db.RetriesAtParams{WorkflowID: id.Workflow, Ats: ats, MaxRows: actionsShown})
+	rows = slices.DeleteFunc(rows, func(r db.JobActionsRow) bool { return r.Action == "append" && !appendAddedNode(&r, id.Node) })
+	if ats := unexplainedRetryTimes(job.Attempts, rows); len(ats) > 0 {
+		others, err := v.readDB.RetriesAt(ctx, db.RetriesAtParams{WorkflowID: id.Workflow, Ats: ats, MaxRows: maxJobActions})
 		if err != nil {
 			return nil, err
 		}
@@ -48,39 +47,40 @@ func (v *Views) actions(ctx context.Context, id uid.Job, job *heddlev1.Job) ([]*
 		}
 	}
 	slices.SortFunc(rows, func(a, b db.JobActionsRow) int { return cmp.Or(b.At.Time.Compare(a.At.Time), cmp.Compare(b.ID, a.ID)) })
-	rows = rows[:min(len(rows), actionsShown)]
-	all := make([]happened, len(rows))
+	rows = rows[:min(len(rows), maxJobActions)]
+	all := make([]sortableEvent, len(rows))
 	events := make([]*heddlev1.Event, len(rows))
 	for i := range rows {
 		r := db.AuditEventsRow(rows[i])
 		all[i] = actionEvent(&r)
 		events[i] = all[i].event
 	}
-	return events, v.nameEvents(ctx, id.Workflow, all)
+	return events, v.showEventNodes(ctx, id.Workflow, all)
 }
 
-// around lists the batches around a member of a batch, the root among them.
-func (v *Views) around(ctx context.Context, id uid.Workflow, batch int32) ([]int32, error) {
+// enclosingBatches returns the root, the given batch, and the batches between them.
+func (v *Views) enclosingBatches(ctx context.Context, id uid.Workflow, batch int32) ([]int32, error) {
 	nodes := []int32{0}
 	if batch == 0 {
 		return nodes, nil
 	}
-	batches, err := v.rdb.BatchesAround(ctx, db.BatchesAroundParams{Ids: []uid.Workflow{id}, Nodes: []int32{batch}})
+	batches, err := v.readDB.BatchesAround(ctx, db.BatchesAroundParams{Ids: []uid.Workflow{id}, Nodes: []int32{batch}})
 	for _, b := range batches {
 		nodes = append(nodes, b.Node)
 	}
 	return nodes, err
 }
 
-// appended tells whether an append has added a node.
-func appended(r *db.JobActionsRow, node int32) bool {
+// appendAddedNode reports whether the append that an audit row records has added a node. The row has
+// the first added node, which must not be greater than node, and its note has their number.
+func appendAddedNode(r *db.JobActionsRow, node int32) bool {
 	var n int32
 	_, err := fmt.Sscanf(r.Note, tables.AppendNoteFormat, &n)
 	return err == nil && node < r.Node+n
 }
 
-// unexplained are the times at which ends were undone by none of these actions.
-func unexplained(attempts []*heddlev1.Attempt, actions []db.JobActionsRow) []pgtype.Timestamptz {
+// unexplainedRetryTimes returns the times at which ends of a job were taken back, if none of the actions happened then.
+func unexplainedRetryTimes(attempts []*heddlev1.Attempt, actions []db.JobActionsRow) []pgtype.Timestamptz {
 	known := make(map[time.Time]bool, len(actions))
 	for i := range actions {
 		known[actions[i].At.Time.UTC()] = true

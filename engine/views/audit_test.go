@@ -18,7 +18,7 @@ func TestAudit(t *testing.T) {
 		UNION ALL SELECT $1, 3, now() - interval '2 h', 'signal', 'shop', NULL
 		UNION ALL SELECT $1, 4, now() - interval '1 h', 'retry', 'ada', 'outage'
 		UNION ALL SELECT $1, 5, now() - interval '1 h', 'retry', 'bo', 'outage'
-		UNION ALL SELECT $1, n, now(), 'dismiss', 'bo', NULL FROM generate_series(1, $2::int4) n`, id, auditRead+5)
+		UNION ALL SELECT $1, n, now(), 'dismiss', 'bo', NULL FROM generate_series(1, $2::int4) n`, id, maxAuditRowsRead+5)
 	want := []string{"dismiss bo  10000", "dismiss bo  5", "retry bo outage 1", "retry ada outage 1", "retry ada outage 700", "pause queue ada mail 0", "pause queue ada mail 0"}
 	for _, size := range []int32{1, 2, 50} {
 		var got []string

@@ -17,24 +17,26 @@ import (
 )
 
 const (
-	// A backlog has so many of the largest lanes and keys.
-	backlogLanes, backlogKeys = 5000, 100
-	// pacePeriod is how far back the ends go that say how fast a batch is.
+	// maxBacklogLanes and backlogKeys bound the lanes and keys of a backlog. It has the largest ones.
+	maxBacklogLanes = 5000
+	maxBacklogKeys  = 100
+	// pacePeriod is the period over which the speed of a batch is measured.
 	pacePeriod = 5 * time.Minute
-	// streamsCounted is how many streams Due counts.
-	streamsCounted = 2000
+	// maxStreamsCounted bounds the streams that Due and the search for problems read.
+	maxStreamsCounted = 2000
 )
 
-// The sorts of rows of BacklogOf.
+// Each row of the query BacklogOf counts the jobs of a route, a lane or a key. Its column Sort says which.
 const (
-	byRoute = iota
-	byLane
-	byKey
+	backlogRowOfRoute = iota
+	backlogRowOfLane
+	backlogRowOfKey
 )
 
-// Backlog returns what is open in a batch, 0 being the root; nil if it has ended.
+// Backlog returns the open jobs of a batch, counted for a forecast of its end. Node 0 is the root.
+// It returns nil if the batch has ended.
 func (v *Views) Backlog(ctx context.Context, id uid.Workflow, node int32) (*forecast.Backlog, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -51,12 +53,12 @@ func (v *Views) backlog(ctx context.Context, id uid.Workflow, node int32) (*fore
 	if err != nil {
 		return nil, err
 	}
-	w, row, err := v.batchRow(ctx, id, node)
+	w, row, err := v.readBatchRow(ctx, id, node)
 	if err != nil || row.State == tables.StateEnded {
 		return nil, err
 	}
 	b := &forecast.Backlog{Keys: map[string]forecast.Jobs{}}
-	open, err := v.rdb.HasOpenBatch(ctx, db.HasOpenBatchParams{WorkflowID: id, Lo: row.Lo, Hi: row.Hi})
+	open, err := v.readDB.HasOpenBatch(ctx, db.HasOpenBatchParams{WorkflowID: id, Lo: row.Lo, Hi: row.Hi})
 	switch {
 	case err != nil:
 		return nil, err
@@ -67,31 +69,31 @@ func (v *Views) backlog(ctx context.Context, id uid.Workflow, node int32) (*fore
 	case open || row.Flags&tables.FlagOpen != 0:
 		b.Unknown = "more jobs may be added until it is sealed"
 	}
-	rows, err := v.rdb.BacklogOf(ctx, db.BacklogOfParams{
-		WorkflowID: id, Batch: node, Lo: row.Lo, Hi: row.Hi, Now: tables.TimeParam(now), Leased: v.leasedNodes(id), MostLanes: backlogLanes, MostKeys: backlogKeys,
+	rows, err := v.readDB.BacklogOf(ctx, db.BacklogOfParams{
+		WorkflowID: id, Batch: node, Lo: row.Lo, Hi: row.Hi, Now: tables.TimeParam(now), Leased: v.leasedNodes(id), MostLanes: maxBacklogLanes, MostKeys: maxBacklogKeys,
 	})
 	if err != nil {
 		return nil, err
 	}
-	kinds := map[int32]int{} // their places, by route
+	kinds := map[int32]int{} // indexes into b.Kinds, by route
 	for _, r := range rows {
 		jobs, lane := forecast.Jobs{Open: r.Open, Due: r.Due - r.Running, Blocked: r.Blocked, Running: r.Running}, resource.Unpack(r.Key)
 		switch r.Sort {
-		case byRoute:
+		case backlogRowOfRoute:
 			kinds[r.Route] = len(b.Kinds)
-			if err := v.addKind(ctx, b, r.Route, jobs, r.LastDue.Time, now); err != nil {
+			if err := v.addToBacklog(ctx, b, r.Route, jobs, r.LastDue.Time, now); err != nil {
 				return nil, err
 			}
-		case byLane:
+		case backlogRowOfLane:
 			k := &b.Kinds[kinds[r.Route]]
 			k.Lanes = append(k.Lanes, forecast.Lane{Uses: lane.Names(), Jobs: jobs})
-		case byKey:
+		case backlogRowOfKey:
 			jobs.Add(b.Keys[resource.Key+lane.Key])
 			b.Keys[resource.Key+lane.Key] = jobs
 		}
 	}
-	lately, err := v.rdb.RanLately(ctx, db.RanLatelyParams{WorkflowID: id, Lo: row.Lo, Hi: row.Hi, Since: tables.TimeParam(now.Add(-pacePeriod))})
-	for _, r := range lately {
+	recentEnds, err := v.readDB.RanLately(ctx, db.RanLatelyParams{WorkflowID: id, Lo: row.Lo, Hi: row.Hi, Since: tables.TimeParam(now.Add(-pacePeriod))})
+	for _, r := range recentEnds {
 		if i, open := kinds[r.Route]; open && r.Route >= 0 {
 			k := &b.Kinds[i]
 			k.Pace = float64(r.Jobs) / max(now.Sub(r.First.Time), time.Second).Seconds()
@@ -101,8 +103,9 @@ func (v *Views) backlog(ctx context.Context, id uid.Workflow, node int32) (*fore
 	return b, err
 }
 
-// addKind adds the jobs of a route. last is when the last of its released ones is due.
-func (v *Views) addKind(ctx context.Context, b *forecast.Backlog, id int32, jobs forecast.Jobs, last, now time.Time) error {
+// addToBacklog adds the jobs of a route to a backlog, or sets the reason why no forecast is possible.
+// last is when the last of the route's released jobs is due.
+func (v *Views) addToBacklog(ctx context.Context, b *forecast.Backlog, id int32, jobs forecast.Jobs, last, now time.Time) error {
 	if model.AwaitsSignal(id) {
 		b.Unknown = cmp.Or(b.Unknown, "it waits for a signal or a decision")
 		return nil
@@ -120,7 +123,7 @@ func (v *Views) addKind(ctx context.Context, b *forecast.Backlog, id int32, jobs
 	if err != nil {
 		return err
 	}
-	paused, err := v.rdb.QueuePaused(ctx, route.Queue)
+	paused, err := v.readDB.QueuePaused(ctx, route.Queue)
 	switch {
 	case paused:
 		b.Unknown = cmp.Or(b.Unknown, fmt.Sprintf("queue %q is paused", route.Queue))
@@ -137,11 +140,11 @@ func (v *Views) Due(ctx context.Context) (*forecast.Due, error) {
 	if err != nil {
 		return nil, err
 	}
-	streams, err := v.rdb.DueByStream(ctx, db.DueByStreamParams{Now: tables.TimeParam(now), MostStreams: streamsCounted, MaxRows: counted})
+	streams, err := v.readDB.DueByStream(ctx, db.DueByStreamParams{Now: tables.TimeParam(now), MostStreams: maxStreamsCounted, MaxRows: maxCount})
 	if err != nil {
 		return nil, fmt.Errorf("count the due jobs: %w", err)
 	}
-	due := &forecast.Due{Jobs: map[string]int64{}, More: map[string]bool{}, Partial: len(streams) == streamsCounted}
+	due := &forecast.Due{Jobs: map[string]int64{}, More: map[string]bool{}, Partial: len(streams) == maxStreamsCounted}
 	for _, s := range streams {
 		route, err := v.writer.Route(ctx, s.Route)
 		if err != nil {
@@ -150,7 +153,7 @@ func (v *Views) Due(ctx context.Context) (*forecast.Due, error) {
 		lane := resource.Unpack(s.Key)
 		for _, name := range append(lane.Names(), resource.Queue+route.Queue, resource.Kind+route.Kind) {
 			due.Jobs[name] += s.Due
-			if s.Due == counted {
+			if s.Due == maxCount {
 				due.More[name] = true
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
@@ -17,19 +18,18 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Bounds of what is shown of a batch.
+// These constants bound what is shown of a batch. ratePeriod is the period over which its rate is measured.
 const (
-	nestedShown   = 1000
-	blockersShown = 20
-	ratePeriod    = time.Minute
+	maxNestedBatches = 1000
+	maxBlockers      = 20
+	ratePeriod       = time.Minute
 )
 
-// Batches pages through the batches of all workflows but their roots, those of
-// the newest workflow first. Counts of a list hold what has ended and what runs,
-// and what else is open where that is not much. Filters are searched with a
-// budget: a page may be short, or empty, and still have a next one.
+// Batches returns a page of batches, those of the newest workflow first. Roots are left out.
+// The counts include the members that have ended or are running, and the other open members only
+// for small batches. A search has a time budget, so a page may be short or empty and still have a next one.
 func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListReque
 			return nil, err
 		}
 		floor = paging.Key{ID: id}
-		if top := (paging.Key{ID: id, Node: 1<<31 - 1}); at.Compare(top) > 0 {
+		if top := (paging.Key{ID: id, Node: maxNode}); at.Compare(top) > 0 {
 			at = top
 		}
 	}
@@ -67,7 +67,7 @@ func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListReque
 			resp.SearchedBackTo = tables.ProtoTime(uid.Time(next.ID))
 		}
 	}
-	resp.Batches, err = v.viewBatches(ctx, found)
+	resp.Batches, err = v.batchesFromRows(ctx, found)
 	if err != nil {
 		return nil, fmt.Errorf("list batches: %w", err)
 	}
@@ -76,12 +76,13 @@ func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListReque
 
 func batchKey(b *db.Batch) paging.Key { return paging.Key{ID: b.WorkflowID, Node: b.Node} }
 
-// findBatches looks for running ones in running workflows only.
+// findBatches finds the next batches between at and floor. If only running batches are asked
+// for, it scans only the running workflows.
 func (v *Views) findBatches(ctx context.Context, req *heddlev1.BatchServiceListRequest, at, floor paging.Key, size int) ([]db.Batch, *paging.Key, error) {
-	f := tables.NewStateSet(req.GetStates())
-	q := paging.Search[db.Batch, paging.Key]{
+	states := tables.NewStateSet(req.GetStates())
+	search := paging.Search[db.Batch, paging.Key]{
 		Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
-			found, err := v.rdb.BatchesListBound(ctx, db.BatchesListBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: rows})
+			found, err := v.readDB.BatchesListBound(ctx, db.BatchesListBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: rows})
 			if err != nil || len(found) == 0 {
 				return floor, false, err
 			}
@@ -91,31 +92,31 @@ func (v *Views) findBatches(ctx context.Context, req *heddlev1.BatchServiceListR
 			return floor, false, nil
 		},
 		Between: func(ctx context.Context, from, low paging.Key, limit int) ([]db.Batch, error) {
-			return v.rdb.BatchesListBetween(ctx, db.BatchesListBetweenParams{
+			return v.readDB.BatchesListBetween(ctx, db.BatchesListBetweenParams{
 				WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, Name: req.GetName(),
-				Blocked: f.Blocked, Running: f.Running, Outcomes: f.Outcomes, MaxRows: int32(limit),
+				Blocked: states.Blocked, Running: states.Running, Outcomes: states.Outcomes, MaxRows: int32(limit),
 			})
 		},
 		Position: batchKey,
 	}
-	if !f.Blocked && f.Outcomes == 0 && floor == (paging.Key{}) {
-		if !f.Running {
+	if !states.Blocked && states.Outcomes == 0 && floor == (paging.Key{}) {
+		if !states.Running {
 			return nil, nil, nil
 		}
-		q.Bound = func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
-			return boundOf(v.rdb.RunningWorkflowsBound(ctx, db.RunningWorkflowsBoundParams{ID: from.ID, Rows: rows}))
+		search.Bound = func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
+			return boundOf(v.readDB.RunningWorkflowsBound(ctx, db.RunningWorkflowsBoundParams{ID: from.ID, Rows: rows}))
 		}
-		q.Between = func(ctx context.Context, from, low paging.Key, limit int) ([]db.Batch, error) {
-			return v.rdb.RunningBatches(ctx, db.RunningBatchesParams{
+		search.Between = func(ctx context.Context, from, low paging.Key, limit int) ([]db.Batch, error) {
+			return v.readDB.RunningBatches(ctx, db.RunningBatchesParams{
 				WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, Name: req.GetName(), MaxRows: int32(limit),
 			})
 		}
 	}
-	return q.Back(ctx, at, size, time.Now().Add(paging.Budget))
+	return search.Scan(ctx, at, size, time.Now().Add(paging.Budget))
 }
 
-// viewBatches adds the workflows' names, paths, and open members.
-func (v *Views) viewBatches(ctx context.Context, rows []db.Batch) ([]*heddlev1.BatchOf, error) {
+// batchesFromRows converts the rows of a list, and adds their workflows' names, their paths and the counts of their open members.
+func (v *Views) batchesFromRows(ctx context.Context, rows []db.Batch) ([]*heddlev1.BatchOf, error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
@@ -133,25 +134,25 @@ func (v *Views) viewBatches(ctx context.Context, rows []db.Batch) ([]*heddlev1.B
 	for i := range rows {
 		id := rows[i].WorkflowID
 		out[i] = &heddlev1.BatchOf{
-			WorkflowId: id.String(), Workflow: named[id].Name, CreatedAt: tables.ProtoTime(uid.Time(id)), Batch: viewBatch(&rows[i]),
+			WorkflowId: id.String(), Workflow: named[id].Name, CreatedAt: tables.ProtoTime(uid.Time(id)), Batch: batchFromRow(&rows[i]),
 			WorkflowPaused: named[id].Flags&tables.FlagPaused != 0,
 		}
 	}
-	paths, err := v.pathsOf(ctx, rows)
+	paths, err := v.readBatchPaths(ctx, rows)
 	if err != nil {
 		return nil, err
 	}
 	for i, path := range paths {
 		out[i].Batch.Path = path
 	}
-	return out, v.countMembers(ctx, rows, ids, out)
+	return out, v.countOpenMembers(ctx, rows, ids, out)
 }
 
-// pathsOf returns the paths of batches. A path is empty unless all batches and flows around have names.
-func (v *Views) pathsOf(ctx context.Context, rows []db.Batch) ([]string, error) {
+// readBatchPaths returns the paths of batches. A path is empty unless the batch and all batches and flows around it have names.
+func (v *Views) readBatchPaths(ctx context.Context, rows []db.Batch) ([]string, error) {
 	around := make(map[paging.Key]db.BatchesAroundRow, len(rows))
 	for i := range rows {
-		around[batchKey(&rows[i])] = db.BatchesAroundRow{Parent: rows[i].Parent, Name: text(rows[i].Name)}
+		around[batchKey(&rows[i])] = db.BatchesAroundRow{Parent: rows[i].Parent, Name: textOrEmpty(rows[i].Name)}
 	}
 	var nested db.BatchesAroundParams
 	for i := range rows {
@@ -160,7 +161,7 @@ func (v *Views) pathsOf(ctx context.Context, rows []db.Batch) ([]string, error) 
 		}
 	}
 	if len(nested.Ids) > 0 {
-		found, err := v.rdb.BatchesAround(ctx, nested)
+		found, err := v.readDB.BatchesAround(ctx, nested)
 		if err != nil {
 			return nil, err
 		}
@@ -170,10 +171,10 @@ func (v *Views) pathsOf(ctx context.Context, rows []db.Batch) ([]string, error) 
 	}
 	paths := make([]string, len(rows))
 	for i := range rows {
-		path, parent := text(rows[i].Name), rows[i].Parent
+		path, parent := textOrEmpty(rows[i].Name), rows[i].Parent
 		for path != "" && parent != 0 {
 			b := around[paging.Key{ID: rows[i].WorkflowID, Node: parent}]
-			if b.Single {
+			if b.Single { // a flow that was submitted alone has no name in paths
 				break
 			}
 			if b.Name == "" {
@@ -187,14 +188,14 @@ func (v *Views) pathsOf(ctx context.Context, rows []db.Batch) ([]string, error) 
 	return paths, nil
 }
 
-// countMembers adds open members: all of them of batches that have not started,
-// or that have few; of others those that run.
-func (v *Views) countMembers(ctx context.Context, rows []db.Batch, ids []uid.Workflow, out []*heddlev1.BatchOf) error {
+// countOpenMembers adds the open members to the counts of a list of batches. It counts them all if
+// a batch has not started or is small. Of a large batch, it counts only those that are running.
+func (v *Views) countOpenMembers(ctx context.Context, rows []db.Batch, ids []uid.Workflow, out []*heddlev1.BatchOf) error {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return err
 	}
-	few := db.MemberCountsParams{Now: tables.TimeParam(now)}
+	smallBatches := db.MemberCountsParams{Now: tables.TimeParam(now)}
 	byKey := make(map[paging.Key]*heddlev1.Counts, len(rows))
 	for i := range rows {
 		b := &rows[i]
@@ -206,17 +207,17 @@ func (v *Views) countMembers(ctx context.Context, rows []db.Batch, ids []uid.Wor
 			c.Blocked = open
 		default:
 			byKey[batchKey(b)] = c
-			if b.Hi-b.Lo < openCounted { // else members of nested ones may be many
-				few.Ords, few.Ids, few.Nodes = append(few.Ords, int32(i)), append(few.Ids, b.WorkflowID), append(few.Nodes, b.Node)
-				few.Los, few.His = append(few.Los, b.Lo), append(few.His, b.Hi)
+			if b.Hi-b.Lo < maxOpenJobsCounted { // the query reads the whole range, including the members of nested batches
+				smallBatches.Ords, smallBatches.Ids, smallBatches.Nodes = append(smallBatches.Ords, int32(i)), append(smallBatches.Ids, b.WorkflowID), append(smallBatches.Nodes, b.Node)
+				smallBatches.Los, smallBatches.His = append(smallBatches.Los, b.Lo), append(smallBatches.His, b.Hi)
 			}
 		}
 	}
 	if len(byKey) == 0 {
 		return nil
 	}
-	if len(few.Ords) > 0 {
-		counts, err := v.rdb.MemberCounts(ctx, few)
+	if len(smallBatches.Ords) > 0 {
+		counts, err := v.readDB.MemberCounts(ctx, smallBatches)
 		if err != nil {
 			return err
 		}
@@ -224,6 +225,12 @@ func (v *Views) countMembers(ctx context.Context, rows []db.Batch, ids []uid.Wor
 			tables.AddToCounts(out[n.Ord].Batch.Members, heddlev1.State(n.State), n.Jobs)
 		}
 	}
+	return v.countRunningMembers(ctx, ids, byKey)
+}
+
+// countRunningMembers adds the leased jobs of some workflows to the counts of their batches, in
+// which they may have been counted as available.
+func (v *Views) countRunningMembers(ctx context.Context, ids []uid.Workflow, byKey map[paging.Key]*heddlev1.Counts) error {
 	leased := db.LeasedMembersParams{}
 	for _, id := range ids {
 		for _, node := range v.leasedNodes(id) {
@@ -233,7 +240,7 @@ func (v *Views) countMembers(ctx context.Context, rows []db.Batch, ids []uid.Wor
 	if len(leased.Ids) == 0 {
 		return nil
 	}
-	running, err := v.rdb.LeasedMembers(ctx, leased)
+	running, err := v.readDB.LeasedMembers(ctx, leased)
 	if err != nil {
 		return err
 	}
@@ -246,9 +253,10 @@ func (v *Views) countMembers(ctx context.Context, rows []db.Batch, ids []uid.Wor
 	return nil
 }
 
-// Batch gives one batch with what belongs to it; 0 is the root.
+// Batch returns one batch with its nested batches, its parents and continuations, and the jobs
+// that hold it up. Node 0 is the root.
 func (v *Views) Batch(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.BatchServiceGetResponse, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -265,20 +273,20 @@ func (v *Views) batch(ctx context.Context, id uid.Workflow, node int32) (*heddle
 	if err != nil {
 		return nil, err
 	}
-	w, row, err := v.batchRow(ctx, id, node)
+	w, row, err := v.readBatchRow(ctx, id, node)
 	if err != nil {
 		return nil, err
 	}
-	b := viewBatch(row)
+	b := batchFromRow(row)
 	if node != 0 {
-		paths, err := v.pathsOf(ctx, []db.Batch{*row})
+		paths, err := v.readBatchPaths(ctx, []db.Batch{*row})
 		if err != nil {
 			return nil, err
 		}
 		b.Path = paths[0]
 	}
 	resp := &heddlev1.BatchServiceGetResponse{Batch: &heddlev1.BatchOf{
-		WorkflowId: id.String(), Workflow: text(w.Name), CreatedAt: tables.ProtoTimeOfColumn(w.CreatedAt), Batch: b,
+		WorkflowId: id.String(), Workflow: textOrEmpty(w.Name), CreatedAt: tables.ProtoTimeOfColumn(w.CreatedAt), Batch: b,
 		WorkflowPaused: w.Flags&tables.FlagPaused != 0,
 	}}
 	if node != 0 {
@@ -289,11 +297,11 @@ func (v *Views) batch(ctx context.Context, id uid.Workflow, node int32) (*heddle
 		resp.Before, resp.After = relatives.Before, relatives.After
 		resp.BeforeTotal, resp.AfterTotal = relatives.BeforeTotal, relatives.AfterTotal
 	}
-	nested, err := v.rdb.NestedBatches(ctx, db.NestedBatchesParams{WorkflowID: id, Lo: row.Lo, Hi: row.Hi, Batch: node, MaxRows: nestedShown})
+	nested, err := v.readDB.NestedBatches(ctx, db.NestedBatchesParams{WorkflowID: id, Lo: row.Lo, Hi: row.Hi, Batch: node, MaxRows: maxNestedBatches})
 	if err != nil {
 		return nil, err
 	}
-	inner, err := v.viewBatches(ctx, nested)
+	inner, err := v.batchesFromRows(ctx, nested)
 	if err != nil {
 		return nil, err
 	}
@@ -301,17 +309,17 @@ func (v *Views) batch(ctx context.Context, id uid.Workflow, node int32) (*heddle
 		resp.Nested = append(resp.Nested, b.Batch)
 	}
 	if row.State != tables.StateEnded {
-		if err := v.openBatch(ctx, row, resp, now); err != nil {
+		if err := v.showBatchProgress(ctx, row, resp, now); err != nil {
 			return nil, err
 		}
 	}
-	resp.Blockers, err = v.blockers(ctx, row, now)
+	resp.Blockers, err = v.readBlockers(ctx, row, now)
 	return resp, err
 }
 
-// batchRow reads a batch and its workflow; 0 is the root.
-func (v *Views) batchRow(ctx context.Context, id uid.Workflow, node int32) (*db.Workflow, *db.Batch, error) {
-	w, err := v.rdb.FindWorkflow(ctx, id)
+// readBatchRow reads the rows of a batch and its workflow. Node 0 is the root.
+func (v *Views) readBatchRow(ctx context.Context, id uid.Workflow, node int32) (*db.Workflow, *db.Batch, error) {
+	w, err := v.readDB.FindWorkflow(ctx, id)
 	switch {
 	case err != nil:
 		return nil, nil, err
@@ -320,14 +328,14 @@ func (v *Views) batchRow(ctx context.Context, id uid.Workflow, node int32) (*db.
 	case node == 0:
 		return &w[0], rootBatch(&w[0]), nil
 	}
-	rows, err := v.rdb.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: node})
+	rows, err := v.readDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: node})
 	if err != nil || len(rows) == 0 {
 		return nil, nil, cmp.Or(err, model.ErrNotFound)
 	}
 	return &w[0], &rows[0], nil
 }
 
-// rootBatch is the row of a workflow as that of a batch.
+// rootBatch converts the row of a workflow to that of its root batch.
 func rootBatch(w *db.Workflow) *db.Batch {
 	return &db.Batch{
 		WorkflowID: w.ID, Lo: 1, Hi: w.NextNode - 1, State: w.State, Outcome: w.Outcome, Flags: w.Flags &^ tables.FlagPaused, Total: w.Total, Succeeded: w.Succeeded,
@@ -336,10 +344,10 @@ func rootBatch(w *db.Workflow) *db.Batch {
 	}
 }
 
-// openBatch counts the open members of a batch, and tells how fast they end.
-func (v *Views) openBatch(ctx context.Context, row *db.Batch, resp *heddlev1.BatchServiceGetResponse, now time.Time) error {
+// showBatchProgress counts the open members of a batch by state, and estimates its rate and the time that is left.
+func (v *Views) showBatchProgress(ctx context.Context, row *db.Batch, resp *heddlev1.BatchServiceGetResponse, now time.Time) error {
 	c := resp.Batch.Batch.Members
-	jobs, err := v.rdb.BatchJobCounts(ctx, db.BatchJobCountsParams{
+	jobs, err := v.readDB.BatchJobCounts(ctx, db.BatchJobCountsParams{
 		WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, Now: tables.TimeParam(now), Leased: v.leasedNodes(row.WorkflowID),
 	})
 	if err != nil {
@@ -348,14 +356,14 @@ func (v *Views) openBatch(ctx context.Context, row *db.Batch, resp *heddlev1.Bat
 	for _, n := range jobs {
 		tables.AddToCounts(c, heddlev1.State(n.State), n.Jobs)
 	}
-	batches, err := v.rdb.NestedCounts(ctx, db.NestedCountsParams{WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node})
+	batches, err := v.readDB.NestedCounts(ctx, db.NestedCountsParams{WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node})
 	if err != nil {
 		return err
 	}
 	for _, n := range batches {
 		tables.AddToCounts(c, tables.BatchState(n.State, 0), n.Batches)
 	}
-	ended, err := v.rdb.EndedSince(ctx, db.EndedSinceParams{
+	ended, err := v.readDB.EndedSince(ctx, db.EndedSinceParams{
 		WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, Since: tables.TimeParam(now.Add(-ratePeriod)),
 	})
 	if err != nil {
@@ -373,19 +381,19 @@ func (v *Views) openBatch(ctx context.Context, row *db.Batch, resp *heddlev1.Bat
 	return nil
 }
 
-// blockers are jobs within a batch, nested ones inside, that are in its way: those
-// that failed, then, while it has not ended, those that have been due longest.
-func (v *Views) blockers(ctx context.Context, row *db.Batch, now time.Time) ([]*heddlev1.Job, error) {
-	if row.State == tables.StateEnded && row.Outcome == int16(1) {
+// readBlockers returns the jobs that hold up a batch, including those in nested batches. The failed
+// ones come first. While the batch is running, those that have been due longest follow.
+func (v *Views) readBlockers(ctx context.Context, row *db.Batch, now time.Time) ([]*heddlev1.Job, error) {
+	if row.State == tables.StateEnded && dag.Outcome(row.Outcome) == dag.Succeeded {
 		return nil, nil
 	}
-	nodes, err := v.rdb.FailedWithin(ctx, db.FailedWithinParams{WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, MaxRows: blockersShown})
+	nodes, err := v.readDB.FailedWithin(ctx, db.FailedWithinParams{WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, MaxRows: maxBlockers})
 	if err != nil {
 		return nil, err
 	}
-	if row.State == tables.StateReleased && len(nodes) < blockersShown {
-		waiting, err := v.rdb.WaitingWithin(ctx, db.WaitingWithinParams{
-			WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, MaxRows: int32(blockersShown - len(nodes)),
+	if row.State == tables.StateReleased && len(nodes) < maxBlockers {
+		waiting, err := v.readDB.WaitingWithin(ctx, db.WaitingWithinParams{
+			WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, MaxRows: int32(maxBlockers - len(nodes)),
 		})
 		if err != nil {
 			return nil, err
@@ -399,7 +407,7 @@ func (v *Views) blockers(ctx context.Context, row *db.Batch, now time.Time) ([]*
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	rows, err := readRows(ctx, v.rdb, keys)
+	rows, err := readJobRows(ctx, v.readDB, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -408,7 +416,7 @@ func (v *Views) blockers(ctx context.Context, row *db.Batch, now time.Time) ([]*
 		if rows[k] == nil {
 			continue
 		}
-		job, err := v.viewJob(ctx, rows[k], now)
+		job, err := v.jobFromRow(ctx, rows[k], now)
 		if err != nil {
 			return nil, err
 		}

@@ -17,13 +17,13 @@ import (
 const (
 	openSamples  = 30
 	endedSamples = 10
-	// callsSampled is how many of the first calls of each are read, and how many of the last.
+	// callsSampled is how many calls are read from the start of each sampled flow, and how many from its end.
 	callsSampled = 100
-	// callsInOrder bounds the calls of a kind at which no flow stands, since names may come from data.
-	callsInOrder = 100
+	// maxCallsInOrder bounds the calls that the samples add to an order. Names may come from data, so there can be any number.
+	maxCallsInOrder = 100
 )
 
-// callName names a call of a kind of flows. An undo function may use a name that the function uses too.
+// callName identifies a call within a kind of flows. The name alone does not, since an undo function may use it too.
 type callName struct {
 	name string
 	undo bool
@@ -35,9 +35,10 @@ type callOrder struct {
 	types map[callName]heddlev1.CallType
 }
 
-// usualOrder reads the calls of some open flows, and of the latest flows of the routes that have ended.
-func (v *Views) usualOrder(ctx context.Context, routes []int32, open []paging.Key) (*callOrder, error) {
-	ended, err := v.rdb.LatestEndedFlows(ctx, db.LatestEndedFlowsParams{Routes: routes, MaxRead: counted, MaxRows: endedSamples})
+// readUsualCallOrder works out the usual order of calls from samples: some of the given open flows, and
+// the flows of the routes that ended last.
+func (v *Views) readUsualCallOrder(ctx context.Context, routes []int32, open []paging.Key) (*callOrder, error) {
+	ended, err := v.readDB.LatestEndedFlows(ctx, db.LatestEndedFlowsParams{Routes: routes, MaxRead: maxCount, MaxRows: endedSamples})
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +49,7 @@ func (v *Views) usualOrder(ctx context.Context, routes []int32, open []paging.Ke
 	for _, r := range ended {
 		ask.Ids, ask.Nodes = append(ask.Ids, r.WorkflowID), append(ask.Nodes, r.Node)
 	}
-	heads, err := v.rdb.CallHeads(ctx, ask)
+	heads, err := v.readDB.CallHeads(ctx, ask)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +66,8 @@ func (v *Views) usualOrder(ctx context.Context, routes []int32, open []paging.Ke
 	return order, nil
 }
 
-// merge adds the calls of one flow, given the beginnings of their bodies. A new one goes behind the call before it.
+// merge adds the calls of one flow, given the first bytes of their encodings. A call that is not
+// in the order yet is inserted after the one that the flow made before it.
 func (o *callOrder) merge(heads [][]byte) {
 	next, undo := 0, false
 	for _, head := range heads {
@@ -81,14 +83,15 @@ func (o *callOrder) merge(heads [][]byte) {
 		o.types[call] = callType
 		if known := slices.Index(o.names, call); known >= 0 {
 			next = known + 1
-		} else if len(o.names) < callsInOrder {
+		} else if len(o.names) < maxCallsInOrder {
 			o.names = slices.Insert(o.names, next, call)
 			next++
 		}
 	}
 }
 
-// include adds a call that no sample has. Flows that stand at no call come first.
+// include adds a call unless the order has it. It goes last among the calls of the function, or of
+// the undo functions. The empty name, for flows that stand at no call, goes first.
 func (o *callOrder) include(call callName) {
 	if slices.Contains(o.names, call) {
 		return
@@ -111,13 +114,14 @@ func (o *callOrder) firstUndo() int {
 	return len(o.names)
 }
 
-// The numbers of two fields of heddle.v1.Call.
+// These are the numbers of two fields of the message heddle.v1.Call.
 const (
 	callNameField = 2
 	callTypeField = 3
 )
 
-// readCallHead returns the name and the type from the beginning of a call's body. The rest can have a megabyte.
+// readCallHead decodes the name and the type from the first bytes of an encoded call. Only those
+// bytes are read from the database, since the rest can have a megabyte.
 func readCallHead(head []byte) (name string, callType heddlev1.CallType) {
 	for {
 		field, wireType, size := protowire.ConsumeField(head)

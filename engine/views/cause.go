@@ -12,16 +12,17 @@ import (
 )
 
 const (
-	// The cause of a failure is looked for among causeCandidates failed nodes, which are among causeRead jobs.
-	causeCandidates = 200
-	causeRead       = 10_000
-	// errorCompared is how many bytes of a call's error have to be in that of its flow.
-	errorCompared = 200
+	// The search for the cause of a failure reads up to maxCauseSearchJobs jobs, and considers up to maxCauseCandidates failed nodes.
+	maxCauseCandidates = 200
+	maxCauseSearchJobs = 10_000
+	// comparedErrorBytes is how many bytes of a call's error must appear in its flow's error for the call to count as the cause.
+	comparedErrorBytes = 200
 )
 
-// showCauses adds the error at its cause to each workflow that has failed. With onlyFlows, it leaves out graphs.
+// showCauses fills in, for each failed workflow, the job whose failure caused that, and its error.
+// If onlyFlows is set, it does so only for flows that were submitted alone.
 func (v *Views) showCauses(ctx context.Context, ids []uid.Workflow, workflows []*heddlev1.Workflow, onlyFlows bool) error {
-	ask := db.FailedNodesParams{MaxRows: causeCandidates, MaxRead: causeRead}
+	ask := db.FailedNodesParams{MaxRows: maxCauseCandidates, MaxRead: maxCauseSearchJobs}
 	failed := map[uid.Workflow]*heddlev1.Workflow{}
 	for i, w := range workflows {
 		if w.GetState() != heddlev1.State_STATE_FAILED || onlyFlows && !w.GetFlow() {
@@ -34,7 +35,7 @@ func (v *Views) showCauses(ctx context.Context, ids []uid.Workflow, workflows []
 	if len(failed) == 0 {
 		return nil
 	}
-	rows, err := v.rdb.FailedNodes(ctx, ask)
+	rows, err := v.readDB.FailedNodes(ctx, ask)
 	if err != nil {
 		return fmt.Errorf("causes of failures: %w", err)
 	}
@@ -48,7 +49,7 @@ func (v *Views) showCauses(ctx context.Context, ids []uid.Workflow, workflows []
 	}
 	for id, nodes := range byRun {
 		if cause := nodes.cause(); cause != nil {
-			failed[id].Error = strings.ToValidUTF8(cause.Error[:min(len(cause.Error), errorShown)], "")
+			failed[id].Error = shortError(cause.Error)
 			failed[id].ErrorJob = uid.Job{Workflow: id, Node: cause.Node}.String()
 		}
 	}
@@ -65,17 +66,17 @@ func (n failedNodes) cause() *db.FailedNodesRow {
 		return nil
 	}
 	cause := jobs[0]
-	for call := n.passedOn(cause); call != nil; call = n.passedOn(cause) {
+	for call := n.callThatCaused(cause); call != nil; call = n.callThatCaused(cause) {
 		cause = call
 	}
 	return cause
 }
 
-// jobsIn returns the failed jobs in a batch or a flow, with those of its failed batches. A batch that has tolerated
-// its failures is not among these.
-func (n failedNodes) jobsIn(holder int32) []*db.FailedNodesRow {
+// jobsIn returns the failed jobs in a batch or a flow, including those of its failed batches.
+// It leaves out the jobs of a batch that has tolerated their failures.
+func (n failedNodes) jobsIn(container int32) []*db.FailedNodesRow {
 	var jobs []*db.FailedNodesRow
-	for _, node := range n[holder] {
+	for _, node := range n[container] {
 		if node.IsBatch {
 			jobs = append(jobs, n.jobsIn(node.Node)...)
 		} else {
@@ -85,12 +86,12 @@ func (n failedNodes) jobsIn(holder int32) []*db.FailedNodesRow {
 	return jobs
 }
 
-// passedOn returns the call whose error is in that of its flow. It returns nil if the job has failed for a reason of
-// its own. Of calls with the same error, it prefers one after which the flow has not gone on.
-func (n failedNodes) passedOn(job *db.FailedNodesRow) *db.FailedNodesRow {
+// callThatCaused returns the failed call whose error a flow has returned, or nil if the job has failed
+// for a reason of its own. Among calls with the same error, it prefers one that the flow has not handled.
+func (n failedNodes) callThatCaused(job *db.FailedNodesRow) *db.FailedNodesRow {
 	var handled *db.FailedNodesRow
 	for _, call := range n.jobsIn(job.Node) {
-		if call.Error == "" || !strings.Contains(job.Error, call.Error[:min(len(call.Error), errorCompared)]) {
+		if call.Error == "" || !strings.Contains(job.Error, call.Error[:min(len(call.Error), comparedErrorBytes)]) {
 			continue
 		}
 		if call.Flags&tables.FlagUsed == 0 && call.Flags&tables.FlagCleanup == 0 {

@@ -28,16 +28,16 @@ func (v *Views) FlowRuns(ctx context.Context, id uid.Workflow, req *heddlev1.Flo
 	if err != nil {
 		return nil, err
 	}
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	chain, err := flows.Resolve(ctx, v.rdb, id)
+	chain, err := flows.Resolve(ctx, v.readDB, id)
 	if err != nil {
 		return nil, err
 	}
-	ids, err := v.rdb.LaterRuns(ctx, db.LaterRunsParams{FirstRun: chain.First, Before: at.ID, MaxRows: size})
+	ids, err := v.readDB.LaterRuns(ctx, db.LaterRunsParams{FirstRun: chain.First, Before: at.ID, MaxRows: size})
 	if err != nil {
 		return nil, fmt.Errorf("runs of flow %s: %w", id, err)
 	}
@@ -47,7 +47,7 @@ func (v *Views) FlowRuns(ctx context.Context, id uid.Workflow, req *heddlev1.Flo
 	} else {
 		ids = append(ids, chain.First)
 	}
-	rows, err := v.runRows(ctx, ids)
+	rows, err := v.readRunRows(ctx, ids)
 	if err != nil {
 		return nil, fmt.Errorf("runs of flow %s: %w", id, err)
 	}
@@ -55,20 +55,21 @@ func (v *Views) FlowRuns(ctx context.Context, id uid.Workflow, req *heddlev1.Flo
 	if len(rows) == 0 && req.GetPageToken() == "" {
 		return nil, fmt.Errorf("%w: there is no flow %s that was submitted alone", model.ErrNotFound, id)
 	}
-	res.Runs, err = v.viewWorkflows(ctx, rows)
+	res.Runs, err = v.workflowsFromRows(ctx, rows)
 	if err != nil {
 		return nil, fmt.Errorf("runs of flow %s: %w", id, err)
 	}
 	return res, nil
 }
 
-// runRows returns a row of workflows for each id. A flow without a child gets the row that it would have with one, and
-// a flow's row has the tags of its job. The row of any other lone job, or of a run that is gone, has only the id.
-func (v *Views) runRows(ctx context.Context, ids []uid.Workflow) ([]db.Workflow, error) {
+// readRunRows returns a row of the table workflows for each id. A flow that has no child has no such
+// row, so it gets the one that it would have with a child. The row of any flow has the tags of its
+// job. For other lone jobs, and for runs that were removed, only the id is set.
+func (v *Views) readRunRows(ctx context.Context, ids []uid.Workflow) ([]db.Workflow, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	stored, err := v.rdb.WorkflowsByID(ctx, ids)
+	stored, err := v.readDB.WorkflowsByID(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +77,7 @@ func (v *Views) runRows(ctx context.Context, ids []uid.Workflow) ([]db.Workflow,
 	for _, w := range stored {
 		byID[w.ID] = w
 	}
-	jobs, err := readRows(ctx, v.rdb, firstNodes(ids))
+	jobs, err := readJobRows(ctx, v.readDB, firstNodes(ids))
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +85,7 @@ func (v *Views) runRows(ctx context.Context, ids []uid.Workflow) ([]db.Workflow,
 	for i, id := range ids {
 		row, job := byID[id], jobs[paging.Key{ID: id, Node: 1}]
 		if job != nil && job.Batch < 0 && job.Flags&tables.FlagFlow != 0 {
-			row, err = v.impliedRow(ctx, job)
+			row, err = v.impliedWorkflowRow(ctx, job)
 			if err != nil {
 				return nil, err
 			}
@@ -106,8 +107,8 @@ func firstNodes(ids []uid.Workflow) []paging.Key {
 	return keys
 }
 
-// impliedRow returns the row of workflows that a flow gets with its first child.
-func (v *Views) impliedRow(ctx context.Context, job *viewRow) (db.Workflow, error) {
+// impliedWorkflowRow returns the row of the table workflows that a lone flow would get with its first child.
+func (v *Views) impliedWorkflowRow(ctx context.Context, job *jobRow) (db.Workflow, error) {
 	route, err := v.writer.Route(ctx, job.Route)
 	row := db.Workflow{
 		Name: new(strings.TrimPrefix(route.Kind, flow.Prefix)), Flags: job.Flags & (tables.FlagFlow | tables.FlagUnique),
@@ -136,24 +137,24 @@ func (v *Views) showChains(ctx context.Context, ids []uid.Workflow, workflows []
 	if len(runs) == 0 {
 		return nil
 	}
-	chains, err := flows.ResolveAll(ctx, v.rdb, runs)
+	chains, err := flows.ResolveAll(ctx, v.readDB, runs)
 	if err != nil {
 		return err
 	}
-	jobs, err := readRows(ctx, v.rdb, firstNodes(runs))
+	jobs, err := readJobRows(ctx, v.readDB, firstNodes(runs))
 	for i, w := range workflows {
 		job := jobs[paging.Key{ID: ids[i], Node: 1}]
 		if job == nil {
 			continue
 		}
 		chain := chains[ids[i]]
-		w.FirstRun, w.LiveRun, w.Tags = otherRun(ids[i], chain.First), otherRun(ids[i], chain.Live), tagsIn(job.Opts)
+		w.FirstRun, w.LiveRun, w.Tags = idIfOtherRun(ids[i], chain.First), idIfOtherRun(ids[i], chain.Live), tagsIn(job.Opts)
 	}
 	return err
 }
 
-// otherRun returns the id of other, or "" if that is the run itself.
-func otherRun(run, other uid.Workflow) string {
+// idIfOtherRun returns the id of other, or "" if that is the run itself.
+func idIfOtherRun(run, other uid.Workflow) string {
 	if other == run {
 		return ""
 	}
@@ -161,36 +162,36 @@ func otherRun(run, other uid.Workflow) string {
 }
 
 // mayHaveContinued reports whether a row may be that of a flow which Again has ended.
-func mayHaveContinued(r *viewRow) bool {
+func mayHaveContinued(r *jobRow) bool {
 	return r.Node == 1 && r.Flags&tables.FlagFlow != 0 && dag.Outcome(r.Outcome) == dag.Succeeded
 }
 
-// showLiveRuns says of the flows among jobs that have begun anew where they go on. The rows are those of the jobs.
-func (v *Views) showLiveRuns(ctx context.Context, rows []viewRow, jobs []*heddlev1.Job) error {
+// showLiveRuns fills in the live run of each flow among jobs that has continued. rows[i] is the row of jobs[i].
+func (v *Views) showLiveRuns(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
 	var runs []uid.Workflow
 	for i := range rows {
 		if mayHaveContinued(&rows[i]) {
 			runs = append(runs, rows[i].WorkflowID)
 		}
 	}
-	chains, err := flows.ResolveAll(ctx, v.rdb, runs)
+	chains, err := flows.ResolveAll(ctx, v.readDB, runs)
 	if err != nil {
 		return err
 	}
 	for i := range rows {
 		if run := rows[i].WorkflowID; mayHaveContinued(&rows[i]) {
-			jobs[i].LiveRun = otherRun(run, chains[run].Live)
+			jobs[i].LiveRun = idIfOtherRun(run, chains[run].Live)
 		}
 	}
 	return nil
 }
 
-// explainContinued says where a flow goes on that Again has ended.
-func (v *Views) explainContinued(ctx context.Context, row *viewRow) ([]*heddlev1.Reason, error) {
+// explainContinued names the live run of a flow that Again has ended. For any other job it returns nothing.
+func (v *Views) explainContinued(ctx context.Context, row *jobRow) ([]*heddlev1.Reason, error) {
 	if !mayHaveContinued(row) {
 		return nil, nil
 	}
-	chain, err := flows.Resolve(ctx, v.rdb, row.WorkflowID)
+	chain, err := flows.Resolve(ctx, v.readDB, row.WorkflowID)
 	if err != nil || chain.Live == row.WorkflowID {
 		return nil, err
 	}
@@ -199,7 +200,7 @@ func (v *Views) explainContinued(ctx context.Context, row *viewRow) ([]*heddlev1
 
 // notFoundRun returns the error for a run that is not there. If that was the first run of a flow, it says where the flow goes on.
 func (v *Views) notFoundRun(ctx context.Context, id uid.Workflow) error {
-	chain, err := flows.Resolve(ctx, v.rdb, id)
+	chain, err := flows.Resolve(ctx, v.readDB, id)
 	if err != nil || chain.Live == id {
 		return cmp.Or(err, notFoundWorkflow(id))
 	}

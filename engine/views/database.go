@@ -10,10 +10,10 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Database tells how the database is: connections, sizes, and what holds up the
-// clearing away of dead rows.
+// Database returns the state of the database: its connections, the sizes of its tables, and the
+// oldest open transaction, which keeps vacuum from removing dead rows.
 func (v *Views) Database(ctx context.Context, _ *heddlev1.StatsServiceDatabaseRequest) (*heddlev1.StatsServiceDatabaseResponse, error) {
-	facts, err := v.rdb.DatabaseFacts(ctx)
+	facts, err := v.readDB.DatabaseFacts(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("facts of the database: %w", err)
 	}
@@ -21,7 +21,7 @@ func (v *Views) Database(ctx context.Context, _ *heddlev1.StatsServiceDatabaseRe
 		Version: facts.Version, Connections: facts.Connections, MaxConnections: facts.MaxConnections, Bytes: facts.Bytes,
 		HiddenConnections: facts.Hidden,
 	}
-	oldest, err := v.rdb.OldestTransaction(ctx)
+	oldest, err := v.readDB.OldestTransaction(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("oldest transaction: %w", err)
 	}
@@ -29,7 +29,7 @@ func (v *Views) Database(ctx context.Context, _ *heddlev1.StatsServiceDatabaseRe
 		resp.OldestTransaction = durationpb.New(time.Duration(oldest[0].AgeUs) * time.Microsecond)
 		resp.OldestTransactionWhat = oldest[0].What
 	}
-	sizes, err := v.rdb.TableSizes(ctx)
+	sizes, err := v.readDB.TableSizes(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("sizes of tables: %w", err)
 	}
@@ -41,7 +41,7 @@ func (v *Views) Database(ctx context.Context, _ *heddlev1.StatsServiceDatabaseRe
 
 // OldestTransaction returns the age of the oldest open transaction, 0 if there is none.
 func (v *Views) OldestTransaction(ctx context.Context) (time.Duration, error) {
-	oldest, err := v.rdb.OldestTransaction(ctx)
+	oldest, err := v.readDB.OldestTransaction(ctx)
 	if err != nil || len(oldest) == 0 {
 		return 0, err
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Sources of events. Those of the same instant are listed in this order, the end
-// of a workflow, say, before that of its last batch.
+// These are the sources of events. Events of the same instant are listed in this order. So in the
+// list, which shows the newest first, the end of a workflow comes before that of its last batch.
 const (
 	eventEnded int8 = iota
 	eventAudit
@@ -29,38 +29,38 @@ const (
 	eventJob
 	eventAttempt
 	eventSubmitted
-	eventSources
+	eventSources // the number of sources
 )
 
-// eventKey is a position in the list of events: the later comes first, then the
-// lower source, then the higher number and turn (of an audit row, its id).
+// eventKey is a position in the list of events. The later event comes first, then that of the
+// lower source, then that of the higher node, then that with the higher tieBreak.
 type eventKey struct {
-	at     time.Time
-	source int8
-	node   int32
-	sub    int64
+	at       time.Time
+	source   int8
+	node     int32
+	tieBreak int64 // the turn of an attempt, or the id of an audit row
 }
 
 func (k eventKey) compare(o eventKey) int {
-	return cmp.Or(o.at.Compare(k.at), cmp.Compare(k.source, o.source), cmp.Compare(o.node, k.node), cmp.Compare(o.sub, k.sub))
+	return cmp.Or(o.at.Compare(k.at), cmp.Compare(k.source, o.source), cmp.Compare(o.node, k.node), cmp.Compare(o.tieBreak, k.tieBreak))
 }
 
-// bound is where a source goes on behind the position.
-func (k eventKey) bound(source int8) (at pgtype.Timestamptz, node int32, sub int64) {
+// bound returns the position after which the query of a source continues, if the list continues after k.
+func (k eventKey) bound(source int8) (at pgtype.Timestamptz, node int32, tieBreak int64) {
 	switch {
 	case source > k.source: // its rows of that instant are still to come
 		return tables.TimeParam(k.at), math.MaxInt32, math.MaxInt64
 	case source < k.source:
 		return tables.TimeParam(k.at), math.MinInt32, math.MinInt64
 	}
-	return tables.TimeParam(k.at), k.node, k.sub
+	return tables.TimeParam(k.at), k.node, k.tieBreak
 }
 
 func (k eventKey) token() string {
 	b := binary.BigEndian.AppendUint64(nil, uint64(k.at.UnixMicro()))
 	b = append(b, byte(k.source))
 	b = binary.BigEndian.AppendUint32(b, uint32(k.node))
-	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint64(b, uint64(k.sub)))
+	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint64(b, uint64(k.tieBreak)))
 }
 
 func readEventToken(token string) (eventKey, error) {
@@ -71,24 +71,24 @@ func readEventToken(token string) (eventKey, error) {
 	if err != nil || len(b) != 21 || int8(b[8]) < 0 || int8(b[8]) >= eventSources {
 		return eventKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
 	}
-	k := eventKey{at: time.UnixMicro(int64(binary.BigEndian.Uint64(b))).UTC(), source: int8(b[8]), node: int32(binary.BigEndian.Uint32(b[9:])), sub: int64(binary.BigEndian.Uint64(b[13:]))}
+	k := eventKey{at: time.UnixMicro(int64(binary.BigEndian.Uint64(b))).UTC(), source: int8(b[8]), node: int32(binary.BigEndian.Uint32(b[9:])), tieBreak: int64(binary.BigEndian.Uint64(b[13:]))}
 	if k.at.Before(time.Unix(0, 0)) || k.at.After(paging.LastEnd.At) {
 		return eventKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
 	}
 	return k, nil
 }
 
-// happened is an event and where it stands.
-type happened struct {
+// sortableEvent is an event with its position in the list.
+type sortableEvent struct {
 	key   eventKey
-	route int32 // of a job; 0: none
+	route int32 // the route of a job that has ended, and otherwise 0
 	event *heddlev1.Event
 }
 
-// Events pages through what happened to a workflow, or to one node of it, the
-// latest first. What has been pruned from the history is missing.
+// Events returns a page of what happened to a workflow, or to one of its nodes, newest first.
+// Events whose rows retention has removed are missing.
 func (v *Views) Events(ctx context.Context, id uid.Workflow, req *heddlev1.EventsRequest) (*heddlev1.EventsResponse, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -105,32 +105,28 @@ func (v *Views) Events(ctx context.Context, id uid.Workflow, req *heddlev1.Event
 	if err != nil {
 		return nil, err
 	}
-	only := int32(-1)
+	onlyNode := int32(eventsOfAllNodes)
 	if req.Node != nil {
-		only = max(req.GetNode(), -1)
+		onlyNode = max(req.GetNode(), eventsOfAllNodes)
 	}
-	all, err := v.events(ctx, id, only, at, size+1)
+	all, err := v.readEvents(ctx, id, onlyNode, at, size+1)
 	if err != nil {
 		return nil, fmt.Errorf("events of workflow %s: %w", id, err)
 	}
-	if only <= 0 { // of the workflow itself
-		edges := []happened{{key: eventKey{at: w.CreatedAt.AsTime(), source: eventSubmitted}, event: &heddlev1.Event{What: "submitted", State: heddlev1.State_STATE_RUNNING, Name: w.Name}}}
-		if w.FinishedAt != nil {
-			edges = append(edges, happened{key: eventKey{at: w.FinishedAt.AsTime(), source: eventEnded}, event: &heddlev1.Event{What: "workflow ended", State: w.State, Name: w.Name}})
-		}
-		for _, e := range edges {
+	if onlyNode <= 0 { // the events of all nodes, or of the root
+		for _, e := range submitAndEndEvents(w) {
 			if e.key.compare(at) > 0 {
 				all = append(all, e)
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b happened) int { return a.key.compare(b.key) })
+	slices.SortFunc(all, func(a, b sortableEvent) int { return a.key.compare(b.key) })
 	resp := &heddlev1.EventsResponse{}
 	if len(all) > int(size) {
 		all = all[:size]
 		resp.NextPageToken = all[size-1].key.token()
 	}
-	if err := v.nameEvents(ctx, id, all); err != nil {
+	if err := v.showEventNodes(ctx, id, all); err != nil {
 		return nil, fmt.Errorf("events of workflow %s: %w", id, err)
 	}
 	for _, e := range all {
@@ -140,46 +136,70 @@ func (v *Views) Events(ctx context.Context, id uid.Workflow, req *heddlev1.Event
 	return resp, nil
 }
 
-// events reads up to limit rows of each source behind a position. A database that
-// does not store UTF-8 cuts long errors within a letter.
-func (v *Views) events(ctx context.Context, id uid.Workflow, only int32, from eventKey, limit int32) ([]happened, error) {
-	var all []happened
+// eventsOfAllNodes asks the queries of events for those of all nodes.
+const eventsOfAllNodes = -1
+
+// submitAndEndEvents returns the submission of a workflow and, if it has ended, its end.
+func submitAndEndEvents(w *heddlev1.Workflow) []sortableEvent {
+	events := []sortableEvent{{
+		key:   eventKey{at: w.CreatedAt.AsTime(), source: eventSubmitted},
+		event: &heddlev1.Event{What: "submitted", State: heddlev1.State_STATE_RUNNING, Name: w.Name},
+	}}
+	if w.FinishedAt != nil {
+		events = append(events, sortableEvent{
+			key:   eventKey{at: w.FinishedAt.AsTime(), source: eventEnded},
+			event: &heddlev1.Event{What: "workflow ended", State: w.State, Name: w.Name},
+		})
+	}
+	return events
+}
+
+// readEvents reads up to limit events from each source, beginning after a position. It removes invalid
+// UTF-8 from errors, because a database with another encoding may shorten them in the middle of a character.
+func (v *Views) readEvents(ctx context.Context, id uid.Workflow, onlyNode int32, from eventKey, limit int32) ([]sortableEvent, error) {
+	var all []sortableEvent
 	at, node, _ := from.bound(eventJob)
-	ends, err := v.rdb.EndEvents(ctx, db.EndEventsParams{WorkflowID: id, OneNode: only, At: at, Node: node, MaxRows: limit})
+	ends, err := v.readDB.EndEvents(ctx, db.EndEventsParams{WorkflowID: id, OneNode: onlyNode, At: at, Node: node, MaxRows: limit})
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range ends {
-		all = append(all, happened{eventKey{r.FinishedAt.Time, eventJob, r.Node, 0}, r.Route, &heddlev1.Event{
-			What: "ended", Node: r.Node, Name: r.Name, State: tables.OutcomeState(r.Outcome), Attempt: int32(r.Attempt), Worker: r.Worker, Error: strings.ToValidUTF8(r.Error, ""),
-		}})
+		all = append(all, sortableEvent{
+			key:   eventKey{at: r.FinishedAt.Time, source: eventJob, node: r.Node},
+			route: r.Route,
+			event: &heddlev1.Event{
+				What: "ended", Node: r.Node, Name: r.Name, State: tables.OutcomeState(r.Outcome), Attempt: int32(r.Attempt), Worker: r.Worker, Error: strings.ToValidUTF8(r.Error, ""),
+			},
+		})
 	}
-	at, node, sub := from.bound(eventAttempt)
-	attempts, err := v.rdb.AttemptEvents(ctx, db.AttemptEventsParams{WorkflowID: id, OneNode: only, At: at, Node: node, Turn: int32(min(max(sub, math.MinInt32), math.MaxInt32)), MaxRows: limit})
+	at, node, tieBreak := from.bound(eventAttempt)
+	attempts, err := v.readDB.AttemptEvents(ctx, db.AttemptEventsParams{WorkflowID: id, OneNode: onlyNode, At: at, Node: node, Turn: int32(min(max(tieBreak, math.MinInt32), math.MaxInt32)), MaxRows: limit})
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range attempts {
 		event := &heddlev1.Event{What: "attempt", Node: r.Node, Attempt: int32(r.Attempt), Worker: r.Worker, Error: strings.ToValidUTF8(r.Error, "")}
-		if r.How > undone { // told as it was before
-			event.What, event.State = "ended", tables.OutcomeState(r.How-undone)
+		if r.How > howUndoneOffset { // an end that a command has taken back is still shown as an end
+			event.What, event.State = "ended", tables.OutcomeState(r.How-howUndoneOffset)
 		} else {
 			event.How = attemptWords[r.How]
 		}
-		all = append(all, happened{eventKey{r.FinishedAt.Time, eventAttempt, r.Node, int64(r.Turn)}, 0, event})
+		key := eventKey{at: r.FinishedAt.Time, source: eventAttempt, node: r.Node, tieBreak: int64(r.Turn)}
+		all = append(all, sortableEvent{key: key, event: event})
 	}
 	at, node, _ = from.bound(eventBatch)
-	batches, err := v.rdb.BatchEvents(ctx, db.BatchEventsParams{WorkflowID: id, OneNode: only, At: at, Node: node, MaxRows: limit})
+	batches, err := v.readDB.BatchEvents(ctx, db.BatchEventsParams{WorkflowID: id, OneNode: onlyNode, At: at, Node: node, MaxRows: limit})
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range batches {
-		all = append(all, happened{eventKey{r.FinishedAt.Time, eventBatch, r.Node, 0}, 0, &heddlev1.Event{
-			What: "batch ended", Node: r.Node, Name: r.Name, State: tables.OutcomeState(r.Outcome),
-		}})
+		all = append(all, sortableEvent{
+			key:   eventKey{at: r.FinishedAt.Time, source: eventBatch, node: r.Node},
+			event: &heddlev1.Event{What: "batch ended", Node: r.Node, Name: r.Name, State: tables.OutcomeState(r.Outcome)},
+		})
 	}
-	at, _, sub = from.bound(eventAudit)
-	audit, err := v.rdb.AuditEvents(ctx, db.AuditEventsParams{WorkflowID: id, OneNode: only, At: at, ID: sub, MaxRows: limit})
+	at, _, tieBreak = from.bound(eventAudit)
+	audit, err := v.readDB.AuditEvents(ctx, db.AuditEventsParams{WorkflowID: id, OneNode: onlyNode, At: at, ID: tieBreak, MaxRows: limit})
 	if err != nil {
 		return nil, err
 	}
@@ -189,14 +209,15 @@ func (v *Views) events(ctx context.Context, id uid.Workflow, only int32, from ev
 	return all, nil
 }
 
-func actionEvent(r *db.AuditEventsRow) happened {
-	return happened{eventKey{r.At.Time, eventAudit, 0, r.ID}, 0, &heddlev1.Event{
-		At: tables.ProtoTimeOfColumn(r.At), What: r.Action, Node: r.Node, Note: r.Note, Author: r.Author,
-	}}
+func actionEvent(r *db.AuditEventsRow) sortableEvent {
+	return sortableEvent{
+		key:   eventKey{at: r.At.Time, source: eventAudit, tieBreak: r.ID},
+		event: &heddlev1.Event{At: tables.ProtoTimeOfColumn(r.At), What: r.Action, Node: r.Node, Note: r.Note, Author: r.Author},
+	}
 }
 
-// nameEvents fills in names and kinds.
-func (v *Views) nameEvents(ctx context.Context, id uid.Workflow, all []happened) error {
+// showEventNodes fills in the names and kinds of the nodes that events are about.
+func (v *Views) showEventNodes(ctx context.Context, id uid.Workflow, all []sortableEvent) error {
 	var nodes []int32
 	for _, e := range all {
 		if (e.key.source == eventAttempt || e.key.source == eventAudit) && e.event.Node != 0 {
@@ -208,7 +229,7 @@ func (v *Views) nameEvents(ctx context.Context, id uid.Workflow, all []happened)
 	if err != nil {
 		return err
 	}
-	facts, err := v.facts(ctx, id, slices.Compact(nodes), now)
+	summaries, err := v.readNodeSummaries(ctx, id, slices.Compact(nodes), now)
 	if err != nil {
 		return err
 	}
@@ -219,7 +240,7 @@ func (v *Views) nameEvents(ctx context.Context, id uid.Workflow, all []happened)
 				return err
 			}
 			e.event.Kind = route.Kind
-		} else if f := facts[e.event.Node]; f != nil {
+		} else if f := summaries[e.event.Node]; f != nil {
 			e.event.Name, e.event.Kind = f.Name, f.kind
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,14 +16,14 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// nodesExplained bounds the nodes of one reason.
-const nodesExplained = 100
+// maxNodesInReason bounds the nodes of one reason.
+const maxNodesInReason = 100
 
-// Explain says why a job is not running, as far as Postgres knows: it has
-// ended, its parents or its batch keep it, its time has not come, its workflow
-// or queue is paused. No reason: it may run.
+// Explain says why a job is not running, as far as Postgres knows: it has ended, it waits for its
+// parents or its batch, its time has not come, or its workflow or queue is paused. If the response
+// has no reason, nothing in the tables keeps the job from running.
 func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceExplainResponse, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +32,7 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 	if err != nil {
 		return nil, err
 	}
-	row, err := v.viewRow(ctx, id)
+	row, err := v.readJobRow(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +58,7 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 		return resp, err
 	case row.Flags&tables.FlagParked != 0:
 		var wait *flowWait
-		wait, err = v.flowWait(ctx, row, now)
+		wait, err = v.readFlowWait(ctx, row, now)
 		if err == nil {
 			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "flow", Text: wait.text, Nodes: wait.nodes})
 		}
@@ -71,23 +70,14 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 		if err == nil {
 			resp.Reasons = append(resp.Reasons, reason)
 		}
-	case len(troubles) > 0 && troubles[0].GetCode() == "stuck": // it says what the last round ended with
+	case len(troubles) > 0 && troubles[0].GetCode() == "stuck": // that reason has the error of the last round already
 		resp.Reasons, troubles = troubles, nil
 		if wait := row.RunAt.Time.Sub(now); wait > 0 {
 			text := fmt.Sprintf("its next round is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), wait.Round(time.Second))
 			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "time", Text: text})
 		}
 	default:
-		if wait := row.RunAt.Time.Sub(now); wait > 0 {
-			text := fmt.Sprintf("the job is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), wait.Round(time.Second))
-			var last []db.LastErrorsRow // also of an attempt that did not count
-			last, err = v.db.LastErrors(ctx, db.LastErrorsParams{Ords: []int32{0}, Ids: []uid.Workflow{id.Workflow}, Nodes: []int32{id.Node}})
-			if len(last) > 0 && last[0].Error != "" {
-				line, _, _ := strings.Cut(last[0].Error, "\n") // without the stack of a panic
-				text += "; its last attempt ended with: " + line
-			}
-			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "time", Text: text})
-		}
+		resp.Reasons, err = v.explainDelay(ctx, row, now)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("explain job %s: %w", id, err)
@@ -100,23 +90,41 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 	return resp, nil
 }
 
-// Ahead counts the due jobs of the same kind, key and resources that come before a job
-// and wait like it, up to most.
-func (v *Views) Ahead(ctx context.Context, id uid.Job, most int) (int, error) {
-	row, err := v.viewRow(ctx, id)
+// explainDelay says when a job is due and how its last attempt ended. It returns nothing if the job is due already.
+func (v *Views) explainDelay(ctx context.Context, row *jobRow, now time.Time) ([]*heddlev1.Reason, error) {
+	wait := row.RunAt.Time.Sub(now)
+	if wait <= 0 {
+		return nil, nil
+	}
+	text := fmt.Sprintf("the job is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), wait.Round(time.Second))
+	// The query also finds the error of an attempt that did not count.
+	last, err := v.mainDB.LastErrors(ctx, db.LastErrorsParams{Ords: []int32{0}, Ids: []uid.Workflow{row.WorkflowID}, Nodes: []int32{row.Node}})
+	if err != nil {
+		return nil, err
+	}
+	if len(last) > 0 && last[0].Error != "" {
+		text += "; its last attempt ended with: " + firstLine(last[0].Error) // without the stack of a panic
+	}
+	return []*heddlev1.Reason{{Code: "time", Text: text}}, nil
+}
+
+// Ahead counts the jobs that wait before a job in its stream, up to limit. Those have the same
+// queue, kind, priority, key and resources.
+func (v *Views) Ahead(ctx context.Context, id uid.Job, limit int) (int, error) {
+	row, err := v.readJobRow(ctx, id)
 	if err != nil {
 		return 0, err
 	}
-	leases := v.leases() // the running ones may all come first
-	found, err := v.db.JobsAhead(ctx, db.JobsAheadParams{
-		Route: row.Route, Key: row.Key, Priority: row.Priority, RunAt: row.RunAt, ID: id.Workflow, Node: id.Node, Lim: int32(most + leases.LeaseCount()),
+	leases := v.leases() // all running jobs may come first in the stream, so the query reads that many more
+	found, err := v.mainDB.JobsAhead(ctx, db.JobsAheadParams{
+		Route: row.Route, Key: row.Key, Priority: row.Priority, RunAt: row.RunAt, ID: id.Workflow, Node: id.Node, Lim: int32(limit + leases.LeaseCount()),
 	})
 	if err != nil {
 		return 0, fmt.Errorf("count the jobs before %s: %w", id, err)
 	}
 	n := 0
 	for _, j := range found {
-		if n == most {
+		if n == limit {
 			break
 		}
 		if _, _, leased := leases.LeaseOf(uid.Job{Workflow: j.WorkflowID, Node: j.Node}); !leased {
@@ -126,26 +134,26 @@ func (v *Views) Ahead(ctx context.Context, id uid.Job, most int) (int, error) {
 	return n, nil
 }
 
-// explainBlocked names the parents that have not ended or hold their edges,
-// and the batches around that have not started.
-func (v *Views) explainBlocked(ctx context.Context, row *viewRow) ([]*heddlev1.Reason, error) {
+// explainBlocked names the batches around a job that have not started, and the parents that the
+// job or the outermost of those batches waits for.
+func (v *Views) explainBlocked(ctx context.Context, row *jobRow) ([]*heddlev1.Reason, error) {
 	var reasons []*heddlev1.Reason
 	if row.Batch > 0 {
-		around, err := v.db.BatchAncestry(ctx, db.BatchAncestryParams{WorkflowID: row.WorkflowID, Node: row.Batch})
+		around, err := v.mainDB.BatchAncestry(ctx, db.BatchAncestryParams{WorkflowID: row.WorkflowID, Node: row.Batch})
 		if err != nil {
 			return nil, err
 		}
-		var closed []int32
+		var notStarted []int32
 		name := ""
 		for _, b := range around {
-			if b.State == tables.StateBlocked && len(closed) < nodesExplained {
-				closed, name = append(closed, b.Node), nodeName(b.Name, b.Node)
+			if b.State == tables.StateBlocked && len(notStarted) < maxNodesInReason {
+				notStarted, name = append(notStarted, b.Node), nodeName(b.Name, b.Node)
 			}
 		}
-		if len(closed) > 0 {
-			outermost := closed[len(closed)-1]
+		if len(notStarted) > 0 {
+			outermost := notStarted[len(notStarted)-1]
 			reasons = append(reasons, &heddlev1.Reason{
-				Code: "batch", Text: fmt.Sprintf("the batch around it, %s, has not started yet", name), Nodes: closed,
+				Code: "batch", Text: fmt.Sprintf("the batch around it, %s, has not started yet", name), Nodes: notStarted,
 			})
 			parents, err := v.explainParents(ctx, row.WorkflowID, outermost, fmt.Sprintf("the batch %s", name))
 			if err != nil {
@@ -161,65 +169,68 @@ func (v *Views) explainBlocked(ctx context.Context, row *viewRow) ([]*heddlev1.R
 	return append(reasons, parents...), nil
 }
 
-func (v *Views) explainParents(ctx context.Context, id uid.Workflow, node int32, who string) ([]*heddlev1.Reason, error) {
+// explainParents names the parents of a node that have not ended, and those that have failed with
+// HoldOnFailure. subject is what the sentences call the node.
+func (v *Views) explainParents(ctx context.Context, id uid.Workflow, node int32, subject string) ([]*heddlev1.Reason, error) {
 	var reasons []*heddlev1.Reason
-	open, err := v.db.OpenParents(ctx, db.OpenParentsParams{WorkflowID: id, Node: node, MaxRows: nodesExplained})
+	open, err := v.mainDB.OpenParents(ctx, db.OpenParentsParams{WorkflowID: id, Node: node, MaxRows: maxNodesInReason})
 	if err != nil {
 		return nil, err
 	}
 	if len(open) > 0 {
-		names, err := v.someNodes(ctx, id, open)
+		names, err := v.describeNodes(ctx, id, open)
 		if err != nil {
 			return nil, err
 		}
-		reasons = append(reasons, &heddlev1.Reason{Code: "parents", Text: fmt.Sprintf("%s is waiting for %s", who, names), Nodes: open})
+		reasons = append(reasons, &heddlev1.Reason{Code: "parents", Text: fmt.Sprintf("%s is waiting for %s", subject, names), Nodes: open})
 	}
-	held, err := v.db.HeldParents(ctx, db.HeldParentsParams{WorkflowID: id, Node: node, MaxRows: nodesExplained})
+	held, err := v.mainDB.HeldParents(ctx, db.HeldParentsParams{WorkflowID: id, Node: node, MaxRows: maxNodesInReason})
 	if err != nil {
 		return nil, err
 	}
 	if len(held) > 0 {
-		names, err := v.someNodes(ctx, id, held)
+		names, err := v.describeNodes(ctx, id, held)
 		if err != nil {
 			return nil, err
 		}
-		does := "which failed and wait for a decision, are"
+		verbs := "which failed and wait for a decision, are"
 		if len(held) == 1 {
-			does = "which failed and waits for a decision, is"
+			verbs = "which failed and waits for a decision, is"
 		}
 		reasons = append(reasons, &heddlev1.Reason{
-			Code: "parents", Text: fmt.Sprintf("%s is waiting until %s, %s retried, cancelled or given up", who, names, does), Nodes: held,
+			Code: "parents", Text: fmt.Sprintf("%s is waiting until %s, %s retried, cancelled or given up", subject, names, verbs), Nodes: held,
 		})
 	}
 	return reasons, nil
 }
 
-// someNodes names a single node and counts others.
-func (v *Views) someNodes(ctx context.Context, id uid.Workflow, nodes []int32) (string, error) {
+// describeNodes describes nodes for a sentence: a single node by its name, and several by their number.
+func (v *Views) describeNodes(ctx context.Context, id uid.Workflow, nodes []int32) (string, error) {
 	switch {
-	case len(nodes) == nodesExplained:
+	case len(nodes) == maxNodesInReason:
 		return fmt.Sprintf("%d or more nodes", len(nodes)), nil
 	case len(nodes) > 1:
 		return fmt.Sprintf("%d nodes", len(nodes)), nil
 	}
-	jobs, err := v.db.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: nodes[0]})
+	jobs, err := v.mainDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: nodes[0]})
 	if err != nil {
 		return "", err
 	}
 	if len(jobs) > 0 {
 		return nodeName(jobs[0].Name, nodes[0]), nil
 	}
-	batches, err := v.db.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: nodes[0]})
+	batches, err := v.mainDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: nodes[0]})
 	if err != nil || len(batches) == 0 {
 		return nodeName("", nodes[0]), err
 	}
-	name := nodeName(text(batches[0].Name), nodes[0])
+	name := nodeName(textOrEmpty(batches[0].Name), nodes[0])
 	if b := batches[0]; b.State != tables.StateEnded && b.Flags&tables.FlagOpen != 0 {
 		name += ", an open batch, which does not end before it is sealed"
 	}
 	return name, nil
 }
 
+// nodeName returns the name of a node in quotes, or its number if it has no name.
 func nodeName(name string, node int32) string {
 	if name == "" {
 		return fmt.Sprintf("node %d", node)
@@ -227,9 +238,9 @@ func nodeName(name string, node int32) string {
 	return fmt.Sprintf("%q", name)
 }
 
-func (v *Views) explainPauses(ctx context.Context, row *viewRow) ([]*heddlev1.Reason, error) {
+func (v *Views) explainPauses(ctx context.Context, row *jobRow) ([]*heddlev1.Reason, error) {
 	var reasons []*heddlev1.Reason
-	workflow, err := v.db.GetWorkflow(ctx, row.WorkflowID)
+	workflow, err := v.mainDB.GetWorkflow(ctx, row.WorkflowID)
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
 		return nil, err
 	}
@@ -240,7 +251,7 @@ func (v *Views) explainPauses(ctx context.Context, row *viewRow) ([]*heddlev1.Re
 	if err != nil {
 		return nil, err
 	}
-	paused, err := v.db.QueuePaused(ctx, route.Queue)
+	paused, err := v.mainDB.QueuePaused(ctx, route.Queue)
 	if err != nil {
 		return nil, err
 	}

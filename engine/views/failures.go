@@ -17,48 +17,50 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Groups of an answer, and the rows that making them may read.
 const (
+	// A response has defaultGroups groups, unless the request asks for another number up to maxGroups.
 	defaultGroups = 50
-	mostGroups    = 500
-	groupedRows   = 10_000
-	groupedStep   = 1_000
+	maxGroups     = 500
+	// maxGroupedRows bounds the rows that are read to make the groups, and groupedStep those of one read.
+	maxGroupedRows   = 10_000
+	groupingPageSize = 1_000
 )
 
 func groupLimit(asked int32) (int, error) {
 	switch {
 	case asked == 0:
 		return defaultGroups, nil
-	case asked < 0 || asked > mostGroups:
-		return 0, tables.Invalid("limit is %d, must be 1 to %d", asked, mostGroups)
+	case asked < 0 || asked > maxGroups:
+		return 0, tables.Invalid("limit is %d, must be 1 to %d", asked, maxGroups)
 	}
 	return int(asked), nil
 }
 
-// Failures groups by kind and error the jobs that have failed, for good or in their last attempt.
-// Those that flows have handled are left out. The most frequent come first. It reads within a budget that begins at the latest.
+// Failures groups by kind and cause the jobs that have failed, for good or in their last attempt.
+// It leaves out those that flows have handled. The largest group comes first. It reads the latest
+// failures first, and stops when its budget of time or rows is spent.
 func (v *Views) Failures(ctx context.Context, req *heddlev1.StatsServiceFailuresRequest) (*heddlev1.StatsServiceFailuresResponse, error) {
 	limit, err := groupLimit(req.GetLimit())
 	if err != nil {
 		return nil, err
 	}
 	f := jobFilter{anyRoute: true, top: paging.LastKey}
-	if err := f.readRoutes(ctx, v, [2]string{req.GetQueue(), req.GetKind()}); err != nil {
+	if err := f.narrowToRoutes(ctx, v, routeNames{queue: req.GetQueue(), kind: req.GetKind()}); err != nil {
 		return nil, err
 	}
 	resp := &heddlev1.StatsServiceFailuresResponse{}
-	if f.nothing {
+	if f.matchesNothing {
 		return resp, nil
 	}
-	read, err := v.readFailures(ctx, &f)
+	found, err := v.readFailures(ctx, &f)
 	if err != nil {
 		return nil, fmt.Errorf("failures: %w", err)
 	}
-	causes, err := v.causes(ctx, read)
+	causes, err := v.groupByCause(ctx, found)
 	if err != nil {
 		return nil, fmt.Errorf("failures: %w", err)
 	}
-	if back := later(read.failedBack, read.retryingBack); !back.IsZero() {
+	if back := laterOf(found.failedSearchedTo, found.retryingSearchedTo); !back.IsZero() {
 		resp.SearchedBackTo = tables.ProtoTime(back)
 	}
 	resp.Groups = mostFrequent(causes)[:min(limit, len(causes))]
@@ -82,39 +84,41 @@ type failure struct {
 	job         uid.Job
 	route       int32
 	key, error  string
-	first, last time.Time
-	attempts    int16  // so far; 0: it has failed for good
-	due         bool   // its next attempt
-	stuck       bool   // it is a stuck flow
-	place       placed // only of one that has failed for good
-	owed        bool   // it is or lies in a flow with an open mark
+	first, last time.Time  // when the job failed first, and when last
+	attempts    int16      // how many it has had so far; 0 if it has failed for good
+	due         bool       // its next attempt is due
+	stuck       bool       // it is a stuck flow
+	node        nestedNode // set only if it has failed for good
+	hasOpenMark bool       // it is a flow with an open mark, or lies inside one
 }
 
-// failures is what one look has read.
+// failures is the result of one search for failures.
 type failures struct {
 	all []failure
-	// Where the searches were left, by the end of failed jobs and by the creation of the
-	// others. Zero: all were read.
-	failedBack, retryingBack time.Time
+	// failedSearchedTo is the end time at which the search for jobs that have failed for good stopped.
+	// retryingBack is the creation time at which the search for the others stopped. Each is zero
+	// if its search has read all jobs.
+	failedSearchedTo, retryingSearchedTo time.Time
 }
 
-// readFailures reads both sorts as they are at one moment, each within a budget of its own.
+// readFailures reads the jobs that have failed for good and those that will be retried. It reads
+// both in one snapshot, each with a budget of its own.
 func (v *Views) readFailures(ctx context.Context, f *jobFilter) (*failures, error) {
-	read := &failures{}
-	return read, v.snapshot(ctx, func(q *db.Queries) error {
-		if err := read.addFailed(ctx, q, f); err != nil {
+	found := &failures{}
+	return found, v.inSnapshot(ctx, func(q *db.Queries) error {
+		if err := found.addFailed(ctx, q, f); err != nil {
 			return err
 		}
-		if err := read.keepCauses(ctx, q, f.anyRoute); err != nil {
+		if err := found.dropHandled(ctx, q, f.anyRoute); err != nil {
 			return err
 		}
-		return read.addRetrying(ctx, q, f)
+		return found.addRetrying(ctx, q, f)
 	})
 }
 
-func (read *failures) addFailed(ctx context.Context, q *db.Queries, f *jobFilter) error {
+func (fs *failures) addFailed(ctx context.Context, q *db.Queries, f *jobFilter) error {
 	search := paging.Search[db.FailedErrorsRow, paging.EndKey]{
-		Bound: otherBound(q, f, dag.Failed, paging.EndKey{At: time.Unix(0, 0)}),
+		Bound: unsuccessfulBound(q, f, dag.Failed, paging.EndKey{At: time.Unix(0, 0)}),
 		Between: func(ctx context.Context, from, low paging.EndKey, limit int) ([]db.FailedErrorsRow, error) {
 			return q.FailedErrors(ctx, db.FailedErrorsParams{
 				FinishedAt: tables.TimeParam(from.At), WorkflowID: from.ID, Node: from.Node,
@@ -125,22 +129,22 @@ func (read *failures) addFailed(ctx context.Context, q *db.Queries, f *jobFilter
 			return paging.EndKey{At: r.FinishedAt.Time, Key: paging.Key{ID: r.WorkflowID, Node: r.Node}}
 		},
 	}
-	rows, next, err := search.Back(ctx, paging.LastEnd, groupedRows, time.Now().Add(paging.Budget))
+	rows, next, err := search.Scan(ctx, paging.LastEnd, maxGroupedRows, time.Now().Add(paging.Budget))
 	for _, r := range rows {
-		read.all = append(read.all, failure{
+		fs.all = append(fs.all, failure{
 			job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, route: r.Route, key: r.Key, error: r.Error, first: r.FinishedAt.Time, last: r.FinishedAt.Time,
-			place: placed{holder: r.Batch, flags: r.Flags, outcome: dag.Failed},
+			node: nestedNode{container: r.Batch, flags: r.Flags, outcome: dag.Failed},
 		})
 	}
 	if next != nil {
-		read.failedBack = next.At
+		fs.failedSearchedTo = next.At
 	}
 	return err
 }
 
-func (read *failures) addRetrying(ctx context.Context, q *db.Queries, f *jobFilter) error {
+func (fs *failures) addRetrying(ctx context.Context, q *db.Queries, f *jobFilter) error {
 	search := paging.Search[db.RetryingErrorsRow, paging.Key]{
-		Bound: f.bounded(q, againBound),
+		Bound: f.boundAboveFloor(q, attemptedBound),
 		Between: func(ctx context.Context, from, low paging.Key, limit int) ([]db.RetryingErrorsRow, error) {
 			return q.RetryingErrors(ctx, db.RetryingErrorsParams{
 				WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes, MaxRows: int32(limit),
@@ -148,96 +152,112 @@ func (read *failures) addRetrying(ctx context.Context, q *db.Queries, f *jobFilt
 		},
 		Position: func(r *db.RetryingErrorsRow) paging.Key { return paging.Key{ID: r.WorkflowID, Node: r.Node} },
 	}
-	rows, next, err := search.Back(ctx, paging.LastKey, groupedRows, time.Now().Add(paging.Budget))
+	rows, next, err := search.Scan(ctx, paging.LastKey, maxGroupedRows, time.Now().Add(paging.Budget))
 	for _, r := range rows {
-		read.all = append(read.all, failure{
+		fs.all = append(fs.all, failure{
 			job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, route: r.Route, key: r.Key, error: r.Error, first: r.Since.Time, last: r.FinishedAt.Time,
 			attempts: r.Attempt, due: r.Due, stuck: r.Stuck,
 		})
 	}
 	if next != nil {
-		read.retryingBack = uid.Time(next.ID)
+		fs.retryingSearchedTo = uid.Time(next.ID)
 	}
 	return err
 }
 
-// causeGap is the pause between two failures after which their cause has begun anew.
+// causeGap is the pause between two failures from which on their cause counts as a new occurrence.
 const causeGap = time.Hour
 
-// cause is a group of failures.
+// cause is a group of failures with the same kind and, apart from details such as ids, the same error.
 type cause struct {
 	*heddlev1.FailureGroup
-	began    time.Time // the first failure after the last long pause
-	earliest *failure  // of those since then that are for good
-	repeated bool      // a job has failed for good, or more than once
-	owed     bool      // a flow has left work behind because of it
+	began       time.Time // the first failure after the last long pause
+	earliest    *failure  // the first job since then that has failed for good
+	repeated    bool      // a job has failed for good, or more than once
+	hasOpenMark bool      // one of the failures has left a flow with an open mark
 }
 
-// causes groups failures by kind and error, the one that happened last first.
-func (v *Views) causes(ctx context.Context, read *failures) ([]*cause, error) {
-	slices.SortStableFunc(read.all, func(a, b failure) int { return b.last.Compare(a.last) })
+// groupByCause groups failures by kind and error. The cause with the latest failure comes first.
+func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, error) {
+	slices.SortStableFunc(found.all, func(a, b failure) int { return b.last.Compare(a.last) })
 	var causes []*cause
-	byKey := map[[2]string]*cause{}
-	for _, f := range read.all {
+	type causeKey struct{ kind, error string }
+	byKey := map[causeKey]*cause{}
+	for _, f := range found.all {
 		route, err := v.writer.Route(ctx, f.route)
 		if err != nil {
 			return nil, err
 		}
-		key, uses := [2]string{route.Kind, tables.ErrorGroup(f.error)}, resource.Unpack(f.key).Uses
+		key := causeKey{kind: route.Kind, error: tables.ErrorGroup(f.error)}
+		uses := resource.Unpack(f.key).Uses
 		c := byKey[key]
 		if c == nil {
 			c = &cause{began: f.first, FailureGroup: &heddlev1.FailureGroup{
-				Kind: key[0], Error: key[1], Jobs: &heddlev1.Count{}, First: tables.ProtoTime(f.first), Last: tables.ProtoTime(f.last), Example: f.job.String(), Uses: uses,
+				Kind: key.kind, Error: key.error, Jobs: &heddlev1.Count{}, First: tables.ProtoTime(f.first), Last: tables.ProtoTime(f.last), Example: f.job.String(), Uses: uses,
 			}}
 			byKey[key], causes = c, append(causes, c)
 		}
-		c.Jobs.N++
-		c.Jobs.More = c.Jobs.More || !read.failedBack.IsZero() && f.attempts == 0 || !read.retryingBack.IsZero() && f.attempts > 0
-		if f.attempts > 0 {
-			c.Retrying++
-		}
-		if f.due {
-			c.Due++
-		}
-		c.owed = c.owed || f.owed
-		c.repeated = c.repeated || f.attempts != 1
-		c.Uses = slices.DeleteFunc(c.Uses, func(name string) bool { return !slices.Contains(uses, name) })
-		if f.first.Before(c.First.AsTime()) {
-			c.First = tables.ProtoTime(f.first)
-		}
-		if f.first.Before(c.began) && c.began.Sub(f.last) < causeGap {
-			c.began = f.first
-		}
-		if f.attempts == 0 && c.began.Sub(f.last) < causeGap {
-			c.earliest = &f
-		}
+		c.add(&f, uses)
+		c.Jobs.More = c.Jobs.More || found.mayHaveMoreLike(&f)
 	}
 	return causes, nil
 }
 
-// traceCauses moves the beginnings of causes back to the earlier attempts of jobs that have failed for good.
-func (v *Views) traceCauses(ctx context.Context, causes []*cause) error {
+// mayHaveMoreLike reports whether the search that found a failure has stopped before its end.
+func (fs *failures) mayHaveMoreLike(f *failure) bool {
+	if f.attempts == 0 {
+		return !fs.failedSearchedTo.IsZero()
+	}
+	return !fs.retryingSearchedTo.IsZero()
+}
+
+// add counts a failure whose job uses the given resources. Failures must be added newest first.
+func (c *cause) add(f *failure, uses []string) {
+	c.Jobs.N++
+	if f.attempts > 0 {
+		c.Retrying++
+	}
+	if f.due {
+		c.Due++
+	}
+	c.hasOpenMark = c.hasOpenMark || f.hasOpenMark
+	c.repeated = c.repeated || f.attempts != 1
+	c.Uses = slices.DeleteFunc(c.Uses, func(name string) bool { return !slices.Contains(uses, name) }) // what all jobs use
+	if f.first.Before(c.First.AsTime()) {
+		c.First = tables.ProtoTime(f.first)
+	}
+	if f.first.Before(c.began) && c.began.Sub(f.last) < causeGap {
+		c.began = f.first
+	}
+	if f.attempts == 0 && c.began.Sub(f.last) < causeGap {
+		c.earliest = f
+	}
+}
+
+// backdateCauses moves the beginning of each cause back to the first attempt of its earliest job
+// that failed with the same error. Until then, only the last attempt of that job was known.
+func (v *Views) backdateCauses(ctx context.Context, causes []*cause) error {
 	var ask db.FirstFailuresParams
-	var of []*cause
+	var asked []*cause
 	for _, c := range causes {
-		if f := c.earliest; f != nil && len(of) < mostGroups {
-			ask.Ids, ask.Nodes, ask.Errors, of = append(ask.Ids, f.job.Workflow), append(ask.Nodes, f.job.Node), append(ask.Errors, f.error), append(of, c)
+		if f := c.earliest; f != nil && len(asked) < maxGroups {
+			ask.Ids, ask.Nodes, ask.Errors, asked = append(ask.Ids, f.job.Workflow), append(ask.Nodes, f.job.Node), append(ask.Errors, f.error), append(asked, c)
 		}
 	}
-	if len(of) == 0 {
+	if len(asked) == 0 {
 		return nil
 	}
-	rows, err := v.rdb.FirstFailures(ctx, ask)
+	rows, err := v.readDB.FirstFailures(ctx, ask)
 	for _, r := range rows {
-		if c := of[r.Ord-1]; r.Since.Time.Before(c.began) {
+		if c := asked[r.Ord-1]; r.Since.Time.Before(c.began) {
 			c.began = r.Since.Time
 		}
 	}
 	return err
 }
 
-// JobGroups counts the jobs that a filter finds, the largest group first, within
-// a budget.
+// JobGroups counts the jobs that match a filter by kind, queue, state, error or call. The largest
+// group comes first. It stops when its budget of time or rows is spent.
 func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsRequest) (*heddlev1.JobServiceGroupsResponse, error) {
 	limit, err := groupLimit(req.GetLimit())
 	if err != nil {
@@ -247,14 +267,14 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 	if by != "kind" && by != "queue" && by != "error" && by != "state" && by != "call" {
 		return nil, tables.Invalid("by is %q, must be kind, queue, error, state or call", by)
 	}
-	f, err := v.jobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: req.GetFilter()})
+	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: req.GetFilter()})
 	if err != nil {
 		return nil, err
 	}
 	type groupKey struct{ key, kind string }
 	groups := map[groupKey]*heddlev1.JobGroup{}
 	resp := &heddlev1.JobServiceGroupsResponse{}
-	add := func(row *viewRow) error {
+	add := func(row *jobRow) error {
 		route, err := v.writer.Route(ctx, row.Route)
 		if err != nil {
 			return err
@@ -282,21 +302,21 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 		return nil
 	}
 	if by == "error" {
-		f.patterns = append(f.patterns, "_%") // any error
+		f.errorPatterns = append(f.errorPatterns, "_%") // any error
 	}
 	if by == "call" {
 		f.openFlowsOnly, f.calls = true, map[paging.Key]string{}
 	}
-	var back time.Time
-	for _, part := range f.parts() {
-		left, err := v.eachOfGroups(ctx, part, add)
+	var searchedBackTo time.Time
+	for _, part := range f.splitByIndex() {
+		stoppedAt, err := v.forEachWithinBudget(ctx, part, add)
 		if err != nil {
 			return nil, fmt.Errorf("groups of jobs: %w", err)
 		}
-		back = later(back, left)
+		searchedBackTo = laterOf(searchedBackTo, stoppedAt)
 	}
-	if !back.IsZero() {
-		resp.SearchedBackTo = tables.ProtoTime(back)
+	if !searchedBackTo.IsZero() {
+		resp.SearchedBackTo = tables.ProtoTime(searchedBackTo)
 	}
 	slices.SortFunc(resp.Groups, func(a, b *heddlev1.JobGroup) int {
 		return cmp.Or(cmp.Compare(b.Jobs, a.Jobs), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Kind, b.Kind))
@@ -305,16 +325,17 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 	return resp, nil
 }
 
-// parts divides a search for errors into open jobs, those that ended badly, and the others. The
-// first two have indexes, so that they are found behind any number of successes.
-func (f *jobFilter) parts() []*jobFilter {
-	if !f.ofErrors() {
+// splitByIndex divides a search for errors into three: for open jobs, for those that ended without
+// success, and for those that succeeded. The first two have indexes of their own, so that their
+// jobs are found however many have succeeded since. Any other search stays whole.
+func (f *jobFilter) splitByIndex() []*jobFilter {
+	if !f.asksForError() {
 		return []*jobFilter{f}
 	}
-	open, good := f.states, int32(dag.Succeeded)
+	open, succeeded := f.states, int32(dag.Succeeded)
 	open.Outcomes = 0
 	var parts []*jobFilter
-	for _, states := range []tables.StateSet{open, {Outcomes: f.states.Outcomes &^ good}, {Outcomes: f.states.Outcomes & good}} {
+	for _, states := range []tables.StateSet{open, {Outcomes: f.states.Outcomes &^ succeeded}, {Outcomes: f.states.Outcomes & succeeded}} {
 		if states != (tables.StateSet{}) {
 			part := *f
 			part.states = states
@@ -324,26 +345,27 @@ func (f *jobFilter) parts() []*jobFilter {
 	return parts
 }
 
-// eachOfGroups reads the jobs of a filter within a budget. It returns where it stopped, or zero if it has read all.
-func (v *Views) eachOfGroups(ctx context.Context, f *jobFilter, add func(*viewRow) error) (back time.Time, err error) {
-	f.until = time.Now().Add(paging.Budget)
+// forEachWithinBudget passes the jobs that match a filter to add, until the budget is spent. It returns
+// how far back it has searched, or zero if it has read all.
+func (v *Views) forEachWithinBudget(ctx context.Context, f *jobFilter, add func(*jobRow) error) (searchedBackTo time.Time, err error) {
+	f.deadline = time.Now().Add(paging.Budget)
 	token := ""
-	for read := groupedStep; ; read += groupedStep {
-		found, err := v.findJobs(ctx, f, token, groupedStep)
+	for read := groupingPageSize; ; read += groupingPageSize {
+		found, err := v.findJobs(ctx, f, token, groupingPageSize)
 		if err != nil {
-			return back, err
+			return searchedBackTo, err
 		}
 		for i := range found.rows {
 			if err := add(&found.rows[i]); err != nil {
-				return back, err
+				return searchedBackTo, err
 			}
 		}
 		token = found.token
 		if token == "" {
-			return back, nil
+			return searchedBackTo, nil
 		}
-		if read >= groupedRows || !time.Now().Before(f.until) {
-			return found.back, nil
+		if read >= maxGroupedRows || !time.Now().Before(f.deadline) {
+			return found.searchedBackTo, nil
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 type handling int
 
 const (
-	// unhandled means that it is no call, or that all flows around it have ended because of it. It can be retried.
+	// unhandled means that the job is not a call, or that all flows around it have ended because of it. It can be retried.
 	unhandled handling = iota
 	// undecided means that a flow around it is open, and has not gone on after it so far.
 	undecided
@@ -24,29 +24,30 @@ const (
 	handled
 )
 
-// placed is a job or a batch, as far as that tells whether a flow has handled it.
-type placed struct {
-	// holder is the batch or flow around it. It is 0 for the root, and less for a lone job.
-	holder  int32
-	flags   int32
-	outcome dag.Outcome // None: it has not ended
+// nestedNode has what is needed of a job or a batch to tell whether a flow has handled its failure.
+type nestedNode struct {
+	// container is the batch or flow directly around the node. It is 0 for the root, and negative for a lone job.
+	container int32
+	flags     int32
+	outcome   dag.Outcome // dag.None while the node is open
 }
 
-func placeOf(r *viewRow) placed {
-	return placed{holder: r.Batch, flags: r.Flags, outcome: dag.Outcome(r.Outcome)}
+func nestedNodeOf(r *jobRow) nestedNode {
+	return nestedNode{container: r.Batch, flags: r.Flags, outcome: dag.Outcome(r.Outcome)}
 }
 
-// containers are batches and flows by their ids.
-type containers map[uid.Job]placed
+// containers has batches and flows by their ids.
+type containers map[uid.Job]nestedNode
 
-// readContainers reads the batches and flows around jobs.
-func readContainers(ctx context.Context, q *db.Queries, jobs map[uid.Job]placed) (containers, error) {
+// readContainers reads the batches and flows around jobs, up to their roots.
+func readContainers(ctx context.Context, q *db.Queries, jobs map[uid.Job]nestedNode) (containers, error) {
 	var ask db.ContainersParams
 	asked := map[uid.Job]bool{}
 	for job, p := range jobs {
-		if holder := (uid.Job{Workflow: job.Workflow, Node: p.holder}); p.holder > 0 && p.flags&tables.FlagUsed == 0 && !asked[holder] {
-			asked[holder] = true
-			ask.Ids, ask.Nodes = append(ask.Ids, holder.Workflow), append(ask.Nodes, holder.Node)
+		container := uid.Job{Workflow: job.Workflow, Node: p.container}
+		if p.container > 0 && p.flags&tables.FlagUsed == 0 && !asked[container] {
+			asked[container] = true
+			ask.Ids, ask.Nodes = append(ask.Ids, container.Workflow), append(ask.Nodes, container.Node)
 		}
 	}
 	if len(ask.Ids) == 0 {
@@ -58,76 +59,80 @@ func readContainers(ctx context.Context, q *db.Queries, jobs map[uid.Job]placed)
 	}
 	found := make(containers, len(rows))
 	for _, r := range rows {
-		found[uid.Job{Workflow: r.ID, Node: r.Node}] = placed{holder: r.Holder, flags: r.Flags, outcome: dag.Outcome(r.Outcome)}
+		found[uid.Job{Workflow: r.ID, Node: r.Node}] = nestedNode{container: r.Holder, flags: r.Flags, outcome: dag.Outcome(r.Outcome)}
 	}
 	return found, nil
 }
 
-// handling judges a job that has ended without success. It is unhandled where the rules of package dag let a retry take
-// its outcome back.
-func (around containers) handling(id uid.Workflow, n placed) handling {
+// handling returns what the flows around a job have made of its end without success. It walks
+// outwards from the job. The result is unhandled exactly where package dag allows a retry of the job.
+func (around containers) handling(id uid.Workflow, n nestedNode) handling {
 	for {
-		holder, inside := around[uid.Job{Workflow: id, Node: n.holder}]
+		container, inside := around[uid.Job{Workflow: id, Node: n.container}]
 		isCall := n.flags&tables.FlagCall != 0
 		switch {
 		case isCall && n.flags&tables.FlagUsed != 0:
 			return handled
-		case !inside, isCall && n.outcome == dag.None: // an open batch takes its members back
+		case !inside, isCall && n.outcome == dag.None: // the root is reached, or an open batch whose members can still be retried
 			return unhandled
-		case !isCall:
-		case n.outcome == dag.Succeeded, holder.outcome == dag.Succeeded:
+		case !isCall: // a member of a batch shares the fate of that batch
+		case n.outcome == dag.Succeeded, container.outcome == dag.Succeeded:
 			return handled
-		case holder.outcome == dag.None:
+		case container.outcome == dag.None:
 			return undecided
 		}
-		n = holder
+		n = container
 	}
 }
 
-// owes reports whether a job is or lies in one of some flows.
-func (around containers) owes(job uid.Job, n placed, flows map[uid.Job]bool) bool {
+// isInAnyFlow reports whether a job is one of the given flows, or lies inside one.
+func (around containers) isInAnyFlow(job uid.Job, n nestedNode, flows map[uid.Job]bool) bool {
 	for inside := true; inside && !flows[job]; {
-		job.Node = n.holder
+		job.Node = n.container
 		n, inside = around[job]
 	}
 	return flows[job]
 }
 
-// keepCauses removes the failures that are not a problem: those that flows have handled, or may yet handle. With once, it
-// also removes the flows that have only passed on the failure of a call.
-func (read *failures) keepCauses(ctx context.Context, q *db.Queries, once bool) error {
-	places := make(map[uid.Job]placed, len(read.all))
-	for _, f := range read.all {
-		places[f.job] = f.place
+// dropHandled removes the failures that are not a problem: those that flows have handled, or may
+// yet handle. If dropPassedOn is set, it also removes the flows that have only passed on the
+// failure of a call, so that such a failure counts once.
+func (fs *failures) dropHandled(ctx context.Context, q *db.Queries, dropPassedOn bool) error {
+	nodes := make(map[uid.Job]nestedNode, len(fs.all))
+	for _, f := range fs.all {
+		nodes[f.job] = f.node
 	}
-	around, err := readContainers(ctx, q, places)
+	around, err := readContainers(ctx, q, nodes)
 	if err != nil {
 		return err
 	}
-	read.all = slices.DeleteFunc(read.all, func(f failure) bool { return around.handling(f.job.Workflow, f.place) != unhandled })
+	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool { return around.handling(f.job.Workflow, f.node) != unhandled })
 	var flows db.FlowsFailedByCallsParams
-	for _, f := range read.all {
-		if f.place.flags&tables.FlagBegun != 0 {
+	for _, f := range fs.all {
+		if f.node.flags&tables.FlagBegun != 0 {
 			flows.Ids, flows.Nodes = append(flows.Ids, f.job.Workflow), append(flows.Nodes, f.job.Node)
 		}
 	}
-	if err := read.markOwed(ctx, q, around); err != nil || !once || len(flows.Ids) == 0 {
+	if err := fs.flagOpenMarks(ctx, q, around); err != nil {
 		return err
+	}
+	if !dropPassedOn || len(flows.Ids) == 0 {
+		return nil
 	}
 	rows, err := q.FlowsFailedByCalls(ctx, flows)
 	passedOn := make(map[uid.Job]bool, len(rows))
 	for _, r := range rows {
 		passedOn[uid.Job{Workflow: r.ID, Node: r.Node}] = true
 	}
-	read.all = slices.DeleteFunc(read.all, func(f failure) bool { return passedOn[f.job] })
+	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool { return passedOn[f.job] })
 	return err
 }
 
-// markOwed notes the failures after which a flow has left work behind. They are not over until somebody has seen to that.
-func (read *failures) markOwed(ctx context.Context, q *db.Queries, around containers) error {
+// flagOpenMarks flags the failures in flows that have an open mark. Such a problem goes on until somebody deals with the mark.
+func (fs *failures) flagOpenMarks(ctx context.Context, q *db.Queries, around containers) error {
 	var ids []uid.Workflow
-	for _, f := range read.all {
-		if f.place.flags&(tables.FlagFlow|tables.FlagCall) != 0 || f.place.holder > 0 {
+	for _, f := range fs.all {
+		if f.node.flags&(tables.FlagFlow|tables.FlagCall) != 0 || f.node.container > 0 {
 			ids = append(ids, f.job.Workflow)
 		}
 	}
@@ -140,28 +145,29 @@ func (read *failures) markOwed(ctx context.Context, q *db.Queries, around contai
 	for _, r := range rows {
 		owing[uid.Job{Workflow: r.WorkflowID, Node: r.Node}] = true
 	}
-	for i := range read.all {
-		read.all[i].owed = around.owes(read.all[i].job, read.all[i].place, owing)
+	for i := range fs.all {
+		fs.all[i].hasOpenMark = around.isInAnyFlow(fs.all[i].job, fs.all[i].node, owing)
 	}
 	return err
 }
 
 // showHandled sets Handled in the jobs whose flows have gone on after them.
 func (v *Views) showHandled(ctx context.Context, jobs []*heddlev1.Job) error {
-	// The jobs lack their flags, so each is read like the container of a job.
-	inside := map[uid.Job]placed{}
+	// The jobs of the API lack their flags. So each is given as its own container, which makes
+	// readContainers read its row too.
+	inside := map[uid.Job]nestedNode{}
 	shown := map[uid.Job]*heddlev1.Job{}
 	for _, j := range jobs {
-		if j.GetBatch() == 0 || !slices.Contains(endedBadly, j.GetState()) {
+		if j.GetBatch() == 0 || !slices.Contains(failedOrCancelled, j.GetState()) {
 			continue
 		}
 		job, err := tables.ParseJobID(j.GetId())
 		if err != nil {
 			return err
 		}
-		inside[job], shown[job] = placed{holder: job.Node}, j
+		inside[job], shown[job] = nestedNode{container: job.Node}, j
 	}
-	around, err := readContainers(ctx, v.rdb, inside)
+	around, err := readContainers(ctx, v.readDB, inside)
 	for job, j := range shown {
 		j.Handled = around.handling(job.Workflow, around[job]) == handled
 	}

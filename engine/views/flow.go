@@ -18,32 +18,34 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/textcut"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Bounds of what is shown of a flow.
+// These constants bound what is shown of a flow.
 const (
-	defaultOfFlow = 100 // calls, and messages
-	mostOfFlow    = 1000
-	valueShown    = 1000 // bytes, unless only one value is asked for
-	errorShown    = 2000
-	callsNamed    = 3 // in a sentence
+	defaultFlowItems   = 100 // calls of a response, and messages
+	maxFlowItems       = 1000
+	maxShownValueBytes = 1000 // of each result or message, unless the request asks for only one
+	maxShownErrorBytes = 2000
+	maxCallsNamed      = 3 // a sentence about more calls gives only their number
 )
 
-// flowLimit returns how many calls or messages an answer has, and how many bytes each of their values.
-func flowLimit(field string, asked int32) (rows, bytes int32, err error) {
+// flowLimit checks the number of calls or messages that a request asks for. It returns that
+// number, and how many bytes of each value to show.
+func flowLimit(field string, asked int32) (rows, maxBytes int32, err error) {
 	switch {
-	case asked < 0 || asked > mostOfFlow:
-		return 0, 0, tables.Invalid("%s is %d, must be 1 to %d", field, asked, mostOfFlow)
+	case asked < 0 || asked > maxFlowItems:
+		return 0, 0, tables.Invalid("%s is %d, must be 1 to %d", field, asked, maxFlowItems)
 	case asked == 1:
 		return 1, math.MaxInt32, nil
 	}
-	return cmp.Or(asked, defaultOfFlow), valueShown, nil
+	return cmp.Or(asked, defaultFlowItems), maxShownValueBytes, nil
 }
 
 // Flow returns a flow with its latest calls and messages.
 func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest) (*heddlev1.FlowServiceGetResponse, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -52,14 +54,14 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 	if err != nil {
 		return nil, err
 	}
-	row, err := v.viewRow(ctx, id)
+	row, err := v.readJobRow(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	if row.Flags&tables.FlagFlow == 0 {
 		return nil, fmt.Errorf("%w: job %s is not a flow", model.ErrNotFound, id)
 	}
-	head, err := v.rdb.ViewFlow(ctx, db.ViewFlowParams{ID: id.Workflow, Node: id.Node})
+	head, err := v.readDB.ViewFlow(ctx, db.ViewFlowParams{ID: id.Workflow, Node: id.Node})
 	if err != nil {
 		return nil, fmt.Errorf("flow %s: %w", id, err)
 	}
@@ -68,7 +70,7 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 		TotalCalls: head.Calls, Unreached: int32(len(head.Unreached)), Unread: head.Unread,
 		Published: head.Published != nil, State: head.Published, Args: head.Args, FirstRun: head.Origin, NextRun: head.ContinuedBy,
 	}
-	resp.Job, err = v.viewJob(ctx, row, now)
+	resp.Job, err = v.jobFromRow(ctx, row, now)
 	if err != nil {
 		return nil, err
 	}
@@ -76,23 +78,23 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 		return nil, fmt.Errorf("flow %s: %w", id, err)
 	}
 	if row.State == tables.StateBlocked && row.Flags&tables.FlagParked != 0 {
-		wait, err := v.flowWait(ctx, row, now)
+		wait, err := v.readFlowWait(ctx, row, now)
 		if err != nil {
 			return nil, fmt.Errorf("flow %s: %w", id, err)
 		}
 		resp.Waiting, resp.Signals = wait.text, wait.signals
 	}
-	if err := v.flowCalls(ctx, id, req, head.Unreached, resp, now); err != nil {
+	if err := v.showFlowCalls(ctx, id, req, head.Unreached, resp, now); err != nil {
 		return nil, err
 	}
-	if err := v.flowMessages(ctx, id, req, head.Passed, resp); err != nil {
+	if err := v.showFlowMessages(ctx, id, req, head.Passed, resp); err != nil {
 		return nil, err
 	}
-	resp.UnreadSignals, err = v.unreadSignals(ctx, id)
+	resp.UnreadSignals, err = v.readUnreadSignals(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	if err := v.nameWorkflows(ctx, []viewRow{*row}, []*heddlev1.Job{resp.Job}); err != nil {
+	if err := v.showWorkflows(ctx, []jobRow{*row}, []*heddlev1.Job{resp.Job}); err != nil {
 		return nil, fmt.Errorf("flow %s: %w", id, err)
 	}
 	resp.LastRun = resp.Job.GetLiveRun()
@@ -118,20 +120,22 @@ func (v *Views) previousRun(ctx context.Context, id uid.Workflow, firstRun strin
 	if err != nil {
 		return "", err
 	}
-	before, err := v.rdb.PreviousRun(ctx, db.PreviousRunParams{ID: id, FirstRun: first})
+	before, err := v.readDB.PreviousRun(ctx, db.PreviousRunParams{ID: id, FirstRun: first})
 	if err != nil || len(before) == 0 {
 		return "", err
 	}
 	return before[0].String(), nil
 }
 
-func (v *Views) flowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest, unreached []int32, resp *heddlev1.FlowServiceGetResponse, now time.Time) error {
-	limit, bytes, err := flowLimit("max_calls", req.GetMaxCalls())
+// showFlowCalls adds a page of a flow's calls to the response. unreached has the places of the stored
+// calls that lie ahead of the flow's last round.
+func (v *Views) showFlowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest, unreached []int32, resp *heddlev1.FlowServiceGetResponse, now time.Time) error {
+	limit, maxBytes, err := flowLimit("max_calls", req.GetMaxCalls())
 	if err != nil {
 		return err
 	}
-	rows, err := v.rdb.ViewCalls(ctx, db.ViewCallsParams{
-		ID: id.Workflow, Node: id.Node, Before: cmp.Or(req.GetCallsBefore(), math.MaxInt32), MaxRows: limit, Bytes: bytes,
+	rows, err := v.readDB.ViewCalls(ctx, db.ViewCallsParams{
+		ID: id.Workflow, Node: id.Node, Before: cmp.Or(req.GetCallsBefore(), math.MaxInt32), MaxRows: limit, Bytes: maxBytes,
 	})
 	if err != nil {
 		return fmt.Errorf("calls of flow %s: %w", id, err)
@@ -143,7 +147,7 @@ func (v *Views) flowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowSer
 		if err != nil {
 			return fmt.Errorf("calls of flow %s: %w", id, err)
 		}
-		c := viewCall(stored, resp, bytes)
+		c := callFromStored(stored, resp, maxBytes)
 		c.Node = r.Child
 		if c.Node != 0 && !stored.GetUnfilled() {
 			c.Result, c.ResultSize, c.Error = r.Result, r.Size, strings.ToValidUTF8(r.Error, "")
@@ -157,35 +161,40 @@ func (v *Views) flowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowSer
 			c.Unreached = true
 		}
 	}
+	return v.showChildren(ctx, id, nodes, byNode, now)
+}
+
+// showChildren fills in the states of the calls that have nodes, such as children and batches.
+func (v *Views) showChildren(ctx context.Context, id uid.Job, nodes []int32, byNode map[int32]*heddlev1.FlowCall, now time.Time) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	facts, unread := v.facts(ctx, id.Workflow, nodes, now)
-	batches, err := v.rdb.BatchesByNode(ctx, db.BatchesByNodeParams{WorkflowID: id.Workflow, Nodes: nodes})
-	if err := errors.Join(unread, err); err != nil {
+	summaries, summariesErr := v.readNodeSummaries(ctx, id.Workflow, nodes, now)
+	batches, err := v.readDB.BatchesByNode(ctx, db.BatchesByNodeParams{WorkflowID: id.Workflow, Nodes: nodes})
+	if err := errors.Join(summariesErr, err); err != nil {
 		return fmt.Errorf("calls of flow %s: %w", id, err)
 	}
-	for node, f := range facts {
+	for node, f := range summaries {
 		byNode[node].State, byNode[node].FinishedAt = f.state, tables.ProtoTimeOfColumn(f.FinishedAt)
 		if f.kind == model.KindApproval && f.outcome() == 0 {
 			byNode[node].State = heddlev1.State_STATE_BLOCKED // it waits for people, not for its time
 		}
 	}
 	for i := range batches {
-		byNode[batches[i].Node].Members = viewBatch(&batches[i]).Members
+		byNode[batches[i].Node].Members = batchFromRow(&batches[i]).Members
 	}
-	return v.childTroubles(ctx, id.Workflow, byNode)
+	return v.showChildTroubles(ctx, id.Workflow, byNode)
 }
 
-// namesLostWorker reports whether an error is the one with which the engine ends a lost attempt. Release 4255b40
-// has left no other sign of that.
+// namesLostWorker reports whether an error is the one with which the engine ends a lost attempt.
+// In rows that release 4255b40 wrote, that text is the only sign of it.
 func namesLostWorker(text string) bool {
 	return strings.HasPrefix(text, "the worker ") && strings.HasSuffix(text, " was lost")
 }
 
-// childTroubles adds the marks of the children that are flows, and says which are stuck. It also leaves MayHaveRun
-// only to those that have ended without success.
-func (v *Views) childTroubles(ctx context.Context, id uid.Workflow, byNode map[int32]*heddlev1.FlowCall) error {
+// showChildTroubles fills in the marks of the children that are flows, and which of them are stuck.
+// It also clears MayHaveRun for children that have succeeded.
+func (v *Views) showChildTroubles(ctx context.Context, id uid.Workflow, byNode map[int32]*heddlev1.FlowCall) error {
 	var jobs []*heddlev1.Job
 	for node, c := range byNode {
 		jobs = append(jobs, &heddlev1.Job{WorkflowId: id.String(), Node: node, Kind: c.GetKind()})
@@ -201,42 +210,43 @@ func (v *Views) childTroubles(ctx context.Context, id uid.Workflow, byNode map[i
 	return nil
 }
 
-// viewCall maps what a round has stored of a call.
-func viewCall(c *heddlev1.Call, of *heddlev1.FlowServiceGetResponse, bytes int32) *heddlev1.FlowCall {
-	view := &heddlev1.FlowCall{
+// callFromStored converts a stored call to a call of the API. Its state may depend on that of its flow,
+// which resp has. A result above maxBytes is left out.
+func callFromStored(c *heddlev1.Call, resp *heddlev1.FlowServiceGetResponse, maxBytes int32) *heddlev1.FlowCall {
+	call := &heddlev1.FlowCall{
 		Place: c.GetPlace(), Name: c.GetName(), Type: c.GetType(), Kind: c.GetKind(), After: c.GetAfter(), Events: c.GetEvents(), Winner: c.GetWinner(),
-		Undo: c.GetUndo(), MadeAt: atMicros(c.GetAtUs()), DueAt: atMicros(c.GetDueUs()), FinishedAt: atMicros(c.GetEndedUs()),
+		Undo: c.GetUndo(), MadeAt: timestampOfMicros(c.GetAtUs()), DueAt: timestampOfMicros(c.GetDueUs()), FinishedAt: timestampOfMicros(c.GetEndedUs()),
 		ResultSize: int32(len(c.GetResult())), Error: shortError(c.GetError()), Tries: c.GetTries(), Late: c.GetNotes().GetLate(),
 	}
-	if view.ResultSize <= bytes {
-		view.Result = c.GetResult()
+	if call.ResultSize <= maxBytes {
+		call.Result = c.GetResult()
 	}
 	if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP && c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
 		// A strict flow stores a step before it begins. If that has neither an answer nor an error, its attempt was lost.
-		unanswered := c.GetOutcome() == 0 && c.GetError() == "" && of.Job.State != heddlev1.State_STATE_RUNNING
-		view.MayHaveRun = unanswered || c.GetNotes().GetCutOff()
+		unanswered := c.GetOutcome() == 0 && c.GetError() == "" && resp.Job.State != heddlev1.State_STATE_RUNNING
+		call.MayHaveRun = unanswered || c.GetNotes().GetCutOff()
 	}
 	switch {
 	case c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO:
-		view.State, view.Error = undoingState(of.Job)
-		view.FinishedAt = of.Job.FinishedAt
+		call.State, call.Error = undoingState(resp.Job)
+		call.FinishedAt = resp.Job.FinishedAt
 	case c.GetOutcome() != 0:
-		view.State = tables.OutcomeState(int16(c.GetOutcome()))
-	case of.Job.FinishedAt != nil, of.Stopping && !c.GetUndo():
-		view.State = heddlev1.State_STATE_CANCELLED
+		call.State = tables.OutcomeState(int16(c.GetOutcome()))
+	case resp.Job.FinishedAt != nil, resp.Stopping && !c.GetUndo():
+		call.State = heddlev1.State_STATE_CANCELLED
 	case c.GetType() == heddlev1.CallType_CALL_TYPE_SLEEP:
-		view.State = heddlev1.State_STATE_SCHEDULED
+		call.State = heddlev1.State_STATE_SCHEDULED
 	case c.GetType() != heddlev1.CallType_CALL_TYPE_STEP:
-		view.State = heddlev1.State_STATE_BLOCKED
-	case of.Job.State == heddlev1.State_STATE_RUNNING:
-		view.State = heddlev1.State_STATE_RUNNING
+		call.State = heddlev1.State_STATE_BLOCKED
+	case resp.Job.State == heddlev1.State_STATE_RUNNING:
+		call.State = heddlev1.State_STATE_RUNNING
 	default:
-		view.State = heddlev1.State_STATE_RETRYABLE
+		call.State = heddlev1.State_STATE_RETRYABLE
 	}
-	return view
+	return call
 }
 
-// undoingState says how far the undoing of a flow is, and why it has not succeeded.
+// undoingState returns the state of a flow's undo functions, and why they have not succeeded.
 func undoingState(j *heddlev1.Job) (state heddlev1.State, why string) {
 	_, undoError, failed := strings.Cut(j.GetError(), flow.UndoFailedText) // an earlier release has set no mark
 	switch {
@@ -253,24 +263,26 @@ func undoingState(j *heddlev1.Job) (state heddlev1.State, why string) {
 }
 
 func shortError(text string) string {
-	return strings.ToValidUTF8(text[:min(len(text), errorShown)], "")
+	return textcut.Prefix(text, maxShownErrorBytes)
 }
 
-func atMicros(us int64) *timestamppb.Timestamp {
+// timestampOfMicros converts microseconds since 1970 to a timestamp. It returns nil for 0.
+func timestampOfMicros(us int64) *timestamppb.Timestamp {
 	if us == 0 {
 		return nil
 	}
 	return tables.ProtoTime(time.UnixMicro(us))
 }
 
-// flowMessages adds the mailbox. passed is the last call that has received a message.
-func (v *Views) flowMessages(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest, passed int32, resp *heddlev1.FlowServiceGetResponse) error {
-	limit, bytes, err := flowLimit("max_messages", req.GetMaxMessages())
+// showFlowMessages adds a page of a flow's messages to the response. lastReceive is the place of the
+// last call that has received a message.
+func (v *Views) showFlowMessages(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest, lastReceive int32, resp *heddlev1.FlowServiceGetResponse) error {
+	limit, maxBytes, err := flowLimit("max_messages", req.GetMaxMessages())
 	if err != nil {
 		return err
 	}
-	rows, err := v.rdb.ViewMessages(ctx, db.ViewMessagesParams{
-		ID: id.Workflow, Node: id.Node, Before: cmp.Or(req.GetMessagesBefore(), math.MaxInt64), MaxRows: limit + 1, Bytes: bytes,
+	rows, err := v.readDB.ViewMessages(ctx, db.ViewMessagesParams{
+		ID: id.Workflow, Node: id.Node, Before: cmp.Or(req.GetMessagesBefore(), math.MaxInt64), MaxRows: limit + 1, Bytes: maxBytes,
 	})
 	if err != nil {
 		return fmt.Errorf("messages of flow %s: %w", id, err)
@@ -280,8 +292,11 @@ func (v *Views) flowMessages(ctx context.Context, id uid.Job, req *heddlev1.Flow
 		taken := r.TakenBy != nil
 		m := &heddlev1.FlowMessage{
 			Number: r.Number, Signal: r.Signal, Id: r.ID, SentBy: r.SentBy, SentAt: tables.ProtoTimeOfColumn(r.SentAt), Value: r.Body, ValueSize: r.Size,
-			State: flows.StateOf(taken, r.ReplySize >= 0, r.Rejected, resp.Job.FinishedAt == nil, taken && *r.TakenBy < max(passed, 0)),
 		}
+		hasReply := r.ReplySize >= 0
+		flowIsOpen := resp.Job.FinishedAt == nil
+		receivedLaterOne := taken && *r.TakenBy < max(lastReceive, 0)
+		m.State = flows.StateOf(taken, hasReply, r.Rejected, flowIsOpen, receivedLaterOne)
 		if r.Rejected {
 			m.Error = shortError(string(r.Reply))
 		} else {
@@ -294,16 +309,18 @@ func (v *Views) flowMessages(ctx context.Context, id uid.Job, req *heddlev1.Flow
 
 // flowWait is what a parked flow waits for.
 type flowWait struct {
-	text    string
-	nodes   []int32
-	signals []string
+	text    string   // a sentence for people
+	nodes   []int32  // the children that it waits for
+	signals []string // the signals whose messages it waits for
 }
 
-func (v *Views) flowWait(ctx context.Context, row *viewRow, now time.Time) (*flowWait, error) {
-	parked, err := v.rdb.ParkedFlow(ctx, db.ParkedFlowParams{ID: row.WorkflowID, Node: row.Node})
+// readFlowWait reads what a parked flow waits for.
+func (v *Views) readFlowWait(ctx context.Context, row *jobRow, now time.Time) (*flowWait, error) {
+	parked, err := v.readDB.ParkedFlow(ctx, db.ParkedFlowParams{ID: row.WorkflowID, Node: row.Node})
 	if err != nil {
 		return nil, err
-	} else if len(parked) == 0 {
+	}
+	if len(parked) == 0 {
 		return nil, notFoundJob(uid.Job{Workflow: row.WorkflowID, Node: row.Node})
 	}
 	p, last := &parked[0], &heddlev1.Call{}
@@ -311,22 +328,24 @@ func (v *Views) flowWait(ctx context.Context, row *viewRow, now time.Time) (*flo
 		return nil, err
 	}
 	forced := row.Flags&tables.FlagCancelled != 0
-	wait, racing := &flowWait{}, []string{}
+	wait := &flowWait{}
+	racing := []string{} // the calls of which the flow waits for the first to end
+	inRace := last.GetOutcome() == 0 && p.Need < 0 && row.Flags&tables.FlagStopping == 0
 	for _, event := range last.GetEvents() {
-		if name, is := strings.CutPrefix(event, "call:"); is && last.GetOutcome() == 0 && p.Need < 0 && row.Flags&tables.FlagStopping == 0 {
+		if name, isCall := strings.CutPrefix(event, "call:"); isCall && inRace {
 			racing = append(racing, name)
 		}
 	}
 	var parts []string
 	if p.Need != 0 || forced {
-		open, err := v.rdb.OpenCalls(ctx, db.OpenCallsParams{ID: row.WorkflowID, Node: row.Node, Child: p.Need, Names: racing, MaxRows: nodesExplained})
+		open, err := v.readDB.OpenCalls(ctx, db.OpenCallsParams{ID: row.WorkflowID, Node: row.Node, Child: p.Need, Names: racing, MaxRows: maxNodesInReason})
 		if err != nil {
 			return nil, err
 		}
 		for _, c := range open {
 			wait.nodes = append(wait.nodes, c.Node)
 		}
-		parts = awaitedCalls(open, len(racing) > 0)
+		parts = describeAwaitedCalls(open, len(racing) > 0)
 	}
 	if !forced {
 		for signal := range strings.SplitSeq(string(p.Listens), "\x00") {
@@ -338,7 +357,7 @@ func (v *Views) flowWait(ctx context.Context, row *viewRow, now time.Time) (*flo
 			parts = append(parts, fmt.Sprintf("until %s, in %s", at.UTC().Format(time.RFC3339), max(0, at.Sub(now).Round(time.Second))))
 		}
 	}
-	wait.text = "the flow is waiting " + cmp.Or(listed(parts, "or"), "for its next round")
+	wait.text = "the flow is waiting " + cmp.Or(joinInSentence(parts, "or"), "for its next round")
 	switch {
 	case row.Flags&tables.FlagOverdue != 0:
 		wait.text = "its deadline is over, and " + wait.text
@@ -348,14 +367,15 @@ func (v *Views) flowWait(ctx context.Context, row *viewRow, now time.Time) (*flo
 	return wait, nil
 }
 
-// awaitedCalls names calls in a sentence. race: the first of them to end is enough.
-func awaitedCalls(open []db.OpenCallsRow, race bool) []string {
+// describeAwaitedCalls returns the part of a sentence that names the calls which a flow waits for, or nil
+// if there are none. If race is set, the first of them to end is enough.
+func describeAwaitedCalls(open []db.OpenCallsRow, race bool) []string {
 	var names []string
 	for _, c := range open {
 		names = append(names, nodeName(c.Name, c.Node))
 	}
 	count, word := fmt.Sprint(len(open)), "and"
-	if len(open) == nodesExplained {
+	if len(open) == maxNodesInReason {
 		count += " or more"
 	}
 	if race {
@@ -364,14 +384,14 @@ func awaitedCalls(open []db.OpenCallsRow, race bool) []string {
 	switch {
 	case len(open) == 0:
 		return nil
-	case len(open) > callsNamed:
+	case len(open) > maxCallsNamed:
 		return []string{"for " + count + " calls to end"}
 	}
-	return []string{"for " + listed(names, word) + " to end"}
+	return []string{"for " + joinInSentence(names, word) + " to end"}
 }
 
-// listed joins the items of a list in a sentence.
-func listed(items []string, word string) string {
+// joinInSentence joins items as in "a, b and c", with the given word before the last.
+func joinInSentence(items []string, word string) string {
 	if len(items) < 2 {
 		return strings.Join(items, "")
 	}

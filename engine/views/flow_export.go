@@ -18,11 +18,11 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// exportBytes is about how much a page of open flows holds.
-const exportBytes = 2 << 20
+// exportPageBytes is roughly the size of a page of open flows.
+const exportPageBytes = 2 << 20
 
 // OpenFlows pages through the flows that have not ended, each with all that its next round would read.
-// A page is one short snapshot.
+// Each page is read in a short snapshot of its own.
 func (v *Views) OpenFlows(ctx context.Context, req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error) {
 	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
@@ -32,12 +32,12 @@ func (v *Views) OpenFlows(ctx context.Context, req *heddlev1.FlowServiceExportRe
 	if err != nil {
 		return nil, err
 	}
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	live, err := v.onLiveRuns(ctx, &heddlev1.Selection{Filter: req.GetFilter()}, nil)
+	live, err := v.withLiveRuns(ctx, &heddlev1.Selection{Filter: req.GetFilter()}, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (v *Views) OpenFlows(ctx context.Context, req *heddlev1.FlowServiceExportRe
 	if err != nil {
 		return nil, fmt.Errorf("find open flows: %w", err)
 	}
-	found.cut(f, fitArgs(found.rows))
+	found.truncate(f, countRowsWhoseArgsFit(found.rows))
 	open, err := v.readOpenFlows(ctx, f, found)
 	if err != nil {
 		return nil, fmt.Errorf("export flows: %w", err)
@@ -57,7 +57,7 @@ func (v *Views) OpenFlows(ctx context.Context, req *heddlev1.FlowServiceExportRe
 	return &heddlev1.FlowServiceExportResponse{Flows: open, NextPageToken: found.token, Now: timestamppb.New(now)}, nil
 }
 
-// openFlowsFilter narrows a filter to the flows that have not ended.
+// openFlowsFilter parses a filter, and narrows it to the flows that have not ended.
 func (v *Views) openFlowsFilter(ctx context.Context, asked *heddlev1.JobFilter) (*jobFilter, error) {
 	if err := checkFilter(asked); err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (v *Views) openFlowsFilter(ctx context.Context, asked *heddlev1.JobFilter) 
 	}
 	req, unknownKey := &heddlev1.JobServiceListRequest{Filter: m}, false
 	if m.Unique != nil {
-		runs, err := withKey(ctx, v.rdb, m.GetUnique())
+		runs, err := runsWithUniqueKey(ctx, v.readDB, m.GetUnique())
 		if err != nil {
 			return nil, fmt.Errorf("find the run of unique key %q: %w", m.GetUnique(), err)
 		}
@@ -77,29 +77,28 @@ func (v *Views) openFlowsFilter(ctx context.Context, asked *heddlev1.JobFilter) 
 			req.WorkflowId = new(runs[0].ID.String())
 		}
 	}
-	f, err := v.jobFilter(ctx, req)
+	f, err := v.newJobFilter(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	if !f.states.Open() || f.ofEnded() {
+	if !f.states.Open() || f.asksForEndTime() {
 		return nil, tables.Invalid("the filter selects only jobs that have ended, but only open flows have a next round; leave out the states and the time of the end")
 	}
-	routes, err := v.rdb.FlowRoutes(ctx, flow.Prefix)
+	routes, err := v.readDB.FlowRoutes(ctx, flow.Prefix)
 	if err != nil {
 		return nil, fmt.Errorf("find the kinds of flows: %w", err)
 	}
-	if !f.anyRoute {
-		routes = slices.DeleteFunc(routes, func(route int32) bool { return !slices.Contains(f.routes, route) })
-	}
+	routes = slices.DeleteFunc(routes, func(route int32) bool { return !f.allowsRoute(route) })
 	f.states.Outcomes, f.anyRoute, f.routes = 0, false, routes
-	f.nothing = f.nothing || unknownKey || len(routes) == 0
+	f.matchesNothing = f.matchesNothing || unknownKey || len(routes) == 0
 	return f, nil
 }
 
-// readOpenFlows reads the flows that were found. It leaves those to the next page that do not fit.
+// readOpenFlows reads the flows that a search has found. If some do not fit into the page, it
+// truncates found, so that the next page begins with them.
 func (v *Views) readOpenFlows(ctx context.Context, f *jobFilter, found *foundJobs) ([]*heddlev1.OpenFlow, error) {
 	// Anybody can submit a plain job with the kind of a flow.
-	found.rows = slices.DeleteFunc(found.rows, func(r viewRow) bool { return r.Flags&tables.FlagFlow == 0 })
+	found.rows = slices.DeleteFunc(found.rows, func(r jobRow) bool { return r.Flags&tables.FlagFlow == 0 })
 	if len(found.rows) == 0 {
 		return nil, nil
 	}
@@ -107,19 +106,19 @@ func (v *Views) readOpenFlows(ctx context.Context, f *jobFilter, found *foundJob
 	for i, row := range found.rows {
 		ids[i] = uid.Job{Workflow: row.WorkflowID, Node: row.Node}
 	}
-	states, paths, err := v.readAsRounds(ctx, ids)
+	states, paths, err := v.readRoundStates(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
-	found.cut(f, len(states))
+	found.truncate(f, len(states))
 	jobs := make([]*heddlev1.Job, len(states))
 	for i := range jobs {
-		jobs[i], err = v.viewJob(ctx, &found.rows[i], f.now)
+		jobs[i], err = v.jobFromRow(ctx, &found.rows[i], f.now)
 		if err != nil {
 			return nil, err
 		}
 	}
-	if err := v.nameWorkflows(ctx, found.rows, jobs); err != nil {
+	if err := v.showWorkflows(ctx, found.rows, jobs); err != nil {
 		return nil, err
 	}
 	if err := v.showArgs(ctx, jobs, true); err != nil {
@@ -136,25 +135,26 @@ func (v *Views) readOpenFlows(ctx context.Context, f *jobFilter, found *foundJob
 	return open, nil
 }
 
-// readAsRounds returns the states and paths of as many of these flows as fit into a page.
-func (v *Views) readAsRounds(ctx context.Context, ids []uid.Job) ([]*heddlev1.FlowState, []*string, error) {
-	// The views plan every statement anew. These run once for each flow, and planning them takes far longer than running them.
-	if err := v.rdb.SetPlanCacheMode(ctx, "force_generic_plan"); err != nil {
+// readRoundStates reads the state that the next round would get, and the path, for as many of the flows as fit into a page.
+func (v *Views) readRoundStates(ctx context.Context, ids []uid.Job) ([]*heddlev1.FlowState, []*string, error) {
+	// The connections of the views plan each statement every time that it runs. These statements run
+	// once for each flow, and planning them takes far longer than running them.
+	if err := v.readDB.SetPlanCacheMode(ctx, "force_generic_plan"); err != nil {
 		return nil, nil, err
 	}
-	states, err := flows.ReadMany(ctx, v.moment, ids, exportBytes)
+	states, err := flows.ReadMany(ctx, v.snapshotTx, ids, exportPageBytes)
 	if err != nil {
 		return nil, nil, err
 	}
-	paths, err := flows.Paths(ctx, v.moment, ids[:len(states)])
+	paths, err := flows.Paths(ctx, v.snapshotTx, ids[:len(states)])
 	if err != nil {
 		return nil, nil, err
 	}
-	return states, paths, v.rdb.SetPlanCacheMode(ctx, "force_custom_plan")
+	return states, paths, v.readDB.SetPlanCacheMode(ctx, "force_custom_plan")
 }
 
 // leaseFor returns what a worker would be handed for the next round of a flow.
-func leaseFor(row *viewRow, job *heddlev1.Job, nowUs int64) (*heddlev1.Lease, error) {
+func leaseFor(row *jobRow, job *heddlev1.Job, nowUs int64) (*heddlev1.Lease, error) {
 	lease := &heddlev1.Lease{
 		WorkflowId: row.WorkflowID[:], Node: row.Node, Kind: job.GetKind(), Queue: job.GetQueue(), Name: row.Name, Args: job.GetArgs(),
 		Attempt: int32(row.Attempt) + 1, MaxAttempts: int32(row.MaxAttempts), Priority: int32(row.Priority), Batch: job.GetBatch(), Lone: row.Batch < 0,
@@ -163,7 +163,7 @@ func leaseFor(row *viewRow, job *heddlev1.Job, nowUs int64) (*heddlev1.Lease, er
 	if job.GetRunAt() != nil {
 		lease.RunAtUs = job.GetRunAt().AsTime().UnixMicro()
 	}
-	// The options of job lack the stamp of the idempotency key.
+	// The options are decoded from the row, since those of job lack the stamp for the idempotency key.
 	if err := proto.Unmarshal(row.Opts, lease.Options); err != nil {
 		return nil, fmt.Errorf("options of job %s: %w", job.GetId(), err)
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// mostUnreadSignals is of how many signals a flow shows its unread messages.
-const mostUnreadSignals = 100
+// maxUnreadSignals bounds the signals for which a flow shows its unread messages.
+const maxUnreadSignals = 100
 
-// unreadSignals sums up the mailbox of a flow.
-func (v *Views) unreadSignals(ctx context.Context, id uid.Job) ([]*heddlev1.UnreadSignal, error) {
-	rows, err := v.rdb.UnreadSignals(ctx, db.UnreadSignalsParams{ID: id.Workflow, Node: id.Node, MaxRows: mostUnreadSignals})
+// readUnreadSignals counts the unread messages of a flow by signal.
+func (v *Views) readUnreadSignals(ctx context.Context, id uid.Job) ([]*heddlev1.UnreadSignal, error) {
+	rows, err := v.readDB.UnreadSignals(ctx, db.UnreadSignalsParams{ID: id.Workflow, Node: id.Node, MaxRows: maxUnreadSignals})
 	if err != nil {
 		return nil, fmt.Errorf("unread messages of flow %s: %w", id, err)
 	}

@@ -17,9 +17,10 @@ type flowSteps struct {
 	calls   []*heddlev1.Call // by place
 }
 
-// stored returns the keys of the stored steps. ends are those of the attempts that were cut off. If one of them may
-// have been running a step that the flow has not stored since, isOneMissing is true.
-func (s *flowSteps) stored(ends []time.Time) (keys []stepKey, isOneMissing bool) {
+// storedKeys returns the keys of the steps that the flow has stored. ends has the times at which its
+// attempts were cut off. If one of those may have been running a step that the flow has not stored
+// since, isOneMissing is true.
+func (s *flowSteps) storedKeys(ends []time.Time) (keys []stepKey, isOneMissing bool) {
 	inDoubt := map[*heddlev1.Call]bool{}
 	for _, end := range ends {
 		next := s.firstUnfinishedAt(end.UnixMicro())
@@ -27,15 +28,15 @@ func (s *flowSteps) stored(ends []time.Time) (keys []stepKey, isOneMissing bool)
 	}
 	startOfUndoing, undoCounts := "", map[string]int32{}
 	for _, c := range s.calls {
-		plain := flow.WithoutNumber(c.GetName())
+		baseName := flow.WithoutNumber(c.GetName())
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
 			startOfUndoing = c.GetName()
 			continue
 		}
 		key := s.flow.Call(s.history, c.GetName())
 		if c.GetUndo() {
-			undoCounts[plain]++
-			key = s.flow.UndoStep(s.history, startOfUndoing, plain, undoCounts[plain])
+			undoCounts[baseName]++
+			key = s.flow.UndoStep(s.history, startOfUndoing, baseName, undoCounts[baseName])
 		}
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP {
 			keys = append(keys, stepKey{name: c.GetName(), key: key.String(), cutOff: inDoubt[c] || c.GetNotes().GetCutOff()})
@@ -45,7 +46,7 @@ func (s *flowSteps) stored(ends []time.Time) (keys []stepKey, isOneMissing bool)
 }
 
 // firstUnfinishedAt returns the first call that the flow had not got past at a time, or nil if it has stored none since.
-// A round that was cut off then can only have been running that one, since it stores each step before it goes on.
+// A round that was cut off then can only have been running that call, since it stores each step before it goes on.
 func (s *flowSteps) firstUnfinishedAt(us int64) *heddlev1.Call {
 	undoingBegan := slices.IndexFunc(s.calls, func(c *heddlev1.Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO })
 	calls := s.calls
@@ -68,8 +69,8 @@ func (s *flowSteps) firstUnfinishedAt(us int64) *heddlev1.Call {
 	return nil
 }
 
-// guessNext returns the step that other flows of the kind have made after the last call of this one. It has neither a
-// name nor a key if they have made none there.
+// guessNext guesses the step that the flow was running when it was cut off: the one that other
+// flows of the kind make after its last call. If they make no step there, the result has neither a name nor a key.
 func (s *flowSteps) guessNext(order *callOrder) stepKey {
 	unknown := stepKey{cutOff: true, guessed: true}
 	next, made := 0, map[string]int{}
@@ -80,9 +81,9 @@ func (s *flowSteps) guessNext(order *callOrder) stepKey {
 			}
 			break
 		}
-		plain := flow.WithoutNumber(c.GetName())
-		made[plain]++
-		if known := slices.Index(order.names, callName{name: plain}); known >= 0 {
+		baseName := flow.WithoutNumber(c.GetName())
+		made[baseName]++
+		if known := slices.Index(order.names, callName{name: baseName}); known >= 0 {
 			next = known + 1
 		}
 	}

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// troublesCounted bounds the stuck flows, and the open marks, that are counted for one workflow.
-	troublesCounted = 1000
-	// The answer to a cancel counts up to stoppingCounted flows among the first stoppingSearched open jobs.
-	stoppingCounted  = 100
-	stoppingSearched = 10_000
+	// maxTroublesCounted bounds the stuck flows, and the open marks, that are counted for one workflow.
+	maxTroublesCounted = 1000
+	// The response to a cancel counts up to maxStoppingFlows flows, among the first maxStoppingSearchJobs open jobs.
+	maxStoppingFlows      = 100
+	maxStoppingSearchJobs = 10_000
 )
 
-// showTroubles adds to the flows among jobs their marks, where they stand, and whether they are stuck.
-// To calls it adds whether their flows have handled them.
+// showTroubles fills in, for the flows among jobs, their marks, where they stand, and whether they
+// are stuck. For calls, it fills in whether their flows have handled them.
 func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 	if err := v.showHandled(ctx, jobs); err != nil {
 		return err
@@ -44,20 +44,20 @@ func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 	if len(found) == 0 {
 		return nil
 	}
-	rows, err := v.rdb.FlowTroubles(ctx, ask)
+	rows, err := v.readDB.FlowTroubles(ctx, ask)
 	if err != nil {
 		return fmt.Errorf("marks of flows: %w", err)
 	}
 	for i := range rows {
 		r := &rows[i]
 		j := found[r.Ord-1]
-		j.Mark, j.MarkReason, j.MarkOpen, j.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, viewStuck(r)
+		j.Mark, j.MarkReason, j.MarkOpen, j.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, stuckFromRow(r)
 	}
 	return v.showStandings(ctx, ask.Ids, ask.Nodes, func(i int, s *heddlev1.Standing) { found[i].Standing = s })
 }
 
-// viewStuck returns nil if the flow is not stuck.
-func viewStuck(r *db.FlowTroublesRow) *heddlev1.Stuck {
+// stuckFromRow describes why a flow is stuck, or returns nil if it is not.
+func stuckFromRow(r *db.FlowTroublesRow) *heddlev1.Stuck {
 	s := flows.StuckOf(r)
 	if s == nil {
 		return nil
@@ -68,12 +68,13 @@ func viewStuck(r *db.FlowTroublesRow) *heddlev1.Stuck {
 	}
 }
 
-// showWorkflowTroubles counts the stuck flows and the open marks of workflows. A flow that was submitted alone also gets its own.
+// showWorkflowTroubles counts the stuck flows and the open marks in workflows. If a workflow is a
+// flow that was submitted alone, it also fills in that flow's mark, where it stands, and whether it is stuck.
 func (v *Views) showWorkflowTroubles(ctx context.Context, ids []uid.Workflow, workflows []*heddlev1.Workflow) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	counts, err := v.rdb.TroublesOfWorkflows(ctx, db.TroublesOfWorkflowsParams{Ids: ids, MaxRows: troublesCounted})
+	counts, err := v.readDB.TroublesOfWorkflows(ctx, db.TroublesOfWorkflowsParams{Ids: ids, MaxRows: maxTroublesCounted})
 	if err != nil {
 		return fmt.Errorf("marks of flows: %w", err)
 	}
@@ -89,24 +90,24 @@ func (v *Views) showWorkflowTroubles(ctx context.Context, ids []uid.Workflow, wo
 	if len(found) == 0 {
 		return nil
 	}
-	rows, err := v.rdb.FlowTroubles(ctx, ask)
+	rows, err := v.readDB.FlowTroubles(ctx, ask)
 	if err != nil {
 		return fmt.Errorf("marks of flows: %w", err)
 	}
 	for i := range rows {
 		r := &rows[i]
 		w := found[r.Ord-1]
-		w.Mark, w.MarkReason, w.MarkOpen, w.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, viewStuck(r)
+		w.Mark, w.MarkReason, w.MarkOpen, w.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, stuckFromRow(r)
 	}
 	return v.showStandings(ctx, ask.Ids, ask.Nodes, func(i int, s *heddlev1.Standing) { found[i].Standing = s })
 }
 
-// explainTroubles says that a flow is stuck, that a cancel is waiting for it, and what its mark is.
-func (v *Views) explainTroubles(ctx context.Context, row *viewRow) ([]*heddlev1.Reason, error) {
+// explainTroubles returns the reasons that say whether a flow is stuck, whether a cancel is waiting for it, and which mark it has.
+func (v *Views) explainTroubles(ctx context.Context, row *jobRow) ([]*heddlev1.Reason, error) {
 	if row.Flags&tables.FlagFlow == 0 {
 		return nil, nil
 	}
-	rows, err := v.rdb.FlowTroubles(ctx, db.FlowTroublesParams{Ids: []uid.Workflow{row.WorkflowID}, Nodes: []int32{row.Node}})
+	rows, err := v.readDB.FlowTroubles(ctx, db.FlowTroublesParams{Ids: []uid.Workflow{row.WorkflowID}, Nodes: []int32{row.Node}})
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
@@ -116,7 +117,7 @@ func (v *Views) explainTroubles(ctx context.Context, row *viewRow) ([]*heddlev1.
 		reasons = s.Reasons()
 	}
 	if r.Mark != 0 {
-		wayOut, err := v.wayOutOfMark(ctx, row, r)
+		wayOut, err := v.adviceForMark(ctx, row, r)
 		if err != nil {
 			return nil, err
 		}
@@ -125,15 +126,15 @@ func (v *Views) explainTroubles(ctx context.Context, row *viewRow) ([]*heddlev1.
 	return reasons, nil
 }
 
-// wayOutOfMark says what to do about the mark of a flow. It is empty if the mark is no problem.
-func (v *Views) wayOutOfMark(ctx context.Context, row *viewRow, r *db.FlowTroublesRow) (string, error) {
+// adviceForMark returns advice on what to do about the mark of a flow, or "" if the mark is not open.
+func (v *Views) adviceForMark(ctx context.Context, row *jobRow, r *db.FlowTroublesRow) (string, error) {
 	switch {
 	case !r.MarkOpen:
 		return "", nil
 	case heddlev1.Mark(r.Mark) != heddlev1.Mark_MARK_UNDO_FAILED || r.MarkIsEarlier || dag.Outcome(row.Outcome) == dag.Succeeded:
 		return flow.UndoByHand, nil
 	}
-	around, err := v.rdb.Surroundings(ctx, db.SurroundingsParams{ID: row.WorkflowID, Node: row.Node})
+	around, err := v.readDB.Surroundings(ctx, db.SurroundingsParams{ID: row.WorkflowID, Node: row.Node})
 	if slices.ContainsFunc(around, func(n db.SurroundingsRow) bool { return n.Flags&tables.FlagFlow != 0 }) {
 		return flow.UndoChildByHand, err
 	}
@@ -143,7 +144,7 @@ func (v *Views) wayOutOfMark(ctx context.Context, row *viewRow, r *db.FlowTroubl
 // Stopping says what a cancel of a node has left to do: how many flows in it have yet to undo their work, and
 // whether one of them is stuck. Node 0 is the workflow.
 func (v *Views) Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.CancelResponse, error) {
-	found, err := v.db.StoppingFlows(ctx, db.StoppingFlowsParams{ID: id, Node: int32(node), MaxRead: stoppingSearched, MaxRows: stoppingCounted})
+	found, err := v.mainDB.StoppingFlows(ctx, db.StoppingFlowsParams{ID: id, Node: int32(node), MaxRead: maxStoppingSearchJobs, MaxRows: maxStoppingFlows})
 	if err == nil && node != dag.Root && len(found) > 0 {
 		found, err = v.flowsWithin(ctx, found, int32(node))
 	}
@@ -155,7 +156,7 @@ func (v *Views) Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*he
 	for _, f := range found {
 		ask.Ids, ask.Nodes = append(ask.Ids, f.WorkflowID), append(ask.Nodes, f.Node)
 	}
-	rows, err := v.db.FlowTroubles(ctx, ask)
+	rows, err := v.mainDB.FlowTroubles(ctx, ask)
 	for i := range rows {
 		s := flows.StuckOf(&rows[i])
 		if s == nil || s.CancelWaits() == "" {
@@ -170,13 +171,13 @@ func (v *Views) Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*he
 	return res, err
 }
 
-// flowsWithin keeps the flows of one workflow that are a node, or lie inside it.
+// flowsWithin returns those of a workflow's flows that are the given node, or lie inside it.
 func (v *Views) flowsWithin(ctx context.Context, found []db.StoppingFlowsRow, node int32) ([]db.StoppingFlowsRow, error) {
 	var ask db.BatchesAroundParams
 	for _, f := range found {
 		ask.Ids, ask.Nodes = append(ask.Ids, f.WorkflowID), append(ask.Nodes, f.Node)
 	}
-	around, err := v.db.BatchesAround(ctx, ask)
+	around, err := v.mainDB.BatchesAround(ctx, ask)
 	parents := make(map[int32]int32, len(around))
 	for _, b := range around {
 		parents[b.Node] = b.Parent

@@ -13,83 +13,85 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// picture is the cards of a workflow as they are shown: which there are, where
-// they stand, and which node is on which. It never changes; a workflow that
-// grows gets another one.
-type picture struct {
-	all    int32 // nodes of the workflow
-	nodes  int32 // the last one that is on a card
-	known  int32 // up to which nodes were laid out
-	cards  []layout.Card
-	edges  []layout.Edge
-	groups int32
-	merged string
-	// Numbers from los[i] on to before los[i+1] are on card grps[i]; the last
-	// range, of what was appended since, is open and on the last card.
-	los  []int32
-	grps []int32
-	lone bool
-	// called: flows have made calls. Those are on no card, which is -1 in grps.
-	called bool
+// cardSet is the set of cards that shows a workflow: which cards there are, where they are placed,
+// and which node is on which. It never changes. A workflow that grows gets a new one.
+type cardSet struct {
+	nodeCount   int32 // the number of nodes of the workflow, including calls
+	lastNode    int32 // the last node that is on a card
+	lastLaidOut int32 // the last node that was laid out; later ones are on the card "appended"
+	cards       []layout.Card
+	edges       []layout.Edge
+	groups      int32  // the number of cards before any were merged
+	merged      string // how cards were merged, or "" if none were
+	// The nodes from los[i] up to, but not including, los[i+1] are on the card grps[i].
+	// The last range has no end. It is for the nodes that were appended after the layout.
+	rangeStarts []int32
+	rangeCards  []int32
+	isLoneJob   bool // the workflow is a lone job
+	// hasCalls is set if flows in the workflow have made calls. Their ranges have noCard.
+	hasCalls bool
 }
 
-// pictures keeps the pictures that were looked at last.
-type pictures struct {
-	mu   sync.Mutex
-	kept []keptPicture // the last used one first
+// noCard is the index of the card of a node that is on none.
+const noCard = -1
+
+// cardCache is a cache of the most recently used sets of cards.
+type cardCache struct {
+	mu      sync.Mutex
+	entries []cardCacheEntry // the most recently used first
 }
 
-type keptPicture struct {
+type cardCacheEntry struct {
 	id       uid.Workflow
 	maxCards int
-	picture  *picture
+	cardSet  *cardSet
 }
 
-// picturesKept bounds the memory: a picture has up to some megabytes.
-const picturesKept = 16
+// cardCacheSize bounds the memory of the cache, since a set of cards can take some megabytes.
+const cardCacheSize = 16
 
-// get returns the last picture of a workflow, which may have grown since.
-func (p *pictures) get(id uid.Workflow, maxCards int) *picture {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for i, k := range p.kept {
+// get returns the cached cards of a workflow, or nil. The workflow may have grown since.
+func (c *cardCache) get(id uid.Workflow, maxCards int) *cardSet {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, k := range c.entries {
 		if k.id == id && k.maxCards == maxCards {
-			p.kept = slices.Insert(slices.Delete(p.kept, i, i+1), 0, k)
-			return k.picture
+			c.entries = slices.Insert(slices.Delete(c.entries, i, i+1), 0, k)
+			return k.cardSet
 		}
 	}
 	return nil
 }
 
-func (p *pictures) put(id uid.Workflow, maxCards int, pic *picture) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.kept = slices.DeleteFunc(p.kept, func(k keptPicture) bool { return k.id == id && k.maxCards == maxCards })
-	p.kept = slices.Insert(p.kept, 0, keptPicture{id, maxCards, pic})
-	p.kept = p.kept[:min(len(p.kept), picturesKept)]
+func (c *cardCache) put(id uid.Workflow, maxCards int, cs *cardSet) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entries = slices.DeleteFunc(c.entries, func(k cardCacheEntry) bool { return k.id == id && k.maxCards == maxCards })
+	c.entries = slices.Insert(c.entries, 0, cardCacheEntry{id, maxCards, cs})
+	c.entries = c.entries[:min(len(c.entries), cardCacheSize)]
 }
 
-// picture gives the cards of a workflow of so many nodes. Who looks first after
-// an append has them made anew, unless the graph is large: then what was
-// appended stands on one card of its own, the last one.
-func (v *Views) picture(ctx context.Context, id uid.Workflow, maxCards int, nodes int32) (*picture, error) {
-	last := v.pictures.get(id, maxCards)
-	if last != nil && last.all == nodes {
+// loadCardSet returns the cards of a workflow that has the given number of nodes. The first read after
+// an append computes and stores them again. If the graph is too large for that, all appended nodes
+// go on one last card.
+func (v *Views) loadCardSet(ctx context.Context, id uid.Workflow, maxCards int, nodes int32) (*cardSet, error) {
+	last := v.cardCache.get(id, maxCards)
+	if last != nil && last.nodeCount == nodes {
 		return last, nil
 	}
-	if p, err := v.pictureWithCalls(ctx, id, maxCards, nodes, last); p != nil || err != nil {
-		return p, err
+	if cs, err := v.cardsWithCalls(ctx, id, maxCards, nodes, last); cs != nil || err != nil {
+		return cs, err
 	}
 	ranges, stored, err := v.readCards(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	known := int32(1)
+	laidOut := int32(1)
 	if len(ranges) > 0 {
-		known = tables.NodesCoveredByCards(ranges[0].Los)
+		laidOut = tables.NodesCoveredByCards(ranges[0].Los)
 	}
-	if nodes > known {
-		if err := v.layOutAgain(ctx, id, nodes, len(ranges) > 0); err != nil {
+	if nodes > laidOut {
+		if err := v.updateLayout(ctx, id, nodes, len(ranges) > 0); err != nil {
 			return nil, err
 		}
 		ranges, stored, err = v.readCards(ctx, id)
@@ -98,54 +100,56 @@ func (v *Views) picture(ctx context.Context, id uid.Workflow, maxCards int, node
 		}
 	}
 	if len(ranges) == 0 {
-		return v.lonePicture(ctx, id)
+		return v.cardsOfLoneJob(ctx, id)
 	}
-	p := newPicture(nodes, &ranges[0], stored, maxCards)
-	if p.nodes <= p.known || nodes > layoutNodes {
-		v.pictures.put(id, maxCards, p)
+	cs := newCardSet(nodes, &ranges[0], stored, maxCards)
+	if cs.lastNode <= cs.lastLaidOut || nodes > maxLayoutNodes {
+		v.cardCache.put(id, maxCards, cs)
 	}
-	return p, nil
+	return cs, nil
 }
 
-func newPicture(nodes int32, ranges *db.GroupRange, stored *layout.Picture, maxCards int) *picture {
-	shown, to := stored.Merge(maxCards)
-	p := &picture{all: nodes, nodes: nodes, known: tables.NodesCoveredByCards(ranges.Los), groups: ranges.Groups, merged: ranges.Merged}
+// newCardSet makes a set of at most maxCards cards from the stored ones. If the workflow has more
+// nodes than those cover, it adds the card "appended".
+func newCardSet(nodes int32, ranges *db.GroupRange, stored *layout.Picture, maxCards int) *cardSet {
+	shown, mergedInto := stored.Merge(maxCards)
+	cs := &cardSet{nodeCount: nodes, lastNode: nodes, lastLaidOut: tables.NodesCoveredByCards(ranges.Los), groups: ranges.Groups, merged: ranges.Merged}
 	if shown != stored {
 		shown.Place()
-		p.merged = string(shown.Merged)
+		cs.merged = string(shown.Merged)
 	}
-	p.cards, p.edges = shown.Cards, shown.Edges
-	p.los = ranges.Los
-	p.grps = make([]int32, len(ranges.Grps))
+	cs.cards, cs.edges = shown.Cards, shown.Edges
+	cs.rangeStarts = ranges.Los
+	cs.rangeCards = make([]int32, len(ranges.Grps))
 	for i, grp := range ranges.Grps {
-		p.grps[i] = int32(len(shown.Cards)) // appended
+		cs.rangeCards[i] = int32(len(shown.Cards)) // the card "appended"
 		if grp >= 0 {
-			p.grps[i] = to[grp]
+			cs.rangeCards[i] = mergedInto[grp]
 		}
 	}
-	if p.nodes > p.known {
-		p.cards = append(slices.Clone(p.cards), p.appendedCard())
+	if cs.lastNode > cs.lastLaidOut {
+		cs.cards = append(slices.Clone(cs.cards), cs.appendedCard())
 	}
-	return p
+	return cs
 }
 
-// appendedCard stands below the others for what was appended since.
-func (p *picture) appendedCard() layout.Card {
+// appendedCard returns a card for the nodes that were appended after the layout. It is placed below the others.
+func (cs *cardSet) appendedCard() layout.Card {
 	card := layout.Card{
-		Label: "appended", Size: p.nodes - p.known, First: dag.ID(p.known + 1), Last: dag.ID(p.nodes), Width: 1, Height: 1, Box: -1,
+		Label: "appended", Size: cs.lastNode - cs.lastLaidOut, First: dag.ID(cs.lastLaidOut + 1), Last: dag.ID(cs.lastNode), Width: 1, Height: 1, Box: -1,
 	}
 	if card.Size == 1 {
 		card.Node = card.First
 	}
-	for i := range p.cards {
-		card.Y = max(card.Y, p.cards[i].Y+p.cards[i].Height/2+1)
+	for i := range cs.cards {
+		card.Y = max(card.Y, cs.cards[i].Y+cs.cards[i].Height/2+1)
 	}
 	return card
 }
 
-// lonePicture is that of a lone job.
-func (v *Views) lonePicture(ctx context.Context, id uid.Workflow) (*picture, error) {
-	row, err := v.viewRow(ctx, uid.Job{Workflow: id, Node: 1})
+// cardsOfLoneJob returns the single card of a lone job.
+func (v *Views) cardsOfLoneJob(ctx context.Context, id uid.Workflow) (*cardSet, error) {
+	row, err := v.readJobRow(ctx, uid.Job{Workflow: id, Node: 1})
 	if err != nil {
 		return nil, err
 	}
@@ -157,70 +161,70 @@ func (v *Views) lonePicture(ctx context.Context, id uid.Workflow) (*picture, err
 	if label == "" {
 		label = route.Kind
 	}
-	return &picture{all: 1, nodes: 1, known: 1, groups: 1, lone: true, los: []int32{1, 2}, grps: []int32{0, 1}, cards: []layout.Card{{
+	return &cardSet{nodeCount: 1, lastNode: 1, lastLaidOut: 1, groups: 1, isLoneJob: true, rangeStarts: []int32{1, 2}, rangeCards: []int32{0, 1}, cards: []layout.Card{{
 		Label: label, Kind: route.Kind, Size: 1, Node: 1, First: 1, Last: 1, Width: 1, Height: 1, Box: -1,
 	}}}, nil
 }
 
-// cardOf tells which card a node is on; -1: on none.
-func (p *picture) cardOf(node int32) int32 {
-	i, found := slices.BinarySearch(p.los, node)
+// cardOf returns the index of the card that a node is on, or noCard.
+func (cs *cardSet) cardOf(node int32) int32 {
+	i, found := slices.BinarySearch(cs.rangeStarts, node)
 	if !found {
 		i--
 	}
 	if i < 0 {
-		return -1
+		return noCard
 	}
-	return p.cardAt(i)
+	return cs.cardAt(i)
 }
 
-// cardAt tells which card the range at i is on; -1: on none.
-func (p *picture) cardAt(i int) int32 {
-	if int(p.grps[i]) >= len(p.cards) {
-		return -1 // appended after the workflow was read
+// cardAt returns the index of the card that the i-th range of nodes is on, or noCard.
+func (cs *cardSet) cardAt(i int) int32 {
+	if int(cs.rangeCards[i]) >= len(cs.cards) {
+		return noCard // the nodes were appended after the workflow was read
 	}
-	return p.grps[i]
+	return cs.rangeCards[i]
 }
 
-// card gives a card by its group.
-func (p *picture) card(group int32) (*layout.Card, error) {
-	if group < 0 || int(group) >= len(p.cards) {
-		return nil, tables.Invalid("group is %d, the workflow has %d cards", group, len(p.cards))
+// card returns a card by its index, which the API calls its group.
+func (cs *cardSet) card(group int32) (*layout.Card, error) {
+	if group < 0 || int(group) >= len(cs.cards) {
+		return nil, tables.Invalid("group is %d, the workflow has %d cards", group, len(cs.cards))
 	}
-	return &p.cards[group], nil
+	return &cs.cards[group], nil
 }
 
-// cardSpan is a range of numbers on one card, both ends in it.
+// cardSpan is a range of nodes on one card. It includes both lo and hi.
 type cardSpan struct{ lo, hi int32 }
 
-// spans lists the ranges of a card's nodes from a number on.
-func (p *picture) spans(group, from int32) []cardSpan {
+// spans returns the ranges of the nodes on a card, leaving out the nodes before from.
+func (cs *cardSet) spans(group, from int32) []cardSpan {
 	var out []cardSpan
-	for i := range p.los {
-		if p.cardAt(i) != group {
+	for i := range cs.rangeStarts {
+		if cs.cardAt(i) != group {
 			continue
 		}
-		hi := p.nodes
-		if i+1 < len(p.los) {
-			hi = p.los[i+1] - 1
+		hi := cs.lastNode
+		if i+1 < len(cs.rangeStarts) {
+			hi = cs.rangeStarts[i+1] - 1
 		}
 		if hi >= from {
-			out = append(out, cardSpan{max(p.los[i], from), hi})
+			out = append(out, cardSpan{max(cs.rangeStarts[i], from), hi})
 		}
 	}
 	return out
 }
 
-// view is the picture as it is sent, without counts.
-func (p *picture) view() *heddlev1.GraphResponse {
-	resp := &heddlev1.GraphResponse{Groups: p.groups, Merged: p.merged}
-	if p.called {
-		resp.LastNode = p.nodes
+// response converts the cards to a response, whose counts are still empty.
+func (cs *cardSet) response() *heddlev1.GraphResponse {
+	resp := &heddlev1.GraphResponse{Groups: cs.groups, Merged: cs.merged}
+	if cs.hasCalls {
+		resp.LastNode = cs.lastNode
 	}
-	for i := range p.cards {
-		resp.Cards = append(resp.Cards, viewCard(int32(i), &p.cards[i]))
+	for i := range cs.cards {
+		resp.Cards = append(resp.Cards, cardFromLayout(int32(i), &cs.cards[i]))
 	}
-	for _, e := range p.edges {
+	for _, e := range cs.edges {
 		resp.Edges = append(resp.Edges, &heddlev1.CardEdge{From: e.From, To: e.To, On: uint32(e.On), Size: e.Size})
 	}
 	return resp

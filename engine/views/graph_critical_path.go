@@ -15,75 +15,77 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// pathSteps bounds the steps of a critical path.
-const pathSteps = 1000
+// maxPathSteps bounds the steps of a critical path.
+const maxPathSteps = 1000
 
-// CriticalPath follows what released what, back from the node that ended last, or
-// from the open job that became due last. A batch on the way stands behind its
-// members, where it has ended, else before them.
+// CriticalPath returns the chain of nodes that determined how long a workflow took. It starts at
+// the node that ended last, or at the open job that became due last, and goes back from each node
+// to the one that released it. In the response, a batch that has ended comes after its members,
+// and any other batch before them.
 func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1.CriticalPathRequest) (*heddlev1.CriticalPathResponse, error) {
-	w, err := v.show(ctx, id, req.GetMaxCards())
+	w, err := v.loadCards(ctx, id, req.GetMaxCards())
 	if err != nil {
 		return nil, err
 	}
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	walk := pathWalk{v: v, w: w, facts: map[int32]*fact{}, seen: map[int32]bool{}}
-	if err := walk.back(ctx); err != nil {
+	walk := pathWalk{v: v, workflow: w, summaries: map[int32]*nodeSummary{}, seen: map[int32]bool{}}
+	if err := walk.walkBack(ctx); err != nil {
 		return nil, fmt.Errorf("critical path of workflow %s: %w", id, err)
 	}
 	slices.Reverse(walk.path)
 	resp := &heddlev1.CriticalPathResponse{More: walk.more}
 	for _, node := range walk.path {
-		f := walk.facts[node]
+		summary := walk.summaries[node]
 		resp.Steps = append(resp.Steps, &heddlev1.PathStep{
-			Node: node, Group: w.picture.cardOf(node), Name: f.Name, Kind: f.kind, IsBatch: f.IsBatch, State: f.state,
-			ReleasedAt: walk.released(f), StartedAt: tables.ProtoTimeOfColumn(f.StartedAt), FinishedAt: tables.ProtoTimeOfColumn(f.FinishedAt),
+			Node: node, Group: w.cardSet.cardOf(node), Name: summary.Name, Kind: summary.kind, IsBatch: summary.IsBatch, State: summary.state,
+			ReleasedAt: walk.releasedAt(summary), StartedAt: tables.ProtoTimeOfColumn(summary.StartedAt), FinishedAt: tables.ProtoTimeOfColumn(summary.FinishedAt),
 		})
 	}
 	return resp, nil
 }
 
-// pathWalk goes back along the critical path.
+// pathWalk is the state of a walk backwards along the critical path.
 type pathWalk struct {
-	v     *Views
-	w     *shown
-	facts map[int32]*fact
-	seen  map[int32]bool
-	path  []int32 // the last step first
-	more  bool
+	v         *Views
+	workflow  *shownWorkflow
+	summaries map[int32]*nodeSummary
+	seen      map[int32]bool
+	path      []int32 // the last step first
+	more      bool    // the path is longer than maxPathSteps
 }
 
-// back walks from the end to a node that nobody released in the root.
-func (p *pathWalk) back(ctx context.Context) error {
-	node, err := p.last(ctx)
+// walkBack walks from the end of the path to its start, a member of the root that no node has released.
+func (p *pathWalk) walkBack(ctx context.Context) error {
+	node, err := p.lastNode(ctx)
 	if err != nil {
 		return err
 	}
 	for node != 0 && !p.more {
 		if p.seen[node] {
-			// Its batch, from whose end the walk came in: on to what released that.
-			node, err = p.before(ctx, node)
+			// The walk entered this batch from its end, and has now reached its first member.
+			// It continues with what released the batch.
+			node, err = p.predecessor(ctx, node)
 			if err != nil {
 				return err
 			}
 			continue
 		}
-		chain, err := p.v.rdb.ReleaseChain(ctx, db.ReleaseChainParams{WorkflowID: p.w.id, Node: node, MaxSteps: pathSteps})
+		chain, err := p.v.readDB.ReleaseChain(ctx, db.ReleaseChainParams{WorkflowID: p.workflow.id, Node: node, MaxSteps: maxPathSteps})
 		if err != nil {
 			return err
 		}
-		if err := p.know(ctx, chain); err != nil {
+		if err := p.loadSummaries(ctx, chain); err != nil {
 			return err
 		}
 		for _, n := range chain {
-			if p.facts[n] == nil || p.seen[n] {
-				return nil // pruned, or retried meanwhile
+			if p.summaries[n] == nil || p.seen[n] {
+				return nil // retention has removed the node, or it was retried meanwhile
 			}
-			if len(p.path) == pathSteps {
+			if len(p.path) == maxPathSteps {
 				p.more = true
 				return nil
 			}
@@ -91,9 +93,9 @@ func (p *pathWalk) back(ctx context.Context) error {
 			p.path = append(p.path, n)
 			node = n
 		}
-		f := p.facts[node]
-		if f.IsBatch && f.outcome() != 0 {
-			// It ended with its last member.
+		summary := p.summaries[node]
+		if summary.IsBatch && summary.outcome() != 0 {
+			// The batch ended when its last member did.
 			member, err := p.lastMember(ctx, node)
 			if err != nil {
 				return err
@@ -103,7 +105,7 @@ func (p *pathWalk) back(ctx context.Context) error {
 				continue
 			}
 		}
-		node, err = p.before(ctx, node)
+		node, err = p.predecessor(ctx, node)
 		if err != nil {
 			return err
 		}
@@ -111,53 +113,53 @@ func (p *pathWalk) back(ctx context.Context) error {
 	return nil
 }
 
-// before is what a node waited for that is on the path: its releaser, else the
-// batch around it, 0 being the root.
-func (p *pathWalk) before(ctx context.Context, node int32) (int32, error) {
-	f := p.facts[node]
-	if f.ReleasedBy != 0 {
-		if p.seen[f.ReleasedBy] {
+// predecessor returns what a node on the path waited for: the node that released it, or else the batch
+// around it. It returns 0 at the start of the path.
+func (p *pathWalk) predecessor(ctx context.Context, node int32) (int32, error) {
+	summary := p.summaries[node]
+	if summary.ReleasedBy != 0 {
+		if p.seen[summary.ReleasedBy] {
 			return 0, nil
 		}
-		return f.ReleasedBy, nil
+		return summary.ReleasedBy, nil
 	}
-	if f.Batch == 0 {
+	if summary.Batch == 0 {
 		return 0, nil
 	}
-	return f.Batch, p.know(ctx, []int32{f.Batch})
+	return summary.Batch, p.loadSummaries(ctx, []int32{summary.Batch})
 }
 
-// know reads the facts of nodes.
-func (p *pathWalk) know(ctx context.Context, nodes []int32) error {
-	missing := slices.DeleteFunc(slices.Clone(nodes), func(n int32) bool { return p.facts[n] != nil })
-	facts, err := p.v.facts(ctx, p.w.id, missing, p.w.now)
-	for n, f := range facts {
-		p.facts[n] = f
+// loadSummaries reads the summaries of those nodes that the walk has not read yet.
+func (p *pathWalk) loadSummaries(ctx context.Context, nodes []int32) error {
+	missing := slices.DeleteFunc(slices.Clone(nodes), func(n int32) bool { return p.summaries[n] != nil })
+	summaries, err := p.v.readNodeSummaries(ctx, p.workflow.id, missing, p.workflow.now)
+	for n, summary := range summaries {
+		p.summaries[n] = summary
 	}
 	return err
 }
 
-// last is where the path ends.
-func (p *pathWalk) last(ctx context.Context) (int32, error) {
-	if p.w.picture.lone {
+// lastNode returns the node at which the path ends.
+func (p *pathWalk) lastNode(ctx context.Context) (int32, error) {
+	if p.workflow.cardSet.isLoneJob {
 		return 1, nil
 	}
-	open, err := p.v.rdb.LastReleased(ctx, db.LastReleasedParams{WorkflowID: p.w.id, Now: tables.TimeParam(p.w.now)})
+	open, err := p.v.readDB.LastReleased(ctx, db.LastReleasedParams{WorkflowID: p.workflow.id, Now: tables.TimeParam(p.workflow.now)})
 	if err != nil {
 		return 0, err
 	}
 	if len(open) > 0 {
-		return p.outside(ctx, open[0])
+		return p.outermostFlow(ctx, open[0])
 	}
-	return p.member(ctx, 0, 1, p.w.nodes)
+	return p.lastMemberBetween(ctx, 0, 1, p.workflow.nodes)
 }
 
-// outside returns the outermost flow around a node, or else the node: calls are not steps of the path.
-func (p *pathWalk) outside(ctx context.Context, node int32) (int32, error) {
-	if !p.w.picture.called {
+// outermostFlow returns the outermost flow around a node, or the node itself if there is none. Calls are not part of the path.
+func (p *pathWalk) outermostFlow(ctx context.Context, node int32) (int32, error) {
+	if !p.workflow.cardSet.hasCalls {
 		return node, nil
 	}
-	around, err := p.v.rdb.BatchAncestry(ctx, db.BatchAncestryParams{WorkflowID: p.w.id, Node: node})
+	around, err := p.v.readDB.BatchAncestry(ctx, db.BatchAncestryParams{WorkflowID: p.workflow.id, Node: node})
 	for _, a := range around {
 		if a.Flags&tables.FlagFlow != 0 {
 			node = a.Node
@@ -166,40 +168,41 @@ func (p *pathWalk) outside(ctx context.Context, node int32) (int32, error) {
 	return node, err
 }
 
-// lastMember is the direct member of a batch that ended last, 0 if there is none.
+// lastMember returns the direct member of a batch that ended last, or 0 if there is none.
 func (p *pathWalk) lastMember(ctx context.Context, batch int32) (int32, error) {
-	rows, err := p.v.rdb.GetBatch(ctx, db.GetBatchParams{WorkflowID: p.w.id, Node: batch})
+	rows, err := p.v.readDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: p.workflow.id, Node: batch})
 	if err != nil || len(rows) == 0 {
 		return 0, err
 	}
-	return p.member(ctx, batch, rows[0].Lo, rows[0].Hi)
+	return p.lastMemberBetween(ctx, batch, rows[0].Lo, rows[0].Hi)
 }
 
-func (p *pathWalk) member(ctx context.Context, batch, lo, hi int32) (int32, error) {
-	nodes, err := p.v.rdb.LastEndedMember(ctx, db.LastEndedMemberParams{WorkflowID: p.w.id, Lo: lo, Hi: hi, Batch: batch})
+// lastMemberBetween is like lastMember, for a batch whose members lie between the nodes lo and hi.
+func (p *pathWalk) lastMemberBetween(ctx context.Context, batch, lo, hi int32) (int32, error) {
+	nodes, err := p.v.readDB.LastEndedMember(ctx, db.LastEndedMemberParams{WorkflowID: p.workflow.id, Lo: lo, Hi: hi, Batch: batch})
 	if err != nil || len(nodes) == 0 {
 		return 0, err
 	}
-	return nodes[0], p.know(ctx, nodes)
+	return nodes[0], p.loadSummaries(ctx, nodes)
 }
 
-// released is when the last thing that a node waited for was over.
-func (p *pathWalk) released(f *fact) *timestamppb.Timestamp {
-	if f.state == heddlev1.State_STATE_BLOCKED && f.Flags&tables.FlagParked == 0 {
+// releasedAt returns when the last thing that a node waited for was over, or nil if the node is still blocked.
+func (p *pathWalk) releasedAt(summary *nodeSummary) *timestamppb.Timestamp {
+	if summary.state == heddlev1.State_STATE_BLOCKED && summary.Flags&tables.FlagParked == 0 {
 		return nil
 	}
 	var at pgtype.Timestamptz
 	switch {
-	case f.ReleasedBy != 0:
-		if by := p.facts[f.ReleasedBy]; by != nil {
+	case summary.ReleasedBy != 0:
+		if by := p.summaries[summary.ReleasedBy]; by != nil {
 			at = by.FinishedAt
 		}
-	case f.Batch != 0:
-		if around := p.facts[f.Batch]; around != nil {
+	case summary.Batch != 0:
+		if around := p.summaries[summary.Batch]; around != nil {
 			at = around.StartedAt
 		}
 	default:
-		return tables.ProtoTime(later(uid.Time(p.w.id), time.Unix(0, 0)))
+		return tables.ProtoTime(laterOf(uid.Time(p.workflow.id), time.Unix(0, 0)))
 	}
 	return tables.ProtoTimeOfColumn(at)
 }

@@ -73,7 +73,7 @@ func TestCriticalPath(t *testing.T) {
 	// The latest of a chain that is longer than an answer.
 	var nodes []model.NewNode
 	var edges []dag.Edge
-	for i := range pathSteps + 50 {
+	for i := range maxPathSteps + 50 {
 		nodes = append(nodes, job("x"))
 		if i > 0 {
 			edges = append(edges, dag.Edge{Parent: dag.ID(i), Child: dag.ID(i + 1), On: 1})
@@ -84,7 +84,7 @@ func TestCriticalPath(t *testing.T) {
 	exec(t, s, `UPDATE jobs SET released_by = NULLIF(node - 1, 0), state = 1 WHERE workflow_id = $1`, long.ID)
 	exec(t, s, `UPDATE jobs SET run_at = run_at + node * interval '1 us' WHERE workflow_id = $1`, long.ID)
 	resp, err := s.CriticalPath(ctx, long.ID, &heddlev1.CriticalPathRequest{})
-	if err != nil || len(resp.GetSteps()) != pathSteps || !resp.GetMore() || resp.GetSteps()[pathSteps-1].GetNode() != pathSteps+50 || resp.GetSteps()[0].GetNode() != 51 {
+	if err != nil || len(resp.GetSteps()) != maxPathSteps || !resp.GetMore() || resp.GetSteps()[maxPathSteps-1].GetNode() != maxPathSteps+50 || resp.GetSteps()[0].GetNode() != 51 {
 		t.Errorf("long chain: %d steps, more %t, %v", len(resp.GetSteps()), resp.GetMore(), err)
 	}
 	// Whatever the graph: the path ends, and nothing stands on it twice.
@@ -276,7 +276,7 @@ func TestRelatives(t *testing.T) {
 	fan := graphOf(nodes, edges...)
 	submitOne(t, s, fan)
 	r, err := s.Relatives(ctx, uid.Job{Workflow: fan.ID, Node: 1})
-	if err != nil || len(r.GetAfter()) != relativesShown || r.GetAfterTotal() != 129 || r.GetBeforeTotal() != 0 {
+	if err != nil || len(r.GetAfter()) != maxRelatives || r.GetAfterTotal() != 129 || r.GetBeforeTotal() != 0 {
 		t.Errorf("of a fan: %d of %d, %v", len(r.GetAfter()), r.GetAfterTotal(), err)
 	}
 	if _, err := s.Relatives(ctx, uid.Job{Workflow: id, Node: 50}); !errors.Is(err, model.ErrNotFound) {

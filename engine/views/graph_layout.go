@@ -10,59 +10,60 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Up to so many nodes and edges a graph to which was appended is laid out anew
-// when somebody looks at it. In a larger one what was appended stands in one
-// card.
+// After an append, a graph with up to this many nodes and edges is laid out again when somebody
+// looks at it. In a larger graph, all appended nodes go on one card.
 const (
-	layoutNodes = 20_000
-	layoutEdges = 10 * layoutNodes
+	maxLayoutNodes = 20_000
+	maxLayoutEdges = 10 * maxLayoutNodes
 )
 
-// structure is a graph as it was read, for the layout. Node numbers are places.
-type structure struct {
-	batches []dag.ID
-	kind    []int32
+// layoutGraph is a graph that was read from the database, as package layout needs it.
+type layoutGraph struct {
+	// These four slices are indexed by node.
+	batches []dag.ID // the batch around the node
+	kind    []int32  // an index into kinds
 	names   []string
 	isBatch []bool
-	kinds   []string
-	edges   []db.EdgesOfGraphRow
+
+	kinds []string
+	edges []db.EdgesOfGraphRow
 }
 
-func (g *structure) Len() int                   { return len(g.batches) - 1 }
-func (g *structure) Batch(id dag.ID) dag.ID     { return g.batches[id] }
-func (g *structure) IsBatch(id dag.ID) bool     { return g.isBatch[id] }
-func (g *structure) Name(id dag.ID) string      { return g.names[id] }
-func (g *structure) Kind(id dag.ID) int32       { return g.kind[id] }
-func (g *structure) KindName(kind int32) string { return g.kinds[kind] }
-func (g *structure) NumEdges() int              { return len(g.edges) }
+func (g *layoutGraph) Len() int                   { return len(g.batches) - 1 }
+func (g *layoutGraph) Batch(id dag.ID) dag.ID     { return g.batches[id] }
+func (g *layoutGraph) IsBatch(id dag.ID) bool     { return g.isBatch[id] }
+func (g *layoutGraph) Name(id dag.ID) string      { return g.names[id] }
+func (g *layoutGraph) Kind(id dag.ID) int32       { return g.kind[id] }
+func (g *layoutGraph) KindName(kind int32) string { return g.kinds[kind] }
+func (g *layoutGraph) NumEdges() int              { return len(g.edges) }
 
-func (g *structure) Edge(i int) dag.Edge {
+func (g *layoutGraph) Edge(i int) dag.Edge {
 	e := &g.edges[i]
 	return dag.Edge{Parent: dag.ID(e.Parent), Child: dag.ID(e.Child), On: dag.Outcome(e.OnSet)}
 }
 
-var _ layout.Structure = (*structure)(nil)
+var _ layout.Structure = (*layoutGraph)(nil)
 
-// layOutAgain has the cards of a graph of n nodes made anew and stored, unless that
-// is not to be done. What a graph consists of is only ever added to: it is read
-// without a lock.
-func (v *Views) layOutAgain(ctx context.Context, id uid.Workflow, n int32, hasCards bool) (err error) {
-	var g *structure
-	if n <= layoutNodes {
-		g, err = v.readStructure(ctx, id, n)
+// updateLayout computes and stores the cards of a graph with n nodes. If the graph is too large, it
+// only makes sure that its first nodes have cards. Nodes and edges are only ever added to a graph,
+// so reading them needs no lock.
+func (v *Views) updateLayout(ctx context.Context, id uid.Workflow, n int32, hasCards bool) (err error) {
+	var g *layoutGraph
+	if n <= maxLayoutNodes {
+		g, err = v.readLayoutGraph(ctx, id, n)
 	}
 	switch {
 	case g != nil:
 		err = v.writer.LayOut(ctx, id, g)
 	case err == nil && !hasCards:
-		_, err = v.layOutFirst(ctx, id, n)
+		_, err = v.layOutFirstNodes(ctx, id, n)
 	}
 	return err
 }
 
-// layOutFirst stores the cards that a graph would have had if somebody had looked at it while it was small.
-// Its first n nodes are no calls of flows.
-func (v *Views) layOutFirst(ctx context.Context, id uid.Workflow, n int32) (stored bool, err error) {
+// layOutFirstNodes stores the cards that a graph would have had if somebody had looked at it while it was small.
+// None of the first n nodes may be a call of a flow.
+func (v *Views) layOutFirstNodes(ctx context.Context, id uid.Workflow, n int32) (stored bool, err error) {
 	n = min(n, tables.MaxNodesWithLazyCards)
 	g, _, err := v.readSpans(ctx, id, []db.MemberSpansRow{{Lo: 1, Hi: n}})
 	if g == nil {
@@ -71,14 +72,14 @@ func (v *Views) layOutFirst(ctx context.Context, id uid.Workflow, n int32) (stor
 	return true, v.writer.LayOut(ctx, id, g)
 }
 
-// readStructure reads the first n nodes of a graph, all there are; nil if it has
-// too many edges, or not all of its nodes are there.
-func (v *Views) readStructure(ctx context.Context, id uid.Workflow, n int32) (*structure, error) {
+// readLayoutGraph reads a graph that is expected to have n nodes. It returns nil if the graph has
+// another number of nodes, or too many edges.
+func (v *Views) readLayoutGraph(ctx context.Context, id uid.Workflow, n int32) (*layoutGraph, error) {
 	var edges []db.EdgesOfGraphRow
 	var nodes []db.NodesOfGraphRow
 	var additions []db.AdditionsRow
-	err := v.snapshot(ctx, func(q *db.Queries) (err error) {
-		nodes, err = q.NodesOfGraph(ctx, db.NodesOfGraphParams{WorkflowID: id, MaxRows: layoutNodes + 1})
+	err := v.inSnapshot(ctx, func(q *db.Queries) (err error) {
+		nodes, err = q.NodesOfGraph(ctx, db.NodesOfGraphParams{WorkflowID: id, MaxRows: maxLayoutNodes + 1})
 		if err != nil {
 			return err
 		}
@@ -86,23 +87,23 @@ func (v *Views) readStructure(ctx context.Context, id uid.Workflow, n int32) (*s
 		if err != nil {
 			return err
 		}
-		edges, err = q.EdgesOfGraph(ctx, db.EdgesOfGraphParams{WorkflowID: id, MaxRows: layoutEdges + 1})
+		edges, err = q.EdgesOfGraph(ctx, db.EdgesOfGraphParams{WorkflowID: id, MaxRows: maxLayoutEdges + 1})
 		return err
 	})
-	if err != nil || len(nodes) != int(n) || len(edges) > layoutEdges {
-		return nil, err // more nodes than n: appended just now, for the next one who looks
+	if err != nil || len(nodes) != int(n) || len(edges) > maxLayoutEdges {
+		return nil, err // if nodes were appended just now, the next read lays them out
 	}
-	g, err := v.newStructure(ctx, nodes, edges)
+	g, err := v.newLayoutGraph(ctx, nodes, edges)
 	if g != nil {
 		g.drawAdditions(additions)
 	}
 	return g, err
 }
 
-// newStructure makes the structure of nodes that are numbered from 1 without gaps; nil if they are not.
-func (v *Views) newStructure(ctx context.Context, nodes []db.NodesOfGraphRow, edges []db.EdgesOfGraphRow) (*structure, error) {
+// newLayoutGraph makes a graph from rows. It returns nil unless the nodes are numbered from 1 without gaps.
+func (v *Views) newLayoutGraph(ctx context.Context, nodes []db.NodesOfGraphRow, edges []db.EdgesOfGraphRow) (*layoutGraph, error) {
 	n := int32(len(nodes))
-	g := &structure{
+	g := &layoutGraph{
 		batches: make([]dag.ID, n+1), kind: make([]int32, n+1), names: make([]string, n+1), isBatch: make([]bool, n+1), kinds: []string{""}, edges: edges,
 	}
 	kindOf := map[int32]int32{0: 0}
@@ -136,12 +137,13 @@ func (v *Views) newStructure(ctx context.Context, nodes []db.NodesOfGraphRow, ed
 	return g, nil
 }
 
-// drawAdditions adds lines from jobs to the first nodes of what they have added. These are no edges of the workflow.
-func (g *structure) drawAdditions(additions []db.AdditionsRow) {
-	tied := map[int32]bool{} // it follows the job already, or another of its nodes
+// drawAdditions adds lines from each job to the first nodes that it has added to the graph.
+// The lines are only drawn; they are not edges of the workflow.
+func (g *layoutGraph) drawAdditions(additions []db.AdditionsRow) {
+	hasLine := map[int32]bool{} // added nodes that already follow the job, or another node that it added
 	for _, e := range g.edges {
 		if a, added := db.AdditionOf(additions, e.Child); added && (e.Parent >= a.FirstNode || e.Parent == a.ByNode) {
-			tied[e.Child] = true
+			hasLine[e.Child] = true
 		}
 	}
 	for _, a := range additions {
@@ -150,7 +152,7 @@ func (g *structure) drawAdditions(additions []db.AdditionsRow) {
 			on = dag.Always
 		}
 		for node := a.FirstNode; node < a.FirstNode+a.Nodes && int(node) < len(g.batches); node++ {
-			if !tied[node] && g.batches[node] == g.batches[a.ByNode] {
+			if !hasLine[node] && g.batches[node] == g.batches[a.ByNode] {
 				g.edges = append(g.edges, db.EdgesOfGraphRow{Parent: a.ByNode, Child: node, OnSet: int16(on)})
 			}
 		}

@@ -15,22 +15,22 @@ import (
 )
 
 const (
-	// mosaicMost is the number of members whose states one answer has.
-	mosaicMost = 200_000
-	// windowNodes is how many numbers one read of a card's members spans.
+	// maxMosaicNodes bounds the members whose states one response has.
+	maxMosaicNodes = 200_000
+	// windowNodes is the width of the range of nodes that one query for a card's members reads.
 	windowNodes = 50_000
 )
 
-// shown is a workflow as it is shown, for reads of a card.
-type shown struct {
+// shownWorkflow is a workflow with its cards, as they were at the time now.
+type shownWorkflow struct {
 	id      uid.Workflow
 	now     time.Time
 	nodes   int32
-	picture *picture
+	cardSet *cardSet
 }
 
-// show finds the picture in which a request names a card.
-func (v *Views) show(ctx context.Context, id uid.Workflow, maxCards int32) (*shown, error) {
+// loadCards loads the cards of a workflow. A request names a card by its index, which depends on maxCards.
+func (v *Views) loadCards(ctx context.Context, id uid.Workflow, maxCards int32) (*shownWorkflow, error) {
 	limit, err := cardLimit(int(maxCards))
 	if err != nil {
 		return nil, err
@@ -43,23 +43,23 @@ func (v *Views) show(ctx context.Context, id uid.Workflow, maxCards int32) (*sho
 	if err != nil {
 		return nil, err
 	}
-	p, err := v.picture(ctx, id, limit, nodes)
+	cs, err := v.loadCardSet(ctx, id, limit, nodes)
 	if err != nil {
 		return nil, fmt.Errorf("cards of workflow %s: %w", id, err)
 	}
-	return &shown{id: id, now: now, nodes: nodes, picture: p}, nil
+	return &shownWorkflow{id: id, now: now, nodes: nodes, cardSet: cs}, nil
 }
 
-// nodeCount is the number of nodes of a workflow.
+// nodeCount returns the number of nodes of a workflow, which is 1 for a lone job.
 func (v *Views) nodeCount(ctx context.Context, id uid.Workflow) (int32, error) {
-	rows, err := v.rdb.FindWorkflow(ctx, id)
+	rows, err := v.readDB.FindWorkflow(ctx, id)
 	if err != nil {
 		return 0, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	if len(rows) > 0 {
 		return rows[0].NextNode - 1, nil
 	}
-	lone, err := v.rdb.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: 1})
+	lone, err := v.readDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: 1})
 	if err != nil {
 		return 0, fmt.Errorf("workflow %s: %w", id, err)
 	}
@@ -69,8 +69,8 @@ func (v *Views) nodeCount(ctx context.Context, id uid.Workflow) (int32, error) {
 	return 1, nil
 }
 
-// window cuts the next window from spans: numbers lo to hi, and the spans in it.
-func window(spans []cardSpan) (in, rest []cardSpan) {
+// nextWindow divides spans into those within windowNodes of the first node, and the rest.
+func nextWindow(spans []cardSpan) (in, rest []cardSpan) {
 	lo := spans[0].lo
 	for i, span := range spans {
 		if int64(span.hi)-int64(lo) < windowNodes {
@@ -87,50 +87,50 @@ func window(spans []cardSpan) (in, rest []cardSpan) {
 	return spans, nil
 }
 
-// contains reports whether a number is in one of the spans, which are in order.
-func contains(spans []cardSpan, node int32) bool {
+// spansContain reports whether a number is in one of the spans, which are in order.
+func spansContain(spans []cardSpan, node int32) bool {
 	i, found := slices.BinarySearchFunc(spans, node, func(s cardSpan, n int32) int { return int(s.lo) - int(n) })
 	return found || i > 0 && node <= spans[i-1].hi
 }
 
-// Mosaic gives the state of every member of a card, by number.
+// Mosaic returns the state of every node on a card, in the order of their numbers.
 func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.MosaicRequest) (*heddlev1.MosaicResponse, error) {
-	w, err := v.show(ctx, id, req.GetMaxCards())
+	w, err := v.loadCards(ctx, id, req.GetMaxCards())
 	if err != nil {
 		return nil, err
 	}
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	if _, err := w.picture.card(req.GetGroup()); err != nil {
+	if _, err := w.cardSet.card(req.GetGroup()); err != nil {
 		return nil, err
 	}
 	resp := &heddlev1.MosaicResponse{}
 	leased := v.leasedNodes(id)
 	var last int32
-	even := true
-	for rest := w.picture.spans(req.GetGroup(), 1); len(rest) > 0; {
-		if len(resp.States) >= mosaicMost {
+	withoutGaps := true
+	for rest := w.cardSet.spans(req.GetGroup(), 1); len(rest) > 0; {
+		if len(resp.States) >= maxMosaicNodes {
 			for _, span := range rest {
 				resp.LeftOut += span.hi - span.lo + 1
 			}
 			break
 		}
 		var in []cardSpan
-		in, rest = window(rest)
-		rows, err := v.rdb.NodeStates(ctx, db.NodeStatesParams{
+		in, rest = nextWindow(rest)
+		rows, err := v.readDB.NodeStates(ctx, db.NodeStatesParams{
 			WorkflowID: id, Lo: in[0].lo, Hi: in[len(in)-1].hi, Leased: leased, Now: tables.TimeParam(w.now),
 		})
 		if err != nil {
 			return nil, fmt.Errorf("mosaic of workflow %s: %w", id, err)
 		}
 		for _, r := range rows {
-			if !contains(in, r.Node) {
+			if !spansContain(in, r.Node) {
 				continue
 			}
-			if len(resp.States) == mosaicMost {
+			if len(resp.States) == maxMosaicNodes {
 				resp.LeftOut++
 				continue
 			}
@@ -138,19 +138,19 @@ func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.Mosai
 				resp.First = r.Node
 			} else {
 				resp.Gaps = append(resp.Gaps, r.Node-last)
-				even = even && r.Node == last+1
+				withoutGaps = withoutGaps && r.Node == last+1
 			}
 			resp.States = append(resp.States, byte(tables.DecodeNodeState(r.State)))
 			last = r.Node
 		}
 	}
-	if even {
+	if withoutGaps {
 		resp.Gaps = nil
 	}
 	return resp, nil
 }
 
-// Members pages through the members of a card by number.
+// Members returns a page of the nodes on a card, in the order of their numbers.
 func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.MembersRequest) (*heddlev1.MembersResponse, error) {
 	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
@@ -163,16 +163,16 @@ func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.Memb
 	if after.ID != id {
 		return nil, tables.Invalid("page_token %q belongs to another workflow", req.GetPageToken())
 	}
-	w, err := v.show(ctx, id, req.GetMaxCards())
+	w, err := v.loadCards(ctx, id, req.GetMaxCards())
 	if err != nil {
 		return nil, err
 	}
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	nodes, next, err := v.members(ctx, w, req.GetGroup(), tables.NewStateSet(req.GetStates()), after.Node, int(size))
+	nodes, next, err := v.readCardMembers(ctx, w, req.GetGroup(), tables.NewStateSet(req.GetStates()), after.Node, int(size))
 	if err != nil {
 		return nil, err
 	}
@@ -182,10 +182,10 @@ func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.Memb
 	}
 	for _, n := range nodes {
 		if n.batch != nil {
-			resp.Batches = append(resp.Batches, viewBatch(n.batch))
+			resp.Batches = append(resp.Batches, batchFromRow(n.batch))
 			continue
 		}
-		job, err := v.viewJob(ctx, n.job, w.now)
+		job, err := v.jobFromRow(ctx, n.job, w.now)
 		if err != nil {
 			return nil, err
 		}
@@ -194,29 +194,29 @@ func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.Memb
 	return resp, v.showTroubles(ctx, resp.Jobs...)
 }
 
-// members reads the members of a card behind a number, up to size. next is where
-// to go on, 0 at the end.
-func (v *Views) members(ctx context.Context, w *shown, group int32, f tables.StateSet, after int32, size int) (found []oneNode, next int32, err error) {
-	if _, err := w.picture.card(group); err != nil {
+// readCardMembers reads up to size nodes of a card that come after the given one. next is the node after
+// which to continue, or 0 at the end.
+func (v *Views) readCardMembers(ctx context.Context, w *shownWorkflow, group int32, states tables.StateSet, after int32, size int) (found []nodeRow, next int32, err error) {
+	if _, err := w.cardSet.card(group); err != nil {
 		return nil, 0, err
 	}
 	if after == math.MaxInt32 {
 		return nil, 0, nil
 	}
 	began := time.Now()
-	for rest := w.picture.spans(group, after+1); len(rest) > 0; {
+	for rest := w.cardSet.spans(group, after+1); len(rest) > 0; {
 		var in []cardSpan
-		in, rest = window(rest)
+		in, rest = nextWindow(rest)
 		at, until := in[0].lo-1, in[len(in)-1].hi
 		for more := true; more; {
-			var rows []oneNode
-			rows, more, err = v.nodesBetween(ctx, w.id, AllNodes, f, at, until, max(size-len(found), paging.DefaultSize), w.now)
+			var rows []nodeRow
+			rows, more, err = v.nodesBetween(ctx, w.id, AllNodes, states, at, until, max(size-len(found), paging.DefaultSize), w.now)
 			if err != nil {
 				return nil, 0, fmt.Errorf("members of workflow %s: %w", w.id, err)
 			}
 			for i := range rows {
 				at = rows[i].number
-				if !contains(in, at) {
+				if !spansContain(in, at) {
 					continue
 				}
 				if len(found) == size {

@@ -11,13 +11,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// relativesShown bounds the relatives of each kind.
-const relativesShown = 100
+// maxRelatives bounds the parents of a response, and its continuations.
+const maxRelatives = 100
 
-// Relatives gives what stands directly before and behind a node, job or batch,
-// and the batches around it, the workflow first.
+// Relatives returns the parents and the continuations of a job or batch, and the batches around it, the workflow first.
 func (v *Views) Relatives(ctx context.Context, id uid.Job) (*heddlev1.JobServiceRelativesResponse, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -34,11 +33,11 @@ func (v *Views) relatives(ctx context.Context, id uid.Job) (*heddlev1.JobService
 	if err != nil {
 		return nil, err
 	}
-	up, err := v.rdb.EdgesUp(ctx, db.EdgesUpParams{WorkflowID: id.Workflow, Nodes: []int32{id.Node}, MaxRows: relativesShown})
+	up, err := v.readDB.EdgesUp(ctx, db.EdgesUpParams{WorkflowID: id.Workflow, Nodes: []int32{id.Node}, MaxRows: maxRelatives})
 	if err != nil {
 		return nil, err
 	}
-	down, err := v.rdb.EdgesDown(ctx, db.EdgesDownParams{WorkflowID: id.Workflow, Nodes: []int32{id.Node}, MaxRows: relativesShown})
+	down, err := v.readDB.EdgesDown(ctx, db.EdgesDownParams{WorkflowID: id.Workflow, Nodes: []int32{id.Node}, MaxRows: maxRelatives})
 	if err != nil {
 		return nil, err
 	}
@@ -50,49 +49,49 @@ func (v *Views) relatives(ctx context.Context, id uid.Job) (*heddlev1.JobService
 		nodes = append(nodes, e.Child)
 	}
 	slices.Sort(nodes)
-	facts, err := v.facts(ctx, id.Workflow, slices.Compact(nodes), now)
+	summaries, err := v.readNodeSummaries(ctx, id.Workflow, slices.Compact(nodes), now)
 	if err != nil {
 		return nil, err
 	}
-	self := facts[id.Node]
+	self := summaries[id.Node]
 	if self == nil {
 		return nil, notFoundJob(id)
 	}
 	resp := &heddlev1.JobServiceRelativesResponse{BeforeTotal: int32(len(up)), AfterTotal: int32(len(down))}
 	for _, e := range up {
-		if f := facts[e.Parent]; f != nil {
-			resp.Before = append(resp.Before, relative(f, f, int32(e.OnSet)))
+		if summary := summaries[e.Parent]; summary != nil {
+			resp.Before = append(resp.Before, describeRelative(summary, summary, int32(e.OnSet)))
 		}
 	}
 	for _, e := range down {
-		if f := facts[e.Child]; f != nil {
-			resp.After = append(resp.After, relative(f, self, int32(e.OnSet)))
+		if summary := summaries[e.Child]; summary != nil {
+			resp.After = append(resp.After, describeRelative(summary, self, int32(e.OnSet)))
 		}
 	}
-	if len(up) == relativesShown || len(down) == relativesShown {
-		total, err := v.rdb.CountEdges(ctx, db.CountEdgesParams{WorkflowID: id.Workflow, Node: id.Node})
+	if len(up) == maxRelatives || len(down) == maxRelatives {
+		total, err := v.readDB.CountEdges(ctx, db.CountEdgesParams{WorkflowID: id.Workflow, Node: id.Node})
 		if err != nil {
 			return nil, err
 		}
 		resp.BeforeTotal, resp.AfterTotal = int32(total.Up), int32(total.Down)
 	}
-	root, err := v.rdb.FindWorkflow(ctx, id.Workflow)
+	root, err := v.readDB.FindWorkflow(ctx, id.Workflow)
 	if err != nil {
 		return nil, err
 	}
-	for _, w := range root { // a lone job has none: that tells it from others
-		resp.Around = append(resp.Around, &heddlev1.BatchName{Name: text(w.Name), State: tables.BatchState(w.State, w.Outcome)})
+	for _, w := range root { // a lone job has no root, so its Around stays empty
+		resp.Around = append(resp.Around, &heddlev1.BatchName{Name: textOrEmpty(w.Name), State: tables.BatchState(w.State, w.Outcome)})
 	}
 	if self.Batch == 0 {
 		return resp, nil
 	}
-	around, err := v.rdb.BatchAncestry(ctx, db.BatchAncestryParams{WorkflowID: id.Workflow, Node: self.Batch})
+	around, err := v.readDB.BatchAncestry(ctx, db.BatchAncestryParams{WorkflowID: id.Workflow, Node: self.Batch})
 	if err != nil {
 		return nil, err
 	}
 	slices.Reverse(around)
 	for _, b := range around {
-		if !b.Single { // the workflow stands for it
+		if !b.Single { // a flow that was submitted alone is already listed, as the workflow
 			resp.Around = append(resp.Around, &heddlev1.BatchName{
 				Node: b.Node, Name: b.Name, State: tables.BatchState(b.State, b.Outcome), Flow: b.Flags&tables.FlagFlow != 0,
 			})
@@ -101,13 +100,14 @@ func (v *Views) relatives(ctx context.Context, id uid.Job) (*heddlev1.JobService
 	return resp, nil
 }
 
-// relative shows one end of an edge whose parent decides what became of it. A
-// failed parent that holds keeps its other edges open.
-func relative(f, parent *fact, on int32) *heddlev1.Relative {
-	r := &heddlev1.Relative{Node: f.Node, Name: f.Name, Kind: f.kind, State: f.state, On: uint32(on)}
+// describeRelative describes the node at one end of an edge, and whether the edge has fired or died. That
+// depends on the parent. If a parent has failed with HoldOnFailure, the edges that did not fire stay open.
+func describeRelative(summary, parent *nodeSummary, on int32) *heddlev1.Relative {
+	r := &heddlev1.Relative{Node: summary.Node, Name: summary.Name, Kind: summary.kind, State: summary.state, On: uint32(on)}
 	if outcome := parent.outcome(); outcome != 0 {
 		r.Fired = outcome&on != 0
-		r.Died = !r.Fired && !(parent.state == heddlev1.State_STATE_FAILED && parent.Flags&tables.FlagHold != 0)
+		onHold := parent.state == heddlev1.State_STATE_FAILED && parent.Flags&tables.FlagHold != 0
+		r.Died = !r.Fired && !onHold
 	}
 	return r
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// An answer has up to innerFlowsShown flows, which are among the first innerFlowsRead open jobs after the outer one.
+// A response has up to maxInnerFlows flows. They are searched among the first maxInnerFlowSearchJobs open jobs after the outer flow.
 const (
-	innerFlowsShown = 100
-	innerFlowsRead  = 10_000
+	maxInnerFlows          = 100
+	maxInnerFlowSearchJobs = 10_000
 )
 
 // AwaitedAt returns the first flow inside another that is waiting for a signal, or nil if there is none.
@@ -30,33 +30,33 @@ func (v *Views) AwaitedAt(ctx context.Context, outer uid.Job, signal string) (*h
 // innerFlows returns the flows inside another, at any depth, that are waiting for a message.
 // listened is a signal between two zero bytes, or empty for any.
 func (v *Views) innerFlows(ctx context.Context, outer uid.Job, listened []byte) ([]*heddlev1.InnerFlow, error) {
-	listening, err := v.rdb.ListeningFlows(ctx, db.ListeningFlowsParams{
-		ID: outer.Workflow, Node: outer.Node, Signal: listened, MaxRead: innerFlowsRead, MaxRows: innerFlowsRead,
+	listening, err := v.readDB.ListeningFlows(ctx, db.ListeningFlowsParams{
+		ID: outer.Workflow, Node: outer.Node, Signal: listened, MaxRead: maxInnerFlowSearchJobs, MaxRows: maxInnerFlowSearchJobs,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("flows inside flow %s: %w", outer, err)
 	}
 	var inner []*heddlev1.InnerFlow
-	for part := range slices.Chunk(listening, 2*innerFlowsShown) {
-		found, err := v.thoseInside(ctx, outer, part)
+	for part := range slices.Chunk(listening, 2*maxInnerFlows) {
+		found, err := v.describeFlowsInside(ctx, outer, part)
 		if err != nil {
 			return nil, fmt.Errorf("flows inside flow %s: %w", outer, err)
 		}
 		inner = append(inner, found...)
-		if len(inner) >= innerFlowsShown {
-			return inner[:innerFlowsShown], nil
+		if len(inner) >= maxInnerFlows {
+			return inner[:maxInnerFlows], nil
 		}
 	}
 	return inner, nil
 }
 
-// thoseInside describes those of some flows that are inside the outer one.
-func (v *Views) thoseInside(ctx context.Context, outer uid.Job, listening []db.ListeningFlowsRow) ([]*heddlev1.InnerFlow, error) {
+// describeFlowsInside describes those of the listening flows that are inside the outer one.
+func (v *Views) describeFlowsInside(ctx context.Context, outer uid.Job, listening []db.ListeningFlowsRow) ([]*heddlev1.InnerFlow, error) {
 	var ask db.BatchesAroundParams
 	for _, f := range listening {
 		ask.Ids, ask.Nodes = append(ask.Ids, outer.Workflow), append(ask.Nodes, f.Node)
 	}
-	rows, err := v.rdb.BatchesAround(ctx, ask)
+	rows, err := v.readDB.BatchesAround(ctx, ask)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (v *Views) thoseInside(ctx context.Context, outer uid.Job, listening []db.L
 	return inner, nil
 }
 
-// pathFromRoot returns the path of a node, which is empty if a name is missing, and reports whether it leads through outer.
+// pathFromRoot returns the path of a node, or "" if a name on it is missing. It also reports whether the node lies inside outer.
 func pathFromRoot(around map[int32]db.BatchesAroundRow, node, outer int32) (path string, inside bool) {
 	var names []string
 	for at := node; at != 0; at = around[at].Parent {

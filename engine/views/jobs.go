@@ -13,21 +13,22 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// undone is what attempts.how adds to the outcome of an end that was undone.
-const undone = 10
+// howUndoneOffset is added to the outcome in the column attempts.how if a command, such as a retry, has
+// taken back that end of the job.
+const howUndoneOffset = 10
 
-// attemptWords are the texts of attempts.how.
+// attemptWords maps the values of the column attempts.how to the words of the API.
 var attemptWords = map[int16]string{
 	int16(model.EndFailed): "failed", int16(model.EndLost): "lost", int16(model.EndSnoozed): "snoozed",
 	int16(model.EndReleased): "released", int16(model.EndTimeout): "timeout", int16(model.EndThrottled): "snoozed",
-	undone + int16(dag.Succeeded): "succeeded", undone + int16(dag.Failed): "failed", undone + int16(dag.Cancelled): "cancelled",
+	howUndoneOffset + int16(dag.Succeeded): "succeeded", howUndoneOffset + int16(dag.Failed): "failed", howUndoneOffset + int16(dag.Cancelled): "cancelled",
 }
 
-// Job gives one job with its args and result, the attempts before its present
-// one, and what people did to it, the newest first. model.ErrNotFound if there
-// is none of that number; the text tells if it is that of a batch.
+// Job returns one job with its arguments, its result, its earlier attempts, and what people did
+// to it, newest first. If there is no such job, the error is model.ErrNotFound, and its text says
+// whether the node is a batch.
 func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -36,30 +37,30 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	row, err := v.viewRow(ctx, id)
+	row, err := v.readJobRow(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	job, err := v.viewJob(ctx, row, now)
+	job, err := v.jobFromRow(ctx, row, now)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := v.showStart(ctx, row, job); err != nil {
+	if _, err := v.showFlowStart(ctx, row, job); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
 	if err := v.showTroubles(ctx, job); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
-	keys := keyed{}
+	keys := uniqueKeyFields{}
 	keys.add(id.Workflow, row.Flags, &job.Unique)
-	if err := errors.Join(keys.show(ctx, v.rdb), v.showLiveRuns(ctx, []viewRow{*row}, []*heddlev1.Job{job})); err != nil {
+	if err := errors.Join(keys.fill(ctx, v.readDB), v.showLiveRuns(ctx, []jobRow{*row}, []*heddlev1.Job{job})); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
-	job.Args, job.Result, err = v.bodies(ctx, id, row.Flags)
+	job.Args, job.Result, err = v.readArgsAndResult(ctx, id, row.Flags)
 	if err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
-	attempts, err := v.rdb.JobAttempts(ctx, db.JobAttemptsParams{WorkflowID: id.Workflow, Node: id.Node})
+	attempts, err := v.readDB.JobAttempts(ctx, db.JobAttemptsParams{WorkflowID: id.Workflow, Node: id.Node})
 	if err != nil {
 		return nil, fmt.Errorf("attempts of job %s: %w", id, err)
 	}
@@ -69,23 +70,23 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 			StartedAt: tables.ProtoTimeOfColumn(a.StartedAt), FinishedAt: tables.ProtoTimeOfColumn(a.FinishedAt), UndoneAt: tables.ProtoTimeOfColumn(a.UndoneAt),
 		})
 	}
-	job.Actions, err = v.actions(ctx, id, job)
+	job.Actions, err = v.readJobActions(ctx, id, job)
 	if err != nil {
 		return nil, fmt.Errorf("actions on job %s: %w", id, err)
 	}
-	job.FormerArgs, err = v.formerArgs(ctx, id, job.Actions)
+	job.FormerArgs, err = v.readFormerArgs(ctx, id, job.Actions)
 	return job, err
 }
 
-func (v *Views) viewRow(ctx context.Context, id uid.Job) (*viewRow, error) {
-	rows, err := v.rdb.ViewJob(ctx, db.ViewJobParams{WorkflowID: id.Workflow, Node: id.Node})
+func (v *Views) readJobRow(ctx context.Context, id uid.Job) (*jobRow, error) {
+	rows, err := v.readDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: id.Workflow, Node: id.Node})
 	if err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
 	if len(rows) > 0 {
 		return &rows[0], nil
 	}
-	batches, err := v.rdb.GetBatch(ctx, db.GetBatchParams{WorkflowID: id.Workflow, Node: id.Node})
+	batches, err := v.readDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: id.Workflow, Node: id.Node})
 	if err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
@@ -95,9 +96,9 @@ func (v *Views) viewRow(ctx context.Context, id uid.Job) (*viewRow, error) {
 	return nil, notFoundJob(id)
 }
 
-// bodies reads args and result, wherever they lie.
-func (v *Views) bodies(ctx context.Context, id uid.Job, flags int32) (args, result []byte, err error) {
-	rows, err := v.rdb.JobBodies(ctx, db.JobBodiesParams{WorkflowID: id.Workflow, Node: id.Node})
+// readArgsAndResult reads the arguments and the result of a job, from its row or, if they are large, from the table payloads.
+func (v *Views) readArgsAndResult(ctx context.Context, id uid.Job, flags int32) (args, result []byte, err error) {
+	rows, err := v.readDB.JobBodies(ctx, db.JobBodiesParams{WorkflowID: id.Workflow, Node: id.Node})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -107,7 +108,7 @@ func (v *Views) bodies(ctx context.Context, id uid.Job, flags int32) (args, resu
 	if flags&(tables.FlagArgsInPayloads|tables.FlagResultInPayloads) == 0 {
 		return args, result, nil
 	}
-	payloads, err := v.rdb.JobPayloads(ctx, db.JobPayloadsParams{WorkflowID: id.Workflow, Node: id.Node})
+	payloads, err := v.readDB.JobPayloads(ctx, db.JobPayloadsParams{WorkflowID: id.Workflow, Node: id.Node})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -14,60 +14,61 @@ import (
 	"github.com/heddle-io/heddle/internal/retry"
 )
 
-// ofErrors reports whether the filter asks for errors. That of an open job is the one of its
-// last attempt, if that failed.
-func (f *jobFilter) ofErrors() bool { return len(f.patterns) > 0 }
+// asksForError reports whether the filter has a condition on the error. The error of an open job is
+// that of its last attempt, if that failed.
+func (f *jobFilter) asksForError() bool { return len(f.errorPatterns) > 0 }
 
-// keepsError reports whether an error is one that the filter asks for.
-func (f *jobFilter) keepsError(text string) bool {
-	if !f.ofErrors() {
+// matchesError reports whether an error is one that the filter asks for.
+func (f *jobFilter) matchesError(text string) bool {
+	if !f.asksForError() {
 		return true
 	}
 	if text == "" || f.errorGroup != "" && tables.ErrorGroup(text) != f.errorGroup {
 		return false
 	}
 	text = strings.ToLower(text)
-	return !slices.ContainsFunc(f.errors, func(word string) bool { return !strings.Contains(text, word) })
+	return !slices.ContainsFunc(f.errorWords, func(word string) bool { return !strings.Contains(text, word) })
 }
 
-// readRows reads jobs by their keys, with all that keeps needs. It leaves out those that the conditions on flows exclude.
-func (f *jobFilter) readRows(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging.Key]*viewRow, error) {
-	rows, err := readRows(ctx, q, keys)
+// readCandidates reads jobs by their keys, with all that matches needs. It leaves out those that fail
+// the conditions on marks, stuck flows, where flows stand, and attempts that were cut off.
+func (f *jobFilter) readCandidates(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging.Key]*jobRow, error) {
+	rows, err := readJobRows(ctx, q, keys)
 	if err == nil {
-		err = f.dropOthers(ctx, q, rows)
+		err = f.dropUntroubled(ctx, q, rows)
 	}
 	if err == nil {
 		err = f.dropStandingElsewhere(ctx, q, rows)
 	}
 	if err == nil {
-		err = f.dropUncut(ctx, q, rows)
+		err = f.dropNotCutOff(ctx, q, rows)
 	}
-	if err != nil || !f.ofErrors() {
+	if err != nil || !f.asksForError() {
 		return rows, err
 	}
-	return rows, addFailures(ctx, q, slices.Collect(maps.Values(rows)))
+	return rows, addLastErrors(ctx, q, slices.Collect(maps.Values(rows)))
 }
 
 // failingBetween reads the open jobs that have had an attempt, due or not, with their errors.
-func failingBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]viewRow, error) {
+func failingBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error) {
 	alsoDue := *f
 	alsoDue.now = time.Unix(0, 0)
-	between := againBetween(q, &alsoDue)
-	return func(ctx context.Context, from, low paging.Key, limit int) ([]viewRow, error) {
+	between := attemptedBetween(q, &alsoDue)
+	return func(ctx context.Context, from, low paging.Key, limit int) ([]jobRow, error) {
 		rows, err := between(ctx, from, low, limit)
 		if err != nil {
 			return nil, err
 		}
-		each := make([]*viewRow, len(rows))
+		each := make([]*jobRow, len(rows))
 		for i := range rows {
 			each[i] = &rows[i]
 		}
-		return rows, addFailures(ctx, q, each)
+		return rows, addLastErrors(ctx, q, each)
 	}
 }
 
-// addFailures gives the rows of open jobs the errors of their last attempts, if those failed.
-func addFailures(ctx context.Context, q *db.Queries, rows []*viewRow) error {
+// addLastErrors sets the error in the rows of open jobs whose last attempts failed.
+func addLastErrors(ctx context.Context, q *db.Queries, rows []*jobRow) error {
 	var p db.LastFailuresParams
 	for i, r := range rows {
 		if r.State == tables.StateReleased && r.Attempt > 0 {
@@ -84,9 +85,9 @@ func addFailures(ctx context.Context, q *db.Queries, rows []*viewRow) error {
 	return err
 }
 
-// lastErrors gives retryable jobs the errors of their latest attempts, and tells of other waiting
-// jobs if those were turned away. The rows are those of the jobs.
-func (v *Views) lastErrors(ctx context.Context, rows []viewRow, jobs []*heddlev1.Job) error {
+// showLastErrors sets the error of each retryable job to that of its last attempt. For other waiting
+// jobs that are held back, it shows the provider's refusal. rows[i] is the row of jobs[i].
+func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
 	retryable, others := db.LastErrorsParams{}, db.LastRefusalsParams{Mark: retry.MailsHeld}
 	for i, j := range jobs {
 		switch state, r := j.GetState(), &rows[i]; {
@@ -97,7 +98,7 @@ func (v *Views) lastErrors(ctx context.Context, rows []viewRow, jobs []*heddlev1
 		}
 	}
 	if len(retryable.Ords) > 0 {
-		found, err := v.rdb.LastErrors(ctx, retryable)
+		found, err := v.readDB.LastErrors(ctx, retryable)
 		if err != nil {
 			return err
 		}
@@ -108,9 +109,9 @@ func (v *Views) lastErrors(ctx context.Context, rows []viewRow, jobs []*heddlev1
 	if len(others.Ords) == 0 {
 		return nil
 	}
-	found, err := v.rdb.LastRefusals(ctx, others)
+	found, err := v.readDB.LastRefusals(ctx, others)
 	for _, e := range found {
-		jobs[e.Ord].Error = retry.HeldBack + refusal(e.Error)
+		jobs[e.Ord].Error = retry.HeldBack + refusalIn(e.Error)
 	}
 	return err
 }

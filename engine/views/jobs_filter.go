@@ -18,123 +18,186 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// jobFilter is a list request, read. What the statements leave out by it is
-// left out for speed; keeps decides.
+// jobFilter is the parsed filter of a request for a list of jobs. The SQL statements apply parts
+// of it, but only for speed. Whether a row matches is decided by matches, and for the conditions
+// that need more than the row by readCandidates and filterByArgs.
 type jobFilter struct {
-	now        time.Time
-	until      time.Time // how long it may be searched for
-	states     tables.StateSet
-	anyRoute   bool
-	routes     []int32
-	within     *uid.Workflow
-	node       int32 // of the only job; 0: any
-	batch      int32 // -1: any
-	name, tag  string
-	errors     []string // words, in lower case
-	errorGroup string
+	now      time.Time // the database's time, at which the states of jobs are determined
+	deadline time.Time // when the search has to stop and return a short page
+	states   tables.StateSet
+
+	// Unless anyRoute is set, a job must have one of routes.
+	anyRoute bool
+	routes   []int32
+
+	workflow  *uid.Workflow // nil if jobs of any workflow match
+	node      int32         // the node of the one job that is asked for, or 0
+	batch     int32         // the batch or flow that a job must be a direct member of, or anyBatch
+	name, tag string
+	uniqueKey string // the unique key of a job that was submitted alone
+
+	errorWords    []string // in lower case; the error must contain them all
+	errorGroup    string   // the cause of the error, as tables.ErrorGroup returns it
+	errorPatterns []string // the two conditions above, as patterns for LIKE
+
 	laneFilter
 	argsFilter
-	flowFilter
+	troubleFilter
 	standingFilter
-	unique   string   // key, of jobs that were submitted alone
-	patterns []string // what an error that is looked for is like
-	// All that is looked for lies below top and from floor on.
+
+	// Every matching job has a key that is at least floor and less than top.
 	top, floor paging.Key
-	// Nil: it may have ended at any time, or not at all.
+	// endedFrom and endedTo bound the time at which a job ended. If both are nil, open jobs match too.
 	endedFrom, endedTo *time.Time
-	// openAt, unless it is nil, is a time at which it had not ended.
+	// openAt, unless it is nil, is a time at which a job existed and had not ended.
 	openAt *time.Time
-	cutOff bool
-	// nothing can be found: no route has that queue and kind.
-	nothing bool
+	cutOff bool // one of the job's attempts must have been cut off
+	// matchesNothing is set if no job can match, such as when no route has the queue and kind.
+	matchesNothing bool
 }
 
-// jobFilter reads a request, whose older fields and filter hold both.
-func (v *Views) jobFilter(ctx context.Context, req *heddlev1.JobServiceListRequest) (*jobFilter, error) {
-	m := req.GetFilter()
-	if err := errors.Join(checkFilter(m), checkCondition("kind", req.Kind, tables.MaxNameBytes),
-		checkCondition("queue", req.Queue, tables.MaxNameBytes), checkCondition("workflow_id", req.WorkflowId, tables.MaxNameBytes)); err != nil {
+// anyBatch is the value of jobFilter.batch if there is no condition on the batch.
+const anyBatch = -1
+
+// maxNode is greater than the number of any node.
+const maxNode = 1<<31 - 1
+
+// routeNames is a condition on the queue and the kind. An empty name matches any.
+type routeNames struct{ queue, kind string }
+
+// newJobFilter checks and parses the conditions of a request. A job must match both the request's
+// filter and the older fields beside it, such as kind.
+func (v *Views) newJobFilter(ctx context.Context, req *heddlev1.JobServiceListRequest) (*jobFilter, error) {
+	asked := req.GetFilter()
+	err := errors.Join(
+		checkFilter(asked),
+		checkCondition("kind", req.Kind, tables.MaxNameBytes),
+		checkCondition("queue", req.Queue, tables.MaxNameBytes),
+		checkCondition("workflow_id", req.WorkflowId, tables.MaxNameBytes),
+	)
+	if err != nil {
 		return nil, err
 	}
 	f := &jobFilter{
-		states: tables.NewStateSet(req.GetStates()).And(tables.NewStateSet(m.GetStates())), anyRoute: true, batch: -1,
-		name: m.GetName(), tag: m.GetTag(), errors: strings.Fields(strings.ToLower(m.GetError())), errorGroup: m.GetErrorGroup(), unique: m.GetUnique(), top: paging.LastKey,
-		patterns: []string{}, until: time.Now().Add(paging.Budget),
+		deadline:       time.Now().Add(paging.Budget),
+		states:         tables.NewStateSet(req.GetStates()).And(tables.NewStateSet(asked.GetStates())),
+		anyRoute:       true,
+		batch:          anyBatch,
+		name:           asked.GetName(),
+		tag:            asked.GetTag(),
+		uniqueKey:      asked.GetUnique(),
+		errorWords:     strings.Fields(strings.ToLower(asked.GetError())),
+		errorGroup:     asked.GetErrorGroup(),
+		errorPatterns:  []string{},
+		laneFilter:     newLaneFilter(asked),
+		argsFilter:     newArgsFilter(asked.GetArgs()),
+		troubleFilter:  newTroubleFilter(asked),
+		standingFilter: newStandingFilter(asked),
+		top:            paging.LastKey,
+		endedFrom:      timeOrNil(asked.GetEndedFrom()),
+		endedTo:        timeOrNil(asked.GetEndedTo()),
+		openAt:         timeOrNil(asked.GetOpenAt()),
+		cutOff:         asked.GetCutOff(),
 	}
-	for _, w := range f.errors {
-		f.patterns = append(f.patterns, "%"+tables.EscapeLike(w)+"%")
+	if asked != nil && asked.Batch != nil {
+		f.batch = asked.GetBatch()
+	}
+	for _, word := range f.errorWords {
+		f.errorPatterns = append(f.errorPatterns, "%"+tables.EscapeLike(word)+"%")
 	}
 	if f.errorGroup != "" {
-		f.patterns = append(f.patterns, tables.ErrorGroupPattern(f.errorGroup))
+		f.errorPatterns = append(f.errorPatterns, tables.ErrorGroupPattern(f.errorGroup))
 	}
-	f.laneFilter, f.argsFilter, f.flowFilter = newLaneFilter(m), newArgsFilter(m.GetArgs()), newFlowFilter(m)
-	f.standingFilter, f.cutOff = newStandingFilter(m), m.GetCutOff()
-	if err := f.readRange(req); err != nil {
+	if err := f.parseIDs(req); err != nil {
 		return nil, err
 	}
-	f.nothing = f.nothing || f.ofEnded() && f.states.Outcomes == 0
-	if f.batch >= 0 && f.within == nil {
+	f.narrowKeyRange(asked)
+	if f.asksForEndTime() && f.states.Outcomes == 0 {
+		f.matchesNothing = true
+	}
+	if f.batch >= 0 && f.workflow == nil {
 		return nil, tables.Invalid("filter.batch is %d without a workflow_id", f.batch)
 	}
-	if err := f.readBatch(ctx, v); err != nil {
+	if err := f.narrowToBatch(ctx, v); err != nil {
 		return nil, err
 	}
-	if err := f.readRoutes(ctx, v, [2]string{req.GetQueue(), req.GetKind()}, [2]string{m.GetQueue(), m.GetKind()}, usedRoute(m.GetUses())); err != nil {
+	err = f.narrowToRoutes(ctx, v,
+		routeNames{queue: req.GetQueue(), kind: req.GetKind()},
+		routeNames{queue: asked.GetQueue(), kind: asked.GetKind()},
+		routeOfResource(asked.GetUses()),
+	)
+	if err != nil {
 		return nil, err
 	}
-	var err error
 	f.now, err = v.clock.Now(ctx)
 	return f, err
 }
 
-// longestError is the longest text of errors that is looked for, in bytes.
-const longestError = 2000
+// maxSearchTextBytes is the limit of a text that is searched for in errors or arguments.
+const maxSearchTextBytes = 2000
 
-// checkFilter refuses what no job has, and what would select every job by
-// mistake: a condition that is empty, or that this engine does not know.
-func checkFilter(m *heddlev1.JobFilter) error {
-	if m == nil {
+// checkFilter refuses values that no job can have. It also refuses a condition that is empty or
+// that this engine does not know, since that would select every job by mistake.
+func checkFilter(filter *heddlev1.JobFilter) error {
+	if filter == nil {
 		return nil
 	}
-	if len(m.ProtoReflect().GetUnknown()) > 0 {
+	if len(filter.ProtoReflect().GetUnknown()) > 0 {
 		return tables.Invalid("filter has a condition that this engine does not know; upgrade the engine, or leave the condition out")
 	}
 	for _, c := range []struct {
-		field string
-		text  *string
-		most  int
+		field    string
+		text     *string
+		maxBytes int
 	}{
-		{"filter.kind", m.Kind, tables.MaxNameBytes}, {"filter.queue", m.Queue, tables.MaxNameBytes}, {"filter.name", m.Name, tables.MaxNameBytes},
-		{"filter.tag", m.Tag, tables.MaxNameBytes}, {"filter.error", m.Error, longestError}, {"filter.error_group", m.ErrorGroup, longestError},
-		{"filter.workflow_id", m.WorkflowId, tables.MaxNameBytes}, {"filter.id", m.Id, tables.MaxNameBytes}, {"filter.unique", m.Unique, tables.MaxNameBytes},
-		{"filter.uses", m.Uses, 2 * tables.MaxNameBytes}, {"filter.key", m.Key, tables.MaxNameBytes}, {"filter.tenant", m.Tenant, tables.MaxNameBytes}, {"filter.args", m.Args, longestError},
+		{"filter.kind", filter.Kind, tables.MaxNameBytes},
+		{"filter.queue", filter.Queue, tables.MaxNameBytes},
+		{"filter.name", filter.Name, tables.MaxNameBytes},
+		{"filter.tag", filter.Tag, tables.MaxNameBytes},
+		{"filter.error", filter.Error, maxSearchTextBytes},
+		{"filter.error_group", filter.ErrorGroup, maxSearchTextBytes},
+		{"filter.workflow_id", filter.WorkflowId, tables.MaxNameBytes},
+		{"filter.id", filter.Id, tables.MaxNameBytes},
+		{"filter.unique", filter.Unique, tables.MaxNameBytes},
+		{"filter.uses", filter.Uses, 2 * tables.MaxNameBytes},
+		{"filter.key", filter.Key, tables.MaxNameBytes},
+		{"filter.tenant", filter.Tenant, tables.MaxNameBytes},
+		{"filter.args", filter.Args, maxSearchTextBytes},
 	} {
-		if err := checkCondition(c.field, c.text, c.most); err != nil {
+		if err := checkCondition(c.field, c.text, c.maxBytes); err != nil {
 			return err
 		}
 	}
-	if m.GetBatch() < -1 {
-		return tables.Invalid("filter.batch is %d, which is not the number of a batch", m.GetBatch())
+	if filter.GetBatch() < anyBatch {
+		return tables.Invalid("filter.batch is %d, which is not the number of a batch", filter.GetBatch())
 	}
-	return errors.Join(checkMark(m), checkStanding(m), tables.CheckTime("filter.open_at", m.GetOpenAt()), tables.CheckTime("filter.from", m.GetFrom()), tables.CheckTime("filter.to", m.GetTo()),
-		tables.CheckTime("filter.ended_from", m.GetEndedFrom()), tables.CheckTime("filter.ended_to", m.GetEndedTo()))
+	return errors.Join(
+		checkMark(filter),
+		checkStanding(filter),
+		tables.CheckTime("filter.open_at", filter.GetOpenAt()),
+		tables.CheckTime("filter.from", filter.GetFrom()),
+		tables.CheckTime("filter.to", filter.GetTo()),
+		tables.CheckTime("filter.ended_from", filter.GetEndedFrom()),
+		tables.CheckTime("filter.ended_to", filter.GetEndedTo()),
+	)
 }
 
-// checkCondition checks the text of a condition; nil: there is none.
-func checkCondition(field string, text *string, most int) error {
+// checkCondition checks the text of a condition. A nil text means that the condition is not set.
+func checkCondition(field string, text *string, maxBytes int) error {
 	if text == nil {
 		return nil
 	}
 	if strings.TrimSpace(*text) == "" {
 		return tables.Invalid("%s is empty, which would select every job; give it a value, or leave it out", field)
 	}
-	return tables.CheckText(field, *text, most)
+	return tables.CheckText(field, *text, maxBytes)
 }
 
-// readRange reads what bounds the keys.
-func (f *jobFilter) readRange(req *heddlev1.JobServiceListRequest) error {
-	m := req.GetFilter()
-	for _, text := range []string{req.GetWorkflowId(), m.GetWorkflowId()} {
+// parseIDs sets the workflow and the node from the ids in a request. If those name different
+// workflows, no job matches.
+func (f *jobFilter) parseIDs(req *heddlev1.JobServiceListRequest) error {
+	asked := req.GetFilter()
+	for _, text := range []string{req.GetWorkflowId(), asked.GetWorkflowId()} {
 		if text == "" {
 			continue
 		}
@@ -142,52 +205,56 @@ func (f *jobFilter) readRange(req *heddlev1.JobServiceListRequest) error {
 		if err != nil {
 			return err
 		}
-		if f.within != nil && *f.within != id {
-			f.nothing = true
+		if f.workflow != nil && *f.workflow != id {
+			f.matchesNothing = true
 		}
-		f.within = &id
+		f.workflow = &id
 	}
-	if m.GetId() != "" {
-		job, err := tables.ParseJobID(m.GetId())
+	if asked.GetId() != "" {
+		job, err := tables.ParseJobID(asked.GetId())
 		if err != nil {
 			return fmt.Errorf("filter.id: %w", err)
 		}
-		f.nothing = f.nothing || f.within != nil && *f.within != job.Workflow
-		f.within = &job.Workflow
-		if strings.Contains(m.GetId(), "/") {
+		if f.workflow != nil && *f.workflow != job.Workflow {
+			f.matchesNothing = true
+		}
+		f.workflow = &job.Workflow
+		if strings.Contains(asked.GetId(), "/") {
 			f.node = job.Node
 		}
-	}
-	if m.GetTo() != nil {
-		f.top = paging.Key{ID: uid.First(later(m.GetTo().AsTime(), time.Unix(0, 0)))}
-	}
-	f.openAt = timeOf(m.GetOpenAt())
-	if f.openAt != nil {
-		createdLater := paging.Key{ID: uid.First(later(*f.openAt, time.Unix(0, 0)).Add(time.Millisecond))}
-		if createdLater.Compare(f.top) < 0 {
-			f.top = createdLater
-		}
-	}
-	if m.GetFrom() != nil {
-		f.floor = paging.Key{ID: uid.First(later(m.GetFrom().AsTime(), time.Unix(0, 0)))}
-	}
-	if f.within != nil {
-		if f.floor.Compare(paging.Key{ID: *f.within, Node: 1<<31 - 1}) > 0 || f.top.Compare(paging.Key{ID: *f.within}) <= 0 {
-			f.nothing = true
-		}
-		f.floor, f.top = paging.Key{ID: *f.within}, paging.Key{ID: *f.within, Node: 1<<31 - 1}
-	}
-	if f.node > 0 {
-		f.floor.Node, f.top.Node = f.node, f.node+1
-	}
-	f.endedFrom, f.endedTo = timeOf(m.GetEndedFrom()), timeOf(m.GetEndedTo())
-	if m != nil && m.Batch != nil {
-		f.batch = m.GetBatch()
 	}
 	return nil
 }
 
-func timeOf(at *timestamppb.Timestamp) *time.Time {
+// narrowKeyRange sets floor and top from the conditions on the workflow, the node and the time of
+// creation. The id of a workflow begins with that time.
+func (f *jobFilter) narrowKeyRange(asked *heddlev1.JobFilter) {
+	if asked.GetTo() != nil {
+		f.top = paging.Key{ID: uid.First(laterOf(asked.GetTo().AsTime(), time.Unix(0, 0)))}
+	}
+	if f.openAt != nil {
+		createdLater := paging.Key{ID: uid.First(laterOf(*f.openAt, time.Unix(0, 0)).Add(time.Millisecond))}
+		if createdLater.Compare(f.top) < 0 {
+			f.top = createdLater
+		}
+	}
+	if asked.GetFrom() != nil {
+		f.floor = paging.Key{ID: uid.First(laterOf(asked.GetFrom().AsTime(), time.Unix(0, 0)))}
+	}
+	if f.workflow != nil {
+		first := paging.Key{ID: *f.workflow}
+		last := paging.Key{ID: *f.workflow, Node: maxNode}
+		if f.floor.Compare(last) > 0 || f.top.Compare(first) <= 0 {
+			f.matchesNothing = true
+		}
+		f.floor, f.top = first, last
+	}
+	if f.node > 0 {
+		f.floor.Node, f.top.Node = f.node, f.node+1
+	}
+}
+
+func timeOrNil(at *timestamppb.Timestamp) *time.Time {
 	if at == nil {
 		return nil
 	}
@@ -195,28 +262,30 @@ func timeOf(at *timestamppb.Timestamp) *time.Time {
 	return &t
 }
 
-func later(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}
 	return b
 }
 
-// readBatch narrows the keys to the batch's range.
-func (f *jobFilter) readBatch(ctx context.Context, v *Views) error {
+// narrowToBatch narrows floor and top to the nodes that can be members of the filter's batch.
+func (f *jobFilter) narrowToBatch(ctx context.Context, v *Views) error {
 	if f.batch <= 0 {
 		return nil
 	}
-	batches, err := v.rdb.GetBatch(ctx, db.GetBatchParams{WorkflowID: *f.within, Node: f.batch})
+	batches, err := v.readDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: *f.workflow, Node: f.batch})
 	if err != nil {
 		return fmt.Errorf("list jobs: %w", err)
 	}
-	if len(batches) == 0 { // it may be a flow, whose calls lie anywhere behind it
-		jobs, err := v.rdb.ViewJob(ctx, db.ViewJobParams{WorkflowID: *f.within, Node: f.batch})
+	if len(batches) == 0 { // the node may be a flow, whose calls can have any higher number
+		jobs, err := v.readDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: *f.workflow, Node: f.batch})
 		if err != nil {
 			return fmt.Errorf("list jobs: %w", err)
 		}
-		f.nothing = f.nothing || len(jobs) == 0 || jobs[0].Flags&tables.FlagFlow == 0
+		if len(jobs) == 0 || jobs[0].Flags&tables.FlagFlow == 0 {
+			f.matchesNothing = true
+		}
 		f.floor.Node = max(f.floor.Node, f.batch)
 		return nil
 	}
@@ -224,16 +293,17 @@ func (f *jobFilter) readBatch(ctx context.Context, v *Views) error {
 	return nil
 }
 
-// readRoutes finds the routes that have every queue and kind asked for.
-func (f *jobFilter) readRoutes(ctx context.Context, v *Views, pairs ...[2]string) error {
-	for _, p := range pairs {
-		if p[0] == "" && p[1] == "" {
+// narrowToRoutes narrows the filter to the routes that match all of the conditions.
+func (f *jobFilter) narrowToRoutes(ctx context.Context, v *Views, conditions ...routeNames) error {
+	for _, c := range conditions {
+		if c == (routeNames{}) {
 			continue
 		}
-		if err := errors.Join(tables.CheckText("queue", p[0], tables.MaxNameBytes), tables.CheckText("kind", p[1], tables.MaxNameBytes)); err != nil {
+		err := errors.Join(tables.CheckText("queue", c.queue, tables.MaxNameBytes), tables.CheckText("kind", c.kind, tables.MaxNameBytes))
+		if err != nil {
 			return err
 		}
-		routes, err := v.rdb.MatchingRoutes(ctx, db.MatchingRoutesParams{Queue: p[0], Kind: p[1]})
+		routes, err := v.readDB.MatchingRoutes(ctx, db.MatchingRoutesParams{Queue: c.queue, Kind: c.kind})
 		if err != nil {
 			return fmt.Errorf("list jobs: %w", err)
 		}
@@ -243,41 +313,55 @@ func (f *jobFilter) readRoutes(ctx context.Context, v *Views, pairs ...[2]string
 		}
 		f.routes = slices.DeleteFunc(f.routes, func(r int32) bool { return !slices.Contains(routes, r) })
 	}
-	f.nothing = f.nothing || !f.anyRoute && len(f.routes) == 0
+	if !f.anyRoute && len(f.routes) == 0 {
+		f.matchesNothing = true
+	}
 	return nil
 }
 
-// byEnd: only what did not succeed is asked for, of any workflow: the list goes
-// by the time of the ends.
-func (f *jobFilter) byEnd() bool {
-	return !f.states.Open() && f.states.Outcomes != 0 && f.states.Outcomes&int32(dag.Succeeded) == 0 && f.within == nil && f.unique == "" && !f.needsReadRows()
+// allowsRoute reports whether jobs of a route can match.
+func (f *jobFilter) allowsRoute(route int32) bool {
+	return f.anyRoute || slices.Contains(f.routes, route)
 }
 
-// needsReadRows reports whether the filter has conditions that only readRows checks.
-func (f *jobFilter) needsReadRows() bool { return f.ofFlows() || f.openFlowsOnly || f.cutOff }
+// isOrderedByEnd reports whether the list is ordered by the times at which its jobs ended. It is if the
+// filter asks only for jobs that did not succeed, and has no condition with an index of its own.
+func (f *jobFilter) isOrderedByEnd() bool {
+	onlyUnsuccessful := !f.states.Open() && f.states.Outcomes != 0 && f.states.Outcomes&int32(dag.Succeeded) == 0
+	return onlyUnsuccessful && f.workflow == nil && f.uniqueKey == "" && !f.needsOtherTables()
+}
 
-// onlyRetryable: the jobs that wait for another attempt have an index.
+// needsOtherTables reports whether the filter has conditions that only readCandidates checks.
+func (f *jobFilter) needsOtherTables() bool { return f.asksForTrouble() || f.openFlowsOnly || f.cutOff }
+
+// onlyRetryable reports whether the filter asks only for jobs that wait for another attempt.
+// Those have an index of their own.
 func (f *jobFilter) onlyRetryable() bool {
 	return f.states == tables.StateSet{Retryable: true}
 }
 
-// ofEnded: it asks when jobs ended, so that open ones do not match.
-func (f *jobFilter) ofEnded() bool {
+// asksForEndTime reports whether the filter asks when jobs ended, so that open jobs do not match.
+func (f *jobFilter) asksForEndTime() bool {
 	return f.endedFrom != nil || f.endedTo != nil
 }
 
-// endedIn reports whether a job ended in the time asked for.
-func (f *jobFilter) endedIn(r *viewRow) bool {
+// matchesEndTime reports whether a job ended in the time asked for.
+func (f *jobFilter) matchesEndTime(r *jobRow) bool {
+	if !f.asksForEndTime() {
+		return true
+	}
 	at := r.FinishedAt
-	return f.endedFrom == nil && f.endedTo == nil ||
-		at.Valid && (f.endedFrom == nil || !at.Time.Before(*f.endedFrom)) && (f.endedTo == nil || at.Time.Before(*f.endedTo))
+	tooEarly := f.endedFrom != nil && at.Time.Before(*f.endedFrom)
+	tooLate := f.endedTo != nil && !at.Time.Before(*f.endedTo)
+	return at.Valid && !tooEarly && !tooLate
 }
 
-// bounder gives the position that lies so many rows behind from.
-type bounder func(ctx context.Context, q *db.Queries, from paging.Key, rows int32) (paging.Key, bool, error)
+// boundFunc returns the position that lies the given number of rows below from in one index, or
+// false if the index ends earlier.
+type boundFunc func(ctx context.Context, q *db.Queries, from paging.Key, rows int32) (paging.Key, bool, error)
 
-// bounded keeps a walk from going below the floor.
-func (f *jobFilter) bounded(q *db.Queries, bound bounder) func(context.Context, paging.Key, int32) (paging.Key, bool, error) {
+// boundAboveFloor returns a Bound function for paging.Search that never goes below the filter's floor.
+func (f *jobFilter) boundAboveFloor(q *db.Queries, bound boundFunc) func(context.Context, paging.Key, int32) (paging.Key, bool, error) {
 	return func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
 		low, more, err := bound(ctx, q, from, rows)
 		if err != nil {
@@ -290,10 +374,10 @@ func (f *jobFilter) bounded(q *db.Queries, bound bounder) func(context.Context, 
 	}
 }
 
-// shownState is the state of a job as people see it: leased ones are running.
-func (v *Views) shownState(r *viewRow, now time.Time) heddlev1.State {
+// shownState returns the state of a job as people see it, in which a leased job is running.
+func (v *Views) shownState(r *jobRow, now time.Time) heddlev1.State {
 	state := jobState(r, now)
-	if waits(state) {
+	if canBeLeased(state) {
 		if _, _, leased := v.leases().LeaseOf(uid.Job{Workflow: r.WorkflowID, Node: r.Node}); leased {
 			return heddlev1.State_STATE_RUNNING
 		}
@@ -301,20 +385,21 @@ func (v *Views) shownState(r *viewRow, now time.Time) heddlev1.State {
 	return state
 }
 
-// keeps decides about a row.
-func (f *jobFilter) keeps(v *Views, r *viewRow) bool {
-	k := rowKey(r)
-	if !f.states.Has(v.shownState(r, f.now)) || k.Compare(f.top) >= 0 || k.Compare(f.floor) < 0 || !f.endedIn(r) || !f.wasOpen(r) {
+// matches reports whether a row meets the conditions that can be checked without further reads.
+func (f *jobFilter) matches(v *Views, r *jobRow) bool {
+	key := rowKey(r)
+	switch {
+	case !f.states.Has(v.shownState(r, f.now)),
+		key.Compare(f.top) >= 0 || key.Compare(f.floor) < 0,
+		!f.matchesEndTime(r),
+		!f.matchesOpenAt(r),
+		f.uniqueKey != "" && r.Flags&tables.FlagUnique == 0,
+		!f.allowsRoute(r.Route),
+		f.name != "" && r.Name != f.name,
+		f.batch >= 0 && max(r.Batch, 0) != f.batch,
+		!f.matchesError(r.Error),
+		!f.matchesLane(r.Key):
 		return false
 	}
-	if f.unique != "" && r.Flags&tables.FlagUnique == 0 {
-		return false
-	}
-	if !f.anyRoute && !slices.Contains(f.routes, r.Route) || f.name != "" && r.Name != f.name || f.batch >= 0 && max(r.Batch, 0) != f.batch {
-		return false
-	}
-	if !f.keepsError(r.Error) {
-		return false
-	}
-	return f.inLane(r.Key) && (f.tag == "" || slices.Contains(tagsIn(r.Opts), f.tag))
+	return f.tag == "" || slices.Contains(tagsIn(r.Opts), f.tag)
 }

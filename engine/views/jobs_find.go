@@ -12,58 +12,59 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// findJobs returns the next jobs that match a filter. Tags and arguments are not in the rows that findRows walks through,
-// so with those it works in parts, until the page is full or the time is over.
+// findJobs returns the next jobs that match a filter. A search by tag or by arguments may yield
+// fewer rows than it was asked for, so it is repeated until the page is full or the time is over.
 func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
-	if f.nothing || f.tag == "" && f.args == "" {
+	if f.matchesNothing || f.tag == "" && f.args == "" {
 		return v.findRows(ctx, f, token, size)
 	}
 	found := &foundJobs{token: token}
 	for {
 		want := size - len(found.rows)
 		if f.args != "" {
-			want = max(want, argsAtOnce)
+			want = max(want, argsBatchSize)
 		}
 		part, err := v.findTagged(ctx, f, found.token, want)
 		if err == nil && part == nil {
 			part, err = v.findRows(ctx, f, found.token, want)
 		}
 		if err == nil && f.args != "" {
-			part.rows, err = v.withArgs(ctx, f, part.rows)
+			part.rows, err = v.filterByArgs(ctx, f, part.rows)
 		}
 		if err != nil {
 			return nil, err
 		}
-		found.rows, found.token, found.back = append(found.rows, part.rows...), part.token, part.back
-		if len(found.rows) >= size || found.token == "" || !time.Now().Before(f.until) {
-			found.cut(f, size)
+		found.rows, found.token, found.searchedBackTo = append(found.rows, part.rows...), part.token, part.searchedBackTo
+		if len(found.rows) >= size || found.token == "" || !time.Now().Before(f.deadline) {
+			found.truncate(f, size)
 			return found, nil
 		}
 	}
 }
 
-// cut leaves the rows after the first size to the next page.
-func (found *foundJobs) cut(f *jobFilter, size int) {
+// truncate keeps the first size rows, and sets the token so that the next page begins after them.
+func (found *foundJobs) truncate(f *jobFilter, size int) {
 	if len(found.rows) <= size {
 		return
 	}
 	found.rows = found.rows[:size]
-	if last := &found.rows[size-1]; f.byEnd() {
-		found.token, found.back = paging.EndToken(rowEnd(last)), last.FinishedAt.Time
+	last := &found.rows[size-1]
+	if f.isOrderedByEnd() {
+		found.token, found.searchedBackTo = paging.EndToken(rowEndKey(last)), last.FinishedAt.Time
 	} else {
-		found.token, found.back = paging.Token(rowKey(last)), uid.Time(last.WorkflowID)
+		found.token, found.searchedBackTo = paging.Token(rowKey(last)), uid.Time(last.WorkflowID)
 	}
 }
 
-// laneFilter has the conditions on what is packed into the key of a job's row.
+// laneFilter has the conditions on a job's key, tenant and resources, which are packed into the column key.
 type laneFilter struct {
-	resources []string // that a job must all use, with its key and tenant among them
-	laneHint  string   // is in the key of every such row
+	resources []string // a job must use all of them; its key and tenant count as resources
+	laneHint  string   // a substring of the column key in every matching row, by which Postgres leaves out most others
 }
 
 func newLaneFilter(m *heddlev1.JobFilter) laneFilter {
 	lane := resource.Lane{Key: m.GetKey(), Tenant: m.GetTenant()}
-	if m.GetUses() != "" && usedRoute(m.GetUses()) == [2]string{} {
+	if m.GetUses() != "" && routeOfResource(m.GetUses()) == (routeNames{}) {
 		lane.Uses = []string{m.GetUses()}
 	}
 	f := laneFilter{resources: lane.Names()}
@@ -76,17 +77,20 @@ func newLaneFilter(m *heddlev1.JobFilter) laneFilter {
 	return f
 }
 
-// usedRoute returns the queue and kind that the name of a resource stands for, if it does.
-func usedRoute(name string) (route [2]string) {
-	for i, prefix := range []string{resource.Queue, resource.Kind} {
-		if rest, ok := strings.CutPrefix(name, prefix); ok {
-			route[i] = rest
-		}
+// routeOfResource returns the queue or the kind that the name of a resource stands for. For any other
+// resource, both are empty.
+func routeOfResource(name string) (route routeNames) {
+	if queue, ok := strings.CutPrefix(name, resource.Queue); ok {
+		route.queue = queue
+	}
+	if kind, ok := strings.CutPrefix(name, resource.Kind); ok {
+		route.kind = kind
 	}
 	return route
 }
 
-func (f *laneFilter) inLane(key string) bool {
+// matchesLane reports whether the column key of a row has all the resources of the filter.
+func (f *laneFilter) matchesLane(key string) bool {
 	if len(f.resources) == 0 {
 		return true
 	}

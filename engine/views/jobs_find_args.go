@@ -15,12 +15,12 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Bounds of what is read of arguments.
+// These constants bound how much of the arguments a list reads.
 const (
-	argsAtOnce   = 200      // jobs whose arguments are searched together
-	argsSearched = 64 << 10 // bytes of each
-	argsShown    = 200      // bytes of each in a list
-	argsOfPage   = 8 << 20  // bytes of a page with whole arguments
+	argsBatchSize        = 200      // jobs whose arguments one statement reads for a search
+	maxSearchedArgsBytes = 64 << 10 // of each job
+	maxShownArgsBytes    = 200      // of each job in a list
+	maxPageArgsBytes     = 8 << 20  // of a page that has the whole arguments
 )
 
 // argsFilter looks for a text in the arguments of jobs.
@@ -31,7 +31,7 @@ type argsFilter struct {
 
 var (
 	neverEscaped = regexp.MustCompile(`[\w .@-]+`)
-	escapes      = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4}|\\["\\/bfnrt])+`)
+	jsonEscapes  = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4}|\\["\\/bfnrt])+`)
 )
 
 func newArgsFilter(text string) argsFilter {
@@ -44,20 +44,27 @@ func newArgsFilter(text string) argsFilter {
 	return f
 }
 
-// inArgs reports whether arguments have the text, as it is or as JSON escapes it.
-func (f *argsFilter) inArgs(args []byte) bool {
-	has := func(b []byte) bool { return bytes.Contains(bytes.ToLower(b), []byte(f.args)) }
-	return has(args) || bytes.IndexByte(args, '\\') >= 0 && has(escapes.ReplaceAllFunc(args, func(escaped []byte) []byte {
-		var text string
-		_ = json.Unmarshal(slices.Concat([]byte(`"`), escaped, []byte(`"`)), &text) // the pattern has only valid escapes
-		return []byte(text)
-	}))
+// matchesArgs reports whether arguments contain the filter's text, literally or with JSON escapes.
+func (f *argsFilter) matchesArgs(args []byte) bool {
+	contains := func(b []byte) bool { return bytes.Contains(bytes.ToLower(b), []byte(f.args)) }
+	if contains(args) {
+		return true
+	}
+	hasEscapes := bytes.IndexByte(args, '\\') >= 0
+	return hasEscapes && contains(jsonEscapes.ReplaceAllFunc(args, unescapeJSON))
 }
 
-// withArgs returns the rows whose arguments match.
-func (v *Views) withArgs(ctx context.Context, f *jobFilter, rows []viewRow) (kept []viewRow, err error) {
-	for part := range slices.Chunk(rows, argsAtOnce) {
-		p := db.ArgsOfJobsParams{Most: argsSearched}
+// unescapeJSON returns the characters that a sequence of valid JSON escapes stands for.
+func unescapeJSON(escaped []byte) []byte {
+	var text string
+	_ = json.Unmarshal(slices.Concat([]byte(`"`), escaped, []byte(`"`)), &text) // jsonEscapes matches only valid escapes
+	return []byte(text)
+}
+
+// filterByArgs returns the rows whose arguments match.
+func (v *Views) filterByArgs(ctx context.Context, f *jobFilter, rows []jobRow) (matching []jobRow, err error) {
+	for part := range slices.Chunk(rows, argsBatchSize) {
+		p := db.ArgsOfJobsParams{Most: maxSearchedArgsBytes}
 		for i := range part {
 			p.WorkflowIds, p.Nodes = append(p.WorkflowIds, part[i].WorkflowID), append(p.Nodes, part[i].Node)
 		}
@@ -66,12 +73,12 @@ func (v *Views) withArgs(ctx context.Context, f *jobFilter, rows []viewRow) (kep
 			return nil, err
 		}
 		for i := range part {
-			if f.inArgs(args[i]) {
-				kept = append(kept, part[i])
+			if f.matchesArgs(args[i]) {
+				matching = append(matching, part[i])
 			}
 		}
 	}
-	return kept, nil
+	return matching, nil
 }
 
 // readArgs returns the arguments of jobs, in their order.
@@ -79,7 +86,7 @@ func (v *Views) readArgs(ctx context.Context, p db.ArgsOfJobsParams) ([][]byte, 
 	if len(p.Nodes) == 0 {
 		return nil, nil
 	}
-	rows, err := v.rdb.ArgsOfJobs(ctx, p)
+	rows, err := v.readDB.ArgsOfJobs(ctx, p)
 	args := make([][]byte, len(p.Nodes))
 	for _, r := range rows {
 		args[r.Ord-1] = r.Args
@@ -87,21 +94,22 @@ func (v *Views) readArgs(ctx context.Context, p db.ArgsOfJobsParams) ([][]byte, 
 	return args, err
 }
 
-// fitArgs returns how many rows fit into a page with their whole arguments; the first always does.
-func fitArgs(rows []viewRow) int {
+// countRowsWhoseArgsFit returns how many rows fit into a page with their whole arguments; the first always does.
+func countRowsWhoseArgsFit(rows []jobRow) int {
 	size := 0
 	for i := range rows {
 		size += int(tables.ArgsBytesInPayloads(rows[i].Flags))
-		if size > argsOfPage && i > 0 {
+		if size > maxPageArgsBytes && i > 0 {
 			return i
 		}
 	}
 	return len(rows)
 }
 
-// showArgs gives jobs the start of their arguments and, if whole is set, all of them. It also marks those with an undone end.
+// showArgs fills in the start of each job's arguments and, if whole is set, the whole arguments.
+// It also sets Undone for the jobs that had ended once before a command took that end back.
 func (v *Views) showArgs(ctx context.Context, jobs []*heddlev1.Job, whole bool) error {
-	p := db.ArgsOfJobsParams{Most: argsShown}
+	p := db.ArgsOfJobsParams{Most: maxShownArgsBytes}
 	if whole {
 		p.Most = math.MaxInt32 - 1
 	}
@@ -112,7 +120,7 @@ func (v *Views) showArgs(ctx context.Context, jobs []*heddlev1.Job, whole bool) 
 		}
 		p.WorkflowIds, p.Nodes = append(p.WorkflowIds, id), append(p.Nodes, j.GetNode())
 	}
-	undone, err := v.rdb.UndoneAmong(ctx, db.UndoneAmongParams{Ids: p.WorkflowIds, Nodes: p.Nodes})
+	undone, err := v.readDB.UndoneAmong(ctx, db.UndoneAmongParams{Ids: p.WorkflowIds, Nodes: p.Nodes})
 	if err != nil {
 		return err
 	}
@@ -121,7 +129,7 @@ func (v *Views) showArgs(ctx context.Context, jobs []*heddlev1.Job, whole bool) 
 	}
 	args, err := v.readArgs(ctx, p)
 	for i, all := range args {
-		jobs[i].ArgsStart = startOf(all)
+		jobs[i].ArgsStart = argsPrefix(all)
 		if whole {
 			jobs[i].Args = all
 		}
@@ -129,10 +137,10 @@ func (v *Views) showArgs(ctx context.Context, jobs []*heddlev1.Job, whole bool) 
 	return err
 }
 
-// startOf returns the first whole characters of arguments, or "" if they are not text.
-func startOf(args []byte) string {
-	start := args[:min(len(args), argsShown)]
-	for len(start) > argsShown-utf8.UTFMax && !utf8.Valid(start) {
+// argsPrefix returns the first whole characters of arguments, or "" if they are not text.
+func argsPrefix(args []byte) string {
+	start := args[:min(len(args), maxShownArgsBytes)]
+	for len(start) > maxShownArgsBytes-utf8.UTFMax && !utf8.Valid(start) {
 		start = start[:len(start)-1]
 	}
 	if !utf8.Valid(start) || bytes.IndexByte(start, 0) >= 0 {

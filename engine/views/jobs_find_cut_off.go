@@ -11,10 +11,10 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// cutOffSparseness is how many more jobs a step of the search walks through than it would read whole.
-const cutOffSparseness = 5
+// cutOffScanFactor is how many jobs a search scans for each row that it wants, since few jobs were cut off.
+const cutOffScanFactor = 5
 
-// cutOffs has the jobs of which attempts were cut off, with the ends of those attempts as far as they are stored.
+// cutOffs maps each job that had an attempt cut off to the times at which those attempts ended, where they are stored.
 type cutOffs map[paging.Key][]time.Time
 
 func readCutOffs(ctx context.Context, q *db.Queries, keys []paging.Key) (cutOffs, error) {
@@ -46,22 +46,22 @@ func (c cutOffs) has(k paging.Key) bool {
 	return has
 }
 
-// dropUncut removes the rows of jobs of which no attempt was cut off, if the filter asks for that.
-func (f *jobFilter) dropUncut(ctx context.Context, q *db.Queries, rows map[paging.Key]*viewRow) error {
+// dropNotCutOff removes the rows of jobs that had no attempt cut off, if the filter asks for such attempts.
+func (f *jobFilter) dropNotCutOff(ctx context.Context, q *db.Queries, rows map[paging.Key]*jobRow) error {
 	if !f.cutOff {
 		return nil
 	}
 	found, err := readCutOffs(ctx, q, slices.Collect(maps.Keys(rows)))
-	maps.DeleteFunc(rows, func(k paging.Key, _ *viewRow) bool { return !found.has(k) })
+	maps.DeleteFunc(rows, func(k paging.Key, _ *jobRow) bool { return !found.has(k) })
 	return err
 }
 
-// findCutOff walks back through open and ended jobs, and reads only the rows of those that were cut off.
+// findCutOff scans the keys of open and ended jobs, and reads only the rows of those that were cut off.
 func (v *Views) findCutOff(ctx context.Context, f *jobFilter, at paging.Key, size int) (*foundJobs, error) {
-	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyPage, error) {
-		page := keyPage{end: f.floor, isLast: true}
-		for _, bound := range []bounder{openBound, finishedBound} {
-			low, more, err := f.bounded(v.rdb, bound)(ctx, from, cutOffSparseness*n)
+	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyChunk, error) {
+		page := keyChunk{end: f.floor, isLast: true}
+		for _, bound := range []boundFunc{openBound, finishedBound} {
+			low, more, err := f.boundAboveFloor(v.readDB, bound)(ctx, from, cutOffScanFactor*n)
 			if err != nil {
 				return page, err
 			}
@@ -69,7 +69,7 @@ func (v *Views) findCutOff(ctx context.Context, f *jobFilter, at paging.Key, siz
 				page.end, page.isLast = low, false
 			}
 		}
-		rows, err := v.rdb.CutOffCandidates(ctx, db.CutOffCandidatesParams{WorkflowID: from.ID, Node: from.Node, LowWorkflowID: page.end.ID, LowNode: page.end.Node})
+		rows, err := v.readDB.CutOffCandidates(ctx, db.CutOffCandidatesParams{WorkflowID: from.ID, Node: from.Node, LowWorkflowID: page.end.ID, LowNode: page.end.Node})
 		if err != nil {
 			return page, err
 		}
@@ -77,13 +77,13 @@ func (v *Views) findCutOff(ctx context.Context, f *jobFilter, at paging.Key, siz
 		for _, r := range rows {
 			candidates = append(candidates, paging.Key{ID: r.WorkflowID, Node: r.Node})
 		}
-		found, err := readCutOffs(ctx, v.rdb, candidates)
+		found, err := readCutOffs(ctx, v.readDB, candidates)
 		page.keys = slices.SortedFunc(maps.Keys(found), func(a, b paging.Key) int { return b.Compare(a) })
 		return page, err
 	})
 }
 
-// wasOpen reports whether a job had not ended at the time that the filter asks for. The range of keys bounds its creation.
-func (f *jobFilter) wasOpen(r *viewRow) bool {
+// matchesOpenAt reports whether a job had not ended at the time openAt. The filter's top ensures that it existed then.
+func (f *jobFilter) matchesOpenAt(r *jobRow) bool {
 	return f.openAt == nil || !r.FinishedAt.Valid || r.FinishedAt.Time.After(*f.openAt)
 }

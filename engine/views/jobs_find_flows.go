@@ -12,18 +12,18 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// flowFilter has the conditions that only flows can match. They are not in the rows of jobs, so such a search
-// takes its keys from an index and reads the rows by those.
-type flowFilter struct {
-	mark            heddlev1.Mark // 0: any or none
+// troubleFilter has the conditions on the marks of flows and on their being stuck. The rows of jobs do
+// not say either, so such a search takes its keys from an index and reads the rows by those.
+type troubleFilter struct {
+	mark            heddlev1.Mark // 0 if there is no condition on the mark
 	markOpen, stuck bool
 }
 
-func newFlowFilter(m *heddlev1.JobFilter) flowFilter {
-	return flowFilter{mark: m.GetMark(), markOpen: m.GetMarkOpen(), stuck: m.GetStuck()}
+func newTroubleFilter(m *heddlev1.JobFilter) troubleFilter {
+	return troubleFilter{mark: m.GetMark(), markOpen: m.GetMarkOpen(), stuck: m.GetStuck()}
 }
 
-// checkMark refuses a condition on the mark that names none.
+// checkMark refuses a condition on the mark whose value is not a mark.
 func checkMark(m *heddlev1.JobFilter) error {
 	if m.Mark == nil || m.GetMark() != 0 && heddlev1.Mark_name[int32(m.GetMark())] != "" {
 		return nil
@@ -31,12 +31,12 @@ func checkMark(m *heddlev1.JobFilter) error {
 	return tables.Invalid("filter.mark is %v, which is not a mark; give one such as MARK_UNDO_FAILED, or leave it out", m.GetMark())
 }
 
-// ofFlows reports whether the filter has such a condition.
-func (f *flowFilter) ofFlows() bool { return *f != flowFilter{} }
+// asksForTrouble reports whether any of the conditions is set.
+func (f *troubleFilter) asksForTrouble() bool { return *f != troubleFilter{} }
 
-// dropOthers removes the rows that do not match.
-func (f *flowFilter) dropOthers(ctx context.Context, q *db.Queries, rows map[paging.Key]*viewRow) error {
-	if !f.ofFlows() || len(rows) == 0 {
+// dropUntroubled removes the rows of all jobs but the flows that have the mark, or are stuck, as the filter asks.
+func (f *troubleFilter) dropUntroubled(ctx context.Context, q *db.Queries, rows map[paging.Key]*jobRow) error {
+	if !f.asksForTrouble() || len(rows) == 0 {
 		return nil
 	}
 	var ask db.FlowTroublesParams
@@ -47,66 +47,67 @@ func (f *flowFilter) dropOthers(ctx context.Context, q *db.Queries, rows map[pag
 	matches := make(map[paging.Key]bool, len(troubles))
 	for _, t := range troubles {
 		k := paging.Key{ID: ask.Ids[t.Ord-1], Node: ask.Nodes[t.Ord-1]}
-		matches[k] = (f.mark == 0 || f.mark == heddlev1.Mark(t.Mark)) && (!f.markOpen || t.MarkOpen) && (!f.stuck || t.StuckAt.Valid)
+		hasMark := f.mark == 0 || f.mark == heddlev1.Mark(t.Mark)
+		matches[k] = hasMark && (!f.markOpen || t.MarkOpen) && (!f.stuck || t.StuckAt.Valid)
 	}
-	maps.DeleteFunc(rows, func(k paging.Key, _ *viewRow) bool { return !matches[k] })
+	maps.DeleteFunc(rows, func(k paging.Key, _ *jobRow) bool { return !matches[k] })
 	return err
 }
 
-// findFlows finds the next jobs of a filter with such conditions, newest first.
-func (v *Views) findFlows(ctx context.Context, f *jobFilter, at paging.Key, size int) (*foundJobs, error) {
-	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyPage, error) {
-		keys, err := f.flowKeys(ctx, v.rdb, from, n)
-		return wholePage(keys, int(n)), err
+// findTroubledFlows finds the next flows that have a mark or are stuck, newest first.
+func (v *Views) findTroubledFlows(ctx context.Context, f *jobFilter, at paging.Key, size int) (*foundJobs, error) {
+	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyChunk, error) {
+		keys, err := f.troubledFlowKeys(ctx, v.readDB, from, n)
+		return chunkFromLimit(keys, int(n)), err
 	})
 }
 
-// keyPage has the keys of the jobs that may match in one step of a search, newest first.
-type keyPage struct {
+// keyChunk has the keys of the jobs that may match in one chunk of a search, newest first.
+type keyChunk struct {
 	keys   []paging.Key
-	end    paging.Key // where the next step begins
+	end    paging.Key // where the next chunk begins
 	isLast bool
 }
 
-// wholePage returns the page of a step that has asked for n keys, and leaves none out.
-func wholePage(keys []paging.Key, n int) keyPage {
+// chunkFromLimit returns the chunk for the result of a query with the limit n. Fewer than n keys mean that it is the last.
+func chunkFromLimit(keys []paging.Key, n int) keyChunk {
 	if len(keys) < n {
-		return keyPage{keys: keys, isLast: true}
+		return keyChunk{keys: keys, isLast: true}
 	}
-	return keyPage{keys: keys, end: keys[n-1]}
+	return keyChunk{keys: keys, end: keys[n-1]}
 }
 
-// findByKeys reads the rows of the keys that next gives, until the page is full or the time is over.
-func (v *Views) findByKeys(ctx context.Context, f *jobFilter, at paging.Key, size int, next func(from paging.Key, n int32) (keyPage, error)) (*foundJobs, error) {
+// findByKeys reads the rows of the keys that next returns, until the page is full or the time is over.
+func (v *Views) findByKeys(ctx context.Context, f *jobFilter, at paging.Key, size int, next func(from paging.Key, n int32) (keyChunk, error)) (*foundJobs, error) {
 	found := &foundJobs{}
-	for step := size + 1; ; step = min(2*step, max(mostAmong, size+1)) {
-		page, err := next(at, int32(step))
+	for chunkSize := size + 1; ; chunkSize = min(2*chunkSize, max(maxKeysPerRead, size+1)) {
+		page, err := next(at, int32(chunkSize))
 		if err != nil {
 			return nil, err
 		}
-		rows, err := f.readRows(ctx, v.rdb, page.keys)
+		rows, err := f.readCandidates(ctx, v.readDB, page.keys)
 		if err != nil {
 			return nil, err
 		}
 		for _, k := range page.keys {
-			if row := rows[k]; row != nil && f.keeps(v, row) {
+			if row := rows[k]; row != nil && f.matches(v, row) {
 				found.rows = append(found.rows, *row)
 			}
 		}
 		if page.isLast || len(found.rows) > size {
-			found.cut(f, size)
+			found.truncate(f, size)
 			return found, nil
 		}
 		at = page.end
-		if !time.Now().Before(f.until) {
-			found.token, found.back = paging.Token(at), uid.Time(at.ID)
+		if !time.Now().Before(f.deadline) {
+			found.token, found.searchedBackTo = paging.Token(at), uid.Time(at.ID)
 			return found, nil
 		}
 	}
 }
 
-// flowKeys returns the next keys from the smallest index that has all flows of the filter.
-func (f *jobFilter) flowKeys(ctx context.Context, q *db.Queries, at paging.Key, limit int32) ([]paging.Key, error) {
+// troubledFlowKeys returns the next keys from the smallest index that has all flows of the filter.
+func (f *jobFilter) troubledFlowKeys(ctx context.Context, q *db.Queries, at paging.Key, limit int32) ([]paging.Key, error) {
 	span := db.StuckKeysParams{WorkflowID: at.ID, Node: at.Node, LowWorkflowID: f.floor.ID, LowNode: f.floor.Node, MaxRows: limit}
 	switch {
 	case f.stuck:

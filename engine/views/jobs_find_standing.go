@@ -16,21 +16,21 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// standingSparseness is how many more open jobs a step of the search walks through than it reads whole.
-const standingSparseness = 20
+// standingScanFactor is how many open jobs a search scans for each flow that it wants.
+const standingScanFactor = 20
 
-// standingFilter has the conditions on where open flows stand. A nil pointer is no condition.
+// standingFilter has the conditions on where open flows stand. A nil pointer means that the condition is not set.
 type standingFilter struct {
-	// openFlowsOnly is set with any of the others.
+	// openFlowsOnly is set if the request has any of the conditions below.
 	openFlowsOnly      bool
-	at                 *string
+	at                 *string // the name of the call that a flow stands at
 	waitingFor         *heddlev1.WaitingFor
 	undoing            *bool
 	sinceFrom, sinceTo *time.Time
 	mailboxFilling     bool
-	// arrivedBy is the start of an operation, which leaves alone the flows that have come to their calls later.
+	// arrivedBy is the time at which an operation started. Flows that came to their calls later do not match.
 	arrivedBy *time.Time
-	// calls, unless it is nil, gets the call of each flow that was read.
+	// calls, unless it is nil, collects the call at which each matching flow stands.
 	calls map[paging.Key]string
 }
 
@@ -38,7 +38,7 @@ func newStandingFilter(m *heddlev1.JobFilter) standingFilter {
 	if m == nil {
 		return standingFilter{}
 	}
-	f := standingFilter{at: m.At, waitingFor: m.WaitingFor, undoing: m.Undoing, sinceFrom: timeOf(m.GetStandingFrom()), sinceTo: timeOf(m.GetStandingTo())}
+	f := standingFilter{at: m.At, waitingFor: m.WaitingFor, undoing: m.Undoing, sinceFrom: timeOrNil(m.GetStandingFrom()), sinceTo: timeOrNil(m.GetStandingTo())}
 	f.mailboxFilling = m.GetMailboxFilling()
 	f.openFlowsOnly = f.mailboxFilling || f.at != nil || f.waitingFor != nil || f.undoing != nil || f.sinceFrom != nil || f.sinceTo != nil
 	return f
@@ -53,8 +53,8 @@ func checkStanding(m *heddlev1.JobFilter) error {
 		tables.CheckTime("filter.standing_from", m.GetStandingFrom()), tables.CheckTime("filter.standing_to", m.GetStandingTo()))
 }
 
-// standsSo reports whether a flow matches.
-func (f *standingFilter) standsSo(r *db.StandingsOfRow) bool {
+// matchesStanding reports whether a flow stands where the filter asks, and since when it asks.
+func (f *standingFilter) matchesStanding(r *db.StandingsOfRow) bool {
 	since := r.Since.Time
 	switch {
 	case f.at != nil && *f.at != r.Call, f.undoing != nil && *f.undoing != r.Undoing:
@@ -66,26 +66,28 @@ func (f *standingFilter) standsSo(r *db.StandingsOfRow) bool {
 	case f.sinceTo != nil && (!r.Since.Valid || !since.Before(*f.sinceTo)):
 		return false
 	}
-	if r.Call == "" && f.at == nil && f.waitingFor == nil { // its round may have begun since, and the filter does not mind
+	// A flow that stands at no call may have begun a round since arrivedBy. That matters only if
+	// the filter asks for the call, or for what the flow waits for.
+	if r.Call == "" && f.at == nil && f.waitingFor == nil {
 		return true
 	}
 	return f.arrivedBy == nil || !since.After(*f.arrivedBy)
 }
 
-// dropStandingElsewhere removes the rows that do not match.
-func (f *standingFilter) dropStandingElsewhere(ctx context.Context, q *db.Queries, rows map[paging.Key]*viewRow) error {
+// dropStandingElsewhere removes the rows of all jobs but the open flows that match the filter.
+func (f *standingFilter) dropStandingElsewhere(ctx context.Context, q *db.Queries, rows map[paging.Key]*jobRow) error {
 	if !f.openFlowsOnly {
 		return nil
 	}
 	if f.mailboxFilling {
-		filling, _, err := fillingFlows(ctx, q)
+		filling, _, err := readFillingMailboxes(ctx, q)
 		if err != nil {
 			return err
 		}
-		maps.DeleteFunc(rows, func(k paging.Key, _ *viewRow) bool { return filling[k].Node == 0 })
+		maps.DeleteFunc(rows, func(k paging.Key, _ *jobRow) bool { return filling[k].Node == 0 })
 	}
 	standings, err := readStandings(ctx, q, slices.Collect(maps.Keys(rows)), false)
-	maps.DeleteFunc(rows, func(k paging.Key, _ *viewRow) bool { return standings[k] == nil || !f.standsSo(standings[k]) })
+	maps.DeleteFunc(rows, func(k paging.Key, _ *jobRow) bool { return standings[k] == nil || !f.matchesStanding(standings[k]) })
 	if f.calls != nil {
 		for k := range rows {
 			f.calls[k] = standings[k].Call
@@ -94,35 +96,36 @@ func (f *standingFilter) dropStandingElsewhere(ctx context.Context, q *db.Querie
 	return err
 }
 
-// wants reports whether flows that wait for this can match.
-func (f *standingFilter) wants(waitingFor heddlev1.WaitingFor) bool {
+// allowsWaitingFor reports whether the filter allows flows that wait for the given thing.
+func (f *standingFilter) allowsWaitingFor(waitingFor heddlev1.WaitingFor) bool {
 	return f.waitingFor == nil || *f.waitingFor == waitingFor
 }
 
-// asksForFailing reports whether only flows match that wait for a job which is failing.
+// asksForFailing reports whether the filter asks for flows that wait for a failing job.
 func (f *standingFilter) asksForFailing() bool {
 	return f.waitingFor != nil && *f.waitingFor == heddlev1.WaitingFor_WAITING_FOR_FAILING_JOB
 }
 
-// mayBeIn reports whether flows of a group can match. Failing children are left to findStanding.
-func (f *standingFilter) mayBeIn(g standGroup) bool {
+// allowsGroup reports whether flows of a group can match. The groups do not say whether a child is
+// failing, so the callers handle that condition.
+func (f *standingFilter) allowsGroup(g standingGroup) bool {
 	switch g.name {
 	case groupReleased:
-		return f.wants(heddlev1.WaitingFor_WAITING_FOR_WORKER) || f.wants(heddlev1.WaitingFor_WAITING_FOR_TIME)
+		return f.allowsWaitingFor(heddlev1.WaitingFor_WAITING_FOR_WORKER) || f.allowsWaitingFor(heddlev1.WaitingFor_WAITING_FOR_TIME)
 	case groupUnknown:
 		return f.at == nil || *f.at == ""
 	}
-	return f.wants(g.waitingFor()) && (f.at == nil || *f.at == g.call()) && (f.undoing == nil || *f.undoing == g.undoing())
+	return f.allowsWaitingFor(g.waitingFor()) && (f.at == nil || *f.at == g.call()) && (f.undoing == nil || *f.undoing == g.undoing())
 }
 
-// findStanding finds the next flows of a filter with such conditions, newest first. It sorts the keys of their
-// groups if those are small. Otherwise there are enough of them to be found among all open jobs.
+// findStanding finds the next flows by where they stand, newest first. If their groups are small,
+// it reads and sorts all their keys. Otherwise the flows are common enough to be found by scanning the open jobs.
 func (v *Views) findStanding(ctx context.Context, f *jobFilter, at paging.Key, size int) (*foundJobs, error) {
-	routes, err := v.rdb.FlowRoutes(ctx, flow.Prefix)
+	routes, err := v.readDB.FlowRoutes(ctx, flow.Prefix)
 	if err != nil {
 		return nil, err
 	}
-	routes = slices.DeleteFunc(routes, func(route int32) bool { return !f.anyRoute && !slices.Contains(f.routes, route) })
+	routes = slices.DeleteFunc(routes, func(route int32) bool { return !f.allowsRoute(route) })
 	if len(routes) == 0 || !f.states.Open() {
 		return &foundJobs{}, nil
 	}
@@ -130,48 +133,48 @@ func (v *Views) findStanding(ctx context.Context, f *jobFilter, at paging.Key, s
 	if err != nil {
 		return nil, err
 	}
-	if f.within == nil && complete || f.mailboxFilling {
-		keys, few, err := v.standingKeys(ctx, &f.standingFilter, groups)
+	if f.workflow == nil && complete || f.mailboxFilling {
+		keys, ok, err := v.standingKeys(ctx, &f.standingFilter, groups)
 		if err != nil {
 			return nil, err
 		}
-		if few {
-			return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyPage, error) { return pageOfKeys(keys, from, int(n)), nil })
+		if ok {
+			return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyChunk, error) { return chunkOfKeys(keys, from, int(n)), nil })
 		}
 	}
 	ask := db.StandingKeysBetweenParams{Routes: routes, AnyGroup: !complete, Names: []string{}}
 	for _, g := range groups {
-		if f.mayBeIn(g) || f.asksForFailing() && g.waitsForJobs() {
+		if f.allowsGroup(g) || f.asksForFailing() && g.waitsForJobs() {
 			ask.Names = append(ask.Names, g.name)
 		}
 	}
-	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyPage, error) {
-		low, more, err := f.bounded(v.rdb, openBound)(ctx, from, standingSparseness*n)
+	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyChunk, error) {
+		low, more, err := f.boundAboveFloor(v.readDB, openBound)(ctx, from, standingScanFactor*n)
 		if err != nil {
-			return keyPage{}, err
+			return keyChunk{}, err
 		}
 		ask.WorkflowID, ask.Node, ask.LowWorkflowID, ask.LowNode, ask.MaxRows = from.ID, from.Node, low.ID, low.Node, n
-		keys, err := keysOf(v.rdb.StandingKeysBetween(ctx, ask))
+		keys, err := keysOf(v.readDB.StandingKeysBetween(ctx, ask))
 		if len(keys) == int(n) {
-			return wholePage(keys, int(n)), err
+			return chunkFromLimit(keys, int(n)), err
 		}
-		return keyPage{keys: keys, end: low, isLast: !more}, err
+		return keyChunk{keys: keys, end: low, isLast: !more}, err
 	})
 }
 
-// groupsToSearch returns the groups among which are those of the filter's flows. If there are too many, complete is false.
-func (v *Views) groupsToSearch(ctx context.Context, f *standingFilter, routes []int32) (groups []standGroup, complete bool, err error) {
+// groupsToSearch returns the groups that may have flows which match. If there are too many to list, complete is false.
+func (v *Views) groupsToSearch(ctx context.Context, f *standingFilter, routes []int32) (groups []standingGroup, complete bool, err error) {
 	if f.at != nil {
 		return groupsAt(routes, *f.at), true, nil
 	}
-	groups, hasMore, err := v.standGroups(ctx, routes)
+	groups, hasMore, err := v.readStandingGroups(ctx, routes)
 	return groups, len(hasMore) == 0, err
 }
 
-// standingKeys returns the keys of all flows that may match, newest first, unless there are too many.
-func (v *Views) standingKeys(ctx context.Context, f *standingFilter, groups []standGroup) (keys []paging.Key, few bool, err error) {
+// standingKeys returns the keys of all flows that may match, newest first. If there are too many, ok is false.
+func (v *Views) standingKeys(ctx context.Context, f *standingFilter, groups []standingGroup) (keys []paging.Key, ok bool, err error) {
 	if f.mailboxFilling {
-		filling, _, err := fillingFlows(ctx, v.rdb)
+		filling, _, err := readFillingMailboxes(ctx, v.readDB)
 		return slices.SortedFunc(maps.Keys(filling), func(a, b paging.Key) int { return b.Compare(a) }), true, err
 	}
 	childMayFail := false
@@ -186,16 +189,16 @@ func (v *Views) standingKeys(ctx context.Context, f *standingFilter, groups []st
 		childMayFail = more
 	}
 	ask := db.KeysOfStandGroupsParams{
-		Timed: f.sinceFrom != nil || f.sinceTo != nil, MaxRows: counted + 1,
-		SinceFrom: anyTime(f.sinceFrom, pgtype.NegativeInfinity), SinceTo: anyTime(f.sinceTo, pgtype.Infinity),
+		Timed: f.sinceFrom != nil || f.sinceTo != nil, MaxRows: maxCount + 1,
+		SinceFrom: timeOrInfinity(f.sinceFrom, pgtype.NegativeInfinity), SinceTo: timeOrInfinity(f.sinceTo, pgtype.Infinity),
 	}
 	for _, g := range groups {
-		if f.mayBeIn(g) || childMayFail && g.waitsForJobs() {
+		if f.allowsGroup(g) || childMayFail && g.waitsForJobs() {
 			ask.Routes, ask.Names = append(ask.Routes, g.route), append(ask.Names, g.name)
 		}
 	}
-	rows, err := v.rdb.KeysOfStandGroups(ctx, ask)
-	if err != nil || len(rows) > counted {
+	rows, err := v.readDB.KeysOfStandGroups(ctx, ask)
+	if err != nil || len(rows) > maxCount {
 		return nil, false, err
 	}
 	for _, r := range rows {
@@ -205,23 +208,23 @@ func (v *Views) standingKeys(ctx context.Context, f *standingFilter, groups []st
 	return slices.Compact(keys), true, nil
 }
 
-// groupsAt returns every group that can have flows which stand at a call.
-func groupsAt(routes []int32, call string) []standGroup {
-	var groups []standGroup
+// groupsAt returns every group that can have flows which stand at a call. standGroup explains their names.
+func groupsAt(routes []int32, call string) []standingGroup {
+	var groups []standingGroup
 	for _, route := range routes {
-		groups = append(groups, standGroup{route, groupReleased}, standGroup{route, groupUnknown})
+		groups = append(groups, standingGroup{route, groupReleased}, standingGroup{route, groupUnknown})
 		for digit := '1'; digit <= '8'; digit++ {
-			groups = append(groups, standGroup{route, string(digit) + "f" + call}, standGroup{route, string(digit) + "t" + call})
+			groups = append(groups, standingGroup{route, string(digit) + "f" + call}, standingGroup{route, string(digit) + "t" + call})
 		}
 	}
 	return groups
 }
 
-// pageOfKeys returns the next n of some keys that are sorted newest first.
-func pageOfKeys(keys []paging.Key, from paging.Key, n int) keyPage {
+// chunkOfKeys returns the next n keys below from. The keys must be sorted newest first.
+func chunkOfKeys(keys []paging.Key, from paging.Key, n int) keyChunk {
 	start, found := slices.BinarySearchFunc(keys, from, func(k, from paging.Key) int { return from.Compare(k) })
 	if found {
 		start++
 	}
-	return wholePage(keys[start:min(start+n, len(keys))], n)
+	return chunkFromLimit(keys[start:min(start+n, len(keys))], n)
 }

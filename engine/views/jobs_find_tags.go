@@ -12,44 +12,45 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// findTagged finds the next jobs through the index of tags, in the order of findRows. It returns nil if findRows has to
-// do it: where the index is not complete, and where the tag is so common that the states narrow the search more.
+// findTagged finds the next jobs through the index of tags, in the order of findRows. It returns
+// nil if findRows has to do the search. That is so for jobs that are older than the index, and
+// for a tag that is so common that the states narrow the search more.
 func (v *Views) findTagged(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
-	if f.tag == "" || f.unique != "" || f.needsReadRows() {
+	if f.tag == "" || f.uniqueKey != "" || f.needsOtherTables() {
 		return nil, nil
 	}
-	index, err := v.rdb.TagIndex(ctx)
+	index, err := v.readDB.TagIndex(ctx)
 	if err != nil || len(index) == 0 {
 		return nil, err
 	}
 	from, low := f.top, paging.Key{ID: index[0].WorkflowID, Node: index[0].Node}
-	whole := low.Compare(f.floor) <= 0
-	if whole {
+	indexCoversAll := low.Compare(f.floor) <= 0
+	if indexCoversAll {
 		low = f.floor
 	}
-	if !f.byEnd() {
+	if !f.isOrderedByEnd() {
 		at, err := paging.ReadToken(token, paging.LastKey)
 		if err != nil {
 			return nil, err
 		}
 		from = slices.MinFunc([]paging.Key{at, from}, paging.Key.Compare)
 	}
-	if from.Compare(low) <= 0 || f.byEnd() && !whole {
+	if from.Compare(low) <= 0 || f.isOrderedByEnd() && !indexCoversAll {
 		return nil, nil
 	}
-	rows, err := v.rdb.TaggedJobs(ctx, db.TaggedJobsParams{
-		Hash: tables.TagHash([]byte(f.tag), false), WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, MaxRows: mostAmong,
+	rows, err := v.readDB.TaggedJobs(ctx, db.TaggedJobsParams{
+		Hash: tables.TagHash([]byte(f.tag), false), WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, MaxRows: maxKeysPerRead,
 	})
-	common := len(rows) == mostAmong
-	if err != nil || common && (f.byEnd() || f.states.Outcomes == 0) {
+	tagIsCommon := len(rows) == maxKeysPerRead
+	if err != nil || tagIsCommon && (f.isOrderedByEnd() || f.states.Outcomes == 0) {
 		return nil, err
 	}
 	keys := make([]paging.Key, len(rows))
 	for i, r := range rows {
 		keys[i] = paging.Key{ID: r.WorkflowID, Node: r.Node}
 	}
-	if f.byEnd() {
-		return v.amongByEnd(ctx, f, keys, token, size)
+	if f.isOrderedByEnd() {
+		return v.findAmongByEnd(ctx, f, keys, token, size)
 	}
 	found, err := v.findAmong(ctx, f, from, size, func(at paging.Key, n int) []paging.Key {
 		for len(keys) > 0 && keys[0].Compare(at) >= 0 {
@@ -57,34 +58,34 @@ func (v *Views) findTagged(ctx context.Context, f *jobFilter, token string, size
 		}
 		return keys[:min(n, len(keys))]
 	})
-	if err != nil || found.token != "" || whole && !common {
+	if err != nil || found.token != "" || indexCoversAll && !tagIsCommon {
 		return found, err
 	}
-	if common {
+	if tagIsCommon {
 		low = paging.Key{ID: rows[len(rows)-1].WorkflowID, Node: rows[len(rows)-1].Node}
 	}
-	found.token, found.back = paging.Token(low), uid.Time(low.ID)
+	found.token, found.searchedBackTo = paging.Token(low), uid.Time(low.ID)
 	return found, nil
 }
 
-// amongByEnd reads a few jobs, and puts those that match in the order of their ends.
-func (v *Views) amongByEnd(ctx context.Context, f *jobFilter, keys []paging.Key, token string, size int) (*foundJobs, error) {
+// findAmongByEnd reads the jobs with the given keys, and returns a page of those that match, the one that ended last first.
+func (v *Views) findAmongByEnd(ctx context.Context, f *jobFilter, keys []paging.Key, token string, size int) (*foundJobs, error) {
 	at, err := paging.ReadEndToken(token)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := f.readRows(ctx, v.rdb, keys)
+	rows, err := f.readCandidates(ctx, v.readDB, keys)
 	if err != nil {
 		return nil, err
 	}
 	found := &foundJobs{}
 	for _, r := range rows {
-		if f.keeps(v, r) && rowEnd(r).Compare(at) < 0 {
+		if f.matches(v, r) && rowEndKey(r).Compare(at) < 0 {
 			found.rows = append(found.rows, *r)
 		}
 	}
-	slices.SortFunc(found.rows, func(a, b viewRow) int { return rowEnd(&b).Compare(rowEnd(&a)) })
-	found.cut(f, size)
+	slices.SortFunc(found.rows, func(a, b jobRow) int { return rowEndKey(&b).Compare(rowEndKey(&a)) })
+	found.truncate(f, size)
 	return found, nil
 }
 
@@ -96,24 +97,25 @@ func tagsIn(opts []byte) (tags []string) {
 	return tags
 }
 
-// searchesOfWorkflows returns the walks through the workflows that a request asks for.
-func searchesOfWorkflows(q *db.Queries, req *heddlev1.ListRequest, filter tables.StateSet) []paging.Search[db.Workflow, paging.Key] {
+// searchesOfWorkflows returns the searches whose merged results are the workflows that a request asks for.
+func searchesOfWorkflows(q *db.Queries, req *heddlev1.ListRequest, filter tables.StateSet) []workflowSearch {
 	tag, start := req.GetTag(), strings.ToLower(req.GetNameStart())
-	plain := req.GetNameStart() // as far as Postgres makes the same lower case of it
-	if i := strings.IndexFunc(plain, func(r rune) bool { return r > '~' }); i >= 0 {
-		plain = plain[:i]
+	// Postgres gets only the ASCII part of the prefix, since it may lower other letters differently from Go.
+	asciiPrefix := req.GetNameStart()
+	if i := strings.IndexFunc(asciiPrefix, func(r rune) bool { return r > '~' }); i >= 0 {
+		asciiPrefix = asciiPrefix[:i]
 	}
-	walks := walksOfWorkflows(q, req.GetName(), req.GetUnique(), strings.ToLower(plain), filter)
+	searches := indexSearchesOfWorkflows(q, req.GetName(), req.GetUnique(), strings.ToLower(asciiPrefix), filter)
 	if tag == "" && start == "" {
-		return walks
+		return searches
 	}
 	if tag != "" && req.GetUnique() == "" {
-		walks = []paging.Search[db.Workflow, paging.Key]{{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
+		searches = []workflowSearch{{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
 			return q.TaggedWorkflows(ctx, db.TaggedWorkflowsParams{Hash: tables.TagHash([]byte(tag), true), ID: from.ID, MaxRows: int32(limit)})
 		}}}
 	}
-	for i := range walks {
-		walks[i].Keep = workflowMatcher(req, filter)
+	for i := range searches {
+		searches[i].Keep = workflowMatcher(req, filter)
 	}
-	return walks
+	return searches
 }

@@ -14,12 +14,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// workflowWalk is one search through workflows, in the order of their ids.
-type workflowWalk = paging.Search[db.Workflow, paging.Key]
+// workflowSearch is one search through workflows, in the order of their ids.
+type workflowSearch = paging.Search[db.Workflow, paging.Key]
 
-// wholeFlowWalks returns the walks of a list that has each flow once. ofGraphs are those through the table workflows,
-// which lack the flows without a child, and have every run of a chain.
-func (v *Views) wholeFlowWalks(ctx context.Context, req *heddlev1.ListRequest, states tables.StateSet, ofGraphs []workflowWalk) ([]workflowWalk, error) {
+// wholeFlowSearches returns the searches for a list that shows each flow once. ofGraphs are the
+// searches through the table workflows. They are not enough, since they lack the flows without a
+// child, and find every run of a chain.
+func (v *Views) wholeFlowSearches(ctx context.Context, req *heddlev1.ListRequest, states tables.StateSet, ofGraphs []workflowSearch) ([]workflowSearch, error) {
 	routes, err := v.flowRoutesNamed(ctx, req.GetName(), req.GetNameStart())
 	if err != nil || len(routes) == 0 {
 		return ofGraphs, err
@@ -27,28 +28,28 @@ func (v *Views) wholeFlowWalks(ctx context.Context, req *heddlev1.ListRequest, s
 	matches := workflowMatcher(req, states)
 	switch {
 	case req.GetUnique() != "":
-		return []workflowWalk{v.keyWalk(req.GetUnique(), matches)}, nil
+		return []workflowSearch{v.uniqueKeySearch(req.GetUnique(), matches)}, nil
 	case req.GetTag() != "":
-		return append(ofGraphs, v.taggedFlowWalk(req.GetTag(), matches)), nil
+		return append(ofGraphs, v.taggedFlowSearch(req.GetTag(), matches)), nil
 	}
-	var walks []workflowWalk
-	for _, walk := range ofGraphs {
-		walks = append(walks, v.withoutEarlierRuns(walk))
+	var searches []workflowSearch
+	for _, search := range ofGraphs {
+		searches = append(searches, v.withoutEarlierRuns(search))
 	}
 	if states.Running {
-		walks = append(walks, v.openLoneFlowWalk(routes))
+		searches = append(searches, v.openLoneFlowSearch(routes))
 	}
 	for _, outcome := range []dag.Outcome{dag.Failed, dag.Cancelled, dag.Succeeded} {
 		if states.Outcomes&int32(outcome) != 0 {
-			walks = append(walks, v.endedLoneFlowWalk(outcome, routes))
+			searches = append(searches, v.endedLoneFlowSearch(outcome, routes))
 		}
 	}
-	return walks, nil
+	return searches, nil
 }
 
 // flowRoutesNamed returns the routes of the flows that have a name, or whose name begins with a text. Either may be empty.
 func (v *Views) flowRoutesNamed(ctx context.Context, name, start string) ([]int32, error) {
-	all, err := v.rdb.FlowKindRoutes(ctx, "")
+	all, err := v.readDB.FlowKindRoutes(ctx, "")
 	var routes []int32
 	for _, r := range all {
 		kind := strings.TrimPrefix(r.Kind, flow.Prefix)
@@ -63,16 +64,18 @@ func (v *Views) flowRoutesNamed(ctx context.Context, name, start string) ([]int3
 func workflowMatcher(req *heddlev1.ListRequest, states tables.StateSet) func(*db.Workflow) bool {
 	tag, start := req.GetTag(), strings.ToLower(req.GetNameStart())
 	return func(w *db.Workflow) bool {
-		return states.Has(tables.BatchState(w.State, w.Outcome)) && (req.GetName() == "" || text(w.Name) == req.GetName()) &&
-			strings.HasPrefix(strings.ToLower(text(w.Name)), start) && (tag == "" || slices.Contains(tagsIn(w.Headers), tag))
+		return states.Has(tables.BatchState(w.State, w.Outcome)) &&
+			(req.GetName() == "" || textOrEmpty(w.Name) == req.GetName()) &&
+			strings.HasPrefix(strings.ToLower(textOrEmpty(w.Name)), start) &&
+			(tag == "" || slices.Contains(tagsIn(w.Headers), tag))
 	}
 }
 
-// withoutEarlierRuns lets a walk leave out the runs that Again has ended.
-func (v *Views) withoutEarlierRuns(walk workflowWalk) workflowWalk {
-	between, keep := walk.Between, walk.Keep
+// withoutEarlierRuns returns a search that leaves out the runs that Again has ended.
+func (v *Views) withoutEarlierRuns(search workflowSearch) workflowSearch {
+	between, keep := search.Between, search.Keep
 	var earlier []uid.Workflow // among the rows that were read last
-	walk.Between = func(ctx context.Context, from, low paging.Key, limit int) ([]db.Workflow, error) {
+	search.Between = func(ctx context.Context, from, low paging.Key, limit int) ([]db.Workflow, error) {
 		rows, err := between(ctx, from, low, limit)
 		var succeeded []uid.Workflow
 		for i := range rows {
@@ -81,67 +84,67 @@ func (v *Views) withoutEarlierRuns(walk workflowWalk) workflowWalk {
 			}
 		}
 		if err == nil && len(succeeded) > 0 {
-			earlier, err = v.rdb.ContinuedAmong(ctx, succeeded)
+			earlier, err = v.readDB.ContinuedAmong(ctx, succeeded)
 		}
 		return rows, err
 	}
-	walk.Keep = func(w *db.Workflow) bool { return !slices.Contains(earlier, w.ID) && (keep == nil || keep(w)) }
-	return walk
+	search.Keep = func(w *db.Workflow) bool { return !slices.Contains(earlier, w.ID) && (keep == nil || keep(w)) }
+	return search
 }
 
-// rowsOfIDs makes a search for ids into one for rows.
+// rowsOfIDs turns a function that finds ids into a Between function, which returns the rows of those runs.
 func (v *Views) rowsOfIDs(find func(ctx context.Context, from, low uid.Workflow, limit int32) ([]uid.Workflow, error)) func(context.Context, paging.Key, paging.Key, int) ([]db.Workflow, error) {
 	return func(ctx context.Context, from, low paging.Key, limit int) ([]db.Workflow, error) {
 		ids, err := find(ctx, from.ID, low.ID, int32(limit))
 		if err != nil {
 			return nil, err
 		}
-		return v.runRows(ctx, ids)
+		return v.readRunRows(ctx, ids)
 	}
 }
 
-// keyWalk finds the graphs and the flows that have had a unique key.
-func (v *Views) keyWalk(key string, matches func(*db.Workflow) bool) workflowWalk {
-	return workflowWalk{
+// uniqueKeySearch finds the graphs and the flows that have had a unique key.
+func (v *Views) uniqueKeySearch(key string, matches func(*db.Workflow) bool) workflowSearch {
+	return workflowSearch{
 		Between: v.rowsOfIDs(func(ctx context.Context, from, _ uid.Workflow, limit int32) ([]uid.Workflow, error) {
-			return v.rdb.LastRunsOfKey(ctx, db.LastRunsOfKeyParams{Key: key, ID: from, MaxRows: limit})
+			return v.readDB.LastRunsOfKey(ctx, db.LastRunsOfKeyParams{Key: key, ID: from, MaxRows: limit})
 		}),
 		Keep: func(w *db.Workflow) bool { return w.CreatedAt.Valid && matches(w) },
 	}
 }
 
-// taggedFlowWalk finds the flows with a tag, with or without a child.
-func (v *Views) taggedFlowWalk(tag string, matches func(*db.Workflow) bool) workflowWalk {
+// taggedFlowSearch finds the flows with a tag, with or without a child.
+func (v *Views) taggedFlowSearch(tag string, matches func(*db.Workflow) bool) workflowSearch {
 	hash := tables.TagHash([]byte(tag), false)
-	return workflowWalk{
+	return workflowSearch{
 		Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
-			return boundOf(v.rdb.TaggedFlowsBound(ctx, db.TaggedFlowsBoundParams{Hash: hash, ID: from.ID, Rows: rows}))
+			return boundOf(v.readDB.TaggedFlowsBound(ctx, db.TaggedFlowsBoundParams{Hash: hash, ID: from.ID, Rows: rows}))
 		},
 		Between: v.rowsOfIDs(func(ctx context.Context, from, low uid.Workflow, limit int32) ([]uid.Workflow, error) {
-			return v.rdb.TaggedFlowsBetween(ctx, db.TaggedFlowsBetweenParams{Hash: hash, ID: from, LowID: low, MaxRows: limit})
+			return v.readDB.TaggedFlowsBetween(ctx, db.TaggedFlowsBetweenParams{Hash: hash, ID: from, LowID: low, MaxRows: limit})
 		}),
 		Keep: func(w *db.Workflow) bool { return w.Flags&tables.FlagFlow != 0 && matches(w) },
 	}
 }
 
-func (v *Views) openLoneFlowWalk(routes []int32) workflowWalk {
-	return workflowWalk{
+func (v *Views) openLoneFlowSearch(routes []int32) workflowSearch {
+	return workflowSearch{
 		Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
-			return boundOf(v.rdb.OpenLoneFlowsBound(ctx, db.OpenLoneFlowsBoundParams{ID: from.ID, Rows: rows}))
+			return boundOf(v.readDB.OpenLoneFlowsBound(ctx, db.OpenLoneFlowsBoundParams{ID: from.ID, Rows: rows}))
 		},
 		Between: v.rowsOfIDs(func(ctx context.Context, from, low uid.Workflow, limit int32) ([]uid.Workflow, error) {
-			return v.rdb.OpenLoneFlowsBetween(ctx, db.OpenLoneFlowsBetweenParams{ID: from, LowID: low, Routes: routes, MaxRows: limit})
+			return v.readDB.OpenLoneFlowsBetween(ctx, db.OpenLoneFlowsBetweenParams{ID: from, LowID: low, Routes: routes, MaxRows: limit})
 		}),
 	}
 }
 
-func (v *Views) endedLoneFlowWalk(outcome dag.Outcome, routes []int32) workflowWalk {
-	return workflowWalk{
+func (v *Views) endedLoneFlowSearch(outcome dag.Outcome, routes []int32) workflowSearch {
+	return workflowSearch{
 		Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
-			return boundOf(v.rdb.EndedLoneFlowsBound(ctx, db.EndedLoneFlowsBoundParams{Outcome: int16(outcome), ID: from.ID, Rows: rows}))
+			return boundOf(v.readDB.EndedLoneFlowsBound(ctx, db.EndedLoneFlowsBoundParams{Outcome: int16(outcome), ID: from.ID, Rows: rows}))
 		},
 		Between: v.rowsOfIDs(func(ctx context.Context, from, low uid.Workflow, limit int32) ([]uid.Workflow, error) {
-			return v.rdb.EndedLoneFlowsBetween(ctx, db.EndedLoneFlowsBetweenParams{Outcome: int16(outcome), ID: from, LowID: low, Routes: routes, MaxRows: limit})
+			return v.readDB.EndedLoneFlowsBetween(ctx, db.EndedLoneFlowsBetweenParams{Outcome: int16(outcome), ID: from, LowID: low, Routes: routes, MaxRows: limit})
 		}),
 	}
 }

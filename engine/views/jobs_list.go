@@ -18,24 +18,25 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// readyFew is the number of released jobs up to which a list of them is made by
-// reading all of their keys; beyond, they are looked for among all open jobs.
-const readyFew = 20_000
+// maxReadyKeys is the number of released jobs up to which a list reads and sorts all their keys.
+// If there are more, it finds them by scanning the open jobs.
+const maxReadyKeys = 20_000
 
-// mostAmong is the number of rows that are read by their keys at a time.
-const mostAmong = 2_000
+// maxKeysPerRead is the largest number of rows that one statement reads by their keys.
+const maxKeysPerRead = 2_000
 
-// laterFew is the same of those whose time has not come.
-const laterFew = 50_000
+// maxNotDueKeys is like maxReadyKeys, for the released jobs whose time has not come.
+const maxNotDueKeys = 50_000
 
-// Jobs pages through jobs: those that failed, were cancelled or skipped by
-// their ends, the latest first, if nothing else is asked for; else by the
-// workflow's age and the number, newest first, open and ended ones merged.
-// Filters are searched with a budget: a page may be short or empty and still
-// have a next one; SearchedBackTo then tells how far it went. A token goes on
-// behind the last row wherever that row is by now.
+// Jobs returns a page of the jobs that match a request. If the request asks only for jobs that
+// failed, were cancelled or were skipped, the one that ended last comes first. Otherwise open and
+// ended jobs are merged, by workflow and node, newest first.
+//
+// A search has a time budget, so a page may be short or empty and still have a next one.
+// SearchedBackTo then says how far the search went. A token continues after the last row of its
+// page, even if that job has ended meanwhile.
 func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +45,7 @@ func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (
 	if err != nil {
 		return nil, err
 	}
-	f, err := v.jobFilter(ctx, req)
+	f, err := v.newJobFilter(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -60,20 +61,20 @@ func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
 	if req.GetWithArgs() {
-		found.cut(f, fitArgs(found.rows))
+		found.truncate(f, countRowsWhoseArgsFit(found.rows))
 	}
 	resp := &heddlev1.JobServiceListResponse{NextPageToken: found.token, ByDue: byDue}
 	for i := range found.rows {
-		job, err := v.viewJob(ctx, &found.rows[i], f.now)
+		job, err := v.jobFromRow(ctx, &found.rows[i], f.now)
 		if err != nil {
 			return nil, fmt.Errorf("list jobs: %w", err)
 		}
 		resp.Jobs = append(resp.Jobs, job)
 	}
-	if err := v.nameWorkflows(ctx, found.rows, resp.Jobs); err != nil {
+	if err := v.showWorkflows(ctx, found.rows, resp.Jobs); err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
-	if err := v.lastErrors(ctx, found.rows, resp.Jobs); err != nil {
+	if err := v.showLastErrors(ctx, found.rows, resp.Jobs); err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
 	if err := v.showTroubles(ctx, resp.Jobs...); err != nil {
@@ -83,26 +84,25 @@ func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
 	if found.token != "" && len(found.rows) < int(size) && !byDue {
-		resp.SearchedBackTo = tables.ProtoTime(found.back)
+		resp.SearchedBackTo = tables.ProtoTime(found.searchedBackTo)
 	}
 	return resp, nil
 }
 
-// foundJobs is what a search found, where to go on (empty: the list is over) and
-// how far it went.
+// foundJobs is a page that a search has found.
 type foundJobs struct {
-	rows  []viewRow
-	token string
-	back  time.Time
+	rows           []jobRow
+	token          string    // where the search continues; empty at the end of the list
+	searchedBackTo time.Time // how far back the search has looked, if there is a token
 }
 
-// findRows chooses the way: by lease, by the index of the ready, by the index
-// of what did not succeed, or through all.
+// findRows finds the next page by the fastest way that the filter allows: through an index that
+// fits one of its conditions, through the leases, or by scanning all jobs.
 func (v *Views) findRows(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
-	if f.nothing {
+	if f.matchesNothing {
 		return &foundJobs{}, nil
 	}
-	if f.byEnd() {
+	if f.isOrderedByEnd() {
 		return v.findByEnd(ctx, f, token, size)
 	}
 	at, err := paging.ReadToken(token, paging.LastKey)
@@ -112,7 +112,7 @@ func (v *Views) findRows(ctx context.Context, f *jobFilter, token string, size i
 	if at.Compare(f.top) > 0 {
 		at = f.top
 	}
-	among := func(keys []paging.Key) (*foundJobs, error) {
+	findAmongKeys := func(keys []paging.Key) (*foundJobs, error) {
 		return v.findAmong(ctx, f, at, size, func(from paging.Key, n int) []paging.Key {
 			i, _ := slices.BinarySearchFunc(keys, from, func(k, from paging.Key) int { return from.Compare(k) })
 			for i < len(keys) && keys[i].Compare(from) >= 0 {
@@ -121,15 +121,15 @@ func (v *Views) findRows(ctx context.Context, f *jobFilter, token string, size i
 			return keys[i:min(i+n, len(keys))]
 		})
 	}
-	if f.unique != "" {
-		keys, err := withKey(ctx, v.rdb, f.unique)
+	if f.uniqueKey != "" {
+		keys, err := runsWithUniqueKey(ctx, v.readDB, f.uniqueKey)
 		if err != nil {
 			return nil, err
 		}
-		return among(keys)
+		return findAmongKeys(keys)
 	}
-	if f.ofFlows() {
-		return v.findFlows(ctx, f, at, size)
+	if f.asksForTrouble() {
+		return v.findTroubledFlows(ctx, f, at, size)
 	}
 	if f.openFlowsOnly {
 		return v.findStanding(ctx, f, at, size)
@@ -137,8 +137,10 @@ func (v *Views) findRows(ctx context.Context, f *jobFilter, token string, size i
 	if f.cutOff {
 		return v.findCutOff(ctx, f, at, size)
 	}
-	if f.states.Outcomes == 0 && !f.states.Blocked && f.within == nil && !f.onlyRetryable() {
-		if !f.states.Scheduled && !f.states.Available && !f.states.Retryable {
+	onlyReleased := f.states.Outcomes == 0 && !f.states.Blocked
+	if onlyReleased && f.workflow == nil && !f.onlyRetryable() {
+		onlyRunning := !f.states.Scheduled && !f.states.Available && !f.states.Retryable
+		if onlyRunning {
 			return v.findAmong(ctx, f, at, size, func(from paging.Key, n int) []paging.Key {
 				leases := v.leases().LeasedBefore(uid.Job{Workflow: from.ID, Node: from.Node}, n)
 				keys := make([]paging.Key, len(leases))
@@ -148,43 +150,45 @@ func (v *Views) findRows(ctx context.Context, f *jobFilter, token string, size i
 				return keys
 			})
 		}
-		if keys, few, err := v.readyKeys(ctx, f); err != nil {
+		keys, ok, err := v.readyKeys(ctx, f)
+		if err != nil {
 			return nil, err
-		} else if few {
-			return among(keys)
+		}
+		if ok {
+			return findAmongKeys(keys)
 		}
 	}
 	return v.findByAge(ctx, f, at, size)
 }
 
-// readyKeys gives the keys of the released jobs whose states and routes are
-// asked for, newest first, unless there are too many.
-func (v *Views) readyKeys(ctx context.Context, f *jobFilter) (keys []paging.Key, few bool, err error) {
+// readyKeys returns the keys of the released jobs that have the filter's states and routes,
+// newest first. If there are too many to sort, ok is false.
+func (v *Views) readyKeys(ctx context.Context, f *jobFilter) (keys []paging.Key, ok bool, err error) {
 	add := func(r db.ReadyKeysRow) {
-		if !f.anyRoute && !slices.Contains(f.routes, r.Route) {
+		if !f.allowsRoute(r.Route) {
 			return
 		}
-		state := jobState(&viewRow{State: tables.StateReleased, RunAt: r.RunAt, Attempt: r.Attempt}, f.now)
+		state := jobState(&jobRow{State: tables.StateReleased, RunAt: r.RunAt, Attempt: r.Attempt}, f.now)
 		if f.states.Has(state) || f.states.Running {
 			keys = append(keys, paging.Key{ID: r.WorkflowID, Node: r.Node})
 		}
 	}
 	if !f.states.Available && !f.states.Running {
-		rows, err := v.rdb.LaterKeys(ctx, db.LaterKeysParams{
-			Now: tables.TimeParam(f.now), AnyRoute: f.anyRoute, Routes: f.routes, MostStreams: streamsRead + 1, MaxRows: laterFew + 1,
+		rows, err := v.readDB.LaterKeys(ctx, db.LaterKeysParams{
+			Now: tables.TimeParam(f.now), AnyRoute: f.anyRoute, Routes: f.routes, MostStreams: maxStreamsRead + 1, MaxRows: maxNotDueKeys + 1,
 		})
-		if err != nil || len(rows) > laterFew || rows[0].Streams > streamsRead {
+		if err != nil || len(rows) > maxNotDueKeys || rows[0].Streams > maxStreamsRead {
 			return nil, false, err
 		}
 		for _, r := range rows {
-			if r.Node == 0 {
+			if r.Node == 0 { // without any jobs, the query returns one row that has only the count of streams
 				break
 			}
 			add(db.ReadyKeysRow{WorkflowID: r.WorkflowID, Node: r.Node, RunAt: r.RunAt, Attempt: r.Attempt, Route: r.Route})
 		}
 	} else {
-		rows, err := v.rdb.ReadyKeys(ctx, readyFew+1)
-		if err != nil || len(rows) > readyFew {
+		rows, err := v.readDB.ReadyKeys(ctx, maxReadyKeys+1)
+		if err != nil || len(rows) > maxReadyKeys {
 			return nil, false, err
 		}
 		for _, r := range rows {
@@ -195,39 +199,40 @@ func (v *Views) readyKeys(ctx context.Context, f *jobFilter) (keys []paging.Key,
 	return keys, true, nil
 }
 
-// findAmong reads the rows of keys that before gives, in its order.
-func (v *Views) findAmong(ctx context.Context, f *jobFilter, at paging.Key, size int, before func(from paging.Key, n int) []paging.Key) (*foundJobs, error) {
+// findAmong fills a page from a list of candidates. keysBelow returns the next n of their keys
+// below from, newest first.
+func (v *Views) findAmong(ctx context.Context, f *jobFilter, at paging.Key, size int, keysBelow func(from paging.Key, n int) []paging.Key) (*foundJobs, error) {
 	found := &foundJobs{}
-	for step := max(size, paging.DefaultSize); ; step = min(2*step, mostAmong) {
-		keys := before(at, step)
+	for chunkSize := max(size, paging.DefaultSize); ; chunkSize = min(2*chunkSize, maxKeysPerRead) {
+		keys := keysBelow(at, chunkSize)
 		if len(keys) == 0 {
 			return found, nil
 		}
-		rows, err := f.readRows(ctx, v.rdb, keys)
+		rows, err := f.readCandidates(ctx, v.readDB, keys)
 		if err != nil {
 			return nil, err
 		}
 		for i, k := range keys {
 			at = k
-			if row := rows[k]; row != nil && f.keeps(v, row) {
+			if row := rows[k]; row != nil && f.matches(v, row) {
 				found.rows = append(found.rows, *row)
 			}
 			if len(found.rows) == size && i < len(keys)-1 {
 				break
 			}
 		}
-		if len(found.rows) >= size || !time.Now().Before(f.until) {
-			if len(before(at, 1)) > 0 {
-				found.token, found.back = paging.Token(at), uid.Time(at.ID)
+		if len(found.rows) >= size || !time.Now().Before(f.deadline) {
+			if len(keysBelow(at, 1)) > 0 {
+				found.token, found.searchedBackTo = paging.Token(at), uid.Time(at.ID)
 			}
 			return found, nil
 		}
 	}
 }
 
-// readRows reads jobs by their keys. One that moves between the two tables
+// readJobRows reads jobs by their keys. One that moves between the two tables
 // meanwhile is seen at least once.
-func readRows(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging.Key]*viewRow, error) {
+func readJobRows(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging.Key]*jobRow, error) {
 	p := db.ViewJobsParams{}
 	for _, k := range keys {
 		p.WorkflowIds, p.Nodes = append(p.WorkflowIds, k.ID), append(p.Nodes, k.Node)
@@ -236,62 +241,65 @@ func readRows(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging
 	if err != nil {
 		return nil, err
 	}
-	byKey := make(map[paging.Key]*viewRow, len(rows))
+	byKey := make(map[paging.Key]*jobRow, len(rows))
 	for i := range rows {
-		row := viewRow(rows[i])
+		row := jobRow(rows[i])
 		byKey[paging.Key{ID: row.WorkflowID, Node: row.Node}] = &row
 	}
 	return byKey, nil
 }
 
-func rowKey(r *viewRow) paging.Key { return paging.Key{ID: r.WorkflowID, Node: r.Node} }
+func rowKey(r *jobRow) paging.Key { return paging.Key{ID: r.WorkflowID, Node: r.Node} }
 
-// findByAge walks back through open and ended jobs side by side, as they are at
-// one moment.
+// findByAge scans the open and the ended jobs, newest first, and merges them. It reads both in
+// one snapshot, so that a job which ends meanwhile is found exactly once.
 func (v *Views) findByAge(ctx context.Context, f *jobFilter, at paging.Key, size int) (*foundJobs, error) {
-	l := paging.Listed[viewRow, paging.Key]{Position: rowKey, Compare: paging.Key.Compare}
-	err := v.snapshot(ctx, func(q *db.Queries) error {
-		walk := func(bound bounder, between func(*db.Queries, *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]viewRow, error)) error {
-			walk := paging.Search[viewRow, paging.Key]{
-				Bound: f.bounded(q, bound), Between: between(q, f), Keep: func(r *viewRow) bool { return f.keeps(v, r) }, Position: rowKey,
+	merged := paging.Merger[jobRow, paging.Key]{Position: rowKey, Compare: paging.Key.Compare}
+	err := v.inSnapshot(ctx, func(q *db.Queries) error {
+		scan := func(bound boundFunc, between func(*db.Queries, *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error)) error {
+			search := paging.Search[jobRow, paging.Key]{
+				Bound: f.boundAboveFloor(q, bound), Between: between(q, f), Keep: func(r *jobRow) bool { return f.matches(v, r) }, Position: rowKey,
 			}
-			rows, next, err := walk.Back(ctx, at, size, f.until)
-			l.Add(rows, next)
+			rows, next, err := search.Scan(ctx, at, size, f.deadline)
+			merged.Add(rows, next)
 			return err
 		}
-		if f.states.Open() && !f.ofEnded() {
+		if f.states.Open() && !f.asksForEndTime() {
 			bound, between := openBound, openBetween
 			if f.onlyRetryable() {
-				bound, between = againBound, againBetween
+				bound, between = attemptedBound, attemptedBetween
 			}
-			if f.ofErrors() {
-				bound, between = againBound, failingBetween
+			if f.asksForError() {
+				bound, between = attemptedBound, failingBetween
 			}
-			if err := walk(bound, between); err != nil {
+			if err := scan(bound, between); err != nil {
 				return err
 			}
 		}
 		if f.states.Outcomes == 0 {
 			return nil
 		}
-		if l.Next != nil && l.Next.Compare(f.floor) > 0 {
-			// What lies below where one walk was left is for another page.
+		if merged.Next != nil && merged.Next.Compare(f.floor) > 0 {
+			// The jobs below the position at which the first scan stopped belong to a later page.
 			below := *f
-			below.floor = *l.Next
+			below.floor = *merged.Next
 			f = &below
 		}
-		return walk(finishedBound, finishedBetween)
+		return scan(finishedBound, finishedBetween)
 	})
 	if err != nil {
 		return nil, err
 	}
-	l.Cut(size)
-	found := &foundJobs{rows: l.Rows}
-	if l.Next != nil {
-		found.token, found.back = paging.Token(*l.Next), uid.Time(l.Next.ID)
+	merged.Cut(size)
+	found := &foundJobs{rows: merged.Rows}
+	if merged.Next != nil {
+		found.token, found.searchedBackTo = paging.Token(*merged.Next), uid.Time(merged.Next.ID)
 	}
 	return found, nil
 }
+
+// The functions named ...Bound and ...Between are the two halves of a paging.Search. There is a
+// pair for the open jobs, for the open jobs that have had an attempt, and for the ended jobs.
 
 func openBound(ctx context.Context, q *db.Queries, from paging.Key, rows int32) (paging.Key, bool, error) {
 	low, err := q.OpenJobsBound(ctx, db.OpenJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: rows})
@@ -301,7 +309,7 @@ func openBound(ctx context.Context, q *db.Queries, from paging.Key, rows int32) 
 	return paging.Key{ID: low[0].WorkflowID, Node: low[0].Node}, true, nil
 }
 
-func againBound(ctx context.Context, q *db.Queries, from paging.Key, rows int32) (paging.Key, bool, error) {
+func attemptedBound(ctx context.Context, q *db.Queries, from paging.Key, rows int32) (paging.Key, bool, error) {
 	low, err := q.JobsAgainBound(ctx, db.JobsAgainBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: rows})
 	if err != nil || len(low) == 0 {
 		return paging.Key{}, false, err
@@ -317,22 +325,22 @@ func finishedBound(ctx context.Context, q *db.Queries, from paging.Key, rows int
 	return paging.Key{ID: low[0].WorkflowID, Node: low[0].Node}, true, nil
 }
 
-func againBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]viewRow, error) {
-	return func(ctx context.Context, from, low paging.Key, limit int) ([]viewRow, error) {
+func attemptedBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error) {
+	return func(ctx context.Context, from, low paging.Key, limit int) ([]jobRow, error) {
 		rows, err := q.JobsAgainBetween(ctx, db.JobsAgainBetweenParams{
 			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
 			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Now: tables.TimeParam(f.now), MaxRows: int32(limit),
 		})
-		views := make([]viewRow, len(rows))
+		converted := make([]jobRow, len(rows))
 		for i, r := range rows {
-			views[i] = viewRow(r)
+			converted[i] = jobRow(r)
 		}
-		return views, err
+		return converted, err
 	}
 }
 
-func openBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]viewRow, error) {
-	return func(ctx context.Context, from, low paging.Key, limit int) ([]viewRow, error) {
+func openBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error) {
+	return func(ctx context.Context, from, low paging.Key, limit int) ([]jobRow, error) {
 		rows, err := q.OpenJobsBetween(ctx, db.OpenJobsBetweenParams{
 			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
 			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint,
@@ -340,31 +348,31 @@ func openBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, 
 			Scheduled: f.states.Scheduled || f.states.Running, Retryable: f.states.Retryable || f.states.Running,
 			Now: tables.TimeParam(f.now), MaxRows: int32(limit),
 		})
-		views := make([]viewRow, len(rows))
+		converted := make([]jobRow, len(rows))
 		for i, r := range rows {
-			views[i] = viewRow(r)
+			converted[i] = jobRow(r)
 		}
-		return views, err
+		return converted, err
 	}
 }
 
-func finishedBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]viewRow, error) {
-	return func(ctx context.Context, from, low paging.Key, limit int) ([]viewRow, error) {
+func finishedBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error) {
+	return func(ctx context.Context, from, low paging.Key, limit int) ([]jobRow, error) {
 		rows, err := q.FinishedJobsBetween(ctx, db.FinishedJobsBetweenParams{
 			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
-			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Errors: f.patterns, Outcomes: f.states.Outcomes,
-			EndedFrom: anyTime(cmp.Or(f.endedFrom, f.openAt), pgtype.NegativeInfinity), EndedTo: anyTime(f.endedTo, pgtype.Infinity), MaxRows: int32(limit),
+			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Errors: f.errorPatterns, Outcomes: f.states.Outcomes,
+			EndedFrom: timeOrInfinity(cmp.Or(f.endedFrom, f.openAt), pgtype.NegativeInfinity), EndedTo: timeOrInfinity(f.endedTo, pgtype.Infinity), MaxRows: int32(limit),
 		})
-		views := make([]viewRow, len(rows))
+		converted := make([]jobRow, len(rows))
 		for i, r := range rows {
-			views[i] = viewRow(r)
+			converted[i] = jobRow(r)
 		}
-		return views, err
+		return converted, err
 	}
 }
 
-// findByEnd reads what did not succeed by the time of its end, each outcome by
-// itself.
+// findByEnd finds jobs that did not succeed, the one that ended last first. It searches the index
+// once for each outcome, and merges the results.
 func (v *Views) findByEnd(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
 	at, err := paging.ReadEndToken(token)
 	if err != nil {
@@ -375,25 +383,25 @@ func (v *Views) findByEnd(ctx context.Context, f *jobFilter, token string, size 
 		floor.At = *f.endedFrom
 	}
 	if f.endedTo != nil && f.endedTo.Before(at.At) {
-		at = paging.EndKey{At: later(*f.endedTo, floor.At)}
+		at = paging.EndKey{At: laterOf(*f.endedTo, floor.At)}
 	}
-	l := paging.Listed[viewRow, paging.EndKey]{Position: rowEnd, Compare: paging.EndKey.Compare}
-	err = v.snapshot(ctx, func(q *db.Queries) error {
+	merged := paging.Merger[jobRow, paging.EndKey]{Position: rowEndKey, Compare: paging.EndKey.Compare}
+	err = v.inSnapshot(ctx, func(q *db.Queries) error {
 		for _, outcome := range []dag.Outcome{dag.Failed, dag.Cancelled, dag.Skipped} {
 			if f.states.Outcomes&int32(outcome) == 0 {
 				continue
 			}
-			walk := paging.Search[viewRow, paging.EndKey]{
-				Bound: otherBound(q, f, outcome, floor), Between: otherBetween(q, f, outcome),
-				Keep: func(r *viewRow) bool { return f.keeps(v, r) }, Position: rowEnd,
+			walk := paging.Search[jobRow, paging.EndKey]{
+				Bound: unsuccessfulBound(q, f, outcome, floor), Between: unsuccessfulBetween(q, f, outcome),
+				Keep: func(r *jobRow) bool { return f.matches(v, r) }, Position: rowEndKey,
 			}
-			rows, next, err := walk.Back(ctx, at, size, f.until)
+			rows, next, err := walk.Scan(ctx, at, size, f.deadline)
 			if err != nil {
 				return err
 			}
-			l.Add(rows, next)
-			if l.Next != nil {
-				floor = *l.Next // what lies below is for another page
+			merged.Add(rows, next)
+			if merged.Next != nil {
+				floor = *merged.Next // the jobs below it belong to a later page
 			}
 		}
 		return nil
@@ -401,25 +409,25 @@ func (v *Views) findByEnd(ctx context.Context, f *jobFilter, token string, size 
 	if err != nil {
 		return nil, err
 	}
-	l.Cut(size)
-	found := &foundJobs{rows: l.Rows}
-	if l.Next != nil {
-		found.token, found.back = paging.EndToken(*l.Next), l.Next.At
+	merged.Cut(size)
+	found := &foundJobs{rows: merged.Rows}
+	if merged.Next != nil {
+		found.token, found.searchedBackTo = paging.EndToken(*merged.Next), merged.Next.At
 	}
 	return found, nil
 }
 
-// anyTime is a bound of a time, or without one the infinity that lets all through.
-func anyTime(at *time.Time, without pgtype.InfinityModifier) pgtype.Timestamptz {
+// timeOrInfinity returns a time as a parameter of a query, or the given infinity if at is nil.
+func timeOrInfinity(at *time.Time, infinity pgtype.InfinityModifier) pgtype.Timestamptz {
 	if at == nil {
-		return pgtype.Timestamptz{InfinityModifier: without, Valid: true}
+		return pgtype.Timestamptz{InfinityModifier: infinity, Valid: true}
 	}
 	return tables.TimeParam(*at)
 }
 
-func rowEnd(r *viewRow) paging.EndKey { return paging.EndKey{At: r.FinishedAt.Time, Key: rowKey(r)} }
+func rowEndKey(r *jobRow) paging.EndKey { return paging.EndKey{At: r.FinishedAt.Time, Key: rowKey(r)} }
 
-func otherBound(q *db.Queries, f *jobFilter, outcome dag.Outcome, floor paging.EndKey) func(context.Context, paging.EndKey, int32) (paging.EndKey, bool, error) {
+func unsuccessfulBound(q *db.Queries, f *jobFilter, outcome dag.Outcome, floor paging.EndKey) func(context.Context, paging.EndKey, int32) (paging.EndKey, bool, error) {
 	return func(ctx context.Context, from paging.EndKey, step int32) (paging.EndKey, bool, error) {
 		rows, err := q.EndedOtherBound(ctx, db.EndedOtherBoundParams{
 			Outcome: int16(outcome), FinishedAt: tables.TimeParam(from.At), WorkflowID: from.ID, Node: from.Node,
@@ -436,23 +444,22 @@ func otherBound(q *db.Queries, f *jobFilter, outcome dag.Outcome, floor paging.E
 	}
 }
 
-func otherBetween(q *db.Queries, f *jobFilter, outcome dag.Outcome) func(context.Context, paging.EndKey, paging.EndKey, int) ([]viewRow, error) {
-	return func(ctx context.Context, from, low paging.EndKey, limit int) ([]viewRow, error) {
+func unsuccessfulBetween(q *db.Queries, f *jobFilter, outcome dag.Outcome) func(context.Context, paging.EndKey, paging.EndKey, int) ([]jobRow, error) {
+	return func(ctx context.Context, from, low paging.EndKey, limit int) ([]jobRow, error) {
 		rows, err := q.EndedOtherBetween(ctx, db.EndedOtherBetweenParams{
 			Outcome: int16(outcome), FinishedAt: tables.TimeParam(from.At), WorkflowID: from.ID, Node: from.Node,
 			LowFinishedAt: tables.TimeParam(low.At), LowWorkflowID: low.ID, LowNode: low.Node, FirstID: f.floor.ID, LastID: f.top.ID,
-			AnyRoute: f.anyRoute, Routes: f.routes, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Errors: f.patterns, MaxRows: int32(limit),
+			AnyRoute: f.anyRoute, Routes: f.routes, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Errors: f.errorPatterns, MaxRows: int32(limit),
 		})
-		views := make([]viewRow, len(rows))
+		converted := make([]jobRow, len(rows))
 		for i, r := range rows {
-			views[i] = viewRow(r)
+			converted[i] = jobRow(r)
 		}
-		return views, err
+		return converted, err
 	}
 }
 
-// JobsByID reads jobs without args, results and attempts; those that are not
-// there are left out.
+// JobsByID returns jobs without their arguments, results and attempts. It leaves out ids that do not exist.
 func (v *Views) JobsByID(ctx context.Context, ids []uid.Job) (map[uid.Job]*heddlev1.Job, error) {
 	jobs := make(map[uid.Job]*heddlev1.Job, len(ids))
 	if len(ids) == 0 {
@@ -466,12 +473,12 @@ func (v *Views) JobsByID(ctx context.Context, ids []uid.Job) (map[uid.Job]*heddl
 	for i, id := range ids {
 		keys[i] = paging.Key{ID: id.Workflow, Node: id.Node}
 	}
-	rows, err := readRows(ctx, v.rdb, keys)
+	rows, err := readJobRows(ctx, v.readDB, keys)
 	if err != nil {
 		return nil, fmt.Errorf("read jobs: %w", err)
 	}
 	for k, row := range rows {
-		jobs[uid.Job{Workflow: k.ID, Node: k.Node}], err = v.viewJob(ctx, row, now)
+		jobs[uid.Job{Workflow: k.ID, Node: k.Node}], err = v.jobFromRow(ctx, row, now)
 		if err != nil {
 			return nil, err
 		}
@@ -479,9 +486,10 @@ func (v *Views) JobsByID(ctx context.Context, ids []uid.Job) (map[uid.Job]*heddl
 	return jobs, nil
 }
 
-// nameWorkflows says which workflows jobs are in, and where flows go on. The rows are those of the jobs.
-func (v *Views) nameWorkflows(ctx context.Context, rows []viewRow, jobs []*heddlev1.Job) error {
-	ids, keys := make([]uid.Workflow, len(rows)), keyed{}
+// showWorkflows fills in the names of the jobs' workflows, the unique keys of both, and the live
+// runs of flows that have continued. rows[i] is the row of jobs[i].
+func (v *Views) showWorkflows(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
+	ids, keys := make([]uid.Workflow, len(rows)), uniqueKeyFields{}
 	for i := range rows {
 		ids[i] = rows[i].WorkflowID
 		keys.add(ids[i], rows[i].Flags, &jobs[i].Unique)
@@ -493,16 +501,15 @@ func (v *Views) nameWorkflows(ctx context.Context, rows []viewRow, jobs []*heddl
 			keys.add(id, named[id].Flags, &jobs[i].WorkflowUnique)
 		}
 	}
-	return errors.Join(err, keys.show(ctx, v.rdb), v.showLiveRuns(ctx, rows, jobs))
+	return errors.Join(err, keys.fill(ctx, v.readDB), v.showLiveRuns(ctx, rows, jobs))
 }
 
-// workflowNames gives the names and flags of those that are graphs. Where the same
-// id stands side by side it is asked for once.
+// workflowNames returns the names and flags of workflows. The ids of lone jobs have none, and are left out.
 func (v *Views) workflowNames(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow]db.WorkflowNamesRow, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	found, err := v.rdb.WorkflowNames(ctx, slices.Compact(slices.Clone(ids)))
+	found, err := v.readDB.WorkflowNames(ctx, slices.Compact(slices.Clone(ids)))
 	names := make(map[uid.Workflow]db.WorkflowNamesRow, len(found))
 	for _, w := range found {
 		names[w.ID] = w

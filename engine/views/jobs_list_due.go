@@ -12,17 +12,19 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// asksByDue reports whether a request is for the jobs whose time has not come, of any kind and queue or of some, in their order.
+// asksByDue reports whether a list is to be ordered by when its jobs are due. That is possible
+// only for jobs whose time has not come, and with no conditions other than kind and queue.
 func asksByDue(req *heddlev1.JobServiceListRequest, f *jobFilter) bool {
 	rest := proto.CloneOf(req.GetFilter())
 	if rest != nil {
 		rest.States, rest.Kind, rest.Queue = nil, nil, nil
 	}
-	later := f.states.Outcomes == 0 && !f.states.Blocked && !f.states.Available && !f.states.Running
-	return req.GetByDue() && !req.GetWithArgs() && req.WorkflowId == nil && proto.Size(rest) == 0 && later && !f.nothing
+	onlyNotDue := f.states.Outcomes == 0 && !f.states.Blocked && !f.states.Available && !f.states.Running
+	return req.GetByDue() && !req.GetWithArgs() && req.WorkflowId == nil && proto.Size(rest) == 0 && onlyNotDue && !f.matchesNothing
 }
 
-// findByDue returns such jobs, the next one first; nil if they are too many to be sorted, or the token is of another order.
+// findByDue returns the next jobs whose time has not come, the one that is due first at the top.
+// It returns nil if there are too many to sort, or if the token belongs to a list in another order.
 func (v *Views) findByDue(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
 	var after paging.EndKey
 	if token != "" {
@@ -35,16 +37,16 @@ func (v *Views) findByDue(ctx context.Context, f *jobFilter, token string, size 
 			return nil, err
 		}
 	}
-	later, err := v.rdb.LaterKeys(ctx, db.LaterKeysParams{
-		Now: tables.TimeParam(f.now), AnyRoute: f.anyRoute, Routes: f.routes, MostStreams: streamsRead + 1, MaxRows: laterFew + 1,
+	notDue, err := v.readDB.LaterKeys(ctx, db.LaterKeysParams{
+		Now: tables.TimeParam(f.now), AnyRoute: f.anyRoute, Routes: f.routes, MostStreams: maxStreamsRead + 1, MaxRows: maxNotDueKeys + 1,
 	})
-	if err != nil || len(later) > laterFew || later[0].Streams > streamsRead {
+	if err != nil || len(notDue) > maxNotDueKeys || notDue[0].Streams > maxStreamsRead {
 		return nil, err
 	}
 	var due []paging.EndKey
-	for _, r := range later {
+	for _, r := range notDue {
 		k := paging.EndKey{At: r.RunAt.Time, Key: paging.Key{ID: r.WorkflowID, Node: r.Node}}
-		if r.Node != 0 && k.Compare(after) > 0 && f.states.Has(jobState(&viewRow{State: tables.StateReleased, RunAt: r.RunAt, Attempt: r.Attempt}, f.now)) {
+		if r.Node != 0 && k.Compare(after) > 0 && f.states.Has(jobState(&jobRow{State: tables.StateReleased, RunAt: r.RunAt, Attempt: r.Attempt}, f.now)) {
 			due = append(due, k)
 		}
 	}
@@ -57,9 +59,9 @@ func (v *Views) findByDue(ctx context.Context, f *jobFilter, token string, size 
 	for i, k := range due {
 		keys[i] = k.Key
 	}
-	rows, err := f.readRows(ctx, v.rdb, keys)
+	rows, err := f.readCandidates(ctx, v.readDB, keys)
 	for _, k := range keys {
-		if row := rows[k]; row != nil && f.keeps(v, row) {
+		if row := rows[k]; row != nil && f.matches(v, row) {
 			found.rows = append(found.rows, *row)
 		}
 	}

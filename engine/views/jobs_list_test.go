@@ -397,7 +397,7 @@ func TestScheduledAmongManyStreams(t *testing.T) {
 	sub := lone("mail")
 	submitOne(t, s, sub)
 	exec(t, s, `INSERT INTO jobs (workflow_id, run_at, node, route, state, priority, max_attempts, key)
-		SELECT workflow_id, run_at, 1 + g, route, 1, 2, 10, 'k' || lpad(g::text, 4, '0') FROM jobs, generate_series(1, $1::int4) g`, streamsRead+10)
+		SELECT workflow_id, run_at, 1 + g, route, 1, 2, 10, 'k' || lpad(g::text, 4, '0') FROM jobs, generate_series(1, $1::int4) g`, maxStreamsRead+10)
 	exec(t, s, `UPDATE jobs SET run_at = now() + interval '1 hour' WHERE key = 'k0001'`)
 	for _, req := range []*heddlev1.JobServiceListRequest{{PageSize: 10}, {PageSize: 10, Kind: new("mail")}} {
 		req.States = []heddlev1.State{heddlev1.State_STATE_SCHEDULED}

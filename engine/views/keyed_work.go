@@ -20,13 +20,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// keysOnPage is after how many keys a page takes no further job.
-const keysOnPage = 5000
+// maxKeysOnPage is the number of idempotency keys after which no further job is added to a page.
+const maxKeysOnPage = 5000
 
-// stepKey is a step with its idempotency key. Without a name, it stands for a step that is not known.
+// stepKey is the idempotency key of a step. Without a name, it is that of the job itself, or
+// stands for an unknown step of a flow.
 type stepKey struct {
-	name, key       string
-	cutOff, guessed bool
+	name, key string
+	cutOff    bool // an attempt may have been running the step when it was cut off
+	guessed   bool // the step is not stored, but inferred from other flows of the kind
 }
 
 // IdempotencyKeys pages through the jobs of a filter, and returns the idempotency keys of them and their steps.
@@ -35,12 +37,12 @@ func (v *Views) IdempotencyKeys(ctx context.Context, req *heddlev1.JobServiceKey
 	if err != nil {
 		return nil, err
 	}
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	f, err := v.jobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: req.GetFilter()})
+	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: req.GetFilter()})
 	if err != nil {
 		return nil, err
 	}
@@ -48,35 +50,36 @@ func (v *Views) IdempotencyKeys(ctx context.Context, req *heddlev1.JobServiceKey
 	if err != nil {
 		return nil, fmt.Errorf("find jobs: %w", err)
 	}
-	work, err := v.keyedWork(ctx, f, found)
+	work, err := v.readIdempotencyKeys(ctx, f, found)
 	if err != nil {
 		return nil, fmt.Errorf("idempotency keys: %w", err)
 	}
 	return &heddlev1.JobServiceKeysResponse{Work: work, NextPageToken: found.token}, nil
 }
 
-// keyedWork returns the keys of the jobs that were found. It leaves those to the next page that do not fit.
-func (v *Views) keyedWork(ctx context.Context, f *jobFilter, found *foundJobs) ([]*heddlev1.KeyedWork, error) {
+// readIdempotencyKeys returns the idempotency keys of the jobs that a search has found. If some do not fit
+// into the page, it truncates found, so that the next page begins with them.
+func (v *Views) readIdempotencyKeys(ctx context.Context, f *jobFilter, found *foundJobs) ([]*heddlev1.KeyedWork, error) {
 	keys, jobs := make([]paging.Key, len(found.rows)), make([]*heddlev1.Job, len(found.rows))
 	for i := range found.rows {
-		job, err := v.viewJob(ctx, &found.rows[i], f.now)
+		job, err := v.jobFromRow(ctx, &found.rows[i], f.now)
 		if err != nil {
 			return nil, err
 		}
 		keys[i], jobs[i] = rowKey(&found.rows[i]), job
 	}
-	if err := v.nameWorkflows(ctx, found.rows, jobs); err != nil {
+	if err := v.showWorkflows(ctx, found.rows, jobs); err != nil {
 		return nil, err
 	}
-	cut, err := readCutOffs(ctx, v.rdb, keys)
+	cut, err := readCutOffs(ctx, v.readDB, keys)
 	if err != nil {
 		return nil, err
 	}
 	reader := &stepKeyReader{v: v, cutOffs: cut, orders: map[int32]*callOrder{}}
 	var all []*heddlev1.KeyedWork
 	for i, job := range jobs {
-		if len(all) >= keysOnPage || i > 0 && time.Since(f.until) > paging.Budget {
-			found.cut(f, i)
+		if len(all) >= maxKeysOnPage || i > 0 && time.Since(f.deadline) > paging.Budget {
+			found.truncate(f, i)
 			break
 		}
 		steps, err := reader.keysOf(ctx, &found.rows[i])
@@ -85,14 +88,14 @@ func (v *Views) keyedWork(ctx context.Context, f *jobFilter, found *foundJobs) (
 		}
 		for _, step := range steps {
 			if step.cutOff || !f.cutOff {
-				all = append(all, viewKeyedWork(job, step))
+				all = append(all, keyedWorkOf(job, step))
 			}
 		}
 	}
 	return all, nil
 }
 
-func viewKeyedWork(job *heddlev1.Job, step stepKey) *heddlev1.KeyedWork {
+func keyedWorkOf(job *heddlev1.Job, step stepKey) *heddlev1.KeyedWork {
 	unique := cmp.Or(job.GetUnique(), job.GetWorkflowUnique())
 	return &heddlev1.KeyedWork{
 		IdempotencyKey: step.key, JobId: job.GetId(), Kind: job.GetKind(), Step: step.name, Unique: unique, State: job.GetState(),
@@ -108,7 +111,7 @@ type stepKeyReader struct {
 }
 
 // keysOf returns the keys of a job and its steps. The function of a flow never sees the flow's own key, and a wait has no handler.
-func (r *stepKeyReader) keysOf(ctx context.Context, row *viewRow) ([]stepKey, error) {
+func (r *stepKeyReader) keysOf(ctx context.Context, row *jobRow) ([]stepKey, error) {
 	if row.Route < 0 {
 		return nil, nil
 	}
@@ -120,7 +123,7 @@ func (r *stepKeyReader) keysOf(ctx context.Context, row *viewRow) ([]stepKey, er
 	if row.Flags&tables.FlagFlow != 0 {
 		return r.keysOfFlow(ctx, row, key)
 	}
-	steps, err := r.v.rdb.StepTimes(ctx, db.StepTimesParams{ID: row.WorkflowID, Node: row.Node})
+	steps, err := r.v.readDB.StepTimes(ctx, db.StepTimesParams{ID: row.WorkflowID, Node: row.Node})
 	if err != nil {
 		return nil, err
 	}
@@ -152,20 +155,23 @@ func stepsInDoubt(steps []db.StepTimesRow, ends []time.Time) map[string]bool {
 }
 
 // keysOfFlow returns the keys of the steps that a flow has stored, and of one that it may have been running when it was cut off.
-func (r *stepKeyReader) keysOfFlow(ctx context.Context, row *viewRow, key idempotency.Key) ([]stepKey, error) {
+func (r *stepKeyReader) keysOfFlow(ctx context.Context, row *jobRow, key idempotency.Key) ([]stepKey, error) {
 	steps, err := r.readFlowSteps(ctx, row, key)
 	if err != nil {
 		return nil, err
 	}
-	keys, isOneMissing := steps.stored(r.cutOffs[rowKey(row)])
-	lostAtEnd := row.State == tables.StateEnded && row.Flags&tables.FlagCutOff != 0 && !slices.ContainsFunc(keys, func(k stepKey) bool { return k.cutOff })
-	succeeded := dag.Outcome(row.Outcome) == dag.Succeeded && row.StartedAt.Valid // so it has repeated all that it had begun
+	keys, isOneMissing := steps.storedKeys(r.cutOffs[rowKey(row)])
+	anyCutOff := slices.ContainsFunc(keys, func(k stepKey) bool { return k.cutOff })
+	lostAtEnd := row.State == tables.StateEnded && row.Flags&tables.FlagCutOff != 0 && !anyCutOff
+	// A flow that has succeeded, or has parked since, has repeated and stored every step that it had begun.
+	succeeded := dag.Outcome(row.Outcome) == dag.Succeeded && row.StartedAt.Valid
 	wentOn := row.Flags&(tables.FlagParked|tables.FlagCutOff|tables.FlagStopping) == tables.FlagParked
-	if !isOneMissing && !lostAtEnd || succeeded || wentOn {
+	mayLackStep := (isOneMissing || lostAtEnd) && !succeeded && !wentOn
+	if !mayLackStep {
 		return keys, nil
 	}
 	if r.orders[row.Route] == nil {
-		r.orders[row.Route], err = r.v.orderOfRoute(ctx, row.Route)
+		r.orders[row.Route], err = r.v.callOrderOfRoute(ctx, row.Route)
 		if err != nil {
 			return nil, err
 		}
@@ -173,9 +179,9 @@ func (r *stepKeyReader) keysOfFlow(ctx context.Context, row *viewRow, key idempo
 	return append(keys, steps.guessNext(r.orders[row.Route])), nil
 }
 
-func (r *stepKeyReader) readFlowSteps(ctx context.Context, row *viewRow, key idempotency.Key) (*flowSteps, error) {
+func (r *stepKeyReader) readFlowSteps(ctx context.Context, row *jobRow, key idempotency.Key) (*flowSteps, error) {
 	steps := &flowSteps{flow: key}
-	histories, err := r.v.rdb.FlowHistories(ctx, db.FlowHistoriesParams{Ids: []uid.Workflow{row.WorkflowID}, Nodes: []int32{row.Node}})
+	histories, err := r.v.readDB.FlowHistories(ctx, db.FlowHistoriesParams{Ids: []uid.Workflow{row.WorkflowID}, Nodes: []int32{row.Node}})
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +194,7 @@ func (r *stepKeyReader) readFlowSteps(ctx context.Context, row *viewRow, key ide
 			return nil, fmt.Errorf("read the forgotten calls: %w", err)
 		}
 	}
-	rows, err := r.v.rdb.CallsWithNotes(ctx, db.CallsWithNotesParams{ID: row.WorkflowID, Node: row.Node})
+	rows, err := r.v.readDB.CallsWithNotes(ctx, db.CallsWithNotesParams{ID: row.WorkflowID, Node: row.Node})
 	if err != nil {
 		return nil, err
 	}
@@ -202,9 +208,9 @@ func (r *stepKeyReader) readFlowSteps(ctx context.Context, row *viewRow, key ide
 	return steps, nil
 }
 
-// orderOfRoute returns the usual order of the calls of a route's flows.
-func (v *Views) orderOfRoute(ctx context.Context, route int32) (*callOrder, error) {
-	groups, _, err := v.standGroups(ctx, []int32{route})
+// callOrderOfRoute returns the usual order of the calls of a route's flows.
+func (v *Views) callOrderOfRoute(ctx context.Context, route int32) (*callOrder, error) {
+	groups, _, err := v.readStandingGroups(ctx, []int32{route})
 	if err != nil {
 		return nil, err
 	}
@@ -216,5 +222,5 @@ func (v *Views) orderOfRoute(ctx context.Context, route int32) (*callOrder, erro
 	for _, c := range counts {
 		examples = append(examples, c.example)
 	}
-	return v.usualOrder(ctx, []int32{route}, examples)
+	return v.readUsualCallOrder(ctx, []int32{route}, examples)
 }

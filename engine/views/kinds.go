@@ -29,7 +29,7 @@ func (v *Views) Kinds(ctx context.Context, req *heddlev1.StatsServiceKindsReques
 		return nil, tables.Invalid("minutes is %d, must be 1 to 60", minutes)
 	}
 	f := jobFilter{anyRoute: true}
-	if err := f.readRoutes(ctx, v, [2]string{req.GetQueue(), ""}); err != nil {
+	if err := f.narrowToRoutes(ctx, v, routeNames{queue: req.GetQueue()}); err != nil {
 		return nil, err
 	}
 	now, err := v.clock.Now(ctx)
@@ -37,7 +37,7 @@ func (v *Views) Kinds(ctx context.Context, req *heddlev1.StatsServiceKindsReques
 		return nil, err
 	}
 	width := time.Duration(minutes) * time.Minute
-	rows, err := v.rdb.KindPeriods(ctx, db.KindPeriodsParams{
+	rows, err := v.readDB.KindPeriods(ctx, db.KindPeriodsParams{
 		FromAt: tables.TimeParam(now.Truncate(time.Minute).Add(-width)), Width: pgtype.Interval{Microseconds: width.Microseconds(), Valid: true}, AnyRoute: f.anyRoute, Routes: f.routes,
 	})
 	if err != nil {
@@ -46,9 +46,9 @@ func (v *Views) Kinds(ctx context.Context, req *heddlev1.StatsServiceKindsReques
 	periods := map[string][3]*db.KindPeriodsRow{}
 	for i, r := range rows {
 		if strings.Contains(strings.ToLower(r.Kind), strings.ToLower(req.GetSearch())) {
-			of := periods[r.Kind]
-			of[r.Period] = &rows[i]
-			periods[r.Kind] = of
+			ofKind := periods[r.Kind]
+			ofKind[r.Period] = &rows[i]
+			periods[r.Kind] = ofKind
 		}
 	}
 	var kinds []*heddlev1.KindStats
@@ -63,7 +63,7 @@ func (v *Views) Kinds(ctx context.Context, req *heddlev1.StatsServiceKindsReques
 	return &heddlev1.StatsServiceKindsResponse{Kinds: kinds[:shown], More: int32(len(kinds) - shown)}, nil
 }
 
-// kindStats shows the three periods of a kind, the present one first.
+// kindStats returns the statistics of a kind from the rows of three periods: now, an hour earlier and a day earlier.
 func kindStats(kind string, rows [3]*db.KindPeriodsRow) *heddlev1.KindStats {
 	var periods [3]*heddlev1.KindPeriod
 	var times [3]tables.Times
@@ -81,17 +81,18 @@ func kindStats(kind string, rows [3]*db.KindPeriodsRow) *heddlev1.KindStats {
 		}
 	}
 	return &heddlev1.KindStats{
-		Kind: kind, Now: periods[0], HourEarlier: periods[1], DayEarlier: periods[2], Slower: max(slower(times[0], times[1]), slower(times[0], times[2])),
+		Kind: kind, Now: periods[0], HourEarlier: periods[1], DayEarlier: periods[2], Slower: max(slowdownFactor(times[0], times[1]), slowdownFactor(times[0], times[2])),
 	}
 }
 
-// slower returns how many times as long attempts run as before, or 0 if that may be chance.
-func slower(now, before tables.Times) (factor float64) {
+// slowdownFactor returns by which factor attempts take longer than before, at the median or the 95th
+// percentile. It returns 0 if there are too few attempts, or the difference is too small to tell.
+func slowdownFactor(now, before tables.Times) (factor float64) {
 	for percent, needed := range map[int64]int64{50: 3, 95: 20} {
-		is, _ := now.Percentile(percent)
-		was, _ := before.Percentile(percent)
-		if min(now.Count(), before.Count()) >= needed && is >= 2*was && is-was >= 10*time.Millisecond {
-			factor = max(factor, float64(is)/float64(was))
+		current, _ := now.Percentile(percent)
+		earlier, _ := before.Percentile(percent)
+		if min(now.Count(), before.Count()) >= needed && current >= 2*earlier && current-earlier >= 10*time.Millisecond {
+			factor = max(factor, float64(current)/float64(earlier))
 		}
 	}
 	return factor

@@ -14,17 +14,16 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// edgesShown bounds the edges of one page of nodes.
-const edgesShown = 5000
+// maxEdgesOnPage bounds the edges of one page of nodes.
+const maxEdgesOnPage = 5000
 
 // AllNodes, given to Nodes as the batch, asks for the nodes of all batches.
 const AllNodes dag.ID = -1
 
-// Nodes pages through the nodes of a workflow by number: the direct members of
-// a batch, or all. The edges are those into the nodes of the page, at most
-// 5,000.
+// Nodes returns a page of a workflow's nodes in the order of their numbers: the direct members of
+// a batch, or all nodes. It includes up to 5,000 edges that lead to those nodes.
 func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest) (*heddlev1.NodesResponse, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -59,8 +58,8 @@ func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *h
 	return resp, nil
 }
 
-func (v *Views) nodes(ctx context.Context, id uid.Workflow, batch dag.ID, f tables.StateSet, after, size int32, now time.Time) (*heddlev1.NodesResponse, error) {
-	found, more, err := v.nodesBetween(ctx, id, batch, f, after, math.MaxInt32, int(size), now)
+func (v *Views) nodes(ctx context.Context, id uid.Workflow, batch dag.ID, states tables.StateSet, after, size int32, now time.Time) (*heddlev1.NodesResponse, error) {
+	found, more, err := v.nodesBetween(ctx, id, batch, states, after, math.MaxInt32, int(size), now)
 	if err != nil || len(found) == 0 {
 		return &heddlev1.NodesResponse{}, err
 	}
@@ -72,10 +71,10 @@ func (v *Views) nodes(ctx context.Context, id uid.Workflow, batch dag.ID, f tabl
 	for i, n := range found {
 		numbers[i] = n.number
 		if n.batch != nil {
-			resp.Batches = append(resp.Batches, viewBatch(n.batch))
+			resp.Batches = append(resp.Batches, batchFromRow(n.batch))
 			continue
 		}
-		view, err := v.viewJob(ctx, n.job, now)
+		view, err := v.jobFromRow(ctx, n.job, now)
 		if err != nil {
 			return nil, err
 		}
@@ -84,7 +83,7 @@ func (v *Views) nodes(ctx context.Context, id uid.Workflow, batch dag.ID, f tabl
 	if err := v.showTroubles(ctx, resp.Jobs...); err != nil {
 		return nil, err
 	}
-	edges, err := v.rdb.EdgesAmong(ctx, db.EdgesAmongParams{WorkflowID: id, Children: numbers, MaxRows: edgesShown})
+	edges, err := v.readDB.EdgesAmong(ctx, db.EdgesAmongParams{WorkflowID: id, Children: numbers, MaxRows: maxEdgesOnPage})
 	if err != nil {
 		return nil, err
 	}
@@ -94,25 +93,25 @@ func (v *Views) nodes(ctx context.Context, id uid.Workflow, batch dag.ID, f tabl
 	return resp, nil
 }
 
-// oneNode is a job or a batch.
-type oneNode struct {
+// nodeRow is the row of a node. Exactly one of job and batch is set.
+type nodeRow struct {
 	number int32
-	job    *viewRow
+	job    *jobRow
 	batch  *db.Batch
 }
 
-// nodesBetween reads nodes behind a number, up to another, by number, the direct
-// members of a batch or all. more says that there are others.
-func (v *Views) nodesBetween(ctx context.Context, id uid.Workflow, batch dag.ID, f tables.StateSet, after, until int32, size int, now time.Time) (found []oneNode, more bool, err error) {
-	jobs, err := v.rdb.NodeJobs(ctx, db.NodeJobsParams{
+// nodesBetween reads up to size nodes in the order of their numbers, from the one after after up to
+// until. They are the direct members of batch, unless that is AllNodes. more reports whether others follow.
+func (v *Views) nodesBetween(ctx context.Context, id uid.Workflow, batch dag.ID, states tables.StateSet, after, until int32, size int, now time.Time) (found []nodeRow, more bool, err error) {
+	jobs, err := v.readDB.NodeJobs(ctx, db.NodeJobsParams{
 		WorkflowID: id, After: after, Until: until, Batch: int32(batch), MaxRows: int32(size) + 1, Now: tables.TimeParam(now), Leased: v.leasedNodes(id),
-		Blocked: f.Blocked, Running: f.Running, Available: f.Available, Scheduled: f.Scheduled, Retryable: f.Retryable, Outcomes: f.Outcomes,
+		Blocked: states.Blocked, Running: states.Running, Available: states.Available, Scheduled: states.Scheduled, Retryable: states.Retryable, Outcomes: states.Outcomes,
 	})
 	if err != nil {
 		return nil, false, err
 	}
-	batches, err := v.rdb.NodeBatches(ctx, db.NodeBatchesParams{
-		WorkflowID: id, After: after, Until: until, Parent: int32(batch), MaxRows: int32(size) + 1, Blocked: f.Blocked, Running: f.Running, Outcomes: f.Outcomes,
+	batches, err := v.readDB.NodeBatches(ctx, db.NodeBatchesParams{
+		WorkflowID: id, After: after, Until: until, Parent: int32(batch), MaxRows: int32(size) + 1, Blocked: states.Blocked, Running: states.Running, Outcomes: states.Outcomes,
 	})
 	if err != nil {
 		return nil, false, err
@@ -122,12 +121,12 @@ func (v *Views) nodesBetween(ctx context.Context, id uid.Workflow, batch dag.ID,
 			return found, true, nil
 		}
 		if i == len(jobs) || j < len(batches) && batches[j].Node < jobs[i].Node {
-			found = append(found, oneNode{number: batches[j].Node, batch: &batches[j]})
+			found = append(found, nodeRow{number: batches[j].Node, batch: &batches[j]})
 			j++
 			continue
 		}
-		row := viewRow(jobs[i])
-		found = append(found, oneNode{number: row.Node, job: &row})
+		row := jobRow(jobs[i])
+		found = append(found, nodeRow{number: row.Node, job: &row})
 		i++
 	}
 	return found, false, nil

@@ -10,42 +10,45 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// fact is what there is to say of a node among others.
-type fact struct {
+// endedStateOffset is what the queries of nodes add to the outcome of an ended node, so that one
+// column can hold either an open state or an outcome.
+const endedStateOffset = 10
+
+// nodeSummary has the name, kind, state and times of a job or batch, for views that show many nodes.
+type nodeSummary struct {
 	db.NodeFactsRow
-	kind  string // of a job
+	kind  string // empty for a batch
 	state heddlev1.State
 }
 
-// outcome is 0 while the node has not ended.
-func (f *fact) outcome() int32 { return max(f.State-10, 0) }
+// outcome returns the node's outcome, or 0 while it is open.
+func (summary *nodeSummary) outcome() int32 { return max(summary.State-endedStateOffset, 0) }
 
-// facts reads nodes of a workflow by their numbers; those that are not there are
-// left out.
-func (v *Views) facts(ctx context.Context, id uid.Workflow, nodes []int32, now time.Time) (map[int32]*fact, error) {
-	facts := make(map[int32]*fact, len(nodes))
+// readNodeSummaries reads the summaries of a workflow's nodes. It leaves out nodes that do not exist.
+func (v *Views) readNodeSummaries(ctx context.Context, id uid.Workflow, nodes []int32, now time.Time) (map[int32]*nodeSummary, error) {
+	summaries := make(map[int32]*nodeSummary, len(nodes))
 	if len(nodes) == 0 {
-		return facts, nil
+		return summaries, nil
 	}
-	rows, err := v.rdb.NodeFacts(ctx, db.NodeFactsParams{WorkflowID: id, Nodes: nodes, Leased: v.leasedNodes(id), Now: tables.TimeParam(now)})
+	rows, err := v.readDB.NodeFacts(ctx, db.NodeFactsParams{WorkflowID: id, Nodes: nodes, Leased: v.leasedNodes(id), Now: tables.TimeParam(now)})
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range rows {
-		f := &fact{NodeFactsRow: r, state: tables.DecodeNodeState(r.State)}
+		summary := &nodeSummary{NodeFactsRow: r, state: tables.DecodeNodeState(r.State)}
 		if !r.IsBatch {
 			route, err := v.writer.Route(ctx, r.Route)
 			if err != nil {
 				return nil, err
 			}
-			f.kind = route.Kind
-			if f.state == heddlev1.State_STATE_RUNNING {
+			summary.kind = route.Kind
+			if summary.state == heddlev1.State_STATE_RUNNING {
 				if lease, _, ok := v.leases().LeaseOf(uid.Job{Workflow: id, Node: r.Node}); ok {
-					f.StartedAt = tables.TimeParam(time.UnixMicro(lease.GrantedAt))
+					summary.StartedAt = tables.TimeParam(time.UnixMicro(lease.GrantedAt))
 				}
 			}
 		}
-		facts[r.Node] = f
+		summaries[r.Node] = summary
 	}
-	return facts, nil
+	return summaries, nil
 }

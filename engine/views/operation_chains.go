@@ -18,16 +18,16 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// onLiveRuns returns a selection with the live run in the place of each earlier run whose flow it names. What names a
-// node inside a run stays as it is, and so does a search among the jobs of a run. usual are the states that a filter
-// has if its caller has named none.
-func (v *Views) onLiveRuns(ctx context.Context, sel *heddlev1.Selection, usual []heddlev1.State) (*heddlev1.Selection, error) {
+// withLiveRuns returns a copy of a selection in which each id that stands for a whole flow names the
+// live run of that flow. The ids of nodes inside a run stay as they are, and so does a search among
+// the jobs of a run. defaults are the states that a filter gets if its caller has named none.
+func (v *Views) withLiveRuns(ctx context.Context, sel *heddlev1.Selection, defaults []heddlev1.State) (*heddlev1.Selection, error) {
 	sel = proto.CloneOf(sel)
 	var named []*string
 	for i := range sel.GetIds() {
 		named = append(named, &sel.Ids[i])
 	}
-	if f := sel.GetFilter(); f != nil && namesFlow(f, usual) {
+	if f := sel.GetFilter(); f != nil && namesFlow(f, defaults) {
 		named = append(named, f.WorkflowId, f.Id)
 	}
 	named = slices.DeleteFunc(named, func(id *string) bool { return id == nil || !namesFirstNode(*id) })
@@ -36,45 +36,47 @@ func (v *Views) onLiveRuns(ctx context.Context, sel *heddlev1.Selection, usual [
 		job, _ := tables.ParseJobID(*id) // namesFirstNode has read it
 		runs[i] = job.Workflow
 	}
-	chains, err := flows.ResolveAll(ctx, v.rdb, runs)
+	chains, err := flows.ResolveAll(ctx, v.readDB, runs)
 	if err != nil {
 		return nil, err
 	}
 	for i, id := range named {
 		if live := chains[runs[i]].Live; live != runs[i] {
+			// Replace the id of the run, and keep the "/1" that may follow it.
 			*id = live.String() + (*id)[min(len(*id), len(live.String())):]
 		}
 	}
 	return sel, nil
 }
 
-// selectionFor returns what an action takes a selection for. A delete removes the run that it names, and with
-// whole_flows the others too.
+// selectionFor returns the selection that an action works on. Most actions work on the live runs
+// of flows. A delete removes the very run that is named, and with whole_flows the others too.
 func (v *Views) selectionFor(ctx context.Context, action heddlev1.Action, sel *heddlev1.Selection) (*heddlev1.Selection, error) {
 	if action == heddlev1.Action_ACTION_DELETE {
 		return sel, nil
 	}
-	return v.onLiveRuns(ctx, sel, usualStates(action))
+	return v.withLiveRuns(ctx, sel, defaultStates(action))
 }
 
-// usualStates returns the fewest states that an action has for a filter which names none.
-func usualStates(action heddlev1.Action) []heddlev1.State {
+// defaultStates returns the states that Freeze always sets for an action if the filter names none.
+func defaultStates(action heddlev1.Action) []heddlev1.State {
 	if action == heddlev1.Action_ACTION_RUN_NOW {
-		return planned
+		return notDueStates
 	}
-	return statesOf[action]
+	return statesOfAction[action]
 }
 
-// namesFlow reports whether the ids in a filter stand for a flow: the id of its job, or that of a run and nothing else.
-func namesFlow(f *heddlev1.JobFilter, usual []heddlev1.State) bool {
+// namesFlow reports whether the ids in a filter stand for a whole flow. They do if they name the
+// flow's own job, or if they name a run and no other condition narrows the filter.
+func namesFlow(f *heddlev1.JobFilter, defaults []heddlev1.State) bool {
 	if strings.Contains(f.GetId(), "/") {
 		return namesFirstNode(f.GetId())
 	}
 	rest := proto.CloneOf(f)
 	rest.WorkflowId, rest.Id, rest.States = nil, nil, nil
 	rest.MarkOpen = false // a dismissal of marks adds it
-	narrowed := len(f.GetStates()) > 0 && slices.ContainsFunc(usual, func(s heddlev1.State) bool { return !slices.Contains(f.GetStates(), s) })
-	return !conditional(rest) && !narrowed
+	narrowed := len(f.GetStates()) > 0 && slices.ContainsFunc(defaults, func(s heddlev1.State) bool { return !slices.Contains(f.GetStates(), s) })
+	return !hasConditions(rest) && !narrowed
 }
 
 // namesFirstNode reports whether a text is the id of a run, or that of its first node.
@@ -88,45 +90,45 @@ func namesRuns(sel *heddlev1.Selection) bool {
 	return sel.GetFilter() == nil || sel.GetFilter().WorkflowId != nil || sel.GetFilter().Id != nil
 }
 
-// pageOfWholeFlows is operationPage for operations that see a chain as one flow.
+// pageOfWholeFlows returns the next page of an operation, and treats the runs of a chain as one flow.
 func (v *Views) pageOfWholeFlows(ctx context.Context, op *RunningOperation) (page *model.OperationPage, err error) {
-	// Ids are resolved anew for each page. The record keeps those that the caller has given.
+	// The ids are resolved again for each page. The stored operation keeps those that the caller gave.
 	op.Request.Selection, err = v.selectionFor(ctx, op.Request.GetAction(), op.Request.GetSelection())
 	if err != nil {
 		return nil, err
 	}
-	page, err = v.operationPage(ctx, op)
+	page, err = v.pageOfSelection(ctx, op)
 	switch {
 	case err != nil:
 		return nil, err
 	case op.Request.GetSelection().GetWholeFlows() && op.failed == 0:
-		return v.otherRunsFirst(ctx, op, page)
+		return v.deleteOtherRunsFirst(ctx, op, page)
 	case op.Request.GetSelection().GetWholeFlows(): // a run that keeps failing would be found again and again
 		return v.withoutChains(ctx, page)
-	case page.Last && followsAgain(op):
-		return v.thenRunsBegunAnew(ctx, op, page)
+	case page.Last && mustFindContinuedFlows(op):
+		return v.extendToContinuedFlows(ctx, op, page)
 	}
 	return page, nil
 }
 
-// otherRunsFirst puts off a page of a delete until the other runs of its chains are gone, and returns a page of those.
+// deleteOtherRunsFirst puts off a page of a delete until the other runs of its chains are gone, and returns a page of those.
 // So each transaction is as small as any other of an operation, however long the chains are.
-func (v *Views) otherRunsFirst(ctx context.Context, op *RunningOperation, page *model.OperationPage) (*model.OperationPage, error) {
+func (v *Views) deleteOtherRunsFirst(ctx context.Context, op *RunningOperation, page *model.OperationPage) (*model.OperationPage, error) {
 	var runs []uid.Workflow
 	for _, j := range page.Jobs {
 		runs = append(runs, j.ID.Workflow)
 	}
-	others, open, err := v.otherRunsToDelete(ctx, op.Request.GetSelection(), runs, operationPage)
+	others, open, err := v.otherRunsToDelete(ctx, op.Request.GetSelection(), runs, operationPageSize)
 	if err != nil {
 		return nil, err
 	}
 	if len(others) == 0 {
-		all := len(page.Jobs)
+		before := len(page.Jobs)
 		page.Jobs = slices.DeleteFunc(page.Jobs, func(j model.OperationJob) bool { return slices.Contains(open, j.ID.Workflow) })
-		page.PassedOver += int64(all - len(page.Jobs))
+		page.PassedOver += int64(before - len(page.Jobs))
 		return page, nil
 	}
-	op.filter = nil // they need not match it
+	op.filter = nil // the other runs need not match the filter, so StillMatching must not check them
 	first := &model.OperationPage{Cursor: op.Cursor}
 	for _, run := range others {
 		first.Jobs = append(first.Jobs, model.OperationJob{ID: uid.Job{Workflow: run, Node: 1}, Lone: true})
@@ -140,7 +142,7 @@ func (v *Views) withoutChains(ctx context.Context, page *model.OperationPage) (*
 	for _, j := range page.Jobs {
 		runs = append(runs, j.ID.Workflow)
 	}
-	chains, err := flows.ResolveAll(ctx, v.rdb, runs)
+	chains, err := flows.ResolveAll(ctx, v.readDB, runs)
 	if err != nil {
 		return nil, err
 	}
@@ -152,15 +154,15 @@ func (v *Views) withoutChains(ctx context.Context, page *model.OperationPage) (*
 // otherRunsToDelete returns up to limit runs that a delete of whole flows removes together with some runs that it has
 // selected. It also returns those selected runs that have to stay, because their flows go on.
 //
-// An id stands for its whole chain. What a search finds in an earlier run takes only that run, because every earlier run
-// has succeeded and is old, whatever has become of its flow.
+// An id stands for its whole chain. If a search finds an earlier run, only that run is deleted,
+// because every earlier run has succeeded and is old, whatever has become of its flow.
 func (v *Views) otherRunsToDelete(ctx context.Context, sel *heddlev1.Selection, selected []uid.Workflow, limit int32) (others, open []uid.Workflow, err error) {
 	selected = slices.Compact(slices.SortedFunc(slices.Values(selected), uid.Compare))
 	isSelected := func(run uid.Workflow) bool {
 		_, found := slices.BinarySearchFunc(selected, run, uid.Compare)
 		return found
 	}
-	chains, err := flows.ResolveAll(ctx, v.rdb, selected)
+	chains, err := flows.ResolveAll(ctx, v.readDB, selected)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -168,7 +170,9 @@ func (v *Views) otherRunsToDelete(ctx context.Context, sel *heddlev1.Selection, 
 	seen := map[flows.Chain]bool{}
 	for _, run := range selected {
 		chain := chains[run]
-		if chain.First == chain.Live || chain.Live != run && !namesRuns(sel) {
+		isOnlyRun := chain.First == chain.Live
+		earlierRunFoundBySearch := chain.Live != run && !namesRuns(sel)
+		if isOnlyRun || earlierRunFoundBySearch {
 			continue
 		}
 		inChains = append(inChains, run)
@@ -179,11 +183,11 @@ func (v *Views) otherRunsToDelete(ctx context.Context, sel *heddlev1.Selection, 
 	if len(inChains) == 0 {
 		return nil, nil, nil
 	}
-	open, err = v.rdb.InOpenChains(ctx, inChains)
+	open, err = v.readDB.InOpenChains(ctx, inChains)
 	if err != nil {
 		return nil, nil, err
 	}
-	rows, err := v.rdb.OtherRunsOfEndedChains(ctx, db.OtherRunsOfEndedChainsParams{Ids: onePerChain, MaxRows: limit + int32(len(selected))})
+	rows, err := v.readDB.OtherRunsOfEndedChains(ctx, db.OtherRunsOfEndedChainsParams{Ids: onePerChain, MaxRows: limit + int32(len(selected))})
 	for _, r := range rows {
 		if !isSelected(r.Other) && len(others) < int(limit) {
 			others = append(others, r.Other)
@@ -192,40 +196,42 @@ func (v *Views) otherRunsToDelete(ctx context.Context, sel *heddlev1.Selection, 
 	return others, open, err
 }
 
-// countOtherRuns adds to a count the runs that a delete of whole flows takes with those that it has selected, and takes
-// out those whose flows go on. graphs has the number of selected jobs of each workflow.
-func (v *Views) countOtherRuns(ctx context.Context, sel *heddlev1.Selection, graphs map[uid.Workflow]int64, loneFlows *[]uid.Workflow, n *selected) error {
-	const most = 100_000
+// countOtherRuns corrects the count of a delete of whole flows. It adds the other runs of the
+// selected chains, and subtracts the selected runs whose flows go on. graphs has the number of
+// selected jobs of each workflow. Both graphs and loneFlows are updated.
+func (v *Views) countOtherRuns(ctx context.Context, sel *heddlev1.Selection, graphs map[uid.Workflow]int64, loneFlows *[]uid.Workflow, counts *operationCounts) error {
+	const maxRuns = 100_000
 	runs := slices.AppendSeq(slices.Clone(*loneFlows), maps.Keys(graphs))
-	if len(runs) > most {
-		runs, n.more = runs[:most], true
+	if len(runs) > maxRuns {
+		runs, counts.more = runs[:maxRuns], true
 	}
-	others, open, err := v.otherRunsToDelete(ctx, sel, runs, most)
+	others, open, err := v.otherRunsToDelete(ctx, sel, runs, maxRuns)
 	if err != nil {
 		return err
 	}
-	n.more = n.more || len(others) == most
+	counts.more = counts.more || len(others) == maxRuns
 	for _, run := range open {
 		jobs := max(graphs[run], 1)
-		n.jobs, n.passedOver = n.jobs-jobs, n.passedOver+jobs
+		counts.jobs, counts.passedOver = counts.jobs-jobs, counts.passedOver+jobs
 		delete(graphs, run)
 	}
-	withChildren, err := v.rdb.EndedWorkflowSizes(ctx, others)
+	withChildren, err := v.readDB.EndedWorkflowSizes(ctx, others)
 	for _, w := range withChildren {
 		graphs[w.ID] = 0
 	}
 	for _, run := range others {
 		if _, isGraph := graphs[run]; !isGraph {
-			n.jobs++
+			counts.jobs++
 			*loneFlows = append(*loneFlows, run)
 		}
 	}
 	return err
 }
 
-// followsAgain reports whether an operation has to look for flows that have begun anew since it started. Those have left
-// behind whatever a retry or a "run now" was about. A message that is posted by id follows its flow by itself.
-func followsAgain(op *RunningOperation) bool {
+// mustFindContinuedFlows reports whether an operation has to look for runs that Again has started since the
+// operation began. A retry or a "run now" need not, since the new run has left behind what they were
+// about. Nor need a message that is posted by id, which follows its flow by itself.
+func mustFindContinuedFlows(op *RunningOperation) bool {
 	action := op.Request.GetAction()
 	if op.filter == nil {
 		return action == heddlev1.Action_ACTION_CANCEL && op.failed == 0
@@ -233,8 +239,11 @@ func followsAgain(op *RunningOperation) bool {
 	if asksAboutOneRun(op.Request.GetSelection().GetFilter()) {
 		return false
 	}
-	if at, err := paging.ReadToken(op.Cursor, paging.LastKey); err == nil && at.ID == (uid.Workflow{}) && op.failed > int64(at.Node) {
-		return false // one of those flows has failed, and would be found again and again
+	// After the last page, the cursor has no id, and its node is the number of failures until then.
+	at, err := paging.ReadToken(op.Cursor, paging.LastKey)
+	isPastLastPage := err == nil && at.ID == (uid.Workflow{})
+	if isPastLastPage && op.failed > int64(at.Node) {
+		return false // the operation has failed on one of the new runs, and would find it again and again
 	}
 	return action == heddlev1.Action_ACTION_CANCEL || action == heddlev1.Action_ACTION_POST
 }
@@ -246,68 +255,70 @@ func asksAboutOneRun(f *heddlev1.JobFilter) bool {
 		f.Args != nil || f.Error != nil || f.ErrorGroup != nil || f.GetCutOff() || f.GetStuck()
 }
 
-// anewBefore is how long before the start of an operation a run may have got its id, and yet be committed after it.
-const anewBefore = time.Minute
+// maxCommitDelay is how long before the start of an operation a run may have got its id, and yet be committed after it.
+const maxCommitDelay = time.Minute
 
-// thenRunsBegunAnew keeps an operation from ending while a flow that it was meant for has got away into a new run. Such a run
-// has a higher id than the search began with, and the operation's snapshot does not have it. last is the last page.
-func (v *Views) thenRunsBegunAnew(ctx context.Context, op *RunningOperation, last *model.OperationPage) (*model.OperationPage, error) {
-	if op.filter != nil { // nothing lies below the lowest id, so the node is free to keep the failures until now
+// extendToContinuedFlows keeps an operation from ending while a flow that it was meant for has continued
+// in a new run. The search misses such a run: its id is higher than the one that the search began
+// with, and the operation's snapshot does not have it. last is the last page of the search.
+func (v *Views) extendToContinuedFlows(ctx context.Context, op *RunningOperation, last *model.OperationPage) (*model.OperationPage, error) {
+	if op.filter != nil {
+		// No job lies below the zero id, so the cursor's node is free to store the number of failures so far.
 		last.Cursor = paging.Token(paging.Key{Node: int32(op.failed)})
 	}
 	if slices.ContainsFunc(last.Jobs, func(j model.OperationJob) bool { return j.ID.Node == 1 }) {
-		last.Last = false // these may get away yet
+		last.Last = false // these may be flows that continue before the operation reaches them
 		return last, nil
 	}
-	escaped, err := v.runsBegunAnew(ctx, op)
-	if err != nil || len(escaped) == 0 {
+	newRuns, err := v.findNewRuns(ctx, op)
+	if err != nil || len(newRuns) == 0 {
 		return last, err
 	}
 	last.Last = false
 	if len(last.Jobs) == 0 {
-		op.filter, last.Jobs = nil, escaped
+		op.filter, last.Jobs = nil, newRuns
 	}
 	return last, nil
 }
 
-// runsBegunAnew returns some flows that match an operation, and that Again has started since the operation did.
-// It reads one snapshot, since such a flow may begin anew between any two reads.
-func (v *Views) runsBegunAnew(ctx context.Context, op *RunningOperation) ([]model.OperationJob, error) {
-	v, done, err := v.still(ctx)
+// findNewRuns returns some runs that match an operation, and that Again has started since the
+// operation began. It reads in one snapshot, since such a flow may continue between any two reads.
+func (v *Views) findNewRuns(ctx context.Context, op *RunningOperation) ([]model.OperationJob, error) {
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	sel, err := v.onLiveRuns(ctx, op.Request.GetSelection(), usualStates(op.Request.GetAction()))
+	sel, err := v.withLiveRuns(ctx, op.Request.GetSelection(), defaultStates(op.Request.GetAction()))
 	if err != nil {
 		return nil, err
 	}
-	var escaped []model.OperationJob
-	add := func(rows []viewRow) error {
-		found, err := v.begunAnewAmong(ctx, op, rows)
-		escaped = append(escaped, found...)
+	var newRuns []model.OperationJob
+	add := func(rows []jobRow) error {
+		found, err := v.newRunsAmong(ctx, op, rows)
+		newRuns = append(newRuns, found...)
 		return err
 	}
 	if sel.GetFilter() == nil {
-		err := v.eachNamed(ctx, op.Request.GetAction(), sel.GetIds(), add)
-		return escaped, err
+		err := v.forEachSelectedByID(ctx, op.Request.GetAction(), sel.GetIds(), add)
+		return newRuns, err
 	}
-	recent, err := v.jobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: sel.GetFilter()})
+	recent, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: sel.GetFilter()})
 	if err != nil {
 		return nil, err
 	}
-	if floor := (paging.Key{ID: uid.First(op.At.Add(-anewBefore))}); floor.Compare(recent.floor) > 0 {
+	if floor := (paging.Key{ID: uid.First(op.At.Add(-maxCommitDelay))}); floor.Compare(recent.floor) > 0 {
 		recent.floor = floor
 	}
 	routes, err := v.flowRoutesNamed(ctx, "", "")
-	recent.routes = slices.DeleteFunc(routes, func(r int32) bool { return !recent.anyRoute && !slices.Contains(recent.routes, r) })
+	recent.routes = slices.DeleteFunc(routes, func(r int32) bool { return !recent.allowsRoute(r) })
 	recent.anyRoute = false
 	if err != nil || len(recent.routes) == 0 {
 		return nil, err
 	}
 	for token := ""; ; {
-		recent.until = time.Now().Add(paging.Budget)
-		found, err := v.findJobs(ctx, recent, token, operationPage)
+		recent.deadline = time.Now().Add(paging.Budget)
+		found, err := v.findJobs(ctx, recent, token, operationPageSize)
 		if err != nil {
 			return nil, err
 		}
@@ -315,20 +326,21 @@ func (v *Views) runsBegunAnew(ctx context.Context, op *RunningOperation) ([]mode
 			return nil, err
 		}
 		token = found.token
-		if token == "" || len(escaped) >= operationPage {
-			return escaped, nil
+		if token == "" || len(newRuns) >= operationPageSize {
+			return newRuns, nil
 		}
 	}
 }
 
-// begunAnewAmong returns the rows that Again has started since an operation did, and that it has yet to reach.
-func (v *Views) begunAnewAmong(ctx context.Context, op *RunningOperation, rows []viewRow) ([]model.OperationJob, error) {
+// newRunsAmong returns those of the rows that Again has started since an operation began, and
+// that the operation has not changed yet.
+func (v *Views) newRunsAmong(ctx context.Context, op *RunningOperation, rows []jobRow) ([]model.OperationJob, error) {
 	cancelled := tables.FlagCancelled
 	if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && !op.Request.GetForce() {
 		cancelled |= tables.FlagStopping
 	}
 	ask := db.BegunAnewSinceParams{Seen: op.Seen, Before: uid.First(op.At.Add(time.Millisecond)), Signal: op.Request.GetSignal(), Message: op.ID.String()}
-	byRun := map[uid.Workflow]*viewRow{}
+	byRun := map[uid.Workflow]*jobRow{}
 	for i := range rows {
 		if r := &rows[i]; r.Node == 1 && r.Flags&tables.FlagFlow != 0 && r.Flags&cancelled == 0 {
 			ask.Ids, byRun[r.WorkflowID] = append(ask.Ids, r.WorkflowID), r
@@ -337,7 +349,7 @@ func (v *Views) begunAnewAmong(ctx context.Context, op *RunningOperation, rows [
 	if len(ask.Ids) == 0 {
 		return nil, nil
 	}
-	runs, err := v.db.BegunAnewSince(ctx, ask)
+	runs, err := v.mainDB.BegunAnewSince(ctx, ask)
 	var jobs []model.OperationJob
 	for _, run := range runs {
 		jobs = append(jobs, operationJob(byRun[run]))

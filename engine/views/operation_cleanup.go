@@ -12,8 +12,8 @@ import (
 
 // withoutCleanup removes the jobs that a cancel without force spares: cleanup nodes, which include the calls of undo
 // functions, and whatever lies inside them. A cancel of one node spares only those inside it; top is that node, or 0.
-// The marks never change, so this needs no lock.
-func withoutCleanup(ctx context.Context, q *db.Queries, rows []viewRow, top int32) ([]viewRow, error) {
+// The flag of a cleanup node never changes, so this needs no lock.
+func withoutCleanup(ctx context.Context, q *db.Queries, rows []jobRow, top int32) ([]jobRow, error) {
 	ask := db.CleanupContainersParams{Top: top}
 	cleansUp := map[paging.Key]bool{}
 	for i := range rows {
@@ -33,7 +33,7 @@ func withoutCleanup(ctx context.Context, q *db.Queries, rows []viewRow, top int3
 			cleansUp[paging.Key{ID: container.ID, Node: container.Node}] = true
 		}
 	}
-	return slices.DeleteFunc(rows, func(r viewRow) bool {
+	return slices.DeleteFunc(rows, func(r jobRow) bool {
 		return r.Node != top && (r.Flags&tables.FlagCleanup != 0 || cleansUp[paging.Key{ID: r.WorkflowID, Node: r.Batch}])
 	}), nil
 }

@@ -14,79 +14,79 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Bounds of the count of an operation's jobs.
+// These constants bound the count of an operation's jobs.
 const (
-	maxCounted  = 1_000_000
-	countPage   = 5_000
-	countBudget = 3 * time.Second
-	sizedAtOnce = 1_000
+	maxOperationCount  = 1_000_000
+	countPageSize      = 5_000
+	countBudget        = 3 * time.Second
+	workflowSizesBatch = 1_000
 )
 
-// selected is what an operation would come across.
-type selected struct {
-	jobs       int64 // that it would change
-	passedOver int64 // that it would leave as they are
-	spared     int64 // of those, the ones that clean up
-	workflows  int64 // that the changed jobs are in; lone jobs are in none
-	openMarks  int64 // that a delete would remove
-	more       bool  // there are at least so many
+// operationCounts has the numbers that the dry run of an operation shows.
+type operationCounts struct {
+	jobs       int64 // jobs that the operation would change
+	passedOver int64 // jobs that it would leave as they are
+	spared     int64 // cleanup jobs among passedOver
+	workflows  int64 // workflows of the changed jobs; lone jobs have none
+	openMarks  int64 // open marks that a delete would remove
+	more       bool  // the count has stopped early, so the numbers are lower bounds
 }
 
-// CountOperation counts the jobs that an operation would change, and their
-// workflows; more: there are at least so many. It asks the planner about the first of them.
+// CountOperation counts the jobs that an operation would change, and their workflows. It asks the
+// planner about as many jobs as its time allows. If More is set, the numbers are lower bounds.
 func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServiceCountRequest, planner Planner) (*heddlev1.OperationServiceCountResponse, error) {
 	frozen, none, err := v.Freeze(req.GetAction(), req.GetSelection())
 	if err != nil {
 		return nil, err
 	}
-	var n selected
-	check := v.newCheck(req, planner)
+	var counts operationCounts
+	check := v.newDryRun(req, planner)
 	if !none {
-		n, err = v.countSelected(ctx, req, frozen, check)
+		counts, err = v.countSelected(ctx, req, frozen, check)
 		if err != nil {
 			return nil, fmt.Errorf("count jobs: %w", err)
 		}
 	}
 	return &heddlev1.OperationServiceCountResponse{
-		Jobs: n.jobs, Workflows: n.workflows, More: n.more, Spared: n.spared, OpenMarks: n.openMarks,
-		PassedOver: n.passedOver, Repeats: check.plan.Repeats(), Notes: check.plan.Notes(),
+		Jobs: counts.jobs, Workflows: counts.workflows, More: counts.more, Spared: counts.spared, OpenMarks: counts.openMarks,
+		PassedOver: counts.passedOver, Repeats: check.plan.Repeats(), Notes: check.plan.Notes(),
 	}, nil
 }
 
-// CountSelected counts the jobs that an operation comes across; more: there are at
-// least so many.
+// CountSelected counts the jobs that an operation will look at, whether it changes them or not.
+// If more is true, the count is a lower bound.
 func (v *Views) CountSelected(ctx context.Context, action heddlev1.Action, frozen *heddlev1.Selection) (jobs int64, more bool, err error) {
 	// The sum is the same with force, which needs fewer reads.
-	n, err := v.countSelected(ctx, &heddlev1.OperationServiceCountRequest{Action: action, Force: true}, frozen, nil)
-	return n.jobs + n.passedOver, n.more, err
+	counts, err := v.countSelected(ctx, &heddlev1.OperationServiceCountRequest{Action: action, Force: true}, frozen, nil)
+	return counts.jobs + counts.passedOver, counts.more, err
 }
 
-// countSelected counts the jobs of a selection. Without a check, it takes all to which the action applies for changed.
-func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServiceCountRequest, sel *heddlev1.Selection, check *operationCheck) (selected, error) {
+// countSelected counts the jobs of a selection. If check is nil, every job to which the action applies counts as changed.
+func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServiceCountRequest, sel *heddlev1.Selection, check *dryRun) (operationCounts, error) {
 	action := req.GetAction()
 	until := time.Now().Add(countBudget)
-	var n selected
-	graphs := map[uid.Workflow]int64{} // jobs selected of each
+	var counts operationCounts
+	graphs := map[uid.Workflow]int64{} // the number of selected jobs of each workflow
 	var loneFlows []uid.Workflow
-	add := func(rows []viewRow) error {
+	add := func(rows []jobRow) error {
 		if action == heddlev1.Action_ACTION_CANCEL && !req.GetForce() {
-			rest, err := withoutCleanup(ctx, v.rdb, rows, req.GetCancelledNode())
+			rest, err := withoutCleanup(ctx, v.readDB, rows, req.GetCancelledNode())
 			if err != nil {
 				return err
 			}
-			n.spared += int64(len(rows) - len(rest))
+			counts.spared += int64(len(rows) - len(rest))
 			rows = rest
 		}
 		if check != nil {
 			matching := len(rows)
 			var err error
-			rows, err = check.changed(ctx, rows)
+			rows, err = check.rowsThatWouldChange(ctx, rows)
 			if err != nil {
 				return err
 			}
-			n.passedOver += int64(matching - len(rows))
+			counts.passedOver += int64(matching - len(rows))
 		}
-		n.jobs += int64(len(rows))
+		counts.jobs += int64(len(rows))
 		for i := range rows {
 			if rows[i].Batch >= 0 {
 				graphs[rows[i].WorkflowID]++
@@ -98,27 +98,27 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	}
 	sel, err := v.selectionFor(ctx, action, sel)
 	if err != nil {
-		return n, err
+		return counts, err
 	}
 	if sel.GetFilter() == nil {
-		err = v.eachNamed(ctx, action, sel.GetIds(), add)
-		n.passedOver = int64(len(sel.GetIds())) - n.jobs
+		err = v.forEachSelectedByID(ctx, action, sel.GetIds(), add)
+		counts.passedOver = int64(len(sel.GetIds())) - counts.jobs
 	} else {
-		n.more, err = v.eachMatching(ctx, sel.GetFilter(), until, add)
-		n.passedOver += n.spared
+		counts.more, err = v.forEachMatching(ctx, sel.GetFilter(), until, add)
+		counts.passedOver += counts.spared
 	}
 	if err == nil && sel.GetWholeFlows() {
-		err = v.countOtherRuns(ctx, sel, graphs, &loneFlows, &n)
+		err = v.countOtherRuns(ctx, sel, graphs, &loneFlows, &counts)
 	}
-	n.workflows = int64(len(graphs))
+	counts.workflows = int64(len(graphs))
 	if err == nil && action == heddlev1.Action_ACTION_DELETE {
-		err = errors.Join(v.countOpenMarks(ctx, loneFlows, &n), v.countWhole(ctx, graphs, until, &n))
+		err = errors.Join(v.countOpenMarks(ctx, loneFlows, &counts), v.countWholeWorkflows(ctx, graphs, until, &counts))
 	}
-	return n, err
+	return counts, err
 }
 
-// eachNamed reads the jobs with these ids to which an action applies, each once.
-func (v *Views) eachNamed(ctx context.Context, action heddlev1.Action, ids []string, add func([]viewRow) error) error {
+// forEachSelectedByID reads the jobs with these ids to which an action applies, and passes them to add in chunks, each job once.
+func (v *Views) forEachSelectedByID(ctx context.Context, action heddlev1.Action, ids []string, add func([]jobRow) error) error {
 	keys := make([]paging.Key, len(ids))
 	for i, id := range ids {
 		job, err := tables.ParseJobID(id)
@@ -128,8 +128,8 @@ func (v *Views) eachNamed(ctx context.Context, action heddlev1.Action, ids []str
 		keys[i] = paging.Key{ID: job.Workflow, Node: job.Node}
 	}
 	slices.SortFunc(keys, paging.Key.Compare)
-	for chunk := range slices.Chunk(slices.Compact(keys), mostAmong) {
-		rows, err := v.applicable(ctx, action, chunk)
+	for chunk := range slices.Chunk(slices.Compact(keys), maxKeysPerRead) {
+		rows, err := v.readApplicable(ctx, action, chunk)
 		if err != nil {
 			return err
 		}
@@ -140,17 +140,17 @@ func (v *Views) eachNamed(ctx context.Context, action heddlev1.Action, ids []str
 	return nil
 }
 
-// eachMatching reads the jobs that a filter finds, within a budget; more: there
-// may be others.
-func (v *Views) eachMatching(ctx context.Context, filter *heddlev1.JobFilter, until time.Time, add func([]viewRow) error) (more bool, err error) {
-	f, err := v.jobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: filter})
+// forEachMatching passes the jobs that match a filter to add, page by page. If it stops early,
+// at the time until or after maxCounted jobs, more is true.
+func (v *Views) forEachMatching(ctx context.Context, filter *heddlev1.JobFilter, until time.Time, add func([]jobRow) error) (more bool, err error) {
+	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: filter})
 	if err != nil {
 		return false, err
 	}
 	token := ""
-	for read := 0; read < maxCounted; {
-		f.until = time.Now().Add(paging.Budget)
-		found, err := v.findJobs(ctx, f, token, countPage)
+	for read := 0; read < maxOperationCount; {
+		f.deadline = time.Now().Add(paging.Budget)
+		found, err := v.findJobs(ctx, f, token, countPageSize)
 		if err != nil {
 			return false, err
 		}
@@ -169,33 +169,33 @@ func (v *Views) eachMatching(ctx context.Context, filter *heddlev1.JobFilter, un
 	return true, nil
 }
 
-// countWhole puts all jobs of ended workflows in the place of the selected ones,
-// since they are deleted together. Workflows that have not ended stay.
-func (v *Views) countWhole(ctx context.Context, graphs map[uid.Workflow]int64, until time.Time, n *selected) error {
+// countWholeWorkflows corrects the count of a delete, which removes only whole workflows. It counts all
+// jobs of the ended workflows in place of the selected ones, and passes over the open workflows.
+func (v *Views) countWholeWorkflows(ctx context.Context, graphs map[uid.Workflow]int64, until time.Time, counts *operationCounts) error {
 	ids := slices.SortedFunc(maps.Keys(graphs), uid.Compare)
-	n.workflows = 0
-	for chunk := range slices.Chunk(ids, sizedAtOnce) {
+	counts.workflows = 0
+	for chunk := range slices.Chunk(ids, workflowSizesBatch) {
 		if time.Now().After(until) {
-			n.workflows += int64(len(chunk)) // with one job each at least
-			n.more = true
+			counts.workflows += int64(len(chunk)) // their selected jobs stay in the count, as a lower bound
+			counts.more = true
 			continue
 		}
-		sizes, err := v.rdb.EndedWorkflowSizes(ctx, chunk)
+		sizes, err := v.readDB.EndedWorkflowSizes(ctx, chunk)
 		if err != nil {
 			return err
 		}
 		for _, id := range chunk {
-			n.jobs -= graphs[id]
-			n.passedOver += graphs[id]
+			counts.jobs -= graphs[id]
+			counts.passedOver += graphs[id]
 		}
 		var removed []uid.Workflow
 		for _, w := range sizes {
 			removed = append(removed, w.ID)
-			n.passedOver -= graphs[w.ID]
-			n.jobs += w.Jobs
-			n.workflows++
+			counts.passedOver -= graphs[w.ID]
+			counts.jobs += w.Jobs
+			counts.workflows++
 		}
-		if err := v.countOpenMarks(ctx, removed, n); err != nil {
+		if err := v.countOpenMarks(ctx, removed, counts); err != nil {
 			return err
 		}
 	}
@@ -203,13 +203,13 @@ func (v *Views) countWhole(ctx context.Context, graphs map[uid.Workflow]int64, u
 }
 
 // countOpenMarks adds the open marks of workflows that a delete would remove.
-func (v *Views) countOpenMarks(ctx context.Context, ids []uid.Workflow, n *selected) error {
-	for chunk := range slices.Chunk(ids, countPage) {
-		marks, err := v.rdb.CountOpenMarks(ctx, chunk)
+func (v *Views) countOpenMarks(ctx context.Context, ids []uid.Workflow, counts *operationCounts) error {
+	for chunk := range slices.Chunk(ids, countPageSize) {
+		marks, err := v.readDB.CountOpenMarks(ctx, chunk)
 		if err != nil {
 			return err
 		}
-		n.openMarks += marks
+		counts.openMarks += marks
 	}
 	return nil
 }

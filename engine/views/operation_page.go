@@ -14,20 +14,21 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// RunningOperation is an operation of which the jobs are looked for.
+// RunningOperation is an operation that has not ended, with the state of the search for its jobs.
 type RunningOperation struct {
 	model.Operation
-	filter *jobFilter // of the last page; nil: its jobs were named
-	// tried are the jobs that it has tried first, until it has passed on to the others.
-	tried  db.FailedAmongParams
-	passed bool
+	// filter is the filter that found the latest page. It is nil if the jobs of that page were selected by id.
+	filter *jobFilter
+	// tried has the jobs of the operation's trial, until passed says that it has gone on to the others.
+	tried       db.FailedAmongParams
+	trialPassed bool
 	// failed counts the jobs that it could not change.
 	failed int64
 }
 
 // RunningOperations lists the oldest operations that have not ended.
 func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningOperation, error) {
-	rows, err := v.db.OldestOperations(ctx, limit)
+	rows, err := v.mainDB.OldestOperations(ctx, limit)
 	if err != nil {
 		return nil, fmt.Errorf("running operations: %w", err)
 	}
@@ -41,33 +42,34 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 		ops[i] = &RunningOperation{Operation: model.Operation{
 			ID: r.ID, Author: r.Author, Stop: r.Stop, Request: req, At: r.CreatedAt.Time, Seen: r.Seen, Cursor: r.Cursor,
 		}}
-		ops[i].tried, ops[i].passed = onTrial(r)
+		ops[i].tried, ops[i].trialPassed = trialOf(r)
 		ops[i].failed = r.Failed
 	}
 	return ops, nil
 }
 
-// operationPage is how many jobs an operation looks at together.
-const operationPage = 500
+// operationPageSize is how many jobs an operation looks at together.
+const operationPageSize = 500
 
-// OperationPage gives the jobs that come next. A filter means what it meant when
-// the operation was started; jobs it is done with do not match it any more.
+// OperationPage returns the next jobs of an operation. A filter selects only the jobs that matched
+// it when the operation started. Jobs that the operation has changed no longer match.
 func (v *Views) OperationPage(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
 	page, err := v.pageOfWholeFlows(ctx, op)
 	if err != nil {
 		return nil, fmt.Errorf("jobs of operation %s: %w", op.ID, err)
 	}
-	if op.Request.GetAction() == heddlev1.Action_ACTION_DELETE { // each workflow in one transaction
+	if op.Request.GetAction() == heddlev1.Action_ACTION_DELETE { // the jobs of a workflow are deleted in one transaction
 		slices.SortStableFunc(page.Jobs, func(a, b model.OperationJob) int { return uid.Compare(a.ID.Workflow, b.ID.Workflow) })
 	}
 	return page, nil
 }
 
-func (v *Views) operationPage(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
+// pageOfSelection returns the next jobs of an operation's selection, without regard to chains.
+func (v *Views) pageOfSelection(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
 	if len(op.Request.GetSelection().GetIds()) > 0 {
-		return v.namedPage(ctx, op)
+		return v.pageOfIDs(ctx, op)
 	}
-	f, err := v.jobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: op.Request.GetSelection().GetFilter()})
+	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: op.Request.GetSelection().GetFilter()})
 	if err != nil {
 		return nil, err
 	}
@@ -78,18 +80,18 @@ func (v *Views) operationPage(ctx context.Context, op *RunningOperation) (*model
 		return nil, err
 	}
 	page := &model.OperationPage{Cursor: found.token, Last: found.token == ""}
-	rows, err := v.matchedThen(ctx, op, found.rows)
+	rows, err := v.filterMatchedAtStart(ctx, op, found.rows)
 	if err != nil {
 		return nil, err
 	}
 	return page, v.fillPage(ctx, op, page, rows)
 }
 
-// fillPage puts jobs on a page. Those that a cancel spares count as passed over, and so do plain jobs where only flows will do.
-func (v *Views) fillPage(ctx context.Context, op *RunningOperation, page *model.OperationPage, rows []viewRow) error {
-	rows = withoutInapplicable(op.Request.GetAction(), rows, func(*viewRow, string) { page.PassedOver++ })
+// fillPage adds rows to a page. It passes over those that a cancel spares, and those to which the action does not apply.
+func (v *Views) fillPage(ctx context.Context, op *RunningOperation, page *model.OperationPage, rows []jobRow) error {
+	rows = withoutInapplicable(op.Request.GetAction(), rows, func(*jobRow, string) { page.PassedOver++ })
 	if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && !op.Request.GetForce() {
-		rest, err := withoutCleanup(ctx, v.db, rows, 0)
+		rest, err := withoutCleanup(ctx, v.mainDB, rows, 0)
 		if err != nil {
 			return err
 		}
@@ -102,12 +104,12 @@ func (v *Views) fillPage(ctx context.Context, op *RunningOperation, page *model.
 	return nil
 }
 
-func operationJob(r *viewRow) model.OperationJob {
+func operationJob(r *jobRow) model.OperationJob {
 	return model.OperationJob{ID: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, Lone: r.Batch < 0}
 }
 
-// namedPage takes the next of the jobs that are named one by one.
-func (v *Views) namedPage(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
+// pageOfIDs returns the next page of a selection by ids. Its cursor is an index into the ids.
+func (v *Views) pageOfIDs(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
 	ids := op.Request.GetSelection().GetIds()
 	from := 0
 	if op.Cursor != "" {
@@ -129,20 +131,20 @@ func (v *Views) namedPage(ctx context.Context, op *RunningOperation) (*model.Ope
 			keys = append(keys, k)
 		}
 	}
-	rows, err := v.applicable(ctx, op.Request.GetAction(), keys)
+	rows, err := v.readApplicable(ctx, op.Request.GetAction(), keys)
 	if err != nil {
 		return nil, err
 	}
 	page.PassedOver = int64(to - from - len(rows))
 	if op.Request.GetAction() == heddlev1.Action_ACTION_DELETE {
-		page.PassedOver -= goneBefore(ids[:from], keys, rows)
+		page.PassedOver -= countAlreadyDeleted(ids[:from], keys, rows)
 	}
 	return page, v.fillPage(ctx, op, page, rows)
 }
 
-// goneBefore counts the jobs that are gone because the operation has deleted
-// their workflows for the sake of jobs that were named before them.
-func goneBefore(before []string, keys []paging.Key, rows []viewRow) (gone int64) {
+// countAlreadyDeleted counts the keys that have no row because a delete has already removed their workflows,
+// for the sake of the ids in before.
+func countAlreadyDeleted(before []string, keys []paging.Key, rows []jobRow) (gone int64) {
 	done := map[uid.Workflow]bool{}
 	for _, id := range before {
 		if job, err := tables.ParseJobID(id); err == nil {
@@ -150,29 +152,29 @@ func goneBefore(before []string, keys []paging.Key, rows []viewRow) (gone int64)
 		}
 	}
 	for _, k := range keys {
-		if done[k.ID] && !slices.ContainsFunc(rows, func(r viewRow) bool { return rowKey(&r) == k }) {
+		if done[k.ID] && !slices.ContainsFunc(rows, func(r jobRow) bool { return rowKey(&r) == k }) {
 			gone++
 		}
 	}
 	return gone
 }
 
-// applicable reads those of the jobs to which an action applies, in their order.
-func (v *Views) applicable(ctx context.Context, action heddlev1.Action, keys []paging.Key) ([]viewRow, error) {
+// readApplicable reads those of the jobs to which an action applies, in their order.
+func (v *Views) readApplicable(ctx context.Context, action heddlev1.Action, keys []paging.Key) ([]jobRow, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err
 	}
-	found, err := readRows(ctx, v.rdb, keys)
+	found, err := readJobRows(ctx, v.readDB, keys)
 	if err != nil {
 		return nil, err
 	}
-	marked := flowFilter{markOpen: action == heddlev1.Action_ACTION_DISMISS_MARK}
-	if err := marked.dropOthers(ctx, v.rdb, found); err != nil {
+	marked := troubleFilter{markOpen: action == heddlev1.Action_ACTION_DISMISS_MARK}
+	if err := marked.dropUntroubled(ctx, v.readDB, found); err != nil {
 		return nil, err
 	}
-	applies := tables.NewStateSet(statesOf[action])
-	var rows []viewRow
+	applies := tables.NewStateSet(statesOfAction[action])
+	var rows []jobRow
 	for _, k := range keys {
 		if row := found[k]; row != nil && applies.Has(v.shownState(row, now)) {
 			rows = append(rows, *row)

@@ -12,9 +12,9 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// StillMatching looks again at jobs of the page that OperationPage gave last. They
-// are held by now and so can neither start nor end: what does not match any more
-// is left out. Jobs that were named one by one are left as they are.
+// StillMatching returns those jobs of the latest page that still match the operation's filter.
+// The leader holds the jobs by now, so they can neither start nor end. Jobs that were selected by
+// id are all returned.
 func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []model.OperationJob) ([]model.OperationJob, error) {
 	if len(jobs) == 0 || op.filter == nil {
 		return jobs, nil
@@ -26,17 +26,18 @@ func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []
 	for i, j := range jobs {
 		keys[i] = paging.Key{ID: j.ID.Workflow, Node: j.ID.Node}
 	}
-	found, err := op.filter.readRows(ctx, v.db, keys) // what is held does not wait for people's reads
+	// The read uses the main pool, so that the held jobs do not wait for people's reads.
+	found, err := op.filter.readCandidates(ctx, v.mainDB, keys)
 	if err != nil {
 		return fail(err)
 	}
-	var rows []viewRow
+	var rows []jobRow
 	for _, k := range keys {
-		if r := found[k]; r != nil && op.filter.keeps(v, r) {
+		if r := found[k]; r != nil && op.filter.matches(v, r) {
 			rows = append(rows, *r)
 		}
 	}
-	rows, err = v.matchedThen(ctx, op, rows)
+	rows, err = v.filterMatchedAtStart(ctx, op, rows)
 	if err != nil {
 		return fail(err)
 	}
@@ -47,12 +48,12 @@ func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []
 	return matching, nil
 }
 
-// matchedThen leaves out the rows that match an operation's filter now and did not
-// when it was started. Which rows were there then, the operation's snapshot
-// says: no clock and no id is asked.
-func (v *Views) matchedThen(ctx context.Context, op *RunningOperation, rows []viewRow) ([]viewRow, error) {
+// filterMatchedAtStart leaves out the rows that match an operation's filter now, but did not when it
+// started. The Postgres snapshot in op.Seen says which rows existed then, so that does not
+// depend on any clock or on the times in ids.
+func (v *Views) filterMatchedAtStart(ctx context.Context, op *RunningOperation, rows []jobRow) ([]jobRow, error) {
 	ended := db.EndedThenParams{Seen: op.Seen}
-	open := db.OpenThenParams{Seen: op.Seen, At: tables.TimeParam(op.At), WithError: op.filter.ofErrors()}
+	open := db.OpenThenParams{Seen: op.Seen, At: tables.TimeParam(op.At), WithError: op.filter.asksForError()}
 	for i := range rows {
 		r := &rows[i]
 		if r.State == tables.StateEnded {
@@ -63,7 +64,7 @@ func (v *Views) matchedThen(ctx context.Context, op *RunningOperation, rows []vi
 	}
 	matched := make([]bool, len(rows))
 	if len(ended.Ords) > 0 {
-		ords, err := v.db.EndedThen(ctx, ended)
+		ords, err := v.mainDB.EndedThen(ctx, ended)
 		if err != nil {
 			return nil, err
 		}
@@ -72,12 +73,12 @@ func (v *Views) matchedThen(ctx context.Context, op *RunningOperation, rows []vi
 		}
 	}
 	if len(open.Ords) > 0 {
-		were, err := v.db.OpenThen(ctx, open)
+		were, err := v.mainDB.OpenThen(ctx, open)
 		if err != nil {
 			return nil, err
 		}
 		for _, w := range were {
-			matched[w.Ord] = v.matchedOpen(op, &rows[w.Ord], &w) && op.filter.keepsError(w.Error)
+			matched[w.Ord] = v.hadStateAtStart(op, &rows[w.Ord], &w) && op.filter.matchesError(w.Error)
 		}
 	}
 	kept := rows[:0]
@@ -89,25 +90,24 @@ func (v *Views) matchedThen(ctx context.Context, op *RunningOperation, rows []vi
 	return kept, nil
 }
 
-// matchedOpen reports whether a job that was open then was in one of the states
-// of a filter. Of one that has moved since, its row tells where it is and other
-// rows what it was.
-func (v *Views) matchedOpen(op *RunningOperation, r *viewRow, was *db.OpenThenRow) bool {
+// hadStateAtStart reports whether an open job was in one of the filter's states when the operation
+// started. If the job's row has changed since, was has what other tables say about its past.
+func (v *Views) hadStateAtStart(op *RunningOperation, r *jobRow, was *db.OpenThenRow) bool {
 	asked := op.filter.states
 	switch {
 	case r.State == tables.StateBlocked:
-		return asked.Blocked // unless a retry before it has sent it back
+		return asked.Blocked // it was blocked then too, unless a retry of an earlier job has blocked it again
 	case was.Changed && was.Released:
-		return asked.Blocked
+		return asked.Blocked // it has been released since
 	case was.Changed && was.Attempted.Valid && !was.Attempted.Time.After(op.At):
-		return asked.Running
+		return asked.Running // its attempt had begun by then
 	case was.Changed && was.Attempted.Valid:
-		// It waited: for its time or for a worker, the attempt has erased that.
+		// The job was waiting, but its attempt has erased whether for its time or for a worker.
 		return asked.Scheduled && asked.Available && asked.Retryable
 	}
 	then := jobState(r, op.At)
 	lease, _, leased := v.leases().LeaseOf(uid.Job{Workflow: r.WorkflowID, Node: r.Node})
-	if leased && waits(then) && lease.GrantedAt <= op.At.UnixMicro() {
+	if leased && canBeLeased(then) && lease.GrantedAt <= op.At.UnixMicro() {
 		then = heddlev1.State_STATE_RUNNING
 	}
 	return asked.Has(then)

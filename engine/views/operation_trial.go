@@ -9,11 +9,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// A retry of many jobs may try a few first. RunningOperations leaves it out while one of those has not ended.
+// A retry of many jobs may begin with a trial: it retries a few jobs, and goes on only if they
+// succeed. RunningOperations leaves the operation out while one of those jobs has not ended.
 
-// untried is how many more jobs an operation tries before it looks at their outcomes.
-func (op *RunningOperation) untried() int {
-	if op.passed {
+// trialJobsLeft is how many more jobs an operation tries before it looks at their outcomes.
+func (op *RunningOperation) trialJobsLeft() int {
+	if op.trialPassed {
 		return 0
 	}
 	return max(int(op.Request.GetTryFirst())-len(op.tried.Ids), 0)
@@ -21,21 +22,21 @@ func (op *RunningOperation) untried() int {
 
 // pageSize is how many jobs an operation takes next.
 func (op *RunningOperation) pageSize() int {
-	if n := op.untried(); n > 0 {
+	if n := op.trialJobsLeft(); n > 0 {
 		return n
 	}
-	return operationPage
+	return operationPageSize
 }
 
 // Trying reports whether the next jobs are among those that the operation tries first.
-func (op *RunningOperation) Trying() bool { return op.untried() > 0 }
+func (op *RunningOperation) Trying() bool { return op.trialJobsLeft() > 0 }
 
-// FailedTrial says why an operation must not go on after the jobs that it has tried first; empty: it may.
+// FailedTrial returns why an operation must stop after its trial, or "" if it may go on.
 func (v *Views) FailedTrial(ctx context.Context, op *RunningOperation) (string, error) {
 	if len(op.tried.Ids) == 0 {
 		return "", nil
 	}
-	failed, err := v.db.FailedAmong(ctx, op.tried)
+	failed, err := v.mainDB.FailedAmong(ctx, op.tried)
 	if err != nil || len(failed) == 0 {
 		return "", err
 	}
@@ -45,8 +46,9 @@ func (v *Views) FailedTrial(ctx context.Context, op *RunningOperation) (string, 
 		len(failed), len(op.tried.Ids), uid.Job{Workflow: first.WorkflowID, Node: first.Node}, why), nil
 }
 
-// onTrial returns the jobs that an operation has tried, unless it has gone on to others.
-func onTrial(row *db.Operation) (tried db.FailedAmongParams, passed bool) {
+// trialOf returns the jobs of an operation's trial. If the operation has gone on to other jobs,
+// it returns none, and passed is true.
+func trialOf(row *db.Operation) (tried db.FailedAmongParams, passed bool) {
 	if row.Changed > int64(len(row.TriedIds)) {
 		return tried, true
 	}

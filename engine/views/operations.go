@@ -17,37 +17,38 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxNamed is how many jobs a selection may name one by one.
-const maxNamed = 10_000
+// maxSelectedIDs is how many jobs a selection may name one by one.
+const maxSelectedIDs = 10_000
 
-// The states of jobs in which actions have something to do.
+// These are the sets of states to which actions apply.
 var (
-	endedBadly = []heddlev1.State{heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED}
-	endedAny   = []heddlev1.State{
+	failedOrCancelled = []heddlev1.State{heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED}
+	endedStates       = []heddlev1.State{
 		heddlev1.State_STATE_SUCCEEDED, heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED, heddlev1.State_STATE_SKIPPED}
-	planned  = []heddlev1.State{heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_RETRYABLE}
-	notEnded = []heddlev1.State{
+	notDueStates = []heddlev1.State{heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_RETRYABLE}
+	openStates   = []heddlev1.State{
 		heddlev1.State_STATE_BLOCKED, heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_AVAILABLE,
 		heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_RETRYABLE}
 )
 
-// statesOf are the states of jobs that an action applies to.
-var statesOf = map[heddlev1.Action][]heddlev1.State{
-	heddlev1.Action_ACTION_RETRY:      endedBadly,
-	heddlev1.Action_ACTION_DISMISS:    endedBadly,
-	heddlev1.Action_ACTION_CANCEL:     notEnded,
-	heddlev1.Action_ACTION_DELETE:     endedAny,
-	heddlev1.Action_ACTION_RUN_NOW:    append([]heddlev1.State{heddlev1.State_STATE_BLOCKED}, planned...), // see withoutInapplicable
-	heddlev1.Action_ACTION_POST:       notEnded,
-	heddlev1.Action_ACTION_RETRY_FROM: slices.Concat(notEnded, endedBadly, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED}),
+// statesOfAction are the states of jobs that an action applies to.
+var statesOfAction = map[heddlev1.Action][]heddlev1.State{
+	heddlev1.Action_ACTION_RETRY:      failedOrCancelled,
+	heddlev1.Action_ACTION_DISMISS:    failedOrCancelled,
+	heddlev1.Action_ACTION_CANCEL:     openStates,
+	heddlev1.Action_ACTION_DELETE:     endedStates,
+	heddlev1.Action_ACTION_RUN_NOW:    append([]heddlev1.State{heddlev1.State_STATE_BLOCKED}, notDueStates...), // see withoutInapplicable
+	heddlev1.Action_ACTION_POST:       openStates,
+	heddlev1.Action_ACTION_RETRY_FROM: slices.Concat(openStates, failedOrCancelled, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED}),
 	// A flow keeps the mark "undo failed" while it is retried.
-	heddlev1.Action_ACTION_DISMISS_MARK: slices.Concat(notEnded, endedAny),
+	heddlev1.Action_ACTION_DISMISS_MARK: slices.Concat(openStates, endedStates),
 }
 
-// Freeze gives the selection of an operation as it is kept: of the states only
-// those that the action applies to. None left: there is nothing to do.
+// Freeze checks the selection of an operation, and returns it in the form in which it is stored.
+// Its filter keeps only the states to which the action applies. If no state is left, none is true,
+// and the operation has nothing to do.
 func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen *heddlev1.Selection, none bool, err error) {
-	applies, ok := statesOf[action]
+	applies, ok := statesOfAction[action]
 	if !ok {
 		return nil, false, tables.Invalid("action %d is unknown", action)
 	}
@@ -57,14 +58,14 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	if sel.GetWholeFlows() && action != heddlev1.Action_ACTION_DELETE {
 		return nil, false, tables.Invalid("selection.whole_flows is only for a delete, since other actions always take the live run; leave it out")
 	}
-	ids, filtered := len(sel.GetIds()), conditional(sel.GetFilter())
+	ids, filtered := len(sel.GetIds()), hasConditions(sel.GetFilter())
 	switch {
 	case ids > 0 && (sel.GetFilter() != nil || sel.GetAll()):
 		return nil, false, tables.Invalid("selection has ids and also a filter or all; set only one of them")
 	case filtered && sel.GetAll():
 		return nil, false, tables.Invalid("selection has a filter and also all; set only one of them")
-	case ids > maxNamed:
-		return nil, false, tables.Invalid("selection names %d jobs, the limit is %d; a filter takes any number", ids, maxNamed)
+	case ids > maxSelectedIDs:
+		return nil, false, tables.Invalid("selection names %d jobs, the limit is %d; a filter takes any number", ids, maxSelectedIDs)
 	case ids > 0:
 		for i, id := range sel.GetIds() {
 			if _, err := tables.ParseJobID(id); err != nil {
@@ -88,20 +89,25 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	f := frozen.GetFilter()
 	switch {
 	case len(f.GetStates()) == 0 && action == heddlev1.Action_ACTION_RUN_NOW && !selectsFlows(f):
-		f.States = planned // graphs may have millions of blocked jobs
+		f.States = notDueStates // graphs may have millions of blocked jobs
 	case len(f.GetStates()) == 0:
 		f.States = applies
 	default:
 		f.States = slices.DeleteFunc(f.States, func(s heddlev1.State) bool { return !slices.Contains(applies, s) })
 	}
 	f.MarkOpen = f.MarkOpen || action == heddlev1.Action_ACTION_DISMISS_MARK
-	if f.Mark != nil || f.MarkOpen || f.Stuck || f.Id != nil || f.EndedFrom != nil || f.EndedTo != nil || f.Uses != nil || f.Key != nil || f.Tenant != nil || f.Args != nil {
-		frozen.Ids = []string{noJob}
-	}
-	if action == heddlev1.Action_ACTION_POST || action == heddlev1.Action_ACTION_RETRY_FROM { // after a downgrade, it would pass for a retry
+	if needsNewerEngine(action, f) {
 		frozen.Ids = []string{noJob}
 	}
 	return frozen, len(f.States) == 0, nil
+}
+
+// needsNewerEngine reports whether an older engine would misread an operation after a downgrade.
+// It would ignore the conditions that it does not know, and take an unknown action for a retry.
+func needsNewerEngine(action heddlev1.Action, f *heddlev1.JobFilter) bool {
+	hasNewCondition := f.Mark != nil || f.MarkOpen || f.Stuck || f.Id != nil || f.EndedFrom != nil || f.EndedTo != nil ||
+		f.Uses != nil || f.Key != nil || f.Tenant != nil || f.Args != nil
+	return hasNewCondition || action == heddlev1.Action_ACTION_POST || action == heddlev1.Action_ACTION_RETRY_FROM
 }
 
 // selectsFlows reports whether a filter is about flows, or about one job that may be a flow.
@@ -110,22 +116,22 @@ func selectsFlows(f *heddlev1.JobFilter) bool {
 		f.StandingFrom != nil || f.StandingTo != nil || f.GetMailboxFilling() || f.Unique != nil || strings.Contains(f.GetId(), "/")
 }
 
-// noJob stands in records beside a filter with conditions that older engines do
-// not know, and would leave out. They look at the ids first, and find nothing.
+// noJob is an id that no job has. It is stored beside the filter of an operation that older
+// engines would misread. They look at the ids first, and so find nothing to do.
 const noJob = "00000000-0000-0000-0000-000000000000/1"
 
-// conditional reports whether a filter leaves anything out.
-func conditional(f *heddlev1.JobFilter) bool {
+// hasConditions reports whether a filter has any condition.
+func hasConditions(f *heddlev1.JobFilter) bool {
 	f = proto.CloneOf(f)
-	if f.GetBatch() == -1 {
+	if f.GetBatch() == anyBatch {
 		f.Batch = nil
 	}
 	return proto.Size(f) > 0
 }
 
-// Operation gives one operation.
+// Operation returns one operation.
 func (v *Views) Operation(ctx context.Context, id uid.Workflow) (*heddlev1.Operation, error) {
-	rows, err := v.rdb.GetOperation(ctx, id)
+	rows, err := v.readDB.GetOperation(ctx, id)
 	if err != nil {
 		return nil, fmt.Errorf("operation %s: %w", id, err)
 	}
@@ -147,9 +153,9 @@ func (v *Views) Operations(ctx context.Context, req *heddlev1.OperationServiceLi
 	}
 	var rows []db.Operation
 	if req.GetRunning() {
-		rows, err = v.rdb.ListRunningOperations(ctx, db.ListRunningOperationsParams{Before: at.ID, MaxRows: size + 1})
+		rows, err = v.readDB.ListRunningOperations(ctx, db.ListRunningOperationsParams{Before: at.ID, MaxRows: size + 1})
 	} else {
-		rows, err = v.rdb.ListOperations(ctx, db.ListOperationsParams{Before: at.ID, MaxRows: size + 1})
+		rows, err = v.readDB.ListOperations(ctx, db.ListOperationsParams{Before: at.ID, MaxRows: size + 1})
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list operations: %w", err)
@@ -175,31 +181,32 @@ func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
 		return nil, err
 	}
 	total, more := row.Total, row.More
-	if more { // the count at its start ran out of time; the work itself tells the rest
+	if more { // the count at the start ran out of time, so the total grows as the operation goes on
 		total, more = max(total, row.Done), !row.FinishedAt.Valid || row.Stop
 	}
 	var tried []string
 	for i, id := range row.TriedIds {
 		tried = append(tried, uid.Job{Workflow: id, Node: row.TriedNodes[i]}.String())
 	}
-	_, passed := onTrial(row)
+	_, passed := trialOf(row)
 	return &heddlev1.Operation{
 		Tried: tried, Trying: req.GetTryFirst() > 0 && !passed && !row.FinishedAt.Valid && !row.Stop,
 		Id: row.ID.String(), Action: req.GetAction(), Selection: req.GetSelection(), Note: req.GetNote(), Author: row.Author,
 		CreatedAt: tables.ProtoTimeOfColumn(row.CreatedAt), FinishedAt: tables.ProtoTimeOfColumn(row.FinishedAt), Total: total, More: more,
-		Done: row.Done, Changed: row.Changed, PassedOver: row.PassedOver, Failed: row.Failed, Error: text(row.Error),
+		Done: row.Done, Changed: row.Changed, PassedOver: row.PassedOver, Failed: row.Failed, Error: textOrEmpty(row.Error),
 		Force: req.GetForce(), Signal: req.GetSignal(), FromCall: req.GetFromCall(),
-		StopRequested: row.Stop, StoppedBy: text(row.StoppedBy),
+		StopRequested: row.Stop, StoppedBy: textOrEmpty(row.StoppedBy),
 	}, nil
 }
 
+// frozenRequest decodes the stored request of an operation.
 func frozenRequest(row *db.Operation) (*heddlev1.OperationServiceStartRequest, error) {
 	req := &heddlev1.OperationServiceStartRequest{}
 	if err := proto.Unmarshal(row.Request, req); err != nil {
 		return nil, fmt.Errorf("operation %s: request: %w", row.ID, err)
 	}
 	if sel := req.GetSelection(); sel.GetFilter() != nil {
-		sel.Ids = nil // noJob
+		sel.Ids = nil // it can only have noJob, which is for older engines
 	}
 	return req, nil
 }

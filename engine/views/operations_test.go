@@ -167,7 +167,7 @@ func TestOperationResumes(t *testing.T) {
 	failRows(t, s, reign, g.Ready)
 	op := startOp(t, s, actRetry, filterOf(&heddlev1.JobFilter{WorkflowId: new(g.ID.String())}))
 	running, page := nextPage(t, s)
-	if len(page.Jobs) != operationPage || page.Last {
+	if len(page.Jobs) != operationPageSize || page.Last {
 		t.Fatalf("%d jobs, last %t", len(page.Jobs), page.Last)
 	}
 	// A part of the first page, then a crash before the rest of it.
@@ -252,7 +252,7 @@ func TestOperationByName(t *testing.T) {
 		t.Error("it is not dismissed")
 	}
 	for _, sel := range []*heddlev1.Selection{
-		nil, {}, {Ids: []string{"x"}}, {Ids: []string{a.ID.String() + "/0"}}, {Ids: make([]string, maxNamed+1)},
+		nil, {}, {Ids: []string{"x"}}, {Ids: []string{a.ID.String() + "/0"}}, {Ids: make([]string, maxSelectedIDs+1)},
 		{Ids: []string{a.ID.String()}, Filter: &heddlev1.JobFilter{}},
 	} {
 		if _, err := s.StartOperation(context.Background(), &heddlev1.OperationServiceStartRequest{Id: newID().String(), Action: actRetry, Selection: sel}, ""); !errors.Is(err, model.ErrInvalid) {

@@ -102,7 +102,7 @@ func TestCardsAgree(t *testing.T) {
 			// Too large for another layout: what comes now is on a card of its own.
 			n := int32(len(states) + 1)
 			exec(t, s, `INSERT INTO jobs (workflow_id, run_at, node, route, state, priority, max_attempts, batch) SELECT $1, now(), $2, min(id), 1, 2, 10, 0 FROM routes`, id, n)
-			exec(t, s, `UPDATE workflows SET next_node = $2, total = total + 1 WHERE id = $1`, id, layoutNodes+2)
+			exec(t, s, `UPDATE workflows SET next_node = $2, total = total + 1 WHERE id = $1`, id, maxLayoutNodes+2)
 			states[n] = heddlev1.State_STATE_AVAILABLE
 		}
 		for _, maxCards := range []int32{0, 7, 2} {
@@ -241,7 +241,7 @@ func TestWindows(t *testing.T) {
 	last := int32(-1)
 	for rest := spans; len(rest) > 0; {
 		var in []cardSpan
-		in, rest = window(rest)
+		in, rest = nextWindow(rest)
 		if len(in) == 0 || in[0].lo <= last || in[len(in)-1].hi-in[0].lo >= windowNodes {
 			t.Fatalf("window %v behind %d", in, last)
 		}
@@ -254,7 +254,7 @@ func TestWindows(t *testing.T) {
 		t.Errorf("%d numbers, want %d", numbers, want)
 	}
 	for node, want := range map[int32]bool{0: true, 3: true, 4: false, 299_903: true, 299_904: false, 300_000: true, 450_000: true, 450_001: false} {
-		if contains(spans, node) != want {
+		if spansContain(spans, node) != want {
 			t.Errorf("%d: got %t", node, !want)
 		}
 	}
@@ -272,7 +272,7 @@ func TestTimelineStrips(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p, err := s.picture(ctx, id, defaultCards, int32(len(allStates(t, s, id))))
+		p, err := s.loadCardSet(ctx, id, defaultCards, int32(len(allStates(t, s, id))))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -293,7 +293,7 @@ func TestTimelineStrips(t *testing.T) {
 
 // checkStrips asks for strips, of all of the time or a part, and counts them
 // again, run by run.
-func checkStrips(t *testing.T, s *opened, id uid.Workflow, p *picture, req *heddlev1.TimelineRequest) {
+func checkStrips(t *testing.T, s *opened, id uid.Workflow, p *cardSet, req *heddlev1.TimelineRequest) {
 	t.Helper()
 	const buckets = 20
 	req.Buckets = buckets
@@ -396,7 +396,7 @@ func TestTimelineOfNoTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took := resp.GetTo().AsTime().Sub(resp.GetFrom().AsTime()); took != leastStripTime || len(resp.GetRows()) == 0 {
+	if took := resp.GetTo().AsTime().Sub(resp.GetFrom().AsTime()); took != minTimelinePeriod || len(resp.GetRows()) == 0 {
 		t.Errorf("%v with %d rows", took, len(resp.GetRows()))
 	}
 }
@@ -409,7 +409,7 @@ func TestSpansOfTwoClocks(t *testing.T) {
 		{Attempt: 2, StartedAt: at(150), FinishedAt: at(300)},
 		{Attempt: 3, StartedAt: at(180), FinishedAt: at(250)},
 	}
-	row := &viewRow{State: tables.StateReleased, RunAt: at(260)}
+	row := &jobRow{State: tables.StateReleased, RunAt: at(260)}
 	job := &heddlev1.Job{State: heddlev1.State_STATE_RUNNING, StartedAt: tables.ProtoTimeOfColumn(at(280))}
 	var got []string
 	for _, s := range jobSpans(row, job, attempts, time.UnixMilli(400)) {

@@ -21,14 +21,14 @@ import (
 // connections of before.
 func traceReads(t testing.TB, s *opened, tracer pgx.QueryTracer) *pgxpool.Pool {
 	t.Helper()
-	before := s.read
+	before := s.readPool
 	config := before.Config()
 	config.ConnConfig.Tracer = tracer
 	pool, err := pgxpool.NewWithConfig(context.Background(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.read, s.rdb = pool, db.New(pool)
+	s.readPool, s.readDB = pool, db.New(pool)
 	t.Cleanup(pool.Close)
 	return before
 }
@@ -110,16 +110,16 @@ func TestReadPoolIsBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer short.Close()
-	if _, err := short.read.Exec(ctx, `SELECT pg_sleep(10)`); pg.Code(err) != "57014" {
+	if _, err := short.readPool.Exec(ctx, `SELECT pg_sleep(10)`); pg.Code(err) != "57014" {
 		t.Errorf("a long statement: %v", err)
 	}
-	if _, err := s.read.Exec(ctx, `DELETE FROM jobs`); pg.Code(err) != "25006" {
+	if _, err := s.readPool.Exec(ctx, `DELETE FROM jobs`); pg.Code(err) != "25006" {
 		t.Errorf("a write: %v", err)
 	}
 	// Whoever holds all connections of the page holds up nobody else.
 	held := 0
-	for range int(short.read.Config().MaxConns) {
-		conn, err := short.read.Acquire(ctx)
+	for range int(short.readPool.Config().MaxConns) {
+		conn, err := short.readPool.Acquire(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}

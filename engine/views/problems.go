@@ -17,17 +17,18 @@ import (
 )
 
 const (
-	// hiccup is how long first attempts may have failed before that is a problem.
-	hiccup = 10 * time.Second
-	// Failures go on for stillFailing after the last one. While no job of their kind succeeds,
-	// they go on for stillBroken, which lasts until the next run of a daily job.
-	stillFailing = 5 * time.Minute
-	stillBroken  = 36 * time.Hour
-	// kindsNamed bounds the kinds in a sentence.
-	kindsNamed = 5
+	// firstFailureGrace is how long a cause may last before it is a problem, if only first attempts have failed.
+	firstFailureGrace = 10 * time.Second
+	// A cause of failures counts as ongoing for ongoingAfterFailure after its last failure. While no job
+	// of its kind succeeds, it does for ongoingWithoutSuccess, which outlasts the next run of a daily job.
+	ongoingAfterFailure   = 5 * time.Minute
+	ongoingWithoutSuccess = 36 * time.Hour
+	// maxKindsNamed bounds the kinds in a sentence.
+	maxKindsNamed = 5
 )
 
-// Problems finds what is wrong. Each of its reads is bounded.
+// Problems returns the problems for the overview. The ongoing ones come first, then the newest.
+// Each of its reads is bounded.
 func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*model.Problems, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
@@ -35,7 +36,7 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 	}
 	found := &model.Problems{At: now}
 	for _, add := range []func(context.Context, model.ProblemSearch, *model.Problems) error{
-		v.failing, v.stuckFlows, v.markedFlows, v.fillingMailboxes, v.turnedAway, v.withoutWorker, v.troubledSchedules,
+		v.addFailureProblems, v.addStuckFlowProblems, v.addOpenMarkProblems, v.addMailboxProblems, v.addClosedAndHeldBackProblems, v.addNoWorkerProblems, v.addScheduleProblems,
 	} {
 		if err := add(ctx, search, found); err != nil {
 			return nil, fmt.Errorf("look for problems: %w", err)
@@ -55,42 +56,43 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 	return found, nil
 }
 
-// failing adds a problem for each cause of failures. Stuck flows are a problem of their own.
-func (v *Views) failing(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
-	read, err := v.readFailures(ctx, &jobFilter{anyRoute: true, top: paging.LastKey})
+// addFailureProblems adds a problem for each cause of failures. Stuck flows are a problem of their own.
+func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
+	failed, err := v.readFailures(ctx, &jobFilter{anyRoute: true, top: paging.LastKey})
 	if err != nil {
 		return err
 	}
-	read.all = slices.DeleteFunc(read.all, func(f failure) bool { return f.stuck || search.WithoutKey != "" && f.key == search.WithoutKey })
-	found.Partial = !read.retryingBack.IsZero() || found.At.Sub(read.failedBack) < stillFailing
-	causes, err := v.causes(ctx, read)
+	failed.all = slices.DeleteFunc(failed.all, func(f failure) bool { return f.stuck || search.WithoutKey != "" && f.key == search.WithoutKey })
+	found.Partial = !failed.retryingSearchedTo.IsZero() || found.At.Sub(failed.failedSearchedTo) < ongoingAfterFailure
+	causes, err := v.groupByCause(ctx, failed)
 	if err != nil {
 		return err
 	}
-	if err := v.traceCauses(ctx, causes); err != nil {
+	if err := v.backdateCauses(ctx, causes); err != nil {
 		return err
 	}
 	found.Failures = mostFrequent(causes)
 	var quiet []*heddlev1.Problem
 	for _, c := range causes {
-		if !c.repeated && found.At.Sub(c.began) < hiccup {
+		if !c.repeated && found.At.Sub(c.began) < firstFailureGrace {
 			continue
 		}
 		since := found.At.Sub(c.Last.AsTime())
 		p := &heddlev1.Problem{
 			Type: heddlev1.ProblemType_PROBLEM_TYPE_FAILURES, Subject: c.Kind, Title: c.Kind + " fails", Cause: c.Error, Count: c.Jobs,
-			First: tables.ProtoTime(c.began), Last: c.Last, Ongoing: c.Retrying > 0 || c.owed || since < stillFailing, Path: failuresPath(c.FailureGroup), Failures: c.FailureGroup,
+			First: tables.ProtoTime(c.began), Last: c.Last, Ongoing: c.Retrying > 0 || c.hasOpenMark || since < ongoingAfterFailure, Path: failuresPath(c.FailureGroup), Failures: c.FailureGroup,
 		}
 		found.All = append(found.All, p)
-		if !p.Ongoing && since < stillBroken {
+		if !p.Ongoing && since < ongoingWithoutSuccess {
 			quiet = append(quiet, p)
 		}
 	}
-	return v.markBroken(ctx, quiet)
+	return v.markOngoingWithoutSuccess(ctx, quiet)
 }
 
-// markBroken lets failures go on if no job of their kind has succeeded since. The oldest comes last.
-func (v *Views) markBroken(ctx context.Context, quiet []*heddlev1.Problem) error {
+// markOngoingWithoutSuccess marks problems as ongoing if no job of their kind has succeeded since their last
+// failure. The problems must be sorted by their last failure, newest first.
+func (v *Views) markOngoingWithoutSuccess(ctx context.Context, quiet []*heddlev1.Problem) error {
 	if len(quiet) == 0 {
 		return nil
 	}
@@ -101,7 +103,7 @@ func (v *Views) markBroken(ctx context.Context, quiet []*heddlev1.Problem) error
 	}
 	slices.Sort(ask.Kinds)
 	ask.Kinds = slices.Compact(ask.Kinds)
-	rows, err := v.rdb.LastSuccesses(ctx, ask)
+	rows, err := v.readDB.LastSuccesses(ctx, ask)
 	succeeded := make(map[string]time.Time, len(rows))
 	for _, r := range rows {
 		succeeded[r.Kind] = r.Minute.Time
@@ -112,7 +114,7 @@ func (v *Views) markBroken(ctx context.Context, quiet []*heddlev1.Problem) error
 	return err
 }
 
-// failuresPath is the list of a group's jobs on the admin page.
+// failuresPath returns the path of the admin page's list of a group's jobs.
 func failuresPath(g *heddlev1.FailureGroup) string {
 	query := url.Values{"q": {searchWord("kind", g.Kind)}, "state": {"failed"}}
 	if strings.TrimSpace(g.Error) != "" {
@@ -124,13 +126,13 @@ func failuresPath(g *heddlev1.FailureGroup) string {
 	return "/jobs?" + query.Encode()
 }
 
-// searchWord writes a condition as the page's search reads it.
+// searchWord formats a condition for the search field of the admin page, as in kind:"mail".
 func searchWord(name, value string) string {
 	return name + `:"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(value) + `"`
 }
 
-// withoutWorker adds the queues with due jobs that no connected worker takes.
-func (v *Views) withoutWorker(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
+// addNoWorkerProblems adds a problem for each queue with due jobs that no connected worker takes.
+func (v *Views) addNoWorkerProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
 	due, err := v.DueRoutes(ctx)
 	if err != nil {
 		return err
@@ -147,8 +149,8 @@ func (v *Views) withoutWorker(ctx context.Context, search model.ProblemSearch, f
 	if search.WithoutKey != "" {
 		ask.But = &search.WithoutKey
 	}
-	ask.MaxRows = int32(min(counted, max(countedAtLeast, 10*counted/len(ask.Routes))))
-	rows, err := v.rdb.DueOfRoutes(ctx, ask)
+	ask.MaxRows = int32(min(maxCount, max(minCountPerRoute, 10*maxCount/len(ask.Routes))))
+	rows, err := v.readDB.DueOfRoutes(ctx, ask)
 	if err != nil {
 		return err
 	}
@@ -175,8 +177,8 @@ func (v *Views) withoutWorker(ctx context.Context, search model.ProblemSearch, f
 	}
 	for queue, p := range problems {
 		names := slices.Sorted(slices.Values(kinds[queue]))
-		if more := len(names) - kindsNamed; more > 0 {
-			names = append(names[:kindsNamed], fmt.Sprintf("%d more", more))
+		if more := len(names) - maxKindsNamed; more > 0 {
+			names = append(names[:maxKindsNamed], fmt.Sprintf("%d more", more))
 		}
 		p.Title, p.Cause = "Queue "+queue+" has no worker", "no connected worker polls it; waiting: "+strings.Join(names, ", ")
 		if polled, _ := search.Serves(queue, ""); polled {

@@ -13,23 +13,23 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// stuckFlows adds a problem for each kind and cause.
-func (v *Views) stuckFlows(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
-	rows, err := v.rdb.StuckFlows(ctx, groupedRows)
+// addStuckFlowProblems adds a problem for each kind of stuck flows and each cause.
+func (v *Views) addStuckFlowProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
+	rows, err := v.readDB.StuckFlows(ctx, maxGroupedRows)
 	if err != nil {
 		return err
 	}
-	more := len(rows) == groupedRows
+	more := len(rows) == maxGroupedRows
 	found.Partial = found.Partial || more
-	read := &failures{}
+	stuck := &failures{}
 	for _, r := range rows {
 		if search.WithoutKey == "" || r.Key != search.WithoutKey {
-			read.all = append(read.all, failure{
-				job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, route: r.Route, key: r.Key, error: r.Error, first: r.StuckAt.Time, last: later(r.FinishedAt.Time, r.StuckAt.Time),
+			stuck.all = append(stuck.all, failure{
+				job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, route: r.Route, key: r.Key, error: r.Error, first: r.StuckAt.Time, last: laterOf(r.FinishedAt.Time, r.StuckAt.Time),
 			})
 		}
 	}
-	causes, err := v.causes(ctx, read)
+	causes, err := v.groupByCause(ctx, stuck)
 	for _, c := range causes {
 		c.Jobs.More = more
 		words := searchWord("kind", c.Kind) + " problem:stuck"
@@ -44,9 +44,9 @@ func (v *Views) stuckFlows(ctx context.Context, search model.ProblemSearch, foun
 	return err
 }
 
-// markedFlows adds a problem for each kind and mark that nobody has dismissed.
-func (v *Views) markedFlows(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
-	rows, err := v.rdb.OpenMarks(ctx, groupedRows)
+// addOpenMarkProblems adds a problem for each kind of flows and each open mark.
+func (v *Views) addOpenMarkProblems(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
+	rows, err := v.readDB.OpenMarks(ctx, maxGroupedRows)
 	if err != nil {
 		return err
 	}
@@ -54,10 +54,10 @@ func (v *Views) markedFlows(ctx context.Context, _ model.ProblemSearch, found *m
 	for _, r := range rows {
 		total += r.Flows
 	}
-	more := total == groupedRows
+	more := total == maxGroupedRows
 	found.Partial = found.Partial || more
 	byTitle := map[string]*heddlev1.Problem{}
-	for _, r := range rows { // a kind has one for each of its queues
+	for _, r := range rows { // a kind has a row for each of its queues
 		route, err := v.writer.Route(ctx, r.Route)
 		if err != nil {
 			return err
@@ -80,7 +80,7 @@ func (v *Views) markedFlows(ctx context.Context, _ model.ProblemSearch, found *m
 		if r.First.Time.Before(p.First.AsTime()) {
 			p.First = tables.ProtoTimeOfColumn(r.First)
 		}
-		p.Last = tables.ProtoTime(later(p.Last.AsTime(), r.Last.Time))
+		p.Last = tables.ProtoTime(laterOf(p.Last.AsTime(), r.Last.Time))
 	}
 	return nil
 }

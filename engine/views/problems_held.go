@@ -19,55 +19,58 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Jobs that a provider has turned away have not failed, and no index has just them. They are looked
-// for where they were put: behind the due jobs of their stream if the resource was closed, and
-// otherwise among the next ones that become due.
+// Jobs that are held back have not failed, so no index has just them. The search samples the parts
+// of their streams where they were put. If their resource was closed, that is among the jobs due
+// since the closing began. Otherwise it is among the next jobs that become due.
 
 const (
-	// closingsRead bounds the closed resources.
-	closingsRead = 1000
-	// A look reads from leastOfStream to mostOfStream jobs of a stream, or to mostOfClosed for the cause of a closing.
-	leastOfStream, mostOfStream, mostOfClosed = 5, 1000, 100
+	// maxClosingsRead bounds the closed resources.
+	maxClosingsRead = 1000
+	// A search reads at least minSampledJobs jobs of each stream, and at most maxSampledJobs.
+	// The search for the cause of a closing reads at most maxSampledJobsOfClosing.
+	minSampledJobs          = 5
+	maxSampledJobs          = 1000
+	maxSampledJobsOfClosing = 100
 )
 
-// turnedAway adds the resources that are closed, and the kinds whose jobs are held back without one.
-func (v *Views) turnedAway(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
-	streams, err := v.rdb.StreamEnds(ctx, streamsCounted)
+// addClosedAndHeldBackProblems adds a problem for each closed resource, and for each kind whose jobs are held back until a later time.
+func (v *Views) addClosedAndHeldBackProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
+	streams, err := v.readDB.StreamEnds(ctx, maxStreamsCounted)
 	if err != nil {
 		return err
 	}
-	if err := v.closed(ctx, found); err != nil {
+	if err := v.addClosedProblems(ctx, found); err != nil {
 		return err
 	}
-	var later sample
+	var notDue streamSample
 	for _, s := range streams {
 		if s.Last.Time.After(found.At) && (search.WithoutKey == "" || s.Key != search.WithoutKey) {
-			later.add(s, time.Time{})
+			notDue.add(s, time.Time{})
 		}
 	}
-	return v.heldBack(ctx, &later, found)
+	return v.addHeldBackProblems(ctx, &notDue, found)
 }
 
-// sample names parts of streams.
-type sample struct{ db.TurnedAwayFromParams }
+// streamSample is a list of parts of streams in which to look for jobs that are held back.
+type streamSample struct{ db.TurnedAwayFromParams }
 
-// add adds the jobs of a stream from a time on or, if that is zero, those that are not due.
-func (p *sample) add(s db.StreamEndsRow, from time.Time) {
+// add adds the part of a stream that is due from a time on. If from is zero, it adds the part that is not due yet.
+func (p *streamSample) add(s db.StreamEndsRow, from time.Time) {
 	p.Routes, p.Keys, p.Priorities = append(p.Routes, s.Route), append(p.Keys, s.Key), append(p.Priorities, s.Priority)
 	p.Froms = append(p.Froms, pgtype.Timestamptz{Time: from, Valid: !from.IsZero()})
 }
 
-// read returns what was turned away among the first jobs of each part.
-func (p *sample) read(ctx context.Context, q *db.Queries, most int) ([]db.TurnedAwayFromRow, error) {
+// readHeldBack looks for jobs that are held back among the first jobs of each part, at most maxJobs of each.
+func (p *streamSample) readHeldBack(ctx context.Context, q *db.Queries, maxJobs int) ([]db.TurnedAwayFromRow, error) {
 	if len(p.Routes) == 0 {
 		return nil, nil
 	}
-	p.Mark, p.MaxRows = retry.MailsHeld, int32(min(most, max(leastOfStream, counted/len(p.Routes))))
+	p.Mark, p.MaxRows = retry.MailsHeld, int32(min(maxJobs, max(minSampledJobs, maxCount/len(p.Routes))))
 	return q.TurnedAwayFrom(ctx, p.TurnedAwayFromParams)
 }
 
-// closed adds the resources that are closed, with who has closed them or what they have answered.
-func (v *Views) closed(ctx context.Context, found *model.Problems) error {
+// addClosedProblems adds a problem for each closed resource, with who closed it or what the provider answered.
+func (v *Views) addClosedProblems(ctx context.Context, found *model.Problems) error {
 	closings, err := v.Closings(ctx)
 	for _, c := range closings {
 		found.All = append(found.All, &heddlev1.Problem{
@@ -80,7 +83,7 @@ func (v *Views) closed(ctx context.Context, found *model.Problems) error {
 
 // Closings returns the resources that are closed, and why.
 func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
-	rows, err := v.rdb.LatestClosings(ctx, closingsRead)
+	rows, err := v.readDB.LatestClosings(ctx, maxClosingsRead)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
@@ -89,7 +92,7 @@ func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
 		all[i] = model.Closing{Resource: r.Resource, Since: r.Since.Time, Until: r.Until.Time}
 		byName[r.Resource] = &all[i]
 	}
-	closers, err := v.rdb.Closers(ctx, db.ClosersParams{Since: rows[len(rows)-1].Since, MaxRows: closingsRead})
+	closers, err := v.readDB.Closers(ctx, db.ClosersParams{Since: rows[len(rows)-1].Since, MaxRows: maxClosingsRead})
 	if err != nil {
 		return nil, err
 	}
@@ -102,14 +105,15 @@ func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
 	return all, v.addRefusals(ctx, byName)
 }
 
-// addRefusals tells the closings that jobs have made what those jobs were told.
+// addRefusals sets the cause of each closing that no person has made. It is the provider's
+// refusal in the error of a job that uses the resource.
 func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closing) error {
-	streams, err := v.rdb.StreamEnds(ctx, streamsCounted)
+	streams, err := v.readDB.StreamEnds(ctx, maxStreamsCounted)
 	if err != nil {
 		return err
 	}
-	var behind sample
-	var of []*model.Closing
+	var sinceClosing streamSample
+	var closingOfPart []*model.Closing
 	for _, s := range streams {
 		route, err := v.writer.Route(ctx, s.Route)
 		if err != nil {
@@ -117,28 +121,28 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 		}
 		lane := resource.Unpack(s.Key)
 		for _, name := range append(lane.Names(), resource.Queue+route.Queue, resource.Kind+route.Kind) {
-			if p := byName[name]; p != nil && p.Cause == "" && len(of) < streamsCounted {
-				behind.add(s, p.Since)
-				of = append(of, p)
+			if p := byName[name]; p != nil && p.Cause == "" && len(closingOfPart) < maxStreamsCounted {
+				sinceClosing.add(s, p.Since)
+				closingOfPart = append(closingOfPart, p)
 			}
 		}
 	}
-	away, err := behind.read(ctx, v.rdb, mostOfClosed)
-	for _, r := range away {
-		of[r.Part-1].Cause, of[r.Part-1].Refusal = refusal(r.Error), r.Error
+	heldBack, err := sinceClosing.readHeldBack(ctx, v.readDB, maxSampledJobsOfClosing)
+	for _, r := range heldBack {
+		closingOfPart[r.Part-1].Cause, closingOfPart[r.Part-1].Refusal = refusalIn(r.Error), r.Error
 	}
 	return err
 }
 
-// heldBack adds a problem for each kind with jobs that were turned away and wait for their time.
-func (v *Views) heldBack(ctx context.Context, later *sample, found *model.Problems) error {
-	rows, err := later.read(ctx, v.rdb, mostOfStream)
+// addHeldBackProblems adds a problem for each kind that has held-back jobs in the sample.
+func (v *Views) addHeldBackProblems(ctx context.Context, notDue *streamSample, found *model.Problems) error {
+	rows, err := notDue.readHeldBack(ctx, v.readDB, maxSampledJobs)
 	if err != nil {
 		return err
 	}
 	byKind := map[string]*heddlev1.Problem{}
 	for _, r := range rows {
-		route, err := v.writer.Route(ctx, later.Routes[r.Part-1])
+		route, err := v.writer.Route(ctx, notDue.Routes[r.Part-1])
 		if err != nil {
 			return err
 		}
@@ -151,8 +155,8 @@ func (v *Views) heldBack(ctx context.Context, later *sample, found *model.Proble
 			byKind[route.Kind], found.All = p, append(found.All, p)
 		}
 		p.Count.N += r.Jobs
-		p.Count.More = p.Count.More || r.Jobs == int64(later.MaxRows)
-		p.Cause, p.Last = refusal(r.Error), tables.ProtoTimeOfColumn(r.FinishedAt)
+		p.Count.More = p.Count.More || r.Jobs == int64(notDue.MaxRows)
+		p.Cause, p.Last = refusalIn(r.Error), tables.ProtoTimeOfColumn(r.FinishedAt)
 		if r.Since.Time.Before(p.First.AsTime()) {
 			p.First = tables.ProtoTimeOfColumn(r.Since)
 		}
@@ -160,9 +164,9 @@ func (v *Views) heldBack(ctx context.Context, later *sample, found *model.Proble
 	return nil
 }
 
-// HeldMails returns mails that the ready-made worker has put off before a time, and that are not due yet.
+// HeldMails returns up to maxJobs mails that the ready-made worker has held back before a time, and that are not due yet.
 func (v *Views) HeldMails(ctx context.Context, before time.Time, maxJobs int32) ([]model.OperationJob, error) {
-	rows, err := v.db.HeldMails(ctx, db.HeldMailsParams{Kind: retry.MailKind, Mark: retry.MailsHeld, Before: tables.TimeParam(before), MaxRows: maxJobs})
+	rows, err := v.mainDB.HeldMails(ctx, db.HeldMailsParams{Kind: retry.MailKind, Mark: retry.MailsHeld, Before: tables.TimeParam(before), MaxRows: maxJobs})
 	jobs := make([]model.OperationJob, len(rows))
 	for i, r := range rows {
 		jobs[i].ID = uid.Job{Workflow: r.WorkflowID, Node: r.Node}
@@ -170,5 +174,5 @@ func (v *Views) HeldMails(ctx context.Context, before time.Time, maxJobs int32) 
 	return jobs, err
 }
 
-// refusal is why a job was turned away, from the error of that attempt.
-func refusal(text string) string { return cmp.Or(retry.Reason(text), "a job was turned away") }
+// refusalIn returns the provider's reason from the error of an attempt that was held back.
+func refusalIn(text string) string { return cmp.Or(retry.Reason(text), "a job was turned away") }

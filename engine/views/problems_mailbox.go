@@ -15,12 +15,13 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// signalsExplained bounds the filling signals that the explanation of a flow names.
-const signalsExplained = 10
+// maxSignalsExplained bounds the filling signals that the explanation of a flow names.
+const maxSignalsExplained = 10
 
-// fillingFlows returns the open flows whose mailboxes are filling, each with one of its signals that is.
-func fillingFlows(ctx context.Context, q *db.Queries) (byFlow map[paging.Key]db.FillingMailboxesRow, more bool, err error) {
-	rows, err := q.FillingMailboxes(ctx, counted)
+// readFillingMailboxes returns the open flows whose mailboxes are filling up, each with one of the signals
+// that fill it. If more is true, there may be others.
+func readFillingMailboxes(ctx context.Context, q *db.Queries) (byFlow map[paging.Key]db.FillingMailboxesRow, more bool, err error) {
+	rows, err := q.FillingMailboxes(ctx, maxCount)
 	if err != nil {
 		return nil, false, fmt.Errorf("mailboxes that are filling: %w", err)
 	}
@@ -28,12 +29,12 @@ func fillingFlows(ctx context.Context, q *db.Queries) (byFlow map[paging.Key]db.
 	for _, r := range rows {
 		byFlow[paging.Key{ID: r.WorkflowID, Node: r.Node}] = r
 	}
-	return byFlow, len(rows) == counted, nil
+	return byFlow, len(rows) == maxCount, nil
 }
 
-// fillingMailboxes adds a problem for each kind of flows whose mailboxes are filling up.
-func (v *Views) fillingMailboxes(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
-	byFlow, more, err := fillingFlows(ctx, v.rdb)
+// addMailboxProblems adds a problem for each kind of flows whose mailboxes are filling up.
+func (v *Views) addMailboxProblems(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
+	byFlow, more, err := readFillingMailboxes(ctx, v.readDB)
 	if err != nil {
 		return err
 	}
@@ -63,14 +64,14 @@ func (v *Views) fillingMailboxes(ctx context.Context, _ model.ProblemSearch, fou
 }
 
 // explainMailbox names the signals that are filling the mailbox of an open flow.
-func (v *Views) explainMailbox(ctx context.Context, row *viewRow) ([]*heddlev1.Reason, error) {
+func (v *Views) explainMailbox(ctx context.Context, row *jobRow) ([]*heddlev1.Reason, error) {
 	if row.Flags&tables.FlagFlow == 0 || row.State == tables.StateEnded {
 		return nil, nil
 	}
-	signals, err := v.rdb.UnreadSignals(ctx, db.UnreadSignalsParams{ID: row.WorkflowID, Node: row.Node, MaxRows: mostOfFlow})
+	signals, err := v.readDB.UnreadSignals(ctx, db.UnreadSignalsParams{ID: row.WorkflowID, Node: row.Node, MaxRows: maxFlowItems})
 	var reasons []*heddlev1.Reason
 	for _, s := range signals {
-		if !s.Filling || len(reasons) == signalsExplained {
+		if !s.Filling || len(reasons) == maxSignalsExplained {
 			continue
 		}
 		text := fmt.Sprintf("its mailbox is filling up: the signal %q has %d unread messages with %d KiB, and posts are refused at %d messages or %d MiB; "+
@@ -88,11 +89,11 @@ type MailOfKind struct {
 
 // MailByKind sums up the mailboxes of open flows, for metrics. Of those that are not filling, it reads the newest 10,000.
 func (v *Views) MailByKind(ctx context.Context) (map[string]MailOfKind, error) {
-	unread, err := v.rdb.UnreadByRoute(ctx, counted)
+	unread, err := v.readDB.UnreadByRoute(ctx, maxCount)
 	if err != nil {
 		return nil, fmt.Errorf("count unread messages: %w", err)
 	}
-	filling, _, err := fillingFlows(ctx, v.rdb)
+	filling, _, err := readFillingMailboxes(ctx, v.readDB)
 	if err != nil {
 		return nil, err
 	}

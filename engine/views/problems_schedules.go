@@ -12,18 +12,18 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// A look reads the last fewFires times of schedulesRead schedules. Of the first schedulesTraced
-// that have a problem it reads manyFires, to tell since when.
+// The search for problems reads the last recentFires times of up to maxSchedulesRead schedules. For the
+// first maxSchedulesTraced that have a problem, it then reads tracedFires times, to find when that began.
 const (
-	schedulesRead   = 5000
-	schedulesTraced = 50
-	fewFires        = 4
-	manyFires       = 100
+	maxSchedulesRead   = 5000
+	maxSchedulesTraced = 50
+	recentFires        = 4
+	tracedFires        = 100
 )
 
 // ActiveSchedules returns the names of up to n schedules that are not paused.
 func (v *Views) ActiveSchedules(ctx context.Context, n int32) ([]string, error) {
-	rows, err := v.rdb.ActiveSchedules(ctx, n)
+	rows, err := v.readDB.ActiveSchedules(ctx, n)
 	if err != nil {
 		return nil, fmt.Errorf("list schedules: %w", err)
 	}
@@ -34,24 +34,24 @@ func (v *Views) ActiveSchedules(ctx context.Context, n int32) ([]string, error) 
 	return names, nil
 }
 
-// troubledSchedules adds the schedules that fail or keep skipping, unless they are paused.
-func (v *Views) troubledSchedules(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
-	all, err := v.rdb.ActiveSchedules(ctx, schedulesRead)
+// addScheduleProblems adds a problem for each schedule that fails or keeps skipping, unless it is paused.
+func (v *Views) addScheduleProblems(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
+	all, err := v.readDB.ActiveSchedules(ctx, maxSchedulesRead)
 	if err != nil {
 		return err
 	}
-	problems, troubled, err := v.judgeSchedules(ctx, all, fewFires)
+	problems, troubled, err := v.problemsOfSchedules(ctx, all, recentFires)
 	if err != nil {
 		return err
 	}
-	n := min(len(troubled), schedulesTraced)
-	traced, _, err := v.judgeSchedules(ctx, troubled[:n], manyFires)
+	n := min(len(troubled), maxSchedulesTraced)
+	traced, _, err := v.problemsOfSchedules(ctx, troubled[:n], tracedFires)
 	found.All = append(append(found.All, traced...), problems[n:]...)
 	return err
 }
 
-// judgeSchedules returns the problems that the last times of schedules show, and the schedule of each.
-func (v *Views) judgeSchedules(ctx context.Context, all []db.ActiveSchedulesRow, times int32) (problems []*heddlev1.Problem, of []db.ActiveSchedulesRow, err error) {
+// problemsOfSchedules returns the problems that the last times of schedules show. troubled[i] is the schedule of problems[i].
+func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedulesRow, times int32) (problems []*heddlev1.Problem, troubled []db.ActiveSchedulesRow, err error) {
 	if len(all) == 0 {
 		return nil, nil, nil
 	}
@@ -59,7 +59,7 @@ func (v *Views) judgeSchedules(ctx context.Context, all []db.ActiveSchedulesRow,
 	for _, s := range all {
 		ask.Ids = append(ask.Ids, s.ID)
 	}
-	rows, err := v.rdb.LatestFires(ctx, ask)
+	rows, err := v.readDB.LatestFires(ctx, ask)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -71,7 +71,7 @@ func (v *Views) judgeSchedules(ctx context.Context, all []db.ActiveSchedulesRow,
 			runs = append(runs, *f.Run)
 		}
 	}
-	ends, err := v.rdb.StatesOfRuns(ctx, runs)
+	ends, err := v.readDB.StatesOfRuns(ctx, runs)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -80,15 +80,16 @@ func (v *Views) judgeSchedules(ctx context.Context, all []db.ActiveSchedulesRow,
 		states[r.ID] = tables.BatchState(r.State, r.Outcome)
 	}
 	for _, s := range all {
-		if p := judgeSchedule(s.Name, fires[s.ID], states, int(times)); p != nil {
-			problems, of = append(problems, p), append(of, s)
+		if p := problemOfSchedule(s.Name, fires[s.ID], states, int(times)); p != nil {
+			problems, troubled = append(problems, p), append(troubled, s)
 		}
 	}
-	return problems, of, nil
+	return problems, troubled, nil
 }
 
-// judgeSchedule returns the problem of a schedule, or nil. Its times come newest first; most is how many were asked for.
-func judgeSchedule(name string, fires []db.ScheduleFire, states map[uid.Workflow]heddlev1.State, most int) *heddlev1.Problem {
+// problemOfSchedule returns the problem of a schedule, or nil. fires has its last times, newest first,
+// and limit is how many were asked for.
+func problemOfSchedule(name string, fires []db.ScheduleFire, states map[uid.Workflow]heddlev1.State, limit int) *heddlev1.Problem {
 	skips, fails := streak{}, streak{}
 	for i := range fires {
 		f := &fires[i]
@@ -118,8 +119,8 @@ func judgeSchedule(name string, fires []db.ScheduleFire, states map[uid.Workflow
 	default:
 		return nil
 	}
-	p.Count = &heddlev1.Count{N: s.times, More: !s.over && len(fires) == most}
-	p.First, p.Last, p.Cause = tables.ProtoTimeOfColumn(s.first.FireAt), tables.ProtoTimeOfColumn(s.last.FireAt), text(s.last.Reason)
+	p.Count = &heddlev1.Count{N: s.times, More: !s.over && len(fires) == limit}
+	p.First, p.Last, p.Cause = tables.ProtoTimeOfColumn(s.first.FireAt), tables.ProtoTimeOfColumn(s.last.FireAt), textOrEmpty(s.last.Reason)
 	if s.first.Since.Valid {
 		p.First = tables.ProtoTimeOfColumn(s.first.Since)
 	}
@@ -129,13 +130,14 @@ func judgeSchedule(name string, fires []db.ScheduleFire, states map[uid.Workflow
 	return p
 }
 
-// streak is the latest times of a schedule that went wrong in the same way.
+// streak is a series of a schedule's latest times that all went wrong in the same way.
 type streak struct {
 	times       int64
 	first, last *db.ScheduleFire
-	over        bool // an older time went otherwise
+	over        bool // an older time went differently, so no more are added
 }
 
+// add adds the next older time, unless the streak is over.
 func (s *streak) add(f *db.ScheduleFire) {
 	if s.over {
 		return

@@ -158,7 +158,7 @@ func TestJudgeSchedule(t *testing.T) {
 			fires = append(fires, f)
 		}
 		got := ""
-		if p := judgeSchedule("s", fires, states, 5); p != nil {
+		if p := problemOfSchedule("s", fires, states, 5); p != nil {
 			got = fmt.Sprint(strings.TrimPrefix(p.GetTitle(), "Schedule s "), " ", p.GetCount().GetN(), map[bool]string{true: "+"}[p.GetCount().GetMore()])
 		}
 		if got != want {

@@ -14,26 +14,25 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// waitingCounted bounds the count of a queue's waiting jobs, and allCounted what
-// is counted of all queues together: of very many each is counted less far, but
-// to countedAtLeast.
+// maxWaitingPerQueue bounds the count of one queue's waiting jobs, and maxWaitingInAll the counts of all
+// queues together. With very many routes, each is counted less far, but at least to minCountPerRoute.
 const (
-	waitingCounted = 10_000
-	allCounted     = 1_000_000
-	countedAtLeast = 100
-	// leasesRead bounds how many running jobs are told apart from waiting ones.
-	leasesRead = 50_000
+	maxWaitingPerQueue = 10_000
+	maxWaitingInAll    = 1_000_000
+	minCountPerRoute   = 100
+	// maxLeasesRead bounds the leases that are read to tell running jobs from waiting ones.
+	maxLeasesRead = 50_000
 )
 
-// Queues lists every queue a job was ever submitted to, with what waits in it.
-// What runs is left to the scheduler.
+// Queues returns every queue to which a job was ever submitted, with its waiting jobs. The count of
+// running jobs is left empty, since the scheduler has it.
 func (v *Views) Queues(ctx context.Context) ([]*heddlev1.Queue, error) {
-	return v.QueuesUpTo(ctx, waitingCounted)
+	return v.QueuesUpTo(ctx, maxWaitingPerQueue)
 }
 
 // QueuesUpTo is Queues with another bound for the count of each queue's waiting jobs.
 func (v *Views) QueuesUpTo(ctx context.Context, upTo int64) ([]*heddlev1.Queue, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +41,7 @@ func (v *Views) QueuesUpTo(ctx context.Context, upTo int64) ([]*heddlev1.Queue, 
 	if err != nil {
 		return nil, err
 	}
-	names, err := v.rdb.ListQueues(ctx)
+	names, err := v.readDB.ListQueues(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list queues: %w", err)
 	}
@@ -66,21 +65,21 @@ func (v *Views) QueuesUpTo(ctx context.Context, upTo int64) ([]*heddlev1.Queue, 
 		ids[i], queueOf[r.ID] = r.ID, r.Queue
 	}
 	p := db.QueuesWaitingParams{Routes: ids, Now: tables.TimeParam(now), LeasedIds: []uid.Workflow{}, LeasedNodes: []int32{}}
-	for _, l := range v.leases().LeasedBefore(uid.Job{Workflow: paging.LastKey.ID, Node: paging.LastKey.Node}, leasesRead) {
+	for _, l := range v.leases().LeasedBefore(uid.Job{Workflow: paging.LastKey.ID, Node: paging.LastKey.Node}, maxLeasesRead) {
 		p.LeasedIds, p.LeasedNodes = append(p.LeasedIds, l.Job.Workflow), append(p.LeasedNodes, l.Job.Node)
 	}
-	waiting, most, err := v.waitingByRoute(ctx, p, upTo)
+	waiting, limit, err := v.waitingByRoute(ctx, p, upTo)
 	if err != nil {
 		return nil, fmt.Errorf("jobs of queues: %w", err)
 	}
 	for _, w := range waiting {
 		q := byName[queueOf[w.Route]]
 		if q == nil {
-			continue // it came up between the two reads
+			continue // the queue was created between the two reads
 		}
 		q.Rate += ended[w.Route]
 		q.Available += w.Jobs
-		q.More = q.More || w.Jobs >= most
+		q.More = q.More || w.Jobs >= limit
 		if q.Available >= upTo {
 			q.Available, q.More = upTo, true
 		}
@@ -91,34 +90,35 @@ func (v *Views) QueuesUpTo(ctx context.Context, upTo int64) ([]*heddlev1.Queue, 
 	return queues, nil
 }
 
-// waitingByRoute counts the waiting jobs of routes, and returns how far. Routes share what may be
-// read. For a count beyond that of the page, those that have used up their share then get that of the others.
-func (v *Views) waitingByRoute(ctx context.Context, p db.QueuesWaitingParams, upTo int64) (rows []db.QueuesWaitingRow, most int64, err error) {
-	share := func() int64 { return min(upTo, max(countedAtLeast, allCounted/int64(max(1, len(p.Routes))))) }
-	most = share()
-	p.MaxRows = int32(most)
-	rows, err = v.rdb.QueuesWaiting(ctx, p)
+// waitingByRoute counts the waiting jobs of routes, and returns the limit to which it has counted
+// each. The routes share a budget of rows equally. If upTo is above the admin page's limit, the
+// routes that have used up their shares are counted again, and share the whole budget.
+func (v *Views) waitingByRoute(ctx context.Context, p db.QueuesWaitingParams, upTo int64) (rows []db.QueuesWaitingRow, limit int64, err error) {
+	share := func() int64 { return min(upTo, max(minCountPerRoute, maxWaitingInAll/int64(max(1, len(p.Routes))))) }
+	limit = share()
+	p.MaxRows = int32(limit)
+	rows, err = v.readDB.QueuesWaiting(ctx, p)
 	if err != nil {
 		return nil, 0, err
 	}
-	full := func(r db.QueuesWaitingRow) bool { return r.Jobs >= most }
+	full := func(r db.QueuesWaitingRow) bool { return r.Jobs >= limit }
 	p.Routes = nil
 	for _, r := range rows {
 		if full(r) {
 			p.Routes = append(p.Routes, r.Route)
 		}
 	}
-	if len(p.Routes) == 0 || share() < 2*most || upTo <= waitingCounted {
-		return rows, most, nil
+	if len(p.Routes) == 0 || share() < 2*limit || upTo <= maxWaitingPerQueue {
+		return rows, limit, nil
 	}
 	p.MaxRows = int32(share())
-	further, err := v.rdb.QueuesWaiting(ctx, p)
+	further, err := v.readDB.QueuesWaiting(ctx, p)
 	return append(slices.DeleteFunc(rows, full), further...), share(), err
 }
 
-// endedPerSecond is the pace of each route over the last one to two minutes.
+// endedPerSecond returns how many jobs of each route have ended per second, over the last one to two minutes.
 func (v *Views) endedPerSecond(ctx context.Context, now time.Time) (map[int32]float64, error) {
-	rows, err := v.rdb.EndedByRoute(ctx, tables.TimeParam(now))
+	rows, err := v.readDB.EndedByRoute(ctx, tables.TimeParam(now))
 	if err != nil {
 		return nil, fmt.Errorf("pace of queues: %w", err)
 	}
@@ -130,12 +130,12 @@ func (v *Views) endedPerSecond(ctx context.Context, now time.Time) (map[int32]fl
 	return out, nil
 }
 
-// dueStreams is how many streams DueRoutes looks at.
-const dueStreams = 1000
+// maxDueStreams bounds the streams that DueRoutes reads.
+const maxDueStreams = 1000
 
-// DueRoutes finds the routes that have due jobs, but for those of paused queues.
+// DueRoutes returns the routes that have due jobs, except those of paused queues.
 func (v *Views) DueRoutes(ctx context.Context) ([]dispatch.Route, error) {
-	rows, err := v.rdb.DueRoutes(ctx, dueStreams)
+	rows, err := v.readDB.DueRoutes(ctx, maxDueStreams)
 	if err != nil {
 		return nil, fmt.Errorf("routes with due jobs: %w", err)
 	}

@@ -37,7 +37,7 @@ func TestManyQueuesInFewStatements(t *testing.T) {
 func TestVeryManyQueuesAreCountedLessFar(t *testing.T) {
 	s := openStore(t)
 	ctx := context.Background()
-	for range countedAtLeast + 1 {
+	for range minCountPerRoute + 1 {
 		submitOne(t, s, lone("mail"))
 	}
 	waiting := func() *heddlev1.Queue {
@@ -49,11 +49,11 @@ func TestVeryManyQueuesAreCountedLessFar(t *testing.T) {
 		i := slices.IndexFunc(queues, func(q *heddlev1.Queue) bool { return q.GetName() == "default" })
 		return queues[i]
 	}
-	if q := waiting(); q.GetAvailable() != countedAtLeast+1 || q.GetMore() {
+	if q := waiting(); q.GetAvailable() != minCountPerRoute+1 || q.GetMore() {
 		t.Errorf("alone: %v", q)
 	}
-	exec(t, s, `INSERT INTO routes (queue, kind) SELECT 'tenant ' || g, 'mail' FROM generate_series(1, $1::int) g`, allCounted/countedAtLeast)
-	if q := waiting(); q.GetAvailable() != countedAtLeast || !q.GetMore() {
+	exec(t, s, `INSERT INTO routes (queue, kind) SELECT 'tenant ' || g, 'mail' FROM generate_series(1, $1::int) g`, maxWaitingInAll/minCountPerRoute)
+	if q := waiting(); q.GetAvailable() != minCountPerRoute || !q.GetMore() {
 		t.Errorf("among very many: %v", q)
 	}
 }

@@ -11,7 +11,7 @@ func TestLoneJobBecomesAGraphMeanwhile(t *testing.T) {
 	s := openStore(t)
 	m := &meanwhile{}
 	traceReads(t, s, m)
-	s.Views.db = s.Views.rdb
+	s.Views.mainDB = s.Views.readDB
 	id := submitOne(t, s, lone("mail")).ID
 	happened := m.at(1, func() {
 		exec(t, s, `INSERT INTO workflows (id, created_at, next_node, total, succeeded, state) VALUES ($1, now(), 3, 2, 1, 1)`, id)

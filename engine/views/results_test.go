@@ -32,7 +32,7 @@ SELECT workflow_id, run_at, now(), node, route, 1, batch, 256, 1, priority, 1, m
 	exec(t, s, `INSERT INTO payloads (workflow_id, node, slot, body) VALUES ($1, 10, 1, $2)`, sub.ID, []byte(large))
 	var got []*heddlev1.Result
 	isBatch, err := s.Results(ctx, sub.ID, 0, "all", func(page []*heddlev1.Result) error {
-		if len(page) > resultsPage {
+		if len(page) > maxResultsPerPage {
 			t.Errorf("page of %d", len(page))
 		}
 		got = append(got, page...)

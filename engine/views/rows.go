@@ -16,11 +16,11 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// viewRow is a job as the queries of views.sql give it, open or ended.
-type viewRow = db.ViewJobRow
+// jobRow is an open or ended job, as the queries of views.sql return it.
+type jobRow = db.ViewJobRow
 
-// jobState gives the state of a job as of now, leases not considered.
-func jobState(r *viewRow, now time.Time) heddlev1.State {
+// jobState returns the state that a row has at the time now. It ignores leases, so it never returns "running".
+func jobState(r *jobRow, now time.Time) heddlev1.State {
 	switch {
 	case r.State == tables.StateEnded:
 		return tables.OutcomeState(r.Outcome)
@@ -34,9 +34,9 @@ func jobState(r *viewRow, now time.Time) heddlev1.State {
 	return heddlev1.State_STATE_SCHEDULED
 }
 
-// viewJob maps a row, a leased job's as running; args, result and attempts are
-// not in it.
-func (v *Views) viewJob(ctx context.Context, r *viewRow, now time.Time) (*heddlev1.Job, error) {
+// jobFromRow converts a row to a job of the API. A leased job is shown as running. The arguments,
+// the result and the attempts are left empty.
+func (v *Views) jobFromRow(ctx context.Context, r *jobRow, now time.Time) (*heddlev1.Job, error) {
 	route, err := v.writer.Route(ctx, r.Route)
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (v *Views) viewJob(ctx context.Context, r *viewRow, now time.Time) (*heddle
 	if r.State != tables.StateBlocked {
 		job.RunAt = tables.ProtoTimeOfColumn(r.RunAt)
 	}
-	if r.Route < 0 {
+	if r.Route < 0 { // only waits have negative routes
 		return asWait(job), nil
 	}
 	if len(r.Opts) > 0 {
@@ -88,18 +88,18 @@ func (v *Views) viewJob(ctx context.Context, r *viewRow, now time.Time) (*heddle
 	return job, nil
 }
 
-func text(s *string) string {
+func textOrEmpty(s *string) string {
 	if s == nil {
 		return ""
 	}
 	return *s
 }
 
-// viewBatch maps a row; its members are counted by their counters.
-func viewBatch(b *db.Batch) *heddlev1.Batch {
+// batchFromRow converts a row to a batch of the API. The counts of members are those that the row stores.
+func batchFromRow(b *db.Batch) *heddlev1.Batch {
 	return &heddlev1.Batch{
-		Node: b.Node, Parent: b.Parent, Name: text(b.Name), State: tables.BatchState(b.State, b.Outcome),
-		Members:          ended(b.Total, b.Succeeded, b.Failed, b.Cancelled, b.Skipped),
+		Node: b.Node, Parent: b.Parent, Name: textOrEmpty(b.Name), State: tables.BatchState(b.State, b.Outcome),
+		Members:          outcomeCounts(b.Total, b.Succeeded, b.Failed, b.Cancelled, b.Skipped),
 		Open:             b.Flags&tables.FlagOpen != 0,
 		Hold:             b.Flags&tables.FlagHold != 0,
 		TolerancePercent: b.TolerancePercent, ToleranceCount: b.ToleranceCount,
@@ -107,7 +107,7 @@ func viewBatch(b *db.Batch) *heddlev1.Batch {
 	}
 }
 
-func ended(total, succeeded, failed, cancelled, skipped int32) *heddlev1.Counts {
+func outcomeCounts(total, succeeded, failed, cancelled, skipped int32) *heddlev1.Counts {
 	return &heddlev1.Counts{
 		Total: int64(total), Succeeded: int64(succeeded), Failed: int64(failed), Cancelled: int64(cancelled), Skipped: int64(skipped),
 	}

@@ -13,7 +13,7 @@ func TestSnapshotBesideAMerge(t *testing.T) {
 	s := openStore(t)
 	ctx := t.Context()
 	id := endedLone(t, s, 20)
-	err := s.snapshot(ctx, func(q *db.Queries) error {
+	err := s.inSnapshot(ctx, func(q *db.Queries) error {
 		if _, err := q.ListGroups(ctx, id); err != nil {
 			return err
 		}

@@ -16,14 +16,14 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// kindStandings is what has been counted of the flows of one kind.
+// kindStandings has the counts of one kind's flows, by where they stand and by their open marks.
 type kindStandings struct {
-	kind   string
-	routes []int32
-	places map[standPlace]*standCount
-	// hasMorePlaces and hasMoreMarks say that some were not read.
-	hasMorePlaces, hasMoreMarks bool
-	marks                       map[heddlev1.Mark]*standCount
+	kind       string
+	routes     []int32
+	byStanding map[standingKey]*standingCount
+	// hasMoreStandings and hasMoreMarks are set if a read has reached its limit, so that counts are missing.
+	hasMoreStandings, hasMoreMarks bool
+	marks                          map[heddlev1.Mark]*standingCount
 }
 
 // Standings counts flows by where they stand, for one kind or all. Every count is bounded.
@@ -35,7 +35,7 @@ func (v *Views) Standings(ctx context.Context, req *heddlev1.FlowServiceStanding
 	if kind != "" && !strings.HasPrefix(kind, flow.Prefix) {
 		kind = flow.Prefix + kind
 	}
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,8 @@ func (v *Views) Standings(ctx context.Context, req *heddlev1.FlowServiceStanding
 	return resp, nil
 }
 
-// StandingsOfAllKinds is Standings for metrics. It has the rows with flows of all kinds, without errors and in no order.
+// StandingsOfAllKinds is like Standings, but for metrics. It returns the rows of all kinds, in no
+// order and without errors, and leaves out the calls at which no flow stands.
 func (v *Views) StandingsOfAllKinds(ctx context.Context) ([]*heddlev1.FlowKindStandings, error) {
 	kinds, err := v.countKinds(ctx, "")
 	if err != nil {
@@ -67,7 +68,7 @@ func (v *Views) StandingsOfAllKinds(ctx context.Context) ([]*heddlev1.FlowKindSt
 	var all []*heddlev1.FlowKindStandings
 	for _, k := range kinds {
 		sums := k.sums()
-		for _, c := range k.places {
+		for _, c := range k.byStanding {
 			sums.Rows = append(sums.Rows, k.row(c))
 		}
 		sums.Rows = append(sums.Rows, k.markRows()...)
@@ -78,7 +79,7 @@ func (v *Views) StandingsOfAllKinds(ctx context.Context) ([]*heddlev1.FlowKindSt
 
 // countKinds counts the flows of a kind, or of all if that is empty. It sorts the kinds by name.
 func (v *Views) countKinds(ctx context.Context, kind string) ([]*kindStandings, error) {
-	routes, err := v.rdb.FlowKindRoutes(ctx, kind)
+	routes, err := v.readDB.FlowKindRoutes(ctx, kind)
 	if err != nil || len(routes) == 0 {
 		return nil, err
 	}
@@ -86,7 +87,7 @@ func (v *Views) countKinds(ctx context.Context, kind string) ([]*kindStandings, 
 	for _, r := range routes {
 		k := byName[r.Kind]
 		if k == nil {
-			k = &kindStandings{kind: r.Kind, places: map[standPlace]*standCount{}, marks: map[heddlev1.Mark]*standCount{}}
+			k = &kindStandings{kind: r.Kind, byStanding: map[standingKey]*standingCount{}, marks: map[heddlev1.Mark]*standingCount{}}
 		}
 		k.routes = append(k.routes, r.ID)
 		byName[r.Kind], byRoute[r.ID] = k, k
@@ -97,13 +98,13 @@ func (v *Views) countKinds(ctx context.Context, kind string) ([]*kindStandings, 
 	}
 	for _, c := range counts {
 		k := byRoute[c.group.route]
-		if k.places[c.standPlace] == nil {
-			k.places[c.standPlace] = &standCount{standPlace: c.standPlace}
+		if k.byStanding[c.standingKey] == nil {
+			k.byStanding[c.standingKey] = &standingCount{standingKey: c.standingKey}
 		}
-		k.places[c.standPlace].add(c)
+		k.byStanding[c.standingKey].add(c)
 	}
 	for route := range hasMore {
-		byRoute[route].hasMorePlaces = true
+		byRoute[route].hasMoreStandings = true
 	}
 	if err := v.countMarks(ctx, byRoute); err != nil {
 		return nil, err
@@ -113,13 +114,13 @@ func (v *Views) countKinds(ctx context.Context, kind string) ([]*kindStandings, 
 
 // countMarks adds the open marks to the kinds of these routes.
 func (v *Views) countMarks(ctx context.Context, byRoute map[int32]*kindStandings) error {
-	rows, err := v.rdb.OpenMarks(ctx, groupedRows)
+	rows, err := v.readDB.OpenMarks(ctx, maxGroupedRows)
 	var read int64
 	for _, r := range rows {
 		read += r.Flows
 	}
 	for _, k := range byRoute {
-		k.hasMoreMarks = read == groupedRows
+		k.hasMoreMarks = read == maxGroupedRows
 	}
 	for _, r := range rows {
 		k, mark := byRoute[r.Route], heddlev1.Mark(r.Mark)
@@ -127,18 +128,18 @@ func (v *Views) countMarks(ctx context.Context, byRoute map[int32]*kindStandings
 			continue
 		}
 		if k.marks[mark] == nil {
-			k.marks[mark] = &standCount{}
+			k.marks[mark] = &standingCount{}
 		}
-		k.marks[mark].add(standCount{flows: r.Flows, more: k.hasMoreMarks, oldest: r.First})
+		k.marks[mark].add(standingCount{flows: r.Flows, more: k.hasMoreMarks, oldest: r.First})
 	}
 	return err
 }
 
-// sums returns the kind without its rows.
+// sums returns the totals of the kind, without its rows.
 func (k *kindStandings) sums() *heddlev1.FlowKindStandings {
-	open, marked := standCount{more: k.hasMorePlaces}, standCount{more: k.hasMoreMarks}
+	open, marked := standingCount{more: k.hasMoreStandings}, standingCount{more: k.hasMoreMarks}
 	stuck, undoing := open, open
-	for _, c := range k.places {
+	for _, c := range k.byStanding {
 		open.add(*c)
 		if c.waitingFor == heddlev1.WaitingFor_WAITING_FOR_FIX {
 			stuck.add(*c)
@@ -155,8 +156,8 @@ func (k *kindStandings) sums() *heddlev1.FlowKindStandings {
 	}
 }
 
-// row returns the row of a place. If no flow stands there, its filter finds all that come to the call.
-func (k *kindStandings) row(c *standCount) *heddlev1.StandingRow {
+// row converts a count to a row. If no flow stands at its call, the row's filter finds all that come to the call later.
+func (k *kindStandings) row(c *standingCount) *heddlev1.StandingRow {
 	filter := &heddlev1.JobFilter{Kind: new(k.kind), At: new(c.call), Undoing: new(c.undoing)}
 	if c.waitingFor != 0 {
 		filter.WaitingFor = new(c.waitingFor)
@@ -180,22 +181,22 @@ func (k *kindStandings) markRows() []*heddlev1.StandingRow {
 
 // standingRows returns the rows of a kind in the usual order of its calls.
 func (v *Views) standingRows(ctx context.Context, k *kindStandings) ([]*heddlev1.StandingRow, error) {
-	counts := slices.SortedFunc(maps.Values(k.places), func(a, b *standCount) int {
+	counts := slices.SortedFunc(maps.Values(k.byStanding), func(a, b *standingCount) int {
 		return cmp.Or(cmp.Compare(a.call, b.call), cmp.Compare(a.waitingFor, b.waitingFor), a.example.Compare(b.example))
 	})
 	var examples []paging.Key
 	for _, c := range counts {
 		examples = append(examples, c.example)
 	}
-	details, err := readStandings(ctx, v.rdb, examples, true)
+	details, err := readStandings(ctx, v.readDB, examples, true)
 	if err != nil {
 		return nil, err
 	}
-	order, err := v.usualOrder(ctx, k.routes, examples)
+	order, err := v.readUsualCallOrder(ctx, k.routes, examples)
 	if err != nil {
 		return nil, err
 	}
-	atCall := map[callName][]*standCount{}
+	atCall := map[callName][]*standingCount{}
 	for _, c := range counts {
 		name := callName{name: c.call, undo: c.undoing}
 		atCall[name] = append(atCall[name], c)
@@ -204,7 +205,7 @@ func (v *Views) standingRows(ctx context.Context, k *kindStandings) ([]*heddlev1
 	var rows []*heddlev1.StandingRow
 	for _, name := range order.names {
 		if len(atCall[name]) == 0 {
-			atCall[name] = []*standCount{{standPlace: standPlace{call: name.name, undoing: name.undo}}}
+			atCall[name] = []*standingCount{{standingKey: standingKey{call: name.name, undoing: name.undo}}}
 		}
 		for _, c := range atCall[name] {
 			row := k.row(c)
@@ -216,7 +217,7 @@ func (v *Views) standingRows(ctx context.Context, k *kindStandings) ([]*heddlev1
 	return append(rows, k.markRows()...), nil
 }
 
-// showExample adds to a row what one of its flows says. That is nil if the row has none.
+// showExample adds the error and the signals of one of a row's flows to the row. example is nil if the row has no flows.
 func showExample(row *heddlev1.StandingRow, example *db.StandingsOfRow) {
 	if example != nil {
 		row.Standing.Error, row.Signals = firstLine(example.Error), flows.Signals(example.Listens)

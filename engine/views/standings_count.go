@@ -12,59 +12,60 @@ import (
 )
 
 const (
-	// countedAtFirst is how far every group is counted. Those that have more share countedInAll.
-	countedAtFirst = 100
-	countedInAll   = 6 * counted
+	// firstCountLimit is the limit to which every group is counted. The groups that have more flows
+	// are counted again, and share maxCountOfAllGroups.
+	firstCountLimit     = 100
+	maxCountOfAllGroups = 6 * maxCount
 )
 
-// standPlace is a call, and the reason for which flows stand there.
-type standPlace struct {
+// standingKey is a call, and what the flows that stand at it wait for.
+type standingKey struct {
 	call       string
 	undoing    bool
 	waitingFor heddlev1.WaitingFor
 }
 
-// standCount counts the flows of one group that stand at one place.
-type standCount struct {
-	standPlace
-	group   standGroup
+// standingCount counts the flows of one group that have the same standing.
+type standingCount struct {
+	standingKey
+	group   standingGroup
 	flows   int64
-	more    bool
-	oldest  pgtype.Timestamptz
-	example paging.Key
+	more    bool               // there are more than were counted
+	oldest  pgtype.Timestamptz // since when the first of them stands there
+	example paging.Key         // one of the flows
 }
 
 // countStandings counts the open flows of some routes. Each group has a bound of its own, so a large one hides no other.
 // hasMore names the routes that have groups which were not read.
-func (v *Views) countStandings(ctx context.Context, routes []int32) (counts []standCount, hasMore map[int32]bool, err error) {
-	groups, hasMore, err := v.standGroups(ctx, routes)
+func (v *Views) countStandings(ctx context.Context, routes []int32) (counts []standingCount, hasMore map[int32]bool, err error) {
+	groups, hasMore, err := v.readStandingGroups(ctx, routes)
 	if err != nil {
 		return nil, nil, err
 	}
-	counts, large, err := v.countGroups(ctx, groups, countedAtFirst)
+	counts, large, err := v.countGroups(ctx, groups, firstCountLimit)
 	if err != nil || len(large) == 0 {
 		return counts, hasMore, err
 	}
-	if bound := min(counted, countedInAll/len(large)); bound > countedAtFirst {
-		counts = slices.DeleteFunc(counts, func(c standCount) bool { return c.more })
-		var again []standCount
-		again, large, err = v.countGroups(ctx, large, int32(bound))
+	if bound := min(maxCount, maxCountOfAllGroups/len(large)); bound > firstCountLimit {
+		counts = slices.DeleteFunc(counts, func(c standingCount) bool { return c.more })
+		var recounted []standingCount
+		recounted, large, err = v.countGroups(ctx, large, int32(bound))
 		if err != nil {
 			return nil, nil, err
 		}
-		counts = append(counts, again...)
+		counts = append(counts, recounted...)
 	}
-	counts, err = v.recountFailing(ctx, counts, slices.DeleteFunc(large, func(g standGroup) bool { return !g.isOfOneCall() || !g.waitsForJobs() }))
+	counts, err = v.recountFailing(ctx, counts, slices.DeleteFunc(large, func(g standingGroup) bool { return !g.isOfOneCall() || !g.waitsForJobs() }))
 	return counts, hasMore, err
 }
 
 // countGroups counts each group up to a bound, and also returns those that have more flows.
-func (v *Views) countGroups(ctx context.Context, groups []standGroup, bound int32) (counts []standCount, large []standGroup, err error) {
+func (v *Views) countGroups(ctx context.Context, groups []standingGroup, bound int32) (counts []standingCount, large []standingGroup, err error) {
 	ask := db.CountStandGroupsParams{MaxRows: bound + 1}
 	for _, g := range groups {
 		ask.Routes, ask.Names = append(ask.Routes, g.route), append(ask.Names, g.name)
 	}
-	rows, err := v.rdb.CountStandGroups(ctx, ask)
+	rows, err := v.readDB.CountStandGroups(ctx, ask)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -73,9 +74,9 @@ func (v *Views) countGroups(ctx context.Context, groups []standGroup, bound int3
 		read[r.Ord-1] += r.Flows
 	}
 	for _, r := range rows {
-		counts = append(counts, standCount{
-			standPlace: standPlace{call: r.Call, undoing: r.Undoing, waitingFor: heddlev1.WaitingFor(r.WaitingFor)},
-			group:      groups[r.Ord-1], flows: min(r.Flows, int64(bound)), more: read[r.Ord-1] > int64(bound),
+		counts = append(counts, standingCount{
+			standingKey: standingKey{call: r.Call, undoing: r.Undoing, waitingFor: heddlev1.WaitingFor(r.WaitingFor)},
+			group:       groups[r.Ord-1], flows: min(r.Flows, int64(bound)), more: read[r.Ord-1] > int64(bound),
 			oldest: r.Oldest, example: paging.Key{ID: r.ExampleID, Node: r.ExampleNode},
 		})
 	}
@@ -89,7 +90,7 @@ func (v *Views) countGroups(ctx context.Context, groups []standGroup, bound int3
 
 // recountFailing counts the flows with a failing child from the side of the children, for groups that were not read to
 // their end. Otherwise a few of them would be lost among the many whose children are only waiting.
-func (v *Views) recountFailing(ctx context.Context, counts []standCount, large []standGroup) ([]standCount, error) {
+func (v *Views) recountFailing(ctx context.Context, counts []standingCount, large []standingGroup) ([]standingCount, error) {
 	if len(large) == 0 {
 		return counts, nil
 	}
@@ -98,14 +99,14 @@ func (v *Views) recountFailing(ctx context.Context, counts []standCount, large [
 		return nil, err
 	}
 	for _, g := range large {
-		place := standPlace{call: g.call(), undoing: g.undoing(), waitingFor: heddlev1.WaitingFor_WAITING_FOR_FAILING_JOB}
-		failing := standCount{standPlace: place, group: g, more: more}
+		standing := standingKey{call: g.call(), undoing: g.undoing(), waitingFor: heddlev1.WaitingFor_WAITING_FOR_FAILING_JOB}
+		failing := standingCount{standingKey: standing, group: g, more: more}
 		for _, c := range callers {
 			if c.Route == g.route && c.StandGroup == g.name {
-				failing.add(standCount{flows: 1, oldest: c.Since, example: paging.Key{ID: c.WorkflowID, Node: c.Node}})
+				failing.add(standingCount{flows: 1, oldest: c.Since, example: paging.Key{ID: c.WorkflowID, Node: c.Node}})
 			}
 		}
-		i := slices.IndexFunc(counts, func(c standCount) bool { return c.group == g && c.standPlace == place })
+		i := slices.IndexFunc(counts, func(c standingCount) bool { return c.group == g && c.standingKey == standing })
 		switch {
 		case i < 0 && failing.flows > 0:
 			counts = append(counts, failing)
@@ -117,7 +118,7 @@ func (v *Views) recountFailing(ctx context.Context, counts []standCount, large [
 }
 
 // add adds the flows of another count.
-func (c *standCount) add(other standCount) {
+func (c *standingCount) add(other standingCount) {
 	if c.flows == 0 {
 		c.example = other.example
 	}
@@ -128,4 +129,4 @@ func (c *standCount) add(other standCount) {
 	c.more = c.more || other.more
 }
 
-func (c *standCount) count() *heddlev1.Count { return &heddlev1.Count{N: c.flows, More: c.more} }
+func (c *standingCount) count() *heddlev1.Count { return &heddlev1.Count{N: c.flows, More: c.more} }

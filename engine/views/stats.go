@@ -11,23 +11,22 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Points of a history.
+// These constants bound the points of a history, and the period that it covers.
 const (
-	defaultPoints = 300
-	mostPoints    = 2000
-	longestPast   = 366 * 24 * time.Hour
+	defaultPoints    = 300
+	maxPoints        = 2000
+	maxHistoryPeriod = 366 * 24 * time.Hour
 )
 
-// History sums the statistics up into points of equal width, oldest first,
-// empty ones as well. Points that begin more than two days ago are of whole
-// hours.
+// History sums up the statistics into points of equal width, oldest first, including empty ones.
+// If the period begins more than two days ago, each point covers whole hours.
 func (v *Views) History(ctx context.Context, req *heddlev1.StatsServiceHistoryRequest) (*heddlev1.StatsServiceHistoryResponse, error) {
 	points := int64(req.GetPoints())
 	switch {
 	case points == 0:
 		points = defaultPoints
-	case points < 1 || points > mostPoints:
-		return nil, tables.Invalid("points is %d, must be 1 to %d", points, mostPoints)
+	case points < 1 || points > maxPoints:
+		return nil, tables.Invalid("points is %d, must be 1 to %d", points, maxPoints)
 	}
 	now, err := v.clock.Now(ctx)
 	if err != nil {
@@ -40,14 +39,14 @@ func (v *Views) History(ctx context.Context, req *heddlev1.StatsServiceHistoryRe
 	if req.GetTo() != nil {
 		to = req.GetTo().AsTime()
 	}
-	from := to.Add(-dayBack)
+	from := to.Add(-oneDay)
 	if req.GetFrom() != nil {
 		from = req.GetFrom().AsTime()
 	}
-	if !from.Before(to) || to.Sub(from) > longestPast {
+	if !from.Before(to) || to.Sub(from) > maxHistoryPeriod {
 		return nil, tables.Invalid("from %s to %s is not a period of up to 366 days", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
-	// What is kept by the hour fits into points of whole hours.
+	// Older statistics are stored by the hour, so their points must cover whole hours.
 	unit := time.Minute
 	if from.Before(now.Add(-tables.StatsByMinuteFor)) {
 		unit = time.Hour
@@ -58,24 +57,24 @@ func (v *Views) History(ctx context.Context, req *heddlev1.StatsServiceHistoryRe
 	points = (units + width - 1) / width
 	width *= int64(unit / time.Minute)
 	f := jobFilter{anyRoute: true}
-	if err := f.readRoutes(ctx, v, [2]string{req.GetQueue(), req.GetKind()}); err != nil {
+	if err := f.narrowToRoutes(ctx, v, routeNames{queue: req.GetQueue(), kind: req.GetKind()}); err != nil {
 		return nil, err
 	}
 	resp := &heddlev1.StatsServiceHistoryResponse{WidthMinutes: int32(width)}
-	resp.Points, err = v.minutes(ctx, from, int(points), time.Duration(width)*time.Minute, f.anyRoute, f.routes)
+	resp.Points, err = v.sumStatistics(ctx, from, int(points), time.Duration(width)*time.Minute, &f)
 	if err != nil {
 		return nil, fmt.Errorf("history: %w", err)
 	}
 	return resp, nil
 }
 
-// LastMinutes are the last n minutes, the present one included.
+// LastMinutes returns the statistics of each of the last n minutes, including the present one.
 func (v *Views) LastMinutes(ctx context.Context, n int) ([]*heddlev1.Minute, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err
 	}
-	points, err := v.minutes(ctx, now.Truncate(time.Minute).Add(-time.Duration(n-1)*time.Minute), n, time.Minute, true, nil)
+	points, err := v.sumStatistics(ctx, now.Truncate(time.Minute).Add(-time.Duration(n-1)*time.Minute), n, time.Minute, &jobFilter{anyRoute: true})
 	if err != nil {
 		return nil, fmt.Errorf("last minutes: %w", err)
 	}
@@ -88,16 +87,17 @@ func (v *Views) LastDay(ctx context.Context) (*heddlev1.Minute, error) {
 	if err != nil {
 		return nil, err
 	}
-	points, err := v.minutes(ctx, now.Truncate(time.Minute).Add(-dayBack), 1, dayBack+time.Minute, true, nil)
+	points, err := v.sumStatistics(ctx, now.Truncate(time.Minute).Add(-oneDay), 1, oneDay+time.Minute, &jobFilter{anyRoute: true})
 	if err != nil {
 		return nil, fmt.Errorf("last day: %w", err)
 	}
 	return points[0], nil
 }
 
-func (v *Views) minutes(ctx context.Context, from time.Time, n int, width time.Duration, anyRoute bool, routes []int32) ([]*heddlev1.Minute, error) {
-	sums, err := v.rdb.SumMinutes(ctx, db.SumMinutesParams{
-		FromAt: tables.TimeParam(from), ToAt: tables.TimeParam(from.Add(time.Duration(n) * width)), Width: int32(width / time.Second), AnyRoute: anyRoute, Routes: routes,
+// sumStatistics sums up the statistics of a filter's routes into n points of the given width, beginning at from.
+func (v *Views) sumStatistics(ctx context.Context, from time.Time, n int, width time.Duration, f *jobFilter) ([]*heddlev1.Minute, error) {
+	sums, err := v.readDB.SumMinutes(ctx, db.SumMinutesParams{
+		FromAt: tables.TimeParam(from), ToAt: tables.TimeParam(from.Add(time.Duration(n) * width)), Width: int32(width / time.Second), AnyRoute: f.anyRoute, Routes: f.routes,
 	})
 	if err != nil {
 		return nil, err

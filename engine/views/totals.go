@@ -10,23 +10,26 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Bounds of counting.
 const (
-	counted     = 10_000 // beyond, a count says "more"
-	streamsRead = 300
-	graphsRead  = 20_000 // rows of open jobs, and of batches
-	dayBack     = 24 * time.Hour
+	// maxCount is the limit of most counts. Beyond it, a count only says that there are more.
+	maxCount = 10_000
+	// maxStreamsRead bounds the streams that one query reads.
+	maxStreamsRead = 300
+	// maxGraphRowsRead bounds the rows of open jobs, and of batches, that Totals reads.
+	maxGraphRowsRead = 20_000
+	oneDay           = 24 * time.Hour
 )
 
-func bounded(n int64) *heddlev1.Count {
-	return &heddlev1.Count{N: min(n, counted), More: n > counted}
+// boundedCount converts a number to a count of the API, which stops at maxCount.
+func boundedCount(n int64) *heddlev1.Count {
+	return &heddlev1.Count{N: min(n, maxCount), More: n > maxCount}
 }
 
-// Totals counts what stands on the page's rail, but for the workers. It takes
-// some milliseconds however much there is: every count is bounded. What
-// succeeded is left to the statistics.
+// Totals returns the counts in the admin page's navigation, except those of workers and of jobs that
+// succeeded, which the statistics have. Every count is bounded, so it takes only milliseconds
+// however large the tables are.
 func (v *Views) Totals(ctx context.Context) (*heddlev1.Totals, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -43,43 +46,43 @@ func (v *Views) totals(ctx context.Context) (*heddlev1.Totals, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Leased jobs are among the due ones, so that many more are counted, and some
-	// for those that start meanwhile.
-	maxDue := int64(counted + counted/10 + min(v.leases().LeaseCount(), leasesRead))
-	ready, err := v.rdb.ReadyCounts(ctx, db.ReadyCountsParams{Now: tables.TimeParam(now), MaxDue: int32(maxDue), MaxRows: counted + 1, MostStreams: streamsRead + 1})
+	// To the database, leased jobs are due too. So the limit is raised by their number, and by a
+	// margin for jobs that start meanwhile.
+	maxDue := int64(maxCount + maxCount/10 + min(v.leases().LeaseCount(), maxLeasesRead))
+	ready, err := v.readDB.ReadyCounts(ctx, db.ReadyCountsParams{Now: tables.TimeParam(now), MaxDue: int32(maxDue), MaxRows: maxCount + 1, MostStreams: maxStreamsRead + 1})
 	if err != nil {
 		return nil, err
 	}
-	// After the rows: a job that has started meanwhile is not missing from both.
+	// The leases are counted after the rows, so that a job that has started meanwhile is not missing from both.
 	running := int64(v.leases().LeaseCount())
-	graphs, err := v.rdb.GraphCounts(ctx, db.GraphCountsParams{MaxRows: counted + 1, Rows: graphsRead})
+	graphs, err := v.readDB.GraphCounts(ctx, db.GraphCountsParams{MaxRows: maxCount + 1, Rows: maxGraphRowsRead})
 	if err != nil {
 		return nil, err
 	}
-	others, err := v.rdb.OtherCounts(ctx, db.OtherCountsParams{Since: tables.TimeParam(now.Add(-dayBack)), MaxRows: counted + 1})
+	others, err := v.readDB.OtherCounts(ctx, db.OtherCountsParams{Since: tables.TimeParam(now.Add(-oneDay)), MaxRows: maxCount + 1})
 	if err != nil {
 		return nil, err
 	}
-	loneFlows, err := v.rdb.CountOpenLoneFlows(ctx, counted+1)
+	loneFlows, err := v.readDB.CountOpenLoneFlows(ctx, maxCount+1)
 	if err != nil {
 		return nil, err
 	}
 	t := &heddlev1.Totals{
-		Scheduled: bounded(ready.Scheduled), Retryable: bounded(ready.Retryable),
-		Running: &heddlev1.Count{N: running}, Blocked: bounded(graphs.Blocked + graphs.Parked),
-		Failed: bounded(others.Failed), Cancelled: bounded(others.Cancelled), Skipped: bounded(others.Skipped), Unresolved: bounded(others.Unresolved),
-		Workflows: bounded(graphs.Workflows + loneFlows), Batches: bounded(graphs.Running), Approvals: bounded(others.Approvals),
+		Scheduled: boundedCount(ready.Scheduled), Retryable: boundedCount(ready.Retryable),
+		Running: &heddlev1.Count{N: running}, Blocked: boundedCount(graphs.Blocked + graphs.Parked),
+		Failed: boundedCount(others.Failed), Cancelled: boundedCount(others.Cancelled), Skipped: boundedCount(others.Skipped), Unresolved: boundedCount(others.Unresolved),
+		Workflows: boundedCount(graphs.Workflows + loneFlows), Batches: boundedCount(graphs.Running), Approvals: boundedCount(others.Approvals),
 	}
-	t.Available = bounded(max(ready.Due-running, 0))
+	t.Available = boundedCount(max(ready.Due-running, 0))
 	t.Available.More = t.Available.More || ready.Due >= maxDue
-	many := ready.Streams > streamsRead
-	later := ready.Scheduled+ready.Retryable > counted
-	t.Available.More = t.Available.More || many
-	t.Scheduled.More = t.Scheduled.More || many || later
-	t.Retryable.More = t.Retryable.More || many || later
-	t.Blocked.More = t.Blocked.More || graphs.JobsRead >= graphsRead || graphs.Workflows > counted
-	t.Batches.More = t.Batches.More || graphs.BatchesRead >= graphsRead || graphs.Workflows > counted
-	queues, err := v.rdb.ListQueues(ctx)
+	tooManyStreams := ready.Streams > maxStreamsRead
+	tooManyNotDue := ready.Scheduled+ready.Retryable > maxCount
+	t.Available.More = t.Available.More || tooManyStreams
+	t.Scheduled.More = t.Scheduled.More || tooManyStreams || tooManyNotDue
+	t.Retryable.More = t.Retryable.More || tooManyStreams || tooManyNotDue
+	t.Blocked.More = t.Blocked.More || graphs.JobsRead >= maxGraphRowsRead || graphs.Workflows > maxCount
+	t.Batches.More = t.Batches.More || graphs.BatchesRead >= maxGraphRowsRead || graphs.Workflows > maxCount
+	queues, err := v.readDB.ListQueues(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -9,18 +9,18 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// keyed collects workflows and lone jobs that were submitted with a unique key.
-type keyed map[uid.Workflow][]*string
+// uniqueKeyFields fills in the unique keys of many runs with one query. It maps each run to the fields that are to get its key.
+type uniqueKeyFields map[uid.Workflow][]*string
 
-// add notes where the key is to be shown, if the flags say that there is one.
-func (k keyed) add(id uid.Workflow, flags int32, to *string) {
+// add registers a field that is to get the key of a run, if the run's flags say that it has one.
+func (k uniqueKeyFields) add(id uid.Workflow, flags int32, to *string) {
 	if flags&tables.FlagUnique != 0 {
 		k[id] = append(k[id], to)
 	}
 }
 
-// show reads the keys.
-func (k keyed) show(ctx context.Context, q *db.Queries) error {
+// fill reads the keys, and writes them into the registered fields.
+func (k uniqueKeyFields) fill(ctx context.Context, q *db.Queries) error {
 	if len(k) == 0 {
 		return nil
 	}
@@ -37,10 +37,10 @@ func (k keyed) show(ctx context.Context, q *db.Queries) error {
 	return err
 }
 
-// withKey lists the first nodes of the runs that had a unique key, newest first. Only a job that was submitted alone
-// has FlagUnique, which it keeps when it becomes part of a workflow.
-func withKey(ctx context.Context, q *db.Queries, unique string) ([]paging.Key, error) {
-	runs, err := q.RunsOfKey(ctx, db.RunsOfKeyParams{Key: unique, MaxRows: readyFew})
+// runsWithUniqueKey returns the first node of each run that has had a unique key, newest first. Only a job that
+// was submitted alone has FlagUnique, which it keeps when it becomes part of a workflow.
+func runsWithUniqueKey(ctx context.Context, q *db.Queries, unique string) ([]paging.Key, error) {
+	runs, err := q.RunsOfKey(ctx, db.RunsOfKeyParams{Key: unique, MaxRows: maxReadyKeys})
 	keys := make([]paging.Key, len(runs))
 	for i, id := range runs {
 		keys[i] = paging.Key{ID: id, Node: 1}

@@ -12,7 +12,7 @@ import (
 
 // Excludes reports whether a run keeps others from starting: it holds a unique key, or its schedule allows no overlap.
 func (v *Views) Excludes(ctx context.Context, run uid.Workflow) (bool, error) {
-	row, err := v.db.PlacesOfRun(ctx, run)
+	row, err := v.mainDB.PlacesOfRun(ctx, run)
 	if err != nil {
 		return false, fmt.Errorf("read what run %s holds: %w", run, err)
 	}

@@ -2,9 +2,8 @@
 // lists and search, the graph of a workflow with its timeline and paths, why a job does not
 // run, statistics, and which jobs an operation on many takes. It writes nothing.
 //
-// What people look at goes over a pool of its own, so that it never holds up the
-// work. Every method may be called from several goroutines; there are none of its
-// own.
+// The views read over a pool of connections of their own, so that people's reads never hold up
+// jobs. Every exported method may be called from several goroutines. The package starts none.
 package views
 
 import (
@@ -21,32 +20,34 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// Writer is what the views need of those who write the facts.
+// Writer is what the views need from the store, which writes the facts.
 type Writer interface {
-	// Route is what a number of the dictionary stands for.
+	// Route returns the queue and kind that the id of a route stands for.
 	Route(ctx context.Context, id int32) (dispatch.Route, error)
-	// Routes is the whole dictionary.
+	// Routes returns all routes.
 	Routes(ctx context.Context) ([]dispatch.Route, error)
-	// LayOut makes and stores the cards of a graph to which was appended.
+	// LayOut computes and stores the cards of a graph to which nodes were appended.
 	LayOut(ctx context.Context, id uid.Workflow, g layout.Structure) error
 }
 
 // Views reads what a Writer has written.
 type Views struct {
-	writer   Writer
-	clock    *pg.Clock
-	read     *pgxpool.Pool // nil: see still
-	moment   pgx.Tx        // nil, unless still has made these views
-	db       *db.Queries   // for programs and the leader, who do not wait for people
-	rdb      *db.Queries   // over read
-	held     *atomic.Pointer[Leases]
-	pictures *pictures
+	writer     Writer
+	clock      *pg.Clock
+	readPool   *pgxpool.Pool // nil in the views that beginSnapshot returns
+	snapshotTx pgx.Tx        // the transaction of beginSnapshot, and otherwise nil
+	// mainDB uses the engine's main pool. It is for reads that must not wait behind those of people.
+	mainDB *db.Queries
+	// readDB uses readPool.
+	readDB      *db.Queries
+	leaseSource *atomic.Pointer[Leases] // set by ShowLeases
+	cardCache   *cardCache
 }
 
-// New gives the views of a database.
+// New returns the views of a database.
 func New(server *pg.Server, writer Writer) *Views {
 	return &Views{
-		writer: writer, clock: server.Clock, read: server.Read, db: db.New(server.Main), rdb: db.New(server.Read),
-		held: new(atomic.Pointer[Leases]), pictures: new(pictures),
+		writer: writer, clock: server.Clock, readPool: server.Read, mainDB: db.New(server.Main), readDB: db.New(server.Read),
+		leaseSource: new(atomic.Pointer[Leases]), cardCache: new(cardCache),
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// asWait leaves out of a job what one has that no worker runs. Its time is that at which it
-// ends without a signal, so an ended one has none.
+// asWait clears the fields that make no sense for a wait, which no worker runs. Its RunAt is when it
+// ends without a signal, so that is cleared too if it has ended or has no time limit.
 func asWait(job *heddlev1.Job) *heddlev1.Job {
 	job.Queue, job.Options, job.MaxAttempts, job.Priority, job.Dismissed = "", nil, 0, 0, false
 	if job.FinishedAt != nil || !job.RunAt.AsTime().Before(model.Never) {
@@ -22,14 +22,14 @@ func asWait(job *heddlev1.Job) *heddlev1.Job {
 	return job
 }
 
-// explainWait says what an open wait is for.
-func (v *Views) explainWait(ctx context.Context, row *viewRow, now time.Time) (*heddlev1.Reason, error) {
+// explainWait says what an open wait is waiting for: a time, a decision or a signal.
+func (v *Views) explainWait(ctx context.Context, row *jobRow, now time.Time) (*heddlev1.Reason, error) {
 	at := row.RunAt.Time
 	left := max(0, at.Sub(now).Round(time.Second))
 	if row.Route == model.RouteSleep {
 		return &heddlev1.Reason{Code: "time", Text: fmt.Sprintf("it is waiting until %s, for another %s", at.Format(time.RFC3339), left)}, nil
 	}
-	args, _, err := v.bodies(ctx, uid.Job{Workflow: row.WorkflowID, Node: row.Node}, row.Flags)
+	args, _, err := v.readArgsAndResult(ctx, uid.Job{Workflow: row.WorkflowID, Node: row.Node}, row.Flags)
 	if err != nil {
 		return nil, err
 	}

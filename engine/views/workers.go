@@ -9,21 +9,21 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Leases tells which open jobs workers hold: to the database a running job is
-// an available one. *raftsched.Current is one, on every node of a cluster. Its
-// answers are a moment old, and a lease outlives its job's end by a moment.
+// Leases says which jobs are running. The database cannot, since a running job is an available one
+// there. *raftsched.Current implements it, on every node of a cluster. Its results are a moment old,
+// and a lease remains for a moment after its job has ended.
 type Leases interface {
-	// Leased lists the leases of a workflow's jobs by their numbers.
+	// Leased returns the leases of a workflow's jobs, in the order of their nodes.
 	Leased(id uid.Workflow) []fsm.Lease
+	// LeaseOf returns the lease of a job and the name of its worker, if the job is leased.
 	LeaseOf(job uid.Job) (lease fsm.Lease, worker string, ok bool)
-	// LeasedBefore lists up to n leases of jobs before at in the order of
-	// (workflow, node), the last of them first.
+	// LeasedBefore returns up to n leases of the jobs below at, in descending order of workflow and node.
 	LeasedBefore(at uid.Job, n int) []fsm.Lease
-	// LeaseCount is the number of all leases.
+	// LeaseCount returns the number of all leases.
 	LeaseCount() int
 }
 
-// noLeases is what is held while nobody has said.
+// noLeases is the source of leases until ShowLeases is called.
 type noLeases struct{}
 
 func (noLeases) Leased(uid.Workflow) []fsm.Lease                 { return nil }
@@ -31,18 +31,18 @@ func (noLeases) LeaseOf(uid.Job) (_ fsm.Lease, _ string, _ bool) { return }
 func (noLeases) LeasedBefore(uid.Job, int) []fsm.Lease           { return nil }
 func (noLeases) LeaseCount() int                                 { return 0 }
 
-// ShowLeases has reads show the leased jobs as running from now on.
-func (v *Views) ShowLeases(l Leases) { v.held.Store(&l) }
+// ShowLeases sets the source of leases. From then on, the views show leased jobs as running.
+func (v *Views) ShowLeases(l Leases) { v.leaseSource.Store(&l) }
 
 func (v *Views) leases() Leases {
-	if l := v.held.Load(); l != nil {
+	if l := v.leaseSource.Load(); l != nil {
 		return *l
 	}
 	return noLeases{}
 }
 
-// leasedNodes are the numbers of a workflow's leased jobs, ascending; never
-// nil, which SQL would take for unknown.
+// leasedNodes returns the nodes of a workflow's leased jobs, in ascending order. The slice is never
+// nil, which a query would get as NULL.
 func (v *Views) leasedNodes(id uid.Workflow) []int32 {
 	leases := v.leases().Leased(id)
 	nodes := make([]int32, len(leases))
@@ -52,14 +52,14 @@ func (v *Views) leasedNodes(id uid.Workflow) []int32 {
 	return nodes
 }
 
-// waits reports whether a job in that state may be leased.
-func waits(state heddlev1.State) bool {
+// canBeLeased reports whether a job whose row has this state may be leased.
+func canBeLeased(state heddlev1.State) bool {
 	return state == heddlev1.State_STATE_AVAILABLE || state == heddlev1.State_STATE_SCHEDULED || state == heddlev1.State_STATE_RETRYABLE
 }
 
 // showLease shows a job as running if it is leased.
 func (v *Views) showLease(id uid.Job, j *heddlev1.Job) {
-	if !waits(j.GetState()) {
+	if !canBeLeased(j.GetState()) {
 		return
 	}
 	if lease, worker, ok := v.leases().LeaseOf(id); ok {

@@ -12,8 +12,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// WorkedIn returns the workflows of those jobs of which one of the workers has ended an
-// attempt. The workers are given by name, each with the time from which it counts. Node 0
+// WorkedIn returns the workflows of those jobs of which one of the workers has ended an attempt.
+// workers maps the name of each worker to the time from which its attempts count. A job with node 0
 // stands for all jobs of its workflow.
 func (v *Views) WorkedIn(ctx context.Context, jobs []uid.Job, workers map[string]time.Time) ([]uid.Workflow, error) {
 	var p db.WorkedInParams
@@ -27,7 +27,7 @@ func (v *Views) WorkedIn(ctx context.Context, jobs []uid.Job, workers map[string
 	for name, since := range workers {
 		p.Workers, p.Since = append(p.Workers, name), append(p.Since, pgtype.Timestamptz{Time: since, Valid: true})
 	}
-	ids, err := v.rdb.WorkedIn(ctx, p)
+	ids, err := v.readDB.WorkedIn(ctx, p)
 	if err != nil {
 		return nil, fmt.Errorf("find the jobs of workers: %w", err)
 	}

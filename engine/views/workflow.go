@@ -18,14 +18,14 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// batchesShown bounds the batches of a workflow's answer.
-const batchesShown = 1000
+// maxBatchesOfWorkflow bounds the batches that are shown with a workflow.
+const maxBatchesOfWorkflow = 1000
 
-// Workflow gives a graph with its counts and batches, or a lone job in the
-// shape of one. Ended jobs are counted by the batches' counters, so the cost
-// is that of the open jobs. model.ErrNotFound if there is neither.
+// Workflow returns a workflow with its counts and batches. A lone job is shown as a workflow with one
+// node. Ended jobs are counted by the counters of the batches, so the cost depends only on the
+// number of open jobs. If there is no such run, the error is model.ErrNotFound.
 func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -38,10 +38,11 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	ids, one := []uid.Workflow{id}, []*heddlev1.Workflow{w}
-	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, false)); err != nil {
+	const onlyFlows = false
+	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, onlyFlows)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
-	return w, v.whoCancelled(ctx, id, w)
+	return w, v.showWhoCancelled(ctx, id, w)
 }
 
 func (v *Views) workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
@@ -49,45 +50,46 @@ func (v *Views) workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 	if err != nil {
 		return nil, err
 	}
-	row, err := v.rdb.GetWorkflow(ctx, id)
+	row, err := v.readDB.GetWorkflow(ctx, id)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return v.loneWorkflow(ctx, id, now)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
-	sums, own, err := v.batchSums(ctx, []uid.Workflow{id})
+	sums, own, err := v.readBatchSums(ctx, []uid.Workflow{id})
 	if err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
-	w := viewWorkflow(&row, sumOf(sums, id))
-	batches, err := v.rdb.ListBatches(ctx, db.ListBatchesParams{WorkflowID: id, MaxRows: batchesShown})
+	w := workflowFromRow(&row, sumOf(sums, id))
+	batches, err := v.readDB.ListBatches(ctx, db.ListBatchesParams{WorkflowID: id, MaxRows: maxBatchesOfWorkflow})
 	if err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
-	paths, err := v.pathsOf(ctx, batches)
+	paths, err := v.readBatchPaths(ctx, batches)
 	if err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	members := map[int32]*heddlev1.Counts{0: w.Members}
 	for i := range batches {
-		b := viewBatch(&batches[i])
+		b := batchFromRow(&batches[i])
 		b.Path = paths[i]
 		members[b.Node] = b.Members
 		w.Batches = append(w.Batches, b)
 	}
-	keys := keyed{}
+	keys := uniqueKeyFields{}
 	keys.add(id, row.Flags, &w.Unique)
-	if err := errors.Join(v.countOpen(ctx, id, now, len(batches) < batchesShown, own[id], w.Jobs, members), keys.show(ctx, v.rdb)); err != nil {
+	hasAllBatches := len(batches) < maxBatchesOfWorkflow
+	if err := errors.Join(v.countOpenNodes(ctx, id, now, hasAllBatches, own[id], w.Jobs, members), keys.fill(ctx, v.readDB)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	return w, nil
 }
 
-// countOpen adds what has not ended: to jobs all jobs outside flows, to members the direct
-// members of each batch, or only of the root when there are too many.
-func (v *Views) countOpen(ctx context.Context, id uid.Workflow, now time.Time, each bool, own ownBatches, jobs *heddlev1.Counts, members map[int32]*heddlev1.Counts) error {
-	open, err := v.rdb.OpenJobCounts(ctx, db.OpenJobCountsParams{WorkflowID: id, Now: tables.TimeParam(now), Each: each || own != nil, Leased: v.leasedNodes(id)})
+// countOpenNodes adds the open nodes of a workflow to its counts. jobs gets all open jobs outside flows.
+// members gets the direct members of each batch if perBatch is set, and otherwise only those of the root.
+func (v *Views) countOpenNodes(ctx context.Context, id uid.Workflow, now time.Time, perBatch bool, own ownBatches, jobs *heddlev1.Counts, members map[int32]*heddlev1.Counts) error {
+	open, err := v.readDB.OpenJobCounts(ctx, db.OpenJobCountsParams{WorkflowID: id, Now: tables.TimeParam(now), Each: perBatch || own != nil, Leased: v.leasedNodes(id)})
 	if err != nil {
 		return err
 	}
@@ -95,11 +97,11 @@ func (v *Views) countOpen(ctx context.Context, id uid.Workflow, now time.Time, e
 		if own.has(c.InBatch) {
 			tables.AddToCounts(jobs, heddlev1.State(c.State), c.Jobs)
 		}
-		if m := members[c.InBatch]; m != nil && (each || c.InBatch == 0) {
+		if m := members[c.InBatch]; m != nil && (perBatch || c.InBatch == 0) {
 			tables.AddToCounts(m, heddlev1.State(c.State), c.Jobs)
 		}
 	}
-	batches, err := v.rdb.OpenBatchCounts(ctx, db.OpenBatchCountsParams{WorkflowID: id, Each: each})
+	batches, err := v.readDB.OpenBatchCounts(ctx, db.OpenBatchCountsParams{WorkflowID: id, Each: perBatch})
 	if err != nil {
 		return err
 	}
@@ -111,7 +113,7 @@ func (v *Views) countOpen(ctx context.Context, id uid.Workflow, now time.Time, e
 	return nil
 }
 
-// sumOf finds the sums of one workflow; one without batches has none.
+// sumOf returns the sums of one workflow's batches, which are zero if it has none.
 func sumOf(sums []db.BatchSumsRow, id uid.Workflow) db.BatchSumsRow {
 	for _, sum := range sums {
 		if sum.WorkflowID == id {
@@ -121,14 +123,14 @@ func sumOf(sums []db.BatchSumsRow, id uid.Workflow) db.BatchSumsRow {
 	return db.BatchSumsRow{}
 }
 
-// viewWorkflow maps a row. A job is a member of exactly one batch, so jobs are
-// the members of all batches less the batches among them.
-func viewWorkflow(r *db.Workflow, sum db.BatchSumsRow) *heddlev1.Workflow {
+// workflowFromRow converts a row to a workflow of the API. Every node is a member of exactly one batch,
+// so the number of jobs is that of all members minus that of the batches.
+func workflowFromRow(r *db.Workflow, sum db.BatchSumsRow) *heddlev1.Workflow {
 	return &heddlev1.Workflow{
-		Id: r.ID.String(), Name: text(r.Name), State: tables.BatchState(r.State, r.Outcome), Paused: r.Flags&tables.FlagPaused != 0, Open: r.Flags&tables.FlagOpen != 0,
+		Id: r.ID.String(), Name: textOrEmpty(r.Name), State: tables.BatchState(r.State, r.Outcome), Paused: r.Flags&tables.FlagPaused != 0, Open: r.Flags&tables.FlagOpen != 0,
 		CreatedAt: tables.ProtoTimeOfColumn(r.CreatedAt), FinishedAt: tables.ProtoTimeOfColumn(r.FinishedAt), Nodes: r.NextNode - 1, Flow: r.Flags&tables.FlagFlow != 0,
 		Tags:    tagsIn(r.Headers),
-		Members: ended(r.Total, r.Succeeded, r.Failed, r.Cancelled, r.Skipped),
+		Members: outcomeCounts(r.Total, r.Succeeded, r.Failed, r.Cancelled, r.Skipped),
 		Jobs: &heddlev1.Counts{
 			Total:     int64(r.Total) + sum.Total - sum.Batches,
 			Succeeded: int64(r.Succeeded) + sum.Succeeded - sum.BatchesSucceeded,
@@ -139,8 +141,9 @@ func viewWorkflow(r *db.Workflow, sum db.BatchSumsRow) *heddlev1.Workflow {
 	}
 }
 
+// loneWorkflow shows a lone job as a workflow with one node.
 func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time) (*heddlev1.Workflow, error) {
-	rows, err := v.rdb.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: 1})
+	rows, err := v.readDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: 1})
 	if err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
@@ -148,7 +151,7 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 		return nil, v.notFoundRun(ctx, id)
 	}
 	state := jobState(&rows[0], now)
-	if _, _, leased := v.leases().LeaseOf(uid.Job{Workflow: id, Node: 1}); leased && waits(state) {
+	if _, _, leased := v.leases().LeaseOf(uid.Job{Workflow: id, Node: 1}); leased && canBeLeased(state) {
 		state = heddlev1.State_STATE_RUNNING
 	}
 	w := &heddlev1.Workflow{
@@ -161,24 +164,25 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 		if err != nil {
 			return nil, err
 		}
-		w.Name = strings.TrimPrefix(route.Kind, flow.Prefix) // as after its first child
+		w.Name = strings.TrimPrefix(route.Kind, flow.Prefix) // the name that the workflow gets with the flow's first child
 	}
 	tables.AddToCounts(w.Jobs, state, 1)
 	tables.AddToCounts(w.Members, state, 1)
 	if rows[0].State == tables.StateEnded {
 		w.State = state
 	}
-	keys := keyed{}
+	keys := uniqueKeyFields{}
 	keys.add(id, rows[0].Flags, &w.Unique)
-	return w, keys.show(ctx, v.rdb)
+	return w, keys.fill(ctx, v.readDB)
 }
 
-// Workflows pages through graphs, newest first; lone jobs are listed by Jobs. With whole_flows, it has each flow once.
-// Counts hold what has ended and what runs, and what else is open where that
-// is not much. A page may be short, or empty, and still have a next one:
-// filters are searched with a budget.
+// Workflows returns a page of workflows, newest first. Lone jobs are listed by Jobs. With whole_flows,
+// each flow appears once, however many runs it has.
+//
+// The counts include the jobs that have ended or are running, and the other open jobs only if they
+// are few. A search has a time budget, so a page may be short or empty and still have a next one.
 func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*heddlev1.ListResponse, error) {
-	v, done, err := v.still(ctx)
+	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -205,7 +209,7 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}
 	resp := &heddlev1.ListResponse{}
-	resp.Workflows, err = v.viewWorkflows(ctx, found)
+	resp.Workflows, err = v.workflowsFromRows(ctx, found)
 	if err != nil {
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}
@@ -218,74 +222,79 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 	return resp, nil
 }
 
-// viewWorkflows maps the rows of a list.
-func (v *Views) viewWorkflows(ctx context.Context, rows []db.Workflow) ([]*heddlev1.Workflow, error) {
+// workflowsFromRows converts the rows of a list to workflows of the API.
+func (v *Views) workflowsFromRows(ctx context.Context, rows []db.Workflow) ([]*heddlev1.Workflow, error) {
 	ids := make([]uid.Workflow, len(rows))
 	for i := range rows {
 		ids[i] = rows[i].ID
 	}
-	sums, own, err := v.batchSums(ctx, ids)
+	sums, own, err := v.readBatchSums(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
 	var shown []*heddlev1.Workflow
-	keys := keyed{}
+	keys := uniqueKeyFields{}
 	for i := range rows {
-		w := viewWorkflow(&rows[i], sumOf(sums, rows[i].ID))
+		w := workflowFromRow(&rows[i], sumOf(sums, rows[i].ID))
 		keys.add(rows[i].ID, rows[i].Flags, &w.Unique)
 		shown = append(shown, w)
 	}
-	return shown, errors.Join(v.countSome(ctx, rows, own, shown), keys.show(ctx, v.rdb), v.showWorkflowTroubles(ctx, ids, shown),
-		v.showChains(ctx, ids, shown), v.showCauses(ctx, ids, shown, true))
+	const onlyFlows = true
+	return shown, errors.Join(
+		v.countOpenJobsOfList(ctx, rows, own, shown),
+		keys.fill(ctx, v.readDB),
+		v.showWorkflowTroubles(ctx, ids, shown),
+		v.showChains(ctx, ids, shown),
+		v.showCauses(ctx, ids, shown, onlyFlows),
+	)
 }
 
-// findWorkflows walks through the workflows of a name, through all, or through
-// those that run and those that ended in a certain way, each by their index, as
-// they are at one moment.
+// findWorkflows finds the next workflows that match a request. It runs the searches through the
+// fitting indexes in one snapshot, and merges their results.
 func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at paging.Key, size int) ([]db.Workflow, *paging.Key, error) {
 	filter := tables.NewStateSet(req.GetStates())
-	l := paging.Listed[db.Workflow, paging.Key]{Position: workflowKey, Compare: paging.Key.Compare}
+	merged := paging.Merger[db.Workflow, paging.Key]{Position: workflowKey, Compare: paging.Key.Compare}
 	var floor paging.Key
 	if req.GetFrom() != nil {
-		floor.ID = uid.First(later(req.GetFrom().AsTime(), time.Unix(0, 0)))
+		floor.ID = uid.First(laterOf(req.GetFrom().AsTime(), time.Unix(0, 0)))
 	}
 	if req.GetTo() != nil {
-		if top := (paging.Key{ID: uid.First(later(req.GetTo().AsTime(), time.Unix(0, 0)))}); top.Compare(at) < 0 {
+		if top := (paging.Key{ID: uid.First(laterOf(req.GetTo().AsTime(), time.Unix(0, 0)))}); top.Compare(at) < 0 {
 			at = top
 		}
 	}
-	err := v.snapshot(ctx, func(q *db.Queries) error {
+	err := v.inSnapshot(ctx, func(q *db.Queries) error {
 		until := time.Now().Add(paging.Budget)
-		walks := searchesOfWorkflows(q, req, filter)
+		searches := searchesOfWorkflows(q, req, filter)
 		if req.GetWholeFlows() {
 			var err error
-			walks, err = v.wholeFlowWalks(ctx, req, filter, walks)
+			searches, err = v.wholeFlowSearches(ctx, req, filter, searches)
 			if err != nil {
 				return err
 			}
 		}
-		for _, walk := range walks {
-			walk.Position = workflowKey
-			if walk.Bound == nil { // every row of it is asked for
-				walk.Bound = func(context.Context, paging.Key, int32) (paging.Key, bool, error) { return paging.Key{}, false, nil }
+		for _, search := range searches {
+			search.Position = workflowKey
+			if search.Bound == nil { // all rows of its index match, so the search needs no chunks
+				search.Bound = func(context.Context, paging.Key, int32) (paging.Key, bool, error) { return paging.Key{}, false, nil }
 			}
-			walk = down(walk, floor)
-			rows, next, err := walk.Back(ctx, at, size, until)
+			search = stopAtFloor(search, floor)
+			rows, next, err := search.Scan(ctx, at, size, until)
 			if err != nil {
 				return err
 			}
-			l.Add(rows, next)
+			merged.Add(rows, next)
 		}
 		return nil
 	})
-	l.Cut(size)
-	return l.Rows, l.Next, err
+	merged.Cut(size)
+	return merged.Rows, merged.Next, err
 }
 
 func workflowKey(w *db.Workflow) paging.Key { return paging.Key{ID: w.ID} }
 
-// down ends the list at a position.
-func down(w paging.Search[db.Workflow, paging.Key], floor paging.Key) paging.Search[db.Workflow, paging.Key] {
+// stopAtFloor returns a search that ends at floor.
+func stopAtFloor(w workflowSearch, floor paging.Key) workflowSearch {
 	bound, between := w.Bound, w.Between
 	w.Bound = func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
 		low, more, err := bound(ctx, from, rows)
@@ -304,16 +313,18 @@ func down(w paging.Search[db.Workflow, paging.Key], floor paging.Key) paging.Sea
 	return w
 }
 
-func walksOfWorkflows(q *db.Queries, name, unique, start string, filter tables.StateSet) (walks []paging.Search[db.Workflow, paging.Key]) {
+// indexSearchesOfWorkflows chooses the indexes for a list of workflows: that of the unique key, that of the
+// name, the whole table if succeeded workflows are wanted, or else one index for each state.
+func indexSearchesOfWorkflows(q *db.Queries, name, unique, start string, filter tables.StateSet) (searches []workflowSearch) {
 	if unique != "" {
-		return append(walks, paging.Search[db.Workflow, paging.Key]{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
+		return append(searches, workflowSearch{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
 			return q.KeyedWorkflows(ctx, db.KeyedWorkflowsParams{
 				Key: unique, ID: from.ID, Name: name, Running: filter.Running, Outcomes: filter.Outcomes, MaxRows: int32(limit),
 			})
 		}})
 	}
 	if name != "" {
-		return append(walks, paging.Search[db.Workflow, paging.Key]{
+		return append(searches, workflowSearch{
 			Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
 				return boundOf(q.NamedWorkflowsBound(ctx, db.NamedWorkflowsBoundParams{ID: from.ID, Name: name, Rows: rows}))
 			},
@@ -325,7 +336,7 @@ func walksOfWorkflows(q *db.Queries, name, unique, start string, filter tables.S
 		})
 	}
 	if filter.Outcomes&int32(dag.Succeeded) != 0 {
-		return append(walks, paging.Search[db.Workflow, paging.Key]{
+		return append(searches, workflowSearch{
 			Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
 				return boundOf(q.WorkflowsBound(ctx, db.WorkflowsBoundParams{ID: from.ID, Rows: rows}))
 			},
@@ -337,7 +348,7 @@ func walksOfWorkflows(q *db.Queries, name, unique, start string, filter tables.S
 		})
 	}
 	if filter.Running {
-		walks = append(walks, paging.Search[db.Workflow, paging.Key]{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
+		searches = append(searches, workflowSearch{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
 			return q.RunningWorkflows(ctx, db.RunningWorkflowsParams{ID: from.ID, MaxRows: int32(limit)})
 		}})
 	}
@@ -345,14 +356,14 @@ func walksOfWorkflows(q *db.Queries, name, unique, start string, filter tables.S
 		if filter.Outcomes&int32(outcome) == 0 {
 			continue
 		}
-		walks = append(walks, paging.Search[db.Workflow, paging.Key]{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
+		searches = append(searches, workflowSearch{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
 			return q.OtherWorkflows(ctx, db.OtherWorkflowsParams{ID: from.ID, Outcome: int16(outcome), MaxRows: int32(limit)})
 		}})
 	}
-	return walks
+	return searches
 }
 
-// boundOf is the bound of a search of workflows, if there is one.
+// boundOf converts the result of a query for the lower end of a chunk to the results of a Bound function.
 func boundOf(ids []uid.Workflow, err error) (paging.Key, bool, error) {
 	if err != nil || len(ids) == 0 {
 		return paging.Key{}, false, err
@@ -360,13 +371,12 @@ func boundOf(ids []uid.Workflow, err error) (paging.Key, bool, error) {
 	return paging.Key{ID: ids[0]}, true, nil
 }
 
-// openCounted is the number of open jobs up to which those of a workflow in a
-// list are counted by state.
-const openCounted = 1000
+// maxOpenJobsCounted is the number of open jobs up to which a list counts those of a workflow or batch by state.
+const maxOpenJobsCounted = 1000
 
-// countSome adds the jobs that run to running workflows of a list, and the other
-// open ones where they are few.
-func (v *Views) countSome(ctx context.Context, rows []db.Workflow, own map[uid.Workflow]ownBatches, shown []*heddlev1.Workflow) error {
+// countOpenJobsOfList adds the running jobs to the counts of the open workflows in a list. It adds the other
+// open jobs only for workflows that have few.
+func (v *Views) countOpenJobsOfList(ctx context.Context, rows []db.Workflow, own map[uid.Workflow]ownBatches, shown []*heddlev1.Workflow) error {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return err
@@ -378,8 +388,9 @@ func (v *Views) countSome(ctx context.Context, rows []db.Workflow, own map[uid.W
 			continue
 		}
 		c := shown[i].Jobs
-		c.Running = min(int64(len(v.leases().Leased(rows[i].ID))), c.Total-c.Succeeded-c.Failed-c.Cancelled-c.Skipped)
-		if open := c.Total - c.Succeeded - c.Failed - c.Cancelled - c.Skipped; open > 0 && open <= openCounted {
+		open := c.Total - c.Succeeded - c.Failed - c.Cancelled - c.Skipped
+		c.Running = min(int64(len(v.leases().Leased(rows[i].ID))), open)
+		if open > 0 && open <= maxOpenJobsCounted {
 			ids = append(ids, rows[i].ID)
 			byID[rows[i].ID] = c
 		}
@@ -387,7 +398,7 @@ func (v *Views) countSome(ctx context.Context, rows []db.Workflow, own map[uid.W
 	if len(ids) == 0 {
 		return nil
 	}
-	counts, err := v.rdb.SomeOpenJobCounts(ctx, db.SomeOpenJobCountsParams{Ids: ids, Now: tables.TimeParam(now), MaxRows: 2 * openCounted})
+	counts, err := v.readDB.SomeOpenJobCounts(ctx, db.SomeOpenJobCountsParams{Ids: ids, Now: tables.TimeParam(now), MaxRows: 2 * maxOpenJobsCounted})
 	if err != nil {
 		return err
 	}

@@ -12,27 +12,26 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Bounds of pages and of searches. A search looks at its budget after each step.
-// Steps grow while they take less than searchStep, and shrink when they take more
-// than twice as long. A row that is not in memory takes twenty times as long as
-// one that is: mostRows bounds what a step takes that comes from the one to the
-// other.
+// These constants bound pages and searches. A search scans rows in chunks, and checks its time
+// budget after each. Chunks grow while they take less than targetScanTime, and shrink when they
+// take more than twice as long. A row that Postgres has not cached takes twenty times as long as
+// a cached one, so maxScanRows bounds the time of the first chunk that meets such rows.
 const (
-	DefaultSize = 50
-	largestPage = 500
-	fewestRows  = 1_000 // of a step
-	mostRows    = 4_000
-	searchStep  = 20 * time.Millisecond
-	Budget      = 200 * time.Millisecond
+	DefaultSize    = 50 // rows of a page
+	maxPageSize    = 500
+	minScanRows    = 1_000
+	maxScanRows    = 4_000
+	targetScanTime = 20 * time.Millisecond
+	Budget         = 200 * time.Millisecond // how long the search for one page may take
 )
 
-// Size returns the size of a page for which a caller has asked; 0 is the default.
+// Size checks the page size that a caller has asked for. It returns DefaultSize for 0.
 func Size(asked int32) (int32, error) {
 	switch {
 	case asked == 0:
 		return DefaultSize, nil
-	case asked < 0 || asked > largestPage:
-		return 0, tables.Invalid("page_size is %d, must be 1 to %d", asked, largestPage)
+	case asked < 0 || asked > maxPageSize:
+		return 0, tables.Invalid("page_size is %d, must be 1 to %d", asked, maxPageSize)
 	}
 	return asked, nil
 }
@@ -43,7 +42,7 @@ type Key struct {
 	Node int32
 }
 
-// LastKey is behind every key.
+// LastKey is greater than the key of any row. Lists that show the newest first begin there.
 var LastKey = Key{uid.Workflow{
 	0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, 1<<31 - 1}
 
@@ -63,20 +62,20 @@ func (k Key) Compare(other Key) int {
 	return 0
 }
 
-// Token writes a position for people to hand back unread.
+// Token encodes a position as an opaque page token.
 func Token(k Key) string {
 	b := binary.BigEndian.AppendUint32(k.ID[:], uint32(k.Node))
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// ReadToken reads one; "" gives start.
+// ReadToken decodes a page token that Token has made. For an empty token, it returns start.
 func ReadToken(token string, start Key) (Key, error) {
 	if token == "" {
 		return start, nil
 	}
 	b, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || len(b) != 20 {
-		return Key{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
+		return Key{}, invalidToken(token)
 	}
 	var k Key
 	copy(k.ID[:], b)
@@ -84,13 +83,13 @@ func ReadToken(token string, start Key) (Key, error) {
 	return k, nil
 }
 
-// EndKey is a position in the order of ends.
+// EndKey is a position in a list that is ordered by a time, usually that at which jobs ended.
 type EndKey struct {
 	At time.Time
 	Key
 }
 
-// LastEnd is behind every end.
+// LastEnd is greater than the EndKey of any row.
 var LastEnd = EndKey{time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC), LastKey}
 
 // Compare orders by time, then as Key does.
@@ -101,27 +100,31 @@ func (k EndKey) Compare(other EndKey) int {
 	return k.Key.Compare(other.Key)
 }
 
-// EndToken writes a position in the order of ends.
+// EndToken encodes an EndKey as an opaque page token.
 func EndToken(k EndKey) string {
 	b := binary.BigEndian.AppendUint64(nil, uint64(k.At.UnixMicro()))
 	b = append(b, k.ID[:]...)
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(b, uint32(k.Node)))
 }
 
-// ReadEndToken reads one; "" is the latest end.
+// ReadEndToken decodes a page token that EndToken has made. For an empty token, it returns LastEnd.
 func ReadEndToken(token string) (EndKey, error) {
 	if token == "" {
 		return LastEnd, nil
 	}
 	b, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || len(b) != 28 {
-		return EndKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
+		return EndKey{}, invalidToken(token)
 	}
 	k := EndKey{At: time.UnixMicro(int64(binary.BigEndian.Uint64(b))).UTC()}
 	if k.At.Before(time.Unix(0, 0)) || k.At.After(LastEnd.At) {
-		return EndKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
+		return EndKey{}, invalidToken(token)
 	}
 	copy(k.ID[:], b[8:])
 	k.Node = int32(binary.BigEndian.Uint32(b[24:]))
 	return k, nil
+}
+
+func invalidToken(token string) error {
+	return tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
 }

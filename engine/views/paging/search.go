@@ -7,40 +7,40 @@ import (
 )
 
 // Search reads a list from its newest to its oldest row until it has enough
-// rows or its budget is spent. K is a position in the order of the list.
+// rows or its time is over. R is a row, and K is a position in the order of the list.
 type Search[R, K any] struct {
-	// Bound gives the position that lies so many rows behind from, or false when
-	// the list ends before, and then where it ends.
+	// Bound returns the lower end of the next chunk: the position that lies the given number of
+	// rows below from. If the list ends earlier, it returns that end, and more is false.
 	Bound func(ctx context.Context, from K, rows int32) (low K, more bool, err error)
-	// Between gives the rows below from, from low on, newest first; it may leave
-	// out rows that keep would.
+	// Between returns up to limit rows that lie below from and at or above low, newest first.
+	// It may leave out rows that Keep would reject.
 	Between  func(ctx context.Context, from, low K, limit int) ([]R, error)
-	Keep     func(*R) bool // nil: all
+	Keep     func(*R) bool // reports whether a row matches; if nil, all do
 	Position func(*R) K
 }
 
-// Back reads from a position on, until a time, and by a step at least. next is
-// where to go on, nil at the end of the list.
-func (q *Search[R, K]) Back(ctx context.Context, from K, want int, until time.Time) (found []R, next *K, err error) {
-	over := func() bool { return !time.Now().Before(until) }
-	for step := int32(fewestRows); ; {
+// Scan returns up to want matching rows below from. It stops at the time until, but reads at
+// least once. next is the position at which to continue, or nil at the end of the list.
+func (s *Search[R, K]) Scan(ctx context.Context, from K, want int, until time.Time) (found []R, next *K, err error) {
+	timeIsOver := func() bool { return !time.Now().Before(until) }
+	for chunkRows := int32(minScanRows); ; {
 		began := time.Now()
-		low, more, err := q.Bound(ctx, from, step)
+		low, more, err := s.Bound(ctx, from, chunkRows)
 		if err != nil {
 			return nil, nil, err
 		}
-		for rest := true; rest; {
+		for chunkHasMore := true; chunkHasMore; {
 			limit := want - len(found)
-			if q.Keep != nil {
+			if s.Keep != nil {
 				limit = max(limit, DefaultSize)
 			}
-			rows, err := q.Between(ctx, from, low, limit)
+			rows, err := s.Between(ctx, from, low, limit)
 			if err != nil {
 				return nil, nil, err
 			}
 			for i := range rows {
-				from = q.Position(&rows[i])
-				if q.Keep != nil && !q.Keep(&rows[i]) {
+				from = s.Position(&rows[i])
+				if s.Keep != nil && !s.Keep(&rows[i]) {
 					continue
 				}
 				found = append(found, rows[i])
@@ -48,8 +48,8 @@ func (q *Search[R, K]) Back(ctx context.Context, from K, want int, until time.Ti
 					return found, &from, nil
 				}
 			}
-			rest = len(rows) == limit
-			if rest && over() {
+			chunkHasMore = len(rows) == limit
+			if chunkHasMore && timeIsOver() {
 				return found, &from, nil
 			}
 		}
@@ -57,53 +57,53 @@ func (q *Search[R, K]) Back(ctx context.Context, from K, want int, until time.Ti
 			return found, nil, nil
 		}
 		from = low
-		if over() {
+		if timeIsOver() {
 			return found, &from, nil
 		}
 		took := time.Since(began)
-		left := float64(step) * float64(time.Until(until)) / float64(took) // rows, at this step's pace
+		affordableRows := float64(chunkRows) * float64(time.Until(until)) / float64(took) // rows, at this step's pace
 		switch {
-		case took < searchStep:
-			step = min(2*step, mostRows)
-		case took > 2*searchStep:
-			step /= 2
+		case took < targetScanTime:
+			chunkRows = min(2*chunkRows, maxScanRows)
+		case took > 2*targetScanTime:
+			chunkRows /= 2
 		}
-		step = int32(max(fewestRows, min(float64(step), left)))
+		chunkRows = int32(max(minScanRows, min(float64(chunkRows), affordableRows)))
 	}
 }
 
-// Listed is a list read in one or several searches of the same order.
-type Listed[R, K any] struct {
-	// Position is that of a row; compare tells which one comes later in the list:
-	// it is negative when a does.
+// Merger merges the results of several searches in the same order into one page.
+type Merger[R, K any] struct {
+	// Position returns the position of a row.
 	Position func(*R) K
-	Compare  func(a, b K) int
+	// Compare returns a negative number if a is lower than b, and so comes later in the list.
+	Compare func(a, b K) int
 
 	Rows []R
-	Next *K // the nearest position at which a search was left
+	Next *K // the highest position at which a search has stopped; nil if all reached their ends
 }
 
-// Add takes the result of one search.
-func (l *Listed[R, K]) Add(rows []R, next *K) {
-	l.Rows = append(l.Rows, rows...)
-	if next != nil && (l.Next == nil || l.Compare(*next, *l.Next) > 0) {
-		l.Next = next
+// Add adds the result of one search.
+func (m *Merger[R, K]) Add(rows []R, next *K) {
+	m.Rows = append(m.Rows, rows...)
+	if next != nil && (m.Next == nil || m.Compare(*next, *m.Next) > 0) {
+		m.Next = next
 	}
 }
 
-// Cut orders the rows and ends the list where a search was left, since behind
-// that it was not everywhere, or after size rows.
-func (l *Listed[R, K]) Cut(size int) {
-	slices.SortStableFunc(l.Rows, func(a, b R) int { return l.Compare(l.Position(&b), l.Position(&a)) })
-	if l.Next != nil {
-		n := len(l.Rows)
-		for n > 0 && l.Compare(l.Position(&l.Rows[n-1]), *l.Next) < 0 {
+// Cut sorts the rows, highest first, and keeps at most size of them. It also drops those below
+// Next, since a search has not looked there and the page would have gaps.
+func (m *Merger[R, K]) Cut(size int) {
+	slices.SortStableFunc(m.Rows, func(a, b R) int { return m.Compare(m.Position(&b), m.Position(&a)) })
+	if m.Next != nil {
+		n := len(m.Rows)
+		for n > 0 && m.Compare(m.Position(&m.Rows[n-1]), *m.Next) < 0 {
 			n--
 		}
-		l.Rows = l.Rows[:n]
+		m.Rows = m.Rows[:n]
 	}
-	if len(l.Rows) > size {
-		last := l.Position(&l.Rows[size-1])
-		l.Rows, l.Next = l.Rows[:size], &last
+	if len(m.Rows) > size {
+		last := m.Position(&m.Rows[size-1])
+		m.Rows, m.Next = m.Rows[:size], &last
 	}
 }

@@ -25,7 +25,7 @@ func TestSearchKeepsItsBudget(t *testing.T) {
 				Between:  func(context.Context, Key, Key, int) ([]int, error) { return nil, nil },
 				Position: func(*int) Key { return Key{} },
 			}
-			found, next, err := q.Back(t.Context(), position(at), 10, time.Now().Add(Budget))
+			found, next, err := q.Scan(t.Context(), position(at), 10, time.Now().Add(Budget))
 			if err != nil || len(found) != 0 {
 				t.Fatal(found, err)
 			}
@@ -58,7 +58,7 @@ func TestSearchComesToColdRows(t *testing.T) {
 			Position: func(*int) Key { return Key{} },
 		}
 		began := time.Now()
-		if _, next, err := q.Back(t.Context(), position(top), 10, began.Add(Budget)); err != nil || next.Node >= cold {
+		if _, next, err := q.Scan(t.Context(), position(top), 10, began.Add(Budget)); err != nil || next.Node >= cold {
 			t.Fatalf("to %v, %v", next, err)
 		}
 		if took := time.Since(began); took > 3*Budget/2 {
