@@ -27,7 +27,12 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 			return nil, err
 		}
 	}
-	rows, err := v.readDB.OpenApprovals(ctx, db.OpenApprovalsParams{RunAt: tables.TimeParam(at.At), ID: at.ID, Node: at.Node, MaxRows: size + 1})
+	rows, err := v.readDB.OpenApprovals(ctx, db.OpenApprovalsParams{
+		RunAt:   tables.TimeParam(at.At),
+		ID:      at.ID,
+		Node:    at.Node,
+		MaxRows: size + 1,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list approvals: %w", err)
 	}

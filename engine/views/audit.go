@@ -36,7 +36,8 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 	if err != nil {
 		return nil, err
 	}
-	at, id := from.At, int64(binary.BigEndian.Uint64(from.ID[:]))
+	at := from.At
+	id := int64(binary.BigEndian.Uint64(from.ID[:]))
 	res := &heddlev1.AuditServiceListResponse{}
 	var last db.ListAuditRow
 	var workflows []uid.Workflow
@@ -61,7 +62,8 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 					d.WorkflowId = ""
 				}
 			} else {
-				res.Deeds, workflows = append(res.Deeds, deedOf(&r)), append(workflows, r.WorkflowID)
+				res.Deeds = append(res.Deeds, deedOf(&r))
+				workflows = append(workflows, r.WorkflowID)
 			}
 			last, at, id = r, r.At.Time, r.ID
 		}
@@ -80,9 +82,17 @@ func isSameDeed(newer, r *db.ListAuditRow) bool {
 }
 
 func deedOf(r *db.ListAuditRow) *heddlev1.Deed {
-	d := &heddlev1.Deed{Id: strconv.FormatInt(r.ID, 10), At: tables.ProtoTimeOfColumn(r.At), Action: r.Action, Author: r.Author, Note: r.Note}
+	d := &heddlev1.Deed{
+		Id:     strconv.FormatInt(r.ID, 10),
+		At:     tables.ProtoTimeOfColumn(r.At),
+		Action: r.Action,
+		Author: r.Author,
+		Note:   r.Note,
+	}
 	if r.WorkflowID != (uid.Workflow{}) {
-		d.WorkflowId, d.Node, d.Nodes = r.WorkflowID.String(), r.Node, 1
+		d.WorkflowId = r.WorkflowID.String()
+		d.Node = r.Node
+		d.Nodes = 1
 	}
 	return d
 }
@@ -113,7 +123,9 @@ func (v *Views) showWhoCancelled(ctx context.Context, id uid.Workflow, w *heddle
 		return fmt.Errorf("workflow %s: %w", id, err)
 	}
 	if len(rows) > 0 {
-		w.CancelledBy, w.CancelNote, w.Forced = rows[0].Author, rows[0].Note, rows[0].Forced
+		w.CancelledBy = rows[0].Author
+		w.CancelNote = rows[0].Note
+		w.Forced = rows[0].Forced
 	}
 	return nil
 }

@@ -31,7 +31,11 @@ func (v *Views) readJobActions(ctx context.Context, id uid.Job, job *heddlev1.Jo
 		until = job.FinishedAt.AsTime()
 	}
 	rows, err := v.readDB.JobActions(ctx, db.JobActionsParams{
-		WorkflowID: id.Workflow, Node: id.Node, Around: around, Until: tables.TimeParam(until), MaxRows: maxJobActions,
+		WorkflowID: id.Workflow,
+		Node:       id.Node,
+		Around:     around,
+		Until:      tables.TimeParam(until),
+		MaxRows:    maxJobActions,
 	})
 	if err != nil {
 		return nil, err

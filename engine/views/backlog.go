@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxBacklogLanes and backlogKeys bound the lanes and keys of a backlog. It has the largest ones.
+	// maxBacklogLanes and maxBacklogKeys bound the lanes and keys of a backlog. It has the largest ones.
 	maxBacklogLanes = 5000
 	maxBacklogKeys  = 100
 	// pacePeriod is the period over which the speed of a batch is measured.
@@ -41,14 +41,14 @@ func (v *Views) Backlog(ctx context.Context, id uid.Workflow, node int32) (*fore
 		return nil, err
 	}
 	defer done()
-	b, err := v.backlog(ctx, id, node)
+	b, err := v.readBacklog(ctx, id, node)
 	if err != nil {
 		return nil, fmt.Errorf("batch %s/%d: %w", id, node, err)
 	}
 	return b, nil
 }
 
-func (v *Views) backlog(ctx context.Context, id uid.Workflow, node int32) (*forecast.Backlog, error) {
+func (v *Views) readBacklog(ctx context.Context, id uid.Workflow, node int32) (*forecast.Backlog, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err
@@ -70,14 +70,22 @@ func (v *Views) backlog(ctx context.Context, id uid.Workflow, node int32) (*fore
 		b.Unknown = "more jobs may be added until it is sealed"
 	}
 	rows, err := v.readDB.BacklogOf(ctx, db.BacklogOfParams{
-		WorkflowID: id, Batch: node, Lo: row.Lo, Hi: row.Hi, Now: tables.TimeParam(now), Leased: v.leasedNodes(id), MostLanes: maxBacklogLanes, MostKeys: maxBacklogKeys,
+		WorkflowID: id,
+		Batch:      node,
+		Lo:         row.Lo,
+		Hi:         row.Hi,
+		Now:        tables.TimeParam(now),
+		Leased:     v.leasedNodes(id),
+		MostLanes:  maxBacklogLanes,
+		MostKeys:   maxBacklogKeys,
 	})
 	if err != nil {
 		return nil, err
 	}
 	kinds := map[int32]int{} // indexes into b.Kinds, by route
 	for _, r := range rows {
-		jobs, lane := forecast.Jobs{Open: r.Open, Due: r.Due - r.Running, Blocked: r.Blocked, Running: r.Running}, resource.Unpack(r.Key)
+		jobs := forecast.Jobs{Open: r.Open, Due: r.Due - r.Running, Blocked: r.Blocked, Running: r.Running}
+		lane := resource.Unpack(r.Key)
 		switch r.Sort {
 		case backlogRowOfRoute:
 			kinds[r.Route] = len(b.Kinds)
@@ -92,12 +100,18 @@ func (v *Views) backlog(ctx context.Context, id uid.Workflow, node int32) (*fore
 			b.Keys[resource.Key+lane.Key] = jobs
 		}
 	}
-	recentEnds, err := v.readDB.RanLately(ctx, db.RanLatelyParams{WorkflowID: id, Lo: row.Lo, Hi: row.Hi, Since: tables.TimeParam(now.Add(-pacePeriod))})
+	recentEnds, err := v.readDB.RanLately(ctx, db.RanLatelyParams{
+		WorkflowID: id,
+		Lo:         row.Lo,
+		Hi:         row.Hi,
+		Since:      tables.TimeParam(now.Add(-pacePeriod)),
+	})
 	for _, r := range recentEnds {
 		if i, open := kinds[r.Route]; open && r.Route >= 0 {
 			k := &b.Kinds[i]
 			k.Pace = float64(r.Jobs) / max(now.Sub(r.First.Time), time.Second).Seconds()
-			k.Ran, k.Longest = time.Duration(r.Mean*float64(time.Second)), time.Duration(r.Longest*float64(time.Second))
+			k.Ran = time.Duration(r.Mean * float64(time.Second))
+			k.Longest = time.Duration(r.Longest * float64(time.Second))
 		}
 	}
 	return b, err
@@ -140,7 +154,11 @@ func (v *Views) Due(ctx context.Context) (*forecast.Due, error) {
 	if err != nil {
 		return nil, err
 	}
-	streams, err := v.readDB.DueByStream(ctx, db.DueByStreamParams{Now: tables.TimeParam(now), MostStreams: maxStreamsCounted, MaxRows: maxCount})
+	streams, err := v.readDB.DueByStream(ctx, db.DueByStreamParams{
+		Now:         tables.TimeParam(now),
+		MostStreams: maxStreamsCounted,
+		MaxRows:     maxCount,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("count the due jobs: %w", err)
 	}

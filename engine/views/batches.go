@@ -93,8 +93,15 @@ func (v *Views) findBatches(ctx context.Context, req *heddlev1.BatchServiceListR
 		},
 		Between: func(ctx context.Context, from, low paging.Key, limit int) ([]db.Batch, error) {
 			return v.readDB.BatchesListBetween(ctx, db.BatchesListBetweenParams{
-				WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, Name: req.GetName(),
-				Blocked: states.Blocked, Running: states.Running, Outcomes: states.Outcomes, MaxRows: int32(limit),
+				WorkflowID:    from.ID,
+				Node:          from.Node,
+				LowWorkflowID: low.ID,
+				LowNode:       low.Node,
+				Name:          req.GetName(),
+				Blocked:       states.Blocked,
+				Running:       states.Running,
+				Outcomes:      states.Outcomes,
+				MaxRows:       int32(limit),
 			})
 		},
 		Position: batchKey,
@@ -108,7 +115,11 @@ func (v *Views) findBatches(ctx context.Context, req *heddlev1.BatchServiceListR
 		}
 		search.Between = func(ctx context.Context, from, low paging.Key, limit int) ([]db.Batch, error) {
 			return v.readDB.RunningBatches(ctx, db.RunningBatchesParams{
-				WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, Name: req.GetName(), MaxRows: int32(limit),
+				WorkflowID:    from.ID,
+				Node:          from.Node,
+				LowWorkflowID: low.ID,
+				Name:          req.GetName(),
+				MaxRows:       int32(limit),
 			})
 		}
 	}
@@ -134,7 +145,10 @@ func (v *Views) batchesFromRows(ctx context.Context, rows []db.Batch) ([]*heddle
 	for i := range rows {
 		id := rows[i].WorkflowID
 		out[i] = &heddlev1.BatchOf{
-			WorkflowId: id.String(), Workflow: named[id].Name, CreatedAt: tables.ProtoTime(uid.Time(id)), Batch: batchFromRow(&rows[i]),
+			WorkflowId:     id.String(),
+			Workflow:       named[id].Name,
+			CreatedAt:      tables.ProtoTime(uid.Time(id)),
+			Batch:          batchFromRow(&rows[i]),
 			WorkflowPaused: named[id].Flags&tables.FlagPaused != 0,
 		}
 	}
@@ -157,7 +171,8 @@ func (v *Views) readBatchPaths(ctx context.Context, rows []db.Batch) ([]string, 
 	var nested db.BatchesAroundParams
 	for i := range rows {
 		if _, known := around[paging.Key{ID: rows[i].WorkflowID, Node: rows[i].Parent}]; !known && rows[i].Parent != 0 {
-			nested.Ids, nested.Nodes = append(nested.Ids, rows[i].WorkflowID), append(nested.Nodes, rows[i].Parent)
+			nested.Ids = append(nested.Ids, rows[i].WorkflowID)
+			nested.Nodes = append(nested.Nodes, rows[i].Parent)
 		}
 	}
 	if len(nested.Ids) > 0 {
@@ -171,7 +186,8 @@ func (v *Views) readBatchPaths(ctx context.Context, rows []db.Batch) ([]string, 
 	}
 	paths := make([]string, len(rows))
 	for i := range rows {
-		path, parent := textOrEmpty(rows[i].Name), rows[i].Parent
+		path := textOrEmpty(rows[i].Name)
+		parent := rows[i].Parent
 		for path != "" && parent != 0 {
 			b := around[paging.Key{ID: rows[i].WorkflowID, Node: parent}]
 			if b.Single { // a flow that was submitted alone has no name in paths
@@ -181,7 +197,8 @@ func (v *Views) readBatchPaths(ctx context.Context, rows []db.Batch) ([]string, 
 				path = ""
 				break
 			}
-			path, parent = b.Name+"/"+path, b.Parent
+			path = b.Name + "/" + path
+			parent = b.Parent
 		}
 		paths[i] = path
 	}
@@ -208,8 +225,11 @@ func (v *Views) countOpenMembers(ctx context.Context, rows []db.Batch, ids []uid
 		default:
 			byKey[batchKey(b)] = c
 			if b.Hi-b.Lo < maxOpenJobsCounted { // the query reads the whole range, including the members of nested batches
-				smallBatches.Ords, smallBatches.Ids, smallBatches.Nodes = append(smallBatches.Ords, int32(i)), append(smallBatches.Ids, b.WorkflowID), append(smallBatches.Nodes, b.Node)
-				smallBatches.Los, smallBatches.His = append(smallBatches.Los, b.Lo), append(smallBatches.His, b.Hi)
+				smallBatches.Ords = append(smallBatches.Ords, int32(i))
+				smallBatches.Ids = append(smallBatches.Ids, b.WorkflowID)
+				smallBatches.Nodes = append(smallBatches.Nodes, b.Node)
+				smallBatches.Los = append(smallBatches.Los, b.Lo)
+				smallBatches.His = append(smallBatches.His, b.Hi)
 			}
 		}
 	}
@@ -234,7 +254,8 @@ func (v *Views) countRunningMembers(ctx context.Context, ids []uid.Workflow, byK
 	leased := db.LeasedMembersParams{}
 	for _, id := range ids {
 		for _, node := range v.leasedNodes(id) {
-			leased.Ids, leased.Nodes = append(leased.Ids, id), append(leased.Nodes, node)
+			leased.Ids = append(leased.Ids, id)
+			leased.Nodes = append(leased.Nodes, node)
 		}
 	}
 	if len(leased.Ids) == 0 {
@@ -261,14 +282,14 @@ func (v *Views) Batch(ctx context.Context, id uid.Workflow, node int32) (*heddle
 		return nil, err
 	}
 	defer done()
-	resp, err := v.batch(ctx, id, node)
+	resp, err := v.readBatch(ctx, id, node)
 	if err != nil {
 		return nil, fmt.Errorf("batch %s/%d: %w", id, node, err)
 	}
 	return resp, nil
 }
 
-func (v *Views) batch(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.BatchServiceGetResponse, error) {
+func (v *Views) readBatch(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.BatchServiceGetResponse, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err
@@ -286,18 +307,29 @@ func (v *Views) batch(ctx context.Context, id uid.Workflow, node int32) (*heddle
 		b.Path = paths[0]
 	}
 	resp := &heddlev1.BatchServiceGetResponse{Batch: &heddlev1.BatchOf{
-		WorkflowId: id.String(), Workflow: textOrEmpty(w.Name), CreatedAt: tables.ProtoTimeOfColumn(w.CreatedAt), Batch: b,
+		WorkflowId:     id.String(),
+		Workflow:       textOrEmpty(w.Name),
+		CreatedAt:      tables.ProtoTimeOfColumn(w.CreatedAt),
+		Batch:          b,
 		WorkflowPaused: w.Flags&tables.FlagPaused != 0,
 	}}
 	if node != 0 {
-		relatives, err := v.relatives(ctx, uid.Job{Workflow: id, Node: node})
+		relatives, err := v.readRelatives(ctx, uid.Job{Workflow: id, Node: node})
 		if err != nil {
 			return nil, err
 		}
-		resp.Before, resp.After = relatives.Before, relatives.After
-		resp.BeforeTotal, resp.AfterTotal = relatives.BeforeTotal, relatives.AfterTotal
+		resp.Before = relatives.Before
+		resp.After = relatives.After
+		resp.BeforeTotal = relatives.BeforeTotal
+		resp.AfterTotal = relatives.AfterTotal
 	}
-	nested, err := v.readDB.NestedBatches(ctx, db.NestedBatchesParams{WorkflowID: id, Lo: row.Lo, Hi: row.Hi, Batch: node, MaxRows: maxNestedBatches})
+	nested, err := v.readDB.NestedBatches(ctx, db.NestedBatchesParams{
+		WorkflowID: id,
+		Lo:         row.Lo,
+		Hi:         row.Hi,
+		Batch:      node,
+		MaxRows:    maxNestedBatches,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -338,9 +370,22 @@ func (v *Views) readBatchRow(ctx context.Context, id uid.Workflow, node int32) (
 // rootBatch converts the row of a workflow to that of its root batch.
 func rootBatch(w *db.Workflow) *db.Batch {
 	return &db.Batch{
-		WorkflowID: w.ID, Lo: 1, Hi: w.NextNode - 1, State: w.State, Outcome: w.Outcome, Flags: w.Flags &^ tables.FlagPaused, Total: w.Total, Succeeded: w.Succeeded,
-		Failed: w.Failed, Cancelled: w.Cancelled, Skipped: w.Skipped, ToleranceCount: w.ToleranceCount, TolerancePercent: w.TolerancePercent,
-		Name: w.Name, StartedAt: w.CreatedAt, FinishedAt: w.FinishedAt,
+		WorkflowID:       w.ID,
+		Lo:               1,
+		Hi:               w.NextNode - 1,
+		State:            w.State,
+		Outcome:          w.Outcome,
+		Flags:            w.Flags &^ tables.FlagPaused,
+		Total:            w.Total,
+		Succeeded:        w.Succeeded,
+		Failed:           w.Failed,
+		Cancelled:        w.Cancelled,
+		Skipped:          w.Skipped,
+		ToleranceCount:   w.ToleranceCount,
+		TolerancePercent: w.TolerancePercent,
+		Name:             w.Name,
+		StartedAt:        w.CreatedAt,
+		FinishedAt:       w.FinishedAt,
 	}
 }
 
@@ -348,7 +393,12 @@ func rootBatch(w *db.Workflow) *db.Batch {
 func (v *Views) showBatchProgress(ctx context.Context, row *db.Batch, resp *heddlev1.BatchServiceGetResponse, now time.Time) error {
 	c := resp.Batch.Batch.Members
 	jobs, err := v.readDB.BatchJobCounts(ctx, db.BatchJobCountsParams{
-		WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, Now: tables.TimeParam(now), Leased: v.leasedNodes(row.WorkflowID),
+		WorkflowID: row.WorkflowID,
+		Lo:         row.Lo,
+		Hi:         row.Hi,
+		Batch:      row.Node,
+		Now:        tables.TimeParam(now),
+		Leased:     v.leasedNodes(row.WorkflowID),
 	})
 	if err != nil {
 		return err
@@ -364,7 +414,11 @@ func (v *Views) showBatchProgress(ctx context.Context, row *db.Batch, resp *hedd
 		tables.AddToCounts(c, tables.BatchState(n.State, 0), n.Batches)
 	}
 	ended, err := v.readDB.EndedSince(ctx, db.EndedSinceParams{
-		WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, Since: tables.TimeParam(now.Add(-ratePeriod)),
+		WorkflowID: row.WorkflowID,
+		Lo:         row.Lo,
+		Hi:         row.Hi,
+		Batch:      row.Node,
+		Since:      tables.TimeParam(now.Add(-ratePeriod)),
 	})
 	if err != nil {
 		return err
@@ -387,13 +441,23 @@ func (v *Views) readBlockers(ctx context.Context, row *db.Batch, now time.Time) 
 	if row.State == tables.StateEnded && dag.Outcome(row.Outcome) == dag.Succeeded {
 		return nil, nil
 	}
-	nodes, err := v.readDB.FailedWithin(ctx, db.FailedWithinParams{WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, MaxRows: maxBlockers})
+	nodes, err := v.readDB.FailedWithin(ctx, db.FailedWithinParams{
+		WorkflowID: row.WorkflowID,
+		Lo:         row.Lo,
+		Hi:         row.Hi,
+		Batch:      row.Node,
+		MaxRows:    maxBlockers,
+	})
 	if err != nil {
 		return nil, err
 	}
 	if row.State == tables.StateReleased && len(nodes) < maxBlockers {
 		waiting, err := v.readDB.WaitingWithin(ctx, db.WaitingWithinParams{
-			WorkflowID: row.WorkflowID, Lo: row.Lo, Hi: row.Hi, Batch: row.Node, MaxRows: int32(maxBlockers - len(nodes)),
+			WorkflowID: row.WorkflowID,
+			Lo:         row.Lo,
+			Hi:         row.Hi,
+			Batch:      row.Node,
+			MaxRows:    int32(maxBlockers - len(nodes)),
 		})
 		if err != nil {
 			return nil, err

@@ -42,19 +42,21 @@ func (v *Views) readUsualCallOrder(ctx context.Context, routes []int32, open []p
 	if err != nil {
 		return nil, err
 	}
-	ask := db.CallHeadsParams{Most: callsSampled}
+	params := db.CallHeadsParams{Most: callsSampled}
 	for _, k := range open[:min(len(open), openSamples)] {
-		ask.Ids, ask.Nodes = append(ask.Ids, k.ID), append(ask.Nodes, k.Node)
+		params.Ids = append(params.Ids, k.ID)
+		params.Nodes = append(params.Nodes, k.Node)
 	}
 	for _, r := range ended {
-		ask.Ids, ask.Nodes = append(ask.Ids, r.WorkflowID), append(ask.Nodes, r.Node)
+		params.Ids = append(params.Ids, r.WorkflowID)
+		params.Nodes = append(params.Nodes, r.Node)
 	}
-	heads, err := v.readDB.CallHeads(ctx, ask)
+	heads, err := v.readDB.CallHeads(ctx, params)
 	if err != nil {
 		return nil, err
 	}
 	slices.SortFunc(heads, func(a, b db.CallHeadsRow) int { return cmp.Compare(a.Place, b.Place) })
-	samples := make([][][]byte, len(ask.Ids))
+	samples := make([][][]byte, len(params.Ids))
 	for _, h := range heads {
 		samples[h.Ord-1] = append(samples[h.Ord-1], h.Head)
 	}

@@ -22,20 +22,21 @@ const (
 // showCauses fills in, for each failed workflow, the job whose failure caused that, and its error.
 // If onlyFlows is set, it does so only for flows that were submitted alone.
 func (v *Views) showCauses(ctx context.Context, ids []uid.Workflow, workflows []*heddlev1.Workflow, onlyFlows bool) error {
-	ask := db.FailedNodesParams{MaxRows: maxCauseCandidates, MaxRead: maxCauseSearchJobs}
+	params := db.FailedNodesParams{MaxRows: maxCauseCandidates, MaxRead: maxCauseSearchJobs}
 	failed := map[uid.Workflow]*heddlev1.Workflow{}
 	for i, w := range workflows {
 		if w.GetState() != heddlev1.State_STATE_FAILED || onlyFlows && !w.GetFlow() {
 			continue
 		}
 		failed[ids[i]] = w
-		ask.Ids, ask.Sizes = append(ask.Ids, ids[i]), append(ask.Sizes, w.GetNodes())
-		ask.Ends = append(ask.Ends, tables.TimeParam(w.GetFinishedAt().AsTime()))
+		params.Ids = append(params.Ids, ids[i])
+		params.Sizes = append(params.Sizes, w.GetNodes())
+		params.Ends = append(params.Ends, tables.TimeParam(w.GetFinishedAt().AsTime()))
 	}
 	if len(failed) == 0 {
 		return nil
 	}
-	rows, err := v.readDB.FailedNodes(ctx, ask)
+	rows, err := v.readDB.FailedNodes(ctx, params)
 	if err != nil {
 		return fmt.Errorf("causes of failures: %w", err)
 	}

@@ -83,7 +83,8 @@ func (v *Views) readRunRows(ctx context.Context, ids []uid.Workflow) ([]db.Workf
 	}
 	rows := make([]db.Workflow, len(ids))
 	for i, id := range ids {
-		row, job := byID[id], jobs[paging.Key{ID: id, Node: 1}]
+		row := byID[id]
+		job := jobs[paging.Key{ID: id, Node: 1}]
 		if job != nil && job.Batch < 0 && job.Flags&tables.FlagFlow != 0 {
 			row, err = v.impliedWorkflowRow(ctx, job)
 			if err != nil {
@@ -111,9 +112,14 @@ func firstNodes(ids []uid.Workflow) []paging.Key {
 func (v *Views) impliedWorkflowRow(ctx context.Context, job *jobRow) (db.Workflow, error) {
 	route, err := v.writer.Route(ctx, job.Route)
 	row := db.Workflow{
-		Name: new(strings.TrimPrefix(route.Kind, flow.Prefix)), Flags: job.Flags & (tables.FlagFlow | tables.FlagUnique),
-		CreatedAt: tables.TimeParam(uid.Time(job.WorkflowID)), FinishedAt: job.FinishedAt,
-		State: max(job.State, tables.StateReleased), Outcome: job.Outcome, NextNode: 2, Total: 1,
+		Name:       new(strings.TrimPrefix(route.Kind, flow.Prefix)),
+		Flags:      job.Flags & (tables.FlagFlow | tables.FlagUnique),
+		CreatedAt:  tables.TimeParam(uid.Time(job.WorkflowID)),
+		FinishedAt: job.FinishedAt,
+		State:      max(job.State, tables.StateReleased),
+		Outcome:    job.Outcome,
+		NextNode:   2,
+		Total:      1,
 	}
 	switch dag.Outcome(job.Outcome) {
 	case dag.Succeeded:
@@ -148,7 +154,9 @@ func (v *Views) showChains(ctx context.Context, ids []uid.Workflow, workflows []
 			continue
 		}
 		chain := chains[ids[i]]
-		w.FirstRun, w.LiveRun, w.Tags = idIfOtherRun(ids[i], chain.First), idIfOtherRun(ids[i], chain.Live), tagsIn(job.Opts)
+		w.FirstRun = idIfOtherRun(ids[i], chain.First)
+		w.LiveRun = idIfOtherRun(ids[i], chain.Live)
+		w.Tags = tagsIn(job.Opts)
 	}
 	return err
 }

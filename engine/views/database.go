@@ -18,7 +18,10 @@ func (v *Views) Database(ctx context.Context, _ *heddlev1.StatsServiceDatabaseRe
 		return nil, fmt.Errorf("facts of the database: %w", err)
 	}
 	resp := &heddlev1.StatsServiceDatabaseResponse{
-		Version: facts.Version, Connections: facts.Connections, MaxConnections: facts.MaxConnections, Bytes: facts.Bytes,
+		Version:           facts.Version,
+		Connections:       facts.Connections,
+		MaxConnections:    facts.MaxConnections,
+		Bytes:             facts.Bytes,
 		HiddenConnections: facts.Hidden,
 	}
 	oldest, err := v.readDB.OldestTransaction(ctx)

@@ -63,6 +63,8 @@ func (k eventKey) token() string {
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint64(b, uint64(k.tieBreak)))
 }
 
+// readEventToken decodes a page token: 8 bytes of time, 1 of source, 4 of node and 8 of tieBreak.
+// For an empty token, it returns the start of the list.
 func readEventToken(token string) (eventKey, error) {
 	if token == "" {
 		return eventKey{at: paging.LastEnd.At}, nil
@@ -71,7 +73,12 @@ func readEventToken(token string) (eventKey, error) {
 	if err != nil || len(b) != 21 || int8(b[8]) < 0 || int8(b[8]) >= eventSources {
 		return eventKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
 	}
-	k := eventKey{at: time.UnixMicro(int64(binary.BigEndian.Uint64(b))).UTC(), source: int8(b[8]), node: int32(binary.BigEndian.Uint32(b[9:])), tieBreak: int64(binary.BigEndian.Uint64(b[13:]))}
+	k := eventKey{
+		at:       time.UnixMicro(int64(binary.BigEndian.Uint64(b))).UTC(),
+		source:   int8(b[8]),
+		node:     int32(binary.BigEndian.Uint32(b[9:])),
+		tieBreak: int64(binary.BigEndian.Uint64(b[13:])),
+	}
 	if k.at.Before(time.Unix(0, 0)) || k.at.After(paging.LastEnd.At) {
 		return eventKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
 	}
@@ -168,19 +175,39 @@ func (v *Views) readEvents(ctx context.Context, id uid.Workflow, onlyNode int32,
 			key:   eventKey{at: r.FinishedAt.Time, source: eventJob, node: r.Node},
 			route: r.Route,
 			event: &heddlev1.Event{
-				What: "ended", Node: r.Node, Name: r.Name, State: tables.OutcomeState(r.Outcome), Attempt: int32(r.Attempt), Worker: r.Worker, Error: strings.ToValidUTF8(r.Error, ""),
+				What:    "ended",
+				Node:    r.Node,
+				Name:    r.Name,
+				State:   tables.OutcomeState(r.Outcome),
+				Attempt: int32(r.Attempt),
+				Worker:  r.Worker,
+				Error:   strings.ToValidUTF8(r.Error, ""),
 			},
 		})
 	}
 	at, node, tieBreak := from.bound(eventAttempt)
-	attempts, err := v.readDB.AttemptEvents(ctx, db.AttemptEventsParams{WorkflowID: id, OneNode: onlyNode, At: at, Node: node, Turn: int32(min(max(tieBreak, math.MinInt32), math.MaxInt32)), MaxRows: limit})
+	attempts, err := v.readDB.AttemptEvents(ctx, db.AttemptEventsParams{
+		WorkflowID: id,
+		OneNode:    onlyNode,
+		At:         at,
+		Node:       node,
+		Turn:       int32(min(max(tieBreak, math.MinInt32), math.MaxInt32)),
+		MaxRows:    limit,
+	})
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range attempts {
-		event := &heddlev1.Event{What: "attempt", Node: r.Node, Attempt: int32(r.Attempt), Worker: r.Worker, Error: strings.ToValidUTF8(r.Error, "")}
+		event := &heddlev1.Event{
+			What:    "attempt",
+			Node:    r.Node,
+			Attempt: int32(r.Attempt),
+			Worker:  r.Worker,
+			Error:   strings.ToValidUTF8(r.Error, ""),
+		}
 		if r.How > howUndoneOffset { // an end that a command has taken back is still shown as an end
-			event.What, event.State = "ended", tables.OutcomeState(r.How-howUndoneOffset)
+			event.What = "ended"
+			event.State = tables.OutcomeState(r.How - howUndoneOffset)
 		} else {
 			event.How = attemptWords[r.How]
 		}
@@ -240,8 +267,9 @@ func (v *Views) showEventNodes(ctx context.Context, id uid.Workflow, all []sorta
 				return err
 			}
 			e.event.Kind = route.Kind
-		} else if f := summaries[e.event.Node]; f != nil {
-			e.event.Name, e.event.Kind = f.Name, f.kind
+		} else if summary := summaries[e.event.Node]; summary != nil {
+			e.event.Name = summary.Name
+			e.event.Kind = summary.kind
 		}
 	}
 	return nil

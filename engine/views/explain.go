@@ -71,7 +71,8 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 			resp.Reasons = append(resp.Reasons, reason)
 		}
 	case len(troubles) > 0 && troubles[0].GetCode() == "stuck": // that reason has the error of the last round already
-		resp.Reasons, troubles = troubles, nil
+		resp.Reasons = troubles
+		troubles = nil
 		if wait := row.RunAt.Time.Sub(now); wait > 0 {
 			text := fmt.Sprintf("its next round is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), wait.Round(time.Second))
 			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "time", Text: text})
@@ -98,7 +99,11 @@ func (v *Views) explainDelay(ctx context.Context, row *jobRow, now time.Time) ([
 	}
 	text := fmt.Sprintf("the job is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), wait.Round(time.Second))
 	// The query also finds the error of an attempt that did not count.
-	last, err := v.mainDB.LastErrors(ctx, db.LastErrorsParams{Ords: []int32{0}, Ids: []uid.Workflow{row.WorkflowID}, Nodes: []int32{row.Node}})
+	last, err := v.mainDB.LastErrors(ctx, db.LastErrorsParams{
+		Ords:  []int32{0},
+		Ids:   []uid.Workflow{row.WorkflowID},
+		Nodes: []int32{row.Node},
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +122,13 @@ func (v *Views) Ahead(ctx context.Context, id uid.Job, limit int) (int, error) {
 	}
 	leases := v.leases() // all running jobs may come first in the stream, so the query reads that many more
 	found, err := v.mainDB.JobsAhead(ctx, db.JobsAheadParams{
-		Route: row.Route, Key: row.Key, Priority: row.Priority, RunAt: row.RunAt, ID: id.Workflow, Node: id.Node, Lim: int32(limit + leases.LeaseCount()),
+		Route:    row.Route,
+		Key:      row.Key,
+		Priority: row.Priority,
+		RunAt:    row.RunAt,
+		ID:       id.Workflow,
+		Node:     id.Node,
+		Lim:      int32(limit + leases.LeaseCount()),
 	})
 	if err != nil {
 		return 0, fmt.Errorf("count the jobs before %s: %w", id, err)
@@ -147,13 +158,16 @@ func (v *Views) explainBlocked(ctx context.Context, row *jobRow) ([]*heddlev1.Re
 		name := ""
 		for _, b := range around {
 			if b.State == tables.StateBlocked && len(notStarted) < maxNodesInReason {
-				notStarted, name = append(notStarted, b.Node), nodeName(b.Name, b.Node)
+				notStarted = append(notStarted, b.Node)
+				name = nodeName(b.Name, b.Node)
 			}
 		}
 		if len(notStarted) > 0 {
 			outermost := notStarted[len(notStarted)-1]
 			reasons = append(reasons, &heddlev1.Reason{
-				Code: "batch", Text: fmt.Sprintf("the batch around it, %s, has not started yet", name), Nodes: notStarted,
+				Code:  "batch",
+				Text:  fmt.Sprintf("the batch around it, %s, has not started yet", name),
+				Nodes: notStarted,
 			})
 			parents, err := v.explainParents(ctx, row.WorkflowID, outermost, fmt.Sprintf("the batch %s", name))
 			if err != nil {
@@ -198,7 +212,9 @@ func (v *Views) explainParents(ctx context.Context, id uid.Workflow, node int32,
 			verbs = "which failed and waits for a decision, is"
 		}
 		reasons = append(reasons, &heddlev1.Reason{
-			Code: "parents", Text: fmt.Sprintf("%s is waiting until %s, %s retried, cancelled or given up", subject, names, verbs), Nodes: held,
+			Code:  "parents",
+			Text:  fmt.Sprintf("%s is waiting until %s, %s retried, cancelled or given up", subject, names, verbs),
+			Nodes: held,
 		})
 	}
 	return reasons, nil

@@ -21,7 +21,7 @@ const (
 	// A response has defaultGroups groups, unless the request asks for another number up to maxGroups.
 	defaultGroups = 50
 	maxGroups     = 500
-	// maxGroupedRows bounds the rows that are read to make the groups, and groupedStep those of one read.
+	// maxGroupedRows bounds the rows that are read to make the groups, and groupingPageSize those of one read.
 	maxGroupedRows   = 10_000
 	groupingPageSize = 1_000
 )
@@ -96,7 +96,7 @@ type failure struct {
 type failures struct {
 	all []failure
 	// failedSearchedTo is the end time at which the search for jobs that have failed for good stopped.
-	// retryingBack is the creation time at which the search for the others stopped. Each is zero
+	// retryingSearchedTo is the creation time at which the search for the others stopped. Each is zero
 	// if its search has read all jobs.
 	failedSearchedTo, retryingSearchedTo time.Time
 }
@@ -121,8 +121,15 @@ func (fs *failures) addFailed(ctx context.Context, q *db.Queries, f *jobFilter) 
 		Bound: unsuccessfulBound(q, f, dag.Failed, paging.EndKey{At: time.Unix(0, 0)}),
 		Between: func(ctx context.Context, from, low paging.EndKey, limit int) ([]db.FailedErrorsRow, error) {
 			return q.FailedErrors(ctx, db.FailedErrorsParams{
-				FinishedAt: tables.TimeParam(from.At), WorkflowID: from.ID, Node: from.Node,
-				LowFinishedAt: tables.TimeParam(low.At), LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes, MaxRows: int32(limit),
+				FinishedAt:    tables.TimeParam(from.At),
+				WorkflowID:    from.ID,
+				Node:          from.Node,
+				LowFinishedAt: tables.TimeParam(low.At),
+				LowWorkflowID: low.ID,
+				LowNode:       low.Node,
+				AnyRoute:      f.anyRoute,
+				Routes:        f.routes,
+				MaxRows:       int32(limit),
 			})
 		},
 		Position: func(r *db.FailedErrorsRow) paging.EndKey {
@@ -132,8 +139,13 @@ func (fs *failures) addFailed(ctx context.Context, q *db.Queries, f *jobFilter) 
 	rows, next, err := search.Scan(ctx, paging.LastEnd, maxGroupedRows, time.Now().Add(paging.Budget))
 	for _, r := range rows {
 		fs.all = append(fs.all, failure{
-			job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, route: r.Route, key: r.Key, error: r.Error, first: r.FinishedAt.Time, last: r.FinishedAt.Time,
-			node: nestedNode{container: r.Batch, flags: r.Flags, outcome: dag.Failed},
+			job:   uid.Job{Workflow: r.WorkflowID, Node: r.Node},
+			route: r.Route,
+			key:   r.Key,
+			error: r.Error,
+			first: r.FinishedAt.Time,
+			last:  r.FinishedAt.Time,
+			node:  nestedNode{container: r.Batch, flags: r.Flags, outcome: dag.Failed},
 		})
 	}
 	if next != nil {
@@ -147,7 +159,13 @@ func (fs *failures) addRetrying(ctx context.Context, q *db.Queries, f *jobFilter
 		Bound: f.boundAboveFloor(q, attemptedBound),
 		Between: func(ctx context.Context, from, low paging.Key, limit int) ([]db.RetryingErrorsRow, error) {
 			return q.RetryingErrors(ctx, db.RetryingErrorsParams{
-				WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes, MaxRows: int32(limit),
+				WorkflowID:    from.ID,
+				Node:          from.Node,
+				LowWorkflowID: low.ID,
+				LowNode:       low.Node,
+				AnyRoute:      f.anyRoute,
+				Routes:        f.routes,
+				MaxRows:       int32(limit),
 			})
 		},
 		Position: func(r *db.RetryingErrorsRow) paging.Key { return paging.Key{ID: r.WorkflowID, Node: r.Node} },
@@ -155,8 +173,15 @@ func (fs *failures) addRetrying(ctx context.Context, q *db.Queries, f *jobFilter
 	rows, next, err := search.Scan(ctx, paging.LastKey, maxGroupedRows, time.Now().Add(paging.Budget))
 	for _, r := range rows {
 		fs.all = append(fs.all, failure{
-			job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, route: r.Route, key: r.Key, error: r.Error, first: r.Since.Time, last: r.FinishedAt.Time,
-			attempts: r.Attempt, due: r.Due, stuck: r.Stuck,
+			job:      uid.Job{Workflow: r.WorkflowID, Node: r.Node},
+			route:    r.Route,
+			key:      r.Key,
+			error:    r.Error,
+			first:    r.Since.Time,
+			last:     r.FinishedAt.Time,
+			attempts: r.Attempt,
+			due:      r.Due,
+			stuck:    r.Stuck,
 		})
 	}
 	if next != nil {
@@ -193,9 +218,16 @@ func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, er
 		c := byKey[key]
 		if c == nil {
 			c = &cause{began: f.first, FailureGroup: &heddlev1.FailureGroup{
-				Kind: key.kind, Error: key.error, Jobs: &heddlev1.Count{}, First: tables.ProtoTime(f.first), Last: tables.ProtoTime(f.last), Example: f.job.String(), Uses: uses,
+				Kind:    key.kind,
+				Error:   key.error,
+				Jobs:    &heddlev1.Count{},
+				First:   tables.ProtoTime(f.first),
+				Last:    tables.ProtoTime(f.last),
+				Example: f.job.String(),
+				Uses:    uses,
 			}}
-			byKey[key], causes = c, append(causes, c)
+			byKey[key] = c
+			causes = append(causes, c)
 		}
 		c.add(&f, uses)
 		c.Jobs.More = c.Jobs.More || found.mayHaveMoreLike(&f)
@@ -237,17 +269,20 @@ func (c *cause) add(f *failure, uses []string) {
 // backdateCauses moves the beginning of each cause back to the first attempt of its earliest job
 // that failed with the same error. Until then, only the last attempt of that job was known.
 func (v *Views) backdateCauses(ctx context.Context, causes []*cause) error {
-	var ask db.FirstFailuresParams
+	var params db.FirstFailuresParams
 	var asked []*cause
 	for _, c := range causes {
 		if f := c.earliest; f != nil && len(asked) < maxGroups {
-			ask.Ids, ask.Nodes, ask.Errors, asked = append(ask.Ids, f.job.Workflow), append(ask.Nodes, f.job.Node), append(ask.Errors, f.error), append(asked, c)
+			params.Ids = append(params.Ids, f.job.Workflow)
+			params.Nodes = append(params.Nodes, f.job.Node)
+			params.Errors = append(params.Errors, f.error)
+			asked = append(asked, c)
 		}
 	}
 	if len(asked) == 0 {
 		return nil
 	}
-	rows, err := v.readDB.FirstFailures(ctx, ask)
+	rows, err := v.readDB.FirstFailures(ctx, params)
 	for _, r := range rows {
 		if c := asked[r.Ord-1]; r.Since.Time.Before(c.began) {
 			c.began = r.Since.Time
@@ -305,7 +340,8 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 		f.errorPatterns = append(f.errorPatterns, "_%") // any error
 	}
 	if by == "call" {
-		f.openFlowsOnly, f.calls = true, map[paging.Key]string{}
+		f.openFlowsOnly = true
+		f.calls = map[paging.Key]string{}
 	}
 	var searchedBackTo time.Time
 	for _, part := range f.splitByIndex() {
@@ -332,7 +368,8 @@ func (f *jobFilter) splitByIndex() []*jobFilter {
 	if !f.asksForError() {
 		return []*jobFilter{f}
 	}
-	open, succeeded := f.states, int32(dag.Succeeded)
+	open := f.states
+	succeeded := int32(dag.Succeeded)
 	open.Outcomes = 0
 	var parts []*jobFilter
 	for _, states := range []tables.StateSet{open, {Outcomes: f.states.Outcomes &^ succeeded}, {Outcomes: f.states.Outcomes & succeeded}} {

@@ -41,19 +41,20 @@ type containers map[uid.Job]nestedNode
 
 // readContainers reads the batches and flows around jobs, up to their roots.
 func readContainers(ctx context.Context, q *db.Queries, jobs map[uid.Job]nestedNode) (containers, error) {
-	var ask db.ContainersParams
+	var params db.ContainersParams
 	asked := map[uid.Job]bool{}
 	for job, p := range jobs {
 		container := uid.Job{Workflow: job.Workflow, Node: p.container}
 		if p.container > 0 && p.flags&tables.FlagUsed == 0 && !asked[container] {
 			asked[container] = true
-			ask.Ids, ask.Nodes = append(ask.Ids, container.Workflow), append(ask.Nodes, container.Node)
+			params.Ids = append(params.Ids, container.Workflow)
+			params.Nodes = append(params.Nodes, container.Node)
 		}
 	}
-	if len(ask.Ids) == 0 {
+	if len(params.Ids) == 0 {
 		return nil, nil
 	}
-	rows, err := q.Containers(ctx, ask)
+	rows, err := q.Containers(ctx, params)
 	if err != nil {
 		return nil, fmt.Errorf("the flows around jobs: %w", err)
 	}
@@ -75,7 +76,7 @@ func (around containers) handling(id uid.Workflow, n nestedNode) handling {
 			return handled
 		case !inside, isCall && n.outcome == dag.None: // the root is reached, or an open batch whose members can still be retried
 			return unhandled
-		case !isCall: // a member of a batch shares the fate of that batch
+		case !isCall: // for a member of a batch, that batch decides
 		case n.outcome == dag.Succeeded, container.outcome == dag.Succeeded:
 			return handled
 		case container.outcome == dag.None:
@@ -110,7 +111,8 @@ func (fs *failures) dropHandled(ctx context.Context, q *db.Queries, dropPassedOn
 	var flows db.FlowsFailedByCallsParams
 	for _, f := range fs.all {
 		if f.node.flags&tables.FlagBegun != 0 {
-			flows.Ids, flows.Nodes = append(flows.Ids, f.job.Workflow), append(flows.Nodes, f.job.Node)
+			flows.Ids = append(flows.Ids, f.job.Workflow)
+			flows.Nodes = append(flows.Nodes, f.job.Node)
 		}
 	}
 	if err := fs.flagOpenMarks(ctx, q, around); err != nil {
@@ -165,7 +167,8 @@ func (v *Views) showHandled(ctx context.Context, jobs []*heddlev1.Job) error {
 		if err != nil {
 			return err
 		}
-		inside[job], shown[job] = nestedNode{container: job.Node}, j
+		inside[job] = nestedNode{container: job.Node}
+		shown[job] = j
 	}
 	around, err := readContainers(ctx, v.readDB, inside)
 	for job, j := range shown {

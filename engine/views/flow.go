@@ -67,8 +67,14 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 	}
 	resp := &heddlev1.FlowServiceGetResponse{
 		Stopping:   row.State != tables.StateEnded && row.Flags&(tables.FlagStopping|tables.FlagCancelled) != 0,
-		TotalCalls: head.Calls, Unreached: int32(len(head.Unreached)), Unread: head.Unread,
-		Published: head.Published != nil, State: head.Published, Args: head.Args, FirstRun: head.Origin, NextRun: head.ContinuedBy,
+		TotalCalls: head.Calls,
+		Unreached:  int32(len(head.Unreached)),
+		Unread:     head.Unread,
+		Published:  head.Published != nil,
+		State:      head.Published,
+		Args:       head.Args,
+		FirstRun:   head.Origin,
+		NextRun:    head.ContinuedBy,
 	}
 	resp.Job, err = v.jobFromRow(ctx, row, now)
 	if err != nil {
@@ -82,7 +88,8 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 		if err != nil {
 			return nil, fmt.Errorf("flow %s: %w", id, err)
 		}
-		resp.Waiting, resp.Signals = wait.text, wait.signals
+		resp.Waiting = wait.text
+		resp.Signals = wait.signals
 	}
 	if err := v.showFlowCalls(ctx, id, req, head.Unreached, resp, now); err != nil {
 		return nil, err
@@ -135,12 +142,17 @@ func (v *Views) showFlowCalls(ctx context.Context, id uid.Job, req *heddlev1.Flo
 		return err
 	}
 	rows, err := v.readDB.ViewCalls(ctx, db.ViewCallsParams{
-		ID: id.Workflow, Node: id.Node, Before: cmp.Or(req.GetCallsBefore(), math.MaxInt32), MaxRows: limit, Bytes: maxBytes,
+		ID:      id.Workflow,
+		Node:    id.Node,
+		Before:  cmp.Or(req.GetCallsBefore(), math.MaxInt32),
+		MaxRows: limit,
+		Bytes:   maxBytes,
 	})
 	if err != nil {
 		return fmt.Errorf("calls of flow %s: %w", id, err)
 	}
-	byPlace, byNode := map[int32]*heddlev1.FlowCall{}, map[int32]*heddlev1.FlowCall{}
+	byPlace := map[int32]*heddlev1.FlowCall{}
+	byNode := map[int32]*heddlev1.FlowCall{}
 	var nodes []int32
 	for _, r := range rows {
 		stored, err := tables.DecodeCall(r.Body, r.Notes)
@@ -150,11 +162,15 @@ func (v *Views) showFlowCalls(ctx context.Context, id uid.Job, req *heddlev1.Flo
 		c := callFromStored(stored, resp, maxBytes)
 		c.Node = r.Child
 		if c.Node != 0 && !stored.GetUnfilled() {
-			c.Result, c.ResultSize, c.Error = r.Result, r.Size, strings.ToValidUTF8(r.Error, "")
+			c.Result = r.Result
+			c.ResultSize = r.Size
+			c.Error = strings.ToValidUTF8(r.Error, "")
 			c.MayHaveRun = r.Flags&tables.FlagFlow == 0 && (r.Flags&tables.FlagCutOff != 0 || namesLostWorker(r.Error))
-			nodes, byNode[c.Node] = append(nodes, c.Node), c
+			nodes = append(nodes, c.Node)
+			byNode[c.Node] = c
 		}
-		resp.Calls, byPlace[c.Place] = append(resp.Calls, c), c
+		resp.Calls = append(resp.Calls, c)
+		byPlace[c.Place] = c
 	}
 	for _, place := range unreached {
 		if c := byPlace[place]; c != nil {
@@ -174,9 +190,10 @@ func (v *Views) showChildren(ctx context.Context, id uid.Job, nodes []int32, byN
 	if err := errors.Join(summariesErr, err); err != nil {
 		return fmt.Errorf("calls of flow %s: %w", id, err)
 	}
-	for node, f := range summaries {
-		byNode[node].State, byNode[node].FinishedAt = f.state, tables.ProtoTimeOfColumn(f.FinishedAt)
-		if f.kind == model.KindApproval && f.outcome() == 0 {
+	for node, summary := range summaries {
+		byNode[node].State = summary.state
+		byNode[node].FinishedAt = tables.ProtoTimeOfColumn(summary.FinishedAt)
+		if summary.kind == model.KindApproval && summary.outcome() == 0 {
 			byNode[node].State = heddlev1.State_STATE_BLOCKED // it waits for people, not for its time
 		}
 	}
@@ -204,7 +221,8 @@ func (v *Views) showChildTroubles(ctx context.Context, id uid.Workflow, byNode m
 	}
 	for _, j := range jobs {
 		c := byNode[j.GetNode()]
-		c.Mark, c.Stuck = j.GetMark(), j.GetStuck() != nil
+		c.Mark = j.GetMark()
+		c.Stuck = j.GetStuck() != nil
 		c.MayHaveRun = c.MayHaveRun && c.State != heddlev1.State_STATE_SUCCEEDED
 	}
 	return nil
@@ -214,9 +232,21 @@ func (v *Views) showChildTroubles(ctx context.Context, id uid.Workflow, byNode m
 // which resp has. A result above maxBytes is left out.
 func callFromStored(c *heddlev1.Call, resp *heddlev1.FlowServiceGetResponse, maxBytes int32) *heddlev1.FlowCall {
 	call := &heddlev1.FlowCall{
-		Place: c.GetPlace(), Name: c.GetName(), Type: c.GetType(), Kind: c.GetKind(), After: c.GetAfter(), Events: c.GetEvents(), Winner: c.GetWinner(),
-		Undo: c.GetUndo(), MadeAt: timestampOfMicros(c.GetAtUs()), DueAt: timestampOfMicros(c.GetDueUs()), FinishedAt: timestampOfMicros(c.GetEndedUs()),
-		ResultSize: int32(len(c.GetResult())), Error: shortError(c.GetError()), Tries: c.GetTries(), Late: c.GetNotes().GetLate(),
+		Place:      c.GetPlace(),
+		Name:       c.GetName(),
+		Type:       c.GetType(),
+		Kind:       c.GetKind(),
+		After:      c.GetAfter(),
+		Events:     c.GetEvents(),
+		Winner:     c.GetWinner(),
+		Undo:       c.GetUndo(),
+		MadeAt:     timestampOfMicros(c.GetAtUs()),
+		DueAt:      timestampOfMicros(c.GetDueUs()),
+		FinishedAt: timestampOfMicros(c.GetEndedUs()),
+		ResultSize: int32(len(c.GetResult())),
+		Error:      shortError(c.GetError()),
+		Tries:      c.GetTries(),
+		Late:       c.GetNotes().GetLate(),
 	}
 	if call.ResultSize <= maxBytes {
 		call.Result = c.GetResult()
@@ -282,7 +312,11 @@ func (v *Views) showFlowMessages(ctx context.Context, id uid.Job, req *heddlev1.
 		return err
 	}
 	rows, err := v.readDB.ViewMessages(ctx, db.ViewMessagesParams{
-		ID: id.Workflow, Node: id.Node, Before: cmp.Or(req.GetMessagesBefore(), math.MaxInt64), MaxRows: limit + 1, Bytes: maxBytes,
+		ID:      id.Workflow,
+		Node:    id.Node,
+		Before:  cmp.Or(req.GetMessagesBefore(), math.MaxInt64),
+		MaxRows: limit + 1,
+		Bytes:   maxBytes,
 	})
 	if err != nil {
 		return fmt.Errorf("messages of flow %s: %w", id, err)
@@ -291,7 +325,13 @@ func (v *Views) showFlowMessages(ctx context.Context, id uid.Job, req *heddlev1.
 	for _, r := range rows[:min(len(rows), int(limit))] {
 		taken := r.TakenBy != nil
 		m := &heddlev1.FlowMessage{
-			Number: r.Number, Signal: r.Signal, Id: r.ID, SentBy: r.SentBy, SentAt: tables.ProtoTimeOfColumn(r.SentAt), Value: r.Body, ValueSize: r.Size,
+			Number:    r.Number,
+			Signal:    r.Signal,
+			Id:        r.ID,
+			SentBy:    r.SentBy,
+			SentAt:    tables.ProtoTimeOfColumn(r.SentAt),
+			Value:     r.Body,
+			ValueSize: r.Size,
 		}
 		hasReply := r.ReplySize >= 0
 		flowIsOpen := resp.Job.FinishedAt == nil
@@ -300,7 +340,8 @@ func (v *Views) showFlowMessages(ctx context.Context, id uid.Job, req *heddlev1.
 		if r.Rejected {
 			m.Error = shortError(string(r.Reply))
 		} else {
-			m.Reply, m.ReplySize = r.Reply, max(r.ReplySize, 0)
+			m.Reply = r.Reply
+			m.ReplySize = max(r.ReplySize, 0)
 		}
 		resp.Messages = append(resp.Messages, m)
 	}
@@ -323,22 +364,29 @@ func (v *Views) readFlowWait(ctx context.Context, row *jobRow, now time.Time) (*
 	if len(parked) == 0 {
 		return nil, notFoundJob(uid.Job{Workflow: row.WorkflowID, Node: row.Node})
 	}
-	p, last := &parked[0], &heddlev1.Call{}
-	if err := proto.Unmarshal(p.LastCall, last); err != nil {
+	state := &parked[0]
+	last := &heddlev1.Call{}
+	if err := proto.Unmarshal(state.LastCall, last); err != nil {
 		return nil, err
 	}
 	forced := row.Flags&tables.FlagCancelled != 0
 	wait := &flowWait{}
 	racing := []string{} // the calls of which the flow waits for the first to end
-	inRace := last.GetOutcome() == 0 && p.Need < 0 && row.Flags&tables.FlagStopping == 0
+	inRace := last.GetOutcome() == 0 && state.Need < 0 && row.Flags&tables.FlagStopping == 0
 	for _, event := range last.GetEvents() {
 		if name, isCall := strings.CutPrefix(event, "call:"); isCall && inRace {
 			racing = append(racing, name)
 		}
 	}
 	var parts []string
-	if p.Need != 0 || forced {
-		open, err := v.readDB.OpenCalls(ctx, db.OpenCallsParams{ID: row.WorkflowID, Node: row.Node, Child: p.Need, Names: racing, MaxRows: maxNodesInReason})
+	if state.Need != 0 || forced {
+		open, err := v.readDB.OpenCalls(ctx, db.OpenCallsParams{
+			ID:      row.WorkflowID,
+			Node:    row.Node,
+			Child:   state.Need,
+			Names:   racing,
+			MaxRows: maxNodesInReason,
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -348,12 +396,13 @@ func (v *Views) readFlowWait(ctx context.Context, row *jobRow, now time.Time) (*
 		parts = describeAwaitedCalls(open, len(racing) > 0)
 	}
 	if !forced {
-		for signal := range strings.SplitSeq(string(p.Listens), "\x00") {
+		for signal := range strings.SplitSeq(string(state.Listens), "\x00") {
 			if signal != "" {
-				wait.signals, parts = append(wait.signals, signal), append(parts, fmt.Sprintf("for the message %q", signal))
+				wait.signals = append(wait.signals, signal)
+				parts = append(parts, fmt.Sprintf("for the message %q", signal))
 			}
 		}
-		if at := row.RunAt.Time; p.Timed {
+		if at := row.RunAt.Time; state.Timed {
 			parts = append(parts, fmt.Sprintf("until %s, in %s", at.UTC().Format(time.RFC3339), max(0, at.Sub(now).Round(time.Second))))
 		}
 	}
@@ -374,7 +423,8 @@ func describeAwaitedCalls(open []db.OpenCallsRow, race bool) []string {
 	for _, c := range open {
 		names = append(names, nodeName(c.Name, c.Node))
 	}
-	count, word := fmt.Sprint(len(open)), "and"
+	count := fmt.Sprint(len(open))
+	word := "and"
 	if len(open) == maxNodesInReason {
 		count += " or more"
 	}

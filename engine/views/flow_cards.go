@@ -33,9 +33,13 @@ func (v *Views) readOwnBatches(ctx context.Context, ids []uid.Workflow) (map[uid
 	if err != nil {
 		return nil, nil, err
 	}
-	own, indexOf, sums := map[uid.Workflow]ownBatches{}, map[uid.Workflow]int{}, make([]db.BatchSumsRow, len(withCalls))
+	own := map[uid.Workflow]ownBatches{}
+	indexOf := map[uid.Workflow]int{}
+	sums := make([]db.BatchSumsRow, len(withCalls))
 	for i, id := range withCalls {
-		own[id], indexOf[id], sums[i].WorkflowID = ownBatches{}, i, id
+		own[id] = ownBatches{}
+		indexOf[id] = i
+		sums[i].WorkflowID = id
 	}
 	for _, b := range batches {
 		own[b.WorkflowID][b.Node] = true
@@ -79,7 +83,12 @@ func (v *Views) cardsWithCalls(ctx context.Context, id uid.Workflow, maxCards in
 		return nil, err
 	}
 	ownSpansAfter := func(node int32) ([]db.MemberSpansRow, error) {
-		return v.readDB.MemberSpans(ctx, db.MemberSpansParams{WorkflowID: id, Lo: node + 1, Hi: nodes, Batches: slices.Collect(maps.Keys(own[id]))})
+		return v.readDB.MemberSpans(ctx, db.MemberSpansParams{
+			WorkflowID: id,
+			Lo:         node + 1,
+			Hi:         nodes,
+			Batches:    slices.Collect(maps.Keys(own[id])),
+		})
 	}
 	var cs *cardSet
 	if last != nil && last.hasCalls && last.nodeCount < nodes {
@@ -97,7 +106,8 @@ func (v *Views) cardsWithCalls(ctx context.Context, id uid.Workflow, maxCards in
 			return nil, err
 		}
 	}
-	cs.nodeCount, cs.hasCalls = nodes, true
+	cs.nodeCount = nodes
+	cs.hasCalls = true
 	v.cardCache.put(id, maxCards, cs)
 	return cs, nil
 }
@@ -146,8 +156,11 @@ func (v *Views) cardsOfOwnNodes(ctx context.Context, id uid.Workflow, maxCards i
 	cs := newCardSet(added[len(added)-1].Hi, &ranges[0], stored, maxCards)
 	group := int32(len(cs.cards) - 1)
 	card := &cs.cards[group]
-	card.Size, card.First, card.Node = size, dag.ID(added[0].Lo), 0
-	cs.rangeStarts, cs.rangeCards = slices.Clone(cs.rangeStarts[:len(cs.rangeStarts)-1]), cs.rangeCards[:len(cs.rangeCards)-1]
+	card.Size = size
+	card.First = dag.ID(added[0].Lo)
+	card.Node = 0
+	cs.rangeStarts = slices.Clone(cs.rangeStarts[:len(cs.rangeStarts)-1])
+	cs.rangeCards = cs.rangeCards[:len(cs.rangeCards)-1]
 	cs.assignFrom(laidOut+1, noCard)
 	for _, s := range added {
 		cs.assignFrom(s.Lo, group)
@@ -159,10 +172,12 @@ func (v *Views) cardsOfOwnNodes(ctx context.Context, id uid.Workflow, maxCards i
 // assignFrom puts the nodes from lo on onto a card. lo must not be less than the start of the last range.
 func (cs *cardSet) assignFrom(lo, group int32) {
 	if n := len(cs.rangeStarts) - 1; n >= 0 && cs.rangeStarts[n] == lo {
-		cs.rangeStarts, cs.rangeCards = cs.rangeStarts[:n], cs.rangeCards[:n]
+		cs.rangeStarts = cs.rangeStarts[:n]
+		cs.rangeCards = cs.rangeCards[:n]
 	}
 	if n := len(cs.rangeStarts) - 1; n < 0 || cs.rangeCards[n] != group {
-		cs.rangeStarts, cs.rangeCards = append(cs.rangeStarts, lo), append(cs.rangeCards, group)
+		cs.rangeStarts = append(cs.rangeStarts, lo)
+		cs.rangeCards = append(cs.rangeCards, group)
 	}
 }
 
@@ -171,7 +186,8 @@ func (cs *cardSet) assignFrom(lo, group int32) {
 func (v *Views) readSpans(ctx context.Context, id uid.Workflow, spans []db.MemberSpansRow) (_ *layoutGraph, numbers []int32, _ error) {
 	var los, his []int32
 	for _, s := range spans {
-		los, his = append(los, s.Lo), append(his, s.Hi)
+		los = append(los, s.Lo)
+		his = append(his, s.Hi)
 	}
 	var rows []db.NodesOfSpansRow
 	var links []db.EdgesOfSpansRow
@@ -191,10 +207,12 @@ func (v *Views) readSpans(ctx context.Context, id uid.Workflow, spans []db.Membe
 	if err != nil || len(rows) == 0 || len(links) > maxLayoutEdges {
 		return nil, nil, err
 	}
-	numbers, renumbered := []int32{0}, map[int32]int32{}
+	numbers = []int32{0}
+	renumbered := map[int32]int32{}
 	nodes := make([]db.NodesOfGraphRow, len(rows))
 	for i, r := range rows {
-		numbers, renumbered[r.Node] = append(numbers, r.Node), int32(i+1)
+		numbers = append(numbers, r.Node)
+		renumbered[r.Node] = int32(i + 1)
 		nodes[i] = db.NodesOfGraphRow{Node: int32(i + 1), Batch: renumbered[r.Batch], Route: r.Route, Name: r.Name, IsBatch: r.IsBatch}
 	}
 	var edges []db.EdgesOfGraphRow
@@ -209,7 +227,8 @@ func (v *Views) readSpans(ctx context.Context, id uid.Workflow, spans []db.Membe
 	}
 	for i := range additions {
 		a := &additions[i]
-		a.ByNode, a.FirstNode = renumbered[a.ByNode], renumbered[a.FirstNode]
+		a.ByNode = renumbered[a.ByNode]
+		a.FirstNode = renumbered[a.FirstNode]
 	}
 	g.drawAdditions(slices.DeleteFunc(additions, func(a db.AdditionsRow) bool { return a.ByNode == 0 || a.FirstNode == 0 }))
 	return g, numbers, nil
@@ -225,10 +244,20 @@ func (v *Views) layOutSpans(ctx context.Context, id uid.Workflow, maxCards int, 
 	shown, mergedInto := all.Merge(maxCards)
 	shown.Place()
 	last := numbers[g.Len()]
-	cs := &cardSet{lastNode: last, lastLaidOut: last, cards: shown.Cards, edges: shown.Edges, groups: int32(shown.Groups), merged: string(shown.Merged)}
+	cs := &cardSet{
+		lastNode:    last,
+		lastLaidOut: last,
+		cards:       shown.Cards,
+		edges:       shown.Edges,
+		groups:      int32(shown.Groups),
+		merged:      string(shown.Merged),
+	}
 	for i := range cs.cards {
 		c := &cs.cards[i]
-		c.Batch, c.Node, c.First, c.Last = dag.ID(numbers[c.Batch]), dag.ID(numbers[c.Node]), dag.ID(numbers[c.First]), dag.ID(numbers[c.Last])
+		c.Batch = dag.ID(numbers[c.Batch])
+		c.Node = dag.ID(numbers[c.Node])
+		c.First = dag.ID(numbers[c.First])
+		c.Last = dag.ID(numbers[c.Last])
 	}
 	for n := 1; n < len(numbers); n++ {
 		at, found := slices.BinarySearchFunc(all.Los, n, func(lo dag.ID, n int) int { return cmp.Compare(int(lo), n) })

@@ -62,17 +62,19 @@ func (v *Views) openFlowsFilter(ctx context.Context, asked *heddlev1.JobFilter) 
 	if err := checkFilter(asked); err != nil {
 		return nil, err
 	}
-	m := proto.CloneOf(cmp.Or(asked, &heddlev1.JobFilter{}))
-	if m.Kind != nil && !strings.HasPrefix(m.GetKind(), flow.Prefix) {
-		m.Kind = new(flow.Prefix + m.GetKind())
+	narrowed := proto.CloneOf(cmp.Or(asked, &heddlev1.JobFilter{}))
+	if narrowed.Kind != nil && !strings.HasPrefix(narrowed.GetKind(), flow.Prefix) {
+		narrowed.Kind = new(flow.Prefix + narrowed.GetKind())
 	}
-	req, unknownKey := &heddlev1.JobServiceListRequest{Filter: m}, false
-	if m.Unique != nil {
-		runs, err := runsWithUniqueKey(ctx, v.readDB, m.GetUnique())
+	req := &heddlev1.JobServiceListRequest{Filter: narrowed}
+	unknownKey := false
+	if narrowed.Unique != nil {
+		runs, err := runsWithUniqueKey(ctx, v.readDB, narrowed.GetUnique())
 		if err != nil {
-			return nil, fmt.Errorf("find the run of unique key %q: %w", m.GetUnique(), err)
+			return nil, fmt.Errorf("find the run of unique key %q: %w", narrowed.GetUnique(), err)
 		}
-		m.Unique, unknownKey = nil, len(runs) == 0
+		narrowed.Unique = nil
+		unknownKey = len(runs) == 0
 		if !unknownKey {
 			req.WorkflowId = new(runs[0].ID.String())
 		}
@@ -89,7 +91,9 @@ func (v *Views) openFlowsFilter(ctx context.Context, asked *heddlev1.JobFilter) 
 		return nil, fmt.Errorf("find the kinds of flows: %w", err)
 	}
 	routes = slices.DeleteFunc(routes, func(route int32) bool { return !f.allowsRoute(route) })
-	f.states.Outcomes, f.anyRoute, f.routes = 0, false, routes
+	f.states.Outcomes = 0
+	f.anyRoute = false
+	f.routes = routes
 	f.matchesNothing = f.matchesNothing || unknownKey || len(routes) == 0
 	return f, nil
 }
@@ -121,7 +125,8 @@ func (v *Views) readOpenFlows(ctx context.Context, f *jobFilter, found *foundJob
 	if err := v.showWorkflows(ctx, found.rows, jobs); err != nil {
 		return nil, err
 	}
-	if err := v.showArgs(ctx, jobs, true); err != nil {
+	const wholeArgs = true
+	if err := v.showArgs(ctx, jobs, wholeArgs); err != nil {
 		return nil, err
 	}
 	open := make([]*heddlev1.OpenFlow, len(jobs))
@@ -130,7 +135,13 @@ func (v *Views) readOpenFlows(ctx context.Context, f *jobFilter, found *foundJob
 		if err != nil {
 			return nil, err
 		}
-		open[i] = &heddlev1.OpenFlow{Id: job.GetId(), Unique: cmp.Or(job.GetUnique(), job.GetWorkflowUnique()), Path: paths[i], Job: lease, State: states[i]}
+		open[i] = &heddlev1.OpenFlow{
+			Id:     job.GetId(),
+			Unique: cmp.Or(job.GetUnique(), job.GetWorkflowUnique()),
+			Path:   paths[i],
+			Job:    lease,
+			State:  states[i],
+		}
 	}
 	return open, nil
 }
@@ -156,9 +167,21 @@ func (v *Views) readRoundStates(ctx context.Context, ids []uid.Job) ([]*heddlev1
 // leaseFor returns what a worker would be handed for the next round of a flow.
 func leaseFor(row *jobRow, job *heddlev1.Job, nowUs int64) (*heddlev1.Lease, error) {
 	lease := &heddlev1.Lease{
-		WorkflowId: row.WorkflowID[:], Node: row.Node, Kind: job.GetKind(), Queue: job.GetQueue(), Name: row.Name, Args: job.GetArgs(),
-		Attempt: int32(row.Attempt) + 1, MaxAttempts: int32(row.MaxAttempts), Priority: int32(row.Priority), Batch: job.GetBatch(), Lone: row.Batch < 0,
-		CreatedUs: uid.Time(row.WorkflowID).UnixMicro(), RunAtUs: nowUs, Flow: true, Options: &heddlev1.JobOptions{},
+		WorkflowId:  row.WorkflowID[:],
+		Node:        row.Node,
+		Kind:        job.GetKind(),
+		Queue:       job.GetQueue(),
+		Name:        row.Name,
+		Args:        job.GetArgs(),
+		Attempt:     int32(row.Attempt) + 1,
+		MaxAttempts: int32(row.MaxAttempts),
+		Priority:    int32(row.Priority),
+		Batch:       job.GetBatch(),
+		Lone:        row.Batch < 0,
+		CreatedUs:   uid.Time(row.WorkflowID).UnixMicro(),
+		RunAtUs:     nowUs,
+		Flow:        true,
+		Options:     &heddlev1.JobOptions{},
 	}
 	if job.GetRunAt() != nil {
 		lease.RunAtUs = job.GetRunAt().AsTime().UnixMicro()

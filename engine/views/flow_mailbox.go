@@ -21,7 +21,13 @@ func (v *Views) readUnreadSignals(ctx context.Context, id uid.Job) ([]*heddlev1.
 	}
 	signals := make([]*heddlev1.UnreadSignal, len(rows))
 	for i, r := range rows {
-		signals[i] = &heddlev1.UnreadSignal{Signal: r.Signal, Messages: r.Messages, Bytes: r.Bytes, Oldest: tables.ProtoTimeOfColumn(r.Oldest), Filling: r.Filling}
+		signals[i] = &heddlev1.UnreadSignal{
+			Signal:   r.Signal,
+			Messages: r.Messages,
+			Bytes:    r.Bytes,
+			Oldest:   tables.ProtoTimeOfColumn(r.Oldest),
+			Filling:  r.Filling,
+		}
 	}
 	return signals, nil
 }

@@ -26,7 +26,8 @@ func (s *flowSteps) storedKeys(ends []time.Time) (keys []stepKey, isOneMissing b
 		next := s.firstUnfinishedAt(end.UnixMicro())
 		inDoubt[next] = true
 	}
-	startOfUndoing, undoCounts := "", map[string]int32{}
+	startOfUndoing := ""
+	undoCounts := map[string]int32{}
 	for _, c := range s.calls {
 		baseName := flow.WithoutNumber(c.GetName())
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {

@@ -63,33 +63,33 @@ func flowSpans(job *heddlev1.Job) []*heddlev1.Span {
 
 // addFlowsToTimeline adds to a timeline the time from each flow's first call to its last round. The
 // timeline has the last rounds already. granted has the starts of the running rounds by node, in microseconds.
-func (v *Views) addFlowsToTimeline(ctx context.Context, id uid.Workflow, t *timelineBuilder, granted map[int32]int64) error {
-	rows, err := v.readDB.FlowStarts(ctx, db.FlowStartsParams{WorkflowID: id, Lo: 1, Hi: t.cardSet.lastNode, MaxRows: maxTimelineRows})
+func (v *Views) addFlowsToTimeline(ctx context.Context, id uid.Workflow, timeline *timelineBuilder, granted map[int32]int64) error {
+	rows, err := v.readDB.FlowStarts(ctx, db.FlowStartsParams{WorkflowID: id, Lo: 1, Hi: timeline.cardSet.lastNode, MaxRows: maxTimelineRows})
 	if err != nil {
 		return err
 	}
 	bucket := func(at time.Time) int32 {
-		return int32(min(max(math.Floor(at.Sub(t.from).Seconds()/t.bucketSeconds), -1), float64(t.buckets)))
+		return int32(min(max(math.Floor(at.Sub(timeline.from).Seconds()/timeline.bucketSeconds), -1), float64(timeline.buckets)))
 	}
 	for _, r := range rows {
-		card := t.cardSet.cardOf(r.Node)
+		card := timeline.cardSet.cardOf(r.Node)
 		began, ok := readCallTime(r.Head)
 		if card < 0 || !ok {
 			continue
 		}
-		until := int32(t.buckets)
+		until := int32(timeline.buckets)
 		switch {
 		case r.StartedAt.Valid:
 			until = bucket(r.StartedAt.Time)
 		case r.FinishedAt.Valid:
 			until = bucket(r.FinishedAt.Time) + 1
-			widenRow(t.rows[card], pgtype.Timestamptz{}, r.FinishedAt)
+			widenRow(timeline.rows[card], pgtype.Timestamptz{}, r.FinishedAt)
 		case granted[r.Node] != 0:
 			until = bucket(time.UnixMicro(granted[r.Node]))
 		}
-		t.changeRunning(t.rows[card], min(bucket(began), until), 1)
-		t.changeRunning(t.rows[card], until, -1)
-		widenRow(t.rows[card], tables.TimeParam(began), pgtype.Timestamptz{})
+		timeline.changeRunning(timeline.rows[card], min(bucket(began), until), 1)
+		timeline.changeRunning(timeline.rows[card], until, -1)
+		widenRow(timeline.rows[card], tables.TimeParam(began), pgtype.Timestamptz{})
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 	if err := v.showHandled(ctx, jobs); err != nil {
 		return err
 	}
-	var ask db.FlowTroublesParams
+	var params db.FlowTroublesParams
 	var found []*heddlev1.Job
 	for _, j := range jobs {
 		if !strings.HasPrefix(j.GetKind(), flow.Prefix) {
@@ -39,21 +39,26 @@ func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 		if err != nil {
 			return err
 		}
-		ask.Ids, ask.Nodes, found = append(ask.Ids, id), append(ask.Nodes, j.GetNode()), append(found, j)
+		params.Ids = append(params.Ids, id)
+		params.Nodes = append(params.Nodes, j.GetNode())
+		found = append(found, j)
 	}
 	if len(found) == 0 {
 		return nil
 	}
-	rows, err := v.readDB.FlowTroubles(ctx, ask)
+	rows, err := v.readDB.FlowTroubles(ctx, params)
 	if err != nil {
 		return fmt.Errorf("marks of flows: %w", err)
 	}
 	for i := range rows {
 		r := &rows[i]
 		j := found[r.Ord-1]
-		j.Mark, j.MarkReason, j.MarkOpen, j.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, stuckFromRow(r)
+		j.Mark = heddlev1.Mark(r.Mark)
+		j.MarkReason = r.MarkReason
+		j.MarkOpen = r.MarkOpen
+		j.Stuck = stuckFromRow(r)
 	}
-	return v.showStandings(ctx, ask.Ids, ask.Nodes, func(i int, s *heddlev1.Standing) { found[i].Standing = s })
+	return v.showStandings(ctx, params.Ids, params.Nodes, func(i int, s *heddlev1.Standing) { found[i].Standing = s })
 }
 
 // stuckFromRow describes why a flow is stuck, or returns nil if it is not.
@@ -63,8 +68,13 @@ func stuckFromRow(r *db.FlowTroublesRow) *heddlev1.Stuck {
 		return nil
 	}
 	return &heddlev1.Stuck{
-		Since: tables.ProtoTimeOfColumn(r.StuckAt), Error: s.Error, UndosOwed: s.Owed, UndosRegistered: s.Registered,
-		Waivable: s.CheckWaiver() == nil, CancelWaits: s.CancelWaits(), WaysOut: s.WaysOut(),
+		Since:           tables.ProtoTimeOfColumn(r.StuckAt),
+		Error:           s.Error,
+		UndosOwed:       s.Owed,
+		UndosRegistered: s.Registered,
+		Waivable:        s.CheckWaiver() == nil,
+		CancelWaits:     s.CancelWaits(),
+		WaysOut:         s.WaysOut(),
 	}
 }
 
@@ -78,28 +88,34 @@ func (v *Views) showWorkflowTroubles(ctx context.Context, ids []uid.Workflow, wo
 	if err != nil {
 		return fmt.Errorf("marks of flows: %w", err)
 	}
-	var ask db.FlowTroublesParams
+	var params db.FlowTroublesParams
 	var found []*heddlev1.Workflow
 	for _, n := range counts {
 		w := workflows[n.Ord-1]
-		w.StuckFlows, w.OpenMarks = n.Stuck, n.OpenMarks
+		w.StuckFlows = n.Stuck
+		w.OpenMarks = n.OpenMarks
 		if w.GetFlow() {
-			ask.Ids, ask.Nodes, found = append(ask.Ids, ids[n.Ord-1]), append(ask.Nodes, 1), append(found, w)
+			params.Ids = append(params.Ids, ids[n.Ord-1])
+			params.Nodes = append(params.Nodes, 1)
+			found = append(found, w)
 		}
 	}
 	if len(found) == 0 {
 		return nil
 	}
-	rows, err := v.readDB.FlowTroubles(ctx, ask)
+	rows, err := v.readDB.FlowTroubles(ctx, params)
 	if err != nil {
 		return fmt.Errorf("marks of flows: %w", err)
 	}
 	for i := range rows {
 		r := &rows[i]
 		w := found[r.Ord-1]
-		w.Mark, w.MarkReason, w.MarkOpen, w.Stuck = heddlev1.Mark(r.Mark), r.MarkReason, r.MarkOpen, stuckFromRow(r)
+		w.Mark = heddlev1.Mark(r.Mark)
+		w.MarkReason = r.MarkReason
+		w.MarkOpen = r.MarkOpen
+		w.Stuck = stuckFromRow(r)
 	}
-	return v.showStandings(ctx, ask.Ids, ask.Nodes, func(i int, s *heddlev1.Standing) { found[i].Standing = s })
+	return v.showStandings(ctx, params.Ids, params.Nodes, func(i int, s *heddlev1.Standing) { found[i].Standing = s })
 }
 
 // explainTroubles returns the reasons that say whether a flow is stuck, whether a cancel is waiting for it, and which mark it has.
@@ -144,7 +160,12 @@ func (v *Views) adviceForMark(ctx context.Context, row *jobRow, r *db.FlowTroubl
 // Stopping says what a cancel of a node has left to do: how many flows in it have yet to undo their work, and
 // whether one of them is stuck. Node 0 is the workflow.
 func (v *Views) Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.CancelResponse, error) {
-	found, err := v.mainDB.StoppingFlows(ctx, db.StoppingFlowsParams{ID: id, Node: int32(node), MaxRead: maxStoppingSearchJobs, MaxRows: maxStoppingFlows})
+	found, err := v.mainDB.StoppingFlows(ctx, db.StoppingFlowsParams{
+		ID:      id,
+		Node:    int32(node),
+		MaxRead: maxStoppingSearchJobs,
+		MaxRows: maxStoppingFlows,
+	})
 	if err == nil && node != dag.Root && len(found) > 0 {
 		found, err = v.flowsWithin(ctx, found, int32(node))
 	}
@@ -152,11 +173,12 @@ func (v *Views) Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*he
 	if err != nil || len(found) == 0 {
 		return res, err
 	}
-	var ask db.FlowTroublesParams
+	var params db.FlowTroublesParams
 	for _, f := range found {
-		ask.Ids, ask.Nodes = append(ask.Ids, f.WorkflowID), append(ask.Nodes, f.Node)
+		params.Ids = append(params.Ids, f.WorkflowID)
+		params.Nodes = append(params.Nodes, f.Node)
 	}
-	rows, err := v.mainDB.FlowTroubles(ctx, ask)
+	rows, err := v.mainDB.FlowTroubles(ctx, params)
 	for i := range rows {
 		s := flows.StuckOf(&rows[i])
 		if s == nil || s.CancelWaits() == "" {
@@ -173,11 +195,12 @@ func (v *Views) Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*he
 
 // flowsWithin returns those of a workflow's flows that are the given node, or lie inside it.
 func (v *Views) flowsWithin(ctx context.Context, found []db.StoppingFlowsRow, node int32) ([]db.StoppingFlowsRow, error) {
-	var ask db.BatchesAroundParams
+	var params db.BatchesAroundParams
 	for _, f := range found {
-		ask.Ids, ask.Nodes = append(ask.Ids, f.WorkflowID), append(ask.Nodes, f.Node)
+		params.Ids = append(params.Ids, f.WorkflowID)
+		params.Nodes = append(params.Nodes, f.Node)
 	}
-	around, err := v.mainDB.BatchesAround(ctx, ask)
+	around, err := v.mainDB.BatchesAround(ctx, params)
 	parents := make(map[int32]int32, len(around))
 	for _, b := range around {
 		parents[b.Node] = b.Parent

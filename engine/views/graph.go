@@ -88,9 +88,20 @@ func (v *Views) readCards(ctx context.Context, id uid.Workflow) (ranges []db.Gro
 	cs := &layout.Picture{Cards: make([]layout.Card, len(groups)), Edges: make([]layout.Edge, len(edges)), Groups: len(groups)}
 	for i, g := range groups {
 		cs.Cards[i] = layout.Card{
-			Batch: dag.ID(g.Batch), Box: g.Box, IsBatch: g.IsBatch, Label: g.Label, Kind: g.Kind,
-			First: dag.ID(g.FirstNode), Last: dag.ID(g.LastNode), Size: g.Size, Rank: g.Rank, LastRank: g.LastRank,
-			X: g.X, Y: g.Y, Width: g.Width, Height: g.Height,
+			Batch:    dag.ID(g.Batch),
+			Box:      g.Box,
+			IsBatch:  g.IsBatch,
+			Label:    g.Label,
+			Kind:     g.Kind,
+			First:    dag.ID(g.FirstNode),
+			Last:     dag.ID(g.LastNode),
+			Size:     g.Size,
+			Rank:     g.Rank,
+			LastRank: g.LastRank,
+			X:        g.X,
+			Y:        g.Y,
+			Width:    g.Width,
+			Height:   g.Height,
 		}
 		if g.Node != nil {
 			cs.Cards[i].Node = dag.ID(*g.Node)
@@ -104,15 +115,34 @@ func (v *Views) readCards(ctx context.Context, id uid.Workflow) (ranges []db.Gro
 
 func cardFromLayout(group int32, c *layout.Card) *heddlev1.Card {
 	return &heddlev1.Card{
-		Group: group, Batch: int32(c.Batch), Label: c.Label, Kind: c.Kind, IsBatch: c.IsBatch, Rank: c.Rank,
-		X: c.X, Y: c.Y, Width: c.Width, Height: c.Height, Box: c.Box, Size: c.Size, Counts: &heddlev1.Counts{},
-		Node: int32(c.Node), FirstNode: int32(c.First), LastNode: int32(c.Last),
+		Group:     group,
+		Batch:     int32(c.Batch),
+		Label:     c.Label,
+		Kind:      c.Kind,
+		IsBatch:   c.IsBatch,
+		Rank:      c.Rank,
+		X:         c.X,
+		Y:         c.Y,
+		Width:     c.Width,
+		Height:    c.Height,
+		Box:       c.Box,
+		Size:      c.Size,
+		Counts:    &heddlev1.Counts{},
+		Node:      int32(c.Node),
+		FirstNode: int32(c.First),
+		LastNode:  int32(c.Last),
 	}
 }
 
 // countJobsOnCards counts the jobs on each card by state. A card with a single job also gets that job's state.
 func (v *Views) countJobsOnCards(ctx context.Context, id uid.Workflow, resp *heddlev1.GraphResponse, cs *cardSet, now time.Time) error {
-	counts, err := v.readDB.GroupCounts(ctx, db.GroupCountsParams{WorkflowID: id, Los: cs.rangeStarts, LastNode: cs.lastNode, Now: tables.TimeParam(now), Leased: v.leasedNodes(id)})
+	counts, err := v.readDB.GroupCounts(ctx, db.GroupCountsParams{
+		WorkflowID: id,
+		Los:        cs.rangeStarts,
+		LastNode:   cs.lastNode,
+		Now:        tables.TimeParam(now),
+		Leased:     v.leasedNodes(id),
+	})
 	if err != nil {
 		return err
 	}
@@ -162,7 +192,9 @@ func (v *Views) showBatchesOnCards(ctx context.Context, id uid.Workflow, resp *h
 	}
 	for _, c := range resp.Cards {
 		if b := byNode[c.Node]; b != nil {
-			c.State, c.Counts, c.IsBatch = b.State, b.Members, true
+			c.State = b.State
+			c.Counts = b.Members
+			c.IsBatch = true
 		}
 	}
 	if cs.merged == "" && cs.lastNode <= cs.lastLaidOut {

@@ -23,7 +23,7 @@ type cardSet struct {
 	edges       []layout.Edge
 	groups      int32  // the number of cards before any were merged
 	merged      string // how cards were merged, or "" if none were
-	// The nodes from los[i] up to, but not including, los[i+1] are on the card grps[i].
+	// The nodes from rangeStarts[i] up to, but not including, rangeStarts[i+1] are on the card rangeCards[i].
 	// The last range has no end. It is for the nodes that were appended after the layout.
 	rangeStarts []int32
 	rangeCards  []int32
@@ -113,12 +113,19 @@ func (v *Views) loadCardSet(ctx context.Context, id uid.Workflow, maxCards int, 
 // nodes than those cover, it adds the card "appended".
 func newCardSet(nodes int32, ranges *db.GroupRange, stored *layout.Picture, maxCards int) *cardSet {
 	shown, mergedInto := stored.Merge(maxCards)
-	cs := &cardSet{nodeCount: nodes, lastNode: nodes, lastLaidOut: tables.NodesCoveredByCards(ranges.Los), groups: ranges.Groups, merged: ranges.Merged}
+	cs := &cardSet{
+		nodeCount:   nodes,
+		lastNode:    nodes,
+		lastLaidOut: tables.NodesCoveredByCards(ranges.Los),
+		groups:      ranges.Groups,
+		merged:      ranges.Merged,
+	}
 	if shown != stored {
 		shown.Place()
 		cs.merged = string(shown.Merged)
 	}
-	cs.cards, cs.edges = shown.Cards, shown.Edges
+	cs.cards = shown.Cards
+	cs.edges = shown.Edges
 	cs.rangeStarts = ranges.Los
 	cs.rangeCards = make([]int32, len(ranges.Grps))
 	for i, grp := range ranges.Grps {
@@ -136,7 +143,13 @@ func newCardSet(nodes int32, ranges *db.GroupRange, stored *layout.Picture, maxC
 // appendedCard returns a card for the nodes that were appended after the layout. It is placed below the others.
 func (cs *cardSet) appendedCard() layout.Card {
 	card := layout.Card{
-		Label: "appended", Size: cs.lastNode - cs.lastLaidOut, First: dag.ID(cs.lastLaidOut + 1), Last: dag.ID(cs.lastNode), Width: 1, Height: 1, Box: -1,
+		Label:  "appended",
+		Size:   cs.lastNode - cs.lastLaidOut,
+		First:  dag.ID(cs.lastLaidOut + 1),
+		Last:   dag.ID(cs.lastNode),
+		Width:  1,
+		Height: 1,
+		Box:    -1,
 	}
 	if card.Size == 1 {
 		card.Node = card.First
@@ -162,7 +175,15 @@ func (v *Views) cardsOfLoneJob(ctx context.Context, id uid.Workflow) (*cardSet, 
 		label = route.Kind
 	}
 	return &cardSet{nodeCount: 1, lastNode: 1, lastLaidOut: 1, groups: 1, isLoneJob: true, rangeStarts: []int32{1, 2}, rangeCards: []int32{0, 1}, cards: []layout.Card{{
-		Label: label, Kind: route.Kind, Size: 1, Node: 1, First: 1, Last: 1, Width: 1, Height: 1, Box: -1,
+		Label:  label,
+		Kind:   route.Kind,
+		Size:   1,
+		Node:   1,
+		First:  1,
+		Last:   1,
+		Width:  1,
+		Height: 1,
+		Box:    -1,
 	}}}, nil
 }
 
@@ -197,8 +218,8 @@ func (cs *cardSet) card(group int32) (*layout.Card, error) {
 // cardSpan is a range of nodes on one card. It includes both lo and hi.
 type cardSpan struct{ lo, hi int32 }
 
-// spans returns the ranges of the nodes on a card, leaving out the nodes before from.
-func (cs *cardSet) spans(group, from int32) []cardSpan {
+// spansOfCard returns the ranges of the nodes on a card, leaving out the nodes before from.
+func (cs *cardSet) spansOfCard(group, from int32) []cardSpan {
 	var out []cardSpan
 	for i := range cs.rangeStarts {
 		if cs.cardAt(i) != group {

@@ -41,8 +41,15 @@ func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1
 	for _, node := range walk.path {
 		summary := walk.summaries[node]
 		resp.Steps = append(resp.Steps, &heddlev1.PathStep{
-			Node: node, Group: w.cardSet.cardOf(node), Name: summary.Name, Kind: summary.kind, IsBatch: summary.IsBatch, State: summary.state,
-			ReleasedAt: walk.releasedAt(summary), StartedAt: tables.ProtoTimeOfColumn(summary.StartedAt), FinishedAt: tables.ProtoTimeOfColumn(summary.FinishedAt),
+			Node:       node,
+			Group:      w.cardSet.cardOf(node),
+			Name:       summary.Name,
+			Kind:       summary.kind,
+			IsBatch:    summary.IsBatch,
+			State:      summary.state,
+			ReleasedAt: walk.releasedAt(summary),
+			StartedAt:  tables.ProtoTimeOfColumn(summary.StartedAt),
+			FinishedAt: tables.ProtoTimeOfColumn(summary.FinishedAt),
 		})
 	}
 	return resp, nil

@@ -104,7 +104,12 @@ func (v *Views) readLayoutGraph(ctx context.Context, id uid.Workflow, n int32) (
 func (v *Views) newLayoutGraph(ctx context.Context, nodes []db.NodesOfGraphRow, edges []db.EdgesOfGraphRow) (*layoutGraph, error) {
 	n := int32(len(nodes))
 	g := &layoutGraph{
-		batches: make([]dag.ID, n+1), kind: make([]int32, n+1), names: make([]string, n+1), isBatch: make([]bool, n+1), kinds: []string{""}, edges: edges,
+		batches: make([]dag.ID, n+1),
+		kind:    make([]int32, n+1),
+		names:   make([]string, n+1),
+		isBatch: make([]bool, n+1),
+		kinds:   []string{""},
+		edges:   edges,
 	}
 	kindOf := map[int32]int32{0: 0}
 	number := map[string]int32{"": 0}
@@ -122,12 +127,16 @@ func (v *Views) newLayoutGraph(ctx context.Context, nodes []db.NodesOfGraphRow, 
 			kind, known = number[name.Kind]
 			if !known {
 				kind = int32(len(g.kinds))
-				g.kinds, number[name.Kind] = append(g.kinds, name.Kind), kind
+				g.kinds = append(g.kinds, name.Kind)
+				number[name.Kind] = kind
 			}
 			kindOf[node.Route] = kind
 		}
 		seen[node.Node] = true
-		g.batches[node.Node], g.kind[node.Node], g.names[node.Node], g.isBatch[node.Node] = dag.ID(node.Batch), kind, node.Name, node.IsBatch
+		g.batches[node.Node] = dag.ID(node.Batch)
+		g.kind[node.Node] = kind
+		g.names[node.Node] = node.Name
+		g.isBatch[node.Node] = node.IsBatch
 	}
 	for _, e := range g.edges {
 		if e.Parent < 1 || e.Parent > n || e.Child < 1 || e.Child > n {

@@ -88,7 +88,8 @@ func (l *lineage) build(ctx context.Context, node int32) error {
 	}
 	l.addNode(node, 0)
 	l.selfAndBatches = map[int32]bool{node: true}
-	up, down := []int32{node}, []int32{node}
+	up := []int32{node}
+	down := []int32{node}
 	for d := int32(1); len(up)+len(down) > 0 && !l.more; d++ {
 		var err error
 		if len(up) > 0 {
@@ -173,7 +174,8 @@ func (l *lineage) addNeighbours(ctx context.Context, nodes []int32, distance int
 	slices.Sort(missing)
 	missing = slices.Compact(missing)
 	if len(missing) > l.limit {
-		missing, l.more = missing[:l.limit], true
+		missing = missing[:l.limit]
+		l.more = true
 	}
 	if err := l.loadSummaries(ctx, missing); err != nil {
 		return nil, err
@@ -215,7 +217,14 @@ func (l *lineage) response() *heddlev1.LineageResponse {
 	for _, n := range l.order {
 		summary := l.summaries[n]
 		resp.Nodes = append(resp.Nodes, &heddlev1.LineageNode{
-			Node: n, Name: summary.Name, Kind: summary.kind, IsBatch: summary.IsBatch, State: summary.state, Distance: l.distance[n], X: x[n], Y: y[n],
+			Node:     n,
+			Name:     summary.Name,
+			Kind:     summary.kind,
+			IsBatch:  summary.IsBatch,
+			State:    summary.state,
+			Distance: l.distance[n],
+			X:        x[n],
+			Y:        y[n],
 		})
 	}
 	return resp
@@ -270,10 +279,12 @@ func placeInColumns(order []int32, column map[int32]int32, edges []*heddlev1.Edg
 		neighbours[e.Parent] = append(neighbours[e.Parent], e.Child)
 		neighbours[e.Child] = append(neighbours[e.Child], e.Parent)
 	}
-	x, y = make(map[int32]float64, len(order)), make(map[int32]float64, len(order))
+	x = make(map[int32]float64, len(order))
+	y = make(map[int32]float64, len(order))
 	place := func(rank int32) {
 		for i, n := range columns[rank] {
-			x[n], y[n] = float64(rank), float64(i)-float64(len(columns[rank])-1)/2
+			x[n] = float64(rank)
+			y[n] = float64(i) - float64(len(columns[rank])-1)/2
 		}
 	}
 	for _, rank := range ranks {

@@ -111,7 +111,7 @@ func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.Mosai
 	leased := v.leasedNodes(id)
 	var last int32
 	withoutGaps := true
-	for rest := w.cardSet.spans(req.GetGroup(), 1); len(rest) > 0; {
+	for rest := w.cardSet.spansOfCard(req.GetGroup(), 1); len(rest) > 0; {
 		if len(resp.States) >= maxMosaicNodes {
 			for _, span := range rest {
 				resp.LeftOut += span.hi - span.lo + 1
@@ -121,7 +121,11 @@ func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.Mosai
 		var in []cardSpan
 		in, rest = nextWindow(rest)
 		rows, err := v.readDB.NodeStates(ctx, db.NodeStatesParams{
-			WorkflowID: id, Lo: in[0].lo, Hi: in[len(in)-1].hi, Leased: leased, Now: tables.TimeParam(w.now),
+			WorkflowID: id,
+			Lo:         in[0].lo,
+			Hi:         in[len(in)-1].hi,
+			Leased:     leased,
+			Now:        tables.TimeParam(w.now),
 		})
 		if err != nil {
 			return nil, fmt.Errorf("mosaic of workflow %s: %w", id, err)
@@ -204,10 +208,11 @@ func (v *Views) readCardMembers(ctx context.Context, w *shownWorkflow, group int
 		return nil, 0, nil
 	}
 	began := time.Now()
-	for rest := w.cardSet.spans(group, after+1); len(rest) > 0; {
+	for rest := w.cardSet.spansOfCard(group, after+1); len(rest) > 0; {
 		var in []cardSpan
 		in, rest = nextWindow(rest)
-		at, until := in[0].lo-1, in[len(in)-1].hi
+		at := in[0].lo - 1
+		until := in[len(in)-1].hi
 		for more := true; more; {
 			var rows []nodeRow
 			rows, more, err = v.nodesBetween(ctx, w.id, AllNodes, states, at, until, max(size-len(found), paging.DefaultSize), w.now)

@@ -21,14 +21,14 @@ func (v *Views) Relatives(ctx context.Context, id uid.Job) (*heddlev1.JobService
 		return nil, err
 	}
 	defer done()
-	resp, err := v.relatives(ctx, id)
+	resp, err := v.readRelatives(ctx, id)
 	if err != nil {
 		return nil, fmt.Errorf("relatives of %s: %w", id, err)
 	}
 	return resp, nil
 }
 
-func (v *Views) relatives(ctx context.Context, id uid.Job) (*heddlev1.JobServiceRelativesResponse, error) {
+func (v *Views) readRelatives(ctx context.Context, id uid.Job) (*heddlev1.JobServiceRelativesResponse, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err
@@ -73,7 +73,8 @@ func (v *Views) relatives(ctx context.Context, id uid.Job) (*heddlev1.JobService
 		if err != nil {
 			return nil, err
 		}
-		resp.BeforeTotal, resp.AfterTotal = int32(total.Up), int32(total.Down)
+		resp.BeforeTotal = int32(total.Up)
+		resp.AfterTotal = int32(total.Down)
 	}
 	root, err := v.readDB.FindWorkflow(ctx, id.Workflow)
 	if err != nil {
@@ -93,7 +94,10 @@ func (v *Views) relatives(ctx context.Context, id uid.Job) (*heddlev1.JobService
 	for _, b := range around {
 		if !b.Single { // a flow that was submitted alone is already listed, as the workflow
 			resp.Around = append(resp.Around, &heddlev1.BatchName{
-				Node: b.Node, Name: b.Name, State: tables.BatchState(b.State, b.Outcome), Flow: b.Flags&tables.FlagFlow != 0,
+				Node:  b.Node,
+				Name:  b.Name,
+				State: tables.BatchState(b.State, b.Outcome),
+				Flow:  b.Flags&tables.FlagFlow != 0,
 			})
 		}
 	}

@@ -60,7 +60,8 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 	if err != nil {
 		return nil, err
 	}
-	from, to := w.CreatedAt.AsTime(), shown.now
+	from := w.CreatedAt.AsTime()
+	to := shown.now
 	if w.FinishedAt != nil {
 		to = w.FinishedAt.AsTime()
 	}
@@ -84,14 +85,14 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 	if err != nil {
 		return nil, err
 	}
-	t := newTimelineBuilder(shown.cardSet, first, last, buckets)
-	if err := v.addJobsToTimeline(ctx, id, t); err != nil {
+	timeline := newTimelineBuilder(shown.cardSet, first, last, buckets)
+	if err := v.addJobsToTimeline(ctx, id, timeline); err != nil {
 		return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)
 	}
-	if err := v.addBatchesToTimeline(ctx, id, t, w); err != nil {
+	if err := v.addBatchesToTimeline(ctx, id, timeline, w); err != nil {
 		return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)
 	}
-	resp.Rows = t.finish()
+	resp.Rows = timeline.finish()
 	resp.LeftOut = max(w.Jobs.GetSucceeded()+w.Jobs.GetFailed()+w.Jobs.GetCancelled()+w.Jobs.GetSkipped()-maxTimelineRows, 0)
 	return resp, nil
 }
@@ -102,11 +103,12 @@ const minTimelinePeriod = time.Millisecond
 // timelinePeriod returns the period that a request asks for, by default the workflow's time between from
 // and to. The end of the period is exclusive, so the default ends a microsecond after to.
 func timelinePeriod(req *heddlev1.TimelineRequest, from, to time.Time) (first, last time.Time, err error) {
-	first, last = from, to.Add(time.Microsecond)
+	first = from
+	last = to.Add(time.Microsecond)
 	for _, bound := range []struct {
-		name  string
-		asked *timestamppb.Timestamp
-		to    *time.Time
+		name   string
+		asked  *timestamppb.Timestamp
+		target *time.Time
 	}{{"from", req.GetFrom(), &first}, {"to", req.GetTo(), &last}} {
 		if bound.asked == nil {
 			continue
@@ -114,7 +116,7 @@ func timelinePeriod(req *heddlev1.TimelineRequest, from, to time.Time) (first, l
 		if err := bound.asked.CheckValid(); err != nil {
 			return first, last, tables.Invalid("%s: %v", bound.name, err)
 		}
-		*bound.to = bound.asked.AsTime()
+		*bound.target = bound.asked.AsTime()
 	}
 	if last.Sub(first) < minTimelinePeriod {
 		return first, last, tables.Invalid("to is %v, but must be at least a millisecond after from, %v", last, first)
@@ -133,11 +135,23 @@ type timelineBuilder struct {
 }
 
 func newTimelineBuilder(cs *cardSet, from, to time.Time, buckets int) *timelineBuilder {
-	t := &timelineBuilder{cardSet: cs, from: from, to: to, bucketSeconds: to.Sub(from).Seconds() / float64(buckets), buckets: buckets, rows: make([]*heddlev1.TimelineRow, len(cs.cards))}
-	for i := range t.rows {
-		t.rows[i] = &heddlev1.TimelineRow{Group: int32(i), Running: make([]int32, buckets), Failed: make([]int32, buckets), Jobs: cs.cards[i].Size}
+	timeline := &timelineBuilder{
+		cardSet:       cs,
+		from:          from,
+		to:            to,
+		bucketSeconds: to.Sub(from).Seconds() / float64(buckets),
+		buckets:       buckets,
+		rows:          make([]*heddlev1.TimelineRow, len(cs.cards)),
 	}
-	return t
+	for i := range timeline.rows {
+		timeline.rows[i] = &heddlev1.TimelineRow{
+			Group:   int32(i),
+			Running: make([]int32, buckets),
+			Failed:  make([]int32, buckets),
+			Jobs:    cs.cards[i].Size,
+		}
+	}
+	return timeline
 }
 
 // widenRow widens the period of a row to include first and last. Either may be null.
@@ -201,45 +215,57 @@ func (t *timelineBuilder) finish() []*heddlev1.TimelineRow {
 }
 
 // addJobsToTimeline counts the ended jobs, the earlier attempts, the running jobs and the flows of a workflow in its timeline.
-func (v *Views) addJobsToTimeline(ctx context.Context, id uid.Workflow, t *timelineBuilder) error {
+func (v *Views) addJobsToTimeline(ctx context.Context, id uid.Workflow, timeline *timelineBuilder) error {
 	finished, err := v.readDB.FinishedStrips(ctx, db.FinishedStripsParams{
-		WorkflowID: id, Cards: t.cardSet.rangeCards, Los: t.cardSet.rangeStarts, FromAt: tables.TimeParam(t.from), Width: t.bucketSeconds, Buckets: int32(t.buckets), MaxRows: maxTimelineRows,
-		LastNode: t.cardSet.lastNode,
+		WorkflowID: id,
+		Cards:      timeline.cardSet.rangeCards,
+		Los:        timeline.cardSet.rangeStarts,
+		FromAt:     tables.TimeParam(timeline.from),
+		Width:      timeline.bucketSeconds,
+		Buckets:    int32(timeline.buckets),
+		MaxRows:    maxTimelineRows,
+		LastNode:   timeline.cardSet.lastNode,
 	})
 	if err != nil {
 		return err
 	}
 	for i := range finished {
-		t.addEnded(&finished[i])
+		timeline.addEnded(&finished[i])
 	}
 	attempts, err := v.readDB.AttemptStrips(ctx, db.AttemptStripsParams{
-		WorkflowID: id, Cards: t.cardSet.rangeCards, Los: t.cardSet.rangeStarts, FromAt: tables.TimeParam(t.from), Width: t.bucketSeconds, Buckets: int32(t.buckets), MaxRows: maxTimelineRows,
-		LastNode: t.cardSet.lastNode,
+		WorkflowID: id,
+		Cards:      timeline.cardSet.rangeCards,
+		Los:        timeline.cardSet.rangeStarts,
+		FromAt:     tables.TimeParam(timeline.from),
+		Width:      timeline.bucketSeconds,
+		Buckets:    int32(timeline.buckets),
+		MaxRows:    maxTimelineRows,
+		LastNode:   timeline.cardSet.lastNode,
 	})
 	if err != nil {
 		return err
 	}
 	for i := range attempts {
 		r := db.FinishedStripsRow(attempts[i])
-		t.addEnded(&r)
+		timeline.addEnded(&r)
 	}
 	granted := map[int32]int64{}
 	for _, lease := range v.leases().Leased(id) {
-		t.addRunning(lease)
+		timeline.addRunning(lease)
 		granted[lease.Job.Node] = lease.GrantedAt
 	}
-	return v.addFlowsToTimeline(ctx, id, t, granted)
+	return v.addFlowsToTimeline(ctx, id, timeline, granted)
 }
 
 // addBatchesToTimeline sets the start and the end in the row of each card that has a single batch.
-func (v *Views) addBatchesToTimeline(ctx context.Context, id uid.Workflow, t *timelineBuilder, w *heddlev1.Workflow) error {
+func (v *Views) addBatchesToTimeline(ctx context.Context, id uid.Workflow, timeline *timelineBuilder, w *heddlev1.Workflow) error {
 	known := make(map[int32]*heddlev1.Batch, len(w.Batches))
 	for _, b := range w.Batches {
 		known[b.Node] = b
 	}
 	var missing []int32
-	for i := range t.cardSet.cards {
-		c := &t.cardSet.cards[i]
+	for i := range timeline.cardSet.cards {
+		c := &timeline.cardSet.cards[i]
 		if c.IsBatch && c.Node != 0 && known[int32(c.Node)] == nil {
 			missing = append(missing, int32(c.Node))
 		}
@@ -253,10 +279,11 @@ func (v *Views) addBatchesToTimeline(ctx context.Context, id uid.Workflow, t *ti
 			known[rows[i].Node] = batchFromRow(&rows[i])
 		}
 	}
-	for i := range t.cardSet.cards {
-		if c := &t.cardSet.cards[i]; c.IsBatch && c.Node != 0 {
+	for i := range timeline.cardSet.cards {
+		if c := &timeline.cardSet.cards[i]; c.IsBatch && c.Node != 0 {
 			if b := known[int32(c.Node)]; b != nil {
-				t.rows[i].FirstStart, t.rows[i].LastEnd = b.StartedAt, b.FinishedAt
+				timeline.rows[i].FirstStart = b.StartedAt
+				timeline.rows[i].LastEnd = b.FinishedAt
 			}
 		}
 	}
@@ -306,11 +333,16 @@ func (v *Views) readJobTimelines(ctx context.Context, w *shownWorkflow, nodes []
 }
 
 func batchTimeline(b *db.Batch) *heddlev1.TimelineJob {
-	t := &heddlev1.TimelineJob{Node: b.Node, Name: textOrEmpty(b.Name), State: tables.BatchState(b.State, b.Outcome)}
+	timeline := &heddlev1.TimelineJob{Node: b.Node, Name: textOrEmpty(b.Name), State: tables.BatchState(b.State, b.Outcome)}
 	if b.StartedAt.Valid {
-		t.Spans = []*heddlev1.Span{{From: tables.ProtoTimeOfColumn(b.StartedAt), To: tables.ProtoTimeOfColumn(b.FinishedAt), What: "attempt", How: stateWord(t.State)}}
+		timeline.Spans = []*heddlev1.Span{{
+			From: tables.ProtoTimeOfColumn(b.StartedAt),
+			To:   tables.ProtoTimeOfColumn(b.FinishedAt),
+			What: "attempt",
+			How:  stateWord(timeline.State),
+		}}
 	}
-	return t
+	return timeline
 }
 
 // stateWord returns the word for an outcome, or "running" for any open state.

@@ -31,7 +31,11 @@ func (v *Views) AwaitedAt(ctx context.Context, outer uid.Job, signal string) (*h
 // listened is a signal between two zero bytes, or empty for any.
 func (v *Views) innerFlows(ctx context.Context, outer uid.Job, listened []byte) ([]*heddlev1.InnerFlow, error) {
 	listening, err := v.readDB.ListeningFlows(ctx, db.ListeningFlowsParams{
-		ID: outer.Workflow, Node: outer.Node, Signal: listened, MaxRead: maxInnerFlowSearchJobs, MaxRows: maxInnerFlowSearchJobs,
+		ID:      outer.Workflow,
+		Node:    outer.Node,
+		Signal:  listened,
+		MaxRead: maxInnerFlowSearchJobs,
+		MaxRows: maxInnerFlowSearchJobs,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("flows inside flow %s: %w", outer, err)
@@ -52,11 +56,12 @@ func (v *Views) innerFlows(ctx context.Context, outer uid.Job, listened []byte) 
 
 // describeFlowsInside describes those of the listening flows that are inside the outer one.
 func (v *Views) describeFlowsInside(ctx context.Context, outer uid.Job, listening []db.ListeningFlowsRow) ([]*heddlev1.InnerFlow, error) {
-	var ask db.BatchesAroundParams
+	var params db.BatchesAroundParams
 	for _, f := range listening {
-		ask.Ids, ask.Nodes = append(ask.Ids, outer.Workflow), append(ask.Nodes, f.Node)
+		params.Ids = append(params.Ids, outer.Workflow)
+		params.Nodes = append(params.Nodes, f.Node)
 	}
-	rows, err := v.readDB.BatchesAround(ctx, ask)
+	rows, err := v.readDB.BatchesAround(ctx, params)
 	if err != nil {
 		return nil, err
 	}

@@ -66,8 +66,13 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 	}
 	for _, a := range attempts {
 		job.Attempts = append(job.Attempts, &heddlev1.Attempt{
-			Attempt: int32(a.Attempt), How: attemptWords[a.How], Worker: a.Worker, Error: a.Error,
-			StartedAt: tables.ProtoTimeOfColumn(a.StartedAt), FinishedAt: tables.ProtoTimeOfColumn(a.FinishedAt), UndoneAt: tables.ProtoTimeOfColumn(a.UndoneAt),
+			Attempt:    int32(a.Attempt),
+			How:        attemptWords[a.How],
+			Worker:     a.Worker,
+			Error:      a.Error,
+			StartedAt:  tables.ProtoTimeOfColumn(a.StartedAt),
+			FinishedAt: tables.ProtoTimeOfColumn(a.FinishedAt),
+			UndoneAt:   tables.ProtoTimeOfColumn(a.UndoneAt),
 		})
 	}
 	job.Actions, err = v.readJobActions(ctx, id, job)
@@ -103,7 +108,8 @@ func (v *Views) readArgsAndResult(ctx context.Context, id uid.Job, flags int32) 
 		return nil, nil, err
 	}
 	if len(rows) > 0 {
-		args, result = rows[0].Args, rows[0].Result
+		args = rows[0].Args
+		result = rows[0].Result
 	}
 	if flags&(tables.FlagArgsInPayloads|tables.FlagResultInPayloads) == 0 {
 		return args, result, nil

@@ -72,7 +72,9 @@ func addLastErrors(ctx context.Context, q *db.Queries, rows []*jobRow) error {
 	var p db.LastFailuresParams
 	for i, r := range rows {
 		if r.State == tables.StateReleased && r.Attempt > 0 {
-			p.Ords, p.Ids, p.Nodes = append(p.Ords, int32(i)), append(p.Ids, r.WorkflowID), append(p.Nodes, r.Node)
+			p.Ords = append(p.Ords, int32(i))
+			p.Ids = append(p.Ids, r.WorkflowID)
+			p.Nodes = append(p.Nodes, r.Node)
 		}
 	}
 	if len(p.Ords) == 0 {
@@ -88,13 +90,19 @@ func addLastErrors(ctx context.Context, q *db.Queries, rows []*jobRow) error {
 // showLastErrors sets the error of each retryable job to that of its last attempt. For other waiting
 // jobs that are held back, it shows the provider's refusal. rows[i] is the row of jobs[i].
 func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
-	retryable, others := db.LastErrorsParams{}, db.LastRefusalsParams{Mark: retry.MailsHeld}
+	retryable := db.LastErrorsParams{}
+	others := db.LastRefusalsParams{Mark: retry.MailsHeld}
 	for i, j := range jobs {
-		switch state, r := j.GetState(), &rows[i]; {
-		case state == heddlev1.State_STATE_RETRYABLE:
-			retryable.Ords, retryable.Ids, retryable.Nodes = append(retryable.Ords, int32(i)), append(retryable.Ids, r.WorkflowID), append(retryable.Nodes, r.Node)
-		case state == heddlev1.State_STATE_SCHEDULED, state == heddlev1.State_STATE_AVAILABLE:
-			others.Ords, others.Ids, others.Nodes = append(others.Ords, int32(i)), append(others.Ids, r.WorkflowID), append(others.Nodes, r.Node)
+		r := &rows[i]
+		switch j.GetState() {
+		case heddlev1.State_STATE_RETRYABLE:
+			retryable.Ords = append(retryable.Ords, int32(i))
+			retryable.Ids = append(retryable.Ids, r.WorkflowID)
+			retryable.Nodes = append(retryable.Nodes, r.Node)
+		case heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_AVAILABLE:
+			others.Ords = append(others.Ords, int32(i))
+			others.Ids = append(others.Ids, r.WorkflowID)
+			others.Nodes = append(others.Nodes, r.Node)
 		}
 	}
 	if len(retryable.Ords) > 0 {

@@ -250,7 +250,8 @@ func (f *jobFilter) narrowKeyRange(asked *heddlev1.JobFilter) {
 		f.floor, f.top = first, last
 	}
 	if f.node > 0 {
-		f.floor.Node, f.top.Node = f.node, f.node+1
+		f.floor.Node = f.node
+		f.top.Node = f.node + 1
 	}
 }
 
@@ -289,7 +290,8 @@ func (f *jobFilter) narrowToBatch(ctx context.Context, v *Views) error {
 		f.floor.Node = max(f.floor.Node, f.batch)
 		return nil
 	}
-	f.floor.Node, f.top.Node = max(f.floor.Node, batches[0].Lo), min(f.top.Node, batches[0].Hi+1)
+	f.floor.Node = max(f.floor.Node, batches[0].Lo)
+	f.top.Node = min(f.top.Node, batches[0].Hi+1)
 	return nil
 }
 

@@ -34,7 +34,9 @@ func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size i
 		if err != nil {
 			return nil, err
 		}
-		found.rows, found.token, found.searchedBackTo = append(found.rows, part.rows...), part.token, part.searchedBackTo
+		found.rows = append(found.rows, part.rows...)
+		found.token = part.token
+		found.searchedBackTo = part.searchedBackTo
 		if len(found.rows) >= size || found.token == "" || !time.Now().Before(f.deadline) {
 			found.truncate(f, size)
 			return found, nil
@@ -50,9 +52,11 @@ func (found *foundJobs) truncate(f *jobFilter, size int) {
 	found.rows = found.rows[:size]
 	last := &found.rows[size-1]
 	if f.isOrderedByEnd() {
-		found.token, found.searchedBackTo = paging.EndToken(rowEndKey(last)), last.FinishedAt.Time
+		found.token = paging.EndToken(rowEndKey(last))
+		found.searchedBackTo = last.FinishedAt.Time
 	} else {
-		found.token, found.searchedBackTo = paging.Token(rowKey(last)), uid.Time(last.WorkflowID)
+		found.token = paging.Token(rowKey(last))
+		found.searchedBackTo = uid.Time(last.WorkflowID)
 	}
 }
 
@@ -62,10 +66,10 @@ type laneFilter struct {
 	laneHint  string   // a substring of the column key in every matching row, by which Postgres leaves out most others
 }
 
-func newLaneFilter(m *heddlev1.JobFilter) laneFilter {
-	lane := resource.Lane{Key: m.GetKey(), Tenant: m.GetTenant()}
-	if m.GetUses() != "" && routeOfResource(m.GetUses()) == (routeNames{}) {
-		lane.Uses = []string{m.GetUses()}
+func newLaneFilter(asked *heddlev1.JobFilter) laneFilter {
+	lane := resource.Lane{Key: asked.GetKey(), Tenant: asked.GetTenant()}
+	if asked.GetUses() != "" && routeOfResource(asked.GetUses()) == (routeNames{}) {
+		lane.Uses = []string{asked.GetUses()}
 	}
 	f := laneFilter{resources: lane.Names()}
 	for _, name := range f.resources {

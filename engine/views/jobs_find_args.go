@@ -66,7 +66,8 @@ func (v *Views) filterByArgs(ctx context.Context, f *jobFilter, rows []jobRow) (
 	for part := range slices.Chunk(rows, argsBatchSize) {
 		p := db.ArgsOfJobsParams{Most: maxSearchedArgsBytes}
 		for i := range part {
-			p.WorkflowIds, p.Nodes = append(p.WorkflowIds, part[i].WorkflowID), append(p.Nodes, part[i].Node)
+			p.WorkflowIds = append(p.WorkflowIds, part[i].WorkflowID)
+			p.Nodes = append(p.Nodes, part[i].Node)
 		}
 		args, err := v.readArgs(ctx, p)
 		if err != nil {
@@ -118,7 +119,8 @@ func (v *Views) showArgs(ctx context.Context, jobs []*heddlev1.Job, whole bool) 
 		if err != nil {
 			return err
 		}
-		p.WorkflowIds, p.Nodes = append(p.WorkflowIds, id), append(p.Nodes, j.GetNode())
+		p.WorkflowIds = append(p.WorkflowIds, id)
+		p.Nodes = append(p.Nodes, j.GetNode())
 	}
 	undone, err := v.readDB.UndoneAmong(ctx, db.UndoneAmongParams{Ids: p.WorkflowIds, Nodes: p.Nodes})
 	if err != nil {

@@ -21,11 +21,12 @@ func readCutOffs(ctx context.Context, q *db.Queries, keys []paging.Key) (cutOffs
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	var ask db.CutOffAttemptsParams
+	var params db.CutOffAttemptsParams
 	for _, k := range keys {
-		ask.Ids, ask.Nodes = append(ask.Ids, k.ID), append(ask.Nodes, k.Node)
+		params.Ids = append(params.Ids, k.ID)
+		params.Nodes = append(params.Nodes, k.Node)
 	}
-	rows, err := q.CutOffAttempts(ctx, ask)
+	rows, err := q.CutOffAttempts(ctx, params)
 	if err != nil {
 		return nil, fmt.Errorf("attempts that were cut off: %w", err)
 	}
@@ -69,7 +70,12 @@ func (v *Views) findCutOff(ctx context.Context, f *jobFilter, at paging.Key, siz
 				page.end, page.isLast = low, false
 			}
 		}
-		rows, err := v.readDB.CutOffCandidates(ctx, db.CutOffCandidatesParams{WorkflowID: from.ID, Node: from.Node, LowWorkflowID: page.end.ID, LowNode: page.end.Node})
+		rows, err := v.readDB.CutOffCandidates(ctx, db.CutOffCandidatesParams{
+			WorkflowID:    from.ID,
+			Node:          from.Node,
+			LowWorkflowID: page.end.ID,
+			LowNode:       page.end.Node,
+		})
 		if err != nil {
 			return page, err
 		}

@@ -19,16 +19,16 @@ type troubleFilter struct {
 	markOpen, stuck bool
 }
 
-func newTroubleFilter(m *heddlev1.JobFilter) troubleFilter {
-	return troubleFilter{mark: m.GetMark(), markOpen: m.GetMarkOpen(), stuck: m.GetStuck()}
+func newTroubleFilter(asked *heddlev1.JobFilter) troubleFilter {
+	return troubleFilter{mark: asked.GetMark(), markOpen: asked.GetMarkOpen(), stuck: asked.GetStuck()}
 }
 
 // checkMark refuses a condition on the mark whose value is not a mark.
-func checkMark(m *heddlev1.JobFilter) error {
-	if m.Mark == nil || m.GetMark() != 0 && heddlev1.Mark_name[int32(m.GetMark())] != "" {
+func checkMark(asked *heddlev1.JobFilter) error {
+	if asked.Mark == nil || asked.GetMark() != 0 && heddlev1.Mark_name[int32(asked.GetMark())] != "" {
 		return nil
 	}
-	return tables.Invalid("filter.mark is %v, which is not a mark; give one such as MARK_UNDO_FAILED, or leave it out", m.GetMark())
+	return tables.Invalid("filter.mark is %v, which is not a mark; give one such as MARK_UNDO_FAILED, or leave it out", asked.GetMark())
 }
 
 // asksForTrouble reports whether any of the conditions is set.
@@ -39,14 +39,15 @@ func (f *troubleFilter) dropUntroubled(ctx context.Context, q *db.Queries, rows 
 	if !f.asksForTrouble() || len(rows) == 0 {
 		return nil
 	}
-	var ask db.FlowTroublesParams
+	var params db.FlowTroublesParams
 	for k := range rows {
-		ask.Ids, ask.Nodes = append(ask.Ids, k.ID), append(ask.Nodes, k.Node)
+		params.Ids = append(params.Ids, k.ID)
+		params.Nodes = append(params.Nodes, k.Node)
 	}
-	troubles, err := q.FlowTroubles(ctx, ask)
+	troubles, err := q.FlowTroubles(ctx, params)
 	matches := make(map[paging.Key]bool, len(troubles))
 	for _, t := range troubles {
-		k := paging.Key{ID: ask.Ids[t.Ord-1], Node: ask.Nodes[t.Ord-1]}
+		k := paging.Key{ID: params.Ids[t.Ord-1], Node: params.Nodes[t.Ord-1]}
 		hasMark := f.mark == 0 || f.mark == heddlev1.Mark(t.Mark)
 		matches[k] = hasMark && (!f.markOpen || t.MarkOpen) && (!f.stuck || t.StuckAt.Valid)
 	}
@@ -100,7 +101,8 @@ func (v *Views) findByKeys(ctx context.Context, f *jobFilter, at paging.Key, siz
 		}
 		at = page.end
 		if !time.Now().Before(f.deadline) {
-			found.token, found.searchedBackTo = paging.Token(at), uid.Time(at.ID)
+			found.token = paging.Token(at)
+			found.searchedBackTo = uid.Time(at.ID)
 			return found, nil
 		}
 	}
@@ -116,7 +118,12 @@ func (f *jobFilter) troubledFlowKeys(ctx context.Context, q *db.Queries, at pagi
 		return keysOf(q.OpenMarkKeys(ctx, db.OpenMarkKeysParams(span)))
 	}
 	return keysOf(q.MarkKeys(ctx, db.MarkKeysParams{
-		Mark: int16(f.mark), WorkflowID: at.ID, Node: at.Node, LowWorkflowID: f.floor.ID, LowNode: f.floor.Node, MaxRows: limit,
+		Mark:          int16(f.mark),
+		WorkflowID:    at.ID,
+		Node:          at.Node,
+		LowWorkflowID: f.floor.ID,
+		LowNode:       f.floor.Node,
+		MaxRows:       limit,
 	}))
 }
 

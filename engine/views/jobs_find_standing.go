@@ -34,23 +34,29 @@ type standingFilter struct {
 	calls map[paging.Key]string
 }
 
-func newStandingFilter(m *heddlev1.JobFilter) standingFilter {
-	if m == nil {
+func newStandingFilter(asked *heddlev1.JobFilter) standingFilter {
+	if asked == nil {
 		return standingFilter{}
 	}
-	f := standingFilter{at: m.At, waitingFor: m.WaitingFor, undoing: m.Undoing, sinceFrom: timeOrNil(m.GetStandingFrom()), sinceTo: timeOrNil(m.GetStandingTo())}
-	f.mailboxFilling = m.GetMailboxFilling()
+	f := standingFilter{
+		at:         asked.At,
+		waitingFor: asked.WaitingFor,
+		undoing:    asked.Undoing,
+		sinceFrom:  timeOrNil(asked.GetStandingFrom()),
+		sinceTo:    timeOrNil(asked.GetStandingTo()),
+	}
+	f.mailboxFilling = asked.GetMailboxFilling()
 	f.openFlowsOnly = f.mailboxFilling || f.at != nil || f.waitingFor != nil || f.undoing != nil || f.sinceFrom != nil || f.sinceTo != nil
 	return f
 }
 
 // checkStanding refuses conditions on where flows stand that no flow can match.
-func checkStanding(m *heddlev1.JobFilter) error {
-	if m.WaitingFor != nil && (m.GetWaitingFor() == 0 || heddlev1.WaitingFor_name[int32(m.GetWaitingFor())] == "") {
-		return tables.Invalid("filter.waiting_for is %v, which is not something that flows wait for; give one such as WAITING_FOR_MESSAGE, or leave it out", m.GetWaitingFor())
+func checkStanding(asked *heddlev1.JobFilter) error {
+	if asked.WaitingFor != nil && (asked.GetWaitingFor() == 0 || heddlev1.WaitingFor_name[int32(asked.GetWaitingFor())] == "") {
+		return tables.Invalid("filter.waiting_for is %v, which is not something that flows wait for; give one such as WAITING_FOR_MESSAGE, or leave it out", asked.GetWaitingFor())
 	}
-	return errors.Join(tables.CheckText("filter.at", m.GetAt(), tables.MaxNameBytes),
-		tables.CheckTime("filter.standing_from", m.GetStandingFrom()), tables.CheckTime("filter.standing_to", m.GetStandingTo()))
+	return errors.Join(tables.CheckText("filter.at", asked.GetAt(), tables.MaxNameBytes),
+		tables.CheckTime("filter.standing_from", asked.GetStandingFrom()), tables.CheckTime("filter.standing_to", asked.GetStandingTo()))
 }
 
 // matchesStanding reports whether a flow stands where the filter asks, and since when it asks.
@@ -86,7 +92,8 @@ func (f *standingFilter) dropStandingElsewhere(ctx context.Context, q *db.Querie
 		}
 		maps.DeleteFunc(rows, func(k paging.Key, _ *jobRow) bool { return filling[k].Node == 0 })
 	}
-	standings, err := readStandings(ctx, q, slices.Collect(maps.Keys(rows)), false)
+	const withErrors = false
+	standings, err := readStandings(ctx, q, slices.Collect(maps.Keys(rows)), withErrors)
 	maps.DeleteFunc(rows, func(k paging.Key, _ *jobRow) bool { return standings[k] == nil || !f.matchesStanding(standings[k]) })
 	if f.calls != nil {
 		for k := range rows {
@@ -142,10 +149,10 @@ func (v *Views) findStanding(ctx context.Context, f *jobFilter, at paging.Key, s
 			return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyChunk, error) { return chunkOfKeys(keys, from, int(n)), nil })
 		}
 	}
-	ask := db.StandingKeysBetweenParams{Routes: routes, AnyGroup: !complete, Names: []string{}}
+	params := db.StandingKeysBetweenParams{Routes: routes, AnyGroup: !complete, Names: []string{}}
 	for _, g := range groups {
 		if f.allowsGroup(g) || f.asksForFailing() && g.waitsForJobs() {
-			ask.Names = append(ask.Names, g.name)
+			params.Names = append(params.Names, g.name)
 		}
 	}
 	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyChunk, error) {
@@ -153,8 +160,12 @@ func (v *Views) findStanding(ctx context.Context, f *jobFilter, at paging.Key, s
 		if err != nil {
 			return keyChunk{}, err
 		}
-		ask.WorkflowID, ask.Node, ask.LowWorkflowID, ask.LowNode, ask.MaxRows = from.ID, from.Node, low.ID, low.Node, n
-		keys, err := keysOf(v.readDB.StandingKeysBetween(ctx, ask))
+		params.WorkflowID = from.ID
+		params.Node = from.Node
+		params.LowWorkflowID = low.ID
+		params.LowNode = low.Node
+		params.MaxRows = n
+		keys, err := keysOf(v.readDB.StandingKeysBetween(ctx, params))
 		if len(keys) == int(n) {
 			return chunkFromLimit(keys, int(n)), err
 		}
@@ -188,16 +199,19 @@ func (v *Views) standingKeys(ctx context.Context, f *standingFilter, groups []st
 		}
 		childMayFail = more
 	}
-	ask := db.KeysOfStandGroupsParams{
-		Timed: f.sinceFrom != nil || f.sinceTo != nil, MaxRows: maxCount + 1,
-		SinceFrom: timeOrInfinity(f.sinceFrom, pgtype.NegativeInfinity), SinceTo: timeOrInfinity(f.sinceTo, pgtype.Infinity),
+	params := db.KeysOfStandGroupsParams{
+		Timed:     f.sinceFrom != nil || f.sinceTo != nil,
+		MaxRows:   maxCount + 1,
+		SinceFrom: timeOrInfinity(f.sinceFrom, pgtype.NegativeInfinity),
+		SinceTo:   timeOrInfinity(f.sinceTo, pgtype.Infinity),
 	}
 	for _, g := range groups {
 		if f.allowsGroup(g) || childMayFail && g.waitsForJobs() {
-			ask.Routes, ask.Names = append(ask.Routes, g.route), append(ask.Names, g.name)
+			params.Routes = append(params.Routes, g.route)
+			params.Names = append(params.Names, g.name)
 		}
 	}
-	rows, err := v.readDB.KeysOfStandGroups(ctx, ask)
+	rows, err := v.readDB.KeysOfStandGroups(ctx, params)
 	if err != nil || len(rows) > maxCount {
 		return nil, false, err
 	}
@@ -208,7 +222,7 @@ func (v *Views) standingKeys(ctx context.Context, f *standingFilter, groups []st
 	return slices.Compact(keys), true, nil
 }
 
-// groupsAt returns every group that can have flows which stand at a call. standGroup explains their names.
+// groupsAt returns every group that can have flows which stand at a call. standingGroup explains their names.
 func groupsAt(routes []int32, call string) []standingGroup {
 	var groups []standingGroup
 	for _, route := range routes {

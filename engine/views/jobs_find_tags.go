@@ -23,7 +23,9 @@ func (v *Views) findTagged(ctx context.Context, f *jobFilter, token string, size
 	if err != nil || len(index) == 0 {
 		return nil, err
 	}
-	from, low := f.top, paging.Key{ID: index[0].WorkflowID, Node: index[0].Node}
+	from := f.top
+	low := paging.Key{ID: index[0].WorkflowID, Node: index[0].Node}
+	// Jobs below low are older than the index, which may lack their tags.
 	indexCoversAll := low.Compare(f.floor) <= 0
 	if indexCoversAll {
 		low = f.floor
@@ -39,7 +41,12 @@ func (v *Views) findTagged(ctx context.Context, f *jobFilter, token string, size
 		return nil, nil
 	}
 	rows, err := v.readDB.TaggedJobs(ctx, db.TaggedJobsParams{
-		Hash: tables.TagHash([]byte(f.tag), false), WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, MaxRows: maxKeysPerRead,
+		Hash:          tables.TagHash([]byte(f.tag), false),
+		WorkflowID:    from.ID,
+		Node:          from.Node,
+		LowWorkflowID: low.ID,
+		LowNode:       low.Node,
+		MaxRows:       maxKeysPerRead,
 	})
 	tagIsCommon := len(rows) == maxKeysPerRead
 	if err != nil || tagIsCommon && (f.isOrderedByEnd() || f.states.Outcomes == 0) {
@@ -64,7 +71,8 @@ func (v *Views) findTagged(ctx context.Context, f *jobFilter, token string, size
 	if tagIsCommon {
 		low = paging.Key{ID: rows[len(rows)-1].WorkflowID, Node: rows[len(rows)-1].Node}
 	}
-	found.token, found.searchedBackTo = paging.Token(low), uid.Time(low.ID)
+	found.token = paging.Token(low)
+	found.searchedBackTo = uid.Time(low.ID)
 	return found, nil
 }
 
@@ -99,7 +107,8 @@ func tagsIn(opts []byte) (tags []string) {
 
 // searchesOfWorkflows returns the searches whose merged results are the workflows that a request asks for.
 func searchesOfWorkflows(q *db.Queries, req *heddlev1.ListRequest, filter tables.StateSet) []workflowSearch {
-	tag, start := req.GetTag(), strings.ToLower(req.GetNameStart())
+	tag := req.GetTag()
+	start := strings.ToLower(req.GetNameStart())
 	// Postgres gets only the ASCII part of the prefix, since it may lower other letters differently from Go.
 	asciiPrefix := req.GetNameStart()
 	if i := strings.IndexFunc(asciiPrefix, func(r rune) bool { return r > '~' }); i >= 0 {
@@ -111,7 +120,11 @@ func searchesOfWorkflows(q *db.Queries, req *heddlev1.ListRequest, filter tables
 	}
 	if tag != "" && req.GetUnique() == "" {
 		searches = []workflowSearch{{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
-			return q.TaggedWorkflows(ctx, db.TaggedWorkflowsParams{Hash: tables.TagHash([]byte(tag), true), ID: from.ID, MaxRows: int32(limit)})
+			return q.TaggedWorkflows(ctx, db.TaggedWorkflowsParams{
+				Hash:    tables.TagHash([]byte(tag), true),
+				ID:      from.ID,
+				MaxRows: int32(limit),
+			})
 		}}}
 	}
 	for i := range searches {

@@ -62,7 +62,8 @@ func (v *Views) flowRoutesNamed(ctx context.Context, name, start string) ([]int3
 
 // workflowMatcher returns a function that reports whether a row has the states, the name and the tag that a request asks for.
 func workflowMatcher(req *heddlev1.ListRequest, states tables.StateSet) func(*db.Workflow) bool {
-	tag, start := req.GetTag(), strings.ToLower(req.GetNameStart())
+	tag := req.GetTag()
+	start := strings.ToLower(req.GetNameStart())
 	return func(w *db.Workflow) bool {
 		return states.Has(tables.BatchState(w.State, w.Outcome)) &&
 			(req.GetName() == "" || textOrEmpty(w.Name) == req.GetName()) &&
@@ -73,7 +74,8 @@ func workflowMatcher(req *heddlev1.ListRequest, states tables.StateSet) func(*db
 
 // withoutEarlierRuns returns a search that leaves out the runs that Again has ended.
 func (v *Views) withoutEarlierRuns(search workflowSearch) workflowSearch {
-	between, keep := search.Between, search.Keep
+	between := search.Between
+	keep := search.Keep
 	var earlier []uid.Workflow // among the rows that were read last
 	search.Between = func(ctx context.Context, from, low paging.Key, limit int) ([]db.Workflow, error) {
 		rows, err := between(ctx, from, low, limit)
@@ -141,10 +143,20 @@ func (v *Views) openLoneFlowSearch(routes []int32) workflowSearch {
 func (v *Views) endedLoneFlowSearch(outcome dag.Outcome, routes []int32) workflowSearch {
 	return workflowSearch{
 		Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
-			return boundOf(v.readDB.EndedLoneFlowsBound(ctx, db.EndedLoneFlowsBoundParams{Outcome: int16(outcome), ID: from.ID, Rows: rows}))
+			return boundOf(v.readDB.EndedLoneFlowsBound(ctx, db.EndedLoneFlowsBoundParams{
+				Outcome: int16(outcome),
+				ID:      from.ID,
+				Rows:    rows,
+			}))
 		},
 		Between: v.rowsOfIDs(func(ctx context.Context, from, low uid.Workflow, limit int32) ([]uid.Workflow, error) {
-			return v.readDB.EndedLoneFlowsBetween(ctx, db.EndedLoneFlowsBetweenParams{Outcome: int16(outcome), ID: from, LowID: low, Routes: routes, MaxRows: limit})
+			return v.readDB.EndedLoneFlowsBetween(ctx, db.EndedLoneFlowsBetweenParams{
+				Outcome: int16(outcome),
+				ID:      from,
+				LowID:   low,
+				Routes:  routes,
+				MaxRows: limit,
+			})
 		}),
 	}
 }

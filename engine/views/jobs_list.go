@@ -175,7 +175,11 @@ func (v *Views) readyKeys(ctx context.Context, f *jobFilter) (keys []paging.Key,
 	}
 	if !f.states.Available && !f.states.Running {
 		rows, err := v.readDB.LaterKeys(ctx, db.LaterKeysParams{
-			Now: tables.TimeParam(f.now), AnyRoute: f.anyRoute, Routes: f.routes, MostStreams: maxStreamsRead + 1, MaxRows: maxNotDueKeys + 1,
+			Now:         tables.TimeParam(f.now),
+			AnyRoute:    f.anyRoute,
+			Routes:      f.routes,
+			MostStreams: maxStreamsRead + 1,
+			MaxRows:     maxNotDueKeys + 1,
 		})
 		if err != nil || len(rows) > maxNotDueKeys || rows[0].Streams > maxStreamsRead {
 			return nil, false, err
@@ -223,7 +227,8 @@ func (v *Views) findAmong(ctx context.Context, f *jobFilter, at paging.Key, size
 		}
 		if len(found.rows) >= size || !time.Now().Before(f.deadline) {
 			if len(keysBelow(at, 1)) > 0 {
-				found.token, found.searchedBackTo = paging.Token(at), uid.Time(at.ID)
+				found.token = paging.Token(at)
+				found.searchedBackTo = uid.Time(at.ID)
 			}
 			return found, nil
 		}
@@ -235,7 +240,8 @@ func (v *Views) findAmong(ctx context.Context, f *jobFilter, at paging.Key, size
 func readJobRows(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging.Key]*jobRow, error) {
 	p := db.ViewJobsParams{}
 	for _, k := range keys {
-		p.WorkflowIds, p.Nodes = append(p.WorkflowIds, k.ID), append(p.Nodes, k.Node)
+		p.WorkflowIds = append(p.WorkflowIds, k.ID)
+		p.Nodes = append(p.Nodes, k.Node)
 	}
 	rows, err := q.ViewJobs(ctx, p)
 	if err != nil {
@@ -258,19 +264,25 @@ func (v *Views) findByAge(ctx context.Context, f *jobFilter, at paging.Key, size
 	err := v.inSnapshot(ctx, func(q *db.Queries) error {
 		scan := func(bound boundFunc, between func(*db.Queries, *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error)) error {
 			search := paging.Search[jobRow, paging.Key]{
-				Bound: f.boundAboveFloor(q, bound), Between: between(q, f), Keep: func(r *jobRow) bool { return f.matches(v, r) }, Position: rowKey,
+				Bound:    f.boundAboveFloor(q, bound),
+				Between:  between(q, f),
+				Keep:     func(r *jobRow) bool { return f.matches(v, r) },
+				Position: rowKey,
 			}
 			rows, next, err := search.Scan(ctx, at, size, f.deadline)
 			merged.Add(rows, next)
 			return err
 		}
 		if f.states.Open() && !f.asksForEndTime() {
-			bound, between := openBound, openBetween
+			bound := openBound
+			between := openBetween
 			if f.onlyRetryable() {
-				bound, between = attemptedBound, attemptedBetween
+				bound = attemptedBound
+				between = attemptedBetween
 			}
 			if f.asksForError() {
-				bound, between = attemptedBound, failingBetween
+				bound = attemptedBound
+				between = failingBetween
 			}
 			if err := scan(bound, between); err != nil {
 				return err
@@ -293,7 +305,8 @@ func (v *Views) findByAge(ctx context.Context, f *jobFilter, at paging.Key, size
 	merged.Cut(size)
 	found := &foundJobs{rows: merged.Rows}
 	if merged.Next != nil {
-		found.token, found.searchedBackTo = paging.Token(*merged.Next), uid.Time(merged.Next.ID)
+		found.token = paging.Token(*merged.Next)
+		found.searchedBackTo = uid.Time(merged.Next.ID)
 	}
 	return found, nil
 }
@@ -328,8 +341,20 @@ func finishedBound(ctx context.Context, q *db.Queries, from paging.Key, rows int
 func attemptedBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error) {
 	return func(ctx context.Context, from, low paging.Key, limit int) ([]jobRow, error) {
 		rows, err := q.JobsAgainBetween(ctx, db.JobsAgainBetweenParams{
-			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
-			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Now: tables.TimeParam(f.now), MaxRows: int32(limit),
+			WorkflowID:    from.ID,
+			Node:          from.Node,
+			LowWorkflowID: low.ID,
+			LowNode:       low.Node,
+			AnyRoute:      f.anyRoute,
+			Routes:        f.routes,
+			AnyBatch:      f.batch < 0,
+			Batch:         f.batch,
+			Name:          f.name,
+			Tag:           []byte(f.tag),
+			Lane:          f.laneHint,
+			Args:          f.argsHint,
+			Now:           tables.TimeParam(f.now),
+			MaxRows:       int32(limit),
 		})
 		converted := make([]jobRow, len(rows))
 		for i, r := range rows {
@@ -342,11 +367,24 @@ func attemptedBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.
 func openBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error) {
 	return func(ctx context.Context, from, low paging.Key, limit int) ([]jobRow, error) {
 		rows, err := q.OpenJobsBetween(ctx, db.OpenJobsBetweenParams{
-			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
-			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint,
-			Blocked: f.states.Blocked, Available: f.states.Available || f.states.Running,
-			Scheduled: f.states.Scheduled || f.states.Running, Retryable: f.states.Retryable || f.states.Running,
-			Now: tables.TimeParam(f.now), MaxRows: int32(limit),
+			WorkflowID:    from.ID,
+			Node:          from.Node,
+			LowWorkflowID: low.ID,
+			LowNode:       low.Node,
+			AnyRoute:      f.anyRoute,
+			Routes:        f.routes,
+			AnyBatch:      f.batch < 0,
+			Batch:         f.batch,
+			Name:          f.name,
+			Tag:           []byte(f.tag),
+			Lane:          f.laneHint,
+			Args:          f.argsHint,
+			Blocked:       f.states.Blocked,
+			Available:     f.states.Available || f.states.Running,
+			Scheduled:     f.states.Scheduled || f.states.Running,
+			Retryable:     f.states.Retryable || f.states.Running,
+			Now:           tables.TimeParam(f.now),
+			MaxRows:       int32(limit),
 		})
 		converted := make([]jobRow, len(rows))
 		for i, r := range rows {
@@ -359,9 +397,23 @@ func openBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, 
 func finishedBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error) {
 	return func(ctx context.Context, from, low paging.Key, limit int) ([]jobRow, error) {
 		rows, err := q.FinishedJobsBetween(ctx, db.FinishedJobsBetweenParams{
-			WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node, AnyRoute: f.anyRoute, Routes: f.routes,
-			AnyBatch: f.batch < 0, Batch: f.batch, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Errors: f.errorPatterns, Outcomes: f.states.Outcomes,
-			EndedFrom: timeOrInfinity(cmp.Or(f.endedFrom, f.openAt), pgtype.NegativeInfinity), EndedTo: timeOrInfinity(f.endedTo, pgtype.Infinity), MaxRows: int32(limit),
+			WorkflowID:    from.ID,
+			Node:          from.Node,
+			LowWorkflowID: low.ID,
+			LowNode:       low.Node,
+			AnyRoute:      f.anyRoute,
+			Routes:        f.routes,
+			AnyBatch:      f.batch < 0,
+			Batch:         f.batch,
+			Name:          f.name,
+			Tag:           []byte(f.tag),
+			Lane:          f.laneHint,
+			Args:          f.argsHint,
+			Errors:        f.errorPatterns,
+			Outcomes:      f.states.Outcomes,
+			EndedFrom:     timeOrInfinity(cmp.Or(f.endedFrom, f.openAt), pgtype.NegativeInfinity),
+			EndedTo:       timeOrInfinity(f.endedTo, pgtype.Infinity),
+			MaxRows:       int32(limit),
 		})
 		converted := make([]jobRow, len(rows))
 		for i, r := range rows {
@@ -392,8 +444,10 @@ func (v *Views) findByEnd(ctx context.Context, f *jobFilter, token string, size 
 				continue
 			}
 			walk := paging.Search[jobRow, paging.EndKey]{
-				Bound: unsuccessfulBound(q, f, outcome, floor), Between: unsuccessfulBetween(q, f, outcome),
-				Keep: func(r *jobRow) bool { return f.matches(v, r) }, Position: rowEndKey,
+				Bound:    unsuccessfulBound(q, f, outcome, floor),
+				Between:  unsuccessfulBetween(q, f, outcome),
+				Keep:     func(r *jobRow) bool { return f.matches(v, r) },
+				Position: rowEndKey,
 			}
 			rows, next, err := walk.Scan(ctx, at, size, f.deadline)
 			if err != nil {
@@ -412,7 +466,8 @@ func (v *Views) findByEnd(ctx context.Context, f *jobFilter, token string, size 
 	merged.Cut(size)
 	found := &foundJobs{rows: merged.Rows}
 	if merged.Next != nil {
-		found.token, found.searchedBackTo = paging.EndToken(*merged.Next), merged.Next.At
+		found.token = paging.EndToken(*merged.Next)
+		found.searchedBackTo = merged.Next.At
 	}
 	return found, nil
 }
@@ -430,8 +485,13 @@ func rowEndKey(r *jobRow) paging.EndKey { return paging.EndKey{At: r.FinishedAt.
 func unsuccessfulBound(q *db.Queries, f *jobFilter, outcome dag.Outcome, floor paging.EndKey) func(context.Context, paging.EndKey, int32) (paging.EndKey, bool, error) {
 	return func(ctx context.Context, from paging.EndKey, step int32) (paging.EndKey, bool, error) {
 		rows, err := q.EndedOtherBound(ctx, db.EndedOtherBoundParams{
-			Outcome: int16(outcome), FinishedAt: tables.TimeParam(from.At), WorkflowID: from.ID, Node: from.Node,
-			FirstID: f.floor.ID, LastID: f.top.ID, Rows: step,
+			Outcome:    int16(outcome),
+			FinishedAt: tables.TimeParam(from.At),
+			WorkflowID: from.ID,
+			Node:       from.Node,
+			FirstID:    f.floor.ID,
+			LastID:     f.top.ID,
+			Rows:       step,
 		})
 		if err != nil || len(rows) == 0 {
 			return floor, false, err
@@ -447,9 +507,23 @@ func unsuccessfulBound(q *db.Queries, f *jobFilter, outcome dag.Outcome, floor p
 func unsuccessfulBetween(q *db.Queries, f *jobFilter, outcome dag.Outcome) func(context.Context, paging.EndKey, paging.EndKey, int) ([]jobRow, error) {
 	return func(ctx context.Context, from, low paging.EndKey, limit int) ([]jobRow, error) {
 		rows, err := q.EndedOtherBetween(ctx, db.EndedOtherBetweenParams{
-			Outcome: int16(outcome), FinishedAt: tables.TimeParam(from.At), WorkflowID: from.ID, Node: from.Node,
-			LowFinishedAt: tables.TimeParam(low.At), LowWorkflowID: low.ID, LowNode: low.Node, FirstID: f.floor.ID, LastID: f.top.ID,
-			AnyRoute: f.anyRoute, Routes: f.routes, Name: f.name, Tag: []byte(f.tag), Lane: f.laneHint, Args: f.argsHint, Errors: f.errorPatterns, MaxRows: int32(limit),
+			Outcome:       int16(outcome),
+			FinishedAt:    tables.TimeParam(from.At),
+			WorkflowID:    from.ID,
+			Node:          from.Node,
+			LowFinishedAt: tables.TimeParam(low.At),
+			LowWorkflowID: low.ID,
+			LowNode:       low.Node,
+			FirstID:       f.floor.ID,
+			LastID:        f.top.ID,
+			AnyRoute:      f.anyRoute,
+			Routes:        f.routes,
+			Name:          f.name,
+			Tag:           []byte(f.tag),
+			Lane:          f.laneHint,
+			Args:          f.argsHint,
+			Errors:        f.errorPatterns,
+			MaxRows:       int32(limit),
 		})
 		converted := make([]jobRow, len(rows))
 		for i, r := range rows {
@@ -489,7 +563,8 @@ func (v *Views) JobsByID(ctx context.Context, ids []uid.Job) (map[uid.Job]*heddl
 // showWorkflows fills in the names of the jobs' workflows, the unique keys of both, and the live
 // runs of flows that have continued. rows[i] is the row of jobs[i].
 func (v *Views) showWorkflows(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
-	ids, keys := make([]uid.Workflow, len(rows)), uniqueKeyFields{}
+	ids := make([]uid.Workflow, len(rows))
+	keys := uniqueKeyFields{}
 	for i := range rows {
 		ids[i] = rows[i].WorkflowID
 		keys.add(ids[i], rows[i].Flags, &jobs[i].Unique)

@@ -17,7 +17,9 @@ import (
 func asksByDue(req *heddlev1.JobServiceListRequest, f *jobFilter) bool {
 	rest := proto.CloneOf(req.GetFilter())
 	if rest != nil {
-		rest.States, rest.Kind, rest.Queue = nil, nil, nil
+		rest.States = nil
+		rest.Kind = nil
+		rest.Queue = nil
 	}
 	onlyNotDue := f.states.Outcomes == 0 && !f.states.Blocked && !f.states.Available && !f.states.Running
 	return req.GetByDue() && !req.GetWithArgs() && req.WorkflowId == nil && proto.Size(rest) == 0 && onlyNotDue && !f.matchesNothing
@@ -38,7 +40,11 @@ func (v *Views) findByDue(ctx context.Context, f *jobFilter, token string, size 
 		}
 	}
 	notDue, err := v.readDB.LaterKeys(ctx, db.LaterKeysParams{
-		Now: tables.TimeParam(f.now), AnyRoute: f.anyRoute, Routes: f.routes, MostStreams: maxStreamsRead + 1, MaxRows: maxNotDueKeys + 1,
+		Now:         tables.TimeParam(f.now),
+		AnyRoute:    f.anyRoute,
+		Routes:      f.routes,
+		MostStreams: maxStreamsRead + 1,
+		MaxRows:     maxNotDueKeys + 1,
 	})
 	if err != nil || len(notDue) > maxNotDueKeys || notDue[0].Streams > maxStreamsRead {
 		return nil, err
@@ -46,14 +52,16 @@ func (v *Views) findByDue(ctx context.Context, f *jobFilter, token string, size 
 	var due []paging.EndKey
 	for _, r := range notDue {
 		k := paging.EndKey{At: r.RunAt.Time, Key: paging.Key{ID: r.WorkflowID, Node: r.Node}}
-		if r.Node != 0 && k.Compare(after) > 0 && f.states.Has(jobState(&jobRow{State: tables.StateReleased, RunAt: r.RunAt, Attempt: r.Attempt}, f.now)) {
+		state := jobState(&jobRow{State: tables.StateReleased, RunAt: r.RunAt, Attempt: r.Attempt}, f.now)
+		if r.Node != 0 && k.Compare(after) > 0 && f.states.Has(state) {
 			due = append(due, k)
 		}
 	}
 	slices.SortFunc(due, paging.EndKey.Compare)
 	found := &foundJobs{}
 	if len(due) > size {
-		due, found.token = due[:size], paging.EndToken(due[size-1])
+		due = due[:size]
+		found.token = paging.EndToken(due[size-1])
 	}
 	keys := make([]paging.Key, len(due))
 	for i, k := range due {

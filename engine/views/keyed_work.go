@@ -60,13 +60,15 @@ func (v *Views) IdempotencyKeys(ctx context.Context, req *heddlev1.JobServiceKey
 // readIdempotencyKeys returns the idempotency keys of the jobs that a search has found. If some do not fit
 // into the page, it truncates found, so that the next page begins with them.
 func (v *Views) readIdempotencyKeys(ctx context.Context, f *jobFilter, found *foundJobs) ([]*heddlev1.KeyedWork, error) {
-	keys, jobs := make([]paging.Key, len(found.rows)), make([]*heddlev1.Job, len(found.rows))
+	keys := make([]paging.Key, len(found.rows))
+	jobs := make([]*heddlev1.Job, len(found.rows))
 	for i := range found.rows {
 		job, err := v.jobFromRow(ctx, &found.rows[i], f.now)
 		if err != nil {
 			return nil, err
 		}
-		keys[i], jobs[i] = rowKey(&found.rows[i]), job
+		keys[i] = rowKey(&found.rows[i])
+		jobs[i] = job
 	}
 	if err := v.showWorkflows(ctx, found.rows, jobs); err != nil {
 		return nil, err
@@ -98,8 +100,16 @@ func (v *Views) readIdempotencyKeys(ctx context.Context, f *jobFilter, found *fo
 func keyedWorkOf(job *heddlev1.Job, step stepKey) *heddlev1.KeyedWork {
 	unique := cmp.Or(job.GetUnique(), job.GetWorkflowUnique())
 	return &heddlev1.KeyedWork{
-		IdempotencyKey: step.key, JobId: job.GetId(), Kind: job.GetKind(), Step: step.name, Unique: unique, State: job.GetState(),
-		CutOff: step.cutOff, Guessed: step.guessed, CreatedAt: job.GetCreatedAt(), FinishedAt: job.GetFinishedAt(),
+		IdempotencyKey: step.key,
+		JobId:          job.GetId(),
+		Kind:           job.GetKind(),
+		Step:           step.name,
+		Unique:         unique,
+		State:          job.GetState(),
+		CutOff:         step.cutOff,
+		Guessed:        step.guessed,
+		CreatedAt:      job.GetCreatedAt(),
+		FinishedAt:     job.GetFinishedAt(),
 	}
 }
 
@@ -214,7 +224,7 @@ func (v *Views) callOrderOfRoute(ctx context.Context, route int32) (*callOrder, 
 	if err != nil {
 		return nil, err
 	}
-	counts, _, err := v.countGroups(ctx, groups, 1)
+	counts, _, err := v.countStandingGroups(ctx, groups, 1)
 	if err != nil {
 		return nil, err
 	}

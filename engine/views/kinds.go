@@ -38,7 +38,10 @@ func (v *Views) Kinds(ctx context.Context, req *heddlev1.StatsServiceKindsReques
 	}
 	width := time.Duration(minutes) * time.Minute
 	rows, err := v.readDB.KindPeriods(ctx, db.KindPeriodsParams{
-		FromAt: tables.TimeParam(now.Truncate(time.Minute).Add(-width)), Width: pgtype.Interval{Microseconds: width.Microseconds(), Valid: true}, AnyRoute: f.anyRoute, Routes: f.routes,
+		FromAt:   tables.TimeParam(now.Truncate(time.Minute).Add(-width)),
+		Width:    pgtype.Interval{Microseconds: width.Microseconds(), Valid: true},
+		AnyRoute: f.anyRoute,
+		Routes:   f.routes,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("statistics of kinds: %w", err)
@@ -71,17 +74,30 @@ func kindStats(kind string, rows [3]*db.KindPeriodsRow) *heddlev1.KindStats {
 		if r == nil {
 			continue
 		}
-		p := &heddlev1.KindPeriod{From: tables.ProtoTimeOfColumn(r.Began), Succeeded: r.Succeeded, Failed: r.Failed, Retried: r.Retried, Cancelled: r.Cancelled}
-		periods[i], times[i] = p, tables.UnpackTimes(r.Times)
+		p := &heddlev1.KindPeriod{
+			From:      tables.ProtoTimeOfColumn(r.Began),
+			Succeeded: r.Succeeded,
+			Failed:    r.Failed,
+			Retried:   r.Retried,
+			Cancelled: r.Cancelled,
+		}
+		periods[i] = p
+		times[i] = tables.UnpackTimes(r.Times)
 		if len(r.Times) > 0 {
 			ran, waited := times[i].Percentile(50)
-			p.RunP50, p.WaitP50 = durationpb.New(ran), durationpb.New(waited)
+			p.RunP50 = durationpb.New(ran)
+			p.WaitP50 = durationpb.New(waited)
 			ran, waited = times[i].Percentile(95)
-			p.RunP95, p.WaitP95 = durationpb.New(ran), durationpb.New(waited)
+			p.RunP95 = durationpb.New(ran)
+			p.WaitP95 = durationpb.New(waited)
 		}
 	}
 	return &heddlev1.KindStats{
-		Kind: kind, Now: periods[0], HourEarlier: periods[1], DayEarlier: periods[2], Slower: max(slowdownFactor(times[0], times[1]), slowdownFactor(times[0], times[2])),
+		Kind:        kind,
+		Now:         periods[0],
+		HourEarlier: periods[1],
+		DayEarlier:  periods[2],
+		Slower:      max(slowdownFactor(times[0], times[1]), slowdownFactor(times[0], times[2])),
 	}
 }
 

@@ -43,9 +43,10 @@ func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *h
 	if err != nil {
 		return nil, err
 	}
-	resp, err := v.nodes(ctx, id, batch, tables.NewStateSet(req.GetStates()), after.Node, size, now)
+	resp, err := v.readNodePage(ctx, id, batch, tables.NewStateSet(req.GetStates()), after.Node, size, now)
 	if err == nil {
-		err = v.showArgs(ctx, resp.GetJobs(), false)
+		const wholeArgs = false
+		err = v.showArgs(ctx, resp.GetJobs(), wholeArgs)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("nodes of workflow %s: %w", id, err)
@@ -58,7 +59,7 @@ func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *h
 	return resp, nil
 }
 
-func (v *Views) nodes(ctx context.Context, id uid.Workflow, batch dag.ID, states tables.StateSet, after, size int32, now time.Time) (*heddlev1.NodesResponse, error) {
+func (v *Views) readNodePage(ctx context.Context, id uid.Workflow, batch dag.ID, states tables.StateSet, after, size int32, now time.Time) (*heddlev1.NodesResponse, error) {
 	found, more, err := v.nodesBetween(ctx, id, batch, states, after, math.MaxInt32, int(size), now)
 	if err != nil || len(found) == 0 {
 		return &heddlev1.NodesResponse{}, err
@@ -104,14 +105,32 @@ type nodeRow struct {
 // until. They are the direct members of batch, unless that is AllNodes. more reports whether others follow.
 func (v *Views) nodesBetween(ctx context.Context, id uid.Workflow, batch dag.ID, states tables.StateSet, after, until int32, size int, now time.Time) (found []nodeRow, more bool, err error) {
 	jobs, err := v.readDB.NodeJobs(ctx, db.NodeJobsParams{
-		WorkflowID: id, After: after, Until: until, Batch: int32(batch), MaxRows: int32(size) + 1, Now: tables.TimeParam(now), Leased: v.leasedNodes(id),
-		Blocked: states.Blocked, Running: states.Running, Available: states.Available, Scheduled: states.Scheduled, Retryable: states.Retryable, Outcomes: states.Outcomes,
+		WorkflowID: id,
+		After:      after,
+		Until:      until,
+		Batch:      int32(batch),
+		MaxRows:    int32(size) + 1,
+		Now:        tables.TimeParam(now),
+		Leased:     v.leasedNodes(id),
+		Blocked:    states.Blocked,
+		Running:    states.Running,
+		Available:  states.Available,
+		Scheduled:  states.Scheduled,
+		Retryable:  states.Retryable,
+		Outcomes:   states.Outcomes,
 	})
 	if err != nil {
 		return nil, false, err
 	}
 	batches, err := v.readDB.NodeBatches(ctx, db.NodeBatchesParams{
-		WorkflowID: id, After: after, Until: until, Parent: int32(batch), MaxRows: int32(size) + 1, Blocked: states.Blocked, Running: states.Running, Outcomes: states.Outcomes,
+		WorkflowID: id,
+		After:      after,
+		Until:      until,
+		Parent:     int32(batch),
+		MaxRows:    int32(size) + 1,
+		Blocked:    states.Blocked,
+		Running:    states.Running,
+		Outcomes:   states.Outcomes,
 	})
 	if err != nil {
 		return nil, false, err

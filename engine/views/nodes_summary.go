@@ -30,7 +30,12 @@ func (v *Views) readNodeSummaries(ctx context.Context, id uid.Workflow, nodes []
 	if len(nodes) == 0 {
 		return summaries, nil
 	}
-	rows, err := v.readDB.NodeFacts(ctx, db.NodeFactsParams{WorkflowID: id, Nodes: nodes, Leased: v.leasedNodes(id), Now: tables.TimeParam(now)})
+	rows, err := v.readDB.NodeFacts(ctx, db.NodeFactsParams{
+		WorkflowID: id,
+		Nodes:      nodes,
+		Leased:     v.leasedNodes(id),
+		Now:        tables.TimeParam(now),
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -73,7 +73,9 @@ func namesFlow(f *heddlev1.JobFilter, defaults []heddlev1.State) bool {
 		return namesFirstNode(f.GetId())
 	}
 	rest := proto.CloneOf(f)
-	rest.WorkflowId, rest.Id, rest.States = nil, nil, nil
+	rest.WorkflowId = nil
+	rest.Id = nil
+	rest.States = nil
 	rest.MarkOpen = false // a dismissal of marks adds it
 	narrowed := len(f.GetStates()) > 0 && slices.ContainsFunc(defaults, func(s heddlev1.State) bool { return !slices.Contains(f.GetStates(), s) })
 	return !hasConditions(rest) && !narrowed
@@ -177,7 +179,8 @@ func (v *Views) otherRunsToDelete(ctx context.Context, sel *heddlev1.Selection, 
 		}
 		inChains = append(inChains, run)
 		if !seen[chain] {
-			seen[chain], onePerChain = true, append(onePerChain, run)
+			seen[chain] = true
+			onePerChain = append(onePerChain, run)
 		}
 	}
 	if len(inChains) == 0 {
@@ -203,7 +206,8 @@ func (v *Views) countOtherRuns(ctx context.Context, sel *heddlev1.Selection, gra
 	const maxRuns = 100_000
 	runs := slices.AppendSeq(slices.Clone(*loneFlows), maps.Keys(graphs))
 	if len(runs) > maxRuns {
-		runs, counts.more = runs[:maxRuns], true
+		runs = runs[:maxRuns]
+		counts.more = true
 	}
 	others, open, err := v.otherRunsToDelete(ctx, sel, runs, maxRuns)
 	if err != nil {
@@ -212,7 +216,8 @@ func (v *Views) countOtherRuns(ctx context.Context, sel *heddlev1.Selection, gra
 	counts.more = counts.more || len(others) == maxRuns
 	for _, run := range open {
 		jobs := max(graphs[run], 1)
-		counts.jobs, counts.passedOver = counts.jobs-jobs, counts.passedOver+jobs
+		counts.jobs = counts.jobs - jobs
+		counts.passedOver = counts.passedOver + jobs
 		delete(graphs, run)
 	}
 	withChildren, err := v.readDB.EndedWorkflowSizes(ctx, others)
@@ -339,17 +344,23 @@ func (v *Views) newRunsAmong(ctx context.Context, op *RunningOperation, rows []j
 	if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && !op.Request.GetForce() {
 		cancelled |= tables.FlagStopping
 	}
-	ask := db.BegunAnewSinceParams{Seen: op.Seen, Before: uid.First(op.At.Add(time.Millisecond)), Signal: op.Request.GetSignal(), Message: op.ID.String()}
+	params := db.BegunAnewSinceParams{
+		Seen:    op.Seen,
+		Before:  uid.First(op.At.Add(time.Millisecond)),
+		Signal:  op.Request.GetSignal(),
+		Message: op.ID.String(),
+	}
 	byRun := map[uid.Workflow]*jobRow{}
 	for i := range rows {
 		if r := &rows[i]; r.Node == 1 && r.Flags&tables.FlagFlow != 0 && r.Flags&cancelled == 0 {
-			ask.Ids, byRun[r.WorkflowID] = append(ask.Ids, r.WorkflowID), r
+			params.Ids = append(params.Ids, r.WorkflowID)
+			byRun[r.WorkflowID] = r
 		}
 	}
-	if len(ask.Ids) == 0 {
+	if len(params.Ids) == 0 {
 		return nil, nil
 	}
-	runs, err := v.mainDB.BegunAnewSince(ctx, ask)
+	runs, err := v.mainDB.BegunAnewSince(ctx, params)
 	var jobs []model.OperationJob
 	for _, run := range runs {
 		jobs = append(jobs, operationJob(byRun[run]))

@@ -30,9 +30,15 @@ type dryRun struct {
 
 func (v *Views) newDryRun(req *heddlev1.OperationServiceCountRequest, planner Planner) *dryRun {
 	return &dryRun{
-		v: v, planner: planner, plan: &model.Plan{Reached: map[uid.Job]bool{}},
+		v:       v,
+		planner: planner,
+		plan:    &model.Plan{Reached: map[uid.Job]bool{}},
 		req: &heddlev1.OperationServiceStartRequest{
-			Action: req.GetAction(), Force: req.GetForce(), Downstream: req.GetDownstream(), FromCall: req.GetFromCall(), Signal: req.GetSignal(),
+			Action:     req.GetAction(),
+			Force:      req.GetForce(),
+			Downstream: req.GetDownstream(),
+			FromCall:   req.GetFromCall(),
+			Signal:     req.GetSignal(),
 		},
 	}
 }

@@ -14,7 +14,7 @@ import (
 // functions, and whatever lies inside them. A cancel of one node spares only those inside it; top is that node, or 0.
 // The flag of a cleanup node never changes, so this needs no lock.
 func withoutCleanup(ctx context.Context, q *db.Queries, rows []jobRow, top int32) ([]jobRow, error) {
-	ask := db.CleanupContainersParams{Top: top}
+	params := db.CleanupContainersParams{Top: top}
 	cleansUp := map[paging.Key]bool{}
 	for i := range rows {
 		container := paging.Key{ID: rows[i].WorkflowID, Node: rows[i].Batch}
@@ -22,10 +22,11 @@ func withoutCleanup(ctx context.Context, q *db.Queries, rows []jobRow, top int32
 			continue
 		}
 		cleansUp[container] = false
-		ask.Ids, ask.Nodes = append(ask.Ids, container.ID), append(ask.Nodes, container.Node)
+		params.Ids = append(params.Ids, container.ID)
+		params.Nodes = append(params.Nodes, container.Node)
 	}
-	if len(ask.Ids) > 0 {
-		found, err := q.CleanupContainers(ctx, ask)
+	if len(params.Ids) > 0 {
+		found, err := q.CleanupContainers(ctx, params)
 		if err != nil {
 			return nil, fmt.Errorf("find the jobs that clean up: %w", err)
 		}

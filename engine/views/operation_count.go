@@ -48,8 +48,14 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 		}
 	}
 	return &heddlev1.OperationServiceCountResponse{
-		Jobs: counts.jobs, Workflows: counts.workflows, More: counts.more, Spared: counts.spared, OpenMarks: counts.openMarks,
-		PassedOver: counts.passedOver, Repeats: check.plan.Repeats(), Notes: check.plan.Notes(),
+		Jobs:       counts.jobs,
+		Workflows:  counts.workflows,
+		More:       counts.more,
+		Spared:     counts.spared,
+		OpenMarks:  counts.openMarks,
+		PassedOver: counts.passedOver,
+		Repeats:    check.plan.Repeats(),
+		Notes:      check.plan.Notes(),
 	}, nil
 }
 
@@ -141,7 +147,7 @@ func (v *Views) forEachSelectedByID(ctx context.Context, action heddlev1.Action,
 }
 
 // forEachMatching passes the jobs that match a filter to add, page by page. If it stops early,
-// at the time until or after maxCounted jobs, more is true.
+// at the time until or after maxOperationCount jobs, more is true.
 func (v *Views) forEachMatching(ctx context.Context, filter *heddlev1.JobFilter, until time.Time, add func([]jobRow) error) (more bool, err error) {
 	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: filter})
 	if err != nil {

@@ -40,7 +40,13 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 			return nil, err
 		}
 		ops[i] = &RunningOperation{Operation: model.Operation{
-			ID: r.ID, Author: r.Author, Stop: r.Stop, Request: req, At: r.CreatedAt.Time, Seen: r.Seen, Cursor: r.Cursor,
+			ID:      r.ID,
+			Author:  r.Author,
+			Stop:    r.Stop,
+			Request: req,
+			At:      r.CreatedAt.Time,
+			Seen:    r.Seen,
+			Cursor:  r.Cursor,
 		}}
 		ops[i].tried, ops[i].trialPassed = trialOf(r)
 		ops[i].failed = r.Failed

@@ -57,9 +57,13 @@ func (v *Views) filterMatchedAtStart(ctx context.Context, op *RunningOperation, 
 	for i := range rows {
 		r := &rows[i]
 		if r.State == tables.StateEnded {
-			ended.Ords, ended.Ids, ended.Nodes = append(ended.Ords, int32(i)), append(ended.Ids, r.WorkflowID), append(ended.Nodes, r.Node)
+			ended.Ords = append(ended.Ords, int32(i))
+			ended.Ids = append(ended.Ids, r.WorkflowID)
+			ended.Nodes = append(ended.Nodes, r.Node)
 		} else {
-			open.Ords, open.Ids, open.Nodes = append(open.Ords, int32(i)), append(open.Ids, r.WorkflowID), append(open.Nodes, r.Node)
+			open.Ords = append(open.Ords, int32(i))
+			open.Ids = append(open.Ids, r.WorkflowID)
+			open.Nodes = append(open.Nodes, r.Node)
 		}
 	}
 	matched := make([]bool, len(rows))

@@ -58,7 +58,8 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	if sel.GetWholeFlows() && action != heddlev1.Action_ACTION_DELETE {
 		return nil, false, tables.Invalid("selection.whole_flows is only for a delete, since other actions always take the live run; leave it out")
 	}
-	ids, filtered := len(sel.GetIds()), hasConditions(sel.GetFilter())
+	ids := len(sel.GetIds())
+	filtered := hasConditions(sel.GetFilter())
 	switch {
 	case ids > 0 && (sel.GetFilter() != nil || sel.GetAll()):
 		return nil, false, tables.Invalid("selection has ids and also a filter or all; set only one of them")
@@ -182,7 +183,8 @@ func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
 	}
 	total, more := row.Total, row.More
 	if more { // the count at the start ran out of time, so the total grows as the operation goes on
-		total, more = max(total, row.Done), !row.FinishedAt.Valid || row.Stop
+		total = max(total, row.Done)
+		more = !row.FinishedAt.Valid || row.Stop
 	}
 	var tried []string
 	for i, id := range row.TriedIds {
@@ -190,12 +192,27 @@ func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
 	}
 	_, passed := trialOf(row)
 	return &heddlev1.Operation{
-		Tried: tried, Trying: req.GetTryFirst() > 0 && !passed && !row.FinishedAt.Valid && !row.Stop,
-		Id: row.ID.String(), Action: req.GetAction(), Selection: req.GetSelection(), Note: req.GetNote(), Author: row.Author,
-		CreatedAt: tables.ProtoTimeOfColumn(row.CreatedAt), FinishedAt: tables.ProtoTimeOfColumn(row.FinishedAt), Total: total, More: more,
-		Done: row.Done, Changed: row.Changed, PassedOver: row.PassedOver, Failed: row.Failed, Error: textOrEmpty(row.Error),
-		Force: req.GetForce(), Signal: req.GetSignal(), FromCall: req.GetFromCall(),
-		StopRequested: row.Stop, StoppedBy: textOrEmpty(row.StoppedBy),
+		Tried:         tried,
+		Trying:        req.GetTryFirst() > 0 && !passed && !row.FinishedAt.Valid && !row.Stop,
+		Id:            row.ID.String(),
+		Action:        req.GetAction(),
+		Selection:     req.GetSelection(),
+		Note:          req.GetNote(),
+		Author:        row.Author,
+		CreatedAt:     tables.ProtoTimeOfColumn(row.CreatedAt),
+		FinishedAt:    tables.ProtoTimeOfColumn(row.FinishedAt),
+		Total:         total,
+		More:          more,
+		Done:          row.Done,
+		Changed:       row.Changed,
+		PassedOver:    row.PassedOver,
+		Failed:        row.Failed,
+		Error:         textOrEmpty(row.Error),
+		Force:         req.GetForce(),
+		Signal:        req.GetSignal(),
+		FromCall:      req.GetFromCall(),
+		StopRequested: row.Stop,
+		StoppedBy:     textOrEmpty(row.StoppedBy),
 	}, nil
 }
 

@@ -79,8 +79,16 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 		}
 		since := found.At.Sub(c.Last.AsTime())
 		p := &heddlev1.Problem{
-			Type: heddlev1.ProblemType_PROBLEM_TYPE_FAILURES, Subject: c.Kind, Title: c.Kind + " fails", Cause: c.Error, Count: c.Jobs,
-			First: tables.ProtoTime(c.began), Last: c.Last, Ongoing: c.Retrying > 0 || c.hasOpenMark || since < ongoingAfterFailure, Path: failuresPath(c.FailureGroup), Failures: c.FailureGroup,
+			Type:     heddlev1.ProblemType_PROBLEM_TYPE_FAILURES,
+			Subject:  c.Kind,
+			Title:    c.Kind + " fails",
+			Cause:    c.Error,
+			Count:    c.Jobs,
+			First:    tables.ProtoTime(c.began),
+			Last:     c.Last,
+			Ongoing:  c.Retrying > 0 || c.hasOpenMark || since < ongoingAfterFailure,
+			Path:     failuresPath(c.FailureGroup),
+			Failures: c.FailureGroup,
 		}
 		found.All = append(found.All, p)
 		if !p.Ongoing && since < ongoingWithoutSuccess {
@@ -97,13 +105,13 @@ func (v *Views) markOngoingWithoutSuccess(ctx context.Context, quiet []*heddlev1
 		return nil
 	}
 	minute := func(p *heddlev1.Problem) time.Time { return p.Last.AsTime().Truncate(time.Minute) }
-	ask := db.LastSuccessesParams{Since: tables.TimeParam(minute(quiet[len(quiet)-1]))}
+	params := db.LastSuccessesParams{Since: tables.TimeParam(minute(quiet[len(quiet)-1]))}
 	for _, p := range quiet {
-		ask.Kinds = append(ask.Kinds, p.Subject)
+		params.Kinds = append(params.Kinds, p.Subject)
 	}
-	slices.Sort(ask.Kinds)
-	ask.Kinds = slices.Compact(ask.Kinds)
-	rows, err := v.readDB.LastSuccesses(ctx, ask)
+	slices.Sort(params.Kinds)
+	params.Kinds = slices.Compact(params.Kinds)
+	rows, err := v.readDB.LastSuccesses(ctx, params)
 	succeeded := make(map[string]time.Time, len(rows))
 	for _, r := range rows {
 		succeeded[r.Kind] = r.Minute.Time
@@ -137,24 +145,25 @@ func (v *Views) addNoWorkerProblems(ctx context.Context, search model.ProblemSea
 	if err != nil {
 		return err
 	}
-	var ask db.DueOfRoutesParams
+	var params db.DueOfRoutesParams
 	for _, r := range due {
 		if _, handled := search.Serves(r.Queue, r.Kind); !handled {
-			ask.Routes = append(ask.Routes, r.ID)
+			params.Routes = append(params.Routes, r.ID)
 		}
 	}
-	if len(ask.Routes) == 0 {
+	if len(params.Routes) == 0 {
 		return nil
 	}
 	if search.WithoutKey != "" {
-		ask.But = &search.WithoutKey
+		params.But = &search.WithoutKey
 	}
-	ask.MaxRows = int32(min(maxCount, max(minCountPerRoute, 10*maxCount/len(ask.Routes))))
-	rows, err := v.readDB.DueOfRoutes(ctx, ask)
+	params.MaxRows = int32(min(maxCount, max(minCountPerRoute, 10*maxCount/len(params.Routes))))
+	rows, err := v.readDB.DueOfRoutes(ctx, params)
 	if err != nil {
 		return err
 	}
-	problems, kinds := map[string]*heddlev1.Problem{}, map[string][]string{}
+	problems := map[string]*heddlev1.Problem{}
+	kinds := map[string][]string{}
 	for _, r := range rows {
 		route, err := v.writer.Route(ctx, r.Route)
 		if err != nil {
@@ -163,13 +172,18 @@ func (v *Views) addNoWorkerProblems(ctx context.Context, search model.ProblemSea
 		p := problems[route.Queue]
 		if p == nil {
 			p = &heddlev1.Problem{
-				Type: heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER, Subject: route.Queue, Count: &heddlev1.Count{}, First: tables.ProtoTimeOfColumn(r.Oldest), Ongoing: true,
-				Path: "/jobs?state=available&q=" + url.QueryEscape(searchWord("queue", route.Queue)),
+				Type:    heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER,
+				Subject: route.Queue,
+				Count:   &heddlev1.Count{},
+				First:   tables.ProtoTimeOfColumn(r.Oldest),
+				Ongoing: true,
+				Path:    "/jobs?state=available&q=" + url.QueryEscape(searchWord("queue", route.Queue)),
 			}
-			problems[route.Queue], found.All = p, append(found.All, p)
+			problems[route.Queue] = p
+			found.All = append(found.All, p)
 		}
 		p.Count.N += r.Jobs
-		p.Count.More = p.Count.More || r.Jobs == int64(ask.MaxRows)
+		p.Count.More = p.Count.More || r.Jobs == int64(params.MaxRows)
 		if r.Oldest.Time.Before(p.First.AsTime()) {
 			p.First = tables.ProtoTimeOfColumn(r.Oldest)
 		}
@@ -180,9 +194,11 @@ func (v *Views) addNoWorkerProblems(ctx context.Context, search model.ProblemSea
 		if more := len(names) - maxKindsNamed; more > 0 {
 			names = append(names[:maxKindsNamed], fmt.Sprintf("%d more", more))
 		}
-		p.Title, p.Cause = "Queue "+queue+" has no worker", "no connected worker polls it; waiting: "+strings.Join(names, ", ")
+		p.Title = "Queue " + queue + " has no worker"
+		p.Cause = "no connected worker polls it; waiting: " + strings.Join(names, ", ")
 		if polled, _ := search.Serves(queue, ""); polled {
-			p.Title, p.Cause = "Queue "+queue+" has jobs without a worker", "its workers have no handler for "+strings.Join(names, ", ")
+			p.Title = "Queue " + queue + " has jobs without a worker"
+			p.Cause = "its workers have no handler for " + strings.Join(names, ", ")
 		}
 	}
 	return nil

@@ -25,7 +25,12 @@ func (v *Views) addStuckFlowProblems(ctx context.Context, search model.ProblemSe
 	for _, r := range rows {
 		if search.WithoutKey == "" || r.Key != search.WithoutKey {
 			stuck.all = append(stuck.all, failure{
-				job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, route: r.Route, key: r.Key, error: r.Error, first: r.StuckAt.Time, last: laterOf(r.FinishedAt.Time, r.StuckAt.Time),
+				job:   uid.Job{Workflow: r.WorkflowID, Node: r.Node},
+				route: r.Route,
+				key:   r.Key,
+				error: r.Error,
+				first: r.StuckAt.Time,
+				last:  laterOf(r.FinishedAt.Time, r.StuckAt.Time),
 			})
 		}
 	}
@@ -37,8 +42,16 @@ func (v *Views) addStuckFlowProblems(ctx context.Context, search model.ProblemSe
 			words += " " + searchWord("like", c.Error)
 		}
 		found.All = append(found.All, &heddlev1.Problem{
-			Type: heddlev1.ProblemType_PROBLEM_TYPE_STUCK, Subject: c.Kind, Title: c.Kind + " is stuck", Cause: c.Error, Count: c.Jobs,
-			First: c.First, Last: c.Last, Ongoing: true, Path: "/jobs?q=" + url.QueryEscape(words), Failures: c.FailureGroup,
+			Type:     heddlev1.ProblemType_PROBLEM_TYPE_STUCK,
+			Subject:  c.Kind,
+			Title:    c.Kind + " is stuck",
+			Cause:    c.Error,
+			Count:    c.Jobs,
+			First:    c.First,
+			Last:     c.Last,
+			Ongoing:  true,
+			Path:     "/jobs?q=" + url.QueryEscape(words),
+			Failures: c.FailureGroup,
 		})
 	}
 	return err
@@ -67,11 +80,19 @@ func (v *Views) addOpenMarkProblems(ctx context.Context, _ model.ProblemSearch, 
 		p := byTitle[title]
 		if p == nil {
 			p = &heddlev1.Problem{
-				Type: heddlev1.ProblemType_PROBLEM_TYPE_MARKED, Subject: route.Kind, Title: title, Cause: r.Reason, Count: &heddlev1.Count{More: more}, Mark: mark,
-				First: tables.ProtoTimeOfColumn(r.First), Last: tables.ProtoTimeOfColumn(r.Last), Ongoing: true,
-				Path: "/jobs?q=" + url.QueryEscape(searchWord("kind", route.Kind)+" undo:"+flow.MarkWords[mark]+" problem:mark"),
+				Type:    heddlev1.ProblemType_PROBLEM_TYPE_MARKED,
+				Subject: route.Kind,
+				Title:   title,
+				Cause:   r.Reason,
+				Count:   &heddlev1.Count{More: more},
+				Mark:    mark,
+				First:   tables.ProtoTimeOfColumn(r.First),
+				Last:    tables.ProtoTimeOfColumn(r.Last),
+				Ongoing: true,
+				Path:    "/jobs?q=" + url.QueryEscape(searchWord("kind", route.Kind)+" undo:"+flow.MarkWords[mark]+" problem:mark"),
 			}
-			byTitle[title], found.All = p, append(found.All, p)
+			byTitle[title] = p
+			found.All = append(found.All, p)
 		}
 		p.Count.N += r.Flows
 		if !r.OneReason || r.Reason != p.Cause {

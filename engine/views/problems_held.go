@@ -56,7 +56,9 @@ type streamSample struct{ db.TurnedAwayFromParams }
 
 // add adds the part of a stream that is due from a time on. If from is zero, it adds the part that is not due yet.
 func (p *streamSample) add(s db.StreamEndsRow, from time.Time) {
-	p.Routes, p.Keys, p.Priorities = append(p.Routes, s.Route), append(p.Keys, s.Key), append(p.Priorities, s.Priority)
+	p.Routes = append(p.Routes, s.Route)
+	p.Keys = append(p.Keys, s.Key)
+	p.Priorities = append(p.Priorities, s.Priority)
 	p.Froms = append(p.Froms, pgtype.Timestamptz{Time: from, Valid: !from.IsZero()})
 }
 
@@ -65,7 +67,8 @@ func (p *streamSample) readHeldBack(ctx context.Context, q *db.Queries, maxJobs 
 	if len(p.Routes) == 0 {
 		return nil, nil
 	}
-	p.Mark, p.MaxRows = retry.MailsHeld, int32(min(maxJobs, max(minSampledJobs, maxCount/len(p.Routes))))
+	p.Mark = retry.MailsHeld
+	p.MaxRows = int32(min(maxJobs, max(minSampledJobs, maxCount/len(p.Routes))))
 	return q.TurnedAwayFrom(ctx, p.TurnedAwayFromParams)
 }
 
@@ -74,8 +77,14 @@ func (v *Views) addClosedProblems(ctx context.Context, found *model.Problems) er
 	closings, err := v.Closings(ctx)
 	for _, c := range closings {
 		found.All = append(found.All, &heddlev1.Problem{
-			Type: heddlev1.ProblemType_PROBLEM_TYPE_CLOSED, Subject: c.Resource, Title: c.Resource + " is closed", Cause: c.Cause,
-			First: timestamppb.New(c.Since), Until: timestamppb.New(c.Until), Ongoing: true, Path: "/limits?prefix=" + url.QueryEscape(c.Resource),
+			Type:    heddlev1.ProblemType_PROBLEM_TYPE_CLOSED,
+			Subject: c.Resource,
+			Title:   c.Resource + " is closed",
+			Cause:   c.Cause,
+			First:   timestamppb.New(c.Since),
+			Until:   timestamppb.New(c.Until),
+			Ongoing: true,
+			Path:    "/limits?prefix=" + url.QueryEscape(c.Resource),
 		})
 	}
 	return err
@@ -87,7 +96,8 @@ func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
-	all, byName := make([]model.Closing, len(rows)), make(map[string]*model.Closing, len(rows))
+	all := make([]model.Closing, len(rows))
+	byName := make(map[string]*model.Closing, len(rows))
 	for i, r := range rows {
 		all[i] = model.Closing{Resource: r.Resource, Since: r.Since.Time, Until: r.Until.Time}
 		byName[r.Resource] = &all[i]
@@ -99,7 +109,8 @@ func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
 	for _, c := range closers {
 		name := c.Note[:max(strings.LastIndex(c.Note, " until "), 0)]
 		if p := byName[name]; p != nil && !c.At.Time.Before(p.Since) {
-			p.Cause, p.ByPerson = "closed by "+cmp.Or(c.Author, "hand"), true
+			p.Cause = "closed by " + cmp.Or(c.Author, "hand")
+			p.ByPerson = true
 		}
 	}
 	return all, v.addRefusals(ctx, byName)
@@ -129,7 +140,8 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 	}
 	heldBack, err := sinceClosing.readHeldBack(ctx, v.readDB, maxSampledJobsOfClosing)
 	for _, r := range heldBack {
-		closingOfPart[r.Part-1].Cause, closingOfPart[r.Part-1].Refusal = refusalIn(r.Error), r.Error
+		closingOfPart[r.Part-1].Cause = refusalIn(r.Error)
+		closingOfPart[r.Part-1].Refusal = r.Error
 	}
 	return err
 }
@@ -149,14 +161,21 @@ func (v *Views) addHeldBackProblems(ctx context.Context, notDue *streamSample, f
 		p := byKind[route.Kind]
 		if p == nil {
 			p = &heddlev1.Problem{
-				Type: heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK, Subject: route.Kind, Title: route.Kind + " is held back", Count: &heddlev1.Count{},
-				First: tables.ProtoTimeOfColumn(r.Since), Ongoing: true, Path: "/jobs?state=scheduled,retryable&q=" + url.QueryEscape(searchWord("kind", route.Kind)),
+				Type:    heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK,
+				Subject: route.Kind,
+				Title:   route.Kind + " is held back",
+				Count:   &heddlev1.Count{},
+				First:   tables.ProtoTimeOfColumn(r.Since),
+				Ongoing: true,
+				Path:    "/jobs?state=scheduled,retryable&q=" + url.QueryEscape(searchWord("kind", route.Kind)),
 			}
-			byKind[route.Kind], found.All = p, append(found.All, p)
+			byKind[route.Kind] = p
+			found.All = append(found.All, p)
 		}
 		p.Count.N += r.Jobs
 		p.Count.More = p.Count.More || r.Jobs == int64(notDue.MaxRows)
-		p.Cause, p.Last = refusalIn(r.Error), tables.ProtoTimeOfColumn(r.FinishedAt)
+		p.Cause = refusalIn(r.Error)
+		p.Last = tables.ProtoTimeOfColumn(r.FinishedAt)
 		if r.Since.Time.Before(p.First.AsTime()) {
 			p.First = tables.ProtoTimeOfColumn(r.Since)
 		}
@@ -166,7 +185,12 @@ func (v *Views) addHeldBackProblems(ctx context.Context, notDue *streamSample, f
 
 // HeldMails returns up to maxJobs mails that the ready-made worker has held back before a time, and that are not due yet.
 func (v *Views) HeldMails(ctx context.Context, before time.Time, maxJobs int32) ([]model.OperationJob, error) {
-	rows, err := v.mainDB.HeldMails(ctx, db.HeldMailsParams{Kind: retry.MailKind, Mark: retry.MailsHeld, Before: tables.TimeParam(before), MaxRows: maxJobs})
+	rows, err := v.mainDB.HeldMails(ctx, db.HeldMailsParams{
+		Kind:    retry.MailKind,
+		Mark:    retry.MailsHeld,
+		Before:  tables.TimeParam(before),
+		MaxRows: maxJobs,
+	})
 	jobs := make([]model.OperationJob, len(rows))
 	for i, r := range rows {
 		jobs[i].ID = uid.Job{Workflow: r.WorkflowID, Node: r.Node}

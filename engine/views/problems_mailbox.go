@@ -49,11 +49,17 @@ func (v *Views) addMailboxProblems(ctx context.Context, _ model.ProblemSearch, f
 		p := byKind[route.Kind]
 		if p == nil {
 			p = &heddlev1.Problem{
-				Type: heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX, Subject: route.Kind, Title: route.Kind + " has a mailbox that is filling up",
-				Cause: fmt.Sprintf("messages of the signal %q are not received as quickly as they come", r.Signal), Count: &heddlev1.Count{More: more},
-				First: tables.ProtoTime(found.At), Ongoing: true, Path: "/jobs?q=" + url.QueryEscape(searchWord("kind", route.Kind)+" problem:mailbox"),
+				Type:    heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX,
+				Subject: route.Kind,
+				Title:   route.Kind + " has a mailbox that is filling up",
+				Cause:   fmt.Sprintf("messages of the signal %q are not received as quickly as they come", r.Signal),
+				Count:   &heddlev1.Count{More: more},
+				First:   tables.ProtoTime(found.At),
+				Ongoing: true,
+				Path:    "/jobs?q=" + url.QueryEscape(searchWord("kind", route.Kind)+" problem:mailbox"),
 			}
-			byKind[route.Kind], found.All = p, append(found.All, p)
+			byKind[route.Kind] = p
+			found.All = append(found.All, p)
 		}
 		p.Count.N++
 		if r.Oldest.Valid && r.Oldest.Time.Before(p.First.AsTime()) {

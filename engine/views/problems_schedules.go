@@ -55,11 +55,11 @@ func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedule
 	if len(all) == 0 {
 		return nil, nil, nil
 	}
-	ask := db.LatestFiresParams{MaxRows: times}
+	params := db.LatestFiresParams{MaxRows: times}
 	for _, s := range all {
-		ask.Ids = append(ask.Ids, s.ID)
+		params.Ids = append(params.Ids, s.ID)
 	}
-	rows, err := v.readDB.LatestFires(ctx, ask)
+	rows, err := v.readDB.LatestFires(ctx, params)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -81,7 +81,8 @@ func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedule
 	}
 	for _, s := range all {
 		if p := problemOfSchedule(s.Name, fires[s.ID], states, int(times)); p != nil {
-			problems, troubled = append(problems, p), append(troubled, s)
+			problems = append(problems, p)
+			troubled = append(troubled, s)
 		}
 	}
 	return problems, troubled, nil
@@ -97,7 +98,8 @@ func problemOfSchedule(name string, fires []db.ScheduleFire, states map[uid.Work
 		if f.Run != nil {
 			state = states[*f.Run]
 		}
-		switch fate := heddlev1.Fate(f.Fate); {
+		fate := heddlev1.Fate(f.Fate)
+		switch {
 		case fate == heddlev1.Fate_FATE_WAITING:
 		case fate == heddlev1.Fate_FATE_SKIPPED, fate == heddlev1.Fate_FATE_MISSED:
 			skips.add(f)
@@ -113,14 +115,20 @@ func problemOfSchedule(name string, fires []db.ScheduleFire, states map[uid.Work
 	var s streak
 	switch {
 	case skips.times >= 2:
-		s, p.Type, p.Title = skips, heddlev1.ProblemType_PROBLEM_TYPE_SCHEDULE_SKIPS, "Schedule "+name+" keeps skipping"
+		s = skips
+		p.Type = heddlev1.ProblemType_PROBLEM_TYPE_SCHEDULE_SKIPS
+		p.Title = "Schedule " + name + " keeps skipping"
 	case fails.times >= 1:
-		s, p.Type, p.Title = fails, heddlev1.ProblemType_PROBLEM_TYPE_SCHEDULE_FAILS, "Schedule "+name+" fails"
+		s = fails
+		p.Type = heddlev1.ProblemType_PROBLEM_TYPE_SCHEDULE_FAILS
+		p.Title = "Schedule " + name + " fails"
 	default:
 		return nil
 	}
 	p.Count = &heddlev1.Count{N: s.times, More: !s.over && len(fires) == limit}
-	p.First, p.Last, p.Cause = tables.ProtoTimeOfColumn(s.first.FireAt), tables.ProtoTimeOfColumn(s.last.FireAt), textOrEmpty(s.last.Reason)
+	p.First = tables.ProtoTimeOfColumn(s.first.FireAt)
+	p.Last = tables.ProtoTimeOfColumn(s.last.FireAt)
+	p.Cause = textOrEmpty(s.last.Reason)
 	if s.first.Since.Valid {
 		p.First = tables.ProtoTimeOfColumn(s.first.Since)
 	}
@@ -145,5 +153,6 @@ func (s *streak) add(f *db.ScheduleFire) {
 	if s.last == nil {
 		s.last = f
 	}
-	s.times, s.first = s.times+int64(max(f.Times, 1)), f
+	s.times = s.times + int64(max(f.Times, 1))
+	s.first = f
 }

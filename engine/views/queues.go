@@ -62,11 +62,13 @@ func (v *Views) QueuesUpTo(ctx context.Context, upTo int64) ([]*heddlev1.Queue, 
 	ids := make([]int32, len(routes))
 	queueOf := make(map[int32]string, len(routes))
 	for i, r := range routes {
-		ids[i], queueOf[r.ID] = r.ID, r.Queue
+		ids[i] = r.ID
+		queueOf[r.ID] = r.Queue
 	}
 	p := db.QueuesWaitingParams{Routes: ids, Now: tables.TimeParam(now), LeasedIds: []uid.Workflow{}, LeasedNodes: []int32{}}
 	for _, l := range v.leases().LeasedBefore(uid.Job{Workflow: paging.LastKey.ID, Node: paging.LastKey.Node}, maxLeasesRead) {
-		p.LeasedIds, p.LeasedNodes = append(p.LeasedIds, l.Job.Workflow), append(p.LeasedNodes, l.Job.Node)
+		p.LeasedIds = append(p.LeasedIds, l.Job.Workflow)
+		p.LeasedNodes = append(p.LeasedNodes, l.Job.Node)
 	}
 	waiting, limit, err := v.waitingByRoute(ctx, p, upTo)
 	if err != nil {

@@ -162,7 +162,8 @@ func (v *Views) sendBatchResults(ctx context.Context, id uid.Workflow, node dag.
 			return fmt.Errorf("batch %d of workflow %s: %w", node, id, err)
 		}
 		if len(batches) > 0 {
-			after, hi = batches[0].Lo-1, batches[0].Hi
+			after = batches[0].Lo - 1
+			hi = batches[0].Hi
 		}
 	}
 	replaced, err := v.mainDB.Additions(ctx, db.AdditionsParams{ID: id, OnlyReplaced: true})
@@ -175,7 +176,12 @@ func (v *Views) sendBatchResults(ctx context.Context, id uid.Workflow, node dag.
 	}
 	for {
 		rows, err := v.mainDB.Results(ctx, db.ResultsParams{
-			WorkflowID: id, Batch: int32(node), After: after, Hi: hi, AsOf: tables.TimeParam(asOf), MaxRows: maxResultsPerPage,
+			WorkflowID: id,
+			Batch:      int32(node),
+			After:      after,
+			Hi:         hi,
+			AsOf:       tables.TimeParam(asOf),
+			MaxRows:    maxResultsPerPage,
 		})
 		if err != nil {
 			return fmt.Errorf("results of batch %d of workflow %s: %w", node, id, err)
@@ -218,7 +224,9 @@ func wasLone(w *db.Workflow) bool { return w.Digest == nil }
 // sendResults sends rows in pages of a bounded size. It adds the arguments and results that are stored in the table payloads.
 func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []db.ResultsRow, send func([]*heddlev1.Result) error) error {
 	for len(rows) > 0 {
-		n, size, inPayloads := 0, 0, []int32(nil)
+		n := 0
+		size := 0
+		inPayloads := []int32(nil)
 		for n < len(rows) && size < maxResultPageBytes {
 			size += len(rows[n].Args) + len(rows[n].Result) + len(rows[n].Error)
 			if rows[n].Flags&(tables.FlagArgsInPayloads|tables.FlagResultInPayloads) != 0 {
@@ -232,7 +240,12 @@ func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []db.Resu
 		for i := range n {
 			r := &rows[i]
 			page[i] = &heddlev1.Result{
-				Node: r.Node, Name: r.Name, Outcome: heddlev1.Outcome(r.Outcome), Result: r.Result, Error: r.Error, Args: r.Args,
+				Node:    r.Node,
+				Name:    r.Name,
+				Outcome: heddlev1.Outcome(r.Outcome),
+				Result:  r.Result,
+				Error:   r.Error,
+				Args:    r.Args,
 			}
 			at[r.Node] = i
 		}
@@ -242,7 +255,8 @@ func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []db.Resu
 				return fmt.Errorf("payloads of workflow %s: %w", id, err)
 			}
 			for _, p := range payloads {
-				switch i := at[p.Node]; {
+				i := at[p.Node]
+				switch {
 				case p.Slot == tables.SlotArgs && rows[i].Flags&tables.FlagArgsInPayloads != 0:
 					page[i].Args = p.Body
 				case p.Slot == tables.SlotResult && rows[i].Flags&tables.FlagResultInPayloads != 0:
@@ -264,7 +278,9 @@ func (v *Views) Ended(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow
 		return nil, nil
 	}
 	rows, err := v.mainDB.EndedWorkflows(ctx, db.EndedWorkflowsParams{
-		Ids: ids, First: slices.MinFunc(ids, uid.Compare), Last: slices.MaxFunc(ids, uid.Compare),
+		Ids:   ids,
+		First: slices.MinFunc(ids, uid.Compare),
+		Last:  slices.MaxFunc(ids, uid.Compare),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("ended workflows: %w", err)
@@ -315,7 +331,12 @@ func (v *Views) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 		}
 		return out, err
 	}
-	out := &heddlev1.WaitResponse{State: jobState(r, now), Error: r.Error, Ended: r.State == tables.StateEnded, Refused: r.Flags&tables.FlagRefused != 0}
+	out := &heddlev1.WaitResponse{
+		State:   jobState(r, now),
+		Error:   r.Error,
+		Ended:   r.State == tables.StateEnded,
+		Refused: r.Flags&tables.FlagRefused != 0,
+	}
 	if out.Ended {
 		_, out.Result, err = v.readArgsAndResult(ctx, job, r.Flags)
 		if err != nil {
@@ -348,7 +369,8 @@ func (v *Views) workflowState(ctx context.Context, id uid.Workflow) (*heddlev1.W
 	case job.State == heddlev1.State_STATE_SUCCEEDED && out.State != job.State:
 		job.Error = "the job itself succeeded, but the nodes that were added to it did not"
 	}
-	out.Result, out.Error = job.Result, job.Error
+	out.Result = job.Result
+	out.Error = job.Error
 	return out, nil
 }
 

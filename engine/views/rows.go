@@ -98,18 +98,27 @@ func textOrEmpty(s *string) string {
 // batchFromRow converts a row to a batch of the API. The counts of members are those that the row stores.
 func batchFromRow(b *db.Batch) *heddlev1.Batch {
 	return &heddlev1.Batch{
-		Node: b.Node, Parent: b.Parent, Name: textOrEmpty(b.Name), State: tables.BatchState(b.State, b.Outcome),
+		Node:             b.Node,
+		Parent:           b.Parent,
+		Name:             textOrEmpty(b.Name),
+		State:            tables.BatchState(b.State, b.Outcome),
 		Members:          outcomeCounts(b.Total, b.Succeeded, b.Failed, b.Cancelled, b.Skipped),
 		Open:             b.Flags&tables.FlagOpen != 0,
 		Hold:             b.Flags&tables.FlagHold != 0,
-		TolerancePercent: b.TolerancePercent, ToleranceCount: b.ToleranceCount,
-		StartedAt: tables.ProtoTimeOfColumn(b.StartedAt), FinishedAt: tables.ProtoTimeOfColumn(b.FinishedAt),
+		TolerancePercent: b.TolerancePercent,
+		ToleranceCount:   b.ToleranceCount,
+		StartedAt:        tables.ProtoTimeOfColumn(b.StartedAt),
+		FinishedAt:       tables.ProtoTimeOfColumn(b.FinishedAt),
 	}
 }
 
 func outcomeCounts(total, succeeded, failed, cancelled, skipped int32) *heddlev1.Counts {
 	return &heddlev1.Counts{
-		Total: int64(total), Succeeded: int64(succeeded), Failed: int64(failed), Cancelled: int64(cancelled), Skipped: int64(skipped),
+		Total:     int64(total),
+		Succeeded: int64(succeeded),
+		Failed:    int64(failed),
+		Cancelled: int64(cancelled),
+		Skipped:   int64(skipped),
 	}
 }
 

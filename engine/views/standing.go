@@ -17,11 +17,12 @@ func readStandings(ctx context.Context, q *db.Queries, keys []paging.Key, withEr
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	ask := db.StandingsOfParams{WithErrors: withErrors}
+	params := db.StandingsOfParams{WithErrors: withErrors}
 	for _, k := range keys {
-		ask.Ids, ask.Nodes = append(ask.Ids, k.ID), append(ask.Nodes, k.Node)
+		params.Ids = append(params.Ids, k.ID)
+		params.Nodes = append(params.Nodes, k.Node)
 	}
-	rows, err := q.StandingsOf(ctx, ask)
+	rows, err := q.StandingsOf(ctx, params)
 	if err != nil {
 		return nil, fmt.Errorf("where flows stand: %w", err)
 	}
@@ -38,7 +39,8 @@ func (v *Views) showStandings(ctx context.Context, ids []uid.Workflow, nodes []i
 	for i := range ids {
 		keys[i] = paging.Key{ID: ids[i], Node: nodes[i]}
 	}
-	standings, err := readStandings(ctx, v.readDB, keys, true)
+	const withErrors = true
+	standings, err := readStandings(ctx, v.readDB, keys, withErrors)
 	for i, k := range keys {
 		if r := standings[k]; r != nil {
 			show(i, standingFromRow(r))
@@ -49,8 +51,12 @@ func (v *Views) showStandings(ctx context.Context, ids []uid.Workflow, nodes []i
 
 func standingFromRow(r *db.StandingsOfRow) *heddlev1.Standing {
 	return &heddlev1.Standing{
-		Call: r.Call, Undoing: r.Undoing, Stopping: r.Flags&(tables.FlagStopping|tables.FlagCancelled) != 0,
-		WaitingFor: heddlev1.WaitingFor(r.WaitingFor), Since: tables.ProtoTimeOfColumn(r.Since), Error: firstLine(r.Error),
+		Call:       r.Call,
+		Undoing:    r.Undoing,
+		Stopping:   r.Flags&(tables.FlagStopping|tables.FlagCancelled) != 0,
+		WaitingFor: heddlev1.WaitingFor(r.WaitingFor),
+		Since:      tables.ProtoTimeOfColumn(r.Since),
+		Error:      firstLine(r.Error),
 	}
 }
 

@@ -40,7 +40,7 @@ func (v *Views) Standings(ctx context.Context, req *heddlev1.FlowServiceStanding
 		return nil, err
 	}
 	defer done()
-	kinds, err := v.countKinds(ctx, kind)
+	kinds, err := v.countStandingsByKind(ctx, kind)
 	if err != nil {
 		return nil, fmt.Errorf("count where flows stand: %w", err)
 	}
@@ -61,7 +61,7 @@ func (v *Views) Standings(ctx context.Context, req *heddlev1.FlowServiceStanding
 // StandingsOfAllKinds is like Standings, but for metrics. It returns the rows of all kinds, in no
 // order and without errors, and leaves out the calls at which no flow stands.
 func (v *Views) StandingsOfAllKinds(ctx context.Context) ([]*heddlev1.FlowKindStandings, error) {
-	kinds, err := v.countKinds(ctx, "")
+	kinds, err := v.countStandingsByKind(ctx, "")
 	if err != nil {
 		return nil, fmt.Errorf("count where flows stand: %w", err)
 	}
@@ -77,13 +77,14 @@ func (v *Views) StandingsOfAllKinds(ctx context.Context) ([]*heddlev1.FlowKindSt
 	return all, nil
 }
 
-// countKinds counts the flows of a kind, or of all if that is empty. It sorts the kinds by name.
-func (v *Views) countKinds(ctx context.Context, kind string) ([]*kindStandings, error) {
+// countStandingsByKind counts the flows of a kind, or of all if that is empty. It sorts the kinds by name.
+func (v *Views) countStandingsByKind(ctx context.Context, kind string) ([]*kindStandings, error) {
 	routes, err := v.readDB.FlowKindRoutes(ctx, kind)
 	if err != nil || len(routes) == 0 {
 		return nil, err
 	}
-	byName, byRoute := map[string]*kindStandings{}, map[int32]*kindStandings{}
+	byName := map[string]*kindStandings{}
+	byRoute := map[int32]*kindStandings{}
 	for _, r := range routes {
 		k := byName[r.Kind]
 		if k == nil {
@@ -123,7 +124,8 @@ func (v *Views) countMarks(ctx context.Context, byRoute map[int32]*kindStandings
 		k.hasMoreMarks = read == maxGroupedRows
 	}
 	for _, r := range rows {
-		k, mark := byRoute[r.Route], heddlev1.Mark(r.Mark)
+		k := byRoute[r.Route]
+		mark := heddlev1.Mark(r.Mark)
 		if k == nil {
 			continue
 		}
@@ -137,7 +139,8 @@ func (v *Views) countMarks(ctx context.Context, byRoute map[int32]*kindStandings
 
 // sums returns the totals of the kind, without its rows.
 func (k *kindStandings) sums() *heddlev1.FlowKindStandings {
-	open, marked := standingCount{more: k.hasMoreStandings}, standingCount{more: k.hasMoreMarks}
+	open := standingCount{more: k.hasMoreStandings}
+	marked := standingCount{more: k.hasMoreMarks}
 	stuck, undoing := open, open
 	for _, c := range k.byStanding {
 		open.add(*c)
@@ -152,7 +155,12 @@ func (k *kindStandings) sums() *heddlev1.FlowKindStandings {
 		marked.add(*c)
 	}
 	return &heddlev1.FlowKindStandings{
-		Kind: k.kind, Open: open.count(), Stuck: stuck.count(), Undoing: undoing.count(), OpenMarks: marked.count(), Oldest: tables.ProtoTimeOfColumn(open.oldest),
+		Kind:      k.kind,
+		Open:      open.count(),
+		Stuck:     stuck.count(),
+		Undoing:   undoing.count(),
+		OpenMarks: marked.count(),
+		Oldest:    tables.ProtoTimeOfColumn(open.oldest),
 	}
 }
 
@@ -164,7 +172,8 @@ func (k *kindStandings) row(c *standingCount) *heddlev1.StandingRow {
 	}
 	return &heddlev1.StandingRow{
 		Standing: &heddlev1.Standing{Call: c.call, Undoing: c.undoing, WaitingFor: c.waitingFor, Since: tables.ProtoTimeOfColumn(c.oldest)},
-		Flows:    c.count(), Filter: filter,
+		Flows:    c.count(),
+		Filter:   filter,
 	}
 }
 
@@ -173,7 +182,10 @@ func (k *kindStandings) markRows() []*heddlev1.StandingRow {
 	for _, mark := range slices.Sorted(maps.Keys(k.marks)) {
 		c := k.marks[mark]
 		rows = append(rows, &heddlev1.StandingRow{
-			Mark: mark, EndedAt: tables.ProtoTimeOfColumn(c.oldest), Flows: c.count(), Filter: &heddlev1.JobFilter{Kind: new(k.kind), Mark: new(mark), MarkOpen: true},
+			Mark:    mark,
+			EndedAt: tables.ProtoTimeOfColumn(c.oldest),
+			Flows:   c.count(),
+			Filter:  &heddlev1.JobFilter{Kind: new(k.kind), Mark: new(mark), MarkOpen: true},
 		})
 	}
 	return rows
@@ -188,7 +200,8 @@ func (v *Views) standingRows(ctx context.Context, k *kindStandings) ([]*heddlev1
 	for _, c := range counts {
 		examples = append(examples, c.example)
 	}
-	details, err := readStandings(ctx, v.readDB, examples, true)
+	const withErrors = true
+	details, err := readStandings(ctx, v.readDB, examples, withErrors)
 	if err != nil {
 		return nil, err
 	}
@@ -220,6 +233,7 @@ func (v *Views) standingRows(ctx context.Context, k *kindStandings) ([]*heddlev1
 // showExample adds the error and the signals of one of a row's flows to the row. example is nil if the row has no flows.
 func showExample(row *heddlev1.StandingRow, example *db.StandingsOfRow) {
 	if example != nil {
-		row.Standing.Error, row.Signals = firstLine(example.Error), flows.Signals(example.Listens)
+		row.Standing.Error = firstLine(example.Error)
+		row.Signals = flows.Signals(example.Listens)
 	}
 }

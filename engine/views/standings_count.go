@@ -42,14 +42,14 @@ func (v *Views) countStandings(ctx context.Context, routes []int32) (counts []st
 	if err != nil {
 		return nil, nil, err
 	}
-	counts, large, err := v.countGroups(ctx, groups, firstCountLimit)
+	counts, large, err := v.countStandingGroups(ctx, groups, firstCountLimit)
 	if err != nil || len(large) == 0 {
 		return counts, hasMore, err
 	}
 	if bound := min(maxCount, maxCountOfAllGroups/len(large)); bound > firstCountLimit {
 		counts = slices.DeleteFunc(counts, func(c standingCount) bool { return c.more })
 		var recounted []standingCount
-		recounted, large, err = v.countGroups(ctx, large, int32(bound))
+		recounted, large, err = v.countStandingGroups(ctx, large, int32(bound))
 		if err != nil {
 			return nil, nil, err
 		}
@@ -59,13 +59,14 @@ func (v *Views) countStandings(ctx context.Context, routes []int32) (counts []st
 	return counts, hasMore, err
 }
 
-// countGroups counts each group up to a bound, and also returns those that have more flows.
-func (v *Views) countGroups(ctx context.Context, groups []standingGroup, bound int32) (counts []standingCount, large []standingGroup, err error) {
-	ask := db.CountStandGroupsParams{MaxRows: bound + 1}
+// countStandingGroups counts each group up to a bound, and also returns those that have more flows.
+func (v *Views) countStandingGroups(ctx context.Context, groups []standingGroup, bound int32) (counts []standingCount, large []standingGroup, err error) {
+	params := db.CountStandGroupsParams{MaxRows: bound + 1}
 	for _, g := range groups {
-		ask.Routes, ask.Names = append(ask.Routes, g.route), append(ask.Names, g.name)
+		params.Routes = append(params.Routes, g.route)
+		params.Names = append(params.Names, g.name)
 	}
-	rows, err := v.readDB.CountStandGroups(ctx, ask)
+	rows, err := v.readDB.CountStandGroups(ctx, params)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -76,8 +77,11 @@ func (v *Views) countGroups(ctx context.Context, groups []standingGroup, bound i
 	for _, r := range rows {
 		counts = append(counts, standingCount{
 			standingKey: standingKey{call: r.Call, undoing: r.Undoing, waitingFor: heddlev1.WaitingFor(r.WaitingFor)},
-			group:       groups[r.Ord-1], flows: min(r.Flows, int64(bound)), more: read[r.Ord-1] > int64(bound),
-			oldest: r.Oldest, example: paging.Key{ID: r.ExampleID, Node: r.ExampleNode},
+			group:       groups[r.Ord-1],
+			flows:       min(r.Flows, int64(bound)),
+			more:        read[r.Ord-1] > int64(bound),
+			oldest:      r.Oldest,
+			example:     paging.Key{ID: r.ExampleID, Node: r.ExampleNode},
 		})
 	}
 	for i, g := range groups {

@@ -51,7 +51,8 @@ func (v *Views) History(ctx context.Context, req *heddlev1.StatsServiceHistoryRe
 	if from.Before(now.Add(-tables.StatsByMinuteFor)) {
 		unit = time.Hour
 	}
-	from, to = from.Truncate(unit), to.Truncate(time.Minute)
+	from = from.Truncate(unit)
+	to = to.Truncate(time.Minute)
 	units := max(int64((to.Sub(from)+unit-1)/unit), 1)
 	width := (units + points - 1) / points
 	points = (units + width - 1) / width
@@ -97,7 +98,11 @@ func (v *Views) LastDay(ctx context.Context) (*heddlev1.Minute, error) {
 // sumStatistics sums up the statistics of a filter's routes into n points of the given width, beginning at from.
 func (v *Views) sumStatistics(ctx context.Context, from time.Time, n int, width time.Duration, f *jobFilter) ([]*heddlev1.Minute, error) {
 	sums, err := v.readDB.SumMinutes(ctx, db.SumMinutesParams{
-		FromAt: tables.TimeParam(from), ToAt: tables.TimeParam(from.Add(time.Duration(n) * width)), Width: int32(width / time.Second), AnyRoute: f.anyRoute, Routes: f.routes,
+		FromAt:   tables.TimeParam(from),
+		ToAt:     tables.TimeParam(from.Add(time.Duration(n) * width)),
+		Width:    int32(width / time.Second),
+		AnyRoute: f.anyRoute,
+		Routes:   f.routes,
 	})
 	if err != nil {
 		return nil, err
@@ -111,9 +116,13 @@ func (v *Views) sumStatistics(ctx context.Context, from time.Time, n int, width 
 			continue
 		}
 		p := points[sum.Point]
-		p.Succeeded, p.Failed, p.Cancelled, p.Retried = sum.Succeeded, sum.Failed, sum.Cancelled, sum.Retried
+		p.Succeeded = sum.Succeeded
+		p.Failed = sum.Failed
+		p.Cancelled = sum.Cancelled
+		p.Retried = sum.Retried
 		if all := sum.Succeeded + sum.Failed + sum.Cancelled + sum.Retried; all > 0 {
-			p.RunUs, p.WaitUs = sum.RunUs/all, sum.WaitUs/all
+			p.RunUs = sum.RunUs / all
+			p.WaitUs = sum.WaitUs / all
 		}
 	}
 	return points, nil

@@ -34,14 +34,14 @@ func (v *Views) Totals(ctx context.Context) (*heddlev1.Totals, error) {
 		return nil, err
 	}
 	defer done()
-	t, err := v.totals(ctx)
+	t, err := v.readTotals(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("totals: %w", err)
 	}
 	return t, nil
 }
 
-func (v *Views) totals(ctx context.Context) (*heddlev1.Totals, error) {
+func (v *Views) readTotals(ctx context.Context) (*heddlev1.Totals, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err
@@ -49,7 +49,12 @@ func (v *Views) totals(ctx context.Context) (*heddlev1.Totals, error) {
 	// To the database, leased jobs are due too. So the limit is raised by their number, and by a
 	// margin for jobs that start meanwhile.
 	maxDue := int64(maxCount + maxCount/10 + min(v.leases().LeaseCount(), maxLeasesRead))
-	ready, err := v.readDB.ReadyCounts(ctx, db.ReadyCountsParams{Now: tables.TimeParam(now), MaxDue: int32(maxDue), MaxRows: maxCount + 1, MostStreams: maxStreamsRead + 1})
+	ready, err := v.readDB.ReadyCounts(ctx, db.ReadyCountsParams{
+		Now:         tables.TimeParam(now),
+		MaxDue:      int32(maxDue),
+		MaxRows:     maxCount + 1,
+		MostStreams: maxStreamsRead + 1,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -68,10 +73,17 @@ func (v *Views) totals(ctx context.Context) (*heddlev1.Totals, error) {
 		return nil, err
 	}
 	t := &heddlev1.Totals{
-		Scheduled: boundedCount(ready.Scheduled), Retryable: boundedCount(ready.Retryable),
-		Running: &heddlev1.Count{N: running}, Blocked: boundedCount(graphs.Blocked + graphs.Parked),
-		Failed: boundedCount(others.Failed), Cancelled: boundedCount(others.Cancelled), Skipped: boundedCount(others.Skipped), Unresolved: boundedCount(others.Unresolved),
-		Workflows: boundedCount(graphs.Workflows + loneFlows), Batches: boundedCount(graphs.Running), Approvals: boundedCount(others.Approvals),
+		Scheduled:  boundedCount(ready.Scheduled),
+		Retryable:  boundedCount(ready.Retryable),
+		Running:    &heddlev1.Count{N: running},
+		Blocked:    boundedCount(graphs.Blocked + graphs.Parked),
+		Failed:     boundedCount(others.Failed),
+		Cancelled:  boundedCount(others.Cancelled),
+		Skipped:    boundedCount(others.Skipped),
+		Unresolved: boundedCount(others.Unresolved),
+		Workflows:  boundedCount(graphs.Workflows + loneFlows),
+		Batches:    boundedCount(graphs.Running),
+		Approvals:  boundedCount(others.Approvals),
 	}
 	t.Available = boundedCount(max(ready.Due-running, 0))
 	t.Available.More = t.Available.More || ready.Due >= maxDue

@@ -47,7 +47,12 @@ type Views struct {
 // New returns the views of a database.
 func New(server *pg.Server, writer Writer) *Views {
 	return &Views{
-		writer: writer, clock: server.Clock, readPool: server.Read, mainDB: db.New(server.Main), readDB: db.New(server.Read),
-		leaseSource: new(atomic.Pointer[Leases]), cardCache: new(cardCache),
+		writer:      writer,
+		clock:       server.Clock,
+		readPool:    server.Read,
+		mainDB:      db.New(server.Main),
+		readDB:      db.New(server.Read),
+		leaseSource: new(atomic.Pointer[Leases]),
+		cardCache:   new(cardCache),
 	}
 }

@@ -15,7 +15,11 @@ import (
 // asWait clears the fields that make no sense for a wait, which no worker runs. Its RunAt is when it
 // ends without a signal, so that is cleared too if it has ended or has no time limit.
 func asWait(job *heddlev1.Job) *heddlev1.Job {
-	job.Queue, job.Options, job.MaxAttempts, job.Priority, job.Dismissed = "", nil, 0, 0, false
+	job.Queue = ""
+	job.Options = nil
+	job.MaxAttempts = 0
+	job.Priority = 0
+	job.Dismissed = false
 	if job.FinishedAt != nil || !job.RunAt.AsTime().Before(model.Never) {
 		job.RunAt = nil
 	}
@@ -39,13 +43,15 @@ func (v *Views) explainWait(ctx context.Context, row *jobRow, now time.Time) (*h
 		if err != nil {
 			return nil, err
 		}
-		code, text = "approval", fmt.Sprintf("it is waiting for somebody to decide: %q", q.GetTitle())
+		code = "approval"
+		text = fmt.Sprintf("it is waiting for somebody to decide: %q", q.GetTitle())
 	} else {
 		var name string
 		if err := json.Unmarshal(args, &name); err != nil {
 			return nil, fmt.Errorf("the name of its signal: %w", err)
 		}
-		code, text = "signal", fmt.Sprintf("it is waiting for the signal %q", name)
+		code = "signal"
+		text = fmt.Sprintf("it is waiting for the signal %q", name)
 	}
 	if at.Before(model.Never) {
 		text += fmt.Sprintf(", until %s at the latest", at.Format(time.RFC3339))

@@ -63,7 +63,8 @@ func (v *Views) showLease(id uid.Job, j *heddlev1.Job) {
 		return
 	}
 	if lease, worker, ok := v.leases().LeaseOf(id); ok {
-		j.State, j.Worker = heddlev1.State_STATE_RUNNING, worker
+		j.State = heddlev1.State_STATE_RUNNING
+		j.Worker = worker
 		j.StartedAt = tables.ProtoTime(time.UnixMicro(lease.GrantedAt))
 	}
 }

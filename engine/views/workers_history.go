@@ -22,10 +22,13 @@ func (v *Views) WorkedIn(ctx context.Context, jobs []uid.Job, workers map[string
 		if last == 0 {
 			last = math.MaxInt32
 		}
-		p.Ids, p.Firsts, p.Lasts = append(p.Ids, job.Workflow), append(p.Firsts, job.Node), append(p.Lasts, last)
+		p.Ids = append(p.Ids, job.Workflow)
+		p.Firsts = append(p.Firsts, job.Node)
+		p.Lasts = append(p.Lasts, last)
 	}
 	for name, since := range workers {
-		p.Workers, p.Since = append(p.Workers, name), append(p.Since, pgtype.Timestamptz{Time: since, Valid: true})
+		p.Workers = append(p.Workers, name)
+		p.Since = append(p.Since, pgtype.Timestamptz{Time: since, Valid: true})
 	}
 	ids, err := v.readDB.WorkedIn(ctx, p)
 	if err != nil {

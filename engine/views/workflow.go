@@ -30,14 +30,15 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 		return nil, err
 	}
 	defer done()
-	w, err := v.workflow(ctx, id)
+	w, err := v.readWorkflow(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	if err := v.showWorkflowTroubles(ctx, []uid.Workflow{id}, []*heddlev1.Workflow{w}); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
-	ids, one := []uid.Workflow{id}, []*heddlev1.Workflow{w}
+	ids := []uid.Workflow{id}
+	one := []*heddlev1.Workflow{w}
 	const onlyFlows = false
 	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, onlyFlows)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
@@ -45,7 +46,7 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 	return w, v.showWhoCancelled(ctx, id, w)
 }
 
-func (v *Views) workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
+func (v *Views) readWorkflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
 		return nil, err
@@ -89,7 +90,12 @@ func (v *Views) workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 // countOpenNodes adds the open nodes of a workflow to its counts. jobs gets all open jobs outside flows.
 // members gets the direct members of each batch if perBatch is set, and otherwise only those of the root.
 func (v *Views) countOpenNodes(ctx context.Context, id uid.Workflow, now time.Time, perBatch bool, own ownBatches, jobs *heddlev1.Counts, members map[int32]*heddlev1.Counts) error {
-	open, err := v.readDB.OpenJobCounts(ctx, db.OpenJobCountsParams{WorkflowID: id, Now: tables.TimeParam(now), Each: perBatch || own != nil, Leased: v.leasedNodes(id)})
+	open, err := v.readDB.OpenJobCounts(ctx, db.OpenJobCountsParams{
+		WorkflowID: id,
+		Now:        tables.TimeParam(now),
+		Each:       perBatch || own != nil,
+		Leased:     v.leasedNodes(id),
+	})
 	if err != nil {
 		return err
 	}
@@ -127,10 +133,17 @@ func sumOf(sums []db.BatchSumsRow, id uid.Workflow) db.BatchSumsRow {
 // so the number of jobs is that of all members minus that of the batches.
 func workflowFromRow(r *db.Workflow, sum db.BatchSumsRow) *heddlev1.Workflow {
 	return &heddlev1.Workflow{
-		Id: r.ID.String(), Name: textOrEmpty(r.Name), State: tables.BatchState(r.State, r.Outcome), Paused: r.Flags&tables.FlagPaused != 0, Open: r.Flags&tables.FlagOpen != 0,
-		CreatedAt: tables.ProtoTimeOfColumn(r.CreatedAt), FinishedAt: tables.ProtoTimeOfColumn(r.FinishedAt), Nodes: r.NextNode - 1, Flow: r.Flags&tables.FlagFlow != 0,
-		Tags:    tagsIn(r.Headers),
-		Members: outcomeCounts(r.Total, r.Succeeded, r.Failed, r.Cancelled, r.Skipped),
+		Id:         r.ID.String(),
+		Name:       textOrEmpty(r.Name),
+		State:      tables.BatchState(r.State, r.Outcome),
+		Paused:     r.Flags&tables.FlagPaused != 0,
+		Open:       r.Flags&tables.FlagOpen != 0,
+		CreatedAt:  tables.ProtoTimeOfColumn(r.CreatedAt),
+		FinishedAt: tables.ProtoTimeOfColumn(r.FinishedAt),
+		Nodes:      r.NextNode - 1,
+		Flow:       r.Flags&tables.FlagFlow != 0,
+		Tags:       tagsIn(r.Headers),
+		Members:    outcomeCounts(r.Total, r.Succeeded, r.Failed, r.Cancelled, r.Skipped),
 		Jobs: &heddlev1.Counts{
 			Total:     int64(r.Total) + sum.Total - sum.Batches,
 			Succeeded: int64(r.Succeeded) + sum.Succeeded - sum.BatchesSucceeded,
@@ -155,8 +168,15 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 		state = heddlev1.State_STATE_RUNNING
 	}
 	w := &heddlev1.Workflow{
-		Id: id.String(), Name: rows[0].Name, State: heddlev1.State_STATE_RUNNING, CreatedAt: tables.ProtoTime(uid.Time(id)),
-		FinishedAt: tables.ProtoTimeOfColumn(rows[0].FinishedAt), Tags: tagsIn(rows[0].Opts), Nodes: 1, Jobs: &heddlev1.Counts{Total: 1}, Members: &heddlev1.Counts{Total: 1},
+		Id:         id.String(),
+		Name:       rows[0].Name,
+		State:      heddlev1.State_STATE_RUNNING,
+		CreatedAt:  tables.ProtoTime(uid.Time(id)),
+		FinishedAt: tables.ProtoTimeOfColumn(rows[0].FinishedAt),
+		Tags:       tagsIn(rows[0].Opts),
+		Nodes:      1,
+		Jobs:       &heddlev1.Counts{Total: 1},
+		Members:    &heddlev1.Counts{Total: 1},
 	}
 	w.Flow = rows[0].Flags&tables.FlagFlow != 0
 	if w.Flow {
@@ -319,7 +339,12 @@ func indexSearchesOfWorkflows(q *db.Queries, name, unique, start string, filter 
 	if unique != "" {
 		return append(searches, workflowSearch{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
 			return q.KeyedWorkflows(ctx, db.KeyedWorkflowsParams{
-				Key: unique, ID: from.ID, Name: name, Running: filter.Running, Outcomes: filter.Outcomes, MaxRows: int32(limit),
+				Key:      unique,
+				ID:       from.ID,
+				Name:     name,
+				Running:  filter.Running,
+				Outcomes: filter.Outcomes,
+				MaxRows:  int32(limit),
 			})
 		}})
 	}
@@ -330,7 +355,12 @@ func indexSearchesOfWorkflows(q *db.Queries, name, unique, start string, filter 
 			},
 			Between: func(ctx context.Context, from, low paging.Key, limit int) ([]db.Workflow, error) {
 				return q.NamedWorkflowsBetween(ctx, db.NamedWorkflowsBetweenParams{
-					ID: from.ID, LowID: low.ID, Name: name, Running: filter.Running, Outcomes: filter.Outcomes, MaxRows: int32(limit),
+					ID:       from.ID,
+					LowID:    low.ID,
+					Name:     name,
+					Running:  filter.Running,
+					Outcomes: filter.Outcomes,
+					MaxRows:  int32(limit),
 				})
 			},
 		})
@@ -342,7 +372,12 @@ func indexSearchesOfWorkflows(q *db.Queries, name, unique, start string, filter 
 			},
 			Between: func(ctx context.Context, from, low paging.Key, limit int) ([]db.Workflow, error) {
 				return q.WorkflowsBetween(ctx, db.WorkflowsBetweenParams{
-					ID: from.ID, LowID: low.ID, Start: start, Running: filter.Running, Outcomes: filter.Outcomes, MaxRows: int32(limit),
+					ID:       from.ID,
+					LowID:    low.ID,
+					Start:    start,
+					Running:  filter.Running,
+					Outcomes: filter.Outcomes,
+					MaxRows:  int32(limit),
 				})
 			},
 		})
@@ -398,7 +433,11 @@ func (v *Views) countOpenJobsOfList(ctx context.Context, rows []db.Workflow, own
 	if len(ids) == 0 {
 		return nil
 	}
-	counts, err := v.readDB.SomeOpenJobCounts(ctx, db.SomeOpenJobCountsParams{Ids: ids, Now: tables.TimeParam(now), MaxRows: 2 * maxOpenJobsCounted})
+	counts, err := v.readDB.SomeOpenJobCounts(ctx, db.SomeOpenJobCountsParams{
+		Ids:     ids,
+		Now:     tables.TimeParam(now),
+		MaxRows: 2 * maxOpenJobsCounted,
+	})
 	if err != nil {
 		return err
 	}

@@ -62,6 +62,12 @@ func (k Key) Compare(other Key) int {
 	return 0
 }
 
+// These are the sizes of encoded positions. A Key has an id and a node, and an EndKey has a time before those.
+const (
+	keyBytes    = 16 + 4
+	endKeyBytes = 8 + keyBytes
+)
+
 // Token encodes a position as an opaque page token.
 func Token(k Key) string {
 	b := binary.BigEndian.AppendUint32(k.ID[:], uint32(k.Node))
@@ -74,7 +80,7 @@ func ReadToken(token string, start Key) (Key, error) {
 		return start, nil
 	}
 	b, err := base64.RawURLEncoding.DecodeString(token)
-	if err != nil || len(b) != 20 {
+	if err != nil || len(b) != keyBytes {
 		return Key{}, invalidToken(token)
 	}
 	var k Key
@@ -113,7 +119,7 @@ func ReadEndToken(token string) (EndKey, error) {
 		return LastEnd, nil
 	}
 	b, err := base64.RawURLEncoding.DecodeString(token)
-	if err != nil || len(b) != 28 {
+	if err != nil || len(b) != endKeyBytes {
 		return EndKey{}, invalidToken(token)
 	}
 	k := EndKey{At: time.UnixMicro(int64(binary.BigEndian.Uint64(b))).UTC()}

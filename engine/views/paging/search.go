@@ -104,6 +104,7 @@ func (m *Merger[R, K]) Cut(size int) {
 	}
 	if len(m.Rows) > size {
 		last := m.Position(&m.Rows[size-1])
-		m.Rows, m.Next = m.Rows[:size], &last
+		m.Rows = m.Rows[:size]
+		m.Next = &last
 	}
 }
