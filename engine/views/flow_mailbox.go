@@ -1,9 +1,12 @@
 package views
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 
+	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -30,4 +33,48 @@ func (v *Views) readUnreadSignals(ctx context.Context, id uid.Job) ([]*heddlev1.
 		}
 	}
 	return signals, nil
+}
+
+// showFlowMessages adds a page of a flow's messages to the response. lastReceive is the place of the
+// last call that has received a message.
+func (v *Views) showFlowMessages(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest, lastReceive int32, resp *heddlev1.FlowServiceGetResponse) error {
+	limit, maxBytes, err := flowLimit("max_messages", req.GetMaxMessages())
+	if err != nil {
+		return err
+	}
+	rows, err := v.readDB.ViewMessages(ctx, db.ViewMessagesParams{
+		ID:      id.Workflow,
+		Node:    id.Node,
+		Before:  cmp.Or(req.GetMessagesBefore(), math.MaxInt64),
+		MaxRows: limit + 1,
+		Bytes:   maxBytes,
+	})
+	if err != nil {
+		return fmt.Errorf("messages of flow %s: %w", id, err)
+	}
+	resp.MoreMessages = len(rows) > int(limit)
+	for _, r := range rows[:min(len(rows), int(limit))] {
+		taken := r.TakenBy != nil
+		m := &heddlev1.FlowMessage{
+			Number:    r.Number,
+			Signal:    r.Signal,
+			Id:        r.ID,
+			SentBy:    r.SentBy,
+			SentAt:    tables.ProtoTimeOfColumn(r.SentAt),
+			Value:     r.Body,
+			ValueSize: r.Size,
+		}
+		hasReply := r.ReplySize >= 0
+		flowIsOpen := resp.Job.FinishedAt == nil
+		receivedLaterOne := taken && *r.TakenBy < max(lastReceive, 0)
+		m.State = flows.StateOf(taken, hasReply, r.Rejected, flowIsOpen, receivedLaterOne)
+		if r.Rejected {
+			m.Error = shortError(string(r.Reply))
+		} else {
+			m.Reply = r.Reply
+			m.ReplySize = max(r.ReplySize, 0)
+		}
+		resp.Messages = append(resp.Messages, m)
+	}
+	return nil
 }

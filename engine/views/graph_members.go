@@ -21,54 +21,6 @@ const (
 	windowNodes = 50_000
 )
 
-// shownWorkflow is a workflow with its cards, as they were at the time now.
-type shownWorkflow struct {
-	id      uid.Workflow
-	now     time.Time
-	nodes   int32
-	cardSet *cardSet
-}
-
-// loadCards loads the cards of a workflow. A request names a card by its index, which depends on maxCards.
-func (v *Views) loadCards(ctx context.Context, id uid.Workflow, maxCards int32) (*shownWorkflow, error) {
-	limit, err := cardLimit(int(maxCards))
-	if err != nil {
-		return nil, err
-	}
-	now, err := v.clock.Now(ctx)
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := v.nodeCount(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	cs, err := v.loadCardSet(ctx, id, limit, nodes)
-	if err != nil {
-		return nil, fmt.Errorf("cards of workflow %s: %w", id, err)
-	}
-	return &shownWorkflow{id: id, now: now, nodes: nodes, cardSet: cs}, nil
-}
-
-// nodeCount returns the number of nodes of a workflow, which is 1 for a lone job.
-func (v *Views) nodeCount(ctx context.Context, id uid.Workflow) (int32, error) {
-	rows, err := v.readDB.FindWorkflow(ctx, id)
-	if err != nil {
-		return 0, fmt.Errorf("workflow %s: %w", id, err)
-	}
-	if len(rows) > 0 {
-		return rows[0].NextNode - 1, nil
-	}
-	lone, err := v.readDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: 1})
-	if err != nil {
-		return 0, fmt.Errorf("workflow %s: %w", id, err)
-	}
-	if len(lone) == 0 {
-		return 0, notFoundWorkflow(id)
-	}
-	return 1, nil
-}
-
 // nextWindow divides spans into those within windowNodes of the first node, and the rest.
 func nextWindow(spans []cardSpan) (in, rest []cardSpan) {
 	lo := spans[0].lo

@@ -2,13 +2,10 @@ package views
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/retry"
@@ -28,43 +25,6 @@ func (f *jobFilter) matchesError(text string) bool {
 	}
 	text = strings.ToLower(text)
 	return !slices.ContainsFunc(f.errorWords, func(word string) bool { return !strings.Contains(text, word) })
-}
-
-// readCandidates reads jobs by their keys, with all that matches needs. It leaves out those that fail
-// the conditions on marks, stuck flows, where flows stand, and attempts that were cut off.
-func (f *jobFilter) readCandidates(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging.Key]*jobRow, error) {
-	rows, err := readJobRows(ctx, q, keys)
-	if err == nil {
-		err = f.dropUntroubled(ctx, q, rows)
-	}
-	if err == nil {
-		err = f.dropStandingElsewhere(ctx, q, rows)
-	}
-	if err == nil {
-		err = f.dropNotCutOff(ctx, q, rows)
-	}
-	if err != nil || !f.asksForError() {
-		return rows, err
-	}
-	return rows, addLastErrors(ctx, q, slices.Collect(maps.Values(rows)))
-}
-
-// failingBetween reads the open jobs that have had an attempt, due or not, with their errors.
-func failingBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error) {
-	alsoDue := *f
-	alsoDue.now = time.Unix(0, 0)
-	between := attemptedBetween(q, &alsoDue)
-	return func(ctx context.Context, from, low paging.Key, limit int) ([]jobRow, error) {
-		rows, err := between(ctx, from, low, limit)
-		if err != nil {
-			return nil, err
-		}
-		each := make([]*jobRow, len(rows))
-		for i := range rows {
-			each[i] = &rows[i]
-		}
-		return rows, addLastErrors(ctx, q, each)
-	}
 }
 
 // addLastErrors sets the error in the rows of open jobs whose last attempts failed.

@@ -3,14 +3,43 @@ package views
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
-	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
+
+// maxReadyKeys is the number of released jobs up to which a list reads and sorts all their keys.
+// If there are more, it finds them by scanning the open jobs.
+const maxReadyKeys = 20_000
+
+// maxNotDueKeys is like maxReadyKeys, for the released jobs whose time has not come.
+const maxNotDueKeys = 50_000
+
+// foundJobs is a page that a search has found.
+type foundJobs struct {
+	rows           []jobRow
+	token          string    // where the search continues; empty at the end of the list
+	searchedBackTo time.Time // how far back the search has looked, if there is a token
+}
+
+// truncate keeps the first size rows, and sets the token so that the next page begins after them.
+func (found *foundJobs) truncate(f *jobFilter, size int) {
+	if len(found.rows) <= size {
+		return
+	}
+	found.rows = found.rows[:size]
+	last := &found.rows[size-1]
+	if f.isOrderedByEnd() {
+		found.token = paging.EndToken(rowEndKey(last))
+		found.searchedBackTo = last.FinishedAt.Time
+	} else {
+		found.token = paging.Token(rowKey(last))
+		found.searchedBackTo = uid.Time(last.WorkflowID)
+	}
+}
 
 // findJobs returns the next jobs that match a filter. A search by tag or by arguments may yield
 // fewer rows than it was asked for, so it is repeated until the page is full or the time is over.
@@ -44,61 +73,109 @@ func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size i
 	}
 }
 
-// truncate keeps the first size rows, and sets the token so that the next page begins after them.
-func (found *foundJobs) truncate(f *jobFilter, size int) {
-	if len(found.rows) <= size {
-		return
+// findRows finds the next page by the fastest way that the filter allows: through an index that
+// fits one of its conditions, through the leases, or by scanning all jobs.
+func (v *Views) findRows(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
+	if f.matchesNothing {
+		return &foundJobs{}, nil
 	}
-	found.rows = found.rows[:size]
-	last := &found.rows[size-1]
 	if f.isOrderedByEnd() {
-		found.token = paging.EndToken(rowEndKey(last))
-		found.searchedBackTo = last.FinishedAt.Time
-	} else {
-		found.token = paging.Token(rowKey(last))
-		found.searchedBackTo = uid.Time(last.WorkflowID)
+		return v.findByEnd(ctx, f, token, size)
 	}
-}
-
-// laneFilter has the conditions on a job's key, tenant and resources, which are packed into the column key.
-type laneFilter struct {
-	resources []string // a job must use all of them; its key and tenant count as resources
-	laneHint  string   // a substring of the column key in every matching row, by which Postgres leaves out most others
-}
-
-func newLaneFilter(asked *heddlev1.JobFilter) laneFilter {
-	lane := resource.Lane{Key: asked.GetKey(), Tenant: asked.GetTenant()}
-	if asked.GetUses() != "" && routeOfResource(asked.GetUses()) == (routeNames{}) {
-		lane.Uses = []string{asked.GetUses()}
+	at, err := paging.ReadToken(token, paging.LastKey)
+	if err != nil {
+		return nil, err
 	}
-	f := laneFilter{resources: lane.Names()}
-	for _, name := range f.resources {
-		name = name[strings.IndexByte(name, '/')+1:]
-		if len(name) > len(f.laneHint) {
-			f.laneHint = name
+	if at.Compare(f.top) > 0 {
+		at = f.top
+	}
+	findAmongKeys := func(keys []paging.Key) (*foundJobs, error) {
+		return v.findAmong(ctx, f, at, size, func(from paging.Key, n int) []paging.Key {
+			i, _ := slices.BinarySearchFunc(keys, from, func(k, from paging.Key) int { return from.Compare(k) })
+			for i < len(keys) && keys[i].Compare(from) >= 0 {
+				i++
+			}
+			return keys[i:min(i+n, len(keys))]
+		})
+	}
+	if f.uniqueKey != "" {
+		keys, err := runsWithUniqueKey(ctx, v.readDB, f.uniqueKey)
+		if err != nil {
+			return nil, err
+		}
+		return findAmongKeys(keys)
+	}
+	if f.asksForTrouble() {
+		return v.findTroubledFlows(ctx, f, at, size)
+	}
+	if f.openFlowsOnly {
+		return v.findStanding(ctx, f, at, size)
+	}
+	if f.cutOff {
+		return v.findCutOff(ctx, f, at, size)
+	}
+	onlyReleased := f.states.Outcomes == 0 && !f.states.Blocked
+	if onlyReleased && f.workflow == nil && !f.onlyRetryable() {
+		onlyRunning := !f.states.Scheduled && !f.states.Available && !f.states.Retryable
+		if onlyRunning {
+			return v.findAmong(ctx, f, at, size, func(from paging.Key, n int) []paging.Key {
+				leases := v.leases().LeasedBefore(uid.Job{Workflow: from.ID, Node: from.Node}, n)
+				keys := make([]paging.Key, len(leases))
+				for i, l := range leases {
+					keys[i] = paging.Key{ID: l.Job.Workflow, Node: l.Job.Node}
+				}
+				return keys
+			})
+		}
+		keys, ok, err := v.readyKeys(ctx, f)
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			return findAmongKeys(keys)
 		}
 	}
-	return f
+	return v.findByAge(ctx, f, at, size)
 }
 
-// routeOfResource returns the queue or the kind that the name of a resource stands for. For any other
-// resource, both are empty.
-func routeOfResource(name string) (route routeNames) {
-	if queue, ok := strings.CutPrefix(name, resource.Queue); ok {
-		route.queue = queue
+// readyKeys returns the keys of the released jobs that have the filter's states and routes,
+// newest first. If there are too many to sort, ok is false.
+func (v *Views) readyKeys(ctx context.Context, f *jobFilter) (keys []paging.Key, ok bool, err error) {
+	add := func(r db.ReadyKeysRow) {
+		if !f.allowsRoute(r.Route) {
+			return
+		}
+		state := jobState(&jobRow{State: tables.StateReleased, RunAt: r.RunAt, Attempt: r.Attempt}, f.now)
+		if f.states.Has(state) || f.states.Running {
+			keys = append(keys, paging.Key{ID: r.WorkflowID, Node: r.Node})
+		}
 	}
-	if kind, ok := strings.CutPrefix(name, resource.Kind); ok {
-		route.kind = kind
+	if !f.states.Available && !f.states.Running {
+		rows, err := v.readDB.LaterKeys(ctx, db.LaterKeysParams{
+			Now:         tables.TimeParam(f.now),
+			AnyRoute:    f.anyRoute,
+			Routes:      f.routes,
+			MostStreams: maxStreamsRead + 1,
+			MaxRows:     maxNotDueKeys + 1,
+		})
+		if err != nil || len(rows) > maxNotDueKeys || rows[0].Streams > maxStreamsRead {
+			return nil, false, err
+		}
+		for _, r := range rows {
+			if r.Node == 0 { // without any jobs, the query returns one row that has only the count of streams
+				break
+			}
+			add(db.ReadyKeysRow{WorkflowID: r.WorkflowID, Node: r.Node, RunAt: r.RunAt, Attempt: r.Attempt, Route: r.Route})
+		}
+	} else {
+		rows, err := v.readDB.ReadyKeys(ctx, maxReadyKeys+1)
+		if err != nil || len(rows) > maxReadyKeys {
+			return nil, false, err
+		}
+		for _, r := range rows {
+			add(r)
+		}
 	}
-	return route
-}
-
-// matchesLane reports whether the column key of a row has all the resources of the filter.
-func (f *laneFilter) matchesLane(key string) bool {
-	if len(f.resources) == 0 {
-		return true
-	}
-	lane := resource.Unpack(key)
-	used := lane.Names()
-	return !slices.ContainsFunc(f.resources, func(name string) bool { return !slices.Contains(used, name) })
+	slices.SortFunc(keys, func(a, b paging.Key) int { return b.Compare(a) })
+	return keys, true, nil
 }

@@ -233,12 +233,3 @@ func groupsAt(routes []int32, call string) []standingGroup {
 	}
 	return groups
 }
-
-// chunkOfKeys returns the next n keys below from. The keys must be sorted newest first.
-func chunkOfKeys(keys []paging.Key, from paging.Key, n int) keyChunk {
-	start, found := slices.BinarySearchFunc(keys, from, func(k, from paging.Key) int { return from.Compare(k) })
-	if found {
-		start++
-	}
-	return chunkFromLimit(keys[start:min(start+n, len(keys))], n)
-}

@@ -3,12 +3,10 @@ package views
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -95,40 +93,4 @@ func (v *Views) findAmongByEnd(ctx context.Context, f *jobFilter, keys []paging.
 	slices.SortFunc(found.rows, func(a, b jobRow) int { return rowEndKey(&b).Compare(rowEndKey(&a)) })
 	found.truncate(f, size)
 	return found, nil
-}
-
-// tagsIn returns the tags in encoded options.
-func tagsIn(opts []byte) (tags []string) {
-	for tag := range tables.Tags(opts) {
-		tags = append(tags, string(tag))
-	}
-	return tags
-}
-
-// searchesOfWorkflows returns the searches whose merged results are the workflows that a request asks for.
-func searchesOfWorkflows(q *db.Queries, req *heddlev1.ListRequest, filter tables.StateSet) []workflowSearch {
-	tag := req.GetTag()
-	start := strings.ToLower(req.GetNameStart())
-	// Postgres gets only the ASCII part of the prefix, since it may lower other letters differently from Go.
-	asciiPrefix := req.GetNameStart()
-	if i := strings.IndexFunc(asciiPrefix, func(r rune) bool { return r > '~' }); i >= 0 {
-		asciiPrefix = asciiPrefix[:i]
-	}
-	searches := indexSearchesOfWorkflows(q, req.GetName(), req.GetUnique(), strings.ToLower(asciiPrefix), filter)
-	if tag == "" && start == "" {
-		return searches
-	}
-	if tag != "" && req.GetUnique() == "" {
-		searches = []workflowSearch{{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
-			return q.TaggedWorkflows(ctx, db.TaggedWorkflowsParams{
-				Hash:    tables.TagHash([]byte(tag), true),
-				ID:      from.ID,
-				MaxRows: int32(limit),
-			})
-		}}}
-	}
-	for i := range searches {
-		searches[i].Keep = workflowMatcher(req, filter)
-	}
-	return searches
 }

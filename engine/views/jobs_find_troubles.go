@@ -3,13 +3,11 @@ package views
 import (
 	"context"
 	"maps"
-	"time"
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // troubleFilter has the conditions on the marks of flows and on their being stuck. The rows of jobs do
@@ -61,51 +59,6 @@ func (v *Views) findTroubledFlows(ctx context.Context, f *jobFilter, at paging.K
 		keys, err := f.troubledFlowKeys(ctx, v.readDB, from, n)
 		return chunkFromLimit(keys, int(n)), err
 	})
-}
-
-// keyChunk has the keys of the jobs that may match in one chunk of a search, newest first.
-type keyChunk struct {
-	keys   []paging.Key
-	end    paging.Key // where the next chunk begins
-	isLast bool
-}
-
-// chunkFromLimit returns the chunk for the result of a query with the limit n. Fewer than n keys mean that it is the last.
-func chunkFromLimit(keys []paging.Key, n int) keyChunk {
-	if len(keys) < n {
-		return keyChunk{keys: keys, isLast: true}
-	}
-	return keyChunk{keys: keys, end: keys[n-1]}
-}
-
-// findByKeys reads the rows of the keys that next returns, until the page is full or the time is over.
-func (v *Views) findByKeys(ctx context.Context, f *jobFilter, at paging.Key, size int, next func(from paging.Key, n int32) (keyChunk, error)) (*foundJobs, error) {
-	found := &foundJobs{}
-	for chunkSize := size + 1; ; chunkSize = min(2*chunkSize, max(maxKeysPerRead, size+1)) {
-		page, err := next(at, int32(chunkSize))
-		if err != nil {
-			return nil, err
-		}
-		rows, err := f.readCandidates(ctx, v.readDB, page.keys)
-		if err != nil {
-			return nil, err
-		}
-		for _, k := range page.keys {
-			if row := rows[k]; row != nil && f.matches(v, row) {
-				found.rows = append(found.rows, *row)
-			}
-		}
-		if page.isLast || len(found.rows) > size {
-			found.truncate(f, size)
-			return found, nil
-		}
-		at = page.end
-		if !time.Now().Before(f.deadline) {
-			found.token = paging.Token(at)
-			found.searchedBackTo = uid.Time(at.ID)
-			return found, nil
-		}
-	}
 }
 
 // troubledFlowKeys returns the next keys from the smallest index that has all flows of the filter.

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgtype"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
@@ -127,3 +129,41 @@ func notFoundWorkflow(id uid.Workflow) error {
 }
 
 func notFoundJob(id uid.Job) error { return fmt.Errorf("job %s: %w", id, model.ErrNotFound) }
+
+// readJobRows reads jobs by their keys. One that moves between the two tables
+// meanwhile is seen at least once.
+func readJobRows(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging.Key]*jobRow, error) {
+	p := db.ViewJobsParams{}
+	for _, k := range keys {
+		p.WorkflowIds = append(p.WorkflowIds, k.ID)
+		p.Nodes = append(p.Nodes, k.Node)
+	}
+	rows, err := q.ViewJobs(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	byKey := make(map[paging.Key]*jobRow, len(rows))
+	for i := range rows {
+		row := jobRow(rows[i])
+		byKey[paging.Key{ID: row.WorkflowID, Node: row.Node}] = &row
+	}
+	return byKey, nil
+}
+
+func rowKey(r *jobRow) paging.Key { return paging.Key{ID: r.WorkflowID, Node: r.Node} }
+
+// timeOrInfinity returns a time as a parameter of a query, or the given infinity if at is nil.
+func timeOrInfinity(at *time.Time, infinity pgtype.InfinityModifier) pgtype.Timestamptz {
+	if at == nil {
+		return pgtype.Timestamptz{InfinityModifier: infinity, Valid: true}
+	}
+	return tables.TimeParam(*at)
+}
+
+// tagsIn returns the tags in encoded options.
+func tagsIn(opts []byte) (tags []string) {
+	for tag := range tables.Tags(opts) {
+		tags = append(tags, string(tag))
+	}
+	return tags
+}

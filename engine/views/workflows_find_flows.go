@@ -14,9 +14,6 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// workflowSearch is one search through workflows, in the order of their ids.
-type workflowSearch = paging.Search[db.Workflow, paging.Key]
-
 // wholeFlowSearches returns the searches for a list that shows each flow once. ofGraphs are the
 // searches through the table workflows. They are not enough, since they lack the flows without a
 // child, and find every run of a chain.
@@ -58,18 +55,6 @@ func (v *Views) flowRoutesNamed(ctx context.Context, name, start string) ([]int3
 		}
 	}
 	return routes, err
-}
-
-// workflowMatcher returns a function that reports whether a row has the states, the name and the tag that a request asks for.
-func workflowMatcher(req *heddlev1.ListRequest, states tables.StateSet) func(*db.Workflow) bool {
-	tag := req.GetTag()
-	start := strings.ToLower(req.GetNameStart())
-	return func(w *db.Workflow) bool {
-		return states.Has(tables.BatchState(w.State, w.Outcome)) &&
-			(req.GetName() == "" || textOrEmpty(w.Name) == req.GetName()) &&
-			strings.HasPrefix(strings.ToLower(textOrEmpty(w.Name)), start) &&
-			(tag == "" || slices.Contains(tagsIn(w.Headers), tag))
-	}
 }
 
 // withoutEarlierRuns returns a search that leaves out the runs that Again has ended.

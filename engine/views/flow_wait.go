@@ -1,0 +1,116 @@
+package views
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// flowWait is what a parked flow waits for.
+type flowWait struct {
+	text    string   // a sentence for people
+	nodes   []int32  // the children that it waits for
+	signals []string // the signals whose messages it waits for
+}
+
+// readFlowWait reads what a parked flow waits for.
+func (v *Views) readFlowWait(ctx context.Context, row *jobRow, now time.Time) (*flowWait, error) {
+	parked, err := v.readDB.ParkedFlow(ctx, db.ParkedFlowParams{ID: row.WorkflowID, Node: row.Node})
+	if err != nil {
+		return nil, err
+	}
+	if len(parked) == 0 {
+		return nil, notFoundJob(uid.Job{Workflow: row.WorkflowID, Node: row.Node})
+	}
+	state := &parked[0]
+	last := &heddlev1.Call{}
+	if err := proto.Unmarshal(state.LastCall, last); err != nil {
+		return nil, err
+	}
+	forced := row.Flags&tables.FlagCancelled != 0
+	wait := &flowWait{}
+	racing := []string{} // the calls of which the flow waits for the first to end
+	inRace := last.GetOutcome() == 0 && state.Need < 0 && row.Flags&tables.FlagStopping == 0
+	for _, event := range last.GetEvents() {
+		if name, isCall := strings.CutPrefix(event, "call:"); isCall && inRace {
+			racing = append(racing, name)
+		}
+	}
+	var parts []string
+	if state.Need != 0 || forced {
+		open, err := v.readDB.OpenCalls(ctx, db.OpenCallsParams{
+			ID:      row.WorkflowID,
+			Node:    row.Node,
+			Child:   state.Need,
+			Names:   racing,
+			MaxRows: maxNodesInReason,
+		})
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range open {
+			wait.nodes = append(wait.nodes, c.Node)
+		}
+		parts = describeAwaitedCalls(open, len(racing) > 0)
+	}
+	if !forced {
+		for signal := range strings.SplitSeq(string(state.Listens), "\x00") {
+			if signal != "" {
+				wait.signals = append(wait.signals, signal)
+				parts = append(parts, fmt.Sprintf("for the message %q", signal))
+			}
+		}
+		if at := row.RunAt.Time; state.Timed {
+			parts = append(parts, fmt.Sprintf("until %s, in %s", at.UTC().Format(time.RFC3339), max(0, at.Sub(now).Round(time.Second))))
+		}
+	}
+	wait.text = "the flow is waiting " + cmp.Or(joinInSentence(parts, "or"), "for its next round")
+	switch {
+	case row.Flags&tables.FlagOverdue != 0:
+		wait.text = "its deadline is over, and " + wait.text
+	case forced || row.Flags&tables.FlagStopping != 0:
+		wait.text = "it was cancelled, and " + wait.text
+	}
+	return wait, nil
+}
+
+// describeAwaitedCalls returns the part of a sentence that names the calls which a flow waits for, or nil
+// if there are none. If race is set, the first of them to end is enough.
+func describeAwaitedCalls(open []db.OpenCallsRow, race bool) []string {
+	var names []string
+	for _, c := range open {
+		names = append(names, nodeName(c.Name, c.Node))
+	}
+	count := fmt.Sprint(len(open))
+	word := "and"
+	if len(open) == maxNodesInReason {
+		count += " or more"
+	}
+	if race {
+		count, word = "one of "+count, "or"
+	}
+	switch {
+	case len(open) == 0:
+		return nil
+	case len(open) > maxCallsNamed:
+		return []string{"for " + count + " calls to end"}
+	}
+	return []string{"for " + joinInSentence(names, word) + " to end"}
+}
+
+// joinInSentence joins items as in "a, b and c", with the given word before the last.
+func joinInSentence(items []string, word string) string {
+	if len(items) < 2 {
+		return strings.Join(items, "")
+	}
+	return strings.Join(items[:len(items)-1], ", ") + " " + word + " " + items[len(items)-1]
+}

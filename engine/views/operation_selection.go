@@ -1,0 +1,126 @@
+package views
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// maxSelectedIDs is how many jobs a selection may name one by one.
+const maxSelectedIDs = 10_000
+
+// These are the sets of states to which actions apply.
+var (
+	failedOrCancelled = []heddlev1.State{heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED}
+	endedStates       = []heddlev1.State{
+		heddlev1.State_STATE_SUCCEEDED, heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED, heddlev1.State_STATE_SKIPPED}
+	notDueStates = []heddlev1.State{heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_RETRYABLE}
+	openStates   = []heddlev1.State{
+		heddlev1.State_STATE_BLOCKED, heddlev1.State_STATE_SCHEDULED, heddlev1.State_STATE_AVAILABLE,
+		heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_RETRYABLE}
+)
+
+// statesOfAction are the states of jobs that an action applies to.
+var statesOfAction = map[heddlev1.Action][]heddlev1.State{
+	heddlev1.Action_ACTION_RETRY:      failedOrCancelled,
+	heddlev1.Action_ACTION_DISMISS:    failedOrCancelled,
+	heddlev1.Action_ACTION_CANCEL:     openStates,
+	heddlev1.Action_ACTION_DELETE:     endedStates,
+	heddlev1.Action_ACTION_RUN_NOW:    append([]heddlev1.State{heddlev1.State_STATE_BLOCKED}, notDueStates...), // see withoutInapplicable
+	heddlev1.Action_ACTION_POST:       openStates,
+	heddlev1.Action_ACTION_RETRY_FROM: slices.Concat(openStates, failedOrCancelled, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED}),
+	// A flow keeps the mark "undo failed" while it is retried.
+	heddlev1.Action_ACTION_DISMISS_MARK: slices.Concat(openStates, endedStates),
+}
+
+// Freeze checks the selection of an operation, and returns it in the form in which it is stored.
+// Its filter keeps only the states to which the action applies. If no state is left, none is true,
+// and the operation has nothing to do.
+func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen *heddlev1.Selection, none bool, err error) {
+	applies, ok := statesOfAction[action]
+	if !ok {
+		return nil, false, tables.Invalid("action %d is unknown", action)
+	}
+	if len(sel.ProtoReflect().GetUnknown()) > 0 {
+		return nil, false, tables.Invalid("selection has a field that this engine does not know; upgrade the engine, or leave the field out")
+	}
+	if sel.GetWholeFlows() && action != heddlev1.Action_ACTION_DELETE {
+		return nil, false, tables.Invalid("selection.whole_flows is only for a delete, since other actions always take the live run; leave it out")
+	}
+	ids := len(sel.GetIds())
+	filtered := hasConditions(sel.GetFilter())
+	switch {
+	case ids > 0 && (sel.GetFilter() != nil || sel.GetAll()):
+		return nil, false, tables.Invalid("selection has ids and also a filter or all; set only one of them")
+	case filtered && sel.GetAll():
+		return nil, false, tables.Invalid("selection has a filter and also all; set only one of them")
+	case ids > maxSelectedIDs:
+		return nil, false, tables.Invalid("selection names %d jobs, the limit is %d; a filter takes any number", ids, maxSelectedIDs)
+	case ids > 0:
+		for i, id := range sel.GetIds() {
+			if _, err := tables.ParseJobID(id); err != nil {
+				return nil, false, fmt.Errorf("selection.ids[%d]: %w", i, err)
+			}
+		}
+		return proto.CloneOf(sel), false, nil
+	case !filtered && !sel.GetAll():
+		return nil, false, tables.Invalid("selection is empty; set ids or a condition in filter, or set all to select every job")
+	}
+	if err := checkFilter(sel.GetFilter()); err != nil {
+		return nil, false, err
+	}
+	if action == heddlev1.Action_ACTION_DISMISS && sel.GetFilter().GetStuck() {
+		return nil, false, tables.Invalid("filter.stuck is set, but an operation dismisses only jobs that have ended; dismiss each stuck flow by its id")
+	}
+	frozen = proto.CloneOf(sel)
+	if frozen.GetFilter() == nil {
+		frozen.Filter = &heddlev1.JobFilter{}
+	}
+	f := frozen.GetFilter()
+	switch {
+	case len(f.GetStates()) == 0 && action == heddlev1.Action_ACTION_RUN_NOW && !selectsFlows(f):
+		f.States = notDueStates // graphs may have millions of blocked jobs
+	case len(f.GetStates()) == 0:
+		f.States = applies
+	default:
+		f.States = slices.DeleteFunc(f.States, func(s heddlev1.State) bool { return !slices.Contains(applies, s) })
+	}
+	f.MarkOpen = f.MarkOpen || action == heddlev1.Action_ACTION_DISMISS_MARK
+	if needsNewerEngine(action, f) {
+		frozen.Ids = []string{noJob}
+	}
+	return frozen, len(f.States) == 0, nil
+}
+
+// needsNewerEngine reports whether an older engine would misread an operation after a downgrade.
+// It would ignore the conditions that it does not know, and take an unknown action for a retry.
+func needsNewerEngine(action heddlev1.Action, f *heddlev1.JobFilter) bool {
+	hasNewCondition := f.Mark != nil || f.MarkOpen || f.Stuck || f.Id != nil || f.EndedFrom != nil || f.EndedTo != nil ||
+		f.Uses != nil || f.Key != nil || f.Tenant != nil || f.Args != nil
+	return hasNewCondition || action == heddlev1.Action_ACTION_POST || action == heddlev1.Action_ACTION_RETRY_FROM
+}
+
+// selectsFlows reports whether a filter is about flows, or about one job that may be a flow.
+func selectsFlows(f *heddlev1.JobFilter) bool {
+	return strings.HasPrefix(f.GetKind(), flow.Prefix) || f.At != nil || f.WaitingFor != nil || f.Undoing != nil ||
+		f.StandingFrom != nil || f.StandingTo != nil || f.GetMailboxFilling() || f.Unique != nil || strings.Contains(f.GetId(), "/")
+}
+
+// noJob is an id that no job has. It is stored beside the filter of an operation that older
+// engines would misread. They look at the ids first, and so find nothing to do.
+const noJob = "00000000-0000-0000-0000-000000000000/1"
+
+// hasConditions reports whether a filter has any condition.
+func hasConditions(f *heddlev1.JobFilter) bool {
+	f = proto.CloneOf(f)
+	if f.GetBatch() == anyBatch {
+		f.Batch = nil
+	}
+	return proto.Size(f) > 0
+}
