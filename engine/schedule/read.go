@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -265,85 +264,4 @@ func readToken(token string) (at time.Time, times int32, err error) {
 	}
 	n, err := strconv.ParseInt(rest, 10, 32)
 	return time.UnixMicro(m), int32(n), err
-}
-
-// Preview shows the coming times of a schedule that need not exist.
-func (k *Keeper) Preview(now time.Time, req *heddlev1.ScheduleServicePreviewRequest) (*heddlev1.ScheduleServicePreviewResponse, error) {
-	s := req.GetSchedule()
-	rules, err := recur.New(&heddlev1.Schedule{Name: "preview", Cron: s.GetCron(), Zone: s.GetZone(), Start: s.GetStart(), End: s.GetEnd()}, now)
-	if err != nil {
-		return nil, wire.Within("schedule", outward(err))
-	}
-	out := &heddlev1.ScheduleServicePreviewResponse{Words: rules.Spec.Words(), Next: rules.Coming(now, int(req.GetTimes()))}
-	whole := proto.CloneOf(s)
-	whole.Name = "preview"
-	if all, err := recur.New(whole, now); err == nil { // Put says what else is wrong
-		rules = all
-	}
-	out.Warnings = rules.Warnings(s.GetWork(), now)
-	return out, nil
-}
-
-const (
-	maxEntries  = 5000
-	maxCalendar = 31 * 24 * time.Hour
-	week        = 7 * 24 * time.Hour
-)
-
-// Calendar shows the coming times of all schedules, those of an hour together.
-func (k *Keeper) Calendar(ctx context.Context, now time.Time, req *heddlev1.ScheduleServiceCalendarRequest) (*heddlev1.ScheduleServiceCalendarResponse, error) {
-	from, err := wire.Timestamp("from", req.GetFrom())
-	if err != nil {
-		return nil, err
-	}
-	to, err := wire.Timestamp("to", req.GetTo())
-	if err != nil {
-		return nil, err
-	}
-	if from.IsZero() {
-		from = now
-	}
-	if to.IsZero() {
-		to = from.Add(week)
-	}
-	if !from.Before(to) || to.Sub(from) > maxCalendar {
-		return nil, wire.Invalid("to", "%s is not within 31 days after %s", to.Format(time.RFC3339), from.Format(time.RFC3339))
-	}
-	out := &heddlev1.ScheduleServiceCalendarResponse{}
-	for after := ""; ; {
-		rows, err := k.read.ScheduleSpecs(ctx, db.ScheduleSpecsParams{After: after, MaxRows: 1000})
-		if err != nil {
-			return nil, fmt.Errorf("calendar: %w", err)
-		}
-		for _, r := range rows {
-			l := locked{created: r.CreatedAt.Time, spec: r.Spec}
-			if rules, err := l.rules(); err == nil {
-				out.Entries = append(out.Entries, hours(r.Name, rules, from, to)...)
-			}
-		}
-		if len(rows) < 1000 {
-			break
-		}
-		after = rows[len(rows)-1].Name
-	}
-	slices.SortStableFunc(out.Entries, func(a, b *heddlev1.CalendarEntry) int { return a.GetAt().AsTime().Compare(b.GetAt().AsTime()) })
-	if len(out.Entries) > maxEntries {
-		out.Entries, out.More = out.Entries[:maxEntries], true
-	}
-	return out, nil
-}
-
-// hours are the times in [from, to), an entry for each hour that has some.
-func hours(name string, rules *recur.Rules, from, to time.Time) []*heddlev1.CalendarEntry {
-	var out []*heddlev1.CalendarEntry
-	for at := rules.Next(from.Add(-time.Nanosecond)); !at.IsZero() && at.Before(to) && len(out) < maxEntries; {
-		end := at.Truncate(time.Hour).Add(time.Hour)
-		if end.After(to) {
-			end = to
-		}
-		n := rules.Count(at.Add(-time.Second), end.Add(-time.Nanosecond))
-		out = append(out, &heddlev1.CalendarEntry{Name: name, At: tables.ProtoTime(at), Times: int32(min(n, math.MaxInt32))})
-		at = rules.Next(end.Add(-time.Nanosecond))
-	}
-	return out
 }

@@ -2,7 +2,6 @@ package takeover
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -12,20 +11,9 @@ import (
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
-	"github.com/heddle-io/heddle/raftsched/fsm"
 )
-
-// LeaseFact is what Postgres says of a leased job.
-type LeaseFact struct {
-	Lease fsm.Lease
-	// Held: the row is there and its turn is the lease's: the lease stands.
-	Held bool
-	// Row of the job, when it is still among the open jobs and available.
-	Row *dispatch.Row
-}
 
 // beforeAll are the streams that workers can get, and behind those of waits.
 var beforeAll = dispatch.LanePriority{Lane: dispatch.Lane{Route: -1}, Priority: math.MaxInt16}
@@ -194,33 +182,6 @@ func (s *Reader) Lanes(ctx context.Context, after dispatch.LanePriority, first b
 	return lanes, nil
 }
 
-// Leases reads the rows of leased jobs, in the order given.
-func (s *Reader) Leases(ctx context.Context, leases []fsm.Lease) ([]LeaseFact, error) {
-	facts := make([]LeaseFact, len(leases))
-	for start := 0; start < len(leases); start += leaseChunk {
-		p := db.LeasedRowsParams{}
-		for i, l := range leases[start:min(start+leaseChunk, len(leases))] {
-			p.Ords = append(p.Ords, int32(start+i))
-			p.Ids = append(p.Ids, l.Job.Workflow)
-			p.Nodes = append(p.Nodes, l.Job.Node)
-			facts[start+i].Lease = l
-		}
-		rows, err := s.flush.Query(ctx, string(db.LeasedRowsQuery), p.Ords, p.Ids, p.Nodes)
-		if err == nil {
-			err = db.LeasedRowsQuery.ReadRows(rows, func(r db.ReadyView) {
-				row := ReadyRow(r)
-				f := &facts[r.Ord()]
-				f.Row = &row
-				f.Held = row.Turn == f.Lease.Turn
-			})
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read the rows of leases: %w", err)
-		}
-	}
-	return facts, nil
-}
-
 // Paused reads which queues and workflows are paused.
 func (s *Reader) Paused(ctx context.Context) (queues []string, workflows []uid.Workflow, err error) {
 	queues, err = s.fdb.PausedQueues(ctx)
@@ -255,55 +216,3 @@ func (s *Reader) Payloads(ctx context.Context, jobs []uid.Job) ([][]byte, error)
 
 // ArgsInPayloads tells from a row's flags whether Payloads has its args.
 func (s *Reader) ArgsInPayloads(flags int32) bool { return flags&tables.FlagArgsInPayloads != 0 }
-
-// ExpiredJob is a job whose wait in its queue, or whose deadline, is over.
-type ExpiredJob struct {
-	Job    uid.Job
-	Lane   dispatch.LanePriority
-	Turn   int32
-	Batch  int32 // -1: a lone job
-	Flags  int32
-	Reason string // its error, if it is not running: retry.PastWait or retry.PastDeadline
-}
-
-// Expired lists jobs whose time is over, the oldest first, leased ones among
-// them, and when the next one follows (zero: none in sight). While a workflow
-// is paused the waits of its jobs do not end.
-func (s *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, next time.Time, err error) {
-	first, err := s.fdb.FirstExpiry(ctx)
-	if err != nil {
-		return nil, time.Time{}, fmt.Errorf("find the first expiry: %w", err)
-	}
-	if len(first) == 0 {
-		return nil, time.Time{}, nil
-	}
-	if !first[0].Past { // mostly: an idle engine asks one thing
-		return nil, first[0].ExpiresAt.Time, nil
-	}
-	rows, err := s.fdb.ExpiredJobs(ctx, int32(min(limit, math.MaxInt32)))
-	if err != nil {
-		return nil, time.Time{}, fmt.Errorf("find expired jobs: %w", err)
-	}
-	for _, r := range rows {
-		lane := dispatch.LanePriority{Lane: dispatch.Lane{Route: r.Route, Key: r.Key}, Priority: r.Priority}
-		j := ExpiredJob{Job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, Lane: lane, Turn: r.Turn, Batch: -1, Reason: retry.PastWait}
-		if r.Batch != nil {
-			j.Batch = *r.Batch
-		}
-		if r.Flags != nil {
-			j.Flags = *r.Flags
-		}
-		if r.Deadline {
-			j.Reason = retry.PastDeadline
-		}
-		jobs = append(jobs, j)
-	}
-	times, err := s.fdb.NextExpiry(ctx)
-	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
-		return nil, time.Time{}, fmt.Errorf("find the next expiry: %w", err)
-	}
-	if len(times) > 0 {
-		next = times[0].Time
-	}
-	return jobs, next, nil
-}

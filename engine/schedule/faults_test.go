@@ -90,7 +90,7 @@ func TestPanicIsAnError(t *testing.T) {
 		defer survive(&err)
 		panic(errors.New("a bug"))
 	}()
-	if reason(err) != "panic: a bug" || !strings.Contains(err.Error(), "apart_test.go") {
+	if reason(err) != "panic: a bug" || !strings.Contains(err.Error(), "faults_test.go") {
 		t.Errorf("the error is %v", err)
 	}
 }
